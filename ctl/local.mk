@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client rollout config sync etcd data admin status setup ui
+ctl_layers = client cli rollout config sync etcd data admin status setup ui
 ctl_libs = libctl.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
 libctl_a_SOURCES = \
+	ctl/cli/command.c ctl/cli/command.h \
+	ctl/cli/mount_warning.c ctl/cli/mount_warning.h \
 	ctl/client/client.c ctl/client/client.h \
 	ctl/client/env_file.c ctl/client/env_file.h \
 	ctl/client/history.c ctl/client/history.h \
@@ -24,7 +26,6 @@ libctl_a_SOURCES = \
 	ctl/config/file_list.c ctl/config/file_list.h \
 	ctl/config/local_tree.c ctl/config/local_tree.h \
 	ctl/config/log.c \
-	ctl/config/mount_warning.c ctl/config/mount_warning.h \
 	ctl/config/pending_state.c ctl/config/pending_state.h \
 	ctl/config/publish.c \
 	ctl/config/revert.c ctl/config/revert.h \
@@ -65,6 +66,7 @@ libctl_a_SOURCES = \
 	ctl/data/backup_info.c ctl/data/backup_info.h \
 	ctl/data/check.c ctl/data/check.h \
 	ctl/data/export.c ctl/data/export.h \
+	ctl/data/local_commands.c ctl/data/local_commands.h \
 	ctl/data/output_file.c ctl/data/output_file.h \
 	ctl/data/restore.c ctl/data/restore.h \
 	ctl/data/save.c ctl/data/save.h \
@@ -72,7 +74,7 @@ libctl_a_SOURCES = \
 	ctl/status/screen.c ctl/status/screen.h \
 	ctl/status/source.c ctl/status/source.h \
 	ctl/status/status.c ctl/status/status.h \
-	ctl/setup/arguments.c ctl/setup/arguments.h \
+	ctl/setup/arguments.h \
 	ctl/setup/authority.c ctl/setup/authority.h \
 	ctl/setup/catch_up.c ctl/setup/catch_up.h \
 	ctl/setup/client_config.c ctl/setup/client_config.h \

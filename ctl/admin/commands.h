@@ -1,31 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The commands for day-to-day administration. Each takes the program's arguments without the words that name it. */
+/* The commands for day-to-day administration. */
 #ifndef CTL_ADMIN_COMMANDS_H
 #define CTL_ADMIN_COMMANDS_H
 
-#include "common/error.h"
+#include "ctl/cli/command.h"
 
-enum status get_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status put_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status ls_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status rm_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status du_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command get_command;
+extern const struct command put_command;
+extern const struct command ls_command;
+extern const struct command rm_command;
+extern const struct command du_command;
 
-enum status locks_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status locks_break_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status leases_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status leases_revoke_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command locks_command;
+extern const struct command locks_break_command;
+extern const struct command leases_command;
+extern const struct command leases_revoke_command;
 
-enum status member_list_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status member_remove_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status member_transfer_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command member_list_command;
+extern const struct command member_remove_command;
+extern const struct command member_transfer_command;
 
-enum status user_add_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status user_list_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status user_passwd_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status user_remove_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command user_add_command;
+extern const struct command user_list_command;
+extern const struct command user_passwd_command;
+extern const struct command user_remove_command;
 
-enum status embedded_status_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status embedded_stop_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command embedded_status_command;
+extern const struct command embedded_stop_command;
 
 #endif

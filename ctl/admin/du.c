@@ -166,20 +166,21 @@ static void print_usage(struct counter *n, const struct admin_args *a)
     table_fini(&t);
 }
 
-static enum status du(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status du(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     struct counter n = {.depth = a->depth, .counts_live = true};
     struct buf prefix = {0};
     struct entry e = {0};
     enum status st;
 
-    store_view_init(&n.view, c);
+    store_view_init(&n.view, call->client);
     st = file_tree_find(&n.view, a->words[0] ? a->words[0] : "/", false, &e, ret_error);
     buf_append_slice(&prefix, e.key);
     if (e.kind == ENTRY_MISSING) /* a removed directory still has its history */
         buf_append_byte(&prefix, '/');
     n.is_dir = e.kind == ENTRY_DIR || e.kind == ENTRY_MISSING;
-    n.total.key = c->scope = buf_slice(&prefix);
+    n.total.key = call->client->scope = buf_slice(&prefix);
     if (st == ST_OK)
         st = count_revision(&n, 0, ret_error);
     if (st == ST_OK && !a->is_live_only)
@@ -196,21 +197,18 @@ static enum status du(const struct admin_args *a, struct client *c, struct error
     return st;
 }
 
-enum status du_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {
-        {"depth", OPTION_NUMBER, offsetof(struct admin_args, depth), "1", 0, DEPTH_MAX, "Show this many levels below PATH."},
-        ADMIN_SWITCH("live", is_live_only, "Do not count the history, which has to be transferred for that."),
-        ADMIN_JSON_OPTION,
-    };
-    static const struct admin_command command = {
-        .usage = "du [PATH]",
-        .description = "Show the bytes of live keys and of their history below PATH (default: /), with the largest and the total last.",
-        .rows = rows,
-        .row_count = COUNT_OF(rows),
-        .word_count_max = 1,
-        .path_position = 1,
-        .run_fn = du};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
+static const struct option_row du_rows[] = {
+    {"depth", OPTION_NUMBER, offsetof(struct admin_args, depth), "1", 0, DEPTH_MAX, "Show this many levels below PATH."},
+    ADMIN_SWITCH("live", is_live_only, "Do not count the history, which has to be transferred for that."),
+    ADMIN_JSON_OPTION,
+};
+const struct command du_command = {
+    .name = "du",
+    .arguments = "[PATH]",
+    .summary = "Show the space that live keys and their history take.",
+    .details = "PATH is / by default. The largest entries and the total come last.",
+    .example = "raftctl du /app --depth 2",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(du_rows),
+    .run_fn = du,
+};

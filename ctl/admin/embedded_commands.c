@@ -30,8 +30,9 @@ static enum status find_store(struct private_store *ret_store, struct error *ret
     return st;
 }
 
-static enum status print_status(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status print_status(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     static const struct table_column columns[] = {{"STATE", "state", false},       {"PID", "pid", true},
                                                   {"SIZE", "disk_bytes", true},    {"DIRECTORY", "directory", false},
                                                   {"ENDPOINT", "endpoint", false}, {NULL, "log", false}};
@@ -40,7 +41,6 @@ static enum status print_status(const struct admin_args *a, struct client *c, st
     pid_t pid = 0;
     enum status st = find_store(&s, ret_error);
 
-    (void)c;
     if (st != ST_OK)
         return st;
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
@@ -61,13 +61,12 @@ static enum status print_status(const struct admin_args *a, struct client *c, st
     return ST_OK;
 }
 
-static enum status stop(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status stop(struct command_call *call, struct error *ret_error)
 {
     struct private_store s;
     enum status st = find_store(&s, ret_error);
 
-    (void)a;
-    (void)c;
+    (void)call;
     if (st == ST_OK)
         st = embedded_stop(&s, ret_error);
     if (st == ST_OK)
@@ -75,27 +74,23 @@ static enum status stop(const struct admin_args *a, struct client *c, struct err
     return st;
 }
 
-enum status embedded_status_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
-    static const struct admin_command command = {
-        .usage = "embedded status",
-        .description = "Show the private store that raftfs starts without a source. Other commands reach it with --endpoints embedded.",
-        .rows = rows,
-        .row_count = COUNT_OF(rows),
-        .is_local = true,
-        .run_fn = print_status};
+const struct command embedded_status_command = {
+    .name = "embedded status",
+    .summary = "Show the private store of raftfs.",
+    .details = "raftfs starts it when it is given no source. Other commands reach it with --endpoints embedded.",
+    .example = "raftctl embedded status",
+    .kind = COMMAND_LOCAL,
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(admin_json_rows),
+    .run_fn = print_status,
+};
 
-    return admin_run(&command, argc, argv, ret_error);
-}
-
-enum status embedded_stop_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct admin_command command = {
-        .usage = "embedded stop",
-        .description = "Stop the private store and wait until it has ended. Unmount it first. The next mount starts it again.",
-        .is_local = true,
-        .run_fn = stop};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
+const struct command embedded_stop_command = {
+    .name = "embedded stop",
+    .summary = "Stop the private store of raftfs.",
+    .details = "Unmount it first. The next mount starts it again.",
+    .example = "raftctl embedded stop",
+    .kind = COMMAND_LOCAL,
+    COMMAND_CONF(struct admin_args),
+    .run_fn = stop,
+};

@@ -110,8 +110,9 @@ static int compare_ids(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static enum status list_leases(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status list_leases(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     static const struct table_column columns[] = {{"ID", "id", false},         {"NAME", "name", false}, {"TTL", "ttl", true},
                                                   {"LEFT", "remaining", true}, HOLDER_COLUMNS,          {"HOLDS", "holds", false},
                                                   {"PATH", "path", false}};
@@ -121,11 +122,12 @@ static enum status list_leases(const struct admin_args *a, struct client *c, str
     struct table t;
     enum status st;
 
-    store_view_init(&v, c);
+    store_view_init(&v, call->client);
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
     st = read_names(&v, &names, ret_error);
     if (st == ST_OK)
-        st = rpc_call(c, PATH_LEASE_LIST, slice_of(NULL, 0), &etcdserverpb__lease_leases_response__descriptor, &v.arena, &r, ret_error);
+        st = rpc_call(call->client, PATH_LEASE_LIST, slice_of(NULL, 0), &etcdserverpb__lease_leases_response__descriptor, &v.arena, &r,
+                      ret_error);
     if (st == ST_OK && r->n_leases)
         qsort(r->leases, r->n_leases, sizeof(Etcdserverpb__LeaseStatus *), compare_ids);
     for (size_t i = 0; st == ST_OK && i < r->n_leases; i++)
@@ -161,16 +163,17 @@ static enum status find_lease(struct store_view *v, const char *word, int64_t *r
     return ST_OK;
 }
 
-static enum status revoke_lease(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status revoke_lease(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     struct store_view v;
     int64_t id = 0;
     enum status st;
 
-    store_view_init(&v, c);
+    store_view_init(&v, call->client);
     st = find_lease(&v, a->words[0], &id, ret_error);
     if (st == ST_OK)
-        st = lease_revoke(c, id, ret_error);
+        st = lease_revoke(call->client, id, ret_error);
     if (st == ST_LEASE_NOT_FOUND)
         error_set(ret_error, st, "no lease has the name or ID \"%s\"; see raftctl leases", a->words[0]);
     if (st == ST_OK)
@@ -179,25 +182,21 @@ static enum status revoke_lease(const struct admin_args *a, struct client *c, st
     return st;
 }
 
-enum status leases_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
-    static const struct admin_command command = {.usage = "leases",
-                                                 .description = "List the leases, with one row for each file or lock that they hold.",
-                                                 .rows = rows,
-                                                 .row_count = COUNT_OF(rows),
-                                                 .run_fn = list_leases};
+const struct command leases_command = {
+    .name = "leases",
+    .summary = "List the leases with their files and holders.",
+    .example = "raftctl leases --json",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(admin_json_rows),
+    .run_fn = list_leases,
+};
 
-    return admin_run(&command, argc, argv, ret_error);
-}
-
-enum status leases_revoke_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct admin_command command = {.usage = "leases revoke LEASE",
-                                                 .description = "End the lease with this name or ID, and delete its files and locks.",
-                                                 .word_count_min = 1,
-                                                 .word_count_max = 1,
-                                                 .run_fn = revoke_lease};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
+const struct command leases_revoke_command = {
+    .name = "leases revoke",
+    .arguments = "LEASE",
+    .summary = "End a lease, and delete its files.",
+    .details = "LEASE is a name or an ID. Its locks end too.",
+    .example = "raftctl leases revoke web1",
+    COMMAND_CONF(struct admin_args),
+    .run_fn = revoke_lease,
+};

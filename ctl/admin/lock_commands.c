@@ -203,8 +203,9 @@ static void add_row(struct table *t, const struct lock_entry *e)
         table_add_unknown(t);
 }
 
-static enum status list_locks(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status list_locks(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     static const struct table_column columns[] = {{"ID", "id", true},      {"PATH", "path", false},         {"STATE", "state", false},
                                                   {"MODE", "mode", false}, {"TYPE", "type", false},         {"BYTES", "bytes", false},
                                                   HOLDER_COLUMNS,          {"WAITS FOR", "waits_for", true}};
@@ -214,7 +215,7 @@ static enum status list_locks(const struct admin_args *a, struct client *c, stru
     struct table t;
     enum status st;
 
-    store_view_init(&l.view, c);
+    store_view_init(&l.view, call->client);
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
     st = read_locks(&l, a->words[0] ? a->words[0] : "/", true, ret_error);
     for (size_t i = 0; i < l.count; i++) {
@@ -292,15 +293,16 @@ static enum status break_holder(struct store_view *v, const struct admin_args *a
     return st == ST_LEASE_NOT_FOUND ? ST_OK : st;
 }
 
-static enum status break_lock(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status break_lock(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     const Mvccpb__KeyValue *kv = NULL;
     struct lock_reader l = {0};
     struct buf who = {0};
     struct holder h;
     enum status st;
 
-    store_view_init(&l.view, c);
+    store_view_init(&l.view, call->client);
     st = read_locks(&l, a->words[0], false, ret_error);
     if (st == ST_OK)
         st = choose_holder(&l, a, &kv, ret_error);
@@ -316,36 +318,28 @@ static enum status break_lock(const struct admin_args *a, struct client *c, stru
     return st;
 }
 
-enum status locks_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
-    static const struct admin_command command = {.usage = "locks [PATH]",
-                                                 .description = "List the holders and waiters of file locks at or below PATH (default: /).",
-                                                 .rows = rows,
-                                                 .row_count = COUNT_OF(rows),
-                                                 .word_count_max = 1,
-                                                 .path_position = 1,
-                                                 .run_fn = list_locks};
+const struct command locks_command = {
+    .name = "locks",
+    .arguments = "[PATH]",
+    .summary = "List the holders and waiters of file locks.",
+    .details = "PATH is / by default.",
+    .example = "raftctl locks /app",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(admin_json_rows),
+    .run_fn = list_locks,
+};
 
-    return admin_run(&command, argc, argv, ret_error);
-}
-
-enum status locks_break_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {
-        {"id", OPTION_NUMBER, offsetof(struct admin_args, id), "0", 0, INT64_MAX,
-         "Break only the lock with this ID; 0 is the only holder."},
-        ADMIN_SWITCH("force", is_forced, "Break all locks of the holder's mount, if the holder cannot be fenced otherwise."),
-    };
-    static const struct admin_command command = {
-        .usage = "locks break PATH",
-        .description = "Take the lock on a file from its holder, whose writes then fail. The next waiter gets the lock.",
-        .rows = rows,
-        .row_count = COUNT_OF(rows),
-        .word_count_min = 1,
-        .word_count_max = 1,
-        .path_position = 1,
-        .run_fn = break_lock};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
+static const struct option_row locks_break_rows[] = {
+    {"id", OPTION_NUMBER, offsetof(struct admin_args, id), "0", 0, INT64_MAX, "Break only the lock with this ID; 0 is the only holder."},
+    ADMIN_SWITCH("force", is_forced, "Break all locks of the holder's mount, if the holder cannot be fenced otherwise."),
+};
+const struct command locks_break_command = {
+    .name = "locks break",
+    .arguments = "PATH",
+    .summary = "Take a lock from its holder, and fence the holder's writes.",
+    .details = "The next waiter gets the lock.",
+    .example = "raftctl locks break /app/deploy.lock",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(locks_break_rows),
+    .run_fn = break_lock,
+};

@@ -23,8 +23,9 @@ static void add_urls(struct table *t, char *const *urls, size_t count)
     buf_fini(&text);
 }
 
-static enum status list_members(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status list_members(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     static const struct table_column columns[] = {{"NAME", "name", false},
                                                   {"ID", "id", false},
                                                   {"ROLE", "role", false},
@@ -32,7 +33,7 @@ static enum status list_members(const struct admin_args *a, struct client *c, st
                                                   {"CLIENT URLS", "client_urls", false}};
     struct member_set m;
     struct table t;
-    enum status st = member_set_read(&m, c, false, ret_error);
+    enum status st = member_set_read(&m, call->client, false, ret_error);
 
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
     for (size_t i = 0; i < m.count; i++) {
@@ -70,46 +71,45 @@ static enum status change_member(const char *name, struct client *c, member_chan
     return st;
 }
 
-static enum status remove_member(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status remove_member(struct command_call *call, struct error *ret_error)
 {
-    return change_member(a->words[0], c, member_remove, "was removed", ret_error);
+    const struct admin_args *a = call->conf;
+
+    return change_member(a->words[0], call->client, member_remove, "was removed", ret_error);
 }
 
-static enum status transfer_leadership(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status transfer_leadership(struct command_call *call, struct error *ret_error)
 {
-    return change_member(a->words[0], c, member_transfer, "is the leader", ret_error);
+    const struct admin_args *a = call->conf;
+
+    return change_member(a->words[0], call->client, member_transfer, "is the leader", ret_error);
 }
 
-enum status member_list_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
-    static const struct admin_command command = {.usage = "member list",
-                                                 .description = "List the members, as the connected member knows them.",
-                                                 .rows = rows,
-                                                 .row_count = COUNT_OF(rows),
-                                                 .run_fn = list_members};
+const struct command member_list_command = {
+    .name = "member list",
+    .summary = "List the members.",
+    .example = "raftctl member list --json",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(admin_json_rows),
+    .run_fn = list_members,
+};
 
-    return admin_run(&command, argc, argv, ret_error);
-}
+const struct command member_remove_command = {
+    .name = "member remove",
+    .arguments = "MEMBER",
+    .summary = "Remove a member, by name or ID.",
+    .details = "The removal is permanent.",
+    .example = "raftctl member remove c",
+    COMMAND_CONF(struct admin_args),
+    .run_fn = remove_member,
+};
 
-enum status member_remove_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct admin_command command = {.usage = "member remove MEMBER",
-                                                 .description = "Remove the member with this name or ID from the cluster for good.",
-                                                 .word_count_min = 1,
-                                                 .word_count_max = 1,
-                                                 .run_fn = remove_member};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
-
-enum status member_transfer_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct admin_command command = {.usage = "member transfer MEMBER",
-                                                 .description = "Make the member with this name or ID the leader.",
-                                                 .word_count_min = 1,
-                                                 .word_count_max = 1,
-                                                 .run_fn = transfer_leadership};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
+const struct command member_transfer_command = {
+    .name = "member transfer",
+    .arguments = "MEMBER",
+    .summary = "Make a member the leader.",
+    .details = "MEMBER is a name or an ID.",
+    .example = "raftctl member transfer b",
+    COMMAND_CONF(struct admin_args),
+    .run_fn = transfer_leadership,
+};

@@ -28,13 +28,14 @@ static void write_to_terminal(struct slice value)
     buf_fini(&shown);
 }
 
-static enum status get(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status get(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     struct store_view v;
     struct entry e = {0};
     enum status st;
 
-    store_view_init(&v, c);
+    store_view_init(&v, call->client);
     st = file_tree_find_existing(&v, a->words[0], true, &e, ret_error);
     if (st == ST_OK && e.kind == ENTRY_DIR)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory; list it with raftctl ls", a->words[0]);
@@ -72,8 +73,9 @@ static void add_row(struct table *t, const struct entry *e)
     admin_add_text(t, e->kind == ENTRY_LINK ? slice_of_field(e->kv->value) : slice_of(NULL, 0));
 }
 
-static enum status ls(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status ls(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     static const struct table_column columns[] = {{"TYPE", "type", false}, {"MODE", "mode", false},    {"UID", "uid", true},
                                                   {"GID", "gid", true},    {"SIZE", "size", true},     {"MODIFIED", "modified", false},
                                                   {"NAME", "name", false}, {"TARGET", "target", false}};
@@ -83,7 +85,7 @@ static enum status ls(const struct admin_args *a, struct client *c, struct error
     struct table t;
     enum status st;
 
-    store_view_init(&v, c);
+    store_view_init(&v, call->client);
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
     st = file_tree_find_existing(&v, a->words[0] ? a->words[0] : "/", false, &e, ret_error);
     if (st == ST_OK && e.kind == ENTRY_DIR)
@@ -100,28 +102,22 @@ static enum status ls(const struct admin_args *a, struct client *c, struct error
     return st;
 }
 
-enum status get_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct admin_command command = {.usage = "get PATH",
-                                                 .description = "Write the content of a file to standard output.",
-                                                 .word_count_min = 1,
-                                                 .word_count_max = 1,
-                                                 .path_position = 1,
-                                                 .run_fn = get};
+const struct command get_command = {
+    .name = "get",
+    .arguments = "PATH",
+    .summary = "Print a file.",
+    .example = "raftctl get /app/limit",
+    COMMAND_CONF(struct admin_args),
+    .run_fn = get,
+};
 
-    return admin_run(&command, argc, argv, ret_error);
-}
-
-enum status ls_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
-    static const struct admin_command command = {.usage = "ls [PATH]",
-                                                 .description = "List a directory (default: /), or describe a file.",
-                                                 .rows = rows,
-                                                 .row_count = COUNT_OF(rows),
-                                                 .word_count_max = 1,
-                                                 .path_position = 1,
-                                                 .run_fn = ls};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
+const struct command ls_command = {
+    .name = "ls",
+    .arguments = "[PATH]",
+    .summary = "List a directory.",
+    .details = "PATH is / by default. If it is a file, ls describes that file.",
+    .example = "raftctl ls /app",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(admin_json_rows),
+    .run_fn = ls,
+};

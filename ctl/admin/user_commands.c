@@ -68,8 +68,9 @@ static void print_added(const struct user_spec *spec, bool existed)
     buf_fini(&path);
 }
 
-static enum status add_user(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status add_user(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     struct user_spec spec = {.name = a->words[0], .is_read_only = a->is_read_only, .is_admin = a->is_admin};
     struct buf prefix = {0}, password = {0};
     bool exists = false;
@@ -80,40 +81,42 @@ static enum status add_user(const struct admin_args *a, struct client *c, struct
     if (st == ST_OK && a->words[1])
         st = path_to_prefix(a->words[1], &prefix, ret_error);
     if (st == ST_OK)
-        st = user_exists(c, spec.name, &exists, ret_error);
+        st = user_exists(call->client, spec.name, &exists, ret_error);
     if (st == ST_OK && !exists && !a->has_no_password)
         st = new_password_read(a->password_file, &password, ret_error);
-    loop_run_once(c->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */
+    loop_run_once(call->client->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */
     spec.prefix = buf_slice(&prefix);
     spec.password = buf_len(&password) ? buf_text(&password) : NULL;
     if (st == ST_OK)
-        st = user_ensure(c, &spec, ret_error);
+        st = user_ensure(call->client, &spec, ret_error);
     if (st == ST_OK) {
         print_added(&spec, exists);
-        print_notes(c, !spec.is_admin);
+        print_notes(call->client, !spec.is_admin);
     }
     new_password_wipe(&password);
     buf_fini(&prefix);
     return st;
 }
 
-static enum status change_password(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status change_password(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     struct buf password = {0};
     enum status st = new_password_read(a->password_file, &password, ret_error);
 
-    loop_run_once(c->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */
+    loop_run_once(call->client->loop, 0); /* typing may have taken long, and timeouts start from the loop's time */
     if (st == ST_OK)
-        st = user_set_password(c, a->words[0], buf_text(&password), ret_error);
+        st = user_set_password(call->client, a->words[0], buf_text(&password), ret_error);
     if (st == ST_OK)
         admin_print("user %s has the new password", a->words[0]);
     new_password_wipe(&password);
     return st;
 }
 
-static enum status remove_user(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status remove_user(struct command_call *call, struct error *ret_error)
 {
-    enum status st = user_remove(c, a->words[0], ret_error);
+    const struct admin_args *a = call->conf;
+    enum status st = user_remove(call->client, a->words[0], ret_error);
 
     if (st == ST_OK)
         admin_print("user %s was removed", a->words[0]);
@@ -203,12 +206,13 @@ static enum status list_user(struct user_lister *l, const char *user, struct err
     return st;
 }
 
-static enum status list_users(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status list_users(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     static const struct table_column columns[] = {
         {"USER", "user", false}, {"ROLE", "role", false}, {"ACCESS", "access", false}, {"KEYS", "keys", false}};
     const Etcdserverpb__AuthUserListResponse *r = NULL;
-    struct user_lister l = {.client = c};
+    struct user_lister l = {.client = call->client};
     enum status st;
 
     arena_init(&l.arena);
@@ -225,60 +229,49 @@ static enum status list_users(const struct admin_args *a, struct client *c, stru
 
 /* ---- command lines ---- */
 
-enum status user_add_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {
-        ADMIN_SWITCH("read-only", is_read_only, "Let the user only read PATH."),
-        ADMIN_SWITCH("admin", is_admin, "Grant the root role instead of rights on a PATH."),
-        ADMIN_SWITCH("no-password", has_no_password, "The user authenticates only with a client certificate of its name."),
-        PASSWORD_FILE_OPTION,
-    };
-    static const struct admin_command command = {
-        .usage = "user add NAME [PATH]",
-        .description = "Create a user that may read and write the directory PATH. For an existing user, only set its rights on PATH.",
-        .rows = rows,
-        .row_count = COUNT_OF(rows),
-        .word_count_min = 1,
-        .word_count_max = 2,
-        .path_position = 2,
-        .run_fn = add_user};
+static const struct option_row user_add_rows[] = {
+    ADMIN_SWITCH("read-only", is_read_only, "Let the user only read PATH."),
+    ADMIN_SWITCH("admin", is_admin, "Grant the root role instead of rights on a PATH."),
+    ADMIN_SWITCH("no-password", has_no_password, "The user authenticates only with a client certificate of its name."),
+    PASSWORD_FILE_OPTION,
+};
+const struct command user_add_command = {
+    .name = "user add",
+    .arguments = "NAME [PATH]",
+    .summary = "Create a user with rights on a directory.",
+    .details = "The user may read and write PATH. For an existing user, only its rights on PATH are set.",
+    .example = "raftctl user add deploy /app",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(user_add_rows),
+    .run_fn = add_user,
+};
 
-    return admin_run(&command, argc, argv, ret_error);
-}
+const struct command user_list_command = {
+    .name = "user list",
+    .summary = "List the users and their rights.",
+    .example = "raftctl user list --json",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(admin_json_rows),
+    .run_fn = list_users,
+};
 
-enum status user_list_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {ADMIN_JSON_OPTION};
-    static const struct admin_command command = {.usage = "user list",
-                                                 .description = "List the users, with one row for each permission.",
-                                                 .rows = rows,
-                                                 .row_count = COUNT_OF(rows),
-                                                 .run_fn = list_users};
+static const struct option_row user_passwd_rows[] = {PASSWORD_FILE_OPTION};
+const struct command user_passwd_command = {
+    .name = "user passwd",
+    .arguments = "NAME",
+    .summary = "Change a user's password.",
+    .example = "raftctl user passwd deploy",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(user_passwd_rows),
+    .run_fn = change_password,
+};
 
-    return admin_run(&command, argc, argv, ret_error);
-}
-
-enum status user_passwd_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {PASSWORD_FILE_OPTION};
-    static const struct admin_command command = {.usage = "user passwd NAME",
-                                                 .description = "Change a user's password.",
-                                                 .rows = rows,
-                                                 .row_count = COUNT_OF(rows),
-                                                 .word_count_min = 1,
-                                                 .word_count_max = 1,
-                                                 .run_fn = change_password};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
-
-enum status user_remove_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct admin_command command = {.usage = "user remove NAME",
-                                                 .description = "Remove a user and its rights. Its files stay.",
-                                                 .word_count_min = 1,
-                                                 .word_count_max = 1,
-                                                 .run_fn = remove_user};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
+const struct command user_remove_command = {
+    .name = "user remove",
+    .arguments = "NAME",
+    .summary = "Remove a user.",
+    .details = "Its rights are removed too. Its files stay.",
+    .example = "raftctl user remove deploy",
+    COMMAND_CONF(struct admin_args),
+    .run_fn = remove_user,
+};

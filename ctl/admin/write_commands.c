@@ -160,19 +160,20 @@ static enum status read_input(struct buf *ret_value, struct error *ret_error)
     return ferror(stdin) ? error_set(ret_error, ST_IO, "cannot read standard input: %s", strerror(errno)) : ST_OK;
 }
 
-static enum status put(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status put(struct command_call *call, struct error *ret_error)
 {
+    const struct admin_args *a = call->conf;
     struct change ch = {.args = a};
     struct buf input = {0};
     enum status st = parse_mode(a, &ch.mode, ret_error);
 
     if (st == ST_OK && !a->words[1]) {
         st = read_input(&input, ret_error);
-        loop_run_once(c->loop, 0); /* the input may have taken long, and timeouts start from the loop's time */
+        loop_run_once(call->client->loop, 0); /* the input may have taken long, and timeouts start from the loop's time */
     }
     ch.value = a->words[1] ? slice_of_text(a->words[1]) : buf_slice(&input);
     if (st == ST_OK)
-        st = apply(&ch, c, plan_put, "wrote", ret_error);
+        st = apply(&ch, call->client, plan_put, "wrote", ret_error);
     buf_fini(&input);
     return st;
 }
@@ -297,46 +298,40 @@ static enum status plan_rm(struct change *ch, struct error *ret_error)
     return ST_OK;
 }
 
-static enum status rm(const struct admin_args *a, struct client *c, struct error *ret_error)
+static enum status rm(struct command_call *call, struct error *ret_error)
 {
-    return apply(&(struct change){.args = a}, c, plan_rm, "removed", ret_error);
+    const struct admin_args *a = call->conf;
+
+    return apply(&(struct change){.args = a}, call->client, plan_rm, "removed", ret_error);
 }
 
 /* ---- command lines ---- */
 
-enum status put_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {
-        {"mode", OPTION_TEXT, offsetof(struct admin_args, mode), "", 0, 0, "OCTAL\tSet the file's mode in the same revision."},
-        ADMIN_SWITCH("link", is_link, "Make PATH a symbolic link to VALUE."),
-    };
-    static const struct admin_command command = {.usage = "put PATH [VALUE]",
-                                                 .description =
-                                                     "Write VALUE, or else standard input, to a file. Missing directories are created.",
-                                                 .rows = rows,
-                                                 .row_count = COUNT_OF(rows),
-                                                 .word_count_min = 1,
-                                                 .word_count_max = 2,
-                                                 .path_position = 1,
-                                                 .run_fn = put};
+static const struct option_row put_rows[] = {
+    {"mode", OPTION_TEXT, offsetof(struct admin_args, mode), "", 0, 0, "OCTAL\tSet the file's mode in the same revision."},
+    ADMIN_SWITCH("link", is_link, "Make PATH a symbolic link to VALUE."),
+};
+const struct command put_command = {
+    .name = "put",
+    .arguments = "PATH [VALUE]",
+    .summary = "Write VALUE or standard input to a file.",
+    .details = "Missing directories are created.",
+    .example = "raftctl put /app/limit 100",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(put_rows),
+    .run_fn = put,
+};
 
-    return admin_run(&command, argc, argv, ret_error);
-}
-
-enum status rm_command(int argc, char **argv, struct error *ret_error)
-{
-    static const struct option_row rows[] = {
-        ADMIN_SWITCH("recursive", is_recursive, "Remove a directory with everything in it, in one revision."),
-        ADMIN_SWITCH("r", is_recursive, "Short for --recursive."),
-    };
-    static const struct admin_command command = {.usage = "rm PATH",
-                                                 .description = "Remove a file, a symbolic link or an empty directory.",
-                                                 .rows = rows,
-                                                 .row_count = COUNT_OF(rows),
-                                                 .word_count_min = 1,
-                                                 .word_count_max = 1,
-                                                 .path_position = 1,
-                                                 .run_fn = rm};
-
-    return admin_run(&command, argc, argv, ret_error);
-}
+static const struct option_row rm_rows[] = {
+    ADMIN_SWITCH("recursive", is_recursive, "Remove a directory with everything in it, in one revision."),
+    ADMIN_SWITCH("r", is_recursive, "Short for --recursive."),
+};
+const struct command rm_command = {
+    .name = "rm",
+    .arguments = "PATH",
+    .summary = "Remove a file or a directory.",
+    .example = "raftctl rm --recursive /app/old",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(rm_rows),
+    .run_fn = rm,
+};

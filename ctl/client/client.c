@@ -28,6 +28,44 @@ extern char **environ;
 
 /* ---- options ---- */
 
+static const struct option_row rows[] = {
+    {"", OPTION_HEADING, 0, NULL, 0, 0, "Connection"},
+    {"endpoints", OPTION_TEXT, offsetof(struct client_conf, endpoints), "127.0.0.1:2379", 0, 0,
+     "URLS\tClient URLs of the members, separated by commas."},
+    {"dial-timeout", OPTION_DURATION, offsetof(struct client_conf, connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX,
+     "Timeout for the handshake with a member."},
+    {"command-timeout", OPTION_DURATION, offsetof(struct client_conf, timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX,
+     "Timeout for each request."},
+    {"", OPTION_HEADING, 0, NULL, 0, 0, "Authentication"},
+    {"user", OPTION_TEXT, offsetof(struct client_conf, user), "", 0, 0, "NAME[:PASSWORD]\tUser to log in as."},
+    {"password", OPTION_TEXT, offsetof(struct client_conf, password), "", 0, 0, "The user's password. Without one, raftctl prompts."},
+    {"auth-jwt-token", OPTION_TEXT, offsetof(struct client_conf, token), "", 0, 0, "TOKEN\tToken to use instead of a password."},
+    {"", OPTION_HEADING, 0, NULL, 0, 0, "TLS"},
+    {"cacert", OPTION_FILE, offsetof(struct client_conf, ca_file), "", 0, 0,
+     "CA certificates to verify the members with, instead of the system's."},
+    {"cert", OPTION_FILE, offsetof(struct client_conf, cert_file), "", 0, 0, "Client certificate."},
+    {"key", OPTION_FILE, offsetof(struct client_conf, key_file), "", 0, 0, "Private key of the client certificate."},
+    {"insecure-skip-tls-verify", OPTION_BOOL, offsetof(struct client_conf, skips_peer_verify), "false", 0, 0,
+     "Do not verify the members' certificates."},
+    {"insecure-transport", OPTION_BOOL, offsetof(struct client_conf, is_insecure), "true", 0, 0,
+     "Connect without TLS to endpoints that have no scheme, unless another TLS option is given."},
+    {"keepalive-time", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},
+    {"keepalive-timeout", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},
+    {"max-request-bytes", OPTION_IDLE, 0, NULL, 0, 0, "only the members limit the size of messages"},
+    {"max-recv-bytes", OPTION_IDLE, 0, NULL, 0, 0, "only the members limit the size of messages"},
+    {"debug", OPTION_IDLE_BOOL, 0, NULL, 0, 0, "raftctl has no debug log"},
+    {"insecure-discovery", OPTION_IDLE_BOOL, 0, NULL, 0, 0, "raftctl does not look up SRV records"},
+    {"discovery-srv", OPTION_REFUSED, 0, NULL, 0, 0, "SRV records are not supported: list the members in --endpoints"},
+    {"discovery-srv-name", OPTION_REFUSED, 0, NULL, 0, 0, "SRV records are not supported: list the members in --endpoints"},
+    {"write-out", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},
+    {"w", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},
+    {"hex", OPTION_REFUSED_BOOL, 0, NULL, 0, 0, "raftctl has one output format: leave the option out"},
+};
+#define ROW_COUNT (sizeof rows / sizeof *rows)
+#define UNSUPPORTED_ROW_COUNT 11 /* from keepalive-time on */
+const struct option_table client_connection_options = {.rows = rows, .row_count = ROW_COUNT - UNSUPPORTED_ROW_COUNT};
+const struct option_table client_options = {.rows = rows, .row_count = ROW_COUNT, .env_prefix = CLIENT_ENVIRONMENT};
+
 /* etcdctl's variables that raftctl ignores without a warning, because etcdctl users have them in their environment. */
 static const char *const ignored_variables[] = {"API",
                                                 "WRITE_OUT",

@@ -24,47 +24,8 @@ struct client_conf {
 #define CLIENT_NS_MIN 1000000
 #define CLIENT_NS_MAX (INT64_MAX / 4)
 
-/* Option rows that fill the client_conf `field` of a command's struct `type`. */
-/* clang-format off */
-#define CLIENT_CONNECTION_OPTIONS(type, field)                                                                                                 \
-    {"", OPTION_HEADING, 0, NULL, 0, 0, "Connection"},                                                                          \
-    {"endpoints", OPTION_TEXT, offsetof(type, field.endpoints), "127.0.0.1:2379", 0, 0,                                         \
-     "URLS\tClient URLs of the members, separated by commas."},                                                                 \
-    {"dial-timeout", OPTION_DURATION, offsetof(type, field.connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX,             \
-     "Timeout for the handshake with a member."},                                                                               \
-    {"command-timeout", OPTION_DURATION, offsetof(type, field.timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX,                  \
-     "Timeout for each request."},                                                                                              \
-    {"", OPTION_HEADING, 0, NULL, 0, 0, "Authentication"},                                                                      \
-    {"user", OPTION_TEXT, offsetof(type, field.user), "", 0, 0, "NAME[:PASSWORD]\tUser to log in as."},                         \
-    {"password", OPTION_TEXT, offsetof(type, field.password), "", 0, 0, "The user's password. Without one, raftctl prompts."},  \
-    {"auth-jwt-token", OPTION_TEXT, offsetof(type, field.token), "", 0, 0, "TOKEN\tToken to use instead of a password."},       \
-    {"", OPTION_HEADING, 0, NULL, 0, 0, "TLS"},                                                                                 \
-    {"cacert", OPTION_FILE, offsetof(type, field.ca_file), "", 0, 0,                                                            \
-     "CA certificates to verify the members with, instead of the system's."},                                                   \
-    {"cert", OPTION_FILE, offsetof(type, field.cert_file), "", 0, 0, "Client certificate."},                                    \
-    {"key", OPTION_FILE, offsetof(type, field.key_file), "", 0, 0, "Private key of the client certificate."},                   \
-    {"insecure-skip-tls-verify", OPTION_BOOL, offsetof(type, field.skips_peer_verify), "false", 0, 0,                           \
-     "Do not verify the members' certificates."},                                                                               \
-    {"insecure-transport", OPTION_BOOL, offsetof(type, field.is_insecure), "true", 0, 0,                                        \
-     "Connect without TLS to endpoints that have no scheme, unless another TLS option is given."}
-#define CLIENT_OPTIONS(type, field)                                                                                      \
-    CLIENT_CONNECTION_OPTIONS(type, field),                                                                              \
-    {"keepalive-time", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},                         \
-    {"keepalive-timeout", OPTION_IDLE, 0, NULL, 0, 0, "raftctl detects a silent member by itself"},                      \
-    {"max-request-bytes", OPTION_IDLE, 0, NULL, 0, 0, "only the members limit the size of messages"},                    \
-    {"max-recv-bytes", OPTION_IDLE, 0, NULL, 0, 0, "only the members limit the size of messages"},                       \
-    {"debug", OPTION_IDLE_BOOL, 0, NULL, 0, 0, "raftctl has no debug log"},                                              \
-    {"insecure-discovery", OPTION_IDLE_BOOL, 0, NULL, 0, 0, "raftctl does not look up SRV records"},                     \
-    {"discovery-srv", OPTION_REFUSED, 0, NULL, 0, 0, "SRV records are not supported: list the members in --endpoints"},  \
-    {"discovery-srv-name", OPTION_REFUSED, 0, NULL, 0, 0, "SRV records are not supported: list the members in --endpoints"}, \
-    {"write-out", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},             \
-    {"w", OPTION_REFUSED, 0, "simple", 0, 0, "raftctl has one output format: leave the option out"},                     \
-    {"hex", OPTION_REFUSED_BOOL, 0, NULL, 0, 0, "raftctl has one output format: leave the option out"}
-/* The option table of a command whose struct `type` has an array `words` for its arguments, of which `min` are required. */
-#define CLIENT_OPTION_TABLE(type, list, min)                                                          \
-    {.rows = (list), .row_count = sizeof(list) / sizeof *(list), .env_prefix = CLIENT_ENVIRONMENT,    \
-     .words_offset = offsetof(type, words), .word_count_min = (min), .word_count_max = sizeof((type *)0)->words / sizeof(char *)}
-/* clang-format on */
+/* Both fill a struct client_conf. client_options adds the options of etcdctl that raftctl ignores or rejects. */
+extern const struct option_table client_connection_options, client_options;
 
 /*
  * Parses a command's options like options_parse. Ignores variables that only etcdctl uses. Repeated --endpoints add up, as in etcdctl.

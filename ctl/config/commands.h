@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The raftctl commands that manage configuration trees. Each parses its own options; argv lacks the command's name. */
+/* The raftctl commands that manage configuration trees. */
 #ifndef CTL_CONFIG_COMMANDS_H
 #define CTL_CONFIG_COMMANDS_H
 
-#include "common/error.h"
+#include "ctl/cli/command.h"
 
-enum status publish_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status confirm_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status diff_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status log_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status revert_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command publish_command;
+extern const struct command confirm_command;
+extern const struct command diff_command;
+extern const struct command log_command;
+extern const struct command revert_command;
 
 #endif

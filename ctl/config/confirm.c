@@ -7,20 +7,12 @@
 #include "ctl/config/pending_state.h"
 #include "ctl/config/rollback.h"
 #include "ctl/config/local_tree.h"
-#include "ctl/config/mount_warning.h"
 #include "proto/pending.h"
 
 struct confirm_conf {
     struct client_conf client;
     const char *words[1]; /* PATH */
-    bool help;
 };
-
-static const struct option_row rows[] = {
-    {"help", OPTION_BOOL, offsetof(struct confirm_conf, help), "false", 0, 0, "Print this help."},
-    CLIENT_OPTIONS(struct confirm_conf, client),
-};
-static const struct option_table table = CLIENT_OPTION_TABLE(struct confirm_conf, rows, 0);
 
 /* The confirmation has succeeded, so a failure here only makes the message less specific. */
 static bool is_obsolete(struct client *client, const Mvccpb__KeyValue *pending)
@@ -79,30 +71,29 @@ static enum status try_confirm(struct client *client, struct slice prefix, bool 
     return st;
 }
 
-enum status confirm_command(int argc, char **argv, struct error *ret_error)
+static enum status run_confirm(struct command_call *call, struct error *ret_error)
 {
-    struct confirm_conf conf = {0};
-    struct client client = {0};
+    const struct confirm_conf *conf = call->conf;
     struct buf prefix = {0};
     bool is_done = false;
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    enum status st = path_to_prefix(conf->words[0] ? conf->words[0] : "/", &prefix, ret_error);
 
-    if (st == ST_OK && conf.help) {
-        printf("usage: raftctl confirm [PATH] [OPTIONS]\nCancel the rollback of publications made with --confirm at or below the key "
-               "prefix PATH (default: /).\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
     if (st == ST_OK)
-        st = path_to_prefix(conf.words[0] ? conf.words[0] : "/", &prefix, ret_error);
-    if (st == ST_OK)
-        warn_if_in_mount(conf.words[0]);
-    if (st == ST_OK)
-        st = client_open(&client, &conf.client, ret_error);
-    client.scope = buf_slice(&prefix);
+        st = client_open(call->client, &conf->client, ret_error);
+    call->client->scope = buf_slice(&prefix);
     while (st == ST_OK && !is_done)
-        st = try_confirm(&client, buf_slice(&prefix), &is_done, ret_error);
-    client_close(&client);
+        st = try_confirm(call->client, buf_slice(&prefix), &is_done, ret_error);
     buf_fini(&prefix);
     return st;
 }
+
+const struct command confirm_command = {
+    .name = "confirm",
+    .arguments = "[PATH]",
+    .summary = "Keep a publication that was made with --confirm.",
+    .details = "It cancels the rollbacks at or below PATH, which is / by default.",
+    .example = "raftctl confirm /app",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct confirm_conf),
+    .run_fn = run_confirm,
+};

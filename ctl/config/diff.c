@@ -7,7 +7,6 @@
 
 #include "ctl/config/commands.h"
 #include "ctl/config/file_list.h"
-#include "ctl/config/mount_warning.h"
 #include "ctl/config/text_diff.h"
 #include "ctl/config/tree_diff.h"
 #include "proto/attributes.h"
@@ -17,15 +16,12 @@
 struct diff_conf {
     struct client_conf client;
     const char *words[3]; /* OLD, NEW, PATH; or one of the first two, and PATH */
-    bool is_brief, help;
+    bool is_brief;
 };
 
 static const struct option_row rows[] = {
     {"brief", OPTION_BOOL, offsetof(struct diff_conf, is_brief), "false", 0, 0, "List only the changed files, without their lines."},
-    {"help", OPTION_BOOL, offsetof(struct diff_conf, help), "false", 0, 0, "Print this help."},
-    CLIENT_OPTIONS(struct diff_conf, client),
 };
-static const struct option_table table = CLIENT_OPTION_TABLE(struct diff_conf, rows, 2);
 
 /* One side of the comparison. */
 struct side {
@@ -181,13 +177,13 @@ static enum status parse_words(const char *const *words, struct comparison *c, s
         st = path_to_key(path, &c->key, ret_error);
     if (st == ST_OK)
         st = path_to_prefix(path, &c->prefix, ret_error);
-    if (st == ST_OK)
-        warn_if_in_mount(path);
     return st;
 }
 
-static enum status diff(const struct diff_conf *conf, struct client *client, struct error *ret_error)
+static enum status run_diff(struct command_call *call, struct error *ret_error)
 {
+    const struct diff_conf *conf = call->conf;
+    struct client *client = call->client;
     struct comparison c = {.is_brief = conf->is_brief, .error = ret_error};
     struct side *const sides[] = {&c.old, &c.new};
     enum status st;
@@ -211,27 +207,14 @@ static enum status diff(const struct diff_conf *conf, struct client *client, str
     return st;
 }
 
-enum status diff_command(int argc, char **argv, struct error *ret_error)
-{
-    struct diff_conf conf = {0};
-    struct client client = {0};
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
-
-    if (st != ST_OK)
-        return st;
-    if (conf.help) {
-        printf("usage: raftctl diff [OLD] NEW PATH [OPTIONS]\nShow how the keys at or below PATH differ. OLD and NEW are revisions or "
-               "local directories.\n\n"
-               "  raftctl diff ./app /app    what publishing ./app would change\n"
-               "  raftctl diff 42 /app       what has changed since revision 42\n"
-               "  raftctl diff 42 57 /app    what changed from revision 42 to revision 57\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
-    if (!conf.words[1])
-        return error_set(ret_error, ST_NOT_UNDERSTOOD,
-                         "diff needs a local directory or a revision, and a key prefix, for example: raftctl diff ./app /app");
-    st = diff(&conf, &client, ret_error);
-    client_close(&client);
-    return st;
-}
+const struct command diff_command = {
+    .name = "diff",
+    .arguments = "[OLD] NEW PATH",
+    .summary = "Compare a local directory or a revision with another revision.",
+    .details = "OLD and NEW are revisions or local directories. If only one is given, the other is the current revision.",
+    .example = "raftctl diff ./app /app",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct diff_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_diff,
+};

@@ -16,7 +16,6 @@
 #include "ctl/client/key_set.h"
 #include "ctl/config/rollback_history.h"
 #include "ctl/config/local_tree.h"
-#include "ctl/config/mount_warning.h"
 #include "fskeys/author.h"
 #include "proto/attributes.h"
 
@@ -24,16 +23,12 @@ struct log_conf {
     struct client_conf client;
     const char *words[1]; /* PATH */
     int64_t limit;
-    bool help;
 };
 
 static const struct option_row rows[] = {
     {"limit", OPTION_NUMBER, offsetof(struct log_conf, limit), "0", 0, INT64_MAX, "Print only the newest N changes; 0 prints all."},
     {"n", OPTION_REFUSED, 0, NULL, 0, 0, "use --limit N to print only the newest N changes"},
-    {"help", OPTION_BOOL, offsetof(struct log_conf, help), "false", 0, 0, "Print this help."},
-    CLIENT_OPTIONS(struct log_conf, client),
 };
-static const struct option_table table = CLIENT_OPTION_TABLE(struct log_conf, rows, 1);
 
 /* ---- collecting events ---- */
 
@@ -226,40 +221,38 @@ static enum status read_entries(struct client *c, struct slice key, struct entri
     return st == ST_OK ? mark_rollbacks(e, c, key, ret_error) : st;
 }
 
-enum status log_command(int argc, char **argv, struct error *ret_error)
+static enum status run_log(struct command_call *call, struct error *ret_error)
 {
-    struct log_conf conf = {0};
-    struct client client = {0};
+    const struct log_conf *conf = call->conf;
     struct entries entries = {0};
     struct buf key = {0};
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    enum status st;
 
-    if (st == ST_OK && conf.help) {
-        printf(
-            "usage: raftctl log PATH [OPTIONS]\nList the changes at or below PATH, newest first: revision, time, author, action and path.\n"
-            "PATH is a key or key prefix such as /app, not a path in a mount.\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
-    if (st == ST_OK && !conf.words[0])
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "log needs a key or key prefix, for example: raftctl log /app");
     arena_init(&entries.arena);
+    st = path_to_key(conf->words[0], &key, ret_error);
     if (st == ST_OK)
-        st = path_to_key(conf.words[0], &key, ret_error);
+        st = client_open(call->client, &conf->client, ret_error);
+    call->client->scope = buf_slice(&key);
     if (st == ST_OK)
-        warn_if_in_mount(conf.words[0]);
+        st = read_entries(call->client, buf_slice(&key), &entries, ret_error);
     if (st == ST_OK)
-        st = client_open(&client, &conf.client, ret_error);
-    client.scope = buf_slice(&key);
-    if (st == ST_OK)
-        st = read_entries(&client, buf_slice(&key), &entries, ret_error);
-    if (st == ST_OK)
-        print_entries(&entries, conf.limit);
+        print_entries(&entries, conf->limit);
     if (st == ST_OK && !entries.count)
-        report_no_match(conf.words[0]);
-    client_close(&client);
+        report_no_match(conf->words[0]);
     free(entries.list);
     arena_fini(&entries.arena);
     buf_fini(&key);
     return st;
 }
+
+const struct command log_command = {
+    .name = "log",
+    .arguments = "PATH",
+    .summary = "List the changes at or below PATH.",
+    .details = "The newest comes first. The columns are revision, time, author, action and path.",
+    .example = "raftctl log /app --limit 20",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct log_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_log,
+};

@@ -10,7 +10,6 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
-#include "ctl/config/mount_warning.h"
 #include "ctl/config/revert.h"
 #include "ctl/config/rollback.h"
 #include "ctl/rollout/wait.h"
@@ -23,7 +22,7 @@ struct publish_conf {
     const char *words[2]; /* DIR, PATH */
     int64_t confirm_ns;   /* 0: no confirmation is needed */
     int64_t wait_timeout_ns;
-    bool is_dry_run, waits, help;
+    bool is_dry_run, waits;
 };
 
 static const struct option_row rows[] = {
@@ -35,10 +34,7 @@ static const struct option_row rows[] = {
      "How long --wait waits for the hosts."},
     {"dry-run", OPTION_BOOL, offsetof(struct publish_conf, is_dry_run), "false", 0, 0,
      "Check and print the changes without committing them."},
-    {"help", OPTION_BOOL, offsetof(struct publish_conf, help), "false", 0, 0, "Print this help."},
-    CLIENT_OPTIONS(struct publish_conf, client),
 };
-static const struct option_table table = CLIENT_OPTION_TABLE(struct publish_conf, rows, 2);
 
 struct publisher {
     const struct publish_conf *conf;
@@ -265,7 +261,6 @@ static enum status publish(const struct publish_conf *conf, struct client *clien
         buf_fini(&p.prefix);
         return st;
     }
-    warn_if_in_mount(conf->words[1]);
     diff_ranges_init(&p.ranges, buf_slice(&p.prefix));
     st = local_tree_read(&p.tree, conf->words[0], buf_slice(&p.prefix), ret_error);
     if (st == ST_OK)
@@ -289,26 +284,22 @@ static enum status publish(const struct publish_conf *conf, struct client *clien
     return st;
 }
 
-enum status publish_command(int argc, char **argv, struct error *ret_error)
+static enum status run_publish(struct command_call *call, struct error *ret_error)
 {
-    struct publish_conf conf = {0};
-    struct client client = {0};
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    const struct publish_conf *conf = call->conf;
 
-    if (st != ST_OK)
-        return st;
-    if (conf.help) {
-        printf("usage: raftctl publish DIR PATH [OPTIONS]\nReplace the keys below the prefix PATH with the files in DIR, in one "
-               "revision.\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
-    if (!conf.words[1])
-        return error_set(ret_error, ST_NOT_UNDERSTOOD,
-                         "publish needs a local directory and a key prefix, for example: raftctl publish ./app /app");
-    if (!conf.waits && options_given(&table, argc, argv, (char *[]){NULL}, "wait-timeout"))
+    if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
-    st = publish(&conf, &client, ret_error);
-    client_close(&client);
-    return st;
+    return publish(conf, call->client, ret_error);
 }
+
+const struct command publish_command = {
+    .name = "publish",
+    .arguments = "DIR PATH",
+    .summary = "Replace the keys below PATH with the files in DIR, in one revision.",
+    .example = "raftctl publish ./app /app --wait",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct publish_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_publish,
+};

@@ -8,7 +8,6 @@
 
 #include "ctl/client/staged_commit.h"
 #include "ctl/config/commands.h"
-#include "ctl/config/mount_warning.h"
 #include "ctl/config/rollback_history.h"
 #include "ctl/config/local_tree.h"
 #include "ctl/config/undo.h"
@@ -16,7 +15,7 @@
 struct revert_conf {
     struct client_conf client;
     const char *words[2]; /* REVISION, PATH */
-    bool is_forced, is_dry_run, help;
+    bool is_forced, is_dry_run;
 };
 
 static const struct option_row rows[] = {
@@ -24,10 +23,7 @@ static const struct option_row rows[] = {
      "Revert even if files have changed again, or if the revision is an automatic rollback."},
     {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry_run), "false", 0, 0,
      "Check and print the changes without committing them."},
-    {"help", OPTION_BOOL, offsetof(struct revert_conf, help), "false", 0, 0, "Print this help."},
-    CLIENT_OPTIONS(struct revert_conf, client),
 };
-static const struct option_table table = CLIENT_OPTION_TABLE(struct revert_conf, rows, 1);
 
 /* Fails with ST_STALE, naming the first such file, if files have changed again since the revision. */
 static enum status check_unchanged(const struct undo *u, struct error *ret_error)
@@ -168,38 +164,37 @@ static enum status parse_revision(const char *text, int64_t *ret_rev, struct err
     return ST_OK;
 }
 
-enum status revert_command(int argc, char **argv, struct error *ret_error)
+static enum status run_revert(struct command_call *call, struct error *ret_error)
 {
-    struct revert_conf conf = {0};
-    struct client client = {0};
+    const struct revert_conf *conf = call->conf;
     struct buf key = {0};
     int64_t rev = 0, newest = 0;
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    enum status st = parse_revision(conf->words[0], &rev, ret_error);
 
-    if (st == ST_OK && conf.help) {
-        printf("usage: raftctl revert REVISION [PATH] [OPTIONS]\nUndo the changes that REVISION made at or below the key PATH (default: "
-               "/), in a new revision.\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
-    if (st == ST_OK && !conf.words[0])
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "revert needs a revision from raftctl log, for example: raftctl revert 42 /app");
     if (st == ST_OK)
-        st = parse_revision(conf.words[0], &rev, ret_error);
+        st = path_to_key(conf->words[1] ? conf->words[1] : "/", &key, ret_error);
     if (st == ST_OK)
-        st = path_to_key(conf.words[1] ? conf.words[1] : "/", &key, ret_error);
+        st = client_open(call->client, &conf->client, ret_error);
+    call->client->scope = buf_slice(&key);
     if (st == ST_OK)
-        warn_if_in_mount(conf.words[1]);
-    if (st == ST_OK)
-        st = client_open(&client, &conf.client, ret_error);
-    client.scope = buf_slice(&key);
-    if (st == ST_OK)
-        st = read_current_revision(&client, buf_slice(&key), &newest, ret_error);
+        st = read_current_revision(call->client, buf_slice(&key), &newest, ret_error);
     if (st == ST_OK && rev > newest)
         st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, rev, newest);
     if (st == ST_OK)
-        st = revert_run(&(struct revert_request){buf_slice(&key), rev, conf.is_forced, conf.is_dry_run}, &client, &newest, ret_error);
-    client_close(&client);
+        st =
+            revert_run(&(struct revert_request){buf_slice(&key), rev, conf->is_forced, conf->is_dry_run}, call->client, &newest, ret_error);
     buf_fini(&key);
     return st;
 }
+
+const struct command revert_command = {
+    .name = "revert",
+    .arguments = "REVISION [PATH]",
+    .summary = "Undo the changes of a revision.",
+    .details = "A new revision undoes the changes at or below PATH, which is / by default.",
+    .example = "raftctl revert 42 /app",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct revert_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_revert,
+};

@@ -11,7 +11,6 @@
 
 #include "common/codec.h"
 #include "common/escape.h"
-#include "common/options.h"
 #include "common/rng.h"
 #include "ctl/data/backup_info.h"
 #include "ctl/data/output_file.h"
@@ -219,29 +218,24 @@ enum status backup_export(const char *backup_path, const char *path, struct erro
 
 /* ---- the command ---- */
 
-#define USAGE "usage: raftctl snapshot export BACKUP FILE"
-
 struct export_conf {
-    const char *words[3]; /* with a slot to detect an extra argument */
-    bool help;
+    const char *words[2];
 };
 
-static const struct option_row help_row = {"help", OPTION_BOOL, offsetof(struct export_conf, help), "false", 0, 0, "Print this help."};
-static const struct option_table table = {
-    .rows = &help_row, .row_count = 1, .words_offset = offsetof(struct export_conf, words), .word_count_max = 3, .word_count_min = 2};
-
-enum status export_command(int argc, char **argv, struct error *ret_error)
+static enum status run_export(struct command_call *call, struct error *ret_error)
 {
-    struct export_conf conf = {0};
+    const struct export_conf *conf = call->conf;
 
-    if (options_parse(&table, &conf, argc, argv, NULL, NULL, ret_error) != ST_OK)
-        return ST_NOT_UNDERSTOOD;
-    if (conf.help) {
-        puts(USAGE "\nConvert a raftd backup to a snapshot that etcdutl snapshot restore accepts, and write it to FILE.\n"
-                   "Keys, history, revisions, leases, users and roles are kept. Authors and commit times are not.");
-        return ST_OK;
-    }
-    if (!conf.words[1] || conf.words[2])
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "too %s arguments; " USAGE, conf.words[2] ? "many" : "few");
-    return backup_export(conf.words[0], conf.words[1], ret_error);
+    return backup_export(conf->words[0], conf->words[1], ret_error);
 }
+
+const struct command export_command = {
+    .name = "snapshot export",
+    .arguments = "BACKUP FILE",
+    .summary = "Convert a backup to an etcd snapshot.",
+    .details = "Keys, history, revisions, leases, users and roles are kept. Authors and commit times are not.",
+    .example = "raftctl snapshot export backup.db etcd.db",
+    .kind = COMMAND_LOCAL,
+    COMMAND_CONF(struct export_conf),
+    .run_fn = run_export,
+};

@@ -3,12 +3,11 @@
 #ifndef CTL_DATA_EXPORT_H
 #define CTL_DATA_EXPORT_H
 
-#include "common/error.h"
+#include "ctl/cli/command.h"
 
 /* Holds the leases, the users, and the location of each record that a delta builds on in memory. */
 enum status backup_export(const char *backup_path, const char *path, struct error *ret_error) MUST_CHECK;
 
-/* raftctl snapshot export BACKUP FILE */
-enum status export_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command export_command;
 
 #endif

@@ -22,14 +22,7 @@
 struct save_conf {
     struct client_conf client;
     const char *words[1];
-    bool help;
 };
-
-static const struct option_row rows[] = {
-    CLIENT_OPTIONS(struct save_conf, client),
-    {"help", OPTION_BOOL, offsetof(struct save_conf, help), "false", 0, 0, "Print this help."},
-};
-static const struct option_table table = CLIENT_OPTION_TABLE(struct save_conf, rows, 1);
 
 struct download {
     struct output_file file;
@@ -168,27 +161,25 @@ enum status backup_save(struct client *client, const char *path, bool is_quiet, 
     return st;
 }
 
-enum status save_command(int argc, char **argv, struct error *ret_error)
+static enum status run_save(struct command_call *call, struct error *ret_error)
 {
-    struct save_conf conf = {0};
-    struct client client = {0};
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    const struct save_conf *conf = call->conf;
+    enum status st = output_file_validate(conf->words[0], ret_error);
 
-    if (st != ST_OK)
-        return st;
-    if (conf.help) {
-        printf("usage: raftctl snapshot save FILE [OPTIONS]\n"
-               "Save a backup of the cluster's keys, history, leases, users and roles from the first endpoint that responds.\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
-    if (!conf.words[0])
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "missing argument FILE; usage: raftctl snapshot save FILE");
-    st = output_file_validate(conf.words[0], ret_error);
     if (st == ST_OK)
-        st = client_open(&client, &conf.client, ret_error);
+        st = client_open(call->client, &conf->client, ret_error);
     if (st == ST_OK)
-        st = backup_save(&client, conf.words[0], false, ret_error);
-    client_close(&client);
+        st = backup_save(call->client, conf->words[0], false, ret_error);
     return st;
 }
+
+const struct command save_command = {
+    .name = "snapshot save",
+    .arguments = "FILE",
+    .summary = "Save a backup of a running cluster.",
+    .details = "It has the keys, history, leases, users and roles of the first endpoint that responds.",
+    .example = "raftctl snapshot save backup.db",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct save_conf),
+    .run_fn = run_save,
+};

@@ -3,12 +3,11 @@
 #ifndef CTL_DATA_SAVE_H
 #define CTL_DATA_SAVE_H
 
-#include "ctl/client/client.h"
+#include "ctl/cli/command.h"
 
 /* Saves a backup as `path`, and reports that on standard output unless is_quiet. */
 enum status backup_save(struct client *client, const char *path, bool is_quiet, struct error *ret_error) MUST_CHECK;
 
-/* raftctl snapshot save FILE [OPTIONS] */
-enum status save_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command save_command;
 
 #endif

@@ -10,26 +10,14 @@ struct setup_arguments {
     const char *words[2];
     const char *from, *prefix;
     int64_t timeout_ns, days;
-    bool help, is_mount_only, is_replica, is_read_write;
+    bool is_mount_only, is_replica, is_read_write;
 };
 
 #define SETUP_FIELD(name) offsetof(struct setup_arguments, name)
 /* clang-format off */
-#define SETUP_HELP_ROW {"help", OPTION_BOOL, SETUP_FIELD(help), "false", 0, 0, "Print this help."}
 #define SETUP_TIMEOUT_ROW {"timeout", OPTION_DURATION, SETUP_FIELD(timeout_ns), "1m", 1000000, INT64_MAX / 4, \
                            "Give up when a step makes no progress for this long."}
 #define SETUP_DAYS_ROW {"days", OPTION_NUMBER, SETUP_FIELD(days), "365", 1, 3650, "Validity of the certificates, in days."}
 /* clang-format on */
-
-struct setup_syntax {
-    const char *usage, *description;
-    const struct option_row *rows;
-    size_t row_count;
-    unsigned word_count_min, word_count_max;
-};
-
-/* Parses the arguments, and checks that the user is root. With --help it prints the help instead; the caller must then return. */
-enum status setup_parse(const struct setup_syntax *syntax, int argc, char **argv, struct setup_arguments *a,
-                        struct error *ret_error) MUST_CHECK;
 
 #endif

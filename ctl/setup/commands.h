@@ -6,20 +6,13 @@
 #ifndef CTL_SETUP_COMMANDS_H
 #define CTL_SETUP_COMMANDS_H
 
-#include "common/error.h"
+#include "ctl/cli/command.h"
 
-#define INIT_ARGUMENTS "[NAME [ADDRESS]] [--from PATH]"
-#define INVITE_ARGUMENTS "NAME (ADDRESS [--replica] | --mount-only) [--prefix PATH] [--read-write]"
-#define JOIN_ARGUMENTS "[FILE]"
-#define REPLACE_ARGUMENTS "NAME [ADDRESS]"
-#define RENEW_ARGUMENTS "[--days N]"
-#define CERTIFICATE_ARGUMENTS "USER DIR [--days N]"
-
-enum status init_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status invite_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status join_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status member_replace_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status renew_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status certificate_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command init_command;
+extern const struct command invite_command;
+extern const struct command join_command;
+extern const struct command member_replace_command;
+extern const struct command renew_command;
+extern const struct command certificate_command;
 
 #endif

@@ -18,15 +18,7 @@ static const struct option_row rows[] = {
     {"from", OPTION_TEXT, SETUP_FIELD(from), "", 0, 0,
      "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot."},
     SETUP_TIMEOUT_ROW,
-    SETUP_HELP_ROW,
 };
-static const struct setup_syntax syntax = {
-    .usage = "init " INIT_ARGUMENTS,
-    .description = "Create a cluster with TLS and users on this machine, and mount it on /mnt/raftfs. Repeat it after a failure.\n"
-                   "NAME is the short host name by default. ADDRESS is needed if the machine has several.",
-    .rows = rows,
-    .row_count = sizeof rows / sizeof *rows,
-    .word_count_max = 2};
 
 struct init {
     struct setup_arguments arguments;
@@ -150,13 +142,11 @@ static enum status init(struct init *i, struct error *ret_error)
     return st;
 }
 
-enum status init_command(int argc, char **argv, struct error *ret_error)
+static enum status run_init(struct command_call *call, struct error *ret_error)
 {
-    struct init i = {0};
-    enum status st = setup_parse(&syntax, argc, argv, &i.arguments, ret_error);
+    struct init i = {.arguments = *(const struct setup_arguments *)call->conf};
+    enum status st;
 
-    if (st != ST_OK || i.arguments.help)
-        return st;
     if (*i.arguments.from) {
         i.source = realpath(i.arguments.from, NULL);
         if (!i.source)
@@ -167,3 +157,16 @@ enum status init_command(int argc, char **argv, struct error *ret_error)
     free(i.source);
     return st;
 }
+
+const struct command init_command = {
+    .name = "init",
+    .arguments = "[NAME] [ADDRESS]",
+    .summary = "Create a cluster on this machine, and mount it.",
+    .details = "The cluster has TLS and users, and the mount is /mnt/raftfs. Repeat the command after a failure.\n"
+               "NAME is the short host name by default. ADDRESS is needed if the machine has several.",
+    .example = "raftctl init a 10.0.0.1",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    COMMAND_ROWS(rows),
+    .run_fn = run_init,
+};

@@ -21,25 +21,9 @@ static const struct option_row invite_rows[] = {
     {"read-write", OPTION_BOOL, SETUP_FIELD(is_read_write), "false", 0, 0, "Allow that machine to write. Voters always may."},
     SETUP_DAYS_ROW,
     SETUP_TIMEOUT_ROW,
-    SETUP_HELP_ROW,
 };
-static const struct setup_syntax invite_syntax = {
-    .usage = "invite " INVITE_ARGUMENTS,
-    .description = "Print an invitation for raftctl join on the machine NAME. It contains private keys: pass it through ssh.",
-    .rows = invite_rows,
-    .row_count = sizeof invite_rows / sizeof *invite_rows,
-    .word_count_min = 1,
-    .word_count_max = 2};
 
-static const struct option_row replace_rows[] = {SETUP_TIMEOUT_ROW, SETUP_HELP_ROW};
-static const struct setup_syntax replace_syntax = {
-    .usage = "member replace " REPLACE_ARGUMENTS,
-    .description = "Remove the voting member NAME, which must not be running, and print an invitation for its successor.\n"
-                   "ADDRESS is the old member's by default.",
-    .rows = replace_rows,
-    .row_count = sizeof replace_rows / sizeof *replace_rows,
-    .word_count_min = 1,
-    .word_count_max = 2};
+static const struct option_row replace_rows[] = {SETUP_TIMEOUT_ROW};
 
 struct invite {
     struct setup_arguments arguments;
@@ -168,7 +152,8 @@ static enum status check_arguments(struct invite *v, struct error *ret_error)
     if (a->is_mount_only && a->is_replica)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mount-only and --replica exclude each other; remove one");
     if (!a->is_mount_only && !a->words[1])
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "a member needs an ADDRESS: raftctl %s", invite_syntax.usage);
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "a member needs an ADDRESS: raftctl invite NAME (ADDRESS [--replica] | --mount-only)");
     if (is_voter(v) && (buf_len(&v->prefix) > 1 || a->days != AUTHORITY_DAYS))
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "a voting member has all rights and issues its own certificates; remove --prefix and --days, or add --mount-only");
@@ -179,14 +164,11 @@ static enum status check_arguments(struct invite *v, struct error *ret_error)
     return host_parse(a->words[0], a->is_mount_only ? NULL : a->words[1], &v->host, ret_error);
 }
 
-enum status invite_command(int argc, char **argv, struct error *ret_error)
+static enum status run_invite(struct command_call *call, struct error *ret_error)
 {
-    struct invite v = {0};
-    enum status st = setup_parse(&invite_syntax, argc, argv, &v.arguments, ret_error);
+    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf};
+    enum status st = check_arguments(&v, ret_error);
 
-    if (st != ST_OK || v.arguments.help)
-        return st;
-    st = check_arguments(&v, ret_error);
     if (st == ST_OK)
         st = invite_open(&v, ret_error);
     if (st == ST_OK)
@@ -278,13 +260,11 @@ static enum status remove_predecessor(struct client *c, void *arg, struct error 
     return st;
 }
 
-enum status member_replace_command(int argc, char **argv, struct error *ret_error)
+static enum status run_member_replace(struct command_call *call, struct error *ret_error)
 {
-    struct invite v = {.role = RAFTFS__INVITATION__ROLE__VOTER};
-    enum status st = setup_parse(&replace_syntax, argc, argv, &v.arguments, ret_error);
+    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf, .role = RAFTFS__INVITATION__ROLE__VOTER};
+    enum status st;
 
-    if (st != ST_OK || v.arguments.help)
-        return st;
     buf_append_text(&v.prefix, "/");
     st = host_parse(v.arguments.words[0], v.arguments.words[1], &v.host, ret_error);
     if (st == ST_OK)
@@ -296,3 +276,27 @@ enum status member_replace_command(int argc, char **argv, struct error *ret_erro
     invite_close(&v);
     return st;
 }
+
+const struct command invite_command = {
+    .name = "invite",
+    .arguments = "NAME [ADDRESS]",
+    .summary = "Print an invitation for another machine.",
+    .details = "ADDRESS is required without --mount-only. The invitation contains private keys: pass it through ssh.",
+    .example = "raftctl invite b 10.0.0.2 | ssh b raftctl join",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    COMMAND_ROWS(invite_rows),
+    .run_fn = run_invite,
+};
+
+const struct command member_replace_command = {
+    .name = "member replace",
+    .arguments = "NAME [ADDRESS]",
+    .summary = "Remove a lost member, and invite its successor.",
+    .details = "The voting member NAME must not be running. ADDRESS is the old member's by default.",
+    .example = "raftctl member replace c 10.0.0.4 | ssh 10.0.0.4 raftctl join",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    COMMAND_ROWS(replace_rows),
+    .run_fn = run_member_replace,
+};

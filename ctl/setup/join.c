@@ -24,13 +24,7 @@
 #define PATH_MEMBER_PROMOTE "/etcdserverpb.Cluster/MemberPromote"
 #define READ_BYTES 16384
 
-static const struct option_row rows[] = {SETUP_TIMEOUT_ROW, SETUP_HELP_ROW};
-static const struct setup_syntax syntax = {
-    .usage = "join " JOIN_ARGUMENTS,
-    .description = "Set up this machine from the output of raftctl invite, in FILE or on standard input. Repeat it after a failure.",
-    .rows = rows,
-    .row_count = sizeof rows / sizeof *rows,
-    .word_count_max = 1};
+static const struct option_row rows[] = {SETUP_TIMEOUT_ROW};
 
 struct join {
     const Raftfs__Invitation *invitation;
@@ -274,26 +268,24 @@ static enum status join(struct join *j, struct error *ret_error)
     return j->is_member ? join_as_member(j, &cluster, ret_error) : join_to_mount(j, &cluster, ret_error);
 }
 
-enum status join_command(int argc, char **argv, struct error *ret_error)
+static enum status run_join(struct command_call *call, struct error *ret_error)
 {
-    struct setup_arguments a = {0};
+    const struct setup_arguments *a = call->conf;
     Raftfs__Invitation *invitation = NULL;
     struct join j = {0};
     struct buf text = {0};
     struct arena arena;
-    enum status st = setup_parse(&syntax, argc, argv, &a, ret_error);
+    enum status st;
 
-    if (st != ST_OK || a.help)
-        return st;
     arena_init(&arena);
-    st = read_text(a.words[0], &text, ret_error);
+    st = read_text(a->words[0], &text, ret_error);
     if (st == ST_OK)
         st = invitation_decode(buf_slice(&text), &arena, &invitation, &j.host, ret_error);
     if (st == ST_OK) {
         j.invitation = invitation;
         j.is_voter = invitation->role == RAFTFS__INVITATION__ROLE__VOTER;
         j.is_member = invitation->role != RAFTFS__INVITATION__ROLE__MOUNT_ONLY;
-        j.timeout_ns = a.timeout_ns;
+        j.timeout_ns = a->timeout_ns;
         st = join(&j, ret_error);
     }
     buf_fini(&j.endpoints);
@@ -301,3 +293,15 @@ enum status join_command(int argc, char **argv, struct error *ret_error)
     arena_fini(&arena);
     return st;
 }
+
+const struct command join_command = {
+    .name = "join",
+    .arguments = "[FILE]",
+    .summary = "Set up this machine from an invitation.",
+    .details = "FILE or standard input is the output of raftctl invite. Repeat the command after a failure.",
+    .example = "raftctl join invitation.txt",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    COMMAND_ROWS(rows),
+    .run_fn = run_join,
+};

@@ -11,30 +11,15 @@
 #include "ctl/setup/machine.h"
 #include "ctl/setup/member_config.h"
 
-static const struct option_row rows[] = {SETUP_DAYS_ROW, SETUP_HELP_ROW};
-static const struct setup_syntax renew_syntax = {
-    .usage = "renew " RENEW_ARGUMENTS,
-    .description = "Renew the certificates of the voting member on this machine. It needs no other machine, and no restart.",
-    .rows = rows,
-    .row_count = sizeof rows / sizeof *rows};
-static const struct setup_syntax certificate_syntax = {
-    .usage = "certificate " CERTIFICATE_ARGUMENTS,
-    .description = "Issue a client certificate for the store user USER, and write ca.pem, USER.pem and USER.key to DIR.",
-    .rows = rows,
-    .row_count = sizeof rows / sizeof *rows,
-    .word_count_min = 2,
-    .word_count_max = 2};
+static const struct option_row rows[] = {SETUP_DAYS_ROW};
 
-enum status renew_command(int argc, char **argv, struct error *ret_error)
+static enum status run_renew(struct command_call *call, struct error *ret_error)
 {
-    struct setup_arguments a = {0};
+    const struct setup_arguments *a = call->conf;
     struct local_member local = {0};
     struct key_pair ca = {0};
-    enum status st = setup_parse(&renew_syntax, argc, argv, &a, ret_error);
+    enum status st = authority_load(&ca, ret_error);
 
-    if (st != ST_OK || a.help)
-        return st;
-    st = authority_load(&ca, ret_error);
     if (st == ST_NOT_FOUND && access(CLIENT_DEFAULTS_FILE, F_OK) == 0)
         error_set(ret_error, st,
                   "only a voting member has the CA's key; to renew this machine's certificates, repeat its raftctl invite on a voting "
@@ -46,9 +31,9 @@ enum status renew_command(int argc, char **argv, struct error *ret_error)
     if (st == ST_OK && !local.is_configured)
         st = error_set(ret_error, ST_NOT_FOUND, MACHINE_CLUSTER_ENV " is missing; finish raftctl init or raftctl join first");
     if (st == ST_OK)
-        st = authority_certify_voter(&ca, &local.host, (int)a.days, ret_error);
+        st = authority_certify_voter(&ca, &local.host, (int)a->days, ret_error);
     if (st == ST_OK)
-        printf("renewed the certificates of %s for %" PRId64 " days; new connections use them\n", local.host.name, a.days);
+        printf("renewed the certificates of %s for %" PRId64 " days; new connections use them\n", local.host.name, a->days);
     key_pair_fini(&ca);
     return st;
 }
@@ -92,16 +77,14 @@ static enum status read_existing(const char *dir, const char *user, const struct
     return st;
 }
 
-enum status certificate_command(int argc, char **argv, struct error *ret_error)
+static enum status run_certificate(struct command_call *call, struct error *ret_error)
 {
-    struct setup_arguments a = {0};
+    const struct setup_arguments *a = call->conf;
     struct key_pair ca = {0}, pair = {0};
-    enum status st = setup_parse(&certificate_syntax, argc, argv, &a, ret_error);
-    const char *user = a.words[0], *dir = a.words[1];
+    enum status st;
+    const char *user = a->words[0], *dir = a->words[1];
     bool has_key;
 
-    if (st != ST_OK || a.help)
-        return st;
     if (strchr(user, '/') || strcmp(user, "ca") == 0 || strcmp(user, "member") == 0 || strcmp(user, AUTHORITY_MEMBER_NAME) == 0)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\": USER must not contain '/', or be ca, member or " AUTHORITY_MEMBER_NAME,
                          user);
@@ -112,7 +95,7 @@ enum status certificate_command(int argc, char **argv, struct error *ret_error)
         st = read_existing(dir, user, &ca, &pair.key, ret_error);
     has_key = buf_len(&pair.key) > 0;
     if (st == ST_OK)
-        st = authority_issue(&ca, user, NULL, (int)a.days, &pair, ret_error);
+        st = authority_issue(&ca, user, NULL, (int)a->days, &pair, ret_error);
     if (st == ST_OK)
         st = write_file(dir, "ca", "pem", &ca.certificate, MACHINE_PUBLIC, ret_error);
     if (st == ST_OK && !has_key)
@@ -123,3 +106,26 @@ enum status certificate_command(int argc, char **argv, struct error *ret_error)
     key_pair_fini(&pair);
     return st;
 }
+
+const struct command renew_command = {
+    .name = "renew",
+    .summary = "Renew the certificates of this member.",
+    .details = "It needs no other machine, and no restart.",
+    .example = "raftctl renew --days 90",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    COMMAND_ROWS(rows),
+    .run_fn = run_renew,
+};
+
+const struct command certificate_command = {
+    .name = "certificate",
+    .arguments = "USER DIR",
+    .summary = "Issue a client certificate.",
+    .details = "It writes ca.pem, USER.pem and USER.key to DIR.",
+    .example = "raftctl certificate deploy ./deploy-tls",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    COMMAND_ROWS(rows),
+    .run_fn = run_certificate,
+};

@@ -18,7 +18,7 @@ enum { EXIT_WARNING = 1, EXIT_CRITICAL = 2, EXIT_UNKNOWN = 3 };
 struct status_conf {
     struct client_conf client;
     int64_t interval_ns;
-    bool is_json, watches, shows_all, help;
+    bool is_json, watches, shows_all;
 };
 
 static const struct option_row rows[] = {
@@ -27,10 +27,7 @@ static const struct option_row rows[] = {
     {"watch", OPTION_BOOL, offsetof(struct status_conf, watches), "false", 0, 0, "Repeat the report until interrupted."},
     {"interval", OPTION_DURATION, offsetof(struct status_conf, interval_ns), "2s", INTERVAL_NS_MIN, CLIENT_NS_MAX,
      "Pause between the reports of --watch."},
-    {"help", OPTION_BOOL, offsetof(struct status_conf, help), "false", 0, 0, "Print this help."},
-    CLIENT_OPTIONS(struct status_conf, client),
 };
-static const struct option_table table = {.rows = rows, .row_count = sizeof rows / sizeof *rows, .env_prefix = CLIENT_ENVIRONMENT};
 
 static void format_json(const Raftfs__ClusterReport *r, struct arena *a, struct buf *out)
 {
@@ -84,26 +81,26 @@ static enum status report_once(const struct status_conf *conf, struct report_sou
     return st;
 }
 
-enum status status_command(int argc, char **argv, struct error *ret_error)
+static enum status run_status(struct command_call *call, struct error *ret_error)
 {
-    struct status_conf conf = {0};
+    const struct status_conf *conf = call->conf;
     struct report_source source = {0};
-    int exit_status = EXIT_SUCCESS;
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
-    if (conf.help) {
-        printf("usage: raftctl status [OPTIONS]\nShow whether the cluster is healthy, and if not, why. Exit status: 0 ok, 1 warning, "
-               "2 critical, 3 unknown.\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
-    source.conf = conf.client;
-    while ((st = report_once(&conf, &source, &exit_status, ret_error)) == ST_OK && conf.watches)
-        nanosleep(&(struct timespec){.tv_sec = conf.interval_ns / NS_PER_S, .tv_nsec = conf.interval_ns % NS_PER_S}, NULL);
+    source.conf = conf->client;
+    while ((st = report_once(conf, &source, &call->exit_status, ret_error)) == ST_OK && conf->watches)
+        nanosleep(&(struct timespec){.tv_sec = conf->interval_ns / NS_PER_S, .tv_nsec = conf->interval_ns % NS_PER_S}, NULL);
     report_source_close(&source);
-    if (st == ST_OK && exit_status != EXIT_SUCCESS)
-        exit(exit_status);
     return st;
 }
+
+const struct command status_command = {
+    .name = "status",
+    .summary = "Show whether the cluster is healthy, and if not, why.",
+    .details = "Exit status: 0 ok, 1 warning, 2 critical, 3 unknown.",
+    .example = "raftctl status --watch",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    .conf_size = sizeof(struct status_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_status,
+};

@@ -3,9 +3,9 @@
 #ifndef CTL_SYNC_COMMANDS_H
 #define CTL_SYNC_COMMANDS_H
 
-#include "common/error.h"
+#include "ctl/cli/command.h"
 
-enum status sync_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
-enum status rollout_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command sync_command;
+extern const struct command rollout_command;
 
 #endif

@@ -8,7 +8,6 @@
 #include "common/escape.h"
 #include "ctl/client/table.h"
 #include "ctl/config/local_tree.h"
-#include "ctl/config/mount_warning.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/rollout/wait.h"
 
@@ -17,7 +16,7 @@ struct rollout_conf {
     const char *words[1]; /* PATH */
     const char *forget;
     int64_t wait_timeout_ns;
-    bool waits, forgets_missing, is_json, help;
+    bool waits, forgets_missing, is_json;
 };
 
 static const struct option_row rows[] = {
@@ -28,10 +27,7 @@ static const struct option_row rows[] = {
     {"forget", OPTION_TEXT, offsetof(struct rollout_conf, forget), "", 0, 0, "HOST\tRemove a retired host from the list."},
     {"forget-missing", OPTION_BOOL, offsetof(struct rollout_conf, forgets_missing), "false", 0, 0,
      "Remove all hosts that are no longer running from the list."},
-    {"help", OPTION_BOOL, offsetof(struct rollout_conf, help), "false", 0, 0, "Print this help."},
-    CLIENT_OPTIONS(struct rollout_conf, client),
 };
-static const struct option_table table = CLIENT_OPTION_TABLE(struct rollout_conf, rows, 1);
 
 static const struct table_column columns[] = {
     {"HOST", "host", false},         {"STATE", "state", false}, {NULL, "alive", false},    {"REVISION", "revision", true},
@@ -118,34 +114,33 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
     return st;
 }
 
-enum status rollout_command(int argc, char **argv, struct error *ret_error)
+static enum status run_rollout(struct command_call *call, struct error *ret_error)
 {
-    struct rollout_conf conf = {0};
-    struct client client = {0};
+    const struct rollout_conf *conf = call->conf;
     struct buf prefix = {0};
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
-    if (conf.help) {
-        printf("usage: raftctl rollout PATH [OPTIONS]\nList the hosts that sync PATH, and the revisions that they run.\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
-    if (!conf.words[0])
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "rollout needs a key prefix, for example: raftctl rollout /app");
-    if (conf.is_json + conf.waits + (*conf.forget || conf.forgets_missing) > 1)
+    if (conf->is_json + conf->waits + (*conf->forget || conf->forgets_missing) > 1)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--json, --wait and --forget exclude each other; give one of them");
-    if (!conf.waits && options_given(&table, argc, argv, (char *[]){NULL}, "wait-timeout"))
+    if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
-    warn_if_in_mount(conf.words[0]);
-    st = path_to_prefix(conf.words[0], &prefix, ret_error);
+    st = path_to_prefix(conf->words[0], &prefix, ret_error);
     if (st == ST_OK)
-        st = client_open(&client, &conf.client, ret_error);
-    client.scope = buf_slice(&prefix);
+        st = client_open(call->client, &conf->client, ret_error);
+    call->client->scope = buf_slice(&prefix);
     if (st == ST_OK)
-        st = run(&conf, &client, ret_error);
-    client_close(&client);
+        st = run(conf, call->client, ret_error);
     buf_fini(&prefix);
     return st;
 }
+
+const struct command rollout_command = {
+    .name = "rollout",
+    .arguments = "PATH",
+    .summary = "List the hosts that sync PATH, and the revisions that they run.",
+    .example = "raftctl rollout /app",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct rollout_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_rollout,
+};

@@ -10,7 +10,6 @@
 
 #include "common/log.h"
 #include "ctl/config/local_tree.h"
-#include "ctl/config/mount_warning.h"
 #include "ctl/sync/follow.h"
 
 #define DAY_NS (86400 * NS_PER_S)
@@ -21,7 +20,7 @@ struct sync_conf {
     const char *words[2]; /* PATH, DIR */
     const char *check, *reload, *name;
     int64_t settle_ns, exec_timeout_ns, ttl_ns;
-    bool is_once, is_forced, reports, is_ephemeral, help;
+    bool is_once, is_forced, reports, is_ephemeral;
 };
 
 static const struct option_row rows[] = {
@@ -36,7 +35,6 @@ static const struct option_row rows[] = {
     {"once", OPTION_BOOL, offsetof(struct sync_conf, is_once), "false", 0, 0, "Sync the current revision and exit, without a report."},
     {"force", OPTION_BOOL, offsetof(struct sync_conf, is_forced), "false", 0, 0,
      "Replace DIR even if it has files that sync did not create."},
-    {"help", OPTION_BOOL, offsetof(struct sync_conf, help), "false", 0, 0, "Print this help."},
     {"", OPTION_HEADING, 0, NULL, 0, 0, "Reports"},
     {"report", OPTION_BOOL, offsetof(struct sync_conf, reports), "true", 0, 0, "Report to raftctl rollout and raftctl publish --wait."},
     {"name", OPTION_TEXT, offsetof(struct sync_conf, name), "", 0, 0, "NAME\tName in the reports, instead of the host name."},
@@ -44,9 +42,7 @@ static const struct option_row rows[] = {
      "Time without contact after which this host counts as missing."},
     {"ephemeral", OPTION_BOOL, offsetof(struct sync_conf, is_ephemeral), "false", 0, 0,
      "Drop this host from the list when it disappears, instead of showing it as missing."},
-    CLIENT_OPTIONS(struct sync_conf, client),
 };
-static const struct option_table table = CLIENT_OPTION_TABLE(struct sync_conf, rows, 2);
 
 static volatile sig_atomic_t exit_status_at_signal;
 
@@ -116,32 +112,35 @@ static enum status sync_prefix(const struct sync_conf *conf, struct slice prefix
     return st;
 }
 
-enum status sync_command(int argc, char **argv, struct error *ret_error)
+static enum status run_sync(struct command_call *call, struct error *ret_error)
 {
-    struct sync_conf conf = {0};
+    struct sync_conf *conf = call->conf;
     char host_name[HOST_NAME_MAX + 1] = "";
     struct buf prefix = {0};
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
-    if (conf.help) {
-        printf("usage: raftctl sync PATH DIR [OPTIONS]\nKeep the local directory DIR equal to the keys below the prefix PATH.\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
-    if (!conf.words[1] || !*conf.words[0] || !*conf.words[1]) /* the unit passes an unset variable as an empty word */
+    if (!*conf->words[0] || !*conf->words[1]) /* the unit passes an unset variable as an empty word */
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "sync needs a key prefix and a local directory, for example: raftctl sync /app /etc/app");
-    if (!*conf.name && gethostname(host_name, sizeof host_name - 1) == 0)
-        conf.name = host_name;
-    if (!*conf.name || strchr(conf.name, '/') || strlen(conf.name) > NAME_LEN_MAX)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", conf.name,
+    if (!*conf->name && gethostname(host_name, sizeof host_name - 1) == 0)
+        conf->name = host_name;
+    if (!*conf->name || strchr(conf->name, '/') || strlen(conf->name) > NAME_LEN_MAX)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", conf->name,
                          NAME_LEN_MAX);
-    warn_if_in_mount(conf.words[0]);
-    st = path_to_prefix(conf.words[0], &prefix, ret_error);
+    st = path_to_prefix(conf->words[0], &prefix, ret_error);
     if (st == ST_OK)
-        st = sync_prefix(&conf, buf_slice(&prefix), ret_error);
+        st = sync_prefix(conf, buf_slice(&prefix), ret_error);
     buf_fini(&prefix);
     return st;
 }
+
+const struct command sync_command = {
+    .name = "sync",
+    .arguments = "PATH DIR",
+    .summary = "Keep the local directory DIR equal to PATH, and reload a service.",
+    .example = "raftctl sync /app /etc/app --reload 'systemctl reload app'",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct sync_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_sync,
+};

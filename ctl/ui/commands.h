@@ -3,9 +3,9 @@
 #ifndef CTL_UI_COMMANDS_H
 #define CTL_UI_COMMANDS_H
 
-#include "common/error.h"
+#include "ctl/cli/command.h"
 
 /* Runs until SIGINT or SIGTERM. */
-enum status ui_command(int argc, char **argv, struct error *ret_error) MUST_CHECK;
+extern const struct command ui_command;
 
 #endif

@@ -20,15 +20,11 @@
 struct ui_conf {
     struct client_conf client;
     int64_t port;
-    bool help;
 };
 
 static const struct option_row rows[] = {
     {"port", OPTION_NUMBER, offsetof(struct ui_conf, port), "0", 0, UINT16_MAX, "Port to listen on, at 127.0.0.1. 0 selects a free one."},
-    {"help", OPTION_BOOL, offsetof(struct ui_conf, help), "false", 0, 0, "Print this help."},
-    CLIENT_OPTIONS(struct ui_conf, client),
 };
-static const struct option_table table = {.rows = rows, .row_count = sizeof rows / sizeof *rows, .env_prefix = CLIENT_ENVIRONMENT};
 
 struct ui {
     struct relay relay; /* must be first: the server passes one pointer to the relay's methods and to on_request */
@@ -103,9 +99,10 @@ static void run(struct ui *ui, struct loop *loop, uint16_t port)
                        *terminate = loop_signal_new(loop, SIGTERM, on_signal, ui);
 
     printf("http://127.0.0.1:%u%s/\n", port, buf_text(&ui->base));
-    fflush(stdout);
-    fputs("raftctl: open this URL in a browser, and keep it secret: it gives read access with your rights. Press Ctrl-C to stop.\n",
-          stderr);
+    ui->is_stopped = fflush(stdout) != 0; /* the page is useless without its URL; main reports the error */
+    if (!ui->is_stopped)
+        fputs("raftctl: open this URL in a browser, and keep it secret: it gives read access with your rights. Press Ctrl-C to stop.\n",
+              stderr);
     while (!ui->is_stopped) {
         loop_run_once(loop, -1);
         relay_renew_token(&ui->relay);
@@ -153,24 +150,22 @@ static enum status check_access(struct client *client, struct error *ret_error)
     return st;
 }
 
-enum status ui_command(int argc, char **argv, struct error *ret_error)
+static enum status run_ui(struct command_call *call, struct error *ret_error)
 {
-    struct ui_conf conf = {0};
-    struct client client = {0};
-    enum status st = client_parse(&table, &conf, argc, argv, ret_error);
+    const struct ui_conf *conf = call->conf;
+    enum status st = check_access(call->client, ret_error);
 
-    if (st == ST_OK && conf.help) {
-        printf("usage: raftctl ui [OPTIONS]\nServe the read-only web page on this machine, with raftctl's credentials, and print its "
-               "URL.\n\n");
-        options_print_help(&table);
-        return ST_OK;
-    }
     if (st == ST_OK)
-        st = client_open(&client, &conf.client, ret_error);
-    if (st == ST_OK)
-        st = check_access(&client, ret_error);
-    if (st == ST_OK)
-        st = serve(&client, (uint16_t)conf.port, ret_error);
-    client_close(&client);
+        st = serve(call->client, (uint16_t)conf->port, ret_error);
     return st;
 }
+
+const struct command ui_command = {
+    .name = "ui",
+    .summary = "Serve the web page on this machine, with raftctl's credentials.",
+    .details = "It prints the URL of the page, which is read-only.",
+    .example = "raftctl ui --port 8080",
+    .conf_size = sizeof(struct ui_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_ui,
+};

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftd and raftctl parse command lines as etcd and etcdctl do, and as their manual pages show them."""
 
+import os
 import pathlib
 import re
+import shlex
 import subprocess
 
 import kv
@@ -13,6 +15,7 @@ import servers
 from test_publish import fill, let_in
 
 MANUAL = pathlib.Path(__file__).resolve().parents[2] / "doc" / "raftd.8"
+PATIENCE = 2 * servers.PATIENCE_SECONDS
 TIMEOUT = f"--command-timeout={servers.PATIENCE_SECONDS}s"
 
 
@@ -94,6 +97,37 @@ def test_help_and_version():
     assert "use raftctl invite" in run("member", "add", "b", status=2).stderr
     for option in ("--write-out", "-w"):
         assert "one output format" in run(option, "json", "log", "/app", status=2).stderr
+
+
+def test_each_command_shows_its_own_options_and_an_example():
+    commands = re.findall(r"^  (\S+(?: \S+)?)  ", run("help").stdout, re.MULTILINE)
+    assert len(commands) >= 38 and "\n  --endpoints URLS\n" in run("help", "connection").stdout
+    for command in commands:
+        text = run("help", *command.split()).stdout
+        assert text.startswith(f"usage: raftctl {command} ") and "--cacert" not in text
+        example = shlex.split(re.search(r"\nExample:\n  raftctl ([^|\n]*)", text)[1])
+        assert " ".join(example).startswith(command) and run(*example, "--help").stdout == text
+    assert "raftctl help connection" in run("help", "log").stdout and "connection" not in run("help", "check").stdout
+
+
+def test_extra_arguments_are_not_quoted():
+    message = run("user", "passwd", "bob", "secret", "secret", status=2).stderr
+    assert "too many arguments" in message and "secret" not in message
+
+
+@pytest.mark.parametrize("line", ["log /app", "diff . /app", "rollout /app --json", "publish . /app --dry-run", "ls", "ui", "log --help"])
+def test_a_command_fails_if_it_cannot_write_its_output(node, tmp_path, line):
+    with open("/dev/full", "w") as full:
+        command = raftctl.command(node, *line.split())
+        done = subprocess.run(command, cwd=tmp_path, stdout=full, stderr=subprocess.PIPE, text=True, timeout=PATIENCE, check=False)
+    assert done.returncode == 1 and "cannot write to standard output" in done.stderr
+
+
+def test_a_reader_may_stop_early(node):
+    reader, writer = os.pipe()
+    os.close(reader)
+    with open(writer, "w") as pipe:
+        subprocess.run(raftctl.command(node, "log", "/app"), stdout=pipe, timeout=PATIENCE, check=True)
 
 
 def test_a_user_name_may_have_a_colon_if_the_password_is_separate(raftd, tmp_path):

@@ -138,7 +138,7 @@ def test_bad_arguments_are_explained(node, tmp_path):
     assert "give its name" in refusal(node, tmp_path / "real/..", status=2)
     assert "without a slash" in refusal(node, tmp_path / "copy", "--name=a/b", status=2)
     for words in (["/app"], ["/app", ""], ["", tmp_path / "copy"]):
-        assert "needs a key prefix and a local directory" in raftctl.refusal(node, "sync", *words, status=2)
+        assert "for example: raftctl sync /app /etc/app" in raftctl.refusal(node, "sync", *words, status=2)
     for words in (["rollout"], ["publish", tmp_path / "real"]):
         assert "needs --wait" in raftctl.refusal(node, *words, "/app", "--wait-timeout=5m", status=2)
     assert "--endpoints" in raftctl.refusal("ftp://127.0.0.1:1", "sync", "/app", tmp_path / "copy", status=2)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/config/mount_warning.h"
+#include "ctl/cli/mount_warning.h"
 
 #include <mntent.h>
 #include <stdio.h>

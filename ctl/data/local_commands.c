@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/data/local_commands.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/escape.h"
+#include "common/mem.h"
+#include "ctl/data/check.h"
+#include "ctl/data/restore.h"
+
+#define BUMP_MAX 1000000000000000 /* leaves more revisions than a cluster can ever use */
+
+struct path_conf {
+    const char *words[1];
+};
+
+struct restore_conf {
+    struct conf_flags raftd;
+    const char *words[1];
+    int64_t bump_revision;
+    bool mark_compacted, skip_hash_check;
+};
+
+static const struct option_row restore_rows[] = {
+    {"bump-revision", OPTION_NUMBER, offsetof(struct restore_conf, bump_revision), "0", 0, BUMP_MAX,
+     "Start the new cluster this many revisions after the backup's revision."},
+    {"mark-compacted", OPTION_BOOL, offsetof(struct restore_conf, mark_compacted), "false", 0, 0,
+     "Mark all earlier revisions as compacted."},
+    {"skip-hash-check", OPTION_BOOL, offsetof(struct restore_conf, skip_hash_check), "false", 0, 0,
+     "Accept an etcd snapshot whose SHA-256 checksum is missing or wrong."},
+};
+
+static enum status run_check(struct command_call *call, struct error *ret_error)
+{
+    return check_data(((const struct path_conf *)call->conf)->words[0], ret_error);
+}
+
+static enum status run_describe(struct command_call *call, struct error *ret_error)
+{
+    return backup_describe(((const struct path_conf *)call->conf)->words[0], ret_error);
+}
+
+/* As in etcdutl, each of the two options requires the other. */
+static enum status check_bump(const struct restore_conf *a, struct error *ret_error)
+{
+    if (a->bump_revision && !a->mark_compacted)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--bump-revision needs --mark-compacted: the skipped revisions have no history, so add that option");
+    if (!a->bump_revision && a->mark_compacted)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--mark-compacted needs --bump-revision N, with N above the number of writes since the backup");
+    return ST_OK;
+}
+
+/* Parses argv as raftd's command line. */
+static enum status parse_member(struct conf *conf, int argc, char **argv, struct error *ret_error)
+{
+    if (conf_parse(conf, argc, argv, environ, ret_error) != ST_OK)
+        return ST_NOT_UNDERSTOOD;
+    if (conf->flags.help || conf->flags.version) /* conf_parse stops early for these */
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--%s is not an option for a restored member; remove it",
+                         conf->flags.help ? "help" : "version");
+    return conf_check_self(conf, ret_error) == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
+}
+
+static enum status run_restore(struct command_call *call, struct error *ret_error)
+{
+    static struct conf conf;
+    const struct restore_conf *a = call->conf;
+    struct buf shown = {0};
+    char **argv = call->argv, **raftd_argv = mem_zero(((size_t)call->argc + 1) * sizeof *raftd_argv);
+    int argc = 0;
+    enum status st = check_bump(a, ret_error);
+
+    for (int i = 0; i < call->argc; i++)
+        if (argv[i] != a->words[0]) /* raftd's table would take a file named 0 for the value of a switch */
+            argv[argc++] = argv[i];
+    if (st == ST_OK)
+        st = parse_member(&conf, options_pick(&conf_options, &argc, argv, raftd_argv), raftd_argv, ret_error);
+    if (st == ST_OK)
+        st = backup_restore(&(struct restore_options){a->words[0], &conf, a->bump_revision, a->skip_hash_check}, ret_error);
+    if (st == ST_OK) {
+        escape_name(slice_of_text(conf.data_dir), &shown);
+        printf("%s: restored; start raftd with the same options\n", buf_text(&shown));
+    }
+    buf_fini(&shown);
+    conf_fini(&conf);
+    free(raftd_argv);
+    return st;
+}
+
+const struct command check_command = {
+    .name = "check",
+    .arguments = "DIR",
+    .summary = "Check the data directory of a stopped member for corruption.",
+    .example = "raftctl check /var/lib/raftd",
+    .kind = COMMAND_LOCAL,
+    COMMAND_CONF(struct path_conf),
+    .run_fn = run_check,
+};
+
+const struct command describe_command = {
+    .name = "snapshot status",
+    .arguments = "FILE",
+    .summary = "Verify and describe a backup or an etcd snapshot.",
+    .example = "raftctl snapshot status backup.db",
+    .kind = COMMAND_LOCAL,
+    COMMAND_CONF(struct path_conf),
+    .run_fn = run_describe,
+};
+
+const struct command restore_command = {
+    .name = "snapshot restore",
+    .arguments = "FILE",
+    .summary = "Create a data directory for a new cluster from a backup or an etcd snapshot.",
+    .example = "raftctl snapshot restore backup.db --data-dir /var/lib/raftd",
+    .kind = COMMAND_LOCAL,
+    COMMAND_CONF(struct restore_conf),
+    COMMAND_ROWS(restore_rows),
+    .raftd_options = &conf_options,
+    .run_fn = run_restore,
+};
