@@ -70,25 +70,25 @@ static void make_tree(const char *dir)
 static void run(const char *tree, unsigned which, bool has_user)
 {
     static const struct {
-        enum status (*run_fn)(int argc, char **argv, struct error *ret_error);
+        const struct command *command;
         const char *words[4]; /* NULL: the tree; "": a file in it */
         int count;
     } commands[] = {
-        {log_command, {"/"}, 1},
-        {log_command, {"/a", "--limit=2"}, 2},
-        {revert_command, {"3"}, 1},
-        {revert_command, {"2", "/a"}, 2},
-        {revert_command, {"4", "/", "--force"}, 3},
-        {publish_command, {NULL, "/a"}, 2},
-        {confirm_command, {"/a"}, 1},
-        {publish_command, {NULL, "/", "--confirm=5m"}, 3},
-        {save_command, {""}, 1},
+        {&log_command, {"/"}, 1},
+        {&log_command, {"/a", "--limit=2"}, 2},
+        {&revert_command, {"3"}, 1},
+        {&revert_command, {"2", "/a"}, 2},
+        {&revert_command, {"4", "/", "--force"}, 3},
+        {&publish_command, {NULL, "/a"}, 2},
+        {&confirm_command, {"/a"}, 1},
+        {&publish_command, {NULL, "/", "--confirm=5m"}, 3},
+        {&save_command, {""}, 1},
     };
     char user[] = "--user=a:b"; /* raftctl overwrites it and puts a copy into argv */
     const char *words[WORDS_MAX] = {"raftctl", user, "--endpoints=http://127.0.0.1:1", "--command-timeout=1s", "--dial-timeout=1s"};
     char *argv[WORDS_MAX], file[140];
     struct error error = {0};
-    int count = 5;
+    int count = 5, exit_status;
 
     which %= sizeof commands / sizeof *commands;
     if (!has_user)
@@ -99,7 +99,7 @@ static void run(const char *tree, unsigned which, bool has_user)
         words[count++] = !word ? tree : *word ? word : file;
     }
     memcpy(argv, words, sizeof argv);
-    INVARIANT(commands[which].run_fn(count, argv, &error) == ST_OK || error.text[0]);
+    INVARIANT(command_run(commands[which].command, count, argv, &exit_status, &error) == ST_OK || error.text[0]);
     if (argv[1] != words[1])
         free(argv[1]);
 }
