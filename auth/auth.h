@@ -7,8 +7,8 @@
  * (common/principal.h) and is authorized again when it is applied. If the revision has changed in between, the request is rejected and
  * the client retries.
  *
- * raftfs adds two rules (proto/attributes.h): a permission on a file's key also covers the keys of its attributes, and every user may
- * read lease names.
+ * raftfs adds the access rules of proto/reserved.h: a permission on a file or directory also covers the reserved keys that are about it,
+ * and every user may read lease names.
  *
  * A zeroed struct auth is valid: authentication is disabled and there are no users. Returned pointers are valid until the next change.
  */
@@ -83,12 +83,17 @@ uint64_t auth_password_fingerprint(const struct auth *a, struct slice user);
  */
 enum status auth_authorize(const struct auth *a, const struct principal *principal, enum auth_right right,
                            const struct mvcc_span *span) MUST_CHECK;
+/* Checks as auth_authorize does, but by the rules of a cluster version. The state machine must use this one. */
+enum status auth_authorize_at(const struct auth *a, const struct principal *principal, enum auth_right right, const struct mvcc_span *span,
+                              unsigned level) MUST_CHECK;
+/* Returns whether the user's roles grant anything. */
+bool auth_has_permissions(const struct auth *a, const struct auth_user *u);
 /*
  * Checks one key, for callers that walk many keys in order. On success, all following keys below *ret_end are permitted too; an empty
  * *ret_end means all following keys. *ret_end is valid until the next change.
  */
 enum status auth_authorize_from(const struct auth *a, const struct principal *principal, enum auth_right right, struct slice key,
-                                struct slice *ret_end) MUST_CHECK;
+                                unsigned level, struct slice *ret_end) MUST_CHECK;
 /* Checks that the principal has the root role. Fails with ST_USER_EMPTY, ST_USER_NOT_FOUND or ST_PERMISSION_DENIED. */
 enum status auth_authorize_admin(const struct auth *a, const struct principal *principal) MUST_CHECK;
 /* Checks that the principal names a user, existing or not. Fails with ST_USER_EMPTY. */

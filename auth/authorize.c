@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Permission checks. A user's permissions are merged once per auth revision, so that a check is a binary search. */
+#include <limits.h>
 #include <stdlib.h>
 
 #include "auth/internal.h"
 #include "common/mem.h"
 #include "proto/attributes.h"
+#include "proto/reserved.h"
 
 /* ---- the permission cache ---- */
 
@@ -132,6 +134,26 @@ static bool is_public(enum auth_right right, const struct mvcc_span *span)
     return right == AUTH_READ && lease_name_is_key(span->from) && ends_inside;
 }
 
+static bool permits_directly(const struct span_set *set, enum auth_right right, const struct mvcc_span *span)
+{
+    return is_public(right, span) || covers(set, span) || covers_attributes(set, span);
+}
+
+static bool permits(const struct span_set *set, enum auth_right right, const struct mvcc_span *span, unsigned level)
+{
+    struct buf from = {0}, to = {0};
+    bool is_permitted = permits_directly(set, right, span);
+
+    if (!is_permitted && !span->open && !mvcc_span_is_empty(span) &&
+        reserved_directories(span->from, span->point ? slice_of(NULL, 0) : span->to, level, &from, &to)) {
+        struct mvcc_span directories = mvcc_span_of(buf_slice(&from), buf_slice(&to));
+        is_permitted = permits_directly(set, right, &directories);
+    }
+    buf_fini(&from);
+    buf_fini(&to);
+    return is_permitted;
+}
+
 /* ---- checks ---- */
 
 static bool is_superuser(const struct auth_user *u)
@@ -164,18 +186,27 @@ static enum status permitted_spans(const struct auth *a, const struct principal 
     return st;
 }
 
-enum status auth_authorize(const struct auth *a, const struct principal *principal, enum auth_right right, const struct mvcc_span *span)
+enum status auth_authorize_at(const struct auth *a, const struct principal *principal, enum auth_right right, const struct mvcc_span *span,
+                              unsigned level)
 {
     const struct span_set *set;
     enum status st = permitted_spans(a, principal, right, &set);
 
-    if (st != ST_OK || !set || is_public(right, span) || covers(set, span) || covers_attributes(set, span))
-        return st;
-    return ST_PERMISSION_DENIED;
+    return st != ST_OK || !set || permits(set, right, span, level) ? st : ST_PERMISSION_DENIED;
+}
+
+enum status auth_authorize(const struct auth *a, const struct principal *principal, enum auth_right right, const struct mvcc_span *span)
+{
+    return auth_authorize_at(a, principal, right, span, UINT_MAX);
+}
+
+bool auth_has_permissions(const struct auth *a, const struct auth_user *u)
+{
+    return is_superuser(u) || spans_of_user(a, u, AUTH_READ)->count || spans_of_user(a, u, AUTH_WRITE)->count;
 }
 
 enum status auth_authorize_from(const struct auth *a, const struct principal *principal, enum auth_right right, struct slice key,
-                                struct slice *ret_end)
+                                unsigned level, struct slice *ret_end)
 {
     struct mvcc_span point = mvcc_span_of(key, slice_of(NULL, 0));
     const struct span_set *set;
@@ -191,7 +222,7 @@ enum status auth_authorize_from(const struct auth *a, const struct principal *pr
         return ST_OK;
     }
     *ret_end = key;
-    return is_public(right, &point) || covers_attributes(set, &point) ? ST_OK : ST_PERMISSION_DENIED;
+    return permits(set, right, &point, level) ? ST_OK : ST_PERMISSION_DENIED;
 }
 
 enum status auth_require_identity(const struct auth *a, const struct principal *principal)

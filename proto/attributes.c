@@ -5,7 +5,7 @@
 #include "proto/attributes.pb-c.h"
 #include "proto/pending.h"
 
-static const char key_prefix[] = "\0attr:";
+static const char key_prefix[] = ATTRIBUTE_KEY_BEGIN;
 #define KEY_PREFIX_BYTES (sizeof key_prefix - 1)
 #define STAMP_END 1
 
@@ -103,8 +103,7 @@ static struct slice common_prefix(struct slice key, struct slice range_end)
     return slice_of(key.data, n);
 }
 
-/* Maps a range of metadata keys with the prefix `begin` to a range that covers their owners. */
-static bool owners_of_range(struct slice begin, struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end)
+bool attributes_range_owners(struct slice begin, struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end)
 {
     struct slice prefix = common_prefix(key, range_end);
     const uint8_t *nul;
@@ -171,8 +170,8 @@ bool attributes_owners(struct slice key, struct slice range_end, struct buf *ret
     if (owner_of_locks(range_end.len ? common_prefix(key, range_end) : key, ret_key))
         return true;
     if (range_end.len && !is_single_key(key, range_end))
-        return owners_of_range(slice_of(key_prefix, KEY_PREFIX_BYTES), key, range_end, ret_key, ret_end) ||
-               owners_of_range(slice_of(PENDING_BEGIN, PENDING_BEGIN_BYTES), key, range_end, ret_key, ret_end);
+        return attributes_range_owners(slice_of(key_prefix, KEY_PREFIX_BYTES), key, range_end, ret_key, ret_end) ||
+               attributes_range_owners(slice_of(PENDING_BEGIN, PENDING_BEGIN_BYTES), key, range_end, ret_key, ret_end);
     if (owners_of_pending(key, ret_key, ret_end))
         return true;
     if (!attributes_owner(key, &directory, &component) && !attributes_stamp_owner(key, &directory, &component))
@@ -180,21 +179,6 @@ bool attributes_owners(struct slice key, struct slice range_end, struct buf *ret
     buf_append_slice(ret_key, directory);
     buf_append_slice(ret_key, component);
     return true;
-}
-
-bool attributes_listing_owners(struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end)
-{
-    struct slice prefix;
-
-    buf_clear(ret_key);
-    buf_clear(ret_end);
-    if (!range_end.len || key.len < range_end.len)
-        return false;
-    prefix = slice_of(key.data, range_end.len);
-    if (common_prefix(prefix, range_end).len != prefix.len || slice_equal(prefix, range_end))
-        return false; /* range_end is not the end of that prefix */
-    return owners_of_range(slice_of(key_prefix, KEY_PREFIX_BYTES), prefix, range_end, ret_key, ret_end) ||
-           owners_of_range(slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES), prefix, range_end, ret_key, ret_end);
 }
 
 /* Replaces "at commit time" with the actual time, because the moved message is committed at another time. */

@@ -24,6 +24,7 @@
 #include "common/buf.h"
 #include "proto/arena.h"
 
+#define ATTRIBUTE_KEY_BEGIN "\0attr:"
 #define ATTRIBUTES_MODE_OF_DAMAGED 0700u /* a corrupt message may have restricted access, so allow only the owner */
 
 /*
@@ -67,11 +68,8 @@ bool lease_name_is_key(struct slice key);
  * false if the range includes other keys, or if its owners are all keys.
  */
 bool attributes_owners(struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end);
-/*
- * Maps a page of a listing of attribute or lock keys to the range of their owners. A page starts at any key with some prefix, and ends
- * where that prefix does. Returns false for other ranges.
- */
-bool attributes_listing_owners(struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end);
+/* Appends a range that covers the owners of a range of keys with the prefix `begin`. Returns false as attributes_owners does. */
+bool attributes_range_owners(struct slice begin, struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end);
 
 /* The revisions of an owner. 0: its key is written together with the attributes. A directory's mod_rev is that of its stamp. */
 struct attributes_file {

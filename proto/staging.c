@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-static const char key_prefix[] = "\0stage:";
+static const char key_prefix[] = STAGING_BEGIN;
 #define KEY_PREFIX_BYTES (sizeof key_prefix - 1)
 #define SUFFIX_BYTES (1 + 16 + 8) /* NUL, lease and number */
 

@@ -16,7 +16,7 @@ static void check_permissions(const struct auth *a, struct slice key, struct sli
         enum status may = auth_authorize(a, &who, AUTH_READ, &span), all = auth_authorize_admin(a, &who);
         INVARIANT(may == ST_OK || may == ST_PERMISSION_DENIED);
         INVARIANT(all != ST_OK || may == ST_OK);
-        INVARIANT(!span.point || auth_authorize_from(a, &who, AUTH_READ, key, &end) == may);
+        INVARIANT(!span.point || auth_authorize_from(a, &who, AUTH_READ, key, UINT8_MAX, &end) == may);
     }
 }
 

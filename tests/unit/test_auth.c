@@ -296,13 +296,14 @@ static void authorize_from_returns_end_of_permission(void **state)
     assert_int_equal(grant(&a, "r", AUTH_WRITE, "c", "d"), ST_OK);
     assert_int_equal(grant(&a, "r", AUTH_WRITE, "f/x", NULL), ST_OK);
     alice.auth_revision = auth_revision(&a);
-    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("b"), &end), ST_OK);
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("b"), UINT8_MAX, &end), ST_OK);
     assert_true(slice_equal(end, T("d")));
-    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("d"), &end), ST_PERMISSION_DENIED);
-    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, slice_of("\0attr:f/\0x", 10), &end), ST_OK); /* covers only this key */
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("d"), UINT8_MAX, &end), ST_PERMISSION_DENIED);
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, slice_of("\0attr:f/\0x", 10), UINT8_MAX, &end),
+                     ST_OK); /* covers only this key */
     assert_true(slice_equal(end, slice_of("\0attr:f/\0x", 10)));
     alice.user = T("root");
-    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("d"), &end), ST_OK);
+    assert_int_equal(auth_authorize_from(&a, &alice, AUTH_WRITE, T("d"), UINT8_MAX, &end), ST_OK);
     assert_int_equal(end.len, 0);
     auth_fini(&a);
 }

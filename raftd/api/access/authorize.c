@@ -2,10 +2,10 @@
 #include "raftd/api/access/authorize.h"
 
 #include "auth/auth.h"
-#include "proto/attributes.h"
 #include "proto/auth.pb-c.h"
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
+#include "proto/reserved.h"
 #include "raftd/api/access/denials.h"
 #include "raftd/api/access/identity.h"
 #include "raftd/state/commands/auth_commands.h"
@@ -120,13 +120,13 @@ enum status api_may_renew_lease(struct api *a, struct access_request *q)
 /* ---- reads ---- */
 
 /*
- * Returns whether the span is a page of the attributes or locks of files that the caller may read. Transactions do not get this rule:
+ * Returns whether the span is a page of the reserved keys of files that the caller may read. Transactions do not get this rule:
  * the state machine authorizes them, and it must decide as earlier releases do.
  */
 static bool may_list_metadata(const struct api *a, const struct access_request *q, const struct mvcc_span *span)
 {
     struct buf from = {0}, to = {0};
-    bool is_permitted = !span->point && !span->open && attributes_listing_owners(span->from, span->to, &from, &to);
+    bool is_permitted = !span->point && !span->open && reserved_listing_subjects(span->from, span->to, &from, &to);
 
     if (is_permitted) {
         struct mvcc_span files = mvcc_span_of(buf_slice(&from), buf_slice(&to));

@@ -1,16 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/lease_access.h"
 
-#include "proto/attributes.h"
+#include "proto/reserved.h"
 #include "raftd/state/kv/author.h"
 #include "raftd/state/state.h"
 
-/* The ranges of owner keys. The first one that has a key of a lease determines its owner. */
-static const struct mvcc_span owner_keys[] = {
-    {.from = {(const uint8_t *)LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES}, .to = {(const uint8_t *)LEASE_NAMES_END, LEASE_NAME_BEGIN_BYTES}},
-    {.from = {(const uint8_t *)LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES}, .to = {(const uint8_t *)LOCK_KEYS_END, LOCK_KEY_BEGIN_BYTES}},
-};
-#define OWNER_KEY_RANGES (sizeof owner_keys / sizeof *owner_keys)
+static bool has_owners(const struct state *s, const struct key_family *f)
+{
+    return f->is_owned && f->since <= s->members.level;
+}
 
 static bool is_exempt(const struct state *s, const struct principal *who)
 {
@@ -47,10 +45,13 @@ enum status lease_access_check(const struct state *s, const struct principal *wh
 
     if (is_exempt(s, who) || !leases_find(leases, id))
         return ST_OK;
-    for (size_t i = 0; i < OWNER_KEY_RANGES; i++) {
-        struct chunk_table_cursor place = lease_keys_from(leases, id, owner_keys[i].from);
+    for (const struct key_family *f = key_families; f < key_families + FAMILY_COUNT; f++) {
+        struct chunk_table_cursor place;
         struct slice key;
-        if (lease_next_key(leases, id, &place, &key) && mvcc_span_contains(&owner_keys[i], key))
+        if (!has_owners(s, f))
+            continue;
+        place = lease_keys_from(leases, id, f->prefix);
+        if (lease_next_key(leases, id, &place, &key) && slice_has_prefix(key, f->prefix))
             return check_authors(s, who, &(struct mvcc_span){.from = key, .point = true});
     }
     return ST_OK;
@@ -74,10 +75,19 @@ static bool intersect(const struct mvcc_span *span, const struct mvcc_span *rang
 enum status lease_access_check_keys(const struct state *s, const struct principal *who, const struct mvcc_span *span)
 {
     enum status st = ST_OK;
-    struct mvcc_span part;
+    struct buf end = {0};
 
-    for (size_t i = 0; st == ST_OK && i < OWNER_KEY_RANGES; i++)
-        if (intersect(span, &owner_keys[i], &part) && !is_exempt(s, who))
+    if (span->point && !family_of(span->from))
+        return ST_OK;
+    for (const struct key_family *f = key_families; st == ST_OK && f < key_families + FAMILY_COUNT; f++) {
+        struct mvcc_span range, part;
+        if (!has_owners(s, f))
+            continue;
+        family_range_end(f, &end);
+        range = mvcc_span_of(f->prefix, buf_slice(&end));
+        if (intersect(span, &range, &part) && !is_exempt(s, who))
             st = check_authors(s, who, &part);
+    }
+    buf_fini(&end);
     return st;
 }

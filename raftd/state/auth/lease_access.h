@@ -2,7 +2,7 @@
 /*
  * Ownership of the leases that mounts create, while authentication is enabled.
  *
- * An owner key is a lease's name key or a lock key (proto/attributes.h). Its owner is the user in its author record. A lease belongs to
+ * An owner key is a lease's name key or a lock key (proto/reserved.h). Its owner is the user in its author record. A lease belongs to
  * the owner of its name key, or else of its first lock key. Any other lease has no owner, and only etcd's rules apply to it. A key that was
  * written without an authenticated user has no owner either. User names are compared up to AUTHOR_NAME_BYTES_MAX, as they are stored.
  *

@@ -80,7 +80,7 @@ enum status shared_lock_may_release(const struct state *s, const struct principa
 
     if (s->members.level < LEVEL_0_3 || !lock_key_parse(key, &session))
         return ST_PERMISSION_DENIED;
-    st = auth_authorize(&s->auth, who, AUTH_READ, &query.span);
+    st = auth_authorize_at(&s->auth, who, AUTH_READ, &query.span, s->members.level);
     if (st == ST_OK)
         st = mvcc_range(s->store, &query, check_record, &o, &result);
     return st == ST_OK && o.is_foreign ? ST_PERMISSION_DENIED : st;

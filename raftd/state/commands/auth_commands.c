@@ -6,11 +6,9 @@
 #include "common/codec.h"
 #include "proto/attributes.h"
 #include "proto/auth.pb-c.h"
-#include "proto/staging.h"
 #include "proto/state.pb-c.h"
 #include "raftd/state/auth/lease_access.h"
 #include "raftd/state/auth/shared_locks.h"
-#include "raftd/state/kv/kv_commit.h"
 #include "raftd/state/members/membership.h"
 #include "raftd/state/state.h"
 
@@ -127,22 +125,6 @@ struct authorization {
     const ProtobufCMessage *request;
 };
 
-/* Returns whether the key is a staging key of a directory on which the user has the right. Older programs know no such rule. */
-static bool may_stage(const struct state *s, const struct principal *who, enum auth_right right, struct slice key)
-{
-    struct slice directory;
-    struct buf end = {0};
-    struct mvcc_span span;
-    bool is_permitted;
-
-    if (s->members.level < LEVEL_0_3 || !staging_parse(key, &directory))
-        return false;
-    span = kv_directory_span(directory, &end);
-    is_permitted = auth_authorize(&s->auth, who, right, &span) == ST_OK;
-    buf_fini(&end);
-    return is_permitted;
-}
-
 /*
  * A lease may have a million keys and a user only a few permissions, so this seeks once per permission. A name key needs no
  * permission, but it determines the lease's owner (lease_access.h).
@@ -162,9 +144,7 @@ enum status state_authorize_lease(const struct state *s, const struct principal 
             place = lease_keys_from(leases, id, slice_of(LEASE_NAMES_END, LEASE_NAME_BEGIN_BYTES));
             continue;
         }
-        if (may_stage(s, who, right, key))
-            continue;
-        st = auth_authorize_from(&s->auth, who, right, key, &end);
+        st = auth_authorize_from(&s->auth, who, right, key, s->members.level, &end);
         if (st == ST_PERMISSION_DENIED && right == AUTH_WRITE) {
             st = shared_lock_may_release(s, who, key);
             continue;
@@ -187,14 +167,10 @@ static void authorize_use(void *arg, enum key_use use, const struct mvcc_span *s
         use = j->s->members.level >= LEVEL_0_3 ? KEYS_NAMED : KEYS_PUT;
     if (use == KEYS_OF_LEASE)
         j->st = state_authorize_lease(j->s, j->who, AUTH_WRITE, lease);
-    else if (use == KEYS_NAMED) /* read permission suffices */
-        j->st = auth_authorize(&j->s->auth, j->who, AUTH_READ, span);
-    else
-        j->st = auth_authorize(&j->s->auth, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span);
-    if (j->st == ST_PERMISSION_DENIED && use != KEYS_OF_LEASE && span->point &&
-        may_stage(j->s, j->who, use == KEYS_READ ? AUTH_READ : AUTH_WRITE, span->from))
-        j->st = ST_OK;
-    else if (j->st == ST_PERMISSION_DENIED && use == KEYS_PUT)
+    else /* to claim a name, read permission suffices */
+        j->st = auth_authorize_at(&j->s->auth, j->who, use == KEYS_READ || use == KEYS_NAMED ? AUTH_READ : AUTH_WRITE, span,
+                                  j->s->members.level);
+    if (j->st == ST_PERMISSION_DENIED && use == KEYS_PUT)
         j->st = shared_lock_may_put(j->s, j->who, j->request);
     else if (j->st == ST_PERMISSION_DENIED && use == KEYS_DELETED && span->point)
         j->st = shared_lock_may_release(j->s, j->who, span->from);
