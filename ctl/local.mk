@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client cli rollout config sync etcd data admin status setup ui
+ctl_layers = client cli tree rollout config sync etcd data admin status setup ui
 ctl_libs = libctl.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
@@ -14,17 +14,25 @@ libctl_a_SOURCES = \
 	ctl/client/table.c ctl/client/table.h \
 	ctl/client/staged_commit.c ctl/client/staged_commit.h \
 	ctl/client/step_list.c ctl/client/step_list.h \
+	ctl/client/store_view.c ctl/client/store_view.h \
 	ctl/client/txn_batch.c ctl/client/txn_batch.h \
+	ctl/tree/changes.c ctl/tree/changes.h \
+	ctl/tree/directory.c \
+	ctl/tree/entry.c ctl/tree/entry.h \
+	ctl/tree/file_tree.c ctl/tree/file_tree.h \
+	ctl/tree/listing.c ctl/tree/listing.h \
+	ctl/tree/path.c ctl/tree/path.h \
+	ctl/tree/path_history.c ctl/tree/path_history.h \
+	ctl/tree/summary.c ctl/tree/summary.h \
+	ctl/tree/tree.c ctl/tree/tree.h \
+	ctl/tree/tree_diff.c ctl/tree/tree_diff.h \
+	ctl/tree/undo.c ctl/tree/undo.h \
 	ctl/rollout/fleet.c ctl/rollout/fleet.h \
-	ctl/rollout/listing.c ctl/rollout/listing.h \
 	ctl/rollout/report.c ctl/rollout/report.h \
 	ctl/rollout/wait.c ctl/rollout/wait.h \
-	ctl/config/change_list.c ctl/config/change_list.h \
 	ctl/config/commands.h \
 	ctl/config/confirm.c \
 	ctl/config/diff.c \
-	ctl/config/file_list.c ctl/config/file_list.h \
-	ctl/config/local_tree.c ctl/config/local_tree.h \
 	ctl/config/log.c \
 	ctl/config/pending_state.c ctl/config/pending_state.h \
 	ctl/config/publish.c \
@@ -32,13 +40,10 @@ libctl_a_SOURCES = \
 	ctl/config/rollback.c ctl/config/rollback.h \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \
 	ctl/config/text_diff.c ctl/config/text_diff.h \
-	ctl/config/tree_diff.c ctl/config/tree_diff.h \
-	ctl/config/undo.c ctl/config/undo.h \
 	ctl/admin/commands.h \
 	ctl/admin/du.c \
 	ctl/admin/embedded.c ctl/admin/embedded.h \
 	ctl/admin/embedded_commands.c \
-	ctl/admin/file_tree.c ctl/admin/file_tree.h \
 	ctl/admin/holder_cells.c ctl/admin/holder_cells.h \
 	ctl/admin/lease_commands.c \
 	ctl/admin/leases.c ctl/admin/leases.h \
@@ -48,7 +53,6 @@ libctl_a_SOURCES = \
 	ctl/admin/new_password.c ctl/admin/new_password.h \
 	ctl/admin/read_commands.c \
 	ctl/admin/runner.c ctl/admin/runner.h \
-	ctl/admin/store_view.c ctl/admin/store_view.h \
 	ctl/admin/user_commands.c \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \

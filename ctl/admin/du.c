@@ -8,9 +8,9 @@
 
 #include "common/mem.h"
 #include "ctl/admin/commands.h"
-#include "ctl/admin/file_tree.h"
 #include "ctl/admin/runner.h"
 #include "ctl/client/history.h"
+#include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
 
 #define DEPTH_MAX 1000

@@ -3,7 +3,7 @@
 #ifndef CTL_ADMIN_LEASES_H
 #define CTL_ADMIN_LEASES_H
 
-#include "ctl/admin/store_view.h"
+#include "ctl/client/store_view.h"
 
 /* Gets a lease with its keys, or without them if the user may not read them all. Its TTL is negative if it does not exist. */
 enum status lease_read(struct store_view *v, int64_t id, const Etcdserverpb__LeaseTimeToLiveResponse **ret_lease, bool *ret_has_keys,

@@ -6,10 +6,10 @@
 
 #include "common/mem.h"
 #include "ctl/admin/commands.h"
-#include "ctl/admin/file_tree.h"
 #include "ctl/admin/holder_cells.h"
 #include "ctl/admin/leases.h"
 #include "ctl/admin/runner.h"
+#include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
 #include "fskeys/wait_queue.h"
 #include "proto/lock_keys.h"

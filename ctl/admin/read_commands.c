@@ -6,8 +6,8 @@
 
 #include "common/escape.h"
 #include "ctl/admin/commands.h"
-#include "ctl/admin/file_tree.h"
 #include "ctl/admin/runner.h"
+#include "ctl/tree/file_tree.h"
 
 /* Any client may have written the value, so a terminal gets its control characters as escapes. */
 static void write_to_terminal(struct slice value)
@@ -57,13 +57,14 @@ static void add_owner(struct table *t, bool is_set, uint32_t id)
 
 static void add_row(struct table *t, const struct entry *e)
 {
+    const struct attributes a = e->attributes ? *e->attributes : (struct attributes){0};
     char mode[sizeof "07777"];
 
-    snprintf(mode, sizeof mode, "%04o", (unsigned)(entry_mode(e) & 07777));
+    snprintf(mode, sizeof mode, "%04o", (unsigned)(e->mode & 07777));
     table_add_text(t, slice_of_text(e->kind == ENTRY_DIR ? "directory" : e->kind == ENTRY_LINK ? "link" : "file"));
     table_add_text(t, slice_of_text(mode));
-    add_owner(t, e->attributes.set & ATTRIBUTE_UID, e->attributes.uid);
-    add_owner(t, e->attributes.set & ATTRIBUTE_GID, e->attributes.gid);
+    add_owner(t, a.set & ATTRIBUTE_UID, a.uid);
+    add_owner(t, a.set & ATTRIBUTE_GID, a.gid);
     table_add_size(t, e->kind == ENTRY_DIR ? 0 : value_size_of(e->kv));
     if (entry_mtime_s(e))
         table_add_time(t, entry_mtime_s(e));

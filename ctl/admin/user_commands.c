@@ -7,7 +7,7 @@
 #include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
 #include "ctl/client/rpc.h"
-#include "ctl/config/local_tree.h"
+#include "ctl/tree/path.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
 #include "proto/auth.pb-c.h"

@@ -8,8 +8,8 @@
 
 #include "common/limits.h"
 #include "ctl/admin/commands.h"
-#include "ctl/admin/file_tree.h"
 #include "ctl/admin/runner.h"
+#include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
 
 #define READ_BYTES 65536u
@@ -92,27 +92,22 @@ static void stamp_directory(struct change *ch, struct slice prefix)
 
 /* ---- put ---- */
 
-/* Sets the mode, and keeps the file's other attributes. */
-static enum status plan_mode(struct change *ch, const struct entry *e, struct error *ret_error)
+/* Sets the mode. A file that becomes a link loses its other attributes. */
+static enum status plan_mode(struct change *ch, struct entry e, struct error *ret_error)
 {
-    struct attributes_file file = {.create_rev = e->kv ? e->kv->create_revision : 0};
     const Mvccpb__KeyValue *stored = NULL;
-    struct buf key = {0}, message = {0};
-    struct attributes old = {0};
-    bool keeps_old = e->attributes.rev && e->kind == ENTRY_FILE && !S_ISLNK(ch->mode);
+    struct slice message = {0};
+    struct buf key = {0};
     enum status st;
 
-    attributes_key(false, e->key, &key);
+    e.attributes = S_ISLNK(ch->mode) ? NULL : e.attributes;
+    attributes_key(false, e.key, &key);
     st = store_view_get(&ch->view, buf_slice(&key), &stored, ret_error);
-    attributes_read_retained(&old, stored, stored ? stored->mod_time : 0, &ch->view.arena);
-    if (attributes_change(keeps_old ? &old : NULL, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = ch->mode}, &file,
-                          &ch->view.arena, &message))
+    if (!entry_encode_mode(&e, stored, ch->mode, true, &ch->view.arena, &message))
         st = error_set(ret_error, ST_LIMIT, "%s: its attributes are too large; remove an extended attribute", ch->args->words[0]);
-    txn_if_mod(&ch->txn, buf_slice(&key), old.rev);
-    txn_put(&ch->txn, TXN_THEN, buf_slice(&key), buf_slice(&message), 0);
-    attributes_fini(&old);
+    txn_if_mod(&ch->txn, buf_slice(&key), stored ? stored->mod_revision : 0);
+    txn_put(&ch->txn, TXN_THEN, buf_slice(&key), message, 0);
     buf_fini(&key);
-    buf_fini(&message);
     return st;
 }
 
@@ -130,7 +125,7 @@ static enum status plan_put(struct change *ch, struct error *ret_error)
     txn_put(&ch->txn, TXN_THEN, e.key, ch->value, e.kv ? LEASE_KEPT : 0);
     if (e.kind == ENTRY_MISSING)
         stamp_directory(ch, e.existing_parent);
-    return ch->mode ? plan_mode(ch, &e, ret_error) : ST_OK;
+    return ch->mode ? plan_mode(ch, e, ret_error) : ST_OK;
 }
 
 static enum status parse_mode(const struct admin_args *a, mode_t *ret_mode, struct error *ret_error)

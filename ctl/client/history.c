@@ -3,20 +3,10 @@
 #include "ctl/client/history.h"
 
 #include "common/clock.h"
-#include "ctl/client/progress.h"
 #include "fskeys/request.h"
-#include "fskeys/ns.h"
-#include "proto/attributes.h"
 #include "proto/wire.h"
 
 #define POLL_NS (50 * NS_PER_MS)
-enum { DIR_PARTS = 3, FILE_PARTS = 2 }; /* ranges that read_dir and read_file watch */
-
-/* Progress over the key ranges of a path. They are read in turn, and the member scans all revisions for each. */
-struct history_progress {
-    struct progress line;
-    unsigned part, parts; /* part counts from 0 */
-};
 
 struct history_reader {
     const struct history_query *h;
@@ -171,90 +161,5 @@ enum status history_read(const struct history_query *h, struct client *c, struct
         st = read_from(&r, r.restart_rev, ret_error);
     arena_fini(&r.arena);
     buf_fini(&r.text);
-    return st;
-}
-
-/* ---- history of a path ---- */
-
-struct path_reader {
-    const struct path_query *p;
-    struct client *client;
-    struct history_progress progress;
-};
-
-static enum status read_part(struct path_reader *r, struct slice from, struct slice end, bool is_file, struct error *ret_error)
-{
-    const struct path_query *p = r->p;
-    enum status st = history_read(&(struct history_query){.from = from,
-                                                          .end = end,
-                                                          .first_rev = p->first_rev,
-                                                          .last_rev = p->last_rev,
-                                                          .is_exact = p->is_exact,
-                                                          .event_fn = is_file ? p->file_fn : p->attributes_fn,
-                                                          .arg = p->arg,
-                                                          .progress = &r->progress},
-                                  r->client, ret_error);
-
-    r->progress.part++;
-    return st;
-}
-
-static enum status read_file(struct path_reader *r, struct error *ret_error)
-{
-    struct buf attributes = {0};
-    enum status st = read_part(r, r->p->key, slice_of(NULL, 0), true, ret_error);
-
-    attributes_key(false, r->p->key, &attributes);
-    if (st == ST_OK)
-        st = read_part(r, buf_slice(&attributes), slice_of(NULL, 0), false, ret_error);
-    buf_fini(&attributes);
-    return st;
-}
-
-static enum status read_dir(struct path_reader *r, struct slice prefix, struct error *ret_error)
-{
-    struct buf end = {0}, attributes = {0};
-    enum status st;
-
-    ns_prefix_end(prefix, &end);
-    st = read_part(r, prefix, buf_slice(&end), true, ret_error);
-    attributes_below(prefix, &attributes);
-    ns_prefix_end(buf_slice(&attributes), &end);
-    if (st == ST_OK)
-        st = read_part(r, buf_slice(&attributes), buf_slice(&end), false, ret_error);
-    attributes_key(true, prefix, &attributes);
-    if (st == ST_OK)
-        st = read_part(r, buf_slice(&attributes), slice_of(NULL, 0), false, ret_error);
-    buf_fini(&end);
-    buf_fini(&attributes);
-    return st;
-}
-
-/* Reads the path as a directory and as a file. A user may have permission for only one of them; it is an error only if both are denied. */
-static enum status read_path(struct path_reader *r, bool is_dir, struct error *ret_error)
-{
-    struct buf prefix = {0};
-    enum status dir_status, file_status;
-
-    buf_append_slice(&prefix, r->p->key);
-    if (!is_dir)
-        buf_append_byte(&prefix, '/');
-    dir_status = read_dir(r, buf_slice(&prefix), ret_error);
-    buf_fini(&prefix);
-    if (is_dir || (dir_status != ST_OK && dir_status != ST_PERMISSION_DENIED))
-        return dir_status;
-    r->progress.part = DIR_PARTS;
-    file_status = read_file(r, ret_error);
-    return file_status == ST_PERMISSION_DENIED ? dir_status : file_status;
-}
-
-enum status history_read_path(const struct path_query *p, struct client *c, struct error *ret_error)
-{
-    bool is_dir = p->key.data[p->key.len - 1] == '/';
-    struct path_reader r = {
-        .p = p, .client = c, .progress = {.line = {.in_percent = true}, .parts = is_dir ? DIR_PARTS : DIR_PARTS + FILE_PARTS}};
-    enum status st = read_path(&r, is_dir, ret_error);
-
-    progress_end(&r.progress.line);
     return st;
 }

@@ -4,9 +4,15 @@
 #define CTL_CLIENT_HISTORY_H
 
 #include "ctl/client/client.h"
+#include "ctl/client/progress.h"
 #include "proto/kv.pb-c.h"
 
-struct history_progress;
+/* Progress over several queries. They are read in turn, and the member scans all revisions for each. */
+struct history_progress {
+    struct progress line;
+    unsigned part, parts; /* part counts from 0 */
+};
+
 struct history_query {
     struct slice from, end;      /* an empty end selects a single key */
     int64_t first_rev, last_rev; /* inclusive */
@@ -17,19 +23,5 @@ struct history_query {
 };
 
 enum status history_read(const struct history_query *h, struct client *c, struct error *ret_error) MUST_CHECK;
-
-/*
- * Selects the events of a path: of the file, and of the directory with everything below it, since the path may have been both. Events
- * of attribute keys (proto/attributes.h) go to attributes_fn. Progress is shown on a terminal.
- */
-struct path_query {
-    struct slice key; /* with or without a trailing '/' */
-    int64_t first_rev, last_rev;
-    bool is_exact;
-    void (*file_fn)(void *arg, const Mvccpb__Event *e);
-    void (*attributes_fn)(void *arg, const Mvccpb__Event *e);
-    void *arg;
-};
-enum status history_read_path(const struct path_query *p, struct client *c, struct error *ret_error) MUST_CHECK;
 
 #endif

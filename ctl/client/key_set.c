@@ -4,13 +4,8 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "ctl/client/rpc.h"
-#include "fskeys/request.h"
 
-#define PAGE_KEYS 16 /* small, because each key may have a value of the maximum size */
-#define PAGE_KEYS_MAX 2048
-#define PAGE_BYTES (8u << 20) /* pages grow while they stay below this size */
-#define BATCH_KEYS 64         /* single keys per transaction */
+#define BATCH_KEYS 64 /* single keys per transaction */
 
 void key_set_init(struct key_set *k)
 {
@@ -24,83 +19,31 @@ void key_set_fini(struct key_set *k)
     arena_fini(&k->arena);
 }
 
-static void append_response(struct key_set *k, const Etcdserverpb__RangeResponse *r)
+void key_set_append(void *arg, Mvccpb__KeyValue *kv)
 {
-    k->is_raftd = r->attributes;
-    k->list = mem_grow(k->list, &k->cap, k->count + r->n_kvs + 1, sizeof *k->list);
-    for (size_t i = 0; i < r->n_kvs; i++)
-        k->list[k->count++] = r->kvs[i];
-}
+    struct key_set *k = arg;
 
-static enum status unreadable(struct error *ret_error)
-{
-    return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
-}
-
-static void show_progress(struct key_set *k, uint64_t done, uint64_t total)
-{
-    progress_update(&k->progress, "reading the store", done, total ? total : 1);
-}
-
-/* Reads one page. *ret_last is its last key, or NULL if it is the last page. */
-static enum status read_page(struct key_set *k, struct client *c, const struct range_args *a, const Mvccpb__KeyValue **ret_last,
-                             struct error *ret_error)
-{
-    struct buf request = {0};
-    const Etcdserverpb__RangeResponse *r = NULL;
-    enum status st;
-
-    request_range(&request, a);
-    st = rpc_call_as_any_user(c, PATH_RANGE, buf_slice(&request), &etcdserverpb__range_response__descriptor, &k->arena, &r, ret_error);
-    if (st == ST_OK && !r->header)
-        st = unreadable(ret_error);
-    if (st == ST_OK) {
-        k->rev = k->rev ? k->rev : r->header->revision;
-        append_response(k, r);
-        show_progress(k, k->count, k->count + (uint64_t)(r->more ? r->count - (int64_t)r->n_kvs : 0));
-        *ret_last = r->more && r->n_kvs ? r->kvs[r->n_kvs - 1] : NULL;
-    }
-    buf_fini(&request);
-    return st;
-}
-
-/* Returns the size of the next page, given the last one, which starts at index `first`. */
-static int64_t next_page_keys(const struct key_set *k, size_t first, int64_t page)
-{
-    size_t bytes = 0;
-
-    for (size_t i = first; i < k->count; i++)
-        bytes += k->list[i]->key.len + k->list[i]->value.len;
-    if (bytes > PAGE_BYTES)
-        return PAGE_KEYS;
-    return 2 * bytes <= PAGE_BYTES && page < PAGE_KEYS_MAX ? 2 * page : page;
+    k->list = mem_grow(k->list, &k->cap, k->count + 1, sizeof(Mvccpb__KeyValue *));
+    k->list[k->count++] = kv;
 }
 
 enum status key_set_read(struct key_set *k, struct client *c, struct slice from, struct slice end, struct error *ret_error)
 {
-    struct buf next = {0};
-    const Mvccpb__KeyValue *last = NULL;
-    int64_t page = PAGE_KEYS;
-    enum status st;
+    struct store_view v = {.client = c, .rev = k->rev, .is_raftd = k->is_raftd};
+    struct store_scan s = {.from = from,
+                           .end = end,
+                           .needs_values = true,
+                           .is_keys_only = k->is_keys_only,
+                           .omits_authors = true,
+                           .arena = &k->arena,
+                           .progress = &k->progress,
+                           .key_fn = key_set_append,
+                           .arg = k};
+    enum status st = store_view_scan(&v, &s, ret_error);
 
-    do {
-        struct range_args a = {
-            .key = last ? buf_slice(&next) : from, .end = end, .limit = end.len ? page : 0, .rev = k->rev, .keys_only = k->is_keys_only};
-        size_t first = k->count;
-        st = read_page(k, c, &a, &last, ret_error);
-        if (page > PAGE_KEYS && (st == ST_ANSWER_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE || st == ST_DEADLINE)) {
-            a.limit = page = PAGE_KEYS; /* large values follow small ones */
-            st = read_page(k, c, &a, &last, ret_error);
-        }
-        page = next_page_keys(k, first, page);
-        buf_clear(&next);
-        if (st == ST_OK && last) {
-            buf_append_slice(&next, key_of(last));
-            buf_append_byte(&next, 0);
-        }
-    } while (st == ST_OK && last);
     progress_end(&k->progress);
-    buf_fini(&next);
+    k->rev = v.rev;
+    k->is_raftd = v.is_raftd;
     return st;
 }
 
@@ -114,12 +57,12 @@ static enum status read_batch(struct key_set *k, struct client *c, const struct 
         txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev, .keys_only = k->is_keys_only});
     st = rpc_call_as_any_user(c, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &k->arena, &r, ret_error);
     if (st == ST_OK && !r->header)
-        st = unreadable(ret_error);
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
     if (st == ST_OK)
         k->rev = k->rev ? k->rev : r->header->revision;
     for (size_t i = 0; st == ST_OK && i < count; i++)
-        if (txn_answer(r, i))
-            append_response(k, txn_answer(r, i));
+        if (txn_answer(r, i) && txn_answer(r, i)->n_kvs)
+            key_set_append(k, txn_answer(r, i)->kvs[0]);
     buf_fini(&request);
     return st;
 }
@@ -145,7 +88,7 @@ enum status key_set_read_each(struct key_set *k, struct client *c, struct slice 
             continue;
         }
         done += batch;
-        show_progress(k, done, count);
+        progress_update(&k->progress, "reading the store", done, count);
     }
     progress_end(&k->progress);
     return st;

@@ -3,9 +3,7 @@
 #ifndef CTL_CLIENT_KEY_SET_H
 #define CTL_CLIENT_KEY_SET_H
 
-#include "ctl/client/client.h"
-#include "ctl/client/progress.h"
-#include "proto/kv.pb-c.h"
+#include "ctl/client/store_view.h"
 
 struct key_set {
     struct arena arena;
@@ -19,6 +17,8 @@ struct key_set {
 
 void key_set_init(struct key_set *k);
 void key_set_fini(struct key_set *k);
+/* Appends a key that the caller owns. It is a key_fn for store_view_scan. */
+void key_set_append(void *arg, Mvccpb__KeyValue *kv);
 /* Appends the keys in [from, end), or the single key `from` if end is empty. */
 enum status key_set_read(struct key_set *k, struct client *c, struct slice from, struct slice end, struct error *ret_error) MUST_CHECK;
 

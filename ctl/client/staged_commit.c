@@ -27,22 +27,6 @@
 #define COMMIT_BYTES_PER_S (4u << 20)       /* the slowest commit that the client waits for */
 #define MIB(bytes) (((bytes) + (1u << 20) - 1) >> 20)
 
-void staged_commit_init(struct staged_commit *s, struct slice directory)
-{
-    *s = (struct staged_commit){.directory = directory};
-    step_list_init(&s->head);
-    step_list_init(&s->changes);
-    step_list_init(&s->rollback);
-    step_list_begin(&s->head, true);
-}
-
-void staged_commit_fini(struct staged_commit *s)
-{
-    step_list_fini(&s->head);
-    step_list_fini(&s->changes);
-    step_list_fini(&s->rollback);
-}
-
 /* ---- requests ---- */
 
 static void append_message(const ProtobufCMessage *m, struct buf *out)
@@ -85,11 +69,6 @@ bool staged_commit_is_supported(struct client *c)
     struct error ignored;
 
     return read_status(c, &status, &ignored) == ST_OK && status.level >= LEVEL_0_3;
-}
-
-bool staged_commit_is_needed(size_t operations, size_t bytes)
-{
-    return operations > 3 * (size_t)TXN_OPS_CEILING || bytes > (size_t)REQUEST_BYTES_CEILING;
 }
 
 /* ---- checks before the upload ---- */
@@ -136,13 +115,11 @@ static void encode_chunk(Raftfs__Step **steps, size_t count, struct buf *ret_chu
 static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_error)
 {
     struct buf key = {0}, chunk = {0};
-    struct txn_batch batch;
+    struct txn_batch batch = {.key = u->s->directory, .is_dry_run = true};
     enum status st;
 
     staging_key(u->s->directory, 0, 0, &key);
     encode_chunk(&u->largest, u->largest != NULL, &chunk);
-    txn_batch_init(&batch, 1, u->s->directory);
-    txn_batch_set_dry_run(&batch);
     txn_batch_put(&batch, buf_slice(&key), buf_slice(&chunk));
     st = txn_batch_commit(&batch, u->client, ret_rev, ret_error);
     if (st == ST_PERMISSION_DENIED)
@@ -275,12 +252,12 @@ static enum status upload_rollback(struct upload *u, struct error *ret_error)
     Raftfs__StagedRollback rollback = RAFTFS__STAGED_ROLLBACK__INIT;
     Raftfs__Chunks chunks = RAFTFS__CHUNKS__INIT;
     struct buf key = {0}, value = {0};
-    enum status st = upload_steps(u, &u->s->rollback, &chunks, ret_error);
+    enum status st = upload_steps(u, u->s->rollback, &chunks, ret_error);
 
     rollback.chunks = &chunks;
     append_message(&rollback.base, &value);
     pending_key(u->s->directory, u->s->confirm_seconds, &key);
-    step_list_put(&u->s->head, buf_slice(&key), arena_copy(&u->s->head.arena, buf_slice(&value)));
+    step_list_put(u->s->head, buf_slice(&key), arena_copy(&u->s->head->arena, buf_slice(&value)));
     buf_fini(&key);
     buf_fini(&value);
     return st;
@@ -306,7 +283,7 @@ static enum status commit(struct upload *u, Raftfs__Chunks *chunks, int64_t *ret
     struct client_conf patient = *conf;
     enum status st;
 
-    request.head = u->s->head.list[0];
+    request.head = u->s->head->list[0];
     request.lease_ttl = u->s->confirm_seconds ? u->s->confirm_seconds + ROLLBACK_GRACE_S : 0;
     patient.timeout_ns += (int64_t)(u->change_bytes / COMMIT_BYTES_PER_S) * NS_PER_S;
     u->client->conf = &patient;
@@ -322,7 +299,7 @@ static enum status commit(struct upload *u, Raftfs__Chunks *chunks, int64_t *ret
 static enum status upload_and_commit(struct upload *u, int64_t *ret_rev, struct error *ret_error)
 {
     Raftfs__Chunks chunks = RAFTFS__CHUNKS__INIT;
-    enum status st = upload_steps(u, &u->s->changes, &chunks, ret_error);
+    enum status st = upload_steps(u, u->s->changes, &chunks, ret_error);
     bool is_uploaded;
     struct error inner;
 
@@ -356,8 +333,8 @@ enum status staged_commit_run(struct staged_commit *s, struct client *c, int64_t
     enum status st;
 
     arena_init(&u.arena);
-    u.change_bytes = measure(&u, &s->changes);
-    u.rollback_bytes = measure(&u, &s->rollback);
+    u.change_bytes = measure(&u, s->changes);
+    u.rollback_bytes = measure(&u, s->rollback);
     st = probe(&u, &rev, ret_error);
     if (st == ST_OK)
         st = check_space(&u, ret_error);

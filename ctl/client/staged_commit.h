@@ -12,21 +12,16 @@
 #define STAGING_TTL_S 60
 
 struct staged_commit {
-    struct slice directory;    /* ends with '/'; the user needs read and write permission on all of it */
-    struct step_list head;     /* one required step, already begun; its conditions may reach outside the directory */
-    struct step_list changes;  /* must not be empty */
-    struct step_list rollback; /* runs after confirm_seconds unless the commit is confirmed (proto/pending.h) */
-    int64_t confirm_seconds;   /* 0: no rollback */
-    bool is_dry_run;           /* check sizes, permissions and free space, and change nothing */
+    struct slice directory;     /* ends with '/'; the user needs read and write permission on all of it */
+    struct step_list *head;     /* one required step, already begun; its conditions may reach outside the directory */
+    struct step_list *changes;  /* must not be empty */
+    struct step_list *rollback; /* runs after confirm_seconds unless the commit is confirmed (proto/pending.h) */
+    int64_t confirm_seconds;    /* 0: no rollback */
+    bool is_dry_run;            /* check sizes, permissions and free space, and change nothing */
 };
-
-void staged_commit_init(struct staged_commit *s, struct slice directory);
-void staged_commit_fini(struct staged_commit *s);
 
 /* Returns whether the store is raftd at cluster version 5 or later. Returns false if its status cannot be read. */
 bool staged_commit_is_supported(struct client *c);
-/* Returns whether changes of this size exceed every transaction limit that raftd can have. */
-bool staged_commit_is_needed(size_t operations, size_t bytes);
 
 /* Uploads and commits; call it once. *ret_rev is as for txn_batch_commit. The error message says if the outcome is unknown. */
 enum status staged_commit_run(struct staged_commit *s, struct client *c, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;

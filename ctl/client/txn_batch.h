@@ -11,44 +11,24 @@
 
 #include "ctl/client/client.h"
 
+/* Initialize with zeros and `key`. */
 struct txn_batch {
-    unsigned fanout;               /* operations per transaction, at each level */
-    struct buf txn;                /* the outermost transaction: the completed parts */
-    struct buf middle;             /* the second-level transaction being filled */
-    struct buf conditions, writes; /* the third-level transactions being filled */
-    unsigned middle_count, condition_count, write_count, group_count;
-    struct buf written;    /* for error messages: the only written file's key, or the prefix that all of them share */
-    struct buf absent_key; /* a key that does not exist */
-    size_t absent_key_len;
-    struct buf largest; /* for error messages: the key with the largest value */
-    size_t largest_bytes;
-    size_t count; /* number of writes */
+    struct slice key; /* a key or directory prefix that the user may write */
+    /*
+     * In a dry run the operations go into the branch that is never taken, so the request has the size of the real one. The store checks its
+     * limits and the user's permissions as usual, but changes nothing.
+     */
     bool is_dry_run;
+    struct buf conditions, writes; /* append to them with fskeys/request.h, in the branch TXN_THEN */
+    struct buf written;            /* for error messages: the only written file's key, or the prefix that all of them share */
+    struct slice largest;          /* for error messages: the key with the largest value; borrowed */
+    size_t largest_bytes;
 };
 
-/* Starts a batch of at most `count` writes and conditions. `key` is a key or directory prefix that the user may write. */
-void txn_batch_init(struct txn_batch *c, size_t count, struct slice key);
 void txn_batch_fini(struct txn_batch *c);
-
-/*
- * Makes it a dry run; call it before adding anything. The operations go into the branch that is never taken, so the request has the size of
- * the real one. The store checks its limits and the user's permissions as usual, but changes nothing.
- */
-void txn_batch_set_dry_run(struct txn_batch *c);
-
+/* Append a write, and record its key for error messages. */
 void txn_batch_put(struct txn_batch *c, struct slice key, struct slice value);
 void txn_batch_delete(struct txn_batch *c, struct slice from, struct slice end);
-/* Adds an operation that was encoded by txn_put or a similar function. */
-void txn_batch_add(struct txn_batch *c, struct slice op);
-/* Requires that [from, end) holds no key. */
-void txn_batch_if_empty(struct txn_batch *c, struct slice from, struct slice end);
-/*
- * Require, in this order: that the key exists; that no key in [from, end) was written after rev; that the key's mod revision is rev
- * (0: that it does not exist).
- */
-void txn_batch_if_exists(struct txn_batch *c, struct slice key);
-void txn_batch_if_none_newer(struct txn_batch *c, struct slice from, struct slice end, int64_t rev);
-void txn_batch_if_rev(struct txn_batch *c, struct slice key, int64_t rev);
 
 /*
  * Sends the transaction; call it once. *ret_rev is the new revision, the current one after an accepted dry run, or 0 if a condition

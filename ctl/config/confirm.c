@@ -6,7 +6,7 @@
 #include "ctl/config/commands.h"
 #include "ctl/config/pending_state.h"
 #include "ctl/config/rollback.h"
-#include "ctl/config/local_tree.h"
+#include "ctl/tree/path.h"
 #include "proto/pending.h"
 
 struct confirm_conf {
@@ -44,7 +44,6 @@ static void print_confirmed(struct client *client, const struct key_set *k)
 static enum status try_confirm(struct client *client, struct slice prefix, bool *ret_done, struct error *ret_error)
 {
     struct key_set k;
-    struct txn_batch c;
     int64_t rev = 0;
     enum status st;
 
@@ -53,15 +52,8 @@ static enum status try_confirm(struct client *client, struct slice prefix, bool 
     if (st == ST_OK && !k.count)
         st = error_set(ret_error, ST_NOT_FOUND,
                        "no publication at that path awaits confirmation; it may already be confirmed or rolled back (see raftctl log)");
-    if (st == ST_OK) {
-        txn_batch_init(&c, 2 * k.count, prefix);
-        for (size_t i = 0; i < k.count; i++) {
-            txn_batch_if_rev(&c, key_of(k.list[i]), k.list[i]->mod_revision);
-            txn_batch_delete(&c, key_of(k.list[i]), slice_of(NULL, 0));
-        }
-        st = txn_batch_commit(&c, client, &rev, ret_error);
-        txn_batch_fini(&c);
-    }
+    if (st == ST_OK)
+        st = rollback_cancel(client, prefix, k.list, k.count, false, &rev, ret_error);
     if (rev)
         print_confirmed(client, &k);
     for (size_t i = 0; rev && i < k.count; i++)

@@ -6,10 +6,11 @@
 #include <string.h>
 
 #include "ctl/config/commands.h"
-#include "ctl/config/file_list.h"
 #include "ctl/config/text_diff.h"
-#include "ctl/config/tree_diff.h"
-#include "proto/attributes.h"
+#include "ctl/tree/listing.h"
+#include "ctl/tree/path.h"
+#include "ctl/tree/summary.h"
+#include "ctl/tree/tree.h"
 
 #define REVISION_DIGITS_MAX 18
 
@@ -25,9 +26,10 @@ static const struct option_row rows[] = {
 
 /* One side of the comparison. */
 struct side {
-    const char *dir;     /* NULL: a revision */
-    struct key_set keys; /* its rev is 0 for the current revision */
-    struct local_tree files;
+    const char *dir; /* NULL: a revision */
+    int64_t rev;     /* 0: the current one */
+    struct listing listing;
+    struct tree files;
 };
 
 struct comparison {
@@ -51,8 +53,8 @@ static enum status parse_side(const char *word, struct side *s, struct error *re
         s->dir = word;
         return ST_OK;
     }
-    s->keys.rev = strlen(word) <= REVISION_DIGITS_MAX ? strtoll(word, NULL, 10) : 0;
-    if (!s->keys.rev)
+    s->rev = strlen(word) <= REVISION_DIGITS_MAX ? strtoll(word, NULL, 10) : 0;
+    if (!s->rev)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s is not a revision; for a directory of that name, write ./%s", word, word);
     return ST_OK;
 }
@@ -74,14 +76,11 @@ static int compare_keys(const void *a, const void *b)
 }
 
 /* Between two revisions the path may also be a file. A user may have permission for only the file or only the directory. */
-static enum status read_keys(const struct comparison *c, struct key_set *k, struct client *client, struct error *ret_error)
+static enum status read_keys(const struct comparison *c, struct side *s, struct client *client, struct error *ret_error)
 {
-    struct diff_ranges ranges;
-    enum status st, file_status;
+    struct key_set *k = &s->listing.keys;
+    enum status st = listing_read_comparable(&s->listing, client, buf_slice(&c->prefix), s->rev, ret_error), file_status;
 
-    diff_ranges_init(&ranges, buf_slice(&c->prefix));
-    st = diff_ranges_read(&ranges, client, k, ret_error);
-    diff_ranges_fini(&ranges);
     if (c->old.dir || c->new.dir || buf_len(&c->key) == buf_len(&c->prefix) || (st != ST_OK && st != ST_PERMISSION_DENIED))
         return st;
     file_status = read_file(k, client, buf_slice(&c->key), ret_error);
@@ -94,25 +93,23 @@ static enum status read_side(const struct comparison *c, struct side *s, struct 
 {
     enum status st;
 
-    if (s->dir) {
-        st = local_tree_read(&s->files, s->dir, buf_slice(&c->prefix), ret_error);
-        file_list_sort(&s->files);
-        return st;
-    }
-    st = read_keys(c, &s->keys, client, ret_error);
+    tree_init(&s->files, buf_slice(&c->prefix));
+    if (s->dir)
+        return tree_read_directory(&s->files, s->dir, NULL, ret_error);
+    st = read_keys(c, s, client, ret_error);
+    s->rev = s->listing.keys.rev;
     if (st == ST_COMPACTED)
-        return error_set(ret_error, st, "revision %" PRId64 " has been compacted; raftctl log lists the revisions that remain",
-                         s->keys.rev);
+        return error_set(ret_error, st, "revision %" PRId64 " has been compacted; raftctl log lists the revisions that remain", s->rev);
     if (st == ST_FUTURE_REV)
-        return error_set(ret_error, st, "revision %" PRId64 " does not exist yet; raftctl log lists the revisions", s->keys.rev);
+        return error_set(ret_error, st, "revision %" PRId64 " does not exist yet; raftctl log lists the revisions", s->rev);
     if (st == ST_OK)
-        file_list_from_keys(&s->keys, &s->files);
+        tree_add_keys(&s->files, &s->listing.keys);
     return st;
 }
 
 /* ---- printing ---- */
 
-static void append_label(const struct side *s, const struct local_entry *e, struct buf *ret_label)
+static void append_label(const struct side *s, const struct entry *e, struct buf *ret_label)
 {
     if (!e) {
         buf_append_text(ret_label, "/dev/null");
@@ -122,40 +119,40 @@ static void append_label(const struct side *s, const struct local_entry *e, stru
     if (s->dir)
         buf_append_text(ret_label, "\t(local)");
     else
-        buf_printf(ret_label, "\t(revision %" PRId64 ")", s->keys.rev);
+        buf_printf(ret_label, "\t(revision %" PRId64 ")", s->rev);
 }
 
-static enum status print_lines(const struct comparison *c, const struct local_entry *old, const struct local_entry *new)
+static enum status print_lines(const struct comparison *c, const struct entry *old, const struct entry *new)
 {
     struct buf old_label = {0}, new_label = {0};
     enum status st;
 
     append_label(&c->old, old, &old_label);
     append_label(&c->new, new, &new_label);
-    st = text_diff_print(buf_text(&old_label), old ? old->value : slice_of(NULL, 0), buf_text(&new_label),
-                         new ? new->value : slice_of(NULL, 0), c->error);
+    st = text_diff_print(buf_text(&old_label), old ? entry_value(old) : slice_of(NULL, 0), buf_text(&new_label),
+                         new ? entry_value(new) : slice_of(NULL, 0), c->error);
     buf_fini(&old_label);
     buf_fini(&new_label);
     return st;
 }
 
-static enum status print_change(void *arg, const struct local_entry *old, const struct local_entry *new)
+static enum status print_change(void *arg, const struct entry *old, const struct entry *new)
 {
     const struct comparison *c = arg;
-    struct change_line line = {.what = "add"};
+    struct summary_line line = {.what = "add"};
     bool has_lines = false;
 
     if (old && new) {
-        has_lines = !slice_equal(old->value, new->value);
-        line = (struct change_line){has_lines ? "change" : "mode", new->key, old->mode != new->mode ? new->mode : 0};
+        has_lines = !entry_has_same_value(old, new);
+        line = (struct summary_line){has_lines ? "change" : "mode", new->key, old->mode != new->mode ? new->mode : 0};
     } else if (old) {
-        has_lines = old->value.len;
-        line = (struct change_line){.what = "remove", .key = old->key};
+        has_lines = entry_value(old).len;
+        line = (struct summary_line){.what = "remove", .key = old->key};
     } else if (new) {
-        has_lines = new->value.len;
+        has_lines = entry_value(new).len;
         line.key = new->key;
     }
-    change_line_print(&line);
+    summary_line_print(&line);
     if (ferror(stdout)) /* for example, the reader of a pipe has exited */
         return error_set(c->error, ST_IO, "cannot write to standard output");
     return has_lines && !c->is_brief ? print_lines(c, old, new) : ST_OK;
@@ -188,8 +185,6 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
     struct side *const sides[] = {&c.old, &c.new};
     enum status st;
 
-    key_set_init(&c.old.keys);
-    key_set_init(&c.new.keys);
     st = parse_words(conf->words, &c, ret_error);
     if (st == ST_OK)
         st = client_open(client, &conf->client, ret_error);
@@ -197,10 +192,10 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
     for (int i = 0; st == ST_OK && i < 2; i++)
         st = read_side(&c, sides[i], client, ret_error);
     if (st == ST_OK)
-        st = file_list_compare(&c.old.files, &c.new.files, print_change, &c);
+        st = tree_compare(&c.old.files, &c.new.files, print_change, &c);
     for (int i = 0; i < 2; i++) {
-        local_tree_fini(&sides[i]->files);
-        key_set_fini(&sides[i]->keys);
+        tree_fini(&sides[i]->files);
+        listing_fini(&sides[i]->listing);
     }
     buf_fini(&c.key);
     buf_fini(&c.prefix);

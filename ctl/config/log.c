@@ -12,12 +12,11 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/mem.h"
-#include "ctl/client/history.h"
 #include "ctl/client/key_set.h"
 #include "ctl/config/rollback_history.h"
-#include "ctl/config/local_tree.h"
+#include "ctl/tree/path.h"
+#include "ctl/tree/path_history.h"
 #include "fskeys/author.h"
-#include "proto/attributes.h"
 
 struct log_conf {
     struct client_conf client;
@@ -76,30 +75,14 @@ static void add(struct entries *e, const Mvccpb__Event *event, const char *what,
                                          .is_attributes = is_attributes};
 }
 
-static void on_file(void *arg, const Mvccpb__Event *event)
-{
-    struct entries *e = arg;
-    const Mvccpb__KeyValue *kv = event->kv;
-    const char *what = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? "remove"
-                       : kv->create_revision == kv->mod_revision        ? "add"
-                                                                        : "change";
-
-    add(e, event, what, arena_copy(&e->arena, key_of(kv)), false);
-}
-
 /* Skips deletions of attributes: they accompany the removal of the file, or restore the defaults. */
-static void on_attributes(void *arg, const Mvccpb__Event *event)
+static void on_change(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *event)
 {
     struct entries *e = arg;
-    struct slice directory, component;
-    struct buf key = {0};
+    bool is_delete = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE, is_new = event->kv->create_revision == event->kv->mod_revision;
 
-    if (event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE || !attributes_owner(key_of(event->kv), &directory, &component))
-        return;
-    buf_append_slice(&key, directory);
-    buf_append_slice(&key, component);
-    add(e, event, "mode", arena_copy(&e->arena, buf_slice(&key)), true);
-    buf_fini(&key);
+    if (!is_attributes || !is_delete)
+        add(e, event, is_attributes ? "mode" : is_delete ? "remove" : is_new ? "add" : "change", arena_copy(&e->arena, key), is_attributes);
 }
 
 /* ---- printing ---- */
@@ -213,7 +196,7 @@ static void report_no_match(const char *path)
 
 static enum status read_entries(struct client *c, struct slice key, struct entries *e, struct error *ret_error)
 {
-    struct path_query p = {.key = key, .first_rev = 1, .file_fn = on_file, .attributes_fn = on_attributes, .arg = e};
+    struct path_query p = {.key = key, .first_rev = 1, .change_fn = on_change, .arg = e};
     enum status st = read_current_revision(c, key, &p.last_rev, ret_error);
 
     if (st == ST_OK)

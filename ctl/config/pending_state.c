@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "ctl/client/step_list.h"
 #include "proto/pending.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/staging.h"
@@ -15,69 +16,6 @@
 struct tally {
     size_t files, unchanged;
 };
-
-/* ---- a rollback transaction ---- */
-
-static struct slice compared_key(const Etcdserverpb__Compare *c)
-{
-    return slice_of(c->key.data, c->key.len);
-}
-
-/* Returns the nested transaction that restores one file, or NULL for another operation, such as a directory's timestamp. */
-static const Etcdserverpb__TxnRequest *file_rollback(const Etcdserverpb__RequestOp *op)
-{
-    const Etcdserverpb__TxnRequest *txn = op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN ? op->request_txn : NULL;
-
-    if (!txn || txn->n_compare != FILE_COMPARES || !txn->n_success)
-        return NULL;
-    for (size_t i = 0; i < FILE_COMPARES; i++) {
-        const Etcdserverpb__Compare *c = txn->compare[i];
-        if (!c->key.len || c->range_end.len || c->target != ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD ||
-            c->result != ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL)
-            return NULL;
-    }
-    return txn;
-}
-
-static enum status read_compared_keys(struct client *c, const Etcdserverpb__TxnRequest *rollback, struct key_set *now,
-                                      struct error *ret_error)
-{
-    struct slice *list = mem_alloc((FILE_COMPARES * rollback->n_success + 1) * sizeof *list);
-    size_t count = 0;
-    enum status st;
-
-    for (size_t i = 0; i < rollback->n_success; i++) {
-        const Etcdserverpb__TxnRequest *file = file_rollback(rollback->success[i]);
-        for (size_t k = 0; file && k < FILE_COMPARES; k++)
-            list[count++] = compared_key(file->compare[k]);
-    }
-    st = key_set_read_each(now, c, list, count, ret_error);
-    free(list);
-    return st;
-}
-
-static bool is_unchanged(const Etcdserverpb__TxnRequest *file, int64_t published_rev, const struct key_set *now)
-{
-    for (size_t i = 0; i < FILE_COMPARES; i++) {
-        const Etcdserverpb__Compare *c = file->compare[i];
-        const Mvccpb__KeyValue *kv = key_set_find(now, compared_key(c));
-        int64_t rev = c->target_union_case == ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION ? c->mod_revision : 0;
-        if ((kv ? kv->mod_revision : 0) != (rev == PENDING_REV ? published_rev : rev))
-            return false;
-    }
-    return true;
-}
-
-static void tally_txn(const Etcdserverpb__TxnRequest *rollback, int64_t published_rev, const struct key_set *now, struct tally *t)
-{
-    for (size_t i = 0; i < rollback->n_success; i++) {
-        const Etcdserverpb__TxnRequest *file = file_rollback(rollback->success[i]);
-        t->files += file != NULL;
-        t->unchanged += file && is_unchanged(file, published_rev, now);
-    }
-}
-
-/* ---- a staged rollback ---- */
 
 static struct slice condition_key(const Raftfs__Step *s, size_t i)
 {
@@ -100,27 +38,54 @@ static bool conditions_hold(const Raftfs__Step *s, int64_t published_rev, const 
     return true;
 }
 
-static enum status tally_chunk(struct client *c, const Raftfs__Chunk *chunk, int64_t published_rev, struct tally *t,
+static enum status tally_steps(struct client *c, Raftfs__Step *const *steps, size_t step_count, int64_t published_rev, struct tally *t,
                                struct error *ret_error)
 {
-    struct slice *list = mem_alloc((FILE_COMPARES * chunk->n_steps + 1) * sizeof *list);
+    struct slice *list = mem_alloc((FILE_COMPARES * step_count + 1) * sizeof *list);
     size_t count = 0;
     struct key_set now;
     enum status st;
 
     key_set_init(&now);
     now.is_keys_only = true;
-    for (size_t i = 0; i < chunk->n_steps; i++)
-        for (size_t k = 0; restores_file(chunk->steps[i]) && k < FILE_COMPARES; k++)
-            list[count++] = condition_key(chunk->steps[i], k);
+    for (size_t i = 0; i < step_count; i++)
+        for (size_t k = 0; restores_file(steps[i]) && k < FILE_COMPARES; k++)
+            list[count++] = condition_key(steps[i], k);
     st = key_set_read_each(&now, c, list, count, ret_error);
-    for (size_t i = 0; st == ST_OK && i < chunk->n_steps; i++)
-        if (restores_file(chunk->steps[i])) {
+    for (size_t i = 0; st == ST_OK && i < step_count; i++)
+        if (restores_file(steps[i])) {
             t->files++;
-            t->unchanged += conditions_hold(chunk->steps[i], published_rev, &now);
+            t->unchanged += conditions_hold(steps[i], published_rev, &now);
         }
     key_set_fini(&now);
     free(list);
+    return st;
+}
+
+/* Converts the nested transactions to steps, with only what tally_steps needs: comparisons of one mod revision, and whether they write. */
+static enum status tally_txn(struct client *c, const Etcdserverpb__TxnRequest *rollback, int64_t published_rev, struct tally *t,
+                             struct error *ret_error)
+{
+    struct step_list steps;
+    enum status st;
+
+    step_list_init(&steps);
+    for (size_t i = 0; i < rollback->n_success; i++) {
+        const Etcdserverpb__RequestOp *op = rollback->success[i];
+        if (op->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN || !op->request_txn->n_success)
+            continue;
+        step_list_begin(&steps, false);
+        step_list_delete(&steps, slice_of(NULL, 0));
+        for (size_t k = 0; k < op->request_txn->n_compare; k++) {
+            const Etcdserverpb__Compare *x = op->request_txn->compare[k];
+            bool has_rev = x->target_union_case == ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
+            if (!x->range_end.len && x->target == ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD &&
+                x->result == ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL)
+                step_list_if_rev(&steps, slice_of_field(x->key), slice_of(NULL, 0), has_rev ? x->mod_revision : 0);
+        }
+    }
+    st = tally_steps(c, steps.list, steps.count, published_rev, t, ret_error);
+    step_list_fini(&steps);
     return st;
 }
 
@@ -136,7 +101,7 @@ static enum status read_chunk(struct client *c, struct slice key, int64_t publis
     if (st == ST_OK && k.count)
         chunk = (const Raftfs__Chunk *)proto_view(&raftfs__chunk__descriptor, value_of(k.list[0]), 0, &k.arena);
     if (st == ST_OK)
-        st = chunk ? tally_chunk(c, chunk, published_rev, t, ret_error) : ST_NOT_FOUND;
+        st = chunk ? tally_steps(c, chunk->steps, chunk->n_steps, published_rev, t, ret_error) : ST_NOT_FOUND;
     key_set_fini(&k);
     return st;
 }
@@ -158,33 +123,28 @@ static enum status read_staged(struct client *c, const Mvccpb__KeyValue *pending
     return st;
 }
 
-/* ---- either kind ---- */
-
 enum status pending_state_read(struct client *c, const Mvccpb__KeyValue *pending, enum pending_state *ret_state, struct error *ret_error)
 {
-    struct key_set now;
+    struct arena arena;
     struct tally t = {0};
     const Etcdserverpb__TxnRequest *rollback;
     const Raftfs__Chunks *chunks;
     enum status st = ST_OK;
 
-    key_set_init(&now);
-    now.is_keys_only = true;
-    chunks = staging_parse_rollback(value_of(pending), &now.arena);
+    arena_init(&arena);
+    chunks = staging_parse_rollback(value_of(pending), &arena);
     rollback = (const Etcdserverpb__TxnRequest *)proto_view(&etcdserverpb__txn_request__descriptor, value_of(pending), ROLLBACK_NESTING_MAX,
-                                                            &now.arena);
-    if (chunks) {
+                                                            &arena);
+    if (chunks)
         st = read_staged(c, pending, chunks, &t, ret_error);
-    } else if (rollback) {
-        st = read_compared_keys(c, rollback, &now, ret_error);
-        tally_txn(rollback, pending->mod_revision, &now, &t);
-    }
+    else if (rollback)
+        st = tally_txn(c, rollback, pending->mod_revision, &t, ret_error);
     if (st == ST_PERMISSION_DENIED || st == ST_NOT_FOUND) {
         t = (struct tally){0};
         st = ST_OK;
     }
     if (st == ST_OK)
         *ret_state = t.unchanged == t.files ? PENDING_INTACT : t.unchanged ? PENDING_PARTIAL : PENDING_OBSOLETE;
-    key_set_fini(&now);
+    arena_fini(&arena);
     return st;
 }

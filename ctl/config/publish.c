@@ -13,6 +13,9 @@
 #include "ctl/config/revert.h"
 #include "ctl/config/rollback.h"
 #include "ctl/rollout/wait.h"
+#include "ctl/tree/listing.h"
+#include "ctl/tree/path.h"
+#include "ctl/tree/undo.h"
 #include "proto/pending.h"
 
 #define ROLLED_BACK_BYTES 64 /* of an error message, kept free for the outcome of the rollback */
@@ -41,37 +44,10 @@ struct publisher {
     struct client *client;
     struct buf prefix; /* of the directory in the store */
     struct slice top;  /* highest parent that is checked for unconfirmed publications */
-    struct diff_ranges ranges;
-    struct local_tree tree;
+    struct tree tree;
     int64_t rev; /* a revision at which the directory equals the tree; 0 until then */
     bool has_changed;
 };
-
-/* Adds the writes of the difference, and the conditions that what it was computed from is unchanged. */
-static void add_changes(const struct publisher *p, const struct key_set *current, const struct tree_diff *d, struct txn_batch *c)
-{
-    const struct diff_ranges *r = &p->ranges;
-    const Mvccpb__KeyValue *own = key_set_find(current, buf_slice(&r->own));
-    struct buf end = {0};
-
-    txn_batch_if_rev(c, buf_slice(&r->own), own ? own->mod_revision : 0);
-    txn_batch_if_none_newer(c, buf_slice(&r->below), buf_slice(&r->below_end), current->rev);
-    txn_batch_if_none_newer(c, buf_slice(&r->content), buf_slice(&r->content_end), current->rev);
-    for (size_t i = 0; i < d->target_count; i++) {
-        const struct target_key *w = &d->targets[i];
-        if (!w->is_stamp && key_set_find(current, w->key))
-            txn_batch_if_exists(c, w->key);
-        if (w->is_written)
-            txn_batch_put(c, w->key, w->value);
-    }
-    for (size_t i = 0; i < d->removed_count; i++) {
-        buf_clear(&end);
-        buf_append_slice(&end, d->removed[i].last);
-        buf_append_byte(&end, 0);
-        txn_batch_delete(c, d->removed[i].from, buf_slice(&end));
-    }
-    buf_fini(&end);
-}
 
 /* Rounds up to whole seconds. */
 static int64_t confirm_seconds(const struct publish_conf *conf)
@@ -91,128 +67,49 @@ static void print_published(const struct publish_conf *conf, size_t count, int64
     buf_fini(&advice);
 }
 
-static enum status commit_txn(struct publisher *p, const struct key_set *current, const struct tree_diff *d, int64_t *ret_rev,
-                              struct error *ret_error)
-{
-    struct txn_batch c;
-    enum status st = ST_OK;
-
-    txn_batch_init(&c, 2 * d->target_count + d->removed_count + 5 + buf_len(&p->prefix) / 2, buf_slice(&p->prefix));
-    if (p->conf->is_dry_run)
-        txn_batch_set_dry_run(&c);
-    add_changes(p, current, d, &c);
-    rollback_add_conditions(&c, buf_slice(&p->prefix), p->top);
-    if (p->conf->confirm_ns)
-        st = rollback_add(&c, buf_slice(&p->prefix), confirm_seconds(p->conf), d, current, ret_error);
-    if (st == ST_OK)
-        st = txn_batch_commit(&c, p->client, ret_rev, ret_error);
-    txn_batch_fini(&c);
-    return st;
-}
-
-static void stage_if_unchanged(const struct key_set *current, const struct buf *from, const struct buf *end, struct step_list *steps)
-{
-    size_t keys = key_set_lower_bound(current, buf_slice(end)) - key_set_lower_bound(current, buf_slice(from));
-
-    step_list_if_unchanged(steps, buf_slice(from), buf_slice(end), current->rev, keys);
-}
-
-/* Has the effect of add_changes, but needs no condition per file. */
-static void stage_changes(const struct publisher *p, const struct key_set *current, const struct tree_diff *d, struct staged_commit *s)
-{
-    const struct diff_ranges *r = &p->ranges;
-    const Mvccpb__KeyValue *own = key_set_find(current, buf_slice(&r->own));
-
-    step_list_if_rev(&s->head, buf_slice(&r->own), slice_of(NULL, 0), own ? own->mod_revision : 0);
-    stage_if_unchanged(current, &r->below, &r->below_end, &s->head);
-    stage_if_unchanged(current, &r->content, &r->content_end, &s->head);
-    for (size_t i = 0; i < d->removed_count; i++)
-        for (size_t k = key_set_lower_bound(current, d->removed[i].from);
-             k < current->count && slice_compare(key_of(current->list[k]), d->removed[i].last) <= 0; k++) {
-            step_list_begin(&s->changes, false);
-            step_list_delete(&s->changes, key_of(current->list[k]));
-        }
-    for (size_t i = 0; i < d->target_count; i++)
-        if (d->targets[i].is_written) {
-            step_list_begin(&s->changes, false);
-            step_list_put(&s->changes, d->targets[i].key, d->targets[i].value);
-        }
-}
-
-static enum status commit_staged(struct publisher *p, const struct key_set *current, const struct tree_diff *d, int64_t *ret_rev,
-                                 struct error *ret_error)
-{
-    struct staged_commit s;
-    enum status st;
-
-    staged_commit_init(&s, buf_slice(&p->prefix));
-    s.is_dry_run = p->conf->is_dry_run;
-    stage_changes(p, current, d, &s);
-    rollback_stage(&s, p->top, confirm_seconds(p->conf), d, current);
-    st = staged_commit_run(&s, p->client, ret_rev, ret_error);
-    staged_commit_fini(&s);
-    return st;
-}
-
-/* Returns the size of the values that a transaction would carry: the new ones, and with --confirm the old ones too. */
-static size_t txn_value_bytes(const struct publisher *p, const struct key_set *current, const struct tree_diff *d)
-{
-    size_t bytes = 0, old_bytes = 0;
-
-    for (size_t i = 0; i < current->count; i++)
-        old_bytes += current->list[i]->value.len;
-    for (size_t i = 0; i < d->target_count; i++) {
-        const Mvccpb__KeyValue *kept = d->targets[i].is_written ? NULL : key_set_find(current, d->targets[i].key);
-        bytes += d->targets[i].is_written ? d->targets[i].value.len : 0;
-        old_bytes -= kept ? kept->value.len : 0;
-    }
-    return bytes + (p->conf->confirm_ns ? old_bytes : 0);
-}
-
-/* *ret_rev is 0 after a conflict with a concurrent change. */
-static enum status commit_diff(struct publisher *p, const struct key_set *current, const struct tree_diff *d, int64_t *ret_rev,
+/* p->rev stays 0 after a conflict with a concurrent change. */
+static enum status commit_diff(struct publisher *p, struct key_set *current, struct tree_diff *d, struct changes *ch,
                                struct error *ret_error)
 {
-    enum status st;
+    enum status st = p->conf->confirm_ns ? rollback_check_supported(p->client, current, ret_error) : ST_OK;
 
-    if (staged_commit_is_needed(d->target_count, txn_value_bytes(p, current, d)) && staged_commit_is_supported(p->client))
-        return commit_staged(p, current, d, ret_rev, ret_error);
-    st = commit_txn(p, current, d, ret_rev, ret_error);
-    return status_is_size_limit(st) && staged_commit_is_supported(p->client) ? commit_staged(p, current, d, ret_rev, ret_error) : st;
+    rollback_add_conditions(ch, p->top);
+    ch->confirm_seconds = confirm_seconds(p->conf);
+    if (st == ST_OK && ch->confirm_seconds)
+        undo_build_rollback(d, current, ch);
+    if (st == ST_OK)
+        st = changes_commit(ch, p->client, &p->rev, ret_error);
+    p->has_changed = p->rev != 0;
+    if (p->rev && p->conf->is_dry_run)
+        summary_print(&d->summary);
+    else if (p->rev)
+        print_published(p->conf, d->summary.count, p->rev);
+    return st;
 }
 
 static enum status try_publish(struct publisher *p, struct error *ret_error)
 {
-    struct key_set current;
+    struct listing current;
     struct tree_diff d = {0};
-    int64_t rev = 0;
-    enum status st;
+    struct changes ch;
+    enum status st = listing_read_comparable(&current, p->client, buf_slice(&p->prefix), 0, ret_error);
 
-    key_set_init(&current);
-    st = diff_ranges_read(&p->ranges, p->client, &current, ret_error);
+    changes_init(&ch, buf_slice(&p->prefix), p->conf->is_dry_run);
     if (st == ST_OK) {
-        tree_diff_compute(&d, &p->ranges, &current, &p->tree);
+        tree_diff_compute(&d, &current.keys, &p->tree, &ch);
         /* Even if there is no difference: the files may be about to be rolled back. */
         st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), p->conf->is_dry_run, &p->top, ret_error);
     }
-    if (st == ST_OK && !d.summary.count) {
+    if (st == ST_OK && d.summary.count) {
+        st = commit_diff(p, &current.keys, &d, &ch, ret_error);
+    } else if (st == ST_OK) {
+        p->rev = current.keys.rev;
         if (!p->conf->is_dry_run)
-            printf("revision %" PRId64 ": nothing to change\n", current.rev);
-        p->rev = current.rev;
+            printf("revision %" PRId64 ": nothing to change\n", p->rev);
     }
-    if (st == ST_OK && !p->rev && p->conf->confirm_ns)
-        st = rollback_check_supported(p->client, &current, ret_error);
-    if (st == ST_OK && !p->rev) {
-        st = commit_diff(p, &current, &d, &rev, ret_error);
-        p->rev = rev;
-        p->has_changed = rev != 0;
-    }
-    if (rev && p->conf->is_dry_run)
-        change_list_print(&d.summary);
-    else if (rev)
-        print_published(p->conf, d.summary.count, rev);
+    changes_fini(&ch);
     tree_diff_fini(&d);
-    key_set_fini(&current);
+    listing_fini(&current);
     return st;
 }
 
@@ -261,8 +158,8 @@ static enum status publish(const struct publish_conf *conf, struct client *clien
         buf_fini(&p.prefix);
         return st;
     }
-    diff_ranges_init(&p.ranges, buf_slice(&p.prefix));
-    st = local_tree_read(&p.tree, conf->words[0], buf_slice(&p.prefix), ret_error);
+    tree_init(&p.tree, buf_slice(&p.prefix));
+    st = tree_read_directory(&p.tree, conf->words[0], NULL, ret_error);
     if (st == ST_OK)
         st = client_open(client, &conf->client, ret_error);
     client->scope = buf_slice(&p.prefix);
@@ -276,10 +173,9 @@ static enum status publish(const struct publish_conf *conf, struct client *clien
         st = error_set(ret_error, ST_BUSY,
                        "%s: other clients kept changing these keys, so nothing was published; retry, or raise --command-timeout",
                        conf->words[1]);
-    local_tree_fini(&p.tree);
+    tree_fini(&p.tree);
     if (st == ST_OK && conf->waits && !conf->is_dry_run)
         st = wait_for_hosts(&p, ret_error);
-    diff_ranges_fini(&p.ranges);
     buf_fini(&p.prefix);
     return st;
 }

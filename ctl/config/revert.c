@@ -6,11 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "ctl/client/staged_commit.h"
 #include "ctl/config/commands.h"
 #include "ctl/config/rollback_history.h"
-#include "ctl/config/local_tree.h"
-#include "ctl/config/undo.h"
+#include "ctl/tree/path.h"
+#include "ctl/tree/undo.h"
 
 struct revert_conf {
     struct client_conf client;
@@ -49,61 +48,30 @@ static enum status check_unchanged(const struct undo *u, struct error *ret_error
     return count ? ST_STALE : ST_OK;
 }
 
-static enum status commit_txn(struct undo *u, bool is_dry_run, struct client *client, int64_t *ret_rev, struct error *ret_error)
-{
-    struct txn_batch c;
-    enum status st;
-
-    undo_build_batch(u, is_dry_run, &c);
-    st = txn_batch_commit(&c, client, ret_rev, ret_error);
-    txn_batch_fini(&c);
-    return st;
-}
-
-static enum status commit_staged(struct undo *u, bool is_dry_run, struct client *client, int64_t *ret_rev, struct error *ret_error)
-{
-    struct staged_commit s;
-    enum status st;
-
-    staged_commit_init(&s, undo_directory(u));
-    s.is_dry_run = is_dry_run;
-    undo_build_steps(u, true, &s.changes);
-    st = staged_commit_run(&s, client, ret_rev, ret_error);
-    staged_commit_fini(&s);
-    return st;
-}
-
-static enum status commit_undo(struct undo *u, bool is_dry_run, struct client *client, int64_t *ret_rev, struct error *ret_error)
-{
-    enum status st;
-
-    if (staged_commit_is_needed(u->count, undo_bytes(u)) && staged_commit_is_supported(client))
-        return commit_staged(u, is_dry_run, client, ret_rev, ret_error);
-    st = commit_txn(u, is_dry_run, client, ret_rev, ret_error);
-    return status_is_size_limit(st) && staged_commit_is_supported(client) ? commit_staged(u, is_dry_run, client, ret_rev, ret_error) : st;
-}
-
 /* *ret_rev stays 0 after a conflict with a concurrent change. */
 static enum status try_revert(struct undo *u, const struct revert_request *r, struct client *client, int64_t *ret_rev,
                               struct error *ret_error)
 {
-    struct change_list summary = {0};
+    struct summary summary = {0};
+    struct changes ch;
     enum status st = r->is_forced ? ST_OK : check_unchanged(u, ret_error);
 
     if (st != ST_OK)
         return st;
-    st = commit_undo(u, r->is_dry_run, client, ret_rev, ret_error);
+    undo_build(u, r->is_dry_run, &ch);
+    st = changes_commit(&ch, client, ret_rev, ret_error);
+    changes_fini(&ch);
     if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* the user may write the file, but perhaps not its directory's stamp */
         u->is_confined = true;
         st = ST_OK;
     }
     if (*ret_rev && r->is_dry_run) {
         undo_summarize(u, &summary);
-        change_list_print(&summary);
+        summary_print(&summary);
     } else if (*ret_rev) {
         printf("revision %" PRId64 ": %zu change%s undone\n", *ret_rev, u->count, u->count == 1 ? "" : "s");
     }
-    change_list_fini(&summary);
+    summary_fini(&summary);
     return st;
 }
 

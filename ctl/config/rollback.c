@@ -2,23 +2,13 @@
 #include "ctl/config/rollback.h"
 
 #include <inttypes.h>
-#include <stdio.h>
-#include <stdlib.h>
 
-#include "common/limits.h"
-#include "common/mem.h"
+#include "ctl/client/staged_commit.h"
 #include "ctl/config/pending_state.h"
-#include "ctl/config/local_tree.h"
-#include "ctl/config/undo.h"
-#include "fskeys/request.h"
+#include "ctl/tree/path.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "raftd/state/members/cluster_version.h"
-
-/* Limit for the rollback transaction: members apply up to 3 * TXN_OPS_CEILING parts, and it is nested in another transaction. */
-#define PARTS_MAX (3 * TXN_OPS_CEILING - 3)
-#define FILE_PARTS 5  /* a nested transaction with two comparisons and two writes */
-#define STAMP_PARTS 4 /* a nested transaction with one comparison and a write in each branch */
 
 /* ---- cluster support ---- */
 
@@ -117,30 +107,26 @@ void rollback_discard(struct client *c, const Mvccpb__KeyValue *pending)
     arena_fini(&arena);
 }
 
-/* If the key has changed meanwhile, it stays, and the conditions of the publication notice it. */
-static enum status delete_rollback(struct client *client, const Mvccpb__KeyValue *pending, struct slice prefix, bool is_dry_run,
-                                   struct error *ret_error)
+enum status rollback_cancel(struct client *c, struct slice prefix, Mvccpb__KeyValue *const *pending, size_t count, bool is_dry_run,
+                            int64_t *ret_rev, struct error *ret_error)
 {
-    struct txn_batch c;
-    int64_t rev = 0;
+    struct changes ch;
     enum status st;
 
-    txn_batch_init(&c, 2, prefix);
-    if (is_dry_run)
-        txn_batch_set_dry_run(&c);
-    txn_batch_if_rev(&c, key_of(pending), pending->mod_revision);
-    txn_batch_delete(&c, key_of(pending), slice_of(NULL, 0));
-    st = txn_batch_commit(&c, client, &rev, ret_error);
-    if (rev && !is_dry_run)
-        rollback_discard(client, pending);
-    txn_batch_fini(&c);
+    changes_init(&ch, prefix, is_dry_run);
+    for (size_t i = 0; i < count; i++) {
+        step_list_if_rev(&ch.head, key_of(pending[i]), slice_of(NULL, 0), pending[i]->mod_revision);
+        step_list_delete(&ch.head, key_of(pending[i]));
+    }
+    st = changes_commit(&ch, c, ret_rev, ret_error);
+    changes_fini(&ch);
     return st;
 }
 
-static enum status check_pending(struct client *c, const Mvccpb__KeyValue *pending, bool is_dry_run, struct error *ret_error)
+static enum status check_pending(struct client *c, Mvccpb__KeyValue *pending, bool is_dry_run, struct error *ret_error)
 {
     struct slice prefix;
-    int64_t seconds;
+    int64_t seconds, rev = 0;
     enum pending_state state = PENDING_INTACT;
     enum status st;
 
@@ -149,8 +135,10 @@ static enum status check_pending(struct client *c, const Mvccpb__KeyValue *pendi
     st = pending_state_read(c, pending, &state, ret_error);
     if (st != ST_OK)
         return st;
-    if (state == PENDING_OBSOLETE) {
-        st = delete_rollback(c, pending, prefix, is_dry_run, ret_error);
+    if (state == PENDING_OBSOLETE) { /* if the key has changed meanwhile, it stays, and the conditions of the publication notice it */
+        st = rollback_cancel(c, prefix, &pending, 1, is_dry_run, &rev, ret_error);
+        if (rev && !is_dry_run)
+            rollback_discard(c, pending);
         if (st != ST_PERMISSION_DENIED)
             return st;
     }
@@ -173,155 +161,17 @@ enum status rollback_check_none_pending(struct client *c, struct slice prefix, b
     return st;
 }
 
-/* Calls fn for each range that must hold no rollback key. */
-static void each_pending_range(struct slice prefix, struct slice top, void (*fn)(void *arg, struct slice from, struct slice end), void *arg)
+void rollback_add_conditions(struct changes *ch, struct slice top)
 {
     struct buf from = {0}, end = {0};
 
-    pending_range(prefix, &from, &end);
-    fn(arg, buf_slice(&from), buf_slice(&end));
-    while (prefix.len > top.len) {
+    pending_range(ch->directory, &from, &end);
+    step_list_if_rev(&ch->head, buf_slice(&from), buf_slice(&end), 0);
+    for (struct slice prefix = ch->directory; prefix.len > top.len;) {
         prefix = parent_prefix(prefix);
         pending_range_of_one(prefix, &from, &end);
-        fn(arg, buf_slice(&from), buf_slice(&end));
+        step_list_if_rev(&ch->head, buf_slice(&from), buf_slice(&end), 0);
     }
     buf_fini(&from);
     buf_fini(&end);
-}
-
-static void batch_if_empty(void *batch, struct slice from, struct slice end)
-{
-    txn_batch_if_empty(batch, from, end);
-}
-
-static void step_if_empty(void *steps, struct slice from, struct slice end)
-{
-    step_list_if_rev(steps, from, end, 0);
-}
-
-void rollback_add_conditions(struct txn_batch *c, struct slice prefix, struct slice top)
-{
-    each_pending_range(prefix, top, batch_if_empty, c);
-}
-
-/* ---- building the rollback transaction ---- */
-
-/* Predicts the keys after the publication. Written keys get PENDING_REV, because their revision is not known yet. */
-static void predict_keys(const struct tree_diff *d, const struct key_set *current, struct key_set *ret_after)
-{
-    key_set_init(ret_after);
-    ret_after->list = mem_grow(NULL, &ret_after->cap, d->target_count + 1, sizeof *ret_after->list);
-    for (size_t i = 0; i < d->target_count; i++) {
-        const struct target_key *w = &d->targets[i];
-        const Mvccpb__KeyValue *old = key_set_find(current, w->key);
-        Mvccpb__KeyValue *kv = arena_alloc(&ret_after->arena, sizeof *kv);
-        mvccpb__key_value__init(kv);
-        kv->key = (ProtobufCBinaryData){.len = w->key.len, .data = (uint8_t *)(uintptr_t)w->key.data};
-        kv->create_revision = old ? old->create_revision : 0;
-        kv->mod_revision = w->is_written || !old ? PENDING_REV : old->mod_revision;
-        ret_after->list[ret_after->count++] = kv;
-    }
-}
-
-static void add_undo_key(struct undo *u, struct slice key, bool is_removed)
-{
-    if (!key.data[0]) /* attribute keys start with NUL */
-        undo_add_attributes(u, key, is_removed);
-    else
-        undo_add_file(u, key, is_removed);
-}
-
-static void add_undo_keys(struct undo *u, const struct tree_diff *d, const struct key_set *current)
-{
-    for (size_t i = 0; i < d->target_count; i++)
-        if (d->targets[i].is_written && !d->targets[i].is_stamp)
-            add_undo_key(u, d->targets[i].key, false);
-    for (size_t i = 0; i < d->removed_count; i++)
-        for (size_t k = key_set_lower_bound(current, d->removed[i].from);
-             k < current->count && slice_compare(key_of(current->list[k]), d->removed[i].last) <= 0; k++)
-            add_undo_key(u, key_of(current->list[k]), true);
-    undo_merge(u);
-}
-
-/* Initializes u with the undo of a publication that is not committed yet. u refers to *ret_after; the caller frees both. */
-static void plan_undo(struct undo *u, struct slice prefix, const struct tree_diff *d, const struct key_set *current,
-                      struct key_set *ret_after)
-{
-    undo_init(u, prefix, PENDING_REV);
-    predict_keys(d, current, ret_after);
-    u->before = current;
-    u->now = ret_after;
-    add_undo_keys(u, d, current);
-}
-
-static void write_step(struct buf *txn, const struct undo_step *s)
-{
-    txn_if_mod(txn, s->key, s->rev);
-    if (s->act == UNDO_PUT)
-        txn_put(txn, TXN_THEN, s->key, s->value, 0);
-    else if (s->act == UNDO_DELETE)
-        txn_delete(txn, TXN_THEN, s->key, slice_of(NULL, 0));
-}
-
-/* Encodes one nested transaction per file, so that a file that has changed again is skipped and the others are rolled back. */
-static void write_undo(struct undo *u, const struct undo_stamp *stamps, size_t stamp_count, struct buf *ret_txn)
-{
-    struct buf one = {0};
-
-    for (size_t i = 0; i < u->count; i++) {
-        struct undo_steps s;
-        undo_find_steps(u, &u->list[i], &s);
-        buf_clear(&one);
-        write_step(&one, &s.file);
-        write_step(&one, &s.attributes);
-        txn_nest(ret_txn, TXN_THEN, buf_slice(&one));
-    }
-    for (size_t i = 0; i < stamp_count; i++)
-        undo_write_stamp(u, &stamps[i], ret_txn);
-    buf_fini(&one);
-}
-
-enum status rollback_add(struct txn_batch *c, struct slice prefix, int64_t seconds, const struct tree_diff *d,
-                         const struct key_set *current, struct error *ret_error)
-{
-    struct undo u;
-    struct undo_stamp *stamps;
-    size_t stamp_count;
-    struct key_set after;
-    struct buf key = {0}, txn = {0};
-    enum status st = ST_OK;
-
-    plan_undo(&u, prefix, d, current, &after);
-    stamp_count = undo_list_stamps(&u, &stamps);
-    if (FILE_PARTS * u.count + STAMP_PARTS * stamp_count > PARTS_MAX)
-        st = error_set(ret_error, ST_TOO_MANY_OPS,
-                       "--confirm: %zu files change in %zu directories, too many for one rollback; publish one subdirectory at a time, or "
-                       "without --confirm, or upgrade all members to raftd 0.3.0",
-                       u.count, stamp_count);
-    if (st == ST_OK) {
-        write_undo(&u, stamps, stamp_count, &txn);
-        pending_key(prefix, seconds, &key);
-        txn_batch_put(c, buf_slice(&key), buf_slice(&txn));
-    }
-    free(stamps);
-    undo_fini(&u);
-    key_set_fini(&after);
-    buf_fini(&key);
-    buf_fini(&txn);
-    return st;
-}
-
-void rollback_stage(struct staged_commit *s, struct slice top, int64_t seconds, const struct tree_diff *d, const struct key_set *current)
-{
-    struct undo u;
-    struct key_set after;
-
-    each_pending_range(s->directory, top, step_if_empty, &s->head);
-    s->confirm_seconds = seconds;
-    if (!seconds)
-        return;
-    plan_undo(&u, s->directory, d, current, &after);
-    undo_build_steps(&u, false, &s->rollback);
-    undo_fini(&u);
-    key_set_fini(&after);
 }

@@ -6,9 +6,7 @@
 #ifndef CTL_CONFIG_ROLLBACK_H
 #define CTL_CONFIG_ROLLBACK_H
 
-#include "ctl/client/staged_commit.h"
-#include "ctl/client/txn_batch.h"
-#include "ctl/config/tree_diff.h"
+#include "ctl/tree/changes.h"
 
 /* Fails with ST_BAD_ARGUMENT unless all members support rollbacks. `current` is the result of any read from the store. */
 enum status rollback_check_supported(struct client *c, const struct key_set *current, struct error *ret_error) MUST_CHECK;
@@ -22,13 +20,11 @@ enum status rollback_read_pending(struct client *c, struct slice prefix, struct 
 enum status rollback_check_none_pending(struct client *c, struct slice prefix, bool is_dry_run, struct slice *ret_top,
                                         struct error *ret_error) MUST_CHECK;
 
-/* Adds conditions that repeat that check at commit time: one for prefix, and one for each parent up to top. */
-void rollback_add_conditions(struct txn_batch *c, struct slice prefix, struct slice top);
-/* Adds the rollback key, due after `seconds`. `current` is what d was computed from. ST_TOO_MANY_OPS: too large for a transaction. */
-enum status rollback_add(struct txn_batch *c, struct slice prefix, int64_t seconds, const struct tree_diff *d,
-                         const struct key_set *current, struct error *ret_error) MUST_CHECK;
-/* Adds the same conditions to a staged commit, and the rollback unless `seconds` is 0. */
-void rollback_stage(struct staged_commit *s, struct slice top, int64_t seconds, const struct tree_diff *d, const struct key_set *current);
+/* Adds conditions that repeat that check at commit time: one for the directory, and one for each parent up to top. */
+void rollback_add_conditions(struct changes *ch, struct slice top);
+/* Deletes rollback keys, unless one has changed; then *ret_rev is 0. `prefix` is at or above their directories. */
+enum status rollback_cancel(struct client *c, struct slice prefix, Mvccpb__KeyValue *const *pending, size_t count, bool is_dry_run,
+                            int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
 /* Deletes the staged rollback of a rollback key that has been deleted, if it has one. */
 void rollback_discard(struct client *c, const Mvccpb__KeyValue *pending);
 

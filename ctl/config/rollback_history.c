@@ -6,7 +6,7 @@
 
 #include "common/mem.h"
 #include "ctl/client/history.h"
-#include "ctl/config/local_tree.h"
+#include "ctl/tree/path.h"
 #include "proto/pending.h"
 
 static void on_event(void *arg, const Mvccpb__Event *e)

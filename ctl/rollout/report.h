@@ -11,7 +11,7 @@
 #ifndef CTL_ROLLOUT_REPORT_H
 #define CTL_ROLLOUT_REPORT_H
 
-#include "ctl/rollout/listing.h"
+#include "ctl/tree/listing.h"
 
 #define ROLLOUT_KEY_BEGIN "rollout:"
 #define ROLLOUT_ALIVE_SUFFIX "/alive"

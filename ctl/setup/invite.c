@@ -7,12 +7,12 @@
 #include "common/file.h"
 #include "ctl/admin/users.h"
 #include "ctl/client/env_file.h"
-#include "ctl/config/local_tree.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/authority.h"
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/commands.h"
 #include "ctl/setup/invitation.h"
+#include "ctl/tree/path.h"
 
 static const struct option_row invite_rows[] = {
     {"mount-only", OPTION_BOOL, SETUP_FIELD(is_mount_only), "false", 0, 0, "Invite a machine that mounts the keys and runs no member."},

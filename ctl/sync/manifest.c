@@ -6,7 +6,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "fskeys/attributes.h"
+#include "ctl/tree/entry.h"
 #include "fskeys/ns.h"
 #include "proto/sync.pb-c.h"
 #include "proto/wire.h"
@@ -81,35 +81,25 @@ static void set_path(struct planner *p, struct slice key)
     buf_consume(&p->path, p->root_len);
 }
 
-/* Returns the stored mode of a file or directory marker, or 0 if it has none. */
-static mode_t stored_mode(struct planner *p, const Mvccpb__KeyValue *kv, bool is_dir)
+static mode_t stored_mode(struct planner *p, struct slice key, bool is_dir)
 {
-    struct attributes a;
-
-    attributes_key(is_dir, key_of(kv), &p->key);
-    attributes_read(&a, key_set_find(p->keys, buf_slice(&p->key)), 0, &p->scratch);
     arena_reset(&p->scratch);
-    if (!(a.set & ATTRIBUTE_MODE) || !attributes_belong(&a, &(struct attributes_file){kv->create_revision, kv->mod_revision}))
-        return 0;
-    return a.mode;
+    return entry_of_key(p->keys, key, is_dir, &p->scratch).mode;
 }
 
 static void plan_dir(struct planner *p, struct slice prefix)
 {
-    const Mvccpb__KeyValue *marker = key_set_find(p->keys, prefix);
-    mode_t mode = marker ? stored_mode(p, marker, true) : 0;
     bool is_root = !p->manifest->count;
 
     set_path(p, prefix);
     if (!is_root)
         p->path.end -= strlen("/" EMPTY_NAME);
     add_entry(p->manifest, is_root ? MANIFEST_ROOT : buf_text(&p->path),
-              S_IFDIR | S_IRWXU | (mode ? mode & (S_ISVTX | ACCESSPERMS) : DIR_MODE_DEFAULT));
+              S_IRWXU | (stored_mode(p, prefix, true) & (S_IFMT | S_ISVTX | ACCESSPERMS)));
 }
 
 static void plan_file(struct planner *p, const Mvccpb__KeyValue *kv)
 {
-    mode_t mode = stored_mode(p, kv, false);
     struct manifest_entry *e;
 
     set_path(p, key_of(kv));
@@ -118,8 +108,7 @@ static void plan_file(struct planner *p, const Mvccpb__KeyValue *kv)
     buf_append_byte(&p->key, '/');
     if (key_set_has_prefix(p->keys, buf_slice(&p->key))) /* the directory gets the name, so no path leads through a link */
         buf_append_text(&p->path, "/%value");
-    e = add_entry(p->manifest, buf_text(&p->path),
-                  S_ISLNK(mode) ? S_IFLNK | ACCESSPERMS : S_IFREG | (mode ? mode & ACCESSPERMS : FILE_MODE_DEFAULT));
+    e = add_entry(p->manifest, buf_text(&p->path), stored_mode(p, key_of(kv), false) & (S_IFMT | ACCESSPERMS));
     e->kv = kv;
     e->mod_rev = kv->mod_revision;
     e->mod_time_ns = kv->mod_time;
@@ -140,7 +129,7 @@ static enum status plan_key(struct planner *p, const Mvccpb__KeyValue *kv, struc
     for (size_t i = p->manifest->prefix.len; i < key.len; i++)
         if (key.data[i] == '/' && !slice_has_prefix(previous, slice_of(key.data, i + 1)))
             plan_dir(p, slice_of(key.data, i + 1));
-    if (key.data[key.len - 1] != '/' || kv->value_size)
+    if (key_is_file(kv))
         plan_file(p, kv);
     return ST_OK;
 }

@@ -5,7 +5,7 @@
 
 #include <sys/stat.h>
 
-#include "ctl/rollout/listing.h"
+#include "ctl/tree/listing.h"
 #include "net/tls/digest.h"
 
 #define MANIFEST_ROOT "."

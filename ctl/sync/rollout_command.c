@@ -7,9 +7,9 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/client/table.h"
-#include "ctl/config/local_tree.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/rollout/wait.h"
+#include "ctl/tree/path.h"
 
 struct rollout_conf {
     struct client_conf client;

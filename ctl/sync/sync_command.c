@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "common/log.h"
-#include "ctl/config/local_tree.h"
 #include "ctl/sync/follow.h"
+#include "ctl/tree/path.h"
 
 #define DAY_NS (86400 * NS_PER_S)
 #define NAME_LEN_MAX 255u

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "ctl/config/local_tree.h"
 #include "ctl/sync/build.h"
+#include "ctl/tree/path.h"
 
 /* etcd does not list sizes, but a key that ends with '/' is a file if it has a value. */
 static enum status read_marker_sizes(struct listing *l, struct client *c, struct error *ret_error)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lists a directory of the store at one revision, without the contents of its files. The calls block. */
-#ifndef CTL_ROLLOUT_LISTING_H
-#define CTL_ROLLOUT_LISTING_H
+/* Lists a directory of the store at one revision, with its attribute keys. The calls block. */
+#ifndef CTL_TREE_LISTING_H
+#define CTL_TREE_LISTING_H
 
 #include "ctl/client/key_set.h"
 
@@ -17,13 +17,16 @@ struct tree_version {
 };
 
 struct listing {
-    struct key_set keys; /* sorted: the attribute keys with their values, then the keys of the files without values */
+    struct key_set keys; /* sorted: the attribute keys with their values, then the keys of the files */
     size_t first_file;   /* index in keys */
     struct tree_version version;
 };
 
-/* Reads the tree below `prefix` at `rev`, or linearizably if that is 0. Call listing_fini even after a failure. */
+/* Reads the tree below `prefix` at `rev`, or linearizably if that is 0, without the contents of its files. Call listing_fini even after a failure. */
 enum status listing_read(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error) MUST_CHECK;
+/* Works as listing_read, but the files can be compared with entry_has_same_value. */
+enum status listing_read_comparable(struct listing *l, struct client *c, struct slice prefix, int64_t rev,
+                                    struct error *ret_error) MUST_CHECK;
 void listing_fini(struct listing *l);
 
 /* Appends the keys that start with `prefix` to a set. */

@@ -1,51 +1,30 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/config/undo.h"
+#include "ctl/tree/undo.h"
 
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "ctl/client/history.h"
-#include "ctl/config/local_tree.h"
-#include "fskeys/request.h"
+#include "ctl/tree/path.h"
+#include "ctl/tree/path_history.h"
+#include "proto/pending.h"
 #include "fskeys/ns.h"
-#include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
 
 /* ---- changed files ---- */
 
-static void add(struct undo *u, const struct undo_file *f)
+static void add(struct undo *u, struct slice key, bool is_attributes, bool is_removed)
 {
     u->list = mem_grow(u->list, &u->cap, u->count + 1, sizeof *u->list);
-    u->list[u->count] = *f;
-    u->list[u->count++].key = arena_copy(&u->arena, f->key);
+    u->list[u->count++] = (struct undo_file){.key = arena_copy(&u->arena, key),
+                                             .is_changed = !is_attributes,
+                                             .is_removed = !is_attributes && is_removed,
+                                             .are_attributes_changed = is_attributes,
+                                             .are_attributes_removed = is_attributes && is_removed};
 }
 
-void undo_add_file(struct undo *u, struct slice key, bool is_removed)
+static void on_change(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *e)
 {
-    add(u, &(struct undo_file){.key = key, .is_changed = true, .is_removed = is_removed});
-}
-
-void undo_add_attributes(struct undo *u, struct slice key, bool are_removed)
-{
-    struct slice directory, component;
-    struct buf owner = {0};
-
-    if (!attributes_owner(key, &directory, &component))
-        return; /* a stamp */
-    buf_append_slice(&owner, directory);
-    buf_append_slice(&owner, component);
-    add(u, &(struct undo_file){.key = buf_slice(&owner), .are_attributes_changed = true, .are_attributes_removed = are_removed});
-    buf_fini(&owner);
-}
-
-static void on_file(void *arg, const Mvccpb__Event *e)
-{
-    undo_add_file(arg, key_of(e->kv), e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
-}
-
-static void on_attributes(void *arg, const Mvccpb__Event *e)
-{
-    undo_add_attributes(arg, key_of(e->kv), e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
+    add(arg, key, is_attributes, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
 }
 
 static int compare_files(const void *a, const void *b)
@@ -55,7 +34,8 @@ static int compare_files(const void *a, const void *b)
     return slice_compare(x->key, y->key);
 }
 
-void undo_merge(struct undo *u)
+/* Sorts the list and leaves one entry per file. */
+static void undo_merge(struct undo *u)
 {
     struct buf key = {0};
     size_t kept = 0;
@@ -104,7 +84,7 @@ enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_er
     return read_state(u, c, &u->own_now, ret_error);
 }
 
-void undo_init(struct undo *u, struct slice path, int64_t rev)
+static void undo_init(struct undo *u, struct slice path, int64_t rev)
 {
     struct buf top = {0};
 
@@ -121,8 +101,7 @@ void undo_init(struct undo *u, struct slice path, int64_t rev)
 
 enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_t rev, struct error *ret_error)
 {
-    struct path_query p = {
-        .key = key, .first_rev = rev, .last_rev = rev, .is_exact = true, .file_fn = on_file, .attributes_fn = on_attributes, .arg = u};
+    struct path_query p = {.key = key, .first_rev = rev, .last_rev = rev, .is_exact = true, .change_fn = on_change, .arg = u};
     enum status st;
 
     undo_init(u, key, rev);
@@ -163,6 +142,19 @@ bool undo_is_outdated(const struct undo *u, const struct undo_file *f, int64_t *
 
 /* ---- restoring a file ---- */
 
+/* The operation that restores one key, given the state in undo.now. */
+struct undo_step {
+    struct slice key;
+    int64_t rev; /* current mod revision; 0: the key is absent */
+    enum { UNDO_NOTHING, UNDO_PUT, UNDO_DELETE } act;
+    struct slice value;
+};
+
+struct undo_steps {
+    struct undo_step file, attributes;
+    const char *what; /* one word for the summary */
+};
+
 /* Returns the file's old attributes, encoded for the restored key, or an empty slice if it had none. */
 static struct slice old_attributes(struct undo *u, const struct undo_file *f, const Mvccpb__KeyValue *old, const Mvccpb__KeyValue *now)
 {
@@ -188,7 +180,7 @@ static bool is_link(struct undo *u, struct slice message)
     return m && S_ISLNK(m->mode);
 }
 
-void undo_find_steps(struct undo *u, const struct undo_file *f, struct undo_steps *ret_steps)
+static void undo_find_steps(struct undo *u, const struct undo_file *f, struct undo_steps *ret_steps)
 {
     const Mvccpb__KeyValue *old = key_set_find(u->before, f->key), *now = key_set_find(u->now, f->key),
                            *attributes_now = key_set_find(u->now, f->attributes);
@@ -214,6 +206,16 @@ void undo_find_steps(struct undo *u, const struct undo_file *f, struct undo_step
 }
 
 /* ---- directory stamps ---- */
+
+/*
+ * A change to a directory's stamp. A directory that gains or loses an entry is stamped, and one that the revision created loses its
+ * stamp. As in a publication, nothing above undo.top is stamped, except the parent of a single file.
+ */
+struct undo_stamp {
+    struct slice key, directory;
+    bool is_stamped; /* write the stamp if the directory remains */
+    bool may_vanish; /* the revision created the directory: delete the stamp unless others have written there since */
+};
 
 struct stamps {
     struct undo_stamp *list;
@@ -259,7 +261,8 @@ static int compare_stamps(const void *a, const void *b)
     return slice_compare(x->key, y->key);
 }
 
-size_t undo_list_stamps(struct undo *u, struct undo_stamp **ret_list)
+/* Lists each stamp once and returns their number. The caller frees *ret_list. */
+static size_t undo_list_stamps(struct undo *u, struct undo_stamp **ret_list)
 {
     struct stamps s = {0};
     size_t kept = 0;
@@ -278,73 +281,19 @@ size_t undo_list_stamps(struct undo *u, struct undo_stamp **ret_list)
     return kept;
 }
 
-void undo_write_stamp(const struct undo *u, const struct undo_stamp *s, struct buf *txn)
+/* ---- building the steps ---- */
+
+/* A required step omits the condition for an absent key that stays absent: most files have no attributes, and conditions are limited. */
+static void stage_step(struct step_list *steps, const struct undo_step *s, bool is_required)
 {
-    struct buf end = {0}, one = {0};
-
-    if (!s->may_vanish) {
-        txn_put(txn, TXN_THEN, s->key, slice_of(NULL, 0), 0);
-        return;
-    }
-    ns_prefix_end(s->directory, &end);
-    txn_if_all_mod(&one, s->directory, buf_slice(&end), u->rev);
-    txn_delete(&one, TXN_THEN, s->key, slice_of(NULL, 0));
-    if (s->is_stamped)
-        txn_put(&one, TXN_ELSE, s->key, slice_of(NULL, 0), 0);
-    txn_nest(txn, TXN_THEN, buf_slice(&one));
-    buf_fini(&end);
-    buf_fini(&one);
-}
-
-/* ---- building the transaction ---- */
-
-/* Omits the condition for an absent key that stays absent: most files have no attributes, and conditions per transaction are limited. */
-static void add_step(struct txn_batch *c, const struct undo_step *s)
-{
-    if (s->act != UNDO_NOTHING || s->rev)
-        txn_batch_if_rev(c, s->key, s->rev);
-    if (s->act == UNDO_PUT)
-        txn_batch_put(c, s->key, s->value);
-    else if (s->act == UNDO_DELETE)
-        txn_batch_delete(c, s->key, slice_of(NULL, 0));
-}
-
-void undo_build_batch(struct undo *u, bool is_dry_run, struct txn_batch *ret_batch)
-{
-    struct undo_stamp *stamps;
-    size_t count = undo_list_stamps(u, &stamps);
-    struct buf op = {0};
-
-    txn_batch_init(ret_batch, 4 * u->count + count, u->list[0].key);
-    if (is_dry_run)
-        txn_batch_set_dry_run(ret_batch);
-    for (size_t i = 0; i < u->count; i++) {
-        struct undo_steps s;
-        undo_find_steps(u, &u->list[i], &s);
-        add_step(ret_batch, &s.file);
-        add_step(ret_batch, &s.attributes);
-    }
-    for (size_t i = 0; i < count; i++) {
-        buf_clear(&op);
-        undo_write_stamp(u, &stamps[i], &op);
-        txn_batch_add(ret_batch, buf_slice(&op));
-    }
-    buf_fini(&op);
-    free(stamps);
-}
-
-/* ---- building a staged commit ---- */
-
-static void stage_step(struct step_list *steps, const struct undo_step *s)
-{
-    step_list_if_rev(steps, s->key, slice_of(NULL, 0), s->rev);
+    if (!is_required || s->act != UNDO_NOTHING || s->rev)
+        step_list_if_rev(steps, s->key, slice_of(NULL, 0), s->rev);
     if (s->act == UNDO_PUT)
         step_list_put(steps, s->key, s->value);
     else if (s->act == UNDO_DELETE)
         step_list_delete(steps, s->key);
 }
 
-/* Has the effect of undo_write_stamp. */
 static void stage_stamp(const struct undo *u, const struct undo_stamp *s, struct step_list *steps)
 {
     struct buf end = {0};
@@ -362,8 +311,20 @@ static void stage_stamp(const struct undo *u, const struct undo_stamp *s, struct
     buf_fini(&end);
 }
 
-void undo_build_steps(struct undo *u, bool is_required, struct step_list *steps)
+static struct slice widen(struct slice directory, struct slice key)
 {
+    while (directory.len > 1 && !slice_has_prefix(key, directory))
+        directory = parent_prefix(directory);
+    return directory;
+}
+
+/*
+ * Appends the steps, and returns the lowest directory that holds all that they touch. If is_required, a file that differs from u->now
+ * fails the commit; otherwise it is skipped.
+ */
+static struct slice build_steps(struct undo *u, bool is_required, struct step_list *steps)
+{
+    struct slice first = u->list[0].key, directory = first.data[first.len - 1] == '/' ? first : parent_prefix(first);
     struct undo_stamp *stamps;
     size_t count = undo_list_stamps(u, &stamps);
 
@@ -372,52 +333,67 @@ void undo_build_steps(struct undo *u, bool is_required, struct step_list *steps)
         undo_find_steps(u, &u->list[i], &s);
         s.attributes.value = arena_copy(&steps->arena, s.attributes.value); /* the steps may outlive u */
         step_list_begin(steps, is_required);
-        stage_step(steps, &s.file);
-        stage_step(steps, &s.attributes);
+        stage_step(steps, &s.file, is_required);
+        stage_step(steps, &s.attributes, is_required);
     }
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < count; i++) {
         stage_stamp(u, &stamps[i], steps);
-    free(stamps);
-}
-
-static struct slice widen(struct slice directory, struct slice key)
-{
-    while (directory.len > 1 && !slice_has_prefix(key, directory))
-        directory = parent_prefix(directory);
-    return directory;
-}
-
-struct slice undo_directory(struct undo *u)
-{
-    struct undo_stamp *stamps;
-    size_t count = undo_list_stamps(u, &stamps);
-    struct slice first = u->list[0].key, directory = first.data[first.len - 1] == '/' ? first : parent_prefix(first);
-
-    directory = widen(directory, u->list[u->count - 1].key);
-    for (size_t i = 0; i < count; i++)
         directory = widen(directory, stamps[i].directory);
-    free(stamps);
-    return directory;
-}
-
-/* ---- sizes and the summary ---- */
-
-size_t undo_bytes(const struct undo *u)
-{
-    size_t bytes = 0;
-
-    for (size_t i = 0; i < u->count; i++) {
-        const Mvccpb__KeyValue *old = u->list[i].is_changed ? key_set_find(u->before, u->list[i].key) : NULL;
-        bytes += old ? old->value.len : 0;
     }
-    return bytes;
+    free(stamps);
+    return widen(directory, u->list[u->count - 1].key);
 }
 
-void undo_summarize(struct undo *u, struct change_list *summary)
+void undo_build(struct undo *u, bool is_dry_run, struct changes *ret_changes)
+{
+    changes_init(ret_changes, u->list[0].key, is_dry_run); /* the user may have permission for only this key */
+    ret_changes->directory = build_steps(u, true, &ret_changes->steps);
+}
+
+/* Predicts the keys after the publication. Written keys get PENDING_REV, because their revision is not known yet. */
+static void predict_keys(const struct tree_diff *d, const struct key_set *current, struct key_set *after)
+{
+    for (size_t i = 0; i < d->target_count; i++) {
+        const struct target_key *w = &d->targets[i];
+        const Mvccpb__KeyValue *old = key_set_find(current, w->key);
+        Mvccpb__KeyValue *kv = arena_alloc(&after->arena, sizeof *kv);
+        mvccpb__key_value__init(kv);
+        kv->key = field_of_slice(w->key);
+        kv->create_revision = old ? old->create_revision : 0;
+        kv->mod_revision = w->is_written || !old ? PENDING_REV : old->mod_revision;
+        key_set_append(after, kv);
+    }
+}
+
+void undo_build_rollback(const struct tree_diff *d, const struct key_set *current, struct changes *ch)
+{
+    struct buf owner = {0};
+    struct undo u;
+
+    undo_init(&u, ch->directory, PENDING_REV);
+    u.before = current;
+    predict_keys(d, current, &u.own_now);
+    for (size_t i = 0; i < ch->steps.count; i++) {
+        const Raftfs__Write *w = ch->steps.list[i]->success[0];
+        if (w->key.len && w->key.data[0])
+            add(&u, slice_of_field(w->key), false, w->remove);
+        else if (attributes_owner_key(slice_of_field(w->key), &owner))
+            add(&u, buf_slice(&owner), true, w->remove);
+    }
+    undo_merge(&u);
+    if (u.count)
+        (void)build_steps(&u, false, &ch->rollback);
+    undo_fini(&u);
+    buf_fini(&owner);
+}
+
+/* ---- the summary ---- */
+
+void undo_summarize(struct undo *u, struct summary *summary)
 {
     for (size_t i = 0; i < u->count; i++) {
         struct undo_steps s;
         undo_find_steps(u, &u->list[i], &s);
-        change_list_add(summary, s.what, u->list[i].key, 0);
+        summary_add(summary, s.what, u->list[i].key, 0);
     }
 }

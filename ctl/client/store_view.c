@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/admin/store_view.h"
+#include "ctl/client/store_view.h"
 
 #include "common/mem.h"
 #include "fskeys/ns.h"
 
-#define PAGE_KEYS 4096
-#define PAGE_VALUES 64 /* small, because each value may have the maximum size */
+#define PAGE_KEYS 16 /* small, because each key may have a value of the maximum size */
+#define PAGE_KEYS_MAX 4096
+#define PAGE_BYTES (8u << 20) /* pages grow while they stay below this size */
 
 void store_view_init(struct store_view *v, struct client *c)
 {
@@ -27,12 +28,13 @@ static enum status read_into(struct store_view *v, struct range_args a, struct a
 
     a.rev = a.rev ? a.rev : v->rev;
     request_range(&request, &a);
-    st = rpc_call(v->client, PATH_RANGE, buf_slice(&request), &etcdserverpb__range_response__descriptor, arena, &r, ret_error);
+    st = rpc_call_as_any_user(v->client, PATH_RANGE, buf_slice(&request), &etcdserverpb__range_response__descriptor, arena, &r, ret_error);
     buf_fini(&request);
     if (st != ST_OK)
         return st;
-    if (!v->rev && r->header)
-        v->rev = r->header->revision;
+    if (!r->header)
+        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
+    v->rev = v->rev ? v->rev : r->header->revision;
     v->is_raftd = r->attributes;
     *ret_response = r;
     return ST_OK;
@@ -57,7 +59,7 @@ enum status store_view_get(struct store_view *v, struct slice key, const Mvccpb_
 /* Builds the first key of the page after `last`. */
 static void next_page(const struct store_scan *s, struct slice last, struct buf *ret_key)
 {
-    struct slice rest = slice_behind(last, s->prefix.len);
+    struct slice rest = slice_behind(last, last.len < s->prefix.len ? last.len : s->prefix.len);
     size_t name_len = slice_cut_at(&rest, '/').len;
 
     if (s->only_children && s->prefix.len + name_len < last.len) {
@@ -69,29 +71,55 @@ static void next_page(const struct store_scan *s, struct slice last, struct buf 
     buf_append_byte(ret_key, 0);
 }
 
+/* Passes a page to key_fn, and returns the number of keys for the next one. */
+static int64_t deliver_page(const struct store_scan *s, const Etcdserverpb__RangeResponse *r, int64_t limit)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < r->n_kvs; i++) {
+        bytes += r->kvs[i]->key.len + r->kvs[i]->value.len;
+        s->key_fn(s->arg, r->kvs[i]);
+    }
+    if (bytes > PAGE_BYTES)
+        return PAGE_KEYS;
+    return 2 * bytes <= PAGE_BYTES && limit < PAGE_KEYS_MAX ? 2 * limit : limit;
+}
+
 enum status store_view_scan(struct store_view *v, const struct store_scan *s, struct error *ret_error)
 {
-    struct range_args a = {.authors = true, .rev = s->rev, .children = s->only_children, .group_offset = (uint32_t)s->prefix.len};
+    struct range_args a = {.limit = PAGE_KEYS,
+                           .authors = !s->omits_authors,
+                           .rev = s->rev,
+                           .children = s->only_children,
+                           .group_offset = (uint32_t)s->prefix.len};
     struct buf from = {0}, end = {0};
-    struct arena page;
+    struct arena page, *arena = s->is_transient ? &page : s->arena ? s->arena : &v->arena;
+    uint64_t done = 0;
     bool has_more = true;
     enum status st = ST_OK;
 
     arena_init(&page);
-    buf_append_slice(&from, s->prefix);
+    buf_append_slice(&from, s->prefix.len ? s->prefix : s->from);
     ns_prefix_end(s->prefix, &end);
+    a.end = s->prefix.len ? buf_slice(&end) : s->end;
     while (st == ST_OK && has_more) {
         Etcdserverpb__RangeResponse *r = NULL;
         a.key = buf_slice(&from);
-        a.end = buf_slice(&end);
-        a.keys_only = v->is_raftd && !s->needs_values; /* etcd reports a size only by sending the value */
-        a.limit = a.keys_only ? PAGE_KEYS : PAGE_VALUES;
-        st = read_into(v, a, s->is_transient ? &page : &v->arena, &r, ret_error);
-        for (size_t i = 0; st == ST_OK && i < r->n_kvs; i++)
-            s->key_fn(s->arg, r->kvs[i]);
-        has_more = st == ST_OK && r->more && r->n_kvs;
+        a.keys_only = s->is_keys_only || (v->is_raftd && !s->needs_values); /* etcd reports a size only by sending the value */
+        st = read_into(v, a, arena, &r, ret_error);
+        if (a.limit > PAGE_KEYS && (st == ST_ANSWER_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE || st == ST_DEADLINE)) {
+            a.limit = PAGE_KEYS; /* large values follow small ones */
+            st = read_into(v, a, arena, &r, ret_error);
+        }
+        if (st != ST_OK || !r)
+            break;
+        a.limit = deliver_page(s, r, a.limit);
+        has_more = r->more && r->n_kvs;
         if (has_more)
             next_page(s, slice_of_field(r->kvs[r->n_kvs - 1]->key), &from);
+        if (has_more && s->progress)
+            progress_update(s->progress, "reading the store", done + r->n_kvs, done + (uint64_t)r->count);
+        done += r->n_kvs;
         arena_reset(&page);
     }
     arena_fini(&page);

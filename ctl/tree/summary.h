@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A summary of changes for the user: one line per file, sorted by path. */
-#ifndef CTL_CONFIG_CHANGE_LIST_H
-#define CTL_CONFIG_CHANGE_LIST_H
+#ifndef CTL_TREE_SUMMARY_H
+#define CTL_TREE_SUMMARY_H
 
 #include <stddef.h>
 #include <sys/types.h>
 
 #include "common/slice.h"
 
-struct change_list {
-    struct change_line {
+struct summary {
+    struct summary_line {
         const char *what;
         struct slice key; /* borrowed */
         mode_t mode;      /* the new mode, or 0 to print none */
@@ -17,10 +17,10 @@ struct change_list {
     size_t count, cap;
 };
 
-void change_list_add(struct change_list *t, const char *what, struct slice key, mode_t mode);
+void summary_add(struct summary *t, const char *what, struct slice key, mode_t mode);
 /* Print one line, or the whole list, on standard output. */
-void change_line_print(const struct change_line *line);
-void change_list_print(struct change_list *t);
-void change_list_fini(struct change_list *t);
+void summary_line_print(const struct summary_line *line);
+void summary_print(struct summary *t);
+void summary_fini(struct summary *t);
 
 #endif

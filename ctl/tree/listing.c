@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/rollout/listing.h"
+#include "ctl/tree/listing.h"
 
 #include "fskeys/ns.h"
 #include "proto/attributes.h"
@@ -32,7 +32,8 @@ static enum status read_attributes(struct key_set *k, struct client *c, struct s
     return st;
 }
 
-enum status listing_read(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
+static enum status read_listing(struct listing *l, struct client *c, struct slice prefix, int64_t rev, bool is_comparable,
+                                struct error *ret_error)
 {
     enum status st;
 
@@ -41,7 +42,7 @@ enum status listing_read(struct listing *l, struct client *c, struct slice prefi
     l->keys.rev = rev;
     st = read_attributes(&l->keys, c, prefix, ret_error);
     l->first_file = l->keys.count;
-    l->keys.is_keys_only = true;
+    l->keys.is_keys_only = !is_comparable;
     if (st == ST_OK)
         st = listing_read_prefix(&l->keys, c, prefix, ret_error);
     l->version = (struct tree_version){.read_rev = l->keys.rev, .key_count = (int64_t)l->keys.count};
@@ -49,6 +50,16 @@ enum status listing_read(struct listing *l, struct client *c, struct slice prefi
         if (l->keys.list[i]->mod_revision > l->version.changed_rev)
             l->version.changed_rev = l->keys.list[i]->mod_revision;
     return st;
+}
+
+enum status listing_read(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
+{
+    return read_listing(l, c, prefix, rev, false, ret_error);
+}
+
+enum status listing_read_comparable(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
+{
+    return read_listing(l, c, prefix, rev, true, ret_error);
 }
 
 void listing_fini(struct listing *l)

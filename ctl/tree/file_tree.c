@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/admin/file_tree.h"
+#include "ctl/tree/file_tree.h"
 
 #include <stdlib.h>
 
-#include "common/clock.h"
 #include "common/mem.h"
 #include "fskeys/ns.h"
 
@@ -24,58 +23,19 @@ static struct slice join(struct store_view *v, struct slice first, struct slice 
 
 /* ---- one entry ---- */
 
-/* A key that ends with '/' is a directory's marker, and is a file only if it has a value. */
-static bool is_file(const Mvccpb__KeyValue *kv)
-{
-    return kv && kv->key.len && (kv->key.data[kv->key.len - 1] != '/' || value_size_of(kv));
-}
-
-/* Applies an attribute key, which may be NULL. A directory's attributes are bound to its marker. */
-static void set_attributes(struct store_view *v, struct entry *e, const Mvccpb__KeyValue *stored)
-{
-    bool has_own_key = e->kv && (e->kv->group ? e->kv->group_is_key : e->kv->key.len == e->key.len);
-    struct attributes a;
-
-    if (!stored || !has_own_key)
-        return;
-    attributes_read(&a, stored, stored->mod_time, &v->arena);
-    if (!attributes_belong(&a, &(struct attributes_file){e->kv->create_revision, e->kv->mod_revision}))
-        return;
-    e->attributes = a;
-    if (e->kind == ENTRY_FILE && S_ISLNK(a.mode))
-        e->kind = ENTRY_LINK;
-}
-
-static void set_stamp(struct entry *e, const Mvccpb__KeyValue *stamp)
-{
-    if (!stamp)
-        return;
-    e->stamp_ns = stamp->mod_time;
-    if (e->attributes.mtime_rev < stamp->mod_revision)
-        e->attributes.set &= ~(unsigned)ATTRIBUTE_MTIME;
-}
-
-static enum status read_attributes(struct store_view *v, struct entry *e, struct error *ret_error)
+static enum status read_file(struct store_view *v, struct entry *e, struct error *ret_error)
 {
     const Mvccpb__KeyValue *stored = NULL;
     struct buf key = {0};
-    enum status st;
-
-    attributes_key(false, e->key, &key);
-    st = store_view_get(v, buf_slice(&key), &stored, ret_error);
-    set_attributes(v, e, stored);
-    buf_fini(&key);
-    return st;
-}
-
-static enum status read_file(struct store_view *v, struct entry *e, struct error *ret_error)
-{
     enum status st = store_view_get(v, e->key, &e->kv, ret_error);
 
-    if (st != ST_OK || !is_file(e->kv))
+    if (st != ST_OK || !key_is_file(e->kv))
         return st;
-    e->kind = ENTRY_FILE;
-    return read_attributes(v, e, ret_error);
+    attributes_key(false, e->key, &key);
+    st = store_view_get(v, buf_slice(&key), &stored, ret_error);
+    entry_set_attributes(e, false, stored, &v->arena);
+    buf_fini(&key);
+    return st;
 }
 
 /* Reads e->key as a directory and as a file. A user may have permission for only one of them; it is an error only if both are denied. */
@@ -91,9 +51,9 @@ static enum status read_entry(struct store_view *v, struct entry *e, struct erro
         store_view_range(v, &(struct range_args){.key = prefix, .end = buf_slice(&end), .limit = 1, .keys_only = true}, &r, ret_error);
     buf_fini(&end);
     if (dir_status == ST_OK && r->n_kvs) {
-        e->kind = ENTRY_DIR;
         e->key = prefix;
         e->kv = r->kvs[0];
+        entry_set_attributes(e, true, NULL, &v->arena);
         return ST_OK;
     }
     if (dir_status != ST_OK && dir_status != ST_PERMISSION_DENIED)
@@ -102,31 +62,13 @@ static enum status read_entry(struct store_view *v, struct entry *e, struct erro
     return file_status == ST_PERMISSION_DENIED && !e->kv ? dir_status : file_status;
 }
 
-mode_t entry_mode(const struct entry *e)
-{
-    mode_t type = e->kind == ENTRY_DIR ? S_IFDIR : S_IFREG;
-
-    if (e->kind == ENTRY_LINK)
-        return S_IFLNK | 0777;
-    if (e->attributes.set & ATTRIBUTE_MODE)
-        return type | (e->attributes.mode & 07777);
-    return type | (e->kind == ENTRY_DIR ? DIR_MODE_DEFAULT : FILE_MODE_DEFAULT);
-}
-
-int64_t entry_mtime_s(const struct entry *e)
-{
-    if (e->attributes.set & ATTRIBUTE_MTIME && e->attributes.mtime_rev >= e->kv->mod_revision)
-        return e->attributes.mtime.tv_sec;
-    return (e->stamp_ns > e->kv->mod_time ? e->stamp_ns : e->kv->mod_time) / NS_PER_S;
-}
-
 /* ---- listing ---- */
 
 struct lister {
     struct store_view *view;
     struct slice prefix;
     struct entry_list *entries;
-    struct key_list attributes; /* of the children, with their stamps */
+    struct key_set attributes; /* of the children, with their stamps */
 };
 
 static void add_entry(struct entry_list *entries, const struct entry *e)
@@ -135,38 +77,26 @@ static void add_entry(struct entry_list *entries, const struct entry *e)
     entries->list[entries->count++] = *e;
 }
 
-static int compare_with_key(const void *key, const void *element)
-{
-    return slice_compare(*(const struct slice *)key, slice_of_field((*(Mvccpb__KeyValue *const *)element)->key));
-}
-
-static const Mvccpb__KeyValue *find_key(const struct key_list *k, struct slice key)
-{
-    Mvccpb__KeyValue **found = k->count ? bsearch(&key, k->list, k->count, sizeof(Mvccpb__KeyValue *), compare_with_key) : NULL;
-
-    return found ? *found : NULL;
-}
-
 static void on_child(void *arg, Mvccpb__KeyValue *kv)
 {
     struct lister *l = arg;
     struct slice key = slice_of_field(kv->key), rest = slice_behind(key, l->prefix.len), component = slice_cut_at(&rest, '/');
     bool is_dir = l->prefix.len + component.len < key.len;
-    struct entry e = {.kind = is_dir ? ENTRY_DIR : ENTRY_FILE, .parent = l->prefix, .kv = kv};
+    struct entry e = {.parent = l->prefix, .kv = kv};
     struct buf text = {0};
 
     e.key = slice_of(key.data, l->prefix.len + component.len + is_dir);
-    if (!is_dir && !is_file(kv))
+    if (!is_dir && !key_is_file(kv))
         return;
     if (l->entries->count && slice_equal(l->entries->list[l->entries->count - 1].key, e.key))
         return; /* etcd sends every key of a subdirectory */
     ns_name_of(component, l->prefix.len == 1, &text);
     e.name = arena_copy(&l->view->arena, buf_slice(&text));
     attributes_key(is_dir, e.key, &text);
-    set_attributes(l->view, &e, find_key(&l->attributes, buf_slice(&text)));
+    entry_set_attributes(&e, is_dir, key_set_find(&l->attributes, buf_slice(&text)), &l->view->arena);
     if (is_dir) {
         attributes_stamp_key(e.key, &text);
-        set_stamp(&e, find_key(&l->attributes, buf_slice(&text)));
+        e.stamp = key_set_find(&l->attributes, buf_slice(&text));
     }
     add_entry(l->entries, &e);
     buf_fini(&text);
@@ -218,7 +148,8 @@ enum status file_tree_list(struct store_view *v, struct slice prefix, struct ent
     v->client->scope = prefix;
     attributes_of_children(prefix, &from, &end);
     st = store_view_scan(
-        v, &(struct store_scan){.prefix = buf_slice(&from), .needs_values = true, .key_fn = key_list_add, .arg = &l.attributes}, ret_error);
+        v, &(struct store_scan){.prefix = buf_slice(&from), .needs_values = true, .key_fn = key_set_append, .arg = &l.attributes},
+        ret_error);
     if (st == ST_OK)
         st = store_view_scan(v, &(struct store_scan){.prefix = prefix, .only_children = true, .key_fn = on_child, .arg = &l}, ret_error);
     if (st == ST_OK)

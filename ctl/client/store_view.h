@@ -1,11 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Reads ranges of the store, all at one revision. The calls block. A key_set (ctl/client/key_set.h) holds a whole tree in memory; a scan
- * here passes each key to a callback, with its author and size, and can skip subdirectories.
- */
-#ifndef CTL_ADMIN_STORE_VIEW_H
-#define CTL_ADMIN_STORE_VIEW_H
+/* Reads ranges of the store, all at one revision and in pages. The calls block. A key_set (key_set.h) collects the keys of such reads. */
+#ifndef CTL_CLIENT_STORE_VIEW_H
+#define CTL_CLIENT_STORE_VIEW_H
 
+#include "ctl/client/progress.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 
@@ -26,15 +24,20 @@ enum status store_view_range(struct store_view *v, const struct range_args *a, E
 enum status store_view_get(struct store_view *v, struct slice key, const Mvccpb__KeyValue **ret_kv, struct error *ret_error) MUST_CHECK;
 
 struct store_scan {
-    struct slice prefix;
-    int64_t rev;        /* 0: that of the view */
-    bool needs_values;  /* otherwise only value_size_of is valid */
-    bool only_children; /* may skip keys of a subdirectory after its first one */
-    bool is_transient;  /* a key is valid only during the call of key_fn; otherwise as long as the view */
+    struct slice prefix;    /* if it is empty, `from` and `end` select the keys */
+    struct slice from, end; /* an empty end selects one key */
+    int64_t rev;            /* 0: that of the view */
+    bool needs_values;      /* otherwise only value_size_of is valid */
+    bool is_keys_only;      /* not even the sizes are needed, so etcd need not send the values */
+    bool omits_authors;
+    bool only_children;        /* may skip keys of a subdirectory after its first one */
+    bool is_transient;         /* a key is valid only during the call of key_fn; otherwise as long as the arena */
+    struct arena *arena;       /* NULL: that of the view */
+    struct progress *progress; /* NULL: show none */
     void (*key_fn)(void *arg, Mvccpb__KeyValue *kv);
     void *arg;
 };
-/* Calls key_fn for the keys with the prefix, in key order, with their authors. */
+/* Calls key_fn for the keys, in key order. */
 enum status store_view_scan(struct store_view *v, const struct store_scan *s, struct error *ret_error) MUST_CHECK;
 
 /* Collects keys: key_list_add is a key_fn. The caller frees `list`. */

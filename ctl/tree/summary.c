@@ -1,26 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/config/change_list.h"
+#include "ctl/tree/summary.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "ctl/config/local_tree.h"
+#include "ctl/tree/path.h"
 
-void change_list_add(struct change_list *t, const char *what, struct slice key, mode_t mode)
+void summary_add(struct summary *t, const char *what, struct slice key, mode_t mode)
 {
     t->list = mem_grow(t->list, &t->cap, t->count + 1, sizeof *t->list);
-    t->list[t->count++] = (struct change_line){.what = what, .key = key, .mode = mode};
+    t->list[t->count++] = (struct summary_line){.what = what, .key = key, .mode = mode};
 }
 
 static int compare(const void *a, const void *b)
 {
-    const struct change_line *x = a, *y = b;
+    const struct summary_line *x = a, *y = b;
 
     return slice_compare(x->key, y->key);
 }
 
-void change_line_print(const struct change_line *line)
+void summary_line_print(const struct summary_line *line)
 {
     struct buf path = {0};
 
@@ -32,15 +32,15 @@ void change_line_print(const struct change_line *line)
     buf_fini(&path);
 }
 
-void change_list_print(struct change_list *t)
+void summary_print(struct summary *t)
 {
     if (t->count)
         qsort(t->list, t->count, sizeof *t->list, compare);
     for (size_t i = 0; i < t->count; i++)
-        change_line_print(&t->list[i]);
+        summary_line_print(&t->list[i]);
 }
 
-void change_list_fini(struct change_list *t)
+void summary_fini(struct summary *t)
 {
     free(t->list);
 }

@@ -1,0 +1,228 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/tree/changes.h"
+
+#include <stdlib.h>
+
+#include "common/limits.h"
+#include "common/mem.h"
+#include "ctl/client/staged_commit.h"
+#include "ctl/client/txn_batch.h"
+#include "fskeys/ns.h"
+#include "proto/attributes.h"
+#include "proto/pending.h"
+
+#define TXN_PARTS_CEILING (3 * (size_t)TXN_OPS_CEILING) /* the most conditions and operations that any member accepts */
+#define NESTING_PARTS 3                                 /* a nested transaction and two writes */
+#define NO_END slice_of(NULL, 0)
+
+void changes_init(struct changes *ch, struct slice directory, bool is_dry_run)
+{
+    *ch = (struct changes){.directory = directory, .permitted = directory, .is_dry_run = is_dry_run};
+    step_list_init(&ch->head);
+    step_list_init(&ch->steps);
+    step_list_init(&ch->rollback);
+    step_list_begin(&ch->head, true);
+}
+
+void changes_fini(struct changes *ch)
+{
+    step_list_fini(&ch->head);
+    step_list_fini(&ch->steps);
+    step_list_fini(&ch->rollback);
+}
+
+void changes_require_unchanged(struct changes *ch, const struct key_set *base, struct slice prefix)
+{
+    struct buf end = {0};
+
+    ch->base = base;
+    ns_prefix_end(prefix, &end);
+    step_list_if_unchanged(&ch->head, prefix, buf_slice(&end), base->rev,
+                           key_set_lower_bound(base, buf_slice(&end)) - key_set_lower_bound(base, prefix));
+    buf_fini(&end);
+}
+
+/* ---- as a transaction ---- */
+
+static bool requires_unchanged(const Raftfs__Condition *c)
+{
+    return c->min_rev != c->max_rev;
+}
+
+static void encode_conditions(const Raftfs__Step *s, struct buf *txn)
+{
+    for (size_t i = 0; i < s->n_conditions; i++) {
+        const Raftfs__Condition *c = s->conditions[i];
+        if (requires_unchanged(c))
+            txn_if_all_older(txn, slice_of_field(c->key), slice_of_field(c->range_end), c->max_rev + 1);
+        else
+            txn_if_all_mod(txn, slice_of_field(c->key), slice_of_field(c->range_end), c->max_rev);
+    }
+}
+
+static void encode_writes(Raftfs__Write *const *writes, size_t count, enum txn_branch branch, struct buf *txn)
+{
+    for (size_t i = 0; i < count; i++)
+        if (writes[i]->remove)
+            txn_delete(txn, branch, slice_of_field(writes[i]->key), NO_END);
+        else
+            txn_put(txn, branch, slice_of_field(writes[i]->key), slice_of_field(writes[i]->value), 0);
+}
+
+/* Appends a step that is not required, as a nested transaction if it has conditions. */
+static void encode_optional(const Raftfs__Step *s, struct buf *txn)
+{
+    struct buf nested = {0}, *out = s->n_conditions ? &nested : txn;
+
+    encode_conditions(s, out);
+    encode_writes(s->success, s->n_success, TXN_THEN, out);
+    encode_writes(s->failure, s->n_failure, TXN_ELSE, out);
+    if (s->n_conditions)
+        txn_nest(txn, TXN_THEN, buf_slice(&nested));
+    buf_fini(&nested);
+}
+
+/* What the changes do to a key of the base. */
+struct base_key {
+    bool is_guarded; /* it is in a range that must be unchanged */
+    bool is_deleted;
+    bool follows_put; /* a put lies between it and the previous key */
+};
+
+/* Leaves the deletion of guarded keys to add_guarded. */
+static void add_step(const struct changes *ch, const Raftfs__Step *s, struct base_key *marks, struct txn_batch *batch)
+{
+    if (s->n_conditions && !s->required) {
+        encode_optional(s, &batch->writes);
+        return;
+    }
+    encode_conditions(s, &batch->conditions);
+    for (size_t i = 0; i < s->n_success; i++) {
+        struct slice key = slice_of_field(s->success[i]->key);
+        struct base_key *mark = &marks[ch->base ? key_set_lower_bound(ch->base, key) : 0];
+        if (!s->success[i]->remove) {
+            txn_batch_put(batch, key, slice_of_field(s->success[i]->value));
+            mark->follows_put = true;
+        } else if (mark->is_guarded && key_set_find(ch->base, key)) {
+            mark->is_deleted = true;
+        } else {
+            txn_batch_delete(batch, key, NO_END);
+        }
+    }
+}
+
+/*
+ * Adds the keys [first, end) of a range that must be unchanged. A transaction cannot count keys, so each that remains needs a condition,
+ * except for stamps. No unknown key can lie between neighbours, so one operation deletes a run of them.
+ */
+static void add_guarded(const struct key_set *base, const struct base_key *marks, size_t first, size_t end, struct txn_batch *batch)
+{
+    struct buf run_end = {0};
+
+    for (size_t i = first; i < end; i++) {
+        struct slice key = key_of(base->list[i]), directory, component;
+        if (!marks[i].is_deleted && !attributes_stamp_owner(key, &directory, &component))
+            txn_if_there(&batch->conditions, key);
+        if (!marks[i].is_deleted)
+            continue;
+        while (i + 1 < end && marks[i + 1].is_deleted && !marks[i + 1].follows_put)
+            i++;
+        buf_clear(&run_end);
+        buf_append_slice(&run_end, key_of(base->list[i]));
+        buf_append_byte(&run_end, 0);
+        txn_batch_delete(batch, key, buf_slice(&run_end));
+    }
+    buf_fini(&run_end);
+}
+
+static size_t first_guarded(const struct changes *ch, const Raftfs__Condition *c)
+{
+    return key_set_lower_bound(ch->base, slice_of_field(c->key));
+}
+
+static void add_steps(const struct changes *ch, struct txn_batch *batch)
+{
+    const Raftfs__Step *head = ch->head.list[0];
+    struct base_key *marks = mem_zero(((ch->base ? ch->base->count : 0) + 1) * sizeof *marks);
+
+    for (size_t i = 0; i < head->n_conditions; i++)
+        for (int64_t k = 0; k < head->conditions[i]->min_keys; k++)
+            marks[first_guarded(ch, head->conditions[i]) + (size_t)k].is_guarded = true;
+    add_step(ch, head, marks, batch);
+    for (size_t i = 0; i < ch->steps.count; i++)
+        add_step(ch, ch->steps.list[i], marks, batch);
+    for (size_t i = 0; i < head->n_conditions; i++)
+        if (head->conditions[i]->min_keys > 0) {
+            size_t first = first_guarded(ch, head->conditions[i]);
+            add_guarded(ch->base, marks, first, first + (size_t)head->conditions[i]->min_keys, batch);
+        }
+    free(marks);
+}
+
+/* Adds the rollback key. The members nest its value in another transaction. */
+static enum status add_rollback(const struct changes *ch, struct txn_batch *batch, struct error *ret_error)
+{
+    struct buf key = {0}, txn = {0};
+    size_t parts = NESTING_PARTS;
+
+    for (size_t i = 0; i < ch->rollback.count; i++)
+        parts += NESTING_PARTS + ch->rollback.list[i]->n_conditions;
+    if (parts > TXN_PARTS_CEILING)
+        return error_set(ret_error, ST_TOO_MANY_OPS,
+                         "--confirm: %zu files and directories change, too many for one rollback; publish one subdirectory at a time, or "
+                         "without --confirm, or upgrade all members to raftd 0.3.0",
+                         ch->rollback.count);
+    for (size_t i = 0; i < ch->rollback.count; i++)
+        encode_optional(ch->rollback.list[i], &txn);
+    pending_key(ch->directory, ch->confirm_seconds, &key);
+    txn_batch_put(batch, buf_slice(&key), buf_slice(&txn));
+    buf_fini(&key);
+    buf_fini(&txn);
+    return ST_OK;
+}
+
+static enum status commit_txn(const struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
+{
+    struct txn_batch batch = {.key = ch->permitted, .is_dry_run = ch->is_dry_run};
+    enum status st = ch->confirm_seconds ? add_rollback(ch, &batch, ret_error) : ST_OK;
+
+    add_steps(ch, &batch);
+    if (st == ST_OK)
+        st = txn_batch_commit(&batch, c, ret_rev, ret_error);
+    txn_batch_fini(&batch);
+    return st;
+}
+
+/* ---- choosing the encoding ---- */
+
+/* Returns whether the changes exceed every transaction limit that raftd can have. Each deletion may save the condition of a guarded key. */
+static bool needs_staging(const struct changes *ch)
+{
+    size_t parts = ch->base ? ch->base->count : 0, saved = 0, bytes = 0;
+
+    for (size_t i = 0; i < ch->steps.count; i++) {
+        const Raftfs__Step *s = ch->steps.list[i];
+        *(ch->base && s->n_success && s->success[0]->remove ? &saved : &parts) += 1;
+        bytes += raftfs__step__get_packed_size(s);
+    }
+    for (size_t i = 0; i < ch->rollback.count; i++)
+        bytes += raftfs__step__get_packed_size(ch->rollback.list[i]);
+    return parts > TXN_PARTS_CEILING + saved || bytes > (size_t)REQUEST_BYTES_CEILING;
+}
+
+static enum status commit_staged(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
+{
+    struct staged_commit s = {ch->directory, &ch->head, &ch->steps, &ch->rollback, ch->confirm_seconds, ch->is_dry_run};
+
+    return staged_commit_run(&s, c, ret_rev, ret_error);
+}
+
+enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
+{
+    enum status st;
+
+    if (needs_staging(ch) && staged_commit_is_supported(c))
+        return commit_staged(ch, c, ret_rev, ret_error);
+    st = commit_txn(ch, c, ret_rev, ret_error);
+    return status_is_size_limit(st) && ch->steps.count && staged_commit_is_supported(c) ? commit_staged(ch, c, ret_rev, ret_error) : st;
+}

@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The list of changes that becomes one revision, in the form of steps (ctl/client/step_list.h). changes_commit encodes it as a transaction
+ * or, if it is too large for one, as a staged commit. Keys are copied; values are borrowed.
+ */
+#ifndef CTL_TREE_CHANGES_H
+#define CTL_TREE_CHANGES_H
+
+#include "ctl/client/key_set.h"
+#include "ctl/client/step_list.h"
+
+struct changes {
+    struct slice directory;     /* the prefix that holds everything that `steps` and `rollback` touch */
+    struct slice permitted;     /* a key or prefix that the user may write; by default the directory */
+    struct step_list head;      /* one required step, already begun; it may reach outside the directory */
+    struct step_list steps;     /* a step with conditions is skipped if they fail, unless it is required */
+    struct step_list rollback;  /* runs after confirm_seconds unless the revision is confirmed (proto/pending.h) */
+    int64_t confirm_seconds;    /* 0: no rollback */
+    const struct key_set *base; /* set by changes_require_unchanged */
+    bool is_dry_run;            /* check sizes, permissions and free space, and change nothing */
+};
+
+void changes_init(struct changes *ch, struct slice directory, bool is_dry_run);
+void changes_fini(struct changes *ch);
+
+/* Requires that the keys with this prefix are still those in `base`, which is sorted and the same in all calls. */
+void changes_require_unchanged(struct changes *ch, const struct key_set *base, struct slice prefix);
+
+/*
+ * Commits the changes; call it once. Blocks. *ret_rev is the new revision, the current one after a dry run, or 0 if a required condition
+ * failed and nothing changed. The error message says if the outcome is unknown.
+ */
+enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
+
+#endif

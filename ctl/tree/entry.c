@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/tree/entry.h"
+
+#include "common/clock.h"
+
+mode_t entry_default_mode(bool is_dir)
+{
+    return is_dir ? S_IFDIR | DIR_MODE_DEFAULT : S_IFREG | FILE_MODE_DEFAULT;
+}
+
+bool key_is_file(const Mvccpb__KeyValue *kv)
+{
+    return kv && kv->key.len && (kv->key.data[kv->key.len - 1] != '/' || value_size_of(kv));
+}
+
+void entry_set_attributes(struct entry *e, bool is_dir, const Mvccpb__KeyValue *stored, struct arena *arena)
+{
+    bool has_own_key = e->kv && (e->kv->group ? e->kv->group_is_key : e->kv->key.len == e->key.len);
+    struct attributes *a;
+
+    e->kind = is_dir ? ENTRY_DIR : e->kv ? ENTRY_FILE : ENTRY_MISSING;
+    e->mode = entry_default_mode(is_dir);
+    if (!stored || !has_own_key) /* a directory's attributes are bound to its marker */
+        return;
+    a = arena_alloc(arena, sizeof *a);
+    attributes_read(a, stored, stored->mod_time, arena);
+    if (!attributes_belong(a, &(struct attributes_file){e->kv->create_revision, e->kv->mod_revision}))
+        return;
+    e->attributes = a;
+    if (!is_dir && S_ISLNK(a->mode)) {
+        e->kind = ENTRY_LINK;
+        e->mode = S_IFLNK | ACCESSPERMS;
+    } else if (a->set & ATTRIBUTE_MODE) {
+        e->mode = (e->mode & S_IFMT) | (a->mode & ALLPERMS);
+    }
+}
+
+struct entry entry_of_key(const struct key_set *keys, struct slice key, bool is_dir, struct arena *arena)
+{
+    struct entry e = {.key = key, .kv = key_set_find(keys, key)};
+    struct buf attributes = {0};
+
+    attributes_key(is_dir, key, &attributes);
+    entry_set_attributes(&e, is_dir, key_set_find(keys, buf_slice(&attributes)), arena);
+    buf_fini(&attributes);
+    return e;
+}
+
+struct slice entry_value(const struct entry *e)
+{
+    return e->kv ? value_of(e->kv) : e->value;
+}
+
+bool entry_has_same_value(const struct entry *a, const struct entry *b)
+{
+    return slice_equal(entry_value(a), entry_value(b));
+}
+
+int64_t entry_mtime_s(const struct entry *e)
+{
+    const struct attributes *a = e->attributes;
+    const Mvccpb__KeyValue *newest = e->stamp && e->stamp->mod_revision > e->kv->mod_revision ? e->stamp : e->kv;
+
+    return a && a->set & ATTRIBUTE_MTIME && a->mtime_rev >= newest->mod_revision ? a->mtime.tv_sec : newest->mod_time / NS_PER_S;
+}
+
+bool entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena,
+                       struct slice *ret_message)
+{
+    struct attributes_file file = {.create_rev = e->kv ? e->kv->create_revision : 0,
+                                   .mod_rev = e->kv && !is_written ? e->kv->mod_revision : 0};
+    bool keeps_old = e->attributes && !(is_written && e->kind == ENTRY_LINK), fits;
+    struct attributes old = {0};
+    struct buf message = {0};
+
+    attributes_read_retained(&old, stored, stored ? stored->mod_time : 0, arena);
+    fits = !attributes_change(keeps_old ? &old : NULL, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = mode}, &file, arena,
+                              &message);
+    if (fits)
+        *ret_message = arena_copy(arena, buf_slice(&message));
+    attributes_fini(&old);
+    buf_fini(&message);
+    return fits;
+}

@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A file, symbolic link or directory, as a mount shows it. It comes from keys of the store, or from a source such as a local directory. Pure. */
+#ifndef CTL_TREE_ENTRY_H
+#define CTL_TREE_ENTRY_H
+
+#include "ctl/client/key_set.h"
+#include "fskeys/attributes.h"
+
+enum entry_kind { ENTRY_MISSING, ENTRY_FILE, ENTRY_LINK, ENTRY_DIR };
+
+struct entry {
+    enum entry_kind kind;
+    mode_t mode;        /* including the file type */
+    struct slice key;   /* of a file; the prefix of a directory */
+    struct slice value; /* the content or the link's target; use entry_value */
+    /* Only from the store: */
+    const Mvccpb__KeyValue *kv;          /* the key, or the first key of a directory. A missing %empty may have one: the marker */
+    const struct attributes *attributes; /* NULL unless some belong to this file; without the message */
+    /* Only from file_tree.h: */
+    const Mvccpb__KeyValue *stamp; /* shows when a directory last gained or lost an entry; may be NULL */
+    struct slice name;             /* in its directory */
+    struct slice parent;           /* the prefix of that directory */
+    struct slice existing_parent;  /* after file_tree_find: the deepest directory above it that exists */
+};
+
+/* Returns the mode of a file or directory that has no stored attributes. */
+mode_t entry_default_mode(bool is_dir);
+/* A key that ends with '/' is a directory's marker, and is a file only if it has a value. */
+bool key_is_file(const Mvccpb__KeyValue *kv);
+
+/* Sets the kind and the mode of an entry with `key` and `kv`. `stored` is its attribute key, or NULL. */
+void entry_set_attributes(struct entry *e, bool is_dir, const Mvccpb__KeyValue *stored, struct arena *arena);
+/* Returns the file or directory `key` of a sorted set that has the attribute keys too. A file without a key is ENTRY_MISSING. */
+struct entry entry_of_key(const struct key_set *keys, struct slice key, bool is_dir, struct arena *arena);
+
+struct slice entry_value(const struct entry *e);
+bool entry_has_same_value(const struct entry *a, const struct entry *b);
+/* Returns the time that stat(2) shows for an entry of the store, or 0 if the store records none. */
+int64_t entry_mtime_s(const struct entry *e);
+
+/*
+ * Encodes the attributes that give the stored entry e another mode. Its other attributes are kept, unless it is a link that is written.
+ * `stored` is its attribute key, or NULL. is_written: its key is put in the same revision. Returns false if they become too large.
+ */
+bool entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena,
+                       struct slice *ret_message);
+
+#endif

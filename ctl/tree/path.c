@@ -1,0 +1,72 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/tree/path.h"
+
+#include <string.h>
+
+#include "common/escape.h"
+#include "fskeys/ns.h"
+
+enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret_error)
+{
+    struct buf component = {0};
+    enum status st = *path == '/' ? ST_OK : ST_BAD_ARGUMENT;
+
+    buf_clear(ret_key);
+    buf_append_byte(ret_key, '/');
+    for (const char *name = path; st == ST_OK && *name;) {
+        enum ns_kind kind;
+        size_t len;
+        name += strspn(name, "/");
+        len = strcspn(name, "/");
+        if (!len)
+            break;
+        st = ns_parse(slice_of(name, len), buf_len(ret_key) == 1, &kind, &component);
+        if (kind != NS_COMPONENT || (len == 1 && *name == '.') || (len == 2 && memcmp(name, "..", 2) == 0))
+            st = ST_BAD_ARGUMENT;
+        buf_append_slice(ret_key, buf_slice(&component));
+        if (name[len])
+            buf_append_byte(ret_key, '/');
+        name += len;
+    }
+    buf_fini(&component);
+    return st == ST_OK ? ST_OK
+                       : error_set(ret_error, ST_NOT_UNDERSTOOD,
+                                   "%s: not a valid PATH; give a key or key prefix such as /app/limit, without . and .. or a view", path);
+}
+
+enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct error *ret_error)
+{
+    enum status st = path_to_key(path, ret_prefix, ret_error);
+
+    if (st == ST_OK && ret_prefix->data[ret_prefix->end - 1] != '/')
+        buf_append_byte(ret_prefix, '/');
+    return st;
+}
+
+struct slice parent_prefix(struct slice key)
+{
+    return ns_parent(key, slice_of_text("/"));
+}
+
+static void append_path(struct slice key, void (*escape_fn)(struct slice text, struct buf *out), struct buf *out)
+{
+    struct buf path = {0};
+
+    buf_append_byte(&path, '/');
+    if (key.len > 1)
+        ns_path_of(key, slice_of(key.data, 1), &path);
+    if (key.len > 1 && key.data[key.len - 1] == '/') /* a directory, not its file %empty */
+        path.end -= strlen("%empty");
+    escape_fn(buf_slice(&path), out);
+    buf_fini(&path);
+}
+
+void key_to_path(struct slice key, struct buf *ret_path)
+{
+    append_path(key, escape_name, ret_path);
+}
+
+void key_to_shell_path(struct slice key, struct buf *ret_word)
+{
+    append_path(key, escape_shell_word, ret_word);
+}

@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Converts between keys and the paths that a mount of the whole store shows (fskeys/ns.h). Pure. */
+#ifndef CTL_TREE_PATH_H
+#define CTL_TREE_PATH_H
+
+#include "common/buf.h"
+#include "common/error.h"
+
+/* Converts a path such as /app/limit, as seen in a mount of the whole store, to its key. Fails with ST_NOT_UNDERSTOOD. */
+enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret_error) MUST_CHECK;
+/* Converts a directory's path to its prefix, which ends with '/'. */
+enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct error *ret_error) MUST_CHECK;
+/* Returns the prefix of the directory that contains a key. The root is its own parent. */
+struct slice parent_prefix(struct slice key);
+/* Appends the path of a key for display, escaped by escape_name. */
+void key_to_path(struct slice key, struct buf *ret_path);
+/* Appends the path of a key as a quoted word of a shell command. */
+void key_to_shell_path(struct slice key, struct buf *ret_word);
+
+#endif

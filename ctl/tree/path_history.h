@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the past changes of a path: of the file, and of the directory with everything below it, since the path may have been both. */
+#ifndef CTL_TREE_PATH_HISTORY_H
+#define CTL_TREE_PATH_HISTORY_H
+
+#include "ctl/client/history.h"
+
+struct path_query {
+    struct slice key; /* with or without a trailing '/' */
+    int64_t first_rev, last_rev;
+    bool is_exact;
+    /* Receives an event of the file or directory `key`, or of its attribute key (proto/attributes.h). Both are valid only during the call. */
+    void (*change_fn)(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *e);
+    void *arg;
+};
+/* Blocks, and shows progress on a terminal. */
+enum status history_read_path(const struct path_query *p, struct client *c, struct error *ret_error) MUST_CHECK;
+
+#endif

@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/tree/tree.h"
+
+#include <stdlib.h>
+
+#include "common/limits.h"
+#include "common/mem.h"
+#include "fskeys/ns.h"
+
+void tree_init(struct tree *t, struct slice prefix)
+{
+    *t = (struct tree){.prefix = prefix};
+    arena_init(&t->arena);
+}
+
+void tree_fini(struct tree *t)
+{
+    free(t->list);
+    arena_fini(&t->arena);
+}
+
+static void append(struct tree *t, struct entry e)
+{
+    t->list = mem_grow(t->list, &t->cap, t->count + 1, sizeof *t->list);
+    t->list[t->count++] = e;
+}
+
+void tree_add_keys(struct tree *t, const struct key_set *keys)
+{
+    for (size_t i = 0; i < keys->count; i++)
+        if (keys->list[i]->key.len && keys->list[i]->key.data[0]) /* attribute keys start with NUL */
+            append(t, entry_of_key(keys, key_of(keys->list[i]), !key_is_file(keys->list[i]), &t->arena));
+}
+
+/* ---- entries by path ---- */
+
+/* Appends a name to the prefix of its directory. Returns NULL, or why the name has no key. */
+static const char *append_name(const struct tree *t, struct slice name, bool is_dir, struct buf *key)
+{
+    struct buf component = {0};
+    enum ns_kind kind = NS_VIEW;
+    const char *problem = NULL;
+
+    if (ns_parse(name, buf_len(key) == 1, &kind, &component) != ST_OK || kind == NS_VIEW)
+        problem = "this name is reserved in a mount; rename it";
+    else if (kind == NS_LONG)
+        problem = "a %long- name holds only a digest of its key; remove it, and write the key with etcdctl";
+    else if (kind == NS_VALUE && buf_len(key) == t->prefix.len)
+        problem = "%value in the top directory would be a key outside the prefix; remove it";
+    else if (kind == NS_VALUE && is_dir)
+        problem = "the name %value is reserved for a directory's own value and cannot be a directory; rename it";
+    else if (kind == NS_VALUE)
+        key->end--; /* the '/' */
+    else
+        buf_append_slice(key, buf_slice(&component));
+    if (is_dir)
+        buf_append_byte(key, '/');
+    buf_fini(&component);
+    return problem;
+}
+
+static const char *check_file(mode_t mode, size_t bytes)
+{
+    if (!S_ISDIR(mode) && mode & (S_ISUID | S_ISGID))
+        return "set-user-ID and set-group-ID bits are not supported; clear them with chmod ug-s";
+    if (!S_ISDIR(mode) && !S_ISREG(mode) && !S_ISLNK(mode))
+        return "devices, FIFOs and sockets cannot be published; remove it";
+    return bytes > REQUEST_BYTES_CEILING ? "the file exceeds the largest possible value (15 MiB); split or remove it" : NULL;
+}
+
+/* Drops a directory's set-group-ID bit, which only sets the group of new files on the local disk. */
+enum status tree_add(struct tree *t, const char *origin, const char *path, mode_t mode, struct slice value, struct error *ret_error)
+{
+    const char *problem = check_file(mode, value.len);
+    struct buf key = {0};
+
+    buf_append_slice(&key, t->prefix);
+    for (struct slice rest = slice_of_text(path); !problem && rest.len;) {
+        struct slice name = slice_cut_at(&rest, '/');
+        problem = append_name(t, name, rest.len || S_ISDIR(mode), &key);
+    }
+    if (!problem)
+        append(t, (struct entry){.kind = S_ISDIR(mode)   ? ENTRY_DIR
+                                         : S_ISLNK(mode) ? ENTRY_LINK
+                                                         : ENTRY_FILE,
+                                 .mode = S_ISLNK(mode) ? S_IFLNK | ACCESSPERMS : mode & (S_IFMT | S_ISVTX | ACCESSPERMS),
+                                 .key = arena_copy(&t->arena, buf_slice(&key)),
+                                 .value = arena_copy(&t->arena, value)});
+    buf_fini(&key);
+    return problem ? error_set(ret_error, ST_BAD_ARGUMENT, "%s/%s: %s", origin, path, problem) : ST_OK;
+}
+
+/* Sorts by key, and the file %empty before its directory, which has the same key. */
+static int compare_entries(const void *a, const void *b)
+{
+    const struct entry *x = a, *y = b;
+    int order = slice_compare(x->key, y->key);
+
+    return order ? order : (x->kind == ENTRY_DIR) - (y->kind == ENTRY_DIR);
+}
+
+void tree_sort(struct tree *t)
+{
+    size_t kept = 0;
+
+    if (t->count)
+        qsort(t->list, t->count, sizeof *t->list, compare_entries);
+    for (size_t i = 0; i < t->count; i++)
+        if (!kept || !slice_equal(t->list[kept - 1].key, t->list[i].key))
+            t->list[kept++] = t->list[i];
+    t->count = kept;
+}
+
+/* ---- comparing ---- */
+
+static bool is_below_at(const struct tree *t, size_t at, struct slice directory)
+{
+    return at < t->count && slice_has_prefix(t->list[at].key, directory);
+}
+
+bool tree_is_empty_at(const struct tree *t, size_t at)
+{
+    return !is_below_at(t, at + 1, t->list[at].key);
+}
+
+/*
+ * Finds the counterpart of own->list[at], which `other` lacks. A directory without a marker still exists if it has entries, which start
+ * at other_at. Returns false if there is nothing to report.
+ */
+static bool find_counterpart(const struct tree *own, size_t at, const struct tree *other, size_t other_at, struct entry *ret_entry)
+{
+    const struct entry *e = &own->list[at];
+
+    *ret_entry = (struct entry){0};
+    if (!S_ISDIR(e->mode))
+        return true;
+    if (!is_below_at(other, other_at, e->key))
+        return tree_is_empty_at(own, at);
+    *ret_entry = (struct entry){.kind = ENTRY_DIR, .mode = entry_default_mode(true), .key = e->key};
+    return e->mode != ret_entry->mode;
+}
+
+enum status tree_compare(const struct tree *old, const struct tree *new, tree_change_fn fn, void *arg)
+{
+    enum status st = ST_OK;
+    struct entry implied;
+
+    for (size_t i = 0, k = 0; st == ST_OK && (i < old->count || k < new->count);) {
+        int order = i == old->count ? 1 : k == new->count ? -1 : slice_compare(old->list[i].key, new->list[k].key);
+        if (order < 0 && find_counterpart(old, i, new, k, &implied))
+            st = fn(arg, &old->list[i], implied.mode ? &implied : NULL);
+        else if (order > 0 && find_counterpart(new, k, old, i, &implied))
+            st = fn(arg, implied.mode ? &implied : NULL, &new->list[k]);
+        else if (!order && (old->list[i].mode != new->list[k].mode || !entry_has_same_value(&old->list[i], &new->list[k])))
+            st = fn(arg, &old->list[i], &new->list[k]);
+        i += order <= 0;
+        k += order >= 0;
+    }
+    return st;
+}

@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The entries at or below a directory, sorted by key, so that a directory precedes its contents. A source other than the store adds its
+ * entries by path, and gets the keys that a mount would create for them:
+ *
+ *     tree_init(&t, prefix);
+ *     tree_add(&t, origin, "", S_IFDIR | 0755, ...);  then every directory, file and link, in any order
+ *     tree_sort(&t);
+ */
+#ifndef CTL_TREE_TREE_H
+#define CTL_TREE_TREE_H
+
+#include "ctl/tree/entry.h"
+
+struct tree {
+    struct arena arena;
+    struct slice prefix; /* borrowed */
+    struct entry *list;
+    size_t count, cap;
+};
+
+void tree_init(struct tree *t, struct slice prefix);
+void tree_fini(struct tree *t);
+
+/*
+ * Adds a copy of an entry. `path` is relative, and empty for the top directory; `mode` includes the file type. Whatever the store cannot
+ * represent is ST_BAD_ARGUMENT, with a message that names ORIGIN/PATH.
+ */
+enum status tree_add(struct tree *t, const char *origin, const char *path, mode_t mode, struct slice value,
+                     struct error *ret_error) MUST_CHECK;
+void tree_sort(struct tree *t);
+
+/* Selects entries by their relative path. An excluded directory is not opened. */
+struct tree_filter {
+    bool (*excludes_fn)(void *arg, const char *path, bool is_dir);
+    void *arg;
+};
+/* Fills an empty tree from a local directory, and sorts it. The filter may be NULL. Shows progress on a terminal. */
+enum status tree_read_directory(struct tree *t, const char *dir, const struct tree_filter *filter, struct error *ret_error) MUST_CHECK;
+/* Fills an empty tree with the files and directory markers of a sorted set (listing.h), to which it then refers. */
+void tree_add_keys(struct tree *t, const struct key_set *keys);
+
+/* Returns whether the directory at this index has no entries. */
+bool tree_is_empty_at(const struct tree *t, size_t at);
+
+/* Receives one difference. `old` is NULL for an added entry, and `new` for a removed one. Any status but ST_OK ends the comparison. */
+typedef enum status (*tree_change_fn)(void *arg, const struct entry *old, const struct entry *new);
+/* Reports the differences in key order. A directory that is added or removed is reported only if it is empty. */
+enum status tree_compare(const struct tree *old, const struct tree *new, tree_change_fn fn, void *arg) MUST_CHECK;
+
+#endif

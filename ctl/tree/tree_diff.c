@@ -1,0 +1,220 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/tree/tree_diff.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/mem.h"
+#include "fskeys/ns.h"
+
+/* ---- target keys ---- */
+
+struct diff_builder {
+    struct tree_diff *d;
+    struct slice root;
+    const struct key_set *current;
+};
+
+static void add_target(struct tree_diff *d, const struct target_key *w)
+{
+    d->targets = mem_grow(d->targets, &d->target_cap, d->target_count + 1, sizeof *d->targets);
+    d->targets[d->target_count++] = *w;
+}
+
+/* Adds the attribute key of a file or directory marker to the target. is_written says that its own key will be written. */
+static void diff_attributes(struct diff_builder *m, const struct entry *old, mode_t mode, bool is_written)
+{
+    bool stays_valid = old->attributes && !(is_written && old->kind == ENTRY_LINK);
+    struct target_key w = {.is_written = mode != (stays_valid ? old->mode : entry_default_mode(S_ISDIR(mode)))};
+    struct buf key = {0};
+
+    if (!w.is_written && !stays_valid)
+        return;
+    attributes_key(S_ISDIR(mode), old->key, &key);
+    w.key = arena_copy(&m->d->arena, buf_slice(&key));
+    if (w.is_written) /* this fails only for too many extended attributes, and the existing ones did fit */
+        INVARIANT(entry_encode_mode(old, key_set_find(m->current, w.key), mode, is_written, &m->d->arena, &w.value));
+    add_target(m->d, &w);
+    buf_fini(&key);
+}
+
+/* A directory gets a marker if it has one already, is empty, or has a mode other than the default. */
+static void diff_entry(struct diff_builder *m, const struct entry *e, bool is_empty)
+{
+    bool is_dir = e->kind == ENTRY_DIR;
+    struct entry old = entry_of_key(m->current, e->key, is_dir, &m->d->arena);
+    bool is_written = !old.kv || !entry_has_same_value(&old, e);
+
+    if (is_dir && is_written && !is_empty && e->mode == entry_default_mode(true))
+        return;
+    add_target(m->d, &(struct target_key){.key = e->key, .value = e->value, .is_written = is_written});
+    diff_attributes(m, &old, e->mode, is_written);
+    if (is_written)
+        summary_add(&m->d->summary, old.kv && !is_dir ? "change" : "add", e->key, 0);
+    else if (old.mode != e->mode)
+        summary_add(&m->d->summary, "mode", e->key, e->mode);
+}
+
+/* ---- order ---- */
+
+static int compare_targets(const void *a, const void *b)
+{
+    const struct target_key *x = a, *y = b;
+
+    int order = slice_compare(x->key, y->key);
+
+    return order ? order : y->is_written - x->is_written;
+}
+
+/* Returns the index of the first target key that is not less than key. */
+static size_t target_lower_bound(const struct tree_diff *d, size_t count, struct slice key)
+{
+    size_t low = 0, high = count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (slice_compare(d->targets[middle].key, key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool is_target(const struct tree_diff *d, size_t count, struct slice key)
+{
+    size_t at = target_lower_bound(d, count, key);
+
+    return at < count && slice_equal(d->targets[at].key, key);
+}
+
+static void sort_targets(struct tree_diff *d)
+{
+    size_t stored = 0;
+
+    if (d->target_count)
+        qsort(d->targets, d->target_count, sizeof *d->targets, compare_targets);
+    for (size_t i = 0; i < d->target_count; i++) /* a directory's stamp may have been added once per entry */
+        if (!stored || !slice_equal(d->targets[stored - 1].key, d->targets[i].key))
+            d->targets[stored++] = d->targets[i];
+    d->target_count = stored;
+}
+
+/* ---- stamps of directories that gain or lose an entry ---- */
+
+static bool will_exist(const struct diff_builder *m, size_t count, struct slice prefix)
+{
+    size_t at = target_lower_bound(m->d, count, prefix);
+
+    return at < count && slice_has_prefix(m->d->targets[at].key, prefix);
+}
+
+/*
+ * Stamps the parent of a created or deleted key, and goes on upward while directories appear or vanish with it. The first `count`
+ * target keys are sorted.
+ */
+static void stamp_parents(struct diff_builder *m, size_t count, struct slice key)
+{
+    struct slice root = m->root;
+    struct buf stamp = {0};
+
+    while (key.len > root.len) {
+        bool existed, exists;
+        key = ns_parent(key, root);
+        existed = key_set_has_prefix(m->current, key);
+        exists = will_exist(m, count, key);
+        attributes_stamp_key(key, &stamp);
+        if (exists)
+            add_target(m->d, &(struct target_key){.key = arena_copy(&m->d->arena, buf_slice(&stamp)), .is_written = true});
+        if (existed && exists)
+            break;
+    }
+    buf_fini(&stamp);
+}
+
+static bool is_content(const struct diff_builder *m, struct slice key)
+{
+    return slice_has_prefix(key, m->root);
+}
+
+static void diff_stamps(struct diff_builder *m)
+{
+    struct tree_diff *d = m->d;
+    size_t count = d->target_count;
+    struct buf prefix = {0};
+
+    for (size_t i = 0; i < count; i++)
+        if (is_content(m, d->targets[i].key) && !key_set_find(m->current, d->targets[i].key))
+            stamp_parents(m, count, d->targets[i].key);
+    for (size_t i = 0; i < m->current->count; i++) {
+        struct slice key = key_of(m->current->list[i]), directory, component;
+        if (is_content(m, key) && !is_target(d, count, key))
+            stamp_parents(m, count, key);
+        if (!attributes_stamp_owner(key, &directory, &component))
+            continue;
+        buf_clear(&prefix);
+        buf_append_slice(&prefix, directory);
+        buf_append_slice(&prefix, component);
+        if (will_exist(m, count, buf_slice(&prefix)))
+            add_target(d, &(struct target_key){.key = key});
+    }
+    buf_fini(&prefix);
+}
+
+/* ---- the changes ---- */
+
+static void add_conditions(const struct diff_builder *m, struct changes *ch)
+{
+    const Mvccpb__KeyValue *own;
+    struct buf key = {0};
+
+    attributes_key(true, m->root, &key);
+    own = key_set_find(m->current, buf_slice(&key));
+    step_list_if_rev(&ch->head, buf_slice(&key), slice_of(NULL, 0), own ? own->mod_revision : 0);
+    attributes_below(m->root, &key);
+    changes_require_unchanged(ch, m->current, buf_slice(&key));
+    changes_require_unchanged(ch, m->current, m->root);
+    buf_fini(&key);
+}
+
+static void add_writes(const struct diff_builder *m, struct step_list *steps)
+{
+    struct tree_diff *d = m->d;
+
+    for (size_t i = 0; i < m->current->count; i++) {
+        struct slice key = key_of(m->current->list[i]);
+        if (is_target(d, d->target_count, key))
+            continue;
+        if (is_content(m, key))
+            summary_add(&d->summary, "remove", key, 0);
+        step_list_begin(steps, false);
+        step_list_delete(steps, key);
+    }
+    for (size_t i = 0; i < d->target_count; i++)
+        if (d->targets[i].is_written) {
+            step_list_begin(steps, false);
+            step_list_put(steps, d->targets[i].key, d->targets[i].value);
+        }
+}
+
+void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const struct tree *tree, struct changes *ch)
+{
+    struct diff_builder m = {.d = d, .root = tree->prefix, .current = current};
+
+    *d = (struct tree_diff){0};
+    arena_init(&d->arena);
+    for (size_t i = 0; i < tree->count; i++)
+        diff_entry(&m, &tree->list[i], tree_is_empty_at(tree, i));
+    sort_targets(d);
+    diff_stamps(&m);
+    sort_targets(d);
+    add_conditions(&m, ch);
+    add_writes(&m, &ch->steps);
+}
+
+void tree_diff_fini(struct tree_diff *d)
+{
+    free(d->targets);
+    summary_fini(&d->summary);
+    arena_fini(&d->arena);
+}

@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds what a revision changed and builds the operations that undo it. Files and directory markers are restored together with their
+ * attributes (proto/attributes.h). Attributes are bound to a key's create revision, so they are encoded again for a file that is
+ * recreated.
+ */
+#ifndef CTL_TREE_UNDO_H
+#define CTL_TREE_UNDO_H
+
+#include "ctl/tree/tree_diff.h"
+
+struct undo_file {
+    struct slice key;        /* a file's key or a directory's prefix */
+    struct slice attributes; /* its attribute key */
+    /* What the revision did: */
+    bool is_changed, is_removed;
+    bool are_attributes_changed, are_attributes_removed;
+};
+
+struct undo {
+    struct arena arena;
+    int64_t rev;
+    struct slice top;       /* the path being undone, as a directory prefix */
+    bool is_confined;       /* write nothing above top, where the user may lack permission */
+    struct undo_file *list; /* sorted */
+    size_t count, cap;
+    /* The keys of all listed files, before the revision and now. They point to the own_ fields or to the caller's sets. */
+    const struct key_set *before, *now;
+    struct key_set own_before, own_now;
+};
+
+/*
+ * Initializes u with what the revision changed at `key` and below, which may be nothing. Fails with ST_COMPACTED if the history is
+ * gone. Call undo_fini even after a failure.
+ */
+enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_t rev, struct error *ret_error) MUST_CHECK;
+void undo_fini(struct undo *u);
+
+/* Reads the current keys again. */
+enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_error) MUST_CHECK;
+/* Returns whether the file has changed since the revision. *ret_rev is the revision of that change, or 0 for a removal. */
+bool undo_is_outdated(const struct undo *u, const struct undo_file *f, int64_t *ret_rev);
+/* Initializes *ret_changes with the undo, on the condition that the files are as in u->now. The list of files must not be empty. */
+void undo_build(struct undo *u, bool is_dry_run, struct changes *ret_changes);
+void undo_summarize(struct undo *u, struct summary *summary);
+
+/*
+ * Fills the rollback of a publication that is not committed yet. `ch` and `d` were computed from `current`. The rollback skips the files
+ * that change again.
+ */
+void undo_build_rollback(const struct tree_diff *d, const struct key_set *current, struct changes *ch);
+
+#endif
