@@ -277,6 +277,10 @@ tests_sim_test_sim_SOURCES = \
 	tests/sim/level.c tests/sim/level.h \
 	tests/sim/member.c tests/sim/member.h \
 	tests/sim/notes.c tests/sim/notes.h \
+	tests/sim/plan.c tests/sim/plan.h \
+	tests/sim/publishers.c \
+	tests/sim/replicas.c \
+	tests/sim/tree_model.c tests/sim/tree_model.h \
 	tests/sim/slow_reads.c tests/sim/slow_reads.h \
 	tests/sim/rules.c tests/sim/rules.h \
 	tests/sim/run.c tests/sim/run.h \

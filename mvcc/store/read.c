@@ -2,6 +2,7 @@
 /* Ranges, points, history. */
 #include <string.h>
 
+#include "common/planted.h"
 #include "mvcc/store/internal.h"
 #include "mvcc/record/record.h"
 
@@ -23,7 +24,7 @@ static enum status check_readable(const struct mvcc *s, mvcc_rev rev, bool is_he
 /* Now is before a write that rests. */
 static mvcc_rev rev_of(const struct mvcc *s, mvcc_rev rev)
 {
-    return !rev && s->txn.rests ? s->revision : rev;
+    return !rev && s->txn.rests && !PLANTED(commit_visible_early) ? s->revision : rev;
 }
 
 /* What a version of a key looks like, maybe with a value that nobody asked for. Its record must be there: an index without its record is damage. */

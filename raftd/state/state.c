@@ -44,7 +44,8 @@ void state_fini(struct state *s)
 
 void state_replace_store(struct state *s, struct mvcc *store, const struct leases *leases, struct leases *ret_old_leases)
 {
-    abandon_command(s);
+    if (!(PLANTED(commit_outlives_snapshot) && s->commit))
+        abandon_command(s);
     s->store = store;
     mvcc_on_lease(store, on_key_changed, s);
     *ret_old_leases = s->leases;

@@ -6,6 +6,7 @@
 #include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
 #include "raftd/node/lease/lessor.h"
+#include "raftd/node/services/rollback.h"
 #include "tests/sim/history.h"
 #include "tests/sim/member.h"
 
@@ -152,20 +153,21 @@ static unsigned count_requests(struct request_list *list, size_t *bytes, size_t 
 
 /*
  * Those that ask for another leader have a bound of their own. One entry comes whatever waits before it, and so do a fence (lost_writes.c) and the
- * ends of leases, of which no lease has two, and what a leader is asked about leases.
+ * ends of leases, of which no lease has two, what a leader is asked about leases, and one rollback.
  */
 static void check_requests(const struct sim_member *m)
 {
     const struct node_bounds *bounds = &m->node->options.bounds;
     struct request_list *lists[REQUEST_LISTS];
     unsigned fences = m->node->requests->is_fencing, ends = m->node->lessor->ending + m->node->lessor->questions, count = 0;
+    unsigned rollbacks = m->node->rollback->is_in_flight;
     size_t bytes = 0, largest = 0;
 
     requests_get_lists(m->node->requests, lists);
     for (unsigned i = 0; i < REQUEST_LISTS; i++)
         count += count_requests(lists[i], &bytes, &largest);
-    SIM_CHECK(count <= bounds->pending_max + fences + ends, "bounded memory: member %u waits for %u requests, not %u", m->number, count, bounds->pending_max);
-    SIM_CHECK(bytes <= bounds->uncommitted_bytes_max + largest + fences * COMMAND_HEADER_BYTES, "bounded memory: member %u has writes of %zu bytes under way, not %zu",
+    SIM_CHECK(count <= bounds->pending_max + fences + ends + rollbacks, "bounded memory: member %u waits for %u requests, not %u", m->number, count, bounds->pending_max);
+    SIM_CHECK(bytes <= bounds->uncommitted_bytes_max + (1 + rollbacks) * largest + fences * COMMAND_HEADER_BYTES, "bounded memory: member %u has writes of %zu bytes under way, not %zu",
               m->number, bytes, bounds->uncommitted_bytes_max);
 }
 

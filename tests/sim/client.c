@@ -28,6 +28,7 @@ static void finish(struct client *c, enum op_state state)
     history_end(&run->history, c->op, state);
     sim_trace(&run->members, "  client %u on %u: op %zu kind %d key %u state %d rev %lld", c->number, c->member->number, c->op,
               (int)op->kind, op->key, (int)state, (long long)op->rev);
+    run->counts[COUNT_REPLICA_OPERATIONS] += state == OP_DONE && op->kind <= OP_READ && node_is_replica(c->member->node);
     c->waiting = false;
     c->request = NULL;
     if (run->weather != WEATHER_REST)
@@ -35,10 +36,10 @@ static void finish(struct client *c, enum op_state state)
                  run->epoch, NULL, 0);
 }
 
-static enum op_state state_of(struct client *c, enum status st)
+enum op_state client_state_of(struct run *run, const struct sim_member *m, enum status st)
 {
-    SIM_CHECK((st != ST_CORRUPT && st != ST_ANSWER_UNREADABLE) || damage_is_open(c->member), "member %u has no damage, and answers: %s",
-              c->member->number, status_text(st));
+    SIM_CHECK((st != ST_CORRUPT && st != ST_ANSWER_UNREADABLE) || damage_is_open(m), "member %u has no damage, and answers: %s",
+              m->number, status_text(st));
 
     switch (st) {
     case ST_OK:
@@ -55,8 +56,8 @@ static enum op_state state_of(struct client *c, enum status st)
     case ST_USER_EMPTY:
     case ST_AUTH_OLD_REVISION:
     case ST_PERMISSION_DENIED:
-        SIM_CHECK(c->run->has_users, "nobody is a user, and a client hears: %s", status_text(st));
-        c->run->denied++;
+        SIM_CHECK(run->has_users, "nobody is a user, and a client hears: %s", status_text(st));
+        run->denied++;
         return OP_REFUSED;
     default:
         sim_fail("an answer: %s", status_text(st));
@@ -143,7 +144,7 @@ static void on_read(void *arg, enum status st, struct slice answer)
     struct client *c = arg;
 
     (void)answer;
-    finish(c, st == ST_OK ? read_here(c, &c->run->history.ops[c->op]) : state_of(c, st));
+    finish(c, st == ST_OK ? read_here(c, &c->run->history.ops[c->op]) : client_state_of(c->run, c->member, st));
 }
 
 static void on_written(void *arg, enum status st, struct slice answer)
@@ -159,7 +160,7 @@ static void on_written(void *arg, enum status st, struct slice answer)
         if (op->kind == OP_NESTED)
             memcpy(c->last_rev, op->seen_rev, sizeof c->last_rev);
     }
-    finish(c, state_of(c, st));
+    finish(c, client_state_of(c->run, c->member, st));
 }
 
 static enum op_kind draw_kind(struct world *w)
@@ -207,7 +208,7 @@ void client_begin(struct client *c, struct sim_member *m, enum op_kind kind)
     }
     c->run->no_space += st == ST_NO_SPACE;
     if (st != ST_OK)
-        finish(c, state_of(c, st));
+        finish(c, client_state_of(c->run, c->member, st));
 }
 
 /* Any, or one that takes itself for the leader: there may be two. */

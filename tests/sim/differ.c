@@ -2,7 +2,7 @@
 /*
  * One member comes to hold something else than the others, as by a bug or a fault of its memory: checksums do not find that, comparing does
  * (raftd/node/services/compare.c). It is named, and nobody else; it does not lead once another could; nothing is written any more. At the end of a run, since
- * what is equal everywhere else is not so here.
+ * what is equal everywhere else is not so here. If that member is a replica, the others keep writing.
  */
 #include "common/clock.h"
 #include "proto/rpc.pb-c.h"
@@ -97,6 +97,17 @@ static void on_refused(void *arg, enum status st, struct slice answer)
     *out = st;
 }
 
+static void check_write(struct run *run, struct sim_member *m)
+{
+    struct client *c = &run->clients[0];
+
+    run_end_requests(run);
+    client_begin(c, m, OP_PUT);
+    member_run(m);
+    run_to_rest(run, "a write");
+    SIM_CHECK(run->history.ops[c->op].state == OP_DONE, "replicas: member %u does not write, because a replica differs", m->number);
+}
+
 static void check_refusals(struct run *run, const struct sim_member *differs)
 {
     struct op op = {.kind = OP_PUT, .id = 1};
@@ -109,6 +120,10 @@ static void check_refusals(struct run *run, const struct sim_member *differs)
         if (!member_is_in(m))
             continue;
         SIM_CHECK(node_refuses_reads(m->node) == (m == differs), "member %u %s reads", i, m == differs ? "differs and does not refuse" : "refuses");
+        if (m != differs && node_is_replica(differs->node)) {
+            check_write(run, m);
+            continue;
+        }
         st = node_propose(m->node, NULL, kind, buf_slice(&b), member_now(m) + client_wait_ns(run), on_refused, &told, NULL);
         member_run(m);
         run_to_rest(run, "a write that is refused");
@@ -138,10 +153,11 @@ void differ(struct run *run)
 {
     const struct members *known = node_members(member_newest(&run->members)->node);
     unsigned number = (unsigned)known->conf.voters[rng_below(&run->world.rng, known->conf.voter_count)] - 1;
-    struct sim_member *m = &run->members.members[number];
+    struct sim_member *replica = run->is_fleet && world_chance(&run->world, 800) ? replicas_find(run) : NULL;
+    struct sim_member *m = replica ? replica : &run->members.members[number];
     const struct op *op;
 
-    if (!run->members.corrupt_check_ns || known->conf.voter_count < 3)
+    if (!run->members.corrupt_check_ns || (!replica && known->conf.voter_count < 3))
         return;
     client_begin(&run->clients[0], m, OP_PUT);
     member_run(m);
@@ -156,6 +172,9 @@ void differ(struct run *run)
     wait_for_alarm(run, m);
     run_pass(run, HANDING_OVER_TICKS);
     check_refusals(run, m);
-    elect(run, m);
+    if (replica)
+        run->counts[COUNT_REPLICA_DIVERGENCES]++;
+    else
+        elect(run, m);
     run->differed = true;
 }

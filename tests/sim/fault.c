@@ -497,6 +497,14 @@ void faults_strike(struct run *run, struct sim_member *victim)
     draw_fault(&run->world)->fn(run, victim);
 }
 
+void faults_strike_locally(struct run *run, struct sim_member *victim)
+{
+    static const struct fault local[] = {{2, crash}, {1, pause_member}, {1, stall_disk}, {1, stall_storage}, {2, fill_disk}, {1, break_store}};
+    const struct fault *fault = world_draw_row(&run->world, local, sizeof local / sizeof *local, sizeof *local);
+
+    fault->fn(run, victim);
+}
+
 static void next_fault(void *arg, unsigned number, uint64_t epoch, const uint8_t *bytes, size_t len)
 {
     struct run *run = arg;

@@ -26,6 +26,7 @@ struct timeline {
 void history_fini(struct history *h)
 {
     free(h->ops);
+    free(h->plans);
     notes_fini(&h->notes);
 }
 
@@ -144,7 +145,8 @@ static struct timeline timeline_of(const struct history *h)
     for (mvcc_rev rev = 2; rev <= t.last; rev++) {
         t.at[rev] = t.at[rev - 1];
         while (next < n->count && n->changes[next].rev == rev)
-            add_note(&t, &n->changes[next++]);
+            if (n->changes[next++].key < NOTE_FILES)
+                add_note(&t, &n->changes[next - 1]);
     }
     return t;
 }

@@ -12,6 +12,7 @@
 
 #include "mvcc/mvcc.h"
 #include "tests/sim/notes.h"
+#include "tests/sim/plan.h"
 
 #define SIM_ODD_KEY 'x' /* written by nobody's operation: fault.c */
 #define SIM_KEYS 5
@@ -24,10 +25,17 @@ enum op_kind {
     OP_COMPARE_PUT,  /* put if the key was last changed at `expected` */
     OP_PUT_PAIR,     /* two keys in one transaction */
     OP_NESTED,       /* if compared so, put the key, and within: if other compares so, put other, else delete it; reads all keys */
+    OP_COMMIT,       /* a staged commit whose head puts the key; tree_model.h checks its other changes */
     OP_READ,         /* linearizable, all keys */
     OP_READ_LOCAL,   /* serializable: true of some past */
     OP_READ_PAST,    /* serializable, at an old revision */
     OP_WATCH,        /* all changes between two revisions, as a watch has them */
+};
+
+enum commit_purpose {
+    COMMIT_PUBLISHES,
+    COMMIT_DISCARDS,
+    COMMIT_CONFIRMS, /* discards a rollback and deletes the pending key, if that was written at `expected` */
 };
 
 enum op_state {
@@ -47,6 +55,8 @@ struct op {
     bool patches;      /* what is compared is changed in part, if it is known what stands there */
     bool splits;       /* ... in several pieces */
     mvcc_rev floor;    /* the newest revision that anybody had heard of when it began */
+    uint64_t plan;     /* OP_COMMIT */
+    enum commit_purpose purpose;
     enum op_state state;
     /* the answer */
     mvcc_rev rev;
@@ -64,6 +74,10 @@ struct history {
     mvcc_rev heard; /* the newest revision that any finished operation told */
     unsigned lengths; /* that values have: where there are few, records of a log fit into the places of others */
     struct notes notes;
+    struct plan *plans;
+    size_t plan_count, plan_cap;
+    uint64_t rollbacks; /* that the leader has run */
+    bool drops_pending; /* the operator may delete the pending key */
 };
 
 void history_fini(struct history *h);

@@ -660,7 +660,7 @@ void member_start(struct sim_member *m)
     m->paused_until_ns = m->disk_stalled_until_ns = m->storage_stalled_until_ns = 0;
     m->log_step_due = m->cuts_writing = m->is_rewriting = m->found_no_space = false;
     m->store_error = 0;
-    m->program = s->has_old_programs && !m->is_too_old && world_chance(s->world, 500) ? 0 : LEVEL_NOW;
+    m->program = s->has_old_programs && !m->is_too_old && world_chance(s->world, 500) ? s->old_program : LEVEL_NOW;
     m->is_too_old = false;
     m->read_error_at = world_chance(s->world, 30) ? 1 + (unsigned)rng_below(&s->world->rng, 20) : 0;
     if (damage_is_open(m) || m->is_wiped)
@@ -676,7 +676,7 @@ void member_start(struct sim_member *m)
     rules_on_start(m);
     sim_trace(s, "%u starts, applied %llu", m->number, (unsigned long long)mvcc_applied_index(m->store));
     member_wake(m);
-    s->old_starts += !m->program;
+    s->old_starts += m->program < LEVEL_NOW;
     level_publish_soon(m, 0);
     if (m->is_alone)
         go_on_alone(m);

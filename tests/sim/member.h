@@ -116,7 +116,8 @@ struct member_world {
     void *alone_arg;
     bool clocks_jump;      /* wall clocks are good for nothing; else one is wrong */
     bool clocks_count;     /* all have heard what the others' say: no write gets a wrong time */
-    bool has_old_programs; /* starts may be of the first release, where its directory lets it */
+    bool has_old_programs; /* starts may be of an older release, where its directory lets it */
+    unsigned old_program;  /* the level of that release */
     bool has_slow_reads;   /* what is applied may have to wait for the disk first */
     bool trace;
     unsigned old_starts;

@@ -8,6 +8,7 @@
 #include "common/mem.h"
 #include "tests/sim/history.h"
 #include "tests/sim/member.h"
+#include "tests/sim/tree_model.h"
 
 void notes_fini(struct notes *n)
 {
@@ -21,6 +22,7 @@ static uint32_t add_change(uint32_t digest, const struct mvcc_event *e)
                           (uint64_t)e->kv.mod_rev,
                           (uint64_t)e->sub,
                           (uint64_t)e->kv.mod_time_ns,
+                          e->is_delete ? 0 : (uint64_t)e->kv.lease,
                           e->is_delete ? 0 : (uint64_t)e->kv.create_rev,
                           e->is_delete ? 0 : (uint64_t)e->kv.version};
 
@@ -38,7 +40,7 @@ static uint32_t add_revision(uint32_t digest, uint32_t revision)
 
 struct taker {
     const struct sim_member *member;
-    const struct history *history;
+    struct history *history;
     struct notes *notes;
     uint32_t digest; /* of the revision so far */
 };
@@ -46,17 +48,20 @@ struct taker {
 static void add_note(struct taker *t, const struct mvcc_event *e)
 {
     struct notes *n = t->notes;
+    struct note note = {.rev = e->kv.mod_rev, .time_ns = e->kv.mod_time_ns};
 
     if (e->sub == 0)
         while (n->count && n->changes[n->count - 1].rev >= e->kv.mod_rev)
             n->count--; /* of one that could not be read to its end */
     if (e->kv.key.data[0] == SIM_ODD_KEY)
         return;
+    if (!plan_parse(t->history, &e->kv, e->is_delete, &note)) {
+        note.id = e->is_delete ? 0 : sim_value_id(t->history, e->kv.value);
+        note.key = (unsigned)(e->kv.key.data[1] - '0');
+        SIM_CHECK(note.key < SIM_KEYS, "revision %lld changes a key that no client wrote", (long long)note.rev);
+    }
     n->changes = mem_grow(n->changes, &n->cap, n->count + 1, sizeof *n->changes);
-    n->changes[n->count++] = (struct note){.rev = e->kv.mod_rev,
-                                           .time_ns = e->kv.mod_time_ns,
-                                           .id = e->is_delete ? 0 : sim_value_id(t->history, e->kv.value),
-                                           .key = (unsigned)(e->kv.key.data[1] - '0')};
+    n->changes[n->count++] = note;
 }
 
 static bool take(const struct mvcc_event *e, void *arg)
@@ -74,6 +79,7 @@ static bool take(const struct mvcc_event *e, void *arg)
         n->digests = mem_grow(n->digests, &n->digests_cap, (size_t)rev + 1, sizeof *n->digests);
         n->digests[rev] = t->digest;
         n->last = rev;
+        tree_check_revision(t->history);
     }
     SIM_CHECK(n->digests[rev] == t->digest, "equal stores: member %u made other changes at revision %lld than another", t->member->number,
               (long long)rev);

@@ -14,8 +14,8 @@ struct sim_member;
 struct note {
     mvcc_rev rev;
     int64_t time_ns;
-    uint64_t id; /* of its value; 0: the key was deleted */
-    unsigned key;
+    uint64_t id;  /* of its value; 0: the key was deleted */
+    unsigned key; /* below SIM_KEYS, or one of plan.h */
 };
 
 struct notes {

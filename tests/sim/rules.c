@@ -76,18 +76,20 @@ static void check_revision(struct sim_member *m)
     raft_index index = mvcc_applied_index(m->store);
     mvcc_rev revision = mvcc_revision(m->store), compacted = mvcc_compact_revision(m->store);
     struct rule_store *known;
-    size_t before = r->stores_cap;
+    size_t before = r->stores_cap, leases = leases_count(node_leases(m->node));
 
     r->stores = mem_grow(r->stores, &r->stores_cap, index + 1, sizeof *r->stores);
     if (r->stores_cap > before)
         memset(r->stores + before, 0, (r->stores_cap - before) * sizeof *r->stores);
     known = &r->stores[index];
     if (!known->revision)
-        *known = (struct rule_store){revision, compacted};
+        *known = (struct rule_store){revision, compacted, leases};
     SIM_CHECK(known->revision == revision, "equal stores: member %u is at revision %lld after entry %llu, another was at %lld",
               m->number, (long long)revision, NUMBER(index), (long long)known->revision);
     SIM_CHECK(known->compacted == compacted, "equal stores: member %u is compacted up to %lld after entry %llu, another was up to %lld",
               m->number, (long long)compacted, NUMBER(index), (long long)known->compacted);
+    SIM_CHECK(known->leases == leases, "equal stores: member %u has %zu leases after entry %llu, another had %zu", m->number, leases,
+              NUMBER(index), known->leases);
     SIM_CHECK(revision >= m->checked_revision, "revisions go back: member %u was at %lld and is at %lld", m->number,
               (long long)m->checked_revision, (long long)revision);
     m->checked_revision = revision;

@@ -17,6 +17,7 @@ struct rule_command;
 
 struct rule_store {
     mvcc_rev revision, compacted; /* 0: nobody applied it */
+    size_t leases;
 };
 
 struct rules {

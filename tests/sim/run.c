@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "auth/auth.h"
 #include "common/clock.h"
@@ -24,6 +25,7 @@
 #define HEALING_TICKS 20   /* what was found is acted on within that */
 #define CLEARING_NS (5 * NS_PER_S) /* members look each second whether there is something to clear up */
 #define QUOTA_BYTES 30000  /* and a memtable: more than is ever alive */
+#define CHUNK_BYTES 30000  /* added to the quota in a fleet run: more than its live chunks and files take */
 #define CLOCK_TICKS 300    /* all hear what the others' clocks say within that */
 
 /* ---- rest ---- */
@@ -43,6 +45,9 @@ static bool is_at_rest(struct run *run)
 
     for (unsigned i = 0; i < CLIENTS; i++)
         if (run->clients[i].waiting)
+            return false;
+    for (unsigned i = 0; i < PUBLISHERS; i++)
+        if (run->publishers[i].waiting)
             return false;
     for (unsigned i = 0; i < run->members.count; i++) {
         struct sim_member *m = &run->members.members[i];
@@ -117,8 +122,7 @@ static void check_quota(struct run *run)
 
 /* ---- equality ---- */
 
-/* Any that is in the cluster, from `from` on. */
-static struct sim_member *some_member(struct run *run, unsigned from)
+struct sim_member *run_some_member(struct run *run, unsigned from)
 {
     for (unsigned i = 0; i < run->members.count; i++) {
         struct sim_member *m = &run->members.members[(from + i) % run->members.count];
@@ -131,7 +135,7 @@ static struct sim_member *some_member(struct run *run, unsigned from)
 /* Every replica knows the same of the members. */
 static void check_members(struct run *run, struct sim_member *m, const char *when)
 {
-    struct sim_member *first = some_member(run, 0);
+    struct sim_member *first = run_some_member(run, 0);
     struct buf one = {0}, other = {0};
 
     members_encode(node_members(first->node), &one);
@@ -158,18 +162,6 @@ static struct held held_by(const struct sim_member *m, const char *when)
     return held;
 }
 
-static void check_replicas(const struct run *run, const struct sim_member *m, const char *when)
-{
-    const struct members *known = node_members(m->node), *newest = node_members(member_newest(&run->members)->node);
-
-    for (unsigned i = 0; i < known->count; i++) {
-        const struct member *row = &known->list[i];
-        SIM_CHECK(row->is_replica == members_is_replica(newest, row->id), "member %u, %s: a replica flag differs", m->number, when);
-        SIM_CHECK(!row->is_replica || (members_is_learner(known, row->id) && !row->no_space && known->level >= LEVEL_0_3),
-                  "member %u, %s: a replica votes, has raised NOSPACE, or precedes its cluster version", m->number, when);
-    }
-}
-
 /* Every replica holds the same, record for record; and that is what the clients saw. History may have gone on to go meanwhile. */
 static void check_equal(struct run *run, struct held expected, const char *when)
 {
@@ -185,7 +177,7 @@ static void check_equal(struct run *run, struct held expected, const char *when)
         SIM_CHECK(held.compacted == expected.compacted && held.hash == expected.hash, "equal stores: member %u, %s: another hash", i, when);
         SIM_CHECK(!members_is_corrupt(node_members(m->node)), "equal stores: member %u, %s: the alarm CORRUPT is on", i, when);
         check_members(run, m, when);
-        check_replicas(run, m, when);
+        publishers_check_read(run, m);
         history_check_store(&run->history, m->store);
     }
 }
@@ -212,7 +204,7 @@ static void compare_kept_hash(const struct kept_hash *kept, const struct sim_mem
 /* What compacted revisions saw, on all who still know it. */
 static void check_kept_hashes(struct run *run)
 {
-    const struct kept_hashes *kept = some_member(run, 0)->node->kept_hashes;
+    const struct kept_hashes *kept = run_some_member(run, 0)->node->kept_hashes;
 
     for (unsigned i = 0; i < run->members.count; i++)
         for (unsigned k = 0; k < KEPT_HASHES_MAX && member_is_in(&run->members.members[i]); k++)
@@ -223,10 +215,10 @@ static void check_kept_hashes(struct run *run)
  * What was asked before and has no answer yet may be all that a member waits for: until it is over. A member asks as well (alarms), and by
  * its own clock, which can be slow.
  */
-static void end_requests(struct run *run)
+void run_end_requests(struct run *run)
 {
     struct world *w = &run->world;
-    int64_t until = w->now_ns + 2 * node_request_timeout_ns(some_member(run, 0)->node);
+    int64_t until = w->now_ns + 2 * node_request_timeout_ns(run_some_member(run, 0)->node);
 
     while (requests_wait(run) && world_step(w, until))
         ;
@@ -246,7 +238,7 @@ static void check_service(struct run *run)
         for (unsigned k = 0; k < (node_members(run->members.members[i].node)->level ? 1 : OLD_WRITE_TRIES); k++) {
             if (k && run->history.ops[c->op].state != OP_UNKNOWN)
                 break;
-            end_requests(run);
+            run_end_requests(run);
             client_begin(c, &run->members.members[i], OP_PUT);
             member_run(c->member);
             run_to_rest(run, "a write");
@@ -254,7 +246,7 @@ static void check_service(struct run *run)
         if (run->history.ops[c->op].state != OP_DONE)
             tell_state(run);
         SIM_CHECK(run->history.ops[c->op].state == OP_DONE, "a healed cluster does not write on member %u", i);
-        end_requests(run);
+        run_end_requests(run);
         client_begin(c, &run->members.members[i], OP_READ);
         member_run(c->member);
         run_to_rest(run, "a read");
@@ -318,7 +310,7 @@ static void set_weather(struct run *run, enum weather weather)
     run->epoch++;
 }
 
-static void rest(struct run *run, const char *when)
+void run_heal(struct run *run, const char *when)
 {
     bool damaged = true;
 
@@ -343,19 +335,6 @@ static void rest(struct run *run, const char *when)
     SIM_CHECK(!damaged, "what was damaged does not heal after %s", when);
 }
 
-/* Random membership changes add few replicas, so some runs add all spare members before the later faults. */
-static void add_replicas(struct run *run)
-{
-    for (unsigned i = run->members.founders; i < run->members.count; i++) {
-        struct sim_member *m = &run->members.members[i];
-        if (m->is_gone || m->has_heard || member_is_in(m))
-            continue;
-        faults_add_replica(run, m);
-        run_pass(run, HEALING_TICKS);
-        run_to_rest(run, "a new replica");
-    }
-}
-
 static void live(struct run *run, int64_t ns)
 {
     int64_t until = run->world.now_ns + ns;
@@ -364,6 +343,7 @@ static void live(struct run *run, int64_t ns)
     holders_start(run);
     users_start(run);
     compactions_start(run);
+    publishers_start(run);
     faults_start(run);
     while (world_step(&run->world, until))
         ;
@@ -398,7 +378,7 @@ static void calm(struct run *run)
     struct world *w = &run->world;
     int64_t tick = run->members.tick_ns;
 
-    bool is_long = world_chance(w, 100);
+    bool is_long = !run->is_fleet && world_chance(w, 100);
 
     set_weather(run, WEATHER_CALM);
     w->loss = w->repeat = world_chance(w, 300) ? 10 : 0;
@@ -422,7 +402,7 @@ static void on_nothing(void *arg, enum status st, struct slice answer)
 static void raise_level(struct run *run)
 {
     for (unsigned i = 0; i < LEVEL_ROUNDS; i++) {
-        struct sim_member *m = some_member(run, i);
+        struct sim_member *m = run_some_member(run, i);
         struct principal root = users_root(m);
         bool is_raised = true;
         for (unsigned k = 0; k < run->members.count; k++)
@@ -449,26 +429,28 @@ static void finish_run(struct run *run)
 {
     struct held held;
 
-    rest(run, "healing");
+    run_heal(run, "healing");
     holders_check_ends(run);
+    publishers_finish(run);
     core_rules_compare_logs(&run->members.rules.core);
     check_service(run);
     check_kept_hashes(run);
-    held = held_by(some_member(run, (unsigned)rng_below(&run->world.rng, run->members.count)), "after the last writes");
+    held = held_by(run_some_member(run, (unsigned)rng_below(&run->world.rng, run->members.count)), "after the last writes");
     run->members.has_old_programs = false;
     for (unsigned i = 0; i < run->members.count; i++)
         if (run->members.members[i].up)
             member_crash(&run->members.members[i], MEMBER_POWER_CUT);
-    rest(run, "all of them were restarted");
+    run_heal(run, "all of them were restarted");
     raise_level(run);
     check_equal(run, held, "after all of them were restarted");
     check_quota(run);
     run_pass(run, CLOCK_TICKS);
-    run->members.clocks_count = !run->members.clocks_jump && all_compare_clocks(node_members(some_member(run, 0)->node));
+    run->members.clocks_count = !run->members.clocks_jump && all_compare_clocks(node_members(run_some_member(run, 0)->node));
     check_leader_dies(run);
     run->members.clocks_count = false;
-    rest(run, "the end of a leader");
-    check_equal(run, held_by(some_member(run, 0), "after the end of a leader"), "after the end of a leader");
+    run_heal(run, "the end of a leader");
+    replicas_check_isolation(run);
+    check_equal(run, held_by(run_some_member(run, 0), "after the end of a leader"), "after the end of a leader");
     differ(run);
 }
 
@@ -559,6 +541,8 @@ static struct run_result result_of(const struct run *run)
         r.joined += member_is_in(&s->members[i]);
         r.replicas += member_is_in(&s->members[i]) && s->members[i].up && node_is_replica(s->members[i].node);
     }
+    memcpy(r.counts, run->counts, sizeof r.counts);
+    r.counts[COUNT_ROLLBACKS] = run->history.rollbacks;
     r.grown = run->alone && r.joined;
     for (size_t i = 0; i < run->history.count; i++) {
         r.done += run->history.ops[i].state == OP_DONE;
@@ -567,16 +551,39 @@ static struct run_result result_of(const struct run *run)
     return r;
 }
 
-void run_seed(uint64_t seed, const char *dir, bool trace, struct run_result *ret_result)
+/* Half of the fleets mix this release with the previous one, which is the first that has replicas and staged commits. */
+static void draw_fleet(struct run *run)
+{
+    struct member_world *s = &run->members;
+
+    s->has_old_programs = world_chance(&run->world, 500);
+    s->old_program = LEVEL_0_3;
+    s->corrupt_check_ns = world_chance(&run->world, 300) ? 60 * s->tick_ns : 0;
+    s->quota_bytes += s->quota_bytes ? CHUNK_BYTES : 0;
+}
+
+static void found_fleet(struct run *run)
+{
+    run->world.delay_tail_ns = run->world.delay_ns = run->members.tick_ns / 20;
+    for (unsigned i = 0; node_members(member_newest(&run->members)->node)->level < LEVEL_0_3; i++) {
+        SIM_CHECK(i < LEVEL_ROUNDS, "a new cluster does not raise its cluster version");
+        run_pass(run, HEALING_TICKS);
+    }
+    run_to_rest(run, "the founding");
+    replicas_add(run, run->members.count - run->members.founders > 1);
+}
+
+void run_seed(enum run_kind kind, uint64_t seed, const char *dir, bool trace, struct run_result *ret_result)
 {
     struct run *run = calloc(1, sizeof *run);
     unsigned founders, others;
 
-    world_init(&run->world, seed);
+    run->is_fleet = kind == RUN_FLEET;
+    world_init(&run->world, run->is_fleet ? ~seed : seed);
     run->has_users = seed % 4 == 1;
     run->has_compactions = seed % 3 == 1;
     founders = draw_count(&run->world);
-    others = world_chance(&run->world, 400) ? (unsigned)world_between(&run->world, 1, 3) : 0;
+    others = run->is_fleet || world_chance(&run->world, 400) ? (unsigned)world_between(&run->world, 1, 3) : 0;
     member_world_init(&run->members, &run->world, founders, others, dir);
     run->members.trace = trace;
     run->members.has_slow_reads = seed % 5 == 2;
@@ -590,14 +597,18 @@ void run_seed(uint64_t seed, const char *dir, bool trace, struct run_result *ret
         run->members.retention.time_ns = world_between(&run->world, 10, 200) * run->members.tick_ns;
     if (seed % 6 == 3)
         run->members.quota_bytes = QUOTA_BYTES + run->members.memtable_bytes;
+    if (run->is_fleet)
+        draw_fleet(run);
     for (unsigned i = 0; i < run->members.count; i++)
         member_start(&run->members.members[i]);
     for (unsigned i = 0; i < CLIENTS; i++)
         run->clients[i] = (struct client){.run = run, .number = i};
+    if (run->is_fleet)
+        found_fleet(run);
     storm(run);
-    rest(run, "a storm");
-    if (seed % 7 < 3)
-        add_replicas(run);
+    run_heal(run, "a storm");
+    if (seed % 7 < 3) /* random membership changes add few replicas */
+        replicas_add(run, 0);
     calm(run);
     if (world_chance(&run->world, 300))
         storm(run);

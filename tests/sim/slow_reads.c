@@ -27,3 +27,12 @@ void slow_reads_on_logged(void *arg, struct raft_entry *const *entries, size_t c
     if (hold < NODE_HOLDS_MAX)
         world_at(w, w->now_ns + world_between(w, 0, 5 * m->shared->tick_ns), on_read, m->shared, m->number, m->life, &hold, 1);
 }
+
+void slow_reads_prolong(struct sim_member *m, int64_t ns)
+{
+    struct world *w = m->shared->world;
+    uint8_t hold = (uint8_t)node_pause_applying(m->node, mvcc_applied_index(m->store) + 1);
+
+    if (hold < NODE_HOLDS_MAX)
+        world_at(w, w->now_ns + ns, on_read, m->shared, m->number, m->life, &hold, 1);
+}

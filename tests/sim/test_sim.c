@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Whole clusters in one process, by seed; each seed has a run of members (run.h) and some of bare cores (cores.h).
+ * Whole clusters in one process, by seed; each seed has a run of members and one of a fleet (run.h), and some of bare cores (cores.h).
  *
  *     test_sim                    the kept seeds, then those of make check, then some of them once more, event for event
  *     test_sim SEED               that one, telling what happens
  *     test_sim FIRST COUNT        so many, from the first on
  *
- *     -o KIND     members or cores: only these runs of the seeds
+ *     -o KIND     members, fleet or cores: only these runs of the seeds
  *     -b NAME     with that planted bug (a build with --enable-planted-bugs), and never the kept seeds; -l names them
  *     -j N        in so many processes (default: 2)
  *     -k          go on after a seed that fails
@@ -23,12 +23,36 @@
 #include "common/planted.h"
 #include "tests/sim/workers.h"
 
-#define CHECK_SEEDS 150 /* scripts/test --full adds fresh ones */
-#define REPLAYED_SEEDS 10
+#define CHECK_SEEDS 100 /* scripts/test --full adds fresh ones */
+#define CHECK_FLEET_SEEDS 40
+#define REPLAYED_SEEDS 6
+#define REPLAYED_FLEET_SEEDS 2
 
-static uint64_t kept_seeds[] = {
-#define SEED(number, found) number,
+static const struct {
+    uint64_t number;
+    unsigned kinds;
+} kept_seeds[] = {
+#define SEED(number, found) {number, RUN_MEMBERS | RUN_CORES},
+#define FLEET_SEED(number, found) {number, RUN_FLEET},
 #include "tests/sim/seeds.def"
+};
+
+static const char *const count_texts[RUN_COUNTS] = {
+    [COUNT_COMMITS] = "staged commits",
+    [COUNT_MIXED_COMMITS] = "commits through a member that is newer than the cluster version",
+    [COUNT_REPLICA_COMMITS] = "commits through a replica",
+    [COUNT_DISCARDS] = "discards and confirmations",
+    [COUNT_ROLLBACKS] = "rollbacks",
+    [COUNT_STALE_COMMITS] = "commits rejected for a condition",
+    [COUNT_MISSING_CHUNKS] = "commits rejected for a missing or expired chunk",
+    [COUNT_INVALID_COMMITS] = "commits rejected for an invalid step",
+    [COUNT_BATCH_CRASHES] = "crashes between two batches of a commit",
+    [COUNT_BATCH_SNAPSHOTS] = "snapshots installed between two batches",
+    [COUNT_BATCH_REWRITES] = "segment rewrites begun or ended between two batches",
+    [COUNT_REPLICA_OPERATIONS] = "writes and linearizable reads through a replica",
+    [COUNT_REPLICA_SNAPSHOTS] = "snapshots installed by a replica",
+    [COUNT_REPLICA_FAULTS] = "faults of a replica that left the leader undisturbed",
+    [COUNT_REPLICA_DIVERGENCES] = "diverged replicas",
 };
 
 static char command[400];
@@ -55,6 +79,9 @@ static void tell(const struct workers_result *r)
            (unsigned long long)r->sum.old_starts);
     printf("%llu changes of users, %llu writes of who had no right\n", (unsigned long long)r->sum.user_changes, (unsigned long long)r->sum.denied);
     printf("%llu compactions, %llu times segments were rewritten\n", (unsigned long long)r->sum.compactions, (unsigned long long)r->sum.rewrites);
+    for (unsigned i = 0; i < RUN_COUNTS; i++)
+        if (r->sum.counts[i])
+            printf("%llu %s\n", (unsigned long long)r->sum.counts[i], count_texts[i]);
     printf("%.2f simulated hours in %.1f s (%.1f s of processors): %.0f simulated hours an hour\n", hours, elapsed,
            (double)r->cpu_ns / NS_PER_S, elapsed > 0 ? hours * 3600 / elapsed : 0);
 }
@@ -64,7 +91,7 @@ static bool run_kept(unsigned kinds)
     struct run_result r;
 
     for (size_t i = 0; i < sizeof kept_seeds / sizeof *kept_seeds; i++)
-        workers_run_one(command, kinds, kept_seeds[i], false, &r);
+        workers_run_one(command, kinds & kept_seeds[i].kinds, kept_seeds[i].number, false, &r);
     printf("%zu kept seeds\n", sizeof kept_seeds / sizeof *kept_seeds);
     return true;
 }
@@ -84,18 +111,35 @@ static bool run_twice(unsigned kinds, uint64_t seed)
     return false;
 }
 
-static int check(struct workers_options *o)
+static bool check_kinds(struct workers_options o, unsigned kinds, uint64_t replayed, uint64_t seeds)
 {
     struct workers_result r;
+    bool ok = true;
+
+    o.kinds &= kinds;
+    if (!o.kinds)
+        return true;
+    for (uint64_t seed = 1; seed <= replayed; seed++)
+        ok = run_twice(o.kinds, seed) && ok;
+    o.first = 1;
+    o.count = seeds;
+    workers_run(&o, &r);
+    tell(&r);
+    for (unsigned i = 0; o.kinds == RUN_FLEET && !r.failures && i < RUN_COUNTS; i++)
+        if (!r.sum.counts[i]) {
+            fprintf(stderr, "the fleet runs had no %s; make that more likely\n", count_texts[i]);
+            ok = false;
+        }
+    return ok && !r.failures;
+}
+
+static int check(const struct workers_options *o)
+{
     bool ok = run_kept(o->kinds);
 
-    for (uint64_t seed = 1; seed <= REPLAYED_SEEDS; seed++)
-        ok = run_twice(o->kinds, seed) && ok;
-    o->first = 1;
-    o->count = CHECK_SEEDS;
-    workers_run(o, &r);
-    tell(&r);
-    return ok && !r.failures ? 0 : 1;
+    ok = check_kinds(*o, RUN_MEMBERS | RUN_CORES, REPLAYED_SEEDS, CHECK_SEEDS) && ok;
+    ok = check_kinds(*o, RUN_FLEET, REPLAYED_FLEET_SEEDS, CHECK_FLEET_SEEDS) && ok;
+    return ok ? 0 : 1;
 }
 
 static int usage(void)
@@ -143,13 +187,13 @@ static bool choose_kind(struct workers_options *o, const char *name)
     size_t len = strlen(command);
 
     snprintf(command + len, sizeof command - len, " -o %s", name);
-    o->kinds = strcmp(name, "members") == 0 ? RUN_MEMBERS : strcmp(name, "cores") == 0 ? RUN_CORES : 0;
+    o->kinds = strcmp(name, "members") == 0 ? RUN_MEMBERS : strcmp(name, "cores") == 0 ? RUN_CORES : strcmp(name, "fleet") == 0 ? RUN_FLEET : 0;
     return o->kinds;
 }
 
 int main(int argc, char **argv)
 {
-    struct workers_options o = {.kinds = RUN_MEMBERS | RUN_CORES, .jobs = 2, .command = command};
+    struct workers_options o = {.kinds = RUN_MEMBERS | RUN_FLEET | RUN_CORES, .jobs = 2, .command = command};
     struct workers_result r;
     struct run_result one;
     int c;

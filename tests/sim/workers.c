@@ -112,6 +112,8 @@ static void add_result(struct run_result *sum, const struct run_result *r)
     sum->denied += r->denied;
     sum->compactions += r->compactions;
     sum->rewrites += r->rewrites;
+    for (unsigned i = 0; i < RUN_COUNTS; i++)
+        sum->counts[i] += r->counts[i];
     sum->elections += r->elections;
     sum->virtual_ns += r->virtual_ns;
     sum->trace = sum->trace * 31 + r->trace;
@@ -129,7 +131,11 @@ void workers_run_one(const char *command, unsigned kinds, uint64_t seed, bool tr
     here->seed = seed;
     limit_time();
     if (kinds & RUN_MEMBERS) {
-        run_seed(seed, here->dir, trace, &r);
+        run_seed(RUN_MEMBERS, seed, here->dir, trace, &r);
+        add_result(&sum, &r);
+    }
+    if (kinds & RUN_FLEET) {
+        run_seed(RUN_FLEET, seed, here->dir, trace, &r);
         add_result(&sum, &r);
     }
     for (uint64_t i = 0; i < CORES_A_SEED && (kinds & RUN_CORES); i++) {
@@ -196,18 +202,22 @@ static bool has_failed(struct slot *slot, int status, const struct workers_optio
     return true;
 }
 
+static int64_t children_cpu_ns(void)
+{
+    struct rusage usage;
+
+    getrusage(RUSAGE_CHILDREN, &usage);
+    return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * NS_PER_S + (int64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1000;
+}
+
 static struct workers_result result_of(const struct shared *shared, const struct workers_options *o, int64_t started_ns)
 {
     struct workers_result r = {.elapsed_ns = clock_monotonic_ns() - started_ns};
-    struct rusage usage;
 
     for (unsigned i = 0; i < o->jobs; i++) {
         r.seeds += shared->slots[i].seeds;
         add_result(&r.sum, &shared->slots[i].sum);
     }
-    getrusage(RUSAGE_CHILDREN, &usage);
-    r.cpu_ns = (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * NS_PER_S +
-               (int64_t)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) * 1000;
     return r;
 }
 
@@ -235,7 +245,7 @@ static struct slot *reap(struct shared *shared, const struct workers_options *o,
 void workers_run(const struct workers_options *o, struct workers_result *ret_result)
 {
     struct shared *shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    int64_t started_ns = clock_monotonic_ns(), told_ns = started_ns;
+    int64_t started_ns = clock_monotonic_ns(), told_ns = started_ns, cpu_before_ns = children_cpu_ns();
     int64_t until_ns = o->seconds ? started_ns + o->seconds * NS_PER_S : INT64_MAX;
     uint64_t failures = 0, first_failure = 0;
     unsigned running = 0;
@@ -267,6 +277,7 @@ void workers_run(const struct workers_options *o, struct workers_result *ret_res
         }
     }
     *ret_result = result_of(shared, o, started_ns);
+    ret_result->cpu_ns = children_cpu_ns() - cpu_before_ns;
     ret_result->failures = failures;
     ret_result->first_failure = first_failure;
     for (unsigned i = 0; i < o->jobs; i++)

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
+#include "common/planted.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/space_pressure.h"
 #include "raftd/node/core/apply_control.h"
@@ -387,7 +388,7 @@ static void propose_alarm(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
     Etcdserverpb__AlarmRequest r = ETCDSERVERPB__ALARM_REQUEST__INIT;
-    bool is_needed = n->disk->space.is_short && me && !me->is_replica;
+    bool is_needed = n->disk->space.is_short && me && (!me->is_replica || PLANTED(replica_raises_alarm));
 
     if (!me || me->no_space == is_needed || n->disk->space.alarm_asked || !n->last_status.leader)
         return;

@@ -63,7 +63,7 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     if (p->payload.len > kv_request_bytes_max(&n->options.limits))
         return ST_REQUEST_TOO_LARGE;
     /* A diverged replica stops no other member, but would compute the response from its own store. */
-    if (st == ST_OK && (command_is_blocked(&n->state, row) || (!row->is_vital && node_is_corrupt(n))))
+    if (st == ST_OK && (command_is_blocked(&n->state, row) || (!row->is_vital && node_is_corrupt(n) && !PLANTED(replica_diverged_writes))))
         st = ST_CORRUPT_CLUSTER;
     if (st != ST_OK)
         return st;
@@ -98,6 +98,8 @@ enum status node_read(struct node *n, int64_t deadline_ns, node_done_fn done_fn,
         return ST_CORRUPT; /* the read index would never be applied */
     lessor_expire_due(n);
     r = request_new(n, deadline_ns, done_fn, arg, &n->requests->reading);
+    if (PLANTED(replica_reads_locally) && node_is_replica(n))
+        request_move(&n->requests->reached, r);
     if (ret_request)
         *ret_request = r;
     return ST_OK;

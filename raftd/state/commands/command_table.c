@@ -2,6 +2,7 @@
 /* What each kind of command does. */
 #include "raftd/state/commands/command_table.h"
 
+#include "common/planted.h"
 #include "proto/auth.pb-c.h"
 #include "proto/nesting.h"
 #include "proto/state.pb-c.h"
@@ -109,7 +110,7 @@ static enum status apply_commit(struct state *s, const struct kv_header *h, cons
     enum status st = kv_apply_commit(s->store, h, r, &s->commit, out);
     const struct lease *lease = st == ST_OK && !s->commit ? leases_find(&s->leases, r->chunks->lease) : NULL;
 
-    if (lease && !lease->key_count)
+    if (lease && (!lease->key_count || PLANTED(commit_ends_lease)))
         leases_remove(&s->leases, r->chunks->lease);
     else if (lease && r->lease_ttl)
         leases_set_ttl(&s->leases, r->chunks->lease, r->lease_ttl, s->index, s->now_ns);

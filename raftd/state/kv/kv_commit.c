@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "common/planted.h"
 #include "proto/attributes.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
@@ -304,6 +305,8 @@ static enum status run_condition(struct batch *b, const Raftfs__Condition *condi
 
     if (!is_allowed(b, &span))
         return ST_BAD_ARGUMENT;
+    if (PLANTED(commit_condition_forgets))
+        c->at.seen.max = 0;
     if (buf_len(&c->next))
         span.from = buf_slice(&c->next);
     is_done = mvcc_scan_mod_range(b->store, &span, &b->keys_left, &c->at.seen, &next);
@@ -389,7 +392,9 @@ static enum status load_chunk(struct batch *b)
     staging_key(bytes_of(&r->directory), r->chunks->lease, r->chunks->first + b->commit->chunks_loaded++, &key);
     b->commit->step = 0;
     st = mvcc_get(b->store, buf_slice(&key), 0, !r->discard, &kv);
-    if (st == ST_NOT_FOUND || (st == ST_OK && kv.lease != r->chunks->lease))
+    if (st == ST_NOT_FOUND && PLANTED(commit_skips_chunk))
+        st = decode_chunk(b, kv.value = slice_of(NULL, 0));
+    else if (st == ST_NOT_FOUND || (st == ST_OK && kv.lease != r->chunks->lease))
         st = ST_LEASE_NOT_FOUND;
     if (st == ST_OK && !r->discard)
         st = decode_chunk(b, kv.value);
@@ -432,7 +437,9 @@ enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const
         st = stage_batch(&b);
     if (st == ST_OK && !(b.commit->is_staged && mvcc_make(store, &b.keys_left)))
         return ST_OK;
-    if (st != ST_OK)
+    if (st == ST_STALE && PLANTED(commit_keeps_part))
+        mvcc_make(store, &(unsigned){COMMIT_KEYS_MAX});
+    else if (st != ST_OK)
         mvcc_unstage(store);
     else if (out)
         kv_encode_header(out, 1, h, mvcc_pending_revision(store));

@@ -203,7 +203,7 @@ bool *members_alarm(struct members *m, uint64_t id, unsigned type)
 bool members_is_corrupt(const struct members *m)
 {
     for (unsigned i = 0; i < m->count; i++)
-        if (m->list[i].corrupt && !m->list[i].is_replica)
+        if (m->list[i].corrupt && (!m->list[i].is_replica || PLANTED(replica_stops_cluster)))
             return true;
     return m->corrupt;
 }
@@ -325,7 +325,7 @@ void members_encode(const struct members *m, struct buf *out)
         rows[i].n_client_urls = m->list[i].client_url_count;
         rows[i].no_space = m->list[i].no_space;
         rows[i].corrupt = m->list[i].corrupt;
-        rows[i].is_replica = m->list[i].is_replica;
+        rows[i].is_replica = m->list[i].is_replica && !PLANTED(replica_flag_not_stored);
         rows[i].incarnation = m->list[i].incarnation;
         rows[i].level = m->list[i].level;
         rows[i].level_min = m->list[i].level_min;

@@ -6,6 +6,7 @@
 
 #include "common/limits.h"
 #include "common/mem.h"
+#include "common/planted.h"
 #include "proto/state.pb-c.h"
 #include "raftd/state/members/cluster_version.h"
 
@@ -191,7 +192,7 @@ enum status membership_check_request(const struct members *m, const struct membe
     if (c->kind == MEMBER_ADD_REPLICA && m->level < LEVEL_0_3)
         return ST_REPLICAS_NEED_VERSION;
     /* A lagging replica that missed the promotion would not connect to this member when it leads, and so would never catch up. */
-    return c->kind == MEMBER_PROMOTE && members_is_replica(m, c->id) ? ST_MEMBER_IS_REPLICA : ST_OK;
+    return c->kind == MEMBER_PROMOTE && members_is_replica(m, c->id) && !PLANTED(replica_promoted) ? ST_MEMBER_IS_REPLICA : ST_OK;
 }
 
 /* ---- --strict-reconfig-check ---- */
