@@ -90,10 +90,16 @@ static void reject_headers(struct grpc_call *call)
     }
 }
 
-/* The limit is enforced with an error, because a client that learns it from SETTINGS would silently queue its calls. */
+/*
+ * The limit is enforced with an error, because a client that learns it from SETTINGS would silently queue its calls. A connection
+ * within its share of the server's limit is never rejected.
+ */
 bool headers_reject_excess_stream(struct grpc_call *call)
 {
-    if (call->sc->call_count <= CONN_STREAMS_MAX && call->server->call_count <= SERVER_STREAMS_MAX)
+    const struct grpc_server *s = call->server;
+    unsigned count = call->sc->call_count;
+
+    if (count <= CONN_STREAMS_MAX && (s->call_count <= SERVER_STREAMS_MAX || (uint64_t)count * s->conn_count <= SERVER_STREAMS_MAX))
         return false;
     call_refuse_excess(call, "grpc: too many streams are open");
     return true;

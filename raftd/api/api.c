@@ -93,11 +93,11 @@ static const struct api_method rows[] = {
      .handle = api_auth_change, .command = COMMAND_ROLE_GRANT_PERMISSION, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Auth/RoleRevokePermission", .may = api_may_root,
      .handle = api_auth_change, .command = COMMAND_ROLE_REVOKE_PERMISSION, .flags = METHOD_PRIORITY},
-    {.path = "/v3lockpb.Lock/Lock", .may = api_may_lock, .handle = api_lock},
-    {.path = "/v3lockpb.Lock/Unlock", .may = api_may_user, .handle = api_unlock},
-    {.path = "/v3electionpb.Election/Campaign", .may = api_may_campaign, .handle = api_campaign},
-    {.path = "/v3electionpb.Election/Proclaim", .may = api_may_user, .handle = api_proclaim},
-    {.path = "/v3electionpb.Election/Resign", .may = api_may_user, .handle = api_resign},
+    {.path = "/v3lockpb.Lock/Lock", .may = api_may_lock, .handle = api_lock, .flags = METHOD_USES_NODE},
+    {.path = "/v3lockpb.Lock/Unlock", .may = api_may_user, .handle = api_unlock, .flags = METHOD_USES_NODE},
+    {.path = "/v3electionpb.Election/Campaign", .may = api_may_campaign, .handle = api_campaign, .flags = METHOD_USES_NODE},
+    {.path = "/v3electionpb.Election/Proclaim", .may = api_may_user, .handle = api_proclaim, .flags = METHOD_USES_NODE},
+    {.path = "/v3electionpb.Election/Resign", .may = api_may_user, .handle = api_resign, .flags = METHOD_USES_NODE},
     {.path = "/v3electionpb.Election/Leader", .may = api_may_read_leader, .handle = api_leader, .flags = METHOD_READS},
     {.path = "/v3electionpb.Election/Observe",
      .may = api_may_read_leader,
@@ -144,37 +144,55 @@ static bool refuse(struct api *a, struct grpc_call *call, const struct api_metho
     return true;
 }
 
-/*
- * The one door: the row of the method says whether a request gets in, what its client must be allowed, and who handles it. Each message of a stream is
- * another request.
- */
-static void pass_door(struct grpc_call *call, struct slice message, void *service_arg)
+static void fail_request(struct grpc_call *call, enum status st)
+{
+    if (grpc_call_data(call))
+        api_method_of(call)->end(call, st);
+    else
+        api_fail(call, st);
+}
+
+/* `st` is the result of identifying the caller. */
+static void authorize_and_handle(struct api *a, struct grpc_call *call, struct slice message, enum status st)
 {
     const struct api_method *row = api_method_of(call);
-    enum status st = admit(service_arg, row, call);
-    bool is_local;
+    bool is_local = true;
+
+    if (st == ST_OK)
+        st = api_authorize(a, call, message, true, &is_local);
+    if (st == ST_OK)
+        row->handle(a, call, message);
+    else if (!refuse(a, call, row, message, st, is_local))
+        fail_request(call, st);
+}
+
+static void on_admitted(struct api *a, struct grpc_call *call, struct slice message)
+{
+    authorize_and_handle(a, call, message, ST_OK);
+}
+
+/*
+ * Every request passes here, and so does each message of a stream. The caller is identified first, so that the rate limit and the
+ * queues charge its user and not its address, even for a request that is then denied.
+ */
+static void pass_door(struct grpc_call *call, struct slice message, struct api *a)
+{
+    const struct api_method *row = api_method_of(call);
+    enum status st = admit(a, row, call);
 
     if (grpc_call_is_paused(call))
         return;
-    if (st == ST_OK)
-        st = api_limit_address(service_arg, call, row, message);
-    if (st == ST_OK) {
-        enum status limit;
-        st = api_authorize(service_arg, call, message, true, &is_local);
-        if (grpc_call_is_put_off(call))
-            return;
-        limit = api_limit_user(service_arg, call, row, message); /* also of what he may not: else others at his place would pay for it */
-        if (limit != ST_OK)
-            st = limit;
-        else if (st != ST_OK && refuse(service_arg, call, row, message, st, is_local))
-            return;
+    if (st != ST_OK) {
+        fail_request(call, st);
+        return;
     }
-    if (st == ST_OK)
-        row->handle(service_arg, call, message);
-    else if (grpc_call_data(call))
-        row->end(call, st);
-    else
-        api_fail(call, st);
+    st = api_identify_caller(a, call, true);
+    if (grpc_call_is_put_off(call))
+        return;
+    if (api_limit_request(a, call, row, message) != ST_OK)
+        fail_request(call, ST_TOO_MANY_REQUESTS);
+    else if (st != ST_OK || !api_defer_admission(a, call, message, on_admitted))
+        authorize_and_handle(a, call, message, st);
 }
 
 static void on_message(struct grpc_call *call, struct slice message, void *service_arg)
@@ -246,6 +264,8 @@ struct api *api_new(struct loop *l, struct node *n)
     limiter_set_share(a->limiter, SHARE_WATCHES, WATCHES_MAX);
     limiter_set_share(a->limiter, SHARE_LEASE_REQUESTS, LEASE_QUESTIONS_MAX);
     limiter_set_share(a->limiter, SHARE_PRIORITY, FIRST_REQUESTS_MAX);
+    limiter_set_share(a->limiter, SHARE_LOGINS, WORKERS_JOBS_MAX);
+    limiter_set_share(a->limiter, SHARE_LONG_TXNS, LONG_TXNS_MAX);
     passwords_init(a);
     a->identity = identity_new(a);
     deferred_calls_init(a);

@@ -19,6 +19,7 @@ libapi_a_SOURCES = \
 	raftd/api/core/require_leader.c raftd/api/core/require_leader.h \
 	raftd/api/dispatch/deferred.c raftd/api/dispatch/deferred.h \
 	raftd/api/dispatch/long_range.c raftd/api/dispatch/long_range.h \
+	raftd/api/dispatch/write_cost.c raftd/api/dispatch/write_cost.h \
 	raftd/api/http/browsers.c raftd/api/http/browsers.h \
 	raftd/api/http/gateway.h \
 	raftd/api/http/gateway_routes.c \

@@ -144,6 +144,22 @@ static void act_on_result(struct node *n, const struct command *c, const struct 
     report_audit(n, &r->audit, c->principal, c->origin);
 }
 
+static enum apply_progress apply_step(struct node *n, const struct raft_entry *e, const struct command *c, const struct apply_input *input,
+                                      struct apply_result *ret_result)
+{
+    bool is_timed = n->options.apply_step_fn && n->was_run;
+    int64_t start_ns = is_timed ? n->options.stopwatch_ns_fn() : 0;
+    enum apply_progress progress = state_apply_command(&n->state, e, c, input, ret_result);
+
+    if (is_timed)
+        n->options.apply_step_fn(n->options.arg, &(struct node_apply_step){.index = e->index,
+                                                                           .command = c,
+                                                                           .took_ns = n->options.stopwatch_ns_fn() - start_ns,
+                                                                           .is_last = progress != APPLY_CONTINUES,
+                                                                           .status = ret_result->status});
+    return progress;
+}
+
 static bool apply_command(struct node *n, const struct raft_entry *e)
 {
     struct command c = {0};
@@ -162,7 +178,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
         c.time_ns = n->options.wall_ns_fn(n->options.arg);
     do {
         clear_answer(n);
-        progress = state_apply_command(&n->state, e, &c, &input, &result);
+        progress = apply_step(n, e, &c, &input, &result);
         act_on_result(n, &c, &result);
         arena_reset(&n->arena);
     } while (progress == APPLY_CONTINUES && !n->was_run); /* no client may read before the replay of the log is complete */

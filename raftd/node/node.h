@@ -78,6 +78,15 @@ struct commit_mark {
     bool is_only_voter;
 };
 
+/* One step of applying a command. Most commands take a single step. */
+struct node_apply_step {
+    raft_index index;
+    const struct command *command;
+    int64_t took_ns;
+    bool is_last;
+    enum status status; /* the command's result, in its last step */
+};
+
 struct node_options {
     uint64_t cluster_id, member_id;
     const struct members *initial;   /* of a new cluster; an old one has its own */
@@ -126,6 +135,8 @@ struct node_options {
     void (*applied_fn)(void *arg);
     /* These entries go into the log, so the owner can prefetch their records (node_prefetch_entries). May be NULL. */
     void (*logged_fn)(void *arg, struct raft_entry *const *entries, size_t count);
+    /* Reports each step after the replay at startup, timed by stopwatch_ns_fn, so that the owner can charge the client. May be NULL. */
+    void (*apply_step_fn)(void *arg, const struct node_apply_step *step);
     /* Start writing this seal on the storage thread; node_seal_written when it is done. */
     void (*seal_fn)(void *arg, struct mvcc_seal *seal);
     /* Run this job on the storage thread, after all before it (seals too), then node_on_job_done: later, never from within. */

@@ -125,6 +125,14 @@ static void on_logged(void *arg, struct raft_entry *const *entries, size_t count
         api_on_logged(o->api, entries, count);
 }
 
+static void on_apply_step(void *arg, const struct node_apply_step *step)
+{
+    struct node_owner *o = arg;
+
+    if (o->api)
+        api_on_apply_step(o->api, step);
+}
+
 static void on_restored(void *arg, struct mvcc *store)
 {
     struct node_owner *o = arg;
@@ -351,6 +359,7 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .work_fn = run_soon,
         .applied_fn = on_applied,
         .logged_fn = on_logged,
+        .apply_step_fn = on_apply_step,
         .seal_fn = on_seal,
         .job_fn = on_job,
         .restored_fn = on_restored,

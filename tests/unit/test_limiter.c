@@ -35,7 +35,7 @@ static void enqueue(struct limiter *l, struct principal who, struct limiter_item
 
 static struct limiter_item *serve(struct limiter *l, uint64_t cost)
 {
-    struct limiter_item *item = limiter_next(l, QUEUE_LOOP);
+    struct limiter_item *item = limiter_next(l, QUEUE_LOOP, NOW);
 
     if (item) {
         limiter_drop(l, item, NOW);
@@ -128,7 +128,7 @@ static void enqueue_random(struct world *w)
 
 static void serve_next(struct world *w)
 {
-    struct limiter_item *item = limiter_next(w->l, QUEUE_LOOP);
+    struct limiter_item *item = limiter_next(w->l, QUEUE_LOOP, NOW);
     uint64_t cost = 1 + rng_below(&w->rng, COST_MAX);
     unsigned client;
 
@@ -314,9 +314,6 @@ static void buckets_are_independent(void **state)
     assert_false(limiter_take(l, BUCKET_PRIORITY, &a, 1, NOW));
     assert_true(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW));
     assert_false(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW));
-    limiter_refund(l, BUCKET_PRIORITY, &a, 1, NOW);
-    assert_false(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW));
-    assert_true(limiter_take(l, BUCKET_PRIORITY, &a, 1, NOW));
     limiter_free(l);
 }
 
@@ -333,8 +330,101 @@ static void request_above_burst_passes_and_leaves_debt(void **state)
     assert_true(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW + 4901 * NS_PER_MS));
     limiter_charge(l, BUCKET_NORMAL, &a, 0, 1000, NOW + 10 * NS_PER_S); /* a response */
     assert_false(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW + 10900 * NS_PER_MS));
-    limiter_refund(l, BUCKET_NORMAL, &a, 1000, NOW + 10900 * NS_PER_MS);
-    assert_true(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW + 10900 * NS_PER_MS));
+    assert_true(limiter_take(l, BUCKET_NORMAL, &a, 1, NOW + 10901 * NS_PER_MS));
+    limiter_free(l);
+}
+
+/* ---- the work of writes ---- */
+
+/* Returns whether the client could start a heavy write at that time. */
+static bool may_start_heavy(struct limiter *l, struct principal who, int64_t now_ns)
+{
+    struct limiter_item item = {0};
+    bool is_next;
+
+    assert_true(limiter_hold(l, &who, 1, now_ns, &item));
+    limiter_enqueue(l, QUEUE_HEAVY, &item, now_ns);
+    is_next = limiter_next(l, QUEUE_HEAVY, now_ns) == &item;
+    limiter_drop(l, &item, now_ns);
+    if (is_next)
+        limiter_served(l, 1, now_ns);
+    return is_next;
+}
+
+static void assert_pause(struct limiter *l, struct principal who, int64_t from_ns, int64_t pause_ns)
+{
+    assert_false(may_start_heavy(l, who, from_ns + pause_ns - 1));
+    assert_true(may_start_heavy(l, who, from_ns + pause_ns));
+}
+
+static void client_has_one_heavy_write_at_a_time(void **state)
+{
+    struct limiter *l = limiter_new(1000, IDLE_MAX);
+    struct principal a = user("a");
+    struct limiter_client *c = limiter_add(l, SHARE_HEAVY, &a, NOW);
+    struct limiter_item waiting = {0};
+
+    (void)state;
+    assert_true(limiter_hold(l, &a, 1, NOW, &waiting));
+    limiter_enqueue(l, QUEUE_HEAVY, &waiting, NOW);
+    assert_null(limiter_next(l, QUEUE_HEAVY, NOW));
+    assert_true(may_start_heavy(l, user("b"), NOW));
+    limiter_drop(l, &waiting, NOW);
+    limiter_abandon_heavy(c, NOW);
+    limiter_remove(l, SHARE_HEAVY, c, NOW);
+    assert_pause(l, a, NOW, PAUSE_ABANDONED_NS);
+    limiter_free(l);
+}
+
+static void costly_write_causes_a_pause_only_while_others_write(void **state)
+{
+    struct limiter *l = limiter_new(1000, IDLE_MAX);
+    struct principal a = user("a"), b = user("b");
+    int64_t work_ns = 50 * NS_PER_MS, later_ns = NOW + 10 * NS_PER_S, alone_ns = NOW + WRITER_RECENT_NS;
+
+    (void)state;
+    limiter_charge_write(l, &a, work_ns, false, NOW);
+    assert_true(may_start_heavy(l, a, NOW));
+    limiter_charge_write(l, &b, PAUSE_WORK_NS_MIN - 1, false, NOW);
+    assert_true(may_start_heavy(l, b, NOW));
+    assert_pause(l, a, NOW, work_ns * PAUSE_FACTOR);
+    limiter_charge_write(l, &a, 100 * NS_PER_S, false, later_ns);
+    assert_pause(l, a, later_ns, PAUSE_NS_MAX);
+    limiter_charge_write(l, &a, work_ns, false, alone_ns);
+    assert_true(may_start_heavy(l, a, alone_ns));
+    limiter_free(l);
+}
+
+static void repeated_failure_causes_a_longer_pause(void **state)
+{
+    struct limiter *l = limiter_new(1000, IDLE_MAX);
+    struct principal a = user("a"), b = user("b");
+    int64_t work_ns = 50 * NS_PER_MS, now_ns = NOW;
+    const int64_t factors[] = {PAUSE_FACTOR, PAUSE_FAILED_FACTOR, PAUSE_FAILED_FACTOR, PAUSE_FACTOR};
+
+    (void)state;
+    for (unsigned i = 0; i < 4; i++) {
+        limiter_charge_write(l, &b, 0, false, now_ns);
+        limiter_charge_write(l, &a, work_ns, true, now_ns);
+        assert_pause(l, a, now_ns, work_ns * factors[i]);
+        now_ns += work_ns * factors[i] + (i == 2 ? PAUSE_FAILED_NS_MAX : 0);
+    }
+    limiter_free(l);
+}
+
+static void work_of_a_write_takes_request_tokens(void **state)
+{
+    struct limiter *l = limiter_new(1000, IDLE_MAX);
+    struct limiter_rates rates = {.requests = 100};
+    struct principal a = user("a"), b = user("b");
+
+    (void)state;
+    limiter_set_rates(l, &rates);
+    limiter_charge_write(l, &a, 30 * WORK_REQUEST_NS, false, NOW);
+    assert_int_equal(take_all(l, a, 1, NOW), 70);
+    limiter_charge_write(l, &b, 100 * NS_PER_S, false, NOW);
+    assert_false(limiter_take(l, BUCKET_NORMAL, &b, 1, NOW + PAUSE_NS_MAX));
+    assert_true(limiter_take(l, BUCKET_NORMAL, &b, 1, NOW + PAUSE_NS_MAX + 1));
     limiter_free(l);
 }
 
@@ -397,6 +487,10 @@ int main(void)
         cmocka_unit_test(bucket_allows_burst_then_rate),
         cmocka_unit_test(buckets_are_independent),
         cmocka_unit_test(request_above_burst_passes_and_leaves_debt),
+        cmocka_unit_test(client_has_one_heavy_write_at_a_time),
+        cmocka_unit_test(costly_write_causes_a_pause_only_while_others_write),
+        cmocka_unit_test(repeated_failure_causes_a_longer_pause),
+        cmocka_unit_test(work_of_a_write_takes_request_tokens),
         cmocka_unit_test(client_is_identified_by_strongest_credential),
     };
 

@@ -261,19 +261,20 @@ bool api_rechecks_denial(const struct api_method *row, bool is_local)
     return !row->refuse && !is_local && !(row->flags & METHOD_STREAMS) && !row->on_cancel;
 }
 
+enum status api_identify_caller(struct api *a, struct grpc_call *call, bool is_new)
+{
+    return api_method_of(call)->may == api_may_anyone ? ST_OK : api_identify(a, call, is_new);
+}
+
 enum status api_authorize(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local)
 {
     const struct api_method *row = api_method_of(call);
-    struct access_request q = {.message = message};
+    struct access_request q = {.who = grpc_call_principal(call), .message = message};
     enum status st;
 
     *ret_is_local = true;
-    if (row->may == api_may_anyone)
-        return ST_OK; /* even with an expired token, so that the client can log in again */
-    st = api_identify(a, call, is_new);
-    if (st != ST_OK || !auth_is_on(node_auth(a->node)))
-        return st;
-    q.who = grpc_call_principal(call); /* api_identify has replaced it */
+    if (row->may == api_may_anyone || !auth_is_on(node_auth(a->node)))
+        return ST_OK;
     st = row->may(a, &q);
     if (st == ST_PERMISSION_DENIED && !q.is_probe && !(is_new && api_rechecks_denial(row, q.is_local)))
         denial_log(a, row, &q);

@@ -8,7 +8,12 @@
 
 #include "raftd/api/core/method.h"
 
-/* Identifies the caller (see api_identify for is_new) and runs the method's authorizer. ST_OK while authentication is disabled. */
+/* Calls api_identify, unless the method is open to anyone: a client with an expired token must be able to log in again. */
+enum status api_identify_caller(struct api *a, struct grpc_call *call, bool is_new) MUST_CHECK;
+/*
+ * Runs the method's authorizer for the caller that was just identified. ST_OK while authentication is disabled. is_new: the request has
+ * not been authorized before.
+ */
 enum status api_authorize(struct api *a, struct grpc_call *call, struct slice message, bool is_new, bool *ret_is_local) MUST_CHECK;
 /* Returns whether the denial of a new request is checked again after a read index, instead of being final. */
 bool api_rechecks_denial(const struct api_method *row, bool is_local);

@@ -168,7 +168,7 @@ void api_hash_password(struct api *a, struct grpc_call *call, struct slice passw
     if (submit(a, grpc_call_principal(call), p, &p) == ST_OK)
         grpc_call_set_data(call, &p->pending);
     else
-        api_reject(a, call);
+        api_reject(a, call, "password checks");
 }
 
 void passwords_init(struct api *a)

@@ -28,6 +28,14 @@ struct api_rejections {
     int64_t last_ns, logged_ns;
 };
 
+/* The time that the current log entry has taken to apply. */
+struct applied_work {
+    raft_index index;
+    unsigned steps;
+    int64_t work_ns;
+    bool is_unfinished;
+};
+
 struct api {
     struct loop *loop;
     struct node *node;
@@ -41,6 +49,7 @@ struct api {
 
     struct limiter *limiter;
     struct response_budget budget;
+    struct applied_work applied_work;
     struct api_rejections refusals; /* "too many requests" */
     struct api_rejections misuses;  /* by the flood protection of the grpc_server, whose owner logs them */
     uint64_t rate_limited_count;    /* the refusals that a rate limit caused */

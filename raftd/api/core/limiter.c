@@ -5,7 +5,6 @@
 #include <string.h>
 #include <uthash.h>
 
-#include "common/clock.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/invariant.h"
@@ -42,6 +41,9 @@ struct limiter_client {
     size_t held[LIMITER_SHARES];
     struct flow flows[LIMITER_QUEUES];
     struct bucket buckets[LIMITER_BUCKETS];
+    int64_t paused_until_ns;    /* its heavy writes wait while other clients are writing */
+    int64_t abandoned_until_ns; /* they wait in any case */
+    int64_t failed_until_ns;    /* another wasted write counts as a repeated failure */
     TAILQ_ENTRY(limiter_client) idle_link;
     UT_hash_handle hh;
 };
@@ -64,6 +66,8 @@ struct limiter {
     struct limiter_client *served;
     enum limiter_queue served_from;
     struct limiter_rates rates;
+    struct name last_writer;
+    int64_t last_writer_until_ns, other_writer_until_ns; /* until when that client, and any other, counts as writing */
     struct limiter_client *by_name;
     TAILQ_HEAD(, limiter_client) idle; /* longest idle first */
     unsigned idle_count, idle_max;
@@ -115,7 +119,7 @@ static bool has_no_debt(const struct limiter *l, const struct limiter_client *c,
     for (int i = 0; i < LIMITER_BUCKETS; i++)
         if (c->buckets[i].requests_full_ns > now_ns || c->buckets[i].bytes_full_ns > now_ns)
             return false;
-    return true;
+    return c->paused_until_ns <= now_ns && c->abandoned_until_ns <= now_ns && c->failed_until_ns <= now_ns;
 }
 
 static void evict_idle(struct limiter *l, int64_t now_ns)
@@ -136,6 +140,15 @@ static void client_settle(struct limiter *l, struct limiter_client *c, int64_t n
     c->is_idle = true;
     TAILQ_INSERT_TAIL(&l->idle, c, idle_link);
     evict_idle(l, now_ns);
+}
+
+static const struct limiter_client *client_find(const struct limiter *l, const struct principal *who)
+{
+    struct name name = name_of(who);
+    const struct limiter_client *c;
+
+    HASH_FIND(hh, l->by_name, &name, sizeof name, c);
+    return c;
 }
 
 static struct limiter_client *client_of(struct limiter *l, const struct principal *who)
@@ -231,10 +244,8 @@ void limiter_remove(struct limiter *l, enum limiter_share share, struct limiter_
 
 bool limiter_can_add(const struct limiter *l, enum limiter_share share, const struct principal *who)
 {
-    struct name name = name_of(who);
-    const struct limiter_client *c;
+    const struct limiter_client *c = client_find(l, who);
 
-    HASH_FIND(hh, l->by_name, &name, sizeof name, c);
     return fits(&l->shares[share], c ? c->held[share] : 0, 1);
 }
 
@@ -334,7 +345,29 @@ void limiter_drop(struct limiter *l, struct limiter_item *item, int64_t now_ns)
     release_share(l, SHARE_BYTES, c, item->bytes, now_ns);
 }
 
-struct limiter_item *limiter_next(struct limiter *l, enum limiter_queue queue)
+static bool may_start_heavy(const struct limiter *l, const struct limiter_client *c, int64_t now_ns)
+{
+    bool is_last_writer = memcmp(&c->name, &l->last_writer, sizeof c->name) == 0;
+    bool has_rivals = now_ns < (is_last_writer ? l->other_writer_until_ns : l->last_writer_until_ns);
+
+    return !c->held[SHARE_HEAVY] && c->abandoned_until_ns <= now_ns && (c->paused_until_ns <= now_ns || !has_rivals);
+}
+
+/* Searches the whole heap, which has one element for each client whose heavy writes wait. */
+static struct limiter_client *next_heavy_client(const struct limiter *l, int64_t now_ns)
+{
+    const struct queues *t = &l->queues[QUEUE_HEAVY];
+    struct limiter_client *next = NULL;
+
+    for (size_t slot = 1; slot <= t->count; slot++) {
+        struct limiter_client *c = t->heap[slot];
+        if (may_start_heavy(l, c, now_ns) && (!next || c->flows[QUEUE_HEAVY].tag < next->flows[QUEUE_HEAVY].tag))
+            next = c;
+    }
+    return next;
+}
+
+struct limiter_item *limiter_next(struct limiter *l, enum limiter_queue queue, int64_t now_ns)
 {
     struct queues *t = &l->queues[queue];
     struct limiter_client *c;
@@ -343,7 +376,9 @@ struct limiter_item *limiter_next(struct limiter *l, enum limiter_queue queue)
     INVARIANT(!l->served);
     if (!t->count)
         return NULL;
-    c = t->heap[1];
+    c = queue == QUEUE_HEAVY ? next_heavy_client(l, now_ns) : t->heap[1];
+    if (!c)
+        return NULL;
     t->now = c->flows[queue].tag;
     item = TAILQ_FIRST(&c->flows[queue].items);
     leave_queue(l, item);
@@ -372,6 +407,13 @@ void limiter_served(struct limiter *l, uint64_t cost, int64_t now_ns)
 bool limiter_is_empty(const struct limiter *l, enum limiter_queue queue)
 {
     return !l->queues[queue].count;
+}
+
+bool limiter_has_queued(const struct limiter *l, enum limiter_queue queue, const struct principal *who)
+{
+    const struct limiter_client *c = l->queues[queue].count ? client_find(l, who) : NULL;
+
+    return c && c->flows[queue].slot;
 }
 
 struct limiter_item *limiter_oldest(const struct limiter *l, enum limiter_queue queue)
@@ -442,16 +484,66 @@ void limiter_charge(struct limiter *l, enum limiter_bucket bucket, const struct 
         take(l, bucket, client_of(l, who), requests, bytes, now_ns);
 }
 
-void limiter_refund(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, size_t bytes, int64_t now_ns)
+/* ---- the work of writes ---- */
+
+static int64_t at_most(int64_t value, int64_t max)
+{
+    return value < max ? value : max;
+}
+
+static void note_writer(struct limiter *l, const struct principal *who, int64_t now_ns)
+{
+    struct name name = name_of(who);
+
+    if (memcmp(&name, &l->last_writer, sizeof name) != 0) {
+        l->last_writer = name;
+        l->other_writer_until_ns = l->last_writer_until_ns;
+    }
+    l->last_writer_until_ns = now_ns + WRITER_RECENT_NS;
+}
+
+/* The debt is capped, because a client must be able to confirm a large publication before its deadline. */
+static void take_for_work(const struct limiter *l, struct bucket *b, int64_t work_ns, int64_t now_ns)
+{
+    const struct limiter_rates *r = &l->rates;
+    int64_t latest_ns = now_ns + refill_ns(r->requests_burst ? r->requests_burst : r->requests, r->requests) + PAUSE_NS_MAX;
+
+    if (b->requests_full_ns >= latest_ns)
+        return;
+    consume(&b->requests_full_ns, work_ns / WORK_REQUEST_NS, r->requests, now_ns);
+    b->requests_full_ns = at_most(b->requests_full_ns, latest_ns);
+}
+
+/* One failure is normal: another client may have changed the directory first. */
+static void start_pause(struct limiter_client *c, int64_t work_ns, bool is_wasted, int64_t now_ns)
+{
+    int64_t pause_ns = at_most(work_ns * PAUSE_FACTOR, PAUSE_NS_MAX);
+
+    if (is_wasted && now_ns < c->failed_until_ns)
+        pause_ns = at_most(work_ns * PAUSE_FAILED_FACTOR, PAUSE_FAILED_NS_MAX);
+    if (c->paused_until_ns < now_ns + pause_ns)
+        c->paused_until_ns = now_ns + pause_ns;
+    if (is_wasted)
+        c->failed_until_ns = c->paused_until_ns + PAUSE_FAILED_NS_MAX;
+}
+
+void limiter_charge_write(struct limiter *l, const struct principal *who, int64_t work_ns, bool is_wasted, int64_t now_ns)
 {
     struct limiter_client *c;
 
-    if (!limiter_has_rates(l))
+    note_writer(l, who, now_ns);
+    if (work_ns < WORK_REQUEST_NS)
         return;
     c = client_of(l, who);
-    c->buckets[bucket].requests_full_ns -= refill_ns(1, l->rates.requests);
-    c->buckets[bucket].bytes_full_ns -= refill_ns((int64_t)bytes, l->rates.bytes);
+    take_for_work(l, &c->buckets[BUCKET_NORMAL], work_ns, now_ns);
+    if (work_ns >= PAUSE_WORK_NS_MIN)
+        start_pause(c, work_ns, is_wasted, now_ns);
     client_settle(l, c, now_ns);
+}
+
+void limiter_abandon_heavy(struct limiter_client *c, int64_t now_ns)
+{
+    c->abandoned_until_ns = now_ns + PAUSE_ABANDONED_NS;
 }
 
 /* ---- lifetime ---- */
@@ -460,6 +552,8 @@ struct limiter *limiter_new(size_t bytes_max, unsigned idle_max)
 {
     struct limiter *l = mem_zero(sizeof *l);
 
+    for (int i = 0; i < LIMITER_SHARES; i++)
+        limiter_set_share(l, i, SIZE_MAX / 2);
     limiter_set_share(l, SHARE_BYTES, bytes_max);
     l->idle_max = idle_max;
     TAILQ_INIT(&l->idle);

@@ -14,6 +14,9 @@
  * Shares. Counted resources, such as watches, are divided in the same way.
  *
  * Rates. Token buckets limit each client's requests and bytes per second. There is no limit by default.
+ *
+ * Heavy writes. The log is applied in order, so all writes wait for a write that touches many keys. A client has one such write in
+ * progress at a time. While other clients are writing, it must also pause after a write that took long to apply.
  */
 #ifndef RAFTD_API_CORE_LIMITER_H
 #define RAFTD_API_CORE_LIMITER_H
@@ -23,14 +26,34 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "common/clock.h"
 #include "common/principal.h"
+
+#define WORK_REQUEST_NS NS_PER_MS           /* of applying a write, which the rate limit counts as one more request */
+#define PAUSE_WORK_NS_MIN (10 * NS_PER_MS)  /* a write that is applied faster causes no pause */
+#define PAUSE_FACTOR 10                     /* the pause, as a multiple of the time to apply the write */
+#define PAUSE_NS_MAX (3 * NS_PER_S)         /* below the timeouts of clients, so that a revert can follow a publication */
+#define PAUSE_FAILED_FACTOR 100             /* after a repeated failure */
+#define PAUSE_FAILED_NS_MAX (60 * NS_PER_S) /* also how long a failure is remembered after its pause */
+#define PAUSE_ABANDONED_NS NS_PER_S         /* after a heavy write whose outcome the client did not wait for */
+#define WRITER_RECENT_NS (60 * NS_PER_S)    /* how long after its last write a client counts as writing */
 
 struct limiter;
 struct limiter_client;
 
-enum limiter_queue { QUEUE_SPACE, QUEUE_NODE, QUEUE_LOOP, QUEUE_RESPONSES, QUEUE_TXNS, LIMITER_QUEUES };
+enum limiter_queue { QUEUE_SPACE, QUEUE_HEAVY, QUEUE_NODE, QUEUE_ADMISSION, QUEUE_LOOP, QUEUE_RESPONSES, QUEUE_TXNS, LIMITER_QUEUES };
 
-enum limiter_share { SHARE_BYTES, SHARE_WATCHES, SHARE_LEASE_REQUESTS, SHARE_PRIORITY, LIMITER_SHARES };
+enum limiter_share {
+    SHARE_BYTES,
+    SHARE_WATCHES,
+    SHARE_LEASE_REQUESTS,
+    SHARE_PRIORITY,
+    SHARE_LOGINS,
+    SHARE_LONG_TXNS,
+    SHARE_LONG_RANGES,
+    SHARE_HEAVY, /* heavy writes in progress */
+    LIMITER_SHARES
+};
 
 /* Each client has two token buckets, so that ordinary requests cannot use up the tokens of priority requests. */
 enum limiter_bucket { BUCKET_NORMAL, BUCKET_PRIORITY, LIMITER_BUCKETS };
@@ -64,7 +87,7 @@ void limiter_drop(struct limiter *l, struct limiter_item *item, int64_t now_ns);
 
 /* ---- shares ---- */
 
-/* Sets how many units a client may have when it is the only one. Call it before limiter_add. */
+/* Sets how many units a client may have when it is the only one. The default is no limit. */
 void limiter_set_share(struct limiter *l, enum limiter_share share, size_t max);
 /* Gives the client one unit. Returns the handle for limiter_remove, or NULL if that exceeds the client's share. */
 struct limiter_client *limiter_add(struct limiter *l, enum limiter_share share, const struct principal *who, int64_t now_ns);
@@ -76,11 +99,15 @@ bool limiter_can_add(const struct limiter *l, enum limiter_share share, const st
 
 /* Queues an item that is held and not queued yet. */
 void limiter_enqueue(struct limiter *l, enum limiter_queue queue, struct limiter_item *item, int64_t now_ns);
-/* Dequeues the next item, which stays held; NULL if there is none. Call limiter_served next, even if the item is dropped. */
-struct limiter_item *limiter_next(struct limiter *l, enum limiter_queue queue);
+/*
+ * Dequeues the next item, which stays held; NULL if there is none. Call limiter_served next, even if the item is dropped. QUEUE_HEAVY
+ * skips the clients that hold a unit of SHARE_HEAVY or must pause.
+ */
+struct limiter_item *limiter_next(struct limiter *l, enum limiter_queue queue, int64_t now_ns);
 /* Charges the cost of serving that item, in any unit. */
 void limiter_served(struct limiter *l, uint64_t cost, int64_t now_ns);
 bool limiter_is_empty(const struct limiter *l, enum limiter_queue queue);
+bool limiter_has_queued(const struct limiter *l, enum limiter_queue queue, const struct principal *who);
 /* Returns the item that has been queued longest, or NULL. */
 struct limiter_item *limiter_oldest(const struct limiter *l, enum limiter_queue queue);
 
@@ -93,8 +120,16 @@ bool limiter_take(struct limiter *l, enum limiter_bucket bucket, const struct pr
 /* Takes tokens even from an empty bucket, which delays the client's later requests. */
 void limiter_charge(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, unsigned requests, size_t bytes,
                     int64_t now_ns);
-/* Returns the tokens of one request, which is charged to another client instead. */
-void limiter_refund(struct limiter *l, enum limiter_bucket bucket, const struct principal *who, size_t bytes, int64_t now_ns);
+
+/* ---- the work of writes ---- */
+
+/*
+ * Charges an applied write to its client, as a pause and as request tokens. The tokens delay its requests by at most PAUSE_NS_MAX.
+ * is_wasted: it was a long command, and failed.
+ */
+void limiter_charge_write(struct limiter *l, const struct principal *who, int64_t work_ns, bool is_wasted, int64_t now_ns);
+/* Starts a pause for a client that has canceled a heavy write, which may still be in the log. Call it before limiter_remove. */
+void limiter_abandon_heavy(struct limiter_client *c, int64_t now_ns);
 
 /* ---- statistics ---- */
 

@@ -25,56 +25,22 @@ static enum limiter_bucket bucket_of(const struct api_method *row)
     return row->flags & METHOD_PRIORITY ? BUCKET_PRIORITY : BUCKET_NORMAL;
 }
 
-/* Takes the tokens for a request. Stream messages are never rejected, but their tokens are missing for other requests. */
-static enum status take(struct api *a, const struct grpc_call *call, const struct principal *who, const struct api_method *row,
-                        size_t bytes)
+/* Stream messages are never rejected, but their tokens are missing for other requests. */
+enum status api_limit_request(struct api *a, const struct grpc_call *call, const struct api_method *row, struct slice message)
 {
+    const struct principal *who = grpc_call_principal(call);
     int64_t now = loop_now_ns(a->loop);
 
+    if (row->flags & METHOD_UNLIMITED)
+        return ST_OK;
     if (row->flags & METHOD_STREAMS)
-        limiter_charge(a->limiter, bucket_of(row), who, 1, bytes, now);
-    else if (!limiter_take(a->limiter, bucket_of(row), who, bytes, now)) {
+        limiter_charge(a->limiter, bucket_of(row), who, 1, message.len, now);
+    else if (!limiter_take(a->limiter, bucket_of(row), who, message.len, now)) {
         a->rate_limited_count++;
-        api_count_rejection(a, call);
+        api_count_rejection(a, call, "requests or bytes per second");
         return ST_TOO_MANY_REQUESTS;
     }
     return ST_OK;
-}
-
-static struct principal address_of(const struct principal *who)
-{
-    struct principal place = *who;
-
-    place.user = slice_of(NULL, 0);
-    return place;
-}
-
-static bool has_limit(const struct api *a, const struct api_method *row)
-{
-    return limiter_has_rates(a->limiter) && !(row->flags & METHOD_UNLIMITED);
-}
-
-enum status api_limit_address(struct api *a, const struct grpc_call *call, const struct api_method *row, struct slice message)
-{
-    struct principal place;
-
-    /* A request that was put off for authentication has already been charged. */
-    if (!has_limit(a, row) || grpc_call_was_put_off(call))
-        return ST_OK;
-    place = address_of(grpc_call_principal(call));
-    return take(a, call, &place, row, message.len);
-}
-
-enum status api_limit_user(struct api *a, const struct grpc_call *call, const struct api_method *row, struct slice message)
-{
-    const struct principal *who = grpc_call_principal(call);
-    struct principal place;
-
-    if (!has_limit(a, row) || !who->user.len)
-        return ST_OK;
-    place = address_of(who);
-    limiter_refund(a->limiter, bucket_of(row), &place, message.len, loop_now_ns(a->loop));
-    return take(a, call, who, row, message.len);
 }
 
 void api_charge_response(struct api *a, const struct grpc_call *call, size_t bytes)
@@ -83,9 +49,34 @@ void api_charge_response(struct api *a, const struct grpc_call *call, size_t byt
         limiter_charge(a->limiter, bucket_of(api_method_of(call)), grpc_call_principal(call), 0, bytes, loop_now_ns(a->loop));
 }
 
+void api_charge_batch(struct api *a, const struct grpc_call *call)
+{
+    limiter_charge(a->limiter, BUCKET_NORMAL, grpc_call_principal(call), 1, 0, loop_now_ns(a->loop));
+}
+
+/*
+ * Every member charges every entry, so a client gains nothing by canceling its call or by using several members. A login is not
+ * counted, because its client is the address and not yet the user.
+ */
+void api_on_apply_step(struct api *a, const struct node_apply_step *step)
+{
+    struct applied_work *w = &a->applied_work;
+    struct principal who;
+
+    if (w->index != step->index)
+        *w = (struct applied_work){.index = step->index};
+    w->steps++;
+    w->is_unfinished = !step->is_last;
+    /* A full batch counts as a request however fast the machine is. */
+    w->work_ns += step->is_last || step->took_ns > WORK_REQUEST_NS ? step->took_ns : WORK_REQUEST_NS;
+    if (step->is_last && step->command->principal.len && step->command->kind != COMMAND_TOKENS &&
+        principal_decode(step->command->principal, &who))
+        limiter_charge_write(a->limiter, &who, w->work_ns, w->steps > 1 && step->status != ST_OK, loop_now_ns(a->loop));
+}
+
 /* ---- rejections ---- */
 
-void api_count_rejection(struct api *a, const struct grpc_call *call)
+void api_count_rejection(struct api *a, const struct grpc_call *call, const char *limit)
 {
     struct api_rejections *r = &a->refusals;
     int64_t now = loop_now_ns(a->loop);
@@ -98,15 +89,15 @@ void api_count_rejection(struct api *a, const struct grpc_call *call)
     principal_format(grpc_call_principal(call), client);
     log_warning("api.rate_limited",
                 "too many requests: rejecting a client's requests; reduce its load or raise the client limits client=%s refused=%" PRIu64
-                " since_start=%" PRIu64,
-                client, r->count - r->logged_count, r->count);
+                " since_start=%" PRIu64 " limit=\"%s\"",
+                client, r->count - r->logged_count, r->count, limit);
     r->logged_count = r->count;
     r->logged_ns = now;
 }
 
-void api_reject(struct api *a, struct grpc_call *call)
+void api_reject(struct api *a, struct grpc_call *call, const char *limit)
 {
-    api_count_rejection(a, call);
+    api_count_rejection(a, call, limit);
     api_fail(call, ST_TOO_MANY_REQUESTS);
 }
 

@@ -13,12 +13,20 @@
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/dispatch/long_range.h"
+#include "raftd/api/dispatch/write_cost.h"
 
 #define ITERATION_NS (5 * NS_PER_MS)  /* after a loop iteration has run this long, reads are queued */
 #define QUEUE_STEP_NS (5 * NS_PER_MS) /* CPU time for each queue in one step */
 #define POLL_NS (1 * NS_PER_MS)       /* between two checks of an exhausted resource or of the iteration's CPU time */
 #define SMALL_RESPONSE_BYTES 65536u   /* a response up to this size ignores the response budget */
 #define REQUEST_COST 10000u           /* fixed cost of serving a request, added to its CPU time in ns and its bytes */
+#define OPERATION_COST 1000u          /* of each operation of a write, which is about its time in ns */
+
+/* The limit that a request has hit if it times out in a queue. */
+static const char *const queue_limits[LIMITER_QUEUES] = {
+    [QUEUE_SPACE] = "disk space",   [QUEUE_HEAVY] = "heavy writes", [QUEUE_NODE] = "pending requests",
+    [QUEUE_ADMISSION] = "CPU time", [QUEUE_LOOP] = "CPU time",      [QUEUE_TXNS] = "long transactions",
+};
 
 struct deferred_calls {
     struct task serve; /* serves the queues */
@@ -27,6 +35,7 @@ struct deferred_calls {
         int64_t at_ns;      /* identifies the loop iteration */
         int64_t thread_ns;  /* CPU time of this thread when the iteration was found to be long */
         int64_t checked_ns; /* the last check */
+        bool is_full;
     } long_iteration;
 };
 
@@ -37,10 +46,13 @@ struct deferred_call {
     struct grpc_call *call;
     struct node_request *request;               /* NULL: not submitted yet, or completed */
     struct limiter_client *priority;            /* holds a unit of SHARE_PRIORITY while in the node; otherwise NULL */
+    struct limiter_client *heavy;               /* holds the unit of SHARE_HEAVY of a heavy write in the node; otherwise NULL */
     struct prefetcher_job *prefetch;            /* NULL: no prefetch is running */
     void (*resume_fn)(struct deferred_call *w); /* called when it leaves its queue */
     api_handler *then_fn;                       /* NULL: the node's result is the response */
     struct proposal proposal;                   /* a write that is not proposed yet; kind 0: none */
+    bool is_heavy;                              /* that write is heavy (write_cost.h) */
+    bool is_unauthorized;                       /* then_fn authorizes the request */
     bool is_secret;                             /* METHOD_SECRET */
     struct arena decoded;                       /* holds a write that stays decoded until it is applied */
     size_t message_len;
@@ -54,9 +66,15 @@ static void enter_node(struct deferred_call *w)
         w->priority = limiter_add(w->api->limiter, SHARE_PRIORITY, grpc_call_principal(w->call), loop_now_ns(w->api->loop));
 }
 
-static void leave_node(struct deferred_call *w)
+/* is_abandoned: the request may still be applied. */
+static void leave_node(struct deferred_call *w, bool is_abandoned)
 {
     w->request = NULL;
+    if (w->heavy && is_abandoned)
+        limiter_abandon_heavy(w->heavy, loop_now_ns(w->api->loop));
+    if (w->heavy)
+        limiter_remove(w->api->limiter, SHARE_HEAVY, w->heavy, loop_now_ns(w->api->loop));
+    w->heavy = NULL;
     if (w->priority)
         limiter_remove(w->api->limiter, SHARE_PRIORITY, w->priority, loop_now_ns(w->api->loop));
     w->priority = NULL;
@@ -64,7 +82,7 @@ static void leave_node(struct deferred_call *w)
 
 static void deferred_free(struct deferred_call *w)
 {
-    leave_node(w);
+    leave_node(w, w->request != NULL);
     limiter_drop(w->api->limiter, &w->item, loop_now_ns(w->api->loop));
     arena_fini(&w->decoded);
     if (w->is_secret)
@@ -102,7 +120,9 @@ static bool is_available(struct api *a, enum limiter_queue queue)
         return long_ranges_txn_count(a) < LONG_TXNS_MAX;
     if (queue == QUEUE_SPACE && node_is_freeing_space(a->node))
         return false;
-    return queue == QUEUE_LOOP || node_has_capacity(a->node, false);
+    if (queue == QUEUE_HEAVY && a->applied_work.is_unfinished && node_has_pending_work(a->node))
+        return false; /* so that the writes that arrive during a long command come before the next one */
+    return queue == QUEUE_LOOP || queue == QUEUE_ADMISSION || node_has_capacity(a->node, false);
 }
 
 /* Serves a queue until it is empty, its resource is exhausted or its CPU time is used up. */
@@ -115,11 +135,11 @@ static void serve_queue(struct api *a, enum limiter_queue queue)
         return;
     begun = before = clock_thread_ns();
 
-    while (is_available(a, queue) && (item = limiter_next(a->limiter, queue))) {
-        size_t bytes = item->bytes;
+    while (is_available(a, queue) && (item = limiter_next(a->limiter, queue, loop_now_ns(a->loop)))) {
+        uint64_t cost = REQUEST_COST + item->bytes + (uint64_t)deferred_of(item)->proposal.operations * OPERATION_COST;
         deferred_of(item)->resume_fn(deferred_of(item));
         now = clock_thread_ns();
-        limiter_served(a->limiter, REQUEST_COST + bytes + (uint64_t)(now - before), loop_now_ns(a->loop));
+        limiter_served(a->limiter, cost + (uint64_t)(now - before), loop_now_ns(a->loop));
         if (now - begun > QUEUE_STEP_NS)
             return;
         before = now;
@@ -142,7 +162,7 @@ static void expire_queued(struct api *a, enum limiter_queue queue)
         grpc_call_set_data(call, NULL);
         deferred_free(deferred_of(item));
         if (raft.leader)
-            api_reject(a, call);
+            api_reject(a, call, queue_limits[queue]);
         else
             api_fail(call, ST_TIMEOUT);
     }
@@ -151,16 +171,18 @@ static void expire_queued(struct api *a, enum limiter_queue queue)
 static void serve_queues(void *arg)
 {
     struct api *a = arg;
+    bool has_queued = false;
 
     for (int queue = 0; queue < LIMITER_QUEUES; queue++) {
         serve_queue(a, queue);
         if (queue != QUEUE_RESPONSES) /* that wait depends on how fast clients read */
             expire_queued(a, queue);
     }
-    if (!limiter_is_empty(a->limiter, QUEUE_LOOP))
+    for (int queue = 0; queue < LIMITER_QUEUES; queue++)
+        has_queued |= !limiter_is_empty(a->limiter, queue);
+    if (!limiter_is_empty(a->limiter, QUEUE_LOOP) || !limiter_is_empty(a->limiter, QUEUE_ADMISSION))
         task_queue(&a->deferred->serve);
-    else if (!limiter_is_empty(a->limiter, QUEUE_NODE) || !limiter_is_empty(a->limiter, QUEUE_RESPONSES) ||
-             !limiter_is_empty(a->limiter, QUEUE_TXNS) || !limiter_is_empty(a->limiter, QUEUE_SPACE))
+    else if (has_queued)
         task_queue_at(&a->deferred->serve, loop_now_ns(a->loop) + POLL_NS);
 }
 
@@ -173,11 +195,14 @@ static bool is_iteration_full(struct api *a)
     int64_t iteration_ns = loop_now_ns(a->loop), now = clock_monotonic_ns();
     bool is_first = a->deferred->long_iteration.at_ns != iteration_ns;
 
+    if (!is_first && a->deferred->long_iteration.is_full)
+        return true;
     if (now - iteration_ns <= ITERATION_NS || (!is_first && now - a->deferred->long_iteration.checked_ns < POLL_NS))
         return false;
     a->deferred->long_iteration.checked_ns = now;
+    a->deferred->long_iteration.is_full = !is_first && clock_thread_ns() - a->deferred->long_iteration.thread_ns > ITERATION_NS;
     if (!is_first)
-        return clock_thread_ns() - a->deferred->long_iteration.thread_ns > ITERATION_NS;
+        return a->deferred->long_iteration.is_full;
     a->deferred->long_iteration.at_ns = iteration_ns;
     a->deferred->long_iteration.thread_ns = clock_thread_ns();
     return false;
@@ -211,7 +236,9 @@ static void resume(struct deferred_call *w)
 
     grpc_call_set_data(w->call, NULL);
     limiter_drop(w->api->limiter, &w->item, loop_now_ns(w->api->loop)); /* then_fn may defer the call again */
-    st = api_refuses_read(w->api, w->call) ? ST_CORRUPT_CLUSTER : api_authorize(w->api, w->call, message_of(w), false, &is_local);
+    st = api_refuses_read(w->api, w->call) ? ST_CORRUPT_CLUSTER : api_identify_caller(w->api, w->call, false);
+    if (st == ST_OK && !w->is_unauthorized)
+        st = api_authorize(w->api, w->call, message_of(w), false, &is_local);
     if (st == ST_OK)
         w->then_fn(w->api, w->call, message_of(w));
     else
@@ -253,7 +280,7 @@ static void on_node_done(void *arg, enum status st, struct slice response)
     struct deferred_call *w = arg;
     bool is_first = w->priority;
 
-    leave_node(w);
+    leave_node(w, st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL);
     if (st == ST_OK && w->then_fn) {
         if (w->item.client && !is_first && must_wait_for_loop(w->api))
             enqueue(w, QUEUE_LOOP, resume_or_hold);
@@ -263,7 +290,7 @@ static void on_node_done(void *arg, enum status st, struct slice response)
     }
     grpc_call_set_data(w->call, NULL);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_count_rejection(w->api, w->call);
+        api_count_rejection(w->api, w->call, queue_limits[QUEUE_NODE]);
     if (st == ST_OK)
         reply(w->api, w->call, response);
     else
@@ -306,7 +333,7 @@ static struct deferred_call *defer(struct api *a, struct grpc_call *call, struct
     struct deferred_call *w;
 
     if (!limiter_hold(a->limiter, grpc_call_principal(call), sizeof *w + message.len + bytes, loop_now_ns(a->loop), &item)) {
-        api_reject(a, call);
+        api_reject(a, call, "memory of waiting requests");
         return NULL;
     }
     w = deferred_new(a, call, message, then_fn);
@@ -334,12 +361,33 @@ static void on_submitted(struct grpc_call *call, struct deferred_call *w, enum s
     grpc_call_set_data(call, NULL);
     deferred_free(w);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_reject(a, call);
+        api_reject(a, call, queue_limits[QUEUE_NODE]);
     else
         api_fail(call, st);
 }
 
 /* ---- local reads and proposals ---- */
+
+/* Streams cannot wait here, and passwords are not copied. A Range is cheap to authorize, and has its own queue. */
+static bool can_wait_for_admission(const struct api_method *row)
+{
+    return !(row->flags & (METHOD_STREAMS | METHOD_SERVER_STREAMS | METHOD_SECRET | METHOD_UNLIMITED)) && row->may != api_may_range;
+}
+
+bool api_defer_admission(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
+{
+    const struct api_method *row = api_method_of(call);
+    bool waits_for_node = (row->flags & METHOD_USES_NODE) && must_wait_for_node(a, call);
+    struct deferred_call *w;
+
+    if (!can_wait_for_admission(row) ||
+        !(waits_for_node || limiter_has_queued(a->limiter, QUEUE_ADMISSION, grpc_call_principal(call)) || is_iteration_full(a)))
+        return false;
+    w = defer(a, call, message, 0, then_fn);
+    if (w)
+        w->is_unauthorized = true;
+    return defer_in(waits_for_node ? QUEUE_NODE : QUEUE_ADMISSION, resume_or_hold, w);
+}
 
 bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
@@ -349,7 +397,8 @@ bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice 
 }
 
 /* Submits the proposal. Takes `decoded`, the arena of p->request, if p->lasts. */
-static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, struct arena *decoded, api_handler *then_fn)
+static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, struct arena *decoded, bool is_heavy,
+                    api_handler *then_fn)
 {
     struct deferred_call *w = deferred_new(a, call, slice_of(NULL, 0), then_fn);
     enum status st;
@@ -357,21 +406,46 @@ static void propose(struct api *a, struct grpc_call *call, const struct proposal
     if (p->lasts)
         arena_take(&w->decoded, decoded);
     enter_node(w);
+    if (is_heavy)
+        w->heavy = limiter_add(a->limiter, SHARE_HEAVY, grpc_call_principal(call), loop_now_ns(a->loop));
     st = node_submit_proposal(a->node, grpc_call_principal(call), p, grpc_call_deadline_ns(call), on_node_done, w, &w->request);
     if (st == ST_OK && !then_fn)
         node_allow_deferred(w->request);
     on_submitted(call, w, st);
 }
 
+static void propose_now(struct deferred_call *w);
+
+static void on_space_freed(struct deferred_call *w)
+{
+    if (w->is_heavy)
+        enqueue(w, QUEUE_HEAVY, propose_now);
+    else
+        propose_now(w);
+}
+
 /* Proposes a deferred write. Disk space may have run out while it waited for something else. */
 static void propose_now(struct deferred_call *w)
 {
     if (node_is_freeing_space(w->api->node) && !(api_method_of(w->call)->flags & METHOD_PRIORITY)) {
-        enqueue(w, QUEUE_SPACE, propose_now);
+        enqueue(w, QUEUE_SPACE, on_space_freed);
         return;
     }
-    propose(w->api, w->call, &w->proposal, &w->decoded, w->then_fn);
+    propose(w->api, w->call, &w->proposal, &w->decoded, w->is_heavy, w->then_fn);
     deferred_free(w);
+}
+
+/* Puts a deferred write into the queue that it must wait in, or else proposes it. */
+static void schedule_write(struct deferred_call *w)
+{
+    if (must_wait_for_space(w->api, w->call))
+        enqueue(w, QUEUE_SPACE, on_space_freed);
+    else if (w->is_heavy)
+        enqueue(w, QUEUE_HEAVY, propose_now);
+    else if (must_wait_for_node(w->api, w->call))
+        enqueue(w, QUEUE_NODE, propose_now);
+    else
+        propose_now(w);
 }
 
 /* ---- prefetching ---- */
@@ -401,12 +475,8 @@ static void on_fetched(void *arg)
         enqueue(w, QUEUE_LOOP, resume_prefetched);
     else if (!w->proposal.kind)
         resume_prefetched(w);
-    else if (must_wait_for_space(w->api, w->call))
-        enqueue(w, QUEUE_SPACE, propose_now);
-    else if (must_wait_for_node(w->api, w->call))
-        enqueue(w, QUEUE_NODE, propose_now);
     else
-        propose_now(w);
+        schedule_write(w);
 }
 
 /* Starts the prefetch. w is NULL if the call was rejected. */
@@ -450,17 +520,24 @@ static struct deferred_call *defer_proposal(struct api *a, struct grpc_call *cal
 void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_handler *then_fn)
 {
     struct mvcc_prefetch *missing = prefetcher_plan_proposal(&a->prefetcher, p);
+    unsigned cost = write_cost_estimate(a, p);
+    bool is_heavy = cost >= HEAVY_WRITE_KEYS;
+    struct proposal counted = *p;
     struct deferred_call *w;
 
-    if (!missing && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
-        propose(a, call, p, &a->write.arena, then_fn);
+    if (!is_heavy) /* many writes of moderate cost make the node busy, as many operations do */
+        counted.operations += cost;
+    if (!missing && !is_heavy && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {
+        propose(a, call, &counted, &a->write.arena, false, then_fn);
         return;
     }
-    w = defer_proposal(a, call, p, mvcc_prefetch_memory(missing), then_fn);
+    w = defer_proposal(a, call, &counted, mvcc_prefetch_memory(missing), then_fn);
+    if (w)
+        w->is_heavy = is_heavy;
     if (missing)
         wait_for_disk(w, missing);
     else if (w)
-        enqueue(w, must_wait_for_space(a, call) ? QUEUE_SPACE : QUEUE_NODE, propose_now);
+        schedule_write(w);
 }
 
 void api_propose_decoded(struct api *a, struct grpc_call *call)
@@ -511,7 +588,8 @@ bool api_defer_large_response(struct api *a, struct grpc_call *call, struct slic
 
 bool api_defer_long_txn(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
 {
-    if (a->budget.is_granted || long_ranges_txn_count(a) < LONG_TXNS_MAX)
+    if (a->budget.is_granted || long_ranges_txn_count(a) < LONG_TXNS_MAX ||
+        limiter_can_add(a->limiter, SHARE_LONG_TXNS, grpc_call_principal(call)))
         return false;
     return defer_in(QUEUE_TXNS, resume_or_hold, defer(a, call, message, 0, then_fn));
 }

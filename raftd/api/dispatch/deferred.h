@@ -29,6 +29,11 @@ void api_transfer_leader(struct api *a, struct grpc_call *call, uint64_t to);
 
 /* ---- Each api_defer function returns true if it has taken over the call. It then passes the message to then_fn later. ---- */
 
+/*
+ * Defers a request that is not authorized yet, because authorizing and validating it can be costly too. That happens while this loop
+ * iteration has used up its time, or the node is too busy for a METHOD_USES_NODE. then_fn must authorize the request.
+ */
+bool api_defer_admission(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
 /* Defers a local read while this loop iteration has used up its time. */
 bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
 /* Returns whether the request being handled should look for records that are not in memory. */
@@ -38,7 +43,7 @@ bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice 
                             api_handler *then_fn);
 /* Defers a request with a large response while the response budget is used up. The caller discards what it has encoded. */
 bool api_defer_large_response(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn, size_t response_bytes);
-/* Defers a read-only transaction of several batches while LONG_TXNS_MAX are running, so that one client cannot start thousands. */
+/* Defers a read-only transaction of several batches while LONG_TXNS_MAX are running and the client has its share of them. */
 bool api_defer_long_txn(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn);
 
 /* Resumes a read that was held because its client was not reading responses. */

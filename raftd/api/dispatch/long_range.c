@@ -25,6 +25,8 @@ struct long_range {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
+    struct limiter_client *client;   /* holds a unit of SHARE_LONG_RANGES */
+    bool has_txn_share;              /* and one of SHARE_LONG_TXNS */
     struct kv_range range;
     struct arena request;            /* of a transaction */
     struct buf answer;               /* behind room for a frame's head; in parts: empty between two of them */
@@ -62,6 +64,9 @@ static void long_range_free(struct api *a, struct long_range *l)
     loop_timer_cancel(a->loop, &l->stalled);
     a->budget.building_bytes -= buf_len(&l->answer) + buf_len(&l->larger);
     a->ranges->txn_count -= l->range.txn != NULL;
+    if (l->has_txn_share)
+        limiter_remove(a->limiter, SHARE_LONG_TXNS, l->client, loop_now_ns(a->loop));
+    limiter_remove(a->limiter, SHARE_LONG_RANGES, l->client, loop_now_ns(a->loop));
     kv_range_fini(&l->range);
     arena_fini(&l->request);
     buf_fini(&l->answer);
@@ -221,6 +226,22 @@ static struct long_range *next_range(struct api *a)
     return l;
 }
 
+/* Moves the client's other ranges behind those of all other clients, so that clients take turns and not ranges. */
+static void yield_to_other_clients(struct api *a, const struct long_range *served)
+{
+    struct long_range_list own = TAILQ_HEAD_INITIALIZER(own);
+    struct long_range *l, *next;
+
+    for (l = TAILQ_FIRST(&a->ranges->ready); l; l = next) {
+        next = TAILQ_NEXT(l, link);
+        if (l != served && l->client == served->client && !l->is_let_go) {
+            TAILQ_REMOVE(&a->ranges->ready, l, link);
+            TAILQ_INSERT_TAIL(&own, l, link);
+        }
+    }
+    TAILQ_CONCAT(&a->ranges->ready, &own, link);
+}
+
 static void next_slice(void *arg)
 {
     struct api *a = arg;
@@ -241,6 +262,8 @@ static void next_slice(void *arg)
         go_on_soon(a);
         return;
     }
+    yield_to_other_clients(a, l);
+    api_charge_batch(a, l->call);
     st = step(a, l);
     if (st != ST_OK || kv_range_is_done(&l->range))
         long_range_end(a, l, st);
@@ -267,12 +290,14 @@ static struct long_range *long_range_new(struct api *a, struct grpc_call *call, 
     l->pending.cancel_fn = long_range_cancel;
     l->api = a;
     l->call = call;
+    l->client = limiter_add(a->limiter, SHARE_LONG_RANGES, grpc_call_principal(call), loop_now_ns(a->loop));
     loop_timer_init(&l->stalled, on_stalled, l);
     l->range = *x;
     kv_range_keep(&l->range);
     if (x->txn) {
         arena_take(&l->request, &a->arena);
         a->ranges->txn_count++;
+        l->has_txn_share = limiter_add(a->limiter, SHARE_LONG_TXNS, grpc_call_principal(call), loop_now_ns(a->loop));
     }
     l->is_let_go = a->budget.is_granted && !api_has_response_budget(a);
     TAILQ_INSERT_TAIL(&a->ranges->ready, l, link);

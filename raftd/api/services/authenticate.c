@@ -27,7 +27,8 @@ struct login {
     struct grpc_call *call;
     struct node_request *request; /* at most one of request and job is set */
     struct password_job *job;
-    uint64_t revision; /* the auth revision at which the password was checked */
+    struct limiter_client *client; /* holds a unit of SHARE_LOGINS while the login waits for its read index */
+    uint64_t revision;             /* the auth revision at which the password was checked */
     char letters[TOKEN_LETTERS];
     size_t name_len, password_len;
     char text[]; /* the name, a NUL, the password */
@@ -43,8 +44,16 @@ static struct slice password_of(const struct login *l)
     return slice_of(l->text + l->name_len + 1, l->password_len);
 }
 
+static void release_share(struct login *l)
+{
+    if (l->client)
+        limiter_remove(l->api->limiter, SHARE_LOGINS, l->client, loop_now_ns(l->api->loop));
+    l->client = NULL;
+}
+
 static void login_free(struct login *l)
 {
+    release_share(l);
     explicit_bzero(l, sizeof *l + l->name_len + 1 + l->password_len);
     free(l);
 }
@@ -53,7 +62,7 @@ static void login_fail(struct login *l, enum status st)
 {
     grpc_call_set_data(l->call, NULL);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_reject(l->api, l->call);
+        api_reject(l->api, l->call, "password checks");
     else
         api_fail(l->call, st);
     login_free(l);
@@ -204,6 +213,7 @@ static void on_read(void *arg, enum status st, struct slice response)
 
     (void)response;
     l->request = NULL;
+    release_share(l);
     if (st == ST_OK)
         check(l);
     else
@@ -240,7 +250,8 @@ void api_authenticate(struct api *a, struct grpc_call *call, struct slice messag
 
     if (r) {
         l = login_new(a, call, r);
-        st = node_read(a->node, grpc_call_deadline_ns(call), on_read, l, &l->request);
+        l->client = limiter_add(a->limiter, SHARE_LOGINS, grpc_call_principal(call), loop_now_ns(a->loop));
+        st = l->client ? node_read(a->node, grpc_call_deadline_ns(call), on_read, l, &l->request) : ST_TOO_MANY_REQUESTS;
     }
     if (r && r->password.len)
         explicit_bzero(r->password.data, r->password.len);

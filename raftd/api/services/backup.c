@@ -96,7 +96,7 @@ void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
 
     (void)message; /* it has no fields */
     if (a->backup_count >= SAVINGS_MAX) {
-        api_reject(a, call);
+        api_reject(a, call, "backups");
         return;
     }
     api_log_admin_call(call);

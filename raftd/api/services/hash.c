@@ -133,7 +133,7 @@ static void begin(struct api *a, struct grpc_call *call, mvcc_rev rev, bool plai
         return;
     }
     if (st == ST_OK && a->hashes->count >= HASHES_MAX) {
-        api_count_rejection(a, call);
+        api_count_rejection(a, call, "hashes");
         st = ST_TOO_MANY_REQUESTS;
     }
     if (st == ST_OK)

@@ -129,7 +129,7 @@ static enum status request_from_leader(struct api *a, struct grpc_call *call, en
     if (*ret_client)
         st = node_request_lease(a->node, question, lease, deadline_ns, done_fn, arg, ret_request);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_count_rejection(a, call);
+        api_count_rejection(a, call, "unanswered lease requests");
     return st;
 }
 

@@ -52,7 +52,7 @@ static void report_call_fail(struct report_call *c, enum status st)
 {
     grpc_call_set_data(c->call, NULL);
     if (st == ST_TOO_MANY_REQUESTS)
-        api_reject(c->api, c->call);
+        api_reject(c->api, c->call, "password checks");
     else
         api_fail(c->call, st);
     report_call_free(c);

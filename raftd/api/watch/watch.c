@@ -139,7 +139,7 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
     }
     client = limiter_add(a->limiter, SHARE_WATCHES, grpc_call_principal(s->call), loop_now_ns(a->loop));
     if (!client) {
-        api_count_rejection(a, s->call);
+        api_count_rejection(a, s->call, "watches");
         refuse_create(s, status_text(ST_TOO_MANY_REQUESTS), 0);
         return;
     }
