@@ -58,6 +58,11 @@ test_mvcc_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 test_mvcc_damage_SOURCES = tests/unit/test_mvcc_damage.c $(mvcc_fixture_sources)
 test_mvcc_damage_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
+check_PROGRAMS += test_segment_files
+TESTS += test_segment_files
+test_segment_files_SOURCES = tests/unit/test_segment_files.c $(mvcc_fixture_sources)
+test_segment_files_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+
 check_PROGRAMS += test_prefetch
 TESTS += test_prefetch
 test_prefetch_SOURCES = tests/unit/test_prefetch.c $(mvcc_fixture_sources)

@@ -82,6 +82,7 @@ pytest_files = \
 	tests/cluster/test_replication.py \
 	tests/cluster/test_restore.py \
 	tests/cluster/test_segments.py \
+	tests/cluster/test_file_systems.py \
 	tests/cluster/test_stalled_disk.py \
 	tests/cluster/test_start.py \
 	tests/cluster/test_startup_signals.py \
@@ -221,7 +222,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/bench/copying.py tests/bench/replicas.py \
 	tests/bench/rollout.py \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watch_delay.py tests/bench/watches.py \
-	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/rights.py tests/cluster/long_log_pause.c tests/cluster/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
+	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/rights.py tests/cluster/long_log_pause.c tests/cluster/odd_file_system.c tests/cluster/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
 	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/gateway.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \

@@ -6,6 +6,7 @@
 #include "ctl/setup/import.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <ftw.h>
 #include <grp.h>
 #include <signal.h>
@@ -129,8 +130,13 @@ static gid_t raftd_gid;
 
 static int change_owner(const char *path, const struct stat *file, int kind, struct FTW *position)
 {
+    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+    bool ok = fd >= 0 && fchown(fd, raftd_uid, raftd_gid) == 0 && fsync(fd) == 0; /* or the rename could reach the disk first */
+
     (void)file, (void)kind, (void)position;
-    return lchown(path, raftd_uid, raftd_gid);
+    if (fd >= 0)
+        close(fd);
+    return ok ? 0 : -1;
 }
 
 static int remove_file(const char *path, const struct stat *file, int kind, struct FTW *position)

@@ -4,12 +4,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
 #include <tdb.h>
 #include <unistd.h>
 
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/mapped.h"
+#include "common/mem.h"
 #include "common/sanitized.h"
 
 #define RECORD_OVERHEAD_BYTES 32u /* roughly what TDB adds to each record */
@@ -17,6 +20,12 @@
 #define HASH_SIZE_MAX (1u << 26)
 #define PRESIZE_BYTES_MAX (1u << 30)
 #define PRESIZE_EXTRA_BYTES 16384u /* for the meta record */
+#define SCAN_BYTES 65536u          /* the unit in which unused space is found and released */
+
+struct dbfile {
+    struct tdb_context *tdb;
+    struct dbfile *next;
+};
 
 /* Protects libtdb's process-wide list of open files. */
 static pthread_mutex_t open_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -49,7 +58,7 @@ static struct tdb_context *open_tdb(const char *path, unsigned hash_size, bool l
     return tdb;
 }
 
-void dbfile_close(struct tdb_context *tdb)
+static void close_tdb(struct tdb_context *tdb)
 {
     int last;
 
@@ -57,7 +66,7 @@ void dbfile_close(struct tdb_context *tdb)
         return;
     last = fcntl(tdb_fd(tdb), F_DUPFD_CLOEXEC, 0); /* the last close of a deleted file is slow, so it happens outside the lock */
     pthread_mutex_lock(&open_lock);
-    tdb_close(tdb); /* a written file was synced before, so close(2) has no error left to report */
+    tdb_close(tdb); /* the fsync of a written file reports any write error */
     pthread_mutex_unlock(&open_lock);
     if (last >= 0)
         close(last);
@@ -65,7 +74,7 @@ void dbfile_close(struct tdb_context *tdb)
 
 /* ---- writing ---- */
 
-/* libtdb sets no errno after a short write, which means that the disk is full. */
+/* libtdb sets no errno after a short write, which means that the disk is full. It also reports ENOSPC for a file of 4 GiB. */
 static int write_error(void)
 {
     return errno ? errno : ENOSPC;
@@ -114,7 +123,7 @@ int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size,
         return write_error();
     w->used_bytes = tdb_map_size(w->tdb);
     error = ftruncate(tdb_fd(w->tdb), (off_t)(w->used_bytes + dbfile_space_for(bytes) / 4 * 4 + PRESIZE_EXTRA_BYTES)) == 0 ? 0 : errno;
-    dbfile_close(w->tdb);
+    close_tdb(w->tdb);
     w->tdb = error ? NULL : open_tdb(path, 0, legacy_hash, O_RDWR); /* libtdb reads the size when it opens a file */
     if (!w->tdb)
         return error ? error : write_error();
@@ -123,16 +132,99 @@ int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size,
 
 int dbfile_store(struct dbfile_writer *w, struct slice key, struct slice value)
 {
+    size_t size = tdb_map_size(w->tdb);
     int error = write_mapped(run_store, (struct mapped_write){.tdb = w->tdb, .key = key, .value = value});
 
     if (error)
         return error;
+    if (tdb_map_size(w->tdb) > size)
+        w->grown_from = size;
     w->used_bytes += dbfile_space_for(key.len + value.len) + RECORD_OVERHEAD_BYTES;
     w->unsynced_bytes += key.len + value.len;
     if (w->no_sync || w->unsynced_bytes < SEGMENT_SYNC_BYTES)
         return 0;
     w->unsynced_bytes = 0;
     return fdatasync(tdb_fd(w->tdb)) == 0 ? 0 : errno;
+}
+
+/*
+ * Beyond the expected size, TDB grows a file with fallocate(2), by a quarter or by room for 100 more records, and fills the new space from
+ * its end. This deallocates the rest of it; a failure only wastes space. It reads the bytes instead of using SEEK_HOLE, because some file
+ * systems report recently written data as holes.
+ */
+static void release_unused_space(int fd, uint64_t grown_from)
+{
+    static const uint8_t zeroes[SCAN_BYTES];
+    off_t start = (off_t)((grown_from / SCAN_BYTES + 1) * SCAN_BYTES), end = start;
+    uint8_t *bytes = mem_alloc(SCAN_BYTES);
+
+    while (pread(fd, bytes, SCAN_BYTES, end) == SCAN_BYTES && memcmp(bytes, zeroes, SCAN_BYTES) == 0)
+        end += SCAN_BYTES;
+    free(bytes);
+    if (end > start)
+        (void)fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, start, end - start);
+}
+
+/* libtdb offers no msync(2). So the file is unmapped first, which hands all changes to the file system, and then synced. */
+int dbfile_finish(struct dbfile_writer *w)
+{
+    int fd = fcntl(tdb_fd(w->tdb), F_DUPFD_CLOEXEC, 0), error = fd < 0 ? errno : 0;
+
+    dbfile_cancel(w);
+    if (error)
+        return error;
+    error = w->no_sync || fsync(fd) == 0 ? 0 : errno;
+    if (!error && w->grown_from)
+        release_unused_space(fd, w->grown_from);
+    close(fd);
+    return error;
+}
+
+void dbfile_cancel(struct dbfile_writer *w)
+{
+    close_tdb(w->tdb);
+    w->tdb = NULL;
+}
+
+/* ---- reading ---- */
+
+struct dbfile *dbfile_open(const char *path)
+{
+    struct tdb_context *tdb = open_tdb(path, 0, false, O_RDONLY);
+    struct dbfile *f;
+
+    if (!tdb)
+        tdb = open_tdb(path, 0, true, O_RDONLY);
+    if (!tdb)
+        return NULL;
+    if (tdb_hash_size(tdb) <= 0) { /* libtdb would divide by it */
+        close_tdb(tdb);
+        errno = 0;
+        return NULL;
+    }
+    f = mem_zero(sizeof *f);
+    f->tdb = tdb;
+    return f;
+}
+
+bool dbfile_attach(struct dbfile *f, const char *path)
+{
+    struct dbfile *more = dbfile_open(path);
+
+    if (!more)
+        return false;
+    more->next = f->next;
+    f->next = more;
+    return true;
+}
+
+void dbfile_close(struct dbfile *f)
+{
+    for (struct dbfile *next; f; f = next) {
+        next = f->next;
+        close_tdb(f->tdb);
+        free(f);
+    }
 }
 
 /* Finds the first hole at or after *end, and sets *start and *end to its bounds. Returns false if there is none. */
@@ -147,50 +239,16 @@ static bool next_hole(int fd, off_t size, off_t *start, off_t *end)
     return *end > *start;
 }
 
-/*
- * Beyond the expected size, TDB grows a file with fallocate(2), by a quarter or by room for 100 more records. File systems report the part
- * that was never touched as holes. Deallocating those does not change the contents of the file, and failing to do so only wastes space.
- */
-static void release_unused_space(struct tdb_context *tdb)
+uint64_t dbfile_bytes(struct dbfile *f, uint64_t *ret_size)
 {
-    for (off_t start, end = 0; next_hole(tdb_fd(tdb), (off_t)tdb_map_size(tdb), &start, &end);)
-        (void)fallocate(tdb_fd(tdb), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, start, end - start);
-}
+    uint64_t holes = 0;
 
-int dbfile_finish(struct dbfile_writer *w)
-{
-    int error;
-
-    release_unused_space(w->tdb);
-    error = w->no_sync || fsync(tdb_fd(w->tdb)) == 0 ? 0 : errno;
-    dbfile_close(w->tdb);
-    w->tdb = NULL;
-    return error;
-}
-
-/* ---- reading ---- */
-
-struct tdb_context *dbfile_open(const char *path)
-{
-    struct tdb_context *tdb = open_tdb(path, 0, false, O_RDONLY);
-
-    if (!tdb)
-        tdb = open_tdb(path, 0, true, O_RDONLY);
-    if (!tdb || tdb_hash_size(tdb) > 0)
-        return tdb;
-    dbfile_close(tdb); /* libtdb would divide by the hash size */
-    errno = 0;
-    return NULL;
-}
-
-uint64_t dbfile_bytes(struct tdb_context *tdb, uint64_t *ret_size)
-{
-    off_t size = (off_t)tdb_map_size(tdb), bytes = size;
-
-    for (off_t start, end = 0; next_hole(tdb_fd(tdb), size, &start, &end);)
-        bytes -= end - start;
-    *ret_size = (uint64_t)size;
-    return (uint64_t)bytes;
+    for (*ret_size = 0; f; f = f->next) {
+        *ret_size += tdb_map_size(f->tdb);
+        for (off_t start, end = 0; next_hole(tdb_fd(f->tdb), (off_t)tdb_map_size(f->tdb), &start, &end);)
+            holes += (uint64_t)(end - start);
+    }
+    return *ret_size - holes;
 }
 
 struct lookup {
@@ -219,12 +277,15 @@ static void run_lookup(void *arg)
     l->is_found = tdb_parse_record(l->tdb, data_of(l->key), on_value, l) == 0;
 }
 
-enum status dbfile_parse(struct tdb_context *tdb, struct slice key, dbfile_value_fn value_fn, void *arg)
+enum status dbfile_parse(struct dbfile *f, struct slice key, dbfile_value_fn value_fn, void *arg)
 {
-    struct lookup l = {.tdb = tdb, .key = key, .value_fn = value_fn, .arg = arg};
+    struct lookup l = {.key = key, .value_fn = value_fn, .arg = arg};
 
-    if (!mapped_access(run_lookup, &l))
-        return ST_CORRUPT;
+    for (; f && !l.is_found; f = f->next) {
+        l.tdb = f->tdb;
+        if (!mapped_access(run_lookup, &l))
+            return ST_CORRUPT;
+    }
     return l.is_found ? ST_OK : ST_NOT_FOUND;
 }
 
@@ -233,10 +294,10 @@ static void append_value(void *out, struct slice value)
     buf_append_slice(out, value);
 }
 
-enum status dbfile_fetch(struct tdb_context *tdb, struct slice key, struct buf *out)
+enum status dbfile_fetch(struct dbfile *f, struct slice key, struct buf *out)
 {
     buf_clear(out);
-    return dbfile_parse(tdb, key, append_value, out);
+    return dbfile_parse(f, key, append_value, out);
 }
 
 static void on_rescued(TDB_DATA key, TDB_DATA value, void *arg)
@@ -253,12 +314,13 @@ static void run_rescue(void *arg)
     tdb_rescue(l->tdb, on_rescued, l);
 }
 
-void dbfile_rescue(struct tdb_context *tdb, dbfile_record_fn record_fn, void *arg)
+void dbfile_rescue(struct dbfile *f, dbfile_record_fn record_fn, void *arg)
 {
-    bool is_complete;
+    bool is_complete = true;
 
     IGNORE_LEAKS_BEGIN(); /* tdb_rescue of libtdb 1.4.8 does not free its list of records; it runs once per corrupt segment */
-    is_complete = mapped_access(run_rescue, &(struct lookup){.tdb = tdb, .record_fn = record_fn, .arg = arg});
+    for (; f; f = f->next)
+        is_complete &= mapped_access(run_rescue, &(struct lookup){.tdb = f->tdb, .record_fn = record_fn, .arg = arg});
     IGNORE_LEAKS_END();
     (void)is_complete; /* an unreadable page ends the scan, and the caller notices which records are missing */
 }

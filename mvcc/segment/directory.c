@@ -11,21 +11,43 @@
 
 #include "common/file.h"
 #include "common/mem.h"
-#include "mvcc/segment/segment.h"
+#include "mvcc/segment/layout.h"
+
+#define OVERFLOW_SUFFIX ".overflow"
 
 void segment_file(char *out, const char *dir, uint64_t sequence, const char *suffix)
 {
     snprintf(out, MVCC_FILE_BYTES, "%s/%016" PRIx64 "%s", dir, sequence, suffix);
 }
 
+void segment_overflow_path(const char *dir, uint64_t sequence, unsigned number, char *ret_path)
+{
+    snprintf(ret_path, MVCC_FILE_BYTES, "%s/%016" PRIx64 OVERFLOW_SUFFIX "%u", dir, sequence, number);
+}
+
+/* Removes an overflow file if its segment is gone, and will stay gone after a power failure. Returns whether it did. */
+static bool remove_orphan(const char *dir, uint64_t sequence, const char *path)
+{
+    char owner[MVCC_FILE_BYTES];
+    struct error ignored;
+
+    segment_path(dir, sequence, owner);
+    return access(path, F_OK) == 0 && access(owner, F_OK) < 0 && errno == ENOENT && segment_sync_names(dir, &ignored) == ST_OK &&
+           unlink(path) == 0;
+}
+
 void segment_remove(const char *dir, uint64_t sequence)
 {
     char path[MVCC_FILE_BYTES];
+    unsigned number = 0;
 
     segment_file(path, dir, sequence, ".keys");
     unlink(path); /* a file that cannot be removed is harmless, and the next start tries again */
     segment_file(path, dir, sequence, ".tdb");
     unlink(path);
+    do
+        segment_overflow_path(dir, sequence, number++, path);
+    while (remove_orphan(dir, sequence, path));
 }
 
 void segment_path(const char *dir, uint64_t sequence, char *ret_path)
@@ -77,13 +99,15 @@ enum status segment_list(const char *dir, bool only_looks, uint64_t **ret_sequen
         size_t len = strlen(e->d_name);
         char path[MVCC_FILE_BYTES + 256], *end;
         uint64_t sequence = strtoull(e->d_name, &end, 16);
+        snprintf(path, sizeof path, "%s/%s", dir, e->d_name);
         if (len > 4 && strcmp(e->d_name + len - 4, ".tmp") == 0) {
-            snprintf(path, sizeof path, "%s/%s", dir, e->d_name);
             if (!only_looks)
                 unlink(path); /* left by an interrupted write */
         } else if (end == e->d_name + 16 && strcmp(end, ".tdb") == 0) {
             list = mem_grow(list, &cap, count + 1, sizeof *list);
             list[count++] = sequence;
+        } else if (end == e->d_name + 16 && strncmp(end, OVERFLOW_SUFFIX, strlen(OVERFLOW_SUFFIX)) == 0 && !only_looks) {
+            (void)remove_orphan(dir, sequence, path);
         }
     }
     st = errno ? fail(ret_error, dir, "cannot list the directory") : ST_OK;

@@ -18,6 +18,7 @@
 #define SEGMENT_META_BYTES 64
 #define SEGMENT_PLACES_BYTES 16   /* after the fixed meta, except in format 1: base and number of blocks */
 #define SEGMENT_POSITION_BYTES 12 /* main, and the low half of sub */
+#define SEGMENT_OVERFLOW_SHIFT 16 /* the high half of the meta's format field is the number of overflow files */
 
 /* Formats 1 and 2 */
 #define SEGMENT_KEY_BYTES 16                           /* key of a record: main, sub */
@@ -49,6 +50,7 @@ struct segment {
     struct segment_meta meta;
     struct mvcc_position *block_starts; /* the first position of each block */
     size_t block_count;
+    unsigned overflow_count;
     struct buf state;
     uint64_t file_size, file_bytes; /* with and without unused space */
     char *dir;
@@ -58,12 +60,12 @@ struct segment {
     atomic_bool is_awake;            /* the store wants the file to stay open */
     pthread_mutex_t background_lock; /* admits one background reader at a time; taken before lock */
 
-    pthread_mutex_t lock;    /* protects the following fields */
-    struct tdb_context *tdb; /* NULL while the file is closed */
-    bool is_closed;          /* by its owner: the file must not be opened again */
-    struct buf block;        /* a verified copy of the block that was last searched, or empty */
-    size_t block_at;         /* its number */
-    struct buf *rescued;     /* while the keys of a corrupt file are read: the blocks that a scan found, by number */
+    pthread_mutex_t lock; /* protects the following fields */
+    struct dbfile *db;    /* NULL while the file is closed */
+    bool is_closed;       /* by its owner: the file must not be opened again */
+    struct buf block;     /* a verified copy of the block that was last searched, or empty */
+    size_t block_at;      /* its number */
+    struct buf *rescued;  /* while the keys of a corrupt file are read: the blocks that a scan found, by number */
 
     struct segment_garbage waste; /* store thread only */
 };
@@ -111,6 +113,9 @@ static inline struct mvcc_position segment_block_start(const struct segment *s, 
 {
     return i < s->block_count ? s->block_starts[i] : (struct mvcc_position){.main = s->meta.next_rev};
 }
+
+/* Returns the path of an overflow file, which holds TDB records that do not fit into the segment's own file. Numbers start at 0. */
+void segment_overflow_path(const char *dir, uint64_t sequence, unsigned number, char *ret_path);
 
 /* Implements segment_read_keys for a packed segment with an open file. Returns ST_NOT_FOUND after the last key, or ST_CORRUPT. */
 enum status packed_read_keys(struct segment *s, segment_key_fn key_fn, void *arg, uint64_t *ret_count) MUST_CHECK;

@@ -43,7 +43,7 @@ static enum status find_row(struct segment *s, size_t block, struct row_lookup *
     uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
 
     l->status = ST_CORRUPT;
-    return dbfile_parse(s->tdb, segment_part_key(key, block, PART_BLOCK), read_row, l) == ST_OK ? l->status : ST_CORRUPT;
+    return dbfile_parse(s->db, segment_part_key(key, block, PART_BLOCK), read_row, l) == ST_OK ? l->status : ST_CORRUPT;
 }
 
 struct chunk_copy {
@@ -74,7 +74,7 @@ static bool read_value(struct segment *s, size_t block, uint64_t offset, uint8_t
         struct chunk_copy c = {.to = to, .offset = is_chunked ? offset % SEGMENT_CHUNK_BYTES : offset, .len = len};
         if (is_chunked && c.len > SEGMENT_CHUNK_BYTES - c.offset)
             c.len = SEGMENT_CHUNK_BYTES - c.offset;
-        if (dbfile_parse(s->tdb, key, copy_from_chunk, &c) != ST_OK || !c.is_done)
+        if (dbfile_parse(s->db, key, copy_from_chunk, &c) != ST_OK || !c.is_done)
             return false;
         to += c.len;
         offset += c.len;
@@ -127,14 +127,14 @@ static bool copy_block(struct segment *s, size_t i)
         buf_append_slice(&s->block, buf_slice(&s->rescued[i]));
         return true;
     }
-    return dbfile_fetch(s->tdb, segment_part_key(key, i, PART_BLOCK), &s->block) == ST_OK && is_block(s, i, buf_slice(&s->block));
+    return dbfile_fetch(s->db, segment_part_key(key, i, PART_BLOCK), &s->block) == ST_OK && is_block(s, i, buf_slice(&s->block));
 }
 
 /* Computes the exclusive or of a group's parity and all of its blocks except `skip`. Returns false if one is corrupt. */
 static bool xor_group(struct segment *s, size_t group, size_t skip, struct buf *sum)
 {
     uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
-    bool ok = dbfile_fetch(s->tdb, segment_part_key(key, group, PART_PARITY), sum) == ST_OK;
+    bool ok = dbfile_fetch(s->db, segment_part_key(key, group, PART_PARITY), sum) == ST_OK;
 
     for (size_t i = group; ok && i < s->block_count; i += segment_parity_groups(s->block_count))
         if (i != skip && (ok = copy_block(s, i)))
@@ -205,7 +205,7 @@ static bool load_or_rescue_block(struct segment *s, size_t i)
     if (s->rescued)
         return false;
     s->rescued = mem_zero(s->block_count * sizeof *s->rescued);
-    dbfile_rescue(s->tdb, keep_rescued_block, s);
+    dbfile_rescue(s->db, keep_rescued_block, s);
     return load_block(s, i);
 }
 

@@ -11,7 +11,7 @@ static enum status get_whole(const struct segment *s, struct mvcc_position at, s
     enum status st;
 
     segment_key(key, at);
-    st = dbfile_fetch(s->tdb, slice_of(key, sizeof key), out);
+    st = dbfile_fetch(s->db, slice_of(key, sizeof key), out);
     if (st != ST_OK)
         return st;
     return PLANTED(record_checksum_ignored) || record_is_valid(buf_slice(out), at.main, at.sub) ? ST_OK : ST_CORRUPT;
@@ -31,9 +31,9 @@ static enum status get(struct segment *s, struct mvcc_position at, bool value, s
 
     segment_key(key, at);
     buf_clear(out);
-    ok = ok && dbfile_parse(s->tdb, slice_of(key, SEGMENT_KEY_BYTES), copy_if_short, out) == ST_OK;
+    ok = ok && dbfile_parse(s->db, slice_of(key, SEGMENT_KEY_BYTES), copy_if_short, out) == ST_OK;
     if (ok && !buf_len(out))
-        ok = dbfile_fetch(s->tdb, slice_of(key, sizeof key), out) == ST_OK;
+        ok = dbfile_fetch(s->db, slice_of(key, sizeof key), out) == ST_OK;
     return ok && record_is_valid(buf_slice(out), at.main, at.sub) ? ST_OK : get_whole(s, at, out);
 }
 
@@ -48,7 +48,7 @@ static uint64_t weigh(struct segment *s, struct mvcc_position at)
     uint64_t len = 0;
 
     segment_key(key, at);
-    return dbfile_parse(s->tdb, slice_of(key, sizeof key), note_len, &len) == ST_OK ? len : 0;
+    return dbfile_parse(s->db, slice_of(key, sizeof key), note_len, &len) == ST_OK ? len : 0;
 }
 
 /* ---- lists of positions ---- */
@@ -82,7 +82,7 @@ static enum status read_block(struct segment *s, size_t number)
     if (buf_len(&s->block) && s->block_at == number)
         return ST_OK;
     put_le64(key, number);
-    if (dbfile_fetch(s->tdb, slice_of(key, sizeof key), &s->block) != ST_OK || buf_len(&s->block) < 4 ||
+    if (dbfile_fetch(s->db, slice_of(key, sizeof key), &s->block) != ST_OK || buf_len(&s->block) < 4 ||
         buf_len(&s->block) % SEGMENT_POSITION_BYTES != 4 ||
         get_le32(s->block.data) != crc32c(0, s->block.data + 4, buf_len(&s->block) - 4)) {
         buf_clear(&s->block);

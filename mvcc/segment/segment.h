@@ -51,6 +51,8 @@ enum status segment_writer_end(struct segment_writer *w, const struct segment_me
                                struct error *ret_error) MUST_CHECK;
 /* In place of the end: nothing is left of it. */
 void segment_writer_cancel(struct segment_writer *w);
+/* Replaces SEGMENT_FILE_BYTES_MAX for the whole process, so that tests get overflow files. No writer may exist. */
+void segment_set_file_bytes_max(uint64_t bytes);
 
 /* ST_CORRUPT with file and place; ST_BAD_ARGUMENT: of a newer format. */
 enum status segment_open(const char *dir, uint64_t sequence, struct segment **ret_segment, struct error *ret_error) MUST_CHECK;

@@ -59,14 +59,16 @@ static enum status read_meta(struct segment *s, uint64_t sequence, const char *p
     char key[] = SEGMENT_META_KEY;
     struct buf b = {0};
     struct reader r;
-    bool ok = dbfile_fetch(s->tdb, slice_of(key, sizeof key), &b) == ST_OK;
+    bool ok = dbfile_fetch(s->db, slice_of(key, sizeof key), &b) == ST_OK;
     uint32_t crc, format;
 
     ok = ok && buf_len(&b) >= SEGMENT_META_BYTES;
     r = reader_of(buf_slice(&b));
     crc = read_le32(&r);
     ok = ok && crc == crc32c(0, b.data + 4, buf_len(&b) - 4);
-    format = s->meta.format = read_le32(&r);
+    format = read_le32(&r);
+    s->overflow_count = format >> SEGMENT_OVERFLOW_SHIFT;
+    format = s->meta.format = format & ((1u << SEGMENT_OVERFLOW_SHIFT) - 1);
     s->meta.sequence = read_le64(&r);
     s->meta.first_rev = (mvcc_rev)read_le64(&r);
     s->meta.next_rev = (mvcc_rev)read_le64(&r);
@@ -93,10 +95,27 @@ static bool is_environment(int error)
     return error == EACCES || error == EPERM || error == EMFILE || error == ENFILE || error == ENOMEM || error == ELOOP || error == EBUSY;
 }
 
+/* On failure, errno says why and ret_path names the file. */
+static bool attach_overflow_files(struct segment *s, char *ret_path)
+{
+    for (unsigned i = 0; i < s->overflow_count; i++) {
+        segment_overflow_path(s->dir, s->meta.sequence, i, ret_path);
+        if (!dbfile_attach(s->db, ret_path))
+            return false;
+    }
+    return true;
+}
+
+static enum status fail_to_open(struct error *ret_error, const char *path)
+{
+    return fail(ret_error, is_environment(errno) ? ST_IO : ST_CORRUPT, path, "cannot open the segment: it is corrupt or unreadable");
+}
+
 enum status segment_open(const char *dir, uint64_t sequence, struct segment **ret_segment, struct error *ret_error)
 {
     struct segment *s = mem_zero(sizeof *s);
     char path[MVCC_FILE_BYTES];
+    uint64_t measured_bytes;
     enum status st;
 
     pthread_mutex_init(&s->lock, NULL);
@@ -105,18 +124,17 @@ enum status segment_open(const char *dir, uint64_t sequence, struct segment **re
     s->is_awake = true;
     segment_file(path, dir, sequence, ".tdb");
     s->dir = mem_text(dir);
-    s->tdb = dbfile_open(path);
-    if (!s->tdb) {
-        st = fail(ret_error, is_environment(errno) ? ST_IO : ST_CORRUPT, path, "cannot open the segment: it is corrupt or unreadable");
-        segment_close(s);
-        return st;
-    }
-    s->file_bytes = dbfile_bytes(s->tdb, &s->file_size);
-    st = read_meta(s, sequence, path, ret_error);
+    s->db = dbfile_open(path);
+    st = s->db ? read_meta(s, sequence, path, ret_error) : fail_to_open(ret_error, path);
+    if (st == ST_OK && !attach_overflow_files(s, path))
+        st = fail_to_open(ret_error, path);
     if (st != ST_OK) {
         segment_close(s);
         return st;
     }
+    measured_bytes = dbfile_bytes(s->db, &s->file_size);
+    if (s->meta.format != SEGMENT_FORMAT_CHUNKED) /* its meta has the number */
+        s->file_bytes = measured_bytes;
     *ret_segment = s;
     return ST_OK;
 }
@@ -156,8 +174,8 @@ void segment_release_file(struct segment *s)
 {
     pthread_mutex_lock(&s->lock);
     if (!s->is_awake) {
-        dbfile_close(s->tdb);
-        s->tdb = NULL;
+        dbfile_close(s->db);
+        s->db = NULL;
     }
     pthread_mutex_unlock(&s->lock);
 }
@@ -177,14 +195,20 @@ bool segment_rests(struct segment *s)
 static enum status wake(struct segment *s)
 {
     char path[MVCC_FILE_BYTES];
+    enum status st;
 
-    if (s->tdb)
+    if (s->db)
         return ST_OK;
     if (s->is_closed)
         return ST_NOT_FOUND;
     segment_file(path, s->dir, s->meta.sequence, ".tdb");
-    s->tdb = dbfile_open(path);
-    return s->tdb ? ST_OK : is_environment(errno) ? ST_BUSY : ST_CORRUPT;
+    s->db = dbfile_open(path);
+    if (s->db && attach_overflow_files(s, path))
+        return ST_OK;
+    st = is_environment(errno) ? ST_BUSY : ST_CORRUPT;
+    dbfile_close(s->db);
+    s->db = NULL;
+    return st;
 }
 
 enum status segment_wake(struct segment *s)

@@ -18,13 +18,20 @@
 #define RECORDS_PER_CHAIN 8u /* format 4: these two give about two hash chains per TDB record */
 #define BYTES_PER_CHAIN 4096u
 #define BYTES_PER_RECORD 64u /* at most what a format adds to a record */
+/* A TDB file ends at 4 GiB. The rest is for the last record, the meta record and TDB's own free space. */
+#define SEGMENT_FILE_BYTES_MAX (UINT64_C(3584) << 20)
+
+static uint64_t file_bytes_max = SEGMENT_FILE_BYTES_MAX;
 
 struct segment_writer {
     char dir[4096];
     uint64_t sequence;
     unsigned format;
     bool no_sync;
+    uint64_t hash_size, expected_bytes;
     struct dbfile_writer file;
+    unsigned overflow_count;
+    uint64_t overflow_bytes;
     struct buf heads; /* the first position of each block, encoded for the meta */
     int error;        /* the first, or 0 */
     /* formats 1 and 2 */
@@ -45,26 +52,56 @@ static enum status fail_to_write(struct error *ret_error, const char *path, cons
     return error_set(ret_error, st, "%s: %s: %s", path, what, strerror(error));
 }
 
+void segment_set_file_bytes_max(uint64_t bytes)
+{
+    file_bytes_max = bytes;
+}
+
+static void create_file(struct segment_writer *w)
+{
+    uint64_t left = dbfile_space_for(w->expected_bytes) > w->overflow_bytes ? w->expected_bytes - w->overflow_bytes / 5 * 4 : 0;
+    char tmp[MVCC_FILE_BYTES];
+
+    segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
+    w->error = dbfile_create(&w->file, tmp, w->hash_size, left < file_bytes_max ? left : file_bytes_max,
+                             w->format != SEGMENT_FORMAT_CHUNKED, w->no_sync || PLANTED(segment_not_synced));
+}
+
+/* Turns the full file into the next overflow file, and starts an empty one. The last file gets the meta record and the segment's name. */
+static void overflow(struct segment_writer *w)
+{
+    char tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES];
+
+    segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
+    segment_overflow_path(w->dir, w->sequence, w->overflow_count++, path);
+    w->overflow_bytes += w->file.used_bytes;
+    w->error = dbfile_finish(&w->file);
+    if (!w->error && rename(tmp, path) < 0)
+        w->error = errno;
+    if (!w->error)
+        create_file(w);
+}
+
 struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, uint64_t records, uint64_t bytes, unsigned format,
                                           bool no_sync)
 {
     struct segment_writer *w = mem_zero(sizeof *w);
-    bool is_legacy = format != SEGMENT_FORMAT_CHUNKED;
-    char tmp[MVCC_FILE_BYTES];
 
     INVARIANT(format != SEGMENT_FORMAT_PACKED);
     snprintf(w->dir, sizeof w->dir, "%s", dir);
     w->sequence = sequence;
     w->format = format;
     w->no_sync = no_sync;
-    segment_file(tmp, dir, sequence, ".tdb.tmp");
-    w->error = dbfile_create(&w->file, tmp, is_legacy ? records : records / RECORDS_PER_CHAIN + bytes / BYTES_PER_CHAIN,
-                             bytes + records * BYTES_PER_RECORD, is_legacy, no_sync || PLANTED(segment_not_synced));
+    w->hash_size = format == SEGMENT_FORMAT_CHUNKED ? records / RECORDS_PER_CHAIN + bytes / BYTES_PER_CHAIN : records;
+    w->expected_bytes = bytes + records * BYTES_PER_RECORD;
+    create_file(w);
     return w;
 }
 
 static void store(struct segment_writer *w, struct slice key, struct slice value)
 {
+    if (!w->error && w->file.used_bytes >= file_bytes_max)
+        overflow(w);
     if (!w->error)
         w->error = dbfile_store(&w->file, key, value);
 }
@@ -197,7 +234,7 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
     struct buf b = {0};
     uint8_t *p = buf_reserve(&b, SEGMENT_META_BYTES + SEGMENT_PLACES_BYTES + sizeof(uint64_t)) + 4, key[] = SEGMENT_META_KEY;
 
-    p = put_le32(p, w->format);
+    p = put_le32(p, w->format | w->overflow_count << SEGMENT_OVERFLOW_SHIFT);
     p = put_le64(p, m->sequence);
     p = put_le64(put_le64(p, (uint64_t)m->first_rev), (uint64_t)m->next_rev);
     p = put_le64(put_le64(p, m->applied_index), m->applied_term);
@@ -206,12 +243,13 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
     if (w->format != SEGMENT_FORMAT)
         p = put_le64(put_le64(p, (uint64_t)m->base), blocks);
     if (w->format == SEGMENT_FORMAT_CHUNKED)
-        p = put_le64(p, w->file.used_bytes + dbfile_space_for((size_t)(p - b.data) + buf_len(&w->heads) + state.len));
+        p = put_le64(p, w->overflow_bytes + w->file.used_bytes + dbfile_space_for((size_t)(p - b.data) + buf_len(&w->heads) + state.len));
     buf_commit(&b, (size_t)(p - b.data));
     buf_append_slice(&b, buf_slice(&w->heads));
     buf_append_slice(&b, state);
     put_le32(b.data, crc32c(0, b.data + 4, buf_len(&b) - 4));
-    store(w, slice_of(key, sizeof key), buf_slice(&b));
+    if (!w->error)
+        w->error = dbfile_store(&w->file, slice_of(key, sizeof key), buf_slice(&b));
     buf_fini(&b);
 }
 
@@ -231,6 +269,21 @@ static bool end_records(struct segment_writer *w, const struct segment_meta *met
     return !w->error;
 }
 
+static void remove_unfinished(const struct segment_writer *w)
+{
+    static const char *const suffixes[] = {".tdb.tmp", ".keys.tmp", ".keys"};
+    char path[MVCC_FILE_BYTES];
+
+    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        segment_file(path, w->dir, w->sequence, suffixes[i]);
+        unlink(path);
+    }
+    for (unsigned i = 0; i < w->overflow_count; i++) {
+        segment_overflow_path(w->dir, w->sequence, i, path);
+        unlink(path);
+    }
+}
+
 static enum status make_visible(struct segment_writer *w, const struct segment_meta *meta, struct slice state, struct error *ret_error)
 {
     char tmp[MVCC_FILE_BYTES], keys_tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES], keys[MVCC_FILE_BYTES];
@@ -245,14 +298,15 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
         st = fail_to_write(ret_error, tmp, "cannot write the file");
     else if (has_keys && !key_file_write(&w->keys, keys_tmp, w->sequence, w->no_sync))
         st = fail_to_write(ret_error, keys_tmp, "cannot write the file");
-    /* Rename the key file first: a segment without one makes startup slow, while a stray key file is harmless. */
-    if (st == ST_OK && ((has_keys && rename(keys_tmp, keys) < 0) || rename(tmp, path) < 0))
+    else if (has_keys && rename(keys_tmp, keys) < 0)
+        st = fail_to_write(ret_error, keys, "cannot rename the file");
+    /* Renames may reach the disk in any order, and the segment must not appear without its other files. */
+    else if ((has_keys || w->overflow_count) && !w->no_sync)
+        st = segment_sync_names(w->dir, ret_error);
+    if (st == ST_OK && rename(tmp, path) < 0)
         st = fail_to_write(ret_error, path, "cannot rename the file");
-    if (st == ST_NO_SPACE) { /* free the space of the partial files */
-        unlink(tmp);
-        unlink(keys_tmp);
-        unlink(keys);
-    }
+    if (st == ST_NO_SPACE)
+        remove_unfinished(w);
     if (st == ST_OK && !w->no_sync && !PLANTED(segment_name_not_synced))
         st = segment_sync_names(w->dir, ret_error);
     return st;
@@ -260,7 +314,7 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
 
 static void writer_free(struct segment_writer *w)
 {
-    dbfile_close(w->file.tdb);
+    dbfile_cancel(&w->file);
     key_file_fini(&w->keys);
     packer_fini(&w->packer);
     buf_fini(&w->blocks);
@@ -282,9 +336,6 @@ enum status segment_writer_end(struct segment_writer *w, const struct segment_me
 
 void segment_writer_cancel(struct segment_writer *w)
 {
-    char tmp[MVCC_FILE_BYTES];
-
-    segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
-    unlink(tmp);
+    remove_unfinished(w);
     writer_free(w);
 }

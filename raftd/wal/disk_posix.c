@@ -15,6 +15,8 @@
 #include "common/file.h"
 #include "common/mem.h"
 
+#define UNKNOWN_FREE_BYTES (UINT64_C(1) << 50)
+
 struct posix_disk {
     struct disk base;
     int fd;
@@ -104,6 +106,19 @@ static int posix_write(struct disk_file *f, uint64_t offset, const void *data, s
     return 0;
 }
 
+static int append_zeroes(struct disk_file *f, uint64_t len)
+{
+    static const uint8_t zeroes[65536];
+    struct stat st;
+    int error = 0;
+
+    if (fstat(((struct posix_file *)f)->fd, &st) < 0)
+        return -errno;
+    for (uint64_t at = (uint64_t)st.st_size; !error && at < len; at += sizeof zeroes)
+        error = posix_write(f, at, zeroes, len - at < sizeof zeroes ? (size_t)(len - at) : sizeof zeroes);
+    return error;
+}
+
 static int posix_allocate(struct disk_file *f, uint64_t len)
 {
     int error;
@@ -111,7 +126,8 @@ static int posix_allocate(struct disk_file *f, uint64_t len)
     do
         error = posix_fallocate(((struct posix_file *)f)->fd, 0, (off_t)len);
     while (error == EINTR);
-    return -error;
+    /* POSIX lets a file system refuse preallocation with either error. */
+    return error == EINVAL || error == EOPNOTSUPP ? append_zeroes(f, len) : -error;
 }
 
 static int posix_truncate(struct disk_file *f, uint64_t len)
@@ -151,6 +167,12 @@ static int posix_sync_dir(struct disk *d)
     return fsync(((struct posix_disk *)d)->fd) < 0 ? -errno : 0;
 }
 
+/* A file system without a size, such as ramfs or some FUSE file systems, reports 0 blocks. It is full only when a write fails. */
+static uint64_t free_bytes(const struct statvfs *st)
+{
+    return st->f_blocks ? (uint64_t)st->f_bavail * st->f_frsize : UNKNOWN_FREE_BYTES;
+}
+
 static int posix_space(struct disk *d, uint64_t *ret_free)
 {
     const struct posix_disk *disk = (struct posix_disk *)d;
@@ -158,9 +180,9 @@ static int posix_space(struct disk *d, uint64_t *ret_free)
 
     if (fstatvfs(disk->fd, &st) < 0 || (disk->store_fd >= 0 && fstatvfs(disk->store_fd, &store) < 0))
         return -errno;
-    *ret_free = (uint64_t)st.f_bavail * st.f_frsize;
-    if (disk->store_fd >= 0 && (uint64_t)store.f_bavail * store.f_frsize < *ret_free)
-        *ret_free = (uint64_t)store.f_bavail * store.f_frsize;
+    *ret_free = free_bytes(&st);
+    if (disk->store_fd >= 0 && free_bytes(&store) < *ret_free)
+        *ret_free = free_bytes(&store);
     return 0;
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/buf.h"
+#include "mvcc/segment/segment.h"
 #include "mvcc/store_dir.h"
 #include "mvcc/transfer.h"
 #include "tests/unit/check.h"
@@ -225,7 +226,24 @@ static void a_power_cut_in_a_seal_takes_the_new_segment_or_nothing(void **state)
             is_over = seal_and_end(true, seed, calls);
             end();
         }
-    assert_int_equal(calls, 7 + 2); /* two files are made and synced, two names, and the directory */
+    assert_int_equal(calls, 8 + 2); /* two files are made, synced and renamed, with a sync of the directory after each rename */
+}
+
+static void a_power_cut_never_leaves_a_segment_without_its_overflow_files(void **state)
+{
+    unsigned calls = 0;
+
+    (void)state;
+    end();
+    segment_set_file_bytes_max(PAIRS * 1000 / 2);
+    for (bool is_over = true; is_over; calls++)
+        for (uint64_t seed = 0; seed < SEEDS / 2; seed++) {
+            begin();
+            is_over = seal_and_end(true, seed, calls);
+            end();
+        }
+    segment_set_file_bytes_max(UINT32_MAX / 2);
+    assert_true(calls > 15);
 }
 
 /* A process that ended before the last sync may leave names that only its kernel knows. */
@@ -293,6 +311,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_sealed_segment_is_durable, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_snapshot_is_durable_before_it_is_the_store_and_that_is_before_the_old_one_goes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_power_cut_in_a_seal_takes_the_new_segment_or_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_power_cut_never_leaves_a_segment_without_its_overflow_files, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_a_start_finds_is_durable_when_it_is_used, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_power_cut_in_an_install_leaves_the_old_store_or_the_new_one, set_up, tear_down),
     };
