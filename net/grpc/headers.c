@@ -204,7 +204,9 @@ static void retain_plain_header(struct server_conn *sc, nghttp2_vec name, nghttp
 {
     enum http_header header = is_text(name, ":authority") ? HTTP_HEADER_HOST : http_header_find(slice_of(name.base, name.len));
 
-    if (header < HTTP_HEADER_COUNT && !(header == HTTP_HEADER_HOST && sc->head[header])) /* :authority overrides Host */
+    if ((header == HTTP_HEADER_HOST || header == HTTP_HEADER_CONTENT_TYPE) && sc->head[header])
+        return; /* the first one wins, so :authority overrides Host */
+    if (header < HTTP_HEADER_COUNT)
         retain_head(sc, (int)header, value);
 }
 

@@ -21,6 +21,13 @@ enum http_header http_header_find(struct slice name)
         [HTTP_HEADER_IF_MATCH] = "if-match",
         [HTTP_HEADER_IF_NONE_MATCH] = "if-none-match",
         [HTTP_HEADER_EXPECT] = "expect",
+        [HTTP_HEADER_CONTENT_TYPE] = "content-type",
+        [HTTP_HEADER_CONTENT_ENCODING] = "content-encoding",
+        [HTTP_HEADER_CONTENT_TRANSFER_ENCODING] = "content-transfer-encoding",
+        [HTTP_HEADER_CONTENT_RANGE] = "content-range",
+        [HTTP_HEADER_RANGE] = "range",
+        [HTTP_HEADER_IF_MODIFIED_SINCE] = "if-modified-since",
+        [HTTP_HEADER_IF_UNMODIFIED_SINCE] = "if-unmodified-since",
     };
     enum http_header header = 0;
 

@@ -23,6 +23,7 @@
     X(HTTP_GONE, 410, "Gone") \
     X(HTTP_PRECONDITION_FAILED, 412, "Precondition Failed") \
     X(HTTP_BODY_TOO_LARGE, 413, "Content Too Large") \
+    X(HTTP_UNSUPPORTED_TYPE, 415, "Unsupported Media Type") \
     X(HTTP_MISDIRECTED, 421, "Misdirected Request") \
     X(HTTP_TOO_MANY_REQUESTS, 429, "Too Many Requests") \
     X(HTTP_HEAD_TOO_LARGE, 431, "Request Header Fields Too Large") \
@@ -44,7 +45,7 @@ enum http_status {
 /* Returns the status that etcd's gateway uses for a gRPC code. */
 enum http_status http_status_of_grpc(enum grpc_code code);
 
-/* The request headers that the server reads. A request that repeats one of them is rejected. */
+/* The request headers that the server reads. A request that repeats one of them is rejected, but the first Content-Type wins. */
 enum http_header {
     HTTP_HEADER_HOST,
     HTTP_HEADER_ORIGIN,
@@ -55,6 +56,13 @@ enum http_header {
     HTTP_HEADER_IF_MATCH,
     HTTP_HEADER_IF_NONE_MATCH,
     HTTP_HEADER_EXPECT,
+    HTTP_HEADER_CONTENT_TYPE,
+    HTTP_HEADER_CONTENT_ENCODING,
+    HTTP_HEADER_CONTENT_TRANSFER_ENCODING,
+    HTTP_HEADER_CONTENT_RANGE,
+    HTTP_HEADER_RANGE,
+    HTTP_HEADER_IF_MODIFIED_SINCE,
+    HTTP_HEADER_IF_UNMODIFIED_SINCE,
     HTTP_HEADER_COUNT,
 };
 /* Returns HTTP_HEADER_COUNT for any other name. */

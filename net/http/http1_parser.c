@@ -42,6 +42,8 @@ static int on_header_value(llhttp_t *llhttp, const char *at, size_t len)
     if (!buf_len(&p->head))
         return 0; /* a trailer */
     header = http_header_find(p->name);
+    if (header == HTTP_HEADER_CONTENT_TYPE && p->request.headers[header].data)
+        return 0;
     if (header < HTTP_HEADER_COUNT && p->request.headers[header].data)
         p->error = HTTP_BAD_REQUEST;
     else if (header < HTTP_HEADER_COUNT)

@@ -26,6 +26,7 @@ libapi_a_SOURCES = \
 	raftd/api/http/kv_endpoint.c raftd/api/http/kv_endpoint.h \
 	raftd/api/http/kv_request.c raftd/api/http/kv_request.h \
 	raftd/api/http/router.c \
+	raftd/api/http/write_headers.c raftd/api/http/write_headers.h \
 	raftd/api/locks/election.c \
 	raftd/api/locks/lock.c \
 	raftd/api/locks/wait_queue.c raftd/api/locks/wait_queue.h \

@@ -136,6 +136,47 @@ def test_a_bad_request_is_explained_and_changes_nothing(node, method, target, he
     assert http1(node, "GET", "/kv/a").headers["raftfs-revision"] == before
 
 
+DATE = "Sat, 01 Jan 2000 00:00:00 GMT"
+
+
+@both_versions
+@pytest.mark.parametrize(
+    ("header", "value", "status", "text"),
+    [
+        ("Content-Range", "bytes 6-9/10", 400, b"partial"),
+        ("Content-Range", "bytes 0-3/10", 400, b"partial"),
+        ("Content-Range", "bytes 0-3/*", 400, b"partial"),
+        ("Range", "bytes=6-", 400, b"partial"),
+        ("Content-Encoding", "gzip", 415, b"uncompressed"),
+        ("Content-Encoding", "identity, br", 415, b"uncompressed"),
+        ("Content-Transfer-Encoding", "base64", 415, b"unencoded"),
+        ("Content-Type", "Multipart/Form-Data; boundary=x", 415, b"curl -T"),
+        ("If-Unmodified-Since", DATE, 400, b"; use "),
+        ("If-Modified-Since", DATE, 400, b"; use "),
+    ],
+)
+def test_a_write_with_a_header_that_changes_its_meaning_stores_nothing(node, send, header, value, status, text):
+    before, key = put(node, "a"), b'{"key": "L2E="}'
+    writes = [("PUT", "/kv/a", b"tail"), ("DELETE", "/kv/a", None), ("POST", "/v3/kv/put", key), ("POST", "/v3/kv/deleterange", key)]
+    for method, target, body in writes:
+        response = send(node, method, target, body, {header: value})
+        assert response.status == status and text in response.body
+    read = send(node, "GET", "/kv/a", None, {header: value})
+    assert (read.status, read.headers["raftfs-revision"]) == (200, before)
+
+
+@both_versions
+def test_headers_that_leave_the_value_whole_are_accepted(node, send):
+    for headers in {"Content-Range": "bytes 0-4/5"}, {"Content-Encoding": "UTF-8"}, {"If-Match": "*", "If-Unmodified-Since": DATE}:
+        put(node, "a")
+        assert send(node, "PUT", "/kv/a", b"whole", headers).status == 204
+    short = send(node, "PUT", "/kv/a", b"part", {"Content-Range": "bytes 0-4/5"})
+    assert short.status == 400 and b"has 4 bytes" in short.body
+    conditional = send(node, "POST", "/v3/kv/put", b'{"key": "L2E="}', {"If-None-Match": "*"})
+    assert conditional.status == 400 and b"kv/txn" in conditional.body
+    assert send(node, "GET", "/kv/a").body == b"whole"
+
+
 @pytest.mark.parametrize("size", [1600 << 10, 5 << 20])
 def test_a_value_that_is_too_large_is_rejected(node, size):
     assert http1(node, "PUT", "/kv/large", bytes(size)).status == 413

@@ -224,8 +224,12 @@ static enum http_progress encode_wait(struct http_call *call, struct slice respo
 
 static enum status decode(struct http_call *call, struct slice body, struct buf *out, struct error *ret_error)
 {
-    (void)ret_error;
-    kv_request_encode(http_call_data(call), body, out);
+    const struct kv_request *r = http_call_data(call);
+
+    if (r->action == KV_ACTION_PUT && r->range_bytes && r->range_bytes != body.len)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the body has %zu bytes, but Content-Range announces %" PRIu64, body.len,
+                         r->range_bytes);
+    kv_request_encode(r, body, out);
     return ST_OK;
 }
 

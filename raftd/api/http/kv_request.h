@@ -19,6 +19,7 @@ struct kv_request {
     int64_t revision; /* to read at, or to wait after; 0: the current one */
     int64_t timeout_s;
     int64_t if_match, if_none_match;
+    uint64_t range_bytes; /* the length of the body according to Content-Range, or 0 */
 };
 
 /* Returns HTTP_OK, or the status to reject the request with. The caller frees r->key in both cases. */

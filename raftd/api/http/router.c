@@ -4,6 +4,7 @@
 #include "raftd/api/http/browsers.h"
 #include "raftd/api/http/gateway.h"
 #include "raftd/api/http/kv_endpoint.h"
+#include "raftd/api/http/write_headers.h"
 #include "web/page.h"
 
 void api_set_http_options(struct api *a, const struct api_http_options *options)
@@ -23,6 +24,21 @@ static void route_page(struct api *a, struct http_call *call, const struct http_
         page_serve(call, request, slice_behind(path, strlen("/ui")));
 }
 
+/* Responds and returns false if the request writes keys, and has a header that raftd cannot honor. */
+static bool admit_write(struct http_call *call, const struct http_request *request, struct slice path, bool is_key)
+{
+    bool is_write = is_key ? slice_is(request->method, "PUT") || slice_is(request->method, "DELETE")
+                           : slice_is(path, "kv/put") || slice_is(path, "kv/txn") || slice_is(path, "kv/deleterange");
+    const char *why = NULL;
+    enum http_status status = is_write ? write_headers_check(request, is_key, &why) : HTTP_OK;
+
+    if (status == HTTP_UNSUPPORTED_TYPE && request->headers[HTTP_HEADER_CONTENT_ENCODING].data)
+        http_call_add_header(call, "Accept-Encoding", slice_of_text("identity")); /* RFC 9110 12.5.3 */
+    if (status != HTTP_OK)
+        http_call_respond_text(call, status, why);
+    return status == HTTP_OK;
+}
+
 static void route(struct api *a, struct http_call *call, const struct http_request *request, struct slice path)
 {
     bool is_key = slice_has_prefix(path, slice_of_text("/kv/"));
@@ -34,6 +50,8 @@ static void route(struct api *a, struct http_call *call, const struct http_reque
         api_probes.request_fn(call, request, a);
     else if (a->http.disables_gateway)
         http_call_respond_text(call, HTTP_NOT_FOUND, "this member runs with --enable-grpc-gateway=false");
+    else if (!admit_write(call, request, path, is_key))
+        return;
     else if (is_key)
         kv_endpoint_serve(call, request, slice_behind(path, strlen("/kv")));
     else
