@@ -75,12 +75,12 @@ bool raft_in_lease(const struct raft *r)
     return r->options.check_quorum && r->leader && r->election_elapsed < r->options.election_ticks;
 }
 
-static void decide(struct raft *r, bool transfer)
+static void decide(struct raft *r)
 {
     switch (raft_conf_outcome(&r->conf, &r->members, r->votes)) {
     case VOTE_GRANTED:
         if (r->role == RAFT_PRE_CANDIDATE)
-            raft_start_election(r, false, transfer);
+            raft_start_election(r, false, r->overrides_lease);
         else
             raft_become_leader(r);
         break;
@@ -122,7 +122,8 @@ void raft_start_election(struct raft *r, bool pre_vote, bool transfer)
         m->log_term = raft_log_last_term(&r->log);
         m->transfer = transfer;
     }
-    decide(r, transfer);
+    r->overrides_lease = transfer;
+    decide(r);
 }
 
 void raft_on_vote(struct raft *r, const struct raft_message *m)
@@ -221,7 +222,7 @@ void raft_on_vote_response(struct raft *r, const struct raft_message *m)
         raft_start_election(r, r->options.pre_vote, false);
         return;
     }
-    decide(r, false);
+    decide(r);
     if (has_lost) {
         ask_again_within(r, 1);
     } else if (m->reject && !gives_way && (r->role != RAFT_CANDIDATE || r->early_tries < EARLY_TRIES_MAX)) {

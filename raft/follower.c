@@ -87,6 +87,12 @@ void raft_on_append(struct raft *r, const struct raft_message *m)
 
 void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
 {
+    /* The leader counts on entries that a replica has lost. An idle leader sends no append that would show it. */
+    if (m->commit > raft_log_last(&r->log) && !raft_conf_is_voter(&r->conf, r->options.id)) {
+        struct raft_message *answer = answer_append(r, m, m->commit);
+        answer->reject = true;
+        answer->hint_index = raft_log_last(&r->log);
+    }
     raft_commit_to(r, m->commit);
     if (m->hint_index > r->everywhere)
         r->everywhere = m->hint_index;

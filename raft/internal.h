@@ -164,6 +164,7 @@ struct raft {
     unsigned early_tries;                         /* elections given up before their time, since a leader was there */
     raft_id gone;                                 /* the last leader, if its process has ended, until it or another is heard, or a vote is repeated at once */
     bool gives_way;                               /* a candidate: another one of this term has the greater id, and may win */
+    bool overrides_lease; /* the requests of this election have the transfer flag */
     enum vote votes[RAFT_MEMBERS_MAX];         /* by slot of members, as progress is */
     struct progress progress[RAFT_MEMBERS_MAX];
     raft_index everywhere;    /* what every member holds, as the leader last said */

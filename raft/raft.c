@@ -90,6 +90,8 @@ void raft_free(struct raft *r)
 static bool enter_newer_term(struct raft *r, const struct raft_message *m)
 {
     bool from_leader = m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_HEARTBEAT || m->type == RAFT_MSG_SNAPSHOT;
+    bool is_from_learner = r->role == RAFT_LEADER && m->type == RAFT_MSG_APPEND_RESPONSE && raft_slot(r, m->from) >= 0 &&
+                           !raft_conf_is_voter(&r->conf, m->from);
     bool asked_in_vain;
 
     if ((m->type == RAFT_MSG_VOTE || m->type == RAFT_MSG_PRE_VOTE || m->type == RAFT_MSG_PULL) && !m->transfer &&
@@ -102,6 +104,9 @@ static bool enter_newer_term(struct raft *r, const struct raft_message *m)
     raft_become_follower(r, m->term, from_leader ? m->from : 0);
     if (asked_in_vain)
         r->election_elapsed = r->election_timeout - 1; /* for a term that is over: again with the next tick */
+    /* A learner that lost its log needs a new term, but the voters need not wait for a timeout. The pre-vote protects a newer leader. */
+    if (is_from_learner)
+        raft_start_election(r, true, true);
     return true;
 }
 

@@ -139,6 +139,11 @@ void roster_tell_cluster(const struct roster *r, struct buf *ret_founders, struc
     members_fini(&known);
 }
 
+bool roster_trusts_removal(const struct roster *r, uint64_t peer_id)
+{
+    return !members_is_replica(node_members(r->options.node), peer_id);
+}
+
 /* The others may know it first: a leader whose disk is slow has yet to answer the client that asked for its removal. */
 void roster_on_dismissed(struct roster *r, enum dismissal_reason reason, const char *why)
 {

@@ -40,5 +40,7 @@ void roster_sync(struct roster *r);
 enum peer_verdict roster_judge(struct roster *r, uint64_t member_id, uint64_t incarnation);
 void roster_tell_cluster(const struct roster *r, struct buf *ret_founders, struct buf *ret_members);
 void roster_on_dismissed(struct roster *r, enum dismissal_reason reason, const char *why);
+/* Returns whether to exit if this peer reports this member's removal. A replica that was started with --force-new-cluster reports that. */
+bool roster_trusts_removal(const struct roster *r, uint64_t peer_id);
 
 #endif

@@ -368,6 +368,8 @@ static enum status find_marks(struct data_dir *d, struct error *ret_error)
         st = find_wal(d, ret_error);
     if (st == ST_OK)
         st = find_mark(d, "restored", &d->is_restored, ret_error);
+    if (st == ST_OK)
+        st = find_mark(d, "replica", &d->is_replica, ret_error);
     return st == ST_OK ? find_mark(d, "damaged", &d->has_damage, ret_error) : st;
 }
 
@@ -511,14 +513,29 @@ void data_dir_get_damage(const struct data_dir *d, struct error *ret_what)
     ret_what->text[n] = 0;
 }
 
+static enum status remove_mark(struct data_dir *d, const char *name, struct error *ret_error)
+{
+    if ((unlinkat(d->member_fd, name, 0) < 0 && errno != ENOENT) || fsync(d->member_fd) < 0)
+        return dir_error(ret_error, ST_IO, name, "cannot remove the file");
+    return ST_OK;
+}
+
 enum status data_dir_forget_damage(struct data_dir *d, struct error *ret_error)
 {
-    if (!d->has_damage)
-        return ST_OK;
-    if ((unlinkat(d->member_fd, "damaged", 0) < 0 && errno != ENOENT) || fsync(d->member_fd) < 0)
-        return dir_error(ret_error, ST_IO, "damaged", "cannot remove the file");
-    d->has_damage = false;
-    return ST_OK;
+    enum status st = d->has_damage ? remove_mark(d, "damaged", ret_error) : ST_OK;
+
+    if (st == ST_OK)
+        d->has_damage = false;
+    return st;
+}
+
+enum status data_dir_set_replica(struct data_dir *d, bool is_replica, struct error *ret_error)
+{
+    enum status st = is_replica ? make_mark(d, "replica", "", ret_error) : remove_mark(d, "replica", ret_error);
+
+    if (st == ST_OK)
+        d->is_replica = is_replica;
+    return st;
 }
 
 void data_dir_close(struct data_dir *d)

@@ -9,6 +9,7 @@
 #include "common/planted.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/lease/lessor.h"
+#include "raftd/state/members/cluster_version.h"
 
 bool storage_can_heal(const struct storage *s)
 {
@@ -157,6 +158,9 @@ enum status storage_open(struct storage *s, struct error *ret_error)
     struct error cause = {0};
     enum status st = ST_OK;
 
+    if (s->alone && s->dir->is_replica) /* it becomes a voter */
+        st = data_dir_set_replica(s->dir, false, &cause);
+    s->wal_options.never_votes = s->dir->is_replica;
     if (s->dir->has_damage && !s->alone && !PLANTED(damage_not_noted))
         st = damage_noted(s->dir, &cause);
     if (st == ST_OK)
@@ -267,6 +271,23 @@ enum status storage_open_node(struct storage *s, struct node_options *o, struct 
     }
     *ret_node = node;
     return ST_OK;
+}
+
+/*
+ * A leader below cluster version 6 would not resend entries within its term. A former replica looks like one again while it replays its
+ * log, but only up to the entry that forced the new cluster, which the voter count records.
+ */
+void storage_note_role(struct storage *s, const struct node *node)
+{
+    struct raft_status st;
+    struct error error;
+    enum status ignored;
+
+    if (s->dir->is_replica || !node_is_replica(node) || node_members(node)->level < LEVEL_0_4)
+        return;
+    node_get_raft_status(node, &st);
+    ignored = st.applied >= s->dir->voters.index && !s->alone ? data_dir_set_replica(s->dir, true, &error) : ST_OK;
+    (void)ignored; /* without the file, a repair only costs an election */
 }
 
 enum status storage_on_damage(struct storage *s, const struct mvcc *store, struct error *ret_error)

@@ -170,10 +170,11 @@ static bool peer_on_frame(void *arg, struct slice payload)
     }
     if (frame_decode_dismissal(payload, &reason, &words) == ST_OK) {
         snprintf(text, sizeof text, "%.*s", (int)words.len, (const char *)words.data);
-        log_error("peer.expelled_by_peer", "a peer reports that this member no longer belongs to the cluster peer=%" PRIx64 " why=\"%s\"",
-                  peer->id, text);
+        if (refusal_is_news(peer->peers, peer->id, false, words))
+            log_error("peer.expelled_by_peer",
+                      "a peer reports that this member no longer belongs to the cluster peer=%" PRIx64 " why=\"%s\"", peer->id, text);
         peer->redial_ns = REDIAL_MAX_NS;
-        o->dismissed_fn(o->arg, reason, text);
+        o->dismissed_fn(o->arg, peer->id, reason, text);
         return false;
     }
     if (peer->greeted || frame_decode_greeting(payload, &g) != ST_OK || !is_understood(&g) ||

@@ -54,7 +54,7 @@ struct peers_options {
     /* Somebody is about to join: what to tell. Append the states to the buffers. */
     void (*cluster_fn)(void *arg, struct buf *ret_founders, struct buf *ret_members);
     /* A member says that this one can never be one again, why in words. May be called more than once. */
-    void (*dismissed_fn)(void *arg, enum dismissal_reason reason, const char *why);
+    void (*dismissed_fn)(void *arg, uint64_t peer_id, enum dismissal_reason reason, const char *why);
     /* A message from a member; entries stay the caller's. */
     void (*message_fn)(void *arg, const struct raft_message *m);
     /* The same about snapshots; the data is valid during the call. */

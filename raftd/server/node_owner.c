@@ -51,6 +51,7 @@ static void on_tick(void *arg)
 
     voters_keeper_on_tick(&o->voters, loop_now_ns(o->loop));
     version_keeper_on_tick(&o->version, loop_now_ns(o->loop));
+    storage_note_role(&o->files, o->node);
     quorum_monitor_on_tick(&o->quorum, o->node, o->peers, loop_now_ns(o->loop));
     loop_timer_set(o->loop, &o->tick, next);
     run_soon(o);
@@ -416,6 +417,8 @@ void node_owner_stop(struct node_owner *o)
     storage_thread_stop(o->metadata_thread);
     commit_file_stop(&o->commit);
     voters_keeper_stop(&o->voters);
+    if (o->node)
+        storage_note_role(&o->files, o->node);
     wal_close(o->files.wal);
 }
 

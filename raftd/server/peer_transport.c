@@ -63,11 +63,12 @@ static void on_cluster_request(void *arg, struct buf *ret_founders, struct buf *
     roster_tell_cluster(t->roster, ret_founders, ret_members);
 }
 
-static void on_dismissed(void *arg, enum dismissal_reason reason, const char *why)
+static void on_dismissed(void *arg, uint64_t peer_id, enum dismissal_reason reason, const char *why)
 {
     struct peer_transport *t = arg;
 
-    roster_on_dismissed(t->roster, reason, why);
+    if (reason != DISMISSAL_REMOVED || roster_trusts_removal(t->roster, peer_id))
+        roster_on_dismissed(t->roster, reason, why);
 }
 
 /* ---- lifetime ---- */

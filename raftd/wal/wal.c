@@ -320,8 +320,10 @@ static enum status promise_anew(struct wal *w, struct error *ret_error)
     int error;
 
     w->promise.sequence++;
-    w->promise.lost_term = w->promise.term;
-    w->promise.term += PLANTED(lost_log_keeps_term) ? 0 : 1;
+    if (!o->never_votes) {
+        w->promise.lost_term = w->promise.term;
+        w->promise.term += PLANTED(lost_log_keeps_term) ? 0 : 1;
+    }
     w->promise.vote = 0;
     error = wal_promise_open(o->disk, o->cluster_id, o->member_id, &w->promise, &f);
     if (!error)
@@ -341,7 +343,7 @@ enum status wal_open_anew(const struct wal_options *options, raft_index index, r
     if (st == ST_OK)
         st = promise_anew(w, ret_error);
     if (st == ST_OK)
-        st = wal_set_aside(options->disk, w->promise.lost_term, ret_error);
+        st = wal_set_aside(options->disk, options->never_votes ? w->promise.term : w->promise.lost_term, ret_error);
     if (st != ST_OK) {
         wal_close(w);
         return st;

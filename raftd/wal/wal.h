@@ -35,6 +35,7 @@ struct wal_options {
     bool synchronous;            /* no thread: wal_append writes and syncs before it returns (tests) */
     uint64_t identity_seed;      /* of the identities of segments; 0: from the system */
     bool stepped;                /* with synchronous: not before wal_step does, so that a simulator has a disk that takes time */
+    bool never_votes;            /* a replica: wal_open_anew keeps its term, and does not change wal_lost_term */
     void (*wake_fn)(void *arg);  /* from the writer thread: wal_durable has grown */
     void (*fail_fn)(void *arg, const char *text); /* any thread; must end the process */
     void *arg;

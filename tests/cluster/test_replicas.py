@@ -2,6 +2,7 @@
 """Replicas: non-voting members that serve all requests, and whose failures affect no other member."""
 
 import contextlib
+import shutil
 import subprocess
 import urllib.error
 import urllib.request
@@ -12,7 +13,7 @@ import kv
 import members
 import pytest
 import servers
-from conftest import SteppedCluster
+from conftest import SteppedCluster, terms
 from h2c import field
 from test_divergence import CORRUPT, KEY, REFUSED, alarms, alter, refusal, write
 from test_quota_recovery import GRANT, QUOTA_BYTES, QUOTA_FLAG, USED_UP, VALUE, accepts, has_logged
@@ -172,6 +173,45 @@ def test_a_replica_can_be_forced_to_continue_alone(single):
     single.wait_ready([survivor])
     assert kv.get(survivor, b"a") == b"1" and accepts(survivor, b"b")
     assert [member.is_learner or member.is_replica for member in members.members(survivor).values()] == [False]
+    assert not survivor.files("member/replica")
+
+
+def test_a_replica_that_is_forced_to_continue_alone_does_not_end_the_voters(single):
+    (replica,) = add_replicas(single, 1)
+    replica.stop()
+    replica.flags.append("--force-new-cluster")
+    replica.start(wait=False)
+    single.tick_until("the replica expels the voter", lambda: has_logged(single[0], "event=peer.expelled_by_peer"))
+    single.tick(2)
+    assert single[0].is_running() and accepts(single[0], b"a")
+
+
+def lose_log(node):
+    for path in node.files("member/wal/0*.wal"):
+        path.unlink()
+
+
+def lose_store(node):
+    for path in node.files("member/store*"):
+        shutil.rmtree(path)
+    (node.data_dir / "member" / "current").write_bytes(b"corrupt")
+
+
+def test_a_replica_repairs_itself_without_an_election(raftd, tmp_path):
+    with started(raftd, tmp_path, 3) as cluster:
+        (replica,) = add_replicas(cluster, 1)
+        cluster.tick()
+        before = terms(cluster)
+        for count, damage in (3, lose_log), (100, lose_log), (3, lose_store):  # 100 writes make it need a snapshot
+            write(cluster[0], 0, count)
+            revision = kv.put(replica, b"a", b"1")
+            replica.kill9()
+            damage(replica)
+            replica.start(wait=False)
+            cluster.wait_ready([replica])
+            assert kv.revision(replica) == revision and terms(cluster) == before
+        assert replica.log_path.read_text().count("was quarantined") == 3
+        assert len(set(kv.hashes([*cluster, replica], servers.CALL_SECONDS))) == 1
 
 
 @pytest.mark.full

@@ -47,6 +47,48 @@ static void one_that_lost_its_log_catches_up_and_counts_again(void **state)
     cluster_fini(&c);
 }
 
+/* Makes node 3 a learner of three voters, and lets it lose its log. */
+static void lose_learners_log(void)
+{
+    cluster_init_some(&c, 4, 3, 7);
+    cluster_elect(&c);
+    assert_int_equal(cluster_change(&c, (unsigned)cluster_leader(&c), RAFT_TRANSITION_AUTO, "l4"), ST_OK);
+    cluster_tick_all(&c, 5);
+    propose_some(10);
+    cluster_lose_log(&c, 3);
+}
+
+static void a_replica_that_lost_its_log_catches_up_in_the_same_term(void **state)
+{
+    raft_term term;
+
+    (void)state;
+    lose_learners_log();
+    term = c.nodes[3].hard.term = c.nodes[3].lost_term; /* wal_options.never_votes */
+    c.nodes[3].lost_term = 0;
+    cluster_restart(&c, 3);
+    cluster_tick_all(&c, 5);
+    assert_int_equal(c.nodes[3].applied, c.committed_last);
+    assert_int_equal(cluster_status(&c, (unsigned)cluster_leader(&c)).hard.term, term);
+    cluster_fini(&c);
+}
+
+static void a_learner_that_lost_its_log_leaves_no_tick_without_a_leader(void **state)
+{
+    int leader;
+
+    (void)state;
+    lose_learners_log();
+    leader = cluster_leader(&c);
+    cluster_restart(&c, 3);
+    for (int i = 0; i < 5; i++) {
+        cluster_tick_all(&c, 1);
+        assert_int_equal(cluster_leader(&c), leader);
+    }
+    assert_int_equal(c.nodes[3].applied, c.committed_last);
+    cluster_fini(&c);
+}
+
 /* Else it would be chosen as an heir, and an election would be lost. */
 static void one_that_lost_its_log_says_that_it_cannot_lead(void **state)
 {
@@ -252,6 +294,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_that_lost_its_log_catches_up_and_counts_again),
+        cmocka_unit_test(a_replica_that_lost_its_log_catches_up_in_the_same_term),
+        cmocka_unit_test(a_learner_that_lost_its_log_leaves_no_tick_without_a_leader),
         cmocka_unit_test(one_that_lost_its_log_says_that_it_cannot_lead),
         cmocka_unit_test(who_forgot_an_entry_elects_nobody_who_lacks_it),
         cmocka_unit_test(what_was_acknowledged_before_does_not_count_after),
