@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import pathlib
+import re
 import stat
 
 import h2c
@@ -17,6 +18,7 @@ import servers
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
+PREVIOUS = "d41f0b5"
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 # The cluster token and the ports of the members in those fixtures.
 TOKEN = "released"
@@ -28,6 +30,20 @@ ALL_KEYS = h2c.field(1, b"\0") + h2c.field(2, b"\0")
 def with_file(name):
     """Returns the releases whose folder has that file."""
     return [release for release in ALL if (DIRECTORY / release / name).exists()]
+
+
+def by_tier(names):
+    """Returns the releases as parameters of a slow test. The quick tier runs only the previous release."""
+    return [pytest.param(name, marks=[] if name == PREVIOUS else [pytest.mark.full]) for name in names]
+
+
+def options_in(text):
+    """Returns {option name: default value} from the output of --help, whose layout changed in release 0.3.0."""
+    options = dict(re.findall(r"^  --(\S+) '(.*?)'  ", text, re.M))
+    for name, description in re.findall(r"^  --(\S+).*\n((?: {6}.*\n)+)", "" if options else text, re.M):
+        default = re.search(r"Default: (\S+)\.$", " ".join(description.split()))
+        options[name] = default[1] if default and default[1] != "none" else ""
+    return options
 
 
 def program(name, release=FIRST):

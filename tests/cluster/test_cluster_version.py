@@ -6,6 +6,7 @@ import re
 import h2c
 import kv
 import members
+import pytest
 import releases
 import servers
 from waiting import wait_until
@@ -45,9 +46,12 @@ def refuses(node, action):
     return False
 
 
-def test_a_held_cluster_can_be_downgraded_and_upgraded(raftd, tmp_path):
-    old = releases.program("raftd")
+@pytest.mark.parametrize("release", releases.by_tier([releases.FIRST, releases.PREVIOUS]))
+def test_a_held_cluster_can_be_downgraded_and_upgraded(raftd, tmp_path, release):
+    old = releases.program("raftd", release)
     with servers.Cluster(old, 3, tmp_path) as cluster:
+        if release != releases.FIRST:
+            servers.wait_version_raised(cluster)
         with Writers(list(cluster), b"level/", is_paced=IS_PACED) as writers:
             replace(cluster, cluster[0], raftd, writers)
             assert ask(cluster[0], VALIDATE) == b"3.7"
@@ -60,19 +64,20 @@ def test_a_held_cluster_can_be_downgraded_and_upgraded(raftd, tmp_path):
             for program in old, raftd:
                 for node in cluster:
                     replace(cluster, node, program, writers)
-                    assert program == raftd or not re.search(servers.VERSION_RAISED, node.log_path.read_text())
+                    assert not re.search(f"{servers.VERSION_RAISED}.*={servers.LEVEL} ", node.log_path.read_text())
             ask(cluster[1], CANCEL)
-            members.wait_until(lambda: all(RAISED in node.log_path.read_text() for node in cluster), "all use what is new")
+            servers.wait_version_raised(cluster, servers.LEVEL)
             assert refuses(cluster[2], VALIDATE)
         writers.check(cluster)
         assert len(kv.hashes(cluster, servers.PATIENCE_SECONDS)) == 1
-        # A downgrade is no longer possible: the first release reports that and changes nothing.
+        # A downgrade is no longer possible: the release reports that and changes nothing.
         node = cluster[0]
         node.stop()
         node.program = old
         node.start(wait=False)
         members.wait_ended(node)
-        assert "format 3 is not known to this version" in node.log_path.read_text()
+        refusal = "format 3 is not known to this version" if release == releases.FIRST else "the cluster version is too new"
+        assert refusal in node.log_path.read_text().splitlines()[-1]
         node.program = raftd
         node.start()
         assert len(kv.hashes(cluster, servers.PATIENCE_SECONDS)) == 1

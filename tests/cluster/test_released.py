@@ -17,7 +17,11 @@ import servers
 from h2c import field
 from waiting import wait_until
 
-ARCHIVES = [releases.DIRECTORY / release / name for release in releases.ALL for name in ("single.tar.xz", "three.tar.xz")]
+ARCHIVES = [
+    pytest.param(releases.DIRECTORY / release / name, marks=pytest.mark.full if "three" in name and release != releases.PREVIOUS else ())
+    for release in releases.ALL
+    for name in ("single.tar.xz", "three.tar.xz")
+]
 AUTH, LEASE = "/etcdserverpb.Auth/", "/etcdserverpb.Lease/"
 FULL_LEASE_SECONDS = 2_000_000_000
 

@@ -34,6 +34,10 @@ PASSWORD = "root-password"
 INFO_OPTIONS = ["version", "help"]
 # Generic mount(8) options that the released raftfs(8) documents.
 GENERIC_MOUNT_OPTIONS = ["noexec", "nodev", "nosuid", "noatime", "nofail", "_netdev"]
+# Commands that need a machine, a terminal or further members. Their own tests run them.
+PARSED_ONLY = {"init", "invite", "join", "renew", "certificate", "ui", "user passwd", "locks break"}
+PARSED_ONLY |= {"member remove", "member replace", "member transfer", "embedded status", "embedded stop"}
+DEPENDENT_OPTIONS = {"wait-timeout", "interval"}  # rejected without --wait or --watch
 
 each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
 each_with_raftctl = pytest.mark.parametrize("release", releases.with_file("raftctl.help"))
@@ -47,7 +51,7 @@ def run(*words, **more):
 
 def flags_of(release):
     """Returns {option name: default value}."""
-    return dict(re.findall(r"^  --(\S+) '(.*?)'  ", (release / "raftd.help").read_text(), re.M)) | FLAG_VALUES
+    return releases.options_in((release / "raftd.help").read_text()) | FLAG_VALUES
 
 
 @each_release
@@ -73,7 +77,8 @@ def test_raftd_accepts_every_option(raftd, tmp_path, release, way):
 @each_with_raftctl
 def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path, release):
     """The last two sections of --help, which the first release lacks."""
-    refused, ignored = (releases.DIRECTORY / release / "raftd.help").read_text().split("\nRefused where")[1].split("\nTaken with")
+    headings = r"\n(?:Refused where|Taken with|Unsupported options)"
+    _, refused, ignored = re.split(headings, (releases.DIRECTORY / release / "raftd.help").read_text())
     refused, ignored = (re.findall(r"--(\S+)", " ".join(re.findall(r"^    --.*", text, re.M))) for text in (refused, ignored))
     assert len(refused) > 10 and len(ignored) > 50
     valid = {  # for the options that now take effect
@@ -155,12 +160,15 @@ class Raftctl:
         self.way = way
         sections = re.split(r"^\$ raftctl (.*?) ?--help\n", (releases.DIRECTORY / release / "raftctl.help").read_text(), flags=re.M)
         texts = dict(zip(sections[1::2], sections[2::2], strict=True))
-        self.options = {command: dict(re.findall(r"^  --(\S+) '(.*?)'  ", text, re.M)) for command, text in texts.items() if command}
+        self.options = {command: releases.options_in(text) for command, text in texts.items() if command}
+        for options in self.options.values():
+            options.pop("help", None)
         self.unused = set(self.options)
 
     def __call__(self, command, *words, **own):
         self.unused.discard(command)
-        options = self.options[command] | {name.replace("_", "-"): value for name, value in own.items()}
+        options = {name: value for name, value in self.options[command].items() if name not in DEPENDENT_OPTIONS}
+        options |= {name.replace("_", "-"): value for name, value in own.items()}
         connection = {name: value for name, value in self.connection.items() if name in options}
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCDCTL_")}
         if self.way == "environment":
@@ -199,7 +207,34 @@ def use_online_commands(ctl, node, directory):
     kv.put(node, b"/app/limit", b"3")
     ctl("revert", second, "/app", force="true")
     assert kv.get(node, b"/app/limit") == b"1"
+    if "sync" in ctl.options:
+        use_file_commands(ctl, node, directory)
+        use_admin_commands(ctl, node)
     ctl("snapshot save", directory / "backup")
+
+
+def use_file_commands(ctl, node, directory):
+    """The commands that release 0.3.0 added for files. /app/limit is 1, and DIRECTORY/source/limit is 2."""
+    ctl("put", "/other/file", "text", mode="600")
+    assert ctl("get", "/other/file") == "text" and "file" in ctl("ls", "/other") and "/other" in ctl("du")
+    ctl("rm", "/other", recursive="true", r="true")
+    assert kv.get(node, b"/other/file") is None
+    assert ctl("diff", kv.revision(node), "/app") == ""
+    ctl("sync", "/app", directory / "synced", once="true")
+    assert (directory / "synced" / "limit").read_text() == "1"
+    ctl("rollout", "/app")
+
+
+def use_admin_commands(ctl, node):
+    """The commands that release 0.3.0 added for members, users and leases."""
+    assert node.name in ctl("status") and node.name in ctl("member list")
+    ctl("user add", "reader", "/app", read_only="true", no_password="true")
+    assert "reader" in ctl("user list")
+    ctl("user remove", "reader")
+    node.call("/etcdserverpb.Lease/LeaseGrant", field(1, 3600) + field(2, 0xABC))
+    assert "0000000000000abc" in ctl("leases")
+    ctl("leases revoke", "0000000000000abc")
+    assert "0000000000000abc" not in ctl("leases") + ctl("locks")
 
 
 def use_offline_commands(ctl, node, directory):
@@ -208,6 +243,8 @@ def use_offline_commands(ctl, node, directory):
     node.stop()
     ctl("check", node.data_dir)
     assert str(revision) in ctl("snapshot status", directory / "backup")
+    if "snapshot export" in ctl.options:
+        ctl("snapshot export", directory / "backup", directory / "exported")
     node.wipe()
     ctl("snapshot restore", directory / "backup", "--bump-revision", 1000, "--mark-compacted", *node.command()[1:])
     node.tls, node.metadata = certificates.client_context(node.ca, node.ca.issue("root")), {}
@@ -222,7 +259,14 @@ def test_raftctl_accepts_every_command_and_option(raftd, raftctl, tmp_path, rele
         ctl = Raftctl(raftctl, release, connection_to(node, tls, login), way)
         use_online_commands(ctl, node, tmp_path)
         use_offline_commands(ctl, node, tmp_path)
-    assert not ctl.unused
+    assert ctl.unused <= PARSED_ONLY
+
+
+@each_with_raftctl
+def test_raftctl_parses_the_options_of_every_command(raftctl, release, monkeypatch):
+    monkeypatch.delenv("ETCDCTL_DIAL_TIMEOUT", raising=False)  # it would conflict with the flag
+    for command, options in Raftctl(raftctl, release, {}).options.items():
+        assert run(raftctl, *command.split(), *(f"--{name}={value}" for name, value in options.items()), "--help")
 
 
 @each_with_raftctl
@@ -237,6 +281,14 @@ def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, re
     with secured(raftd, tmp_path) as (node, tls):
         use_online_commands(Raftctl(old, release, connection_to(node, tls, "password")), node, tmp_path)
         use_offline_commands(Raftctl(raftctl, release, {}), node, tmp_path)
+
+
+def test_a_directory_that_the_previous_release_synced_is_taken_over(raftd, raftctl, tmp_path):
+    with servers.Node(raftd, tmp_path) as node:
+        for value, program in enumerate([releases.program("raftctl", releases.PREVIOUS), raftctl]):
+            kv.put(node, b"/app/limit", b"%d" % value)
+            run(program, "sync", "/app", tmp_path / "synced", "--once", "--endpoints", node.client_url, f"--command-timeout={PATIENCE}s")
+            assert (tmp_path / "synced" / "limit").read_text() == str(value)
 
 
 @pytest.mark.parametrize("release", releases.with_file("full.tar.xz"))

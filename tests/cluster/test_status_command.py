@@ -19,7 +19,7 @@ import web
 from waiting import wait_until
 
 EXIT_STATUS = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
-PREVIOUS = "7d33b9f"
+RELEASE_0_2 = "7d33b9f"
 FAST_BCRYPT = "--bcrypt-cost=4"
 SHORT_TIMEOUTS = ("--dial-timeout=300ms", "--command-timeout=300ms")
 
@@ -88,7 +88,7 @@ def test_a_user_sees_only_its_own_publications_even_without_a_quorum(raftd, tmp_
     (tmp_path / "tree/file").write_text("1")
     with servers.Cluster(raftd, 2, tmp_path, [FAST_BCRYPT]) as cluster:
         node = cluster[0]
-        servers.wait_version_raised(cluster, 5)
+        servers.wait_version_raised(cluster, servers.LEVEL)
         for path in "/alice/app", "/secret":
             raftctl.run(node, "publish", tmp_path / "tree", path, "--confirm=1h")
         root, alice = web.enable_auth(node)
@@ -115,7 +115,7 @@ def test_a_user_sees_only_its_own_publications_even_without_a_quorum(raftd, tmp_
 
 def test_a_replica_reports_other_replicas_through_the_leader(raftd, tmp_path):
     with servers.Cluster(raftd, 1, tmp_path) as cluster, contextlib.ExitStack() as stack:
-        servers.wait_version_raised(cluster, 5)
+        servers.wait_version_raised(cluster, servers.LEVEL)
         replicas = [members.joiner(cluster, name) for name in ("r1", "r2")]
         for replica in replicas:
             stack.callback(replica.close)
@@ -214,7 +214,7 @@ def test_the_certificate_of_raftctl_is_reported(raftd, tmp_path):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", ["raftd", f"raftd-{PREVIOUS}", "etcd-3.7.1"])
+@pytest.mark.parametrize("name", ["raftd", f"raftd-{RELEASE_0_2}", "etcd-3.7.1"])
 def test_an_exceeded_quota_is_critical(raftd, tmp_path, name):
     program = raftd if name == "raftd" else programs.peer(name)
     with servers.Node(program, tmp_path, flags=["--quota-backend-bytes=2000000"]) as node:
@@ -226,7 +226,7 @@ def test_an_exceeded_quota_is_critical(raftd, tmp_path, name):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("name", "version"), [("etcd-3.5.21", "API 3.5.21"), ("etcd-3.7.1", "API 3.7.1"), (f"raftd-{PREVIOUS}", "0.2.0")])
+@pytest.mark.parametrize(("name", "version"), [("etcd-3.5.21", "API 3.5.21"), ("etcd-3.7.1", "API 3.7.1"), (f"raftd-{RELEASE_0_2}", "0.2.0")])
 def test_older_servers_get_a_limited_report(tmp_path, name, version):
     with servers.Cluster(programs.peer(name), 3, tmp_path) as cluster:
         report = wait_report(cluster[0], ["limited"])
@@ -238,8 +238,8 @@ def test_older_servers_get_a_limited_report(tmp_path, name, version):
 
 
 @pytest.mark.full
-def test_the_previous_release_gets_no_new_message(raftd, tmp_path):
-    cluster = servers.Cluster(releases.program("raftd", PREVIOUS), 3, tmp_path)
+def test_release_0_2_gets_no_new_message(raftd, tmp_path):
+    cluster = servers.Cluster(releases.program("raftd", RELEASE_0_2), 3, tmp_path)
     cluster[0].program = raftd
     with cluster:
         received = web.call(cluster[0], "cluster/report")
@@ -251,7 +251,7 @@ def test_the_previous_release_gets_no_new_message(raftd, tmp_path):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", ["etcd-3.7.1", f"raftd-{PREVIOUS}"])
+@pytest.mark.parametrize("name", ["etcd-3.7.1", f"raftd-{RELEASE_0_2}"])
 def test_older_servers_with_users_are_reported(tmp_path, name):
     with servers.Cluster(programs.peer(name), 2, tmp_path, [FAST_BCRYPT]) as cluster:
         etcdctl = [programs.peer("etcdctl-3.7.1"), f"--endpoints={cluster[0].client_url}"]

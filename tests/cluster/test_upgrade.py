@@ -24,7 +24,7 @@ COUNTER_CALL_SECONDS = 1  # a call that times out is skipped, so that a member t
 COUNTER_PAUSE_SECONDS = tiers.size(0.02, 0)
 MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
 
-each_release = pytest.mark.parametrize("release", releases.ALL)
+each_release = pytest.mark.parametrize("release", releases.by_tier(releases.ALL))
 
 
 class Counter:

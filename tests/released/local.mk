@@ -17,4 +17,15 @@ EXTRA_DIST += tests/released/README.md tests/released/make \
 	tests/released/7d33b9f/single.tar.xz \
 	tests/released/7d33b9f/three.expected \
 	tests/released/7d33b9f/three.tar.xz \
-	tests/released/7d33b9f/workshop
+	tests/released/7d33b9f/workshop \
+	tests/released/d41f0b5/full.expected \
+	tests/released/d41f0b5/full.tar.xz \
+	tests/released/d41f0b5/raftctl.help \
+	tests/released/d41f0b5/raftd.help \
+	tests/released/d41f0b5/raftfs.help \
+	tests/released/d41f0b5/single.expected \
+	tests/released/d41f0b5/single.rev73.json \
+	tests/released/d41f0b5/single.tar.xz \
+	tests/released/d41f0b5/three.expected \
+	tests/released/d41f0b5/three.tar.xz \
+	tests/released/d41f0b5/workshop
