@@ -6,6 +6,7 @@ libmvcc_a_SOURCES = \
 	mvcc/record/delta.c mvcc/record/delta.h \
 	mvcc/record/memtable.c mvcc/record/memtable.h \
 	mvcc/record/record.c mvcc/record/record.h \
+	mvcc/record/spill_file.c mvcc/record/spill_file.h \
 	mvcc/index/btree.h \
 	mvcc/index/delta_chains.c mvcc/index/delta_chains.h \
 	mvcc/index/index.c mvcc/index/index.h \
@@ -92,6 +93,11 @@ check_PROGRAMS += test_compact
 TESTS += test_compact
 test_compact_SOURCES = tests/unit/test_compact.c $(mvcc_fixture_sources)
 test_compact_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_spill
+TESTS += test_spill
+test_spill_SOURCES = tests/unit/test_spill.c tests/unit/check.h tests/unit/temp_dir.h
+test_spill_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_packed
 TESTS += test_packed

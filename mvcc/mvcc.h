@@ -82,6 +82,7 @@ struct mvcc_options {
     const char *dir;       /* made with mode 0700 if missing; segments and nothing else */
     uint64_t memtable_bytes; /* seal when the memtable holds so many; MEMTABLE_BYTES */
     uint64_t seal_entries;   /* or when so many entries were applied, whether they changed anything or not; SEAL_ENTRIES_MAX */
+    uint64_t spill_bytes;    /* the records of one revision beyond this size wait for the flush in a file; 0: in memory */
     uint64_t step_bytes;     /* a value in parts: reading one more costs as much as so many bytes; 0: PATCH_STEP_BYTES */
     enum mvcc_format format; /* see mvcc_raise_format */
     bool no_sync;          /* tests only: sealed files are not synced */
@@ -157,6 +158,8 @@ typedef bool (*mvcc_emit_fn)(const struct mvcc_kv *kv, void *arg);
 
 /* How many keys of the span are alive now, with the write under way: O(log n), whatever the span. */
 int64_t mvcc_count(const struct mvcc *s, const struct mvcc_span *span);
+/* Returns the total length of those keys. Walks the span. */
+uint64_t mvcc_key_bytes(const struct mvcc *s, const struct mvcc_span *span);
 /* Is that the count at rev, too? */
 bool mvcc_counts_at(const struct mvcc *s, mvcc_rev rev);
 
@@ -264,6 +267,15 @@ bool mvcc_make(struct mvcc *s, unsigned *keys_left);
 void mvcc_rest(struct mvcc *s);
 void mvcc_resume(struct mvcc *s);
 bool mvcc_rests(const struct mvcc *s);
+
+/* The part of the newest revision that is in memory only because it could not be spilled (mvcc_options.spill_bytes). */
+struct mvcc_spill_backlog {
+    uint64_t bytes;
+    int error; /* an errno, or 0 */
+    bool is_disk_full;
+};
+/* Tries again to spill it, and returns what remains. */
+struct mvcc_spill_backlog mvcc_retry_spill(struct mvcc *s);
 
 uint64_t mvcc_applied_index(const struct mvcc *s);
 /* What changes took in memory since the last seal began. */

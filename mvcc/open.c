@@ -196,6 +196,7 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
     s->revision = FIRST_REVISION;
     s->compact_revision = NEVER_COMPACTED;
     s->memtable_limit = options->memtable_bytes;
+    s->spill_bytes = options->only_looks ? 0 : options->spill_bytes;
     s->entries_limit = options->seal_entries;
     s->step_bytes = options->step_bytes ? options->step_bytes : PATCH_STEP_BYTES;
     s->format = options->format;
@@ -213,7 +214,7 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
         find_checkpoint(s);
         st = read_all_keys(s, options, ret_error);
     }
-    s->memtable = memtable_new(s->revision + 1);
+    store_begin_memtable(s);
     s->gc.seen_from = s->base;
     s->gc.is_trimming = s->base > 0;
     delta_chains_rewind(&s->chains);

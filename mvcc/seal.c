@@ -79,7 +79,7 @@ struct mvcc_seal *mvcc_seal_begin(struct mvcc *s, struct slice state)
     if (seal->meta.base)
         record_filter_init(&seal->sieve, s, s->segments.count, &s->gc.dead);
     buf_append_slice(&seal->state, state);
-    s->memtable = memtable_new(s->revision + 1);
+    store_begin_memtable(s);
     return seal;
 }
 
@@ -163,7 +163,7 @@ static enum status write_records(struct mvcc_seal *seal, struct error *ret_error
 /* A segment counts when it has its name, so what belongs to it has one before. */
 enum status mvcc_seal_write(struct mvcc_seal *seal, struct error *ret_error)
 {
-    enum status st = write_pieces(seal, ret_error);
+    enum status st = memtable_is_intact(seal->frozen) ? write_pieces(seal, ret_error) : error_set(ret_error, ST_IO, MEMTABLE_NOT_INTACT, seal->dir);
 
     if (st == ST_OK)
         st = write_records(seal, ret_error);

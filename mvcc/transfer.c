@@ -143,6 +143,7 @@ struct mvcc_import {
     uint64_t memtable_limit, segment_limit; /* the next segment is written at the lower one */
     enum mvcc_format format;
     bool no_sync, only_looks;
+    uint64_t spill_bytes;
     struct memtable *memtable; /* of the next segment */
     uint64_t sequence;         /* of the next segment */
     uint64_t finished_index;   /* the highest applied index of an earlier import that was finished but not installed */
@@ -248,7 +249,10 @@ static enum status make_empty(struct mvcc_import *m, struct error *ret_error)
 
 static struct memtable *next_memtable(const struct mvcc_import *m)
 {
-    return m->main < m->base ? memtable_new_sparse(m->main + 1) : memtable_new(m->main + 1);
+    struct memtable *t = m->main < m->base ? memtable_new_sparse(m->main + 1) : memtable_new(m->main + 1);
+
+    memtable_allow_spill(t, m->dir, m->spill_bytes);
+    return t;
 }
 
 enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_import **ret_import, struct error *ret_error)
@@ -257,6 +261,7 @@ enum status mvcc_import_open(const struct mvcc_options *options, struct mvcc_imp
     enum status st;
 
     m->memtable_limit = options->memtable_bytes;
+    m->spill_bytes = options->spill_bytes;
     m->segment_limit = options->memtable_bytes / FIRST_SEGMENT_SHARE;
     m->format = options->format;
     m->no_sync = options->no_sync;
@@ -352,11 +357,14 @@ static enum status write_segment(struct mvcc_import *m, const struct mvcc_import
         .record_count = memtable_count(m->memtable),
         .base = memtable_first_main(m->memtable) <= m->base ? m->base : 0,
     };
-    struct segment_writer *w = segment_writer_new(m->dir, m->sequence, meta.record_count, memtable_bytes(m->memtable),
-                                                  segment_format(m->format, meta.base), m->no_sync);
+    struct segment_writer *w;
     struct segment *segment;
     enum status st;
 
+    if (!memtable_is_intact(m->memtable))
+        return error_set(ret_error, ST_IO, MEMTABLE_NOT_INTACT, m->dir);
+    w = segment_writer_new(m->dir, m->sequence, meta.record_count, memtable_bytes(m->memtable), segment_format(m->format, meta.base),
+                           m->no_sync);
     for (size_t i = 0; i < meta.record_count; i++)
         segment_writer_add(w, memtable_record(m->memtable, i));
     st = segment_writer_end(w, &meta, end->state, &segment, ret_error);
@@ -533,6 +541,8 @@ static enum status add_record(struct mvcc_import *m, const uint8_t *record, size
         m->last_time_ns = kv.mod_time_ns;
     if (!m->only_looks)
         memcpy(memtable_add(m->memtable, m->main, m->sub, len), record, len);
+    if (memtable_spill_backlog(m->memtable).is_disk_full)
+        return error_set(ret_error, ST_NO_SPACE, "%s: no space left for revision %lld", m->dir, (long long)at.main);
     return ST_OK;
 }
 

@@ -154,7 +154,8 @@ static enum status finish(const struct restore_options *options, struct mvcc_imp
 static enum status import_store(struct backup_file *f, const struct restore_options *options, const char *store, unsigned level,
                                 struct error *ret_error)
 {
-    struct mvcc_options import_options = {.dir = store, .memtable_bytes = SEGMENT_BYTES, .format = level_store_format(level)};
+    struct mvcc_options import_options = {
+        .dir = store, .memtable_bytes = SEGMENT_BYTES, .spill_bytes = SEGMENT_BYTES, .format = level_store_format(level)};
     struct mvcc_import *import = NULL;
     struct backup_info c = {0};
     enum status st = mvcc_import_open(&import_options, &import, ret_error);

@@ -57,7 +57,10 @@ bool record_is_last(const uint8_t *record)
 
 void record_seal(uint8_t *record, size_t len)
 {
-    put_le32(record, crc32c(0, record + 4, len - 4));
+    uint32_t crc = crc32c(0, record + 4, len - 4);
+
+    if (get_le32(record) != crc) /* a store would copy the page of a spilled record back into memory */
+        put_le32(record, crc);
 }
 
 size_t record_len(const uint8_t *record)

@@ -53,7 +53,7 @@ struct store_reader {
 
 struct mvcc {
     char dir[4096];
-    uint64_t memtable_limit, entries_limit, step_bytes;
+    uint64_t memtable_limit, entries_limit, step_bytes, spill_bytes;
     enum mvcc_format format;
     bool no_sync, only_looks;
     struct index *index;
@@ -103,6 +103,8 @@ static inline void store_tell_lease(const struct mvcc *s, const struct mvcc_kv *
 /* seal.c, for mvcc_close. NULL is fine. */
 void seal_free(struct mvcc_seal *seal);
 
+/* store.c: starts the memtable of the next revisions. */
+void store_begin_memtable(struct mvcc *s);
 /* store.c: the memtable that holds this main revision; NULL: it is sealed. */
 const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main);
 /* write.c: fills in the next version of a key, except for its value. Fails with ST_CORRUPT or ST_IO. */

@@ -100,6 +100,17 @@ int64_t mvcc_count(const struct mvcc *s, const struct mvcc_span *span)
     return above - index_rank(s->index, span->from);
 }
 
+uint64_t mvcc_key_bytes(const struct mvcc *s, const struct mvcc_span *span)
+{
+    struct cursor c = index_seek(s->index, span->from);
+    const struct keyindex *k;
+    uint64_t bytes = 0;
+
+    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next(&c))
+        bytes += keyindex_is_alive(k) ? keyindex_key(k).len : 0;
+    return bytes;
+}
+
 /* Is the cursor's key before the end of the span? */
 static bool is_inside(const struct mvcc_span *span, const struct keyindex *k)
 {

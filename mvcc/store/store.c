@@ -225,6 +225,19 @@ uint64_t mvcc_applied_index(const struct mvcc *s)
     return s->applied_index - s->txn.rests;
 }
 
+void store_begin_memtable(struct mvcc *s)
+{
+    s->memtable = memtable_new(s->revision + 1);
+    memtable_allow_spill(s->memtable, s->dir, s->spill_bytes);
+}
+
+struct mvcc_spill_backlog mvcc_retry_spill(struct mvcc *s)
+{
+    if (memtable_spill_backlog(s->memtable).bytes)
+        memtable_spill(s->memtable);
+    return memtable_spill_backlog(s->memtable);
+}
+
 uint64_t mvcc_written_bytes(const struct mvcc *s)
 {
     return memtable_bytes(s->memtable);
