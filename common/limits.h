@@ -28,7 +28,6 @@
 #define HASHES_MAX 64u                                /* stores being hashed, all clients: too many requests */
 #define HASH_SLICE_RECORDS 1024u                      /* of them in one turn of the loop */
 #define HASH_SLICE_BYTES (1024u * 1024u)              /* likewise */
-#define ANSWERS_BYTES_MAX (512ull << 20)              /* being made, or not taken by clients yet: beyond it large ones wait */
 #define ANSWER_MOVE_BYTES (2u * 1024u * 1024u)      /* of one that outgrows its memory, copied in one turn of the loop: a millisecond */
 #define LONG_TXNS_MAX 16u                             /* that only read and take several turns, at a time; others wait for theirs */
 

@@ -146,7 +146,11 @@ enum grpc_code {
     X(CHUNK_LIMIT,          GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of staged chunks reached: 100000 keys or 8192 MiB per user; confirm earlier publications, or wait for them") \
     X(REPORT_LIMIT,         GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of rollout reports reached: 64 KiB per value, and 200000 keys or 64 MiB per user; forget retired hosts") \
     X(LEASE_LIMIT,          GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of leases reached: 250000 per user; revoke unused leases") \
-    X(NOT_A_RESTORE,        GRPC_FAILED_PRECONDITION, EACCES,       "its author has lost write permission, and the history does not show that it only restores earlier values")
+    X(NOT_A_RESTORE,        GRPC_FAILED_PRECONDITION, EACCES,       "its author has lost write permission, and the history does not show that it only restores earlier values") \
+    X(COPIES_TOO_LARGE,     GRPC_INVALID_ARGUMENT,    EFBIG,        "the transaction rewrites more than 256 MiB of existing values (TXN_COPY_BYTES_MAX); split it") \
+    X(SCAN_TOO_LARGE,       GRPC_INVALID_ARGUMENT,    EFBIG,        "the transaction examines more than 16 million keys or 2 GiB (TXN_SCAN_KEYS_MAX, TXN_SCAN_BYTES_MAX); use fewer or narrower ranges") \
+    X(DELETE_TOO_LARGE,     GRPC_INVALID_ARGUMENT,    EFBIG,        "the request deletes more than 2 GiB of keys (DELETE_BYTES_MAX); delete narrower ranges") \
+    X(OVER_MEMORY,          GRPC_INVALID_ARGUMENT,    EFBIG,        "the change needs more than a quarter of the smallest member's memory (--memory-bytes); split it, or give that member more memory")
 /* clang-format on */
 
 enum status {

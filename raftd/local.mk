@@ -33,7 +33,8 @@ libraftd_config_a_SOURCES = \
 	raftd/config/conf_file.c raftd/config/conf_file.h \
 	raftd/config/conf_options.c \
 	raftd/config/discovery.c raftd/config/discovery.h \
-	raftd/config/logging.c raftd/config/logging.h
+	raftd/config/logging.c raftd/config/logging.h \
+	raftd/config/memory_limit.c raftd/config/memory_limit.h
 
 noinst_LIBRARIES += libraftd-diagnosis.a
 diagnosis_libs = libraftd-diagnosis.a $(proto_libs)
@@ -99,7 +100,7 @@ test_sandbox_SOURCES = tests/unit/test_sandbox.c tests/unit/check.h tests/unit/t
 test_sandbox_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_roster_SOURCES = tests/unit/test_roster.c tests/unit/check.h tests/unit/temp_dir.h
 test_roster_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
-test_resource_limits_SOURCES = tests/unit/test_resource_limits.c tests/unit/check.h
+test_resource_limits_SOURCES = tests/unit/test_resource_limits.c tests/unit/check.h tests/unit/temp_dir.h
 test_resource_limits_LDADD = $(raftd_libs) $(CMOCKA_LIBS)
 test_snapshot_frame_SOURCES = tests/unit/test_snapshot_frame.c tests/unit/check.h
 test_snapshot_frame_LDADD = $(peer_libs) $(CMOCKA_LIBS)

@@ -37,6 +37,7 @@ pytest_files = \
 	tests/cluster/test_escaping.py \
 	tests/cluster/test_publish.py \
 	tests/cluster/test_publish_large.py \
+	tests/cluster/test_large_effects.py \
 	tests/cluster/test_sync.py \
 	tests/cluster/test_rollouts.py \
 	tests/cluster/test_tls.py \
@@ -228,7 +229,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/compat/go/users.go tests/compat/go/watch.go \
 	tests/fs/access_model.py tests/fs/conftest.py tests/fs/random_calls.py tests/fs/stop_at_notice.c tests/fs/timers.py tests/cluster/signal_at_log_line.c \
 	tests/peers/clock_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py tests/peers/web.py \
-	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/pki.py tests/peers/tls_setups.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/heavy.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
+	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/cgroups.py tests/peers/pki.py tests/peers/tls_setups.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/heavy.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \
 	tests/peers/etcd-3.5.21/go.mod tests/peers/etcd-3.5.21/go.sum \
 	tests/peers/etcd-3.6.18/etcd/main.go tests/peers/etcd-3.6.18/go.mod tests/peers/etcd-3.6.18/go.sum \

@@ -13,6 +13,7 @@
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "proto/wire.h"
+#include "raftd/state/kv/kv_budget.h"
 #include "raftd/state/members/cluster_version.h"
 
 #define PATH_PUT "/etcdserverpb.KV/Put"
@@ -134,6 +135,37 @@ static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_e
     return st;
 }
 
+static uint64_t key_memory(const struct step_list *l)
+{
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < l->count; i++)
+        for (size_t k = 0; k < l->list[i]->n_success; k++)
+            sum += kv_key_memory(l->list[i]->success[k]->key.len);
+    return sum;
+}
+
+/* Predicts what the members will decide (kv_budget.h). The upload lowers the disk budget by half of its size. */
+static enum status check_budget(const struct upload *u, const Etcdserverpb__StatusResponse *status, struct error *ret_error)
+{
+    uint64_t of_changes = key_memory(u->s->changes), of_rollback = key_memory(u->s->rollback);
+    uint64_t memory = of_changes > of_rollback ? of_changes : of_rollback;
+
+    if (status->level < LEVEL_0_4)
+        return ST_OK;
+    if (memory > status->commandmemory)
+        return error_set(ret_error, ST_OVER_MEMORY,
+                         "the changed files need %" PRIu64 " MiB of memory, and one change may take %" PRIu64
+                         " MiB, a quarter of the smallest member's (raftd --memory-bytes); change one subdirectory at a time",
+                         MIB(memory), status->commandmemory >> 20);
+    if (u->change_bytes + (u->change_bytes + u->rollback_bytes) / 2 > status->commanddisk)
+        return error_set(ret_error, ST_NO_SPACE,
+                         "database space exceeded: applying the changes needs %" PRIu64
+                         " MiB of free disk space on each member. Compact the history, or free disk space",
+                         MIB(3 * u->change_bytes + u->rollback_bytes));
+    return ST_OK;
+}
+
 /* The changes are stored twice until the chunks are compacted. A small commit may cross the quota, as a transaction may. */
 static enum status check_space(struct upload *u, struct error *ret_error)
 {
@@ -154,7 +186,7 @@ static enum status check_space(struct upload *u, struct error *ret_error)
                        "database space exceeded: the changes and their staged copy need %" PRIu64 " MiB, and the member has %" PRIu64
                        " MiB left. Compact the history, free disk space, or raise --quota-backend-bytes",
                        MIB(needed), status.available >> 20);
-    return st;
+    return st == ST_OK ? check_budget(u, &status, ret_error) : st;
 }
 
 /* ---- the upload ---- */

@@ -42,7 +42,7 @@ struct conf_flags {
     const char *auth_token;
     int64_t auth_token_ttl, bcrypt_cost;
     int64_t heartbeat_ms, election_ms;
-    int64_t snapshot_count, snapshot_catchup, memtable_bytes;
+    int64_t snapshot_count, snapshot_catchup, memtable_bytes, memory_bytes;
     int64_t max_learners;
     int64_t request_bytes_max, txn_ops_max;
     struct limiter_rates client_rates;

@@ -9,6 +9,7 @@
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/clocks.h"
 #include "raftd/node/core/requests.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/node/services/version_upgrade.h"
 #include "raftd/state/state_apply.h"
@@ -181,7 +182,10 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
         progress = apply_step(n, e, &c, &input, &result);
         act_on_result(n, &c, &result);
         arena_reset(&n->arena);
-    } while (progress == APPLY_CONTINUES && !n->was_run); /* no client may read before the replay of the log is complete */
+        /* No client may read before the replay of the log is complete, unless that has to wait for the disk. */
+    } while (progress == APPLY_CONTINUES && !n->was_run && !storage_is_out_of_memory(n));
+    if (progress == APPLY_CONTINUES && !n->was_run && n->options.force_new_cluster)
+        n->options.fail_fn(n->options.arg, NO_SPACE_TO_FORCE);
     if (progress == APPLY_DONE)
         answer(n, e, waiting, result.status);
     else if (progress == APPLY_CONTINUES)

@@ -18,6 +18,7 @@ libnode_a_SOURCES = \
 	raftd/node/core/context.c \
 	raftd/node/core/leader_change.c \
 	raftd/node/core/lost_writes.c \
+	raftd/node/core/memory_plan.c raftd/node/core/memory_plan.h \
 	raftd/node/core/member_change.c \
 	raftd/node/core/read_ahead.c raftd/node/core/read_ahead.h \
 	raftd/node/core/requests.c raftd/node/core/requests.h \

@@ -266,16 +266,22 @@ static void notice_changes(struct node *n)
 }
 
 /*
- * Returns whether the next entry has to wait for a flush. A few short entries can write gigabytes, and a memtable that does not fit
- * into one segment could never be flushed. The replay at startup must end in one run, so it flushes on this thread instead of waiting.
+ * Returns whether the next entry, or its next step, has to wait for the disk. A few short entries can write gigabytes, which must fit into
+ * the memory and into one segment. The replay at startup flushes on this thread instead of waiting. On a full disk it ends early, with at
+ * least as much in memory as the member could hold before the restart.
  */
 static bool flush_delays_apply(struct node *n)
 {
-    if (!storage_is_memtable_full(n))
+    if (!storage_is_out_of_memory(n))
         return false;
     if (!n->was_run && storage_seal_now(n))
         compaction_on_checkpoint(n);
-    n->applying->awaits_flush = n->was_run;
+    /* The entries that remove the other members must be applied before any message. */
+    if (!n->was_run && n->options.force_new_cluster && mvcc_applied_index(n->state.store) + 1 >= n->disk->log.decree_index)
+        return false;
+    n->applying->awaits_flush = storage_is_out_of_memory(n);
+    if (n->applying->awaits_flush && !n->was_run && n->options.force_new_cluster)
+        n->options.fail_fn(n->options.arg, NO_SPACE_TO_FORCE);
     return n->applying->awaits_flush;
 }
 
@@ -355,7 +361,7 @@ void node_run(struct node *n)
         n->options.applied_fn(n->options.arg);
     if (mvcc_applied_index(n->state.store) != applied || n->disk->checkpoint.is_requested || n->applying->awaits_flush)
         storage_maybe_seal(n);
-    if (n->applying->awaits_flush && !storage_is_memtable_full(n)) {
+    if (n->applying->awaits_flush && !storage_is_out_of_memory(n)) {
         n->applying->awaits_flush = false;
         apply_again(n);
     }

@@ -26,6 +26,7 @@
 #include "raft/raft.h"
 #include "raftd/state/commands/command.h"
 #include "raftd/state/kv/kv.h"
+#include "raftd/node/core/memory_plan.h"
 #include "raftd/node/core/retention.h"
 #include "raftd/node/event.h"
 #include "raftd/state/members/cluster_version.h"
@@ -60,15 +61,13 @@ struct node_bounds {
     unsigned pending_max;         /* requests */
     uint64_t hashed_bytes_max;    /* a larger store is not hashed when it is compacted */
     uint64_t memtable_bytes_max;  /* no further entry is applied until a memtable of this size is being flushed */
+    size_t response_bytes_max;    /* of one response; the budgets for all unsent responses and events follow it */
 };
-
-/* Above every --memtable-bytes. With the largest entry (MOVE_BYTES_MAX) on top, the memtable still fits into a segment of 4 GiB. */
-#define NODE_MEMTABLE_BYTES_MAX (1280ull << 20)
 
 /* As raftd has it (common/limits.h). */
 #define NODE_BOUNDS \
     ((struct node_bounds){RAFT_INFLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX, RAFT_UNSTORED_BYTES_MAX, RAFT_APPLY_LAG_MAX, PENDING_REQUESTS_MAX, \
-                          KEPT_HASH_STORE_BYTES_MAX, NODE_MEMTABLE_BYTES_MAX})
+                          KEPT_HASH_STORE_BYTES_MAX, NODE_MEMTABLE_BYTES_MAX, RESPONSE_BYTES_MAX})
 
 /* Proof that the log is committed up to an entry. The owner keeps the newest one for the next start (disk/commit_mark.h). */
 struct commit_mark {
@@ -102,6 +101,8 @@ struct node_options {
     uint64_t random_seed;
     int64_t now_ns;                  /* monotonic */
     bool force_new_cluster;          /* go on as the only member, with what is known to be committed */
+    uint64_t memory_bytes;           /* --memory-bytes, which this member publishes; 0: unknown */
+    uint64_t command_memory_bytes;   /* tests only: the memory budget of its commands; 0: by the smallest member */
     uint64_t quota_bytes;            /* --quota-backend-bytes: the store's size limit; 0: only the disk limits it */
     bool compacts_under_pressure;          /* compact history before space runs out */
     struct retention retention;      /* --auto-compaction-retention: its first two fields */
@@ -318,6 +319,11 @@ bool node_is_freeing_space(const struct node *n);
 void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota);
 /* Returns how many bytes can be written, without compaction, before writes are rejected. */
 uint64_t node_available_bytes(const struct node *n);
+/* Returns the memory and the disk space that a command gets if this member proposes it now (kv_budget.h). */
+uint64_t node_command_memory(const struct node *n);
+uint64_t node_command_disk(const struct node *n);
+/* Returns bounds.response_bytes_max. */
+size_t node_response_bytes_max(const struct node *n);
 /* Returns whether this member is still reclaiming the space of a compaction up to `rev`. */
 bool node_is_reclaiming(const struct node *n, mvcc_rev rev);
 /*

@@ -18,6 +18,7 @@
 #include "common/mem.h"
 #include "common/sanitized.h"
 #include "raftd/config/logging.h"
+#include "raftd/config/memory_limit.h"
 #include "raftd/sandbox/broker.h"
 #include "raftd/sandbox/sandbox_paths.h"
 #include "raftd/sandbox/syscall_filter.h"
@@ -260,6 +261,8 @@ void privileges_drop(const struct conf *conf, const char *wal_dir)
         prctl(PR_SET_DUMPABLE, 0);
         sandbox_paths_add(&paths, SANDBOX_READ, SANDBOX_PROC_STATM);
         sandbox_paths_add(&paths, SANDBOX_READ, SANDBOX_PROC_FDS);
+        sandbox_paths_add(&paths, SANDBOX_READ, OWN_CGROUPS_FILE);
+        sandbox_paths_add(&paths, SANDBOX_READ, CGROUP_ROOT);
         warn_on_error(broker_start(&configured, &error), &error,
                       "the broker did not start, so files in replaced directories will need a restart");
         warn_on_error(sandbox_paths_enforce(&paths, &error), &error,

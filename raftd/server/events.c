@@ -57,6 +57,9 @@ static struct event_type describe_storage_event(const struct node_event *e, cons
             e->index, e->took_ns / 1000);
         ROW(NODE_REWRITE_FAILED, LOG_WARNING, "storage.reclaim_failed",
             "cannot reclaim the space of compacted revisions; retrying later" WHY, e->why);
+        ROW(NODE_SPILL_FAILED, LOG_WARNING, "storage.spill_failed",
+            "cannot move a large change from memory to disk; check the disk, and free space if it is full index=%" PRIu64 WHY, e->index,
+            e->why);
         ROW(NODE_RECORD_UNREADABLE, LOG_ERROR, "storage.apply_blocked",
             "a log entry depends on a corrupt record, so this member stops applying entries until it is repaired; check the disk "
             "index=%" PRIu64 WHY,

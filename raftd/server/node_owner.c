@@ -8,6 +8,7 @@
 #include "common/limits.h"
 #include "common/log.h"
 #include "common/rng.h"
+#include "raftd/config/memory_limit.h"
 #include "raftd/server/events.h"
 #include "raftd/server/signals.h"
 
@@ -251,7 +252,8 @@ static void on_store_read(void *arg, uint64_t records, uint64_t total)
 
 static struct mvcc_options store_options(const struct node_owner *o)
 {
-    return (struct mvcc_options){.memtable_bytes = o->reserve.memtable_bytes, .seal_entries = SEAL_ENTRIES_MAX};
+    return (struct mvcc_options){
+        .memtable_bytes = o->reserve.memtable_bytes, .seal_entries = SEAL_ENTRIES_MAX, .spill_bytes = o->memory.spill_bytes};
 }
 
 static void log_repair(void *arg, enum log_level level, const char *what, const char *why)
@@ -268,13 +270,21 @@ static uint64_t quota_of(const struct conf_flags *f)
     return f->quota_bytes > 0 ? (uint64_t)f->quota_bytes : 0;
 }
 
+static void plan_memory(struct node_owner *o)
+{
+    o->memory_bytes = o->conf->flags.memory_bytes ? (uint64_t)o->conf->flags.memory_bytes : memory_limit_detect();
+    o->memory = memory_plan_compute(o->memory_bytes);
+    log_info("server.memory", "sizing buffers by the available memory memory_mib=%" PRIu64, o->memory_bytes >> 20);
+}
+
 static enum status open_storage(struct node_owner *o, struct error *ret_error)
 {
     enum status st = disk_posix_open(o->dir->wal_path, &o->disk, ret_error);
     uint64_t wal_bytes = disk_capacity_bytes(o->dir->wal_path), store_bytes = disk_capacity_bytes(o->dir->member_path);
+    uint64_t memtable_bytes = (uint64_t)o->conf->flags.memtable_bytes;
 
     o->reserve = disk_reserve_compute(store_bytes && store_bytes < wal_bytes ? store_bytes : wal_bytes, quota_of(&o->conf->flags),
-                                      (uint64_t)o->conf->flags.memtable_bytes);
+                                      memtable_bytes < o->memory.flush_bytes ? memtable_bytes : o->memory.flush_bytes);
     if (st != ST_OK)
         return st;
     if (o->dir->is_wal_outside)
@@ -317,6 +327,15 @@ static void start_threads(struct node_owner *o)
     o->work = (struct node_work){.storage = o->storage, .done_fn = run_soon, .arg = o};
 }
 
+static struct node_bounds bounds_of(const struct memory_plan *memory)
+{
+    struct node_bounds bounds = NODE_BOUNDS;
+
+    bounds.memtable_bytes_max = memory->memtable_bytes_max;
+    bounds.response_bytes_max = memory->response_bytes_max;
+    return bounds;
+}
+
 static enum status open_node(struct node_owner *o, struct error *ret_error)
 {
     const struct conf_flags *f = &o->conf->flags;
@@ -329,7 +348,8 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .election_ticks = (unsigned)(f->election_ms / f->heartbeat_ms),
         .message_bytes_max = RAFT_MESSAGE_BYTES_MAX,
         .inflight_messages_max = RAFT_INFLIGHT_MESSAGES_MAX,
-        .bounds = NODE_BOUNDS,
+        .bounds = bounds_of(&o->memory),
+        .memory_bytes = o->memory_bytes,
         .random_seed = rng_seed_from_system(),
         .now_ns = loop_now_ns(o->loop),
         .force_new_cluster = f->force_new_cluster,
@@ -349,7 +369,7 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .limits = {.txn_ops_max = (unsigned)f->txn_ops_max, .request_bytes_max = (size_t)f->request_bytes_max},
         .snapshot_count = (uint64_t)f->snapshot_count,
         .snapshot_catchup = (uint64_t)f->snapshot_catchup,
-        .window_bytes_max = RAFT_WINDOW_BYTES_MAX,
+        .window_bytes_max = o->memory.window_bytes_max,
         .snapshot_chunk_bytes = SNAPSHOT_CHUNK_BYTES,
         .space_floor_bytes = SPACE_FLOOR_BYTES,
         .space_low_bytes = o->reserve.low_bytes,
@@ -391,6 +411,7 @@ enum status node_owner_open(struct node_owner *o, struct error *ret_error)
     loop_task_init(&o->run, LOOP_WORK, on_run, o);
     loop_timer_init(&o->tick, on_tick, o);
     o->quorum.election_ns = o->conf->flags.election_ms * NS_PER_MS;
+    plan_memory(o);
     st = open_storage(o, ret_error);
     if (st != ST_OK)
         return st;

@@ -37,6 +37,8 @@ struct node_owner {
 
     /* private */
     int64_t progress_logged_ns; /* when the progress of reading the store was last logged */
+    uint64_t memory_bytes;
+    struct memory_plan memory;
     struct disk_reserve reserve;
     struct disk *disk;
     struct storage files;

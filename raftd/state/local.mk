@@ -15,6 +15,7 @@ libstate_a_SOURCES = \
 	raftd/state/kv/author.c raftd/state/kv/author.h \
 	raftd/state/kv/kv.h \
 	raftd/state/kv/kv_apply.c \
+	raftd/state/kv/kv_budget.c raftd/state/kv/kv_budget.h \
 	raftd/state/kv/kv_check.c \
 	raftd/state/kv/kv_commit.c raftd/state/kv/kv_commit.h \
 	raftd/state/kv/kv_compare.c raftd/state/kv/kv_compare.h \
@@ -36,7 +37,7 @@ libstate_a_SOURCES = \
 
 if HAVE_CMOCKA
 state_tests = test_author test_kv test_kv_prefetch test_kv_move test_kv_access test_kv_patch test_kv_range test_kv_writes test_leases \
-	test_key_owners test_chunk_table test_kv_commit
+	test_key_owners test_chunk_table test_kv_commit test_kv_budget
 check_PROGRAMS += $(state_tests)
 TESTS += $(state_tests)
 test_author_SOURCES = tests/unit/test_author.c tests/unit/mvcc_fixture.c tests/unit/mvcc_fixture.h tests/unit/check.h tests/unit/temp_dir.h
@@ -47,6 +48,8 @@ test_kv_prefetch_SOURCES = tests/unit/test_kv_prefetch.c tests/unit/mvcc_fixture
 test_kv_prefetch_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_move_SOURCES = tests/unit/test_kv_move.c tests/unit/check.h tests/unit/temp_dir.h
 test_kv_move_LDADD = $(state_libs) $(CMOCKA_LIBS)
+test_kv_budget_SOURCES = tests/unit/test_kv_budget.c tests/unit/check.h tests/unit/temp_dir.h
+test_kv_budget_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_commit_SOURCES = tests/unit/test_kv_commit.c tests/unit/check.h tests/unit/temp_dir.h
 test_kv_commit_LDADD = $(state_libs) $(CMOCKA_LIBS)
 test_kv_access_SOURCES = tests/unit/test_kv_access.c tests/unit/check.h

@@ -22,10 +22,19 @@ static const ProtobufCMessage *decode(const struct command_row *row, struct slic
     return input->decoded ? input->decoded : command_decode(row, input->arena, payload);
 }
 
+/* A command that was proposed just before the cluster version rose carries no budget, and gets only the fixed limits. */
+static struct kv_budget budget_of(const struct state *s, const struct command *c)
+{
+    if (s->members.level < LEVEL_0_4)
+        return (struct kv_budget){0};
+    return c->level < COMMAND_BUDGET_LEVEL ? KV_BUDGET_FIXED : kv_budget_of((uint64_t)c->memory_kib << 10, (uint64_t)c->disk_kib << 10);
+}
+
 static enum status execute(struct state *s, const struct command *c)
 {
     const struct command_row *row = command_row_of(c->kind);
     const ProtobufCMessage *request;
+    struct kv_header header = s->input->header;
     enum status st;
 
     if (!row || !command_is_enabled(s, row))
@@ -36,8 +45,10 @@ static enum status execute(struct state *s, const struct command *c)
         mvcc_outlast_all(s->store);
     request = decode(row, c->payload, s->input);
     st = request ? state_authorize_entry(s, row, request, c) : ST_BAD_MESSAGE;
+    if (row->has_budget)
+        header.budget = budget_of(s, c);
     if (st == ST_OK)
-        st = row->apply_fn(s, &s->input->header, request, s->input->response);
+        st = row->apply_fn(s, &header, request, s->input->response);
     if (st == ST_OK && row->describe_fn) {
         s->result->audit.act = row->name;
         row->describe_fn(request, &s->result->audit);

@@ -153,7 +153,7 @@ def test_unfinished_requests_do_not_block_other_clients(raftd, tmp_path, clock):
 
 
 LARGE = 10 << 20  # the size of one response
-RESPONSE_BUDGET = 512 << 20  # ANSWERS_BYTES_MAX
+RESPONSE_BUDGET = 512 << 20  # half of RESPONSE_BYTES_MAX
 
 
 def grown(node, channel):

@@ -21,6 +21,7 @@ static struct mvcc *stores[REPLICAS];
 static const unsigned batch_keys[REPLICAS] = {100000, 3};
 static struct buf step, chunk;
 static uint32_t chunk_count;
+static struct kv_budget budget;
 
 static void begin(struct mvcc *s)
 {
@@ -136,7 +137,7 @@ static void flush(struct mvcc *s)
 static enum status commit_on(int replica, const Raftfs__CommitRequest *r)
 {
     struct mvcc *s = stores[replica];
-    const struct kv_header header = {.slice_keys = batch_keys[replica], .level = LEVEL_0_3};
+    const struct kv_header header = {.slice_keys = batch_keys[replica], .level = LEVEL_0_3, .budget = budget};
     mvcc_rev before = mvcc_revision(s);
     struct kv_commit *c = NULL;
     enum status st;
@@ -313,9 +314,26 @@ static void only_whole_staging_keys_are_parsed(void **state)
     buf_fini(&key);
 }
 
+static void a_commit_beyond_its_budget_changes_nothing(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < KEYS; i++)
+        add_write(SUCCESS, file_key(i), "new");
+    end_chunk();
+    budget = kv_budget_of(KEYS * kv_key_memory(file_key(0).len), UINT64_MAX); /* the chunk's key is one too many */
+    assert_int_equal(commit(), ST_OVER_MEMORY);
+    chunk_count = 1;
+    budget = kv_budget_of(UINT64_MAX, 1000);
+    assert_int_equal(commit(), ST_NO_SPACE);
+    chunk_count = 1;
+    budget = (struct kv_budget){0};
+    assert_int_equal(commit(), ST_OK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_commit_beyond_its_budget_changes_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(all_chunks_become_one_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(conditions_see_the_state_before_the_commit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rejected_commit_changes_nothing, set_up, tear_down),

@@ -1,10 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests how a member divides its file descriptors and its disk space. */
+/* Tests how a member divides its file descriptors, its memory and its disk space. */
 #include "tests/unit/check.h"
 
+#include <stdio.h>
+#include <sys/stat.h>
+
 #include "common/limits.h"
+#include "raftd/config/memory_limit.h"
 #include "raftd/datadir/disk_reserve.h"
+#include "raftd/node/core/memory_plan.h"
 #include "raftd/server/client_transport.h"
+#include "tests/unit/temp_dir.h"
 
 #define MIB ((uint64_t)1 << 20)
 
@@ -58,11 +64,67 @@ static void a_large_or_unknown_disk_keeps_the_default_sizes(void **state)
     assert_int_equal(disk_reserve_compute(0, 0, 65536).memtable_bytes, 65536);
 }
 
+static void one_write_fits_into_any_memory(void **state)
+{
+    (void)state;
+    for (uint64_t bytes = MEMORY_BYTES_MIN; bytes < MIB << 20; bytes *= 2) {
+        struct memory_plan p = memory_plan_compute(bytes);
+        assert_true(p.window_bytes_max + 2 * p.memtable_bytes_max + p.spill_bytes + p.command_bytes < bytes);
+        assert_true(p.flush_bytes < p.memtable_bytes_max && p.response_bytes_max > (uint64_t)REQUEST_BYTES_CEILING);
+    }
+    assert_int_equal(memory_plan_compute(1).command_bytes, MEMORY_BYTES_MIN / 4);
+    assert_int_equal(memory_plan_compute(UINT64_MAX).response_bytes_max, RESPONSE_BYTES_MAX);
+}
+
+/* Creates a directory if `text` is NULL. */
+static void create(const char *dir, const char *name, const char *text)
+{
+    char path[300];
+    FILE *file;
+
+    snprintf(path, sizeof path, "%s/%s", dir, name);
+    if (!text) {
+        assert_int_equal(mkdir(path, 0700), 0);
+        return;
+    }
+    file = fopen(path, "we");
+    assert_true(file && fputs(text, file) >= 0 && fclose(file) == 0);
+}
+
+static uint64_t limit_with(const char *dir, const char *cgroups)
+{
+    char path[300];
+
+    create(dir, "list", cgroups);
+    snprintf(path, sizeof path, "%s/list", dir);
+    return memory_limit_of_cgroups(path, dir);
+}
+
+static void the_lowest_limit_of_a_cgroup_and_its_ancestors_counts(void **state)
+{
+    char dir[120];
+
+    (void)state;
+    assert_true(temp_dir_make(dir, sizeof dir, "cgroups"));
+    create(dir, "slice", NULL);
+    create(dir, "slice/unit", NULL);
+    create(dir, "slice/memory.max", "700\n");
+    create(dir, "slice/unit/memory.max", "max\n");
+    create(dir, "memory", NULL);
+    create(dir, "memory/memory.limit_in_bytes", "500\n");
+    assert_int_equal(limit_with(dir, "0::/slice/unit\n"), 700);
+    assert_int_equal(limit_with(dir, "5:cpu:/slice\n4:memory:/as/the/host/sees/it\n0::/\n"), 500);
+    assert_int_equal(limit_with(dir, "0::/\n\nnonsense\n1:\n"), UINT64_MAX);
+    temp_dir_remove(dir);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(descriptors_are_shared_between_clients_and_the_member),
         cmocka_unit_test(a_new_member_accepts_writes_on_the_smallest_disk),
+        cmocka_unit_test(one_write_fits_into_any_memory),
+        cmocka_unit_test(the_lowest_limit_of_a_cgroup_and_its_ancestors_counts),
         cmocka_unit_test(most_of_a_disk_can_be_written),
         cmocka_unit_test(a_large_or_unknown_disk_keeps_the_default_sizes),
     };

@@ -16,7 +16,7 @@
 #include "raftd/api/core/prefetcher.h"
 #include "raftd/api/core/require_leader.h"
 
-/* Unsent responses share ANSWERS_BYTES_MAX of memory. When that is used up, requests with large responses are queued. */
+/* Unsent responses share half of node_response_bytes_max. When that is used up, requests with large responses are queued. */
 struct response_budget {
     uint64_t building_bytes; /* of responses that are being built in batches */
     int64_t exempted_ns;     /* when a large response was last allowed to exceed the budget */

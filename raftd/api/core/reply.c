@@ -92,7 +92,7 @@ void api_on_pending_canceled(struct grpc_call *call, void *service_arg)
 
 bool api_has_response_budget(const struct api *a)
 {
-    return a->budget.building_bytes + grpc_server_unsent_bytes(a->server) < ANSWERS_BYTES_MAX;
+    return a->budget.building_bytes + grpc_server_unsent_bytes(a->server) < node_response_bytes_max(a->node) / 2;
 }
 
 bool api_take_budget_exemption(struct api *a)

@@ -214,7 +214,7 @@ static struct long_range *next_range(struct api *a)
     if (l && !l->fetching) { /* else it was let go, and has its place until it can go on */
         if (l->range.in_parts || l->is_let_go || api_has_response_budget(a))
             return l;
-        if (grpc_server_unsent_bytes(a->server) < ANSWERS_BYTES_MAX / 2 || api_take_budget_exemption(a)) {
+        if (grpc_server_unsent_bytes(a->server) < node_response_bytes_max(a->node) / 4 || api_take_budget_exemption(a)) {
             l->is_let_go = true;
             return l;
         }

@@ -60,6 +60,8 @@ void api_status(struct api *a, struct grpc_call *call, struct slice message)
     response.dbsizeinuse = response.dbsize;
     response.dbsizequota = (int64_t)quota + 1;
     response.available = node_available_bytes(a->node) + 1;
+    response.commandmemory = node_command_memory(a->node);
+    response.commanddisk = node_command_disk(a->node);
     response.downgradeinfo = &downgrade;
     response.level = node_members(a->node)->level;
     response.islearner = node_is_learner(a->node);

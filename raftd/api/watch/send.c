@@ -18,9 +18,7 @@ enum { WATCH_REASON = 6, WATCH_FRAGMENT = 7 };
 #define SEND_BYTES (2u * 1024u * 1024u) /* sent per step: 1 to 2 ms */
 #define SEND_OVERHEAD_BYTES 2000u       /* counted against SEND_BYTES for each message */
 #define SEND_PAUSE_NS (2 * NS_PER_MS)
-#define PUBLISH_EVENTS 2000                   /* new events per step; a single revision can have millions */
-#define WHOLE_REVISION_BYTES_MAX (256u << 20) /* collected for one watch that accepts no fragments */
-#define WHOLE_REVISIONS_BYTES_MAX (1u << 30)  /* collected for all such watches */
+#define PUBLISH_EVENTS 2000 /* new events per step; a single revision can have millions */
 #define FRAGMENT_BYTES_MAX (REQUEST_BYTES_MAX + REQUEST_OVERHEAD_BYTES_MAX)
 
 /* ---- responses ---- */
@@ -143,11 +141,11 @@ void watch_send_now(struct watch *w)
  */
 static void limit_incomplete(struct watch *w, size_t *held)
 {
-    size_t bytes = event_queue_bytes(&w->unsent);
+    size_t bytes = event_queue_bytes(&w->unsent), all_max = node_response_bytes_max(w->api->node);
 
     if (w->fragment || bytes <= FRAGMENT_BYTES_MAX)
         return;
-    if (bytes > WHOLE_REVISION_BYTES_MAX || *held + bytes > WHOLE_REVISIONS_BYTES_MAX)
+    if (bytes > all_max / 4 || *held + bytes > all_max)
         watch_end_oversized(w);
     else
         *held += bytes;

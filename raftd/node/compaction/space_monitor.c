@@ -399,12 +399,12 @@ static void propose_alarm(struct node *n)
         n->disk->space.alarm_asked = true;
 }
 
-/* Transfers leadership to a member with space, if those members form a quorum. */
+/* Transfers leadership to a member with space, if those members form a quorum. A leader that cannot apply never sees its alarm. */
 static void transfer_leadership(struct node *n)
 {
     const struct member *me = members_find(&n->state.members, n->options.member_id);
 
-    if (n->disk->space.is_short && me && me->no_space && space_has_quorum(n))
+    if (n->disk->space.is_short && me && (me->no_space || n->applying->awaits_flush) && space_has_quorum(n))
         transfer_offer_lead(n, true);
 }
 

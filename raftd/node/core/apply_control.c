@@ -85,6 +85,7 @@ bool apply_checks_readability(const struct node *n)
 /*
  * Without another copy of a corrupt record, a logged write that depends on it would stop the apply loop for good. So small clusters
  * reject such a write before it is proposed. So does a member that knows of corruption and may be about to repair itself.
+ * Below cluster version 6 the apply has no budget, so this check is the only one of a command's effect.
  */
 enum status apply_foresee(struct node *n, const struct proposal *p)
 {
@@ -94,7 +95,7 @@ enum status apply_foresee(struct node *n, const struct proposal *p)
 
     if (n->applying->awaits_record && !row->is_vital)
         return ST_CORRUPT;
-    if (!row->foresee_fn || !apply_checks_readability(n))
+    if (!row->foresee_fn || !(apply_checks_readability(n) || (row->has_budget && n->state.members.level < LEVEL_0_4)))
         return ST_OK;
     request = proposal_decode(p, &n->arena);
     if (request)

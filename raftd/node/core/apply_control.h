@@ -17,7 +17,8 @@ struct applying {
     struct kv_deferred deferred;      /* the parts of that response that are read afterwards */
     bool awaits_voters;               /* the next entry waits for node_voters_kept */
     bool awaits_record;               /* the next entry depends on a record that cannot be read */
-    bool awaits_flush;                /* the next entry waits until the full memtable is being flushed */
+    bool awaits_flush;                /* the next entry waits until the full memtable is being flushed, or spilled */
+    raft_index unspilled_index;       /* the last entry for which NODE_SPILL_FAILED was reported */
     raft_index holds[NODE_HOLDS_MAX]; /* of node_pause_applying; 0: unused */
     unsigned hold_count;
 };
@@ -34,7 +35,8 @@ void apply_again(struct node *n);
 /* Resets what referred to the store that a snapshot has replaced. */
 void apply_on_restored(struct node *n);
 
-/* Checks a proposal against the current store. Returns ST_CORRUPT or ST_IO if applying it would have to wait for a record. */
+/* Checks a proposal against the current store. Returns ST_CORRUPT or ST_IO if applying it would have to wait for a record.
+ * Also fails if it exceeds a fixed limit of kv_budget.h. */
 enum status apply_foresee(struct node *n, const struct proposal *p) MUST_CHECK;
 /* Returns whether apply_foresee reads the store. */
 bool apply_checks_readability(const struct node *n);

@@ -94,6 +94,25 @@ const struct auth *node_auth(const struct node *n)
     return &n->state.auth;
 }
 
+size_t node_response_bytes_max(const struct node *n)
+{
+    return n->options.bounds.response_bytes_max;
+}
+
+/* Every member applies the command, so the smallest one counts. That includes replicas, and members that are down. */
+uint64_t node_command_memory(const struct node *n)
+{
+    const struct members *m = &n->state.members;
+    uint64_t smallest = n->options.memory_bytes ? n->options.memory_bytes : UINT64_MAX;
+
+    if (n->options.command_memory_bytes)
+        return n->options.command_memory_bytes;
+    for (unsigned i = 0; i < m->count; i++)
+        if (m->list[i].memory_bytes && m->list[i].memory_bytes < smallest)
+            smallest = m->list[i].memory_bytes;
+    return memory_plan_compute(smallest).command_bytes;
+}
+
 void node_get_header(const struct node *n, struct kv_header *ret_header)
 {
     struct raft_status st;
@@ -103,7 +122,7 @@ void node_get_header(const struct node *n, struct kv_header *ret_header)
         .cluster_id = n->options.cluster_id,
         .member_id = n->options.member_id,
         .raft_term = st.hard.term,
-        .answer_bytes_max = RESPONSE_BYTES_MAX,
+        .answer_bytes_max = node_response_bytes_max(n),
         .slice_keys = n->options.slice_keys,
         .level = PLANTED(judged_by_program) ? n->options.level : n->state.members.level,
         .leases = &n->state.leases,

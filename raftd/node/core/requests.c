@@ -163,6 +163,8 @@ struct slice request_encode_principal(const struct node *n, const struct princip
 /* From LEVEL_0_2 on every command has a principal field: an empty one marks the command as the member's own. */
 static unsigned header_level(const struct node *n, const struct command_row *row)
 {
+    if (row->has_budget && n->state.members.level >= LEVEL_0_4)
+        return COMMAND_BUDGET_LEVEL;
     if (row->since > LEVEL_0_2)
         return row->since;
     return row->since || n->state.members.level >= LEVEL_0_2 ? COMMAND_PRINCIPAL_LEVEL : 0;

@@ -31,6 +31,7 @@ struct stored_batch {
 struct node_log {
     uint64_t last_ticket;      /* of the last write that needs a sync; a commit index does not */
     uint64_t decree_ticket;    /* of the entries that --force-new-cluster wrote, or 0 */
+    raft_index decree_index;   /* of the first of them */
     struct held_message *held; /* ring by position: held_from..held_to */
     size_t held_from, held_to, held_cap;
     struct stored_batch *batches; /* a ring: batches_from..batches_to */
@@ -111,8 +112,11 @@ uint64_t storage_report_durable(struct node *n);
 bool storage_next_message(struct node *n, uint64_t durable, struct raft_message *ret_message);
 /* Restarts the log after that entry, because a snapshot has replaced the store. */
 void storage_on_restored(struct node *n, raft_index index, raft_term term);
-/* Returns whether the memtable has reached bounds.memtable_bytes_max. Returns false in the middle of a command. */
-bool storage_is_memtable_full(const struct node *n);
+/*
+ * Returns whether applying must wait for the disk: between commands the memtable has reached bounds.memtable_bytes_max, or within one as
+ * much could not be spilled.
+ */
+bool storage_is_out_of_memory(struct node *n);
 void storage_maybe_seal(struct node *n);
 /* Writes a checkpoint that is due on the calling thread. Returns false if none can start now, or if it found no space. */
 bool storage_seal_now(struct node *n);
@@ -161,6 +165,8 @@ void fitness_set(struct node *n);
 void fitness_on_tick(struct node *n);
 
 /* ---- force_new_cluster.c ---- */
+
+#define NO_SPACE_TO_FORCE "--force-new-cluster: the disk has no space to apply the log; free space and start raftd again"
 
 /*
  * Cuts the log at the known commit index, and appends committed entries that remove all other members. They start at

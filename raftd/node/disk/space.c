@@ -129,6 +129,22 @@ uint64_t space_free_bytes(const struct node *n)
     return space.free_bytes > taken ? space.free_bytes - taken : 0;
 }
 
+/*
+ * A revision that cannot be flushed would keep the member from ever freeing space. What it spills takes space twice until the flush ends.
+ * The reserve always holds the lower bound.
+ */
+uint64_t node_command_disk(const struct node *n)
+{
+    uint64_t left = space_free_bytes(n), spill_bytes = n->options.store_options.spill_bytes;
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(n->state.store, &stats);
+    left = left > stats.memtable_bytes ? left - stats.memtable_bytes : 0;
+    if (spill_bytes && left > spill_bytes)
+        left = spill_bytes + (left - spill_bytes) / 2;
+    return left > space_in_flight_max(n) ? left : space_in_flight_max(n);
+}
+
 uint64_t space_in_flight_max(const struct node *n)
 {
     uint64_t part = n->options.space_low_bytes / UNDER_WAY_PART;

@@ -45,6 +45,7 @@ void storage_fini(struct node *n)
 void storage_decree(struct node *n, const struct raft_hard_state *hard, struct raft_entry **entries, size_t count)
 {
     n->disk->log.last_ticket = n->disk->log.decree_ticket = wal_append(n->options.wal, hard, entries, count, true);
+    n->disk->log.decree_index = hard->commit + 1 - count;
 }
 
 void storage_append(struct node *n, const struct raft_ready *rd)
@@ -128,15 +129,32 @@ void storage_on_restored(struct node *n, raft_index index, raft_term term)
     c->starved = NULL; /* of the store that went, and went with it */
 }
 
-bool storage_is_memtable_full(const struct node *n)
+static bool is_memtable_full(const struct node *n)
 {
     return !state_is_applying(&n->state) && mvcc_written_bytes(n->state.store) >= n->options.bounds.memtable_bytes_max;
+}
+
+/* Only a full disk is worth waiting for. After any other error the revision stays in memory. */
+static bool is_spill_overdue(struct node *n)
+{
+    struct mvcc_spill_backlog backlog = mvcc_retry_spill(n->state.store);
+
+    if (backlog.error && n->applying->unspilled_index != n->state.index) {
+        n->applying->unspilled_index = n->state.index;
+        node_report_event(n, &(struct node_event){.kind = NODE_SPILL_FAILED, .index = n->state.index, .why = strerror(backlog.error)});
+    }
+    return backlog.is_disk_full && backlog.bytes >= n->options.bounds.memtable_bytes_max;
+}
+
+bool storage_is_out_of_memory(struct node *n)
+{
+    return state_is_applying(&n->state) ? is_spill_overdue(n) : is_memtable_full(n);
 }
 
 /* Entries that change nothing leave no records, but the log grows by them as well. */
 static bool wants_seal(const struct node *n)
 {
-    return mvcc_wants_seal(n->state.store) || n->disk->checkpoint.is_requested || storage_is_memtable_full(n) ||
+    return mvcc_wants_seal(n->state.store) || n->disk->checkpoint.is_requested || is_memtable_full(n) ||
            apply_bytes(n) - n->disk->checkpoint.applied_bytes > SEAL_LOG_FACTOR * n->options.store_options.memtable_bytes;
 }
 
@@ -153,7 +171,7 @@ bool storage_has_to_seal(const struct node *n)
  */
 static bool is_ahead_of_log(const struct node *n)
 {
-    return wal_durable(n->options.wal) < n->disk->log.decree_ticket;
+    return wal_durable(n->options.wal) < n->disk->log.decree_ticket && mvcc_applied_index(n->state.store) >= n->disk->log.decree_index;
 }
 
 static void append_leases(const void *arg, size_t number, struct buf *out)

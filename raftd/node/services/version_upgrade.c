@@ -75,6 +75,7 @@ static enum status propose_record(struct node *n, const struct principal *who, c
     m.incarnation = self->incarnation;
     m.level = advertised_version(n);
     m.level_min = n->level_min;
+    m.memory_bytes = n->options.memory_bytes;
     row.number = hold->number;
     row.is_on = hold->is_on;
     row.level = hold->level;

@@ -9,6 +9,8 @@ void version_drop_unknown(struct state *s)
 {
     struct members *m = &s->members;
 
+    for (unsigned i = 0; s->program_level < LEVEL_0_4 && i < m->count; i++)
+        m->list[i].memory_bytes = 0;
     if (s->program_level)
         return;
     for (unsigned i = 0; i < m->count; i++)
@@ -24,6 +26,7 @@ static void record_version(struct state *s, const Raftfs__State__Member *publish
 
     member->level = published->level;
     member->level_min = published->level_min;
+    member->memory_bytes = published->memory_bytes;
     if (hold && hold->number > m->hold.number)
         m->hold = (struct level_hold){hold->number, hold->is_on, hold->level};
     if (published->level_min <= m->level || (hold && hold->is_on))

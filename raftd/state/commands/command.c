@@ -4,9 +4,14 @@
 
 #include "common/codec.h"
 
+static size_t header_bytes(unsigned level)
+{
+    return COMMAND_HEADER_BYTES + (level >= COMMAND_BUDGET_LEVEL ? COMMAND_BUDGET_BYTES : 0);
+}
+
 struct raft_entry *command_new(const struct command *header, size_t payload_len)
 {
-    struct raft_entry *e = raft_entry_new(RAFT_ENTRY_NORMAL, (uint32_t)(COMMAND_HEADER_BYTES + header->principal.len + payload_len));
+    struct raft_entry *e = raft_entry_new(RAFT_ENTRY_NORMAL, (uint32_t)(header_bytes(header->level) + header->principal.len + payload_len));
     uint8_t *p = e->data;
 
     p = put_u8(p, COMMAND_FORMAT);
@@ -16,6 +21,8 @@ struct raft_entry *command_new(const struct command *header, size_t payload_len)
     p = put_le64(p, header->origin);
     p = put_le64(p, header->request);
     p = put_le64(p, (uint64_t)header->time_ns);
+    if (header->level >= COMMAND_BUDGET_LEVEL)
+        p = put_le32(put_le32(p, header->memory_kib), header->disk_kib);
     put_bytes(p, header->principal.data, header->principal.len);
     return e;
 }
@@ -25,18 +32,29 @@ void command_set_time(struct raft_entry *e, int64_t time_ns)
     put_le64(e->data + 24, (uint64_t)time_ns);
 }
 
+static uint32_t kib_of(uint64_t bytes)
+{
+    return bytes >> 10 < UINT32_MAX ? (uint32_t)(bytes >> 10) : UINT32_MAX;
+}
+
+void command_set_budget(struct raft_entry *e, uint64_t memory_bytes, uint64_t disk_bytes)
+{
+    if (e->data[2] >= COMMAND_BUDGET_LEVEL)
+        put_le32(put_le32(e->data + COMMAND_HEADER_BYTES, kib_of(memory_bytes)), kib_of(disk_bytes));
+}
+
 uint8_t *command_payload_room(struct raft_entry *e)
 {
-    return e->data + COMMAND_HEADER_BYTES + get_le32(e->data + 4);
+    return e->data + header_bytes(e->data[2]) + get_le32(e->data + 4);
 }
 
 bool command_parse(const struct raft_entry *e, struct command *ret_command)
 {
     struct slice principal, rest;
 
-    if (e->type != RAFT_ENTRY_NORMAL || e->len < COMMAND_HEADER_BYTES || e->data[0] != COMMAND_FORMAT)
+    if (e->type != RAFT_ENTRY_NORMAL || e->len < COMMAND_HEADER_BYTES || e->data[0] != COMMAND_FORMAT || e->len < header_bytes(e->data[2]))
         return false;
-    rest = slice_of(e->data + COMMAND_HEADER_BYTES, e->len - COMMAND_HEADER_BYTES);
+    rest = slice_of(e->data + header_bytes(e->data[2]), e->len - header_bytes(e->data[2]));
     principal = slice_of(rest.data, e->data[2] < COMMAND_PRINCIPAL_LEVEL ? 0 : get_le32(e->data + 4));
     if (principal.len > rest.len)
         return false;
@@ -49,5 +67,9 @@ bool command_parse(const struct raft_entry *e, struct command *ret_command)
         .principal = principal,
         .payload = slice_of(rest.data + principal.len, rest.len - principal.len),
     };
+    if (ret_command->level >= COMMAND_BUDGET_LEVEL) {
+        ret_command->memory_kib = get_le32(e->data + COMMAND_HEADER_BYTES);
+        ret_command->disk_kib = get_le32(e->data + COMMAND_HEADER_BYTES + 4);
+    }
     return true;
 }

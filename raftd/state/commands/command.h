@@ -12,7 +12,9 @@
  *          8      8  origin: member that proposed it, little-endian
  *         16      8  request: unique among the origin's, over restarts too
  *         24      8  time_ns: when it was proposed, by the origin's wall clock or by that of most members (clocks.c)
- *         32      .  principal: who asked for it (common/principal.h); members ask as nobody
+ *         32      4  from level 6 on: the memory budget of the command in KiB (kv_budget.h)
+ *         36      4  from level 6 on: its disk budget in KiB
+ *          .      .  principal: who asked for it (common/principal.h); members ask as nobody
  *          .      .  payload: the client's request, as it came (protobuf)
  *
  * Applying one is a pure function of the log: nothing here or in apply may depend on the node that applies.
@@ -28,6 +30,8 @@
 
 #define COMMAND_FORMAT 1
 #define COMMAND_HEADER_BYTES 32
+#define COMMAND_BUDGET_BYTES 8
+#define COMMAND_BUDGET_LEVEL 6u    /* LEVEL_0_4 */
 #define COMMAND_PRINCIPAL_LEVEL 1u /* the level byte that stands for LEVEL_0_2; 2 to 4 mean the same */
 
 /* Stored: never renumber. */
@@ -65,6 +69,7 @@ struct command {
     unsigned level;
     uint64_t origin, request;
     int64_t time_ns;
+    uint32_t memory_kib, disk_kib; /* below COMMAND_BUDGET_LEVEL there are none */
     struct slice principal; /* below COMMAND_PRINCIPAL_LEVEL there is none */
     struct slice payload;   /* inside the entry, as the principal is */
 };
@@ -81,6 +86,8 @@ struct proposal {
 /* A new entry, one reference, with room for the payload: the caller fills command_payload_room(e). The header's payload is not looked at. */
 struct raft_entry *command_new(const struct command *header, size_t payload_len);
 uint8_t *command_payload_room(struct raft_entry *e);
+/* Sets the budget of a command that is not proposed yet, if its level has one. */
+void command_set_budget(struct raft_entry *e, uint64_t memory_bytes, uint64_t disk_bytes);
 /* Before it is proposed. */
 void command_set_time(struct raft_entry *e, int64_t time_ns);
 

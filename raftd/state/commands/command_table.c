@@ -46,6 +46,11 @@ static void delete_spans(const ProtobufCMessage *request, kv_span_fn fn, void *a
     kv_delete_spans((const Etcdserverpb__DeleteRangeRequest *)request, fn, arg);
 }
 
+static enum status foresee_delete(struct mvcc *store, const ProtobufCMessage *request)
+{
+    return kv_foresee_delete(store, (const Etcdserverpb__DeleteRangeRequest *)request);
+}
+
 static void fetch_delete(struct kv_prefetch *f, const ProtobufCMessage *request)
 {
     kv_prefetch_delete(f, (const Etcdserverpb__DeleteRangeRequest *)request);
@@ -181,13 +186,16 @@ static const struct command_row rows[] = {
     [COMMAND_DELETE_RANGE] = {.name = "delete",
                               .request = &etcdserverpb__delete_range_request__descriptor,
                               .needs = NEEDS_USER,
+                              .has_budget = true,
                               .apply_fn = apply_delete,
                               .spans_fn = delete_spans,
-                              .fetch_fn = fetch_delete},
+                              .fetch_fn = fetch_delete,
+                              .foresee_fn = foresee_delete},
     [COMMAND_TXN] = {.name = "transaction",
                      .request = &etcdserverpb__txn_request__descriptor,
                      .needs = NEEDS_USER,
                      .nests = true,
+                     .has_budget = true,
                      .apply_fn = apply_txn,
                      .spans_fn = txn_spans,
                      .fetch_fn = fetch_txn,
@@ -208,6 +216,7 @@ static const struct command_row rows[] = {
                       .request = &raftfs__move_request__descriptor,
                       .needs = NEEDS_USER,
                       .nests = true,
+                      .has_budget = true,
                       .apply_fn = apply_move,
                       .spans_fn = move_spans,
                       .fetch_fn = fetch_move,
@@ -217,6 +226,7 @@ static const struct command_row rows[] = {
                         .since = LEVEL_0_3,
                         .request = &raftfs__commit_request__descriptor,
                         .needs = NEEDS_USER,
+                        .has_budget = true,
                         .apply_fn = apply_commit,
                         .spans_fn = commit_spans,
                         .fetch_fn = fetch_commit,

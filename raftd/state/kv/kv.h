@@ -16,6 +16,7 @@
 #include "mvcc/mvcc.h"
 #include "proto/arena.h"
 #include "proto/rpc.pb-c.h"
+#include "raftd/state/kv/kv_budget.h"
 #include "raftd/state/lease/leases.h"
 #include "raftd/state/members/cluster_version.h"
 
@@ -28,6 +29,7 @@ struct kv_header {
     size_t answer_bytes_max;
     unsigned slice_keys; /* of a change that takes several turns, in one; MOVE_SLICE_KEYS */
     unsigned level;
+    struct kv_budget budget;     /* of the command that is applied */
     const struct leases *leases; /* that a put may name; NULL: none */
     struct kv_deferred *deferred;   /* gets what is long of a write's answer (kv_deferred.h); NULL: all is made at once */
 };
@@ -109,7 +111,11 @@ enum status kv_apply_delete(struct mvcc *store, const struct kv_header *h,
 enum status kv_apply_txn(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r,
                          struct buf *out) MUST_CHECK;
 
-/* Could all be read by now that an apply has to? ST_CORRUPT, ST_IO; ST_OK, whatever becomes of it. Of a request that was checked. */
+/*
+ * Could all be read by now that an apply has to? ST_CORRUPT, ST_IO; ST_OK, whatever becomes of it. Of a request that was checked.
+ * Also fails if the request exceeds a fixed limit of kv_budget.h.
+ */
+enum status kv_foresee_delete(struct mvcc *store, const Etcdserverpb__DeleteRangeRequest *r) MUST_CHECK;
 enum status kv_foresee_put(struct mvcc *store, const Etcdserverpb__PutRequest *r) MUST_CHECK;
 enum status kv_foresee_txn(struct mvcc *store, const Etcdserverpb__TxnRequest *r) MUST_CHECK;
 

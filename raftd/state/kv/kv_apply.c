@@ -29,42 +29,54 @@ static enum status check_lease(const struct kv_header *h, const Etcdserverpb__Pu
     return h->leases ? leases_check_attach(h->leases, r->lease, bytes_of(&r->key)) : ST_LEASE_NOT_FOUND;
 }
 
-static enum status judge_old(struct mvcc *store, const Etcdserverpb__PutRequest *r)
+static enum status judge_old(struct mvcc *store, const Etcdserverpb__PutRequest *r, struct kv_budget *budget)
 {
     struct mvcc_kv old;
     enum status st = mvcc_get(store, bytes_of(&r->key), 0, r->ignore_value || r->prev_kv, &old); /* a value may be made of several records */
 
     if (st == ST_NOT_FOUND)
         return r->ignore_value || r->ignore_lease ? ST_KEY_NOT_FOUND : ST_OK;
-    return st;
+    if (st != ST_OK)
+        return st;
+    return r->ignore_value ? kv_budget_copy(budget, old.value_len) : kv_budget_scan(budget, 1, r->prev_kv ? old.value_len : 0);
 }
 
 /*
  * is_inner: of a transaction. There what stands under the key is read now, for it is part of what will: the put itself would find too late
  * that it cannot be, as others can precede it.
  */
-static enum status judge_put(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PutRequest *r, bool is_inner)
+static enum status judge_put(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PutRequest *r, bool is_inner,
+                             struct kv_budget *budget)
 {
     bool needs_old = r->ignore_value || r->ignore_lease;
     enum status st = check_lease(h, r);
 
     if (st != ST_OK || (!needs_old && !is_inner))
         return st;
-    return needs_old || r->prev_kv ? judge_old(store, r) : mvcc_foresee_put(store, bytes_of(&r->key));
+    return needs_old || r->prev_kv ? judge_old(store, r, budget) : mvcc_foresee_put(store, bytes_of(&r->key));
 }
 
-static enum status judge_patch(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PatchRequest *r)
+static enum status judge_patch(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PatchRequest *r, struct kv_budget *budget)
 {
     enum status st = r ? check_lease(h, r->put) : ST_EMPTY_KEY; /* who only looks ahead has not checked it */
     uint64_t size = 0;
 
     if (st == ST_OK)
         st = mvcc_foresee_patch(store, bytes_of(&r->put->key), &size);
+    if (st == ST_OK) /* each member decides by itself whether it stores a delta or the whole value */
+        st = kv_budget_copy(budget, size);
     if (st == ST_OK && r->put->prev_kv) /* the change itself may need nothing of the value */
-        st = judge_old(store, r->put);
+        st = judge_old(store, r->put, budget);
     if (st == ST_NOT_FOUND)
         return ST_KEY_NOT_FOUND;
     return st == ST_OK && size != r->size ? ST_STALE : st;
+}
+
+static enum status judge_delete(const struct mvcc *store, const Etcdserverpb__DeleteRangeRequest *r, struct kv_budget *budget)
+{
+    struct mvcc_span span = span_of(&r->key, &r->range_end);
+
+    return kv_budget_delete(budget, store, &span);
 }
 
 static bool is_unreadable(enum status st)
@@ -173,31 +185,49 @@ enum status kv_apply_put(struct mvcc *store, const struct kv_header *h, const Et
     enum status st = kv_check_put(r);
 
     if (st == ST_OK)
-        st = judge_put(store, h, r, false);
+        st = judge_put(store, h, r, false, &(struct kv_budget){0});
     return st == ST_OK ? do_put(store, h, r, NULL, out && r->prev_kv, out) : st;
 }
 
 enum status kv_apply_delete(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__DeleteRangeRequest *r, struct buf *out)
 {
+    struct kv_budget budget = h->budget;
     enum status st = kv_check_delete(r);
 
+    if (st == ST_OK)
+        st = judge_delete(store, r, &budget);
     kv_deferred_begin(h->deferred, NULL, false);
     return st == ST_OK ? answer_status(do_delete(store, h, r, NULL, out)) : st;
 }
 
 /* ---- the way it takes ---- */
 
-static enum status evaluate(struct mvcc *store, Etcdserverpb__Compare *const *compares, size_t count, bool *ret_holds)
+struct charged_compare {
+    struct kv_compare_state state;
+    struct kv_budget *budget;
+    enum status status;
+};
+
+static bool charge_and_compare(const struct mvcc_kv *kv, void *arg)
+{
+    struct charged_compare *c = arg;
+
+    c->status = kv_budget_scan(c->budget, 1, kv->key.len + kv->value.len);
+    return c->status == ST_OK && kv_compare_key(kv, &c->state);
+}
+
+static enum status evaluate(struct mvcc *store, Etcdserverpb__Compare *const *compares, size_t count, struct kv_budget *budget,
+                            bool *ret_holds)
 {
     *ret_holds = true;
     for (size_t i = 0; *ret_holds && i < count; i++) {
-        struct kv_compare_state c = {.compare = compares[i]};
+        struct charged_compare c = {.state.compare = compares[i], .budget = budget};
         struct mvcc_query q = kv_compare_query(compares[i]);
         struct mvcc_range_result result;
-        enum status st = mvcc_range(store, &q, kv_compare_key, &c, &result);
-        if (st != ST_OK)
-            return st;
-        *ret_holds = kv_compare_holds(&c);
+        enum status st = mvcc_range(store, &q, charge_and_compare, &c, &result);
+        if (st != ST_OK || c.status != ST_OK)
+            return st != ST_OK ? st : c.status;
+        *ret_holds = kv_compare_holds(&c.state);
     }
     return ST_OK;
 }
@@ -222,7 +252,7 @@ static enum status judge_txn(struct mvcc *store, const struct kv_header *h, cons
     Etcdserverpb__RequestOp **ops;
     bool success;
     size_t count;
-    enum status st = evaluate(store, r->compare, r->n_compare, &success);
+    enum status st = evaluate(store, r->compare, r->n_compare, &path->budget, &success);
 
     if (st == ST_OK)
         st = kv_path_add(path, success);
@@ -245,16 +275,29 @@ enum status kv_txn_check_rev(const struct mvcc *store, mvcc_rev rev)
     return rev < mvcc_compact_revision(store) ? ST_COMPACTED : ST_OK;
 }
 
+/* The limit on the response bounds a plain range. One that filters, sorts or counts old keys can walk far for a short response. */
+static enum status judge_range(const struct mvcc *store, const Etcdserverpb__RangeRequest *r, struct kv_budget *budget)
+{
+    struct mvcc_span span = span_of(&r->key, &r->range_end);
+    bool walks = r->revision > 0 || r->sort_target != ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY || r->min_mod_revision ||
+                 r->max_mod_revision || r->min_create_revision || r->max_create_revision;
+    enum status st = kv_txn_check_rev(store, r->revision);
+
+    return st == ST_OK && walks ? kv_budget_scan(budget, (uint64_t)mvcc_count(store, &span), 0) : st;
+}
+
 static enum status judge_op(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RequestOp *op, struct kv_path *path)
 {
     switch (op->request_case) {
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
-        return kv_txn_check_rev(store, op->request_range->revision);
+        return judge_range(store, op->request_range, &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
-        return judge_put(store, h, op->request_put, true);
+        return judge_put(store, h, op->request_put, true, &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
-        return judge_patch(store, h, patch_request_of(op));
+        return judge_patch(store, h, patch_request_of(op), &path->budget);
+    case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
+        return judge_delete(store, op->request_delete_range, &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
         return judge_txn(store, h, op->request_txn, path);
     default:
@@ -343,7 +386,7 @@ enum status kv_txn_evaluate(struct mvcc *store, const struct kv_header *h, const
     struct kv_limits limits = {.txn_ops_max = TXN_OPS_CEILING, .request_bytes_max = REQUEST_BYTES_CEILING, .level = h->level};
     enum status st = kv_check_txn(r, &limits);
 
-    *ret_path = (struct kv_path){0};
+    *ret_path = (struct kv_path){.budget = h->budget};
     return st == ST_OK ? judge_txn(store, h, r, ret_path) : st;
 }
 
@@ -373,15 +416,22 @@ enum status kv_apply_txn(struct mvcc *store, const struct kv_header *h, const Et
 
 enum status kv_foresee_put(struct mvcc *store, const Etcdserverpb__PutRequest *r)
 {
-    enum status st = judge_put(store, NULL, r, true);
+    enum status st = judge_put(store, NULL, r, true, &(struct kv_budget){0});
 
     return is_unreadable(st) ? st : ST_OK;
 }
 
 enum status kv_foresee_txn(struct mvcc *store, const Etcdserverpb__TxnRequest *r)
 {
-    struct kv_path path = {0};
+    struct kv_path path = {.budget = KV_BUDGET_FIXED};
     enum status st = judge_txn(store, NULL, r, &path);
 
-    return is_unreadable(st) ? st : ST_OK;
+    return is_unreadable(st) || kv_budget_is_exceeded(st) ? st : ST_OK;
+}
+
+enum status kv_foresee_delete(struct mvcc *store, const Etcdserverpb__DeleteRangeRequest *r)
+{
+    struct kv_budget budget = KV_BUDGET_FIXED;
+
+    return judge_delete(store, r, &budget);
 }

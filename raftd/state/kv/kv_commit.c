@@ -223,6 +223,7 @@ struct kv_commit {
     struct chunk_table directories; /* the set of directories that a condition has covered exactly */
     unsigned other_ranges;          /* the number of all other range conditions */
     uint64_t checks;
+    struct kv_budget budget;
     bool is_staged; /* all steps have run */
 };
 
@@ -341,7 +342,7 @@ static enum status stage_write(struct batch *b, struct slice key, const struct s
     charge(b, WRITE_COST, key.len + (value ? value->len : 0));
     if (st == ST_OK && (mvcc_staged_bytes(b->store) > COMMIT_BYTES_MAX || b->commit->written.count > COMMIT_KEYS_MAX))
         st = ST_REQUEST_TOO_LARGE;
-    return st;
+    return st == ST_OK && !b->request->discard ? kv_budget_stage(&b->commit->budget, b->store, key.len) : st;
 }
 
 static enum status run_write(struct batch *b, const Raftfs__Write *w)
@@ -431,6 +432,7 @@ enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const
     if (!b.commit) {
         b.commit = *commit = mem_zero(sizeof *b.commit);
         arena_init(&b.commit->arena);
+        b.commit->budget = h->budget;
         st = kv_check_commit(r);
     }
     if (st == ST_OK)

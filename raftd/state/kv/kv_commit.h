@@ -32,6 +32,7 @@ void kv_prefetch_commit(struct kv_prefetch *f, const Raftfs__CommitRequest *r);
  *   ST_BAD_ARGUMENT, ST_DUPLICATE_KEY: a chunk is malformed, leaves the directory, or writes a key again.
  *   ST_REQUEST_TOO_LARGE: the commit exceeds a limit of proto/staging.h, or has more than TXN_PARTS_MAX range conditions. The first
  *     condition on each whole directory does not count.
+ *   ST_OVER_MEMORY, ST_NO_SPACE: the commit exceeds its budget (kv_budget.h).
  *   ST_CORRUPT, ST_IO: this member cannot read a record.
  */
 enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r, struct kv_commit **commit,

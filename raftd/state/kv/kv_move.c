@@ -10,6 +10,7 @@
 
 #define BATCH_BYTES (1024u * 1024u) /* value bytes per batch */
 #define PRECHECK_KEYS 65536         /* keys checked before proposing; the rest of a larger tree is not read twice */
+#define TXN_DELETE_PART 8u          /* of DELETE_BYTES_MAX for the transaction of a move, so that both fit into one segment */
 
 static const Etcdserverpb__TxnRequest *txn_of(const Raftfs__MoveRequest *r)
 {
@@ -177,6 +178,8 @@ struct put_batch {
     const struct tree *from, *to;
     unsigned which;
     struct buf key, value;
+    struct kv_budget *budget;
+    enum status status; /* why no further key may be staged */
 };
 
 /* Returns the mod revision of a directory's stamp key, or 0 if it has none. */
@@ -237,7 +240,11 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
         value = buf_slice(&p->value);
     }
     mvcc_stage_put(p->store, buf_slice(&p->key), value, kv->lease);
-    return true;
+    p->status = kv_budget_stage(p->budget, p->store, buf_len(&p->key));
+    /* A long new name makes even one batch large. Mounts know ST_MOVE_TOO_LARGE, and let mv(1) copy the files instead. */
+    if (p->status == ST_OVER_MEMORY || mvcc_staged_bytes(p->store) > MOVE_BYTES_MAX)
+        p->status = ST_MOVE_TOO_LARGE;
+    return p->status == ST_OK;
 }
 
 static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv_move *m, unsigned *keys_left, bool *ret_done)
@@ -247,7 +254,8 @@ static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv
                           .arena = arena,
                           .from = is_reverse ? &m->to : &m->from,
                           .to = is_reverse ? &m->from : &m->to,
-                          .which = m->step % SPANS};
+                          .which = m->step % SPANS,
+                          .budget = &m->path.budget};
     struct mvcc_query q = {.span = remaining_span(m, p.from, p.which),
                            .values = true,
                            .no_count = true,
@@ -258,8 +266,8 @@ static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv
 
     buf_fini(&p.key);
     buf_fini(&p.value);
-    if (st != ST_OK)
-        return st;
+    if (st != ST_OK || p.status != ST_OK)
+        return st != ST_OK ? st : p.status;
     *ret_done = !result.unfinished;
     *keys_left = result.unfinished || result.count >= *keys_left ? 0 : *keys_left - (unsigned)result.count;
     buf_clear(&m->next);
@@ -295,6 +303,8 @@ static enum status run_batch(struct mvcc *store, const struct kv_header *h, cons
         else if (m->step < EXCHANGE_PUTS || r->exchange)
             st = stage_puts(store, arena, m, &keys_left, &is_done);
         m->step += is_done;
+        if (m->step < PUTS && mvcc_staged_bytes(store) > MOVE_BYTES_MAX)
+            st = ST_MOVE_TOO_LARGE;
     }
     return st;
 }
@@ -313,10 +323,12 @@ static int64_t count_keys(const struct mvcc *store, const struct tree *t)
 static enum status begin(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move *m)
 {
     struct kv_limits limits = {.txn_ops_max = TXN_OPS_CEILING, .request_bytes_max = REQUEST_BYTES_CEILING, .level = h->level};
+    struct kv_header of_txn = *h;
     enum status st = kv_check_move(r, &limits);
 
+    of_txn.budget.delete_bytes /= TXN_DELETE_PART;
     if (st == ST_OK)
-        st = kv_txn_evaluate(store, h, txn_of(r), &m->path);
+        st = kv_txn_evaluate(store, &of_txn, txn_of(r), &m->path);
     if (st != ST_OK)
         return st;
     tree_init(&m->from, bytes_of(&r->from));

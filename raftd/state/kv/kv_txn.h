@@ -15,7 +15,8 @@
 struct kv_path {
     uint8_t taken[KV_PATH_BYTES]; /* one bit per transaction, in depth-first order */
     unsigned count, next;
-    enum status answer; /* ST_OK, or why no response can be built; the remaining operations then run without one */
+    struct kv_budget budget; /* what the evaluation has left */
+    enum status answer;      /* ST_OK, or why no response can be built; the remaining operations then run without one */
 };
 
 static inline enum status kv_path_add(struct kv_path *path, bool succeeds)

@@ -327,6 +327,7 @@ void members_encode(const struct members *m, struct buf *out)
         rows[i].corrupt = m->list[i].corrupt;
         rows[i].is_replica = m->list[i].is_replica && !PLANTED(replica_flag_not_stored);
         rows[i].incarnation = m->list[i].incarnation;
+        rows[i].memory_bytes = m->list[i].memory_bytes;
         rows[i].level = m->list[i].level;
         rows[i].level_min = m->list[i].level_min;
         pointers[i] = &rows[i];
@@ -404,6 +405,7 @@ static enum status decode_member(struct members *m, const Raftfs__State__Member 
     added = members_find(m, row->id);
     member_set_client_urls(added, row->client_urls, (unsigned)row->n_client_urls);
     added->incarnation = row->incarnation;
+    added->memory_bytes = row->memory_bytes;
     added->level = row->level;
     added->level_min = row->level_min;
     added->no_space = row->no_space;

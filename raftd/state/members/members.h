@@ -26,6 +26,7 @@ struct member {
     bool is_replica; /* a learner that serves all requests, and is never promoted */
     uint64_t incarnation; /* of its data directory; 0 until it published itself */
     unsigned level;       /* the highest that its program knows */
+    uint64_t memory_bytes; /* as it published it; 0: unknown. Older programs drop it, so only proposers may use it */
     unsigned level_min;   /* programs below it do not open its data directory */
 };
 

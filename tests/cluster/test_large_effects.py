@@ -1,0 +1,206 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A command whose effect is much larger than its request is applied in bounded memory, or refused by all members alike."""
+
+import contextlib
+import hashlib
+import os
+
+import cgroups
+import disks
+import h2c
+import kv
+import programs
+import pytest
+import raftctl
+import servers
+from h2c import field
+from waiting import wait_until
+
+MIB = 1 << 20
+VALUE = os.urandom(MIB)
+SMALL = "--memory-bytes=64MiB"  # a command gets 16 MiB, spills after 4 MiB, and applying waits at a memtable of 8 MiB
+MOVE = "/raftfs.Tree/Move"
+
+
+def fill(channel, count, value=VALUE):
+    keys = [b"/a/%d" % i for i in range(count)]
+    for key in keys:
+        kv.put(channel, key, value)
+    return keys
+
+
+def touch(keys):
+    """Returns a nested transaction that writes each key again with its old value."""
+    puts = [field(2, field(2, field(1, key) + field(5, 1))) for key in keys]
+    return b"".join(field(2, field(4, b"".join(puts[i : i + 32]))) for i in range(0, len(puts), 32))
+
+
+def refusal(channel, path, request):
+    before = kv.revision(channel)
+    with pytest.raises(h2c.CallFailed) as failure:
+        channel.call(path, request)
+    assert kv.put(channel, b"next", b"1") == before + 1
+    return str(failure.value)
+
+
+def assert_equal(nodes):
+    assert len(kv.hashes(list(nodes), servers.PATIENCE_SECONDS)) == 1
+
+
+def write_tree(top, files):
+    top.mkdir()
+    for i in range(files):
+        (top / str(i)).write_bytes(b"%d" % i + VALUE[:1000000])
+    return top
+
+
+def assert_published(node, tree):
+    with node.channel() as channel:
+        found = [h2c.parse(row) for row in kv.pages(channel, b"/app/", page=8)]
+    files = {row[1][0]: hashlib.sha256(row[5][0]).digest() for row in found if 5 in row}
+    assert files == {b"/app/" + path.name.encode(): hashlib.sha256(path.read_bytes()).digest() for path in tree.iterdir()}
+    assert len({row[3][0] for row in found}) == 1
+
+
+def test_the_smallest_member_limits_the_commands_of_all(raftd, tmp_path):
+    with contextlib.closing(servers.Cluster(raftd, 3, tmp_path)) as cluster:
+        large, _, small = cluster
+        small.flags.append(SMALL)
+        cluster.start()
+        servers.wait_version_raised(cluster)
+        with large.channel() as channel:
+            keys = fill(channel, 20)
+            assert "smallest member's memory (--memory-bytes)" in refusal(channel, kv.TXN, touch(keys))
+            assert "moved in one revision" in refusal(channel, MOVE, field(1, "/a") + field(2, "/" + "n" * MIB))
+            channel.call(kv.TXN, touch(keys[:10]))
+            small.kill9()
+            channel.call(MOVE, field(1, "/a") + field(2, "/b"))
+            assert "(--memory-bytes)" in refusal(channel, kv.TXN, touch([key.replace(b"a", b"b") for key in keys]))
+        small.start()
+        assert_equal(cluster)
+        with small.channel() as channel:
+            assert kv.get(channel, b"/b/19") == VALUE
+
+
+def test_a_publication_with_too_many_keys_is_refused_before_the_upload(raftd, tmp_path):
+    deep = tmp_path.joinpath("tree", *["d" * 250] * 14)
+    deep.mkdir(parents=True)
+    for i in range(2400):
+        (deep / str(i)).touch()
+    with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
+        servers.wait_version_raised([node])
+        assert "one change may take 16 MiB" in raftctl.refusal(node, "publish", tmp_path / "tree", "/app")
+        assert kv.revision(channel) == 1
+
+
+@pytest.mark.parametrize("flags", [[], ["--hold-cluster-version"]])
+def test_a_transaction_cannot_read_without_end(raftd, tmp_path, flags):
+    with servers.Cluster(raftd, 3, tmp_path, flags) as cluster, cluster[0].channel() as channel:
+        if not flags:
+            servers.wait_version_raised(cluster)
+        fill(channel, 17)
+        all_differ = field(1, field(1, 3) + field(2, 3) + field(3, "/a/") + field(7, "x") + field(64, "/a0"))
+        put = field(2, field(2, kv.put_message(b"k", b"v")))
+        assert "TXN_SCAN_BYTES_MAX" in refusal(channel, kv.TXN, all_differ * 128 + put)
+        channel.call(kv.TXN, all_differ * 2 + put)
+        assert kv.get(channel, b"k") == b"v"
+
+
+def test_a_response_follows_the_memory(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
+        fill(channel, 1)
+        assert "larger than a message can be" in refusal(channel, kv.TXN, field(2, field(1, field(1, "/a/0"))) * 30)
+
+
+@pytest.fixture
+def on_disk(raftd, tmp_path):
+    """A stopped member and its disk, with 16 MiB below /a/ in segments."""
+    node = servers.Node(raftd, tmp_path, flags=["--memtable-bytes=1MiB"])
+    try:
+        disk = disks.Disk(tmp_path, node.data_dir, 1100)
+    except disks.NoDisk as why:
+        pytest.skip(str(why))
+    with disk, node:
+        servers.wait_version_raised([node])
+        with node.channel() as channel:
+            fill(channel, 16)
+        node.wait_idle()
+        node.stop()
+        yield node, disk
+
+
+def test_a_move_that_could_never_be_flushed_is_refused(on_disk):
+    node, disk = on_disk
+    with node, node.channel() as channel:
+        fill(channel, 40)
+        node.wait_idle()
+        node.stop()
+        disk.fill(leave=56 * MIB)  # above the reserve
+    node.flags.append(SMALL)
+    with node, node.channel() as channel:
+        assert "database space exceeded" in refusal(channel, MOVE, field(1, "/a") + field(2, "/b"))
+
+
+def touch_one_by_one(channel):
+    for i in range(32):
+        channel.call(kv.PUT, field(1, f"/a/{i % 16}") + field(5, 1))
+
+
+def move(channel):
+    channel.call(MOVE, field(1, "/a") + field(2, "/b"))
+
+
+@pytest.mark.parametrize("write", [touch_one_by_one, move])
+def test_the_replay_on_a_full_disk_waits_for_space(on_disk, write):
+    node, disk = on_disk
+    node.flags = []
+    with node, node.channel() as channel:
+        write(channel)
+        last = kv.put(channel, b"last", b"1")
+    disk.fill(leave=0)
+    node.flags = [SMALL]
+    node.start(wait=False)
+    wait_until("the member listens", node.can_connect)
+    with node.channel() as channel:
+        assert kv.revision_of(h2c.parse(channel.call(kv.RANGE, kv.get_message(b"last", serializable=True)))) < last - 1
+        assert kv.get(channel, b"/a/15", serializable=True) == VALUE
+    assert ("storage.spill_failed" in node.log_path.read_text()) == (write is move)
+    disk.empty()
+    node.wait_ready()
+    with node.channel() as channel:
+        assert kv.revision(channel) == last and kv.get(channel, b"/b/15" if write is move else b"/a/15") == VALUE
+
+
+@contextlib.contextmanager
+def small_machines(program, count, directory):
+    with contextlib.closing(servers.Cluster(program, count, directory, kind=cgroups.limited_node(512 * MIB))) as cluster:
+        try:
+            cluster.start()
+        except cgroups.NoCgroup as why:
+            pytest.skip(str(why))
+        servers.wait_version_raised(cluster)
+        yield cluster
+
+
+@pytest.mark.full
+def test_members_publish_more_than_their_memory(raftd, tmp_path, disk_path):
+    tree = write_tree(tmp_path / "tree", 600)
+    with small_machines(raftd, 3, disk_path) as cluster:
+        raftctl.run(cluster, "publish", tree, "/app")
+        assert all(node.is_running() for node in cluster)
+        for node in cluster:
+            node.kill9()
+        cluster.start()
+        assert_published(cluster[0], tree)
+        assert_equal(cluster)
+
+
+@pytest.mark.full
+def test_a_member_that_release_0_3_left_without_memory_starts(raftd, tmp_path, disk_path):
+    tree = write_tree(tmp_path / "tree", 600)
+    with small_machines(programs.peer("raftd-d41f0b5"), 1, disk_path) as (node,):
+        assert "outcome is unknown" in raftctl.refusal(node, "publish", tree, "/app", "--command-timeout=20s")
+        wait_until("the kernel has killed the member", lambda: not node.is_running())
+        node.program = raftd
+        node.start()
+        assert_published(node, tree)
