@@ -157,6 +157,7 @@ pytest_files = \
 	tests/fs/test_other_views.py \
 	tests/fs/test_parts.py \
 	tests/fs/test_publish.py \
+	tests/fs/test_quiet_log.py \
 	tests/fs/test_random.py \
 	tests/fs/test_reactions.py \
 	tests/fs/test_recipes.py \

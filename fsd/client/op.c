@@ -371,8 +371,9 @@ static void on_answer(void *arg, enum status st, struct slice message, struct sl
         roles_refresh_if_due(fs);
     if (st == ST_NOT_FOUND) /* a proxy's word: a key that is not there is an answer without it */
         st = ST_UNKNOWN_ERROR;
-    if (st != ST_OK && !is_unknown_there(op, st))
+    if (st != ST_OK && !is_unknown_there(op, st) && !(st == ST_PERMISSION_DENIED && op->call.expects_denial))
         log_failure(op, st, text);
+    op->call.expects_denial = false;
     if (st == ST_OK && !op->call.repeatable && fs->fallback)
         fs->fallback->on_write(fs, op->call.path, buf_slice(&op->request), message);
     op->call.then(op, st, message); /* ends it, or calls again */

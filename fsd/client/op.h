@@ -27,6 +27,7 @@ struct op_call {
     bool repeatable;     /* a read, which is resent if the connection breaks */
     bool resent;         /* a write of which an earlier copy may have been applied, or may still be */
     bool uses_extension; /* uses a raftd extension, and has a fallback */
+    bool expects_denial; /* the caller has a fallback for ST_PERMISSION_DENIED, so that is not logged */
     unsigned fences;     /* the number of its caller's locks that a write depends on (fence.h) */
     op_then_fn then;
     int64_t pause_ns;            /* before the retry */

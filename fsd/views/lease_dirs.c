@@ -173,6 +173,7 @@ static void on_names(struct op *op, enum status st, struct slice response)
         put_bytes(put_le32(put_le64(p, (uint64_t)r->kvs[i]->lease), (uint32_t)len), r->kvs[i]->key.data + LEASE_NAME_BEGIN_BYTES, len);
         buf_commit(names, 12 + len);
     }
+    op->call.expects_denial = true;
     op_call_message(op, PATH_LEASE_LIST, &all.base, on_ids);
 }
 

@@ -138,6 +138,7 @@ static void request_ttl(struct op *op)
 
     r.id = lease_op_of(op)->id;
     r.keys = lease_op_of(op)->wants_keys;
+    op->call.expects_denial = lease_op_of(op)->keys_denied != NULL;
     op_call_message(op, PATH_LEASE_LEFT, &r.base, on_ttl);
 }
 

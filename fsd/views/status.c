@@ -330,6 +330,7 @@ static void send_next(struct op *op)
     if (t->request == CLUSTER) {
         fs_root_range(op->fs, &a.key, &op->end); /* only the first key is read */
         request_range(&op->request, &a);
+        op->call.expects_denial = t->file->reports_failures;
     } else if (t->request == USER) {
         wire_text(&op->request, 1, identity_name(op->fs));
     }

@@ -15,7 +15,7 @@ enum status api_may_read_keys(struct api *a, struct access_request *q, const str
     enum status st = auth_authorize(node_auth(a->node), q->who, AUTH_READ, span);
 
     if (st == ST_PERMISSION_DENIED) {
-        q->is_probe = span->point && !span->from.len;
+        q->is_probe = denial_is_lookup(a, q->who, span, false);
         denial_note_keys(q, AUTH_READ, span);
     }
     return st;
@@ -80,9 +80,13 @@ enum status api_may_txn(struct api *a, struct access_request *q)
 {
     const Etcdserverpb__TxnRequest *r = (const Etcdserverpb__TxnRequest *)decoded_get(&a->write, COMMAND_TXN, q->message)->request;
     bool is_serializable = false;
+    enum status st;
 
     q->is_local = r && kv_txn_is_read_only(r, &is_serializable) && is_serializable;
-    return may_command(a, q, COMMAND_TXN);
+    st = may_command(a, q, COMMAND_TXN);
+    /* Reads in a branch that is never taken: a mount asks whether it may read all of its keys. */
+    q->is_probe |= q->is_local && !r->n_compare && !r->n_success;
+    return st;
 }
 
 enum status api_may_move(struct api *a, struct access_request *q)
@@ -147,8 +151,19 @@ enum status api_may_range(struct api *a, struct access_request *q)
         q->is_local = r->serializable;
         if (!may_list_metadata(a, q, &span))
             st = api_may_read_keys(a, q, &span);
+        if (st == ST_PERMISSION_DENIED && r->limit == 1)
+            q->is_probe = denial_is_lookup(a, q->who, &span, true);
     }
     return st;
+}
+
+/* Returns whether the lease has a name or holds a lock. Those keys sort first. */
+static bool has_reserved_key(const struct leases *leases, int64_t id)
+{
+    struct chunk_table_cursor place = lease_keys(leases, id);
+    struct slice key;
+
+    return lease_next_key(leases, id, &place, &key) && family_of(key);
 }
 
 /* Requires read permission on the lease's keys if the request asks for them. */
@@ -160,6 +175,9 @@ enum status api_may_read_lease(struct api *a, struct access_request *q)
 
     if (st == ST_OK && r && r->keys)
         st = may_use_lease(a, q, AUTH_READ, r->id);
+    /* Every user sees the named leases, and a listing asks again without the keys. */
+    if (st == ST_PERMISSION_DENIED && r && leases_find(node_leases(a->node), r->id))
+        q->is_probe = has_reserved_key(node_leases(a->node), r->id);
     return st;
 }
 
@@ -172,6 +190,7 @@ enum status api_may_list_leases(struct api *a, struct access_request *q)
 
     if (st == ST_OK && auth_authorize_admin(node_auth(a->node), q->who) == ST_OK)
         return ST_OK;
+    q->is_probe = st == ST_OK; /* any lease of another user denies it, and clients then list only the named leases */
     while (st == ST_OK && (lease = leases_next_by_end(leases, &place)))
         st = may_use_lease(a, q, AUTH_READ, lease->id);
     return st;

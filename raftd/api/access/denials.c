@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "common/log.h"
+#include "proto/attributes.h"
+#include "proto/pending.h"
 
 #define KEY_SHOWN_BYTES 80 /* so that two escaped keys fit into a log line */
 
@@ -49,6 +51,54 @@ void denial_note_lease(struct access_request *q, enum auth_right right, int64_t 
                right == AUTH_WRITE ? ", or its ownership" : "");
 }
 
+/* Returns whether one of the user's permissions is on the file `name`, or on keys below the directory `name`. */
+static bool leads_to_permission(const struct auth *auth, const struct principal *who, struct slice name)
+{
+    const struct auth_user *user = auth_find_user(auth, who->user);
+
+    if (name.len && name.data[name.len - 1] == '/')
+        name.len--;
+    for (size_t i = 0; user && i < user->role_count; i++) {
+        const struct auth_role *role = auth_find_role(auth, slice_of_text(user->roles[i]));
+        for (size_t k = 0; role && k < role->count; k++) {
+            struct slice key = role->permissions[k].key;
+            if (role->permissions[k].right != AUTH_WRITE && slice_has_prefix(key, name) &&
+                (key.len == name.len || key.data[name.len] == '/'))
+                return true;
+        }
+    }
+    return false;
+}
+
+bool denial_is_lookup(const struct api *a, const struct principal *who, const struct mvcc_span *span, bool wants_one)
+{
+    struct slice name = span->from;
+
+    if (span->point && !name.len)
+        return true; /* a mount checks its connection */
+    if (name.len > PENDING_BEGIN_BYTES && slice_has_prefix(name, slice_of(PENDING_BEGIN, PENDING_BEGIN_BYTES))) {
+        name = slice_of(name.data + PENDING_BEGIN_BYTES, name.len - PENDING_BEGIN_BYTES);
+        name.len -= !name.data[name.len - 1]; /* pending_range_of_one appends a NUL */
+    } else if (!span->point && !wants_one) {
+        struct mvcc_span file = {.from = slice_of(name.data, name.len ? name.len - 1 : 0), .point = true};
+        return file.from.len && name.data[file.from.len] == '/' && auth_authorize(node_auth(a->node), who, AUTH_READ, &file) == ST_OK;
+    }
+    return leads_to_permission(node_auth(a->node), who, name);
+}
+
+/*
+ * A write also updates the stamp of the parent directory, and a removal checks for the siblings before the name. If that is denied,
+ * the client sends the write again without it.
+ */
+static bool is_about_parent(const struct auth *auth, const struct principal *who, enum key_use use, const struct mvcc_span *span)
+{
+    struct slice directory, component;
+
+    if (span->point)
+        return attributes_stamp_owner(span->from, &directory, &component);
+    return use == KEYS_READ && !span->open && slice_has_prefix(span->to, span->from) && leads_to_permission(auth, who, span->to);
+}
+
 struct command_denial {
     const struct auth *auth;
     struct access_request *q;
@@ -59,6 +109,7 @@ static void note_use(void *arg, enum key_use use, const struct mvcc_span *span, 
     const struct command_denial *d = arg;
     enum auth_right right = use == KEYS_PUT || use == KEYS_DELETED ? AUTH_WRITE : AUTH_READ;
 
+    d->q->is_probe = use != KEYS_OF_LEASE && is_about_parent(d->auth, d->q->who, use, span);
     if (use == KEYS_OF_LEASE) {
         denial_note_lease(d->q, AUTH_WRITE, lease);
     } else if (auth_authorize(d->auth, d->q->who, right, span) != ST_OK) {

@@ -29,7 +29,7 @@ struct access_request {
     const struct principal *who;
     struct slice message;
     bool is_local;      /* result: a denial is final, as for a serializable read. Otherwise it is checked again after a read index */
-    bool is_probe;      /* result: a read without a key, which mounts send to check the connection. Its denial is not logged */
+    bool is_probe;      /* result: clients send this request in normal use and expect its denial, which is not logged (denials.h) */
     struct buf missing; /* result: the permission that a denied request lacks, for the log (denials.h) */
 };
 /* Checks permissions while authentication is enabled. May use the api's arena. A malformed message is left to the handler. */
