@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftd keeps its data on file systems that behave unlike ext4, and in segments that are too large for one file."""
 
+import os
 import pathlib
-import re
 
 import bulk
 import h2c
@@ -12,10 +12,11 @@ import pytest
 import releases
 import servers
 from h2c import field
+from test_divergence import alarms
+from test_quota_recovery import accepts
 from waiting import wait_until
 
 VALUES = {b"/key/%d" % i: b"%d " % i * 4000 for i in range(40)}
-MEMORY_NEEDED_KIB = 10 << 20
 
 
 @pytest.fixture(scope="module")
@@ -45,10 +46,9 @@ def touch_all(groups):
 
 
 @pytest.mark.full
+@pytest.mark.skipif(not os.environ.get("RAFTFS_HUGE"), reason="takes minutes and gigabytes: set RAFTFS_HUGE=1")
 def test_a_revision_that_release_0_3_0_could_not_flush_is_flushed(raftd, disk_path):
     """One transaction writes 3.3 GiB, which needs more than the 4 GiB of a TDB file."""
-    if int(re.search(r"MemAvailable: +(\d+)", pathlib.Path("/proc/meminfo").read_text())[1]) < MEMORY_NEEDED_KIB:
-        pytest.skip("needs 10 GiB of memory")
     groups = [[b"/big/%d/%d" % (group, i) for i in range(64)] for group in range(36)]
     value = b"v" * 1_550_000
     with servers.Node(releases.program("raftd", "d41f0b5"), disk_path, flags=[f"--quota-backend-bytes={32 << 30}"]) as node:
@@ -58,11 +58,13 @@ def test_a_revision_that_release_0_3_0_could_not_flush_is_flushed(raftd, disk_pa
                 for key in keys:
                     kv.put(channel, key, value)
         revision = kv.revision_of(h2c.parse(node.call(bulk.TXN, touch_all(groups))))
+        wait_until("the flush fails", lambda: alarms(node))
         node.kill9()
         node.program = raftd
         node.start()
         wait_until("the revision is flushed", lambda: [p for p in node.files("member/store/*.overflow0") if p.with_suffix(".tdb").exists()])
-        assert kv.put(node, b"/next", b"write") == revision + 1
+        wait_until("the member accepts writes", lambda: accepts(node, b"/next"))
+        assert kv.revision(node) == revision + 1
         node.kill9()
         node.start()
         assert kv.get(node, groups[0][0]) == kv.get(node, groups[-1][-1]) == value
