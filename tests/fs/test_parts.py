@@ -55,7 +55,9 @@ def test_partial_writes_produce_the_right_content(two, keys):
     value = changes(here.at("f"))
     assert keys.get(b"f") == value == read(here.at("f"))
     wait_until("the other mount has it", lambda: read(there.at("f")) == value)
-    assert [put for _, name, put in keys.events(before) if name == b"f"] == keys.history(b"f"), "to other clients each is a put of the whole"
+    puts = [put for _, name, put in keys.events(before) if name == b"f"]
+    assert len(puts) >= 15 and puts[-1] == value
+    assert puts == keys.history(b"f"), "to other clients each is a put of the whole"
 
 
 

@@ -80,13 +80,15 @@ def test_attributes_belong_to_one_key_and_may_be_malformed(apply):
     function = "value => { try { return m.attributesOf({value, revision: 9n}, {createRevision: 7n})?.mode } catch { return 'malformed' } }"
     valid = [(field(1, revision) + field(2, 0o100640)).decode("latin-1") for revision in (7, 6)]
     assert apply("records", function, [*valid, "\x12\x7f", "\x80"]) == ["0640", None, "malformed", "malformed"]
-    assert len(apply("records", function, random_bytes())) == CASES
+    results = set(apply("records", function, random_bytes()))
+    assert results == {"malformed", None}, "random bytes do not name the key's create revision"
 
 
 def test_markdown_yields_only_harmless_elements(apply):
     def tags(trees):
         return {tag for tree in trees if isinstance(tree, list) for tag in (tree[0], *tags(tree[2:]))}
 
-    pieces = ["\n", "\n", " ", "# ", "- ", "1. ", "```", "`", "|", "**", "[a](b)", "<script>", "a"]
-    found = set().union(*map(tags, apply("markdown", "m.parseMarkdown", [mix(pieces, 30) for _ in range(CASES)])))
-    assert found <= {"p", "h1", "pre", "code", "strong", "a", "ul", "ol", "li", "div", "table", "thead", "tbody", "tr", "th", "td"}
+    pieces = ["\n", "\n", " ", "# ", "- ", "1. ", "```", "`", "|", "**", "[a](b)", "<script>", "a", "`a`", "**a**", "\n|a|\n|---|\n|b|\n"]
+    examples = ["# a", "- a", "1. a", "```\na\n```", "[a](b) `a` **a**", "|a|\n|---|\n|b|"]
+    found = set().union(*map(tags, apply("markdown", "m.parseMarkdown", [*(mix(pieces, 30) for _ in range(CASES)), *examples])))
+    assert found == {"p", "h1", "pre", "code", "strong", "a", "ul", "ol", "li", "div", "table", "thead", "tbody", "tr", "th", "td"}
