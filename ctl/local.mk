@@ -19,6 +19,9 @@ libctl_a_SOURCES = \
 	ctl/tree/changes.c ctl/tree/changes.h \
 	ctl/tree/directory.c \
 	ctl/tree/entry.c ctl/tree/entry.h \
+	ctl/tree/exclude.c ctl/tree/exclude.h \
+	ctl/tree/git.c ctl/tree/git.h \
+	ctl/tree/note.c ctl/tree/note.h \
 	ctl/tree/file_tree.c ctl/tree/file_tree.h \
 	ctl/tree/listing.c ctl/tree/listing.h \
 	ctl/tree/path.c ctl/tree/path.h \
@@ -32,6 +35,8 @@ libctl_a_SOURCES = \
 	ctl/rollout/wait.c ctl/rollout/wait.h \
 	ctl/config/commands.h \
 	ctl/config/confirm.c \
+	ctl/config/delete_guard.c ctl/config/delete_guard.h \
+	ctl/config/source.c ctl/config/source.h \
 	ctl/config/diff.c \
 	ctl/config/log.c \
 	ctl/config/pending_state.c ctl/config/pending_state.h \

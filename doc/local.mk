@@ -8,7 +8,7 @@ EXTRA_DIST += doc/design/damage.md doc/design/decisions.md doc/design/disk.md do
 	doc/design/limits.md doc/design/mount.md doc/design/requests.md doc/design/sandbox.md doc/design/scheduling.md
 EXTRA_DIST += doc/guide/troubleshooting.md
 EXTRA_DIST += doc/guide/web-ui.md doc/images/web-ui.png
-EXTRA_DIST += doc/guide/concepts.md doc/guide/distributing.md doc/guide/etcd-differences.md doc/guide/leases-and-locks.md \
+EXTRA_DIST += doc/guide/ci.md doc/guide/concepts.md doc/guide/distributing.md doc/guide/etcd-differences.md doc/guide/leases-and-locks.md \
 	doc/guide/posix-differences.md
 EXTRA_DIST += doc/guide/kubernetes.md doc/guide/migrating.md doc/guide/patroni.md
 EXTRA_DIST += doc/guide/administration.md

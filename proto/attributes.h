@@ -8,7 +8,7 @@
  *
  * The attributes of a directory's children thus form one key range, and those of its whole subtree form another.
  *
- * A directory also has a stamp key with an empty value. Its mod revision shows when a mount last added or removed an entry:
+ * A directory also has a stamp key, whose value is empty or a Note. Its mod revision shows when an entry was last added or removed:
  *
  *     ATTRIBUTE-KEY 0x01                       /app/db/: "\0attr:/app/\0db/\1"
  *

@@ -10,6 +10,7 @@
 #include "common/units.h"
 
 #define COLUMN_GAP 2
+#define REPLACEMENT_CHARACTER 0xfffdu
 
 /* Counts UTF-8 characters. A wide character only shifts the rest of its own row. */
 static size_t width_of(const char *text)
@@ -69,6 +70,31 @@ void table_add_text(struct table *t, struct slice text)
     buf_append_text(&t->cells, quote);
     end_cell(t, start);
     buf_fini(&escaped);
+}
+
+/* Returns the code point of a valid UTF-8 character. */
+static unsigned code_point_of(const uint8_t *bytes, size_t len)
+{
+    unsigned code = len == 1 ? bytes[0] : bytes[0] & (0x7fu >> len);
+
+    for (size_t i = 1; i < len; i++)
+        code = code << 6 | (bytes[i] & 0x3fu);
+    return code;
+}
+
+void table_add_exact(struct table *t, struct slice text)
+{
+    size_t start = buf_len(&t->cells);
+
+    buf_append_byte(&t->cells, '"');
+    for (size_t len = 0; text.len; text = slice_behind(text, len))
+        if (escape_classify(text, &len) == CHAR_PRINTABLE && text.data[0] != '"' && text.data[0] != '\\')
+            buf_append(&t->cells, text.data, len);
+        else
+            buf_printf(&t->cells, "\\u%04x",
+                       slice_is_utf8(slice_of(text.data, len)) ? code_point_of(text.data, len) : REPLACEMENT_CHARACTER);
+    buf_append_byte(&t->cells, '"');
+    end_cell(t, start);
 }
 
 void table_add_number(struct table *t, int64_t number)
@@ -163,7 +189,7 @@ static void format_json_row(const struct table *t, const char *const *cells, boo
     buf_append_byte(out, '}');
 }
 
-void table_format(const struct table *t, struct buf *out)
+static void format_rows(const struct table *t, struct buf *out)
 {
     const char *cells[TABLE_COLUMNS_MAX] = {0};
     const char *next = (const char *)buf_slice(&t->cells).data;
@@ -172,7 +198,7 @@ void table_format(const struct table *t, struct buf *out)
     for (size_t i = 0; i < t->column_count; i++)
         cells[i] = t->columns[i].heading;
     if (t->is_json)
-        buf_append_byte(out, '[');
+        buf_append_text(out, t->has_printed ? "" : "[");
     else
         format_aligned_row(t, cells, out);
     for (size_t row = 0; row < row_count; row++) {
@@ -181,12 +207,29 @@ void table_format(const struct table *t, struct buf *out)
             next += strlen(next) + 1;
         }
         if (t->is_json)
-            format_json_row(t, cells, row == 0, out);
+            format_json_row(t, cells, row == 0 && !t->has_printed, out);
         else
             format_aligned_row(t, cells, out);
     }
+}
+
+void table_format(const struct table *t, struct buf *out)
+{
+    format_rows(t, out);
     if (t->is_json)
-        buf_append_text(out, row_count ? "\n]\n" : "]\n");
+        buf_append_text(out, t->cell_count >= t->column_count || t->has_printed ? "\n]\n" : "]\n");
+}
+
+void table_print_part(struct table *t)
+{
+    struct buf text = {0};
+
+    format_rows(t, &text);
+    fputs(buf_text(&text), stdout);
+    buf_fini(&text);
+    buf_clear(&t->cells);
+    t->cell_count = 0;
+    t->has_printed = true;
 }
 
 void table_print(const struct table *t)

@@ -22,6 +22,7 @@ struct table {
     size_t column_count;
     bool is_json;
     size_t cell_count;
+    bool has_printed; /* table_print_part has printed rows */
     size_t widths[TABLE_COLUMNS_MAX];
     struct buf cells; /* formatted, each followed by a NUL */
 };
@@ -32,6 +33,7 @@ void table_fini(struct table *t);
 
 /* Each adds one cell. The comments show it in the table, and in JSON. */
 void table_add_text(struct table *t, struct slice text);
+void table_add_exact(struct table *t, struct slice text); /* only for JSON: decodes to the same text, if that is UTF-8 */
 void table_add_number(struct table *t, int64_t number);
 void table_add_id(struct table *t, uint64_t id);           /* 8e9e05c5, "8e9e05c5" */
 void table_add_bool(struct table *t, bool value);          /* yes, true */
@@ -44,5 +46,7 @@ void table_add_unknown(struct table *t);                   /* -, null */
 void table_format(const struct table *t, struct buf *out);
 /* Writes the complete rows to standard output. */
 void table_print(const struct table *t);
+/* Only for JSON: writes the rows so far, which must be complete, and frees them. table_print writes the rest. */
+void table_print_part(struct table *t);
 
 #endif

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "ctl/config/commands.h"
+#include "ctl/config/source.h"
 #include "ctl/config/text_diff.h"
 #include "ctl/tree/listing.h"
 #include "ctl/tree/path.h"
@@ -17,10 +18,12 @@
 struct diff_conf {
     struct client_conf client;
     const char *words[3]; /* OLD, NEW, PATH; or one of the first two, and PATH */
+    struct source_conf source;
     bool is_brief;
 };
 
 static const struct option_row rows[] = {
+    SOURCE_OPTIONS(struct diff_conf),
     {"brief", OPTION_BOOL, offsetof(struct diff_conf, is_brief), "false", 0, 0, "List only the changed files, without their lines."},
 };
 
@@ -34,6 +37,7 @@ struct side {
 
 struct comparison {
     struct side old, new;
+    struct source source;
     struct buf key, prefix; /* the path as a file and as a directory */
     bool is_brief;
     struct error *error;
@@ -89,13 +93,13 @@ static enum status read_keys(const struct comparison *c, struct side *s, struct 
     return file_status == ST_PERMISSION_DENIED ? st : file_status;
 }
 
-static enum status read_side(const struct comparison *c, struct side *s, struct client *client, struct error *ret_error)
+static enum status read_side(struct comparison *c, struct side *s, struct client *client, struct error *ret_error)
 {
     enum status st;
 
     tree_init(&s->files, buf_slice(&c->prefix));
     if (s->dir)
-        return tree_read_directory(&s->files, s->dir, NULL, ret_error);
+        return source_read(&c->source, s->dir, &s->files, ret_error);
     st = read_keys(c, s, client, ret_error);
     s->rev = s->listing.keys.rev;
     if (st == ST_COMPACTED)
@@ -142,6 +146,8 @@ static enum status print_change(void *arg, const struct entry *old, const struct
     struct summary_line line = {.what = "add"};
     bool has_lines = false;
 
+    if (!c->old.dir && !c->new.dir && source_excludes_key(&c->source, buf_slice(&c->prefix), (new ? new : old)->key))
+        return ST_OK;
     if (old && new) {
         has_lines = !entry_has_same_value(old, new);
         line = (struct summary_line){has_lines ? "change" : "mode", new->key, old->mode != new->mode ? new->mode : 0};
@@ -186,6 +192,10 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
     enum status st;
 
     st = parse_words(conf->words, &c, ret_error);
+    if (st == ST_OK && conf->source.ref && !c.old.dir && !c.new.dir)
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--git needs a local directory, for example: raftctl diff ./app /app --git HEAD");
+    if (st == ST_OK)
+        st = source_open(&c.source, &conf->source, call, ret_error);
     if (st == ST_OK)
         st = client_open(client, &conf->client, ret_error);
     client->scope = buf_slice(&c.prefix);
@@ -197,6 +207,7 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
         tree_fini(&sides[i]->files);
         listing_fini(&sides[i]->listing);
     }
+    source_close(&c.source);
     buf_fini(&c.key);
     buf_fini(&c.prefix);
     return st;

@@ -13,19 +13,26 @@
 #include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/client/key_set.h"
+#include "ctl/client/table.h"
 #include "ctl/config/rollback_history.h"
+#include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/path_history.h"
 #include "fskeys/author.h"
+
+#define COMMIT_DIGITS 12
+#define SUBJECT_BYTES_MAX 200
 
 struct log_conf {
     struct client_conf client;
     const char *words[1]; /* PATH */
     int64_t limit;
+    bool is_json;
 };
 
 static const struct option_row rows[] = {
     {"limit", OPTION_NUMBER, offsetof(struct log_conf, limit), "0", 0, INT64_MAX, "Print only the newest N changes; 0 prints all."},
+    {"json", OPTION_BOOL, offsetof(struct log_conf, is_json), "false", 0, 0, "Print JSON, with the whole messages and commit IDs."},
     {"n", OPTION_REFUSED, 0, NULL, 0, 0, "use --limit N to print only the newest N changes"},
 };
 
@@ -44,9 +51,10 @@ struct entries {
     struct entry *list;
     size_t count, cap;
     struct slice author; /* of the last entry; shared with the next one if equal */
+    struct note_history notes;
 };
 
-static const char no_author[] = "-";
+static const char no_author[] = "-", rollback_author[] = "taken back";
 
 static struct slice intern_author(struct entries *e, const Mvccpb__Author *a)
 {
@@ -85,6 +93,11 @@ static void on_change(void *arg, struct slice key, bool is_attributes, const Mvc
         add(e, event, is_attributes ? "mode" : is_delete ? "remove" : is_new ? "add" : "change", arena_copy(&e->arena, key), is_attributes);
 }
 
+static void on_stamp(void *arg, const Mvccpb__Event *event)
+{
+    note_history_take(&((struct entries *)arg)->notes, event);
+}
+
 /* ---- printing ---- */
 
 /* Orders entries newest first, then by path, with a file before its attributes. */
@@ -97,7 +110,22 @@ static int compare(const void *a, const void *b)
     return order ? order : x->is_attributes - y->is_attributes;
 }
 
-static void print_entry(const struct entry *e)
+/* Appends the short commit ID and the first line of the message, after a tab, which no other column contains. */
+static void append_note(struct note n, struct buf *out)
+{
+    struct slice rest = slice_trim(n.message), subject = slice_trim(slice_cut_at(&rest, '\n'));
+    size_t len = subject.len < SUBJECT_BYTES_MAX ? subject.len : SUBJECT_BYTES_MAX;
+
+    while (len && len < subject.len && (subject.data[len] & 0xc0) == 0x80) /* not inside a character */
+        len--;
+    buf_append_text(out, n.commit.len || subject.len ? "\t" : "");
+    escape_name(slice_of(n.commit.data, n.commit.len < COMMIT_DIGITS ? n.commit.len : COMMIT_DIGITS), out);
+    buf_append_text(out, n.commit.len && subject.len ? " " : "");
+    escape_name(slice_of(subject.data, len), out);
+    buf_append_text(out, rest.len || len < subject.len ? " ..." : "");
+}
+
+static void print_entry(const struct entry *e, struct note note)
 {
     struct buf path = {0};
     time_t seconds = (time_t)(e->time_ns / NS_PER_S);
@@ -107,14 +135,50 @@ static void print_entry(const struct entry *e)
     if (e->time_ns && localtime_r(&seconds, &tm))
         strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S%z", &tm);
     key_to_path(e->key, &path);
+    append_note(note, &path);
     printf("%" PRId64 "  %s  %.*s  %-6s  %s\n", e->rev, when, (int)e->author.len, (const char *)e->author.data, e->what, buf_text(&path));
     buf_fini(&path);
 }
 
-static void print_entries(struct entries *e, int64_t limit)
+static const struct table_column json_columns[] = {{.field = "revision"}, {.field = "time"}, {.field = "author"},  {.field = "rollback"},
+                                                   {.field = "action"},   {.field = "path"}, {.field = "message"}, {.field = "commit"}};
+
+static void add_known(struct table *t, struct slice text)
+{
+    if (text.len)
+        table_add_exact(t, text);
+    else
+        table_add_unknown(t);
+}
+
+/* The author and the path are already escaped, as in the other commands' JSON. */
+static void print_json_entry(struct table *t, const struct entry *e, struct note note)
+{
+    bool is_rollback = slice_is(e->author, rollback_author);
+    struct buf path = {0};
+
+    key_to_path(e->key, &path);
+    table_add_number(t, e->rev);
+    if (e->time_ns)
+        table_add_time(t, e->time_ns / NS_PER_S);
+    else
+        table_add_unknown(t);
+    add_known(t, is_rollback || slice_is(e->author, no_author) ? slice_of(NULL, 0) : e->author);
+    table_add_bool(t, is_rollback);
+    table_add_text(t, slice_of_text(e->what));
+    table_add_exact(t, buf_slice(&path));
+    add_known(t, note.message);
+    add_known(t, note.commit);
+    table_print_part(t);
+    buf_fini(&path);
+}
+
+static void print_entries(struct entries *e, int64_t limit, bool is_json)
 {
     const struct entry *last = NULL;
+    struct table json;
 
+    table_init(&json, json_columns, sizeof json_columns / sizeof *json_columns, true);
     if (e->count)
         qsort(e->list, e->count, sizeof *e->list, compare);
     for (size_t i = 0; i < e->count; i++) {
@@ -123,10 +187,16 @@ static void print_entries(struct entries *e, int64_t limit)
         last = next;
         if (is_duplicate)
             continue;
-        print_entry(next);
+        if (is_json)
+            print_json_entry(&json, next, note_history_find(&e->notes, next->rev));
+        else
+            print_entry(next, note_history_find(&e->notes, next->rev));
         if (limit && !--limit)
             break;
     }
+    if (is_json)
+        table_print(&json);
+    table_fini(&json);
 }
 
 /* ---- automatic rollbacks ---- */
@@ -152,7 +222,7 @@ static enum status mark_rollbacks(struct entries *e, struct client *c, struct sl
         st = rollback_history_read(&t, c, key, first_rev, last_rev, ret_error);
     for (size_t i = 0; i < e->count && t.count; i++)
         if (may_be_rollback(&e->list[i]) && rollback_history_has(&t, e->list[i].rev))
-            e->list[i].author = slice_of_text("taken back");
+            e->list[i].author = slice_of_text(rollback_author);
     rollback_history_fini(&t);
     return st;
 }
@@ -196,11 +266,16 @@ static void report_no_match(const char *path)
 
 static enum status read_entries(struct client *c, struct slice key, struct entries *e, struct error *ret_error)
 {
-    struct path_query p = {.key = key, .first_rev = 1, .change_fn = on_change, .arg = e};
+    struct path_query p = {.key = key, .first_rev = 1, .change_fn = on_change, .stamp_fn = on_stamp, .arg = e};
     enum status st = read_current_revision(c, key, &p.last_rev, ret_error);
 
     if (st == ST_OK)
         st = history_read_path(&p, c, ret_error);
+    p.first_rev = p.last_rev;
+    for (size_t i = 0; i < e->count; i++)
+        p.first_rev = e->list[i].rev < p.first_rev ? e->list[i].rev : p.first_rev;
+    if (st == ST_OK && e->count)
+        st = note_history_read_above(&e->notes, c, key, p.first_rev, p.last_rev, ret_error);
     return st == ST_OK ? mark_rollbacks(e, c, key, ret_error) : st;
 }
 
@@ -212,6 +287,7 @@ static enum status run_log(struct command_call *call, struct error *ret_error)
     enum status st;
 
     arena_init(&entries.arena);
+    note_history_init(&entries.notes);
     st = path_to_key(conf->words[0], &key, ret_error);
     if (st == ST_OK)
         st = client_open(call->client, &conf->client, ret_error);
@@ -219,10 +295,11 @@ static enum status run_log(struct command_call *call, struct error *ret_error)
     if (st == ST_OK)
         st = read_entries(call->client, buf_slice(&key), &entries, ret_error);
     if (st == ST_OK)
-        print_entries(&entries, conf->limit);
+        print_entries(&entries, conf->limit, conf->is_json);
     if (st == ST_OK && !entries.count)
         report_no_match(conf->words[0]);
     free(entries.list);
+    note_history_fini(&entries.notes);
     arena_fini(&entries.arena);
     buf_fini(&key);
     return st;
@@ -232,7 +309,7 @@ const struct command log_command = {
     .name = "log",
     .arguments = "PATH",
     .summary = "List the changes at or below PATH.",
-    .details = "The newest comes first. The columns are revision, time, author, action and path.",
+    .details = "The newest comes first. The columns are revision, time, author, action, path and any message.",
     .example = "raftctl log /app --limit 20",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct log_conf),

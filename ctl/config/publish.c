@@ -10,8 +10,10 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "ctl/config/delete_guard.h"
 #include "ctl/config/revert.h"
 #include "ctl/config/rollback.h"
+#include "ctl/config/source.h"
 #include "ctl/rollout/wait.h"
 #include "ctl/tree/listing.h"
 #include "ctl/tree/path.h"
@@ -25,10 +27,17 @@ struct publish_conf {
     const char *words[2]; /* DIR, PATH */
     int64_t confirm_ns;   /* 0: no confirmation is needed */
     int64_t wait_timeout_ns;
+    struct source_conf source;
+    const char *message, *max_delete; /* NULL: not given */
     bool is_dry_run, waits;
 };
 
 static const struct option_row rows[] = {
+    SOURCE_OPTIONS(struct publish_conf),
+    {"message", OPTION_TEXT, offsetof(struct publish_conf, message), NULL, 0, 0,
+     "Why the change is made, for raftctl log. With --git, it replaces the commit's subject."},
+    {"max-delete", OPTION_TEXT, offsetof(struct publish_conf, max_delete), NULL, 0, 0,
+     "N|P%\tRefuse to delete more than N files, or P percent of the published files."},
     {"confirm", OPTION_DURATION, offsetof(struct publish_conf, confirm_ns), "0s", 0, PENDING_SECONDS_MAX *NS_PER_S,
      "Roll the publication back unless raftctl confirm is run within this time; 0s needs no confirmation."},
     {"wait", OPTION_BOOL, offsetof(struct publish_conf, waits), "false", 0, 0,
@@ -44,6 +53,8 @@ struct publisher {
     struct client *client;
     struct buf prefix; /* of the directory in the store */
     struct slice top;  /* highest parent that is checked for unconfirmed publications */
+    struct source source;
+    struct delete_guard guard;
     struct tree tree;
     int64_t rev; /* a revision at which the directory equals the tree; 0 until then */
     bool has_changed;
@@ -67,16 +78,28 @@ static void print_published(const struct publish_conf *conf, size_t count, int64
     buf_fini(&advice);
 }
 
+static struct note note_of(const struct publisher *p)
+{
+    const struct git_commit *commit = &p->source.commit;
+    struct note n = {p->conf->message ? slice_of_text(p->conf->message) : buf_slice(&commit->subject), buf_slice(&commit->id)};
+
+    if (n.message.len > NOTE_MESSAGE_BYTES_MAX) /* only a subject can be longer */
+        n.message.len = NOTE_MESSAGE_BYTES_MAX;
+    return n;
+}
+
 /* p->rev stays 0 after a conflict with a concurrent change. */
 static enum status commit_diff(struct publisher *p, struct key_set *current, struct tree_diff *d, struct changes *ch,
                                struct error *ret_error)
 {
+    struct note note = note_of(p);
     enum status st = p->conf->confirm_ns ? rollback_check_supported(p->client, current, ret_error) : ST_OK;
 
     rollback_add_conditions(ch, p->top);
     ch->confirm_seconds = confirm_seconds(p->conf);
     if (st == ST_OK && ch->confirm_seconds)
         undo_build_rollback(d, current, ch);
+    note_add(&note, ch);
     if (st == ST_OK)
         st = changes_commit(ch, p->client, &p->rev, ret_error);
     p->has_changed = p->rev != 0;
@@ -97,6 +120,9 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     changes_init(&ch, buf_slice(&p->prefix), p->conf->is_dry_run);
     if (st == ST_OK) {
         tree_diff_compute(&d, &current.keys, &p->tree, &ch);
+        st = delete_guard_check(&p->guard, &current, &p->tree, &d, ret_error);
+    }
+    if (st == ST_OK) {
         /* Even if there is no difference: the files may be about to be rolled back. */
         st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), p->conf->is_dry_run, &p->top, ret_error);
     }
@@ -148,52 +174,75 @@ static enum status wait_for_hosts(struct publisher *p, struct error *ret_error)
     return st;
 }
 
-static enum status publish(const struct publish_conf *conf, struct client *client, struct error *ret_error)
+static void warn_of_git_dir(const struct publisher *p)
 {
-    struct publisher p = {.conf = conf, .client = client};
-    int64_t deadline_ns;
-    enum status st = path_to_prefix(conf->words[1], &p.prefix, ret_error);
+    struct buf path = {0};
 
-    if (st != ST_OK) {
-        buf_fini(&p.prefix);
-        return st;
-    }
-    tree_init(&p.tree, buf_slice(&p.prefix));
-    st = tree_read_directory(&p.tree, conf->words[0], NULL, ret_error);
+    escape_name(slice_of_text(p->conf->words[0]), &path);
+    buf_append_byte(&path, '/');
+    escape_name(buf_slice(&p->source.git_dir), &path);
+    fprintf(stderr,
+            "raftctl: warning: %s is published too, with the repository's history and any credentials in it; use --git HEAD, or "
+            "--exclude .git\n",
+            buf_text(&path));
+    buf_fini(&path);
+}
+
+static enum status publish(struct publisher *p, struct error *ret_error)
+{
+    int64_t deadline_ns = 0;
+    enum status st = source_read(&p->source, p->conf->words[0], &p->tree, ret_error);
+
+    if (st == ST_OK && buf_len(&p->source.git_dir))
+        warn_of_git_dir(p);
     if (st == ST_OK)
-        st = client_open(client, &conf->client, ret_error);
-    client->scope = buf_slice(&p.prefix);
-    if (st == ST_OK && conf->waits)
-        st = rollout_check_hosts(client, buf_slice(&p.prefix), ret_error);
-    deadline_ns = st == ST_OK ? loop_now_ns(client->loop) + conf->client.timeout_ns : 0;
-    do
-        st = st == ST_OK ? try_publish(&p, ret_error) : st;
-    while (st == ST_OK && !p.rev && loop_now_ns(client->loop) < deadline_ns);
-    if (st == ST_OK && !p.rev)
+        st = client_open(p->client, &p->conf->client, ret_error);
+    p->client->scope = buf_slice(&p->prefix);
+    if (st == ST_OK && p->conf->waits)
+        st = rollout_check_hosts(p->client, buf_slice(&p->prefix), ret_error);
+    while (st == ST_OK && !p->rev && (!deadline_ns || loop_now_ns(p->client->loop) < deadline_ns)) {
+        st = try_publish(p, ret_error);
+        if (!deadline_ns) /* the first attempt may have waited for the user */
+            deadline_ns = loop_now_ns(p->client->loop) + p->conf->client.timeout_ns;
+    }
+    if (st == ST_OK && !p->rev)
         st = error_set(ret_error, ST_BUSY,
                        "%s: other clients kept changing these keys, so nothing was published; retry, or raise --command-timeout",
-                       conf->words[1]);
-    tree_fini(&p.tree);
-    if (st == ST_OK && conf->waits && !conf->is_dry_run)
-        st = wait_for_hosts(&p, ret_error);
-    buf_fini(&p.prefix);
+                       p->conf->words[1]);
     return st;
 }
 
 static enum status run_publish(struct command_call *call, struct error *ret_error)
 {
     const struct publish_conf *conf = call->conf;
+    struct publisher p = {.conf = conf, .client = call->client};
+    enum status st;
 
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
-    return publish(conf, call->client, ret_error);
+    st = path_to_prefix(conf->words[1], &p.prefix, ret_error);
+    tree_init(&p.tree, buf_slice(&p.prefix));
+    if (st == ST_OK)
+        st = note_check_message(conf->message, ret_error);
+    if (st == ST_OK)
+        st = delete_guard_init(&p.guard, conf->max_delete, conf->is_dry_run, ret_error);
+    if (st == ST_OK)
+        st = source_open(&p.source, &conf->source, call, ret_error);
+    if (st == ST_OK)
+        st = publish(&p, ret_error);
+    tree_fini(&p.tree);
+    source_close(&p.source);
+    if (st == ST_OK && conf->waits && !conf->is_dry_run)
+        st = wait_for_hosts(&p, ret_error);
+    buf_fini(&p.prefix);
+    return st;
 }
 
 const struct command publish_command = {
     .name = "publish",
     .arguments = "DIR PATH",
     .summary = "Replace the keys below PATH with the files in DIR, in one revision.",
-    .example = "raftctl publish ./app /app --wait",
+    .example = "raftctl publish ./app /app --git HEAD --max-delete 20% --wait",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct publish_conf),
     COMMAND_ROWS(rows),

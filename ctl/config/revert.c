@@ -14,10 +14,12 @@
 struct revert_conf {
     struct client_conf client;
     const char *words[2]; /* REVISION, PATH */
+    const char *message;
     bool is_forced, is_dry_run;
 };
 
 static const struct option_row rows[] = {
+    {"message", OPTION_TEXT, offsetof(struct revert_conf, message), "", 0, 0, "Why the revision is undone, for raftctl log."},
     {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0,
      "Revert even if files have changed again, or if the revision is an automatic rollback."},
     {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry_run), "false", 0, 0,
@@ -59,11 +61,16 @@ static enum status try_revert(struct undo *u, const struct revert_request *r, st
     if (st != ST_OK)
         return st;
     undo_build(u, r->is_dry_run, &ch);
+    note_add(&r->note, &ch);
     st = changes_commit(&ch, client, ret_rev, ret_error);
     changes_fini(&ch);
     if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* the user may write the file, but perhaps not its directory's stamp */
         u->is_confined = true;
         st = ST_OK;
+    } else if (st == ST_PERMISSION_DENIED && r->note.message.len) {
+        struct error denial = *ret_error;
+
+        error_set(ret_error, st, "%s; --message also needs write permission on the directory of the files", denial.text);
     }
     if (*ret_rev && r->is_dry_run) {
         undo_summarize(u, &summary);
@@ -140,6 +147,8 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
     enum status st = parse_revision(conf->words[0], &rev, ret_error);
 
     if (st == ST_OK)
+        st = note_check_message(conf->message, ret_error);
+    if (st == ST_OK)
         st = path_to_key(conf->words[1] ? conf->words[1] : "/", &key, ret_error);
     if (st == ST_OK)
         st = client_open(call->client, &conf->client, ret_error);
@@ -149,8 +158,9 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
     if (st == ST_OK && rev > newest)
         st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, rev, newest);
     if (st == ST_OK)
-        st =
-            revert_run(&(struct revert_request){buf_slice(&key), rev, conf->is_forced, conf->is_dry_run}, call->client, &newest, ret_error);
+        st = revert_run(
+            &(struct revert_request){buf_slice(&key), rev, conf->is_forced, conf->is_dry_run, {.message = slice_of_text(conf->message)}},
+            call->client, &newest, ret_error);
     buf_fini(&key);
     return st;
 }

@@ -3,12 +3,13 @@
 #ifndef CTL_CONFIG_REVERT_H
 #define CTL_CONFIG_REVERT_H
 
-#include "ctl/client/client.h"
+#include "ctl/tree/note.h"
 
 struct revert_request {
     struct slice key; /* a file, or a directory with or without its trailing '/' */
     int64_t rev;
     bool is_forced, is_dry_run;
+    struct note note;
 };
 
 /* Reverts, and prints the result on standard output. Unless forced, fails with ST_STALE if a file has changed again. */

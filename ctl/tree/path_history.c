@@ -23,6 +23,8 @@ static void on_event(void *arg, const Mvccpb__Event *e)
         p->change_fn(p->arg, key, false, e);
     else if (attributes_owner_key(key, &owner)) /* not a stamp */
         p->change_fn(p->arg, buf_slice(&owner), true, e);
+    else if (p->stamp_fn)
+        p->stamp_fn(p->arg, e);
     buf_fini(&owner);
 }
 

@@ -11,6 +11,7 @@ struct path_query {
     bool is_exact;
     /* Receives an event of the file or directory `key`, or of its attribute key (proto/attributes.h). Both are valid only during the call. */
     void (*change_fn)(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *e);
+    void (*stamp_fn)(void *arg, const Mvccpb__Event *e); /* receives the stamps of subdirectories, with their values; may be NULL */
     void *arg;
 };
 /* Blocks, and shows progress on a terminal. */

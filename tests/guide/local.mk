@@ -9,7 +9,7 @@ pytest_files += tests/guide/test_concepts.py tests/guide/test_distributing.py te
 
 EXTRA_DIST += tests/guide/bin/scp tests/guide/bin/ssh tests/guide/bin/systemctl tests/guide/conftest.py tests/guide/machines.py tests/guide/pages.py
 pytest_files += tests/guide/test_troubleshooting.py
-pytest_files += tests/guide/test_administration.py
+pytest_files += tests/guide/test_administration.py tests/guide/test_ci.py
 pytest_files += tests/guide/test_migrating.py
 pytest_files += tests/guide/test_http.py
 pytest_files += tests/guide/test_monitoring.py tests/guide/test_status.py

@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/config/delete_guard.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+#include <unistd.h>
+
+#include "ctl/tree/path.h"
+
+#define DIGITS_MAX 18
+
+/* A background job would be stopped if it read the terminal. */
+static bool is_on_terminal(void)
+{
+    pid_t foreground = tcgetpgrp(STDIN_FILENO);
+
+    return isatty(STDIN_FILENO) && isatty(STDERR_FILENO) && (foreground <= 0 || foreground == getpgrp());
+}
+
+enum status delete_guard_init(struct delete_guard *g, const char *option, bool is_dry_run, struct error *ret_error)
+{
+    size_t digits = option ? strspn(option, "0123456789") : 0;
+
+    *g = (struct delete_guard){.option = option, .may_ask = !is_dry_run && is_on_terminal()};
+    if (!option)
+        return ST_OK;
+    g->max = strtoll(option, NULL, 10);
+    g->is_percent = strcmp(option + digits, "%") == 0;
+    if (!digits || digits > DIGITS_MAX || (g->is_percent ? g->max > 100 : option[digits] != 0))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--max-delete \"%s\": give a number of files, such as 10, or a whole percentage from 0%% to 100%%", option);
+    return ST_OK;
+}
+
+static bool reads_yes(void)
+{
+    char line[64] = "";
+
+    (void)!fgets(line, sizeof line, stdin);
+    line[strcspn(line, " \t\r\n")] = 0;
+    return strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0;
+}
+
+static enum status check_emptying(struct delete_guard *g, const char *path, size_t deleted, struct error *ret_error)
+{
+    fprintf(stderr, "raftctl: %sthe source has no files, so publishing it empties %s (%zu file%s)%s", g->may_ask ? "" : "warning: ", path,
+            deleted, deleted == 1 ? "" : "s", g->may_ask ? ". Continue? [y/N] " : "; --max-delete prevents that\n");
+    g->may_empty = !g->may_ask || reads_yes();
+    return g->may_empty ? ST_OK : error_set(ret_error, ST_BAD_ARGUMENT, "nothing was published; --max-delete 100%% skips the question");
+}
+
+enum status delete_guard_check(struct delete_guard *g, const struct listing *current, const struct tree *tree, const struct tree_diff *d,
+                               struct error *ret_error)
+{
+    size_t before = 0, deleted = 0, after = 0;
+    struct buf path = {0};
+    enum status st = ST_OK;
+
+    for (size_t i = current->first_file; i < current->keys.count; i++)
+        before += key_is_file(current->keys.list[i]);
+    for (size_t i = 0; i < d->summary.count; i++)
+        deleted += strcmp(d->summary.list[i].what, "remove") == 0 && key_is_file(key_set_find(&current->keys, d->summary.list[i].key));
+    for (size_t i = 0; i < tree->count; i++)
+        after += tree->list[i].kind != ENTRY_DIR;
+    key_to_path(tree->prefix, &path);
+    if (g->option && (g->is_percent ? 100 * deleted > (size_t)g->max * before : deleted > (size_t)g->max))
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       "the publication would delete %zu of the %zu files in %s, more than --max-delete %s, so nothing was published; "
+                       "raftctl diff --brief lists them",
+                       deleted, before, buf_text(&path), g->option);
+    else if (!g->option && deleted && !after && !g->may_empty)
+        st = check_emptying(g, buf_text(&path), deleted, ret_error);
+    buf_fini(&path);
+    return st;
+}

@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The local side of publish and diff: a directory or its version in a git commit, without the excluded files. */
+#ifndef CTL_CONFIG_SOURCE_H
+#define CTL_CONFIG_SOURCE_H
+
+#include "ctl/cli/command.h"
+#include "ctl/tree/exclude.h"
+#include "ctl/tree/git.h"
+
+#define EXCLUDE_FILE_BYTES_MAX (1u << 20)
+
+/* An option that was not given is NULL. */
+struct source_conf {
+    const char *ref, *exclude, *exclude_from;
+};
+
+/* Option rows that fill the field `source` of a command's struct `type`. */
+/* clang-format off */
+#define SOURCE_OPTIONS(type)                                                                                      \
+    {"git", OPTION_TEXT, offsetof(type, source.ref), NULL, 0, 0,                                                  \
+     "REF\tRead the local directory as it is in this git commit, not from the working tree."},                    \
+    {"exclude", OPTION_TEXT, offsetof(type, source.exclude), NULL, 0, 0,                                          \
+     "PATTERN\tTreat the local files that match this gitignore pattern as absent. May be repeated."},             \
+    {"exclude-from", OPTION_FILE, offsetof(type, source.exclude_from), NULL, 0, 0,                                \
+     "Read such patterns from a file in the format of .gitignore. May be repeated."}
+/* clang-format on */
+
+struct source {
+    const char *ref;
+    struct exclude_list excludes;
+    /* After source_read: */
+    struct git_commit commit; /* empty without --git */
+    struct buf git_dir;       /* the relative path of a .git directory that was read; empty: none */
+};
+
+/* Reads the patterns. Call source_close even after a failure. */
+enum status source_open(struct source *s, const struct source_conf *conf, const struct command_call *call,
+                        struct error *ret_error) MUST_CHECK;
+void source_close(struct source *s);
+
+/* Fills an empty tree. */
+enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error) MUST_CHECK;
+/* Returns whether a key below the prefix, or one of its directories, is excluded. */
+bool source_excludes_key(const struct source *s, struct slice prefix, struct slice key);
+
+#endif

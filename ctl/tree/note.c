@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/tree/note.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "ctl/client/history.h"
+#include "ctl/tree/path.h"
+#include "proto/attributes.h"
+#include "proto/attributes.pb-c.h"
+#include "proto/fields.h"
+
+struct revision_note {
+    int64_t rev; /* must be first, for compare_revisions */
+    struct note note;
+};
+
+/* ---- writing ---- */
+
+enum status note_check_message(const char *message, struct error *ret_error)
+{
+    if (message && strlen(message) > NOTE_MESSAGE_BYTES_MAX)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--message has %zu bytes; shorten it to %u", strlen(message),
+                         NOTE_MESSAGE_BYTES_MAX);
+    return ST_OK;
+}
+
+/* A revision can write a key only once. Each stamp has a step of its own. */
+static void drop_stamp(struct step_list *steps, struct slice key)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < steps->count; i++)
+        if (!steps->list[i]->n_success || !slice_equal(slice_of_field(steps->list[i]->success[0]->key), key))
+            steps->list[kept++] = steps->list[i];
+    steps->count = kept;
+}
+
+void note_add(const struct note *n, struct changes *ch)
+{
+    Raftfs__Note m = RAFTFS__NOTE__INIT;
+    struct buf key = {0};
+    uint8_t *value;
+
+    if (!n->message.len && !n->commit.len)
+        return;
+    m.directory = field_of_slice(ch->directory);
+    m.message = field_of_slice(n->message);
+    m.commit = field_of_slice(n->commit);
+    value = arena_alloc(&ch->steps.arena, raftfs__note__get_packed_size(&m));
+    attributes_stamp_key(ch->directory, &key);
+    drop_stamp(&ch->steps, buf_slice(&key));
+    step_list_begin(&ch->steps, false);
+    step_list_put(&ch->steps, buf_slice(&key), slice_of(value, raftfs__note__pack(&m, value)));
+    buf_fini(&key);
+}
+
+/* ---- reading ---- */
+
+void note_history_init(struct note_history *h)
+{
+    *h = (struct note_history){0};
+    arena_init(&h->arena);
+}
+
+void note_history_fini(struct note_history *h)
+{
+    free(h->list);
+    arena_fini(&h->arena);
+}
+
+/* A directory that is renamed takes its stamp along. The note then names another directory, and is not that of the rename. */
+void note_history_take(struct note_history *h, const Mvccpb__Event *e)
+{
+    const Raftfs__Note *m = e->kv->value.len ? raftfs__note__unpack(&h->arena.allocator, e->kv->value.len, e->kv->value.data) : NULL;
+    struct buf key = {0};
+
+    if (!m)
+        return;
+    attributes_stamp_key(slice_of_field(m->directory), &key);
+    if (slice_equal(buf_slice(&key), key_of(e->kv))) {
+        h->list = mem_grow(h->list, &h->cap, h->count + 1, sizeof *h->list);
+        h->list[h->count++] = (struct revision_note){e->kv->mod_revision, {slice_of_field(m->message), slice_of_field(m->commit)}};
+    }
+    buf_fini(&key);
+}
+
+static void on_event(void *arg, const Mvccpb__Event *e)
+{
+    note_history_take(arg, e);
+}
+
+static int compare_revisions(const void *a, const void *b)
+{
+    const int64_t *x = a, *y = b;
+
+    return (*x > *y) - (*x < *y);
+}
+
+enum status note_history_read_above(struct note_history *h, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
+                                    struct error *ret_error)
+{
+    struct history_query query = {.first_rev = first_rev, .last_rev = last_rev, .event_fn = on_event, .arg = h};
+    struct buf prefix = {0}, stamp = {0};
+    enum status st = ST_OK;
+
+    buf_append_slice(&prefix, key);
+    if (key.data[key.len - 1] != '/')
+        buf_append_byte(&prefix, '/');
+    for (struct slice directory = buf_slice(&prefix); st == ST_OK; directory = parent_prefix(directory)) {
+        attributes_stamp_key(directory, &stamp);
+        query.from = buf_slice(&stamp);
+        st = history_read(&query, c, ret_error);
+        if (directory.len == 1)
+            break;
+    }
+    if (h->count)
+        qsort(h->list, h->count, sizeof *h->list, compare_revisions);
+    buf_fini(&prefix);
+    buf_fini(&stamp);
+    return st == ST_PERMISSION_DENIED || st == ST_COMPACTED ? ST_OK : st;
+}
+
+struct note note_history_find(const struct note_history *h, int64_t rev)
+{
+    const struct revision_note *found = h->count ? bsearch(&rev, h->list, h->count, sizeof *h->list, compare_revisions) : NULL;
+
+    return found ? found->note : (struct note){0};
+}

@@ -1,0 +1,41 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The note of a revision: its message and git commit. It is the value of the stamp (proto/attributes.h) of the directory that the revision
+ * changed, as a raftfs.Note. So it needs no other permission or cluster version, and programs that do not know it ignore it. The next write
+ * of the stamp replaces it; older notes are in the history until that is compacted.
+ */
+#ifndef CTL_TREE_NOTE_H
+#define CTL_TREE_NOTE_H
+
+#include "ctl/tree/changes.h"
+
+#define NOTE_MESSAGE_BYTES_MAX 16384u
+
+/* Either part may be empty. */
+struct note {
+    struct slice message, commit;
+};
+
+/* Checks the value of --message, which may be NULL. Fails with ST_NOT_UNDERSTOOD. */
+enum status note_check_message(const char *message, struct error *ret_error) MUST_CHECK;
+/* Adds a note to complete changes, unless it is empty. */
+void note_add(const struct note *n, struct changes *ch);
+
+/* The notes of past revisions. */
+struct note_history {
+    struct arena arena;
+    struct revision_note *list;
+    size_t count, cap;
+};
+
+void note_history_init(struct note_history *h);
+void note_history_fini(struct note_history *h);
+/* Keeps the note of an event, if it has one. */
+void note_history_take(struct note_history *h, const Mvccpb__Event *e);
+/* Adds the notes in [first_rev, last_rev] of the directory `key` and of those above it, as far as the user may read them. Blocks. */
+enum status note_history_read_above(struct note_history *h, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
+                                    struct error *ret_error) MUST_CHECK;
+/* Returns an empty note if the revision has none. Call it after note_history_read_above. */
+struct note note_history_find(const struct note_history *h, int64_t rev);
+
+#endif

@@ -1,0 +1,19 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The commands of ci.md publish the commits of a repository."""
+
+import shutil
+
+import pytest
+
+
+def test_the_page(page, mounted):
+    if not shutil.which("git"):
+        pytest.skip("no git")
+    ci = page("ci.md")
+    assert "-10\n+20\n" in ci.run(mounted, until="Publish it")
+    assert "would delete 1 of the 2 files" in ci.run(mounted, until="Find out why something changed")
+    assert mounted.run("ls -A ../live/\ncat ../live/limit").split() == ["database", "limit", "20"]
+    commit = mounted.run("git rev-parse HEAD~")[:12]
+    assert f"/app/limit\t{commit} Raise the limit for the sale\n" in ci.run(mounted)
+    assert mounted.run("raftctl log /app --limit 1").endswith("\tThe database cannot take the load\n")
+    assert mounted.run("raftctl get /app/limit") == "10\n"
