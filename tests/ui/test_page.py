@@ -17,6 +17,7 @@ import raftctl
 import servers
 import web
 from conftest import grant, put, raftctl_ui
+from waiting import wait_until
 from web import b64
 
 pytestmark = pytest.mark.full
@@ -78,6 +79,42 @@ def test_changes_appear_live(browser, cluster):
     browser.wait_texts(NAMES, ["limit"])
     put(cluster[2], "/app/mode", "fast")
     browser.wait_texts(NAMES, ["limit", "mode"])
+
+
+def test_the_activity_agrees_with_raftctl_log(browser, raftd, tmp_path):
+    source = tmp_path / "source"
+    source.mkdir()
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        servers.wait_version_raised([node])
+        (source / "conf").write_text("1")
+        (source / "conf").chmod(0o600)
+        raftctl.run(node, "publish", source, "/alice", "--message", MARKUP + "\x1b")
+        (source / "conf").chmod(0o640)
+        raftctl.run(node, "publish", source, "/alice", "--confirm=1s")
+        wait_until("the rollback", lambda: "taken back" in raftctl.run(node, "log", "/alice"))
+        with node.channel() as channel:
+            for _ in range(1100):
+                kv.put(channel, b"/other", b"")
+        web.enable_auth(node)
+
+        def check():
+            browser.wait_texts(".change", ["mode /alice/conf", "mode /alice/conf", "created /alice/conf"])
+            browser.wait_text("#changes tbody tr", "taken back")
+            browser.wait_texts(".message", [MARKUP + r"\x1b"])
+            assert browser.run("return window.ran") is None
+
+        browser.open(page(node, "#/activity"))
+        browser.log_in("alice")
+        check()
+        assert "api.permission_denied" not in node.log_path.read_text()
+        browser.click("#logout")
+        browser.log_in("root")
+        for rows in 100, 400:
+            browser.wait("the list is full", lambda rows=rows: browser.run("return document.querySelectorAll('.change').length") == rows)
+            browser.click("#changes button", "Show older changes")
+        browser.wait_text("#changes .message", "<script>")
+        browser.go("#/activity?prefix=/alice/co")
+        check()
 
 
 def test_a_killed_leader_and_a_lost_quorum_are_reported(browser, cluster):

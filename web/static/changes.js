@@ -1,53 +1,92 @@
 // SPDX-License-Identifier: Apache-2.0
-// The list of recent changes, by revision.
+// The list of recent changes, by revision. It has the same changes, rollbacks and messages as raftctl log.
 import { h, update } from "./dom.js";
 import { formatCount } from "./format.js";
-import { ROLLOUTS } from "./records.js";
-import { readRevision, readableRanges } from "./store.js";
-import { coalesce, repeat } from "./tasks.js";
+import { commonDirectory, keyRange, pathsTo, prefixRange } from "./ranges.js";
+import { ATTRIBUTES, PENDING, ROLLOUTS, attributesKeyOf, noteOf, ownerOf, stampKeyOf } from "./records.js";
+import { readRevision, readableRanges, readsDirectory } from "./store.js";
+import { coalesce, repeat, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
-import { author, badge, changeBadge, empty, failure, keyName, loading, muted, note, table, time } from "./widgets.js";
+import { author, badge, bytesText, changeBadge, empty, failure, keyName, loading, muted, name, note, table, time } from "./widgets.js";
 
-const PAST_REVISIONS = 1000n;
-const ROWS_MAX = 100;
+const FIRST_DEPTH = 1000n; // revisions
+const DEPTH_FACTOR = 10n;
+const FIRST_ROWS = 100;
+const ROWS_FACTOR = 4;
 const KEYS_PER_ROW = 4;
-const RETRY_MILLISECONDS = 2000;
+const KEYS_COUNTED = 10_000; // per revision
+const COMMIT_DIGITS = 12;
+const POLL_MILLISECONDS = 500;
 
-function row({ revision, records, count }) {
-  const change = (record) => {
-    const params = record.version === 1n ? { rev: revision } : { base: revision - 1n, rev: revision };
-    return h("div", { class: "change" }, changeBadge(record), keyName(record.key, params));
-  };
-  const others = count > records.length && muted(`and ${formatCount(count - records.length, "other key")}`);
-  return [[records.map(change), others], author(records[0].author), time(records[0].time), String(revision)];
+// Returns the ranges of the keys that have the modes, messages and rollbacks of a range of files, as far as the viewer may read them.
+function hiddenRanges(range) {
+  const directory = [commonDirectory([range]), `${range.from}/`].find(readsDirectory);
+  if (directory === undefined) return [];
+  const ofOne = (path) => [keyRange(stampKeyOf(path)), prefixRange(`${PENDING}${path}\0`)];
+  const own = directory ? [keyRange(attributesKeyOf(directory)), keyRange(stampKeyOf(directory))] : [];
+  const parents = pathsTo(directory).slice(0, -1).filter(readsDirectory);
+  return [prefixRange(ATTRIBUTES + directory), prefixRange(PENDING + directory), ...own, ...parents.flatMap(ofOne)];
 }
 
-function addRecord(revisions, record) {
-  const entry = revisions.get(record.revision) ?? { revision: record.revision, records: [], count: 0 };
-  if (entry.count++ < KEYS_PER_ROW) entry.records.push({ ...record, value: "" });
+// The records of a revision come from several watches, in any order, and again when the list reaches further back.
+function addRecord(revisions, record, prefix) {
+  const entry = revisions.get(record.revision) ?? { revision: record.revision, keys: new Set(), shown: new Map() };
+  const owner = ownerOf(record.key);
+  const key = owner ?? record.key;
+  const message = noteOf(record);
+  if (message) entry.message = message;
+  else if (record.key.startsWith(PENDING) && record.isDeleted && !record.author) entry.isRollback = true;
+  else if (key.startsWith("\0") && !prefix.startsWith("\0")) return;
+  else if ((owner && record.isDeleted) || (prefix ? !key.startsWith(prefix) : key.startsWith(ROLLOUTS))) return;
+  else {
+    if (entry.keys.size <= KEYS_COUNTED) entry.keys.add(key);
+    if (entry.shown.has(key) ? !owner : entry.shown.size < KEYS_PER_ROW) entry.shown.set(key, { ...record, key, value: "", isMode: !!owner });
+  }
   revisions.set(record.revision, entry);
+}
+
+function row({ revision, keys, shown, message, isRollback }) {
+  const records = [...shown.values()];
+  const change = (record) => {
+    const params = record.isMode || record.version === 1n ? { rev: revision } : { base: revision - 1n, rev: revision };
+    return h("div", { class: "change" }, record.isMode ? badge("notice", "mode") : changeBadge(record), keyName(record.key, params));
+  };
+  const others = keys.size - records.length;
+  const rest = others > 0 && muted(`and ${keys.size > KEYS_COUNTED ? "at least " : ""}${formatCount(others, "other key")}`);
+  const commit = message?.commit && [muted(name(message.commit.slice(0, COMMIT_DIGITS))), " "];
+  const reason = message && h("div", { class: "message" }, commit, h("bdi", {}, bytesText(message.text.replace(/[\r\n]+$/, ""), "\n")));
+  const who = isRollback ? [badge("warning", "taken back"), " ", muted("automatic rollback")] : author(records[0].author);
+  return [[reason, records.map(change), rest], who, time(records[0].time), String(revision)];
 }
 
 // Follows the keys with a prefix in `container`, and shows the state of the watch in `status`. Returns a function that pauses the display.
 export function showChanges(container, status, prefix, signal) {
-  const ranges = readableRanges(prefix);
-  const started = new AbortController();
-  let revisions = new Map();
-  let [error, hasGaps, isPaused] = [null, false, false];
+  const files = readableRanges(prefix);
+  const ranges = [...files.map((range) => ({ ...range, withAttributes: true })), ...files.flatMap(hiddenRanges)];
+  const revisions = new Map();
+  const nextSignal = successiveSignals(signal);
+  let [error, hasGaps, isPaused, isFull, isQuiet] = [null, false, false, false, true];
+  let [rowsMax, depth, firstRevision] = [FIRST_ROWS, FIRST_DEPTH, null];
 
   const render = coalesce(() => {
-    const entries = [...revisions.values()].sort((a, b) => Number(b.revision - a.revision)).slice(0, ROWS_MAX);
-    revisions = new Map(entries.map((entry) => [entry.revision, entry]));
+    const entries = [...revisions.values()]
+      .filter((entry) => entry.shown.size)
+      .sort((a, b) => Number(b.revision - a.revision))
+      .slice(0, rowsMax);
+    isFull = entries.length === rowsMax;
+    if (isFull) for (const revision of revisions.keys()) if (revision < entries.at(-1).revision) revisions.delete(revision);
     if (signal.aborted) return;
     update(status, error ? badge("critical", "reconnecting") : badge(isPaused ? "plain" : "ok", isPaused ? "paused" : "live"));
     if (isPaused) return;
-    const nothing = error ? failure(error) : empty("No recent changes", "Changes appear here as they happen.");
+    const nothing = error ? failure(error) : empty("No changes found so far", "Changes appear here as they happen.");
     const gaps = hasGaps && note("Some changes were too large or too frequent to list. raftctl log shows all of them.");
-    update(container, entries.length ? table(["Keys", "Author", "Time", ">Revision"], entries.map(row)) : nothing, gaps);
+    const older = isFull && note(h("button", { type: "button" }, "Show older changes"));
+    update(container, entries.length ? table(["Keys", "Author", "Time", ">Revision"], entries.map(row)) : nothing, gaps, older);
   }, 250);
   const listener = {
     onRecords(records) {
-      for (const record of records) if (prefix || !record.key.startsWith(ROLLOUTS)) addRecord(revisions, record);
+      for (const record of records) addRecord(revisions, record, prefix);
+      if (records.at(-1)?.revision < firstRevision + depth) isQuiet = false;
       error = null;
       render();
     },
@@ -57,17 +96,28 @@ export function showChanges(container, status, prefix, signal) {
     },
     onSkip: () => (hasGaps = true),
   };
-  const start = async () => {
-    const revision = await readRevision(signal);
-    follow(ranges, revision > PAST_REVISIONS ? revision - PAST_REVISIONS : 1n, listener, signal);
-    started.abort();
+  // A watch cannot go backward. So while the list has room and no more past changes arrive, a new watch starts further back.
+  const deepen = async () => {
+    if (firstRevision === null || (isQuiet && !isFull && !hasGaps && !error && firstRevision > 1n)) {
+      const revision = await readRevision(signal);
+      if (firstRevision !== null) depth *= DEPTH_FACTOR;
+      if (depth >= revision) depth = revision - 1n;
+      firstRevision = revision - depth;
+      follow(ranges, firstRevision, listener, nextSignal());
+    }
+    isQuiet = true;
+  };
+  const showOlder = (event) => {
+    if (!event.target.closest("button")) return;
+    [rowsMax, depth, firstRevision, isFull] = [rowsMax * ROWS_FACTOR, depth + FIRST_DEPTH, null, false];
   };
 
+  container.addEventListener("click", showOlder, { signal }); // update() keeps no listeners
   update(status);
-  update(container, ranges.length ? loading() : empty("No permission", "Your roles allow no key with this prefix."));
-  if (ranges.length) repeat(AbortSignal.any([signal, started.signal]), RETRY_MILLISECONDS, start, listener.onError);
+  update(container, files.length ? loading() : empty("No permission", "Your roles allow no key with this prefix."));
+  if (files.length) repeat(signal, POLL_MILLISECONDS, deepen, listener.onError);
   return (pauses) => {
     isPaused = pauses;
-    if (ranges.length) render();
+    if (files.length) render();
   };
 }

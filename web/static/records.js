@@ -6,6 +6,7 @@ import { parentOf } from "./ranges.js";
 export const ATTRIBUTES = "\0attr:";
 export const LOCKS = "\0lock:";
 export const LEASE_NAMES = "\0lease:";
+export const PENDING = "\0pending:";
 export const ROLLOUTS = "rollout:";
 
 const milliseconds = (nanoseconds) => (nanoseconds ? Number(BigInt(nanoseconds) / 1_000_000n) : null);
@@ -46,6 +47,10 @@ export function recordOf(kv, eventType) {
 // ---- attributes ----
 
 export const attributesKeyOf = (key) => `${ATTRIBUTES}${parentOf(key)}\0${key.slice(parentOf(key).length)}`;
+export const stampKeyOf = (directory) => `${attributesKeyOf(directory)}\x01`;
+
+// Returns the key or directory that an attribute key belongs to, or null for any other key.
+export const ownerOf = (key) => key.match(/^\0attr:((?:[^]*\/)?)\0([^/]*\/?)$/)?.slice(1).join("") ?? null;
 
 // Returns the fields of a protobuf message as lists by number. Throws unless all are varints or have a length.
 function fieldsOf(message) {
@@ -75,6 +80,18 @@ export function attributesOf(stored, file) {
   if ((fields[1]?.[0] || stored.revision) !== file.createRevision || (isLink && stored.revision < file.revision)) return null;
   const extended = (fields[8] ?? []).map(fieldsOf).map((pair) => ({ name: String(pair[1]?.[0] ?? ""), value: String(pair[2]?.[0] ?? "") }));
   return { mode: mode ? (mode & 0o7777).toString(8).padStart(4, "0") : null, isLink, uid: owner(3), gid: owner(4), extended };
+}
+
+// Returns the message of a revision as {text, commit} if the record is a stamp that has one (ctl/tree/note.h), or else null.
+export function noteOf({ key, value }) {
+  if (!key.startsWith(ATTRIBUTES) || !key.endsWith("/\x01") || !value) return null;
+  try {
+    const fields = fieldsOf(value);
+    const [directory, text, commit] = [1, 2, 3].map((number) => String(fields[number]?.[0] ?? ""));
+    return stampKeyOf(directory) === key ? { text, commit } : null;
+  } catch {
+    return null;
+  }
 }
 
 // ---- locks: fskeys/wait_queue.h has the format and the rules ----

@@ -29,6 +29,12 @@ export function readableRanges(prefix, from = "") {
   return intersect(intersect(viewer.ranges, prefix ? prefixRange(prefix) : VISIBLE_KEYS), { from, end: null });
 }
 
+// The directory "" is the top of the tree.
+export function readsDirectory(directory) {
+  const whole = prefixRange(directory);
+  return intersect(viewer.ranges, whole).some(({ from, end }) => from === whole.from && end === whole.end);
+}
+
 const range = (request, signal) => call("range", { serializable: true, ...request }, signal);
 
 // Returns {record, storeRevision}. The record is null if the key does not exist at that revision (default: now).
