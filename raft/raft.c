@@ -92,9 +92,11 @@ static bool enter_newer_term(struct raft *r, const struct raft_message *m)
     bool from_leader = m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_HEARTBEAT || m->type == RAFT_MSG_SNAPSHOT;
     bool is_from_learner = r->role == RAFT_LEADER && m->type == RAFT_MSG_APPEND_RESPONSE && raft_slot(r, m->from) >= 0 &&
                            !raft_conf_is_voter(&r->conf, m->from);
+    /* A deposed leader also hears of a new term from a learner. Its pre-vote must not override the lease of its successor. */
+    bool overrides_lease = m->transfer && (m->type != RAFT_MSG_PRE_VOTE || m->from == r->leader);
     bool asked_in_vain;
 
-    if ((m->type == RAFT_MSG_VOTE || m->type == RAFT_MSG_PRE_VOTE || m->type == RAFT_MSG_PULL) && !m->transfer &&
+    if ((m->type == RAFT_MSG_VOTE || m->type == RAFT_MSG_PRE_VOTE || m->type == RAFT_MSG_PULL) && !overrides_lease &&
         raft_in_lease(r))
         return false;
     /* Neither asking nor agreeing to an election that may never come moves the term. */

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft/internal.h"
 #include "tests/unit/check.h"
 #include "tests/unit/raft_cluster.h"
 
@@ -70,6 +71,28 @@ static void a_replica_that_lost_its_log_catches_up_in_the_same_term(void **state
     cluster_tick_all(&c, 5);
     assert_int_equal(c.nodes[3].applied, c.committed_last);
     assert_int_equal(cluster_status(&c, (unsigned)cluster_leader(&c)).hard.term, term);
+    cluster_fini(&c);
+}
+
+/* A deposed leader starts such an election when a learner's response is the first message of the new term that reaches it. */
+static void a_campaign_for_a_learner_does_not_depose_another_leader(void **state)
+{
+    unsigned leader, deposed;
+    raft_term term;
+
+    (void)state;
+    cluster_init(&c, 3, 7);
+    cluster_elect(&c);
+    cluster_tick_all(&c, 2);
+    leader = (unsigned)cluster_leader(&c);
+    term = cluster_status(&c, leader).hard.term;
+    deposed = (leader + 1) % 3;
+    raft_start_election(c.nodes[deposed].raft, true, true);
+    cluster_run(&c, deposed, true);
+    cluster_settle(&c);
+    cluster_tick_all(&c, 2);
+    assert_int_equal(cluster_leader(&c), leader);
+    assert_int_equal(cluster_status(&c, leader).hard.term, term);
     cluster_fini(&c);
 }
 
@@ -295,6 +318,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_that_lost_its_log_catches_up_and_counts_again),
         cmocka_unit_test(a_replica_that_lost_its_log_catches_up_in_the_same_term),
+        cmocka_unit_test(a_campaign_for_a_learner_does_not_depose_another_leader),
         cmocka_unit_test(a_learner_that_lost_its_log_leaves_no_tick_without_a_leader),
         cmocka_unit_test(one_that_lost_its_log_says_that_it_cannot_lead),
         cmocka_unit_test(who_forgot_an_entry_elects_nobody_who_lacks_it),
