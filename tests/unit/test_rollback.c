@@ -265,6 +265,22 @@ static void a_rejected_staged_rollback_does_not_drop_another_of_its_revision(voi
     close_node();
 }
 
+static void a_staged_rollback_gets_a_budget(void **state)
+{
+    struct buf txn = {0};
+
+    (void)state;
+    begin_at(LEVEL_0_4);
+    stage_undo();
+    add_put(&txn, slice_of_text("/app/a"), slice_of_text("new"));
+    add_staged_pending(&txn, "/app/");
+    propose(COMMAND_TXN, buf_slice(&txn));
+    pass(SECONDS + 10);
+    assert_true(has("/app/a", "old") && !count_pending());
+    buf_fini(&txn);
+    close_node();
+}
+
 static void the_key_encodes_directory_and_deadline(void **state)
 {
     static const struct slice bad[] = {{(const uint8_t *)"\0pending:/app/\0", 15},
@@ -295,6 +311,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_rollback_outside_its_directory_does_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_invalid_rollback_does_not_block_others, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rejected_staged_rollback_does_not_drop_another_of_its_revision, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_staged_rollback_gets_a_budget, set_up, tear_down),
         cmocka_unit_test(the_key_encodes_directory_and_deadline),
     };
 

@@ -119,7 +119,8 @@ static void write_commit(struct slice key, mvcc_rev rev, struct slice prefix, Ra
 /* Returns whether kv_apply_commit has rejected the commit, so that a retry would fail too. */
 static bool is_rejection(enum status st)
 {
-    return st == ST_STALE || st == ST_LEASE_NOT_FOUND || st == ST_BAD_ARGUMENT || st == ST_DUPLICATE_KEY || st == ST_REQUEST_TOO_LARGE;
+    return st == ST_STALE || st == ST_LEASE_NOT_FOUND || st == ST_BAD_ARGUMENT || st == ST_DUPLICATE_KEY || st == ST_REQUEST_TOO_LARGE ||
+           st == ST_OVER_MEMORY;
 }
 
 /* ---- proposing ---- */
@@ -153,7 +154,8 @@ static void propose(struct node *n, enum command_kind kind, struct slice payload
     buf_append_slice(&n->rollback->key, key);
     n->rollback->rev = rev;
     n->rollback->rejection = ST_OK;
-    request_new_write(n, NULL, kind, payload, INT64_MAX, on_done, n);
+    command_set_budget(request_new_write(n, NULL, kind, payload, INT64_MAX, on_done, n)->entry, node_command_memory(n),
+                       node_command_disk(n));
 }
 
 /* The revision alone is not enough: one transaction can write several pending keys. */
