@@ -285,7 +285,8 @@ static void on_rejected(struct raft *r, struct progress *p, const struct raft_me
     if (m->hint_term)
         agreement = raft_log_agreement(&r->log, m->hint_index, m->hint_term);
     /* A replica that lost its log stays in its term. What a non-voter had acknowledged was never counted, so it may be forgotten. */
-    if (p->match && m->index == p->match && p->state != RAFT_SNAPSHOT && !raft_conf_is_voter(&r->conf, m->from)) {
+    if (p->match && m->index == p->match && p->state != RAFT_SNAPSHOT && !raft_conf_is_voter(&r->conf, m->from) &&
+        !PLANTED(replica_progress_kept)) {
         p->match = 0;
         raft_progress_probe(p);
         p->next = m->index + 1;

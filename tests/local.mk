@@ -282,6 +282,7 @@ tests_sim_test_sim_SOURCES = \
 	tests/sim/keepers.c tests/sim/keepers.h \
 	tests/sim/level.c tests/sim/level.h \
 	tests/sim/member.c tests/sim/member.h \
+	tests/sim/memory.c tests/sim/memory.h \
 	tests/sim/notes.c tests/sim/notes.h \
 	tests/sim/plan.c tests/sim/plan.h \
 	tests/sim/publishers.c \

@@ -160,7 +160,7 @@ enum status storage_open(struct storage *s, struct error *ret_error)
 
     if (s->alone && s->dir->is_replica) /* it becomes a voter */
         st = data_dir_set_replica(s->dir, false, &cause);
-    s->wal_options.never_votes = s->dir->is_replica;
+    s->wal_options.never_votes = s->dir->is_replica && !PLANTED(replica_raises_term);
     if (s->dir->has_damage && !s->alone && !PLANTED(damage_not_noted))
         st = damage_noted(s->dir, &cause);
     if (st == ST_OK)

@@ -177,6 +177,8 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
     }
     if (PLANTED(apply_reads_clock))
         c.time_ns = n->options.wall_ns_fn(n->options.arg);
+    if (PLANTED(budget_of_applier))
+        c.memory_kib = (uint32_t)(node_command_memory(n) >> 10);
     do {
         clear_answer(n);
         progress = apply_step(n, e, &c, &input, &result);

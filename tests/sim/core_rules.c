@@ -449,6 +449,12 @@ void core_rules_on_lost_log(struct core_rules *r, unsigned number)
     w->forgot = w->acked_in > w->voted_in ? w->acked_in : w->voted_in;
 }
 
+void core_rules_on_replica_lost_log(struct core_rules *r, unsigned number)
+{
+    r->watches[number].acked_in = r->watches[number].acked_term = 0;
+    r->watches[number].acked = 0;
+}
+
 void core_rules_on_wiped(struct core_rules *r, unsigned number)
 {
     struct core_watch *w = &r->watches[number];
@@ -562,7 +568,8 @@ void core_rules_on_send(struct core_rules *r, unsigned number, const struct raft
     if (m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_HEARTBEAT)
         SIM_CHECK(m->term < r->leaders_cap && r->leaders[m->term] == m->from,
                   "election safety: member %u speaks as the leader of term %llu, and may not yet", number, NUMBER(m->term));
-    if (m->type == RAFT_MSG_PRE_VOTE_RESPONSE && !m->reject && m->term > w->core->term)
+    /* The leader itself campaigns when a learner has lost its log. */
+    if (m->type == RAFT_MSG_PRE_VOTE_RESPONSE && !m->reject && m->term > w->core->term && m->to != w->leader)
         check_loyalty(w);
     if (m->type == RAFT_MSG_APPEND_RESPONSE && !m->reject)
         note_ack(w, m);

@@ -73,6 +73,8 @@ void core_rules_fini(struct core_rules *r);
 void core_rules_on_start(struct core_rules *r, unsigned number, const struct raft *core);
 /* Before it comes back: with another log than it had. */
 void core_rules_on_lost_log(struct core_rules *r, unsigned number);
+/* A replica stays in its term. Its acknowledgements never counted, so it need not honour them. */
+void core_rules_on_replica_lost_log(struct core_rules *r, unsigned number);
 void core_rules_on_wiped(struct core_rules *r, unsigned number);
 /* The operator has it go on alone: what came after `keep` and was not of this member counts for nothing any more. */
 void core_rules_on_alone(struct core_rules *r, unsigned number, raft_index keep, raft_term term);

@@ -348,6 +348,14 @@ static void forget_log(struct sim_member *m)
     d->log = d->log_is_broken = false;
 }
 
+void damage_on_refusal(struct sim_member *m)
+{
+    if (damage_lost_term(m) > m->lost_before)
+        core_rules_on_lost_log(&m->shared->rules.core, m->number);
+    if (m->log_is_new && m->data.is_replica)
+        core_rules_on_replica_lost_log(&m->shared->rules.core, m->number);
+}
+
 void damage_judge_log(struct sim_member *m)
 {
     SIM_CHECK(!m->damage.promise_is_lost, "damage: member %u starts without what it promised", m->number);
@@ -355,6 +363,8 @@ void damage_judge_log(struct sim_member *m)
     forget_log(m);
     if (!m->log_is_new)
         return;
+    if (m->data.is_replica)
+        core_rules_on_replica_lost_log(&m->shared->rules.core, m->number);
     core_rules_on_lost_log(&m->shared->rules.core, m->number);
     m->shared->healed_logs++;
 }

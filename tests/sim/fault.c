@@ -499,7 +499,8 @@ void faults_strike(struct run *run, struct sim_member *victim)
 
 void faults_strike_locally(struct run *run, struct sim_member *victim)
 {
-    static const struct fault local[] = {{2, crash}, {1, pause_member}, {1, stall_disk}, {1, stall_storage}, {2, fill_disk}, {1, break_store}};
+    static const struct fault local[] = {{2, crash},     {1, pause_member}, {1, stall_disk}, {1, stall_storage},
+                                         {2, fill_disk}, {1, break_store},  {6, damage}};
     const struct fault *fault = world_draw_row(&run->world, local, sizeof local / sizeof *local, sizeof *local);
 
     fault->fn(run, victim);

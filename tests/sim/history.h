@@ -57,6 +57,7 @@ struct op {
     mvcc_rev floor;    /* the newest revision that anybody had heard of when it began */
     uint64_t plan;     /* OP_COMMIT */
     enum commit_purpose purpose;
+    uint64_t memory_budget; /* that its proposer gave it */
     enum op_state state;
     /* the answer */
     mvcc_rev rev;
@@ -77,6 +78,7 @@ struct history {
     struct plan *plans;
     size_t plan_count, plan_cap;
     uint64_t rollbacks; /* that the leader has run */
+    uint64_t rollback_budget; /* the smallest memory budget that a leader may give a rollback */
     bool drops_pending; /* the operator may delete the pending key */
 };
 

@@ -71,4 +71,5 @@ void keepers_on_tick(struct sim_member *m)
 {
     voters_keeper_on_tick(&m->voters, member_now(m));
     version_keeper_on_tick(&m->level, member_now(m));
+    storage_note_role(&m->files, m->node);
 }

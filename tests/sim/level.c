@@ -3,6 +3,7 @@
 #include "tests/sim/level.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "common/clock.h"
 #include "tests/sim/history.h"
@@ -93,4 +94,13 @@ bool level_is_too_old(struct sim_member *m, const struct sim_member *other)
         return false;
     world_at(w, w->now_ns + w->delay_ns, on_upgrade, m->shared, m->number, m->life, NULL, 0);
     return true;
+}
+
+bool level_excuses_exit(struct sim_member *m, const char *text)
+{
+    char expected[40];
+
+    snprintf(expected, sizeof expected, "has command %u of cluster version", (unsigned)COMMAND_LEVEL);
+    m->is_too_old = m->number >= m->shared->founders && m->program < LEVEL_NOW && strstr(text, expected);
+    return m->is_too_old;
 }

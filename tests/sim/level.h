@@ -18,5 +18,10 @@ void level_publish_soon(struct sim_member *m, int64_t at_ns);
 void level_check_raised(const struct sim_member *m, unsigned level);
 /* Does the other one not talk to it? Then its operator replaces its program. */
 bool level_is_too_old(struct sim_member *m, const struct sim_member *other);
+/*
+ * Returns whether the member exits for a good reason: it joined with an older program just when the leader proposed a new level, and has
+ * reached that entry. Then its next start is with a newer program.
+ */
+bool level_excuses_exit(struct sim_member *m, const char *text);
 
 #endif

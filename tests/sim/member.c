@@ -296,7 +296,6 @@ static void send_fn(void *arg, const struct raft_message *message)
 {
     struct sim_member *m = arg;
     unsigned to = (unsigned)message->to - 1;
-
     struct buf frame = {0};
 
     SIM_CHECK(message->from == m->number + 1, "a message of nobody");
@@ -346,8 +345,8 @@ static void node_fail_fn(void *arg, const char *text)
 {
     struct sim_member *m = arg;
 
-    SIM_CHECK(m->store_error, "member %u ends itself: %s", m->number, text);
-    m->shared->store_errors++;
+    SIM_CHECK(level_excuses_exit(m, text) || m->store_error, "member %u ends itself: %s", m->number, text);
+    m->shared->store_errors += m->store_error != 0;
     sim_trace(m->shared, "%u ends itself: %s", m->number, text);
     longjmp(m->on_end, 1);
 }
@@ -531,6 +530,8 @@ static enum status open_node(struct sim_member *m, struct error *ret_error)
                              .message_bytes_max = s->message_bytes_max,
                              .inflight_messages_max = s->inflight_messages_max,
                              .bounds = s->bounds,
+                             .memory_bytes = m->memory_bytes,
+                             .command_memory_bytes = m->command_memory_bytes,
                              .random_seed = rng_next(&s->world->rng),
                              .now_ns = member_now(m),
                              .force_new_cluster = m->is_alone,
@@ -613,8 +614,7 @@ static void on_refusal(struct sim_member *m, const struct error *error)
         close_files(m);
         return;
     }
-    if (damage_lost_term(m) > m->lost_before) /* given up before the start found what refused it */
-        core_rules_on_lost_log(&m->shared->rules.core, m->number);
+    damage_on_refusal(m);
     SIM_CHECK(m->damage.count && (m->damage.needs_operator || !storage_can_heal(&m->files)), "member %u does not start: %s", m->number,
               error->text);
     close_files(m);

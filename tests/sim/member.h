@@ -72,6 +72,7 @@ struct sim_member {
     unsigned installed; /* so many snapshots */
     bool cuts_writing; /* the power goes in the middle of the next step of its log */
     uint64_t snapshot_count, snapshot_catchup; /* each has its own: who leads next may hold more of the log, or less */
+    uint64_t memory_bytes, command_memory_bytes; /* of its node (memory.h) */
     uint64_t tick; /* of its timer: an older one was replaced */
     bool dying;    /* the log may fail now */
     jmp_buf on_failure;

@@ -10,6 +10,7 @@
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "proto/wire.h"
+#include "raftd/state/kv/kv_budget.h"
 #include "tests/sim/history.h"
 #include "tests/sim/world.h"
 
@@ -230,6 +231,25 @@ struct buf plan_delete_pending(void)
     wire_bytes(&b, DELETE_KEY, buf_slice(&key));
     buf_fini(&key);
     return b;
+}
+
+uint64_t plan_key_memory(unsigned key)
+{
+    struct buf b = {0};
+    char name[8];
+    size_t len;
+
+    if (key < NOTE_FILES)
+        return kv_key_memory(sim_key(key, name));
+    if (key < NOTE_PENDING)
+        return kv_key_memory(file_key(key - NOTE_FILES, name).len);
+    if (key == NOTE_PENDING)
+        pending_key(DIRECTORY, PENDING_SECONDS, &b);
+    else
+        staging_key(DIRECTORY, LEASE_BASE, 0, &b);
+    len = buf_len(&b);
+    buf_fini(&b);
+    return kv_key_memory(len);
 }
 
 /* ---- parsing ---- */

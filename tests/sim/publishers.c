@@ -8,6 +8,7 @@
 #include "raftd/node/internal.h"
 #include "tests/sim/ask.h"
 #include "tests/sim/bounds.h"
+#include "tests/sim/memory.h"
 #include "tests/sim/run.h"
 #include "tests/sim/tree_model.h"
 
@@ -76,6 +77,15 @@ static void on_uploaded(void *arg, enum status st, struct slice answer)
     go_on(p, PUBLISHER_COMMITS, world_chance(w, 80) ? 2 * p->ttl_s * NS_PER_S : 0);
 }
 
+static enum run_count count_of_rejection(enum status st)
+{
+    if (st == ST_LEASE_NOT_FOUND)
+        return COUNT_MISSING_CHUNKS;
+    if (st == ST_OVER_MEMORY)
+        return COUNT_LARGE_COMMITS;
+    return st == ST_STALE ? COUNT_STALE_COMMITS : COUNT_INVALID_COMMITS;
+}
+
 static enum op_state state_of_commit(struct publisher *p, struct op *op, enum status st, struct slice answer)
 {
     struct sim_member *m = p->member;
@@ -88,7 +98,7 @@ static enum op_state state_of_commit(struct publisher *p, struct op *op, enum st
         return OP_UNKNOWN;
     notes_take(m); /* this member may be the first that has applied the entries before the commit */
     if (tree_check_rejection(&run->history, op, mvcc_revision(m->store), st)) {
-        run->counts[st == ST_LEASE_NOT_FOUND ? COUNT_MISSING_CHUNKS : st == ST_STALE ? COUNT_STALE_COMMITS : COUNT_INVALID_COMMITS]++;
+        run->counts[count_of_rejection(st)]++;
         return OP_REFUSED;
     }
     if (st != ST_OK)
@@ -171,6 +181,7 @@ static void commit(struct publisher *p)
     op->key = (unsigned)rng_below(&run->world.rng, SIM_KEYS);
     op->purpose = p->purpose;
     op->plan = p->plan + (p->purpose == COMMIT_CONFIRMS);
+    op->memory_budget = memory_budget(p->member);
     op->expected = p->published_rev;
     propose(p, users_who(run, p->member, p->number), COMMAND_COMMIT, plan_commit(&run->history, op), on_committed);
 }

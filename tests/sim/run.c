@@ -15,6 +15,7 @@
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "tests/sim/bounds.h"
+#include "tests/sim/memory.h"
 
 #define REST_TICKS 4000 /* a healed cluster is at rest within that: long snapshots in tiny chunks, each behind slow disks and rests */
 
@@ -234,6 +235,7 @@ static void check_service(struct run *run)
         if (!member_is_in(&run->members.members[i]))
             continue;
         SIM_CHECK(!run->members.members[i].node->applying->awaits_record, "member %u has applied everything, and waits for a record", i);
+        memory_check_budget(&run->members.members[i]);
         /* An older cluster loses some: of two writes that overtake each other on their way to the leader it takes the later one. */
         for (unsigned k = 0; k < (node_members(run->members.members[i].node)->level ? 1 : OLD_WRITE_TRIES); k++) {
             if (k && run->history.ops[c->op].state != OP_UNKNOWN)
@@ -560,6 +562,7 @@ static void draw_fleet(struct run *run)
     s->old_program = LEVEL_0_3;
     s->corrupt_check_ns = world_chance(&run->world, 300) ? 60 * s->tick_ns : 0;
     s->quota_bytes += s->quota_bytes ? CHUNK_BYTES : 0;
+    memory_draw(s);
 }
 
 static void found_fleet(struct run *run)

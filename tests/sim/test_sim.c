@@ -46,6 +46,7 @@ static const char *const count_texts[RUN_COUNTS] = {
     [COUNT_STALE_COMMITS] = "commits rejected for a condition",
     [COUNT_MISSING_CHUNKS] = "commits rejected for a missing or expired chunk",
     [COUNT_INVALID_COMMITS] = "commits rejected for an invalid step",
+    [COUNT_LARGE_COMMITS] = "commits rejected for their memory budget",
     [COUNT_BATCH_CRASHES] = "crashes between two batches of a commit",
     [COUNT_BATCH_SNAPSHOTS] = "snapshots installed between two batches",
     [COUNT_BATCH_REWRITES] = "segment rewrites begun or ended between two batches",

@@ -10,13 +10,15 @@ struct commit {
     const struct plan *plan;
     bool discards;
     mvcc_rev pending_rev; /* if not 0, the head deletes the pending key, which must have this mod revision */
+    uint64_t memory_budget;
 };
 
 /* The effect of a commit, and every reason to reject it. */
 struct outcome {
     struct tree tree;
     size_t changes; /* apart from the client's key */
-    bool lacks_chunk, is_stale;
+    uint64_t memory_bytes;
+    bool lacks_chunk, is_stale, is_too_large;
     enum plan_flaw flaw;
 };
 
@@ -61,6 +63,7 @@ static unsigned count_chunks(const struct history *h, const struct plan *p, mvcc
 
 static void change_key(struct outcome *o, unsigned key, uint64_t plan, mvcc_rev rev)
 {
+    o->memory_bytes += plan_key_memory(NOTE_FILES + key);
     o->changes += plan || o->tree.plans[key];
     set_key(&o->tree, key, plan, rev);
 }
@@ -92,8 +95,11 @@ static struct outcome evaluate(const struct history *h, const struct commit *c, 
         o.is_stale = o.tree.revs[TREE_PENDING] != c->pending_rev;
         change_key(&o, TREE_PENDING, 0, before + 1);
     }
-    if (!c->discards)
-        run_steps(&o, c, before + 1);
+    if (c->discards)
+        return o;
+    run_steps(&o, c, before + 1);
+    o.memory_bytes += (c->pending_rev ? 0 : plan_key_memory(0)) + c->plan->count * plan_key_memory(NOTE_CHUNKS);
+    o.is_too_large = o.memory_bytes > c->memory_budget;
     return o;
 }
 
@@ -101,14 +107,15 @@ static struct commit commit_of(const struct history *h, const struct op *op)
 {
     return (struct commit){.plan = plan_of(h, op->plan),
                            .discards = op->purpose != COMMIT_PUBLISHES,
-                           .pending_rev = op->purpose == COMMIT_CONFIRMS ? op->expected : 0};
+                           .pending_rev = op->purpose == COMMIT_CONFIRMS ? op->expected : 0,
+                           .memory_budget = op->memory_budget};
 }
 
 static struct commit rollback_at(const struct history *h, mvcc_rev rev)
 {
     struct tree t = tree_at(h, rev);
 
-    return (struct commit){.plan = plan_of(h, t.plans[TREE_PENDING]), .pending_rev = t.revs[TREE_PENDING]};
+    return (struct commit){.plan = plan_of(h, t.plans[TREE_PENDING]), .pending_rev = t.revs[TREE_PENDING], .memory_budget = UINT64_MAX};
 }
 
 /* ---- checks ---- */
@@ -120,6 +127,7 @@ static void check_commit(const struct history *h, struct commit c, mvcc_rev rev,
 
     SIM_CHECK(!o.lacks_chunk, "commits: revision %lld is a commit with a missing chunk", (long long)rev);
     SIM_CHECK(!o.is_stale, "commits: revision %lld is a commit whose required condition fails", (long long)rev);
+    SIM_CHECK(!o.is_too_large, "commits: revision %lld is a commit that exceeds its memory budget", (long long)rev);
     SIM_CHECK(o.flaw == FLAW_NONE, "commits: revision %lld is a commit with an invalid step", (long long)rev);
     SIM_CHECK(memcmp(&actual, &o.tree, sizeof actual) == 0 && changes == o.changes && !count_chunks(h, c.plan, rev),
               "commits: revision %lld does not have exactly the changes of plan %llu", (long long)rev, (unsigned long long)c.plan->id);
@@ -141,13 +149,16 @@ static void check_other_change(const struct history *h, const struct note *n)
 static void check_rollback(struct history *h, mvcc_rev rev, size_t changes)
 {
     struct commit c = rollback_at(h, rev - 1);
+    struct outcome o;
 
     if (changes > 1) {
         check_commit(h, c, rev, changes);
         h->rollbacks++;
         return;
     }
-    SIM_CHECK(h->drops_pending || evaluate(h, &c, rev - 1).lacks_chunk, "commits: revision %lld drops a rollback that could run",
+    c.memory_budget = h->rollback_budget;
+    o = evaluate(h, &c, rev - 1);
+    SIM_CHECK(h->drops_pending || o.lacks_chunk || o.is_too_large, "commits: revision %lld drops a rollback that could run",
               (long long)rev);
 }
 
@@ -181,6 +192,8 @@ bool tree_check_rejection(const struct history *h, const struct op *op, mvcc_rev
         has_reason = o.is_stale;
     else if (st == ST_LEASE_NOT_FOUND)
         has_reason = o.lacks_chunk;
+    else if (st == ST_OVER_MEMORY)
+        has_reason = o.is_too_large;
     else if (st == ST_DUPLICATE_KEY)
         has_reason = o.flaw == FLAW_DUPLICATE_KEY;
     else if (st == ST_BAD_ARGUMENT)

@@ -108,7 +108,7 @@ uint64_t node_command_memory(const struct node *n)
     if (n->options.command_memory_bytes)
         return n->options.command_memory_bytes;
     for (unsigned i = 0; i < m->count; i++)
-        if (m->list[i].memory_bytes && m->list[i].memory_bytes < smallest)
+        if (m->list[i].memory_bytes && m->list[i].memory_bytes < smallest && !(PLANTED(budget_without_replicas) && m->list[i].is_replica))
             smallest = m->list[i].memory_bytes;
     return memory_plan_compute(smallest).command_bytes;
 }
