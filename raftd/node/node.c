@@ -388,7 +388,10 @@ struct mvcc_prefetch *node_prefetch_entries(struct node *n, struct raft_entry *c
 
 struct mvcc_prefetch *node_prefetch_proposal(struct node *n, const struct proposal *p, bool only_spans)
 {
-    struct kv_prefetch f = {.store = n->state.store, .for_change = apply_checks_readability(n), .for_response = true, .only_spans = only_spans};
+    struct kv_prefetch f = {.store = n->state.store,
+                            .for_change = apply_checks_proposal(n, command_row_of(p->kind)),
+                            .for_response = true,
+                            .only_spans = only_spans};
 
     command_fetch(&f, &n->arena, p);
     return f.fetch;

@@ -77,16 +77,17 @@ bool node_has_pending_work(const struct node *n)
     return state_is_applying(&n->state) || n->applying->task.is_queued;
 }
 
-bool apply_checks_readability(const struct node *n)
-{
-    return n->state.members.conf.voter_count < HEALING_MEMBERS_MIN || mvcc_is_damaged(n->state.store);
-}
-
 /*
  * Without another copy of a corrupt record, a logged write that depends on it would stop the apply loop for good. So small clusters
  * reject such a write before it is proposed. So does a member that knows of corruption and may be about to repair itself.
  * Below cluster version 6 the apply has no budget, so this check is the only one of a command's effect.
  */
+bool apply_checks_proposal(const struct node *n, const struct command_row *row)
+{
+    return n->state.members.conf.voter_count < HEALING_MEMBERS_MIN || mvcc_is_damaged(n->state.store) ||
+           (row && row->has_budget && n->state.members.level < LEVEL_0_4);
+}
+
 enum status apply_foresee(struct node *n, const struct proposal *p)
 {
     const struct command_row *row = command_row_of(p->kind);
@@ -95,7 +96,7 @@ enum status apply_foresee(struct node *n, const struct proposal *p)
 
     if (n->applying->awaits_record && !row->is_vital)
         return ST_CORRUPT;
-    if (!row->foresee_fn || !(apply_checks_readability(n) || (row->has_budget && n->state.members.level < LEVEL_0_4)))
+    if (!row->foresee_fn || !apply_checks_proposal(n, row))
         return ST_OK;
     request = proposal_decode(p, &n->arena);
     if (request)

@@ -35,10 +35,12 @@ void apply_again(struct node *n);
 /* Resets what referred to the store that a snapshot has replaced. */
 void apply_on_restored(struct node *n);
 
-/* Checks a proposal against the current store. Returns ST_CORRUPT or ST_IO if applying it would have to wait for a record.
- * Also fails if it exceeds a fixed limit of kv_budget.h. */
+/*
+ * Checks a proposal against the current store. Returns ST_CORRUPT or ST_IO if applying it would have to wait for a record. Also fails if
+ * it exceeds a fixed limit of kv_budget.h.
+ */
 enum status apply_foresee(struct node *n, const struct proposal *p) MUST_CHECK;
 /* Returns whether apply_foresee reads the store. */
-bool apply_checks_readability(const struct node *n);
+bool apply_checks_proposal(const struct node *n, const struct command_row *row);
 
 #endif
