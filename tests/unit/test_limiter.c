@@ -388,6 +388,8 @@ static void costly_write_causes_a_pause_only_while_others_write(void **state)
     limiter_charge_write(l, &b, PAUSE_WORK_NS_MIN - 1, false, NOW);
     assert_true(may_start_heavy(l, b, NOW));
     assert_pause(l, a, NOW, work_ns * PAUSE_FACTOR);
+    limiter_charge_write(l, &a, work_ns, false, NOW);
+    assert_pause(l, a, NOW, 2 * work_ns * PAUSE_FACTOR);
     limiter_charge_write(l, &a, 100 * NS_PER_S, false, later_ns);
     assert_pause(l, a, later_ns, PAUSE_NS_MAX);
     limiter_charge_write(l, &a, work_ns, false, alone_ns);

@@ -514,13 +514,14 @@ static void take_for_work(const struct limiter *l, struct bucket *b, int64_t wor
     b->requests_full_ns = at_most(b->requests_full_ns, latest_ns);
 }
 
-/* One failure is normal: another client may have changed the directory first. */
+/* Pauses add up, because each member admits a write. One failure is normal: another client may have changed the directory first. */
 static void start_pause(struct limiter_client *c, int64_t work_ns, bool is_wasted, int64_t now_ns)
 {
-    int64_t pause_ns = at_most(work_ns * PAUSE_FACTOR, PAUSE_NS_MAX);
+    int64_t left_ns = c->paused_until_ns > now_ns ? c->paused_until_ns - now_ns : 0;
+    int64_t pause_ns = at_most(left_ns + work_ns * PAUSE_FACTOR, PAUSE_NS_MAX);
 
     if (is_wasted && now_ns < c->failed_until_ns)
-        pause_ns = at_most(work_ns * PAUSE_FAILED_FACTOR, PAUSE_FAILED_NS_MAX);
+        pause_ns = at_most(left_ns + work_ns * PAUSE_FAILED_FACTOR, PAUSE_FAILED_NS_MAX);
     if (c->paused_until_ns < now_ns + pause_ns)
         c->paused_until_ns = now_ns + pause_ns;
     if (is_wasted)

@@ -31,7 +31,7 @@
 
 #define WORK_REQUEST_NS NS_PER_MS           /* of applying a write, which the rate limit counts as one more request */
 #define PAUSE_WORK_NS_MIN (10 * NS_PER_MS)  /* a write that is applied faster causes no pause */
-#define PAUSE_FACTOR 10                     /* the pause, as a multiple of the time to apply the write */
+#define PAUSE_FACTOR 20                     /* the pause, as a multiple of the time to apply the write */
 #define PAUSE_NS_MAX (3 * NS_PER_S)         /* below the timeouts of clients, so that a revert can follow a publication */
 #define PAUSE_FAILED_FACTOR 100             /* after a repeated failure */
 #define PAUSE_FAILED_NS_MAX (60 * NS_PER_S) /* also how long a failure is remembered after its pause */
