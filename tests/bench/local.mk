@@ -53,3 +53,8 @@ bench-publish: all
 bench-rollout: all
 	$(srcdir)/tests/bench/rollout.py $(ROLLOUTFLAGS) $(builddir)
 .PHONY: bench-rollout
+
+# One user's writes, locks and rollbacks while another client abuses the cluster.
+bench-fairness: all
+	$(srcdir)/tests/bench/fairness.py $(FAIRNESSFLAGS) $(builddir)
+.PHONY: bench-fairness
