@@ -80,8 +80,8 @@
 #define BCRYPT_COST_MAX 31
 
 /* Tokens that a member knows (auth/token.h): above it those that were not used for the longest time go. */
-#define TOKENS_MAX 100000u
-#define TOKENS_OF_USER_MAX 10000u
+#define TOKENS_MAX 400000u
+#define TOKENS_OF_USER_MAX 40000u
 
 /* Watches (raftd/api/watch/watch.c). */
 #define WATCHES_MAX 300000u                           /* on however many streams: a client's share of it (limiter.h) */

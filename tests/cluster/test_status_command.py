@@ -83,6 +83,21 @@ def test_a_cluster_is_reported_as_it_loses_its_members(cluster):
     assert "Connection refused" in wait_report(cluster, ["unreachable"], *SHORT_TIMEOUTS)["problems"][0]["message"]
 
 
+def test_the_publications_of_one_user_do_not_hide_those_of_another(raftd, tmp_path):
+    """alice's keys sort first, and have the earlier deadlines."""
+    (tmp_path / "tree").mkdir()
+    (tmp_path / "tree/file").write_text("1")
+    with servers.Node(raftd, tmp_path, flags=[FAST_BCRYPT]) as node, node.channel() as channel:
+        root, alice = web.enable_auth(node)
+        channel.metadata = {"token": alice}
+        for i in range(150):
+            channel.call("/etcdserverpb.KV/Put", h2c.field(1, b"\0pending:/alice/%03d/\0%d" % (i, 3600 + i)))
+        raftctl.run(node, "publish", tmp_path / "tree", "/zoo", "--confirm=2h", "--user=root:secret")
+        own = [f"/alice/{i:03d}/" for i in range(100)]
+        for token, expected in (root, [*own[:99], "/zoo/"]), (alice, own):
+            assert [each["path"] for each in post(node, token=token).json["pending"]] == expected
+
+
 def test_a_user_sees_only_its_own_publications_even_without_a_quorum(raftd, tmp_path):
     (tmp_path / "tree").mkdir()
     (tmp_path / "tree/file").write_text("1")

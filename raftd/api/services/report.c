@@ -7,19 +7,15 @@
 #include <string.h>
 
 #include "auth/auth.h"
-#include "common/escape.h"
 #include "common/mem.h"
 #include "proto/auth.pb-c.h"
-#include "proto/pending.h"
 #include "proto/report.h"
 #include "raftd/api/access/authorize.h"
 #include "raftd/api/access/passwords.h"
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
+#include "raftd/api/services/pending_list.h"
 #include "raftd/api/services/services.h"
-
-#define PENDING_SCANNED_MAX 1000
-#define PENDING_SHOWN_MAX 100u
 
 struct report_call {
     struct api_pending pending;
@@ -60,66 +56,27 @@ static void report_call_fail(struct report_call *c, enum status st)
 
 /* ---- the response ---- */
 
-struct pending_list {
-    const struct report_call *caller;
-    Raftfs__PendingPublication rows[PENDING_SHOWN_MAX], *pointers[PENDING_SHOWN_MAX];
-    size_t count;
-};
-
-static bool add_pending(const struct mvcc_kv *kv, void *arg)
-{
-    struct pending_list *l = arg;
-    struct mvcc_span span = mvcc_span_of(kv->key, slice_of(NULL, 0));
-    Raftfs__PendingPublication *row = &l->rows[l->count];
-    struct buf path = {0};
-    struct slice prefix;
-    int64_t seconds;
-    uint64_t password = 0;
-
-    if (!pending_parse(kv->key, &prefix, &seconds) || api_reauthorize_read(l->caller->api, l->caller->call, &password, &span) != ST_OK)
-        return true;
-    escape_name(prefix, &path);
-    raftfs__pending_publication__init(row);
-    row->path = mem_text(buf_text(&path));
-    row->revision = kv->mod_rev;
-    row->rollback_time = kv->mod_time_ns / NS_PER_S + seconds;
-    l->pointers[l->count++] = row;
-    buf_fini(&path);
-    return l->count < PENDING_SHOWN_MAX;
-}
-
-static void reply(const struct report_call *c, Raftfs__ClusterReport report)
-{
-    struct pending_list l = {.caller = c};
-    struct buf from = {0}, end = {0};
-    struct mvcc_query query = {.limit = PENDING_SCANNED_MAX, .no_count = true};
-    struct mvcc_range_result result;
-
-    pending_range(slice_of(NULL, 0), &from, &end);
-    query.span = mvcc_span_of(buf_slice(&from), buf_slice(&end));
-    if (!node_refuses_reads(c->api->node)) /* the report matters most when the store cannot be read */
-        (void)!mvcc_range(node_store(c->api->node), &query, add_pending, &l, &result);
-    report.pending = l.pointers;
-    report.n_pending = l.count;
-    grpc_call_set_data(c->call, NULL);
-    api_reply_message(c->call, &report.base);
-    for (size_t i = 0; i < l.count; i++)
-        free(l.rows[i].path);
-    buf_fini(&from);
-    buf_fini(&end);
-}
-
 void api_on_report(struct api *a, const struct Raftfs__ClusterReport *report)
 {
     struct report_call *c = LIST_FIRST(&a->report_calls);
+    Raftfs__ClusterReport own = *report;
+    struct pending_list pending;
 
+    if (!c)
+        return;
     LIST_INIT(&a->report_calls);
+    pending_list_init(&pending, a);
     while (c) {
         struct report_call *next = LIST_NEXT(c, link);
-        reply(c, *report);
+        pending_list_select(&pending, a, grpc_call_principal(c->call));
+        own.pending = pending.shown;
+        own.n_pending = pending.shown_count;
+        grpc_call_set_data(c->call, NULL);
+        api_reply_message(c->call, &own.base);
         report_call_free(c);
         c = next;
     }
+    pending_list_fini(&pending);
 }
 
 /* ---- the request ---- */

@@ -1,0 +1,124 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/api/services/pending_list.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/escape.h"
+#include "common/mem.h"
+#include "proto/kv.pb-c.h"
+#include "proto/pending.h"
+
+struct pending_entry {
+    Raftfs__PendingPublication row;
+    struct slice key;
+    struct slice author; /* empty for all clients that are not users */
+    size_t turn;         /* the number of the author's publications that come first */
+};
+
+static struct slice user_of(struct slice author, struct arena *arena)
+{
+    const Mvccpb__Author *decoded = mvccpb__author__unpack(&arena->allocator, author.len, author.data);
+
+    return decoded && decoded->who_case == MVCCPB__AUTHOR__WHO_USER ? bytes_of(&decoded->user) : slice_of(NULL, 0);
+}
+
+static bool add_entry(const struct mvcc_kv *kv, void *arg)
+{
+    struct pending_list *l = arg;
+    struct pending_entry *e;
+    struct buf path = {0};
+    struct slice directory;
+    int64_t seconds;
+
+    if (!pending_parse(kv->key, &directory, &seconds))
+        return true;
+    l->entries = mem_grow(l->entries, &l->cap, l->count + 1, sizeof *l->entries);
+    e = &l->entries[l->count++];
+    *e = (struct pending_entry){.author = user_of(kv->author, &l->arena)};
+    raftfs__pending_publication__init(&e->row);
+    e->key = slice_of(memcpy(arena_alloc(&l->arena, kv->key.len), kv->key.data, kv->key.len), kv->key.len);
+    escape_name(directory, &path);
+    e->row.path = report_text(&l->arena, buf_text(&path));
+    e->row.revision = kv->mod_rev;
+    e->row.rollback_time = kv->mod_time_ns / NS_PER_S + seconds;
+    buf_fini(&path);
+    return true;
+}
+
+static int compare_deadlines(const struct pending_entry *x, const struct pending_entry *y)
+{
+    if (x->row.rollback_time != y->row.rollback_time)
+        return x->row.rollback_time < y->row.rollback_time ? -1 : 1;
+    return slice_compare(x->key, y->key);
+}
+
+static int compare_authors(const void *a, const void *b)
+{
+    const struct pending_entry *x = a, *y = b;
+    int order = slice_compare(x->author, y->author);
+
+    return order ? order : compare_deadlines(x, y);
+}
+
+static int compare_turns(const void *a, const void *b)
+{
+    const struct pending_entry *x = a, *y = b;
+
+    return x->turn == y->turn ? compare_deadlines(x, y) : (x->turn > y->turn) - (x->turn < y->turn);
+}
+
+/* A row is the first member of its entry. */
+static int compare_shown(const void *a, const void *b)
+{
+    const struct pending_entry *x = *(void *const *)a, *y = *(void *const *)b;
+
+    return slice_compare(x->key, y->key);
+}
+
+void pending_list_init(struct pending_list *l, struct api *a)
+{
+    struct buf from = {0}, end = {0};
+    struct mvcc_query query = {.no_count = true};
+    struct mvcc_range_result result;
+
+    *l = (struct pending_list){0};
+    arena_init(&l->arena);
+    pending_range(slice_of(NULL, 0), &from, &end);
+    query.span = mvcc_span_of(buf_slice(&from), buf_slice(&end));
+    if (!node_refuses_reads(a->node)) /* the report matters most when the store cannot be read */
+        (void)!mvcc_range(node_store(a->node), &query, add_entry, l, &result);
+    buf_fini(&from);
+    buf_fini(&end);
+    if (!l->count)
+        return;
+    qsort(l->entries, l->count, sizeof *l->entries, compare_authors);
+    for (size_t i = 1; i < l->count; i++)
+        if (slice_equal(l->entries[i].author, l->entries[i - 1].author))
+            l->entries[i].turn = l->entries[i - 1].turn + 1;
+    qsort(l->entries, l->count, sizeof *l->entries, compare_turns);
+}
+
+void pending_list_fini(struct pending_list *l)
+{
+    arena_fini(&l->arena);
+    buf_fini(&l->user);
+    free(l->entries);
+}
+
+void pending_list_select(struct pending_list *l, const struct api *a, const struct principal *who)
+{
+    const struct auth *auth = node_auth(a->node);
+    struct principal current = {.user = who->user, .auth_revision = auth_revision(auth)};
+
+    if (l->has_selected && slice_equal(buf_slice(&l->user), who->user))
+        return;
+    l->has_selected = true;
+    buf_clear(&l->user);
+    buf_append_slice(&l->user, who->user);
+    l->shown_count = 0;
+    for (size_t i = 0; i < l->count && l->shown_count < PENDING_SHOWN_MAX; i++)
+        if (auth_authorize(auth, &current, AUTH_READ, &(struct mvcc_span){.from = l->entries[i].key, .point = true}) == ST_OK)
+            l->shown[l->shown_count++] = &l->entries[i].row;
+    qsort(l->shown, l->shown_count, sizeof(Raftfs__PendingPublication *), compare_shown);
+}
