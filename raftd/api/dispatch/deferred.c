@@ -386,7 +386,7 @@ bool api_defer_admission(struct api *a, struct grpc_call *call, struct slice mes
     w = defer(a, call, message, 0, then_fn);
     if (w)
         w->is_unauthorized = true;
-    return defer_in(waits_for_node ? QUEUE_NODE : QUEUE_ADMISSION, resume_or_hold, w);
+    return defer_in(row->flags & METHOD_USES_NODE ? QUEUE_NODE : QUEUE_ADMISSION, resume_or_hold, w);
 }
 
 bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice message, api_handler *then_fn)
