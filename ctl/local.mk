@@ -9,6 +9,7 @@ libctl_a_SOURCES = \
 	ctl/client/env_file.c ctl/client/env_file.h \
 	ctl/client/history.c ctl/client/history.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
+	ctl/client/methods.c ctl/client/methods.h \
 	ctl/client/progress.c ctl/client/progress.h \
 	ctl/client/rpc.c ctl/client/rpc.h \
 	ctl/client/table.c ctl/client/table.h \

@@ -10,7 +10,6 @@
 #include "ctl/admin/runner.h"
 #include "proto/attributes.h"
 
-#define PATH_LEASE_LIST "/etcdserverpb.Lease/LeaseLeases"
 #define ID_DIGITS 16
 
 static struct slice name_of(const Mvccpb__KeyValue *name_key)
@@ -126,8 +125,7 @@ static enum status list_leases(struct command_call *call, struct error *ret_erro
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
     st = read_names(&v, &names, ret_error);
     if (st == ST_OK)
-        st = rpc_call(call->client, PATH_LEASE_LIST, slice_of(NULL, 0), &etcdserverpb__lease_leases_response__descriptor, &v.arena, &r,
-                      ret_error);
+        st = rpc_call(call->client, RPC_LEASE_LIST, slice_of(NULL, 0), &v.arena, &r, ret_error);
     if (st == ST_OK && r->n_leases)
         qsort(r->leases, r->n_leases, sizeof(Etcdserverpb__LeaseStatus *), compare_ids);
     for (size_t i = 0; st == ST_OK && i < r->n_leases; i++)

@@ -5,9 +5,6 @@
 #include "proto/lock_keys.h"
 #include "proto/wire.h"
 
-#define PATH_LEASE_TTL "/etcdserverpb.Lease/LeaseTimeToLive"
-#define PATH_LEASE_REVOKE "/etcdserverpb.Lease/LeaseRevoke"
-
 static enum status request_ttl(struct store_view *v, int64_t id, bool with_keys, const Etcdserverpb__LeaseTimeToLiveResponse **ret_lease,
                                struct error *ret_error)
 {
@@ -16,8 +13,7 @@ static enum status request_ttl(struct store_view *v, int64_t id, bool with_keys,
 
     wire_int(&request, 1, id);
     wire_bool(&request, 2, with_keys);
-    st = rpc_call(v->client, PATH_LEASE_TTL, buf_slice(&request), &etcdserverpb__lease_time_to_live_response__descriptor, &v->arena,
-                  ret_lease, ret_error);
+    st = rpc_call(v->client, RPC_LEASE_TTL, buf_slice(&request), &v->arena, ret_lease, ret_error);
     buf_fini(&request);
     return st;
 }
@@ -41,7 +37,7 @@ enum status lease_revoke(struct client *c, int64_t id, struct error *ret_error)
     enum status st;
 
     wire_int(&request, 1, id);
-    st = rpc_send(c, PATH_LEASE_REVOKE, buf_slice(&request), ret_error);
+    st = rpc_send(c, RPC_LEASE_REVOKE, buf_slice(&request), ret_error);
     buf_fini(&request);
     return st;
 }

@@ -80,7 +80,7 @@ static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *fi
         txn_range(&request, TXN_THEN,
                   &(struct range_args){.key = buf_slice(&prefix), .end = buf_slice(&end), .rev = l->view.rev, .authors = true});
     }
-    st = rpc_call(l->view.client, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &l->view.arena, &r, ret_error);
+    st = rpc_call(l->view.client, RPC_TXN, buf_slice(&request), &l->view.arena, &r, ret_error);
     for (size_t i = 0; st == ST_OK && i < count; i++)
         for (size_t k = 0; txn_answer(r, i) && k < txn_answer(r, i)->n_kvs; k++)
             on_lock_key(&l->keys, txn_answer(r, i)->kvs[k]);
@@ -254,14 +254,13 @@ static enum status choose_holder(const struct lock_reader *l, const struct admin
 
 static enum status delete_key(struct store_view *v, const Mvccpb__KeyValue *kv, struct error *ret_error)
 {
-    const Etcdserverpb__TxnResponse *r = NULL;
     struct buf request = {0};
     enum status st;
 
     txn_delete(&request, TXN_THEN, slice_of_field(kv->key), slice_of(NULL, 0)); /* no later lock has the same key */
-    st = rpc_call(v->client, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &v->arena, &r, ret_error);
+    st = rpc_send(v->client, RPC_TXN, buf_slice(&request), ret_error);
     buf_fini(&request);
-    return st;
+    return st == ST_PERMISSION_DENIED ? error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT) : st;
 }
 
 /*

@@ -9,8 +9,6 @@
 #include "fskeys/request.h"
 #include "proto/wire.h"
 
-#define PATH_MEMBER_REMOVE "/etcdserverpb.Cluster/MemberRemove"
-#define PATH_MOVE_LEADER "/etcdserverpb.Maintenance/MoveLeader"
 #define ID_DIGITS_MAX 16
 #define SETTLE_S 6u /* the cluster counts a member as running only when it has been connected for 5 s */
 
@@ -32,10 +30,10 @@ enum status member_set_read(struct member_set *m, struct client *c, bool is_line
     *m = (struct member_set){0};
     arena_init(&m->arena);
     wire_bool(&request, 1, is_linearizable);
-    st = rpc_call(c, PATH_MEMBERS, buf_slice(&request), &etcdserverpb__member_list_response__descriptor, &m->arena, &members, ret_error);
+    st = rpc_call(c, RPC_MEMBERS, buf_slice(&request), &m->arena, &members, ret_error);
     buf_fini(&request);
     if (st == ST_OK)
-        st = rpc_call(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, &m->arena, &status, ret_error);
+        st = rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &m->arena, &status, ret_error);
     if (st != ST_OK)
         return st;
     m->list = members->members;
@@ -79,13 +77,13 @@ enum status member_set_find(const struct member_set *m, const char *name_or_id, 
     return ST_OK;
 }
 
-static enum status send_id(struct client *c, const char *path, uint64_t id, struct error *ret_error)
+static enum status send_id(struct client *c, enum rpc_method method, uint64_t id, struct error *ret_error)
 {
     struct buf request = {0};
     enum status st;
 
     wire_uint(&request, 1, id);
-    st = rpc_send(c, path, buf_slice(&request), ret_error);
+    st = rpc_send(c, method, buf_slice(&request), ret_error);
     buf_fini(&request);
     return st;
 }
@@ -99,7 +97,7 @@ enum status member_remove(const struct member_set *m, struct client *c, const Et
         other_voters += m->list[i] != member && !m->list[i]->islearner;
     if (!other_voters)
         return error_set(ret_error, ST_BAD_ARGUMENT, "member %" PRIx64 " is the only voter and cannot be removed", member->id);
-    for (unsigned retries = 0; (st = send_id(c, PATH_MEMBER_REMOVE, member->id, ret_error)) == ST_UNHEALTHY && retries < SETTLE_S;
+    for (unsigned retries = 0; (st = send_id(c, RPC_MEMBER_REMOVE, member->id, ret_error)) == ST_UNHEALTHY && retries < SETTLE_S;
          retries++) {
         sleep(1);
         loop_run_once(c->loop, 0); /* timeouts start from the loop's time */
@@ -142,7 +140,7 @@ static enum status transfer_at_leader(const struct member_set *m, const struct c
     if (buf_len(&urls))
         st = client_open(&leader, &conf, &inner);
     if (st == ST_OK)
-        st = send_id(&leader, PATH_MOVE_LEADER, to, &inner);
+        st = send_id(&leader, RPC_MOVE_LEADER, to, &inner);
     if (st != ST_OK && (!leader.channel || !grpc_channel_is_connected(leader.channel)))
         error_set(ret_error, st, "cannot reach the leader; give its client URL in --endpoints: %s", inner.text);
     else if (st != ST_OK)
@@ -165,7 +163,7 @@ enum status member_transfer(const struct member_set *m, struct client *c, const 
     if (to->id == m->leader_id)
         return ST_OK;
     if (m->connected_id == m->leader_id)
-        st = send_id(c, PATH_MOVE_LEADER, to->id, ret_error);
+        st = send_id(c, RPC_MOVE_LEADER, to->id, ret_error);
     else
         st = transfer_at_leader(m, c, to->id, ret_error);
     if (st == ST_TIMEOUT_TRANSFER)

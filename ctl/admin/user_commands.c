@@ -37,21 +37,16 @@ static enum status check_add(const struct admin_args *a, struct error *ret_error
 /* The user has been added, so a failure here only drops a note. */
 static void print_notes(struct client *c, bool has_prefix)
 {
-    const Etcdserverpb__StatusResponse *status = NULL;
+    Etcdserverpb__StatusResponse status = {0};
     struct error ignored;
-    struct arena arena;
     bool is_enforced = true;
 
     if (users_are_enforced(c, &is_enforced, &ignored) == ST_OK && !is_enforced)
         fputs("raftctl: warning: authentication is disabled, so every client has full access; add the user root with --admin, then run "
               "etcdctl auth enable\n",
               stderr);
-    arena_init(&arena);
-    if (has_prefix &&
-        rpc_call(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, &arena, &status, &ignored) == ST_OK &&
-        !status->level)
+    if (has_prefix && rpc_get_status(c, &status, &ignored) == ST_OK && !status.level)
         fputs("raftctl: warning: on etcd, the user also needs a grant for attributes and locks; see USERS in raftfs(8)\n", stderr);
-    arena_fini(&arena);
 }
 
 static void print_added(const struct user_spec *spec, bool existed)
@@ -131,14 +126,14 @@ struct user_lister {
     struct table table;
 };
 
-static enum status call_with_name(struct user_lister *l, const char *path, const char *name, const ProtobufCMessageDescriptor *type,
-                                  void *ret_response, struct error *ret_error)
+static enum status call_with_name(struct user_lister *l, enum rpc_method method, const char *name, void *ret_response,
+                                  struct error *ret_error)
 {
     struct buf request = {0};
     enum status st;
 
     wire_text(&request, 1, name);
-    st = rpc_call(l->client, path, buf_slice(&request), type, &l->arena, ret_response, ret_error);
+    st = rpc_call(l->client, method, buf_slice(&request), &l->arena, ret_response, ret_error);
     buf_fini(&request);
     return st;
 }
@@ -181,7 +176,7 @@ static enum status list_role(struct user_lister *l, const char *user, const char
         add_row(&l->table, user, role, "admin", slice_of_text("*"));
         return ST_OK;
     }
-    st = call_with_name(l, "/etcdserverpb.Auth/RoleGet", role, &etcdserverpb__auth_role_get_response__descriptor, &r, ret_error);
+    st = call_with_name(l, RPC_ROLE_GET, role, &r, ret_error);
     if (st != ST_OK)
         return st == ST_ROLE_NOT_FOUND ? ST_OK : st; /* it was deleted meanwhile */
     for (size_t i = 0; i < r->n_perm; i++)
@@ -194,8 +189,7 @@ static enum status list_role(struct user_lister *l, const char *user, const char
 static enum status list_user(struct user_lister *l, const char *user, struct error *ret_error)
 {
     const Etcdserverpb__AuthUserGetResponse *r = NULL;
-    enum status st =
-        call_with_name(l, "/etcdserverpb.Auth/UserGet", user, &etcdserverpb__auth_user_get_response__descriptor, &r, ret_error);
+    enum status st = call_with_name(l, RPC_USER_GET, user, &r, ret_error);
 
     if (st != ST_OK)
         return st == ST_USER_NOT_FOUND ? ST_OK : st; /* it was deleted meanwhile */
@@ -217,7 +211,7 @@ static enum status list_users(struct command_call *call, struct error *ret_error
 
     arena_init(&l.arena);
     table_init(&l.table, columns, COUNT_OF(columns), a->is_json);
-    st = call_with_name(&l, "/etcdserverpb.Auth/UserList", "", &etcdserverpb__auth_user_list_response__descriptor, &r, ret_error);
+    st = call_with_name(&l, RPC_USER_LIST, "", &r, ret_error);
     for (size_t i = 0; st == ST_OK && i < r->n_users; i++)
         st = list_user(&l, r->users[i], ret_error);
     if (st == ST_OK)

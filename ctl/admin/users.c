@@ -7,11 +7,10 @@
 #include "proto/auth.pb-c.h"
 #include "proto/wire.h"
 
-#define AUTH "/etcdserverpb.Auth/"
 #define OWN_ROLE_PREFIX "user:"
 
 /* Sends a request with one or two strings. The status `tolerated` means that there was nothing to do. */
-static enum status send_names(struct client *c, const char *path, const char *first, const char *second, enum status tolerated,
+static enum status send_names(struct client *c, enum rpc_method method, const char *first, const char *second, enum status tolerated,
                               struct error *ret_error)
 {
     struct buf request = {0};
@@ -19,7 +18,7 @@ static enum status send_names(struct client *c, const char *path, const char *fi
 
     wire_text(&request, 1, first);
     wire_text(&request, 2, second);
-    st = rpc_send(c, path, buf_slice(&request), ret_error);
+    st = rpc_send(c, method, buf_slice(&request), ret_error);
     explicit_bzero(request.data, request.cap); /* `second` may be a password */
     buf_fini(&request);
     return st == tolerated ? ST_OK : st;
@@ -35,7 +34,7 @@ static enum status add_without_password(struct client *c, const char *name, stru
     options = wire_open(&request, 3);
     wire_bool(&request, 1, true); /* no_password */
     wire_close(&request, options);
-    st = rpc_send(c, AUTH "UserAdd", buf_slice(&request), ret_error);
+    st = rpc_send(c, RPC_USER_ADD, buf_slice(&request), ret_error);
     buf_fini(&request);
     return st == ST_USER_EXISTS ? ST_OK : st;
 }
@@ -43,13 +42,13 @@ static enum status add_without_password(struct client *c, const char *name, stru
 /* A user that was deleted with etcdctl leaves its role behind, and a new user of that name must not inherit those rights. */
 static enum status add_user(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
 {
-    enum status st = send_names(c, AUTH "RoleDelete", role, "", ST_ROLE_NOT_FOUND, ret_error);
+    enum status st = send_names(c, RPC_ROLE_DELETE, role, "", ST_ROLE_NOT_FOUND, ret_error);
 
     if (st != ST_OK)
         return st;
     if (!spec->password)
         return add_without_password(c, spec->name, ret_error);
-    return send_names(c, AUTH "UserAdd", spec->name, spec->password, ST_USER_EXISTS, ret_error);
+    return send_names(c, RPC_USER_ADD, spec->name, spec->password, ST_USER_EXISTS, ret_error);
 }
 
 static enum status grant_prefix(struct client *c, const char *role, struct slice prefix, bool is_read_only, struct error *ret_error)
@@ -65,7 +64,7 @@ static enum status grant_prefix(struct client *c, const char *role, struct slice
     wire_bytes(&request, 2, prefix);
     wire_bytes(&request, 3, buf_slice(&end));
     wire_close(&request, permission);
-    st = rpc_send(c, AUTH "RoleGrantPermission", buf_slice(&request), ret_error);
+    st = rpc_send(c, RPC_ROLE_GRANT_PERMISSION, buf_slice(&request), ret_error);
     buf_fini(&request);
     buf_fini(&end);
     return st;
@@ -73,9 +72,9 @@ static enum status grant_prefix(struct client *c, const char *role, struct slice
 
 static enum status grant_role(struct client *c, const char *name, const char *role, struct error *ret_error)
 {
-    enum status st = send_names(c, AUTH "RoleAdd", role, "", ST_ROLE_EXISTS, ret_error);
+    enum status st = send_names(c, RPC_ROLE_ADD, role, "", ST_ROLE_EXISTS, ret_error);
 
-    return st == ST_OK ? send_names(c, AUTH "UserGrantRole", name, role, ST_OK, ret_error) : st;
+    return st == ST_OK ? send_names(c, RPC_USER_GRANT_ROLE, name, role, ST_OK, ret_error) : st;
 }
 
 static enum status grant_rights(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
@@ -95,7 +94,7 @@ static enum status grant_rights(struct client *c, const struct user_spec *spec, 
 
 enum status user_exists(struct client *c, const char *name, bool *ret_exists, struct error *ret_error)
 {
-    enum status st = send_names(c, AUTH "UserGet", name, "", ST_OK, ret_error);
+    enum status st = send_names(c, RPC_USER_GET, name, "", ST_OK, ret_error);
 
     if (st != ST_OK && st != ST_USER_NOT_FOUND)
         return st;
@@ -127,14 +126,14 @@ static enum status explain_missing(enum status st, const char *name, struct erro
 
 enum status user_set_password(struct client *c, const char *name, const char *password, struct error *ret_error)
 {
-    enum status st = send_names(c, AUTH "UserChangePassword", name, password, ST_OK, ret_error);
+    enum status st = send_names(c, RPC_USER_CHANGE_PASSWORD, name, password, ST_OK, ret_error);
 
     if (st != ST_OK)
         return explain_missing(st, name, ret_error);
     if (slice_is(c->user, name)) /* the change has ended this client's token */
         return ST_OK;
     /* The store reports success even if the user cannot have a password. Only a login shows that. */
-    if (send_names(c, AUTH "Authenticate", name, password, ST_OK, ret_error) == ST_NO_PASSWORD_USER)
+    if (send_names(c, RPC_AUTHENTICATE, name, password, ST_OK, ret_error) == ST_NO_PASSWORD_USER)
         return error_set(ret_error, ST_NO_PASSWORD_USER, "user \"%s\" was added without a password; remove it and add it again", name);
     return ST_OK;
 }
@@ -147,9 +146,9 @@ enum status user_remove(struct client *c, const char *name, struct error *ret_er
     if (slice_is(c->user, name))
         return error_set(ret_error, ST_BAD_ARGUMENT, "user \"%s\" cannot remove itself; log in as another administrator", name);
     buf_printf(&role, OWN_ROLE_PREFIX "%s", name);
-    st = send_names(c, AUTH "UserDelete", name, "", ST_OK, ret_error);
+    st = send_names(c, RPC_USER_DELETE, name, "", ST_OK, ret_error);
     if (st == ST_OK)
-        st = send_names(c, AUTH "RoleDelete", buf_text(&role), "", ST_ROLE_NOT_FOUND, ret_error);
+        st = send_names(c, RPC_ROLE_DELETE, buf_text(&role), "", ST_ROLE_NOT_FOUND, ret_error);
     else if (st == ST_BAD_AUTH_MANAGEMENT)
         error_set(ret_error, st, "user \"%s\" cannot be removed while authentication is enabled", name);
     buf_fini(&role);
@@ -163,7 +162,7 @@ enum status users_are_enforced(struct client *c, bool *ret_enforced, struct erro
     enum status st;
 
     arena_init(&arena);
-    st = rpc_call(c, AUTH "AuthStatus", slice_of(NULL, 0), &etcdserverpb__auth_status_response__descriptor, &arena, &r, ret_error);
+    st = rpc_call(c, RPC_AUTH_STATUS, slice_of(NULL, 0), &arena, &r, ret_error);
     if (st == ST_OK)
         *ret_enforced = r->enabled;
     arena_fini(&arena);
@@ -172,5 +171,5 @@ enum status users_are_enforced(struct client *c, bool *ret_enforced, struct erro
 
 enum status users_enforce(struct client *c, struct error *ret_error)
 {
-    return rpc_send(c, AUTH "AuthEnable", slice_of(NULL, 0), ret_error);
+    return rpc_send(c, RPC_AUTH_ENABLE, slice_of(NULL, 0), ret_error);
 }

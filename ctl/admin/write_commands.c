@@ -36,9 +36,9 @@ static enum status send_txn(struct change *ch, bool updates_parent, int64_t *ret
     buf_append_slice(&request, buf_slice(&ch->txn));
     if (updates_parent)
         buf_append_slice(&request, buf_slice(&ch->parent_ops));
-    st = rpc_call(ch->view.client, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &ch->view.arena, &r, ret_error);
+    st = rpc_call(ch->view.client, RPC_TXN, buf_slice(&request), &ch->view.arena, &r, ret_error);
     if (st == ST_OK)
-        *ret_rev = r->succeeded && r->header ? r->header->revision : 0;
+        *ret_rev = r->succeeded ? r->header->revision : 0;
     buf_fini(&request);
     return st;
 }
@@ -54,7 +54,7 @@ static enum status commit(struct change *ch, int64_t *ret_rev, struct error *ret
         st = send_txn(ch, false, ret_rev, ret_error);
     if (st == ST_PERMISSION_DENIED)
         return client_explain_denial(c, ADVICE_READ_WRITE, c->scope, ret_error);
-    if (st == ST_OK || (status_errno(st) != ETIMEDOUT && status_errno(st) != EHOSTUNREACH))
+    if (!status_has_rule(st, RETRY_OUTCOME_UNKNOWN))
         return st;
     inner = *ret_error;
     return error_set(ret_error, st, "%s. The change may have been committed; check with raftctl log", inner.text);

@@ -20,7 +20,6 @@
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"
 
-#define PATH_AUTHENTICATE "/etcdserverpb.Auth/Authenticate"
 #define PROBE_NS (1 * NS_PER_S)
 #define IDLE_PROBE_NS (10 * NS_PER_S)
 
@@ -269,7 +268,7 @@ static enum status authenticate(struct client *c, struct slice name, struct slic
     wire_bytes(&request, 1, name);
     wire_bytes(&request, 2, password);
     grpc_channel_set_token(c->channel, slice_of(NULL, 0));
-    st = call_voter(c, PATH_AUTHENTICATE, buf_slice(&request), &response, ret_error);
+    st = call_voter(c, rpc_methods[RPC_AUTHENTICATE].path, buf_slice(&request), &response, ret_error);
     explicit_bzero(request.data, request.cap);
     buf_fini(&request);
     if (st == ST_OK)
@@ -340,16 +339,11 @@ static enum status log_in(struct client *c, struct error *ret_error)
     return authenticate(c, c->user, c->password, ret_error);
 }
 
-bool status_is_token_rejection(enum status st)
-{
-    return st == ST_BAD_AUTH_TOKEN || st == ST_AUTH_OLD_REVISION || st == ST_USER_EMPTY;
-}
-
 bool client_renew_token(struct client *c, enum status st, unsigned *renewals)
 {
     struct error ignored = {0}; /* the caller reports the rejection */
 
-    return status_is_token_rejection(st) && c->user.len && ++*renewals <= GRPC_TOKEN_RESENDS_MAX &&
+    return status_has_rule(st, RETRY_WITH_NEW_TOKEN) && c->user.len && ++*renewals <= GRPC_TOKEN_RESENDS_MAX &&
            authenticate(c, c->user, c->password, &ignored) == ST_OK;
 }
 

@@ -7,6 +7,7 @@
 #define CTL_CLIENT_CLIENT_H
 
 #include "common/options.h"
+#include "ctl/client/methods.h"
 #include "fskeys/advice.h"
 #include "net/grpc/grpc_client.h"
 #include "proto/arena.h"
@@ -55,8 +56,6 @@ void client_close(struct client *c);
 /* Sends a unary request and waits. The response replaces the contents of ret_response. */
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response,
                         struct error *ret_error) MUST_CHECK;
-/* Returns whether the store has rejected the request for a missing, invalid or outdated token. */
-bool status_is_token_rejection(enum status st);
 /* Authenticates again if st is the rejection of a token. Returns true if the request should be repeated. *renewals starts at 0. */
 bool client_renew_token(struct client *c, enum status st, unsigned *renewals);
 /* Parses a watch's cancel reason, such as "rpc error: code = PermissionDenied desc = etcdserver: permission denied". */

@@ -55,9 +55,7 @@ static enum status read_batch(struct key_set *k, struct client *c, const struct 
 
     for (size_t i = 0; i < count; i++)
         txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev, .keys_only = k->is_keys_only});
-    st = rpc_call_as_any_user(c, PATH_TXN, buf_slice(&request), &etcdserverpb__txn_response__descriptor, &k->arena, &r, ret_error);
-    if (st == ST_OK && !r->header)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
+    st = rpc_call(c, RPC_TXN, buf_slice(&request), &k->arena, &r, ret_error);
     if (st == ST_OK)
         k->rev = k->rev ? k->rev : r->header->revision;
     for (size_t i = 0; st == ST_OK && i < count; i++)

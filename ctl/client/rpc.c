@@ -5,41 +5,49 @@
 
 #include "proto/strings.h"
 
-/* A request without a scope manages the cluster, so a denial is not about any key. */
-static enum status explain_denial(const struct client *c, enum status st, struct error *ret_error)
+static bool has_header(const ProtobufCMessage *m)
 {
-    if (st == ST_PERMISSION_DENIED && !c->scope.len)
-        return error_set(ret_error, st, "permission denied: this needs the root role; log in as an administrator (--user, or --cert)");
-    return st;
+    const void *header;
+
+    memcpy(&header, (const char *)m + m->descriptor->fields[0].offset, sizeof header);
+    return header;
 }
 
-enum status rpc_call_as_any_user(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type,
-                                 struct arena *arena, void *ret_response, struct error *ret_error)
+enum status rpc_call(struct client *c, enum rpc_method method, struct slice request, struct arena *arena, void *ret_response,
+                     struct error *ret_error)
 {
+    const struct rpc_method_row *row = &rpc_methods[method];
     struct buf response = {0};
-    enum status st = client_call(c, path, request, &response, ret_error);
-    void *message = st == ST_OK ? proto_unpack_masked(type, buf_slice(&response), arena) : NULL;
+    enum status st = client_call(c, row->path, request, &response, ret_error);
+    void *message = st == ST_OK && ret_response ? proto_unpack_masked(row->response, buf_slice(&response), arena) : NULL;
 
     buf_fini(&response);
-    if (st != ST_OK)
+    if (st == ST_PERMISSION_DENIED && row->rule == RPC_NEEDS_ROOT && !c->scope.len)
+        return error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT);
+    if (st != ST_OK || !ret_response)
         return st;
-    if (!message)
-        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response to %s; check that the endpoint is raftd or etcd", path);
+    if (!message || (row->rule == RPC_HAS_HEADER && !has_header(message)))
+        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response to %s; check that the endpoint is raftd or etcd",
+                         row->path);
     memcpy(ret_response, &message, sizeof message);
     return ST_OK;
 }
 
-enum status rpc_call(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type, struct arena *arena,
-                     void *ret_response, struct error *ret_error)
+enum status rpc_send(struct client *c, enum rpc_method method, struct slice request, struct error *ret_error)
 {
-    return explain_denial(c, rpc_call_as_any_user(c, path, request, type, arena, ret_response, ret_error), ret_error);
+    return rpc_call(c, method, request, NULL, NULL, ret_error);
 }
 
-enum status rpc_send(struct client *c, const char *path, struct slice request, struct error *ret_error)
+enum status rpc_get_status(struct client *c, Etcdserverpb__StatusResponse *ret_status, struct error *ret_error)
 {
-    struct buf response = {0};
-    enum status st = client_call(c, path, request, &response, ret_error);
+    const Etcdserverpb__StatusResponse *r = NULL;
+    struct arena arena;
+    enum status st;
 
-    buf_fini(&response);
-    return explain_denial(c, st, ret_error);
+    arena_init(&arena);
+    st = rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &arena, &r, ret_error);
+    if (r)
+        *ret_status = *r;
+    arena_fini(&arena);
+    return st;
 }

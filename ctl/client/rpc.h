@@ -5,14 +5,16 @@
 
 #include "ctl/client/client.h"
 #include "proto/fields.h"
+#include "proto/rpc.pb-c.h"
 
-/* ret_response is the address of a pointer to a message of `type`, which is allocated from the arena. */
-enum status rpc_call(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type, struct arena *arena,
-                     void *ret_response, struct error *ret_error) MUST_CHECK;
-/* Works as rpc_call, for a request that needs no role: a denial does not ask for the root role. */
-enum status rpc_call_as_any_user(struct client *c, const char *path, struct slice request, const ProtobufCMessageDescriptor *type,
-                                 struct arena *arena, void *ret_response, struct error *ret_error) MUST_CHECK;
-/* Sends a request whose response carries no information. */
-enum status rpc_send(struct client *c, const char *path, struct slice request, struct error *ret_error) MUST_CHECK;
+#define RPC_NEEDS_ROOT_TEXT "permission denied: this needs the root role; log in as an administrator (--user, or --cert)"
+
+/* ret_response is the address of a pointer to the method's response, which is allocated from the arena. */
+enum status rpc_call(struct client *c, enum rpc_method method, struct slice request, struct arena *arena, void *ret_response,
+                     struct error *ret_error) MUST_CHECK;
+/* Sends a request, and ignores the content of its response. */
+enum status rpc_send(struct client *c, enum rpc_method method, struct slice request, struct error *ret_error) MUST_CHECK;
+/* Gets the status of the connected member. Only the numbers in *ret_status are valid. */
+enum status rpc_get_status(struct client *c, Etcdserverpb__StatusResponse *ret_status, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -16,11 +16,6 @@
 #include "raftd/state/kv/kv_budget.h"
 #include "raftd/state/members/cluster_version.h"
 
-#define PATH_PUT "/etcdserverpb.KV/Put"
-#define PATH_COMMIT "/raftfs.Tree/Commit"
-#define PATH_GRANT "/etcdserverpb.Lease/LeaseGrant"
-#define PATH_REVOKE "/etcdserverpb.Lease/LeaseRevoke"
-
 #define CHUNK_BYTES (1u << 20) /* halved until the members accept it */
 #define RENEW_NS (STAGING_TTL_S * NS_PER_S / 6)
 #define ROLLBACK_GRACE_S (30 * 24 * 3600ll) /* how long a rollback stays possible after its deadline, for example during an alarm */
@@ -35,32 +30,16 @@ static void append_message(const ProtobufCMessage *m, struct buf *out)
     buf_commit(out, protobuf_c_message_pack(m, buf_reserve(out, protobuf_c_message_get_packed_size(m) + 1)));
 }
 
-/* Sends a request and decodes its response into the arena. */
-static enum status call(struct client *c, const char *path, const ProtobufCMessage *request, const ProtobufCMessageDescriptor *type,
-                        struct arena *arena, void *ret_response, struct error *ret_error)
+/* ret_response may be NULL. */
+static enum status call(struct client *c, enum rpc_method method, const ProtobufCMessage *request, struct arena *arena, void *ret_response,
+                        struct error *ret_error)
 {
     struct buf bytes = {0};
-    const ProtobufCMessage *decoded = NULL;
     enum status st;
 
     append_message(request, &bytes);
-    st = rpc_call_as_any_user(c, path, buf_slice(&bytes), type, arena, &decoded, ret_error);
-    if (st == ST_OK && ret_response)
-        memcpy(ret_response, decoded, type->sizeof_message);
+    st = rpc_call(c, method, buf_slice(&bytes), arena, ret_response, ret_error);
     buf_fini(&bytes);
-    return st;
-}
-
-/* Only the numbers in *ret_status are valid. */
-static enum status read_status(struct client *c, Etcdserverpb__StatusResponse *ret_status, struct error *ret_error)
-{
-    static const Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
-    struct arena arena;
-    enum status st;
-
-    arena_init(&arena);
-    st = call(c, PATH_STATUS, &request.base, &etcdserverpb__status_response__descriptor, &arena, ret_status, ret_error);
-    arena_fini(&arena);
     return st;
 }
 
@@ -69,7 +48,7 @@ bool staged_commit_is_supported(struct client *c)
     Etcdserverpb__StatusResponse status = {0};
     struct error ignored;
 
-    return read_status(c, &status, &ignored) == ST_OK && status.level >= LEVEL_0_3;
+    return rpc_get_status(c, &status, &ignored) == ST_OK && status.level >= LEVEL_0_3;
 }
 
 /* ---- checks before the upload ---- */
@@ -180,7 +159,7 @@ static enum status check_space(struct upload *u, struct error *ret_error)
                          largest == u->change_bytes ? "" : " of the rollback", MIB(largest), COMMIT_BYTES_MAX >> 20);
     if (u->change_bytes + u->rollback_bytes <= REQUEST_BYTES_MAX)
         return ST_OK;
-    st = read_status(u->client, &status, ret_error);
+    st = rpc_get_status(u->client, &status, ret_error);
     if (st == ST_OK && status.available && status.available <= needed)
         st = error_set(ret_error, ST_NO_SPACE,
                        "database space exceeded: the changes and their staged copy need %" PRIu64 " MiB, and the member has %" PRIu64
@@ -195,7 +174,7 @@ static enum status check_space(struct upload *u, struct error *ret_error)
 static enum status keep_lease(struct upload *u, struct error *ret_error)
 {
     Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
-    Etcdserverpb__LeaseGrantResponse response = {0};
+    const Etcdserverpb__LeaseGrantResponse *response = NULL;
     int64_t now_ns = loop_now_ns(u->client->loop);
     enum status st;
 
@@ -204,9 +183,9 @@ static enum status keep_lease(struct upload *u, struct error *ret_error)
     request.id = u->lease;
     request.ttl = STAGING_TTL_S;
     request.change = u->lease != 0;
-    st = call(u->client, PATH_GRANT, &request.base, &etcdserverpb__lease_grant_response__descriptor, &u->arena, &response, ret_error);
-    if (st == ST_OK && !u->lease)
-        u->lease = response.id;
+    st = call(u->client, RPC_LEASE_GRANT, &request.base, &u->arena, &response, ret_error);
+    if (response && !u->lease)
+        u->lease = response->id;
     u->renewed_ns = now_ns;
     return st;
 }
@@ -217,7 +196,7 @@ static void revoke_lease(struct upload *u)
     struct error ignored; /* the lease expires anyway */
 
     request.id = u->lease;
-    (void)call(u->client, PATH_REVOKE, &request.base, &etcdserverpb__lease_revoke_response__descriptor, &u->arena, NULL, &ignored);
+    (void)call(u->client, RPC_LEASE_REVOKE, &request.base, &u->arena, NULL, &ignored);
 }
 
 static enum status put_chunk(struct upload *u, Raftfs__Step **steps, size_t count, struct error *ret_error)
@@ -231,7 +210,7 @@ static enum status put_chunk(struct upload *u, Raftfs__Step **steps, size_t coun
     request.key = field_of_slice(buf_slice(&key));
     request.value = field_of_slice(buf_slice(&chunk));
     request.lease = u->lease;
-    st = call(u->client, PATH_PUT, &request.base, &etcdserverpb__put_response__descriptor, &u->arena, NULL, ret_error);
+    st = call(u->client, RPC_PUT, &request.base, &u->arena, NULL, ret_error);
     if (st == ST_OK) {
         u->chunk_count++;
         u->sent_bytes += buf_len(&chunk);
@@ -264,7 +243,7 @@ static enum status upload_steps(struct upload *u, const struct step_list *l, Raf
         st = keep_lease(u, ret_error);
         if (st == ST_OK)
             st = put_chunk(u, l->list + done, count, ret_error);
-        if (status_is_size_limit(st) && count > 1) { /* the members have a lower --max-request-bytes than the default */
+        if (status_has_rule(st, RETRY_SMALLER) && count > 1) { /* the members have a lower --max-request-bytes than the default */
             u->chunk_bytes /= 2;
             st = ST_OK;
             continue;
@@ -310,7 +289,7 @@ static Raftfs__CommitRequest commit_request(struct slice directory, Raftfs__Chun
 static enum status commit(struct upload *u, Raftfs__Chunks *chunks, int64_t *ret_rev, struct error *ret_error)
 {
     Raftfs__CommitRequest request = commit_request(u->s->directory, chunks);
-    Raftfs__CommitResponse response = RAFTFS__COMMIT_RESPONSE__INIT;
+    const Raftfs__CommitResponse *response = NULL;
     const struct client_conf *conf = u->client->conf;
     struct client_conf patient = *conf;
     enum status st;
@@ -319,12 +298,10 @@ static enum status commit(struct upload *u, Raftfs__Chunks *chunks, int64_t *ret
     request.lease_ttl = u->s->confirm_seconds ? u->s->confirm_seconds + ROLLBACK_GRACE_S : 0;
     patient.timeout_ns += (int64_t)(u->change_bytes / COMMIT_BYTES_PER_S) * NS_PER_S;
     u->client->conf = &patient;
-    st = call(u->client, PATH_COMMIT, &request.base, &raftfs__commit_response__descriptor, &u->arena, &response, ret_error);
+    st = call(u->client, RPC_COMMIT, &request.base, &u->arena, &response, ret_error);
     u->client->conf = conf;
-    if (st == ST_OK && !response.header)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd");
-    if (st == ST_OK)
-        *ret_rev = response.header->revision;
+    if (response)
+        *ret_rev = response->header->revision;
     return st;
 }
 
@@ -344,10 +321,10 @@ static enum status upload_and_commit(struct upload *u, int64_t *ret_rev, struct 
     if (st == ST_OK)
         return ST_OK;
     inner = *ret_error;
-    if (is_uploaded && (status_leaves_outcome_unknown(st) || st == ST_BAD_MESSAGE))
+    if (is_uploaded && (status_has_rule(st, RETRY_OUTCOME_UNKNOWN) || st == ST_BAD_MESSAGE))
         return error_set(ret_error, st, "%s. " OUTCOME_UNKNOWN, inner.text);
     /* In any doubt the lease is left to expire, because the rollback of an applied commit needs it. */
-    if (u->lease && !status_leaves_outcome_unknown(st) && (!is_uploaded || !u->s->confirm_seconds || st == ST_STALE))
+    if (u->lease && !status_has_rule(st, RETRY_OUTCOME_UNKNOWN) && (!is_uploaded || !u->s->confirm_seconds || st == ST_STALE))
         revoke_lease(u);
     if (st == ST_STALE) {
         *ret_rev = 0;
@@ -382,10 +359,7 @@ void staged_commit_discard(struct client *c, struct slice directory, Raftfs__Chu
 {
     Raftfs__CommitRequest request = commit_request(directory, chunks);
     struct error ignored;
-    struct arena arena;
 
-    arena_init(&arena);
     request.discard = true;
-    (void)call(c, PATH_COMMIT, &request.base, &raftfs__commit_response__descriptor, &arena, NULL, &ignored);
-    arena_fini(&arena);
+    (void)call(c, RPC_COMMIT, &request.base, NULL, NULL, &ignored);
 }

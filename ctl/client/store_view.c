@@ -28,12 +28,10 @@ static enum status read_into(struct store_view *v, struct range_args a, struct a
 
     a.rev = a.rev ? a.rev : v->rev;
     request_range(&request, &a);
-    st = rpc_call_as_any_user(v->client, PATH_RANGE, buf_slice(&request), &etcdserverpb__range_response__descriptor, arena, &r, ret_error);
+    st = rpc_call(v->client, RPC_RANGE, buf_slice(&request), arena, &r, ret_error);
     buf_fini(&request);
     if (st != ST_OK)
         return st;
-    if (!r->header)
-        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
     v->rev = v->rev ? v->rev : r->header->revision;
     v->is_raftd = r->attributes;
     *ret_response = r;

@@ -7,6 +7,7 @@
 #include "common/escape.h"
 #include "common/limits.h"
 #include "common/rng.h"
+#include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 #include "proto/attributes.h"
 #include "proto/wire.h"
@@ -123,17 +124,6 @@ static void encode(const struct txn_batch *c, struct buf *txn)
 
 /* ---- committing ---- */
 
-bool status_is_size_limit(enum status st)
-{
-    return st == ST_TOO_MANY_OPS || st == ST_REQUEST_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE;
-}
-
-bool status_leaves_outcome_unknown(enum status st)
-{
-    return st == ST_UNREACHABLE || st == ST_DEADLINE || st == ST_CANCELED || st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL ||
-           st == ST_TIMEOUT_CONNECTION || st == ST_LEADER_CHANGED || st == ST_STOPPED;
-}
-
 void txn_batch_explain_large_value(struct slice key, size_t bytes, struct error *ret_error)
 {
     struct buf name = {0};
@@ -172,9 +162,9 @@ static enum status explain_failure(const struct txn_batch *c, const struct clien
 
     if (st == ST_PERMISSION_DENIED)
         return client_explain_denial(client, ADVICE_READ_WRITE, buf_len(&c->written) ? buf_slice(&c->written) : client->scope, ret_error);
-    if (status_is_size_limit(st))
+    if (status_has_rule(st, RETRY_SMALLER))
         explain_size(c, st, ret_error);
-    else if (status_leaves_outcome_unknown(st) && !c->is_dry_run)
+    else if ((status_has_rule(st, RETRY_OUTCOME_UNKNOWN) || st == ST_BAD_MESSAGE) && !c->is_dry_run)
         error_set(ret_error, st, "%s. " OUTCOME_UNKNOWN, inner.text);
     return st;
 }
@@ -187,45 +177,33 @@ static enum status check_etcd_quota(const struct txn_batch *c, size_t txn_bytes,
 {
     size_t puts = count_fields(buf_slice(&c->writes)) + count_fields(buf_slice(&c->conditions)) / FANOUT_MIN + 1;
     int64_t bytes = (int64_t)(txn_bytes + ETCD_PUT_OVERHEAD_BYTES * puts);
-    struct buf response = {0};
-    Etcdserverpb__StatusResponse *r = NULL;
-    enum status st = client_call(client, PATH_STATUS, slice_of(NULL, 0), &response, ret_error);
+    Etcdserverpb__StatusResponse r = {0};
+    enum status st = rpc_get_status(client, &r, ret_error);
 
-    if (st == ST_OK)
-        r = etcdserverpb__status_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
-    buf_fini(&response);
-    if (st == ST_OK && !r)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the member's status; check that the endpoint is raftd or etcd");
-    else if (st == ST_OK && !r->available && r->dbsizequota > 0 && r->dbsize >= r->dbsizequota - bytes) /* only raftd sets available */
+    if (st == ST_OK && !r.available && r.dbsizequota > 0 && r.dbsize >= r.dbsizequota - bytes) /* only raftd sets available */
         st = error_set(ret_error, ST_NO_SPACE,
                        "database space exceeded: the changes need up to %" PRId64 " bytes, and etcd uses %" PRId64 " of its %" PRId64
                        ". Compact and defragment it, or raise its --quota-backend-bytes",
-                       bytes, r->dbsize, r->dbsizequota);
-    if (r)
-        etcdserverpb__status_response__free_unpacked(r, NULL);
+                       bytes, r.dbsize, r.dbsizequota);
     return st == ST_PERMISSION_DENIED ? ST_OK : st; /* some versions of etcd give their status only to root */
 }
 
 enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t *ret_rev, struct error *ret_error)
 {
-    struct buf txn = {0}, response = {0};
-    Etcdserverpb__TxnResponse *r = NULL;
+    struct buf txn = {0};
+    const Etcdserverpb__TxnResponse *r = NULL;
+    struct arena arena;
     enum status st;
 
+    arena_init(&arena);
     encode(c, &txn);
     st = c->is_dry_run ? check_etcd_quota(c, buf_len(&txn), client, ret_error) : ST_OK;
     if (st == ST_OK)
-        st = client_call(client, PATH_TXN, buf_slice(&txn), &response, ret_error);
-    if (st == ST_OK)
-        r = etcdserverpb__txn_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
-    buf_fini(&txn);
-    buf_fini(&response);
-    if (st == ST_OK && (!r || !r->header))
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response, so the outcome is unknown; check with raftctl log");
-    if (st == ST_OK)
-        *ret_rev = r->header->revision;
+        st = rpc_call(client, RPC_TXN, buf_slice(&txn), &arena, &r, ret_error);
     if (r)
-        etcdserverpb__txn_response__free_unpacked(r, NULL);
+        *ret_rev = r->header->revision;
+    arena_fini(&arena);
+    buf_fini(&txn);
     if (st == ST_KEY_NOT_FOUND) { /* the put of the absent key ran, so a condition failed */
         *ret_rev = 0;
         return ST_OK;

@@ -37,10 +37,6 @@ void txn_batch_delete(struct txn_batch *c, struct slice from, struct slice end);
 enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
 
 #define OUTCOME_UNKNOWN "The outcome is unknown: all changes were committed, or none; check with raftctl log"
-/* Returns whether a transaction failed because of its size. */
-bool status_is_size_limit(enum status st);
-/* Returns whether a write that failed with this status may have been committed. */
-bool status_leaves_outcome_unknown(enum status st);
 /* Sets the message for a value that does not fit into a request. */
 void txn_batch_explain_large_value(struct slice key, size_t bytes, struct error *ret_error);
 

@@ -14,25 +14,17 @@
 
 enum status rollback_check_supported(struct client *c, const struct key_set *current, struct error *ret_error)
 {
-    struct buf response = {0};
-    Etcdserverpb__StatusResponse *r = NULL;
+    Etcdserverpb__StatusResponse r = {0};
     enum status st;
 
     if (!current->is_raftd)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "--confirm: the store is etcd, which has no automatic rollback; publish without --confirm");
-    st = client_call(c, PATH_STATUS, slice_of(NULL, 0), &response, ret_error);
-    if (st == ST_OK)
-        r = etcdserverpb__status_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
-    if (st == ST_OK && !r)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the member's status; check that the endpoint is raftd");
-    if (st == ST_OK && r->level < LEVEL_0_2)
+    st = rpc_get_status(c, &r, ret_error);
+    if (st == ST_OK && r.level < LEVEL_0_2)
         st = error_set(
             ret_error, ST_BAD_ARGUMENT,
             "--confirm: the cluster version is too old for automatic rollback; upgrade all members, or publish without --confirm");
-    if (r)
-        etcdserverpb__status_response__free_unpacked(r, NULL);
-    buf_fini(&response);
     return st;
 }
 

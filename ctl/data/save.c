@@ -16,7 +16,6 @@
 #include "net/tls/digest.h"
 #include "proto/rpc.pb-c.h"
 
-#define PATH_SNAPSHOT "/etcdserverpb.Maintenance/Snapshot"
 #define IDLE_TIMEOUT_NS (60 * NS_PER_S) /* a member may wait for its disk between two chunks */
 
 struct save_conf {
@@ -108,7 +107,7 @@ static void receive(struct download *s)
     loop_timer_init(&s->idle_timer, on_idle_timer, s);
     s->received_ns = loop_now_ns(loop);
     loop_timer_set(loop, &s->idle_timer, s->received_ns + s->client->conf->timeout_ns);
-    s->stream = grpc_stream_open(s->client->channel, PATH_SNAPSHOT, false, on_message, on_end, s);
+    s->stream = grpc_stream_open(s->client->channel, rpc_methods[RPC_SNAPSHOT].path, false, on_message, on_end, s);
     grpc_stream_send(s->stream, slice_of(NULL, 0));
     grpc_stream_end(s->stream);
     while (s->stream)

@@ -58,9 +58,7 @@ static enum status read_cluster_id(struct client *c, struct slice prefix, uint64
 
     arena_init(&arena);
     request_range(&request, &(struct range_args){.key = prefix, .serializable = true, .count_only = true});
-    st = rpc_call_as_any_user(c, PATH_RANGE, buf_slice(&request), &etcdserverpb__range_response__descriptor, &arena, &range, ret_error);
-    if (st == ST_OK && !range->header)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
+    st = rpc_call(c, RPC_RANGE, buf_slice(&request), &arena, &range, ret_error);
     if (st == ST_OK)
         *ret_id = range->header->cluster_id;
     arena_fini(&arena);
@@ -88,16 +86,15 @@ enum status fleet_read_version(struct client *c, struct slice prefix, int64_t re
 
 enum status fleet_forget(struct client *c, struct slice prefix, struct slice host, struct error *ret_error)
 {
-    struct buf key = {0}, request = {0}, response = {0};
+    struct buf key = {0}, request = {0};
     enum status st;
 
     report_key(prefix, host, &key);
     txn_delete(&request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
     buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
     txn_delete(&request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
-    st = client_call(c, PATH_TXN, buf_slice(&request), &response, ret_error);
+    st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
     buf_fini(&key);
     buf_fini(&request);
-    buf_fini(&response);
     return st == ST_PERMISSION_DENIED ? report_explain_denial(prefix, ret_error) : st;
 }

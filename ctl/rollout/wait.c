@@ -64,12 +64,6 @@ static enum status poll_hosts(struct waiter *w, struct error *ret_error)
     return fleet_read(&w->fleet, w->client, w->prefix, &w->wanted, ret_error);
 }
 
-static bool is_transient(enum status st)
-{
-    return status_grpc_code(st) == GRPC_UNAVAILABLE || st == ST_DEADLINE || st == ST_TOO_MANY_REQUESTS || st == ST_COMPACTED ||
-           st == ST_CANCELED;
-}
-
 /* A terminal gets one line that is rewritten. A log gets a new line whenever the counts change. */
 static void show_progress(struct waiter *w)
 {
@@ -103,7 +97,8 @@ static enum status poll_until_decided(struct waiter *w, int64_t timeout_ns, stru
         int64_t start_ns = loop_now_ns(loop);
         enum status st = poll_hosts(w, ret_error);
         int64_t now_ns = loop_now_ns(loop), pause_ns = POLL_MIN_NS + POLL_PAUSE_FACTOR * (now_ns - start_ns);
-        bool is_decided = st == ST_OK ? w->fleet.state_counts[HOST_REJECTED] || !w->fleet.state_counts[HOST_PENDING] : !is_transient(st);
+        bool is_decided = st == ST_OK ? w->fleet.state_counts[HOST_REJECTED] || !w->fleet.state_counts[HOST_PENDING]
+                                      : !status_has_rule(st, RETRY_LATER) && st != ST_COMPACTED;
         if (is_decided || now_ns >= deadline_ns)
             return st;
         if (st == ST_OK)

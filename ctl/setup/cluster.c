@@ -11,7 +11,6 @@
 #include "fskeys/request.h"
 #include "proto/wire.h"
 
-#define PATH_MEMBER_ADD "/etcdserverpb.Cluster/MemberAdd"
 #define IS_REPLICA_FIELD 1000
 #define REQUEST_TIMEOUT_NS (5 * NS_PER_S)
 #define RETRY_PAUSE_MS 200
@@ -30,12 +29,6 @@ struct client_conf cluster_client_conf(const char *endpoints, bool is_root)
                                 .timeout_ns = REQUEST_TIMEOUT_NS};
 }
 
-static bool is_temporary(enum status st)
-{
-    return status_grpc_code(st) == GRPC_UNAVAILABLE || st == ST_DEADLINE || st == ST_LEARNER_NOT_READY || st == ST_TOO_MANY_LEARNERS ||
-           st == ST_NOT_ENOUGH_STARTED || st == ST_NOT_FOR_LEARNER || st == ST_TOO_MANY_REQUESTS || st == ST_AUTH_OLD_REVISION;
-}
-
 enum status cluster_run(const struct client_conf *conf, int64_t timeout_ns, cluster_step_fn step_fn, void *arg, struct error *ret_error)
 {
     int64_t start_ns = clock_monotonic_ns();
@@ -49,7 +42,7 @@ enum status cluster_run(const struct client_conf *conf, int64_t timeout_ns, clus
             st = step_fn(&client, arg, ret_error);
         client_close(&client);
         waited_ns = clock_monotonic_ns() - start_ns;
-        if (!is_temporary(st) || waited_ns >= timeout_ns)
+        if (!status_has_rule(st, RETRY_LATER | RETRY_AFTER_JOIN) || waited_ns >= timeout_ns)
             return st;
         if (waited_ns >= QUIET_NS && st != reported) {
             fprintf(stderr, "raftctl: still trying: %s\n", ret_error->text);
@@ -65,7 +58,7 @@ enum status cluster_get_progress(struct client *c, struct member_progress *ret_p
     enum status st;
 
     arena_init(&arena);
-    st = rpc_call(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, &arena, &r, ret_error);
+    st = rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &arena, &r, ret_error);
     if (st == ST_OK)
         *ret_progress = (struct member_progress){r->header ? r->header->member_id : 0, r->raftappliedindex, (uint64_t)r->dbsize};
     arena_fini(&arena);
@@ -117,7 +110,7 @@ enum status cluster_add_learner(struct client *c, const struct host *host, bool 
     wire_text(&request, 1, host->peer_url);
     wire_bool(&request, 2, true);
     wire_bool(&request, IS_REPLICA_FIELD, is_replica);
-    st = rpc_send(c, PATH_MEMBER_ADD, buf_slice(&request), ret_error);
+    st = rpc_send(c, RPC_MEMBER_ADD, buf_slice(&request), ret_error);
     buf_fini(&request);
     if (st == ST_PEER_URL_EXISTS) /* an earlier attempt has succeeded after its timeout */
         return ST_OK;

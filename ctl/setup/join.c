@@ -21,7 +21,6 @@
 #include "proto/wire.h"
 #include "raftd/datadir/data_dir.h"
 
-#define PATH_MEMBER_PROMOTE "/etcdserverpb.Cluster/MemberPromote"
 #define READ_BYTES 16384
 
 static const struct option_row rows[] = {SETUP_TIMEOUT_ROW};
@@ -198,7 +197,7 @@ static enum status promote(struct client *c, void *arg, struct error *ret_error)
     enum status st;
 
     wire_uint(&request, 1, j->goal.member_id);
-    st = rpc_send(c, PATH_MEMBER_PROMOTE, buf_slice(&request), ret_error);
+    st = rpc_send(c, RPC_MEMBER_PROMOTE, buf_slice(&request), ret_error);
     buf_fini(&request);
     return st == ST_MEMBER_NOT_LEARNER ? ST_OK : st;
 }

@@ -92,7 +92,7 @@ static Raftfs__MemberSummary *fetch_own_summary(struct client *c, struct arena *
     void *report = NULL;
     const Raftfs__MemberReport *m = NULL;
 
-    if (rpc_call_as_any_user(c, PATH_REPORT, slice_of(NULL, 0), &raftfs__cluster_report__descriptor, a, &report, &ignored) == ST_OK)
+    if (rpc_call(c, RPC_REPORT, slice_of(NULL, 0), a, &report, &ignored) == ST_OK)
         m = find_member(a, report, id);
     return m ? m->summary : NULL;
 }
@@ -101,8 +101,7 @@ static enum status query_member(struct client *c, struct arena *a, Raftfs__Clust
                                 struct error *ret_error)
 {
     void *response = NULL;
-    enum status st =
-        rpc_call_as_any_user(c, PATH_STATUS, slice_of(NULL, 0), &etcdserverpb__status_response__descriptor, a, &response, ret_error);
+    enum status st = rpc_call(c, RPC_STATUS, slice_of(NULL, 0), a, &response, ret_error);
     const Etcdserverpb__StatusResponse *status = response;
     Raftfs__MemberSummary *own;
 
@@ -163,8 +162,7 @@ enum status limited_report(struct client *c, struct arena *a, Raftfs__ClusterRep
 {
     Raftfs__ClusterReport *r = report_new(a, clock_wall_ns() / NS_PER_S);
     void *response = NULL;
-    enum status st =
-        rpc_call_as_any_user(c, PATH_MEMBERS, slice_of(NULL, 0), &etcdserverpb__member_list_response__descriptor, a, &response, ret_error);
+    enum status st = rpc_call(c, RPC_MEMBERS, slice_of(NULL, 0), a, &response, ret_error);
     const Etcdserverpb__MemberListResponse *list = response;
     Raftfs__MemberReport *reporter;
 

@@ -39,7 +39,7 @@ static enum status open_without_quorum(struct report_source *s, struct error *re
 {
     enum status st = open_source(s, s->conf.connect_timeout_ns, ret_error);
 
-    if (st == ST_OK || !s->client.user.len || (status_errno(st) != ETIMEDOUT && st != ST_NOT_FOR_LEARNER && st != ST_UNREACHABLE))
+    if (st == ST_OK || !s->client.user.len || !status_has_rule(st, RETRY_LATER | RETRY_AFTER_JOIN))
         return st;
     s->is_open = s->sends_password = true;
     return ST_OK;
@@ -56,7 +56,7 @@ static enum status call_report(struct report_source *s, struct arena *a, Raftfs_
         wire_bytes(&request, 1, s->client.user);
         wire_bytes(&request, 2, s->client.password);
     }
-    st = rpc_call_as_any_user(&s->client, PATH_REPORT, buf_slice(&request), &raftfs__cluster_report__descriptor, a, &report, ret_error);
+    st = rpc_call(&s->client, RPC_REPORT, buf_slice(&request), a, &report, ret_error);
     if (request.data)
         explicit_bzero(request.data, request.cap);
     buf_fini(&request);

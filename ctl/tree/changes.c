@@ -224,5 +224,6 @@ enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_re
     if (needs_staging(ch) && staged_commit_is_supported(c))
         return commit_staged(ch, c, ret_rev, ret_error);
     st = commit_txn(ch, c, ret_rev, ret_error);
-    return status_is_size_limit(st) && ch->steps.count && staged_commit_is_supported(c) ? commit_staged(ch, c, ret_rev, ret_error) : st;
+    return status_has_rule(st, RETRY_SMALLER) && ch->steps.count && staged_commit_is_supported(c) ? commit_staged(ch, c, ret_rev, ret_error)
+                                                                                                  : st;
 }

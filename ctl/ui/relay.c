@@ -9,7 +9,6 @@
 #include "web/page.h"
 
 #define RESPONSE_NESTING_MAX 16u
-#define PATH_AUTHENTICATE "/etcdserverpb.Auth/Authenticate"
 
 struct relayed_call {
     struct relay *relay;
@@ -62,7 +61,7 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
     struct buf why = {0};
 
     c->request = NULL;
-    if (is_unary && status_is_token_rejection(st) && c->resends++ < GRPC_TOKEN_RESENDS_MAX) {
+    if (is_unary && status_has_rule(st, RETRY_WITH_NEW_TOKEN) && c->resends++ < GRPC_TOKEN_RESENDS_MAX) {
         c->rejection = st;
         LIST_INSERT_HEAD(&c->relay->rejected, c, link);
         return;
@@ -95,7 +94,7 @@ static void on_message(struct grpc_call *call, struct slice message, void *servi
         *c = (struct relayed_call){.relay = r, .route = &page_routes[grpc_call_method(call) - r->methods], .call = call};
         grpc_call_set_data(call, c);
     }
-    if (strcmp(c->route->method, PATH_AUTHENTICATE) == 0) {
+    if (strcmp(c->route->method, rpc_methods[RPC_AUTHENTICATE].path) == 0) {
         grpc_call_wipe(call, message);
         finish(c, ST_UNKNOWN_METHOD, "raftctl ui uses only its own credentials; restart it with --user, or with --cert and --key");
     } else if (c->route->flags & GATEWAY_STREAMS_OUT) {

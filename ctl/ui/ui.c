@@ -7,12 +7,12 @@
 #include <stdio.h>
 #include <sys/random.h>
 
+#include "ctl/client/rpc.h"
 #include "ctl/ui/commands.h"
 #include "ctl/ui/relay.h"
 #include "net/http/origins.h"
 #include "web/page.h"
 
-#define PATH_VIEWER "/raftfs.Page/Viewer"
 #define SECRET_BYTES 16u
 #define UI_CONNS_MAX 256u
 #define UI_REQUEST_BYTES_MAX (1u << 20)
@@ -141,10 +141,8 @@ static enum status serve(struct client *client, uint16_t port, struct error *ret
 /* Reports wrong credentials and unsuitable servers in the terminal, where the options can be corrected. */
 static enum status check_access(struct client *client, struct error *ret_error)
 {
-    struct buf response = {0};
-    enum status st = client_call(client, PATH_VIEWER, slice_of(NULL, 0), &response, ret_error);
+    enum status st = rpc_send(client, RPC_VIEWER, slice_of(NULL, 0), ret_error);
 
-    buf_fini(&response);
     if (st == ST_UNKNOWN_METHOD)
         return error_set(ret_error, st, "the web page needs raftd 0.3.0 or later, and the endpoint is etcd or an older raftd");
     return st;
