@@ -36,6 +36,7 @@ pytest_files = \
 	tests/cluster/test_dry_run.py \
 	tests/cluster/test_escaping.py \
 	tests/cluster/test_publish.py \
+	tests/cluster/test_publish_cost.py \
 	tests/cluster/test_publish_large.py \
 	tests/cluster/test_large_effects.py \
 	tests/cluster/test_publish_message.py \
@@ -241,7 +242,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/peers/etcd-3.7.1/etcdctl/main.go \
 	tests/peers/etcd-3.7.1/go.mod tests/peers/etcd-3.7.1/go.sum \
 	tests/peers/h2spec/batch.go tests/peers/h2spec/go.mod tests/peers/h2spec/go.sum tests/peers/h2spec/main.go \
-	tests/peers/admin.py tests/peers/mounts.py tests/peers/network.py tests/peers/raftctl.py tests/peers/servers.py tests/peers/syncing.py \
+	tests/peers/admin.py tests/peers/mounts.py tests/peers/network.py tests/peers/raftctl.py tests/peers/traffic.py tests/peers/servers.py tests/peers/syncing.py \
 	tests/rounds/conftest.py tests/rounds/faults.py tests/rounds/nemesis.py \
 	tests/rounds/go/go.mod tests/rounds/go/go.sum tests/rounds/go/grpc.go tests/rounds/go/history.go tests/rounds/go/judge.go \
 	tests/rounds/go/load.go tests/rounds/go/main.go tests/rounds/go/model.go tests/rounds/go/mount.go tests/rounds/go/mounts.go \

@@ -116,6 +116,7 @@ static void open_watch(struct history_reader *r)
     wire_bool(&request, 8, true); /* fragment, so that a revision may have any size */
     wire_bool(&request, 1000, true);
     wire_bool(&request, 1003, true);
+    wire_bool(&request, 1007, !r->h->needs_values);
     wire_close(&request, opened);
     r->stream = grpc_stream_open(r->client->channel, PATH_WATCH, false, on_message, on_end, r);
     grpc_stream_send(r->stream, buf_slice(&request));

@@ -34,6 +34,7 @@ enum status key_set_read(struct key_set *k, struct client *c, struct slice from,
                            .end = end,
                            .needs_values = true,
                            .is_keys_only = k->is_keys_only,
+                           .accepts_digests = k->accepts_digests,
                            .omits_authors = true,
                            .arena = &k->arena,
                            .progress = &k->progress,
@@ -92,6 +93,32 @@ enum status key_set_read_each(struct key_set *k, struct client *c, struct slice 
     return st;
 }
 
+enum status key_set_fetch_values(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error)
+{
+    struct key_set values;
+    size_t missing = 0;
+    enum status st;
+
+    for (size_t i = 0; i < count; i++) {
+        const Mvccpb__KeyValue *kv = key_set_find(k, list[i]);
+        if (kv && value_is_digest(kv))
+            list[missing++] = list[i];
+    }
+    key_set_init(&values);
+    values.rev = k->rev;
+    st = missing ? key_set_read_each(&values, c, list, missing, ret_error) : ST_OK;
+    for (size_t i = 0; st == ST_OK && i < missing; i++) {
+        Mvccpb__KeyValue *kv = k->list[key_set_lower_bound(k, list[i])];
+        const Mvccpb__KeyValue *whole = key_set_find(&values, list[i]);
+        if (whole && whole->value.len == kv->value_size)
+            kv->value = field_of_slice(arena_copy(&k->arena, value_of(whole)));
+        else
+            st = error_set(ret_error, ST_BAD_MESSAGE, "the store returned two different states of one revision; run the command again");
+    }
+    key_set_fini(&values);
+    return st;
+}
+
 enum status read_current_revision(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error)
 {
     struct buf directory = {0};
@@ -99,6 +126,7 @@ enum status read_current_revision(struct client *c, struct slice key, int64_t *r
     enum status st;
 
     key_set_init(&k);
+    k.is_keys_only = true;
     st = key_set_read(&k, c, key, slice_of(NULL, 0), ret_error);
     if (st == ST_PERMISSION_DENIED && key.data[key.len - 1] != '/') {
         buf_append_slice(&directory, key);

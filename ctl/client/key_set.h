@@ -11,6 +11,7 @@ struct key_set {
     size_t count, cap;
     int64_t rev;              /* revision of all reads; if 0, the first read sets it to the current one */
     bool is_keys_only;        /* read no values; set it before the first read */
+    bool accepts_digests;     /* key_set_read may return digests instead of values (store_view.h) */
     bool is_raftd;            /* the server is raftd, not etcd */
     struct progress progress; /* of the running read */
 };
@@ -24,6 +25,8 @@ enum status key_set_read(struct key_set *k, struct client *c, struct slice from,
 
 /* Sorts `list`, reads its keys with many per request, and appends those that exist. */
 enum status key_set_read_each(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error) MUST_CHECK;
+/* Replaces the digests of the listed keys of a sorted set by their values. Reorders `list`. */
+enum status key_set_fetch_values(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error) MUST_CHECK;
 /* Gets the store's current revision. The user must be allowed to read `key`, or the directory of that name. */
 enum status read_current_revision(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
 

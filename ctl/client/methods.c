@@ -15,6 +15,7 @@ const struct rpc_method_row rpc_methods[] = {
     [RPC_PUT] = {"/etcdserverpb.KV/Put", NULL, 0},
     [RPC_TXN] = {PATH_TXN, &etcdserverpb__txn_response__descriptor, RPC_HAS_HEADER},
     [RPC_COMMIT] = {"/raftfs.Tree/Commit", &raftfs__commit_response__descriptor, RPC_HAS_HEADER},
+    [RPC_DIGESTS] = {"/raftfs.Tree/Digests", &etcdserverpb__range_response__descriptor, RPC_HAS_HEADER},
     [RPC_LEASE_GRANT] = {LEASE "LeaseGrant", &etcdserverpb__lease_grant_response__descriptor, 0},
     [RPC_LEASE_REVOKE] = {LEASE "LeaseRevoke", NULL, RPC_NEEDS_ROOT},
     [RPC_LEASE_KEEP_ALIVE] = {LEASE "LeaseKeepAlive", NULL, 0},

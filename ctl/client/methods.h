@@ -13,6 +13,7 @@ enum rpc_method {
     RPC_PUT,
     RPC_TXN,
     RPC_COMMIT,
+    RPC_DIGESTS,
     RPC_LEASE_GRANT,
     RPC_LEASE_REVOKE,
     RPC_LEASE_KEEP_ALIVE,

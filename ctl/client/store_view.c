@@ -19,8 +19,8 @@ void store_view_fini(struct store_view *v)
     arena_fini(&v->arena);
 }
 
-static enum status read_into(struct store_view *v, struct range_args a, struct arena *arena, Etcdserverpb__RangeResponse **ret_response,
-                             struct error *ret_error)
+static enum status read_into(struct store_view *v, enum rpc_method method, struct range_args a, struct arena *arena,
+                             Etcdserverpb__RangeResponse **ret_response, struct error *ret_error)
 {
     Etcdserverpb__RangeResponse *r = NULL;
     struct buf request = {0};
@@ -28,7 +28,7 @@ static enum status read_into(struct store_view *v, struct range_args a, struct a
 
     a.rev = a.rev ? a.rev : v->rev;
     request_range(&request, &a);
-    st = rpc_call(v->client, RPC_RANGE, buf_slice(&request), arena, &r, ret_error);
+    st = rpc_call(v->client, method, buf_slice(&request), arena, &r, ret_error);
     buf_fini(&request);
     if (st != ST_OK)
         return st;
@@ -41,7 +41,7 @@ static enum status read_into(struct store_view *v, struct range_args a, struct a
 enum status store_view_range(struct store_view *v, const struct range_args *a, Etcdserverpb__RangeResponse **ret_response,
                              struct error *ret_error)
 {
-    return read_into(v, *a, &v->arena, ret_response, ret_error);
+    return read_into(v, RPC_RANGE, *a, &v->arena, ret_response, ret_error);
 }
 
 enum status store_view_get(struct store_view *v, struct slice key, const Mvccpb__KeyValue **ret_kv, struct error *ret_error)
@@ -69,6 +69,20 @@ static void next_page(const struct store_scan *s, struct slice last, struct buf 
     buf_append_byte(ret_key, 0);
 }
 
+/* Changes the method or the limit, also for later pages, if the store cannot serve them. */
+static enum status read_page(struct store_view *v, enum rpc_method *method, struct range_args *a, struct arena *arena,
+                             Etcdserverpb__RangeResponse **ret_response, struct error *ret_error)
+{
+    enum status st = read_into(v, *method, *a, arena, ret_response, ret_error);
+
+    if (st == ST_UNKNOWN_METHOD && *method == RPC_DIGESTS) /* etcd, or raftd 0.3.0 and earlier */
+        *method = RPC_RANGE;
+    else if (a->limit <= PAGE_KEYS || (st != ST_ANSWER_TOO_LARGE && st != ST_MESSAGE_TOO_LARGE && st != ST_DEADLINE))
+        return st;
+    a->limit = PAGE_KEYS; /* large values may follow small ones */
+    return read_into(v, *method, *a, arena, ret_response, ret_error);
+}
+
 /* Passes a page to key_fn, and returns the number of keys for the next one. */
 static int64_t deliver_page(const struct store_scan *s, const Etcdserverpb__RangeResponse *r, int64_t limit)
 {
@@ -92,6 +106,7 @@ enum status store_view_scan(struct store_view *v, const struct store_scan *s, st
                            .group_offset = (uint32_t)s->prefix.len};
     struct buf from = {0}, end = {0};
     struct arena page, *arena = s->is_transient ? &page : s->arena ? s->arena : &v->arena;
+    enum rpc_method method = s->accepts_digests ? RPC_DIGESTS : RPC_RANGE;
     uint64_t done = 0;
     bool has_more = true;
     enum status st = ST_OK;
@@ -104,18 +119,18 @@ enum status store_view_scan(struct store_view *v, const struct store_scan *s, st
         Etcdserverpb__RangeResponse *r = NULL;
         a.key = buf_slice(&from);
         a.keys_only = s->is_keys_only || (v->is_raftd && !s->needs_values); /* etcd reports a size only by sending the value */
-        st = read_into(v, a, arena, &r, ret_error);
-        if (a.limit > PAGE_KEYS && (st == ST_ANSWER_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE || st == ST_DEADLINE)) {
-            a.limit = PAGE_KEYS; /* large values follow small ones */
-            st = read_into(v, a, arena, &r, ret_error);
-        }
+        st = read_page(v, &method, &a, arena, &r, ret_error);
         if (st != ST_OK || !r)
             break;
         a.limit = deliver_page(s, r, a.limit);
-        has_more = r->more && r->n_kvs;
-        if (has_more)
+        has_more = r->more && (r->n_kvs || r->next.len);
+        if (r->next.len) {
+            buf_clear(&from);
+            buf_append_slice(&from, slice_of_field(r->next));
+        } else if (has_more) {
             next_page(s, slice_of_field(r->kvs[r->n_kvs - 1]->key), &from);
-        if (has_more && s->progress)
+        }
+        if (has_more && s->progress && r->count > 0)
             progress_update(s->progress, "reading the store", done + r->n_kvs, done + (uint64_t)r->count);
         done += r->n_kvs;
         arena_reset(&page);

@@ -29,6 +29,7 @@ struct store_scan {
     int64_t rev;            /* 0: that of the view */
     bool needs_values;      /* otherwise only value_size_of is valid */
     bool is_keys_only;      /* not even the sizes are needed, so etcd need not send the values */
+    bool accepts_digests;   /* raftd 0.4.0 and later replace long values by their SHA-256; see value_is_digest */
     bool omits_authors;
     bool only_children;        /* may skip keys of a subdirectory after its first one */
     bool is_transient;         /* a key is valid only during the call of key_fn; otherwise as long as the arena */
@@ -49,7 +50,12 @@ void key_list_add(void *key_list, Mvccpb__KeyValue *kv);
 
 static inline uint64_t value_size_of(const Mvccpb__KeyValue *kv)
 {
-    return kv->value.len ? kv->value.len : kv->value_size;
+    return kv->value_size ? kv->value_size : kv->value.len;
+}
+
+static inline bool value_is_digest(const Mvccpb__KeyValue *kv)
+{
+    return kv->value.len && kv->value.len < kv->value_size;
 }
 
 #endif

@@ -39,6 +39,7 @@ struct comparison {
     struct side old, new;
     struct source source;
     struct buf key, prefix; /* the path as a file and as a directory */
+    struct client *client;
     bool is_brief;
     struct error *error;
 };
@@ -69,7 +70,10 @@ static enum status read_file(struct key_set *k, struct client *client, struct sl
     enum status st;
 
     attributes_key(false, key, &attributes);
-    st = key_set_read_each(k, client, (struct slice[]){key, buf_slice(&attributes)}, 2, ret_error);
+    st = key_set_read_each(k, client, (struct slice[]){buf_slice(&attributes)}, 1, ret_error);
+    k->accepts_digests = true;
+    if (st == ST_OK)
+        st = key_set_read(k, client, key, slice_of(NULL, 0), ret_error);
     buf_fini(&attributes);
     return st;
 }
@@ -126,11 +130,20 @@ static void append_label(const struct side *s, const struct entry *e, struct buf
         buf_printf(ret_label, "\t(revision %" PRId64 ")", s->rev);
 }
 
-static enum status print_lines(const struct comparison *c, const struct entry *old, const struct entry *new)
+static enum status fetch_value(struct comparison *c, struct side *s, const struct entry *e)
+{
+    return e && e->kv ? key_set_fetch_values(&s->listing.keys, c->client, (struct slice[]){e->key}, 1, c->error) : ST_OK;
+}
+
+static enum status print_lines(struct comparison *c, const struct entry *old, const struct entry *new)
 {
     struct buf old_label = {0}, new_label = {0};
-    enum status st;
+    enum status st = fetch_value(c, &c->old, old);
 
+    if (st == ST_OK)
+        st = fetch_value(c, &c->new, new);
+    if (st != ST_OK)
+        return st;
     append_label(&c->old, old, &old_label);
     append_label(&c->new, new, &new_label);
     st = text_diff_print(buf_text(&old_label), old ? entry_value(old) : slice_of(NULL, 0), buf_text(&new_label),
@@ -142,7 +155,7 @@ static enum status print_lines(const struct comparison *c, const struct entry *o
 
 static enum status print_change(void *arg, const struct entry *old, const struct entry *new)
 {
-    const struct comparison *c = arg;
+    struct comparison *c = arg;
     struct summary_line line = {.what = "add"};
     bool has_lines = false;
 
@@ -187,7 +200,7 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
 {
     const struct diff_conf *conf = call->conf;
     struct client *client = call->client;
-    struct comparison c = {.is_brief = conf->is_brief, .error = ret_error};
+    struct comparison c = {.client = client, .is_brief = conf->is_brief, .error = ret_error};
     struct side *const sides[] = {&c.old, &c.new};
     enum status st;
 

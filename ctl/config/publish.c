@@ -98,7 +98,7 @@ static enum status commit_diff(struct publisher *p, struct key_set *current, str
     rollback_add_conditions(ch, p->top);
     ch->confirm_seconds = confirm_seconds(p->conf);
     if (st == ST_OK && ch->confirm_seconds)
-        undo_build_rollback(d, current, ch);
+        st = undo_build_rollback(d, current, p->client, ch, ret_error);
     note_add(&note, ch);
     if (st == ST_OK)
         st = changes_commit(ch, p->client, &p->rev, ret_error);

@@ -2,6 +2,7 @@
 #include "ctl/tree/entry.h"
 
 #include "common/clock.h"
+#include "net/tls/digest.h"
 
 mode_t entry_default_mode(bool is_dir)
 {
@@ -51,9 +52,22 @@ struct slice entry_value(const struct entry *e)
     return e->kv ? value_of(e->kv) : e->value;
 }
 
+static bool has_digest(const struct entry *e)
+{
+    return e->kv && value_is_digest(e->kv);
+}
+
 bool entry_has_same_value(const struct entry *a, const struct entry *b)
 {
-    return slice_equal(entry_value(a), entry_value(b));
+    const struct entry *hashed = has_digest(a) ? a : b, *whole = has_digest(a) ? b : a;
+    uint8_t digest[DIGEST_SHA256_BYTES];
+
+    if (has_digest(a) == has_digest(b))
+        return slice_equal(entry_value(a), entry_value(b));
+    if (entry_value(whole).len != value_size_of(hashed->kv))
+        return false;
+    digest_sha256(entry_value(whole), digest);
+    return slice_equal(slice_of(digest, sizeof digest), entry_value(hashed));
 }
 
 int64_t entry_mtime_s(const struct entry *e)

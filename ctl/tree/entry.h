@@ -33,6 +33,7 @@ void entry_set_attributes(struct entry *e, bool is_dir, const Mvccpb__KeyValue *
 /* Returns the file or directory `key` of a sorted set that has the attribute keys too. A file without a key is ENTRY_MISSING. */
 struct entry entry_of_key(const struct key_set *keys, struct slice key, bool is_dir, struct arena *arena);
 
+/* For an entry of a comparable listing, this may be a digest until key_set_fetch_values has replaced it. */
 struct slice entry_value(const struct entry *e);
 bool entry_has_same_value(const struct entry *a, const struct entry *b);
 /* Returns the time that stat(2) shows for an entry of the store, or 0 if the store records none. */

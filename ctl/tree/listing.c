@@ -43,6 +43,7 @@ static enum status read_listing(struct listing *l, struct client *c, struct slic
     st = read_attributes(&l->keys, c, prefix, ret_error);
     l->first_file = l->keys.count;
     l->keys.is_keys_only = !is_comparable;
+    l->keys.accepts_digests = is_comparable;
     if (st == ST_OK)
         st = listing_read_prefix(&l->keys, c, prefix, ret_error);
     l->version = (struct tree_version){.read_rev = l->keys.rev, .key_count = (int64_t)l->keys.count};

@@ -24,7 +24,7 @@ struct listing {
 
 /* Reads the tree below `prefix` at `rev`, or linearizably if that is 0, without the contents of its files. Call listing_fini even after a failure. */
 enum status listing_read(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error) MUST_CHECK;
-/* Works as listing_read, but the files can be compared with entry_has_same_value. */
+/* Works as listing_read, but the files have digests or values, which entry_has_same_value compares. */
 enum status listing_read_comparable(struct listing *l, struct client *c, struct slice prefix, int64_t rev,
                                     struct error *ret_error) MUST_CHECK;
 void listing_fini(struct listing *l);

@@ -100,7 +100,7 @@ static int compare_revisions(const void *a, const void *b)
 enum status note_history_read_above(struct note_history *h, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
                                     struct error *ret_error)
 {
-    struct history_query query = {.first_rev = first_rev, .last_rev = last_rev, .event_fn = on_event, .arg = h};
+    struct history_query query = {.first_rev = first_rev, .last_rev = last_rev, .needs_values = true, .event_fn = on_event, .arg = h};
     struct buf prefix = {0}, stamp = {0};
     enum status st = ST_OK;
 

@@ -36,6 +36,8 @@ static enum status read_part(struct path_reader *r, struct slice from, struct sl
                                                           .first_rev = p->first_rev,
                                                           .last_rev = p->last_rev,
                                                           .is_exact = p->is_exact,
+                                                          .needs_values = p->stamp_fn && !from.data[0], /* a stamp holds the note */
+
                                                           .event_fn = on_event,
                                                           .arg = r,
                                                           .progress = &r->progress},

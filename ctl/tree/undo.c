@@ -365,26 +365,33 @@ static void predict_keys(const struct tree_diff *d, const struct key_set *curren
     }
 }
 
-void undo_build_rollback(const struct tree_diff *d, const struct key_set *current, struct changes *ch)
+enum status undo_build_rollback(const struct tree_diff *d, struct key_set *current, struct client *c, struct changes *ch,
+                                struct error *ret_error)
 {
+    struct slice *written = mem_alloc((ch->steps.count + 1) * sizeof *written);
     struct buf owner = {0};
     struct undo u;
+    enum status st;
 
     undo_init(&u, ch->directory, PENDING_REV);
     u.before = current;
     predict_keys(d, current, &u.own_now);
     for (size_t i = 0; i < ch->steps.count; i++) {
         const Raftfs__Write *w = ch->steps.list[i]->success[0];
+        written[i] = slice_of_field(w->key);
         if (w->key.len && w->key.data[0])
             add(&u, slice_of_field(w->key), false, w->remove);
         else if (attributes_owner_key(slice_of_field(w->key), &owner))
             add(&u, buf_slice(&owner), true, w->remove);
     }
     undo_merge(&u);
-    if (u.count)
+    st = key_set_fetch_values(current, c, written, ch->steps.count, ret_error);
+    if (st == ST_OK && u.count)
         (void)build_steps(&u, false, &ch->rollback);
     undo_fini(&u);
     buf_fini(&owner);
+    free(written);
+    return st;
 }
 
 /* ---- the summary ---- */

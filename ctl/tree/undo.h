@@ -46,8 +46,9 @@ void undo_summarize(struct undo *u, struct summary *summary);
 
 /*
  * Fills the rollback of a publication that is not committed yet. `ch` and `d` were computed from `current`. The rollback skips the files
- * that change again.
+ * that change again. Reads the values that it restores into `current`.
  */
-void undo_build_rollback(const struct tree_diff *d, const struct key_set *current, struct changes *ch);
+enum status undo_build_rollback(const struct tree_diff *d, struct key_set *current, struct client *c, struct changes *ch,
+                                struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -108,6 +108,7 @@ static const struct api_method rows[] = {
     {.path = "/etcdserverpb.Auth/Authenticate", .may = api_may_anyone, .handle = api_authenticate, .flags = METHOD_PRIORITY | METHOD_UNLIMITED}, /* has turns of its own */
     {.path = "/raftfs.Tree/Move", .may = api_may_move, .handle = api_tree_move, .flags = METHOD_READS},
     {.path = "/raftfs.Tree/Commit", .may = api_may_commit, .handle = api_tree_commit},
+    {.path = "/raftfs.Tree/Digests", .may = api_may_range, .handle = api_tree_digests, .flags = METHOD_READS | METHOD_NAMES_KEY},
     {.path = "/grpc.health.v1.Health/Check", .may = api_may_anyone, .handle = api_health_check, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/grpc.health.v1.Health/Watch",
      .may = api_may_anyone,

@@ -37,6 +37,7 @@ libapi_a_SOURCES = \
 	raftd/api/services/backup_sum.c raftd/api/services/backup_sum.h \
 	raftd/api/services/cluster.c \
 	raftd/api/services/compact.c \
+	raftd/api/services/digests.c \
 	raftd/api/services/downgrade.c \
 	raftd/api/services/hash.c \
 	raftd/api/services/health.c \

@@ -404,6 +404,12 @@ def test_denied_requests_do_not_use_up_the_limit_of_another_user(raftd, tmp_path
         assert [accepted(node, 8, path=path, message=b"", token=root) for path in (AUTH + "UserList", ALARM)] == [8, 8]
 
 
+def test_the_byte_rate_limit_counts_hashed_values(raftd, tmp_path, clock):
+    with limited_node(raftd, tmp_path, clock, ["--max-client-bytes-per-second=200000"]) as node:
+        node.call(kv.PUT, kv.put_message(b"key", b"v" * 50_000))
+        assert 3 <= accepted(node, 50, OTHER, path="/raftfs.Tree/Digests") <= 30
+
+
 def test_the_byte_rate_limit_counts_responses(raftd, tmp_path, clock):
     with limited_node(raftd, tmp_path, clock, ["--max-client-bytes-per-second=200000"]) as node:
         node.call(kv.PUT, kv.put_message(b"key", b"v" * 50_000))

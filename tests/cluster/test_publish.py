@@ -227,11 +227,11 @@ def test_log_shows_the_authors_of_changes_below_a_path(node, tmp_path):
 
 
 def test_a_long_history_shows_progress_on_a_terminal(node, tmp_path):
-    """raftctl's clock advances when half of the history has been relayed to it."""
+    """raftctl's clock advances when half of the history has been relayed to it. Events have no values, so the keys are long."""
     count = tiers.size(20, 100)
     with node.channel(servers.PATIENCE_SECONDS) as channel:
         for i in range(count):
-            kv.put(channel, b"/app/long", b"%02d" % i * 500_000)
+            kv.put(channel, APP + b"%02d" % i * 500_000, b"")
     clock = clocks.Clock()
     screen, terminal = pty.openpty()
     command = raftctl.command(f"unix://{tmp_path}/relay", "log", "/app")

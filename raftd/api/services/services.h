@@ -7,6 +7,7 @@
 
 /* kv.c, compact.c */
 api_handler api_kv_range, api_kv_range_stream, api_kv_put, api_kv_delete, api_kv_txn, api_compact, api_tree_move, api_tree_commit;
+api_handler api_tree_digests;
 
 /* lease.c */
 api_handler api_lease_grant, api_lease_revoke, api_lease_time_to_live, api_lease_leases, api_lease_keep_alive;

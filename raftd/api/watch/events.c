@@ -25,13 +25,17 @@ static bool can_send_delta(const struct mvcc_kv *kv, unsigned extras)
 
 static void encode_event(struct event_encoder *encoder, struct buf *out, unsigned format, const struct mvcc_event *e)
 {
-    unsigned extras = format & ~(unsigned)WANTS_PREV;
+    unsigned extras = format & ~(unsigned)(WANTS_PREV | WANTS_NO_VALUES);
+    bool has_values = !(format & WANTS_NO_VALUES);
     struct mvcc_kv kv = e->kv, prev;
     size_t opened = wire_open(out, WATCH_EVENTS);
     enum status st;
 
     wire_uint(out, EVENT_TYPE, e->is_delete);
-    if (kv.part_of && !can_send_delta(&kv, extras)) {
+    if (!has_values) {
+        kv.value.len = 0;
+        kv.part_of = 0;
+    } else if (kv.part_of && !can_send_delta(&kv, extras)) {
         st = mvcc_event_value(node_store(encoder->node), e, &kv.value);
         kv.part_of = 0;
         encoder->is_unreadable |= st != ST_OK;
@@ -41,7 +45,7 @@ static void encode_event(struct event_encoder *encoder, struct buf *out, unsigne
     kv_encode(out, EVENT_KV, &kv, extras);
     /* A key that one transaction deleted and put again is a new key, and has no previous value. */
     if (format & WANTS_PREV && (e->is_delete || e->kv.create_rev != kv.mod_rev)) {
-        st = mvcc_get(node_store(encoder->node), kv.key, kv.mod_rev - 1, true, &prev);
+        st = mvcc_get(node_store(encoder->node), kv.key, kv.mod_rev - 1, has_values, &prev);
         if (st == ST_OK)
             kv_encode(out, EVENT_PREV, &prev, extras);
         encoder->is_unreadable |= st == ST_CORRUPT || st == ST_IO;

@@ -13,9 +13,9 @@
 
 struct node;
 
-/* A watch's event format is the extras of kv_encode plus this bit. */
-enum { WANTS_PREV = 16 };
-#define EVENT_FORMATS 32
+/* A watch's event format is the extras of kv_encode plus these bits. */
+enum { WANTS_PREV = 16, WANTS_NO_VALUES = 32 };
+#define EVENT_FORMATS 64
 
 /* Consecutive encoded events of one format. */
 struct shared_events {

@@ -15,7 +15,7 @@
 #include "raftd/api/watch/streams.h"
 
 #define NO_WATCH_ID (-1)
-#define JUDGED_WATCHES 5000  /* whether they still may, in a turn: a millisecond */
+#define JUDGED_WATCHES 5000          /* whether they still may, in a turn: a millisecond */
 #define PROGRESS_NS (600 * NS_PER_S) /* as etcd, if nothing else is said */
 #define PROGRESS_NS_MIN (100 * NS_PER_MS)
 
@@ -85,11 +85,7 @@ static void watch_free(struct watch *w)
 
 static void refuse_create(struct watch_stream *s, const char *reason, mvcc_rev compact_revision)
 {
-    struct reply r = {.id = NO_WATCH_ID,
-                      .created = true,
-                      .canceled = true,
-                      .compact_revision = compact_revision,
-                      .reason = reason};
+    struct reply r = {.id = NO_WATCH_ID, .created = true, .canceled = true, .compact_revision = compact_revision, .reason = reason};
 
     watch_send_reply(s, &r);
 }
@@ -103,7 +99,7 @@ static void set_filters(struct watch *w, const Etcdserverpb__WatchCreateRequest 
     w->start_rev = r->start_revision;
     w->fragment = r->fragment;
     w->format = (r->attributes ? KV_ATTRIBUTES : 0) | (r->authors ? KV_AUTHORS : 0) | (r->parts ? KV_PARTS : 0) |
-                (r->pieces ? KV_PIECES : 0) | (r->prev_kv ? WANTS_PREV : 0);
+                (r->pieces ? KV_PIECES : 0) | (r->prev_kv ? WANTS_PREV : 0) | (r->keys_only ? WANTS_NO_VALUES : 0);
     w->progress_notify = r->progress_notify;
 }
 
@@ -235,7 +231,7 @@ static void report_progress(struct watch_stream *s)
 
     if (TAILQ_EMPTY(&s->watches))
         return;
-    TAILQ_FOREACH(w, &s->watches, link) {
+    TAILQ_FOREACH (w, &s->watches, link) {
         watch_send_now(w);
         if (!is_in_step(w))
             return;
@@ -253,8 +249,7 @@ static void on_progress_time(void *arg)
     struct watch_stream *s = arg;
     struct watch *w;
 
-    TAILQ_FOREACH(w, &s->watches, link)
-    {
+    TAILQ_FOREACH (w, &s->watches, link) {
         struct reply r = {.id = w->id};
         if (w->progress_notify && w->quiet && is_in_step(w))
             watch_send_reply(s, &r);
@@ -303,8 +298,7 @@ void watch_end_all_streams(struct api *a, enum status st)
 void api_watch_message(struct api *a, struct grpc_call *call, struct slice message)
 {
     struct watch_stream *s = grpc_call_data(call);
-    Etcdserverpb__WatchRequest *r =
-        etcdserverpb__watch_request__unpack(&a->arena.allocator, message.len, message.data);
+    Etcdserverpb__WatchRequest *r = etcdserverpb__watch_request__unpack(&a->arena.allocator, message.len, message.data);
 
     if (!s)
         s = stream_open(a, call);
@@ -353,7 +347,8 @@ void api_watch_refuse(struct api *a, struct grpc_call *call, struct slice messag
 
     arena_reset(&a->arena);
     if (creates)
-        refuse_create(grpc_call_data(call) ? grpc_call_data(call) : stream_open(a, call), is_past ? status_text(ST_COMPACTED) : why_not(st), 0);
+        refuse_create(grpc_call_data(call) ? grpc_call_data(call) : stream_open(a, call), is_past ? status_text(ST_COMPACTED) : why_not(st),
+                      0);
     else
         api_watch_message(a, call, message);
 }
@@ -420,7 +415,7 @@ void api_watch_on_writable(struct grpc_call *call, void *service_arg)
     struct watch_stream *s = grpc_call_data(call);
     struct watch *w;
 
-    TAILQ_FOREACH(w, &s->watches, link)
+    TAILQ_FOREACH (w, &s->watches, link)
         watch_resume(a->watches->hub, w->watcher);
     task_queue(&a->watches->catch_up);
 }
