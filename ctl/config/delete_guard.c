@@ -60,7 +60,7 @@ enum status delete_guard_check(struct delete_guard *g, const struct listing *cur
     for (size_t i = current->first_file; i < current->keys.count; i++)
         before += key_is_file(current->keys.list[i]);
     for (size_t i = 0; i < d->summary.count; i++)
-        deleted += strcmp(d->summary.list[i].what, "remove") == 0 && key_is_file(key_set_find(&current->keys, d->summary.list[i].key));
+        deleted += !d->summary.list[i].new_mode && key_is_file(key_set_find(&current->keys, d->summary.list[i].key));
     for (size_t i = 0; i < tree->count; i++)
         after += tree->list[i].kind != ENTRY_DIR;
     key_to_path(tree->prefix, &path);

@@ -156,22 +156,12 @@ static enum status print_lines(struct comparison *c, const struct entry *old, co
 static enum status print_change(void *arg, const struct entry *old, const struct entry *new)
 {
     struct comparison *c = arg;
-    struct summary_line line = {.what = "add"};
-    bool has_lines = false;
+    const struct entry absent = {0}, *before = old ? old : &absent, *after = new ? new : &absent;
+    bool has_lines = !entry_has_same_value(before, after);
 
     if (!c->old.dir && !c->new.dir && source_excludes_key(&c->source, buf_slice(&c->prefix), (new ? new : old)->key))
         return ST_OK;
-    if (old && new) {
-        has_lines = !entry_has_same_value(old, new);
-        line = (struct summary_line){has_lines ? "change" : "mode", new->key, old->mode != new->mode ? new->mode : 0};
-    } else if (old) {
-        has_lines = entry_value(old).len;
-        line = (struct summary_line){.what = "remove", .key = old->key};
-    } else if (new) {
-        has_lines = entry_value(new).len;
-        line.key = new->key;
-    }
-    summary_line_print(&line);
+    summary_line_print(&(struct summary_line){new ? after->key : before->key, before->mode, after->mode, has_lines});
     if (ferror(stdout)) /* for example, the reader of a pipe has exited */
         return error_set(c->error, ST_IO, "cannot write to standard output");
     return has_lines && !c->is_brief ? print_lines(c, old, new) : ST_OK;

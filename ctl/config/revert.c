@@ -73,7 +73,7 @@ static enum status try_revert(struct undo *u, const struct revert_request *r, st
         error_set(ret_error, st, "%s; --message also needs write permission on the directory of the files", denial.text);
     }
     if (*ret_rev && r->is_dry_run) {
-        undo_summarize(u, &summary);
+        undo_summarize(u, client, &summary);
         summary_print(&summary);
     } else if (*ret_rev) {
         printf("revision %" PRId64 ": %zu change%s undone\n", *ret_rev, u->count, u->count == 1 ? "" : "s");

@@ -5,12 +5,13 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "ctl/tree/entry.h"
 #include "ctl/tree/path.h"
 
-void summary_add(struct summary *t, const char *what, struct slice key, mode_t mode)
+void summary_add(struct summary *t, struct summary_line line)
 {
     t->list = mem_grow(t->list, &t->cap, t->count + 1, sizeof *t->list);
-    t->list[t->count++] = (struct summary_line){.what = what, .key = key, .mode = mode};
+    t->list[t->count++] = line;
 }
 
 static int compare(const void *a, const void *b)
@@ -20,14 +21,19 @@ static int compare(const void *a, const void *b)
     return slice_compare(x->key, y->key);
 }
 
+/* An added entry shows its mode unless that is the default. A link has no mode. */
 void summary_line_print(const struct summary_line *line)
 {
+    mode_t old = line->old_mode, new = line->new_mode;
+    bool has_new_type = old && new && (old & S_IFMT) != (new &S_IFMT);
     struct buf path = {0};
 
     key_to_path(line->key, &path);
-    printf("%-6s  %s", line->what, buf_text(&path));
-    if (line->mode)
-        printf("  %04o", (unsigned)(line->mode & 07777));
+    printf("%-6s  %s", !new ? "remove" : !old ? "add" : line->is_written || has_new_type ? "change" : "mode", buf_text(&path));
+    if (has_new_type)
+        printf("  %s", S_ISLNK(new) ? "link" : S_ISDIR(new) ? "directory" : "file");
+    if (new && !S_ISLNK(new) && new != (old ? old : entry_default_mode(S_ISDIR(new))))
+        printf("  %04o", (unsigned)(new &ALLPERMS));
     putchar('\n');
     buf_fini(&path);
 }

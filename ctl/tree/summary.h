@@ -8,17 +8,19 @@
 
 #include "common/slice.h"
 
+struct summary_line {
+    struct slice key;          /* borrowed */
+    mode_t old_mode, new_mode; /* including the file type; 0: the entry is absent */
+    bool is_written;           /* its value changes */
+};
+
 struct summary {
-    struct summary_line {
-        const char *what;
-        struct slice key; /* borrowed */
-        mode_t mode;      /* the new mode, or 0 to print none */
-    } * list;
+    struct summary_line *list;
     size_t count, cap;
 };
 
-void summary_add(struct summary *t, const char *what, struct slice key, mode_t mode);
-/* Print one line, or the whole list, on standard output. */
+void summary_add(struct summary *t, struct summary_line line);
+/* Print one line, or the whole list, on standard output: the action, the path, and the type and the mode if they change. */
 void summary_line_print(const struct summary_line *line);
 void summary_print(struct summary *t);
 void summary_fini(struct summary *t);

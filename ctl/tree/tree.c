@@ -127,7 +127,8 @@ bool tree_is_empty_at(const struct tree *t, size_t at)
  * Finds the counterpart of own->list[at], which `other` lacks. A directory without a marker still exists if it has entries, which start
  * at other_at. Returns false if there is nothing to report.
  */
-static bool find_counterpart(const struct tree *own, size_t at, const struct tree *other, size_t other_at, struct entry *ret_entry)
+static bool find_counterpart(const struct tree *own, size_t at, bool is_new, const struct tree *other, size_t other_at,
+                             struct entry *ret_entry)
 {
     const struct entry *e = &own->list[at];
 
@@ -135,7 +136,7 @@ static bool find_counterpart(const struct tree *own, size_t at, const struct tre
     if (!S_ISDIR(e->mode))
         return true;
     if (!is_below_at(other, other_at, e->key))
-        return tree_is_empty_at(own, at);
+        return tree_is_empty_at(own, at) || (is_new && e->mode != entry_default_mode(true));
     *ret_entry = (struct entry){.kind = ENTRY_DIR, .mode = entry_default_mode(true), .key = e->key};
     return e->mode != ret_entry->mode;
 }
@@ -147,9 +148,9 @@ enum status tree_compare(const struct tree *old, const struct tree *new, tree_ch
 
     for (size_t i = 0, k = 0; st == ST_OK && (i < old->count || k < new->count);) {
         int order = i == old->count ? 1 : k == new->count ? -1 : slice_compare(old->list[i].key, new->list[k].key);
-        if (order < 0 && find_counterpart(old, i, new, k, &implied))
+        if (order < 0 && find_counterpart(old, i, false, new, k, &implied))
             st = fn(arg, &old->list[i], implied.mode ? &implied : NULL);
-        else if (order > 0 && find_counterpart(new, k, old, i, &implied))
+        else if (order > 0 && find_counterpart(new, k, true, old, i, &implied))
             st = fn(arg, implied.mode ? &implied : NULL, &new->list[k]);
         else if (!order && (old->list[i].mode != new->list[k].mode || !entry_has_same_value(&old->list[i], &new->list[k])))
             st = fn(arg, &old->list[i], &new->list[k]);

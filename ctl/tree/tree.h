@@ -45,7 +45,7 @@ bool tree_is_empty_at(const struct tree *t, size_t at);
 
 /* Receives one difference. `old` is NULL for an added entry, and `new` for a removed one. Any status but ST_OK ends the comparison. */
 typedef enum status (*tree_change_fn)(void *arg, const struct entry *old, const struct entry *new);
-/* Reports the differences in key order. A directory that is added or removed is reported only if it is empty. */
+/* Reports the differences in key order. A directory that is added or removed is reported only if it is empty, or new with a mode other than the default. */
 enum status tree_compare(const struct tree *old, const struct tree *new, tree_change_fn fn, void *arg) MUST_CHECK;
 
 #endif

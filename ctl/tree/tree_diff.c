@@ -43,16 +43,16 @@ static void diff_entry(struct diff_builder *m, const struct entry *e, bool is_em
 {
     bool is_dir = e->kind == ENTRY_DIR;
     struct entry old = entry_of_key(m->current, e->key, is_dir, &m->d->arena);
-    bool is_written = !old.kv || !entry_has_same_value(&old, e);
+    bool is_written = !old.kv || !entry_has_same_value(&old, e), existed;
 
     if (is_dir && is_written && !is_empty && e->mode == entry_default_mode(true))
         return;
     add_target(m->d, &(struct target_key){.key = e->key, .value = e->value, .is_written = is_written});
     diff_attributes(m, &old, e->mode, is_written);
-    if (is_written)
-        summary_add(&m->d->summary, old.kv && !is_dir ? "change" : "add", e->key, 0);
-    else if (old.mode != e->mode)
-        summary_add(&m->d->summary, "mode", e->key, e->mode);
+    /* A directory without a marker exists if it has entries. Its first marker is then a change of mode, unless it becomes empty. */
+    existed = is_dir && is_written ? old.mode != e->mode && key_set_has_prefix(m->current, e->key) : old.kv != NULL;
+    if (is_written || old.mode != e->mode)
+        summary_add(&m->d->summary, (struct summary_line){e->key, existed ? old.mode : 0, e->mode, is_written && !is_dir});
 }
 
 /* ---- order ---- */
@@ -186,7 +186,7 @@ static void add_writes(const struct diff_builder *m, struct step_list *steps)
         if (is_target(d, d->target_count, key))
             continue;
         if (is_content(m, key))
-            summary_add(&d->summary, "remove", key, 0);
+            summary_add(&d->summary, (struct summary_line){.key = key, .old_mode = S_IFREG});
         step_list_begin(steps, false);
         step_list_delete(steps, key);
     }

@@ -61,16 +61,20 @@ static void undo_merge(struct undo *u)
 
 /* ---- reading their keys ---- */
 
-static enum status read_state(const struct undo *u, struct client *c, struct key_set *k, struct error *ret_error)
+/* Attribute keys sort first, and are always read with their values. */
+static enum status read_state(const struct undo *u, struct client *c, bool needs_values, struct key_set *k, struct error *ret_error)
 {
     struct slice *list = mem_alloc((2 * u->count + 1) * sizeof *list);
     enum status st;
 
     for (size_t i = 0; i < u->count; i++) {
-        list[2 * i] = u->list[i].key;
-        list[2 * i + 1] = u->list[i].attributes;
+        list[i] = u->list[i].attributes;
+        list[u->count + i] = u->list[i].key;
     }
-    st = key_set_read_each(k, c, list, 2 * u->count, ret_error);
+    st = key_set_read_each(k, c, list, u->count, ret_error);
+    k->is_keys_only = !needs_values;
+    if (st == ST_OK)
+        st = key_set_read_each(k, c, list + u->count, u->count, ret_error);
     free(list);
     return st;
 }
@@ -79,9 +83,8 @@ enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_er
 {
     key_set_fini(&u->own_now);
     key_set_init(&u->own_now);
-    u->own_now.is_keys_only = true;
     u->now = &u->own_now;
-    return read_state(u, c, &u->own_now, ret_error);
+    return read_state(u, c, false, &u->own_now, ret_error);
 }
 
 static void undo_init(struct undo *u, struct slice path, int64_t rev)
@@ -109,7 +112,7 @@ enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_
     st = history_read_path(&p, c, ret_error);
     undo_merge(u);
     if (st == ST_OK)
-        st = read_state(u, c, &u->own_before, ret_error);
+        st = read_state(u, c, true, &u->own_before, ret_error);
     return st == ST_OK ? undo_read_now(u, c, ret_error) : st;
 }
 
@@ -152,7 +155,6 @@ struct undo_step {
 
 struct undo_steps {
     struct undo_step file, attributes;
-    const char *what; /* one word for the summary */
 };
 
 /* Returns the file's old attributes, encoded for the restored key, or an empty slice if it had none. */
@@ -201,7 +203,6 @@ static void undo_find_steps(struct undo *u, const struct undo_file *f, struct un
     } else if (attributes_now && (!attributes.len || !will_exist)) {
         s.attributes.act = UNDO_DELETE;
     }
-    s.what = !f->is_changed ? "mode" : !old ? "remove" : now ? "change" : "add";
     *ret_steps = s;
 }
 
@@ -396,11 +397,53 @@ enum status undo_build_rollback(const struct tree_diff *d, struct key_set *curre
 
 /* ---- the summary ---- */
 
-void undo_summarize(struct undo *u, struct summary *summary)
+/* Returns whether a directory has keys besides its marker. Returns false if they cannot be read. */
+static bool has_entries(struct client *c, struct slice directory, int64_t rev)
 {
-    for (size_t i = 0; i < u->count; i++) {
-        struct undo_steps s;
-        undo_find_steps(u, &u->list[i], &s);
-        summary_add(summary, s.what, u->list[i].key, 0);
-    }
+    struct buf from = {0}, end = {0};
+    Etcdserverpb__RangeResponse *r = NULL;
+    struct range_args a = {.limit = 1, .rev = rev, .keys_only = true};
+    struct store_view v;
+    struct error ignored;
+    bool found;
+
+    buf_append_slice(&from, directory);
+    buf_append_byte(&from, 0);
+    ns_prefix_end(directory, &end);
+    a.key = buf_slice(&from);
+    a.end = buf_slice(&end);
+    store_view_init(&v, c);
+    found = store_view_range(&v, &a, &r, &ignored) == ST_OK && r->n_kvs;
+    store_view_fini(&v);
+    buf_fini(&from);
+    buf_fini(&end);
+    return found;
+}
+
+static struct summary_line summarize_file(struct undo *u, struct client *c, const struct undo_file *f)
+{
+    bool is_dir =
+        f->key.data[f->key.len - 1] == '/' && !key_is_file(key_set_find(u->before, f->key)) && !key_is_file(key_set_find(u->now, f->key));
+    struct entry before = entry_of_key(u->before, f->key, is_dir, &u->arena), now = entry_of_key(u->now, f->key, is_dir, &u->arena);
+    struct summary_line line = {f->key, now.kv ? now.mode : 0, now.mode, f->is_changed && !is_dir};
+    struct undo_steps s;
+
+    undo_find_steps(u, f, &s);
+    if (f->is_changed ? !before.kv : !now.kv)
+        line.new_mode = 0;
+    else if (s.attributes.act == UNDO_PUT)
+        line.new_mode = before.mode;
+    else if (s.attributes.act == UNDO_DELETE || (f->is_changed && now.kind == ENTRY_LINK))
+        line.new_mode = entry_default_mode(is_dir);
+    /* Without its marker, a directory that has entries has the default mode. */
+    if (is_dir && !line.old_mode != !line.new_mode && (line.old_mode | line.new_mode) != entry_default_mode(true) &&
+        has_entries(c, f->key, line.old_mode ? u->rev - 1 : u->now->rev))
+        *(line.old_mode ? &line.new_mode : &line.old_mode) = entry_default_mode(true);
+    return line;
+}
+
+void undo_summarize(struct undo *u, struct client *c, struct summary *summary)
+{
+    for (size_t i = 0; i < u->count; i++)
+        summary_add(summary, summarize_file(u, c, &u->list[i]));
 }

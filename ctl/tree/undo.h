@@ -42,7 +42,8 @@ enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_er
 bool undo_is_outdated(const struct undo *u, const struct undo_file *f, int64_t *ret_rev);
 /* Initializes *ret_changes with the undo, on the condition that the files are as in u->now. The list of files must not be empty. */
 void undo_build(struct undo *u, bool is_dry_run, struct changes *ret_changes);
-void undo_summarize(struct undo *u, struct summary *summary);
+/* Blocks, to find out which directories exist without their markers. */
+void undo_summarize(struct undo *u, struct client *c, struct summary *summary);
 
 /*
  * Fills the rollback of a publication that is not committed yet. `ch` and `d` were computed from `current`. The rollback skips the files

@@ -154,3 +154,38 @@ def test_the_advice_after_a_revert_is_never_to_revert_again(node, tmp_path):
     assert "no longer in effect" in rejection(node, "publish", source, "/app/db", "--user=bob:bob")
     assert "already reverted" in raftctl.run(node, "confirm", "/app", "--user=root:root")
     raftctl.run(node, "publish", source, "/app/db", "--user=bob:bob")
+
+
+def test_previews_show_modes_and_types(node, tmp_path):
+    """A directory from mktemp -d has the mode 0700. The three previews agree."""
+    old, new = fill(tmp_path / "old", {"both": "1", "to-link": "x", "same": "1"}), fill(tmp_path / "new", {"same": "1"})
+    (old / "to-file").symlink_to("x")
+    (new / "to-link").symlink_to("x")
+    fill(new, {"both": "2", "to-file": "y", "private/key": "1"})
+    for name, mode in {"": 0o700, "both": 0o755, "private": 0o700, "private/key": 0o600}.items():
+        (new / name).chmod(mode)
+    forward = [
+        "mode    /app/  0700",
+        "change  /app/both  0755",
+        "add     /app/private/  0700",
+        "add     /app/private/key  0600",
+        "change  /app/to-file  file  0644",
+        "change  /app/to-link  link",
+    ]
+    for preview in (["publish", "--dry-run"], ["diff", "--brief"]):
+        assert raftctl.run(node, *preview, new, "/app").startswith("add     /app/  0700\n")
+    raftctl.run(node, "publish", old, "/app")
+    for preview in (["publish", "--dry-run"], ["diff", "--brief"]):
+        assert raftctl.run(node, *preview, new, "/app").splitlines() == forward
+    published = raftctl.revision(raftctl.run(node, "publish", new, "/app"))
+    assert raftctl.run(node, "revert", "--dry-run", published).splitlines() == [
+        "mode    /app/  0755",
+        "change  /app/both  0644",
+        "remove  /app/private/",
+        "remove  /app/private/key",
+        "change  /app/to-file  link",
+        "change  /app/to-link  file  0644",
+    ]
+    undone = raftctl.revision(raftctl.run(node, "revert", published))
+    assert not raftctl.run(node, "diff", old, "/app")
+    assert raftctl.run(node, "revert", "--dry-run", undone).splitlines() == forward
