@@ -23,6 +23,12 @@
 #define COMMIT_KEYS_MAX 4000000u                /* written or deleted by one commit */
 #define COMMIT_CHECKS_MAX (8 * COMMIT_KEYS_MAX) /* keys that the conditions of one commit examine */
 
+/*
+ * From cluster version 6 on, the put of a chunk may exceed the request limit by this much. So a step can restore a value of the largest size
+ * together with its conditions and attributes.
+ */
+#define STAGING_EXTRA_BYTES 65536u
+
 /* Builds the key of a chunk. `directory` ends with '/'. */
 void staging_key(struct slice directory, int64_t lease, uint32_t number, struct buf *ret_key);
 /* Finds the directory of a staging key; *ret_directory points into the key. Returns false for any other key. */

@@ -58,23 +58,29 @@ struct upload {
     struct client *client;
     struct arena arena; /* for responses */
     uint64_t change_bytes, rollback_bytes, sent_bytes;
+    Etcdserverpb__StatusResponse status;
     Raftfs__Step *largest;
-    size_t largest_bytes, chunk_bytes;
+    size_t largest_bytes, largest_extra_bytes, chunk_bytes;
     int64_t lease, renewed_ns;
     uint32_t chunk_count;
     struct progress progress;
 };
 
-/* Returns about how many bytes the steps take in the store. */
+/*
+ * Returns about how many bytes the steps take in the store. Only steps that restore may use the extra bytes of a chunk. Otherwise a
+ * publication could write a value that its revert has no space for.
+ */
 static uint64_t measure(struct upload *u, const struct step_list *l)
 {
+    size_t extra = l->restores && u->status.level >= LEVEL_0_4 ? STAGING_EXTRA_BYTES : 0;
     uint64_t sum = 0;
 
     for (size_t i = 0; i < l->count; i++) {
         size_t bytes = raftfs__step__get_packed_size(l->list[i]);
-        if (l->list[i]->n_success && bytes > u->largest_bytes) {
+        if (l->list[i]->n_success && bytes > u->largest_bytes + extra) {
             u->largest = l->list[i];
-            u->largest_bytes = bytes;
+            u->largest_bytes = bytes - extra;
+            u->largest_extra_bytes = extra;
         }
         sum += bytes + RECORD_OVERHEAD_BYTES * l->list[i]->n_success;
     }
@@ -100,7 +106,7 @@ static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_e
 
     staging_key(u->s->directory, 0, 0, &key);
     encode_chunk(&u->largest, u->largest != NULL, &chunk);
-    txn_batch_put(&batch, buf_slice(&key), buf_slice(&chunk));
+    txn_batch_put(&batch, buf_slice(&key), slice_behind(buf_slice(&chunk), u->largest_extra_bytes));
     st = txn_batch_commit(&batch, u->client, ret_rev, ret_error);
     if (st == ST_PERMISSION_DENIED)
         st = client_explain_denial(u->client, ADVICE_READ_WRITE, u->s->directory, ret_error);
@@ -150,8 +156,6 @@ static enum status check_space(struct upload *u, struct error *ret_error)
 {
     uint64_t largest = u->change_bytes > u->rollback_bytes ? u->change_bytes : u->rollback_bytes;
     uint64_t needed = 2 * u->change_bytes + u->rollback_bytes;
-    Etcdserverpb__StatusResponse status = {0};
-    enum status st;
 
     if (largest > COMMIT_BYTES_MAX)
         return error_set(ret_error, ST_REQUEST_TOO_LARGE,
@@ -159,13 +163,12 @@ static enum status check_space(struct upload *u, struct error *ret_error)
                          largest == u->change_bytes ? "" : " of the rollback", MIB(largest), COMMIT_BYTES_MAX >> 20);
     if (u->change_bytes + u->rollback_bytes <= REQUEST_BYTES_MAX)
         return ST_OK;
-    st = rpc_get_status(u->client, &status, ret_error);
-    if (st == ST_OK && status.available && status.available <= needed)
-        st = error_set(ret_error, ST_NO_SPACE,
-                       "database space exceeded: the changes and their staged copy need %" PRIu64 " MiB, and the member has %" PRIu64
-                       " MiB left. Compact the history, free disk space, or raise --quota-backend-bytes",
-                       MIB(needed), status.available >> 20);
-    return st == ST_OK ? check_budget(u, &status, ret_error) : st;
+    if (u->status.available && u->status.available <= needed)
+        return error_set(ret_error, ST_NO_SPACE,
+                         "database space exceeded: the changes and their staged copy need %" PRIu64 " MiB, and the member has %" PRIu64
+                         " MiB left. Compact the history, free disk space, or raise --quota-backend-bytes",
+                         MIB(needed), u->status.available >> 20);
+    return check_budget(u, &u->status, ret_error);
 }
 
 /* ---- the upload ---- */
@@ -339,12 +342,13 @@ enum status staged_commit_run(struct staged_commit *s, struct client *c, int64_t
 {
     struct upload u = {.s = s, .client = c, .chunk_bytes = CHUNK_BYTES};
     int64_t rev = 0;
-    enum status st;
+    enum status st = rpc_get_status(c, &u.status, ret_error);
 
     arena_init(&u.arena);
     u.change_bytes = measure(&u, s->changes);
     u.rollback_bytes = measure(&u, s->rollback);
-    st = probe(&u, &rev, ret_error);
+    if (st == ST_OK)
+        st = probe(&u, &rev, ret_error);
     if (st == ST_OK)
         st = check_space(&u, ret_error);
     if (st == ST_OK && !s->is_dry_run)

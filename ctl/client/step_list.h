@@ -12,6 +12,7 @@ struct step_list {
     struct arena arena;
     Raftfs__Step **list;
     size_t count, cap;
+    bool restores; /* the store has accepted all of these values before */
 };
 
 void step_list_init(struct step_list *l);

@@ -329,6 +329,7 @@ static struct slice build_steps(struct undo *u, bool is_required, struct step_li
     struct undo_stamp *stamps;
     size_t count = undo_list_stamps(u, &stamps);
 
+    steps->restores = true;
     for (size_t i = 0; i < u->count; i++) {
         struct undo_steps s;
         undo_find_steps(u, &u->list[i], &s);

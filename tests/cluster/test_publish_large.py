@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A publication that does not fit into a transaction is staged, and is still one revision. Low limits make small trees count as large."""
 
+import bisect
 import contextlib
 import json
 import os
@@ -98,6 +99,32 @@ def test_a_file_above_the_limit_is_named_before_any_upload(node, tmp_path):
         assert error.startswith("/app/d1/huge: the file has 20000 bytes") and "--max-request-bytes" in error
     with node.channel() as channel:
         assert kv.revision(channel) == 1 and not has_garbage(channel)
+
+
+def test_the_largest_file_can_be_restored(raftd, tmp_path, clock, pass_deadline):  # noqa: F811
+    """One file is the largest that can be published, and the other the largest that any client can write."""
+    name, limit = "long/" * 100 + "file", 1572864
+    with servers.Node(raftd, tmp_path, clock=clock) as node, node.channel(servers.PATIENCE_SECONDS) as channel:
+        servers.wait_version_raised([node])
+
+        def is_too_large(size):
+            command = raftctl.command(node, "publish", "--dry-run", fill(tmp_path / "made", {name: "1" * size}), "/app")
+            return subprocess.run(command, capture_output=True, timeout=2 * servers.PATIENCE_SECONDS, check=False).returncode != 0
+
+        least = bisect.bisect_left(range(limit), True, limit - 1024, key=is_too_large)
+        assert limit - 1024 < least < limit
+        files = {name: "1" * (least - 1), "other": "2" * (limit - len(kv.put_message(APP + b"other", b"2" * 100_000)) + 100_000)}
+        publish(node, tmp_path, {name: files[name]})
+        kv.put(channel, APP + b"other", files["other"].encode())
+        removed = publish(node, tmp_path, {name: "small"})
+        raftctl.run(node, "revert", "--dry-run", removed)
+        raftctl.run(node, "revert", removed)
+        assert values(channel) == files
+        publish(node, tmp_path, {name: "small"}, CONFIRM)
+        with pytest.raises(h2c.CallFailed, match="too large"):
+            kv.put(channel, APP + b"other", files["other"].encode() + b"2")
+        pass_deadline()
+        assert wait_rolled_back(node) == files
 
 
 def test_the_rollback_needs_no_history_and_skips_later_changes(node, tmp_path, pass_deadline):  # noqa: F811

@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
+#include "proto/staging.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/clocks.h"
 #include "raftd/node/core/requests.h"
@@ -48,6 +49,15 @@ enum status propose_message(struct node *n, enum command_kind kind, const Protob
     return node_propose(n, NULL, kind, slice_of(bytes, protobuf_c_message_pack(message, bytes)), INT64_MAX, done_fn, n, NULL);
 }
 
+static size_t payload_bytes_max(const struct node *n, const struct proposal *p)
+{
+    const Etcdserverpb__PutRequest *put = p->kind == COMMAND_PUT ? (const Etcdserverpb__PutRequest *)p->request : NULL;
+    struct slice directory;
+    bool is_chunk = put && n->options.limits.level >= LEVEL_0_4 && staging_parse(bytes_of(&put->key), &directory);
+
+    return kv_request_bytes_max(&n->options.limits) + (is_chunk ? STAGING_EXTRA_BYTES : 0);
+}
+
 enum status node_submit_proposal(struct node *n, const struct principal *who, const struct proposal *p, int64_t deadline_ns,
                                  node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
@@ -60,7 +70,7 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     lessor_expire_due(n);
     if (n->requests->stopping)
         return ST_STOPPED;
-    if (p->payload.len > kv_request_bytes_max(&n->options.limits))
+    if (p->payload.len > payload_bytes_max(n, p))
         return ST_REQUEST_TOO_LARGE;
     /* A diverged replica stops no other member, but would compute the response from its own store. */
     if (st == ST_OK && (command_is_blocked(&n->state, row) || (!row->is_vital && node_is_corrupt(n) && !PLANTED(replica_diverged_writes))))
