@@ -12,7 +12,15 @@
 #define NAME_SHOWN_BYTES 64 /* of a name in a log line */
 
 /* Field types 1 to 3 are the values of enum principal_place. */
-enum field { FIELD_CERTIFICATE = 4, FIELD_USER = 5, FIELD_AUTH_REVISION = 6, FIELD_ACTS_FOR = 7, FIELD_IS_CLIENT = 8 };
+enum field {
+    FIELD_CERTIFICATE = 4,
+    FIELD_USER = 5,
+    FIELD_AUTH_REVISION = 6,
+    FIELD_ACTS_FOR = 7,
+    FIELD_IS_CLIENT = 8,
+    FIELD_ROLLBACK_REV = 9,
+    FIELD_ROLLBACK_AUTHOR = 10
+};
 
 static uint8_t *put_place(uint8_t *end, const struct principal *p)
 {
@@ -49,6 +57,9 @@ size_t principal_encode(const struct principal *p, uint8_t ret_bytes[PRINCIPAL_B
     if (p->auth_revision)
         end = put_le64(put_u8(put_u8(end, FIELD_AUTH_REVISION), sizeof p->auth_revision), p->auth_revision);
     end = put_name(end, FIELD_ACTS_FOR, p->acts_for);
+    if (p->rollback_rev)
+        end = put_le64(put_u8(put_u8(end, FIELD_ROLLBACK_REV), sizeof p->rollback_rev), (uint64_t)p->rollback_rev);
+    end = put_name(end, FIELD_ROLLBACK_AUTHOR, p->rollback_author);
     if (end == ret_bytes)
         end = put_u8(put_u8(end, FIELD_IS_CLIENT), 0);
     return (size_t)(end - ret_bytes);
@@ -90,6 +101,14 @@ static bool decode_field(uint8_t kind, struct slice value, struct principal *p)
         return true;
     case FIELD_ACTS_FOR:
         p->acts_for = value;
+        return true;
+    case FIELD_ROLLBACK_REV:
+        if (value.len != sizeof p->rollback_rev)
+            return false;
+        p->rollback_rev = (int64_t)get_le64(value.data);
+        return true;
+    case FIELD_ROLLBACK_AUTHOR:
+        p->rollback_author = value;
         return true;
     default:
         return true;

@@ -11,6 +11,8 @@
  *     6  auth revision at which the request was authorized (8 bytes, little-endian)
  *     7  name that the client claims to act for, such as the local user of a mount; not verified
  *     8  empty: marks a client about which nothing else is known. A principal without any field is a cluster member
+ *     9  revision of the pending key whose rollback the command is (8 bytes, little-endian); from cluster version 6 on
+ *    10  author of that key, as it is stored (mvccpb.Author)
  *
  * Unknown values have no field. The decoder skips unknown field types.
  */
@@ -24,7 +26,7 @@
 #include "common/slice.h"
 
 #define PRINCIPAL_NAME_BYTES_MAX 1024u                                 /* per name */
-#define PRINCIPAL_BYTES_MAX (30u + 3 * (PRINCIPAL_NAME_BYTES_MAX + 3)) /* encoded */
+#define PRINCIPAL_BYTES_MAX (40u + 4 * (PRINCIPAL_NAME_BYTES_MAX + 3)) /* encoded */
 #define PRINCIPAL_TEXT_BYTES 160u
 
 enum principal_place { PLACE_UNKNOWN, PLACE_IPV4, PLACE_IPV6, PLACE_UNIX };
@@ -36,6 +38,8 @@ struct principal {
     uint32_t uid;                             /* for PLACE_UNIX */
     struct slice certificate, user, acts_for; /* empty: unknown. Not owned; after decoding they point into the input */
     uint64_t auth_revision;                   /* 0: no authorization was required */
+    int64_t rollback_rev;                     /* 0: not a rollback. Only the leader sets this and the next field */
+    struct slice rollback_author;
 };
 
 /*

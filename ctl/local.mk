@@ -59,6 +59,7 @@ libctl_a_SOURCES = \
 	ctl/admin/new_password.c ctl/admin/new_password.h \
 	ctl/admin/read_commands.c \
 	ctl/admin/runner.c ctl/admin/runner.h \
+	ctl/admin/user_clean.c \
 	ctl/admin/user_commands.c \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \

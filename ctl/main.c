@@ -42,6 +42,7 @@ static const struct {
     {&user_list_command, NULL},
     {&user_passwd_command, NULL},
     {&user_remove_command, NULL},
+    {&user_clean_command, NULL},
     {&get_command, "Read and write files without a mount"},
     {&put_command, NULL},
     {&ls_command, NULL},

@@ -225,9 +225,9 @@ void mvcc_expect(const struct mvcc *s, const struct slice *keys, size_t count, b
 enum status mvcc_foresee_put(struct mvcc *s, struct slice key) MUST_CHECK;
 /* How long that value is, once all could be read that mvcc_patch has to. ST_NOT_FOUND: there is none. ST_CORRUPT, ST_IO. */
 enum status mvcc_foresee_patch(struct mvcc *s, struct slice key, uint64_t *ret_len) MUST_CHECK;
-/* Is told of each change, while it is made: by which lease the key is there now; 0: by none. Not of what is there already. */
-typedef void (*mvcc_lease_fn)(void *arg, struct slice key, int64_t lease);
-void mvcc_on_lease(struct mvcc *s, mvcc_lease_fn fn, void *arg);
+/* Is called for each change while it is made. The value of a patch is not the whole value. */
+typedef void (*mvcc_change_fn)(void *arg, const struct mvcc_kv *kv, bool is_delete);
+void mvcc_on_change(struct mvcc *s, mvcc_change_fn fn, void *arg);
 /* Deletes what is alive in the span, in key order; returns how many. */
 int64_t mvcc_delete(struct mvcc *s, const struct mvcc_span *span);
 /* The revision that a change now would get, or got: committed + 1; and whether this entry changed anything so far. */

@@ -218,3 +218,23 @@ bool attributes_moved(const struct attributes_stored *stored, const struct attri
     buf_commit(ret_message, raftfs__attributes__pack(m, buf_reserve(ret_message, raftfs__attributes__get_packed_size(m))));
     return true;
 }
+
+/* Returns false if the message is corrupt. */
+static bool pack_without_times(struct slice message, struct arena *arena, struct slice *ret_packed)
+{
+    Raftfs__Attributes *m = decode(message, arena);
+    uint8_t *bytes;
+
+    if (!m)
+        return false;
+    m->create_rev = m->mtime_rev = 0;
+    m->mtime = m->atime = NULL;
+    bytes = arena_alloc(arena, raftfs__attributes__get_packed_size(m) + 1);
+    *ret_packed = slice_of(bytes, raftfs__attributes__pack(m, bytes));
+    return true;
+}
+
+bool attributes_equal_but_for_times(struct slice a, struct slice b, struct arena *arena)
+{
+    return pack_without_times(a, arena, &a) && pack_without_times(b, arena, &b) && slice_equal(a, b);
+}

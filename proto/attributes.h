@@ -53,8 +53,8 @@ bool attributes_stamp_owner(struct slice key, struct slice *ret_directory, struc
 #define LOCK_KEYS_END "\0lock;" /* range end for all lock keys */
 
 /*
- * A named lease has a key attached to it: this prefix and the name. Its value is empty or a raftfs.LeaseOwner. Every user may read
- * these keys and claim an unused name (auth/auth.h).
+ * A named lease has a key attached to it: this prefix and the name. Its value is empty or a raftfs.LeaseOwner. proto/reserved.h says who may
+ * read and claim a name.
  */
 #define LEASE_NAME_BEGIN "\0lease:"
 #define LEASE_NAME_BEGIN_BYTES (sizeof LEASE_NAME_BEGIN - 1)
@@ -88,5 +88,7 @@ struct attributes_stored {
 /* Rewrites the attributes for a file that moves to another key. Returns false if they do not belong to `from`. */
 bool attributes_moved(const struct attributes_stored *stored, const struct attributes_file *from, const struct attributes_file *to,
                       struct arena *arena, struct buf *ret_message);
+/* Returns whether two valid messages differ only in their times and revisions. */
+bool attributes_equal_but_for_times(struct slice a, struct slice b, struct arena *arena);
 
 #endif

@@ -6,7 +6,9 @@
  *
  * Its value is a transaction that rolls the publication back. The cluster runs it if the key still exists SECONDS after it was
  * written (raftd/node/services/rollback.h). Writing the key needs write permission on the whole directory, and the transaction
- * cannot reach outside that directory. A rollback that is too large for a transaction is staged, and the value is then a
+ * cannot reach outside it (raftd/state/auth/rollback_rules.h).
+ *
+ * A rollback that is too large for a transaction is staged, and the value is then a
  * raftfs.StagedRollback (proto/tree.proto). Pure.
  */
 #ifndef PROTO_PENDING_H

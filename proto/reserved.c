@@ -75,7 +75,7 @@ static bool parse_host(struct slice text, struct buf *subject)
 
 static bool parse_report(struct slice key, struct buf *subject)
 {
-    struct slice text = slice_behind(key, sizeof REPORT_KEY_BEGIN - 1), alive = slice_of_text(REPORT_ALIVE_SUFFIX);
+    struct slice text = slice_behind(key, sizeof ROLLOUT_KEY_BEGIN - 1), alive = slice_of_text(ROLLOUT_ALIVE_SUFFIX);
 
     if (parse_host(text, subject))
         return true;
@@ -114,7 +114,7 @@ const struct key_family key_families[FAMILY_COUNT] = {
         .access = ACCESS_DIRECTORY, .lease = LEASE_REQUIRED,
         .user_keys_max = 100000, .user_bytes_max = 8ull << 30, .over_limit = ST_CHUNK_LIMIT},
     [FAMILY_REPORTS] = {
-        .name = "rollout reports", .prefix = BYTES(REPORT_KEY_BEGIN "/"), .since = 6,
+        .name = "rollout reports", .prefix = BYTES(ROLLOUT_KEY_BEGIN "/"), .since = 6,
         .parse_fn = parse_report, .example = BYTES("/host"),
         .access = ACCESS_OWN_KEY,
         .value_bytes_max = REPORT_BYTES_MAX, .user_keys_max = 200000, .user_bytes_max = 64u << 20, .over_limit = ST_REPORT_LIMIT},
@@ -127,6 +127,13 @@ const struct key_family *family_of(struct slice key)
         if (key.data[0] == f->prefix.data[0] && slice_has_prefix(key, f->prefix))
             return f;
     return NULL;
+}
+
+bool key_is_in_tree(struct slice key)
+{
+    const struct key_family *f = family_of(key);
+
+    return !f || f->is_in_tree;
 }
 
 /* The prefix ends with ':' or '/'. */

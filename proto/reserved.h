@@ -18,8 +18,8 @@
 #include "common/buf.h"
 #include "common/status.h"
 
-#define REPORT_KEY_BEGIN "rollout:" /* followed by the directory, which starts with '/' */
-#define REPORT_ALIVE_SUFFIX "/alive"
+#define ROLLOUT_KEY_BEGIN "rollout:" /* followed by the directory, which starts with '/' */
+#define ROLLOUT_ALIVE_SUFFIX "/alive"
 #define REPORT_BYTES_MAX (64u << 10)
 
 enum family_id { FAMILY_ATTRIBUTES, FAMILY_LEASE_NAMES, FAMILY_LOCKS, FAMILY_PENDING, FAMILY_CHUNKS, FAMILY_REPORTS, FAMILY_COUNT };
@@ -56,6 +56,8 @@ extern const struct key_family key_families[FAMILY_COUNT];
 
 /* Returns the family of a key, or NULL for an ordinary key. */
 const struct key_family *family_of(struct slice key);
+/* Returns whether a key is ordinary, or of a family with is_in_tree. */
+bool key_is_in_tree(struct slice key);
 /* Builds the end of the range that starts at the family's prefix and holds all of its keys. */
 void family_range_end(const struct key_family *f, struct buf *ret_end);
 /* Returns whether a key of the family has the right shape, and an ordinary key or none as its subject. Sets *ret_subject in any case. */

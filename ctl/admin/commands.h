@@ -24,6 +24,7 @@ extern const struct command user_add_command;
 extern const struct command user_list_command;
 extern const struct command user_passwd_command;
 extern const struct command user_remove_command;
+extern const struct command user_clean_command;
 
 extern const struct command embedded_status_command;
 extern const struct command embedded_stop_command;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * raftctl du: the bytes of keys and values by directory. The store holds the keys of its oldest readable revision, and every change since.
- * The history is all of those versions except the live ones.
+ * The history is all of those versions except the live ones. The reserved keys that are about the directory are counted apart, by family.
  */
 #include <stdlib.h>
 #include <uthash.h>
@@ -12,12 +12,15 @@
 #include "ctl/client/history.h"
 #include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
+#include "proto/reserved.h"
 
 #define DEPTH_MAX 1000
 
 struct usage {
     struct slice key; /* of a file; the prefix of a directory */
     uint64_t live_keys, live_bytes, stored_versions, stored_bytes;
+    const struct key_family *family; /* NULL: ordinary keys */
+    bool has_history;                /* it was counted */
     UT_hash_handle hh;
 };
 
@@ -25,6 +28,9 @@ struct counter {
     struct store_view view;
     struct usage total; /* of the PATH */
     struct usage *children;
+    struct usage families[FAMILY_COUNT];
+    struct usage *current; /* the total, or one of the families */
+    int64_t oldest_rev;
     bool is_dir, counts_live;
     int64_t depth;
 };
@@ -36,7 +42,7 @@ static struct usage *usage_of(struct counter *n, struct slice key)
     HASH_FIND(hh, n->children, key.data, key.len, u);
     if (!u) {
         u = arena_alloc(&n->view.arena, sizeof *u);
-        *u = (struct usage){.key = arena_copy(&n->view.arena, key)};
+        *u = (struct usage){.key = arena_copy(&n->view.arena, key), .has_history = n->total.has_history};
         HASH_ADD_KEYPTR(hh, n->children, u->key.data, u->key.len, u);
     }
     return u;
@@ -50,10 +56,10 @@ static void add_version(const struct counter *n, struct usage *u, const Mvccpb__
 
 static void count(struct counter *n, const Mvccpb__KeyValue *kv)
 {
-    struct slice key = slice_of_field(kv->key), rest = slice_behind(key, n->total.key.len);
+    struct slice key = slice_of_field(kv->key), rest = slice_behind(key, n->current->key.len);
 
-    add_version(n, &n->total, kv);
-    for (int64_t level = 0; level < n->depth && rest.len; level++) {
+    add_version(n, n->current, kv);
+    for (int64_t level = 0; !n->current->family && level < n->depth && rest.len; level++) {
         slice_cut_at(&rest, '/');
         add_version(n, usage_of(n, slice_of(key.data, key.len - rest.len)), kv);
     }
@@ -75,9 +81,9 @@ static enum status count_revision(struct counter *n, int64_t rev, struct error *
     enum status st;
 
     if (n->is_dir)
-        return store_view_scan(&n->view,
-                               &(struct store_scan){.prefix = n->total.key, .rev = rev, .is_transient = true, .key_fn = on_key, .arg = n},
-                               ret_error);
+        return store_view_scan(
+            &n->view, &(struct store_scan){.prefix = n->current->key, .rev = rev, .is_transient = true, .key_fn = on_key, .arg = n},
+            ret_error);
     st = store_view_range(&n->view, &(struct range_args){.key = n->total.key, .rev = rev}, &r, ret_error);
     if (st == ST_OK && r->n_kvs)
         count(n, r->kvs[0]);
@@ -106,22 +112,58 @@ static enum status find_oldest_revision(struct counter *n, int64_t *ret_rev, str
 
 static enum status count_stored(struct counter *n, struct error *ret_error)
 {
-    struct history_query h = {.from = n->total.key, .last_rev = n->view.rev, .is_exact = true, .event_fn = on_event, .arg = n};
+    struct history_query h = {.from = n->current->key, .last_rev = n->view.rev, .is_exact = true, .event_fn = on_event, .arg = n};
     struct buf end = {0};
-    int64_t oldest = 0;
-    enum status st = find_oldest_revision(n, &oldest, ret_error);
+    enum status st = n->oldest_rev ? ST_OK : find_oldest_revision(n, &n->oldest_rev, ret_error);
 
     n->counts_live = false;
     if (st == ST_OK)
-        st = count_revision(n, oldest, ret_error);
+        st = count_revision(n, n->oldest_rev, ret_error);
     if (n->is_dir)
-        ns_prefix_end(n->total.key, &end);
+        ns_prefix_end(n->current->key, &end);
     h.end = buf_slice(&end);
-    h.first_rev = oldest + 1;
+    h.first_rev = n->oldest_rev + 1;
     if (st == ST_OK && h.first_rev <= h.last_rev)
         st = history_read(&h, n->view.client, ret_error);
     buf_fini(&end);
     return st;
+}
+
+static enum status count_usage(struct counter *n, struct usage *u, struct error *ret_error)
+{
+    enum status st;
+
+    n->current = u;
+    n->counts_live = true;
+    st = count_revision(n, 0, ret_error);
+    return st == ST_OK && u->has_history ? count_stored(n, ret_error) : st;
+}
+
+/* Leaves out a family that the user may not read. Lease names are about no directory, so they count for / alone. */
+static enum status count_family(struct counter *n, const struct key_family *f, struct error *ret_error)
+{
+    bool can_watch = f->access != ACCESS_FILE || f->is_in_tree; /* a permission on a directory allows only listing its locks */
+    struct usage *u = &n->families[f - key_families];
+    struct buf prefix = {0};
+    enum status st;
+
+    if (f->access == ACCESS_CLAIM && n->total.key.len > 1)
+        return ST_OK;
+    buf_append_slice(&prefix, f->prefix);
+    if (f->access != ACCESS_CLAIM)
+        buf_append_slice(&prefix, slice_behind(n->total.key, f->prefix.data[f->prefix.len - 1] == '/'));
+    *u = (struct usage){
+        .key = arena_copy(&n->view.arena, buf_slice(&prefix)), .family = f, .has_history = n->total.has_history && can_watch};
+    st = count_usage(n, u, ret_error);
+    if (st == ST_PERMISSION_DENIED)
+        u->has_history = false;
+    buf_fini(&prefix);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+static bool is_used(const struct usage *u)
+{
+    return u->live_keys || u->stored_versions;
 }
 
 static uint64_t size_of(const struct usage *u)
@@ -134,34 +176,45 @@ static int compare_usage(const struct usage *a, const struct usage *b)
     return size_of(a) == size_of(b) ? slice_compare(a->key, b->key) : size_of(a) < size_of(b) ? -1 : 1;
 }
 
-static void add_row(struct table *t, const struct usage *u, bool is_live_only)
+static void add_row(struct table *t, const struct usage *u)
 {
+    struct buf label = {0};
+
     table_add_size(t, u->live_bytes);
     table_add_number(t, (int64_t)u->live_keys);
-    if (is_live_only) {
+    if (!u->has_history) {
         table_add_unknown(t);
         table_add_unknown(t);
     } else {
         table_add_size(t, u->stored_bytes - u->live_bytes);
         table_add_number(t, (int64_t)(u->stored_versions - u->live_keys));
     }
-    admin_add_path(t, u->key);
+    if (u->family) {
+        buf_printf(&label, "(%s)", u->family->name);
+        table_add_text(t, buf_slice(&label));
+        table_add_text(t, slice_of_text(u->family->name));
+    } else {
+        admin_add_path(t, u->key);
+        table_add_unknown(t);
+    }
+    buf_fini(&label);
 }
 
 static void print_usage(struct counter *n, const struct admin_args *a)
 {
-    static const struct table_column columns[] = {{"LIVE", "live_bytes", true},
-                                                  {"KEYS", "keys", true},
-                                                  {"HISTORY", "history_bytes", true},
-                                                  {"VERSIONS", "history_versions", true},
-                                                  {"PATH", "path", false}};
+    static const struct table_column columns[] = {
+        {"LIVE", "live_bytes", true},           {"KEYS", "keys", true},  {"HISTORY", "history_bytes", true},
+        {"VERSIONS", "history_versions", true}, {"PATH", "path", false}, {NULL, "family", false}};
     struct table t;
 
     table_init(&t, columns, COUNT_OF(columns), a->is_json);
+    for (size_t i = 0; i < FAMILY_COUNT; i++)
+        if (is_used(&n->families[i]))
+            add_row(&t, &n->families[i]);
     HASH_SORT(n->children, compare_usage);
     for (const struct usage *u = n->children; u; u = u->hh.next)
-        add_row(&t, u, a->is_live_only);
-    add_row(&t, &n->total, a->is_live_only);
+        add_row(&t, u);
+    add_row(&t, &n->total);
     table_print(&t);
     table_fini(&t);
 }
@@ -169,9 +222,10 @@ static void print_usage(struct counter *n, const struct admin_args *a)
 static enum status du(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    struct counter n = {.depth = a->depth, .counts_live = true};
+    struct counter n = {.depth = a->depth, .total.has_history = !a->is_live_only};
     struct buf prefix = {0};
     struct entry e = {0};
+    bool is_found;
     enum status st;
 
     store_view_init(&n.view, call->client);
@@ -182,12 +236,15 @@ static enum status du(struct command_call *call, struct error *ret_error)
     n.is_dir = e.kind == ENTRY_DIR || e.kind == ENTRY_MISSING;
     n.total.key = call->client->scope = buf_slice(&prefix);
     if (st == ST_OK)
-        st = count_revision(&n, 0, ret_error);
-    if (st == ST_OK && !a->is_live_only)
-        st = count_stored(&n, ret_error);
+        st = count_usage(&n, &n.total, ret_error);
+    is_found = e.kind != ENTRY_MISSING || is_used(&n.total);
+    for (size_t i = 0; st == ST_OK && n.is_dir && n.depth && i < FAMILY_COUNT; i++) {
+        st = count_family(&n, &key_families[i], ret_error);
+        is_found |= is_used(&n.families[i]);
+    }
     if (st == ST_COMPACTED)
         st = error_set(ret_error, st, "the store was compacted while it was being counted; run the command again");
-    if (st == ST_OK && e.kind == ENTRY_MISSING && !n.total.stored_versions)
+    if (st == ST_OK && !is_found)
         st = error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", a->words[0]);
     if (st == ST_OK)
         print_usage(&n, a);
@@ -206,7 +263,7 @@ const struct command du_command = {
     .name = "du",
     .arguments = "[PATH]",
     .summary = "Show the space that live keys and their history take.",
-    .details = "PATH is / by default. The largest entries and the total come last.",
+    .details = "PATH is / by default. Reserved keys come first, by family. The largest entries and their total come last.",
     .example = "raftctl du /app --depth 2",
     COMMAND_CONF(struct admin_args),
     COMMAND_ROWS(du_rows),

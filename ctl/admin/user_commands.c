@@ -264,7 +264,7 @@ const struct command user_remove_command = {
     .name = "user remove",
     .arguments = "NAME",
     .summary = "Remove a user.",
-    .details = "Its rights are removed too. Its files stay.",
+    .details = "Its rights are removed too. Its files stay, and so does what raftctl user clean deletes.",
     .example = "raftctl user remove deploy",
     COMMAND_CONF(struct admin_args),
     .run_fn = remove_user,

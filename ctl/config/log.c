@@ -54,12 +54,16 @@ struct entries {
     struct note_history notes;
 };
 
+#define ROLLBACK_FOR "taken back for " /* followed by the publisher */
 static const char no_author[] = "-", rollback_author[] = "taken back";
 
-static struct slice intern_author(struct entries *e, const Mvccpb__Author *a)
+static struct slice intern_author(struct entries *e, const Mvccpb__KeyValue *kv)
 {
+    const Mvccpb__Author *a = kv->rollback_author ? kv->rollback_author : kv->author;
     struct buf text = {0};
 
+    if (kv->rollback_author)
+        buf_append_text(&text, ROLLBACK_FOR);
     if (a)
         author_append(&text, a);
     else
@@ -79,7 +83,7 @@ static void add(struct entries *e, const Mvccpb__Event *event, const char *what,
                                          .time_ns = kv->mod_time,
                                          .what = what,
                                          .key = key,
-                                         .author = intern_author(e, kv->author),
+                                         .author = intern_author(e, kv),
                                          .is_attributes = is_attributes};
 }
 
@@ -154,7 +158,8 @@ static void add_known(struct table *t, struct slice text)
 /* The author and the path are already escaped, as in the other commands' JSON. */
 static void print_json_entry(struct table *t, const struct entry *e, struct note note)
 {
-    bool is_rollback = slice_is(e->author, rollback_author);
+    struct slice author = e->author;
+    bool is_rollback = slice_strip_prefix(&author, slice_of_text(ROLLBACK_FOR)) || slice_is(author, rollback_author);
     struct buf path = {0};
 
     key_to_path(e->key, &path);
@@ -163,7 +168,7 @@ static void print_json_entry(struct table *t, const struct entry *e, struct note
         table_add_time(t, e->time_ns / NS_PER_S);
     else
         table_add_unknown(t);
-    add_known(t, is_rollback || slice_is(e->author, no_author) ? slice_of(NULL, 0) : e->author);
+    add_known(t, slice_is(author, rollback_author) || slice_is(author, no_author) ? slice_of(NULL, 0) : author);
     table_add_bool(t, is_rollback);
     table_add_text(t, slice_of_text(e->what));
     table_add_exact(t, buf_slice(&path));
@@ -206,7 +211,7 @@ static bool may_be_rollback(const struct entry *e)
     return slice_equal(e->author, slice_of_text(no_author)) && e->time_ns; /* etcd stores neither authors nor times */
 }
 
-/* Labels rollbacks. Otherwise they look like a user's change and might be reverted by mistake. */
+/* Labels rollbacks from before cluster version 6. Otherwise they look like a user's change and might be reverted by mistake. */
 static enum status mark_rollbacks(struct entries *e, struct client *c, struct slice key, struct error *ret_error)
 {
     struct rollback_history t = {0};

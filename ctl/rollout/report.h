@@ -12,9 +12,7 @@
 #define CTL_ROLLOUT_REPORT_H
 
 #include "ctl/tree/listing.h"
-
-#define ROLLOUT_KEY_BEGIN "rollout:"
-#define ROLLOUT_ALIVE_SUFFIX "/alive"
+#include "proto/reserved.h"
 
 struct report {
     struct slice dir;     /* the local directory */

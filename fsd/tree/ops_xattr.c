@@ -132,8 +132,8 @@ static void on_author(struct op *op, enum status st, struct slice response)
         op_fail_status(op, st);
     } else if (op_is_behind(op, op->ino->view, r->header)) {
         request_author(op);
-    } else if (r->n_kvs && r->kvs[0]->author) {
-        author_append(&text, r->kvs[0]->author);
+    } else if (r->n_kvs && (r->kvs[0]->author || r->kvs[0]->rollback_author)) {
+        author_append(&text, r->kvs[0]->author ? r->kvs[0]->author : r->kvs[0]->rollback_author);
         reply(op, buf_slice(&text));
     } else {
         op_fail(op, ENODATA); /* deleted, written by the cluster itself, or the store records no authors */

@@ -74,8 +74,8 @@ struct mvcc {
     struct store_txn txn;
     struct store_gc gc;
     struct store_reader reader;
-    mvcc_lease_fn lease_fn;
-    void *lease_arg;
+    mvcc_change_fn change_fn;
+    void *change_arg;
     struct known_times {
         mvcc_rev main;
         int64_t sub, create_ns, mod_ns;
@@ -94,10 +94,10 @@ static inline bool store_shows_write(const struct mvcc *s)
     return s->txn.writing && !s->txn.rests && s->txn.subs;
 }
 
-static inline void store_tell_lease(const struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
+static inline void store_notify_change(const struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
 {
-    if (s->lease_fn)
-        s->lease_fn(s->lease_arg, kv->key, tombstone ? 0 : kv->lease);
+    if (s->change_fn)
+        s->change_fn(s->change_arg, kv, tombstone);
 }
 
 /* seal.c, for mvcc_close. NULL is fine. */

@@ -107,7 +107,7 @@ bool mvcc_make(struct mvcc *s, unsigned *keys_left)
         record_decode(memtable_get(s->memtable, s->revision + 1, s->txn.subs), &kv, &sub, &flags);
         index_add(s->index, kv.key, s->revision + 1, (uint32_t)sub, flags & RECORD_TOMBSTONE);
         s->last_time_ns = kv.mod_time_ns;
-        store_tell_lease(s, &kv, flags & RECORD_TOMBSTONE);
+        store_notify_change(s, &kv, flags & RECORD_TOMBSTONE);
         s->txn.subs++;
         s->txn.staged--;
     }

@@ -60,13 +60,13 @@ static void add_record(struct mvcc *s, const struct mvcc_kv *kv, uint32_t flags)
     record_encode(memtable_add(s->memtable, s->revision + 1, sub, len), kv, sub, flags);
     index_add(s->index, kv->key, s->revision + 1, (uint32_t)sub, tombstone);
     s->last_time_ns = kv->mod_time_ns;
-    store_tell_lease(s, kv, tombstone);
+    store_notify_change(s, kv, tombstone);
 }
 
-void mvcc_on_lease(struct mvcc *s, mvcc_lease_fn fn, void *arg)
+void mvcc_on_change(struct mvcc *s, mvcc_change_fn fn, void *arg)
 {
-    s->lease_fn = fn;
-    s->lease_arg = arg;
+    s->change_fn = fn;
+    s->change_arg = arg;
 }
 
 /* Of a key that is there: later than it was, but for changes of one entry, which are of one time. */

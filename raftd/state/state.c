@@ -9,18 +9,19 @@
 #include "raftd/state/kv/kv_move.h"
 #include "raftd/state/lease/lease_image.h"
 
-static void on_key_changed(void *arg, struct slice key, int64_t lease)
+static void on_key_changed(void *arg, const struct mvcc_kv *kv, bool is_delete)
 {
     struct state *s = arg;
 
-    leases_attach(&s->leases, key, lease);
+    leases_attach(&s->leases, kv->key, is_delete ? 0 : kv->lease);
+    key_usage_on_change(&s->usage, kv, is_delete);
 }
 
 void state_init(struct state *s, struct mvcc *store, unsigned program_level, int64_t token_ttl_ns, uint64_t seed)
 {
     *s = (struct state){.store = store, .program_level = program_level, .tokens = tokens_new(token_ttl_ns)};
     leases_init(&s->leases, seed);
-    mvcc_on_lease(store, on_key_changed, s);
+    mvcc_on_change(store, on_key_changed, s);
 }
 
 static void abandon_command(struct state *s)
@@ -38,6 +39,7 @@ void state_fini(struct state *s)
     buf_fini(&s->author);
     members_fini(&s->members);
     leases_fini(&s->leases);
+    key_usage_fini(&s->usage);
     auth_fini(&s->auth);
     tokens_free(s->tokens);
 }
@@ -46,8 +48,9 @@ void state_replace_store(struct state *s, struct mvcc *store, const struct lease
 {
     if (!(PLANTED(commit_outlives_snapshot) && s->commit))
         abandon_command(s);
+    key_usage_fini(&s->usage);
     s->store = store;
-    mvcc_on_lease(store, on_key_changed, s);
+    mvcc_on_change(store, on_key_changed, s);
     *ret_old_leases = s->leases;
     s->leases = *leases;
 }

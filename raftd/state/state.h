@@ -11,6 +11,7 @@
 
 #include "auth/auth.h"
 #include "auth/token.h"
+#include "raftd/state/auth/key_usage.h"
 #include "raftd/state/kv/kv.h"
 #include "raftd/state/members/cluster_version.h"
 
@@ -18,6 +19,7 @@ struct state {
     struct mvcc *store; /* owned by the caller */
     struct members members;
     struct leases leases;
+    struct key_usage usage;
     struct auth auth;
     struct tokens *tokens;
     unsigned program_level;        /* the highest cluster version that this program supports */
@@ -29,8 +31,10 @@ struct state {
     unsigned kind;  /* enum command_kind */
     int64_t now_ns; /* the lease clock at that time */
     struct buf author;
-    const struct apply_input *input; /* valid only during state_apply_command */
-    struct apply_result *result;     /* valid only during state_apply_command */
+    struct key_amount added[FAMILY_COUNT]; /* to its user's reserved keys, by the writes that were checked so far */
+    struct principal who;                  /* valid only during state_apply_command */
+    const struct apply_input *input;       /* valid only during state_apply_command */
+    struct apply_result *result;           /* valid only during state_apply_command */
 
     /* A command that takes several steps. At most one of the three pointers is set. */
     struct kv_move *move;

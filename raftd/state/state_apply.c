@@ -3,6 +3,7 @@
 #include "raftd/state/state_apply.h"
 
 #include "common/planted.h"
+#include "raftd/state/auth/reserved_writes.h"
 #include "raftd/state/commands/auth_commands.h"
 #include "raftd/state/kv/author.h"
 
@@ -43,6 +44,10 @@ static enum status execute(struct state *s, const struct command *c)
         return ST_CORRUPT_CLUSTER;
     if (s->input->header.level < LEVEL_0_2)
         mvcc_outlast_all(s->store);
+    if (s->members.level >= LEVEL_0_4) {
+        header.write_fn = reserved_check_write;
+        header.write_arg = s;
+    }
     request = decode(row, c->payload, s->input);
     st = request ? state_authorize_entry(s, row, request, c) : ST_BAD_MESSAGE;
     if (row->has_budget)
@@ -68,7 +73,10 @@ enum apply_progress state_apply_command(struct state *s, const struct raft_entry
         buf_clear(&s->author);
         author_encode(c->principal, &s->author);
         mvcc_set_author(s->store, buf_slice(&s->author));
+        memset(s->added, 0, sizeof s->added);
     }
+    if (!principal_decode(c->principal, &s->who))
+        s->who = (struct principal){0};
     *ret_result = (struct apply_result){0};
     s->kind = c->kind;
     s->input = input;

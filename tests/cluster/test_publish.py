@@ -354,7 +354,7 @@ def test_reverting_a_rollback_needs_force(node, tmp_path, pass_deadline, path):
     pass_deadline()
     before = wait_rolled_back(node)
     newest, *others = changes(raftctl.run(node, "log", path))
-    assert newest[0] > published and newest[1] == "taken back"
+    assert newest[0] > published and newest[1].startswith("taken back for ")
     assert {who for revision, who, _, _ in others if revision < newest[0]} == {"address 127.0.0.1"}
     assert "--force to restore the publication" in raftctl.refusal(node, "revert", newest[0], path)
     with node.channel() as channel:
@@ -532,7 +532,7 @@ def test_a_user_who_can_read_a_directory_sees_its_rollbacks(node, tmp_path, pass
         return changes(raftctl.run(node, "log", "/app", *alice))[0]
 
     wait_until("the publication is taken back", lambda: newest()[2] == "remove")
-    assert newest()[1] == "taken back"
+    assert newest()[1] == "taken back for user alice"
     assert "--force" in raftctl.refusal(node, "revert", newest()[0], "/app", *alice)
 
 
@@ -552,9 +552,10 @@ def test_a_rollback_is_limited_to_the_permissions_of_its_author(raftd, tmp_path)
             with pytest.raises(h2c.CallFailed):
                 kv.put(channels[name], key, put_there)
         assert not is_waiting(channels[b"root"])
-        for txn in (put_elsewhere, put_there):
-            kv.put(channels[b"alice"], PENDING + b"/app/\x001", txn)
-            members.wait_until(lambda: not is_waiting(channels[b"root"]), "the time is over")
+        with pytest.raises(h2c.CallFailed, match="the key is reserved"):
+            kv.put(channels[b"alice"], PENDING + b"/app/\x001", put_elsewhere)
+        kv.put(channels[b"alice"], PENDING + b"/app/\x001", put_there)
+        members.wait_until(lambda: not is_waiting(channels[b"root"]), "the time is over")
         assert kv.get(channels[b"root"], b"/other/x") is None
         assert kv.get(channels[b"root"], b"/app/x") == b"his own"
         for channel in channels.values():

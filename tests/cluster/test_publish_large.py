@@ -140,7 +140,7 @@ def test_the_rollback_needs_no_history_and_skips_later_changes(node, tmp_path, p
     wait_rolled_back(node)
     with node.channel() as channel:
         assert everything(channel) == {**before, APP + b"d0/0": b"later"} and not has_garbage(channel)
-    assert "  taken back  " in raftctl.run(node, "log", "/app", "--limit=1")
+    assert "  taken back for " in raftctl.run(node, "log", "/app", "--limit=1")
 
 
 def test_a_cancelled_rollback_is_deleted(node, tmp_path):

@@ -22,7 +22,8 @@ from test_users import PASSWORD, ROOT_PASSWORD, Users, secret
 
 LEASE = "/etcdserverpb.Lease/Lease"
 WHOLE_FILE = b"s0-9223372036854775807"
-SHARED_LOCKS_MAX, SHARED_LOCK_BYTES_MAX = 8192, 4096
+SHARED_LOCKS_MAX, SHARED_LOCK_BYTES_MAX = 8192, 4096  # at cluster version 5
+LOCK_VALUE_BYTES_MAX = 256 << 10
 FLOCK = "hhqqi"
 
 pytestmark = pytest.mark.usefixtures("virtual_clock")
@@ -173,8 +174,7 @@ def test_a_reader_can_store_nothing_but_its_shared_lock(users):
             assert "permission denied" in carol.put(other), other
             assert "permission denied" in carol.put(key, other), other
         assert "permission denied" in carol.put(key, lease=0)
-        assert "limit reached" in carol.put(carol.key(b"/app/" + b"n" * SHARED_LOCK_BYTES_MAX))
-        assert "limit reached" in carol.put(key, value=b"s0-" + b"0" * SHARED_LOCK_BYTES_MAX)
+        assert "limit of locks" in carol.put(key, value=b"s0-" + b"0" * LOCK_VALUE_BYTES_MAX)
         assert carol.delete(key) == "" and carol.delete(key) == ""
 
 
@@ -197,13 +197,29 @@ def test_a_reader_cannot_touch_another_users_lock(users, holder, value):
         assert other.revoke(other.lease) == ""
 
 
-def test_the_number_of_readers_locks_is_limited(users):
-    with Client(users.node, "root") as root, Client(users.node, "carol") as carol:
+def check_locks_of_others(node, error):
+    with Client(node, "root") as root, Client(node, "carol") as carol:
         assert carol.put(carol.key()) == ""
         for first in range(0, SHARED_LOCKS_MAX, 128):
             assert root.put(*(root.key(number=n) for n in range(first, min(first + 128, SHARED_LOCKS_MAX - 1)))) == ""
-        assert "limit reached" in carol.put(carol.key(number=1))
+        for attempt in (carol.put(carol.key(number=1)), carol.put(carol.key(), value=b"s0-" + b"0" * SHARED_LOCK_BYTES_MAX)):
+            assert attempt.endswith(error) if error else not attempt
         assert carol.put(carol.key(), value=b"held s0-0") == ""
+
+
+def test_the_locks_of_other_users_do_not_limit_a_reader(users):
+    check_locks_of_others(users.node, None)
+
+
+@pytest.mark.full
+def test_cluster_version_5_has_one_limit_for_all_readers(raftd, tmp_path):
+    with servers.Node(programs.peer("raftd-d41f0b5"), tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        servers.wait_version_raised([node])
+        node.stop()
+        node.program, node.flags = raftd, [*node.flags, "--hold-cluster-version"]
+        node.start()
+        add_readers(node)
+        check_locks_of_others(node, "limit reached")
 
 
 def check_denied(mount):

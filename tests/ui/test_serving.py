@@ -111,8 +111,9 @@ def test_calls_have_the_rights_of_the_viewer(node):
 
 def test_a_user_lists_only_the_locks_of_its_files(node):
     root, alice = web.enable_auth(node)
+    lease = web.call(node, "lease/grant", root, TTL=3600)["ID"]
     for file in "/alice", "/alice/a", "/alice/dir/b", "/alice0":
-        put(node, f"\0lock:{file}\0f{'0' * 48}", "1", root)
+        put(node, f"\0lock:{file}\0f{'0' * 48}", "1", root, lease=lease)
 
     def list_locks(key, end):
         return call(node, "range", {"Authorization": alice}, key=b64(f"\0lock:{key}"), range_end=b64(end))

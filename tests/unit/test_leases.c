@@ -287,12 +287,32 @@ static void corrupt_pieces_are_detected(void **state)
     arena_fini(&arena);
 }
 
+static void each_user_has_its_own_limit(void **state)
+{
+    struct leases l;
+
+    (void)state;
+    leases_init(&l, 1);
+    for (int64_t id = 1; id <= USER_LEASES_MAX; id++)
+        assert_int_equal(leases_grant_as(&l, 7, id, 10, 1, 0), ST_OK);
+    assert_int_equal(leases_grant_as(&l, 7, -1, 10, 1, 0), ST_LEASE_LIMIT);
+    assert_int_equal(leases_grant_as(&l, 9, -2, 10, 1, 0), ST_OK);
+    assert_int_equal(leases_grant(&l, -3, 10, 1, 0), ST_OK);
+    leases_remove(&l, 1);
+    assert_int_equal(leases_grant_as(&l, 7, -1, 10, 1, 0), ST_OK);
+    leases_fini(&l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(table_matches_model),         cmocka_unit_test(next_leader_grants_a_full_ttl),
-        cmocka_unit_test(ttl_is_extended_only_once),   cmocka_unit_test(follower_postpones_renewable_leases),
-        cmocka_unit_test(huge_ttl_never_expires),      cmocka_unit_test(size_is_limited),
+        cmocka_unit_test(each_user_has_its_own_limit),
+        cmocka_unit_test(table_matches_model),
+        cmocka_unit_test(next_leader_grants_a_full_ttl),
+        cmocka_unit_test(ttl_is_extended_only_once),
+        cmocka_unit_test(follower_postpones_renewable_leases),
+        cmocka_unit_test(huge_ttl_never_expires),
+        cmocka_unit_test(size_is_limited),
         cmocka_unit_test(corrupt_pieces_are_detected),
     };
 

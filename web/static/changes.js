@@ -35,7 +35,7 @@ function addRecord(revisions, record, prefix) {
   const key = owner ?? record.key;
   const message = noteOf(record);
   if (message) entry.message = message;
-  else if (record.key.startsWith(PENDING) && record.isDeleted && !record.author) entry.isRollback = true;
+  else if (record.key.startsWith(PENDING) && record.isDeleted && (record.isByRollback || !record.author)) entry.isRollback = true;
   else if (key.startsWith("\0") && !prefix.startsWith("\0")) return;
   else if ((owner && record.isDeleted) || (prefix ? !key.startsWith(prefix) : key.startsWith(ROLLOUTS))) return;
   else {
@@ -55,7 +55,8 @@ function row({ revision, keys, shown, message, isRollback }) {
   const rest = others > 0 && muted(`and ${keys.size > KEYS_COUNTED ? "at least " : ""}${formatCount(others, "other key")}`);
   const commit = message?.commit && [muted(name(message.commit.slice(0, COMMIT_DIGITS))), " "];
   const reason = message && h("div", { class: "message" }, commit, h("bdi", {}, bytesText(message.text.replace(/[\r\n]+$/, ""), "\n")));
-  const who = isRollback ? [badge("warning", "taken back"), " ", muted("automatic rollback")] : author(records[0].author);
+  const publisher = records[0].author && [" ", author(records[0].author)];
+  const who = isRollback ? [badge("warning", "taken back"), " ", muted("automatic rollback"), publisher] : author(records[0].author);
   return [[reason, records.map(change), rest], who, time(records[0].time), String(revision)];
 }
 

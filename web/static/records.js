@@ -38,7 +38,8 @@ export function recordOf(kv, eventType) {
     lease: BigInt(kv.lease ?? 0),
     time: milliseconds(kv.mod_time),
     createTime: milliseconds(kv.create_time),
-    author: authorOf(kv.author),
+    author: authorOf(kv.author ?? kv.rollback_author),
+    isByRollback: Boolean(kv.rollback_author),
     isDirectory: Boolean(kv.group),
     isDeleted: eventType === "DELETE",
   };

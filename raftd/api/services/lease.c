@@ -11,6 +11,7 @@
 #include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/services/services.h"
 #include "raftd/state/lease/leases.h"
+#include "raftd/state/kv/author.h"
 
 #define TTL_SECONDS_MAX 9000000000 /* etcd's limit */
 
@@ -210,6 +211,7 @@ struct listing {
     struct grpc_call *call;
     struct chunk_table order; /* a copy, taken when the request arrived */
     struct chunk_table_cursor place;
+    uint64_t user; /* list only the leases of the user with this ID; 0: all */
     struct buf answer;
     size_t bytes_max;
     struct task task;
@@ -230,6 +232,13 @@ static void listing_cancel(struct api *a, struct api_pending *p)
     listing_free((struct listing *)p);
 }
 
+static bool is_listed(const struct listing *l, int64_t id)
+{
+    const struct lease *lease = l->user ? leases_find(node_leases(l->api->node), id) : NULL;
+
+    return !l->user || (lease && lease->user == l->user);
+}
+
 static void list_batch(void *arg)
 {
     struct listing *l = arg;
@@ -242,6 +251,8 @@ static void list_batch(void *arg)
             listing_free(l);
             return;
         }
+        if (!is_listed(l, id))
+            continue;
         wire_message(&l->answer, ANSWER_LEASES, wire_uint_len(STATUS_ID, (uint64_t)id));
         wire_int(&l->answer, STATUS_ID, id);
     }
@@ -253,7 +264,9 @@ void api_lease_leases(struct api *a, struct grpc_call *call, struct slice messag
 {
     const struct leases *leases = node_leases(a->node);
     Etcdserverpb__LeaseLeasesResponse response = ETCDSERVERPB__LEASE_LEASES_RESPONSE__INIT;
-    bool is_valid = etcdserverpb__lease_leases_request__unpack(&a->arena.allocator, message.len, message.data);
+    const Etcdserverpb__LeaseLeasesRequest *r = etcdserverpb__lease_leases_request__unpack(&a->arena.allocator, message.len, message.data);
+    uint64_t user = r ? author_id_of_name(bytes_of(&r->user)) : 0;
+    bool is_valid = r != NULL;
     struct listing *l;
 
     arena_reset(&a->arena);
@@ -262,11 +275,12 @@ void api_lease_leases(struct api *a, struct grpc_call *call, struct slice messag
     if (!is_valid || api_defer_large_response(a, call, message, api_lease_leases, leases_count(leases) * LIST_ROW_BYTES))
         return;
     l = mem_zero(sizeof *l);
-    *l = (struct listing){.pending = {listing_cancel}, .api = a, .call = call, .order = leases_copy_order(leases)};
+    *l = (struct listing){.pending = {listing_cancel}, .api = a, .call = call, .order = leases_copy_order(leases), .user = user};
     l->bytes_max = leases_count(leases) * LIST_ROW_BYTES;
     a->budget.building_bytes += l->bytes_max;
     task_init(&l->task, node_scheduler(a->node), TASK_RESPONSE, list_batch, l);
     response.header = api_header(a);
+    response.is_filtered = user != 0;
     api_pack(&response.base, &l->answer);
     grpc_call_set_data(call, l);
     list_batch(l);

@@ -100,7 +100,7 @@ enum status apply_foresee(struct node *n, const struct proposal *p)
         return ST_OK;
     request = proposal_decode(p, &n->arena);
     if (request)
-        st = row->foresee_fn(n->state.store, request);
+        st = command_foresee(&n->state, row, request);
     arena_reset(&n->arena);
     return st;
 }

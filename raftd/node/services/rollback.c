@@ -2,7 +2,10 @@
 /* Finds expired pending keys and proposes their transactions. */
 #include "raftd/node/services/rollback.h"
 
+#include <stdlib.h>
+
 #include "common/clock.h"
+#include "common/mem.h"
 #include "proto/fields.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
@@ -12,26 +15,13 @@
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/node/lease/lessor.h"
+#include "raftd/state/auth/rollback_rules.h"
 #include "raftd/state/commands/command_table.h"
-#include "raftd/state/kv/kv_commit.h"
+#include "raftd/state/kv/author.h"
 #include "raftd/state/kv/kv_txn.h"
 
 #define SCAN_INTERVAL_NS NS_PER_S /* cheap, because there is usually no pending key */
-
-/* ---- scope: any user who may write the directory may have written the transaction, so it must stay inside ---- */
-
-struct scope {
-    struct slice prefix; /* of the directory */
-    bool is_exceeded;
-};
-
-static void check_span(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
-{
-    struct scope *r = arg;
-
-    (void)lease;
-    r->is_exceeded |= use == KEYS_OF_LEASE || !kv_span_is_in_directory(span, r->prefix);
-}
+#define POLL_NS (5 * NS_PER_MS)   /* between ticks while a proposal is in flight */
 
 /* ---- the transaction ---- */
 
@@ -96,161 +86,226 @@ static enum status validate(struct node *n, struct slice payload)
 
 /* ---- a staged rollback ---- */
 
-/* Encodes a commit that, if the key is unchanged, deletes it and runs the chunks. The commit itself confines them to the directory. */
-static void write_commit(struct slice key, mvcc_rev rev, struct slice prefix, Raftfs__Chunks *chunks, struct buf *ret_payload)
+/*
+ * Encodes a commit that, if the key is unchanged, deletes it and runs or discards the chunks. Chunks that were written after the key are
+ * not its author's, so they do not run.
+ */
+static void write_commit(const struct due_rollback *d, struct slice directory, Raftfs__Chunks *chunks, struct buf *ret_payload)
 {
     Raftfs__CommitRequest r = RAFTFS__COMMIT_REQUEST__INIT;
     Raftfs__Step head = RAFTFS__STEP__INIT;
-    Raftfs__Condition condition = RAFTFS__CONDITION__INIT, *conditions[] = {&condition};
+    Raftfs__Condition same_key = RAFTFS__CONDITION__INIT, same_chunks = RAFTFS__CONDITION__INIT, *conditions[] = {&same_key, &same_chunks};
     Raftfs__Write removal = RAFTFS__WRITE__INIT, *writes[] = {&removal};
+    struct buf first = {0}, end = {0};
 
-    condition.key = removal.key = field_of_slice(key);
-    condition.min_rev = condition.max_rev = r.pending_rev = rev;
+    staging_key(directory, chunks->lease, chunks->first, &first);
+    staging_key(directory, chunks->lease, chunks->first + chunks->count, &end);
+    same_chunks.key = field_of_slice(buf_slice(&first));
+    same_chunks.range_end = field_of_slice(buf_slice(&end));
+    same_key.key = removal.key = field_of_slice(buf_slice(&d->key));
+    same_key.min_rev = same_key.max_rev = same_chunks.max_rev = r.pending_rev = d->rev;
     removal.remove = head.required = true;
+    r.discard = d->attempt != ROLLBACK_RUN;
     head.conditions = conditions;
+    head.n_conditions = r.discard ? 1 : 2;
     head.success = writes;
-    head.n_conditions = head.n_success = 1;
-    r.directory = field_of_slice(prefix);
+    head.n_success = 1;
+    r.directory = field_of_slice(directory);
     r.chunks = chunks;
     r.head = &head;
     buf_commit(ret_payload, raftfs__commit_request__pack(&r, buf_reserve(ret_payload, raftfs__commit_request__get_packed_size(&r))));
-}
-
-/* Returns whether kv_apply_commit has rejected the commit, so that a retry would fail too. */
-static bool is_rejection(enum status st)
-{
-    return st == ST_STALE || st == ST_LEASE_NOT_FOUND || st == ST_BAD_ARGUMENT || st == ST_DUPLICATE_KEY || st == ST_REQUEST_TOO_LARGE ||
-           st == ST_OVER_MEMORY;
+    buf_fini(&first);
+    buf_fini(&end);
 }
 
 /* ---- proposing ---- */
 
+/* Returns whether the state machine has rejected the command, so that a retry would fail too. */
+static bool is_rejection(enum status st)
+{
+    bool is_invalid = status_grpc_code(st) == GRPC_INVALID_ARGUMENT && st != ST_USER_EMPTY; /* that one: this member lagged behind */
+
+    return is_invalid || st == ST_STALE || st == ST_LEASE_NOT_FOUND || st == ST_NOT_A_RESTORE;
+}
+
+static void drop_last(struct rollback *r)
+{
+    buf_fini(&r->round[--r->count].key);
+}
+
 static void on_done(void *arg, enum status st, struct slice answer)
 {
     struct node *n = arg;
+    struct rollback *r = n->rollback;
+    struct due_rollback *d = &r->round[r->count - 1];
 
     (void)answer;
-    n->rollback->is_in_flight = false;
-    n->rollback->next_ns = n->now_ns + (st == ST_OK ? 0 : SCAN_INTERVAL_NS);
-    if (is_rejection(st)) { /* reported by the next scan, unless a confirmation has deleted the key */
-        n->rollback->rejection = st;
-    } else if (st != ST_OK && !n->requests->stopping) {
-        node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_FAILED, .rev = n->rollback->rev, .why = status_text(st)});
+    r->is_in_flight = false;
+    if (is_rejection(st) && d->attempt != ROLLBACK_DELETE_KEY) { /* reported by the next attempt, unless the key was confirmed */
+        d->why = d->attempt == ROLLBACK_RUN ? status_text(st) : NULL;
+        d->attempt = d->attempt == ROLLBACK_RUN ? ROLLBACK_DISCARD_CHUNKS : ROLLBACK_DELETE_KEY;
+        return;
     }
+    if (st == ST_OK)
+        r->next_ns = n->now_ns;
+    else if (!n->requests->stopping)
+        node_report_event(n, &(struct node_event){.kind = NODE_ROLLBACK_FAILED, .rev = d->rev, .why = status_text(st)});
+    drop_last(r);
 }
 
-/* `why` is NULL for a rollback, or else the reason why the payload only deletes the key. */
-static void propose(struct node *n, enum command_kind kind, struct slice payload, struct slice key, mvcc_rev rev, const char *why)
+static void propose(struct node *n, const struct due_rollback *d, enum command_kind kind, struct slice payload, struct slice author)
 {
     const struct command_row *row = command_row_of(kind);
+    struct principal who = {.rollback_rev = d->rev, .rollback_author = author};
+    bool runs = d->attempt == ROLLBACK_RUN;
+    struct node_request *request;
 
-    /* Retry later if the disk is full, an alarm is on or a record is corrupt. */
+    /* Retry in a later round if the disk is full, an alarm is on or a record is corrupt. */
     if (space_admit(n, row, payload) != ST_OK || command_is_blocked(&n->state, row) ||
         apply_foresee(n, &(struct proposal){.kind = kind, .payload = payload}) != ST_OK)
         return;
-    node_report_event(n, &(struct node_event){.kind = why ? NODE_ROLLBACK_FAILED : NODE_ROLLBACK_STARTED, .rev = rev, .why = why});
+    if (runs || d->why)
+        node_report_event(n,
+                          &(struct node_event){.kind = runs ? NODE_ROLLBACK_STARTED : NODE_ROLLBACK_FAILED, .rev = d->rev, .why = d->why});
     n->rollback->is_in_flight = true;
-    buf_clear(&n->rollback->key);
-    buf_append_slice(&n->rollback->key, key);
-    n->rollback->rev = rev;
-    n->rollback->rejection = ST_OK;
-    command_set_budget(request_new_write(n, NULL, kind, payload, INT64_MAX, on_done, n)->entry, node_command_memory(n),
-                       node_command_disk(n));
+    request = request_new_write(n, runs && n->state.members.level >= LEVEL_0_4 ? &who : NULL, kind, payload, INT64_MAX, on_done, n);
+    command_set_budget(request->entry, node_command_memory(n), node_command_disk(n));
 }
 
-/* The revision alone is not enough: one transaction can write several pending keys. */
-static bool was_rejected(const struct rollback *r, struct slice key, mvcc_rev rev)
+/* Encodes the current attempt. If the rollback cannot run, this moves on to deleting its key. */
+static enum command_kind write_attempt(struct node *n, struct due_rollback *d, struct slice directory, struct slice value,
+                                       struct buf *ret_payload)
 {
-    return r->rejection != ST_OK && r->rev == rev && slice_equal(buf_slice(&r->key), key);
-}
-
-static void roll_back(struct node *n, struct slice key)
-{
-    struct scope scope = {0};
-    struct mvcc_kv kv;
-    struct buf payload = {0};
-    Etcdserverpb__TxnRequest *txn;
-    Raftfs__Chunks *chunks;
-    const char *why = NULL;
-    int64_t seconds;
+    struct stored_rollback stored = {0};
     enum status st;
 
-    if (!pending_parse(key, &scope.prefix, &seconds) || mvcc_get(n->state.store, key, 0, true, &kv) != ST_OK)
+    if (!rollback_parse(&n->state, directory, value, &n->arena, &stored)) {
+        d->why = "the stored rollback transaction is invalid or was not written by raftctl";
+    } else if (stored.chunks && d->attempt != ROLLBACK_DELETE_KEY) {
+        write_commit(d, directory, stored.chunks, ret_payload);
+        return COMMAND_COMMIT;
+    } else if (d->attempt == ROLLBACK_RUN) {
+        set_revision(stored.txn, d->rev);
+        write_payload(buf_slice(&d->key), d->rev, stored.txn, ret_payload);
+        st = validate(n, buf_slice(ret_payload));
+        if (st == ST_OK)
+            return COMMAND_TXN;
+        d->why = status_text(st);
+    }
+    d->attempt = ROLLBACK_DELETE_KEY;
+    buf_clear(ret_payload);
+    write_payload(buf_slice(&d->key), d->rev, NULL, ret_payload);
+    return COMMAND_TXN;
+}
+
+static void roll_back(struct node *n, struct due_rollback *d)
+{
+    struct buf payload = {0}, author = {0};
+    struct slice directory;
+    struct mvcc_kv kv;
+    enum command_kind kind;
+    int64_t seconds;
+
+    if (!pending_parse(buf_slice(&d->key), &directory, &seconds) || mvcc_get(n->state.store, buf_slice(&d->key), 0, true, &kv) != ST_OK ||
+        kv.mod_rev != d->rev)
         return;
-    txn = kv_unpack_txn(&n->arena, kv.value);
-    if (txn)
-        kv_txn_spans(txn, check_span, &scope);
-    chunks = n->state.members.level >= LEVEL_0_3 ? staging_parse_rollback(kv.value, &n->arena) : NULL;
-    if (chunks && was_rejected(n->rollback, key, kv.mod_rev)) {
-        why = status_text(n->rollback->rejection);
-    } else if (chunks) {
-        write_commit(key, kv.mod_rev, scope.prefix, chunks, &payload);
-    } else if (!txn || scope.is_exceeded) {
-        why = "the stored rollback transaction is invalid or was not written by raftctl";
-    } else {
-        set_revision(txn, kv.mod_rev);
-        write_payload(key, kv.mod_rev, txn, &payload);
-        st = validate(n, buf_slice(&payload));
-        why = st == ST_OK ? NULL : status_text(st);
-    }
-    if (why) { /* a retry would fail too, and would block the other keys */
-        buf_clear(&payload);
-        write_payload(key, kv.mod_rev, NULL, &payload);
-    }
+    buf_append_slice(&author, kv.author);
+    kind = write_attempt(n, d, directory, kv.value, &payload);
     arena_reset(&n->arena);
-    propose(n, chunks && !why ? COMMAND_COMMIT : COMMAND_TXN, buf_slice(&payload), key, kv.mod_rev, why);
+    propose(n, d, kind, buf_slice(&payload), buf_slice(&author));
     buf_fini(&payload);
+    buf_fini(&author);
 }
 
 /* ---- scanning ---- */
 
 struct scan {
+    struct rollback *rollback;
     int64_t now_ns;  /* the corrected wall time */
-    int64_t wait_ns; /* until the next one is due */
-    struct buf key;  /* the first key that is due */
+    int64_t wait_ns; /* until the next key is due */
 };
+
+static void add_to_round(struct rollback *r, const struct mvcc_kv *kv, int64_t deadline_ns)
+{
+    uint64_t user = author_user_id(kv->author);
+    size_t i = 0;
+
+    while (i < r->count && r->round[i].user != user)
+        i++;
+    if (i == r->count) {
+        r->round = mem_grow(r->round, &r->cap, r->count + 1, sizeof *r->round);
+        r->round[r->count++] = (struct due_rollback){.user = user, .deadline_ns = INT64_MAX};
+    }
+    if (deadline_ns >= r->round[i].deadline_ns)
+        return;
+    r->round[i].deadline_ns = deadline_ns;
+    r->round[i].rev = kv->mod_rev;
+    buf_clear(&r->round[i].key);
+    buf_append_slice(&r->round[i].key, kv->key);
+}
 
 static bool scan_key(const struct mvcc_kv *kv, void *arg)
 {
-    struct scan *l = arg;
-    struct slice prefix;
-    int64_t seconds, left_ns;
+    struct scan *scan = arg;
+    struct slice directory;
+    int64_t seconds, deadline_ns;
 
-    if (!pending_parse(kv->key, &prefix, &seconds))
+    if (!pending_parse(kv->key, &directory, &seconds))
         return true;
-    left_ns = kv->mod_time_ns + seconds * NS_PER_S - l->now_ns;
-    if (left_ns <= 0)
-        buf_append_slice(&l->key, kv->key);
-    else if (left_ns < l->wait_ns)
-        l->wait_ns = left_ns;
-    return left_ns > 0;
+    deadline_ns = kv->mod_time_ns + seconds * NS_PER_S;
+    if (deadline_ns <= scan->now_ns)
+        add_to_round(scan->rollback, kv, deadline_ns);
+    else if (deadline_ns - scan->now_ns < scan->wait_ns)
+        scan->wait_ns = deadline_ns - scan->now_ns;
+    return true;
 }
 
-int64_t rollback_on_tick(struct node *n)
+static int compare_latest_first(const void *a, const void *b)
 {
-    struct rollback *t = n->rollback;
-    struct scan l = {.wait_ns = SCAN_INTERVAL_NS};
+    const struct due_rollback *x = a, *y = b;
+
+    return x->deadline_ns == y->deadline_ns ? slice_compare(buf_slice(&y->key), buf_slice(&x->key))
+                                            : (x->deadline_ns < y->deadline_ns) - (x->deadline_ns > y->deadline_ns);
+}
+
+static void begin_round(struct node *n)
+{
+    struct rollback *r = n->rollback;
+    struct scan scan = {.rollback = r, .now_ns = clocks_now(n), .wait_ns = SCAN_INTERVAL_NS};
     struct buf from = {0}, end = {0};
     struct mvcc_query query = {0};
     struct mvcc_range_result result;
 
-    if (t->is_in_flight || n->requests->stopping || n->state.members.level < LEVEL_0_2 || !n->clocks->is_settled || !lessor_is_primary(n))
-        return INT64_MAX; /* a tick comes anyway */
-    if (n->now_ns < t->next_ns)
-        return t->next_ns;
-    l.now_ns = clocks_now(n);
     pending_range(slice_of(NULL, 0), &from, &end);
     query.span = mvcc_span_of(buf_slice(&from), buf_slice(&end));
-    if (mvcc_count(n->state.store, &query.span) && mvcc_range(n->state.store, &query, scan_key, &l, &result) == ST_OK && buf_len(&l.key))
-        roll_back(n, buf_slice(&l.key));
-    t->next_ns = n->now_ns + l.wait_ns;
+    if (mvcc_count(n->state.store, &query.span)) /* after an unreadable record, the round has the keys before it */
+        (void)!mvcc_range(n->state.store, &query, scan_key, &scan, &result);
+    if (r->count)
+        qsort(r->round, r->count, sizeof *r->round, compare_latest_first);
+    r->next_ns = n->now_ns + scan.wait_ns;
     buf_fini(&from);
     buf_fini(&end);
-    buf_fini(&l.key);
-    return t->next_ns;
+}
+
+int64_t rollback_on_tick(struct node *n)
+{
+    struct rollback *r = n->rollback;
+
+    if (n->requests->stopping || n->state.members.level < LEVEL_0_2 || !n->clocks->is_settled || !lessor_is_primary(n))
+        return INT64_MAX; /* a tick comes anyway */
+    if (!r->count && n->now_ns >= r->next_ns)
+        begin_round(n);
+    while (r->count && !r->is_in_flight) {
+        roll_back(n, &r->round[r->count - 1]);
+        if (!r->is_in_flight)
+            drop_last(r);
+    }
+    return r->is_in_flight || r->next_ns <= n->now_ns ? n->now_ns + POLL_NS : r->next_ns;
 }
 
 void rollback_fini(struct node *n)
 {
-    buf_fini(&n->rollback->key);
+    while (n->rollback->count)
+        drop_last(n->rollback);
+    free(n->rollback->round);
 }

@@ -6,8 +6,9 @@
  *
  * The timeout counts from the key's commit time by the majority's clock, so it keeps running across leader changes and downtime.
  *
- * Keys are handled one at a time. If a transaction leaves its directory or would fail, only the key is deleted, so that it cannot
- * block the others.
+ * Keys are handled one at a time, in rounds. A round takes the most overdue key of each user, so the rollbacks of one user delay those
+ * of another by at most one each. If a rollback is invalid or is rejected, only its key and its chunks are deleted.
+ * raftd/state/auth/rollback_rules.h says what a rollback may do.
  */
 #ifndef RAFTD_NODE_SERVICES_ROLLBACK_H
 #define RAFTD_NODE_SERVICES_ROLLBACK_H
@@ -19,12 +20,23 @@
 
 struct node;
 
+/* What to propose for a key. A rejection leads to the next one. */
+enum rollback_attempt { ROLLBACK_RUN, ROLLBACK_DISCARD_CHUNKS, ROLLBACK_DELETE_KEY };
+
+struct due_rollback {
+    struct buf key;
+    mvcc_rev rev;        /* the mod revision of that key */
+    uint64_t user;       /* the ID of its author; 0 for all clients that are not users */
+    int64_t deadline_ns; /* by the wall clock */
+    enum rollback_attempt attempt;
+    const char *why; /* it cannot run; NULL for ROLLBACK_RUN, and once that has been reported */
+};
+
 struct rollback {
-    int64_t next_ns;       /* the time of the next scan */
-    bool is_in_flight;     /* a proposal is in flight */
-    struct buf key;        /* the pending key of the last proposal */
-    mvcc_rev rev;          /* the mod revision of that key */
-    enum status rejection; /* why that proposal was rejected, or ST_OK */
+    int64_t next_ns;            /* the time of the next scan */
+    bool is_in_flight;          /* a proposal for the last key of the round */
+    struct due_rollback *round; /* the earliest deadline is last */
+    size_t count, cap;
 };
 
 void rollback_fini(struct node *n);

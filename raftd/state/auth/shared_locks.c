@@ -91,5 +91,5 @@ enum status shared_lock_may_put(const struct state *s, const struct principal *w
     const Etcdserverpb__PutRequest *put = find_lock_put(request);
     enum status st = put ? shared_lock_may_release(s, who, bytes_of(&put->key)) : ST_PERMISSION_DENIED;
 
-    return st == ST_OK && !is_within_limits(s, put) ? ST_LIMIT : st;
+    return st == ST_OK && s->members.level < LEVEL_0_4 && !is_within_limits(s, put) ? ST_LIMIT : st;
 }

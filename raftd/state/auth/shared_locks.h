@@ -5,7 +5,8 @@
  * A user who may read a file may put a shared lock on it, change or delete that lock, and keep its lease alive. A lock belongs to the user in
  * its author record. Shared locks and their leases are also admitted during a NOSPACE alarm.
  *
- * The limits below bound what these exceptions can store. They decide how log entries are applied, so changing one needs a new cluster level.
+ * The limits below bound what is stored during an alarm. At LEVEL_0_3 they also bound the locks of readers, so they decide how log entries
+ * are applied and must not change. From LEVEL_0_4 on, the limits per user of proto/reserved.h do that.
  * Nothing here is in force below LEVEL_0_3.
  */
 #ifndef RAFTD_STATE_AUTH_SHARED_LOCKS_H

@@ -123,6 +123,7 @@ struct authorization {
     const struct principal *who;
     enum status st; /* the first failure */
     const ProtobufCMessage *request;
+    int64_t lease; /* the last one that passed: that check walks over its keys, and many puts may name it */
 };
 
 /*
@@ -161,8 +162,10 @@ static void authorize_use(void *arg, enum key_use use, const struct mvcc_span *s
 {
     struct authorization *j = arg;
 
-    if (j->st != ST_OK)
+    if (j->st != ST_OK || (use == KEYS_OF_LEASE && lease && lease == j->lease))
         return;
+    if (use == KEYS_OF_LEASE)
+        j->lease = lease;
     if (use == KEYS_NAMED_WITH_OWNER)
         use = j->s->members.level >= LEVEL_0_3 ? KEYS_NAMED : KEYS_PUT;
     if (use == KEYS_OF_LEASE)
@@ -181,7 +184,7 @@ static void authorize_use(void *arg, enum key_use use, const struct mvcc_span *s
 enum status state_authorize_command(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                                     const struct principal *who)
 {
-    struct authorization j = {s, who, ST_OK, request};
+    struct authorization j = {s, who, ST_OK, request, 0};
 
     if (!auth_is_on(&s->auth) || row->needs == NEEDS_NOTHING)
         return ST_OK;
@@ -213,7 +216,7 @@ static void report_denied_use(void *arg, enum key_use use, const struct mvcc_spa
 void state_find_denied_use(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
                            const struct principal *who, kv_span_fn fn, void *arg)
 {
-    struct denial_search search = {{s, who, ST_OK, request}, fn, arg};
+    struct denial_search search = {{s, who, ST_OK, request, 0}, fn, arg};
 
     if (row->spans_fn)
         row->spans_fn(request, report_denied_use, &search);
@@ -243,7 +246,7 @@ enum status state_authorize_entry(const struct state *s, const struct command_ro
         return ST_OK;
     if (c->level < COMMAND_PRINCIPAL_LEVEL)
         return ST_USER_EMPTY;
-    if (!c->principal.len)
+    if (!c->principal.len || s->who.rollback_rev) /* a rollback is authorized write by write (rollback_rules.h) */
         return ST_OK;
     return principal_decode(c->principal, &who) ? state_authorize_command(s, row, request, &who) : ST_USER_EMPTY;
 }

@@ -7,6 +7,7 @@
 #include "proto/nesting.h"
 #include "proto/state.pb-c.h"
 #include "proto/view.h"
+#include "raftd/state/auth/reserved_writes.h"
 #include "raftd/state/commands/auth_commands.h"
 #include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/lease_commands.h"
@@ -83,7 +84,12 @@ static unsigned txn_operations(const ProtobufCMessage *request)
 
 static enum status apply_move(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
-    return kv_apply_move(s->store, h, (const Raftfs__MoveRequest *)request, s->input->arena, &s->move, out);
+    const Raftfs__MoveRequest *r = (const Raftfs__MoveRequest *)request;
+    enum status st = reserved_check_move(s, bytes_of(&r->from));
+
+    if (st == ST_OK)
+        st = reserved_check_move(s, bytes_of(&r->to));
+    return st == ST_OK ? kv_apply_move(s->store, h, r, s->input->arena, &s->move, out) : st;
 }
 
 static void move_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -320,13 +326,40 @@ void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct prop
     arena_reset(arena);
 }
 
+struct foresight {
+    struct state *state;
+    enum status st;
+};
+
+static bool is_put(enum key_use use)
+{
+    return use == KEYS_PUT || use == KEYS_NAMED || use == KEYS_NAMED_WITH_OWNER;
+}
+
+static void foresee_counts(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+{
+    struct foresight *f = arg;
+
+    (void)lease;
+    if (f->st == ST_OK && is_put(use))
+        f->st = reserved_foresee_put(f->state, span->from);
+}
+
+enum status command_foresee(struct state *s, const struct command_row *row, const ProtobufCMessage *request)
+{
+    struct foresight f = {s, row->foresee_fn(s->store, request)};
+
+    row->spans_fn(request, foresee_counts, &f);
+    return f.st;
+}
+
 static void note_put(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {
     bool *puts = arg;
 
     (void)span;
     (void)lease;
-    *puts = *puts || use == KEYS_PUT || use == KEYS_NAMED || use == KEYS_NAMED_WITH_OWNER;
+    *puts = *puts || is_put(use);
 }
 
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload)

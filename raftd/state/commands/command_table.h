@@ -88,6 +88,9 @@ const ProtobufCMessage *proposal_decode(const struct proposal *p, struct arena *
 /* Adds to `f` the records that applying the proposal may read from disk. */
 void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct proposal *p);
 
+/* Checks that the records which applying depends on are readable. The row must have a foresee_fn. Fails with ST_CORRUPT or ST_IO. */
+enum status command_foresee(struct state *s, const struct command_row *row, const ProtobufCMessage *request) MUST_CHECK;
+
 /* Returns whether the command grows the store. A malformed one counts as growing. */
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload);
 

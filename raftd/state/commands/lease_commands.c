@@ -8,6 +8,7 @@
 #include "proto/attributes.h"
 #include "proto/state.pb-c.h"
 #include "proto/wire.h"
+#include "raftd/state/auth/reserved_writes.h"
 #include "raftd/state/state.h"
 
 enum { ANSWER_HEADER = 1, ANSWER_ID = 2, ANSWER_TTL = 3, ANSWER_CHANGED = 1000 };
@@ -30,7 +31,7 @@ enum status lease_apply_grant(struct state *s, const struct kv_header *h, const 
     if (r->id && r->ttl > 0 && r->change)
         st = leases_set_ttl(l, r->id, r->ttl, s->index, s->now_ns) ? ST_OK : ST_LEASE_NOT_FOUND;
     else if (r->id && r->ttl > 0)
-        st = leases_grant(l, r->id, r->ttl, s->index, s->now_ns);
+        st = leases_grant_as(l, state_limited_user(s), r->id, r->ttl, s->index, s->now_ns);
     if (st == ST_OK)
         encode_response(s, h, r->id, r->ttl, out);
     if (st == ST_OK && out)

@@ -20,6 +20,15 @@
 #include "raftd/state/lease/leases.h"
 #include "raftd/state/members/cluster_version.h"
 
+/* A write that a command is about to make. */
+struct kv_write {
+    struct mvcc_span span; /* a single key, except for a delete */
+    struct slice value;
+    int64_t lease;
+    bool is_delete;
+    bool is_partial; /* the new value or lease depends on the old one */
+};
+
 /*
  * What goes into every ResponseHeader beside the revision, how large an answer may become (RESPONSE_BYTES_MAX), and by the rules of which level a
  * command is applied.
@@ -32,7 +41,15 @@ struct kv_header {
     struct kv_budget budget;     /* of the command that is applied */
     const struct leases *leases; /* that a put may name; NULL: none */
     struct kv_deferred *deferred;   /* gets what is long of a write's answer (kv_deferred.h); NULL: all is made at once */
+    /* Sees each write of a put, transaction or commit before anything changes, and may reject the command. NULL: none is checked. */
+    enum status (*write_fn)(void *arg, const struct kv_write *w);
+    void *write_arg;
 };
+
+static inline enum status kv_check_write(const struct kv_header *h, const struct kv_write *w)
+{
+    return h && h->write_fn ? h->write_fn(h->write_arg, w) : ST_OK;
+}
 
 /* What a client may ask for; what was admitted once is applied by all members, whatever theirs are. */
 struct kv_limits {

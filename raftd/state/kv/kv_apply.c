@@ -29,6 +29,14 @@ static enum status check_lease(const struct kv_header *h, const Etcdserverpb__Pu
     return h->leases ? leases_check_attach(h->leases, r->lease, bytes_of(&r->key)) : ST_LEASE_NOT_FOUND;
 }
 
+static enum status check_put(const struct kv_header *h, const Etcdserverpb__PutRequest *r, bool is_patch)
+{
+    return kv_check_write(h, &(struct kv_write){.span = {.from = bytes_of(&r->key), .point = true},
+                                                .value = bytes_of(&r->value),
+                                                .lease = r->lease,
+                                                .is_partial = is_patch || r->ignore_value || r->ignore_lease});
+}
+
 static enum status judge_old(struct mvcc *store, const Etcdserverpb__PutRequest *r, struct kv_budget *budget)
 {
     struct mvcc_kv old;
@@ -51,9 +59,9 @@ static enum status judge_put(struct mvcc *store, const struct kv_header *h, cons
     bool needs_old = r->ignore_value || r->ignore_lease;
     enum status st = check_lease(h, r);
 
-    if (st != ST_OK || (!needs_old && !is_inner))
-        return st;
-    return needs_old || r->prev_kv ? judge_old(store, r, budget) : mvcc_foresee_put(store, bytes_of(&r->key));
+    if (st == ST_OK && (needs_old || is_inner))
+        st = needs_old || r->prev_kv ? judge_old(store, r, budget) : mvcc_foresee_put(store, bytes_of(&r->key));
+    return st == ST_OK ? check_put(h, r, false) : st;
 }
 
 static enum status judge_patch(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PatchRequest *r, struct kv_budget *budget)
@@ -69,14 +77,18 @@ static enum status judge_patch(struct mvcc *store, const struct kv_header *h, co
         st = judge_old(store, r->put, budget);
     if (st == ST_NOT_FOUND)
         return ST_KEY_NOT_FOUND;
-    return st == ST_OK && size != r->size ? ST_STALE : st;
+    if (st == ST_OK && size != r->size)
+        return ST_STALE;
+    return st == ST_OK ? check_put(h, r->put, true) : st;
 }
 
-static enum status judge_delete(const struct mvcc *store, const Etcdserverpb__DeleteRangeRequest *r, struct kv_budget *budget)
+static enum status judge_delete(const struct mvcc *store, const struct kv_header *h, const Etcdserverpb__DeleteRangeRequest *r,
+                                struct kv_budget *budget)
 {
     struct mvcc_span span = span_of(&r->key, &r->range_end);
+    enum status st = kv_budget_delete(budget, store, &span);
 
-    return kv_budget_delete(budget, store, &span);
+    return st == ST_OK ? kv_check_write(h, &(struct kv_write){.span = span, .is_delete = true}) : st;
 }
 
 static bool is_unreadable(enum status st)
@@ -195,7 +207,7 @@ enum status kv_apply_delete(struct mvcc *store, const struct kv_header *h, const
     enum status st = kv_check_delete(r);
 
     if (st == ST_OK)
-        st = judge_delete(store, r, &budget);
+        st = judge_delete(store, NULL, r, &budget);
     kv_deferred_begin(h->deferred, NULL, false);
     return st == ST_OK ? answer_status(do_delete(store, h, r, NULL, out)) : st;
 }
@@ -297,7 +309,7 @@ static enum status judge_op(struct mvcc *store, const struct kv_header *h, const
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
         return judge_patch(store, h, patch_request_of(op), &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
-        return judge_delete(store, op->request_delete_range, &path->budget);
+        return judge_delete(store, h, op->request_delete_range, &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN:
         return judge_txn(store, h, op->request_txn, path);
     default:
@@ -433,5 +445,5 @@ enum status kv_foresee_delete(struct mvcc *store, const Etcdserverpb__DeleteRang
 {
     struct kv_budget budget = KV_BUDGET_FIXED;
 
-    return judge_delete(store, r, &budget);
+    return judge_delete(store, NULL, r, &budget);
 }

@@ -7,6 +7,7 @@
 #include "common/planted.h"
 #include "proto/attributes.h"
 #include "proto/pending.h"
+#include "proto/reserved.h"
 #include "proto/staging.h"
 #include "proto/view.h"
 #include "raftd/state/lease/chunk_table.h"
@@ -230,6 +231,7 @@ struct kv_commit {
 /* The arguments and the remaining budget of one batch. */
 struct batch {
     struct mvcc *store;
+    const struct kv_header *header;
     const Raftfs__CommitRequest *request;
     struct kv_commit *commit;
     unsigned keys_left;
@@ -261,6 +263,8 @@ static bool is_allowed(const struct batch *b, const struct mvcc_span *span)
         return false;
     if (!b->commit->chunks_loaded)
         return true;
+    if (b->header->level >= LEVEL_0_4 && !key_is_in_tree(span->from))
+        return false;
     return kv_span_is_in_directory(span, bytes_of(&b->request->directory)) &&
            !slice_has_prefix(span->from, slice_of(LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES));
 }
@@ -349,8 +353,11 @@ static enum status run_write(struct batch *b, const Raftfs__Write *w)
 {
     struct mvcc_span span = write_span(w);
     struct slice value = bytes_of(&w->value);
+    enum status st = ST_BAD_ARGUMENT;
 
-    return is_allowed(b, &span) ? stage_write(b, span.from, w->remove ? NULL : &value) : ST_BAD_ARGUMENT;
+    if (is_allowed(b, &span))
+        st = kv_check_write(b->header, &(struct kv_write){.span = span, .value = value, .is_delete = w->remove});
+    return st == ST_OK ? stage_write(b, span.from, w->remove ? NULL : &value) : st;
 }
 
 /* Runs the next condition or write of a step, or moves on to the next step. */
@@ -426,7 +433,7 @@ static enum status stage_batch(struct batch *b)
 enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r, struct kv_commit **commit,
                             struct buf *out)
 {
-    struct batch b = {.store = store, .request = r, .commit = *commit, .keys_left = h->slice_keys};
+    struct batch b = {.store = store, .header = h, .request = r, .commit = *commit, .keys_left = h->slice_keys};
     enum status st = ST_OK;
 
     if (!b.commit) {

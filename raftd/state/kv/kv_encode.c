@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How keys and headers are written into answers. */
 #include "proto/wire.h"
+#include "raftd/state/kv/author.h"
 #include "raftd/state/kv/kv.h"
 
 /* Field numbers of proto/kv.proto and proto/rpc.proto. */
 enum { KV_KEY = 1, KV_CREATE = 2, KV_MOD = 3, KV_VERSION = 4, KV_VALUE = 5, KV_LEASE = 6 };
 enum { KV_VALUE_SIZE = 1000, KV_CREATE_TIME = 1001, KV_MOD_TIME = 1002, KV_GROUP = 1003, KV_GROUP_IS_KEY = 1004, KV_AUTHOR = 1005, KV_PART = 1006 };
+enum { KV_ROLLBACK_AUTHOR = 1010 }; /* its tag is as long as that of KV_AUTHOR */
 enum { PART_OF = 1, PART_OFFSET = 2, PART_REPLACED = 3, PART_OVERWRITES = 4 };
 
 void kv_encode_header(struct buf *out, uint32_t field, const struct kv_header *h, mvcc_rev revision)
@@ -56,7 +58,7 @@ void kv_encode(struct buf *out, uint32_t field, const struct mvcc_kv *kv, unsign
     wire_int(out, KV_VERSION, kv->version);
     wire_bytes(out, KV_VALUE, value);
     wire_int(out, KV_LEASE, kv->lease);
-    wire_bytes(out, KV_AUTHOR, author); /* a message, as it was stored */
+    wire_bytes(out, author_is_rollback(author) ? KV_ROLLBACK_AUTHOR : KV_AUTHOR, author); /* a message, as it was stored */
     if (in_part)
         encode_part(out, kv);
     if (!(extras & KV_ATTRIBUTES))

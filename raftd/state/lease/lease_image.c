@@ -8,7 +8,7 @@
 #include "proto/wire.h"
 
 enum { PIECE_LEASES = 1, PIECE_KEYS = 2 };
-enum { LEASE_ID = 1, LEASE_TTL = 2, LEASE_RENEWED = 3, LEASE_LEFT = 4, LEASE_CHECKPOINTED = 5 };
+enum { LEASE_ID = 1, LEASE_TTL = 2, LEASE_RENEWED = 3, LEASE_LEFT = 4, LEASE_CHECKPOINTED = 5, LEASE_USER = 6 };
 enum { KEYS_LEASE = 1, KEYS_KEYS = 2 };
 
 void lease_image_take(struct lease_image *image, const struct leases *l, int64_t now_ns)
@@ -36,6 +36,7 @@ static void append_lease(const struct lease_image *image, const struct lease *le
     wire_uint(out, LEASE_RENEWED, lease->renewed);
     wire_uint(out, LEASE_LEFT, left_ns > 0 ? (uint64_t)(left_ns / NS_PER_MS) : 0);
     wire_bool(out, LEASE_CHECKPOINTED, lease->is_checkpointed);
+    wire_uint(out, LEASE_USER, lease->user);
     wire_close(out, opened);
 }
 
@@ -130,6 +131,7 @@ static enum status restore_lease(struct leases *l, const Raftfs__State__Lease *r
 {
     struct lease lease = {.id = row->id,
                           .ttl_s = row->ttl,
+                          .user = row->user,
                           .renewed = row->renewed,
                           .ends_ns = lease_expiry_from_remaining(now_ns, row->left_ms),
                           .is_checkpointed = row->is_told};

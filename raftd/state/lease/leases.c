@@ -28,7 +28,8 @@ static struct id_key key_of(int64_t id)
 
 void leases_init(struct leases *l, uint64_t secret)
 {
-    *l = (struct leases){.by_id = {.tail_bytes = sizeof(struct lease)}, .secret = {{secret, ~secret}}};
+    *l = (struct leases){
+        .by_id = {.tail_bytes = sizeof(struct lease)}, .by_user = {.tail_bytes = sizeof(uint64_t)}, .secret = {{secret, ~secret}}};
 }
 
 struct leases leases_copy(const struct leases *l)
@@ -37,7 +38,7 @@ struct leases leases_copy(const struct leases *l)
 
     copy.by_id = chunk_table_copy(&l->by_id);
     copy.keys = chunk_table_copy(&l->keys);
-    copy.dues = copy.checkpoints = (struct chunk_table){0};
+    copy.dues = copy.checkpoints = copy.by_user = (struct chunk_table){0};
     copy.owners = (struct key_owners){0};
     copy.scratch = (struct buf){0};
     return copy;
@@ -51,6 +52,7 @@ void leases_fini(struct leases *l)
     chunk_table_fini(&l->keys);
     chunk_table_fini(&l->dues);
     chunk_table_fini(&l->checkpoints);
+    chunk_table_fini(&l->by_user);
     leases_init(l, l->secret.words[0]);
 }
 
@@ -169,6 +171,23 @@ int64_t lease_expiry_from_remaining(int64_t now_ns, uint64_t left_ms)
     return left_ms < (uint64_t)(INT64_MAX - now_ns) / NS_PER_MS ? now_ns + (int64_t)left_ms * NS_PER_MS : INT64_MAX;
 }
 
+static uint64_t count_of_user(const struct leases *l, uint64_t user)
+{
+    const uint64_t *count = (const void *)chunk_table_get(&l->by_user, slice_of(&user, sizeof user));
+
+    return count ? *count : 0;
+}
+
+static void set_count_of_user(struct leases *l, uint64_t user, uint64_t count)
+{
+    bool is_new;
+
+    if (count)
+        memcpy(chunk_table_put(&l->by_user, slice_of(&user, sizeof user), &is_new), &count, sizeof count);
+    else
+        chunk_table_remove(&l->by_user, slice_of(&user, sizeof user));
+}
+
 enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_ns)
 {
     struct id_key key = key_of(lease->id);
@@ -177,6 +196,8 @@ enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_
 
     if (l->bytes + LEASE_BYTES > LEASES_BYTES_MAX)
         return ST_LIMIT;
+    if (lease->user && count_of_user(l, lease->user) >= USER_LEASES_MAX)
+        return ST_LEASE_LIMIT;
     row = (void *)chunk_table_put(&l->by_id, slice_of(key.bytes, sizeof key.bytes), &is_new);
     if (!is_new)
         return ST_LEASE_EXISTS;
@@ -184,14 +205,21 @@ enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_
     add_due(l, row, lease->ends_ns);
     schedule_checkpoint(l, row, now_ns);
     l->bytes += LEASE_BYTES;
+    if (lease->user)
+        set_count_of_user(l, lease->user, count_of_user(l, lease->user) + 1);
     return ST_OK;
+}
+
+enum status leases_grant_as(struct leases *l, uint64_t user, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns)
+{
+    struct lease lease = {.id = id, .user = user, .ttl_s = ttl_s, .renewed = index, .ends_ns = expiry_after(now_ns, ttl_s)};
+
+    return leases_add(l, &lease, now_ns);
 }
 
 enum status leases_grant(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns)
 {
-    struct lease lease = {.id = id, .ttl_s = ttl_s, .renewed = index, .ends_ns = expiry_after(now_ns, ttl_s)};
-
-    return leases_add(l, &lease, now_ns);
+    return leases_grant_as(l, 0, id, ttl_s, index, now_ns);
 }
 
 bool leases_renew(struct leases *l, int64_t id, raft_index index, int64_t now_ns)
@@ -348,6 +376,8 @@ void leases_remove(struct leases *l, int64_t id)
         detach(l, key, keyed_hash(&l->secret, key), id);
         lease = leases_find(l, id);
     }
+    if (lease->user)
+        set_count_of_user(l, lease->user, count_of_user(l, lease->user) - 1);
     remove_due(l, lease);
     cancel_checkpoint(l, edit(l, id));
     chunk_table_remove(&l->by_id, slice_of(row.bytes, sizeof row.bytes));

@@ -25,6 +25,8 @@
 #include "raftd/state/lease/key_owners.h"
 #include "raftd/state/lease/chunk_table.h"
 
+#define USER_LEASES_MAX 250000u /* that one user has granted; ST_LEASE_LIMIT names it. Changing it needs a new cluster version */
+
 struct lease {
     int64_t id;
     int64_t ttl_s;         /* as granted */
@@ -32,6 +34,7 @@ struct lease {
     int64_t ends_ns;       /* local expiry time, without the extension that lease_end adds */
     int64_t due_ns;        /* when to check for expiry; never after the expiry time */
     int64_t checkpoint_ns; /* when to consider a lease checkpoint; 0 if the lease expires first */
+    uint64_t user;         /* the ID of the user whose limit it counts against (author.h), or 0 */
     uint32_t key_count;
     bool is_ending;       /* this member proposed an expiry or checkpoint, and no checkpoint or renewal was applied since */
     bool is_checkpointed; /* a checkpoint was applied since the last logged renewal */
@@ -52,6 +55,7 @@ struct leases {
     struct chunk_table keys;        /* (ID, key) */
     struct chunk_table dues;        /* (due_ns, ID) */
     struct chunk_table checkpoints; /* (checkpoint_ns, ID) */
+    struct chunk_table by_user;     /* user ID -> the number of its leases, as a uint64_t */
     uint64_t bytes;                 /* accounted size of leases and keys; identical on every member */
     struct buf scratch;             /* for building a row of keys */
     raft_term term;                 /* of the last applied entry */
@@ -69,10 +73,12 @@ size_t leases_count(const struct leases *l);
 const struct lease *leases_find(const struct leases *l, int64_t id);
 /* Returns now_ns plus left_ms, saturated at INT64_MAX, which means never. */
 int64_t lease_expiry_from_remaining(int64_t now_ns, uint64_t left_ms);
-/* Inserts a copy of the lease. Fails with ST_LEASE_EXISTS or ST_LIMIT. */
+/* Inserts a copy of the lease. Fails with ST_LEASE_EXISTS, ST_LEASE_LIMIT or ST_LIMIT. */
 enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_ns) MUST_CHECK;
 /* Creates a lease with its full TTL. Fails like leases_add. */
 enum status leases_grant(struct leases *l, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns) MUST_CHECK;
+/* Creates a lease that counts against the limit of a user. */
+enum status leases_grant_as(struct leases *l, uint64_t user, int64_t id, int64_t ttl_s, raft_index index, int64_t now_ns) MUST_CHECK;
 /* Applies a logged renewal. Returns false if the lease does not exist. */
 bool leases_renew(struct leases *l, int64_t id, raft_index index, int64_t now_ns);
 /* Applies a lease checkpoint. Ignores it unless `renewed` is still the lease's last logged renewal. */

@@ -1,0 +1,136 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl user clean: deletes everything that counts against the limits of a user (proto/reserved.h). It can be repeated. */
+#include <inttypes.h>
+
+#include "common/limits.h"
+#include "ctl/admin/commands.h"
+#include "ctl/admin/leases.h"
+#include "ctl/admin/runner.h"
+#include "ctl/admin/users.h"
+#include "ctl/client/txn_batch.h"
+#include "proto/reserved.h"
+#include "proto/wire.h"
+
+#define BATCH_KEYS 500u
+#define BATCH_BYTES (256u << 10)
+#define LEASE_LIST_USER 1000 /* the field of LeaseLeasesRequest */
+
+struct cleaner {
+    struct client *client;
+    struct slice user, prefix;
+    struct txn_batch batch;
+    unsigned batch_keys;
+    int64_t deleted;
+    bool must_rescan; /* a key changed after it was read, so its batch was not deleted */
+    enum status st;   /* the first failure */
+    struct error *error;
+};
+
+static void flush(struct cleaner *c)
+{
+    int64_t rev = 0;
+
+    if (c->batch_keys && c->st == ST_OK) {
+        c->st = txn_batch_commit(&c->batch, c->client, &rev, c->error);
+        c->deleted += rev ? c->batch_keys : 0;
+        c->must_rescan |= !rev;
+    }
+    txn_batch_fini(&c->batch);
+    c->batch = (struct txn_batch){.key = c->prefix};
+    c->batch_keys = 0;
+}
+
+static void on_key(void *arg, Mvccpb__KeyValue *kv)
+{
+    struct cleaner *c = arg;
+
+    if (!kv->author || kv->author->who_case != MVCCPB__AUTHOR__WHO_USER || !slice_equal(slice_of_field(kv->author->user), c->user))
+        return;
+    txn_if_mod(&c->batch.conditions, slice_of_field(kv->key), kv->mod_revision);
+    txn_batch_delete(&c->batch, slice_of_field(kv->key), slice_of(NULL, 0));
+    if (++c->batch_keys == BATCH_KEYS || buf_len(&c->batch.writes) >= BATCH_BYTES)
+        flush(c);
+}
+
+static enum status clean_family(struct client *client, const struct key_family *f, struct slice user, struct error *ret_error)
+{
+    struct cleaner c = {.client = client, .user = user, .prefix = f->prefix, .batch.key = f->prefix, .error = ret_error};
+
+    if (c.user.len > AUTHOR_NAME_BYTES_MAX) /* as authors are stored */
+        c.user.len = AUTHOR_NAME_BYTES_MAX;
+    do {
+        struct store_view v;
+        enum status st;
+        c.must_rescan = false;
+        store_view_init(&v, client);
+        st = store_view_scan(
+            &v, &(struct store_scan){.prefix = f->prefix, .is_keys_only = true, .is_transient = true, .key_fn = on_key, .arg = &c},
+            ret_error);
+        if (st == ST_OK && !v.is_raftd)
+            st = error_set(ret_error, ST_BAD_ARGUMENT, "the store is etcd, which does not record the user who wrote a key");
+        c.st = c.st == ST_OK ? st : c.st;
+        flush(&c);
+        store_view_fini(&v);
+    } while (c.st == ST_OK && c.must_rescan);
+    if (c.deleted)
+        admin_print("%s: %" PRId64 " deleted%s", f->name, c.deleted, f->holds_rollback ? "; their publications stay" : "");
+    return c.st;
+}
+
+static enum status revoke_leases(struct client *c, struct slice user, struct error *ret_error)
+{
+    Etcdserverpb__LeaseLeasesResponse *r = NULL;
+    struct buf request = {0};
+    struct arena arena;
+    size_t count = 0;
+    enum status st;
+
+    arena_init(&arena);
+    wire_bytes(&request, LEASE_LIST_USER, user);
+    st = rpc_call(c, PATH_LEASE_LIST, buf_slice(&request), &etcdserverpb__lease_leases_response__descriptor, &arena, &r, ret_error);
+    while (st == ST_OK && r->is_filtered && count < r->n_leases) { /* an older member lists the leases of all users */
+        st = lease_revoke(c, r->leases[count]->id, ret_error);
+        st = st == ST_LEASE_NOT_FOUND ? ST_OK : st;
+        count += st == ST_OK;
+    }
+    if (count)
+        admin_print("leases: %zu revoked", count);
+    arena_fini(&arena);
+    buf_fini(&request);
+    return st;
+}
+
+static enum status clean_user(struct command_call *call, struct error *ret_error)
+{
+    const struct admin_args *a = call->conf;
+    struct slice user = slice_of_text(a->words[0]);
+    bool exists = false;
+    enum status st = user_exists(call->client, a->words[0], &exists, ret_error);
+
+    if (st == ST_OK && exists && !a->is_forced)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "user \"%s\" still exists, and its programs would lose their locks; remove the user first, or add --force",
+                         a->words[0]);
+    for (const struct key_family *f = key_families; st == ST_OK && f < key_families + FAMILY_COUNT; f++)
+        if (f->user_keys_max)
+            st = clean_family(call->client, f, user, ret_error);
+    if (st == ST_OK)
+        st = revoke_leases(call->client, user, ret_error);
+    if (st == ST_OK)
+        admin_print("user %s has no leftovers now", a->words[0]);
+    return st;
+}
+
+static const struct option_row rows[] = {
+    ADMIN_SWITCH("force", is_forced, "Clean up even if the user still exists."),
+};
+const struct command user_clean_command = {
+    .name = "user clean",
+    .arguments = "NAME",
+    .summary = "Delete the reserved keys and leases that a user has left.",
+    .details = "These are its locks, lease names, staged chunks, rollout reports and pending rollbacks, and the files on its leases.",
+    .example = "raftctl user clean deploy",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(rows),
+    .run_fn = clean_user,
+};

@@ -1,0 +1,117 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/state/auth/reserved_writes.h"
+
+#include "raftd/state/auth/rollback_rules.h"
+#include "raftd/state/kv/author.h"
+#include "raftd/state/kv/kv_commit.h"
+
+uint64_t state_limited_user(const struct state *s)
+{
+    bool is_limited = s->members.level >= LEVEL_0_4 && s->who.user.len && auth_authorize_admin(&s->auth, &s->who) != ST_OK;
+
+    return is_limited ? author_id_of_name(s->who.user) : 0;
+}
+
+static bool has_allowed_lease(const struct key_family *f, const struct kv_write *w)
+{
+    return f->lease == LEASE_OPTIONAL || (f->lease == LEASE_REQUIRED) == (w->lease != 0);
+}
+
+static bool is_valid_rollback(const struct state *s, struct slice directory, struct slice value)
+{
+    struct stored_rollback rollback;
+    struct arena arena;
+    bool is_valid;
+
+    arena_init(&arena);
+    is_valid = rollback_parse(s, directory, value, &arena, &rollback);
+    arena_fini(&arena);
+    return is_valid;
+}
+
+/* A permission on the pending key alone must not give its author the directory. */
+static enum status authorize_directory(const struct state *s, struct slice directory)
+{
+    struct buf end = {0};
+    struct mvcc_span span = kv_directory_span(directory, &end);
+    enum status st = auth_authorize_at(&s->auth, &s->who, AUTH_READ, &span, s->members.level);
+
+    if (st == ST_OK)
+        st = auth_authorize_at(&s->auth, &s->who, AUTH_WRITE, &span, s->members.level);
+    buf_fini(&end);
+    return st;
+}
+
+static enum status check_form(const struct state *s, const struct key_family *f, const struct kv_write *w)
+{
+    struct buf subject = {0};
+    enum status st = ST_OK;
+
+    if (!family_parse(f, w->span.from, &subject) || (w->is_partial && !f->is_in_tree) || !has_allowed_lease(f, w) ||
+        (f->holds_rollback && !is_valid_rollback(s, buf_slice(&subject), w->value)))
+        st = ST_RESERVED_KEY;
+    else if (f->value_bytes_max && w->value.len > f->value_bytes_max)
+        st = f->over_limit;
+    else if (f->holds_rollback && s->who.user.len)
+        st = authorize_directory(s, buf_slice(&subject));
+    buf_fini(&subject);
+    return st;
+}
+
+/* A user who is over a limit, because of keys from an earlier version, may still make writes that do not add to it. */
+static enum status charge_user(struct state *s, const struct key_family *f, const struct kv_write *w, uint64_t user)
+{
+    struct key_amount *added = &s->added[f - key_families], total, old;
+    enum status st = key_usage_load(&s->usage, s->store, f);
+
+    if (st != ST_OK)
+        return st;
+    total = key_usage_of_user(&s->usage, f, user);
+    old = key_usage_of_key(&s->usage, f, user, w->span.from);
+    added->keys += 1 - old.keys;
+    added->bytes += (int64_t)(w->span.from.len + w->value.len) - old.bytes;
+    if ((added->keys > 0 && total.keys + added->keys > f->user_keys_max) ||
+        (added->bytes > 0 && total.bytes + added->bytes > (int64_t)f->user_bytes_max))
+        return f->over_limit;
+    return ST_OK;
+}
+
+enum status reserved_check_write(void *state, const struct kv_write *w)
+{
+    struct state *s = state;
+    const struct key_family *f = w->is_delete ? NULL : family_of(w->span.from);
+    enum status st = s->who.rollback_rev ? rollback_check_write(s, w) : ST_OK;
+    const struct auth_user *account;
+    uint64_t user;
+
+    if (st != ST_OK || !f)
+        return st;
+    st = check_form(s, f, w);
+    user = st == ST_OK && f->user_keys_max ? state_limited_user(s) : 0;
+    if (!user)
+        return st;
+    account = auth_find_user(&s->auth, s->who.user);
+    return account && auth_has_permissions(&s->auth, account) ? charge_user(s, f, w, user) : ST_PERMISSION_DENIED;
+}
+
+enum status reserved_check_move(const struct state *s, struct slice name)
+{
+    struct buf directory = {0};
+    bool is_reserved;
+
+    buf_append_slice(&directory, name);
+    buf_append_byte(&directory, '/');
+    is_reserved = s->members.level >= LEVEL_0_4 && family_of(buf_slice(&directory));
+    buf_fini(&directory);
+    return is_reserved ? ST_RESERVED_KEY : ST_OK;
+}
+
+enum status reserved_foresee_put(struct state *s, struct slice key)
+{
+    const struct key_family *f = family_of(key);
+
+    /* While a command is half applied, reads miss its changes so far, and the counts would never get them. */
+    if (!f || !f->user_keys_max || s->members.level < LEVEL_0_4 || !auth_is_on(&s->auth) || state_is_applying(s))
+        return ST_OK;
+    return key_usage_load(&s->usage, s->store, f);
+}

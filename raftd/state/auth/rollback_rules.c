@@ -1,0 +1,120 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/state/auth/rollback_rules.h"
+
+#include "proto/attributes.h"
+#include "proto/staging.h"
+#include "raftd/state/kv/author.h"
+#include "raftd/state/kv/kv_commit.h"
+
+/* ---- the stored value ---- */
+
+struct scope {
+    struct slice directory;
+    bool is_exceeded;
+};
+
+static void check_span(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+{
+    struct scope *scope = arg;
+
+    (void)lease;
+    scope->is_exceeded |= use == KEYS_OF_LEASE || !key_is_in_tree(span->from) || !kv_span_is_in_directory(span, scope->directory);
+}
+
+/* The commit confines chunks to the directory when it runs them. */
+bool rollback_parse(const struct state *s, struct slice directory, struct slice value, struct arena *arena,
+                    struct stored_rollback *ret_rollback)
+{
+    struct stored_rollback r = {.chunks = s->members.level >= LEVEL_0_3 ? staging_parse_rollback(value, arena) : NULL};
+    struct scope scope = {.directory = directory};
+
+    r.txn = r.chunks ? NULL : kv_unpack_txn(arena, value);
+    if (r.txn)
+        kv_txn_spans(r.txn, check_span, &scope);
+    if ((!r.txn && !r.chunks) || scope.is_exceeded)
+        return false;
+    *ret_rollback = r;
+    return true;
+}
+
+/* ---- restoring without permission ---- */
+
+/* Reads a key as it was before the publication. ret_kv->mod_rev is 0 if it did not exist. */
+static enum status read_old(const struct state *s, struct slice key, bool with_value, struct mvcc_kv *ret_kv)
+{
+    enum status st = mvcc_get(s->store, key, s->who.rollback_rev - 1, with_value, ret_kv);
+
+    if (st == ST_NOT_FOUND)
+        *ret_kv = (struct mvcc_kv){0};
+    return st == ST_NOT_FOUND ? ST_OK : st;
+}
+
+static enum status check_old_value(const struct state *s, const struct kv_write *w)
+{
+    struct mvcc_kv old;
+    enum status st = read_old(s, w->span.from, !w->is_delete, &old);
+
+    if (st != ST_OK)
+        return st;
+    return (w->is_delete ? !old.mod_rev : old.mod_rev && slice_equal(old.value, w->value)) ? ST_OK : ST_NOT_A_RESTORE;
+}
+
+/* Attributes refer to the revisions of their file, so a restored value is not the old one byte for byte. */
+static enum status check_old_attributes(const struct state *s, const struct kv_write *w, struct slice file_key)
+{
+    struct mvcc_kv file, old;
+    struct buf message = {0};
+    struct arena arena;
+    bool existed, is_restored;
+    enum status st = read_old(s, file_key, false, &file);
+
+    if (st == ST_OK)
+        st = read_old(s, w->span.from, true, &old);
+    if (st != ST_OK)
+        return st;
+    arena_init(&arena);
+    existed = file.mod_rev && old.mod_rev &&
+              attributes_moved(&(struct attributes_stored){old.value, old.mod_rev, old.mod_time_ns},
+                               &(struct attributes_file){file.create_rev, file.mod_rev}, &(struct attributes_file){0}, &arena, &message);
+    is_restored = w->is_delete ? !existed : existed && attributes_equal_but_for_times(buf_slice(&message), w->value, &arena);
+    arena_fini(&arena);
+    buf_fini(&message);
+    return is_restored ? ST_OK : ST_NOT_A_RESTORE;
+}
+
+static enum status check_restore(const struct state *s, const struct kv_write *w)
+{
+    struct slice directory, component;
+    struct buf file_key = {0};
+    mvcc_rev created, modified;
+    enum status st;
+
+    if (!w->span.point || w->is_partial || mvcc_check_rev(s->store, s->who.rollback_rev - 1) != ST_OK)
+        return ST_NOT_A_RESTORE;
+    if (attributes_stamp_owner(w->span.from, &directory, &component)) /* it only dates its directory */
+        return w->value.len ? ST_NOT_A_RESTORE : ST_OK;
+    if (mvcc_revisions(s->store, w->span.from, &created, &modified) && modified > s->who.rollback_rev)
+        return ST_NOT_A_RESTORE;
+    st = attributes_owner_key(w->span.from, &file_key) ? check_old_attributes(s, w, buf_slice(&file_key)) : check_old_value(s, w);
+    buf_fini(&file_key);
+    return st;
+}
+
+/* ---- each write ---- */
+
+static bool deletes_own_key(const struct state *s, const struct kv_write *w)
+{
+    mvcc_rev created, modified;
+
+    return w->is_delete && w->span.point && family_of(w->span.from)->holds_rollback &&
+           mvcc_revisions(s->store, w->span.from, &created, &modified) && modified == s->who.rollback_rev;
+}
+
+enum status rollback_check_write(const struct state *s, const struct kv_write *w)
+{
+    struct principal author = {.user = author_user(s->who.rollback_author), .auth_revision = auth_revision(&s->auth)};
+
+    if (!key_is_in_tree(w->span.from))
+        return deletes_own_key(s, w) ? ST_OK : ST_RESERVED_KEY;
+    return auth_authorize_at(&s->auth, &author, AUTH_WRITE, &w->span, s->members.level) == ST_OK ? ST_OK : check_restore(s, w);
+}

@@ -1,0 +1,190 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Whose authority a rollback has, what a user can leave behind, and earlier raftctl and raftfs under the rules for reserved keys."""
+
+import fcntl
+import json
+import os
+import subprocess
+
+import h2c
+import kv
+import pytest
+import raftctl
+import releases
+import servers
+from families import APP, FAMILIES, FLAGS, LEASE, OTHER, Store, failure_of, put_op
+from h2c import field
+from syncing import fill
+from test_publish import CONFIRM, CONFIRM_SECONDS, PENDING, pass_deadline, values  # noqa: F401
+from waiting import wait_until
+
+OLD = {"limit": "1", "secret": "s", "gone/x": "x", **{f"many/{i}": "old" * 100 for i in range(60)}}
+NEW = {"limit": "2", "secret": "s", "new/y": "y", **{f"many/{i}": "new" * 100 for i in range(60)}}
+OWNER, ROOT = "--user=owner:owner", "--user=root:root"
+COUNTED = [family for family in FAMILIES if family.user_keys_max]
+each_size = pytest.mark.parametrize("store", [[], ["--max-request-bytes=10000"]], ids=["transaction", "staged"], indirect=True)
+
+
+@pytest.fixture
+def store(raftd, tmp_path, clock, request):
+    with servers.Node(raftd, tmp_path, flags=FLAGS + getattr(request, "param", []), clock=clock) as node, Store(node) as store:
+        yield store
+
+
+def admin(store, *words):
+    return subprocess.run([raftctl.find(), *words, f"--endpoints={store.node.client_url}", ROOT], capture_output=True, text=True)
+
+
+def wait_none_pending(store):
+    wait_until("no rollback is pending", lambda: not kv.scan(store["root"], PENDING))
+
+
+# ---- rollbacks ----
+
+
+@each_size
+def test_a_rollback_runs_after_its_author_was_removed_and_names_it(store, tmp_path, pass_deadline):  # noqa: F811
+    old = fill(tmp_path / "old", OLD)
+    (old / "secret").chmod(0o600)
+    (old / "link").symlink_to("limit")
+    raftctl.run(store.node, "publish", old, "/app", OWNER)
+    raftctl.run(store.node, "publish", CONFIRM, fill(tmp_path / "new", NEW), "/app", OWNER)
+    assert admin(store, "user", "remove", "owner").returncode == 0
+    pass_deadline()
+    wait_none_pending(store)
+    assert "nothing to change" in raftctl.run(store.node, "publish", old, "/app", ROOT)
+    assert "  taken back for user owner  " in raftctl.run(store.node, "log", "/app", "--limit=1", ROOT)
+
+
+def staged(store, key, value):
+    lease = store.grant("owner")
+    chunk = field(1, field(2, kv.put_message(key, value)))
+    store["owner"].call(kv.PUT, kv.put_message(b"\0stage:/app/\0%016x%08x" % (lease, 0), chunk) + field(3, lease))
+    return field(1000, field(1, lease) + field(3, 1))
+
+
+def test_a_removed_user_cannot_leave_a_change_behind(store, pass_deadline):  # noqa: F811
+    kv.put(store["root"], b"/app/x", b"root's")
+    before = kv.scan(store["root"], APP)
+    rollbacks = [
+        put_op(b"/app/x", b"planted"),
+        put_op(b"/app/new", b""),
+        put_op(b"\0attr:/app/\0x", field(2, 0o104777)),
+        field(2, field(3, field(1, b"/app/x"))),
+        field(2, field(3, field(1, b"/app/") + field(2, b"/app0"))),
+        staged(store, b"/app/x", b"planted"),
+    ]
+    for i, rollback in enumerate(rollbacks):
+        kv.put(store["owner"], PENDING + b"/app/\0%d" % (CONFIRM_SECONDS - i), rollback)
+    admin(store, "user", "remove", "owner")
+    pass_deadline()
+    wait_none_pending(store)
+    assert kv.scan(store["root"], APP) == before and not kv.scan(store["root"], b"\0")
+    assert "has lost write permission" in store.node.log_path.read_text()
+
+
+@pytest.mark.parametrize("trick", ["lock", "later chunk"])
+def test_a_staged_rollback_does_only_what_its_author_stored_and_could_do(store, pass_deadline, trick):  # noqa: F811
+    key = store.add("root", next(family for family in FAMILIES if family.name == "locks")) if trick == "lock" else b"/app/x"
+    before = kv.get(store["root"], key)
+    kv.put(store["owner"], PENDING + b"/app/\0%d" % CONFIRM_SECONDS, staged(store, key, b"planted"))
+    if trick == "later chunk":
+        ((chunk, (value, _)),) = kv.scan(store["root"], b"\0stage:").items()
+        store["root"].call(kv.PUT, kv.put_message(chunk, value) + field(3, store.last_lease))
+    pass_deadline()
+    wait_none_pending(store)
+    assert kv.get(store["root"], key) == before and not kv.scan(store["root"], b"\0stage:")
+
+
+def test_the_rollbacks_of_one_user_do_not_delay_those_of_another(store, pass_deadline):  # noqa: F811
+    store["owner"].call(kv.TXN, b"".join(put_op(PENDING + b"/app/%d/\0%d" % (i, CONFIRM_SECONDS - 60)) for i in range(640)))
+    last = kv.put(store["other"], PENDING + OTHER + b"\0%d" % (CONFIRM_SECONDS - 30), put_op(OTHER + b"x", b"old"))
+    pass_deadline()
+    found = wait_until("the other user's rollback has run", lambda: kv.scan(store["root"], OTHER))
+    assert found[OTHER + b"x"][1] <= last + 2
+
+
+# ---- leftovers ----
+
+
+def test_du_shows_the_families_and_clean_deletes_what_one_user_has_left(store):
+    def families(path, user=ROOT):
+        rows = json.loads(raftctl.run(store.node, "du", path, "--json", user))
+        assert rows[-1]["family"] is None
+        return {row["family"]: row["keys"] for row in rows if row["family"] and row["keys"]}
+
+    left = [store.add("owner", family, directory) for family in COUNTED for directory in (APP, APP + b"sub/")]
+    store.grant("owner")
+    first_other_lease = store.last_lease + 1
+    kept = [store.add("other", family, OTHER) for family in FAMILIES]
+    assert families("/") == {family.name: 3 if family in COUNTED else 1 for family in FAMILIES}
+    assert families("/app") == families("/app", OWNER) == {family.name: 2 for family in COUNTED if family.access != "claim"}
+    assert "api.permission_denied" not in store.node.log_path.read_text()
+    assert "--force" in admin(store, "user", "clean", "owner").stderr and all(map(store.has, left))
+    admin(store, "user", "remove", "owner")
+    store.restart()
+    assert "pending rollbacks: 2 deleted" in admin(store, "user", "clean", "owner").stdout
+    assert not any(map(store.has, left)) and all(map(store.has, kept))
+    leases = {h2c.parse(lease)[1][0] for lease in h2c.parse(store["root"].call(LEASE + "LeaseLeases", b""))[2]}
+    assert leases == set(range(first_other_lease, store.last_lease + 1))
+    assert admin(store, "user", "clean", "owner").stdout == "user owner has no leftovers now\n"
+
+
+def test_a_user_without_roles_can_store_no_key(store):
+    for family in FAMILIES:
+        assert "permission denied" in failure_of(lambda: store.add("no-role", family))  # noqa: B023
+
+
+# ---- earlier releases ----
+
+
+@pytest.mark.parametrize(
+    "release, store", [("7d33b9f", []), ("d41f0b5", []), ("d41f0b5", ["--max-request-bytes=10000"])], indirect=["store"]
+)
+def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path, pass_deadline, release):  # noqa: F811
+    def run(name, *words, user=OWNER, status=0):
+        command = [releases.program("raftctl", release), name, f"--endpoints={store.node.client_url}", user, *words]
+        done = subprocess.run(command, capture_output=True, text=True)
+        assert done.returncode == status, done
+        return done.stdout + done.stderr
+
+    old, new = fill(tmp_path / "old", OLD), fill(tmp_path / "new", NEW)
+    run("publish", old, "/app")
+    run("publish", "--dry-run", CONFIRM, new, "/app")
+    run("publish", CONFIRM, new, "/app")
+    pass_deadline()
+    wait_none_pending(store)
+    assert values(store["root"]) == OLD
+    newest = run("log", "/app", "--limit=1")
+    assert "  taken back  " in newest and "--force" in run("revert", newest.split()[0], "/app", status=1)
+    run("publish", CONFIRM, new, "/app")
+    run("confirm", "/app")
+    assert values(store["root"]) == NEW and not kv.scan(store["root"], b"\0stage:")
+    if release != "7d33b9f":
+        words = ["sync", "/app", tmp_path / "copy", "--name=web1", "--user=reader:reader", f"--endpoints={store.node.client_url}"]
+        with subprocess.Popen([releases.program("raftctl", release), *words]) as sync:
+            try:
+                wait_until("the host has reported", lambda: store.has(b"rollout:/app//web1/alive"))
+                assert "applied" in run("rollout", "/app")
+            finally:
+                sync.kill()
+
+
+@pytest.mark.parametrize("release", ["7d33b9f", "d41f0b5"])
+def test_an_earlier_raftfs_keeps_attributes_locks_and_lease_names(store, tmp_path, release):
+    releases.todays_raftfs()  # skips the test if mounting is impossible
+    (tmp_path / "password").write_text("owner")
+    (tmp_path / "password").chmod(0o600)
+    options = ["user=owner", f"credentials={tmp_path / 'password'}", "prefix=/app/"]
+    with releases.patient_mount(releases.program("raftfs", release), store.node.client_url, *options) as mount:
+        os.mkdir(mount.at("dir"), 0o750)
+        with open(mount.at("dir", "file"), "w") as file:
+            os.fchmod(file.fileno(), 0o600)
+            fcntl.flock(file, fcntl.LOCK_EX)
+            fcntl.lockf(file, fcntl.LOCK_EX, 10)
+            assert len(kv.scan(store["root"], b"\0lock:")) == 2
+        os.rename(mount.at("dir"), mount.at("moved"))
+        assert os.stat(mount.at("moved", "file")).st_mode & 0o777 == 0o600
+        os.mkdir(mount.at(".leases", "job"))
+        assert store.has(b"\0lease:job")
+        os.rmdir(mount.at(".leases", "job"))
