@@ -5,8 +5,6 @@
 
 #include "ctl/client/store_view.h"
 
-#define PATH_LEASE_LIST "/etcdserverpb.Lease/LeaseLeases"
-
 /* Gets a lease with its keys, or without them if the user may not read them all. Its TTL is negative if it does not exist. */
 enum status lease_read(struct store_view *v, int64_t id, const Etcdserverpb__LeaseTimeToLiveResponse **ret_lease, bool *ret_has_keys,
                        struct error *ret_error) MUST_CHECK;

@@ -87,7 +87,7 @@ static enum status revoke_leases(struct client *c, struct slice user, struct err
 
     arena_init(&arena);
     wire_bytes(&request, LEASE_LIST_USER, user);
-    st = rpc_call(c, PATH_LEASE_LIST, buf_slice(&request), &etcdserverpb__lease_leases_response__descriptor, &arena, &r, ret_error);
+    st = rpc_call(c, RPC_LEASE_LIST, buf_slice(&request), &arena, &r, ret_error);
     while (st == ST_OK && r->is_filtered && count < r->n_leases) { /* an older member lists the leases of all users */
         st = lease_revoke(c, r->leases[count]->id, ret_error);
         st = st == ST_LEASE_NOT_FOUND ? ST_OK : st;

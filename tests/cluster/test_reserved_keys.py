@@ -165,6 +165,7 @@ def test_cluster_version_5_decides_as_its_release(raftd, tmp_path, family):
             store.restart()
             if not failure_of(lambda: kv.delete(store["root"], store.add("owner", family))):  # a newer family has no rule there
                 results.append(try_all(store, family, [route for route in ROUTES if route != "rollback"]))
+                del results[-1]["get", "grpc"]  # not in the log: each member decides by itself
             else:
                 results.append(None)
     assert results[0] == results[1]
