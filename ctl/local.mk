@@ -64,7 +64,16 @@ libctl_a_SOURCES = \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \
 	ctl/sync/build.c ctl/sync/build.h \
+	ctl/sync/changes.c ctl/sync/changes.h \
+	ctl/sync/check.c ctl/sync/check.h \
+	ctl/sync/deploy.c ctl/sync/deploy.h \
 	ctl/sync/follow.c ctl/sync/follow.h \
+	ctl/sync/install.c ctl/sync/install.h \
+	ctl/sync/machine.c ctl/sync/machine.h \
+	ctl/sync/monitor.c ctl/sync/monitor.h \
+	ctl/sync/render.c ctl/sync/render.h \
+	ctl/sync/settings.c ctl/sync/settings.h \
+	ctl/sync/exchange.c ctl/sync/in_place.c ctl/sync/switch.h ctl/sync/unit_command.c \
 	ctl/sync/hook.c ctl/sync/hook.h \
 	ctl/sync/manifest.c ctl/sync/manifest.h \
 	ctl/sync/mirror.c ctl/sync/mirror.h \

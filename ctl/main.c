@@ -53,6 +53,7 @@ static const struct {
     {&log_command, NULL},
     {&revert_command, NULL},
     {&sync_command, NULL},
+    {&sync_unit_command, NULL},
     {&rollout_command, NULL},
     {&locks_command, "Inspect locks and leases"},
     {&locks_break_command, NULL},

@@ -43,8 +43,6 @@ pytest_files = \
 	tests/cluster/test_publish_source.py \
 	tests/cluster/test_reserved_keys.py \
 	tests/cluster/test_reserved_users.py \
-	tests/cluster/test_sync.py \
-	tests/cluster/test_rollouts.py \
 	tests/cluster/test_tls.py \
 	tests/cluster/test_tls_flags.py \
 	tests/cluster/test_tls_setups.py \
@@ -256,6 +254,7 @@ include tests/migrate/local.mk
 include tests/packages/local.mk
 include tests/released/local.mk
 include tests/scenarios/local.mk
+include tests/sync/local.mk
 include tests/ui/local.mk
 
 # Tests that need more than one room; those of a single room are named in its own fragment.
@@ -400,7 +399,7 @@ dist_noinst_SCRIPTS += tests/sim/hunt
 fuzz_programs = tests/fuzz/fuzz_frame tests/fuzz/fuzz_text tests/fuzz/fuzz_raft tests/fuzz/fuzz_wal tests/fuzz/fuzz_segment \
 	tests/fuzz/fuzz_apply tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_commit tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
 	tests/fuzz/fuzz_etcd tests/fuzz/fuzz_json tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options tests/fuzz/fuzz_config \
-	tests/fuzz/fuzz_invitation tests/fuzz/fuzz_server tests/fuzz/fuzz_source tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
+	tests/fuzz/fuzz_invitation tests/fuzz/fuzz_server tests/fuzz/fuzz_source tests/fuzz/fuzz_sync tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
 EXTRA_DIST += tests/fuzz/corpus tests/fuzz/make-corpus tests/fuzz/run
 if FUZZERS
 noinst_PROGRAMS += $(fuzz_programs)
@@ -442,6 +441,9 @@ tests_fuzz_fuzz_commit_LDADD = $(state_libs)
 tests_fuzz_fuzz_source_SOURCES = tests/fuzz/fuzz_source.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_source_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_source_LDADD = $(ctl_libs)
+tests_fuzz_fuzz_sync_SOURCES = tests/fuzz/fuzz_sync.c tests/fuzz/fuzz.h $(fuzz_main)
+tests_fuzz_fuzz_sync_LDFLAGS = $(fuzz_ldflags)
+tests_fuzz_fuzz_sync_LDADD = $(ctl_libs)
 tests_fuzz_fuzz_invitation_SOURCES = tests/fuzz/fuzz_invitation.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_invitation_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_invitation_LDADD = $(ctl_libs)

@@ -28,7 +28,10 @@ void report_encode(const struct report *r, struct buf *out)
     INVARIANT(object);
     add_text(object, "dir", r->dir);
     json_object_object_add(object, "revision", json_object_new_int64(r->rev));
-    json_object_object_add(object, "seen", json_object_new_int64(r->seen_rev));
+    /* For readers of release 0.3.0, a modified host has seen no revision. So it is pending: neither applied, nor a reason to roll back. */
+    json_object_object_add(object, "seen", json_object_new_int64(r->is_modified ? 0 : r->seen_rev));
+    if (r->is_modified)
+        json_object_object_add(object, "modified", json_object_new_int64(r->seen_rev));
     json_object_object_add(object, "keys", json_object_new_int64(r->key_count));
     json_object_object_add(object, "time", json_object_new_int64(r->time_s));
     json_object_object_add(object, "cluster", json_object_new_uint64(r->cluster_id));
@@ -71,6 +74,9 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
                                   .rejected_rev = get_number(object, "rejected"),
                                   .cluster_id = json_object_get_uint64(json_object_object_get(object, "cluster")),
                                   .error = get_text(object, "error", arena)};
+    ret_report->is_modified = get_number(object, "modified") > 0;
+    if (ret_report->is_modified)
+        ret_report->seen_rev = get_number(object, "modified");
     json_object_put(object);
     return true;
 }
@@ -82,20 +88,25 @@ enum host_state report_state(const struct report *r, bool is_alive, const struct
     bool is_same_tree = r->seen_rev >= wanted->changed_rev && r->key_count == wanted->key_count;
     bool has_seen = !is_from_backup && (r->seen_rev >= wanted->read_rev || is_same_tree);
 
-    if (has_seen && r->error.len && r->rejected_rev <= wanted->read_rev)
+    if (has_seen && !r->is_modified && r->error.len && r->rejected_rev <= wanted->read_rev)
         return HOST_REJECTED;
     if (!is_alive)
         return HOST_MISSING;
     if (!has_seen)
         return HOST_PENDING;
+    if (r->is_modified)
+        return HOST_MODIFIED;
     /* An error here is about a later revision. After a restore, the host may still run a higher revision of the old cluster. */
     return !r->error.len || (r->rev >= wanted->changed_rev && r->rev < r->rejected_rev) ? HOST_APPLIED : HOST_PENDING;
 }
 
 const char *host_state_name(enum host_state state)
 {
-    static const char *const names[HOST_STATE_COUNT] = {
-        [HOST_REJECTED] = "rejected", [HOST_MISSING] = "missing", [HOST_PENDING] = "pending", [HOST_APPLIED] = "applied"};
+    static const char *const names[HOST_STATE_COUNT] = {[HOST_REJECTED] = "rejected",
+                                                        [HOST_MODIFIED] = "modified",
+                                                        [HOST_MISSING] = "missing",
+                                                        [HOST_PENDING] = "pending",
+                                                        [HOST_APPLIED] = "applied"};
 
     return names[state];
 }

@@ -22,10 +22,11 @@ struct report {
     int64_t time_s;       /* since 1970, by the host's clock */
     int64_t rejected_rev; /* the revision that `error` is about */
     uint64_t cluster_id;  /* of the cluster that received the report; 0: unknown */
-    struct slice error;   /* empty if the host applied that tree */
+    bool is_modified;     /* the host applied that tree, but its files have been changed since; `error` names them */
+    struct slice error;   /* empty if the host runs that tree */
 };
 
-enum host_state { HOST_REJECTED, HOST_MISSING, HOST_PENDING, HOST_APPLIED, HOST_STATE_COUNT };
+enum host_state { HOST_REJECTED, HOST_MODIFIED, HOST_MISSING, HOST_PENDING, HOST_APPLIED, HOST_STATE_COUNT };
 
 /* Appends the key of a host's report. An empty host gives the prefix of all reports of the directory. */
 void report_key(struct slice prefix, struct slice host, struct buf *out);

@@ -73,6 +73,8 @@ static void show_progress(struct waiter *w)
     buf_printf(&line, "waiting: applied on %zu of %zu host%s", counts[HOST_APPLIED], w->fleet.count, w->fleet.count == 1 ? "" : "s");
     if (counts[HOST_MISSING])
         buf_printf(&line, ", %zu missing", counts[HOST_MISSING]);
+    if (counts[HOST_MODIFIED])
+        buf_printf(&line, ", %zu modified", counts[HOST_MODIFIED]);
     if (isatty(STDERR_FILENO))
         w->progress_columns = fprintf(stderr, "\r%-*s", w->progress_columns, buf_text(&line)) - 1;
     else if (!slice_equal(buf_slice(&line), buf_slice(&w->progress)))
@@ -151,6 +153,9 @@ static enum status fail_incomplete(const struct waiter *w, struct error *ret_err
     if (counts[HOST_PENDING])
         buf_printf(&reason, "%zu did not finish in time and %zu %s missing; see raftctl rollout %s", counts[HOST_PENDING],
                    counts[HOST_MISSING], counts[HOST_MISSING] == 1 ? "is" : "are", buf_text(&path));
+    else if (counts[HOST_MODIFIED])
+        buf_printf(&reason, "%zu %s files that were modified on the host; raftctl rollout %s names them", counts[HOST_MODIFIED],
+                   counts[HOST_MODIFIED] == 1 ? "has" : "have", buf_text(&path));
     else
         buf_printf(&reason, "%zu %s missing; to drop a retired host, run raftctl rollout %s --forget HOST", counts[HOST_MISSING],
                    counts[HOST_MISSING] == 1 ? "is" : "are", buf_text(&path));

@@ -14,7 +14,7 @@ enum status rollout_check_hosts(struct client *c, struct slice prefix, struct er
  * is unavailable.
  *
  * Fails as soon as one host rejects the revision: then *ret_is_rejected is true, and the error names the host and its reason. It also
- * fails after timeout_ns, and when only missing hosts remain: then *ret_is_rejected is false.
+ * fails after timeout_ns, and when only missing or modified hosts remain: then *ret_is_rejected is false.
  */
 enum status rollout_wait(struct client *c, struct slice prefix, int64_t rev, int64_t timeout_ns, bool *ret_is_rejected,
                          struct error *ret_error) MUST_CHECK;

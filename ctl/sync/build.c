@@ -4,25 +4,32 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "common/file.h"
 #include "common/mem.h"
+#include "ctl/sync/changes.h"
 
 #define BATCH_KEYS 64
 #define BATCH_BYTES (4u << 20) /* a batch ends with the file that exceeds this; etcd does not report sizes */
-#define FSYNCS_MAX 64          /* with more new files and directories, one syncfs is faster */
+#define COPY_BYTES 65536
 
 struct builder {
     struct build *build;
     struct mirror *mirror;
-    int old_fd, new_fd;              /* DIR, or -1; build/ */
-    struct manifest_entry **created; /* the directories, then the files to fetch */
-    size_t dir_count, created_count;
+    int fd;                          /* of build/ */
+    struct manifest_entry **missing; /* the files to fetch */
+    size_t missing_count;
+    size_t unflushed_count; /* of files and directories; above WALK_FSYNCS_MAX, they are flushed together */
     struct error *error;
+};
+
+/* The contents of a new file: a value, or a file to copy. */
+struct contents {
+    struct slice value;
+    int fd; /* -1: use the value */
 };
 
 static enum status fail(struct builder *w, const char *what, const struct manifest_entry *e)
@@ -35,12 +42,12 @@ static enum status fail(struct builder *w, const char *what, const struct manife
     return mirror_fail(w->mirror, what, name, w->error);
 }
 
-/* Returns the entry of DIR with the same path and mode, unless it was changed locally. */
+/* Returns the old entry with the same path and mode, unless it was changed locally. */
 static const struct manifest_entry *find_old(const struct build *b, const struct manifest_entry *e)
 {
-    const struct manifest_entry *old = manifest_find(&b->mirror->current, e->path);
+    const struct manifest_entry *old = manifest_find(b->old, e->path);
 
-    return old && old->is_intact && old->mode == e->mode ? old : NULL;
+    return old && old->is_intact && old->is_shared == e->is_shared && (e->is_shared || old->mode == e->mode) ? old : NULL;
 }
 
 /* A restore reuses revisions. Commit times distinguish them, but a key that etcd wrote has none. */
@@ -50,7 +57,7 @@ static const struct manifest_entry *find_same_revision(const struct build *b, co
 
     if (!old || S_ISDIR(e->mode))
         return old;
-    if (!slice_equal(b->plan->prefix, b->mirror->current.prefix) || old->mod_rev != e->mod_rev || old->mod_time_ns != e->mod_time_ns)
+    if (!slice_equal(b->plan->prefix, b->old->prefix) || old->mod_rev != e->mod_rev || old->mod_time_ns != e->mod_time_ns)
         return NULL;
     return e->mod_time_ns || b->is_continuous ? old : NULL;
 }
@@ -68,12 +75,12 @@ static void adopt(struct manifest_entry *e, const struct manifest_entry *old)
     e->identity = old->identity;
 }
 
-/* Returns whether find_fn finds all of the plan in DIR, and DIR has nothing else. If so, the plan adopts the files of DIR. */
+/* Returns whether find_fn finds all of the plan in the old version, which has nothing else. If so, the plan adopts its files. */
 static bool adopt_all(const struct build *b, const struct manifest_entry *(*find_fn)(const struct build *, const struct manifest_entry *))
 {
     struct manifest *plan = b->plan;
 
-    if (!b->mirror->is_intact || plan->count != b->mirror->current.count)
+    if (!b->is_old_intact || plan->count != b->old->count)
         return false;
     for (size_t i = 0; i < plan->count; i++)
         if (!find_fn(b, &plan->entries[i]))
@@ -85,19 +92,17 @@ static bool adopt_all(const struct build *b, const struct manifest_entry *(*find
 
 /* ---- creating entries ---- */
 
-/* Returns false if the file has to be written instead: `old` is NULL, it has just been changed, or the file system has no hard links. */
-static bool link_old(struct builder *w, struct manifest_entry *e, const struct manifest_entry *old)
+/* Without --owner, an entry keeps the owner and group of the one that it replaces, as far as this process may set them. */
+static bool set_owner(const struct builder *w, const struct manifest_entry *e)
 {
-    struct stat s;
+    struct owner wanted = w->build->is_source ? (struct owner){NO_UID, NO_GID} : w->mirror->options.owner;
+    bool inherits = (e->found.mode & S_IFMT) == (e->mode & S_IFMT);
 
-    if (!old || linkat(w->old_fd, e->path, w->new_fd, e->path, 0) < 0)
+    if (inherits && fchownat(w->fd, e->path, e->found.uid, e->found.gid, AT_SYMLINK_NOFOLLOW) < 0 &&
+        ((errno != EPERM && errno != EINVAL) ||
+         (fchownat(w->fd, e->path, NO_UID, e->found.gid, AT_SYMLINK_NOFOLLOW) < 0 && errno != EPERM && errno != EINVAL)))
         return false;
-    if (fstatat(w->new_fd, e->path, &s, AT_SYMLINK_NOFOLLOW) < 0 || !manifest_entry_matches(old, &s)) {
-        unlinkat(w->new_fd, e->path, 0);
-        return false;
-    }
-    adopt(e, old);
-    return true;
+    return (wanted.uid == NO_UID && wanted.gid == NO_GID) || fchownat(w->fd, e->path, wanted.uid, wanted.gid, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
 static enum status create_link(struct builder *w, const struct manifest_entry *e, struct slice target)
@@ -109,69 +114,140 @@ static enum status create_link(struct builder *w, const struct manifest_entry *e
                          e->path);
     memcpy(text, target.data, target.len);
     text[target.len] = 0;
-    return symlinkat(text, w->new_fd, e->path) < 0 ? fail(w, "create", e) : ST_OK;
+    if (symlinkat(text, w->fd, e->path) < 0)
+        return fail(w, "create", e);
+    return set_owner(w, e) ? ST_OK : fail(w, "set the owner of", e);
 }
 
-static enum status create_file(struct builder *w, const struct manifest_entry *e, struct slice value)
+static bool write_contents(struct builder *w, int fd, struct contents c)
 {
-    int fd = openat(w->new_fd, e->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    uint8_t bytes[COPY_BYTES];
+    ssize_t n;
+
+    if (c.fd < 0)
+        return file_write_all(fd, c.value.data, c.value.len);
+    while ((n = read(c.fd, bytes, sizeof bytes)) > 0 && file_write_all(fd, bytes, (size_t)n))
+        pulse_beat(&w->mirror->pulse);
+    return n == 0;
+}
+
+/* A file that has not changed keeps its modification time. In place it is not installed, so it needs no flush. */
+static enum status create_file(struct builder *w, const struct manifest_entry *e, struct contents c)
+{
+    const struct manifest_entry *same = find_same_value(w->build, e);
+    int64_t mtime_ns = same && same->identity.mtime_ns > 0 ? same->identity.mtime_ns : 0;
+    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, {.tv_sec = mtime_ns / NS_PER_S, .tv_nsec = mtime_ns % NS_PER_S}};
+    bool needs_fsync = !(same && w->build->plan->entries[0].is_shared) && ++w->unflushed_count <= WALK_FSYNCS_MAX;
+    int fd = openat(w->fd, e->path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
     enum status st = ST_OK;
 
     if (fd < 0)
         return fail(w, "create", e);
-    if (!file_write_all(fd, value.data, value.len) || fchmod(fd, e->mode & ALLPERMS) < 0 ||
-        (w->created_count <= FSYNCS_MAX && fsync(fd) < 0))
+    if (!write_contents(w, fd, c) || fchmod(fd, e->mode & ALLPERMS) < 0 || (mtime_ns && futimens(fd, times) < 0))
         st = fail(w, "write", e);
+    else if (!set_owner(w, e))
+        st = fail(w, "set the owner of", e);
+    else if (needs_fsync && fsync(fd) < 0)
+        st = fail(w, "flush", e);
     if (close(fd) < 0 && st == ST_OK)
         st = fail(w, "write", e);
     return st;
 }
 
-static enum status store_value(struct builder *w, struct manifest_entry *e, struct slice value)
+static bool is_left_out(const struct builder *w, const struct manifest_entry *e)
 {
-    struct stat s;
-    enum status st;
+    return w->build->is_sparse && changes_find_kept(w->build->old, e);
+}
 
-    digest_sha256(value, e->sha256);
-    if (link_old(w, e, find_same_value(w->build, e)))
-        return ST_OK;
-    st = S_ISLNK(e->mode) ? create_link(w, e, value) : create_file(w, e, value);
+/* The entry has its digest. */
+static enum status create_entry(struct builder *w, struct manifest_entry *e, struct contents c)
+{
+    enum status st = S_ISLNK(e->mode) ? create_link(w, e, c.value) : create_file(w, e, c);
+    struct stat s;
+
     if (st != ST_OK)
         return st;
-    if (fstatat(w->new_fd, e->path, &s, AT_SYMLINK_NOFOLLOW) < 0)
+    if (fstatat(w->fd, e->path, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return fail(w, "stat", e);
     e->identity = file_identity_of(&s);
     return ST_OK;
 }
 
-/* Creates all directories before any other entry. Where names differ only in case, a link thus cannot take the place of a directory. */
-static enum status create_dirs(struct builder *w)
+/* Creates `e` from the file that `source` lists below root_fd. Returns ST_STALE, and creates nothing, if that has changed or is unreadable. */
+static enum status copy_entry(struct builder *w, struct manifest_entry *e, int root_fd, struct file_identity source)
 {
-    const struct manifest *plan = w->build->plan;
+    char target[PATH_MAX];
+    const char *name;
+    int dir_fd = walk_open_parent(root_fd, e->path, &name), fd = S_ISLNK(e->mode) ? -1 : walk_open_file(dir_fd, name);
+    ssize_t len = S_ISLNK(e->mode) ? readlinkat(dir_fd, name, target, sizeof target) : 0;
+    enum status st = ST_STALE;
+    struct stat s;
 
-    for (size_t i = 0; i < plan->count; i++) {
-        struct manifest_entry *e = &plan->entries[i];
-        if (!S_ISDIR(e->mode))
-            continue;
-        pulse_beat(&w->mirror->pulse);
-        if ((i && mkdirat(w->new_fd, e->path, S_IRWXU) < 0) || fchmodat(w->new_fd, e->path, e->mode & ALLPERMS, 0) < 0)
-            return fail(w, "create", e);
-        w->created[w->created_count++] = e;
-    }
-    w->dir_count = w->created_count;
+    if (len > 0 || (fd >= 0 && fstat(fd, &s) == 0 && file_identity_matches(&source, &s)))
+        st = create_entry(w, e, (struct contents){slice_of(target, (size_t)len), fd});
+    if (st == ST_OK &&
+        ((fd < 0 ? fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) : fstat(fd, &s)) < 0 || !file_identity_matches(&source, &s)))
+        st = unlinkat(w->fd, e->path, 0) == 0 ? ST_STALE : fail(w, "remove", e);
+    walk_close(fd);
+    walk_close(dir_fd);
+    return st;
+}
+
+/* A directory keeps a set-group-ID bit that the one it replaces has, or that it inherits, so that new files get the volume's group. */
+static enum status create_dir(struct builder *w, struct manifest_entry *e)
+{
+    struct stat s;
+
+    if ((e != w->build->plan->entries && mkdirat(w->fd, e->path, S_IRWXU) < 0) || fstatat(w->fd, e->path, &s, 0) < 0)
+        return fail(w, "create", e);
+    if (!set_owner(w, e))
+        return fail(w, "set the owner of", e);
+    if (fchmodat(w->fd, e->path, (e->mode & ALLPERMS) | ((S_ISDIR(e->found.mode) ? e->found.mode : s.st_mode) & S_ISGID), 0) < 0)
+        return fail(w, "create", e);
+    e->identity = (struct file_identity){.inode = s.st_ino};
     return ST_OK;
 }
 
-static void link_unchanged(struct builder *w)
+static enum status copy_or_queue(struct builder *w, struct manifest_entry *e)
+{
+    const struct build *b = w->build;
+    const struct manifest_entry *old = b->rendered_fd < 0 ? find_same_revision(b, e) : NULL;
+    enum status st = ST_STALE;
+
+    if (old)
+        adopt(e, old);
+    if ((old || b->rendered_fd >= 0) && is_left_out(w, e))
+        return ST_OK;
+    if (old || b->rendered_fd >= 0)
+        st = copy_entry(w, e, old ? b->old_fd : b->rendered_fd, e->identity);
+    if (st != ST_STALE)
+        return st;
+    if (b->rendered_fd >= 0)
+        return error_set(w->error, ST_IO, "%.300s changed after the render command had ended; make the command wait for its processes",
+                         e->path);
+    w->missing[w->missing_count++] = e;
+    return ST_OK;
+}
+
+/* Creates all directories before any other entry. Where names differ only in case, a link thus cannot take the place of a directory. */
+static enum status create_from_local(struct builder *w)
 {
     const struct manifest *plan = w->build->plan;
+    enum status st = ST_OK;
 
-    for (size_t i = 0; i < plan->count; i++) {
-        struct manifest_entry *e = &plan->entries[i];
-        pulse_beat(&w->mirror->pulse);
-        if (!S_ISDIR(e->mode) && !link_old(w, e, find_same_revision(w->build, e)))
-            w->created[w->created_count++] = e;
-    }
+    for (size_t i = 0; st == ST_OK && i < plan->count; i++, pulse_beat(&w->mirror->pulse))
+        if (S_ISDIR(plan->entries[i].mode))
+            st = create_dir(w, &plan->entries[i]);
+    for (size_t i = 0; st == ST_OK && i < plan->count; i++, pulse_beat(&w->mirror->pulse))
+        if (!S_ISDIR(plan->entries[i].mode))
+            st = copy_or_queue(w, &plan->entries[i]);
+    return st;
+}
+
+static enum status store_value(struct builder *w, struct manifest_entry *e, struct slice value)
+{
+    digest_sha256(value, e->sha256);
+    return is_left_out(w, e) ? ST_OK : create_entry(w, e, (struct contents){value, -1});
 }
 
 /* ---- fetching ---- */
@@ -205,11 +281,11 @@ static enum status fetch_files(struct builder *w)
 {
     enum status st = ST_OK;
 
-    for (size_t next = w->dir_count; st == ST_OK && next < w->created_count;) {
-        struct manifest_entry *const *batch = w->created + next;
+    for (size_t next = 0; st == ST_OK && next < w->missing_count;) {
+        struct manifest_entry *const *batch = w->missing + next;
         struct key_set values;
         size_t count = 0;
-        for (uint64_t bytes = 0; next < w->created_count && count < BATCH_KEYS && bytes < BATCH_BYTES; next++)
+        for (uint64_t bytes = 0; next < w->missing_count && count < BATCH_KEYS && bytes < BATCH_BYTES; next++)
             bytes += batch[count++]->kv->value_size;
         key_set_init(&values);
         st = read_batch(w, batch, count, &values);
@@ -223,47 +299,27 @@ static enum status fetch_files(struct builder *w)
     return st;
 }
 
-/* ---- flushing ---- */
+/* ---- the whole tree ---- */
 
-struct flush {
-    int fd, error;
-};
-
-static void *run_syncfs(void *arg)
+/* In place, the directories of the build are not installed. */
+static enum status flush(struct builder *w)
 {
-    struct flush *f = arg;
-
-    f->error = syncfs(f->fd) < 0 ? errno : 0;
-    return NULL;
-}
-
-/* syncfs can take longer than the lease lasts, so it runs on a thread. */
-static enum status flush_file_system(struct builder *w)
-{
-    struct flush f = {.fd = w->new_fd};
-    pthread_t thread;
-
-    if (pthread_create(&thread, NULL, run_syncfs, &f) != 0)
-        run_syncfs(&f);
-    else
-        for (; pthread_tryjoin_np(thread, NULL) == EBUSY; pulse_beat(&w->mirror->pulse))
-            nanosleep(&(struct timespec){.tv_nsec = PULSE_NS}, NULL);
-    errno = f.error;
-    return f.error ? mirror_fail(w->mirror, "flush", MIRROR_BUILD, w->error) : ST_OK;
-}
-
-static enum status flush_dirs(struct builder *w)
-{
+    const struct manifest *plan = w->build->plan;
     enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < w->dir_count; i++) {
-        int fd = walk_open_dir(w->new_fd, w->created[i]->path);
+    for (size_t i = 0; st == ST_OK && !plan->entries[0].is_shared && i < plan->count; i++) {
+        const struct manifest_entry *e = &plan->entries[i];
+        int fd;
+        if (!S_ISDIR(e->mode) || ++w->unflushed_count > WALK_FSYNCS_MAX)
+            continue;
+        fd = walk_open_dir(w->fd, e->path);
         if (fd < 0 || fsync(fd) < 0)
-            st = fail(w, "flush", w->created[i]);
-        if (fd >= 0)
-            close(fd);
+            st = fail(w, "flush", e);
+        walk_close(fd);
         pulse_beat(&w->mirror->pulse);
     }
+    if (st == ST_OK && w->unflushed_count > WALK_FSYNCS_MAX && !walk_syncfs(w->fd, &w->mirror->pulse))
+        st = fail(w, "flush", plan->entries);
     return st;
 }
 
@@ -273,38 +329,32 @@ static enum status build_tree(struct builder *w)
     enum status st;
 
     if (mkdirat(m->state_fd, MIRROR_BUILD, S_IRWXU) == 0)
-        w->new_fd = walk_open_dir(m->state_fd, MIRROR_BUILD);
-    if (w->new_fd < 0)
+        w->fd = walk_open_dir(m->state_fd, MIRROR_BUILD);
+    if (w->fd < 0)
         return mirror_fail(m, "create", MIRROR_BUILD, w->error);
-    w->old_fd = walk_open_dir(m->parent_fd, buf_text(&m->name));
-    st = create_dirs(w);
-    if (st != ST_OK)
-        return st;
-    link_unchanged(w);
-    st = fetch_files(w);
+    if (!w->build->plan->entries[0].is_shared && w->build->plan->count > WALK_FSYNCS_MAX)
+        w->unflushed_count = WALK_FSYNCS_MAX;
+    st = create_from_local(w);
+    if (st == ST_OK)
+        st = fetch_files(w);
     w->build->is_changed = st == ST_OK && !adopt_all(w->build, find_same_value);
-    if (!w->build->is_changed)
-        return st;
-    return w->created_count <= FSYNCS_MAX ? flush_dirs(w) : flush_file_system(w);
+    return w->build->is_changed ? flush(w) : st;
 }
 
 enum status build_run(struct build *b, struct error *ret_error)
 {
-    struct builder w = {.build = b, .mirror = b->mirror, .old_fd = -1, .new_fd = -1, .error = ret_error};
-    enum status st;
+    struct builder w = {.build = b, .mirror = b->mirror, .fd = -1, .error = ret_error};
+    enum status st = ST_OK;
 
     if (!walk_remove(w.mirror->state_fd, MIRROR_BUILD, &w.mirror->pulse))
-        return mirror_fail(w.mirror, "remove", MIRROR_BUILD, ret_error);
-    if (adopt_all(b, find_same_revision))
-        return ST_OK;
-    w.created = mem_alloc(b->plan->count * sizeof(struct manifest_entry *));
+        st = mirror_discard(w.mirror, MIRROR_BUILD, ret_error);
+    if (st != ST_OK || adopt_all(b, b->rendered_fd < 0 ? find_same_revision : find_same_value))
+        return st;
+    w.missing = mem_alloc(b->plan->count * sizeof(struct manifest_entry *));
     st = build_tree(&w);
-    free(w.created);
-    if (w.old_fd >= 0)
-        close(w.old_fd);
-    if (w.new_fd >= 0)
-        close(w.new_fd);
-    if (st != ST_OK || !b->is_changed) /* frees a full disk; the next build reports a failure to remove it */
+    free(w.missing);
+    walk_close(w.fd);
+    if (st != ST_OK || !b->is_changed) /* frees a full disk */
         walk_remove(w.mirror->state_fd, MIRROR_BUILD, &w.mirror->pulse);
     return st;
 }

@@ -6,6 +6,7 @@
 #include "ctl/cli/command.h"
 
 extern const struct command sync_command;
+extern const struct command sync_unit_command;
 extern const struct command rollout_command;
 
 #endif

@@ -6,12 +6,16 @@
 #include "ctl/sync/follow.h"
 
 #include <inttypes.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <time.h>
 
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/rng.h"
+#include "ctl/rollout/fleet.h"
+#include "ctl/sync/install.h"
+#include "ctl/sync/monitor.h"
 #include "ctl/sync/trigger.h"
 
 #define SETTLE_ROUNDS_MAX 20 /* a tree that keeps changing is synced after so many settle times */
@@ -20,7 +24,9 @@
 #define RETRY_MIN_NS (10 * NS_PER_S) /* of a rejected revision, whose cause may be local and temporary */
 #define RETRY_MAX_NS (3600 * NS_PER_S)
 #define REPORT_RETRY_NS (10 * NS_PER_S)
-#define WAIT_MAX_NS (3600 * NS_PER_S)
+#define REPAIR_MIN_NS (10 * NS_PER_S) /* between repairs, which may be undone by the service that they reload */
+#define REPAIR_MAX_NS (600 * NS_PER_S)
+#define WAIT_MAX_NS (1 * NS_PER_S) /* a signal does not end the wait */
 #define NEVER INT64_MAX
 
 struct follower {
@@ -30,12 +36,31 @@ struct follower {
     struct client_conf conf; /* with the endpoints rotated, and with a password that was typed */
     struct buf endpoints, password;
     struct trigger trigger;
+    struct slice possible_file; /* see update_find_layout */
+    struct monitor monitor;
     struct update update; /* the last one */
+    int64_t repair_delay_ns, repair_at_ns;
     int64_t retry_delay_ns, reconnect_delay_ns;
     int64_t report_retry_at_ns;
     enum status store_status, report_status; /* the failures that were logged last */
     struct rng rng;
 };
+
+static volatile sig_atomic_t is_update_requested;
+
+void follow_request_update(void)
+{
+    is_update_requested = true;
+}
+
+static bool take_update_request(struct follower *f)
+{
+    if (!is_update_requested)
+        return false;
+    is_update_requested = false;
+    f->updater->is_rendered = false;
+    return true;
+}
 
 static int64_t min_of(int64_t a, int64_t b)
 {
@@ -56,30 +81,40 @@ static void run_loop_once(struct loop *loop, int64_t end_ns)
 
 /* ---- reporting ---- */
 
+static void append_utf8(const char *text, struct buf *out)
+{
+    if (slice_is_utf8(slice_of_text(text)))
+        buf_append_text(out, text);
+    else
+        escape_name(slice_of_text(text), out);
+}
+
 /* A store that is full or denies the report can still be followed, so only a failure that suggests another member is returned. */
 static enum status send_report(struct follower *f, struct error *ret_error)
 {
     struct mirror *m = f->updater->mirror;
     const struct update *u = &f->update;
+    bool is_rejected = u->rejection.status != ST_OK, is_modified = buf_len(&f->monitor.paths) > 0, is_name_shared = false;
     struct buf dir = {0}, error = {0};
-    bool is_name_shared = false;
     enum status st;
 
     if (!f->options->reporter)
         return ST_OK;
     escape_name(buf_slice(&m->path), &dir);
-    if (u->rejection.status != ST_OK && slice_is_utf8(slice_of_text(u->rejection.text)))
-        buf_append_text(&error, u->rejection.text);
-    else if (u->rejection.status != ST_OK)
-        escape_name(slice_of_text(u->rejection.text), &error);
+    if (is_rejected)
+        append_utf8(u->rejection.text, &error);
+    if (is_modified)
+        buf_printf(&error, "%smodified on the host: %s", is_rejected ? "; " : "", buf_text(&f->monitor.paths));
     pulse_beat(&m->pulse);
+    /* A rejection lets the revision in DIR count as applied, so there is none if DIR does not hold it. */
     st = reporter_send(f->options->reporter,
                        &(struct report){.dir = buf_slice(&dir),
-                                        .rev = m->current.rev,
+                                        .rev = is_rejected && (is_modified || m->machine.phase != PHASE_IDLE) ? 0 : m->current.rev,
                                         .seen_rev = u->version.read_rev,
                                         .key_count = u->version.key_count,
                                         .time_s = clock_wall_ns() / NS_PER_S,
                                         .rejected_rev = u->rev,
+                                        .is_modified = is_modified && !is_rejected,
                                         .error = buf_slice(&error)},
                        &is_name_shared, ret_error);
     buf_fini(&dir);
@@ -103,7 +138,7 @@ static enum status settle(struct follower *f, struct error *ret_error)
     int64_t settle_ns = f->options->settle_ns, last_ns = clock_monotonic_ns() + SETTLE_ROUNDS_MAX * settle_ns;
 
     for (;;) {
-        enum status st = trigger_arm(&f->trigger, f->client, f->updater->prefix, ret_error);
+        enum status st = trigger_arm(&f->trigger, f->client, update_prefix(f->updater), f->possible_file, ret_error);
         int64_t end_ns = min_of(clock_monotonic_ns() + settle_ns, last_ns);
         while (st == ST_OK && f->trigger.stream && clock_monotonic_ns() < end_ns)
             run_loop_once(f->client->loop, end_ns);
@@ -112,13 +147,31 @@ static enum status settle(struct follower *f, struct error *ret_error)
     }
 }
 
+/* The reports of one file go to its directory. The one that was sent while PATH did not exist is removed. */
+static enum status find_layout(struct follower *f, struct error *ret_error)
+{
+    struct reporter *r = f->options->reporter;
+    bool was_file = f->updater->mirror->layout == LAYOUT_FILE;
+    enum status st = update_find_layout(f->updater, &f->possible_file, ret_error);
+
+    if (st != ST_OK || f->updater->mirror->layout != LAYOUT_FILE)
+        return st;
+    if (!was_file)
+        trigger_cancel(&f->trigger); /* the next round watches the directory */
+    if (r && !was_file && f->update.version.read_rev)
+        (void)!fleet_forget(f->client, r->prefix, r->host, ret_error); /* fails like the report, which is logged */
+    if (r) {
+        r->prefix = update_prefix(f->updater);
+        r->host = f->options->file_host;
+    }
+    return ST_OK;
+}
+
 static void log_update(struct follower *f, int64_t old_rev)
 {
     const struct update *u = &f->update;
     struct mirror *m = f->updater->mirror;
 
-    if (f->store_status != ST_OK)
-        log_notice("sync.resumed", "the store is available again");
     if (u->rejection.status != ST_OK)
         log_warning("sync.rejected", "revision not applied; fix the cause, or publish another revision=%" PRId64 " dir=\"%s\" why=\"%s\"",
                     u->rev, buf_text(&m->path), u->rejection.text);
@@ -129,28 +182,68 @@ static void log_update(struct follower *f, int64_t old_rev)
         log_info("sync.unchanged", "the directory is up to date revision=%" PRId64 " dir=\"%s\"", m->current.rev, buf_text(&m->path));
 }
 
+static void tidy(struct follower *f)
+{
+    struct error error = {0};
+
+    if (f->updater->mirror->state_fd >= 0 && mirror_tidy(f->updater->mirror, &error) != ST_OK)
+        log_warning("sync.cleanup_failed", "cannot remove an old version; remove it by hand why=\"%s\"", error.text);
+}
+
 static enum status update_and_report(struct follower *f, struct error *ret_error)
 {
     struct mirror *m = f->updater->mirror;
-    struct error tidy_error = {0};
     int64_t old_rev = m->current.rev;
     enum status st;
 
+    take_update_request(f);
     f->updater->event_rev = f->trigger.event_rev;
     st = update_run(f->updater, &f->update, ret_error);
     if (st != ST_OK)
         return st;
+    if (f->store_status != ST_OK)
+        log_notice("sync.resumed", "the store is available again");
     log_update(f, old_rev);
     f->store_status = ST_OK;
+    monitor_reset(&f->monitor, m);
+    if (f->update.rejection.status != ST_OK)
+        monitor_poll(&f->monitor, m);
     st = send_report(f, ret_error);
     if (st == ST_OK)
         f->reconnect_delay_ns = 0;
-    if (mirror_tidy(m, &tidy_error) != ST_OK)
-        log_warning("sync.cleanup_failed", "cannot remove an old version; remove it by hand why=\"%s\"", tidy_error.text);
+    tidy(f);
     return st;
 }
 
-/* Returns when the tree may have changed, when a rejected revision is due for another attempt, or when the lease is lost. */
+/* A rejected revision is retried at its own pace, which also repairs DIR if it succeeds. */
+static bool take_repair(struct follower *f)
+{
+    int64_t now_ns = clock_monotonic_ns();
+
+    if (!f->options->repairs || !buf_len(&f->monitor.paths) || f->update.rejection.status != ST_OK || now_ns < f->repair_at_ns)
+        return false;
+    if (now_ns > f->repair_at_ns + 2 * REPAIR_MIN_NS)
+        f->repair_delay_ns = 0;
+    f->repair_at_ns = now_ns + f->repair_delay_ns;
+    f->repair_delay_ns = doubled(f->repair_delay_ns, REPAIR_MIN_NS, REPAIR_MAX_NS);
+    return true;
+}
+
+/* Returns whether the modified paths have changed. */
+static bool poll_files(struct follower *f)
+{
+    struct mirror *m = f->updater->mirror;
+
+    if (clock_monotonic_ns() < f->monitor.due_ns || !monitor_poll(&f->monitor, m))
+        return false;
+    if (buf_len(&f->monitor.paths))
+        log_warning("sync.modified",
+                    "files were changed on this host; send sync SIGHUP to restore them, or use --repair dir=\"%s\" paths=\"%s\"",
+                    buf_text(&m->path), buf_text(&f->monitor.paths));
+    return true;
+}
+
+/* Returns when the tree may have changed, when a rejected revision or a repair is due, or after SIGHUP. */
 static enum status wait_for_work(struct follower *f, struct error *ret_error)
 {
     const struct reporter *reporter = f->options->reporter;
@@ -159,13 +252,16 @@ static enum status wait_for_work(struct follower *f, struct error *ret_error)
     f->retry_delay_ns = f->update.rejection.status == ST_OK ? 0 : doubled(f->retry_delay_ns, RETRY_MIN_NS, RETRY_MAX_NS);
     if (f->retry_delay_ns)
         retry_at_ns = clock_monotonic_ns() + f->retry_delay_ns;
-    while (f->trigger.stream && clock_monotonic_ns() < retry_at_ns) {
+    while (f->trigger.stream && clock_monotonic_ns() < retry_at_ns && !is_update_requested) {
         int64_t report_at_ns = reporter && !reporter->lease ? f->report_retry_at_ns : NEVER;
+        bool has_news = poll_files(f);
         enum status st = ST_OK;
-        if (clock_monotonic_ns() >= report_at_ns)
+        if (take_repair(f))
+            break;
+        if (has_news || clock_monotonic_ns() >= report_at_ns)
             st = send_report(f, ret_error);
         else
-            run_loop_once(f->client->loop, min_of(retry_at_ns, report_at_ns));
+            run_loop_once(f->client->loop, min_of(min_of(retry_at_ns, report_at_ns), f->monitor.due_ns));
         if (st != ST_OK)
             return st;
     }
@@ -183,7 +279,15 @@ static enum status follow_connection(struct follower *f, struct error *ret_error
     f->updater->is_continuous = false;
     f->updater->mirror->pulse.loop = f->client->loop;
     while (st == ST_OK) {
-        st = settle(f, ret_error);
+        bool is_file;
+        st = find_layout(f, ret_error);
+        is_file = f->updater->mirror->layout == LAYOUT_FILE;
+        if (st == ST_OK)
+            st = settle(f, ret_error);
+        if (st == ST_OK) /* again, now that the trigger is armed */
+            st = find_layout(f, ret_error);
+        if (st == ST_OK && is_file != (f->updater->mirror->layout == LAYOUT_FILE))
+            continue;
         if (st == ST_OK)
             st = update_and_report(f, ret_error);
         if (st == ST_OK)
@@ -226,12 +330,25 @@ static void pause_before_reconnect(struct follower *f)
     nanosleep(&(struct timespec){.tv_sec = pause_ns / NS_PER_S, .tv_nsec = pause_ns % NS_PER_S}, NULL);
 }
 
+static void render_offline(struct follower *f)
+{
+    int64_t old_rev = f->updater->mirror->current.rev;
+
+    if (*f->updater->render.command && update_offline(f->updater, &f->update)) {
+        log_update(f, old_rev);
+        tidy(f);
+    }
+}
+
 enum status follow(const struct follow_options *o, struct error *ret_error)
 {
     struct follower f = {.options = o, .updater = o->updater, .client = o->updater->client, .conf = *o->client};
 
     f.rng.state = rng_seed_from_system();
-    if (update_reload(f.updater, ret_error) != ST_OK) /* after a crash, and without waiting for the store */
+    monitor_init(&f.monitor);
+    if (*f.updater->check.command && !hook_can_mount(f.updater->mirror))
+        log_notice("sync.no_namespace", "cannot create a mount namespace, so absolute paths lead the check to the old version");
+    if (install_resume(f.updater->mirror, &f.updater->reload, ret_error) != ST_OK) /* after a crash, and without waiting for the store */
         log_warning("sync.reload_failed", "cannot finish the last switch; sync will retry why=\"%s\"", ret_error->text);
     for (bool is_first = true;; is_first = false) {
         enum status st = client_open(f.client, &f.conf, ret_error);
@@ -239,7 +356,7 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
             client_close(f.client);
             return st;
         }
-        f.client->scope = f.updater->prefix;
+        f.client->scope = update_prefix(f.updater);
         if (st == ST_OK)
             st = follow_connection(&f, ret_error);
         if (st != f.store_status)
@@ -247,6 +364,8 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
         f.store_status = st;
         prepare_next_connection(&f);
         client_close(f.client);
+        if (take_update_request(&f) || (is_first && !f.update.version.read_rev))
+            render_offline(&f);
         pause_before_reconnect(&f);
     }
 }

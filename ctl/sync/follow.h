@@ -10,10 +10,14 @@ struct follow_options {
     const struct client_conf *client;
     struct updater *updater;   /* its client is opened and closed here */
     struct reporter *reporter; /* NULL: do not report */
+    struct slice file_host;    /* the name in the reports if PATH is one file */
     int64_t settle_ns;
+    bool repairs;
 };
 
 /* Runs until the process is terminated. Returns only if the connection options are invalid. */
 enum status follow(const struct follow_options *o, struct error *ret_error) MUST_CHECK;
+/* Makes follow update the target now, and render it again. Safe in a signal handler. */
+void follow_request_update(void);
 
 #endif

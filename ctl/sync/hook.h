@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Runs the operator's check and reload commands. Nothing from the store is ever part of a command line or of the environment. */
+/* Runs the operator's commands. Nothing from the store is ever part of a command line or of the environment. */
 #ifndef CTL_SYNC_HOOK_H
 #define CTL_SYNC_HOOK_H
 
@@ -8,12 +8,21 @@
 struct hook {
     const char *name;    /* for error messages */
     const char *command; /* for /bin/sh; empty: succeed */
-    bool runs_in_build;  /* otherwise it is about DIR, and runs in sync's working directory */
     int64_t timeout_ns;
 };
 
+struct hook_call {
+    const char *dir; /* of the version */
+    int64_t rev;
+    bool runs_in_dir;    /* otherwise it runs in sync's working directory */
+    const char *output;  /* the directory for a render command, whose messages go only to standard error; otherwise NULL */
+    struct slice mounts; /* to bind in a mount namespace of the command: sources and targets in turn, each with a NUL */
+};
+
 /* Runs the command and waits. After a failure, the error has the end of its output. At the timeout its process group is killed. */
-enum status hook_run(const struct hook *h, struct mirror *m, int64_t rev, struct error *ret_error) MUST_CHECK;
+enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_call *call, struct error *ret_error) MUST_CHECK;
+/* Returns whether this process may give a command a mount namespace. */
+bool hook_can_mount(struct mirror *m);
 /* Terminates the running command, if any. Safe in a signal handler. */
 void hook_terminate(void);
 

@@ -22,15 +22,42 @@ void manifest_init(struct manifest *m)
 void manifest_fini(struct manifest *m)
 {
     free(m->entries);
+    free(m->changes);
     arena_fini(&m->arena);
 }
 
-static struct manifest_entry *add_entry(struct manifest *m, const char *path, mode_t mode)
+void manifest_clear(struct manifest *m)
 {
-    struct slice copy = arena_copy(&m->arena, slice_of(path, strlen(path) + 1));
+    manifest_fini(m);
+    manifest_init(m);
+}
 
+void manifest_swap(struct manifest *a, struct manifest *b)
+{
+    struct manifest old_a = *a;
+
+    *a = *b;
+    *b = old_a;
+    a->arena.allocator.allocator_data = &a->arena;
+    b->arena.allocator.allocator_data = &b->arena;
+}
+
+static const char *copy_path(struct manifest *m, const char *path)
+{
+    return (const char *)arena_copy(&m->arena, slice_of(path, strlen(path) + 1)).data;
+}
+
+void manifest_add_change(struct manifest *m, struct local_change change)
+{
+    change.path = copy_path(m, change.path);
+    m->changes = mem_grow(m->changes, &m->change_cap, m->change_count + 1, sizeof *m->changes);
+    m->changes[m->change_count++] = change;
+}
+
+struct manifest_entry *manifest_add(struct manifest *m, const char *path, mode_t mode)
+{
     m->entries = mem_grow(m->entries, &m->cap, m->count + 1, sizeof *m->entries);
-    m->entries[m->count] = (struct manifest_entry){.path = (const char *)copy.data, .mode = mode};
+    m->entries[m->count] = (struct manifest_entry){.path = copy_path(m, path), .mode = mode};
     return &m->entries[m->count++];
 }
 
@@ -46,21 +73,31 @@ struct manifest_entry *manifest_find(const struct manifest *m, const char *path)
     return bsearch(&(struct manifest_entry){.path = path}, m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);
 }
 
-struct file_identity file_identity_of(const struct stat *s)
+void manifest_sort(struct manifest *m)
 {
-    uint64_t mtime_ns = (uint64_t)s->st_mtim.tv_sec * NS_PER_S + (uint64_t)s->st_mtim.tv_nsec; /* may wrap */
-
-    return (struct file_identity){.inode = s->st_ino, .size = s->st_size, .mtime_ns = (int64_t)mtime_ns};
+    qsort(m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);
 }
 
-bool manifest_entry_matches(const struct manifest_entry *e, const struct stat *s)
+void manifest_keep_one(struct manifest *m, const struct manifest_entry *e, const char *name)
 {
-    struct file_identity found = file_identity_of(s);
+    m->entries[1] = *e;
+    m->entries[1].path = copy_path(m, name);
+    m->count = 2;
+}
 
-    if (S_ISDIR(s->st_mode)) /* it may inherit the set-group-ID bit */
-        return e->mode == (s->st_mode & ~(mode_t)S_ISGID);
-    return e->mode == s->st_mode && found.inode == e->identity.inode && found.size == e->identity.size &&
-           found.mtime_ns == e->identity.mtime_ns;
+static int64_t ns_of(struct timespec t)
+{
+    return (int64_t)((uint64_t)t.tv_sec * NS_PER_S + (uint64_t)t.tv_nsec); /* may wrap */
+}
+
+struct file_identity file_identity_of(const struct stat *s)
+{
+    return (struct file_identity){.inode = s->st_ino, .size = s->st_size, .mtime_ns = ns_of(s->st_mtim), .ctime_ns = ns_of(s->st_ctim)};
+}
+
+bool file_identity_matches(const struct file_identity *i, const struct stat *s)
+{
+    return i->inode == s->st_ino && i->size == s->st_size && i->mtime_ns == ns_of(s->st_mtim) && i->ctime_ns == ns_of(s->st_ctim);
 }
 
 /* ---- from keys to entries ---- */
@@ -94,8 +131,8 @@ static void plan_dir(struct planner *p, struct slice prefix)
     set_path(p, prefix);
     if (!is_root)
         p->path.end -= strlen("/" EMPTY_NAME);
-    add_entry(p->manifest, is_root ? MANIFEST_ROOT : buf_text(&p->path),
-              S_IRWXU | (stored_mode(p, prefix, true) & (S_IFMT | S_ISVTX | ACCESSPERMS)));
+    manifest_add(p->manifest, is_root ? MANIFEST_ROOT : buf_text(&p->path),
+                 S_IRWXU | (stored_mode(p, prefix, true) & (S_IFMT | S_ISVTX | ACCESSPERMS)));
 }
 
 static void plan_file(struct planner *p, const Mvccpb__KeyValue *kv)
@@ -108,7 +145,7 @@ static void plan_file(struct planner *p, const Mvccpb__KeyValue *kv)
     buf_append_byte(&p->key, '/');
     if (key_set_has_prefix(p->keys, buf_slice(&p->key))) /* the directory gets the name, so no path leads through a link */
         buf_append_text(&p->path, "/%value");
-    e = add_entry(p->manifest, buf_text(&p->path), stored_mode(p, key_of(kv), false) & (S_IFMT | ACCESSPERMS));
+    e = manifest_add(p->manifest, buf_text(&p->path), stored_mode(p, key_of(kv), false) & (S_IFMT | ACCESSPERMS));
     e->kv = kv;
     e->mod_rev = kv->mod_revision;
     e->mod_time_ns = kv->mod_time;
@@ -153,7 +190,7 @@ enum status manifest_plan(struct manifest *m, const struct listing *l, struct sl
             st = plan_key(&p, kv, previous, ret_error);
         previous = key_of(kv);
     }
-    qsort(m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);
+    manifest_sort(m);
     arena_fini(&p.scratch);
     buf_fini(&p.path);
     buf_fini(&p.key);
@@ -177,7 +214,68 @@ void manifest_encode(const struct manifest *m, struct buf *out)
         wire_uint(out, 6, e->identity.inode);
         wire_int(out, 7, e->identity.size);
         wire_int(out, 8, e->identity.mtime_ns);
+        wire_int(out, 9, e->identity.ctime_ns);
+        wire_bool(out, 10, e->is_shared);
         wire_close(out, opened);
+    }
+    wire_uint(out, 4, m->layout);
+    wire_bool(out, 5, m->was_empty);
+    for (size_t i = 0; i < m->change_count; i++) {
+        const struct local_change *c = &m->changes[i];
+        size_t opened = wire_open(out, 6);
+        wire_text(out, 1, c->path);
+        wire_uint(out, 2, c->kind);
+        wire_bool(out, 3, c->is_foreign);
+        wire_uint(out, 4, c->old.mode);
+        wire_uint(out, 5, c->old.uid);
+        wire_uint(out, 6, c->old.gid);
+        wire_close(out, opened);
+    }
+}
+
+static bool is_below_root(const char *path)
+{
+    struct slice rest = slice_of_text(path);
+
+    do {
+        struct slice name = slice_cut_at(&rest, '/');
+        if (!name.len || slice_is(name, ".") || slice_is(name, ".."))
+            return false;
+    } while (rest.len);
+    return true;
+}
+
+static bool is_valid(const Raftfs__SyncManifest *stored)
+{
+    for (size_t i = 0; i < stored->n_entries; i++) {
+        const Raftfs__SyncEntry *e = stored->entries[i];
+        if (e->sha256.len != DIGEST_SHA256_BYTES || !(i ? is_below_root(e->path) : strcmp(e->path, MANIFEST_ROOT) == 0))
+            return false;
+    }
+    for (size_t i = 0; i < stored->n_changes; i++)
+        if (stored->changes[i]->kind >= CHANGE_KIND_COUNT || !is_below_root(stored->changes[i]->path))
+            return false;
+    return stored->layout <= LAYOUT_FILE;
+}
+
+static void copy_stored(struct manifest *m, const Raftfs__SyncManifest *stored)
+{
+    m->prefix = arena_copy(&m->arena, slice_of(stored->prefix.data, stored->prefix.len));
+    m->rev = stored->revision;
+    m->layout = (enum layout)stored->layout;
+    m->was_empty = stored->was_empty;
+    for (size_t i = 0; i < stored->n_entries; i++) {
+        const Raftfs__SyncEntry *s = stored->entries[i];
+        struct manifest_entry *e = manifest_add(m, s->path, s->mode);
+        e->mod_rev = s->mod_revision;
+        e->mod_time_ns = s->mod_time;
+        e->identity = (struct file_identity){.inode = s->inode, .size = s->size, .mtime_ns = s->mtime_ns, .ctime_ns = s->ctime_ns};
+        e->is_shared = s->shared;
+        memcpy(e->sha256, s->sha256.data, sizeof e->sha256);
+    }
+    for (size_t i = 0; i < stored->n_changes; i++) {
+        const Raftfs__SyncChange *c = stored->changes[i];
+        manifest_add_change(m, (struct local_change){c->path, (enum change_kind)c->kind, c->foreign, {c->mode, c->uid, c->gid}});
     }
 }
 
@@ -185,25 +283,13 @@ bool manifest_decode(struct manifest *m, struct slice bytes)
 {
     const Raftfs__SyncManifest *stored;
     struct arena arena;
-    bool is_valid;
+    bool is_ok;
 
     arena_init(&arena);
     stored = raftfs__sync_manifest__unpack(&arena.allocator, bytes.len, bytes.data);
-    is_valid = stored != NULL;
-    for (size_t i = 0; is_valid && i < stored->n_entries; i++)
-        is_valid = stored->entries[i]->sha256.len == DIGEST_SHA256_BYTES;
-    for (size_t i = 0; is_valid && i < stored->n_entries; i++) {
-        const Raftfs__SyncEntry *s = stored->entries[i];
-        struct manifest_entry *e = add_entry(m, s->path, s->mode);
-        e->mod_rev = s->mod_revision;
-        e->mod_time_ns = s->mod_time;
-        e->identity = (struct file_identity){.inode = s->inode, .size = s->size, .mtime_ns = s->mtime_ns};
-        memcpy(e->sha256, s->sha256.data, sizeof e->sha256);
-    }
-    if (is_valid) {
-        m->prefix = arena_copy(&m->arena, slice_of(stored->prefix.data, stored->prefix.len));
-        m->rev = stored->revision;
-    }
+    is_ok = stored && is_valid(stored);
+    if (is_ok)
+        copy_stored(m, stored);
     arena_fini(&arena);
-    return is_valid;
+    return is_ok;
 }

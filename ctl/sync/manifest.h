@@ -13,7 +13,25 @@
 
 struct file_identity {
     uint64_t inode;
-    int64_t size, mtime_ns;
+    int64_t size, mtime_ns, ctime_ns;
+};
+
+struct file_access {
+    mode_t mode; /* including the file type; 0: there is no such file */
+    uid_t uid;
+    gid_t gid;
+};
+
+/* How a version is installed. The numbers of both enums are stored. */
+enum layout { LAYOUT_UNKNOWN, LAYOUT_EXCHANGE, LAYOUT_IN_PLACE, LAYOUT_FILE };
+enum change_kind { CHANGE_ADD, CHANGE_REPLACE, CHANGE_REMOVE, CHANGE_MKDIR, CHANGE_RMDIR, CHANGE_CHMOD, CHANGE_KIND_COUNT };
+
+/* One operation of a switch in place. */
+struct local_change {
+    const char *path;
+    enum change_kind kind;
+    bool is_foreign;        /* it displaces something that sync did not create */
+    struct file_access old; /* of CHANGE_CHMOD */
 };
 
 struct manifest_entry {
@@ -23,6 +41,8 @@ struct manifest_entry {
     uint8_t sha256[DIGEST_SHA256_BYTES];
     struct file_identity identity;
     const Mvccpb__KeyValue *kv; /* of a planned file: its key in the listing */
+    bool is_shared;             /* a directory that sync did not create, and neither changes nor removes */
+    struct file_access found;   /* what the last scan found at the path */
     bool is_intact;             /* the last scan found the entry as it was written */
 };
 
@@ -32,10 +52,23 @@ struct manifest {
     int64_t rev;
     struct manifest_entry *entries; /* the root, then the others sorted by path, so that a directory precedes its contents */
     size_t count, cap;
+    /* The switch to this version. */
+    enum layout layout;
+    bool was_empty; /* see struct machine */
+    struct local_change *changes;
+    size_t change_count, change_cap;
 };
 
 void manifest_init(struct manifest *m);
 void manifest_fini(struct manifest *m);
+void manifest_clear(struct manifest *m);
+void manifest_swap(struct manifest *a, struct manifest *b);
+/* These two copy the path. The entry is valid until the next one is added. Call manifest_sort after the last one. */
+struct manifest_entry *manifest_add(struct manifest *m, const char *path, mode_t mode);
+void manifest_add_change(struct manifest *m, struct local_change change);
+void manifest_sort(struct manifest *m);
+/* Reduces the manifest to the root and the file `e`, which gets the path `name`. */
+void manifest_keep_one(struct manifest *m, const struct manifest_entry *e, const char *name);
 
 /*
  * Fills an empty manifest with the entries that a mount shows for the listing, which must have the value sizes of directory markers.
@@ -47,7 +80,8 @@ enum status manifest_plan(struct manifest *m, const struct listing *l, struct sl
 /* Returns NULL if there is no such entry. */
 struct manifest_entry *manifest_find(const struct manifest *m, const char *path);
 struct file_identity file_identity_of(const struct stat *s);
-bool manifest_entry_matches(const struct manifest_entry *e, const struct stat *s);
+/* Returns whether the file is unchanged since its identity was recorded. */
+bool file_identity_matches(const struct file_identity *i, const struct stat *s);
 
 void manifest_encode(const struct manifest *m, struct buf *out);
 /* Fills an empty manifest. Returns false, and leaves it empty, if the bytes are corrupt. */

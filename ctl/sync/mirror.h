@@ -1,50 +1,75 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The local side of raftctl sync: the directory DIR, and the state directory .NAME.sync beside it, which holds:
- *
- *     build/      the version that is being built, or that was rejected
- *     previous/   the version before the last switch, for programs that still have it open
- *     original/   what --force replaced when sync took DIR over
- *     manifest    lists DIR
- *     next        lists the version that is being switched to
- *     reload      exists from before a switch until the reload command has succeeded
- *     output      of the last command
- *
- * A switch exchanges build/ and DIR with one rename, so DIR is always one complete version. If a crash leaves `next` behind, the manifest
- * that matches DIR better is the valid one. A lock on the state directory excludes other processes.
+ * The local side of raftctl sync: the target, and the state directory that doc/formats/sync.md describes. DIR is the directory that the
+ * manifests list: the target itself or, if that is one file, its parent. An entry is foreign if sync did not create it. A lock on the state
+ * directory excludes other processes.
  */
 #ifndef CTL_SYNC_MIRROR_H
 #define CTL_SYNC_MIRROR_H
 
+#include "ctl/sync/machine.h"
 #include "ctl/sync/walk.h"
 
 #define MIRROR_BUILD "build"
+#define MIRROR_MANIFEST "manifest"
+#define MIRROR_ORIGINAL "original"
 #define MIRROR_OUTPUT "output"
+#define MIRROR_PREVIOUS "previous"
 
-struct mirror {
-    struct buf path, state_path; /* absolute */
-    struct buf name;             /* of DIR in its parent */
-    int parent_fd, state_fd;
-    bool may_replace_foreign;
-    struct pulse pulse;
-    struct manifest current; /* empty before the first switch */
-    bool needs_reload;
-    bool is_intact, is_empty; /* as of the last scan: DIR equals the manifest; DIR is missing or has no entries */
-    const char *retired_name; /* what mirror_tidy renames build/ to; NULL: it does not hold an earlier version */
+struct mirror_options {
+    const char *target;
+    struct slice prefix; /* PATH with a final '/' */
+    bool is_in_place, is_forced;
+    struct owner owner;
 };
 
-/* Locks the state directory and recovers from a crash. Fails if DIR has foreign content. Call mirror_close even after a failure. */
-enum status mirror_open(struct mirror *m, const char *dir, bool may_replace_foreign, struct error *ret_error) MUST_CHECK;
-void mirror_close(struct mirror *m);
+struct mirror {
+    struct mirror_options options;
+    enum layout layout;          /* LAYOUT_UNKNOWN until the store shows whether PATH is a file */
+    struct buf given;            /* the target as an absolute path, with its symbolic links */
+    struct buf path, state_path; /* absolute, and without symbolic links */
+    struct buf parent, name;     /* the two parts of `path` */
+    int state_fd;
+    struct pulse pulse;
+    struct manifest current; /* the last version that was committed; empty before the first */
+    struct manifest next;    /* the version that is being installed, unless the machine is idle */
+    struct machine machine;
+    struct machine stored; /* what the state directory says */
+    bool is_intact;        /* as of the last scan: DIR has the current version */
+    bool is_empty;         /* as of the last scan: DIR is missing or has no entries */
+};
 
-/* Compares DIR with the manifest. Fails if DIR has entries that sync did not create, unless they may be replaced. */
+/* Locks and loads the state directory. Fails if the first version would replace foreign files. Call mirror_close even after a failure. */
+enum status mirror_open(struct mirror *m, const struct mirror_options *options, struct error *ret_error) MUST_CHECK;
+void mirror_close(struct mirror *m);
+/* Opens the state directory again if it, or a directory above it, has been replaced. */
+enum status mirror_reopen(struct mirror *m, struct error *ret_error) MUST_CHECK;
+/* Returns the path of DIR. */
+const char *mirror_dir(struct mirror *m);
+/* Returns whether DIR stays in place, and may have foreign entries. */
+bool mirror_is_shared(const struct mirror *m);
+bool mirror_is_state_name(const char *name);
+
+/* Compares DIR with the current version. The caller sets up and frees `s`. */
+enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_error) MUST_CHECK;
+/* Calls mirror_compare, and fails if an exchange would replace foreign entries without --force. */
 enum status mirror_scan(struct mirror *m, struct error *ret_error) MUST_CHECK;
-/* Makes build/, which `other` lists, the new DIR. Afterwards build/ and `other` are the earlier version, so a second call switches back. */
-enum status mirror_switch(struct mirror *m, struct manifest *other, struct error *ret_error) MUST_CHECK;
-/* Exchanges the manifest with `other`, which lists the same files at another revision. */
-enum status mirror_relabel(struct mirror *m, struct manifest *other, struct error *ret_error) MUST_CHECK;
-void mirror_set_reloaded(struct mirror *m);
-/* Moves the earlier version out of build/ after a switch, and removes the one before it. */
+/* Returns whether another sync has a file in DIR that `plan` would add. If so, appends the file's path and that sync's PATH. */
+bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf *ret_path, struct buf *ret_prefix);
+
+/* Makes the state directory agree with m->machine. When the machine has become idle after a commit, `next` becomes `current`. */
+enum status mirror_store(struct mirror *m, struct error *ret_error) MUST_CHECK;
+/* A missing or corrupt file gives an empty manifest. */
+enum status mirror_load(struct mirror *m, const char *name, struct manifest *ret_manifest, struct error *ret_error) MUST_CHECK;
+enum status mirror_save(struct mirror *m, const char *name, const struct manifest *manifest, struct error *ret_error) MUST_CHECK;
+
+/* Renames `name` in the state directory, if it exists, for mirror_tidy to remove it. */
+enum status mirror_discard(struct mirror *m, const char *name, struct error *ret_error) MUST_CHECK;
+/* Renames `from` in the state directory to `to`, and discards what had that name. */
+enum status mirror_replace(struct mirror *m, const char *from, const char *to, struct error *ret_error) MUST_CHECK;
+/* Renames `from` in the state directory to the first unused name of `to`, `to`.2, `to`.3 and so on. */
+enum status mirror_keep(struct mirror *m, const char *from, const char *to, struct error *ret_error) MUST_CHECK;
+/* Removes what has been discarded. What it cannot remove does not stop updates. */
 enum status mirror_tidy(struct mirror *m, struct error *ret_error) MUST_CHECK;
 
 /* Sets the message for errno after an operation on `name` in the state directory. Returns ST_IO. */

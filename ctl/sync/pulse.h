@@ -3,6 +3,8 @@
 #ifndef CTL_SYNC_PULSE_H
 #define CTL_SYNC_PULSE_H
 
+#include <time.h>
+
 #include "common/clock.h"
 #include "net/event/loop.h"
 
@@ -17,6 +19,13 @@ static inline void pulse_beat(const struct pulse *p)
 {
     if (p->loop && clock_monotonic_ns() - loop_now_ns(p->loop) >= PULSE_NS)
         loop_run_once(p->loop, 0);
+}
+
+/* Sleeps for a moment, between two polls. */
+static inline void pulse_pause(const struct pulse *p)
+{
+    nanosleep(&(struct timespec){.tv_nsec = PULSE_NS / 10}, NULL);
+    pulse_beat(p);
 }
 
 #endif

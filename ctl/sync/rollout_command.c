@@ -59,7 +59,7 @@ static void print_hosts(const struct rollout_conf *conf, const struct fleet *f)
     struct table t;
 
     if (!f->count && !conf->is_json) {
-        fputs("raftctl: no host syncs this PATH; start raftctl sync with the same one\n", stderr);
+        fputs("raftctl: no host syncs this PATH; start raftctl sync with the same one, or name the directory of a synced file\n", stderr);
         return;
     }
     table_init(&t, columns, sizeof columns / sizeof *columns, conf->is_json);

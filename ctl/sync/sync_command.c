@@ -2,14 +2,19 @@
 /* raftctl sync: keeps a local directory equal to a directory of the store. */
 #include "ctl/sync/commands.h"
 
+#include <grp.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <pwd.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/mem.h"
 #include "ctl/sync/follow.h"
+#include "ctl/sync/install.h"
 #include "ctl/tree/path.h"
 
 #define DAY_NS (86400 * NS_PER_S)
@@ -18,23 +23,29 @@
 struct sync_conf {
     struct client_conf client;
     const char *words[2]; /* PATH, DIR */
-    const char *check, *reload, *name;
+    const char *render, *check, *reload, *name, *owner;
     int64_t settle_ns, exec_timeout_ns, ttl_ns;
-    bool is_once, is_forced, reports, is_ephemeral;
+    bool is_once, is_forced, is_in_place, repairs, reports, is_ephemeral;
 };
 
 static const struct option_row rows[] = {
+    {"render", OPTION_TEXT, offsetof(struct sync_conf, render), "", 0, 0,
+     "COMMAND\tShell command that runs in the fetched tree, and writes this host's files into $RAFTFS_OUTPUT."},
     {"check", OPTION_TEXT, offsetof(struct sync_conf, check), "", 0, 0,
      "COMMAND\tShell command that runs inside each new version, before the switch. If it fails, DIR stays as it is."},
     {"reload", OPTION_TEXT, offsetof(struct sync_conf, reload), "", 0, 0,
      "COMMAND\tShell command that runs after each switch. If it fails, sync switches back."},
     {"exec-timeout", OPTION_DURATION, offsetof(struct sync_conf, exec_timeout_ns), "1m", NS_PER_MS, DAY_NS,
-     "Time after which a check or reload is killed, and counts as failed."},
+     "Time after which one of these commands is killed, and counts as failed."},
     {"settle", OPTION_DURATION, offsetof(struct sync_conf, settle_ns), "500ms", 0, DAY_NS,
      "Time for which PATH must stay unchanged before it is synced."},
     {"once", OPTION_BOOL, offsetof(struct sync_conf, is_once), "false", 0, 0, "Sync the current revision and exit, without a report."},
-    {"force", OPTION_BOOL, offsetof(struct sync_conf, is_forced), "false", 0, 0,
-     "Replace DIR even if it has files that sync did not create."},
+    {"in-place", OPTION_BOOL, offsetof(struct sync_conf, is_in_place), "false", 0, 0,
+     "Keep DIR itself and the files of others in it, and replace each file by a rename."},
+    {"owner", OPTION_TEXT, offsetof(struct sync_conf, owner), "", 0, 0,
+     "USER:GROUP\tOwner of the files. Without it, each keeps the owner of the file that it replaces."},
+    {"repair", OPTION_BOOL, offsetof(struct sync_conf, repairs), "false", 0, 0, "Restore files that are changed on this host, and reload."},
+    {"force", OPTION_BOOL, offsetof(struct sync_conf, is_forced), "false", 0, 0, "Also replace files that sync did not create."},
     {"", OPTION_HEADING, 0, NULL, 0, 0, "Reports"},
     {"report", OPTION_BOOL, offsetof(struct sync_conf, reports), "true", 0, 0, "Report to raftctl rollout and raftctl publish --wait."},
     {"name", OPTION_TEXT, offsetof(struct sync_conf, name), "", 0, 0, "NAME\tName in the reports, instead of the host name."},
@@ -54,17 +65,31 @@ static void on_stop_signal(int number)
     _exit(exit_status_at_signal);
 }
 
+static void on_hangup(int number)
+{
+    (void)number;
+    follow_request_update();
+}
+
+/* What cannot be removed or finished here is no failure of this run: the update reports what matters for its revision. */
 static enum status sync_once(const struct sync_conf *conf, struct updater *u, struct error *ret_error)
 {
     struct update update = {0};
-    enum status st = client_open(u->client, &conf->client, ret_error);
+    struct error warning = {0};
+    struct slice key;
+    enum status st;
 
-    u->client->scope = u->prefix;
+    (void)!install_resume(u->mirror, &u->reload, &warning); /* even if the store is down */
+    st = client_open(u->client, &conf->client, ret_error);
     u->mirror->pulse.loop = u->client->loop;
+    if (st == ST_OK)
+        st = update_find_layout(u, &key, ret_error);
     if (st == ST_OK)
         st = update_run(u, &update, ret_error);
     u->mirror->pulse.loop = NULL;
     client_close(u->client);
+    if (u->mirror->state_fd >= 0 && mirror_tidy(u->mirror, &warning) != ST_OK)
+        fprintf(stderr, "raftctl: warning: %s; remove it by hand\n", warning.text);
     if (st != ST_OK)
         return st;
     if (update.rejection.status == ST_NOT_FOUND)
@@ -76,60 +101,114 @@ static enum status sync_once(const struct sync_conf *conf, struct updater *u, st
                update.fetched_count == 1 ? "" : "s");
     else
         printf("revision %" PRId64 ": nothing to change\n", u->mirror->current.rev);
-    return mirror_tidy(u->mirror, ret_error);
+    return ST_OK;
 }
 
-static enum status sync_forever(const struct sync_conf *conf, struct updater *u, struct error *ret_error)
+/* One host can sync several files of a directory, so each has a name of its own by default. */
+static enum status sync_forever(const struct sync_conf *conf, const char *host, struct updater *u, struct error *ret_error)
 {
+    struct slice prefix = u->mirror->options.prefix, file = slice_of(prefix.data, prefix.len - 1);
     struct reporter reporter = {.client = u->client,
-                                .prefix = u->prefix,
-                                .host = slice_of_text(conf->name),
+                                .prefix = prefix,
+                                .host = slice_of_text(host),
                                 .ttl_s = (conf->ttl_ns + NS_PER_S - 1) / NS_PER_S,
                                 .is_ephemeral = conf->is_ephemeral};
+    struct follow_options options = {&conf->client, u, conf->reports ? &reporter : NULL, {0}, conf->settle_ns, conf->repairs};
+    struct buf file_host = {0};
+    enum status st;
 
+    buf_append_text(&file_host, host);
+    if (!*conf->name && file.len) {
+        buf_append_byte(&file_host, ':');
+        buf_append_slice(&file_host, slice_behind(file, parent_prefix(file).len));
+    }
+    options.file_host = slice_of(buf_text(&file_host), buf_len(&file_host) < NAME_LEN_MAX ? buf_len(&file_host) : NAME_LEN_MAX);
     log_init("raftctl");
-    return follow(&(struct follow_options){&conf->client, u, conf->reports ? &reporter : NULL, conf->settle_ns}, ret_error);
+    st = follow(&options, ret_error);
+    buf_fini(&file_host);
+    return st;
 }
 
-static enum status sync_prefix(const struct sync_conf *conf, struct slice prefix, struct error *ret_error)
+static enum status sync_target(const struct sync_conf *conf, const char *host, const struct mirror_options *options,
+                               struct error *ret_error)
 {
     struct client client = {0};
-    const struct sigaction stop = {.sa_handler = on_stop_signal};
+    const struct sigaction stop = {.sa_handler = on_stop_signal}, hangup = {.sa_handler = on_hangup, .sa_flags = SA_RESTART};
     struct mirror mirror;
     struct updater u = {.mirror = &mirror,
                         .client = &client,
-                        .prefix = prefix,
-                        .check = {.name = "check", .command = conf->check, .runs_in_build = true, .timeout_ns = conf->exec_timeout_ns},
-                        .reload = {.name = "reload", .command = conf->reload, .timeout_ns = conf->exec_timeout_ns}};
-    enum status st = mirror_open(&mirror, conf->words[1], conf->is_forced, ret_error);
+                        .render = {"render", conf->render, conf->exec_timeout_ns},
+                        .check = {"check", conf->check, conf->exec_timeout_ns},
+                        .reload = {"reload", conf->reload, conf->exec_timeout_ns}};
+    enum status st;
 
     exit_status_at_signal = conf->is_once;
     sigaction(SIGTERM, &stop, NULL);
     sigaction(SIGINT, &stop, NULL);
+    if (!conf->is_once)
+        sigaction(SIGHUP, &hangup, NULL);
+    st = mirror_open(&mirror, options, ret_error);
     if (st == ST_OK)
-        st = conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, &u, ret_error);
+        st = conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, host, &u, ret_error);
     mirror_close(&mirror);
+    return st;
+}
+
+static bool parse_id(const char *text, uint32_t *ret_id)
+{
+    char *end;
+    unsigned long long id = strtoull(text, &end, 10);
+
+    *ret_id = (uint32_t)id;
+    return *text >= '0' && *text <= '9' && !*end && id < UINT32_MAX;
+}
+
+/* Takes USER, USER:GROUP or :GROUP, as names or numbers. As in chown(1), "USER:" means the user's login group. */
+static enum status parse_owner(const char *text, struct owner *ret_owner, struct error *ret_error)
+{
+    char *user = mem_text(text), *group = strchr(user, ':');
+    const struct passwd *account;
+    const struct group *found;
+    enum status st = ST_OK;
+
+    if (group)
+        *group++ = 0;
+    account = *user ? getpwnam(user) : NULL;
+    found = group && *group ? getgrnam(group) : NULL;
+    *ret_owner = (struct owner){account ? account->pw_uid : NO_UID, found ? found->gr_gid : NO_GID};
+    if (*user && !account && !parse_id(user, &ret_owner->uid))
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--owner: this host has no user \"%.80s\"; create it, or give USER:GROUP as numbers",
+                       user);
+    else if (group && !*group && account)
+        ret_owner->gid = account->pw_gid;
+    else if (group && !found && !parse_id(group, &ret_owner->gid))
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--owner: this host has no group \"%.80s\"; create it, or give its number", group);
+    free(user);
     return st;
 }
 
 static enum status run_sync(struct command_call *call, struct error *ret_error)
 {
     struct sync_conf *conf = call->conf;
+    struct mirror_options options = {.target = conf->words[1], .is_in_place = conf->is_in_place, .is_forced = conf->is_forced};
     char host_name[HOST_NAME_MAX + 1] = "";
+    const char *host = *conf->name ? conf->name : host_name;
     struct buf prefix = {0};
     enum status st;
 
-    if (!*conf->words[0] || !*conf->words[1]) /* the unit passes an unset variable as an empty word */
+    if (!*conf->words[0] || !*conf->words[1]) /* an unset variable is an empty word */
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "sync needs a key prefix and a local directory, for example: raftctl sync /app /etc/app");
-    if (!*conf->name && gethostname(host_name, sizeof host_name - 1) == 0)
-        conf->name = host_name;
-    if (!*conf->name || strchr(conf->name, '/') || strlen(conf->name) > NAME_LEN_MAX)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", conf->name,
+    gethostname(host_name, sizeof host_name - 1);
+    if (!*host || strchr(host, '/') || strlen(host) > NAME_LEN_MAX)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", host,
                          NAME_LEN_MAX);
-    st = path_to_prefix(conf->words[0], &prefix, ret_error);
+    st = parse_owner(conf->owner, &options.owner, ret_error);
     if (st == ST_OK)
-        st = sync_prefix(conf, buf_slice(&prefix), ret_error);
+        st = path_to_prefix(conf->words[0], &prefix, ret_error);
+    options.prefix = buf_slice(&prefix);
+    if (st == ST_OK)
+        st = sync_target(conf, host, &options, ret_error);
     buf_fini(&prefix);
     return st;
 }
@@ -138,6 +217,7 @@ const struct command sync_command = {
     .name = "sync",
     .arguments = "PATH DIR",
     .summary = "Keep the local directory DIR equal to PATH, and reload a service.",
+    .details = "If PATH is one file, DIR is the local file.",
     .example = "raftctl sync /app /etc/app --reload 'systemctl reload app'",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct sync_conf),

@@ -57,8 +57,9 @@ static void send_watch(struct trigger *t, struct slice key, bool is_prefix)
     buf_fini(&end);
 }
 
-static void open_watches(struct trigger *t, struct client *c, struct slice prefix)
+static void open_watches(struct trigger *t, struct client *c, struct slice prefix, struct slice extra_key)
 {
+    unsigned count = WATCH_COUNT + (extra_key.len > 0);
     int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
     struct buf key = {0};
 
@@ -70,23 +71,25 @@ static void open_watches(struct trigger *t, struct client *c, struct slice prefi
     send_watch(t, buf_slice(&key), true);
     attributes_key(true, prefix, &key);
     send_watch(t, buf_slice(&key), false);
+    if (extra_key.len)
+        send_watch(t, extra_key, false);
     buf_fini(&key);
-    while (t->stream && t->created_count < WATCH_COUNT && loop_now_ns(c->loop) < deadline_ns)
+    while (t->stream && t->created_count < count && loop_now_ns(c->loop) < deadline_ns)
         loop_run_once(c->loop, WAIT_STEP_MS);
-    if (t->stream && t->created_count < WATCH_COUNT) {
+    if (t->stream && t->created_count < count) {
         trigger_cancel(t);
         t->status = ST_DEADLINE;
     }
 }
 
-enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct error *ret_error)
+enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct slice key, struct error *ret_error)
 {
     unsigned renewals = 0;
 
     if (t->stream)
         return ST_OK;
     do
-        open_watches(t, c, prefix);
+        open_watches(t, c, prefix, key);
     while (client_renew_token(c, t->status, &renewals));
     return client_explain(c, t->status, slice_of(NULL, 0), ret_error);
 }

@@ -16,8 +16,8 @@ struct trigger {
     enum status status; /* ST_OK, or why the watch failed */
 };
 
-/* Starts the watch unless it is running, and blocks until the member has created it. */
-enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
+/* Starts the watch on the tree, and on `key` unless that is empty. Blocks until the member has created it, unless it is running. */
+enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct slice key, struct error *ret_error) MUST_CHECK;
 void trigger_cancel(struct trigger *t);
 
 #endif

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "ctl/sync/build.h"
+#include "ctl/sync/deploy.h"
+#include "ctl/sync/install.h"
+#include "ctl/sync/render.h"
 #include "ctl/tree/path.h"
 
 /* etcd does not list sizes, but a key that ends with '/' is a file if it has a value. */
@@ -33,94 +35,151 @@ static enum status read_marker_sizes(struct listing *l, struct client *c, struct
     return st;
 }
 
-enum status update_reload(struct updater *u, struct error *ret_error)
+static struct slice file_key(const struct updater *u)
 {
-    struct mirror *m = u->mirror;
+    struct slice prefix = u->mirror->options.prefix;
+
+    return slice_of(prefix.data, prefix.len - 1);
+}
+
+struct slice update_prefix(const struct updater *u)
+{
+    return u->mirror->layout == LAYOUT_FILE && file_key(u).len ? parent_prefix(file_key(u)) : u->mirror->options.prefix;
+}
+
+/* If PATH is both a key and a directory, it is the directory. A user with access to a directory need not have any to the key. */
+enum status update_find_layout(struct updater *u, struct slice *ret_key, struct error *ret_error)
+{
+    struct key_set keys;
     enum status st;
 
-    if (!m->needs_reload || !m->current.count)
+    *ret_key = slice_of(NULL, 0);
+    if (u->mirror->layout != LAYOUT_UNKNOWN || !file_key(u).len)
         return ST_OK;
-    st = hook_run(&u->reload, m, m->current.rev, ret_error);
-    if (st == ST_OK)
-        mirror_set_reloaded(m);
-    return st;
+    key_set_init(&keys);
+    keys.is_keys_only = true;
+    st = key_set_read(&keys, u->client, file_key(u), slice_of(NULL, 0), ret_error);
+    if (st == ST_OK && keys.count)
+        st = listing_read_prefix(&keys, u->client, u->mirror->options.prefix, ret_error);
+    if (st == ST_OK && keys.count == 1)
+        u->mirror->layout = LAYOUT_FILE;
+    else if (st == ST_OK)
+        *ret_key = file_key(u);
+    key_set_fini(&keys);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-/* Runs the check, and removes the files that it left in the build. */
-static enum status check_build(struct updater *u, struct manifest *plan, struct error *ret_error)
-{
-    struct mirror *m = u->mirror;
-    struct scan s = {.removes_foreign = true};
-    enum status st = hook_run(&u->check, m, plan->rev, ret_error);
-
-    if (st != ST_OK || !*u->check.command)
-        return st;
-    if (!walk_scan(m->state_fd, MIRROR_BUILD, plan, &m->pulse, &s))
-        return mirror_fail(m, "list", MIRROR_BUILD, ret_error);
-    for (size_t i = 0; i < plan->count; i++)
-        if (!plan->entries[i].is_intact)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "the check changed or removed %.300s; make --check work on a copy",
-                             plan->entries[i].path);
-    return mirror_scan(m, ret_error); /* DIR may have gained a foreign file meanwhile */
-}
-
-/* Switches and reloads. If the reload fails, it switches back, so that a restart of the service finds the version that worked. */
-static enum status activate(struct updater *u, struct manifest *plan, struct error *ret_error)
-{
-    struct mirror *m = u->mirror;
-    struct error reload_error, back_error = {0};
-    enum status st = mirror_switch(m, plan, ret_error);
-
-    if (st != ST_OK)
-        return st;
-    st = update_reload(u, ret_error);
-    if (st == ST_OK || m->is_empty)
-        return st;
-    reload_error = *ret_error;
-    if (mirror_switch(m, plan, &back_error) != ST_OK)
-        return error_set(ret_error, st, "%s; cannot switch back: %s", reload_error.text, back_error.text);
-    m->retired_name = NULL;
-    if (update_reload(u, &back_error) != ST_OK)
-        return error_set(ret_error, st, "%s; it also failed after switching back", reload_error.text);
-    return st;
-}
+/* ---- planning ---- */
 
 /* An absent tree is more likely a typing error or an accident than a wish for an empty directory. */
-static enum status reject_absent(struct slice prefix, struct error *ret_error)
+static enum status reject_absent(struct mirror *m, struct error *ret_error)
 {
     struct buf path = {0};
 
-    key_to_path(prefix, &path);
-    error_set(ret_error, ST_NOT_FOUND, "%s is not a directory in the store; check PATH, or publish it", buf_text(&path));
+    key_to_path(m->options.prefix, &path);
+    if (m->layout == LAYOUT_FILE)
+        error_set(ret_error, ST_NOT_FOUND, "%.*s is not a file in the store, but %s is one; check PATH, or publish it",
+                  (int)buf_len(&path) - 1, buf_text(&path), buf_text(&m->path));
+    else
+        error_set(ret_error, ST_NOT_FOUND, "%s is not a directory in the store; check PATH, or publish it%s", buf_text(&path),
+                  m->layout == LAYOUT_UNKNOWN ? "" : "; if it is one file, give the local file instead of its directory");
     buf_fini(&path);
     return ST_NOT_FOUND;
 }
 
-static enum status apply(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
+/* The render command finds the file under its name in the store. */
+static enum status select_file(struct updater *u, struct manifest *plan, struct error *ret_error)
 {
-    enum status st = l->first_file < l->keys.count ? manifest_plan(b->plan, l, u->prefix, ret_error) : reject_absent(u->prefix, ret_error);
+    for (size_t i = 1; i < plan->count; i++) {
+        const struct manifest_entry *e = &plan->entries[i];
+        if (e->kv && slice_equal(key_of(e->kv), file_key(u)) && !strchr(e->path, '/')) {
+            manifest_keep_one(plan, e, *u->render.command ? e->path : buf_text(&u->mirror->name));
+            return ST_OK;
+        }
+    }
+    return reject_absent(u->mirror, ret_error);
+}
+
+static enum status make_plan(struct updater *u, const struct listing *l, struct manifest *plan, struct error *ret_error)
+{
+    struct mirror *m = u->mirror;
+    enum status st = l->first_file < l->keys.count ? manifest_plan(plan, l, update_prefix(u), ret_error) : reject_absent(m, ret_error);
+
+    plan->prefix = m->options.prefix;
+    if (st == ST_OK && m->layout == LAYOUT_UNKNOWN)
+        m->layout = m->options.is_in_place ? LAYOUT_IN_PLACE : LAYOUT_EXCHANGE;
+    return st == ST_OK && m->layout == LAYOUT_FILE ? select_file(u, plan, ret_error) : st;
+}
+
+/* ---- applying ---- */
+
+/* A reload that is still due does not stop an update, which may be what the service needs. */
+static enum status prepare_mirror(struct updater *u, struct error *ret_error)
+{
+    struct mirror *m = u->mirror;
+    enum status st = mirror_reopen(m, ret_error);
+
+    if (st != ST_OK || (m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE))
+        return st;
+    st = install_resume(m, &u->reload, ret_error);
+    return m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE ? ST_OK : st;
+}
+
+static enum status render_and_deploy(struct updater *u, const struct manifest *source, int64_t read_rev, struct update *r,
+                                     struct error *ret_error)
+{
+    struct manifest output;
+    struct build b = {.mirror = u->mirror, .plan = &output, .read_rev = read_rev};
+    struct error ignored;
+    enum status st;
+
+    manifest_init(&output);
+    st = render_run(&u->render, u->mirror, source, &output, ret_error);
+    output.prefix = u->mirror->options.prefix;
+    b.rendered_fd = walk_open_dir(u->mirror->state_fd, RENDER_OUTPUT);
+    if (st == ST_OK)
+        st =
+            b.rendered_fd < 0 ? mirror_fail(u->mirror, "open", RENDER_OUTPUT, ret_error) : deploy_run(&b, &u->check, &u->reload, ret_error);
+    walk_close(b.rendered_fd);
+    (void)!mirror_discard(u->mirror, RENDER_OUTPUT, &ignored); /* or before the command runs again */
+    manifest_fini(&output);
+    r->is_switched = st == ST_OK && b.is_changed;
+    u->is_rendered = st == ST_OK;
+    return st;
+}
+
+static enum status apply(struct updater *u, const struct listing *l, struct build *b, struct update *r, struct error *ret_error)
+{
+    struct mirror *m = u->mirror;
+    enum status st = prepare_mirror(u, ret_error);
+    bool was_rendered = u->is_rendered;
 
     if (st == ST_OK)
-        st = mirror_scan(u->mirror, ret_error);
-    if (st == ST_OK)
-        st = build_run(b, ret_error);
+        st = make_plan(u, l, b->plan, ret_error);
     if (st != ST_OK)
         return st;
-    if (b->is_changed) {
-        st = check_build(u, b->plan, ret_error);
-        return st == ST_OK ? activate(u, b->plan, ret_error) : st;
+    if (!*u->render.command) {
+        st = deploy_run(b, &u->check, &u->reload, ret_error);
+        r->is_switched = st == ST_OK && b->is_changed;
+        return st;
     }
-    if (!b->fetched_count && b->plan->rev <= u->mirror->current.rev && u->mirror->current.rev <= l->version.read_rev)
-        return update_reload(u, ret_error);
-    st = mirror_relabel(u->mirror, b->plan, ret_error);
-    return st == ST_OK ? update_reload(u, ret_error) : st;
+    u->is_rendered = false;
+    st = render_fetch(b, ret_error);
+    /* A new connection alone does not run the command, whose output may differ each time. */
+    if (st == ST_OK && was_rendered && !b->is_changed && r->rev <= m->current.rev && m->current.rev <= b->read_rev)
+        u->is_rendered = mirror_scan(m, ret_error) == ST_OK && m->is_intact;
+    return st == ST_OK && !u->is_rendered ? render_and_deploy(u, b->plan, b->read_rev, r, ret_error) : st;
 }
 
 static enum status update_from(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)
 {
     struct manifest plan;
-    struct build b = {
-        .mirror = u->mirror, .client = u->client, .plan = &plan, .read_rev = l->version.read_rev, .is_continuous = u->is_continuous};
+    struct build b = {.mirror = u->mirror,
+                      .client = u->client,
+                      .plan = &plan,
+                      .rendered_fd = -1,
+                      .read_rev = l->version.read_rev,
+                      .is_continuous = u->is_continuous};
     enum status st;
 
     *r = (struct update){.version = l->version, .rev = l->version.changed_rev};
@@ -128,10 +187,9 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
         r->rev = u->event_rev;
     manifest_init(&plan);
     plan.rev = r->rev;
-    st = apply(u, l, &b, ret_error);
+    st = apply(u, l, &b, r, ret_error);
     manifest_fini(&plan);
     r->fetched_count = b.fetched_count;
-    r->is_switched = st == ST_OK && b.is_changed;
     u->is_continuous |= st == ST_OK;
     if (st == ST_OK || b.is_store_error)
         return st;
@@ -142,12 +200,33 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
 enum status update_run(struct updater *u, struct update *ret_update, struct error *ret_error)
 {
     struct listing l;
-    enum status st = listing_read(&l, u->client, u->prefix, 0, ret_error);
+    enum status st;
 
+    u->client->scope = update_prefix(u);
+    st = listing_read(&l, u->client, update_prefix(u), 0, ret_error);
     if (st == ST_OK && !l.keys.is_raftd)
         st = read_marker_sizes(&l, u->client, ret_error);
     if (st == ST_OK)
         st = update_from(u, &l, ret_update, ret_error);
     listing_fini(&l);
     return st;
+}
+
+bool update_offline(struct updater *u, struct update *ret_update)
+{
+    struct mirror *m = u->mirror;
+    struct manifest source;
+    struct error error = {0};
+    bool is_intact = false;
+
+    manifest_init(&source);
+    if (m->layout != LAYOUT_UNKNOWN && prepare_mirror(u, &error) == ST_OK && render_load(m, &source, &is_intact, &error) == ST_OK)
+        is_intact &= slice_equal(source.prefix, m->options.prefix) && source.rev >= m->current.rev;
+    if (is_intact) {
+        *ret_update = (struct update){.rev = source.rev};
+        if (render_and_deploy(u, &source, source.rev, ret_update, &error) != ST_OK)
+            ret_update->rejection = error;
+    }
+    manifest_fini(&source);
+    return is_intact;
 }

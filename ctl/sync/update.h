@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* One update of the local directory: list the tree, build it, check it, switch to it, and reload. The calls block. */
+/* One update of the target: list the tree in the store, render it, and deploy it. The calls block. */
 #ifndef CTL_SYNC_UPDATE_H
 #define CTL_SYNC_UPDATE_H
 
@@ -8,10 +8,10 @@
 struct updater {
     struct mirror *mirror;
     struct client *client;
-    struct slice prefix;
-    struct hook check, reload;
+    struct hook render, check, reload;
     int64_t event_rev;  /* of the last watch event, or 0. A listing does not show the revision of a deletion. */
     bool is_continuous; /* the connection has lasted since the last successful update, so the store was not restored */
+    bool is_rendered;   /* DIR got the output for the fetched tree; false makes the next update render again */
 };
 
 struct update {
@@ -22,9 +22,13 @@ struct update {
     struct error rejection; /* its status is ST_OK if the tree was applied */
 };
 
+/* Returns the prefix of the tree that is followed and reported on: PATH or, if that is one file, its directory. */
+struct slice update_prefix(const struct updater *u);
+/* While the layout is unknown, finds out whether PATH is one file. *ret_key is the key to watch in case it becomes one, or empty. */
+enum status update_find_layout(struct updater *u, struct slice *ret_key, struct error *ret_error) MUST_CHECK;
 /* Fails only if the store does; then there is nothing to report. Call mirror_tidy afterwards. */
 enum status update_run(struct updater *u, struct update *ret_update, struct error *ret_error) MUST_CHECK;
-/* Runs the reload command if the last switch still lacks a successful one. */
-enum status update_reload(struct updater *u, struct error *ret_error) MUST_CHECK;
+/* Renders and deploys the tree that was fetched last, without the store. Returns false if there is none. */
+bool update_offline(struct updater *u, struct update *ret_update);
 
 #endif

@@ -3,70 +3,184 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
 #include <unistd.h>
 
 #include "common/file.h"
+
+#define READ_BYTES 65536
 
 int walk_open_dir(int parent_fd, const char *name)
 {
     return openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 }
 
-/* Calls visit_fn for each entry of a directory, until it returns false. */
-static bool for_each_entry(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+int walk_open_file(int dir_fd, const char *name)
 {
-    int fd = walk_open_dir(parent_fd, name), error;
+    return openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+}
+
+void walk_close(int fd)
+{
+    int error = errno;
+
+    if (fd >= 0)
+        close(fd);
+    errno = error;
+}
+
+int walk_open_parent(int root_fd, const char *path, const char **ret_name)
+{
+    int fd = fcntl(root_fd, F_DUPFD_CLOEXEC, 0);
+
+    for (const char *slash; fd >= 0 && (slash = strchr(path, '/')); path = slash + 1) {
+        char name[PATH_MAX];
+        int parent_fd = fd;
+        snprintf(name, sizeof name, "%.*s", (int)(slash - path), path);
+        fd = walk_open_dir(parent_fd, name);
+        walk_close(parent_fd);
+    }
+    *ret_name = path;
+    return fd;
+}
+
+bool walk_exists(int dir_fd, const char *name)
+{
+    struct stat s;
+
+    return fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+/* Takes the descriptor. */
+static bool each_in(int fd, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+{
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     const struct dirent *d = NULL;
+    int error;
 
     while (dir && (d = file_next(dir)) && visit_fn(arg, fd, d->d_name))
         continue;
     error = errno;
     if (dir)
         closedir(dir);
-    else if (fd >= 0)
-        close(fd);
+    else
+        walk_close(fd);
     errno = error;
     return dir && !d && !error;
 }
 
+bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+{
+    return each_in(walk_open_dir(parent_fd, name), visit_fn, arg);
+}
+
+/* ---- removing ---- */
+
+struct remover {
+    const struct pulse *pulse;
+    int error; /* the first one */
+};
+
+/* Goes on after an error, so that one entry of another user does not keep the others on the disk. */
 static bool remove_entry(void *arg, int dir_fd, const char *name)
 {
-    pulse_beat(arg);
-    if (unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT)
-        return true;
-    if (errno != EISDIR)
-        return false;
-    if (unlinkat(dir_fd, name, AT_REMOVEDIR) == 0)
-        return true;
-    if (errno != ENOTEMPTY && errno != EEXIST) /* a mount point gives EBUSY */
-        return false;
-    return for_each_entry(dir_fd, name, remove_entry, arg) && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0;
+    struct remover *r = arg;
+    bool is_removed;
+
+    pulse_beat(r->pulse);
+    is_removed = unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT || (errno == EISDIR && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0);
+    if (!is_removed && (errno == ENOTEMPTY || errno == EEXIST)) { /* a mount point gives EBUSY */
+        if (faccessat(dir_fd, name, R_OK | W_OK | X_OK, AT_EACCESS) < 0)
+            fchmodat(dir_fd, name, S_IRWXU, AT_SYMLINK_NOFOLLOW);
+        is_removed = walk_each(dir_fd, name, remove_entry, r) && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0;
+    }
+    if (!is_removed && !r->error)
+        r->error = errno;
+    return true;
 }
 
 bool walk_remove(int parent_fd, const char *name, const struct pulse *pulse)
 {
-    struct pulse copy = *pulse;
+    struct remover r = {.pulse = pulse};
 
-    return remove_entry(&copy, parent_fd, name);
+    remove_entry(&r, parent_fd, name);
+    errno = r.error;
+    return !r.error;
 }
+
+/* ---- scanning and listing ---- */
 
 struct scanner {
     struct manifest *manifest;
     const struct pulse *pulse;
     struct scan *scan;
     struct buf path; /* of the current directory, with a '/' unless it is the root */
+    unsigned depth;
 };
 
-static void compare_entry(struct scan *scan, struct manifest_entry *e, const struct stat *s)
+/* Computes the digest of a file's contents, or of a link's target. */
+static bool hash_entry(struct scanner *w, int dir_fd, const char *name, mode_t mode, uint8_t ret_sha256[DIGEST_SHA256_BYTES])
 {
-    scan->found_count++;
-    if (e) {
-        e->is_intact = manifest_entry_matches(e, s);
-        scan->intact_count += e->is_intact;
-    }
+    static uint8_t bytes[READ_BYTES]; /* not on the stack of a recursive walk */
+    struct digest *d = digest_new_sha256();
+    int fd = S_ISLNK(mode) ? -1 : walk_open_file(dir_fd, name);
+    ssize_t n = S_ISLNK(mode) ? readlinkat(dir_fd, name, (char *)bytes, sizeof bytes) : -1;
+
+    if (n > 0)
+        digest_add(d, slice_of(bytes, (size_t)n));
+    for (; fd >= 0 && (n = read(fd, bytes, sizeof bytes)) > 0; pulse_beat(w->pulse))
+        digest_add(d, slice_of(bytes, (size_t)n));
+    digest_end(d, ret_sha256);
+    digest_free(d);
+    walk_close(fd);
+    return n >= 0;
 }
 
+static bool has_owner(const struct owner *o, const struct stat *s)
+{
+    return !o || ((o->uid == NO_UID || o->uid == s->st_uid) && (o->gid == NO_GID || o->gid == s->st_gid));
+}
+
+static bool is_intact(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
+{
+    uint8_t sha256[DIGEST_SHA256_BYTES];
+
+    if (e->is_shared || !has_owner(w->scan->owner, s))
+        return e->is_shared && S_ISDIR(s->st_mode);
+    if (S_ISDIR(s->st_mode)) /* it may inherit the set-group-ID bit */
+        return e->mode == (s->st_mode & ~(mode_t)S_ISGID);
+    if (e->mode != s->st_mode || e->identity.size != s->st_size || w->scan->skips_contents)
+        return false;
+    if (file_identity_matches(&e->identity, s))
+        return true;
+    if (!hash_entry(w, dir_fd, name, e->mode, sha256)) /* its mode may deny sync itself */
+        return errno == EACCES && e->identity.inode == s->st_ino && e->identity.mtime_ns == file_identity_of(s).mtime_ns;
+    if (memcmp(sha256, e->sha256, sizeof sha256) != 0)
+        return false;
+    e->identity = file_identity_of(s);
+    return true;
+}
+
+static void compare_entry(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
+{
+    e->found = (struct file_access){s->st_mode, s->st_uid, s->st_gid};
+    e->is_intact = is_intact(w, e, dir_fd, name, s);
+    w->scan->intact_count += e->is_intact;
+}
+
+static bool scan_entry(void *arg, int dir_fd, const char *name);
+
+static bool scan_dir(struct scanner *w, int parent_fd, const char *name)
+{
+    int fd = walk_open_dir(parent_fd, name);
+
+    if (fd >= 0 && w->scan->dir_fn)
+        w->scan->dir_fn(w->scan->dir_arg, fd);
+    return each_in(fd, scan_entry, w);
+}
+
+/* What cannot be read, or has just been removed, is not intact. That must not keep an update from replacing it. */
 static bool scan_entry(void *arg, int dir_fd, const char *name)
 {
     struct scanner *w = arg;
@@ -76,19 +190,20 @@ static bool scan_entry(void *arg, int dir_fd, const char *name)
     bool is_ok = true;
 
     pulse_beat(w->pulse);
-    if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0)
-        return errno == ENOENT;
+    w->scan->found_count++;
     buf_append_text(&w->path, name);
     e = manifest_find(w->manifest, buf_text(&w->path));
-    compare_entry(w->scan, e, &s);
     if (!e && w->scan->removes_foreign) {
         is_ok = walk_remove(dir_fd, name, w->pulse);
     } else if (!e) {
         if (!w->scan->foreign_count++)
             buf_append_slice(&w->scan->first_foreign, buf_slice(&w->path));
-    } else if (S_ISDIR(s.st_mode)) {
+    } else if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0) {
+        compare_entry(w, e, dir_fd, name, &s);
         buf_append_byte(&w->path, '/');
-        is_ok = for_each_entry(dir_fd, name, scan_entry, w);
+        is_ok = !S_ISDIR(s.st_mode) || scan_dir(w, dir_fd, name) || errno == EACCES || errno == ENOENT;
+    } else {
+        is_ok = errno == EACCES || errno == ENOENT;
     }
     w->path.end = w->path.start + dir_len;
     return is_ok;
@@ -100,12 +215,84 @@ bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct
     struct stat root;
     bool is_ok;
 
-    for (size_t i = 0; i < m->count; i++)
+    for (size_t i = 0; i < m->count; i++) {
         m->entries[i].is_intact = false;
+        m->entries[i].found = (struct file_access){0};
+    }
     if (fstatat(parent_fd, name, &root, AT_SYMLINK_NOFOLLOW) < 0)
         return errno == ENOENT;
-    compare_entry(s, manifest_find(m, MANIFEST_ROOT), &root);
-    is_ok = for_each_entry(parent_fd, name, scan_entry, &w);
+    s->found_count++;
+    if (m->count)
+        compare_entry(&w, m->entries, parent_fd, name, &root);
+    is_ok = scan_dir(&w, parent_fd, name);
     buf_fini(&w.path);
     return is_ok;
+}
+
+static bool list_entry(void *arg, int dir_fd, const char *name)
+{
+    struct scanner *w = arg;
+    size_t dir_len = buf_len(&w->path);
+    struct manifest_entry *e;
+    struct stat s;
+    bool is_ok;
+
+    pulse_beat(w->pulse);
+    if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        return false;
+    buf_append_text(&w->path, w->manifest->count ? name : "");
+    e = manifest_add(w->manifest, w->manifest->count ? buf_text(&w->path) : MANIFEST_ROOT, s.st_mode & (S_IFMT | ACCESSPERMS));
+    if (S_ISDIR(s.st_mode)) {
+        e->mode |= S_IRWXU | (s.st_mode & S_ISVTX);
+        buf_append_text(&w->path, w->depth ? "/" : "");
+        errno = ENAMETOOLONG;
+        is_ok = w->depth++ <= MANIFEST_DEPTH_MAX && walk_each(dir_fd, name, list_entry, w);
+        w->depth--;
+    } else {
+        e->identity = file_identity_of(&s);
+        errno = EINVAL;
+        is_ok = w->depth && (S_ISREG(s.st_mode) || S_ISLNK(s.st_mode)) && hash_entry(w, dir_fd, name, s.st_mode, e->sha256);
+    }
+    w->path.end = w->path.start + dir_len;
+    return is_ok;
+}
+
+bool walk_list(int parent_fd, const char *name, const struct pulse *pulse, struct manifest *m)
+{
+    struct scanner w = {.manifest = m, .pulse = pulse};
+    bool is_ok = list_entry(&w, parent_fd, name);
+
+    if (is_ok)
+        manifest_sort(m);
+    buf_fini(&w.path);
+    return is_ok;
+}
+
+/* ---- flushing ---- */
+
+struct flush {
+    int fd, error;
+};
+
+static void *run_syncfs(void *arg)
+{
+    struct flush *f = arg;
+
+    f->error = syncfs(f->fd) < 0 ? errno : 0;
+    return NULL;
+}
+
+/* syncfs can take longer than the lease lasts, so it runs on a thread. */
+bool walk_syncfs(int fd, const struct pulse *pulse)
+{
+    struct flush f = {.fd = fd};
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, run_syncfs, &f) != 0)
+        run_syncfs(&f);
+    else
+        while (pthread_tryjoin_np(thread, NULL) == EBUSY)
+            pulse_pause(pulse);
+    errno = f.error;
+    return !f.error;
 }

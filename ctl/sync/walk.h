@@ -1,25 +1,55 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Walks over a local directory tree. No walk follows a symbolic link. Each function returns false after an error, which is in errno. */
+/* Operations on a local directory tree. None follows a symbolic link. Each returns false or -1 after an error, which is in errno. */
 #ifndef CTL_SYNC_WALK_H
 #define CTL_SYNC_WALK_H
 
 #include "ctl/sync/manifest.h"
 #include "ctl/sync/pulse.h"
 
+#define WALK_FSYNCS_MAX 64 /* with more new files and directories, one syncfs is faster */
+#define NO_UID ((uid_t)-1)
+#define NO_GID ((gid_t)-1)
+
+struct owner {
+    uid_t uid; /* NO_UID: any */
+    gid_t gid; /* NO_GID: any */
+};
+
 struct scan {
-    bool removes_foreign;     /* input: remove the entries that the manifest lacks */
+    /* Inputs. */
+    bool removes_foreign;                  /* remove the entries that the manifest lacks */
+    bool skips_contents;                   /* read no file; is_intact then says nothing about files */
+    const struct owner *owner;             /* that entries must have, or NULL */
+    void (*dir_fn)(void *arg, int dir_fd); /* called before a directory is read, unless NULL */
+    void *dir_arg;
+    /* Results. */
     size_t found_count;       /* entries on disk, including the root; the contents of a foreign directory do not count */
     size_t intact_count;      /* entries of the manifest that are unchanged */
     size_t foreign_count;     /* entries on disk that the manifest lacks; never the root */
     struct buf first_foreign; /* its path; the caller frees it */
 };
 
-/* Compares the directory `name` with a manifest, and sets is_intact of each entry. A missing directory has no entries. */
+/*
+ * Compares the directory `name` with a manifest, and sets `found` and is_intact of each entry. It reads only the files whose identity has
+ * changed, and records the new identity of those that are intact. A missing directory has no entries.
+ */
 bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct pulse *pulse, struct scan *s);
-/* Removes `name` with everything below it, if it exists. Fails at a mount point, without entering it. */
+/* Fills an empty manifest with the directory `name`. Fails with EINVAL for a special file, and ENAMETOOLONG for too many levels. */
+bool walk_list(int parent_fd, const char *name, const struct pulse *pulse, struct manifest *m);
+/* Removes as much as possible of `name` and everything below it, if it exists. It does not enter a mount point. */
 bool walk_remove(int parent_fd, const char *name, const struct pulse *pulse);
+/* Calls visit_fn for each entry of a directory, until it returns false. */
+bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg);
 
-/* Opens a directory, but not through a symbolic link. Returns -1 after an error. */
 int walk_open_dir(int parent_fd, const char *name);
+/* Opens the directory that contains `path`, and points *ret_name to the last component. */
+int walk_open_parent(int root_fd, const char *path, const char **ret_name);
+/* Opens a file for reading. It does not block if that is a pipe. */
+int walk_open_file(int dir_fd, const char *name);
+bool walk_exists(int dir_fd, const char *name);
+/* Closes the descriptor unless it is negative, and keeps errno. */
+void walk_close(int fd);
+/* Flushes the file system of `fd` to disk. */
+bool walk_syncfs(int fd, const struct pulse *pulse);
 
 #endif

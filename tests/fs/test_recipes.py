@@ -112,18 +112,12 @@ def running(shell):
 
 
 def unit_command(settings):
-    """Returns the command that systemd runs for raftfs-sync@.service with this environment file."""
-    variables = dict(word.split("=", 1) for word in shlex.split(settings))
+    """Returns a script that saves these settings, and runs what systemd runs for raftfs-sync@app."""
     unit = configparser.ConfigParser(interpolation=None)
     unit.read(DOC.parent / "etc/raftfs-sync.service.in")
     assert unit["Service"]["Restart"] == "always"
-    words = []
-    for word in unit["Service"]["ExecStart"].removeprefix("@bindir@/").split():
-        if re.fullmatch(r"\$\w+", word):
-            words += variables.get(word[1:], "").split()
-        else:
-            words.append(re.sub(r"\$\{(\w+)\}", lambda found: variables.get(found[1], ""), word))
-    return shlex.join([*words[:2], "--settle=0s", *words[2:]])
+    command = unit["Service"]["ExecStart"].removeprefix("@bindir@/").replace("/etc/raftfs/sync/%i", "app")
+    return f"printf %s {shlex.quote(settings)} > app.env; SYNC_OPTIONS=--settle=0s {command}"
 
 
 def test_reload_a_service(shell, running):
@@ -146,7 +140,7 @@ def test_reload_a_service(shell, running):
 
 def test_the_unit_needs_only_a_path_and_a_directory(shell, running):
     shell.write("/mnt/raftfs/app/limit", "1")
-    running(unit_command("SYNC_PATH=/app SYNC_DIR='my app'"))
+    running(unit_command("SYNC_PATH=/app\nSYNC_DIR='my app'"))
     wait_until("it follows", lambda: shell.read("my app/limit") == "1")
 
 

@@ -50,20 +50,21 @@ def states(store, *options):
 
 
 class Sync:
-    """A process that syncs /app to HOME/NAME/app, and runs in HOME/NAME. Its lease does not expire during a test unless --ttl says so."""
+    """A process that runs in HOME/NAME, and by default syncs /app to app there. Its lease outlasts a test unless --ttl says so."""
 
-    def __init__(self, store, home, name, *options):
+    def __init__(self, store, home, name, *options, path="/app", target=None, clock=None):
         self.home = home / name
         self.home.mkdir(exist_ok=True)
-        self.dir = self.home / "app"
+        self.dir = target or self.home / "app"
         self.state = self.home / ".app.sync"
-        self.command = raftctl.command(store, "sync", "/app", self.dir, f"--name={name}", "--settle=0s", LONG_TTL, *options)
+        self.command = raftctl.command(store, "sync", path, self.dir, f"--name={name}", "--settle=0s", LONG_TTL, *options)
+        self.environment = clock.add_to(dict(os.environ)) if clock else None
         self.process = None
         self.start()
 
     def start(self):
         with (self.home / "log").open("ab") as log:
-            self.process = subprocess.Popen(self.command, cwd=self.home, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(self.command, cwd=self.home, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def kill9(self):
         self.process.kill()

@@ -317,6 +317,9 @@ def test_rollouts_show_each_host(browser, node, tmp_path):
         put(node, "/app/conf", "bad")
         browser.wait_texts("#rollouts td:nth-child(-n+2)", ["strict", "rejected", "gone", "missing", "lax", "applied"])
         browser.wait_text("#rollouts", "check failed")
+        (tmp_path / "lax/conf").write_text("edited")
+        browser.wait_texts("#rollouts h3 .badge", ["1 rejected", "1 modified", "1 missing"])
+        browser.wait_text("#rollouts", "modified on the host: conf")
 
 
 def test_raftctl_holds_the_certificate_and_follows_a_failover(browser, raftd, tmp_path):

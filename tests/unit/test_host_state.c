@@ -60,6 +60,25 @@ static void a_report_from_a_backup_does_not_count(void **state)
     buf_fini(&value);
 }
 
+static void a_modified_host_is_neither_applied_nor_a_rejection(void **state)
+{
+    struct report sent = {.rev = 10, .seen_rev = 11, .key_count = 3, .is_modified = true, .error = slice_of_text("limit")}, received;
+    struct buf value = {0};
+    struct arena arena;
+
+    (void)state;
+    arena_init(&arena);
+    report_encode(&sent, &value);
+    assert_non_null(strstr(buf_text(&value), "\"seen\":0,")); /* for readers that do not know the state */
+    assert_true(report_decode(buf_slice(&value), &arena, &received));
+    assert_int_equal(report_state(&received, true, &wanted), HOST_MODIFIED);
+    assert_int_equal(report_state(&received, false, &wanted), HOST_MISSING);
+    received.seen_rev = 9; /* the wanted tree will heal it */
+    assert_int_equal(report_state(&received, true, &wanted), HOST_PENDING);
+    arena_fini(&arena);
+    buf_fini(&value);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -67,6 +86,7 @@ int main(void)
         cmocka_unit_test(only_a_rejection_of_this_tree_counts),
         cmocka_unit_test(a_missing_host_is_no_success_but_its_rejection_stands),
         cmocka_unit_test(a_report_from_a_backup_does_not_count),
+        cmocka_unit_test(a_modified_host_is_neither_applied_nor_a_rejection),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,17 +11,17 @@ import { badge, empty, muted, name, none, note, safeText, table, time } from "./
 
 const KEYS_MAX = 4000;
 const HOSTS_SHOWN = 20; // per directory, the worst first
-const TONES = { rejected: "critical", missing: "warning", pending: "notice", applied: "ok" };
+const TONES = { rejected: "critical", modified: "warning", missing: "warning", pending: "notice", applied: "ok" };
 const STATES = Object.keys(TONES);
 
 // Any user with the permission can write a report, so every field is checked.
 function parseReport(value) {
   const whole = (number) => (Number.isSafeInteger(number) ? BigInt(number) : 0n);
   try {
-    const { revision, seen, error } = JSON.parse(toText(value));
-    return { revision: whole(revision), seen: whole(seen), error: typeof error === "string" ? error : null };
+    const { revision, seen, modified, error } = JSON.parse(toText(value));
+    return { revision: whole(revision), seen: whole(seen), modified: whole(modified), error: typeof error === "string" ? error : null };
   } catch {
-    return { revision: 0n, seen: 0n, error: "the report is malformed" };
+    return { revision: 0n, seen: 0n, modified: 0n, error: "the report is malformed" };
   }
 }
 
@@ -38,6 +38,7 @@ function hostsByDirectory(records) {
 }
 
 function stateOf(host, newest) {
+  if (host.modified > 0n) return host.isAlive ? "modified" : "missing";
   if (host.error !== null && host.seen >= newest) return "rejected";
   if (!host.isAlive) return "missing";
   return host.seen >= newest ? "applied" : "pending";

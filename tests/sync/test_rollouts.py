@@ -16,7 +16,6 @@ import raftctl
 import servers
 import syncing
 import tiers
-from conftest import rounds
 from syncing import fill, texts
 from waiting import PATIENCE_SECONDS, POLL_SECONDS, wait_until
 
@@ -73,7 +72,7 @@ def test_every_directory_is_whole_and_converges_while_processes_are_killed(clust
         hosts = [stack.enter_context(contextlib.closing(syncing.Sync(endpoints[i], tmp_path, f"host{i}", *hooks))) for i in range(3)]
         wait_until("all have reported", lambda: list(syncing.states(cluster).values()) == ["applied"] * 3)
         stack.enter_context(observing(lambda: [assert_one_version(host.dir) for host in hosts]))
-        for number in range(1, 1 + rounds(200)):
+        for number in range(1, 1 + int(os.environ.get("RAFTFS_ROUNDS", "200"))):
             victims = rng.sample(hosts, rng.randrange(3)) + rng.sample(cluster.nodes, rng.random() < 0.3)
             command = publish(number)
             with subprocess.Popen(command) as publisher:

@@ -20,41 +20,12 @@ import servers
 import syncing
 import tiers
 from admin import Admin
+from conftest import CHECK, COUNT_RELOADS, once, put, refusal, wait_states
 from h2c import CallFailed, field, parse
 from syncing import describe, fill, states, texts
 from waiting import wait_until
 
 AUTH = "/etcdserverpb.Auth/"
-CHECK = "--check=! grep broken limit"
-COUNT_RELOADS = "--reload=echo $RAFTFS_REVISION >> reloads"
-
-
-@pytest.fixture
-def publish(node, tmp_path):
-    return lambda files: raftctl.revision(raftctl.run(node, "publish", fill(tmp_path / "source", files), "/app"))
-
-
-@pytest.fixture
-def start(tmp_path):
-    with contextlib.ExitStack() as stack:
-        yield lambda store, name, *options: stack.enter_context(contextlib.closing(syncing.Sync(store, tmp_path, name, *options)))
-
-
-def once(store, directory, *options):
-    return raftctl.run(store, "sync", "/app", directory, "--once", *options)
-
-
-def refusal(store, directory, *options, **how):
-    return raftctl.refusal(store, "sync", "/app", directory, "--once", *options, **how)
-
-
-def put(node, key, value):
-    with node.channel() as channel:
-        return kv.put(channel, key, value)
-
-
-def wait_states(store, expected, *options):
-    wait_until(lambda: f"{expected}: {syncing.hosts(store, *options)}", lambda: states(store, *options) == expected)
 
 
 # ---- one run ----
@@ -71,12 +42,12 @@ def test_files_modes_and_links_arrive_and_one_change_fetches_one_file(node, tmp_
     assert describe(copy) == describe(source)
     assert once(node, f"{copy}/") == f"revision {revision}: nothing to change\n"
 
-    inode = (copy / "db/host").stat().st_ino
+    mtime = (copy / "db/host").stat().st_mtime_ns
     (source / "limit").write_text("2")
     shutil.rmtree(source / "bin")
     raftctl.run(node, "publish", source, "/app")
     assert once(node, copy).endswith(" 1 file fetched\n")
-    assert describe(copy) == describe(source) and (copy / "db/host").stat().st_ino == inode
+    assert describe(copy) == describe(source) and (copy / "db/host").stat().st_mtime_ns == mtime
 
     (copy / "limit").write_text("edited")
     (copy / "link").unlink()
@@ -127,6 +98,8 @@ def test_foreign_content_is_replaced_only_with_force(node, publish, tmp_path):
     once(node, copy)
     (tmp_path / ".copy.sync/manifest").write_bytes(b"\xff corrupt")
     assert "limit was not created" in refusal(node, copy)
+    once(node, copy, "--force")
+    assert texts(tmp_path / ".copy.sync/original.2") == {"limit": "2"}
     once(node, fill(tmp_path / "empty", {}))
 
 
@@ -160,19 +133,15 @@ def test_a_failed_check_or_reload_keeps_the_old_version(node, publish, tmp_path)
 
 
 def test_a_crash_before_the_reload_is_made_up_for(node, publish, tmp_path):
-    copy, manifest, reloads = tmp_path / "copy", tmp_path / ".copy.sync/manifest", tmp_path / "reloads"
+    copy, reloads = tmp_path / "copy", tmp_path / "reloads"
     publish({"old": "1"})
     once(node, copy)
-    old = manifest.read_bytes()
     publish({"new": "2"})
     killed = subprocess.run(raftctl.command(node, "sync", "/app", copy, "--once", "--reload=kill -9 $PPID"), check=False)
     assert killed.returncode == -signal.SIGKILL
-    manifest.rename(manifest.with_name("next"))  # as after a crash right after the exchange
-    manifest.write_bytes(old)
     for _ in range(2):
         assert "nothing to change" in once(node, copy, f"--reload=echo >> {reloads}")
         assert reloads.read_text() == "\n"
-        manifest.with_name("next").write_bytes(old)  # as after a crash right before an exchange
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")

@@ -1,0 +1,123 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/deploy.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "ctl/sync/changes.h"
+#include "ctl/sync/check.h"
+#include "ctl/sync/install.h"
+#include "ctl/sync/switch.h"
+
+#define LOCK_TIMEOUTS 4 /* the holder runs a check and at most two reloads */
+
+static bool create_dir(struct mirror *m, mode_t mode)
+{
+    const char *path = mirror_dir(m);
+    struct stat s;
+
+    if (m->layout == LAYOUT_FILE || walk_exists(AT_FDCWD, path))
+        return true;
+    if (mkdir(path, mode & ALLPERMS) < 0)
+        return errno == EEXIST;
+    if (lstat(path, &s) == 0 && lchown(path, m->options.owner.uid, m->options.owner.gid) == 0 &&
+        fchmodat(AT_FDCWD, path, (mode & ALLPERMS) | (s.st_mode & S_ISGID), AT_SYMLINK_NOFOLLOW) == 0)
+        return true;
+    rmdir(path);
+    return false;
+}
+
+/* Syncs that share DIR take turns, so that none checks or reloads half of another's version. A file system without locks gets none. */
+static enum status lock_dir(struct mirror *m, const struct manifest *plan, int64_t timeout_ns, int *ret_fd, struct error *ret_error)
+{
+    int64_t deadline_ns = clock_monotonic_ns() + LOCK_TIMEOUTS * timeout_ns;
+
+    if (!create_dir(m, plan->entries[0].mode) || (*ret_fd = walk_open_dir(AT_FDCWD, mirror_dir(m))) < 0)
+        return error_set(ret_error, ST_IO, "cannot create or open the directory %s: %s", mirror_dir(m), strerror(errno));
+    while (flock(*ret_fd, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK) {
+        if (clock_monotonic_ns() > deadline_ns)
+            return error_set(ret_error, ST_BUSY, "another process keeps %s locked; lslocks names it", mirror_dir(m));
+        pulse_pause(&m->pulse);
+    }
+    return ST_OK;
+}
+
+/* Compares DIR with the current version, and finds what it has at the paths of the plan. */
+static enum status inspect(struct mirror *m, struct manifest *plan, struct error *ret_error)
+{
+    struct scan s = {.skips_contents = true};
+    enum status st = mirror_scan(m, ret_error);
+    bool has_state_inside = slice_has_prefix(buf_slice(&m->state_path), buf_slice(&m->path));
+
+    if (st == ST_OK && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->pulse, &s))
+        st = error_set(ret_error, ST_IO, "cannot list %s: %s", mirror_dir(m), strerror(errno));
+    buf_fini(&s.first_foreign);
+    if (mirror_is_shared(m))
+        changes_mark_shared(&m->current, plan);
+    if (m->layout == LAYOUT_EXCHANGE)
+        plan->was_empty = m->is_empty;
+    else
+        plan->was_empty =
+            !m->current.count && (m->layout == LAYOUT_FILE ? !plan->entries[1].found.mode : s.found_count <= 1u + has_state_inside);
+    return st;
+}
+
+static enum status check_and_install(struct mirror *m, struct manifest *plan, const struct hook *check, const struct hook *reload,
+                                     struct error *ret_error)
+{
+    enum status st = mirror_is_shared(m) ? in_place_prepare(m, plan, ret_error) : ST_OK;
+
+    if (st == ST_OK && *check->command) {
+        st = check_run(check, m, plan, ret_error);
+        if (st == ST_OK) /* DIR may have changed meanwhile */
+            st = inspect(m, plan, ret_error);
+        if (st == ST_OK && mirror_is_shared(m))
+            st = in_place_prepare(m, plan, ret_error);
+    }
+    for (size_t i = 0; mirror_is_shared(m) && i < plan->count; i++) {
+        const struct manifest_entry *kept = changes_find_kept(&m->current, &plan->entries[i]);
+        if (kept)
+            plan->entries[i].identity = kept->identity;
+    }
+    return st == ST_OK ? install_run(m, plan, reload, ret_error) : st;
+}
+
+/* Records that DIR's files are also those of the plan's revision. */
+static enum status relabel(const struct build *b, struct error *ret_error)
+{
+    struct mirror *m = b->mirror;
+    enum status st;
+
+    if (!b->fetched_count && b->plan->rev <= m->current.rev && m->current.rev <= b->read_rev && m->current.layout == m->layout)
+        return ST_OK;
+    st = mirror_save(m, MIRROR_MANIFEST, b->plan, ret_error);
+    if (st == ST_OK)
+        manifest_swap(&m->current, b->plan);
+    return st;
+}
+
+enum status deploy_run(struct build *b, const struct hook *check, const struct hook *reload, struct error *ret_error)
+{
+    struct mirror *m = b->mirror;
+    int lock_fd = -1;
+    enum status st = mirror_is_shared(m) ? lock_dir(m, b->plan, check->timeout_ns, &lock_fd, ret_error) : ST_OK;
+
+    b->plan->layout = m->layout;
+    if (st == ST_OK)
+        st = inspect(m, b->plan, ret_error);
+    b->old = &m->current;
+    b->old_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
+    b->is_old_intact = m->is_intact;
+    b->is_sparse = mirror_is_shared(m) && !*check->command;
+    if (st == ST_OK)
+        st = build_run(b, ret_error);
+    walk_close(b->old_fd);
+    if (st == ST_OK)
+        st = b->is_changed ? check_and_install(m, b->plan, check, reload, ret_error) : relabel(b, ret_error);
+    if (st == ST_OK && !b->is_changed)
+        st = install_resume(m, reload, ret_error);
+    walk_close(lock_fd);
+    return st;
+}

@@ -1,0 +1,248 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * What the change with the index N displaces is saved/N. The presence of saved/N and build/PATH shows how far a change has come, so a revert
+ * needs no record of its own and no free space.
+ */
+#include "ctl/sync/switch.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "ctl/sync/changes.h"
+
+#define SAVED "saved"
+
+struct site {
+    const struct local_change *change;
+    int state_fd;
+    int dir_fd; /* the parent of the change's path in DIR */
+    const char *name;
+    struct buf saved, built; /* relative to the state directory */
+};
+
+static void name_saved(size_t index, struct buf *out)
+{
+    buf_clear(out);
+    buf_printf(out, SAVED "/%zu", index);
+}
+
+/* ---- one change ---- */
+
+static bool move_in(const struct site *s, const char *from)
+{
+    if (renameat2(s->state_fd, from, s->dir_fd, s->name, RENAME_NOREPLACE) == 0)
+        return true;
+    if (errno != EINVAL) /* NFS lacks the flag */
+        return false;
+    if (!walk_exists(s->dir_fd, s->name))
+        return renameat(s->state_fd, from, s->dir_fd, s->name) == 0;
+    errno = EEXIST;
+    return false;
+}
+
+static bool move_out(const struct site *s, const char *to)
+{
+    return renameat(s->dir_fd, s->name, s->state_fd, to) == 0 || errno == ENOENT;
+}
+
+/* The owner comes from a directory that this process has created or found, so a refusal means that it has no need to change. */
+static bool set_access(int dir_fd, const char *name, struct file_access a)
+{
+    int fd = walk_open_dir(dir_fd, name);
+    bool is_ok = fd >= 0 && (fchown(fd, a.uid, a.gid) == 0 || errno == EPERM) && fchmod(fd, a.mode & ALLPERMS) == 0;
+
+    walk_close(fd);
+    return is_ok;
+}
+
+static bool copy_access(struct site *s, int dir_fd, const char *name)
+{
+    struct stat built;
+
+    return fstatat(s->state_fd, buf_text(&s->built), &built, AT_SYMLINK_NOFOLLOW) == 0 &&
+           set_access(dir_fd, name, (struct file_access){built.st_mode, built.st_uid, built.st_gid});
+}
+
+static bool stop_at_entry(void *arg, int dir_fd, const char *name)
+{
+    (void)arg;
+    (void)dir_fd;
+    (void)name;
+    return false;
+}
+
+static bool apply(struct site *s)
+{
+    const char *saved = buf_text(&s->saved), *built = buf_text(&s->built);
+
+    switch (s->change->kind) {
+    case CHANGE_ADD:
+        return move_in(s, built);
+    case CHANGE_REPLACE: /* Where the file cannot be linked, it is absent between the two renames. */
+        return (linkat(s->dir_fd, s->name, s->state_fd, saved, 0) == 0 || (errno != ENOSPC && errno != EDQUOT && move_out(s, saved))) &&
+               renameat(s->state_fd, built, s->dir_fd, s->name) == 0;
+    case CHANGE_RMDIR: /* It stays if it has foreign entries. */
+        return !walk_each(s->dir_fd, s->name, stop_at_entry, NULL) || move_out(s, saved);
+    case CHANGE_REMOVE:
+        return move_out(s, saved);
+    case CHANGE_MKDIR:
+        return mkdirat(s->state_fd, saved, S_IRWXU) == 0 && copy_access(s, s->state_fd, saved) && move_in(s, saved);
+    default:
+        return copy_access(s, s->dir_fd, s->name);
+    }
+}
+
+static bool undo(struct site *s)
+{
+    const char *saved = buf_text(&s->saved), *built = buf_text(&s->built);
+    struct stat found;
+
+    switch (s->change->kind) {
+    case CHANGE_ADD:
+        return walk_exists(s->state_fd, built) || move_out(s, built);
+    case CHANGE_MKDIR: /* It stays if it has foreign entries. */
+        unlinkat(s->dir_fd, s->name, AT_REMOVEDIR);
+        return true;
+    case CHANGE_CHMOD:
+        set_access(s->dir_fd, s->name, s->change->old); /* fails if the change did */
+        return true;
+    default:
+        if (fstatat(s->state_fd, saved, &found, AT_SYMLINK_NOFOLLOW) < 0)
+            return errno == ENOENT;
+        if (renameat(s->state_fd, saved, s->dir_fd, s->name) < 0)
+            return false;
+        return unlinkat(s->state_fd, saved, 0) == 0 || errno == ENOENT; /* a rename between two links to one file leaves both */
+    }
+}
+
+/* ---- all changes ---- */
+
+static enum status fail_change(struct mirror *m, const struct local_change *c, struct error *ret_error)
+{
+    const char *advice = "";
+
+    if (errno == EBUSY || errno == EXDEV)
+        advice = "; it is a mount point or below one, so mount the directory that contains it instead";
+    else if (errno == EEXIST)
+        advice = "; something that sync did not create is in the way, so move that away";
+    return error_set(ret_error, ST_IO, "cannot replace %s/%.300s: %s%s", mirror_dir(m), c->path, strerror(errno), advice);
+}
+
+/* A revert goes on after a failure, to restore as much as it can. */
+static enum status run_changes(struct mirror *m, bool is_revert, struct error *ret_error)
+{
+    size_t count = m->next.change_count;
+    int root_fd = walk_open_dir(AT_FDCWD, buf_text(m->next.layout == LAYOUT_FILE ? &m->parent : &m->path));
+    struct site s = {.state_fd = m->state_fd};
+    enum status st = ST_OK;
+
+    for (size_t n = 0; n < count && (st == ST_OK || is_revert); n++) {
+        size_t i = is_revert ? count - 1 - n : n;
+        s.change = &m->next.changes[i];
+        name_saved(i, &s.saved);
+        buf_clear(&s.built);
+        buf_printf(&s.built, MIRROR_BUILD "/%s", s.change->path);
+        s.dir_fd = root_fd < 0 ? -1 : walk_open_parent(root_fd, s.change->path, &s.name);
+        if (s.dir_fd < 0 && is_revert && (root_fd < 0 || errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == EACCES))
+            continue; /* the switch did not get as far as this directory */
+        if (s.dir_fd < 0 || !(is_revert ? undo(&s) : apply(&s)) || (count <= WALK_FSYNCS_MAX && fsync(s.dir_fd) < 0))
+            st = fail_change(m, s.change, ret_error);
+        walk_close(s.dir_fd);
+        pulse_beat(&m->pulse);
+    }
+    if (st == ST_OK && count > WALK_FSYNCS_MAX && !walk_syncfs(m->state_fd, &m->pulse))
+        st = mirror_fail(m, "flush", "", ret_error);
+    walk_close(root_fd);
+    buf_fini(&s.saved);
+    buf_fini(&s.built);
+    return st;
+}
+
+/* Moves a file that was displaced to its path below original/. */
+static enum status keep_original(struct mirror *m, const char *saved, const char *path, struct error *ret_error)
+{
+    struct buf to = {0};
+    enum status st = ST_OK;
+
+    buf_append_text(&to, MIRROR_ORIGINAL);
+    for (struct slice rest = slice_of_text(path); st == ST_OK && rest.len;) {
+        struct slice name = slice_cut_at(&rest, '/');
+        struct stat s;
+        while (fstatat(m->state_fd, buf_text(&to), &s, AT_SYMLINK_NOFOLLOW) == 0 && !S_ISDIR(s.st_mode))
+            buf_append_text(&to, ".d");
+        if (mkdirat(m->state_fd, buf_text(&to), S_IRWXU) < 0 && errno != EEXIST)
+            st = mirror_fail(m, "create", buf_text(&to), ret_error);
+        buf_append_byte(&to, '/');
+        buf_append_slice(&to, name);
+    }
+    if (st == ST_OK)
+        st = mirror_keep(m, saved, buf_text(&to), ret_error);
+    buf_fini(&to);
+    return st;
+}
+
+static enum status keep_originals(struct mirror *m, struct error *ret_error)
+{
+    struct buf saved = {0};
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < m->next.change_count; i++) {
+        name_saved(i, &saved);
+        if (m->next.changes[i].is_foreign && walk_exists(m->state_fd, buf_text(&saved)))
+            st = keep_original(m, buf_text(&saved), m->next.changes[i].path, ret_error);
+    }
+    buf_fini(&saved);
+    return st;
+}
+
+enum status in_place_commit(struct mirror *m, struct error *ret_error)
+{
+    enum status st = keep_originals(m, ret_error);
+
+    if (st == ST_OK)
+        st = mirror_discard(m, SAVED, ret_error);
+    return st == ST_OK ? mirror_discard(m, MIRROR_BUILD, ret_error) : st;
+}
+
+enum status in_place_switch(struct mirror *m, struct error *ret_error)
+{
+    return run_changes(m, false, ret_error);
+}
+
+enum status in_place_revert(struct mirror *m, struct error *ret_error)
+{
+    enum status st = run_changes(m, true, ret_error);
+
+    return st == ST_OK ? keep_originals(m, ret_error) : st; /* those whose directory has been removed meanwhile */
+}
+
+/* ---- preparing ---- */
+
+static enum status refuse_conflicts(struct mirror *m, const struct manifest *plan, const struct local_change *foreign,
+                                    struct error *ret_error)
+{
+    struct buf path = {0}, prefix = {0};
+    enum status st = ST_OK;
+
+    if (mirror_find_claim(m, plan, &path, &prefix))
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s/%.300s belongs to the raftctl sync of %.200s; rename it in one of the two",
+                       mirror_dir(m), buf_text(&path), buf_text(&prefix));
+    else if (foreign && !m->options.is_forced)
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       "%s/%.300s was not created by raftctl sync; move it away, rename the published one, or pass --force to replace it",
+                       mirror_dir(m), foreign->path);
+    buf_fini(&path);
+    buf_fini(&prefix);
+    return st;
+}
+
+enum status in_place_prepare(struct mirror *m, struct manifest *plan, struct error *ret_error)
+{
+    enum status st = refuse_conflicts(m, plan, changes_plan(&m->current, plan, m->options.is_forced), ret_error);
+
+    if (st == ST_OK && unlinkat(m->state_fd, SAVED, AT_REMOVEDIR) < 0)
+        st = mirror_discard(m, SAVED, ret_error);
+    return st == ST_OK && mkdirat(m->state_fd, SAVED, S_IRWXU) < 0 ? mirror_fail(m, "create", SAVED, ret_error) : st;
+}

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/install.h"
+
+#include "ctl/sync/switch.h"
+
+#define ATTEMPTS_MAX 3 /* of steps that must succeed in the end; after that, the next update continues */
+
+static enum status perform(struct mirror *m, enum install_step step, const struct hook *reload, struct error *ret_error)
+{
+    bool is_exchange = m->next.layout == LAYOUT_EXCHANGE;
+    int64_t rev = m->machine.phase == PHASE_IDLE ? m->current.rev : m->next.rev;
+
+    switch (step) {
+    case STEP_SWITCH:
+        return is_exchange ? exchange_switch(m, ret_error) : in_place_switch(m, ret_error);
+    case STEP_RELOAD:
+        return hook_run(reload, m, &(struct hook_call){.dir = mirror_dir(m), .rev = rev}, ret_error);
+    case STEP_COMMIT:
+        return is_exchange ? exchange_commit(m, ret_error) : in_place_commit(m, ret_error);
+    case STEP_REVERT:
+        return is_exchange ? exchange_revert(m, ret_error) : in_place_revert(m, ret_error);
+    default:
+        return ST_OK;
+    }
+}
+
+/* Fails if work remains. ret_rejection gets the failure of the new version's switch or reload. */
+static enum status drive(struct mirror *m, const struct hook *reload, struct error *ret_rejection, struct error *ret_error)
+{
+    bool has_reload_failed = false;
+
+    for (unsigned failures = 0;;) {
+        enum install_phase phase = m->machine.phase;
+        enum install_step step = machine_step(m->machine);
+        enum status st = mirror_store(m, ret_error);
+        bool is_stored = st == ST_OK;
+        if (is_stored && step == STEP_NONE)
+            return ST_OK;
+        if (is_stored && step == STEP_RELOAD && has_reload_failed) { /* a first version has stayed */
+            *ret_error = *ret_rejection;
+            return ret_error->status;
+        }
+        if (is_stored)
+            st = perform(m, step, reload, ret_error);
+        if (is_stored || step == STEP_SWITCH)
+            m->machine = machine_next(m->machine, st == ST_OK);
+        if (st == ST_OK)
+            continue;
+        if (step == STEP_SWITCH || (is_stored && phase == PHASE_RELOADING)) {
+            *ret_rejection = *ret_error;
+            has_reload_failed = m->machine.phase == PHASE_COMMITTING;
+            if (m->stored.phase == PHASE_IDLE) /* the switch has not begun */
+                m->machine = m->stored;
+        } else if ((is_stored && step == STEP_RELOAD) || ++failures == ATTEMPTS_MAX) {
+            return st;
+        }
+    }
+}
+
+enum status install_run(struct mirror *m, struct manifest *plan, const struct hook *reload, struct error *ret_error)
+{
+    struct error rejection = {0}, failure = {0};
+    bool was_empty = plan->was_empty;
+    enum status st;
+
+    manifest_swap(&m->next, plan);
+    m->machine = machine_begin(was_empty);
+    st = drive(m, reload, &rejection, &failure);
+    if (m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE)
+        manifest_clear(&m->next);
+    if (st != ST_OK && rejection.status != ST_OK && m->machine.phase == PHASE_REVERTING)
+        return error_set(ret_error, st, "%s; cannot switch back: %s", rejection.text, failure.text);
+    if (st != ST_OK && rejection.status != ST_OK && !was_empty)
+        return error_set(ret_error, st, "%s; the reload also failed after switching back", rejection.text);
+    if (st == ST_OK && rejection.status == ST_OK)
+        return ST_OK;
+    *ret_error = rejection.status != ST_OK ? rejection : failure;
+    return ret_error->status;
+}
+
+enum status install_resume(struct mirror *m, const struct hook *reload, struct error *ret_error)
+{
+    struct error rejection = {0};
+
+    return drive(m, reload, &rejection, ret_error);
+}

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Drives the state machine of machine.h: stores each state, and then performs its step. The calls block. */
+#ifndef CTL_SYNC_INSTALL_H
+#define CTL_SYNC_INSTALL_H
+
+#include "ctl/sync/hook.h"
+
+/* Installs the version in build/, and takes the contents of its manifest `plan`. Fails unless the service has loaded that version. */
+enum status install_run(struct mirror *m, struct manifest *plan, const struct hook *reload, struct error *ret_error) MUST_CHECK;
+/*
+ * Finishes what a crash or an error has interrupted. Fails if the machine is not idle afterwards, or a reload is still due. If it had to
+ * revert a version, it does not fail for that.
+ */
+enum status install_resume(struct mirror *m, const struct hook *reload, struct error *ret_error) MUST_CHECK;
+
+#endif

@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/machine.h"
+
+struct machine machine_begin(bool was_empty)
+{
+    return (struct machine){.phase = PHASE_SWITCHING, .needs_reload = true, .was_empty = was_empty};
+}
+
+struct machine machine_recover(struct machine m)
+{
+    return m.phase == PHASE_SWITCHING ? machine_next(m, false) : m;
+}
+
+enum install_step machine_step(struct machine m)
+{
+    static const enum install_step steps[] = {[PHASE_IDLE] = STEP_NONE,
+                                              [PHASE_SWITCHING] = STEP_SWITCH,
+                                              [PHASE_RELOADING] = STEP_RELOAD,
+                                              [PHASE_COMMITTING] = STEP_COMMIT,
+                                              [PHASE_REVERTING] = STEP_REVERT};
+
+    return m.phase == PHASE_IDLE && m.needs_reload ? STEP_RELOAD : steps[m.phase];
+}
+
+struct machine machine_next(struct machine m, bool has_succeeded)
+{
+    if (machine_step(m) == STEP_RELOAD)
+        m.needs_reload = !has_succeeded;
+    switch (m.phase) {
+    case PHASE_IDLE:
+        break;
+    case PHASE_SWITCHING:
+        m.phase = has_succeeded ? PHASE_RELOADING : PHASE_REVERTING;
+        break;
+    case PHASE_RELOADING: /* A first version stays: the reload may have failed because the service cannot start without one. */
+        m.phase = has_succeeded || m.was_empty ? PHASE_COMMITTING : PHASE_REVERTING;
+        break;
+    case PHASE_COMMITTING:
+        m.phase = has_succeeded ? PHASE_IDLE : m.phase;
+        break;
+    case PHASE_REVERTING:
+        if (has_succeeded)
+            m = (struct machine){.phase = PHASE_IDLE, .needs_reload = m.needs_reload && !m.was_empty};
+        break;
+    }
+    return m;
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/render.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+
+#define SOURCE "source"
+#define SOURCE_MANIFEST "source.manifest"
+
+enum status render_load(struct mirror *m, struct manifest *ret_source, bool *ret_is_intact, struct error *ret_error)
+{
+    struct scan s = {.removes_foreign = true};
+    enum status st = mirror_load(m, SOURCE_MANIFEST, ret_source, ret_error);
+
+    *ret_is_intact = st == ST_OK && ret_source->count && walk_scan(m->state_fd, SOURCE, ret_source, &m->pulse, &s) &&
+                     s.intact_count == ret_source->count;
+    return st;
+}
+
+enum status render_fetch(struct build *b, struct error *ret_error)
+{
+    struct mirror *m = b->mirror;
+    struct manifest old;
+    enum status st;
+
+    manifest_init(&old);
+    st = render_load(m, &old, &b->is_old_intact, ret_error);
+    b->old = &old;
+    b->old_fd = walk_open_dir(m->state_fd, SOURCE);
+    b->rendered_fd = -1;
+    b->is_source = true;
+    if (st == ST_OK)
+        st = build_run(b, ret_error);
+    if (st == ST_OK && b->is_changed)
+        st = mirror_replace(m, MIRROR_BUILD, SOURCE, ret_error);
+    if (st == ST_OK && (b->is_changed || b->fetched_count || old.rev != b->plan->rev))
+        st = mirror_save(m, SOURCE_MANIFEST, b->plan, ret_error);
+    walk_close(b->old_fd);
+    b->old = NULL;
+    manifest_fini(&old);
+    return st;
+}
+
+/* The output for one file may have any name. */
+static enum status name_single_file(struct mirror *m, struct manifest *output, struct error *ret_error)
+{
+    int fd;
+    bool is_ok;
+
+    if (output->count != 2 || S_ISDIR(output->entries[1].mode))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "PATH is one file, so the render command must write exactly one into $RAFTFS_OUTPUT");
+    fd = walk_open_dir(m->state_fd, RENDER_OUTPUT);
+    is_ok = fd >= 0 && renameat(fd, output->entries[1].path, fd, buf_text(&m->name)) == 0;
+    walk_close(fd);
+    manifest_clear(output);
+    return is_ok && walk_list(m->state_fd, RENDER_OUTPUT, &m->pulse, output) ? ST_OK : mirror_fail(m, "rename", RENDER_OUTPUT, ret_error);
+}
+
+/* No output is more likely a mistake in the command than a wish for an empty directory. */
+static enum status list_output(struct mirror *m, struct manifest *output, struct error *ret_error)
+{
+    if (!walk_list(m->state_fd, RENDER_OUTPUT, &m->pulse, output))
+        return errno == EINVAL ? error_set(ret_error, ST_BAD_ARGUMENT, "the render command may create only files, directories and links")
+                               : mirror_fail(m, "read", RENDER_OUTPUT, ret_error);
+    if (output->count == 1)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the render command wrote no file; make it write into $RAFTFS_OUTPUT");
+    return m->layout == LAYOUT_FILE ? name_single_file(m, output, ret_error) : ST_OK;
+}
+
+enum status render_run(const struct hook *render, struct mirror *m, const struct manifest *source, struct manifest *ret_output,
+                       struct error *ret_error)
+{
+    struct buf dir = {0}, output = {0};
+    enum status st = mirror_discard(m, RENDER_OUTPUT, ret_error);
+
+    buf_printf(&dir, "%s/" SOURCE, buf_text(&m->state_path));
+    buf_printf(&output, "%s/" RENDER_OUTPUT, buf_text(&m->state_path));
+    if (st == ST_OK && (mkdirat(m->state_fd, RENDER_OUTPUT, S_IRWXU) < 0 ||
+                        fchmodat(m->state_fd, RENDER_OUTPUT, source->entries[0].mode & ALLPERMS, 0) < 0))
+        st = mirror_fail(m, "create", RENDER_OUTPUT, ret_error);
+    if (st == ST_OK)
+        st = hook_run(render, m,
+                      &(struct hook_call){.dir = buf_text(&dir), .rev = source->rev, .runs_in_dir = true, .output = buf_text(&output)},
+                      ret_error);
+    if (st == ST_OK)
+        st = list_output(m, ret_output, ret_error);
+    ret_output->rev = source->rev;
+    buf_fini(&dir);
+    buf_fini(&output);
+    return st;
+}

@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* With --render, the fetched tree stays in source/, and the command turns it into the host's files in rendered/. The calls block. */
+#ifndef CTL_SYNC_RENDER_H
+#define CTL_SYNC_RENDER_H
+
+#include "ctl/sync/build.h"
+#include "ctl/sync/hook.h"
+
+#define RENDER_OUTPUT "rendered"
+
+/* Makes source/ hold b->plan. The caller sets the fields of `b` that are about the store. */
+enum status render_fetch(struct build *b, struct error *ret_error) MUST_CHECK;
+/* Reads the manifest of source/, and removes what a command has left there. *ret_is_intact is false if source/ is missing or changed. */
+enum status render_load(struct mirror *m, struct manifest *ret_source, bool *ret_is_intact, struct error *ret_error) MUST_CHECK;
+/* Runs the command in source/, and lists its output in the empty manifest ret_output. */
+enum status render_run(const struct hook *render, struct mirror *m, const struct manifest *source, struct manifest *ret_output,
+                       struct error *ret_error) MUST_CHECK;
+
+#endif

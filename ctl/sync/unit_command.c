@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl sync-unit: reads a settings file, and becomes the raftctl sync that it describes. */
+#include "ctl/sync/commands.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/escape.h"
+#include "common/mem.h"
+#include "common/text_file.h"
+#include "ctl/sync/settings.h"
+
+struct unit_conf {
+    const char *words[1]; /* FILE */
+    bool is_dry_run;
+};
+
+static const struct option_row rows[] = {
+    {"dry-run", OPTION_BOOL, offsetof(struct unit_conf, is_dry_run), "false", 0, 0, "Check FILE, and print the command that would run."},
+};
+
+static const char *get_variable(const char *name)
+{
+    return getenv(name);
+}
+
+/* With User= in a drop-in, only systemd may be able to read the file. It has then put the settings into the environment. */
+static enum status export_settings(const char *path, struct error *ret_error)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    struct env_file file = {0};
+    struct buf bytes = {0};
+    enum status st = ST_OK;
+
+    if (fd < 0 && errno == EACCES && getenv("SYNC_PATH"))
+        fprintf(stderr, "raftctl: warning: this user cannot read %s, so its mistakes go unnoticed; make it readable\n", path);
+    else if (fd < 0 || !text_file_read(fd, ENV_FILE_BYTES_MAX, &bytes))
+        st = error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
+    else if (buf_len(&bytes) >= ENV_FILE_BYTES_MAX)
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: the file has %u bytes or more; name a settings file", path, ENV_FILE_BYTES_MAX);
+    else
+        st = settings_parse(path, buf_slice(&bytes), &file, ret_error);
+    for (struct slice rest = buf_slice(&file.settings); st == ST_OK && rest.len;) {
+        const char *name = (const char *)slice_cut_at(&rest, 0).data, *value = (const char *)slice_cut_at(&rest, 0).data;
+        if (setenv(name, value, true) < 0)
+            st = error_set(ret_error, ST_IO, "%s: cannot set %s: %s", path, name, strerror(errno));
+    }
+    if (fd >= 0)
+        close(fd);
+    env_file_fini(&file);
+    buf_fini(&bytes);
+    return st;
+}
+
+static void print_command(struct slice arguments)
+{
+    struct buf line = {0};
+
+    while (arguments.len) {
+        buf_append_byte(&line, ' ');
+        escape_shell_word(slice_cut_at(&arguments, 0), &line);
+    }
+    printf("raftctl sync%s\n", buf_text(&line));
+    buf_fini(&line);
+}
+
+/* A new process image parses the options and the environment like any other, and shows them in ps. */
+static enum status exec_sync(struct buf *arguments, struct error *ret_error)
+{
+    char program[PATH_MAX] = "", verb[] = "sync", **argv = mem_zero((buf_len(arguments) + 3) * sizeof *argv);
+    size_t count = 0;
+
+    argv[count++] = program;
+    argv[count++] = verb;
+    for (size_t at = arguments->start; at < arguments->end; at += strlen(argv[count++]) + 1)
+        argv[count] = (char *)arguments->data + at;
+    if (readlink("/proc/self/exe", program, sizeof program - 1) > 0)
+        execv(program, argv);
+    free(argv);
+    return error_set(ret_error, ST_IO, "cannot start raftctl sync through /proc/self/exe: %s", strerror(errno));
+}
+
+static enum status run_unit(struct command_call *call, struct error *ret_error)
+{
+    const struct unit_conf *conf = call->conf;
+    struct buf arguments = {0};
+    enum status st = export_settings(conf->words[0], ret_error);
+
+    if (st == ST_OK)
+        st = settings_arguments(conf->words[0], get_variable, &arguments, ret_error);
+    if (st == ST_OK && conf->is_dry_run)
+        print_command(buf_slice(&arguments));
+    else if (st == ST_OK)
+        st = exec_sync(&arguments, ret_error);
+    buf_fini(&arguments);
+    return st;
+}
+
+const struct command sync_unit_command = {
+    .name = "sync-unit",
+    .arguments = "FILE",
+    .summary = "Run sync with the settings in FILE, as the unit raftfs-sync@ does.",
+    .example = "raftctl sync-unit /etc/raftfs/sync/app.env --dry-run",
+    .kind = COMMAND_LOCAL,
+    COMMAND_CONF(struct unit_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_unit,
+};

@@ -1,0 +1,100 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Fixtures and helpers for the tests of raftctl sync."""
+
+import contextlib
+import os
+import subprocess
+
+import kv
+import network
+import pytest
+import raftctl
+import servers
+import syncing
+from waiting import wait_until
+
+CHECK = "--check=! grep broken limit"
+COUNT_RELOADS = "--reload=echo $RAFTFS_REVISION >> reloads"
+NOBODY = 65534
+
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+needs_mounts = pytest.mark.skipif(
+    subprocess.run(["unshare", "--mount", "true"], capture_output=True, check=False).returncode != 0, reason="needs mount namespaces"
+)
+
+
+@pytest.fixture(scope="session")
+def raftd():
+    return servers.find_raftd() or pytest.skip("no raftd: set RAFTD, or build it first")
+
+
+@pytest.fixture
+def node(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path) as node:
+        yield node
+
+
+@pytest.fixture
+def cluster(raftd, tmp_path):
+    with servers.Cluster(raftd, 3, tmp_path) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def split_cluster(raftd, tmp_path):
+    if reason := network.why_not():
+        pytest.skip(reason)
+    with network.Network(3) as net, servers.Cluster(raftd, 3, tmp_path, hosts=net.hosts) as cluster:
+        yield cluster
+
+
+@pytest.fixture
+def publish(node, tmp_path):
+    """publish({path: text}) makes that the contents of /app, and returns the revision."""
+
+    def run(files, *options, path="/app"):
+        return raftctl.revision(raftctl.run(node, "publish", syncing.fill(tmp_path / "source", files), path, *options))
+
+    return run
+
+
+@pytest.fixture
+def start(tmp_path):
+    """Starts a syncing.Sync that runs until the test ends."""
+    with contextlib.ExitStack() as stack:
+        yield lambda store, name, *options, **how: stack.enter_context(
+            contextlib.closing(syncing.Sync(store, tmp_path, name, *options, **how))
+        )
+
+
+def visible(directory):
+    """Returns {path: text} without the state directories."""
+    found = syncing.describe(directory).items()
+    return {name: data.decode() for name, (_, data) in found if isinstance(data, bytes) and not name.startswith(".")}
+
+
+def once(store, directory, *options, path="/app"):
+    return raftctl.run(store, "sync", path, directory, "--once", *options)
+
+
+def refusal(store, directory, *options, path="/app", **how):
+    return raftctl.refusal(store, "sync", path, directory, "--once", *options, **how)
+
+
+def put(node, key, value):
+    with node.channel() as channel:
+        return kv.put(channel, key, value)
+
+
+def wait_states(store, expected, *options):
+    wait_until(lambda: f"{expected}: {syncing.hosts(store, *options)}", lambda: syncing.states(store, *options) == expected)
+
+
+@contextlib.contextmanager
+def mounted(*arguments):
+    """Runs mount(8), whose last argument is the mount point, and unmounts afterwards."""
+    subprocess.run(["mount", *arguments], check=True)
+    try:
+        yield
+    finally:
+        subprocess.run(["umount", "--lazy", arguments[-1]], check=True)

@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: Apache-2.0
+"""sync is killed before each call that changes a file, and each such call fails once with ENOSPC."""
+
+import contextlib
+import itertools
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+
+import preload
+import pytest
+import raftctl
+import servers
+import syncing
+import tiers
+from conftest import once, put, visible
+from syncing import describe, fill
+from waiting import wait_until
+
+# Between them, a file is kept, replaced, removed and added, and a directory becomes a file.
+OLD = {"limit": "old", "same": "same", "kind/gone": "old"}
+NEW = {"limit": "new", "same": "same", "kind": "new", "new/added": "new"}
+PACKAGE = {"limit": "package's limit", "other": "package's other"}
+MODES = {"exchange": [], "in-place": ["--in-place"], "file": [], "render": ['--render=cp -R . "$RAFTFS_OUTPUT"']}
+STRIDE = tiers.size(23, 1)
+REPORT_STRIDE = 8
+HOST_NUMBERS = itertools.count()
+
+
+@pytest.fixture(scope="module")
+def stores(raftd, tmp_path_factory):
+    """A store with OLD and one with NEW, so that no round has to publish."""
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(servers.Node(raftd, tmp_path_factory.mktemp("store"))) for _ in range(2)]
+        put(nodes[1], b"/later", b"")
+        for node, files in zip(nodes, (OLD, NEW), strict=True):
+            raftctl.run(node, "publish", fill(tmp_path_factory.mktemp("source"), files), "/app")
+        yield nodes
+
+
+@pytest.fixture(scope="module")
+def library(tmp_path_factory):
+    return preload.build(pathlib.Path(__file__).with_name("failing_writes.c"), tmp_path_factory.mktemp("preload"))
+
+
+class Host:
+    """A service that loads a copy of its directory at each reload, even at one that fails."""
+
+    def __init__(self, home, mode, is_first, is_bad):
+        self.home, self.dir, self.loaded = home, home / "app", home / "loaded"
+        self.path, self.target = ("/app/limit", self.dir / "limit") if mode == "file" else ("/app", self.dir)
+        reload = f"find {self.dir} -name '.*' -prune -o -type f -exec grep -H '' {{}} + > {self.loaded}"
+        if is_bad:
+            reload += f"; read -r limit < {self.dir}/limit; [ \"$limit\" != new ]"
+        self.options = [*MODES[mode], "--force", "--check=test -s limit", f"--reload={reload}"]
+        self.before = PACKAGE if is_first else self.installed(mode, OLD)
+        self.after = self.installed(mode, NEW)
+        shutil.rmtree(home, ignore_errors=True)
+        fill(fill(home, {}) / "app", PACKAGE)
+
+    @staticmethod
+    def installed(mode, files):
+        return {"in-place": PACKAGE | files, "file": PACKAGE | {"limit": files["limit"]}}.get(mode, files)
+
+    def run(self, store, *options, environment=None):
+        command = raftctl.command(store, "sync", self.path, self.target, "--once", *self.options, *options)
+        return subprocess.run(command, env={**os.environ, **(environment or {})}, capture_output=True, text=True, check=False)
+
+    def files(self):
+        return visible(self.dir)
+
+    def service(self):
+        if not self.loaded.exists():
+            return PACKAGE
+        return dict(line.removeprefix(f"{self.dir}/").split(":") for line in self.loaded.read_text().splitlines())
+
+    def assert_runs(self, *versions):
+        assert self.files() in versions and self.service() == self.files()
+        assert {text.encode() for text in PACKAGE.values()} <= {data for _, data in describe(self.home).values()}, "a file of the package is lost"
+
+
+def assert_reports(store, host, state):
+    name = f"host{next(HOST_NUMBERS)}"  # the reports of earlier rounds are still in the store
+    with contextlib.closing(syncing.Sync(store, host.home, name, "--ephemeral", *host.options, path=host.path, target=host.target)):
+        wait_until("it has reported", lambda: name in syncing.states(store))
+        assert syncing.states(store)[name] == state
+
+
+@pytest.mark.parametrize("fault", ["kill", "enospc"])
+@pytest.mark.parametrize("is_bad", [False, True], ids=["good", "failing-reload"])
+@pytest.mark.parametrize(
+    ("mode", "is_first"), [*itertools.product(["exchange", "in-place", "file"], [True, False]), ("render", True)], ids=str
+)
+def test_the_last_good_version_runs_after_a_fault_at_any_step(stores, library, tmp_path, request, mode, is_first, is_bad, fault):
+    old_store, new_store = stores
+    stride = STRIDE * (3 if mode == "render" else 1)  # after the render, it is an exchange
+    for number in itertools.count(1 + sum(request.node.name.encode()) % STRIDE, stride):
+        host = Host(tmp_path / "host", mode, is_first, is_bad)
+        if not is_first:
+            once(old_store, host.target, *host.options, path=host.path)
+        done = host.run(new_store, environment=preload.add(library, {"SYNC_FAULT": fault, "SYNC_FAULT_AT": str(number)}))
+        print(number, done)
+        if "injected" not in done.stderr:
+            assert number > 15 and done.returncode == is_bad
+            return
+        if fault == "kill":
+            assert done.returncode == -signal.SIGKILL
+            if mode != "in-place":
+                assert host.files() in (host.before, host.after)
+            host.run(f"unix://{tmp_path}/no-store", "--command-timeout=1ms")
+        else:
+            assert done.returncode in (1, is_bad)
+        if done.returncode == 0:
+            host.assert_runs(host.after)
+        host.assert_runs(host.before, *([] if is_bad else [host.after]))
+        if number % REPORT_STRIDE == 0:
+            assert_reports(new_store, host, "rejected" if is_bad else "applied")
+        else:
+            assert host.run(new_store).returncode == is_bad
+        host.assert_runs(host.before if is_bad else host.after)

@@ -1,0 +1,118 @@
+# SPDX-License-Identifier: Apache-2.0
+"""With Debian's nginx, HAProxy and cron, a good change takes effect and a bad one is never loaded."""
+
+import contextlib
+import http.client
+import os
+import shutil
+import signal
+import socket
+import subprocess
+
+import pytest
+from conftest import needs_mounts, wait_states
+from syncing import fill, texts
+from waiting import PATIENCE_SECONDS, wait_until
+
+pytestmark = [pytest.mark.full, needs_mounts]
+
+
+@contextlib.contextmanager
+def service(*command):
+    process = subprocess.Popen(command, start_new_session=True)
+    try:
+        yield process
+    finally:
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+def find(name):
+    return shutil.which(name, path=f"{os.environ['PATH']}:/usr/sbin") or pytest.skip(f"no {name}: run scripts/install-deps --full-tests")
+
+
+def wait_answer(path, text):
+    def answer():
+        with socket.socket(socket.AF_UNIX) as connection, contextlib.suppress(OSError, http.client.HTTPException):
+            connection.settimeout(PATIENCE_SECONDS)
+            connection.connect(str(path))
+            connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            response = http.client.HTTPResponse(connection)
+            response.begin()
+            return response.read().decode()
+        return None
+
+    wait_until(f"{path} answers {text}", lambda: answer() == text)
+
+
+def test_nginx_shares_conf_d_with_the_package(node, publish, start, tmp_path_factory):
+    nginx, home = find("nginx"), tmp_path_factory.mktemp("nginx")
+
+    def server(name, body):
+        return f"server {{ listen unix:{home}/{name}; {body} }}"
+
+    upstream = f"upstream backend {{ server unix:{home}/package; }}"
+    package = {"default.conf": server("package", "return 200 package;") + upstream}
+    conf_d = fill(home / "conf.d", package)
+    temporary = "".join(f"{kind}_temp_path {home}/temp; " for kind in ("client_body", "fastcgi", "proxy", "scgi", "uwsgi"))
+    (home / "nginx.conf").write_text(f"pid {home}/pid; events {{}} http {{ access_log off; {temporary} include {conf_d}/*.conf; }}")
+    command = [nginx, "-e", "stderr", "-c", f"{home}/nginx.conf"]
+    with service(*command, "-g", "daemon off;") as process:
+        wait_answer(home / "package", "package")
+        publish({"site.conf": server("site", "return 200 one;")})
+        reload = f"--reload=echo >> {home}/reloads; kill -HUP {process.pid}"
+        start(node, "web", "--in-place", f"--check={' '.join(command)} -t -q", reload, target=conf_d)
+        wait_answer(home / "site", "one")
+        wait_states(node, {"web": "applied"})
+        # The second is wrong only together with the package's file.
+        for bad, message in (server("site", "retrun 200;"), "unknown directive"), (upstream, "duplicate upstream"):
+            with pytest.raises(AssertionError, match=f"{message}.*rolled back"):
+                publish({"site.conf": bad}, "--wait")
+        assert (home / "reloads").read_text() == "\n"
+        good = {"renamed.conf": server("site", "return 200 two;")}
+        publish(good, "--wait")
+        wait_answer(home / "site", "two")
+        wait_answer(home / "package", "package")
+        assert texts(conf_d) == package | good
+
+
+def test_haproxy_gets_one_file(node, publish, start, tmp_path_factory):
+    haproxy, home = find("haproxy"), tmp_path_factory.mktemp("haproxy")
+
+    def config(text):
+        timeouts = "".join(f"  timeout {kind} 1h\n" for kind in ("client", "connect", "server"))
+        answer = f"http-request return status 200 content-type text/plain string {text}"
+        return f"global\n  maxconn 10\ndefaults\n  mode http\n{timeouts}frontend site\n  bind {home}/site\n  {answer}\n"
+
+    file = fill(home / "etc", {"haproxy.cfg": config("package")}) / "haproxy.cfg"
+    with service(haproxy, "-W", "-db", "-f", file) as process:
+        wait_answer(home / "site", "package")
+        publish({"haproxy.cfg": config("one")})
+        reload = f"--reload=echo >> {home}/reloads; kill -USR2 {process.pid}"
+        start(node, "proxy", "--force", f"--check={haproxy} -c -f {file}", reload, path="/app/haproxy.cfg", target=file)
+        wait_answer(home / "site", "one")
+        wait_states(node, {"proxy": "applied"})
+        with pytest.raises(AssertionError, match="check failed.*rolled back"):
+            publish({"haproxy.cfg": config("bad") + "  nonsense\n"}, "--wait")
+        assert (home / "reloads").read_text() == "\n" and file.read_text() == config("one")
+        publish({"haproxy.cfg": config("two")}, "--wait")
+        wait_answer(home / "site", "two")
+
+
+@pytest.mark.parametrize("mode", [[], ["--in-place"]], ids=["exchange", "in-place"])
+def test_cron_runs_changed_and_unchanged_jobs(node, publish, start, tmp_path, mode):
+    """cron starts in a mount namespace with the synced /etc/cron.d and no other jobs, and runs the @reboot ones at once."""
+    cron, ran, empty = find("cron"), fill(tmp_path / "ran", {}), fill(tmp_path / "empty", {})
+
+    def jobs(text):
+        return {"same": f"@reboot root touch {ran}/same\n", "job": f"@reboot root touch {ran}/{text}\n"}
+
+    publish(jobs("one"))
+    host = start(node, "host", *mode, f'--check=for file in *; do {find("crontab")} -n "$file" || exit; done')
+    wait_states(node, {"host": "applied"})
+    publish(jobs("two"), "--wait")
+    with pytest.raises(AssertionError, match="check failed.*rolled back"):
+        publish({**jobs("bad"), "wrong": "61 * * * * root true\n"}, "--wait")
+    hide = f"mount -t tmpfs run /run && mount --bind {empty} /var/spool/cron/crontabs && mount --bind /dev/null /etc/crontab"
+    with service("unshare", "--mount", "sh", "-c", f"{hide} && mount --bind {host.dir} /etc/cron.d && exec {cron} -f"):
+        wait_until("the jobs have run", lambda: sorted(os.listdir(ran)) == ["same", "two"])

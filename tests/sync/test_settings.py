@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The settings file of the unit raftfs-sync@ means what people intend, or is refused by name."""
+
+import pathlib
+import shlex
+import subprocess
+
+import pytest
+import raftctl
+from syncing import texts
+
+REQUIRED = "SYNC_PATH=/app\nSYNC_DIR=/etc/app\n"
+UNIT = pathlib.Path(__file__).resolve().parents[2] / "etc/raftfs-sync.service.in"
+
+
+def run(tmp_path, data, *options):
+    (tmp_path / "app.env").write_bytes(data if isinstance(data, bytes) else data.encode())
+    return subprocess.run([raftctl.find(), "sync-unit", tmp_path / "app.env", *options], capture_output=True, text=True, check=False)
+
+
+def options_of(tmp_path, data):
+    done = run(tmp_path, data, "--dry-run")
+    assert done.returncode == 0, done
+    words = shlex.split(done.stdout)
+    assert words[:2] + words[-3:] == ["raftctl", "sync", "--", "/app", "/etc/app"]
+    return words[2:-3]
+
+
+def test_what_people_type_is_accepted(tmp_path):
+    for line in [
+        "SYNC_CHECK=app -t",
+        "export SYNC_CHECK='app -t'",
+        '  SYNC_CHECK = "app -t"  # why',
+        "SYNC_CHECK=app \\\n-t  ",
+        "SYNC_CHECK=app \\ \n-t",
+        'SYNC_CHECK="app \\\n-t"',
+        "; old\n#SYNC_CHECK=other\nSYNC_CHECK=app\\ -t\nRSYNC_RSH=ssh\nCHECK=helper",
+    ]:
+        assert options_of(tmp_path, REQUIRED + line) == ["--check=app -t"], line
+    text = "SYNC_CHECK='app -t'\nSYNC_PATH=/app # why\nSYNC_DIR=/etc/app \n"
+    for data in text.encode("utf-8-sig"), text.encode("utf-16"), text.replace("\n", "\r\n"), text.replace("\n", "\r"):
+        assert options_of(tmp_path, data) == ["--check=app -t"]
+
+
+def test_each_setting_becomes_its_option(tmp_path):
+    text = 'SYNC_RENDER=echo "$A" # b\nSYNC_RELOAD="echo \\"\\$A\\""\nSYNC_OWNER=a:b\nSYNC_IN_PLACE=Yes\nSYNC_REPAIR=0\nSYNC_CHECK=\n'
+    assert options_of(tmp_path, f"{REQUIRED}{text}SYNC_OPTIONS=--force  --name 'a b'") == [
+        '--render=echo "$A" # b',
+        '--reload=echo "$A"',
+        "--owner=a:b",
+        "--in-place=true",
+        "--repair=false",
+        "--force",
+        "--name",
+        "a b",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("SYNC_CHEK=x", ":3: unknown setting SYNC_CHEK; did you mean SYNC_CHECK?"),
+        ("sync_check=x", "did you mean SYNC_CHECK?"),
+        ("SYNC-CHECK=x", "did you mean SYNC_CHECK?"),
+        ("SNYC_CHECK=x", "unknown setting SNYC_CHECK; did you mean SYNC_CHECK?"),
+        ("CHECK=x", "unknown setting CHECK; did you mean SYNC_CHECK?"),
+        ("SYNC_VALIDATE=x", "unknown setting SYNC_VALIDATE;"),
+        ("SYNC_CHECK: x", ":3: expected SYNC_CHECK=VALUE"),
+        ("SYNC_CHECK=app\n  --test", ":4: expected NAME=VALUE"),
+        ("SYNC_RELOAD='x\nSYNC_CHECK=y", ":3: SYNC_RELOAD has a quote that is not closed"),
+        ("SYNC_RELOAD=x \\\nSYNC_CHECK=y", "SYNC_RELOAD contains another setting"),
+        ("SYNC_RELOAD=x SYNC_CHECK=y", "SYNC_RELOAD contains another setting"),
+        ("SYNC_CHECK='app' -t", "SYNC_CHECK has more text after its closing quote"),
+        ("SYNC_CHECK=x\nSYNC_CHECK=", ":4: SYNC_CHECK is set twice"),
+        ("SYNC_REPAIR=maybe", "SYNC_REPAIR must be yes or no"),
+    ],
+)
+def test_the_rest_is_refused_by_name(tmp_path, line, message):
+    done = run(tmp_path, REQUIRED + line, "--dry-run")
+    assert done.returncode == 2 and message in done.stderr, done  # systemd does not restart the unit after this status
+
+
+def test_the_unit_runs_sync_with_the_variables_of_the_file(node, publish, tmp_path):
+    assert "\nExecStart=@bindir@/raftctl sync-unit /etc/raftfs/sync/%i.env\n" in UNIT.read_text()
+    publish({"limit": "1"})
+    text = f"SYNC_PATH=/app\nSYNC_DIR={tmp_path}/copy\nexport ETCDCTL_ENDPOINTS={node.client_url}\nZONE='east\nwest'\nSYNC_OPTIONS=--once\n"
+    done = run(tmp_path, text + "SYNC_RENDER='printf %s \"$ZONE\" > $RAFTFS_OUTPUT/zone'")
+    assert done.returncode == 0 and texts(tmp_path / "copy") == {"zone": "east\nwest"}, done
+    assert "SYNC_DIR is missing" in run(tmp_path, "SYNC_PATH=/app", "--dry-run").stderr
+    assert "did you mean --check?" in run(tmp_path, text.replace("--once", "--once --chek=x")).stderr
