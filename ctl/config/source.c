@@ -26,6 +26,8 @@ static enum status add_file(struct source *s, const char *path, struct error *re
         problem = strerror(errno);
     else if (buf_len(&text) > EXCLUDE_FILE_BYTES_MAX)
         problem = "the file exceeds 1 MiB; give a list of patterns, as in .gitignore";
+    else if (!strchr(buf_text(&text), '\n') && strcspn(buf_text(&text), "\r") + 1 < strlen(buf_text(&text)))
+        problem = "its lines end with a carriage return only; save it with LF or CRLF";
     else if (!exclude_add_lines(&s->excludes, buf_slice(&text)))
         problem = "the file is binary or UTF-16; save it as UTF-8";
     if (file)

@@ -35,8 +35,11 @@ def publish_and_revert(store, directory, *options):
 
 
 def test_the_user_of_one_prefix_writes_and_reads_messages(node, tmp_path):  # noqa: F811
-    let_in(node, bob=b"/app/")
+    let_in(node, bob=b"/app/", eve=b"/app/new")
     publish_and_revert(node, tmp_path / "source", "--user=bob:bob")
+    (row,) = log(node, "/app/new", "--user=eve:eve")
+    assert row["message"] is None
+    assert "--message also needs" in raftctl.refusal(node, "revert", row["revision"], "/app/new", "--message=why", "--user=eve:eve")
 
 
 @pytest.mark.parametrize("program", ["etcd-3.7.1", "raftd-7d33b9f", "raftd-d41f0b5"])

@@ -138,6 +138,8 @@ def test_patterns_add_up_and_files_may_come_from_windows(node, app, tmp_path):
     assert stored(node, app).keys() == {"keep.log", "f"}
     (tmp_path / "two").write_text("c\n", encoding="utf-16")
     assert "save it as UTF-8" in raftctl.refusal(node, "publish", source, app, *options)
+    (tmp_path / "two").write_bytes(b"c\rf\r")
+    assert "save it with LF" in raftctl.refusal(node, "publish", source, app, *options)
     for path, message in (tmp_path / "missing", "No such file"), (source, "Is a directory"), ("/dev/zero", "exceeds 1 MiB"):
         assert message in raftctl.refusal(node, "publish", source, app, "--exclude-from", path)
 
