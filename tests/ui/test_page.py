@@ -93,8 +93,8 @@ def test_the_activity_agrees_with_raftctl_log(browser, raftd, tmp_path):
         raftctl.run(node, "publish", source, "/alice", "--confirm=1s")
         wait_until("the rollback", lambda: "taken back" in raftctl.run(node, "log", "/alice"))
         with node.channel() as channel:
-            for _ in range(1100):
-                kv.put(channel, b"/other", b"")
+            for i in range(1100):  # the values exceed what the page would transfer
+                kv.put(channel, b"/other", bytes(1 << 20 if i < 40 else 0))
         web.enable_auth(node)
 
         def check():
@@ -113,6 +113,7 @@ def test_the_activity_agrees_with_raftctl_log(browser, raftd, tmp_path):
             browser.wait("the list is full", lambda rows=rows: browser.run("return document.querySelectorAll('.change').length") == rows)
             browser.click("#changes button", "Show older changes")
         browser.wait_text("#changes .message", "<script>")
+        assert "too large" not in browser.text("#changes")
         browser.go("#/activity?prefix=/alice/co")
         check()
 

@@ -17,6 +17,7 @@ const KEYS_PER_ROW = 4;
 const KEYS_COUNTED = 10_000; // per revision
 const COMMIT_DIGITS = 12;
 const POLL_MILLISECONDS = 500;
+const FILE_OPTIONS = { keys_only: true, owned: true }; // `owned` adds the modes for a viewer who may not read the whole directory
 
 // Returns the ranges of the keys that have the modes, messages and rollbacks of a range of files, as far as the viewer may read them.
 function hiddenRanges(range) {
@@ -63,7 +64,7 @@ function row({ revision, keys, shown, message, isRollback }) {
 // Follows the keys with a prefix in `container`, and shows the state of the watch in `status`. Returns a function that pauses the display.
 export function showChanges(container, status, prefix, signal) {
   const files = readableRanges(prefix);
-  const ranges = [...files.map((range) => ({ ...range, withAttributes: true })), ...files.flatMap(hiddenRanges)];
+  const ranges = [...files.map((range) => ({ ...range, options: FILE_OPTIONS })), ...files.flatMap(hiddenRanges)];
   const revisions = new Map();
   const nextSignal = successiveSignals(signal);
   let [error, hasGaps, isPaused, isFull, isQuiet] = [null, false, false, false, true];

@@ -14,7 +14,7 @@ const REVISIONS_AFTER_SKIP = 10n;
 
 function createRequest({ range, next }, i) {
   const options = { watch_id: i + 1, start_revision: next.toString(), fragment: true, attributes: true, authors: true };
-  return { create_request: { ...rangeFields(range), ...options, owned: range.withAttributes } };
+  return { create_request: { ...rangeFields(range), ...options, ...range.options } };
 }
 
 // Returns true if the stream must be opened again at once.
@@ -42,7 +42,7 @@ async function readStream(watches, listener, signal) {
 }
 
 // Calls listener.onRecords(records) for each response, even an empty one; listener.onError(error); and listener.onSkip().
-// A range with `withAttributes` also gets the changes of its keys' attributes.
+// A range may have `options`, with more fields for its watch request.
 export function follow(ranges, firstRevision, listener, signal) {
   const watches = ranges.map((range) => ({ range, next: firstRevision }));
   const connect = async () => {
