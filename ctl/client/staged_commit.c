@@ -147,7 +147,7 @@ static enum status check_budget(const struct upload *u, const Etcdserverpb__Stat
         return error_set(ret_error, ST_NO_SPACE,
                          "database space exceeded: applying the changes needs %" PRIu64
                          " MiB of free disk space on each member. Compact the history, or free disk space",
-                         MIB(3 * u->change_bytes + u->rollback_bytes));
+                         MIB(4 * u->change_bytes + 3 * u->rollback_bytes / 2));
     return ST_OK;
 }
 

@@ -20,6 +20,7 @@ MIB = 1 << 20
 VALUE = os.urandom(MIB)
 SMALL = "--memory-bytes=64MiB"  # a command gets 16 MiB, spills after 4 MiB, and applying waits at a memtable of 8 MiB
 MOVE = "/raftfs.Tree/Move"
+ALL_DIFFER = field(1, field(1, 3) + field(2, 3) + field(3, "/a/") + field(7, "x") + field(64, "/a0"))  # reads every value below /a/
 
 
 def fill(channel, count, value=VALUE):
@@ -82,6 +83,18 @@ def test_the_smallest_member_limits_the_commands_of_all(raftd, tmp_path):
             assert kv.get(channel, b"/b/19") == VALUE
 
 
+def test_the_transaction_of_a_move_is_charged_for_the_moved_values(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
+        servers.wait_version_raised([node])
+        targets = [key.replace(b"a", b"b") for key in fill(channel, 20)]
+        for key in targets:
+            kv.put(channel, key, b"small")
+        request = field(1, "/a") + field(2, "/b")
+        assert "moved in one revision" in refusal(channel, MOVE, request + field(4, touch(targets)))
+        channel.call(MOVE, request + field(4, touch(targets[:10])))
+        assert kv.get(channel, targets[0]) == VALUE
+
+
 def test_a_publication_with_too_many_keys_is_refused_before_the_upload(raftd, tmp_path):
     deep = tmp_path.joinpath("tree", *["d" * 250] * 14)
     deep.mkdir(parents=True)
@@ -99,11 +112,20 @@ def test_a_transaction_cannot_read_without_end(raftd, tmp_path, flags):
         if not flags:
             servers.wait_version_raised(cluster)
         fill(channel, 17)
-        all_differ = field(1, field(1, 3) + field(2, 3) + field(3, "/a/") + field(7, "x") + field(64, "/a0"))
         put = field(2, field(2, kv.put_message(b"k", b"v")))
-        assert "TXN_SCAN_BYTES_MAX" in refusal(channel, kv.TXN, all_differ * 128 + put)
-        channel.call(kv.TXN, all_differ * 2 + put)
+        assert "TXN_SCAN_BYTES_MAX" in refusal(channel, kv.TXN, ALL_DIFFER * 128 + put)
+        channel.call(kv.TXN, ALL_DIFFER * 2 + put)
         assert kv.get(channel, b"k") == b"v"
+
+
+def test_a_rollback_that_would_read_without_end_is_given_up(raftd, tmp_path):
+    pending = b"\0pending:/a/\0" + b"1"
+    with servers.Node(raftd, tmp_path) as node, node.channel() as channel:
+        servers.wait_version_raised([node])
+        fill(channel, 17)
+        kv.put(channel, pending, field(2, field(4, ALL_DIFFER * 64)) * 2)
+        wait_until("the pending key is deleted", lambda: not kv.scan(channel, pending))
+        assert "TXN_SCAN_BYTES_MAX" in node.log_path.read_text()
 
 
 def test_a_response_follows_the_memory(raftd, tmp_path):
@@ -130,12 +152,13 @@ def on_disk(raftd, tmp_path):
 
 
 def test_a_move_that_could_never_be_flushed_is_refused(on_disk):
+    """The move writes 40 MiB. It spills 36 MiB, and its segment grows to 63 MiB."""
     node, disk = on_disk
     with node, node.channel() as channel:
         fill(channel, 40)
         node.wait_idle()
         node.stop()
-        disk.fill(leave=56 * MIB)  # above the reserve
+        disk.fill(leave=72 * MIB)  # the start frees another 16 MiB of the log
     node.flags.append(SMALL)
     with node, node.channel() as channel:
         assert "database space exceeded" in refusal(channel, MOVE, field(1, "/a") + field(2, "/b"))

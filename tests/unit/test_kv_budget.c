@@ -4,7 +4,10 @@
 
 #include <stdio.h>
 
+#include "proto/fields.h"
+#include "proto/tree.pb-c.h"
 #include "proto/wire.h"
+#include "raftd/state/commands/command_table.h"
 #include "raftd/state/kv/kv.h"
 #include "tests/unit/temp_dir.h"
 
@@ -149,6 +152,17 @@ static void range_deletes_are_charged_but_need_no_memory_or_space(void **state)
     assert_needs(&header.budget.delete_bytes, (uint64_t)2 * KEYS * (72 + KEY_BYTES), ST_DELETE_TOO_LARGE);
 }
 
+/* The check runs on the event loop, and a tree can have gigabytes. */
+static void the_effect_of_a_move_is_checked_without_reading_its_tree(void **state)
+{
+    Raftfs__MoveRequest move = RAFTFS__MOVE_REQUEST__INIT;
+
+    (void)state;
+    move.from = field_of_slice(slice_of_text("a"));
+    move.to = field_of_slice(slice_of_text("b"));
+    assert_int_equal(command_row_of(COMMAND_MOVE)->effect_fn(NULL, &move.base), ST_OK);
+}
+
 static void older_cluster_versions_have_no_budget(void **state)
 {
     (void)state;
@@ -165,6 +179,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_patch_is_charged_as_its_whole_value, set_up, tear_down),
         cmocka_unit_test_setup_teardown(compares_filters_and_previous_values_are_charged, set_up, tear_down),
         cmocka_unit_test_setup_teardown(range_deletes_are_charged_but_need_no_memory_or_space, set_up, tear_down),
+        cmocka_unit_test(the_effect_of_a_move_is_checked_without_reading_its_tree),
         cmocka_unit_test_setup_teardown(older_cluster_versions_have_no_budget, set_up, tear_down),
     };
 

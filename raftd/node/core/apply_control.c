@@ -80,12 +80,16 @@ bool node_has_pending_work(const struct node *n)
 /*
  * Without another copy of a corrupt record, a logged write that depends on it would stop the apply loop for good. So small clusters
  * reject such a write before it is proposed. So does a member that knows of corruption and may be about to repair itself.
- * Below cluster version 6 the apply has no budget, so this check is the only one of a command's effect.
  */
+static bool checks_readability(const struct node *n)
+{
+    return n->state.members.conf.voter_count < HEALING_MEMBERS_MIN || mvcc_is_damaged(n->state.store);
+}
+
+/* Below cluster version 6 the apply has no budget, so this check is the only one of a command's effect. */
 bool apply_checks_proposal(const struct node *n, const struct command_row *row)
 {
-    return n->state.members.conf.voter_count < HEALING_MEMBERS_MIN || mvcc_is_damaged(n->state.store) ||
-           (row && row->has_budget && n->state.members.level < LEVEL_0_4);
+    return checks_readability(n) || (row && row->effect_fn && n->state.members.level < LEVEL_0_4);
 }
 
 enum status apply_foresee(struct node *n, const struct proposal *p)
@@ -100,7 +104,7 @@ enum status apply_foresee(struct node *n, const struct proposal *p)
         return ST_OK;
     request = proposal_decode(p, &n->arena);
     if (request)
-        st = command_foresee(&n->state, row, request);
+        st = checks_readability(n) ? command_foresee(&n->state, row, request) : row->effect_fn(n->state.store, request);
     arena_reset(&n->arena);
     return st;
 }

@@ -130,8 +130,9 @@ uint64_t space_free_bytes(const struct node *n)
 }
 
 /*
- * A revision that cannot be flushed would keep the member from ever freeing space. What it spills takes space twice until the flush ends.
- * The reserve always holds the lower bound.
+ * A revision that cannot be flushed would keep the member from ever freeing space. A byte takes up to 1.6 bytes during the flush,
+ * because TDB pads a record by a quarter and grows its file by a quarter. A spilled byte takes 2.6, because the spill file lasts until the
+ * flush ends. The reserve always holds the lower bound.
  */
 uint64_t node_command_disk(const struct node *n)
 {
@@ -139,9 +140,10 @@ uint64_t node_command_disk(const struct node *n)
     struct mvcc_stats stats;
 
     mvcc_get_stats(n->state.store, &stats);
+    left = left / 8 * 5;
     left = left > stats.memtable_bytes ? left - stats.memtable_bytes : 0;
     if (spill_bytes && left > spill_bytes)
-        left = spill_bytes + (left - spill_bytes) / 2;
+        left = spill_bytes + (left - spill_bytes) / 13 * 8;
     return left > space_in_flight_max(n) ? left : space_in_flight_max(n);
 }
 

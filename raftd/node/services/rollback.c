@@ -79,6 +79,7 @@ static enum status validate(struct node *n, struct slice payload)
     enum status st = ST_BAD_MESSAGE;
 
     node_get_header(n, &h);
+    h.budget = KV_BUDGET_FIXED;
     if (txn)
         st = kv_txn_evaluate(n->state.store, &h, (const Etcdserverpb__TxnRequest *)txn, &path);
     return st == ST_CORRUPT || st == ST_IO ? ST_OK : st;

@@ -102,6 +102,11 @@ static enum status foresee_move(struct mvcc *store, const ProtobufCMessage *requ
     return kv_foresee_move(store, (const Raftfs__MoveRequest *)request);
 }
 
+static enum status foresee_move_txn(struct mvcc *store, const ProtobufCMessage *request)
+{
+    return kv_foresee_move_txn(store, (const Raftfs__MoveRequest *)request);
+}
+
 static void fetch_move(struct kv_prefetch *f, const ProtobufCMessage *request)
 {
     kv_prefetch_move(f, (const Raftfs__MoveRequest *)request);
@@ -196,6 +201,7 @@ static const struct command_row rows[] = {
                               .apply_fn = apply_delete,
                               .spans_fn = delete_spans,
                               .fetch_fn = fetch_delete,
+                              .effect_fn = foresee_delete,
                               .foresee_fn = foresee_delete},
     [COMMAND_TXN] = {.name = "transaction",
                      .request = &etcdserverpb__txn_request__descriptor,
@@ -206,6 +212,7 @@ static const struct command_row rows[] = {
                      .spans_fn = txn_spans,
                      .fetch_fn = fetch_txn,
                      .operations_fn = txn_operations,
+                     .effect_fn = foresee_txn,
                      .foresee_fn = foresee_txn},
     [COMMAND_MEMBER_PUBLISH] = {.name = "publish",
                                 .request = &raftfs__state__member__descriptor,
@@ -227,6 +234,7 @@ static const struct command_row rows[] = {
                       .spans_fn = move_spans,
                       .fetch_fn = fetch_move,
                       .operations_fn = move_operations,
+                      .effect_fn = foresee_move_txn,
                       .foresee_fn = foresee_move},
     [COMMAND_COMMIT] = {.name = "commit",
                         .since = LEVEL_0_3,

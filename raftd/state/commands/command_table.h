@@ -70,6 +70,8 @@ struct command_row {
     unsigned (*operations_fn)(const ProtobufCMessage *request);
     /* Fills in the audit record. NULL: the command is not audited. */
     void (*describe_fn)(const ProtobufCMessage *request, struct audit_record *ret_record);
+    /* Checks the fixed limits of kv_budget.h, which foresee_fn does too. NULL: it has none. */
+    enum status (*effect_fn)(struct mvcc *store, const ProtobufCMessage *request);
     /* Checks that the records it depends on are readable; fails with ST_CORRUPT or ST_IO. NULL: it depends on none. */
     enum status (*foresee_fn)(struct mvcc *store, const ProtobufCMessage *request);
 };

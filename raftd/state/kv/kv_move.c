@@ -7,6 +7,7 @@
 #include "common/mem.h"
 #include "proto/attributes.h"
 #include "raftd/state/kv/kv_txn.h"
+#include "raftd/state/lease/chunk_table.h"
 
 #define BATCH_BYTES (1024u * 1024u) /* value bytes per batch */
 #define PRECHECK_KEYS 65536         /* keys checked before proposing; the rest of a larger tree is not read twice */
@@ -107,10 +108,15 @@ static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
     return true;
 }
 
+enum status kv_foresee_move_txn(struct mvcc *store, const Raftfs__MoveRequest *r)
+{
+    return kv_foresee_txn(store, txn_of(r));
+}
+
 enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r)
 {
     const struct slice names[] = {bytes_of(&r->from), bytes_of(&r->to)};
-    enum status st = kv_foresee_txn(store, txn_of(r));
+    enum status st = kv_foresee_move_txn(store, r);
 
     for (int i = 0; st == ST_OK && i < 1 + r->exchange; i++) {
         struct tree t;
@@ -149,6 +155,7 @@ struct kv_move {
     unsigned step;
     struct buf next; /* the key at which to resume; empty at the start of a step */
     struct tree from, to;
+    struct chunk_table txn_puts; /* the set of keys that its transaction may put or patch */
 };
 
 void kv_move_free(struct kv_move *m)
@@ -157,6 +164,7 @@ void kv_move_free(struct kv_move *m)
         return;
     tree_fini(&m->from);
     tree_fini(&m->to);
+    chunk_table_fini(&m->txn_puts);
     buf_fini(&m->next);
     free(m);
 }
@@ -178,6 +186,7 @@ struct put_batch {
     const struct tree *from, *to;
     unsigned which;
     struct buf key, value;
+    const struct chunk_table *txn_puts;
     struct kv_budget *budget;
     enum status status; /* why no further key may be staged */
 };
@@ -240,7 +249,11 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
         value = buf_slice(&p->value);
     }
     mvcc_stage_put(p->store, buf_slice(&p->key), value, kv->lease);
-    p->status = kv_budget_stage(p->budget, p->store, buf_len(&p->key));
+    /* The transaction was charged for the values before the move, but it finds the moved ones. */
+    if (chunk_table_get(p->txn_puts, buf_slice(&p->key)))
+        p->status = kv_budget_copy(p->budget, value.len);
+    if (p->status == ST_OK)
+        p->status = kv_budget_stage(p->budget, p->store, buf_len(&p->key));
     /* A long new name makes even one batch large. Mounts know ST_MOVE_TOO_LARGE, and let mv(1) copy the files instead. */
     if (p->status == ST_OVER_MEMORY || mvcc_staged_bytes(p->store) > MOVE_BYTES_MAX)
         p->status = ST_MOVE_TOO_LARGE;
@@ -255,6 +268,7 @@ static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv
                           .from = is_reverse ? &m->to : &m->from,
                           .to = is_reverse ? &m->from : &m->to,
                           .which = m->step % SPANS,
+                          .txn_puts = &m->txn_puts,
                           .budget = &m->path.budget};
     struct mvcc_query q = {.span = remaining_span(m, p.from, p.which),
                            .values = true,
@@ -320,6 +334,15 @@ static int64_t count_keys(const struct mvcc *store, const struct tree *t)
     return count;
 }
 
+static void note_put(void *keys, enum key_use use, const struct mvcc_span *span, int64_t lease)
+{
+    bool is_new;
+
+    (void)lease;
+    if (use == KEYS_PUT)
+        chunk_table_put(keys, span->from, &is_new);
+}
+
 static enum status begin(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move *m)
 {
     struct kv_limits limits = {.txn_ops_max = TXN_OPS_CEILING, .request_bytes_max = REQUEST_BYTES_CEILING, .level = h->level};
@@ -331,6 +354,7 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
         st = kv_txn_evaluate(store, &of_txn, txn_of(r), &m->path);
     if (st != ST_OK)
         return st;
+    kv_txn_spans(txn_of(r), note_put, &m->txn_puts);
     tree_init(&m->from, bytes_of(&r->from));
     tree_init(&m->to, bytes_of(&r->to));
     if (!kv_path_succeeds(&m->path))
