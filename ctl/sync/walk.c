@@ -91,9 +91,9 @@ static bool remove_entry(void *arg, int dir_fd, const char *name)
     pulse_beat(r->pulse);
     is_removed = unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT || (errno == EISDIR && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0);
     if (!is_removed && (errno == ENOTEMPTY || errno == EEXIST)) { /* a mount point gives EBUSY */
-        if (faccessat(dir_fd, name, R_OK | W_OK | X_OK, AT_EACCESS) < 0)
-            fchmodat(dir_fd, name, S_IRWXU, AT_SYMLINK_NOFOLLOW);
-        is_removed = walk_each(dir_fd, name, remove_entry, r) && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0;
+        bool is_open =
+            faccessat(dir_fd, name, R_OK | W_OK | X_OK, AT_EACCESS) == 0 || fchmodat(dir_fd, name, S_IRWXU, AT_SYMLINK_NOFOLLOW) == 0;
+        is_removed = is_open && walk_each(dir_fd, name, remove_entry, r) && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0;
     }
     if (!is_removed && !r->error)
         r->error = errno;
