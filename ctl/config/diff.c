@@ -161,7 +161,7 @@ static enum status print_change(void *arg, const struct entry *old, const struct
 
     if (!c->old.dir && !c->new.dir && source_excludes_key(&c->source, buf_slice(&c->prefix), (new ? new : old)->key))
         return ST_OK;
-    summary_line_print(&(struct summary_line){new ? after->key : before->key, before->mode, after->mode, has_lines});
+    summary_line_print(&(struct summary_line){new ? after->key : before->key, before->mode, after->mode, has_lines}, true);
     if (ferror(stdout)) /* for example, the reader of a pipe has exited */
         return error_set(c->error, ST_IO, "cannot write to standard output");
     return has_lines && !c->is_brief ? print_lines(c, old, new) : ST_OK;

@@ -21,20 +21,22 @@ static int compare(const void *a, const void *b)
     return slice_compare(x->key, y->key);
 }
 
-/* An added entry shows its mode unless that is the default. A link has no mode. */
-void summary_line_print(const struct summary_line *line)
+/* Scripts parse the first line, so what it does not show gets a line of its own. */
+void summary_line_print(const struct summary_line *line, bool change_has_mode)
 {
-    mode_t old = line->old_mode, new = line->new_mode;
-    bool has_new_type = old && new && (old & S_IFMT) != (new &S_IFMT);
+    mode_t before = line->old_mode, after = line->new_mode;
+    bool is_kept = before && after, has_mode = is_kept && (!line->is_written || (change_has_mode && before != after));
     struct buf path = {0};
 
     key_to_path(line->key, &path);
-    printf("%-6s  %s", !new ? "remove" : !old ? "add" : line->is_written || has_new_type ? "change" : "mode", buf_text(&path));
-    if (has_new_type)
-        printf("  %s", S_ISLNK(new) ? "link" : S_ISDIR(new) ? "directory" : "file");
-    if (new && !S_ISLNK(new) && new != (old ? old : entry_default_mode(S_ISDIR(new))))
-        printf("  %04o", (unsigned)(new &ALLPERMS));
+    printf("%-6s  %s", !after ? "remove" : !before ? "add" : line->is_written ? "change" : "mode", buf_text(&path));
+    if (has_mode)
+        printf("  %04o", (unsigned)(after & ALLPERMS));
     putchar('\n');
+    if (is_kept && (before & S_IFMT) != (after & S_IFMT))
+        printf("type    %s  %s\n", buf_text(&path), S_ISLNK(after) ? "link" : S_ISDIR(after) ? "directory" : "file");
+    if (after && !has_mode && !S_ISLNK(after) && after != (before ? before : entry_default_mode(S_ISDIR(after))))
+        printf("mode    %s  %04o\n", buf_text(&path), (unsigned)(after & ALLPERMS));
     buf_fini(&path);
 }
 
@@ -43,7 +45,7 @@ void summary_print(struct summary *t)
     if (t->count)
         qsort(t->list, t->count, sizeof *t->list, compare);
     for (size_t i = 0; i < t->count; i++)
-        summary_line_print(&t->list[i]);
+        summary_line_print(&t->list[i], false);
 }
 
 void summary_fini(struct summary *t)

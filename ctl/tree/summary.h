@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A summary of changes for the user: one line per file, sorted by path. */
+/* A summary of changes for the user: one entry per file, sorted by path. */
 #ifndef CTL_TREE_SUMMARY_H
 #define CTL_TREE_SUMMARY_H
 
@@ -20,8 +20,9 @@ struct summary {
 };
 
 void summary_add(struct summary *t, struct summary_line line);
-/* Print one line, or the whole list, on standard output: the action, the path, and the type and the mode if they change. */
-void summary_line_print(const struct summary_line *line);
+/* Prints the action and the path, and any new type and mode. With change_has_mode, as in diff, a "change" line includes the mode. */
+void summary_line_print(const struct summary_line *line, bool change_has_mode);
+/* Prints the whole list, as --dry-run does. */
 void summary_print(struct summary *t);
 void summary_fini(struct summary *t);
 

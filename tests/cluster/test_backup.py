@@ -158,7 +158,7 @@ def test_saving_a_backup_of_etcd_names_its_format(raftctl, tmp_path):
 
 def test_a_wrong_argument_count_prints_the_usage(raftctl):
     for words, reason in ((["a", "b"], "too many"), ([], "too few")):
-        assert f"{reason} arguments: raftctl snapshot status FILE" in run(raftctl, "snapshot", "status", *words, ok=False)
+        assert f"{reason} arguments: raftctl snapshot status takes FILE" in run(raftctl, "snapshot", "status", *words, ok=False)
 
 
 def test_the_cluster_id_depends_on_the_revision_bump(node, raftctl, tmp_path):

@@ -166,26 +166,54 @@ def test_previews_show_modes_and_types(node, tmp_path):
         (new / name).chmod(mode)
     forward = [
         "mode    /app/  0700",
-        "change  /app/both  0755",
-        "add     /app/private/  0700",
-        "add     /app/private/key  0600",
-        "change  /app/to-file  file  0644",
-        "change  /app/to-link  link",
+        "change  /app/both",
+        "mode    /app/both  0755",
+        "add     /app/private/",
+        "mode    /app/private/  0700",
+        "add     /app/private/key",
+        "mode    /app/private/key  0600",
+        "change  /app/to-file",
+        "type    /app/to-file  file",
+        "mode    /app/to-file  0644",
+        "mode    /app/to-link  0777",
+        "type    /app/to-link  link",
     ]
     for preview in (["publish", "--dry-run"], ["diff", "--brief"]):
-        assert raftctl.run(node, *preview, new, "/app").startswith("add     /app/  0700\n")
+        assert raftctl.run(node, *preview, new, "/app").startswith("add     /app/\nmode    /app/  0700\n")
     raftctl.run(node, "publish", old, "/app")
-    for preview in (["publish", "--dry-run"], ["diff", "--brief"]):
-        assert raftctl.run(node, *preview, new, "/app").splitlines() == forward
+    assert raftctl.run(node, "publish", "--dry-run", new, "/app").splitlines() == forward
+    assert raftctl.run(node, "diff", "--brief", new, "/app").splitlines() == [
+        forward[0],
+        "change  /app/both  0755",
+        *forward[3:7],
+        "change  /app/to-file  0644",
+        "type    /app/to-file  file",
+        *forward[10:],
+    ]
     published = raftctl.revision(raftctl.run(node, "publish", new, "/app"))
     assert raftctl.run(node, "revert", "--dry-run", published).splitlines() == [
         "mode    /app/  0755",
-        "change  /app/both  0644",
+        "change  /app/both",
+        "mode    /app/both  0644",
         "remove  /app/private/",
         "remove  /app/private/key",
-        "change  /app/to-file  link",
-        "change  /app/to-link  file  0644",
+        "change  /app/to-file",
+        "type    /app/to-file  link",
+        "mode    /app/to-link  0644",
+        "type    /app/to-link  file",
     ]
     undone = raftctl.revision(raftctl.run(node, "revert", published))
     assert not raftctl.run(node, "diff", old, "/app")
     assert raftctl.run(node, "revert", "--dry-run", undone).splitlines() == forward
+
+
+def test_previews_keep_the_lines_of_release_0_3(node, tmp_path):
+    old, new = fill(tmp_path / "old", {"both": "1", "mode": "1", "link": "1"}), fill(tmp_path / "new", {"both": "2", "mode": "1", "new": "1"})
+    (new / "link").symlink_to("both")
+    for name in "both", "mode", "new":
+        (new / name).chmod(0o700)
+    raftctl.run(node, "publish", old, "/app")
+    for preview in (["publish", "--dry-run"], ["diff", "--brief"]):
+        program, *words = raftctl.command(node, *preview, new, "/app")
+        released, today = (subprocess.check_output([p, *words], text=True) for p in (programs.peer("raftctl-d41f0b5"), program))
+        assert len(released.splitlines()) == 4 and set(released.splitlines()) < set(today.splitlines())
