@@ -72,10 +72,12 @@ static bool leads_to_permission(const struct auth *auth, const struct principal 
 
 bool denial_is_lookup(const struct api *a, const struct principal *who, const struct mvcc_span *span, bool wants_one)
 {
-    struct slice name = span->from;
+    struct slice name = span->from, directory, component;
 
     if (span->point && !name.len)
         return true; /* a mount checks its connection */
+    if (span->point && attributes_stamp_owner(name, &directory, &component))
+        return true; /* raftctl log looks for messages in the directories above */
     if (name.len > PENDING_BEGIN_BYTES && slice_has_prefix(name, slice_of(PENDING_BEGIN, PENDING_BEGIN_BYTES))) {
         name = slice_of(name.data + PENDING_BEGIN_BYTES, name.len - PENDING_BEGIN_BYTES);
         name.len -= !name.data[name.len - 1]; /* pending_range_of_one appends a NUL */
