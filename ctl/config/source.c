@@ -86,6 +86,8 @@ enum status source_read(struct source *s, const char *dir, struct tree *t, struc
 {
     const struct tree_filter filter = {on_entry, s};
 
+    if (s->ref && !*dir) /* probably an unset variable; git would read the whole current directory */
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "DIR is empty; give a directory, or . for the current one");
     return s->ref ? tree_read_git(t, dir, s->ref, &filter, &s->commit, ret_error) : tree_read_directory(t, dir, &filter, ret_error);
 }
 

@@ -89,6 +89,12 @@ def test_git_finds_a_subdirectory_from_anywhere(node, app, tmp_path):
     assert stored(node, app) == {"f": "1"}
 
 
+def test_git_refuses_an_empty_directory_name(node, app, tmp_path):
+    commit(tmp_path, {"f": "1"})
+    done = attempt(node, "publish", "", app, "--git=HEAD", cwd=tmp_path)
+    assert done.returncode == 2 and "DIR is empty" in done.stderr and not stored(node, app)
+
+
 def test_git_refuses_what_the_commit_lacks(node, app, tmp_path):
     work = tmp_path / "work"
     first = commit(work, {"f": "1", "lfs": "version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"})
