@@ -87,14 +87,13 @@ static void add(struct entries *e, const Mvccpb__Event *event, const char *what,
                                          .is_attributes = is_attributes};
 }
 
-/* Skips deletions of attributes: they accompany the removal of the file, or restore the defaults. */
+/* A deletion of attributes counts too: that is how a revert restores the default mode. */
 static void on_change(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *event)
 {
     struct entries *e = arg;
     bool is_delete = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE, is_new = event->kv->create_revision == event->kv->mod_revision;
 
-    if (!is_attributes || !is_delete)
-        add(e, event, is_attributes ? "mode" : is_delete ? "remove" : is_new ? "add" : "change", arena_copy(&e->arena, key), is_attributes);
+    add(e, event, is_attributes ? "mode" : is_delete ? "remove" : is_new ? "add" : "change", arena_copy(&e->arena, key), is_attributes);
 }
 
 static void on_stamp(void *arg, const Mvccpb__Event *event)

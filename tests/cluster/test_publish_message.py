@@ -37,6 +37,7 @@ def publish_and_revert(store, directory, *options):
 def test_the_user_of_one_prefix_writes_and_reads_messages(node, tmp_path):  # noqa: F811
     let_in(node, bob=b"/app/", eve=b"/app/new")
     publish_and_revert(node, tmp_path / "source", "--user=bob:bob")
+    assert "api.permission_denied" not in node.log_path.read_text()
     (row,) = log(node, "/app/new", "--user=eve:eve")
     assert row["message"] is None
     assert "--message also needs" in raftctl.refusal(node, "revert", row["revision"], "/app/new", "--message=why", "--user=eve:eve")
@@ -65,6 +66,15 @@ def test_the_log_keeps_its_columns_and_shows_any_message_as_text(node, tmp_path)
     assert log(node, "/missing") == []
     for words in ["publish", source, "/app"], ["revert", revision]:
         assert "shorten it" in raftctl.refusal(node, *words, "--message", "x" * 16385, status=2)
+
+
+def test_the_log_lists_a_revert_that_only_restores_the_default_mode(node, tmp_path):  # noqa: F811
+    source = fill(tmp_path / "source", {"f": "1"})
+    raftctl.run(node, "publish", source, "/app")
+    (source / "f").chmod(0o700)
+    changed = raftctl.revision(raftctl.run(node, "publish", source, "/app"))
+    raftctl.run(node, "revert", changed, "--message=undone")
+    assert [(row["action"], row["message"]) for row in log(node, "/app")] == [("mode", "undone"), ("mode", None), ("add", None)]
 
 
 def test_git_gives_the_commit_and_the_default_message(node, tmp_path):  # noqa: F811

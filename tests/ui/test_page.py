@@ -87,7 +87,7 @@ def test_the_activity_agrees_with_raftctl_log(browser, raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
         servers.wait_version_raised([node])
         (source / "conf").write_text("1")
-        (source / "conf").chmod(0o600)
+        (source / "conf").chmod(0o644)  # so the rollback only deletes the attribute key
         raftctl.run(node, "publish", source, "/alice", "--message", MARKUP + "\x1b")
         (source / "conf").chmod(0o640)
         raftctl.run(node, "publish", source, "/alice", "--confirm=1s")

@@ -38,7 +38,7 @@ function addRecord(revisions, record, prefix) {
   if (message) entry.message = message;
   else if (record.key.startsWith(PENDING) && record.isDeleted && (record.isByRollback || !record.author)) entry.isRollback = true;
   else if (key.startsWith("\0") && !prefix.startsWith("\0")) return;
-  else if ((owner && record.isDeleted) || (prefix ? !key.startsWith(prefix) : key.startsWith(ROLLOUTS))) return;
+  else if (prefix ? !key.startsWith(prefix) : key.startsWith(ROLLOUTS)) return;
   else {
     if (entry.keys.size <= KEYS_COUNTED) entry.keys.add(key);
     if (entry.shown.has(key) ? !owner : entry.shown.size < KEYS_PER_ROW) entry.shown.set(key, { ...record, key, value: "", isMode: !!owner });
