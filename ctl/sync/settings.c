@@ -202,6 +202,18 @@ static enum status parse_line(struct parser *p, struct slice line, struct env_fi
     return ST_OK;
 }
 
+/* Returns whether a value contains $NAME or ${NAME. */
+static bool is_referenced(const struct env_file *f, const char *name)
+{
+    for (struct slice rest = buf_slice(&f->settings); rest.len;)
+        for (const char *at = (const char *)slice_cut_at(&rest, 0).data; (at = strchr(at, '$'));) {
+            at += at[1] == '{' ? 2 : 1;
+            if (strncmp(at, name, strlen(name)) == 0 && !isalnum((unsigned char)at[strlen(name)]) && at[strlen(name)] != '_')
+                return true;
+        }
+    return false;
+}
+
 /* Other variables are for the commands. One that is a typo away from a missing setting, or lacks only its prefix, was meant as that. */
 static enum status refuse_near_misses(const char *path, const struct env_file *f, struct error *ret_error)
 {
@@ -212,7 +224,7 @@ static enum status refuse_near_misses(const char *path, const struct env_file *f
             struct suggestion s = {.typed = name};
             bool is_typo = name.len + TYPOS_MAX >= strlen(known) && suggestion_consider(&s, known) && s.distance <= TYPOS_MAX;
             bool lacks_prefix = settings[i].kind != SETTING_ARGUMENT && strcasecmp(text, known + strlen(PREFIX)) == 0;
-            if ((is_typo || lacks_prefix) && !env_file_get(f, known))
+            if ((is_typo || lacks_prefix) && !env_file_get(f, known) && !is_referenced(f, text))
                 return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: unknown setting %s; did you mean %s? If not, rename the variable", path,
                                  text, known);
         }

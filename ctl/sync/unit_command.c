@@ -27,7 +27,23 @@ static const char *get_variable(const char *name)
     return getenv(name);
 }
 
-/* With User= in a drop-in, only systemd may be able to read the file. It has then put the settings into the environment. */
+/* Returns whether systemd has read the variable's line as settings_parse does. Another value then comes from a drop-in. */
+static bool is_read_by_systemd(struct slice bytes, const char *name)
+{
+    const char *pid = getenv("SYSTEMD_EXEC_PID");
+    bool is_plain = false;
+
+    if (!pid || strtol(pid, NULL, 10) != getpid())
+        return false;
+    while (bytes.len) {
+        struct slice line = slice_trim(slice_cut_at(&bytes, '\n'));
+        if (slice_is(slice_cut_at(&line, '='), name))
+            is_plain = !line.len || (!memchr(line.data, '#', line.len) && line.data[line.len - 1] != '\\');
+    }
+    return is_plain;
+}
+
+/* A drop-in may name another file, or a User= that cannot read this one. systemd has then put the settings into the environment. */
 static enum status export_settings(const char *path, struct error *ret_error)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
@@ -37,6 +53,8 @@ static enum status export_settings(const char *path, struct error *ret_error)
 
     if (fd < 0 && errno == EACCES && getenv("SYNC_PATH"))
         fprintf(stderr, "raftctl: warning: this user cannot read %s, so its mistakes go unnoticed; make it readable\n", path);
+    else if (fd < 0 && errno == ENOENT && getenv("SYNC_PATH"))
+        fprintf(stderr, "raftctl: warning: %s does not exist, so the settings come from the environment unchecked\n", path);
     else if (fd < 0 || !text_file_read(fd, ENV_FILE_BYTES_MAX, &bytes))
         st = error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
     else if (buf_len(&bytes) >= ENV_FILE_BYTES_MAX)
@@ -45,7 +63,7 @@ static enum status export_settings(const char *path, struct error *ret_error)
         st = settings_parse(path, buf_slice(&bytes), &file, ret_error);
     for (struct slice rest = buf_slice(&file.settings); st == ST_OK && rest.len;) {
         const char *name = (const char *)slice_cut_at(&rest, 0).data, *value = (const char *)slice_cut_at(&rest, 0).data;
-        if (setenv(name, value, true) < 0)
+        if (setenv(name, value, !is_read_by_systemd(buf_slice(&bytes), name)) < 0)
             st = error_set(ret_error, ST_IO, "%s: cannot set %s: %s", path, name, strerror(errno));
     }
     if (fd >= 0)

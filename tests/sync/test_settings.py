@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The settings file of the unit raftfs-sync@ means what people intend, or is refused by name."""
 
+import os
 import pathlib
 import shlex
 import subprocess
@@ -40,6 +41,25 @@ def test_what_people_type_is_accepted(tmp_path):
     text = "SYNC_CHECK='app -t'\nSYNC_PATH=/app # why\nSYNC_DIR=/etc/app \n"
     for data in text.encode("utf-8-sig"), text.encode("utf-16"), text.replace("\n", "\r\n"), text.replace("\n", "\r"):
         assert options_of(tmp_path, data) == ["--check=app -t"]
+
+
+def test_a_variable_that_a_command_uses_is_no_slip(tmp_path):
+    text = "OWNER=app\nRSYNC_OPTIONS=-a\nSYNC_RELOAD=copy $OWNER ${RSYNC_OPTIONS}"
+    assert options_of(tmp_path, REQUIRED + text) == ["--reload=copy $OWNER ${RSYNC_OPTIONS}"]
+    assert "did you mean SYNC_CHECK?" in run(tmp_path, REQUIRED + "CHECK=x\nSYNC_RELOAD=$CHECKED", "--dry-run").stderr
+
+
+def test_a_drop_in_can_override_or_replace_the_file(tmp_path):
+    def command(pid, **variables):
+        script = f'SYSTEMD_EXEC_PID={pid} exec "$0" sync-unit app.env --dry-run'
+        done = subprocess.run(["/bin/sh", "-c", script, raftctl.find()], cwd=tmp_path, env=os.environ | variables, capture_output=True, check=True)
+        return shlex.split(done.stdout.decode())[2:]
+
+    assert command("$$", SYNC_PATH="/a", SYNC_DIR="/b") == ["--", "/a", "/b"]
+    (tmp_path / "app.env").write_text("SYNC_PATH=/app # why\nSYNC_DIR=/etc/app\nexport SYNC_CHECK=file\n")
+    variables = {"SYNC_PATH": "/app # why", "SYNC_DIR": "/drop-in", "SYNC_CHECK": "default"}
+    assert command("$$", **variables) == ["--check=file", "--", "/app", "/drop-in"]
+    assert command("1", **variables) == ["--check=file", "--", "/app", "/etc/app"]
 
 
 def test_each_setting_becomes_its_option(tmp_path):
