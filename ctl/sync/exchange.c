@@ -68,7 +68,7 @@ static enum status keep_foreign(struct mirror *m, struct manifest *manifest, str
     buf_fini(&s.first_foreign);
     if (is_own)
         return ST_OK;
-    if (manifest->count && m->options.is_forced)
+    if (manifest->layout == LAYOUT_EXCHANGE && m->options.is_forced) /* a shared DIR has the files of packages */
         return mirror_replace(m, MIRROR_BUILD, ADDED, ret_error);
     return mirror_keep(m, MIRROR_BUILD, MIRROR_ORIGINAL, ret_error);
 }

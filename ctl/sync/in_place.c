@@ -220,13 +220,28 @@ enum status in_place_revert(struct mirror *m, struct error *ret_error)
 
 /* ---- preparing ---- */
 
+/* A file in a state directory could make that sync rename files outside its DIR. */
+static const char *find_state_name(const struct manifest *plan)
+{
+    for (size_t i = 1; plan->layout != LAYOUT_FILE && i < plan->count; i++) {
+        const char *path = plan->entries[i].path, *slash = strrchr(path, '/');
+        if (mirror_is_state_name(slash ? slash + 1 : path))
+            return path;
+    }
+    return NULL;
+}
+
 static enum status refuse_conflicts(struct mirror *m, const struct manifest *plan, const struct local_change *foreign,
                                     struct error *ret_error)
 {
     struct buf path = {0}, prefix = {0};
+    const char *reserved = find_state_name(plan);
     enum status st = ST_OK;
 
-    if (mirror_find_claim(m, plan, &path, &prefix))
+    if (reserved)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "%.300s has the name of a state directory of raftctl sync; publish the tree without it",
+                       reserved);
+    else if (mirror_find_claim(m, plan, &path, &prefix))
         st = error_set(ret_error, ST_BAD_ARGUMENT, "%s/%.300s belongs to the raftctl sync of %.200s; rename it in one of the two",
                        mirror_dir(m), buf_text(&path), buf_text(&prefix));
     else if (foreign && !m->options.is_forced)

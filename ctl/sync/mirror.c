@@ -173,6 +173,28 @@ enum status mirror_tidy(struct mirror *m, struct error *ret_error)
 
 /* ---- finding the target and its state directory ---- */
 
+static void append_prefix_hash(const struct mirror *m, struct buf *out)
+{
+    uint8_t h[DIGEST_SHA256_BYTES];
+
+    digest_sha256(m->options.prefix, h);
+    buf_printf(out, "-%02x%02x%02x%02x", h[0], h[1], h[2], h[3]);
+}
+
+/* A link with a state directory beside it can be the one file that was published, which must not lead sync elsewhere. */
+static bool has_state_beside(const struct mirror *m, const char *given, const char *name)
+{
+    struct buf path = {0};
+    bool exists;
+
+    buf_printf(&path, "%.*s.%s" STATE_SUFFIX, (int)(name - given), given, name);
+    exists = walk_exists(AT_FDCWD, buf_text(&path));
+    append_prefix_hash(m, &path);
+    exists = exists || walk_exists(AT_FDCWD, buf_text(&path));
+    buf_fini(&path);
+    return exists;
+}
+
 /* Resolves the symbolic links above the target. Only --in-place also follows the target itself, to a directory. */
 static enum status locate(struct mirror *m, struct error *ret_error)
 {
@@ -180,7 +202,8 @@ static enum status locate(struct mirror *m, struct error *ret_error)
     char path[PATH_MAX], parent[PATH_MAX];
     struct stat s;
 
-    if (m->options.is_in_place && stat(given, &s) == 0 && S_ISDIR(s.st_mode) && realpath(given, path)) {
+    if (m->options.is_in_place && stat(given, &s) == 0 && S_ISDIR(s.st_mode) && !has_state_beside(m, given, name) &&
+        realpath(given, path)) {
         given = path;
         name = strrchr(path, '/') + 1;
     }
@@ -209,16 +232,13 @@ enum state_place { STATE_BESIDE, STATE_BESIDE_BY_PATH, STATE_INSIDE_BY_PATH };
 /* Syncs that share DIR have different PATHs. Returns whether the state directory exists. */
 static bool set_state_path(struct mirror *m, enum state_place place)
 {
-    uint8_t h[DIGEST_SHA256_BYTES];
-
     buf_clear(&m->state_path);
     if (place == STATE_INSIDE_BY_PATH)
         buf_printf(&m->state_path, "%s/" STATE_SUFFIX, buf_text(&m->path));
     else
         buf_printf(&m->state_path, "%s/.%s" STATE_SUFFIX, buf_len(&m->parent) > 1 ? buf_text(&m->parent) : "", buf_text(&m->name));
-    digest_sha256(m->options.prefix, h);
     if (place != STATE_BESIDE)
-        buf_printf(&m->state_path, "-%02x%02x%02x%02x", h[0], h[1], h[2], h[3]);
+        append_prefix_hash(m, &m->state_path);
     return walk_exists(AT_FDCWD, buf_text(&m->state_path));
 }
 

@@ -99,12 +99,53 @@ def test_in_place_follows_no_link_that_replaces_a_directory(node, publish, tmp_p
     assert texts(copy) == {"dir/a": "2"} and texts(outside) == {"a": "outside"}
 
 
+def test_in_place_writes_into_no_state_directory(node, publish, tmp_path):
+    copy = fill(tmp_path / "copy", {"dir/default": "package"})
+    publish({"a": "1"}, path="/other")
+    once(node, copy / "dir/single", path="/other/a")
+    for name in "dir/.single.sync", ".sync-0123abcd":
+        publish({f"{name}/switching": "1"})
+        assert f"{name} has the name of a state directory" in refusal(node, copy, "--in-place", "--force")
+    assert not list(copy.rglob("switching"))
+
+
+@pytest.mark.parametrize("first", [[], ["--in-place"]])
+def test_in_place_follows_no_link_that_was_published_as_the_one_file(node, publish, tmp_path, first):
+    source, outside, target = fill(tmp_path / "links", {}), fill(tmp_path / "outside", {}), tmp_path / "file"
+    (source / "file").symlink_to(outside)
+    raftctl.run(node, "publish", source, "/app")
+    once(node, target, *first, path="/app/file")
+    publish({"file/planted": "1"})
+    assert "is not a file in the store" in refusal(node, target, "--in-place", path="/app/file")
+    assert not os.listdir(outside)
+    publish({"file": "2"})
+    once(node, target, "--in-place", path="/app/file")
+    assert target.read_text() == "2"
+
+
+def test_in_place_follows_the_link_that_the_user_names(node, publish, tmp_path):
+    (tmp_path / "link").symlink_to(fill(tmp_path / "copy", {}))
+    for text in "12":
+        publish({"limit": text})
+        once(node, tmp_path / "link", "--in-place")
+        assert texts(tmp_path / "copy") == {"limit": text}
+
+
 def test_in_place_can_be_added_and_dropped_without_a_reload(node, publish, tmp_path):
     publish({"limit": "1"})
     for name, modes in ("a", ([], ["--in-place"], [])), ("b", (["--in-place"], [])):
         once(node, tmp_path / name, *modes[0])
         for mode in modes[1:]:
             assert "nothing to change" in once(node, tmp_path / name, *mode, "--reload=false")
+
+
+def test_the_files_of_others_are_originals_when_force_takes_over_a_shared_directory(node, publish, tmp_path):
+    copy = fill(tmp_path / "copy", {"default": "package"})
+    for text, option in ("1", "--in-place"), ("2", "--force"), ("3", "--force"):
+        publish({"limit": text})
+        once(node, copy, option)
+        (copy / "litter").touch()
+    assert [path.read_text() for path in tmp_path.glob(".copy.sync-*/original/default")] == ["package"]
 
 
 @needs_mounts
@@ -272,6 +313,16 @@ def test_rendered_output_is_checked_and_installed_with_its_modes(node, publish, 
     host.command.append("--command-timeout=1ms")
     host.start()
     host.wait_for({"limit": "1c"})
+
+
+def test_the_guide_s_overlay_writes_through_no_published_link(node, tmp_path):
+    guide = (pathlib.Path(__file__).resolve().parents[2] / "doc/guide/sync.md").read_text()
+    render = guide.partition("etc/overlay --once --render '")[2].partition("'")[0]
+    source, outside = fill(tmp_path / "source", {f"hosts/{socket.gethostname()}/limit": "50"}), fill(tmp_path / "outside", {"a": "outside"})
+    fill(source / "common", {}).joinpath("limit").symlink_to(outside / "a")
+    raftctl.run(node, "publish", source, "/app")
+    once(node, tmp_path / "copy", f"--render={render}")
+    assert texts(tmp_path / "copy") == {"limit": "50"} and texts(outside) == {"a": "outside"}
 
 
 def test_output_that_cannot_be_meant_is_rejected(node, publish, tmp_path):
