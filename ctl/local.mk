@@ -33,6 +33,8 @@ libctl_a_SOURCES = \
 	ctl/tree/undo.c ctl/tree/undo.h \
 	ctl/rollout/fleet.c ctl/rollout/fleet.h \
 	ctl/rollout/report.c ctl/rollout/report.h \
+	ctl/rollout/publication.c ctl/rollout/publication.h \
+	ctl/rollout/verdict.c ctl/rollout/verdict.h \
 	ctl/rollout/wait.c ctl/rollout/wait.h \
 	ctl/config/commands.h \
 	ctl/config/confirm.c \
@@ -63,6 +65,7 @@ libctl_a_SOURCES = \
 	ctl/admin/user_commands.c \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \
+	ctl/sync/boot.c ctl/sync/boot.h \
 	ctl/sync/build.c ctl/sync/build.h \
 	ctl/sync/changes.c ctl/sync/changes.h \
 	ctl/sync/check.c ctl/sync/check.h \

@@ -58,6 +58,7 @@ struct publisher {
     struct tree tree;
     int64_t rev; /* a revision at which the directory equals the tree; 0 until then */
     bool has_changed;
+    struct publication publication;
 };
 
 /* Rounds up to whole seconds. */
@@ -103,6 +104,8 @@ static enum status commit_diff(struct publisher *p, struct key_set *current, str
     if (st == ST_OK)
         st = changes_commit(ch, p->client, &p->rev, ret_error);
     p->has_changed = p->rev != 0;
+    if (p->rev && p->conf->waits)
+        publication_of_summary(&p->publication, &d->summary, p->rev);
     if (p->rev && p->conf->is_dry_run)
         summary_print(&d->summary);
     else if (p->rev)
@@ -130,6 +133,7 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
         st = commit_diff(p, &current.keys, &d, &ch, ret_error);
     } else if (st == ST_OK) {
         p->rev = current.keys.rev;
+        publication_of_listing(&p->publication, &current);
         if (!p->conf->is_dry_run)
             printf("revision %" PRId64 ": nothing to change\n", p->rev);
     }
@@ -143,7 +147,8 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
 static void roll_back(struct publisher *p, struct error *error)
 {
     struct error rejection = *error, failure;
-    struct revert_request request = {.key = buf_slice(&p->prefix), .rev = p->rev};
+    struct revert_request request = {.key = buf_slice(&p->prefix), .rev = p->rev, .publication = &p->publication};
+    struct publication undone;
     int64_t rev;
     bool is_rejected;
 
@@ -156,8 +161,11 @@ static void roll_back(struct publisher *p, struct error *error)
     /* This cancels the automatic rollback, which is obsolete now. Otherwise the next publication does that. */
     if (p->conf->confirm_ns)
         (void)!rollback_check_none_pending(p->client, request.key, false, &p->top, &failure);
-    if (rollout_wait(p->client, request.key, rev, p->conf->wait_timeout_ns, &is_rejected, &failure) != ST_OK)
+    publication_init(&undone, request.key); /* without files, so that any later tree will do */
+    undone.rev = rev;
+    if (rollout_wait(p->client, &undone, p->conf->wait_timeout_ns, &is_rejected, &failure) != ST_OK)
         fprintf(stderr, "raftctl: warning: after the rollback: %s\n", failure.text);
+    publication_fini(&undone);
     error_set(error, ST_STALE, "%.*s; rolled back in revision %" PRId64, (int)sizeof rejection.text - ROLLED_BACK_BYTES, rejection.text,
               rev);
 }
@@ -168,7 +176,7 @@ static enum status wait_for_hosts(struct publisher *p, struct error *ret_error)
     enum status st;
 
     fflush(stdout);
-    st = rollout_wait(p->client, buf_slice(&p->prefix), p->rev, p->conf->wait_timeout_ns, &is_rejected, ret_error);
+    st = rollout_wait(p->client, &p->publication, p->conf->wait_timeout_ns, &is_rejected, ret_error);
     if (st != ST_OK && is_rejected && p->has_changed)
         roll_back(p, ret_error);
     return st;
@@ -222,6 +230,7 @@ static enum status run_publish(struct command_call *call, struct error *ret_erro
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
     st = path_to_prefix(conf->words[1], &p.prefix, ret_error);
     tree_init(&p.tree, buf_slice(&p.prefix));
+    publication_init(&p.publication, buf_slice(&p.prefix));
     if (st == ST_OK)
         st = note_check_message(conf->message, ret_error);
     if (st == ST_OK)
@@ -234,6 +243,7 @@ static enum status run_publish(struct command_call *call, struct error *ret_erro
     source_close(&p.source);
     if (st == ST_OK && conf->waits && !conf->is_dry_run)
         st = wait_for_hosts(&p, ret_error);
+    publication_fini(&p.publication);
     buf_fini(&p.prefix);
     return st;
 }

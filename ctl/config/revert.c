@@ -50,14 +50,34 @@ static enum status check_unchanged(const struct undo *u, struct error *ret_error
     return count ? ST_STALE : ST_OK;
 }
 
+/* The undo then depends on the keys of u->now, so no file can change between this choice and the commit. */
+static enum status keep_live_files(struct undo *u, struct publication *p, struct client *client, struct error *ret_error)
+{
+    enum status st = publication_compare(p, client, u->now->rev, ret_error);
+    size_t kept = 0;
+
+    for (size_t i = 0; st == ST_OK && i < u->count; i++) {
+        const struct published_file *f = publication_find(p, u->list[i].key);
+        int64_t rev;
+        if (f ? f->is_live : !undo_is_outdated(u, &u->list[i], &rev))
+            u->list[kept++] = u->list[i];
+    }
+    u->count = kept;
+    return st == ST_OK && !kept ? error_set(ret_error, ST_STALE, "others have changed all of its files") : st;
+}
+
 /* *ret_rev stays 0 after a conflict with a concurrent change. */
 static enum status try_revert(struct undo *u, const struct revert_request *r, struct client *client, int64_t *ret_rev,
                               struct error *ret_error)
 {
     struct summary summary = {0};
     struct changes ch;
-    enum status st = r->is_forced ? ST_OK : check_unchanged(u, ret_error);
+    enum status st = ST_OK;
 
+    if (r->publication)
+        st = keep_live_files(u, r->publication, client, ret_error);
+    else if (!r->is_forced)
+        st = check_unchanged(u, ret_error);
     if (st != ST_OK)
         return st;
     undo_build(u, r->is_dry_run, &ch);
@@ -158,9 +178,12 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
     if (st == ST_OK && rev > newest)
         st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, rev, newest);
     if (st == ST_OK)
-        st = revert_run(
-            &(struct revert_request){buf_slice(&key), rev, conf->is_forced, conf->is_dry_run, {.message = slice_of_text(conf->message)}},
-            call->client, &newest, ret_error);
+        st = revert_run(&(struct revert_request){.key = buf_slice(&key),
+                                                 .rev = rev,
+                                                 .is_forced = conf->is_forced,
+                                                 .is_dry_run = conf->is_dry_run,
+                                                 .note.message = slice_of_text(conf->message)},
+                        call->client, &newest, ret_error);
     buf_fini(&key);
     return st;
 }

@@ -3,12 +3,14 @@
 #ifndef CTL_CONFIG_REVERT_H
 #define CTL_CONFIG_REVERT_H
 
+#include "ctl/rollout/publication.h"
 #include "ctl/tree/note.h"
 
 struct revert_request {
     struct slice key; /* a file, or a directory with or without its trailing '/' */
     int64_t rev;
     bool is_forced, is_dry_run;
+    struct publication *publication; /* unless NULL: revert only its live files, and leave what others have written */
     struct note note;
 };
 

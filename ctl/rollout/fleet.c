@@ -7,7 +7,7 @@
 #include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 
-static void add_host(struct fleet *f, const Mvccpb__KeyValue *kv, struct slice name, const struct tree_version *wanted)
+static void add_host(struct fleet *f, const Mvccpb__KeyValue *kv, struct slice name)
 {
     struct host *h = &f->hosts[f->count++];
     struct buf alive = {0};
@@ -18,9 +18,16 @@ static void add_host(struct fleet *f, const Mvccpb__KeyValue *kv, struct slice n
     if (!report_decode(value_of(kv), &f->reports.arena, &h->report))
         h->report = (struct report){0};
     h->is_alive = key_set_find(&f->reports, buf_slice(&alive)) != NULL;
-    h->state = report_state(&h->report, h->is_alive, wanted);
-    f->state_counts[h->state]++;
     buf_fini(&alive);
+}
+
+void fleet_judge(struct fleet *f, const struct tree_version *wanted)
+{
+    memset(f->state_counts, 0, sizeof f->state_counts);
+    for (struct host *h = f->hosts; h < f->hosts + f->count; h++) {
+        h->state = report_state(&h->report, h->is_alive, wanted);
+        f->state_counts[h->state]++;
+    }
 }
 
 enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, const struct tree_version *wanted, struct error *ret_error)
@@ -37,8 +44,9 @@ enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, c
         const Mvccpb__KeyValue *kv = f->reports.list[i];
         struct slice name = key_of(kv);
         if (slice_strip_prefix(&name, buf_slice(&begin)) && name.len && !memchr(name.data, '/', name.len))
-            add_host(f, kv, name, wanted);
+            add_host(f, kv, name);
     }
+    fleet_judge(f, wanted);
     buf_fini(&begin);
     return st == ST_PERMISSION_DENIED ? report_explain_denial(prefix, ret_error) : st;
 }

@@ -3,7 +3,7 @@
 #ifndef CTL_ROLLOUT_FLEET_H
 #define CTL_ROLLOUT_FLEET_H
 
-#include "ctl/rollout/report.h"
+#include "ctl/rollout/verdict.h"
 
 struct host {
     struct slice name;
@@ -23,6 +23,8 @@ struct fleet {
 enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, const struct tree_version *wanted,
                        struct error *ret_error) MUST_CHECK;
 void fleet_fini(struct fleet *f);
+/* Sets the states with respect to another version. */
+void fleet_judge(struct fleet *f, const struct tree_version *wanted);
 
 /* Reads the version of the tree at `rev`, or the current one if `rev` is 0 or compacted. */
 enum status fleet_read_version(struct client *c, struct slice prefix, int64_t rev, struct tree_version *ret_version,

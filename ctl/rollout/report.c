@@ -81,25 +81,6 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
     return true;
 }
 
-enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted)
-{
-    /* A restore brings back old reports and their leases, while the hosts have moved on. The restored cluster has a new ID. */
-    bool is_from_backup = r->cluster_id && r->cluster_id != wanted->cluster_id;
-    bool is_same_tree = r->seen_rev >= wanted->changed_rev && r->key_count == wanted->key_count;
-    bool has_seen = !is_from_backup && (r->seen_rev >= wanted->read_rev || is_same_tree);
-
-    if (has_seen && !r->is_modified && r->error.len && r->rejected_rev <= wanted->read_rev)
-        return HOST_REJECTED;
-    if (!is_alive)
-        return HOST_MISSING;
-    if (!has_seen)
-        return HOST_PENDING;
-    if (r->is_modified)
-        return HOST_MODIFIED;
-    /* An error here is about a later revision. After a restore, the host may still run a higher revision of the old cluster. */
-    return !r->error.len || (r->rev >= wanted->changed_rev && r->rev < r->rejected_rev) ? HOST_APPLIED : HOST_PENDING;
-}
-
 const char *host_state_name(enum host_state state)
 {
     static const char *const names[HOST_STATE_COUNT] = {[HOST_REJECTED] = "rejected",

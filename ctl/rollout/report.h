@@ -3,7 +3,7 @@
  * The report in which a host says which revision of a directory it runs. Pure. Each host has two keys, outside every mount of "/":
  *
  *     rollout:PREFIX/HOST          "rollout:/app//web1"          the report, as a JSON object
- *     rollout:PREFIX/HOST/alive    "rollout:/app//web1/alive"    empty, and attached to the host's lease
+ *     rollout:PREFIX/HOST/alive    "rollout:/app//web1/alive"    identifies the process, and is on its lease
  *
  * The report outlives the lease, so that a host that has disappeared stays listed. The keys are printable, so that etcdctl can grant
  * access to them. Any host can write any report of its directory, so reports are untrusted.
@@ -35,8 +35,6 @@ void report_encode(const struct report *r, struct buf *out);
 /* Returns false if the value is not a report. The texts are allocated in the arena. */
 bool report_decode(struct slice value, struct arena *arena, struct report *ret_report);
 
-/* Returns how far a host is with the `wanted` state of the tree. A later state counts as well. */
-enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted);
 const char *host_state_name(enum host_state state);
 
 /* Sets the message for a denied access to the reports, with the command that grants it. Returns ST_PERMISSION_DENIED. */

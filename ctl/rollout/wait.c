@@ -9,17 +9,21 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/rollout/fleet.h"
+#include "ctl/tree/path.h"
 
 #define POLL_MIN_NS (50 * NS_PER_MS)
 #define POLL_MAX_NS (1 * NS_PER_S)
-#define POLL_PAUSE_FACTOR 3 /* pause so many times as long as a poll took, which bounds the load that a large fleet causes */
+#define POLL_PAUSE_FACTOR 3          /* pause so many times as long as a poll took, which bounds the load that a large fleet causes */
+#define CONTESTED_NS (10 * NS_PER_S) /* how long another publisher gets for its rollback */
 #define LISTED_HOSTS_MAX 20
 
 struct waiter {
     struct client *client;
     struct slice prefix;
-    int64_t rev;
-    struct tree_version wanted; /* read_rev is 0 until it has been read */
+    struct publication *publication;
+    struct tree_version wanted; /* the state since which the live files are unchanged; read_rev is 0 until it has been read */
+    bool is_compared;           /* the live files are those of `wanted` */
+    enum verdict verdict;
     struct fleet fleet;
     struct buf progress;  /* the counts that were shown last */
     int progress_columns; /* of the progress line on a terminal */
@@ -54,14 +58,45 @@ enum status rollout_check_hosts(struct client *c, struct slice prefix, struct er
     return st;
 }
 
-static enum status poll_hosts(struct waiter *w, struct error *ret_error)
+/* If one of the files has changed since w->wanted, finds the live ones, and judges the hosts by the tree as it is now. */
+static enum status follow_files(struct waiter *w, struct error *ret_error)
 {
-    enum status st = w->wanted.read_rev ? ST_OK : fleet_read_version(w->client, w->prefix, w->rev, &w->wanted, ret_error);
+    struct tree_version now;
+    bool was_touched = false;
+    enum status st =
+        publication_was_touched(w->publication, w->client, w->wanted.read_rev + 1, w->fleet.reports.rev, &was_touched, ret_error);
 
+    if (st != ST_OK || !was_touched)
+        return st;
+    st = fleet_read_version(w->client, w->prefix, w->fleet.reports.rev, &now, ret_error);
+    if (st == ST_OK)
+        st = publication_compare(w->publication, w->client, now.read_rev, ret_error);
     if (st != ST_OK)
         return st;
+    w->wanted = now;
+    if (!w->fleet.state_counts[HOST_REJECTED] && w->publication->live_count == w->publication->count)
+        fleet_judge(&w->fleet, &now);
+    return ST_OK;
+}
+
+/* The history is read only when the reports alone would end the wait. */
+static enum status poll_hosts(struct waiter *w, bool is_last, struct error *ret_error)
+{
+    struct publication *p = w->publication;
+    const size_t *counts = w->fleet.state_counts;
+    enum status st = w->wanted.read_rev ? ST_OK : fleet_read_version(w->client, w->prefix, p->rev, &w->wanted, ret_error);
+
+    if (st == ST_OK && !w->is_compared && w->wanted.read_rev != p->rev) /* p->rev was compacted */
+        st = publication_compare(p, w->client, w->wanted.read_rev, ret_error);
+    if (st != ST_OK)
+        return st;
+    w->is_compared = true;
     fleet_fini(&w->fleet);
-    return fleet_read(&w->fleet, w->client, w->prefix, &w->wanted, ret_error);
+    st = fleet_read(&w->fleet, w->client, w->prefix, &w->wanted, ret_error);
+    if (st == ST_OK && (is_last || verdict_of(counts, p->live_count, p->count) != VERDICT_OPEN))
+        st = follow_files(w, ret_error);
+    w->verdict = verdict_of(counts, p->live_count, p->count);
+    return st;
 }
 
 /* A terminal gets one line that is rewritten. A log gets a new line whenever the counts change. */
@@ -93,15 +128,17 @@ static void pause_until(struct loop *loop, int64_t end_ns)
 static enum status poll_until_decided(struct waiter *w, int64_t timeout_ns, struct error *ret_error)
 {
     struct loop *loop = w->client->loop;
-    int64_t deadline_ns = loop_now_ns(loop) + timeout_ns;
+    int64_t deadline_ns = loop_now_ns(loop) + timeout_ns, uncontested_ns = loop_now_ns(loop);
 
     for (;;) {
         int64_t start_ns = loop_now_ns(loop);
-        enum status st = poll_hosts(w, ret_error);
+        enum status st = poll_hosts(w, start_ns >= deadline_ns, ret_error);
         int64_t now_ns = loop_now_ns(loop), pause_ns = POLL_MIN_NS + POLL_PAUSE_FACTOR * (now_ns - start_ns);
-        bool is_decided = st == ST_OK ? w->fleet.state_counts[HOST_REJECTED] || !w->fleet.state_counts[HOST_PENDING]
+        bool is_decided = st == ST_OK ? w->verdict != VERDICT_OPEN && w->verdict != VERDICT_CONTESTED
                                       : !status_has_rule(st, RETRY_LATER) && st != ST_COMPACTED;
-        if (is_decided || now_ns >= deadline_ns)
+        if (st != ST_OK || w->verdict != VERDICT_CONTESTED)
+            uncontested_ns = now_ns;
+        if (is_decided || start_ns >= deadline_ns || now_ns - uncontested_ns >= CONTESTED_NS)
             return st;
         if (st == ST_OK)
             show_progress(w);
@@ -120,8 +157,8 @@ static enum status fail_rejected(const struct waiter *w, struct error *ret_error
     escape_name(h->name, &hosts);
     if (others)
         buf_printf(&hosts, " and %zu other host%s", others, others == 1 ? "" : "s");
-    error_set(ret_error, ST_BAD_ARGUMENT, "host %s rejected revision %" PRId64 ": %.*s", buf_text(&hosts), w->rev, (int)h->report.error.len,
-              (const char *)h->report.error.data);
+    error_set(ret_error, ST_BAD_ARGUMENT, "host %s rejected revision %" PRId64 ": %.*s", buf_text(&hosts), w->publication->rev,
+              (int)h->report.error.len, (const char *)h->report.error.data);
     buf_fini(&hosts);
     return ST_BAD_ARGUMENT;
 }
@@ -159,11 +196,28 @@ static enum status fail_incomplete(const struct waiter *w, struct error *ret_err
     else
         buf_printf(&reason, "%zu %s missing; to drop a retired host, run raftctl rollout %s --forget HOST", counts[HOST_MISSING],
                    counts[HOST_MISSING] == 1 ? "is" : "are", buf_text(&path));
-    error_set(ret_error, ST_DEADLINE, "revision %" PRId64 " stays published, but only %zu of %zu hosts have applied it: %s", w->rev,
-              counts[HOST_APPLIED], w->fleet.count, buf_text(&reason));
+    error_set(ret_error, ST_DEADLINE, "revision %" PRId64 " stays published, but only %zu of %zu hosts have applied it: %s",
+              w->publication->rev, counts[HOST_APPLIED], w->fleet.count, buf_text(&reason));
     buf_fini(&path);
     buf_fini(&reason);
     return ST_DEADLINE;
+}
+
+static enum status fail_replaced(const struct waiter *w, struct error *ret_error)
+{
+    const struct publication *p = w->publication;
+    const struct published_file *f = p->files;
+    struct buf file = {0}, path = {0};
+
+    while (f->is_live)
+        f++;
+    key_to_path(f->line.key, &file);
+    append_path_word(w->prefix, &path);
+    error_set(ret_error, ST_STALE, "revision %" PRId64 " is %s in effect: %s was rolled back or overwritten; see raftctl log %s", p->rev,
+              p->live_count ? "only partly" : "no longer", buf_text(&file), buf_text(&path));
+    buf_fini(&file);
+    buf_fini(&path);
+    return ST_STALE;
 }
 
 static enum status conclude(const struct waiter *w, struct error *ret_error)
@@ -172,18 +226,19 @@ static enum status conclude(const struct waiter *w, struct error *ret_error)
 
     if (!f->count)
         return fail_without_hosts(w->prefix, ret_error);
-    if (f->state_counts[HOST_REJECTED])
+    if (w->verdict == VERDICT_REJECTED)
         return fail_rejected(w, ret_error);
-    if (f->state_counts[HOST_APPLIED] < f->count)
+    if (w->publication->live_count < w->publication->count)
+        return fail_replaced(w, ret_error);
+    if (w->verdict != VERDICT_APPLIED)
         return fail_incomplete(w, ret_error);
-    printf("revision %" PRId64 ": applied on %zu host%s\n", w->rev, f->count, f->count == 1 ? "" : "s");
+    printf("revision %" PRId64 ": applied on %zu host%s\n", w->publication->rev, f->count, f->count == 1 ? "" : "s");
     return ST_OK;
 }
 
-enum status rollout_wait(struct client *c, struct slice prefix, int64_t rev, int64_t timeout_ns, bool *ret_is_rejected,
-                         struct error *ret_error)
+enum status rollout_wait(struct client *c, struct publication *p, int64_t timeout_ns, bool *ret_is_rejected, struct error *ret_error)
 {
-    struct waiter w = {.client = c, .prefix = prefix, .rev = rev};
+    struct waiter w = {.client = c, .prefix = p->prefix, .publication = p};
     enum status st;
 
     fflush(stdout);
@@ -191,11 +246,27 @@ enum status rollout_wait(struct client *c, struct slice prefix, int64_t rev, int
     st = poll_until_decided(&w, timeout_ns, ret_error);
     if (w.progress_columns > 0)
         fprintf(stderr, "\r%*s\r", w.progress_columns, "");
-    *ret_is_rejected = st == ST_OK && w.fleet.state_counts[HOST_REJECTED];
+    *ret_is_rejected = st == ST_OK && w.verdict == VERDICT_REJECTED;
     if (st == ST_OK)
         st = conclude(&w, ret_error);
     fflush(stdout); /* in a log of both streams, the caller's error comes last */
     fleet_fini(&w.fleet);
     buf_fini(&w.progress);
+    return st;
+}
+
+enum status rollout_wait_current(struct client *c, struct slice prefix, int64_t timeout_ns, struct error *ret_error)
+{
+    struct publication p;
+    struct listing l;
+    bool is_rejected;
+    enum status st = listing_read(&l, c, prefix, 0, ret_error);
+
+    publication_init(&p, prefix);
+    publication_of_listing(&p, &l);
+    listing_fini(&l);
+    if (st == ST_OK)
+        st = rollout_wait(c, &p, timeout_ns, &is_rejected, ret_error);
+    publication_fini(&p);
     return st;
 }

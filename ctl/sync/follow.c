@@ -42,6 +42,7 @@ struct follower {
     int64_t repair_delay_ns, repair_at_ns;
     int64_t retry_delay_ns, reconnect_delay_ns;
     int64_t report_retry_at_ns;
+    bool is_name_shared;                     /* the report is repeated until the name is free */
     enum status store_status, report_status; /* the failures that were logged last */
     struct rng rng;
 };
@@ -94,7 +95,7 @@ static enum status send_report(struct follower *f, struct error *ret_error)
 {
     struct mirror *m = f->updater->mirror;
     const struct update *u = &f->update;
-    bool is_rejected = u->rejection.status != ST_OK, is_modified = buf_len(&f->monitor.paths) > 0, is_name_shared = false;
+    bool is_rejected = u->rejection.status != ST_OK, is_modified = buf_len(&f->monitor.paths) > 0, is_name_shared;
     struct buf dir = {0}, error = {0};
     enum status st;
 
@@ -116,17 +117,20 @@ static enum status send_report(struct follower *f, struct error *ret_error)
                                         .rejected_rev = u->rev,
                                         .is_modified = is_modified && !is_rejected,
                                         .error = buf_slice(&error)},
-                       &is_name_shared, ret_error);
+                       ret_error);
     buf_fini(&dir);
     buf_fini(&error);
     if (st == ST_DEADLINE || status_grpc_code(st) == GRPC_UNAVAILABLE)
         return st;
-    if (is_name_shared)
-        log_warning("sync.name_shared", "another process reports on this PATH under the same name; give each its own --name");
+    is_name_shared = buf_len(&f->options->reporter->alias) > 0;
+    if (is_name_shared && !f->is_name_shared)
+        log_warning("sync.name_shared", "another process reports on this PATH under the same name; give each its own --name using=\"%s\"",
+                    buf_text(&f->options->reporter->alias));
+    f->is_name_shared = is_name_shared;
     if (st != ST_OK && st != f->report_status)
         log_warning("sync.report_failed", "cannot report, so rollouts cannot see this host; syncing continues why=\"%s\"", ret_error->text);
     f->report_status = st;
-    f->report_retry_at_ns = st == ST_OK ? 0 : clock_monotonic_ns() + REPORT_RETRY_NS;
+    f->report_retry_at_ns = st == ST_OK && !is_name_shared ? 0 : clock_monotonic_ns() + REPORT_RETRY_NS;
     return ST_OK;
 }
 
@@ -253,7 +257,7 @@ static enum status wait_for_work(struct follower *f, struct error *ret_error)
     if (f->retry_delay_ns)
         retry_at_ns = clock_monotonic_ns() + f->retry_delay_ns;
     while (f->trigger.stream && clock_monotonic_ns() < retry_at_ns && !is_update_requested) {
-        int64_t report_at_ns = reporter && !reporter->lease ? f->report_retry_at_ns : NEVER;
+        int64_t report_at_ns = reporter && (!reporter->lease || f->is_name_shared) ? f->report_retry_at_ns : NEVER;
         bool has_news = poll_files(f);
         enum status st = ST_OK;
         if (take_repair(f))

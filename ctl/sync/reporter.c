@@ -1,13 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/reporter.h"
 
+#include <stdio.h>
+#include <sys/stat.h>
+
 #include "common/clock.h"
+#include "ctl/sync/boot.h"
 #include "fskeys/request.h"
+#include "net/tls/digest.h"
 #include "proto/wire.h"
 
 #define PATH_GRANT "/etcdserverpb.Lease/LeaseGrant"
 #define PATH_KEEP_ALIVE "/etcdserverpb.Lease/LeaseKeepAlive"
 #define RENEWALS_PER_TTL 3
+#define ALIAS_STEM_MAX 248 /* with the suffix, the longest name */
 
 static int64_t next_renewal_ns(const struct reporter *r)
 {
@@ -78,45 +84,120 @@ static enum status grant(struct reporter *r, struct error *ret_error)
     return st;
 }
 
-/* *ret_old_lease is the lease that the alive key had before, or 0. */
-static enum status put_report(struct reporter *r, const struct report *report, int64_t *ret_old_lease, struct error *ret_error)
+void reporter_identify(struct reporter *r, int state_fd)
 {
-    struct buf key = {0}, value = {0}, request = {0}, response = {0};
-    struct report stamped = *report;
-    Etcdserverpb__TxnResponse *result = NULL;
+    uint8_t digest[DIGEST_SHA256_BYTES];
+    struct stat s = {0};
+    struct buf text = {0};
+
+    (void)fstat(state_fd, &s);
+    buf_printf(&text, "%s %ju %ju", boot_id().text, (uintmax_t)s.st_dev, (uintmax_t)s.st_ino);
+    digest_sha256(buf_slice(&text), digest);
+    for (size_t i = 0; i < REPORTER_INSTANCE_LEN / 2; i++)
+        snprintf(r->instance + 2 * i, 3, "%02x", digest[i]);
+    buf_fini(&text);
+}
+
+struct slice reporter_name(const struct reporter *r)
+{
+    return buf_len(&r->alias) ? buf_slice(&r->alias) : r->host;
+}
+
+/* Adds the writes of both keys of a name. Without a value, it deletes them. */
+static void add_writes(const struct reporter *r, struct slice name, struct slice value, bool is_ephemeral, struct buf *request)
+{
+    struct buf key = {0};
+
+    report_key(r->prefix, name, &key);
+    if (value.len)
+        txn_put(request, TXN_THEN, buf_slice(&key), value, is_ephemeral ? r->lease : 0);
+    else
+        txn_delete(request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
+    if (value.len)
+        txn_put(request, TXN_THEN, buf_slice(&key), slice_of_text(r->instance), r->lease);
+    else
+        txn_delete(request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    buf_fini(&key);
+}
+
+static enum status put_as_alias(struct reporter *r, struct slice value, struct error *ret_error)
+{
+    struct buf request = {0};
     enum status st;
 
-    report_key(r->prefix, r->host, &key);
-    stamped.cluster_id = r->cluster_id;
-    report_encode(&stamped, &value);
-    txn_put(&request, TXN_THEN, buf_slice(&key), buf_slice(&value), r->is_ephemeral ? r->lease : 0);
-    buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
-    txn_range(&request, TXN_THEN, &(struct range_args){.key = buf_slice(&key)});
-    txn_put(&request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0), r->lease);
-    st = client_call(r->client, PATH_TXN, buf_slice(&request), &response, ret_error);
-    if (st == ST_OK)
-        result = etcdserverpb__txn_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
-    *ret_old_lease = result && txn_kv(result, 1) ? txn_kv(result, 1)->lease : 0;
-    if (result)
-        etcdserverpb__txn_response__free_unpacked(result, NULL);
-    buf_fini(&key);
-    buf_fini(&value);
+    buf_clear(&r->alias);
+    buf_printf(&r->alias, "%.*s~%.6s", (int)(r->host.len < ALIAS_STEM_MAX ? r->host.len : ALIAS_STEM_MAX), (const char *)r->host.data,
+               r->instance);
+    r->alive_rev = 0;
+    add_writes(r, buf_slice(&r->alias), value, true, &request);
+    st = rpc_send(r->client, RPC_TXN, buf_slice(&request), ret_error);
     buf_fini(&request);
-    buf_fini(&response);
     return st;
 }
 
-enum status reporter_send(struct reporter *r, const struct report *report, bool *ret_is_name_shared, struct error *ret_error)
+/* Release 0.3.0 writes no identity. Its key is taken for that of this host before an upgrade, unless it has replaced ours. */
+static bool is_of_another(const struct reporter *r, const Mvccpb__KeyValue *alive)
 {
-    int64_t lease = r->lease, old_lease = 0;
-    enum status st = lease ? put_report(r, report, &old_lease, ret_error) : ST_LEASE_NOT_FOUND;
+    return alive && (alive->value.len ? !slice_is(value_of(alive), r->instance) : r->has_reported);
+}
 
-    *ret_is_name_shared = old_lease && old_lease != lease;
+/* *ret_is_done is false if the alive key was not as expected, but may be taken. */
+static enum status try_put(struct reporter *r, struct slice value, bool *ret_is_done, struct error *ret_error)
+{
+    struct buf alive = {0}, request = {0};
+    const Etcdserverpb__TxnResponse *result = NULL;
+    struct arena arena;
+    enum status st;
+
+    arena_init(&arena);
+    report_key(r->prefix, r->host, &alive);
+    buf_append_text(&alive, ROLLOUT_ALIVE_SUFFIX);
+    txn_if_mod(&request, buf_slice(&alive), r->alive_rev);
+    add_writes(r, r->host, value, r->is_ephemeral, &request);
+    if (buf_len(&r->alias))
+        add_writes(r, buf_slice(&r->alias), slice_of(NULL, 0), false, &request);
+    txn_range(&request, TXN_ELSE, &(struct range_args){.key = buf_slice(&alive)});
+    st = rpc_call(r->client, RPC_TXN, buf_slice(&request), &arena, &result, ret_error);
+    *ret_is_done = st != ST_OK || result->succeeded || is_of_another(r, txn_kv(result, 0));
+    if (!*ret_is_done) {
+        r->alive_rev = txn_kv(result, 0) ? txn_kv(result, 0)->mod_revision : 0;
+    } else if (st == ST_OK && result->succeeded) {
+        r->alive_rev = result->header->revision;
+        r->has_reported = true;
+        buf_clear(&r->alias);
+    } else if (st == ST_OK) {
+        st = put_as_alias(r, value, ret_error);
+    }
+    arena_fini(&arena);
+    buf_fini(&alive);
+    buf_fini(&request);
+    return st;
+}
+
+static enum status put_report(struct reporter *r, const struct report *report, struct error *ret_error)
+{
+    struct report stamped = *report;
+    struct buf value = {0};
+    enum status st = ST_OK;
+
+    stamped.cluster_id = r->cluster_id;
+    report_encode(&stamped, &value);
+    for (bool is_done = false; !is_done;)
+        st = try_put(r, buf_slice(&value), &is_done, ret_error);
+    buf_fini(&value);
+    return st;
+}
+
+enum status reporter_send(struct reporter *r, const struct report *report, struct error *ret_error)
+{
+    enum status st = r->lease ? put_report(r, report, ret_error) : ST_LEASE_NOT_FOUND;
+
     if (st == ST_LEASE_NOT_FOUND) {
         reporter_stop(r);
         st = grant(r, ret_error);
         if (st == ST_OK)
-            st = put_report(r, report, &old_lease, ret_error);
+            st = put_report(r, report, ret_error);
     }
     if (st != ST_OK)
         reporter_stop(r);

@@ -98,13 +98,13 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
 {
     struct tree_version version;
     struct fleet f;
-    bool is_rejected;
-    enum status st = fleet_read_version(c, c->scope, 0, &version, ret_error);
+    enum status st;
 
+    if (conf->waits)
+        return rollout_wait_current(c, c->scope, conf->wait_timeout_ns, ret_error);
+    st = fleet_read_version(c, c->scope, 0, &version, ret_error);
     if (st != ST_OK)
         return st;
-    if (conf->waits)
-        return rollout_wait(c, c->scope, version.read_rev, conf->wait_timeout_ns, &is_rejected, ret_error);
     st = fleet_read(&f, c, c->scope, &version, ret_error);
     if (st == ST_OK && (*conf->forget || conf->forgets_missing))
         st = forget_hosts(conf, c, &f, ret_error);

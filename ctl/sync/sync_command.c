@@ -123,8 +123,10 @@ static enum status sync_forever(const struct sync_conf *conf, const char *host, 
         buf_append_slice(&file_host, slice_behind(file, parent_prefix(file).len));
     }
     options.file_host = slice_of(buf_text(&file_host), buf_len(&file_host) < NAME_LEN_MAX ? buf_len(&file_host) : NAME_LEN_MAX);
+    reporter_identify(&reporter, u->mirror->state_fd);
     log_init("raftctl");
     st = follow(&options, ret_error);
+    buf_fini(&reporter.alias);
     buf_fini(&file_host);
     return st;
 }

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """The pure modules of the web page, in a browser, with examples and random inputs."""
 
+import json
+import pathlib
 import random
 import unicodedata
 
@@ -92,3 +94,9 @@ def test_markdown_yields_only_harmless_elements(apply):
     examples = ["# a", "- a", "1. a", "```\na\n```", "[a](b) `a` **a**", "|a|\n|---|\n|b|"]
     found = set().union(*map(tags, apply("markdown", "m.parseMarkdown", [*(mix(pieces, 30) for _ in range(CASES)), *examples])))
     assert found == {"p", "h1", "pre", "code", "strong", "a", "ul", "ol", "li", "div", "table", "thead", "tbody", "tr", "th", "td"}
+
+
+def test_the_states_of_hosts_are_those_of_the_shared_table(apply):
+    cases = json.loads((pathlib.Path(__file__).parents[1] / "sync/host_states.json").read_text())
+    state = "c => m.stateOf(m.parseReport(JSON.stringify(c.report)), c.alive, {read: 50n, changed: 10n, keys: 3n, cluster: 1})"
+    assert apply("host_state", state, cases) == [case["state"] for case in cases]

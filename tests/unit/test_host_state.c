@@ -2,7 +2,7 @@
 /* The state of a host in a rollout follows from its report. */
 #include "tests/unit/check.h"
 
-#include "ctl/rollout/report.h"
+#include "ctl/rollout/verdict.h"
 
 /* The tree was last changed in revision 10, and read at revision 15. */
 static const struct tree_version wanted = {.read_rev = 15, .changed_rev = 10, .key_count = 3};
@@ -24,14 +24,14 @@ static void only_the_same_tree_or_a_later_one_counts(void **state)
     assert_int_equal(state_of(10, 11, 4, 0, true), HOST_PENDING); /* a key was deleted after revision 11 */
 }
 
-static void only_a_rejection_of_this_tree_counts(void **state)
+static void a_rejection_counts_unless_the_host_runs_this_tree(void **state)
 {
     (void)state;
     assert_int_equal(state_of(5, 10, 3, 10, true), HOST_REJECTED);
     assert_int_equal(state_of(5, 9, 3, 8, true), HOST_PENDING);
     assert_int_equal(state_of(10, 20, 3, 20, true), HOST_APPLIED);
-    assert_int_equal(state_of(5, 20, 3, 20, true), HOST_PENDING);
-    assert_int_equal(state_of(1000, 20, 3, 20, true), HOST_PENDING); /* a revision from before a restore */
+    assert_int_equal(state_of(5, 20, 3, 20, true), HOST_REJECTED);    /* it never ran revision 10 */
+    assert_int_equal(state_of(1000, 20, 3, 20, true), HOST_REJECTED); /* a revision from before a restore */
 }
 
 static void a_missing_host_is_no_success_but_its_rejection_stands(void **state)
@@ -83,7 +83,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_the_same_tree_or_a_later_one_counts),
-        cmocka_unit_test(only_a_rejection_of_this_tree_counts),
+        cmocka_unit_test(a_rejection_counts_unless_the_host_runs_this_tree),
         cmocka_unit_test(a_missing_host_is_no_success_but_its_rejection_stands),
         cmocka_unit_test(a_report_from_a_backup_does_not_count),
         cmocka_unit_test(a_modified_host_is_neither_applied_nor_a_rejection),

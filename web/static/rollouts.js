@@ -3,27 +3,17 @@
 import { toText } from "./bytes.js";
 import { h } from "./dom.js";
 import { formatCount, formatRelative } from "./format.js";
-import { prefixRange } from "./ranges.js";
-import { ATTRIBUTES, ROLLOUTS } from "./records.js";
+import { parseReport, stateOf } from "./host_state.js";
+import { keyRange, prefixRange } from "./ranges.js";
+import { ATTRIBUTES, ROLLOUTS, attributesKeyOf } from "./records.js";
 import { directoryLink } from "./route.js";
-import { readNewestRevision, readPage, readableRanges } from "./store.js";
+import { readPage, readVersion, readableRanges } from "./store.js";
 import { badge, empty, muted, name, none, note, safeText, table, time } from "./widgets.js";
 
 const KEYS_MAX = 4000;
 const HOSTS_SHOWN = 20; // per directory, the worst first
-const TONES = { rejected: "critical", modified: "warning", missing: "warning", pending: "notice", applied: "ok" };
+const TONES = { rejected: "critical", modified: "warning", missing: "warning", pending: "notice", unknown: "notice", applied: "ok" };
 const STATES = Object.keys(TONES);
-
-// Any user with the permission can write a report, so every field is checked.
-function parseReport(value) {
-  const whole = (number) => (Number.isSafeInteger(number) ? BigInt(number) : 0n);
-  try {
-    const { revision, seen, modified, error } = JSON.parse(toText(value));
-    return { revision: whole(revision), seen: whole(seen), modified: whole(modified), error: typeof error === "string" ? error : null };
-  } catch {
-    return { revision: 0n, seen: 0n, modified: 0n, error: "the report is malformed" };
-  }
-}
 
 function hostsByDirectory(records) {
   const keys = new Set(records.map((record) => record.key));
@@ -32,26 +22,24 @@ function hostsByDirectory(records) {
     const [, directory, host] = record.key.slice(ROLLOUTS.length).match(/^([^]*?\/)\/([^/]+)$/) ?? [];
     if (!host) continue;
     if (!directories.has(directory)) directories.set(directory, []);
-    directories.get(directory).push({ ...parseReport(record.value), host, time: record.time, isAlive: keys.has(`${record.key}/alive`) });
+    const isAlive = keys.has(`${record.key}/alive`);
+    directories.get(directory).push({ ...parseReport(toText(record.value)), host, time: record.time, isAlive });
   }
   return directories;
 }
 
-function stateOf(host, newest) {
-  if (host.modified > 0n) return host.isAlive ? "modified" : "missing";
-  if (host.error !== null && host.seen >= newest) return "rejected";
-  if (!host.isAlive) return "missing";
-  return host.seen >= newest ? "applied" : "pending";
+// Without permission to read the files, the page cannot tell which hosts are up to date.
+async function readTree(directory, signal) {
+  const files = readableRanges(directory);
+  if (files[0]?.from !== directory || files[0].end !== prefixRange(directory).end) return null;
+  const own = attributesKeyOf(directory);
+  return readVersion([...files, prefixRange(ATTRIBUTES + directory), keyRange(own), keyRange(`${own}\x01`)], signal);
 }
 
 async function directoryView(directory, hosts, signal) {
-  const files = readableRanges(directory);
-  const isReadable = files[0]?.from === directory && files[0].end === prefixRange(directory).end;
-  const changed = isReadable ? await readNewestRevision([...files, prefixRange(ATTRIBUTES + directory)], signal) : 0n;
-  // A deletion leaves no key with its revision, but the first host that applies it reports one.
-  const newest = hosts.reduce((most, host) => (host.isAlive && host.revision > most ? host.revision : most), changed);
+  const tree = await readTree(directory, signal);
   const states = hosts
-    .map((host) => ({ ...host, state: stateOf(host, newest) }))
+    .map((host) => ({ ...host, state: tree ? stateOf(host, host.isAlive, tree) : host.isAlive ? "unknown" : "missing" }))
     .sort((a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state));
   const total = (state) => states.filter((host) => host.state === state).length;
   const totals = STATES.filter(total).map((state) => badge(TONES[state], `${total(state)} ${state}`));
@@ -63,7 +51,7 @@ async function directoryView(directory, hosts, signal) {
     host.error ? safeText(host.error) : none(),
   ];
   return [
-    h("h3", {}, h("a", { href: directoryLink(directory) }, name(directory)), muted(`revision ${newest}`), totals),
+    h("h3", {}, h("a", { href: directoryLink(directory) }, name(directory)), tree && muted(`revision ${tree.changed}`), totals),
     table(["Host", "State", ">Revision", "Reported", "Error"], states.slice(0, HOSTS_SHOWN).map(row)),
     hosts.length > HOSTS_SHOWN && note(`raftctl rollout also lists the ${formatCount(hosts.length - HOSTS_SHOWN, "other host")}.`),
   ];

@@ -68,14 +68,19 @@ export async function countKeys(prefix, signal) {
   return count;
 }
 
-// Returns the highest mod revision of the keys in the ranges, or 0.
-export async function readNewestRevision(ranges, signal) {
-  let newest = 0n;
+// Returns what identifies the state of the keys in the ranges (host_state.js), read at one revision.
+export async function readVersion(ranges, signal) {
+  const tree = { read: 0n, changed: 0n, keys: 0n, cluster: 0 };
   for (const part of ranges) {
-    const { kvs } = await range({ ...rangeFields(part), keys_only: true, limit: 1, sort_target: "MOD", sort_order: "DESCEND" }, signal);
-    if (kvs && BigInt(kvs[0].mod_revision) > newest) newest = BigInt(kvs[0].mod_revision);
+    const newestFirst = { keys_only: true, limit: 1, sort_target: "MOD", sort_order: "DESCEND" };
+    const keys = part.end === `${part.from}\0` ? { key: toBase64(part.from) } : rangeFields(part);
+    const { header, kvs, count } = await range({ ...keys, ...newestFirst, revision: tree.read.toString() }, signal);
+    tree.read ||= BigInt(header.revision);
+    tree.cluster = Number(header.cluster_id);
+    tree.keys += BigInt(count ?? 0);
+    if (kvs && BigInt(kvs[0].mod_revision) > tree.changed) tree.changed = BigInt(kvs[0].mod_revision);
   }
-  return newest;
+  return tree;
 }
 
 // Returns null if the lease has expired.
