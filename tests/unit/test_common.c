@@ -255,7 +255,8 @@ static void every_result_has_a_text_a_code_and_an_errno(void **state)
 /* status.h says what others would mean to kernel and programs. */
 static void no_result_reaches_the_kernel_as_something_else(void **state)
 {
-    static const int plain[] = {EACCES, EAGAIN, EFBIG, EHOSTUNREACH, EIO, ENAMETOOLONG, ENOLCK, ENOSPC, ESTALE, ETIMEDOUT, EXDEV};
+    static const int plain[] = {EACCES, EAGAIN, EDQUOT, EFBIG,  EHOSTUNREACH, EIO,  ENAMETOOLONG,
+                                ENOLCK, ENOSPC, EPERM,  ESTALE, ETIMEDOUT,    EXDEV};
 
     (void)state;
     for (int st = ST_OK + 1; st < ST_COUNT; st++) {
