@@ -6,22 +6,15 @@
 
 #include "common/escape.h"
 #include "common/mem.h"
-#include "proto/kv.pb-c.h"
 #include "proto/pending.h"
+#include "raftd/state/kv/author.h"
 
 struct pending_entry {
     Raftfs__PendingPublication row;
     struct slice key;
-    struct slice author; /* empty for all clients that are not users */
-    size_t turn;         /* the number of the author's publications that come first */
+    uint64_t author; /* the ID of a user; 0 for all other clients */
+    size_t turn;     /* the number of the author's publications that come first */
 };
-
-static struct slice user_of(struct slice author, struct arena *arena)
-{
-    const Mvccpb__Author *decoded = mvccpb__author__unpack(&arena->allocator, author.len, author.data);
-
-    return decoded && decoded->who_case == MVCCPB__AUTHOR__WHO_USER ? bytes_of(&decoded->user) : slice_of(NULL, 0);
-}
 
 static bool add_entry(const struct mvcc_kv *kv, void *arg)
 {
@@ -35,7 +28,7 @@ static bool add_entry(const struct mvcc_kv *kv, void *arg)
         return true;
     l->entries = mem_grow(l->entries, &l->cap, l->count + 1, sizeof *l->entries);
     e = &l->entries[l->count++];
-    *e = (struct pending_entry){.author = user_of(kv->author, &l->arena)};
+    *e = (struct pending_entry){.author = author_user_id(kv->author)};
     raftfs__pending_publication__init(&e->row);
     e->key = slice_of(memcpy(arena_alloc(&l->arena, kv->key.len), kv->key.data, kv->key.len), kv->key.len);
     escape_name(directory, &path);
@@ -56,9 +49,8 @@ static int compare_deadlines(const struct pending_entry *x, const struct pending
 static int compare_authors(const void *a, const void *b)
 {
     const struct pending_entry *x = a, *y = b;
-    int order = slice_compare(x->author, y->author);
 
-    return order ? order : compare_deadlines(x, y);
+    return x->author == y->author ? compare_deadlines(x, y) : (x->author > y->author) - (x->author < y->author);
 }
 
 static int compare_turns(const void *a, const void *b)
@@ -94,7 +86,7 @@ void pending_list_init(struct pending_list *l, struct api *a)
         return;
     qsort(l->entries, l->count, sizeof *l->entries, compare_authors);
     for (size_t i = 1; i < l->count; i++)
-        if (slice_equal(l->entries[i].author, l->entries[i - 1].author))
+        if (l->entries[i].author == l->entries[i - 1].author)
             l->entries[i].turn = l->entries[i - 1].turn + 1;
     qsort(l->entries, l->count, sizeof *l->entries, compare_turns);
 }
