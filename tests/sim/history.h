@@ -79,6 +79,7 @@ struct history {
     size_t plan_count, plan_cap;
     uint64_t rollbacks; /* that the leader has run */
     uint64_t rollback_budget; /* the smallest memory budget that a leader may give a rollback */
+    mvcc_rev unauthorized_rollback; /* the last pending key whose author lacked permission; a plan's rollback restores no old value */
     bool drops_pending; /* the operator may delete the pending key */
 };
 

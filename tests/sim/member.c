@@ -393,15 +393,15 @@ static void event_fn(void *arg, const struct node_event *e)
         SIM_CHECK(!strstr(e->why, "quota"), "space: member %u refuses writes for history", m->number);
     else if (e->kind == NODE_RECORD_UNREADABLE)
         on_unreadable(m, e->index);
+    else if (e->kind == NODE_ROLLBACK_FAILED && strcmp(e->why, status_text(ST_NOT_A_RESTORE)) == 0)
+        m->shared->history->unauthorized_rollback = e->rev;
     else if (e->kind == NODE_REWRITE_FAILED)
         SIM_CHECK(damage_is_open(m) || m->is_full || m->found_no_space || m->store_error, "member %u cannot clear up: %s", m->number, e->why);
 }
 
 static void members_fn(void *arg)
 {
-    struct sim_member *m = arg;
-
-    roster_sync(m->roster);
+    roster_sync(((struct sim_member *)arg)->roster);
 }
 
 /* Done about damage, at a start. */

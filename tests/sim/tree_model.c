@@ -146,20 +146,22 @@ static void check_other_change(const struct history *h, const struct note *n)
         SIM_CHECK(!has_chunk(h, first + i, n->rev), "commits: revision %lld deletes only some chunks of a lease", (long long)n->rev);
 }
 
+/* A rollback that cannot run is dropped: with its chunks if they are complete, and otherwise only its key. */
 static void check_rollback(struct history *h, mvcc_rev rev, size_t changes)
 {
-    struct commit c = rollback_at(h, rev - 1);
+    struct commit c = rollback_at(h, rev - 1), limited = c;
     struct outcome o;
+    bool may_drop;
 
-    if (changes > 1) {
-        check_commit(h, c, rev, changes);
-        h->rollbacks++;
+    limited.memory_budget = h->rollback_budget;
+    o = evaluate(h, &limited, rev - 1);
+    may_drop = h->drops_pending || o.lacks_chunk || o.is_too_large || h->unauthorized_rollback == c.pending_rev;
+    SIM_CHECK(changes > 1 || may_drop, "commits: revision %lld drops a rollback that could run", (long long)rev);
+    if (changes == 1)
         return;
-    }
-    c.memory_budget = h->rollback_budget;
-    o = evaluate(h, &c, rev - 1);
-    SIM_CHECK(h->drops_pending || o.lacks_chunk || o.is_too_large, "commits: revision %lld drops a rollback that could run",
-              (long long)rev);
+    c.discards = may_drop && changes == 1 + c.plan->count;
+    check_commit(h, c, rev, changes);
+    h->rollbacks += !c.discards;
 }
 
 void tree_check_revision(struct history *h)
