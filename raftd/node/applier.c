@@ -11,6 +11,7 @@
 #include "raftd/node/core/requests.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/services/rollback.h"
 #include "raftd/node/services/version_upgrade.h"
 #include "raftd/state/state_apply.h"
 
@@ -151,11 +152,14 @@ static enum apply_progress apply_step(struct node *n, const struct raft_entry *e
     bool is_timed = n->options.apply_step_fn && n->was_run;
     int64_t start_ns = is_timed ? n->options.stopwatch_ns_fn() : 0;
     enum apply_progress progress = state_apply_command(&n->state, e, c, input, ret_result);
+    int64_t took_ns = is_timed ? n->options.stopwatch_ns_fn() - start_ns : 0;
 
+    if (n->rollback->is_in_flight && n->state.who.rollback_rev)
+        n->rollback->work_ns += took_ns;
     if (is_timed)
         n->options.apply_step_fn(n->options.arg, &(struct node_apply_step){.index = e->index,
                                                                            .command = c,
-                                                                           .took_ns = n->options.stopwatch_ns_fn() - start_ns,
+                                                                           .took_ns = took_ns,
                                                                            .is_last = progress != APPLY_CONTINUES,
                                                                            .status = ret_result->status});
     return progress;

@@ -3,6 +3,7 @@
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "proto/wire.h"
+#include "raftd/node/internal.h"
 #include "tests/unit/one_node.h"
 
 #define SECONDS 300
@@ -281,6 +282,45 @@ static void a_staged_rollback_gets_a_budget(void **state)
     close_node();
 }
 
+/* Everything that is timed takes a second. */
+static int64_t slow_stopwatch_ns(void)
+{
+    static int64_t time_ns;
+
+    return time_ns += NS_PER_S;
+}
+
+static void store_rollback_as(const char *user, const char *directory, int64_t seconds)
+{
+    struct principal who = {.user = slice_of_text(user)};
+    struct buf key = {0}, txn = {0};
+
+    pending_key(slice_of_text(directory), seconds, &key);
+    add_put(&txn, buf_slice(&key), slice_of(NULL, 0));
+    assert_int_equal(node_propose(node, &who, COMMAND_TXN, buf_slice(&txn), INT64_MAX, on_done, NULL, NULL), ST_OK);
+    node_run(node);
+    assert_int_equal(answer_status, ST_OK);
+    buf_fini(&key);
+    buf_fini(&txn);
+}
+
+static void a_costly_rollback_pauses_only_those_of_its_user(void **state)
+{
+    (void)state;
+    begin_at(LEVEL_0_4);
+    node->options.stopwatch_ns_fn = slow_stopwatch_ns;
+    store_rollback_as("greedy", "/app/1/", SECONDS);
+    store_rollback_as("greedy", "/app/2/", SECONDS);
+    store_rollback_as("other", "/other/", SECONDS + 1);
+    while (count_pending() == 3)
+        pass(1);
+    pass(2);
+    assert_int_equal(count_pending(), 1);
+    pass(2);
+    assert_int_equal(count_pending(), 0);
+    close_node();
+}
+
 static void the_key_encodes_directory_and_deadline(void **state)
 {
     static const struct slice bad[] = {{(const uint8_t *)"\0pending:/app/\0", 15},
@@ -312,6 +352,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_invalid_rollback_does_not_block_others, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rejected_staged_rollback_does_not_drop_another_of_its_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_staged_rollback_gets_a_budget, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_costly_rollback_pauses_only_those_of_its_user, set_up, tear_down),
         cmocka_unit_test(the_key_encodes_directory_and_deadline),
     };
 
