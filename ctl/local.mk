@@ -31,6 +31,14 @@ libctl_a_SOURCES = \
 	ctl/tree/tree.c ctl/tree/tree.h \
 	ctl/tree/tree_diff.c ctl/tree/tree_diff.h \
 	ctl/tree/undo.c ctl/tree/undo.h \
+	ctl/rollout/candidate.c ctl/rollout/candidate.h \
+	ctl/rollout/driver.c ctl/rollout/driver.h \
+	ctl/rollout/json_fields.c ctl/rollout/json_fields.h \
+	ctl/rollout/overview.c ctl/rollout/overview.h \
+	ctl/rollout/plan.c ctl/rollout/plan.h \
+	ctl/rollout/plan_store.c ctl/rollout/plan_store.h \
+	ctl/rollout/poll.c ctl/rollout/poll.h \
+	ctl/rollout/waves.c ctl/rollout/waves.h \
 	ctl/rollout/fleet.c ctl/rollout/fleet.h \
 	ctl/rollout/report.c ctl/rollout/report.h \
 	ctl/rollout/publication.c ctl/rollout/publication.h \
@@ -65,6 +73,9 @@ libctl_a_SOURCES = \
 	ctl/admin/user_commands.c \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \
+	ctl/sync/health.c ctl/sync/health.h \
+	ctl/sync/trial.c ctl/sync/trial.h \
+	ctl/sync/unproven.c ctl/sync/unproven.h \
 	ctl/sync/boot.c ctl/sync/boot.h \
 	ctl/sync/build.c ctl/sync/build.h \
 	ctl/sync/changes.c ctl/sync/changes.h \
@@ -141,6 +152,10 @@ check_PROGRAMS += test_report
 TESTS += test_report
 test_report_SOURCES = tests/unit/test_report.c tests/unit/check.h
 test_report_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
+check_PROGRAMS += test_rollouts
+TESTS += test_rollouts
+test_rollouts_SOURCES = tests/unit/test_rollouts.c tests/unit/check.h
+test_rollouts_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 check_PROGRAMS += test_host_state
 TESTS += test_host_state
 test_host_state_SOURCES = tests/unit/test_host_state.c tests/unit/check.h

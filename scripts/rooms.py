@@ -34,7 +34,7 @@ HEADERS = {
     "zlib.h": {"net/http/gunzip.c"},
     "openssl/": {"net", "auth"},
     "crypt.h": {"auth/password.c"},
-    "json": {"auth", "ctl/rollout/report.c", "common/strict_json.c", "proto/json_decode.c"},
+    "json": {"auth", "ctl/rollout/json_fields.c", "common/strict_json.c", "proto/json_decode.c"},
     "llhttp.h": {"net/http/http1_parser.c"},
     "tdb.h": {"mvcc/segment/dbfile.c"},
     "yaml.h": {"raftd/config/conf_file.c"},

@@ -14,13 +14,16 @@
 #include "ctl/config/revert.h"
 #include "ctl/config/rollback.h"
 #include "ctl/config/source.h"
+#include "ctl/rollout/driver.h"
+#include "ctl/rollout/plan_store.h"
 #include "ctl/rollout/wait.h"
 #include "ctl/tree/listing.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/undo.h"
 #include "proto/pending.h"
 
-#define ROLLED_BACK_BYTES 64 /* of an error message, kept free for the outcome of the rollback */
+#define WHAT_MESSAGE_BYTES 200 /* of the message, in the plan of a rollout */
+#define ROLLED_BACK_BYTES 64   /* of an error message, kept free for the outcome of the rollback */
 
 struct publish_conf {
     struct client_conf client;
@@ -29,6 +32,8 @@ struct publish_conf {
     int64_t wait_timeout_ns;
     struct source_conf source;
     const char *message, *max_delete; /* NULL: not given */
+    const char *waves, *canary;       /* NULL: not given */
+    int64_t soak_ns, hold_ns, max_failed;
     bool is_dry_run, waits;
 };
 
@@ -43,7 +48,15 @@ static const struct option_row rows[] = {
     {"wait", OPTION_BOOL, offsetof(struct publish_conf, waits), "false", 0, 0,
      "Wait until all hosts that sync PATH have applied the revision. Roll it back if one rejects it."},
     {"wait-timeout", OPTION_DURATION, offsetof(struct publish_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
-     "How long --wait waits for the hosts."},
+     "How long --wait waits for the hosts, and --waves for each answer of a host."},
+    {"waves", OPTION_TEXT, offsetof(struct publish_conf, waves), NULL, 0, 0,
+     "SIZES\tTry the change on growing sets of hosts, such as 1,10%,100%, and publish it only if they stay healthy."},
+    {"soak", OPTION_DURATION, offsetof(struct publish_conf, soak_ns), "1m", 0, CLIENT_NS_MAX, "How long each wave must stay healthy."},
+    {"canary", OPTION_TEXT, offsetof(struct publish_conf, canary), NULL, 0, 0, "HOST\tA host for the first wave. Can be repeated."},
+    {"max-failed", OPTION_NUMBER, offsetof(struct publish_conf, max_failed), "0", 0, UINT32_MAX,
+     "Number of hosts that may fail without stopping the waves."},
+    {"hold", OPTION_DURATION, offsetof(struct publish_conf, hold_ns), "2m", NS_PER_S, PLAN_HOLD_S_MAX *NS_PER_S,
+     "How long hosts keep an unproven change after publish has died, or after they have lost the store."},
     {"dry-run", OPTION_BOOL, offsetof(struct publish_conf, is_dry_run), "false", 0, 0,
      "Check and print the changes without committing them."},
 };
@@ -59,6 +72,9 @@ struct publisher {
     int64_t rev; /* a revision at which the directory equals the tree; 0 until then */
     bool has_changed;
     struct publication publication;
+    struct wave_options waves;
+    struct buf canaries;
+    struct driver driver;
 };
 
 /* Rounds up to whole seconds. */
@@ -113,6 +129,41 @@ static enum status commit_diff(struct publisher *p, struct key_set *current, str
     return st;
 }
 
+/* The publication is the promotion, so the directory keeps the proven version until the last wave has soaked. */
+static enum status commit_in_waves(struct publisher *p, struct listing *current, struct tree_diff *d, struct changes *ch,
+                                   struct error *ret_error)
+{
+    struct slice message = note_of(p).message;
+    struct buf what = {0};
+    enum status st = p->conf->confirm_ns ? rollback_check_supported(p->client, &current->keys, ret_error) : ST_OK;
+
+    buf_printf(&what, "%zu change%s", d->summary.count, d->summary.count == 1 ? "" : "s");
+    if (message.len) {
+        buf_append_text(&what, " (");
+        escape_name(slice_of(message.data, message.len < WHAT_MESSAGE_BYTES ? message.len : WHAT_MESSAGE_BYTES), &what);
+        buf_append_text(&what, ")");
+    }
+    p->driver = (struct driver){.client = p->client,
+                                .prefix = buf_slice(&p->prefix),
+                                .options = &p->waves,
+                                .canaries = buf_slice(&p->canaries),
+                                .what = buf_slice(&what),
+                                .hold_s = (p->conf->hold_ns + NS_PER_S - 1) / NS_PER_S};
+    if (st == ST_OK)
+        st = driver_prove(&p->driver, &current->version, &ch->steps, p->conf->is_dry_run, ret_error);
+    buf_fini(&what);
+    if (st != ST_OK)
+        return st;
+    p->publication.ignored_hosts = p->driver.ignored;
+    p->publication.ignored_count = p->driver.ignored_count;
+    if (!p->conf->is_dry_run)
+        driver_add_promotion(&p->driver, ch);
+    st = commit_diff(p, &current->keys, d, ch, ret_error);
+    if (st == ST_OK && p->conf->is_dry_run && !p->rev)
+        return error_set(ret_error, ST_BUSY, "another client has just changed the directory; run the command again");
+    return st == ST_OK && !p->conf->is_dry_run ? driver_end(&p->driver, p->rev != 0, ret_error) : st;
+}
+
 static enum status try_publish(struct publisher *p, struct error *ret_error)
 {
     struct listing current;
@@ -129,7 +180,11 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
         /* Even if there is no difference: the files may be about to be rolled back. */
         st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), p->conf->is_dry_run, &p->top, ret_error);
     }
-    if (st == ST_OK && d.summary.count) {
+    if (st == ST_OK && !(p->conf->waves && d.summary.count))
+        st = plan_check_none(p->client, buf_slice(&p->prefix), &current.version, ret_error);
+    if (st == ST_OK && d.summary.count && p->conf->waves) {
+        st = commit_in_waves(p, &current, &d, &ch, ret_error);
+    } else if (st == ST_OK && d.summary.count) {
         st = commit_diff(p, &current.keys, &d, &ch, ret_error);
     } else if (st == ST_OK) {
         p->rev = current.keys.rev;
@@ -220,17 +275,40 @@ static enum status publish(struct publisher *p, struct error *ret_error)
     return st;
 }
 
+static enum status parse_waves(struct publisher *p, const struct command_call *call, struct error *ret_error)
+{
+    static const char *const dependent[] = {"soak", "canary", "max-failed", "hold"};
+    const struct publish_conf *conf = p->conf;
+    struct option_scanner scanner;
+    struct option_argument a;
+
+    for (size_t i = 0; !conf->waves && i < sizeof dependent / sizeof *dependent; i++)
+        if (command_has_option(call, dependent[i]))
+            return error_set(ret_error, ST_NOT_UNDERSTOOD, "--%s needs --waves; add it, for example --waves 1,10%%,100%%", dependent[i]);
+    option_scanner_init(&scanner, call->table, call->argc, call->argv);
+    while (option_scanner_next(&scanner, &a))
+        if (slice_is(a.name, "canary")) {
+            buf_append_text(&p->canaries, a.value);
+            buf_append_byte(&p->canaries, 0);
+        }
+    p->waves = (struct wave_options){.failed_max = (size_t)conf->max_failed, .soak_ns = conf->soak_ns, .answer_ns = conf->wait_timeout_ns};
+    return conf->waves ? waves_parse(conf->waves, &p->waves, ret_error) : ST_OK;
+}
+
 static enum status run_publish(struct command_call *call, struct error *ret_error)
 {
-    const struct publish_conf *conf = call->conf;
+    struct publish_conf *conf = call->conf;
     struct publisher p = {.conf = conf, .client = call->client};
     enum status st;
 
+    conf->waits |= conf->waves != NULL;
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
     st = path_to_prefix(conf->words[1], &p.prefix, ret_error);
     tree_init(&p.tree, buf_slice(&p.prefix));
     publication_init(&p.publication, buf_slice(&p.prefix));
+    if (st == ST_OK)
+        st = parse_waves(&p, call, ret_error);
     if (st == ST_OK)
         st = note_check_message(conf->message, ret_error);
     if (st == ST_OK)
@@ -244,6 +322,8 @@ static enum status run_publish(struct command_call *call, struct error *ret_erro
     if (st == ST_OK && conf->waits && !conf->is_dry_run)
         st = wait_for_hosts(&p, ret_error);
     publication_fini(&p.publication);
+    driver_fini(&p.driver);
+    buf_fini(&p.canaries);
     buf_fini(&p.prefix);
     return st;
 }

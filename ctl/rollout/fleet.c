@@ -57,6 +57,33 @@ void fleet_fini(struct fleet *f)
     free(f->hosts);
 }
 
+static int compare_hosts(const void *a, const void *b)
+{
+    const struct host *x = a, *y = b;
+
+    return slice_compare(x->name, y->name);
+}
+
+struct host *fleet_find(const struct fleet *f, struct slice name)
+{
+    return f->count ? bsearch(&(struct host){.name = name}, f->hosts, f->count, sizeof *f->hosts, compare_hosts) : NULL;
+}
+
+void fleet_ignore(struct fleet *f, const struct slice *names, size_t count)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0, k = 0; i < f->count; i++) {
+        while (k < count && slice_compare(names[k], f->hosts[i].name) < 0)
+            k++;
+        if (k < count && slice_equal(names[k], f->hosts[i].name))
+            f->state_counts[f->hosts[i].state]--;
+        else
+            f->hosts[kept++] = f->hosts[i];
+    }
+    f->count = kept;
+}
+
 static enum status read_cluster_id(struct client *c, struct slice prefix, uint64_t *ret_id, struct error *ret_error)
 {
     struct buf request = {0};

@@ -23,6 +23,10 @@ struct fleet {
 enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, const struct tree_version *wanted,
                        struct error *ret_error) MUST_CHECK;
 void fleet_fini(struct fleet *f);
+/* Returns NULL if there is no such host. */
+struct host *fleet_find(const struct fleet *f, struct slice name);
+/* Drops the hosts with these names, which are sorted, from the list. */
+void fleet_ignore(struct fleet *f, const struct slice *names, size_t count);
 /* Sets the states with respect to another version. */
 void fleet_judge(struct fleet *f, const struct tree_version *wanted);
 

@@ -17,6 +17,8 @@ struct publication {
     int64_t rev;                  /* at which the directory is as published */
     struct published_file *files; /* sorted */
     size_t count, cap, live_count;
+    const struct slice *ignored_hosts; /* sorted, and borrowed: the verdict does not depend on them */
+    size_t ignored_count;
 };
 
 void publication_init(struct publication *p, struct slice prefix);

@@ -14,6 +14,8 @@
 #include "ctl/tree/listing.h"
 #include "proto/reserved.h"
 
+enum health { HEALTH_UNKNOWN, HEALTH_OK, HEALTH_FAILING };
+
 struct report {
     struct slice dir;     /* the local directory */
     int64_t rev;          /* the revision in that directory; 0: none */
@@ -24,6 +26,11 @@ struct report {
     uint64_t cluster_id;  /* of the cluster that received the report; 0: unknown */
     bool is_modified;     /* the host applied that tree, but its files have been changed since; `error` names them */
     struct slice error;   /* empty if the host runs that tree */
+    bool joins_waves;     /* the host watches its ticket (plan.h) */
+    int64_t candidate;    /* the ID of the plan whose candidate the host processed instead of that tree; 0: none */
+    int64_t ticket_rev;   /* the mod revision of the ticket that it had then. The health check ran after that */
+    enum health health;
+    struct slice health_error;
 };
 
 enum host_state { HOST_REJECTED, HOST_MODIFIED, HOST_MISSING, HOST_PENDING, HOST_APPLIED, HOST_STATE_COUNT };
@@ -35,6 +42,7 @@ void report_encode(const struct report *r, struct buf *out);
 /* Returns false if the value is not a report. The texts are allocated in the arena. */
 bool report_decode(struct slice value, struct arena *arena, struct report *ret_report);
 
+const char *health_name(enum health health);
 const char *host_state_name(enum host_state state);
 
 /* Sets the message for a denied access to the reports, with the command that grants it. Returns ST_PERMISSION_DENIED. */

@@ -6,7 +6,7 @@ enum host_state report_state(const struct report *r, bool is_alive, const struct
     /* A restore brings back old reports and their leases, while the hosts have moved on. The restored cluster has a new ID. */
     bool is_from_backup = r->cluster_id && r->cluster_id != wanted->cluster_id;
     bool is_same_tree = r->seen_rev >= wanted->changed_rev && r->key_count == wanted->key_count;
-    bool has_seen = !is_from_backup && (r->seen_rev >= wanted->read_rev || is_same_tree);
+    bool has_seen = !is_from_backup && !r->candidate && (r->seen_rev >= wanted->read_rev || is_same_tree);
     /* The host applied the tree, and rejects only a later one. After a restore, it may run a higher revision of the old cluster. */
     bool is_error_later = r->rejected_rev > wanted->read_rev && r->rev >= wanted->changed_rev && r->rev < r->rejected_rev;
 
@@ -30,4 +30,11 @@ enum verdict verdict_of(const size_t state_counts[HOST_STATE_COUNT], size_t live
     if (live_count < file_count)
         return VERDICT_REPLACED;
     return state_counts[HOST_MISSING] || state_counts[HOST_MODIFIED] || !state_counts[HOST_APPLIED] ? VERDICT_INCOMPLETE : VERDICT_APPLIED;
+}
+
+const char *report_label(const struct report *r, enum host_state state)
+{
+    if (state != HOST_PENDING || !r->candidate)
+        return host_state_name(state);
+    return r->is_modified ? host_state_name(HOST_MODIFIED) : r->error.len ? host_state_name(HOST_REJECTED) : "candidate";
 }

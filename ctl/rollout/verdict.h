@@ -22,6 +22,8 @@ enum verdict {
 
 /* Returns how far a host is with the `wanted` state of the tree. Later states count as well, so the caller must watch the live files. */
 enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted);
+/* Returns the state for display. A host that has a candidate is pending for the tree, and is shown by how it does with the candidate. */
+const char *report_label(const struct report *r, enum host_state state);
 /* state_counts has the number of hosts in each state. */
 enum verdict verdict_of(const size_t state_counts[HOST_STATE_COUNT], size_t live_count, size_t file_count);
 

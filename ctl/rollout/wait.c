@@ -1,19 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The waiter polls the reports. Unlike a watch, a poll needs no recovery after a failover or a compaction. */
 #include "ctl/rollout/wait.h"
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/rollout/fleet.h"
+#include "ctl/rollout/poll.h"
 #include "ctl/tree/path.h"
 
 #define POLL_MIN_NS (50 * NS_PER_MS)
-#define POLL_MAX_NS (1 * NS_PER_S)
-#define POLL_PAUSE_FACTOR 3          /* pause so many times as long as a poll took, which bounds the load that a large fleet causes */
 #define CONTESTED_NS (10 * NS_PER_S) /* how long another publisher gets for its rollback */
 #define LISTED_HOSTS_MAX 20
 
@@ -25,8 +22,7 @@ struct waiter {
     bool is_compared;           /* the live files are those of `wanted` */
     enum verdict verdict;
     struct fleet fleet;
-    struct buf progress;  /* the counts that were shown last */
-    int progress_columns; /* of the progress line on a terminal */
+    struct status_line progress;
 };
 
 static void append_path_word(struct slice prefix, struct buf *out)
@@ -93,13 +89,13 @@ static enum status poll_hosts(struct waiter *w, bool is_last, struct error *ret_
     w->is_compared = true;
     fleet_fini(&w->fleet);
     st = fleet_read(&w->fleet, w->client, w->prefix, &w->wanted, ret_error);
+    fleet_ignore(&w->fleet, p->ignored_hosts, p->ignored_count);
     if (st == ST_OK && (is_last || verdict_of(counts, p->live_count, p->count) != VERDICT_OPEN))
         st = follow_files(w, ret_error);
     w->verdict = verdict_of(counts, p->live_count, p->count);
     return st;
 }
 
-/* A terminal gets one line that is rewritten. A log gets a new line whenever the counts change. */
 static void show_progress(struct waiter *w)
 {
     const size_t *counts = w->fleet.state_counts;
@@ -110,18 +106,8 @@ static void show_progress(struct waiter *w)
         buf_printf(&line, ", %zu missing", counts[HOST_MISSING]);
     if (counts[HOST_MODIFIED])
         buf_printf(&line, ", %zu modified", counts[HOST_MODIFIED]);
-    if (isatty(STDERR_FILENO))
-        w->progress_columns = fprintf(stderr, "\r%-*s", w->progress_columns, buf_text(&line)) - 1;
-    else if (!slice_equal(buf_slice(&line), buf_slice(&w->progress)))
-        fprintf(stderr, "%s\n", buf_text(&line));
-    buf_fini(&w->progress);
-    w->progress = line;
-}
-
-static void pause_until(struct loop *loop, int64_t end_ns)
-{
-    while (loop_now_ns(loop) < end_ns)
-        loop_run_once(loop, (int)((end_ns - loop_now_ns(loop)) / NS_PER_MS) + 1);
+    status_line_show(&w->progress, buf_text(&line), "");
+    buf_fini(&line);
 }
 
 /* Polls until the outcome is known or the time is up. Fails if the last poll did. */
@@ -133,16 +119,15 @@ static enum status poll_until_decided(struct waiter *w, int64_t timeout_ns, stru
     for (;;) {
         int64_t start_ns = loop_now_ns(loop);
         enum status st = poll_hosts(w, start_ns >= deadline_ns, ret_error);
-        int64_t now_ns = loop_now_ns(loop), pause_ns = POLL_MIN_NS + POLL_PAUSE_FACTOR * (now_ns - start_ns);
-        bool is_decided = st == ST_OK ? w->verdict != VERDICT_OPEN && w->verdict != VERDICT_CONTESTED
-                                      : !status_has_rule(st, RETRY_LATER) && st != ST_COMPACTED;
+        int64_t now_ns = loop_now_ns(loop);
+        bool is_decided = st == ST_OK ? w->verdict != VERDICT_OPEN && w->verdict != VERDICT_CONTESTED : !poll_can_retry(st);
         if (st != ST_OK || w->verdict != VERDICT_CONTESTED)
             uncontested_ns = now_ns;
         if (is_decided || start_ns >= deadline_ns || now_ns - uncontested_ns >= CONTESTED_NS)
             return st;
         if (st == ST_OK)
             show_progress(w);
-        pause_until(loop, now_ns + (pause_ns < POLL_MAX_NS ? pause_ns : POLL_MAX_NS));
+        poll_pause(w->client, start_ns, POLL_MIN_NS);
     }
 }
 
@@ -244,14 +229,12 @@ enum status rollout_wait(struct client *c, struct publication *p, int64_t timeou
     fflush(stdout);
     loop_run_once(c->loop, 0); /* updates the loop's time */
     st = poll_until_decided(&w, timeout_ns, ret_error);
-    if (w.progress_columns > 0)
-        fprintf(stderr, "\r%*s\r", w.progress_columns, "");
+    status_line_end(&w.progress);
     *ret_is_rejected = st == ST_OK && w.verdict == VERDICT_REJECTED;
     if (st == ST_OK)
         st = conclude(&w, ret_error);
     fflush(stdout); /* in a log of both streams, the caller's error comes last */
     fleet_fini(&w.fleet);
-    buf_fini(&w.progress);
     return st;
 }
 

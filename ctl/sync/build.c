@@ -10,6 +10,7 @@
 
 #include "common/file.h"
 #include "common/mem.h"
+#include "ctl/rollout/candidate.h"
 #include "ctl/sync/changes.h"
 
 #define BATCH_KEYS 64
@@ -208,6 +209,12 @@ static enum status create_dir(struct builder *w, struct manifest_entry *e)
     return ST_OK;
 }
 
+static enum status store_value(struct builder *w, struct manifest_entry *e, struct slice value)
+{
+    digest_sha256(value, e->sha256);
+    return is_left_out(w, e) ? ST_OK : create_entry(w, e, (struct contents){value, -1});
+}
+
 static enum status copy_or_queue(struct builder *w, struct manifest_entry *e)
 {
     const struct build *b = w->build;
@@ -225,6 +232,10 @@ static enum status copy_or_queue(struct builder *w, struct manifest_entry *e)
     if (b->rendered_fd >= 0)
         return error_set(w->error, ST_IO, "%.300s changed after the render command had ended; make the command wait for its processes",
                          e->path);
+    if (key_is_candidate(e->kv)) {
+        w->build->fetched_count++;
+        return store_value(w, e, value_of(e->kv));
+    }
     w->missing[w->missing_count++] = e;
     return ST_OK;
 }
@@ -242,12 +253,6 @@ static enum status create_from_local(struct builder *w)
         if (!S_ISDIR(plan->entries[i].mode))
             st = copy_or_queue(w, &plan->entries[i]);
     return st;
-}
-
-static enum status store_value(struct builder *w, struct manifest_entry *e, struct slice value)
-{
-    digest_sha256(value, e->sha256);
-    return is_left_out(w, e) ? ST_OK : create_entry(w, e, (struct contents){value, -1});
 }
 
 /* ---- fetching ---- */

@@ -27,6 +27,7 @@
 #define REPAIR_MIN_NS (10 * NS_PER_S) /* between repairs, which may be undone by the service that they reload */
 #define REPAIR_MAX_NS (600 * NS_PER_S)
 #define WAIT_MAX_NS (1 * NS_PER_S) /* a signal does not end the wait */
+#define TRIAL_TIMEOUT_MIN_NS (1 * NS_PER_S)
 #define NEVER INT64_MAX
 
 struct follower {
@@ -80,6 +81,68 @@ static void run_loop_once(struct loop *loop, int64_t end_ns)
     loop_run_once(loop, wait_ns > 0 ? (int)(wait_ns / NS_PER_MS) + 1 : 0);
 }
 
+static void tidy(struct follower *f)
+{
+    struct error error = {0};
+
+    if (f->updater->mirror->state_fd >= 0 && mirror_tidy(f->updater->mirror, &error) != ST_OK)
+        log_warning("sync.cleanup_failed", "cannot remove an old version; remove it by hand why=\"%s\"", error.text);
+}
+
+/* ---- trials ---- */
+
+static int64_t candidate_of(const struct follower *f)
+{
+    return f->updater->unproven.is_candidate ? f->updater->unproven.marker.rev : 0;
+}
+
+static int64_t trial_deadline_ns(const struct follower *f)
+{
+    return f->updater->trial.id ? f->updater->trial.deadline_ns : NEVER;
+}
+
+/* A firewall drops packets in silence, so no call may wait much beyond the deadline. */
+static void limit_timeouts(struct follower *f)
+{
+    int64_t left_ns = trial_deadline_ns(f) - clock_monotonic_ns();
+
+    if (left_ns < TRIAL_TIMEOUT_MIN_NS)
+        left_ns = TRIAL_TIMEOUT_MIN_NS;
+    f->conf.timeout_ns = min_of(f->options->client->timeout_ns, left_ns);
+    f->conf.connect_timeout_ns = min_of(f->options->client->connect_timeout_ns, left_ns);
+}
+
+static void return_if_due(struct follower *f)
+{
+    struct updater *u = f->updater;
+    struct error error = {0};
+
+    if (clock_monotonic_ns() < trial_deadline_ns(f))
+        return;
+    u->is_rendered = false;
+    if (trial_return(&u->trial, u->mirror, &u->reload, &error) == ST_OK)
+        log_warning("sync.returned", "an unproven version has reached its deadline; back on the proven one revision=%" PRId64,
+                    u->mirror->current.rev);
+    else
+        log_warning("sync.return_failed", "cannot return to the proven version; sync will retry why=\"%s\"", error.text);
+    f->options->health->result = HEALTH_UNKNOWN;
+    tidy(f);
+}
+
+/* Asks the store whether the ticket and the marker are unchanged. If so, the trial goes on; if not, an update is due. */
+static enum status recheck(struct follower *f, struct error *ret_error)
+{
+    struct updater *u = f->updater;
+    bool is_unchanged = false;
+    enum status st = unproven_recheck(&u->unproven, f->client, &is_unchanged, ret_error);
+
+    if (st == ST_OK && !is_unchanged)
+        trigger_cancel(&f->trigger);
+    else if (st == ST_OK && u->trial.id && u->trial.id == u->unproven.marker.rev)
+        st = trial_extend(&u->trial, u->mirror, &u->unproven, ret_error);
+    return st;
+}
+
 /* ---- reporting ---- */
 
 static void append_utf8(const char *text, struct buf *out)
@@ -96,7 +159,7 @@ static enum status send_report(struct follower *f, struct error *ret_error)
     struct mirror *m = f->updater->mirror;
     const struct update *u = &f->update;
     bool is_rejected = u->rejection.status != ST_OK, is_modified = buf_len(&f->monitor.paths) > 0, is_name_shared;
-    struct buf dir = {0}, error = {0};
+    struct buf dir = {0}, error = {0}, health_error = {0};
     enum status st;
 
     if (!f->options->reporter)
@@ -106,6 +169,7 @@ static enum status send_report(struct follower *f, struct error *ret_error)
         append_utf8(u->rejection.text, &error);
     if (is_modified)
         buf_printf(&error, "%smodified on the host: %s", is_rejected ? "; " : "", buf_text(&f->monitor.paths));
+    append_utf8(f->options->health->failure.text, &health_error);
     pulse_beat(&m->pulse);
     /* A rejection lets the revision in DIR count as applied, so there is none if DIR does not hold it. */
     st = reporter_send(f->options->reporter,
@@ -116,16 +180,24 @@ static enum status send_report(struct follower *f, struct error *ret_error)
                                         .time_s = clock_wall_ns() / NS_PER_S,
                                         .rejected_rev = u->rev,
                                         .is_modified = is_modified && !is_rejected,
-                                        .error = buf_slice(&error)},
+                                        .error = buf_slice(&error),
+                                        .joins_waves = buf_len(&f->updater->unproven.ticket.key) > 0,
+                                        .candidate = candidate_of(f),
+                                        .ticket_rev = f->updater->unproven.ticket.rev,
+                                        .health = f->options->health->result,
+                                        .health_error = buf_slice(&health_error)},
                        ret_error);
     buf_fini(&dir);
     buf_fini(&error);
+    buf_fini(&health_error);
     if (st == ST_DEADLINE || status_grpc_code(st) == GRPC_UNAVAILABLE)
         return st;
     is_name_shared = buf_len(&f->options->reporter->alias) > 0;
     if (is_name_shared && !f->is_name_shared)
         log_warning("sync.name_shared", "another process reports on this PATH under the same name; give each its own --name using=\"%s\"",
                     buf_text(&f->options->reporter->alias));
+    if (is_name_shared != f->is_name_shared)
+        trigger_cancel(&f->trigger); /* the other name has another ticket */
     f->is_name_shared = is_name_shared;
     if (st != ST_OK && st != f->report_status)
         log_warning("sync.report_failed", "cannot report, so rollouts cannot see this host; syncing continues why=\"%s\"", ret_error->text);
@@ -136,10 +208,10 @@ static enum status send_report(struct follower *f, struct error *ret_error)
 
 /* ---- one connection ---- */
 
-/* Arms the trigger, and returns when it has stayed quiet for the settle time. */
+/* Arms the trigger, and returns when it has stayed quiet for the settle time. A new ticket needs none. */
 static enum status settle(struct follower *f, struct error *ret_error)
 {
-    int64_t settle_ns = f->options->settle_ns, last_ns = clock_monotonic_ns() + SETTLE_ROUNDS_MAX * settle_ns;
+    int64_t settle_ns = f->trigger.is_urgent ? 0 : f->options->settle_ns, last_ns = clock_monotonic_ns() + SETTLE_ROUNDS_MAX * settle_ns;
 
     for (;;) {
         enum status st = trigger_arm(&f->trigger, f->client, update_prefix(f->updater), f->possible_file, ret_error);
@@ -186,14 +258,6 @@ static void log_update(struct follower *f, int64_t old_rev)
         log_info("sync.unchanged", "the directory is up to date revision=%" PRId64 " dir=\"%s\"", m->current.rev, buf_text(&m->path));
 }
 
-static void tidy(struct follower *f)
-{
-    struct error error = {0};
-
-    if (f->updater->mirror->state_fd >= 0 && mirror_tidy(f->updater->mirror, &error) != ST_OK)
-        log_warning("sync.cleanup_failed", "cannot remove an old version; remove it by hand why=\"%s\"", error.text);
-}
-
 static enum status update_and_report(struct follower *f, struct error *ret_error)
 {
     struct mirror *m = f->updater->mirror;
@@ -202,6 +266,8 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
 
     take_update_request(f);
     f->updater->event_rev = f->trigger.event_rev;
+    if (f->options->reporter)
+        f->updater->host = reporter_name(f->options->reporter);
     st = update_run(f->updater, &f->update, ret_error);
     if (st != ST_OK)
         return st;
@@ -212,7 +278,14 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
     monitor_reset(&f->monitor, m);
     if (f->update.rejection.status != ST_OK)
         monitor_poll(&f->monitor, m);
+    if (f->update.is_switched || candidate_of(f) || f->options->health->result != HEALTH_OK)
+        health_run(f->options->health, m, candidate_of(f), f->update.is_switched);
+    limit_timeouts(f);
     st = send_report(f, ret_error);
+    if (st == ST_OK) /* a change before this watch is found by the read after it */
+        trigger_extend(&f->trigger, f->client, buf_slice(&f->updater->unproven.ticket.key), buf_slice(&f->updater->unproven.marker.key));
+    if (st == ST_OK && f->trigger.stream)
+        st = recheck(f, ret_error);
     if (st == ST_OK)
         f->reconnect_delay_ns = 0;
     tidy(f);
@@ -251,6 +324,7 @@ static bool poll_files(struct follower *f)
 static enum status wait_for_work(struct follower *f, struct error *ret_error)
 {
     const struct reporter *reporter = f->options->reporter;
+    struct updater *u = f->updater;
     int64_t retry_at_ns = NEVER;
 
     f->retry_delay_ns = f->update.rejection.status == ST_OK ? 0 : doubled(f->retry_delay_ns, RETRY_MIN_NS, RETRY_MAX_NS);
@@ -258,14 +332,25 @@ static enum status wait_for_work(struct follower *f, struct error *ret_error)
         retry_at_ns = clock_monotonic_ns() + f->retry_delay_ns;
     while (f->trigger.stream && clock_monotonic_ns() < retry_at_ns && !is_update_requested) {
         int64_t report_at_ns = reporter && (!reporter->lease || f->is_name_shared) ? f->report_retry_at_ns : NEVER;
+        int64_t health_at_ns = health_due_ns(f->options->health, u->mirror), recheck_at_ns = trial_recheck_ns(&u->trial, &u->unproven);
+        int64_t timer_ns = min_of(min_of(health_at_ns, recheck_at_ns), min_of(trial_deadline_ns(f), f->monitor.due_ns));
         bool has_news = poll_files(f);
         enum status st = ST_OK;
         if (take_repair(f))
             break;
-        if (has_news || clock_monotonic_ns() >= report_at_ns)
+        if (clock_monotonic_ns() >= health_at_ns)
+            has_news |= health_run(f->options->health, u->mirror, candidate_of(f), false);
+        limit_timeouts(f);
+        if (has_news || clock_monotonic_ns() >= report_at_ns) {
             st = send_report(f, ret_error);
-        else
-            run_loop_once(f->client->loop, min_of(min_of(retry_at_ns, report_at_ns), f->monitor.due_ns));
+        } else if (clock_monotonic_ns() >= recheck_at_ns) {
+            st = recheck(f, ret_error);
+        } else if (clock_monotonic_ns() >= trial_deadline_ns(f)) { /* the store wants a version that the host rejects */
+            return_if_due(f);
+            break;
+        } else {
+            run_loop_once(f->client->loop, min_of(min_of(retry_at_ns, report_at_ns), timer_ns));
+        }
         if (st != ST_OK)
             return st;
     }
@@ -284,6 +369,7 @@ static enum status follow_connection(struct follower *f, struct error *ret_error
     f->updater->mirror->pulse.loop = f->client->loop;
     while (st == ST_OK) {
         bool is_file;
+        limit_timeouts(f);
         st = find_layout(f, ret_error);
         is_file = f->updater->mirror->layout == LAYOUT_FILE;
         if (st == ST_OK)
@@ -331,7 +417,9 @@ static void pause_before_reconnect(struct follower *f)
 
     f->reconnect_delay_ns = doubled(f->reconnect_delay_ns, RECONNECT_MIN_NS, RECONNECT_MAX_NS);
     pause_ns = f->reconnect_delay_ns / 2 + (int64_t)rng_below(&f->rng, (uint64_t)f->reconnect_delay_ns / 2);
-    nanosleep(&(struct timespec){.tv_sec = pause_ns / NS_PER_S, .tv_nsec = pause_ns % NS_PER_S}, NULL);
+    pause_ns = min_of(pause_ns, trial_deadline_ns(f) - clock_monotonic_ns());
+    if (pause_ns > 0)
+        nanosleep(&(struct timespec){.tv_sec = pause_ns / NS_PER_S, .tv_nsec = pause_ns % NS_PER_S}, NULL);
 }
 
 static void render_offline(struct follower *f)
@@ -350,12 +438,16 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
 
     f.rng.state = rng_seed_from_system();
     monitor_init(&f.monitor);
+    f.updater->has_trials = true;
+    trial_load(&f.updater->trial, f.updater->mirror);
     if (*f.updater->check.command && !hook_can_mount(f.updater->mirror))
         log_notice("sync.no_namespace", "cannot create a mount namespace, so absolute paths lead the check to the old version");
     if (install_resume(f.updater->mirror, &f.updater->reload, ret_error) != ST_OK) /* after a crash, and without waiting for the store */
         log_warning("sync.reload_failed", "cannot finish the last switch; sync will retry why=\"%s\"", ret_error->text);
     for (bool is_first = true;; is_first = false) {
-        enum status st = client_open(f.client, &f.conf, ret_error);
+        enum status st;
+        limit_timeouts(&f);
+        st = client_open(f.client, &f.conf, ret_error);
         if (is_first && (!f.client->channel || st == ST_NOT_UNDERSTOOD || st == ST_BAD_ARGUMENT || st == ST_AUTH_FAILED)) {
             client_close(f.client);
             return st;
@@ -368,6 +460,7 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
         f.store_status = st;
         prepare_next_connection(&f);
         client_close(f.client);
+        return_if_due(&f);
         if (take_update_request(&f) || (is_first && !f.update.version.read_rev))
             render_offline(&f);
         pause_before_reconnect(&f);

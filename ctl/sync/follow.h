@@ -3,6 +3,7 @@
 #ifndef CTL_SYNC_FOLLOW_H
 #define CTL_SYNC_FOLLOW_H
 
+#include "ctl/sync/health.h"
 #include "ctl/sync/reporter.h"
 #include "ctl/sync/update.h"
 
@@ -13,6 +14,7 @@ struct follow_options {
     struct slice file_host;    /* the name in the reports if PATH is one file */
     int64_t settle_ns;
     bool repairs;
+    struct health_check *health;
 };
 
 /* Runs until the process is terminated. Returns only if the connection options are invalid. */

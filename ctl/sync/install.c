@@ -84,3 +84,14 @@ enum status install_resume(struct mirror *m, const struct hook *reload, struct e
 
     return drive(m, reload, &rejection, ret_error);
 }
+
+/* A reload that is still due does not stop an update, which may be what the service needs. */
+enum status install_prepare(struct mirror *m, const struct hook *reload, struct error *ret_error)
+{
+    enum status st = mirror_reopen(m, ret_error);
+
+    if (st != ST_OK || (m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE))
+        return st;
+    st = install_resume(m, reload, ret_error);
+    return m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE ? ST_OK : st;
+}

@@ -12,5 +12,7 @@ enum status install_run(struct mirror *m, struct manifest *plan, const struct ho
  * revert a version, it does not fail for that.
  */
 enum status install_resume(struct mirror *m, const struct hook *reload, struct error *ret_error) MUST_CHECK;
+/* Makes the mirror ready for a new version: its state directory is open, and its machine is idle. */
+enum status install_prepare(struct mirror *m, const struct hook *reload, struct error *ret_error) MUST_CHECK;
 
 #endif

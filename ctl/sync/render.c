@@ -18,6 +18,11 @@ enum status render_load(struct mirror *m, struct manifest *ret_source, bool *ret
     return st;
 }
 
+enum status render_forget(struct mirror *m, struct error *ret_error)
+{
+    return mirror_discard(m, SOURCE, ret_error);
+}
+
 enum status render_fetch(struct build *b, struct error *ret_error)
 {
     struct mirror *m = b->mirror;

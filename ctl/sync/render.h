@@ -12,6 +12,8 @@
 enum status render_fetch(struct build *b, struct error *ret_error) MUST_CHECK;
 /* Reads the manifest of source/, and removes what a command has left there. *ret_is_intact is false if source/ is missing or changed. */
 enum status render_load(struct mirror *m, struct manifest *ret_source, bool *ret_is_intact, struct error *ret_error) MUST_CHECK;
+/* Discards source/. */
+enum status render_forget(struct mirror *m, struct error *ret_error) MUST_CHECK;
 /* Runs the command in source/, and lists its output in the empty manifest ret_output. */
 enum status render_run(const struct hook *render, struct mirror *m, const struct manifest *source, struct manifest *ret_output,
                        struct error *ret_error) MUST_CHECK;

@@ -6,8 +6,7 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
-#include "ctl/client/table.h"
-#include "ctl/rollout/fleet.h"
+#include "ctl/rollout/overview.h"
 #include "ctl/rollout/wait.h"
 #include "ctl/tree/path.h"
 
@@ -16,11 +15,14 @@ struct rollout_conf {
     const char *words[1]; /* PATH */
     const char *forget;
     int64_t wait_timeout_ns;
-    bool waits, forgets_missing, is_json;
+    bool waits, forgets_missing, is_json, is_metrics, aborts;
 };
 
 static const struct option_row rows[] = {
     {"json", OPTION_BOOL, offsetof(struct rollout_conf, is_json), "false", 0, 0, "Print the list as JSON."},
+    {"metrics", OPTION_BOOL, offsetof(struct rollout_conf, is_metrics), "false", 0, 0, "Print it as metrics for Prometheus."},
+    {"abort", OPTION_BOOL, offsetof(struct rollout_conf, aborts), "false", 0, 0,
+     "End the rollout in waves, so that its hosts return to the proven version."},
     {"wait", OPTION_BOOL, offsetof(struct rollout_conf, waits), "false", 0, 0, "Wait until all hosts have applied the current revision."},
     {"wait-timeout", OPTION_DURATION, offsetof(struct rollout_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
      "Time after which --wait fails."},
@@ -29,44 +31,46 @@ static const struct option_row rows[] = {
      "Remove all hosts that are no longer running from the list."},
 };
 
-static const struct table_column columns[] = {
-    {"HOST", "host", false},         {"STATE", "state", false}, {NULL, "alive", false},    {"REVISION", "revision", true},
-    {"REPORTED", "reported", false}, {"DIR", "dir", false},     {"ERROR", "error", false},
-};
-
-static void add_row(struct table *t, const struct host *h)
+/* A user who may not read the plan still gets the hosts. */
+static enum status print_hosts(const struct rollout_conf *conf, struct client *c, const struct fleet *f, const struct tree_version *tree,
+                               struct error *ret_error)
 {
-    table_add_text(t, h->name);
-    table_add_text(t, slice_of_text(host_state_name(h->state)));
-    table_add_bool(t, h->is_alive);
-    if (h->report.rev)
-        table_add_number(t, h->report.rev);
-    else
-        table_add_unknown(t);
-    if (h->report.time_s > 0 && h->report.time_s <= UINT32_MAX)
-        table_add_time(t, h->report.time_s);
-    else
-        table_add_unknown(t);
-    table_add_text(t, h->report.dir);
-    if (h->report.error.len)
-        table_add_text(t, h->report.error);
-    else
-        table_add_unknown(t);
+    struct stored_plan s;
+    enum status st = stored_plan_read(&s, c, c->scope, 0, ret_error);
+    struct overview o = {c->scope, f, plan_is_current(&s.plan, tree) ? &s : NULL, clock_wall_ns() / NS_PER_S};
+    struct buf text = {0};
+
+    if (st == ST_PERMISSION_DENIED)
+        st = ST_OK;
+    if (st == ST_OK && conf->is_metrics)
+        overview_metrics(&o, &text);
+    else if (st == ST_OK && (f->count || conf->is_json))
+        overview_table(&o, conf->is_json, &text);
+    else if (st == ST_OK)
+        fputs("raftctl: no host syncs this PATH; start raftctl sync with the same one, or name the directory of a synced file\n", stderr);
+    fputs(buf_text(&text), stdout);
+    buf_fini(&text);
+    stored_plan_fini(&s);
+    return st;
 }
 
-static void print_hosts(const struct rollout_conf *conf, const struct fleet *f)
+static enum status abort_waves(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
-    struct table t;
+    struct stored_plan s;
+    int64_t rev = 0;
+    enum status st = stored_plan_read(&s, c, c->scope, 0, ret_error);
 
-    if (!f->count && !conf->is_json) {
-        fputs("raftctl: no host syncs this PATH; start raftctl sync with the same one, or name the directory of a synced file\n", stderr);
-        return;
+    if (st == ST_OK && s.plan_rev)
+        st = plan_delete(c, c->scope, PART_PLAN, s.plan_rev, &rev, ret_error);
+    if (rev) {
+        plan_discard(c, s.plan.lease);
+        puts("the rollout is aborted, and its hosts return to the proven version");
+    } else if (st == ST_OK) {
+        st = error_set(ret_error, ST_NOT_FOUND, "no rollout of %s is in progress; to undo one that was promoted, use raftctl revert",
+                       conf->words[0]);
     }
-    table_init(&t, columns, sizeof columns / sizeof *columns, conf->is_json);
-    for (size_t i = 0; i < f->count; i++)
-        add_row(&t, &f->hosts[i]);
-    table_print(&t);
-    table_fini(&t);
+    stored_plan_fini(&s);
+    return st;
 }
 
 static enum status forget_hosts(const struct rollout_conf *conf, struct client *c, const struct fleet *f, struct error *ret_error)
@@ -100,6 +104,8 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
     struct fleet f;
     enum status st;
 
+    if (conf->aborts)
+        return abort_waves(conf, c, ret_error);
     if (conf->waits)
         return rollout_wait_current(c, c->scope, conf->wait_timeout_ns, ret_error);
     st = fleet_read_version(c, c->scope, 0, &version, ret_error);
@@ -109,7 +115,7 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
     if (st == ST_OK && (*conf->forget || conf->forgets_missing))
         st = forget_hosts(conf, c, &f, ret_error);
     else if (st == ST_OK)
-        print_hosts(conf, &f);
+        st = print_hosts(conf, c, &f, &version, ret_error);
     fleet_fini(&f);
     return st;
 }
@@ -120,8 +126,9 @@ static enum status run_rollout(struct command_call *call, struct error *ret_erro
     struct buf prefix = {0};
     enum status st;
 
-    if (conf->is_json + conf->waits + (*conf->forget || conf->forgets_missing) > 1)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--json, --wait and --forget exclude each other; give one of them");
+    if (conf->is_json + conf->is_metrics + conf->aborts + conf->waits + (*conf->forget || conf->forgets_missing) > 1)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--metrics, --abort, --json, --wait and --forget exclude each other; give one of them");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
     st = path_to_prefix(conf->words[0], &prefix, ret_error);

@@ -23,8 +23,8 @@
 struct sync_conf {
     struct client_conf client;
     const char *words[2]; /* PATH, DIR */
-    const char *render, *check, *reload, *name, *owner;
-    int64_t settle_ns, exec_timeout_ns, ttl_ns;
+    const char *render, *check, *reload, *health, *name, *owner;
+    int64_t settle_ns, exec_timeout_ns, health_interval_ns, ttl_ns;
     bool is_once, is_forced, is_in_place, repairs, reports, is_ephemeral;
 };
 
@@ -35,6 +35,10 @@ static const struct option_row rows[] = {
      "COMMAND\tShell command that runs inside each new version, before the switch. If it fails, DIR stays as it is."},
     {"reload", OPTION_TEXT, offsetof(struct sync_conf, reload), "", 0, 0,
      "COMMAND\tShell command that runs after each switch. If it fails, sync switches back."},
+    {"health", OPTION_TEXT, offsetof(struct sync_conf, health), "", 0, 0,
+     "COMMAND\tShell command that tests the service after each reload, and from then on. A failure stops a rollout in waves."},
+    {"health-interval", OPTION_DURATION, offsetof(struct sync_conf, health_interval_ns), "10s", 10 * NS_PER_MS, DAY_NS,
+     "Time between two runs of the health command."},
     {"exec-timeout", OPTION_DURATION, offsetof(struct sync_conf, exec_timeout_ns), "1m", NS_PER_MS, DAY_NS,
      "Time after which one of these commands is killed, and counts as failed."},
     {"settle", OPTION_DURATION, offsetof(struct sync_conf, settle_ns), "500ms", 0, DAY_NS,
@@ -113,7 +117,8 @@ static enum status sync_forever(const struct sync_conf *conf, const char *host, 
                                 .host = slice_of_text(host),
                                 .ttl_s = (conf->ttl_ns + NS_PER_S - 1) / NS_PER_S,
                                 .is_ephemeral = conf->is_ephemeral};
-    struct follow_options options = {&conf->client, u, conf->reports ? &reporter : NULL, {0}, conf->settle_ns, conf->repairs};
+    struct health_check health = {.hook = {"health check", conf->health, conf->exec_timeout_ns}, .interval_ns = conf->health_interval_ns};
+    struct follow_options options = {&conf->client, u, conf->reports ? &reporter : NULL, {0}, conf->settle_ns, conf->repairs, &health};
     struct buf file_host = {0};
     enum status st;
 
@@ -152,6 +157,7 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
     st = mirror_open(&mirror, options, ret_error);
     if (st == ST_OK)
         st = conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, host, &u, ret_error);
+    unproven_fini(&u.unproven);
     mirror_close(&mirror);
     return st;
 }
@@ -201,6 +207,8 @@ static enum status run_sync(struct command_call *call, struct error *ret_error)
     if (!*conf->words[0] || !*conf->words[1]) /* an unset variable is an empty word */
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "sync needs a key prefix and a local directory, for example: raftctl sync /app /etc/app");
+    if (conf->is_once && *conf->health)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--health needs a sync that keeps running and reports; omit it, or --once");
     gethostname(host_name, sizeof host_name - 1);
     if (!*host || strchr(host, '/') || strlen(host) > NAME_LEN_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", host,

@@ -16,19 +16,27 @@ void trigger_cancel(struct trigger *t)
     t->stream = NULL;
 }
 
+/* The keys of trigger_extend start with NUL too, but their events are no changes of the tree. */
+static bool is_of_tree(struct slice key)
+{
+    return (key.len && key.data[0]) || slice_has_prefix(key, slice_of(ATTRIBUTE_KEY_BEGIN, sizeof ATTRIBUTE_KEY_BEGIN - 1));
+}
+
 static void on_message(void *arg, struct slice message)
 {
     struct trigger *t = arg;
     Etcdserverpb__WatchResponse *w = etcdserverpb__watch_response__unpack(NULL, message.len, message.data);
+    const Mvccpb__KeyValue *last = w && w->n_events ? w->events[w->n_events - 1]->kv : NULL;
 
     if (!w)
         t->status = ST_BAD_MESSAGE;
     else if (w->canceled && !w->compact_revision)
         t->status = client_status_of_cancel_reason(w->cancel_reason);
-    else if (w->n_events && w->events[w->n_events - 1]->kv)
-        t->event_rev = w->events[w->n_events - 1]->kv->mod_revision;
+    else if (last && is_of_tree(slice_of(last->key.data, last->key.len)))
+        t->event_rev = last->mod_revision;
     else
         t->created_count += w->created != 0;
+    t->is_urgent = last && !is_of_tree(slice_of(last->key.data, last->key.len)) && last->version;
     if (!w || w->canceled || w->n_events)
         trigger_cancel(t);
     if (w)
@@ -57,13 +65,24 @@ static void send_watch(struct trigger *t, struct slice key, bool is_prefix)
     buf_fini(&end);
 }
 
+static void await_created(struct trigger *t, struct client *c, unsigned count)
+{
+    int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
+
+    while (t->stream && t->created_count < count && loop_now_ns(c->loop) < deadline_ns)
+        loop_run_once(c->loop, WAIT_STEP_MS);
+    if (t->stream && t->created_count < count) {
+        trigger_cancel(t);
+        t->status = ST_DEADLINE;
+    }
+}
+
 static void open_watches(struct trigger *t, struct client *c, struct slice prefix, struct slice extra_key)
 {
-    unsigned count = WATCH_COUNT + (extra_key.len > 0);
-    int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
     struct buf key = {0};
 
     t->created_count = 0;
+    t->is_extended = false;
     t->status = ST_OK;
     t->stream = grpc_stream_open(c->channel, PATH_WATCH, true, on_message, on_end, t);
     send_watch(t, prefix, true);
@@ -74,12 +93,7 @@ static void open_watches(struct trigger *t, struct client *c, struct slice prefi
     if (extra_key.len)
         send_watch(t, extra_key, false);
     buf_fini(&key);
-    while (t->stream && t->created_count < count && loop_now_ns(c->loop) < deadline_ns)
-        loop_run_once(c->loop, WAIT_STEP_MS);
-    if (t->stream && t->created_count < count) {
-        trigger_cancel(t);
-        t->status = ST_DEADLINE;
-    }
+    await_created(t, c, WATCH_COUNT + (extra_key.len > 0));
 }
 
 enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct slice key, struct error *ret_error)
@@ -92,4 +106,18 @@ enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix
         open_watches(t, c, prefix, key);
     while (client_renew_token(c, t->status, &renewals));
     return client_explain(c, t->status, slice_of(NULL, 0), ret_error);
+}
+
+void trigger_extend(struct trigger *t, struct client *c, struct slice first, struct slice second)
+{
+    unsigned count = t->created_count + (first.len > 0) + (second.len > 0);
+
+    if (!t->stream || t->is_extended)
+        return;
+    t->is_extended = true;
+    if (first.len)
+        send_watch(t, first, false);
+    if (second.len)
+        send_watch(t, second, false);
+    await_created(t, c, count);
 }

@@ -12,12 +12,16 @@
 struct trigger {
     struct grpc_request *stream; /* NULL: the trigger has fired or failed, or was never armed */
     unsigned created_count;
+    bool is_extended;
+    bool is_urgent;     /* it was fired by a put of a key of trigger_extend, so the tree is not changing */
     int64_t event_rev;  /* of the event that fired it last */
     enum status status; /* ST_OK, or why the watch failed */
 };
 
 /* Starts the watch on the tree, and on `key` unless that is empty. Blocks until the member has created it, unless it is running. */
 enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct slice key, struct error *ret_error) MUST_CHECK;
+/* Adds two keys, which may be empty, to a running watch, once. Blocks like trigger_arm; a failure ends the watch, and sets its status. */
+void trigger_extend(struct trigger *t, struct client *c, struct slice first, struct slice second);
 void trigger_cancel(struct trigger *t);
 
 #endif

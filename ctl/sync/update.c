@@ -113,18 +113,6 @@ static enum status make_plan(struct updater *u, const struct listing *l, struct 
 
 /* ---- applying ---- */
 
-/* A reload that is still due does not stop an update, which may be what the service needs. */
-static enum status prepare_mirror(struct updater *u, struct error *ret_error)
-{
-    struct mirror *m = u->mirror;
-    enum status st = mirror_reopen(m, ret_error);
-
-    if (st != ST_OK || (m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE))
-        return st;
-    st = install_resume(m, &u->reload, ret_error);
-    return m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE ? ST_OK : st;
-}
-
 static enum status render_and_deploy(struct updater *u, const struct manifest *source, int64_t read_rev, struct update *r,
                                      struct error *ret_error)
 {
@@ -151,11 +139,13 @@ static enum status render_and_deploy(struct updater *u, const struct manifest *s
 static enum status apply(struct updater *u, const struct listing *l, struct build *b, struct update *r, struct error *ret_error)
 {
     struct mirror *m = u->mirror;
-    enum status st = prepare_mirror(u, ret_error);
+    enum status st = install_prepare(m, &u->reload, ret_error);
     bool was_rendered = u->is_rendered;
 
     if (st == ST_OK)
         st = make_plan(u, l, b->plan, ret_error);
+    if (st == ST_OK && u->unproven.marker.rev)
+        st = trial_extend(&u->trial, m, &u->unproven, ret_error);
     if (st != ST_OK)
         return st;
     if (!*u->render.command) {
@@ -185,16 +175,35 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     *r = (struct update){.version = l->version, .rev = l->version.changed_rev};
     if (u->event_rev > r->rev && u->event_rev <= l->version.read_rev)
         r->rev = u->event_rev;
+    if (u->unproven.is_candidate)
+        r->rev = u->unproven.marker.rev;
     manifest_init(&plan);
     plan.rev = r->rev;
     st = apply(u, l, &b, r, ret_error);
     manifest_fini(&plan);
     r->fetched_count = b.fetched_count;
     u->is_continuous |= st == ST_OK;
+    /* If the proven version is rejected after a candidate, the deadline brings back its copy. */
+    if (!u->unproven.marker.rev && (st == ST_OK || (!u->trial.is_candidate && !b.is_store_error)))
+        trial_end(&u->trial, u->mirror);
     if (st == ST_OK || b.is_store_error)
         return st;
     r->rejection = *ret_error;
     return ST_OK;
+}
+
+/* The host's last trial may have been confirmed just before the next began. DIR is then the proven version. */
+static enum status read_unproven(struct updater *u, struct listing *l, struct error *ret_error)
+{
+    enum status st = unproven_read(&u->unproven, u->client, update_prefix(u), u->host, l, ret_error);
+    int64_t id = u->unproven.marker.rev;
+    bool was_confirmed = false;
+
+    if (st == ST_OK && u->trial.id && !u->trial.is_candidate && id > u->trial.id && id > u->mirror->current.rev)
+        st = unproven_was_kept(u->client, update_prefix(u), u->trial.id, id - 1, &was_confirmed, ret_error);
+    if (was_confirmed)
+        trial_end(&u->trial, u->mirror);
+    return st;
 }
 
 enum status update_run(struct updater *u, struct update *ret_update, struct error *ret_error)
@@ -206,6 +215,8 @@ enum status update_run(struct updater *u, struct update *ret_update, struct erro
     st = listing_read(&l, u->client, update_prefix(u), 0, ret_error);
     if (st == ST_OK && !l.keys.is_raftd)
         st = read_marker_sizes(&l, u->client, ret_error);
+    if (st == ST_OK && u->has_trials)
+        st = read_unproven(u, &l, ret_error);
     if (st == ST_OK)
         st = update_from(u, &l, ret_update, ret_error);
     listing_fini(&l);
@@ -220,7 +231,8 @@ bool update_offline(struct updater *u, struct update *ret_update)
     bool is_intact = false;
 
     manifest_init(&source);
-    if (m->layout != LAYOUT_UNKNOWN && prepare_mirror(u, &error) == ST_OK && render_load(m, &source, &is_intact, &error) == ST_OK)
+    if (m->layout != LAYOUT_UNKNOWN && install_prepare(m, &u->reload, &error) == ST_OK &&
+        render_load(m, &source, &is_intact, &error) == ST_OK)
         is_intact &= slice_equal(source.prefix, m->options.prefix) && source.rev >= m->current.rev;
     if (is_intact) {
         *ret_update = (struct update){.rev = source.rev};

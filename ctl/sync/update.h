@@ -3,15 +3,19 @@
 #ifndef CTL_SYNC_UPDATE_H
 #define CTL_SYNC_UPDATE_H
 
-#include "ctl/sync/hook.h"
+#include "ctl/sync/trial.h"
 
 struct updater {
     struct mirror *mirror;
     struct client *client;
     struct hook render, check, reload;
-    int64_t event_rev;  /* of the last watch event, or 0. A listing does not show the revision of a deletion. */
-    bool is_continuous; /* the connection has lasted since the last successful update, so the store was not restored */
-    bool is_rendered;   /* DIR got the output for the fetched tree; false makes the next update render again */
+    int64_t event_rev;        /* of the last watch event, or 0. A listing does not show the revision of a deletion. */
+    bool is_continuous;       /* the connection has lasted since the last successful update, so the store was not restored */
+    bool is_rendered;         /* DIR got the output for the fetched tree; false makes the next update render again */
+    bool has_trials;          /* look for unproven versions; only a sync that keeps running can return from them */
+    struct slice host;        /* whose ticket to read; may be empty */
+    struct unproven unproven; /* as of the last update */
+    struct trial trial;
 };
 
 struct update {

@@ -6,6 +6,9 @@
 
 The time runs from the start of raftctl publish --wait until it returns, so it includes sync's settle time and all reports. The processes
 are spread over three members. The table shows the median round. CPU time and memory are per sync process.
+
+With --waves 1,10%,100%, publish uses these waves without a soak, and each process has a health command. The load on the store grows
+linearly if the members' CPU time and the revisions per process stay level.
 """
 
 import argparse
@@ -32,6 +35,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--hosts", type=int, nargs="+", default=[100, 300, 1000], help="numbers of processes (default: 100 300 1000)")
     parser.add_argument("--files", type=int, default=20, help="files of 1 KiB in the tree (default: 20)")
     parser.add_argument("--rounds", type=int, default=5, help="changes for each number of processes (default: 5)")
+    parser.add_argument("--waves", help="publish in these waves")
     parser.add_argument("--dir", default="/dev/shm", help="where the synced directories are (default: /dev/shm)")
     return parser.parse_args()
 
@@ -46,16 +50,19 @@ def proportional_kib(host: syncing.Sync) -> int:
 
 def measure(options: argparse.Namespace, cluster: servers.Cluster, source: pathlib.Path, hosts: list[syncing.Sync]) -> str:
     wait_until("all have reported", lambda: list(syncing.states(cluster).values()) == ["applied"] * len(hosts))
-    rounds = []
+    rounds, how = [], [f"--waves={options.waves}", "--soak=0s"] if options.waves else ["--wait"]
+    first_revision = raftctl.revision(raftctl.run(cluster, "publish", source, "/app"))
     for number in range(options.rounds):
         (source / "0").write_text(f"{len(hosts)} {number}")
         members, syncs, start = cluster.cpu_seconds(), cpu_seconds(hosts), time.monotonic()
-        subprocess.run(raftctl.command(cluster, "publish", source, "/app", "--wait"), check=True, stdout=subprocess.DEVNULL)
+        subprocess.run(raftctl.command(cluster, "publish", source, "/app", *how), check=True, stdout=subprocess.DEVNULL)
         rounds.append((time.monotonic() - start, cluster.cpu_seconds() - members, cpu_seconds(hosts) - syncs))
         assert all((host.dir / "0").read_text() == (source / "0").read_text() for host in hosts)
     seconds, members, syncs = map(statistics.median, zip(*rounds, strict=True))
     per_host_ms = 1000 / len(hosts)
-    return f"| {len(hosts)} | {seconds:.2f} | {members * per_host_ms:.2f} | {syncs * per_host_ms:.2f} | {proportional_kib(hosts[0])} |"
+    revisions = (raftctl.revision(raftctl.run(cluster, "publish", source, "/app")) - first_revision) / options.rounds / len(hosts)
+    costs = f"{members * per_host_ms:.2f} | {syncs * per_host_ms:.2f} | {proportional_kib(hosts[0])} | {revisions:.1f}"
+    return f"| {len(hosts)} | {seconds:.2f} | {costs} |"
 
 
 def main() -> None:
@@ -68,11 +75,13 @@ def main() -> None:
         cluster = stack.enter_context(servers.Cluster(servers.find_raftd(), 3, data))
         source = syncing.fill(data / "source", {str(i): "x" * 1024 for i in range(options.files)})
         raftctl.run(cluster, "publish", source, "/app")
-        print(machine(), "\n\n| processes | seconds | members' CPU ms | sync's CPU ms | sync's PSS KiB |\n|---|---|---|---|---|", flush=True)
+        print(machine(), "\n\n| processes | seconds | members' CPU ms | sync's CPU ms | sync's PSS KiB | revisions |")
+        print("|---" * 6 + "|", flush=True)
+        health = ["--health=true"] if options.waves else []
         hosts: list[syncing.Sync] = []
         for count in sorted(options.hosts):
             for i in range(len(hosts), count):
-                host = syncing.Sync(cluster[i % 3], home, f"host{i}", "--settle=500ms", "--ttl=15s")  # the defaults
+                host = syncing.Sync(cluster[i % 3], home, f"host{i}", "--settle=500ms", "--ttl=15s", *health)  # the defaults
                 hosts.append(stack.enter_context(contextlib.closing(host)))
             print(measure(options, cluster, source, hosts), flush=True)
 

@@ -15,8 +15,8 @@ def test_the_page(page, mounted):
     assert distributing.run(mounted, until="Keep a local copy and reload a service").endswith("10\ndb1.example.com\n")
 
     output = distributing.run(mounted, until="Roll back automatically unless confirmed")
-    assert "rejected revision" in output and "rolled back" in output
-    assert mounted.run("kill $!\nwait $!\ncat live/limit") == mounted.run(LIMIT) == "15\n"
+    assert "rejected revision" in output and "rolled back" in output and "wave 1 of 3" in output
+    assert mounted.run("kill $!\nwait $!\ncat live/limit") == mounted.run(LIMIT) == "16\n"
 
     distributing.run(mounted, until="See what changed, and undo it")
     assert mounted.run(LIMIT) == "20\n"
@@ -25,7 +25,7 @@ def test_the_page(page, mounted):
     output = distributing.run(mounted, until="Return to an earlier revision")
     assert " change " in output
     assert "-10\n+20\n" in output
-    assert mounted.run(LIMIT) == "15\n"
+    assert mounted.run(LIMIT) == "16\n"
 
     mounted.run("echo 1 > /mnt/raftfs/app/added")
     distributing.run(mounted, until="React to changes")

@@ -323,6 +323,27 @@ def test_rollouts_show_each_host(browser, node, tmp_path):
         browser.wait_text("#rollouts", "modified on the host: conf")
 
 
+def test_a_rollout_in_waves_shows_its_progress(browser, node, tmp_path):
+    put(node, "/app/conf", "old")
+    (tmp_path / "source").mkdir()
+    (tmp_path / "source/conf").write_text("new")
+    browser.open(page(node, "#/activity"))
+    with contextlib.ExitStack() as stack:
+
+        def spawn(*words):
+            stack.callback(stack.enter_context(subprocess.Popen(raftctl.command(node, *words))).terminate)
+
+        for host in "a", "b":
+            spawn("sync", "/app", tmp_path / host, f"--name={host}", "--health=test ! -e $RAFTFS_DIR.ill", "--health-interval=100ms")
+        browser.wait_texts("#rollouts h3 .badge", ["2 applied"])
+        spawn("publish", tmp_path / "source", "/app", "--waves=1,100%", "--soak=1h", "--message=<b>new</b>")
+        browser.wait_text("#rollouts .waves", "wave 1 of 2", "1 of 2 hosts, soaking", "1 change (<b>new</b>)")
+        browser.wait_texts("#rollouts td:nth-child(-n+3)", ["a", "candidate", "ok", "b", "applied", "ok"])
+        (tmp_path / "a.ill").touch()
+        browser.wait_texts("#rollouts td:nth-child(-n+3)", ["a", "applied", "failing", "b", "applied", "ok"])
+        browser.wait_texts("#rollouts .waves", [])
+
+
 def test_raftctl_holds_the_certificate_and_follows_a_failover(browser, raftd, tmp_path):
     ca = certificates.Authority(tmp_path / "ca")
     pair = ca.issue("viewer")

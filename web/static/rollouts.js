@@ -3,16 +3,24 @@
 import { toText } from "./bytes.js";
 import { h } from "./dom.js";
 import { formatCount, formatRelative } from "./format.js";
-import { parseReport, stateOf } from "./host_state.js";
+import { parseReport, rolloutOf, stateOf } from "./host_state.js";
 import { keyRange, prefixRange } from "./ranges.js";
 import { ATTRIBUTES, ROLLOUTS, attributesKeyOf } from "./records.js";
 import { directoryLink } from "./route.js";
-import { readPage, readVersion, readableRanges } from "./store.js";
+import { readKey, readPage, readVersion, readableRanges } from "./store.js";
 import { badge, empty, muted, name, none, note, safeText, table, time } from "./widgets.js";
 
 const KEYS_MAX = 4000;
 const HOSTS_SHOWN = 20; // per directory, the worst first
-const TONES = { rejected: "critical", modified: "warning", missing: "warning", pending: "notice", unknown: "notice", applied: "ok" };
+const TONES = {
+  rejected: "critical",
+  modified: "warning",
+  missing: "warning",
+  candidate: "notice",
+  pending: "notice",
+  unknown: "notice",
+  applied: "ok",
+};
 const STATES = Object.keys(TONES);
 
 function hostsByDirectory(records) {
@@ -36,23 +44,41 @@ async function readTree(directory, signal) {
   return readVersion([...files, prefixRange(ATTRIBUTES + directory), keyRange(own), keyRange(`${own}\x01`)], signal);
 }
 
+async function readRollout(directory, tree, signal) {
+  const read = async (part) => (await readKey(`\0stage:${directory}\0${String(part).padStart(24, "0")}`, signal)).record;
+  const plan = await read(1);
+  const progress = plan && (await read(3));
+  return progress && rolloutOf(toText(plan.value), toText(progress.value), tree);
+}
+
+function rolloutView({ by, what, wave, waves, admitted, hosts, soakEnd }) {
+  const left = Math.ceil(soakEnd - Date.now() / 1000);
+  const soak = left > 0 ? `, soaking, ${formatCount(left, "second")} left` : "";
+  const progress = badge("notice", `wave ${wave} of ${waves}`);
+  return h("p", { class: "waves" }, progress, ` ${admitted} of ${hosts} hosts${soak}: `, safeText(by), " is rolling out ", safeText(what));
+}
+
 async function directoryView(directory, hosts, signal) {
   const tree = await readTree(directory, signal);
+  const rollout = tree && (await readRollout(directory, tree, signal));
+  const isFailing = (host) => host.isAlive && host.health === "failing";
   const states = hosts
     .map((host) => ({ ...host, state: tree ? stateOf(host, host.isAlive, tree) : host.isAlive ? "unknown" : "missing" }))
-    .sort((a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state));
+    .sort((a, b) => isFailing(b) - isFailing(a) || STATES.indexOf(a.state) - STATES.indexOf(b.state));
   const total = (state) => states.filter((host) => host.state === state).length;
   const totals = STATES.filter(total).map((state) => badge(TONES[state], `${total(state)} ${state}`));
   const row = (host) => [
     name(host.host),
     badge(TONES[host.state], host.state),
+    host.isAlive && host.health ? badge(isFailing(host) ? "critical" : "ok", host.health) : none(),
     String(host.revision),
     time(host.time),
-    host.error ? safeText(host.error) : none(),
+    host.error || host.healthError ? safeText(host.error || host.healthError) : none(),
   ];
   return [
     h("h3", {}, h("a", { href: directoryLink(directory) }, name(directory)), tree && muted(`revision ${tree.changed}`), totals),
-    table(["Host", "State", ">Revision", "Reported", "Error"], states.slice(0, HOSTS_SHOWN).map(row)),
+    rollout && rolloutView(rollout),
+    table(["Host", "State", "Health", ">Revision", "Reported", "Error"], states.slice(0, HOSTS_SHOWN).map(row)),
     hosts.length > HOSTS_SHOWN && note(`raftctl rollout also lists the ${formatCount(hosts.length - HOSTS_SHOWN, "other host")}.`),
   ];
 }

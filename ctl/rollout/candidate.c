@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/rollout/candidate.h"
+
+#include <stdlib.h>
+
+#include "proto/attributes.h"
+#include "proto/fields.h"
+
+void candidate_encode(const struct step_list *steps, struct buf *out)
+{
+    Raftfs__Chunk chunk = RAFTFS__CHUNK__INIT;
+
+    chunk.steps = steps->list;
+    chunk.n_steps = steps->count;
+    buf_commit(out, raftfs__chunk__pack(&chunk, buf_reserve(out, raftfs__chunk__get_packed_size(&chunk) + 1)));
+}
+
+static struct slice key_of_step(const Raftfs__Step *s)
+{
+    return slice_of_field(s->success[0]->key);
+}
+
+static int compare_steps(const void *a, const void *b)
+{
+    return slice_compare(key_of_step(*(Raftfs__Step *const *)a), key_of_step(*(Raftfs__Step *const *)b));
+}
+
+/* Each step must write one key, and no other step may write the same. */
+static bool sort_steps(Raftfs__Chunk *c, struct slice prefix)
+{
+    const struct slice attributes = slice_of(ATTRIBUTE_KEY_BEGIN, sizeof ATTRIBUTE_KEY_BEGIN - 1);
+
+    for (size_t i = 0; i < c->n_steps; i++)
+        if (c->steps[i]->n_success != 1 ||
+            !(slice_has_prefix(key_of_step(c->steps[i]), prefix) || slice_has_prefix(key_of_step(c->steps[i]), attributes)))
+            return false;
+    if (c->n_steps)
+        qsort(c->steps, c->n_steps, sizeof(Raftfs__Step *), compare_steps);
+    for (size_t i = 1; i < c->n_steps; i++)
+        if (!compare_steps(&c->steps[i - 1], &c->steps[i]))
+            return false;
+    return true;
+}
+
+static void append_put(struct key_set *k, const Raftfs__Write *w, const Mvccpb__KeyValue *old, const struct plan *p)
+{
+    Mvccpb__KeyValue *kv = arena_alloc(&k->arena, sizeof *kv);
+
+    mvccpb__key_value__init(kv);
+    kv->key = w->key;
+    kv->value = w->value;
+    kv->value_size = w->value.len;
+    kv->create_revision = old ? old->create_revision : p->id;
+    kv->mod_revision = p->id;
+    kv->mod_time = p->time_ns;
+    kv->version = CANDIDATE_VERSION;
+    key_set_append(k, kv);
+}
+
+bool candidate_apply(struct listing *l, struct slice prefix, const struct plan *p, struct slice bytes)
+{
+    struct key_set *k = &l->keys;
+    Raftfs__Chunk *c = raftfs__chunk__unpack(&k->arena.allocator, bytes.len, bytes.data);
+    Mvccpb__KeyValue **old = k->list;
+    size_t old_count = k->count;
+
+    if (!c || !sort_steps(c, prefix))
+        return false;
+    k->list = NULL;
+    k->count = k->cap = 0;
+    for (size_t i = 0, s = 0; i < old_count || s < c->n_steps;) {
+        int order = i == old_count ? 1 : s == c->n_steps ? -1 : slice_compare(key_of(old[i]), key_of_step(c->steps[s]));
+        if (order < 0)
+            key_set_append(k, old[i]);
+        else if (!c->steps[s]->success[0]->remove)
+            append_put(k, c->steps[s]->success[0], order ? NULL : old[i], p);
+        i += order <= 0;
+        s += order >= 0;
+    }
+    free(old);
+    l->first_file = key_set_lower_bound(k, prefix);
+    return true;
+}

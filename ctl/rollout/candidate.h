@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The candidate of a rollout (plan.h), stored as the changes that will promote it. Pure. */
+#ifndef CTL_ROLLOUT_CANDIDATE_H
+#define CTL_ROLLOUT_CANDIDATE_H
+
+#include "ctl/client/step_list.h"
+#include "ctl/rollout/plan.h"
+
+/* Appends the steps of a publication as one raftfs.Chunk. */
+void candidate_encode(const struct step_list *steps, struct buf *out);
+/*
+ * Makes a listing show the directory as if the changes had been committed together with the plan. Its version stays that of the store.
+ * Returns false, and leaves the keys as they are, if the bytes are not changes of this directory.
+ */
+bool candidate_apply(struct listing *l, struct slice prefix, const struct plan *p, struct slice bytes);
+
+#define CANDIDATE_VERSION (-1) /* no key of the store has it */
+
+/* Returns whether a key comes from the candidate. It then has its value, which the store lacks. */
+static inline bool key_is_candidate(const Mvccpb__KeyValue *kv)
+{
+    return kv->version == CANDIDATE_VERSION;
+}
+
+#endif

@@ -1,0 +1,144 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/unproven.h"
+
+#include "common/clock.h"
+#include "ctl/rollout/plan_store.h"
+#include "ctl/tree/path.h"
+#include "proto/pending.h"
+
+#define NO_END slice_of(NULL, 0)
+
+void unproven_fini(struct unproven *u)
+{
+    buf_fini(&u->ticket.key);
+    buf_fini(&u->marker.key);
+}
+
+static enum status read_candidate(struct unproven *u, struct client *c, struct slice prefix, struct slice host, struct listing *l,
+                                  struct error *ret_error)
+{
+    struct buf key = {0};
+    struct key_set k;
+    struct plan p;
+    enum status st;
+
+    key_set_init(&k);
+    k.rev = l->version.read_rev;
+    plan_ticket_key(prefix, host, &u->ticket.key);
+    plan_key(prefix, PART_PLAN, &key);
+    st = key_set_read(&k, c, buf_slice(&u->ticket.key), NO_END, ret_error);
+    if (st == ST_OK && k.count) {
+        u->ticket.rev = k.list[0]->mod_revision;
+        st = key_set_read(&k, c, buf_slice(&key), NO_END, ret_error);
+    }
+    p = plan_decode(k.count == 2 ? k.list[1] : NULL, &k.arena);
+    if (plan_is_current(&p, &l->version) && ticket_decode(p.id, k.list[0]) == TICKET_ADMITTED) {
+        buf_append_slice(&u->marker.key, buf_slice(&key));
+        u->marker.rev = p.id;
+        u->is_candidate = true;
+        u->period_ns = p.hold_s * NS_PER_S;
+        st = plan_read_candidate(&p, c, prefix, l, ret_error);
+    } else if (st == ST_PERMISSION_DENIED) {
+        buf_clear(&u->ticket.key);
+        st = ST_OK;
+    }
+    key_set_fini(&k);
+    buf_fini(&key);
+    return st;
+}
+
+static bool has_key_of(const struct listing *l, int64_t rev)
+{
+    for (size_t i = 0; i < l->keys.count; i++)
+        if (l->keys.list[i]->mod_revision == rev)
+            return true;
+    return false;
+}
+
+/* Reads the pending keys of the directory, those below it, and those of its parents as far as the user may. */
+static enum status read_pending_keys(struct client *c, struct slice prefix, struct key_set *k, struct error *ret_error)
+{
+    struct buf from = {0}, end = {0};
+    enum status st;
+
+    pending_range(prefix, &from, &end);
+    st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
+    while (st == ST_OK && prefix.len > 1) {
+        prefix = parent_prefix(prefix);
+        pending_range_of_one(prefix, &from, &end);
+        st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
+    }
+    buf_fini(&from);
+    buf_fini(&end);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+/* Of the unconfirmed publications that have changed this tree, it takes the oldest. */
+static enum status read_pending(struct unproven *u, struct client *c, struct slice prefix, const struct listing *l, struct error *ret_error)
+{
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    k.rev = l->version.read_rev;
+    k.is_keys_only = true;
+    st = read_pending_keys(c, prefix, &k, ret_error);
+    for (size_t i = 0; i < k.count; i++) {
+        const Mvccpb__KeyValue *kv = k.list[i];
+        struct slice directory;
+        int64_t seconds;
+        if (!pending_parse(key_of(kv), &directory, &seconds) || (u->marker.rev && u->marker.rev < kv->mod_revision) ||
+            !has_key_of(l, kv->mod_revision))
+            continue;
+        buf_clear(&u->marker.key);
+        buf_append_slice(&u->marker.key, key_of(kv));
+        u->marker.rev = kv->mod_revision;
+        u->period_ns = seconds * NS_PER_S;
+    }
+    key_set_fini(&k);
+    return st;
+}
+
+enum status unproven_read(struct unproven *u, struct client *c, struct slice prefix, struct slice host, struct listing *l,
+                          struct error *ret_error)
+{
+    enum status st;
+
+    unproven_fini(u);
+    *u = (struct unproven){.asked_ns = clock_monotonic_ns()};
+    st = host.len ? read_candidate(u, c, prefix, host, l, ret_error) : ST_OK;
+    return st == ST_OK && !u->is_candidate && l->keys.is_raftd ? read_pending(u, c, prefix, l, ret_error) : st;
+}
+
+enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_unchanged, struct error *ret_error)
+{
+    const struct watched_key *keys[] = {&u->ticket, &u->marker};
+    int64_t start_ns = clock_monotonic_ns();
+    bool is_unchanged = true;
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < sizeof keys / sizeof(void *); i++) {
+        struct key_set k;
+        key_set_init(&k);
+        k.is_keys_only = true;
+        if (buf_len(&keys[i]->key))
+            st = key_set_read(&k, c, buf_slice(&keys[i]->key), NO_END, ret_error);
+        is_unchanged &= keys[i]->rev == (k.count ? k.list[0]->mod_revision : 0);
+        key_set_fini(&k);
+    }
+    if (st == ST_OK && is_unchanged)
+        u->asked_ns = start_ns;
+    if (st == ST_OK)
+        *ret_is_unchanged = is_unchanged;
+    return st;
+}
+
+enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev, int64_t at, bool *ret_was_kept, struct error *ret_error)
+{
+    struct listing l;
+    enum status st = listing_read(&l, c, prefix, at, ret_error);
+
+    *ret_was_kept = st == ST_OK && has_key_of(&l, rev);
+    listing_fini(&l);
+    return st == ST_COMPACTED ? ST_OK : st;
+}

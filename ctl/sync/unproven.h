@@ -1,0 +1,35 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Finds out whether the version that a host is about to install is unproven: a candidate that its ticket admits it to
+ * (ctl/rollout/plan.h), or a publication that awaits confirmation (proto/pending.h). The calls block.
+ */
+#ifndef CTL_SYNC_UNPROVEN_H
+#define CTL_SYNC_UNPROVEN_H
+
+#include "ctl/tree/listing.h"
+
+struct watched_key {
+    struct buf key; /* empty: none */
+    int64_t rev;    /* its mod revision; 0: it is absent */
+};
+
+/* Initialize with zeros. */
+struct unproven {
+    struct watched_key ticket; /* none if the host has no name, or may not read plans */
+    struct watched_key marker; /* the plan or the pending key, whose revision identifies the version; none if that is proven */
+    bool is_candidate;
+    int64_t period_ns; /* how long the host may run it without word from the store */
+    int64_t asked_ns;  /* monotonic time before the last read that showed these keys */
+};
+
+void unproven_fini(struct unproven *u);
+/* Reads the keys at the revision of the listing. For a candidate, it changes the listing into that. `host` may be empty. */
+enum status unproven_read(struct unproven *u, struct client *c, struct slice prefix, struct slice host, struct listing *l,
+                          struct error *ret_error) MUST_CHECK;
+/* Reads the keys again, linearizably. */
+enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_unchanged, struct error *ret_error) MUST_CHECK;
+/* Finds out whether the tree at the revision `at` still has a key that the revision `rev` wrote. A compacted tree has none. */
+enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev, int64_t at, bool *ret_was_kept,
+                              struct error *ret_error) MUST_CHECK;
+
+#endif

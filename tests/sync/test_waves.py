@@ -1,0 +1,236 @@
+# SPDX-License-Identifier: Apache-2.0
+"""publish --waves, the health command, and hosts that return from an unproven version by themselves."""
+
+import contextlib
+import subprocess
+
+import programs
+import pytest
+import raftctl
+import servers
+import syncing
+from admin import Admin
+from conftest import CHECK, put, visible, wait_states
+from syncing import describe, fill
+from waiting import wait_until
+
+HEALTH = '--health=echo >> checks; test ! -e ill && ! grep sick "$RAFTFS_DIR/limit"'
+RECORD = '--reload=cat "$RAFTFS_DIR/limit" >> loaded; echo >> loaded'
+ONE, TWO = {"limit": "1"}, {"limit": "2"}
+
+
+def loaded(host):
+    return (host.home / "loaded").read_text().split()
+
+
+def stored(node):
+    return raftctl.run(node, "get", "/app/limit")
+
+
+@pytest.fixture
+def fleet(node, publish, start):
+    """fleet("abc") starts these hosts on the version ONE."""
+
+    def run(names, *options):
+        publish(ONE)
+        hosts = [start(node, name, CHECK, RECORD, HEALTH, *options) for name in names]
+        wait_states(node, dict.fromkeys(names, "applied"))
+        return hosts
+
+    return run
+
+
+@pytest.fixture
+def roll(node, tmp_path):
+    """Runs publish --waves, by default without a soak. Returns the exit status and standard error."""
+
+    def run(files, waves, *options):
+        command = raftctl.command(node, "publish", fill(tmp_path / "next", files), "/app", f"--waves={waves}", "--soak=0s", *options)
+        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        return done.returncode, done.stderr
+
+    return run
+
+
+@pytest.fixture
+def soaking(node, tmp_path):
+    """Starts a rollout of TWO, and returns the publisher once its first wave has begun an endless soak."""
+    with contextlib.ExitStack() as stack:
+
+        def run(*options):
+            words = ["publish", fill(tmp_path / "soaking", TWO), "/app", "--waves=1,100%", "--soak=1d", "--hold=1h", *options]
+            publisher = stack.enter_context(subprocess.Popen(raftctl.command(node, *words), stderr=subprocess.PIPE, text=True))
+            stack.callback(publisher.kill)
+            assert any("soaking, " in line for line in publisher.stderr)
+            return publisher
+
+        yield run
+
+
+def test_a_good_change_reaches_each_host_with_one_reload(node, fleet, tmp_path):
+    hosts = fleet("abc")
+    source = fill(tmp_path / "next", {"limit": "2", "dir/script": "x" * 700_000})
+    (source / "dir/script").chmod(0o750)
+    (source / "link").symlink_to("limit")
+    (source / "empty").mkdir(0o700)
+    assert "applied on 3 hosts" in raftctl.run(node, "publish", source, "/app", "--waves=1,50%,100%", "--soak=0s")
+    assert [(describe(host.dir), loaded(host)) for host in hosts] == [(describe(source), ["1", "2"])] * 3
+    assert "applied on 3 hosts" in raftctl.run(node, "publish", fill(source, ONE), "/app", "--waves=2", "--soak=0s")
+    assert [(describe(host.dir), loaded(host)) for host in hosts] == [(describe(source), ["1", "2", "1"])] * 3
+    assert not any((host.state / "trial").exists() for host in hosts)
+
+
+@pytest.mark.parametrize(("text", "reason", "seen"), [("sick", "is unhealthy", ["1", "sick", "1"]), ("broken", "rejected it", ["1"])])
+def test_a_bad_change_stops_at_the_canary(node, fleet, roll, text, reason, seen):
+    a, b = fleet("ab")
+    status, error = roll({"limit": text}, "1,100%", "--canary=b")
+    assert status == 1 and f"stopped in wave 1 of 2: host b {reason}" in error and "back on the proven version" in error
+    assert (loaded(a), loaded(b), stored(node)) == (["1"], seen, "1")
+
+
+def test_unfit_hosts_neither_block_nor_prove_and_some_may_fail(node, fleet, start, roll):
+    a, _ = fleet("ab", "--health-interval=50ms")
+    start(node, "c", "--check=! grep 2 limit")
+    put(node, b"rollout:/app//gone", b"{}")
+    (a.home / "ill").touch()
+    wait_until("a is unhealthy", lambda: syncing.hosts(node)["a"]["health"] == "failing")
+    wait_states(node, dict.fromkeys("abc", "applied") | {"gone": "missing"})
+    assert "host a is unhealthy" in roll(TWO, "1", "--canary=a")[1] and "no host named" in roll(TWO, "1", "--canary=x")[1]
+    assert roll(TWO, "1,100%")[0] == 1
+    status, error = roll(TWO, "1,100%", "--max-failed=1")
+    assert status == 0 and stored(node) == "2", error
+    assert all(line in error for line in ("skipped: host a is unhealthy", "skipped: host gone is missing", "failed: host c rejected"))
+
+
+def test_steady_health_causes_no_writes(node, fleet):
+    def revision():
+        return put(node, b"/elsewhere", b"")
+
+    (host,) = fleet("a", "--health-interval=10ms")
+    first, checks = revision(), (host.home / "checks").stat().st_size
+    wait_until("it has run five more times", lambda: (host.home / "checks").stat().st_size > checks + 5)
+    assert revision() == first + 1 and "HEALTH" in raftctl.run(node, "rollout", "/app")
+
+
+def test_a_rollout_is_visible_exclusive_and_resumed(node, fleet, start, soaking, roll, tmp_path):
+    a, b = fleet("ab")
+    publisher = soaking("--message=more")
+    late = start(node, "0late")
+    wait_states(node, {"0late": "applied", "a": "candidate", "b": "applied"})
+    assert (visible(a.dir), visible(b.dir), visible(late.dir), stored(node)) == (TWO, ONE, ONE, "1")
+    wait_until("the soak is shown", lambda: syncing.hosts(node)["a"]["soak_left"] > 80_000)
+    assert "wave 1 of 2, 1 of 2 hosts, soaking" in raftctl.run(node, "rollout", "/app")
+    metrics = raftctl.run(node, "rollout", "/app", "--metrics")
+    assert 'raftfs_rollout_wave{path="/app"} 1\n' in metrics and '{path="/app",state="candidate"} 1\n' in metrics
+    for options in [], ["--waves=1"]:
+        refusal = raftctl.refusal(node, "publish", fill(tmp_path / "rival", {"limit": "3"}), "/app", *options)
+        assert "is rolling out 1 change (more) to /app" in refusal
+    publisher.kill()
+    a.kill9()
+    a.start()
+    status, error = roll(TWO, "1,100%")
+    assert status == 0 and "resuming" in error and loaded(a) == loaded(b) == ["1", "2"]
+
+
+@pytest.mark.parametrize("end", ["abort", "revert", "expiry", "silence"])
+def test_hosts_return_when_a_rollout_ends(node, publish, fleet, soaking, end):
+    publish({"limit": "0"})
+    a, b = fleet("ab")
+    publisher = soaking(*["--hold=2s"] * (end == "expiry"))
+    if end == "expiry":
+        publisher.kill()
+    elif end == "silence":
+        a.kill9()
+        raftctl.run(node, "rollout", "/app", "--forget=a")
+    elif end == "abort":
+        raftctl.run(node, "rollout", "/app", "--abort")
+    else:
+        raftctl.run(node, "revert", raftctl.run(node, "log", "/app").split()[0], "/app")
+    reason = {"abort": "it was aborted", "revert": "another writer", "expiry": "", "silence": "host a is missing"}[end]
+    assert reason in publisher.stderr.read() and publisher.wait() != 0
+    if end == "silence":
+        a.start()
+    a.wait_for({"limit": "0"} if end == "revert" else ONE)
+    assert "2" not in loaded(b) and "no rollout" in raftctl.refusal(node, "rollout", "/app", "--abort")
+
+
+RENDER = '--render=cp limit "$RAFTFS_OUTPUT"'
+MODES = [pytest.param("--in-place", marks=pytest.mark.full), pytest.param(RENDER, id="render", marks=pytest.mark.full), "--repair"]
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking, mode):
+    (host,) = fleet("a", mode)
+    soaking("--hold=3s")
+    node.pause()
+    try:
+        host.wait_logged("event=sync.returned")
+    finally:
+        node.resume()
+    assert loaded(host)[:3] == ["1", "2", "1"]
+
+
+@pytest.mark.full
+def test_one_file_takes_part_in_waves_and_returns_without_the_store(node, publish, start, soaking, tmp_path):
+    publish(ONE)
+    file = fill(tmp_path / "etc", {"foreign": "x"}) / "limit"
+    host = start(node, "a", RECORD, path="/app/limit", target=file)
+    wait_states(node, {"a": "applied"})
+    soaking("--hold=3s")
+    assert file.read_text() == "2"
+    node.kill9()
+    host.wait_logged("event=sync.returned")
+    assert visible(file.parent) == ONE | {"foreign": "x"} and loaded(host) == ["1", "2", "1"]
+
+
+def test_a_host_returns_from_an_unconfirmed_version_after_a_restart_and_keeps_a_confirmed_one(node, publish, start, clock):
+    publish(ONE)
+    host = start(node, "a", RECORD, clock=clock)
+    wait_states(node, {"a": "applied"})
+    for text in "2", "3":
+        publish({"limit": text}, "--confirm=1h", "--wait")
+        assert (host.state / "trial").exists()
+        if text == "2":
+            raftctl.run(node, "confirm", "/app")
+            wait_until("it knows of the confirmation", lambda: not (host.state / "trial").exists())
+    host.kill9()
+    node.kill9()
+    host.command.append("--command-timeout=100ms")
+    host.start()
+    host.wait_logged("event=sync.store_failed")
+    assert visible(host.dir) == {"limit": "3"}
+    clock.advance(3601)
+    host.wait_logged("event=sync.returned")
+    assert loaded(host) == ["1", "2", "3", "2"] and not (host.state / "trial").exists()
+
+
+def test_users_of_one_prefix_roll_out_in_waves(raftd, start, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        for name, *rights in ("root", "--admin"), ("writer", "/app"), ("reader", "/app", "--read-only"):
+            Admin(node)("user", "add", name, *rights, stdin=b"secret")
+        node.call("/etcdserverpb.Auth/AuthEnable")
+        writer = "--user=writer:secret"
+        raftctl.run(node, "publish", fill(tmp_path / "source", ONE), "/app", writer)
+        host = start(node, "a", RECORD, "--user=reader:secret")
+        wait_states(node, {"a": "applied"}, writer)
+        raftctl.run(node, "publish", fill(tmp_path / "source", TWO), "/app", "--waves=1", "--soak=0s", "--confirm=1h", writer)
+        assert loaded(host) == ["1", "2"] and (host.state / "trial").exists() and "store_failed" not in host.log()
+
+
+def test_release_0_3_0_never_sees_a_candidate_and_reads_the_new_reports(node, fleet, soaking, roll, tmp_path):
+    def released(*words):
+        return [programs.peer("raftctl-d41f0b5"), *raftctl.command(node, *words)[1:]]
+
+    fleet("a")
+    reload = f"--reload=cat $RAFTFS_DIR/limit >> {tmp_path}/old.loaded"
+    with subprocess.Popen(released("sync", "/app", tmp_path / "old", "--name=0old", "--settle=0s", syncing.LONG_TTL, reload)) as old:
+        try:
+            wait_states(node, {"0old": "applied", "a": "applied"})
+            soaking().kill()
+            assert "pending" in subprocess.check_output(released("rollout", "/app"), text=True)
+            assert (tmp_path / "old.loaded").read_text() == "1"
+            assert "skipped: host 0old cannot take part" in roll(TWO, "1,100%")[1] and (tmp_path / "old.loaded").read_text() == "12"
+            words = "publish", fill(tmp_path / "source", ONE), "/app", "--wait"
+            assert "applied on 2 hosts" in subprocess.check_output(released(*words), text=True)
+        finally:
+            old.terminate()

@@ -1,0 +1,132 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Waves with real nginx, with etcd as the store, and while processes are killed and paused."""
+
+import collections
+import contextlib
+import http.client
+import random
+import signal
+import socket
+import subprocess
+
+import programs
+import pytest
+import raftctl
+import servers
+import syncing
+import tiers
+from conftest import CHECK, put, wait_states
+from syncing import fill, texts
+from test_rollouts import observing
+from test_services import find, service
+from waiting import PATIENCE_SECONDS, wait_until
+
+pytestmark = pytest.mark.full
+RECORD = "--reload=cat app/limit >> loaded; echo >> loaded"
+DISTURB_WITHIN_SECONDS = 0.4  # about as long as a rollout takes
+
+
+def request(path):
+    with socket.socket(socket.AF_UNIX) as connection, contextlib.suppress(OSError, http.client.HTTPException):
+        connection.settimeout(PATIENCE_SECONDS)
+        connection.connect(str(path))
+        connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        response = http.client.HTTPResponse(connection)
+        response.begin()
+        return response.status, response.read().decode()
+    return None
+
+
+def test_of_ten_nginx_hosts_one_ever_serves_a_bad_configuration(node, publish, start, tmp_path_factory):
+    nginx, curl = find("nginx"), find("curl")
+    homes = {f"web{i}": tmp_path_factory.mktemp("nginx") for i in range(10)}
+    served = collections.defaultdict(set)
+
+    def look():
+        for name, home in homes.items():
+            served[request(home / "socket")].add(name)
+
+    def wait_all(answer):
+        wait_until(f"all answer {answer}", lambda: all(request(home / "socket") == answer for home in homes.values()))
+
+    publish({"site.conf": "return 200 one;"})
+    with contextlib.ExitStack() as stack:
+        for name, home in homes.items():
+            temporary = "".join(f"{kind}_temp_path {home}/temp; " for kind in ("client_body", "fastcgi", "proxy", "scgi", "uwsgi"))
+            server = f"server {{ listen unix:{home}/socket; include {home}/conf/site.conf; }}"
+            (home / "nginx.conf").write_text(f"pid {home}/pid; events {{}} http {{ access_log off; {temporary} {server} }}")
+            raftctl.run(node, "sync", "/app", home / "conf", "--once")
+            command = [nginx, "-e", "stderr", "-c", f"{home}/nginx.conf"]
+            process = stack.enter_context(service(*command, "-g", "daemon off;"))
+            wait_until("nginx answers", lambda home=home: request(home / "socket"))
+            # The reload returns once the old worker has gone, so that no result depends on the soak time.
+            workers = f"/proc/{process.pid}/task/{process.pid}/children"
+            reload = f"old=$(cat {workers}); kill -HUP {process.pid}; while kill -0 $old 2> /dev/null; do sleep 0.02; done"
+            health = f"--health={curl} -fsS --unix-socket {home}/socket http://localhost/"
+            start(node, name, f"--check={' '.join(command)} -t -q", f"--reload=echo >> {home}/reloads; {reload}", health, target=home / "conf")
+        wait_states(node, dict.fromkeys(homes, "applied"))
+        waves = "--waves=1,30%,100%", "--soak=1s"
+        with observing(look):
+            publish({"site.conf": "return 200 two;"}, *waves)
+            wait_all((200, "two"))
+            assert [(home / "reloads").read_text() for home in homes.values()] == ["\n"] * 10
+            with pytest.raises(AssertionError, match="stopped in wave 1 of 3: host web0 is unhealthy.*500"):
+                publish({"site.conf": "return 500 bad;"}, *waves)
+            wait_all((200, "two"))
+    assert served[500, "bad"] <= {"web0"}
+    assert [(home / "reloads").read_text() for home in homes.values()] == ["\n" * 3] + ["\n"] * 9
+
+
+def test_waves_work_with_etcd(start, tmp_path):
+    with servers.Node(programs.peer("etcd-3.7.1"), tmp_path) as etcd:
+        raftctl.run(etcd, "publish", fill(tmp_path / "source", {"limit": "1", "gone": ""}), "/app")
+        hosts = [start(etcd, name, CHECK, RECORD) for name in "ab"]
+        wait_states(etcd, dict.fromkeys("ab", "applied"))
+        raftctl.run(etcd, "publish", fill(tmp_path / "source", {"limit": "2"}), "/app", "--waves=1,2", "--soak=0s")
+        assert [(texts(host.dir), (host.home / "loaded").read_text()) for host in hosts] == [({"limit": "2"}, "1\n2\n")] * 2
+
+
+def test_a_hundred_rollouts_with_crashes_pauses_and_other_writers(node, publish, start, tmp_path):
+    rng = random.Random(tiers.seed())
+    publish({"limit": "good0"})
+    hosts = [start(node, f"host{i}", CHECK, RECORD, "--health=! grep sick app/limit") for i in range(4)]
+
+    def settle():
+        wait_until("all are applied and healthy", lambda: [(h["state"], h["health"]) for h in syncing.hosts(node).values()] == [("applied", "ok")] * 4)
+
+    def disturb(publisher):
+        host, fault = rng.choice(hosts), rng.choice(["kill host", "pause host", "kill publisher", "pause publisher", "write", "abort", None])
+        victim = publisher if fault == "pause publisher" else host.process
+        if fault == "kill host":
+            host.kill9()
+            host.start()
+        elif fault == "kill publisher":
+            publisher.kill()
+        elif fault in ("pause host", "pause publisher"):
+            victim.send_signal(signal.SIGSTOP)
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                publisher.wait(rng.uniform(0, DISTURB_WITHIN_SECONDS / 2))
+            victim.send_signal(signal.SIGCONT)
+        elif fault == "write":
+            put(node, b"/app/other", b"")
+        elif fault == "abort":
+            subprocess.run(raftctl.command(node, "rollout", "/app", "--abort"), capture_output=True, check=False)
+        return fault
+
+    for number in range(1, 101):
+        settle()
+        text = f"{rng.choice(['good', 'good', 'sick', 'broken'])}{number}"
+        command = raftctl.command(node, "publish", fill(tmp_path / "source", {"limit": text}), "/app", "--waves=1,50%,100%", "--soak=0s")
+        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as publisher:
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                publisher.wait(rng.uniform(0, DISTURB_WITHIN_SECONDS))
+            fault = disturb(publisher)
+        status = subprocess.run(command, check=False).returncode if publisher.returncode < 0 else publisher.returncode
+        assert status == 0 or not text.startswith("good") or fault in ("write", "abort"), (text, fault)
+        if status == 0:
+            assert [(host.dir / "limit").read_text() for host in hosts] == [text] * 4
+        settle()
+        current = raftctl.run(node, "get", "/app/limit")
+        assert current.startswith("good") and all((host.dir / "limit").read_text() == current for host in hosts)
+        reached = sum(text in (host.home / "loaded").read_text().split() for host in hosts)
+        assert text.startswith("good") or reached <= text.startswith("sick"), (text, fault)
