@@ -76,14 +76,11 @@ def grow_warm(cluster):
 
 def ask(cluster, path, message):
     """Sends the request to the first member. Returns the response and what each member has read for it."""
-    before, reclaimed = [reads_of(node) for node in cluster], disks.reclaimed_pages()
+    before = [reads_of(node) for node in cluster]
     answer = cluster[0].call(path, message, servers.PATIENCE_SECONDS)
     for node in cluster:
         node.call(kv.RANGE, kv.get_message(b"applied?"), servers.PATIENCE_SECONDS)
-    reads = [(loop - was[0], total - was[1]) for was, (loop, total) in zip(before, map(reads_of, cluster), strict=True)]
-    if any(loop >= ALL // 4 for loop, _ in reads) and disks.reclaimed_pages() > reclaimed:
-        pytest.skip("the kernel evicted cached pages during the request, so prefetched ones may have been read again")
-    return answer, reads
+    return answer, [(loop - was[0], total - was[1]) for was, (loop, total) in zip(before, map(reads_of, cluster), strict=True)]
 
 
 @pytest.mark.parametrize(

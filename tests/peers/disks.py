@@ -154,12 +154,6 @@ def read_bytes(task):
         return int(dict(line.split(": ") for line in file)["read_bytes"])
 
 
-def reclaimed_pages():
-    """Returns how many cached pages the kernel has evicted by itself, on the whole machine."""
-    with open("/proc/vmstat") as file:
-        return int(dict(map(str.split, file)).get("pgsteal_file", 0))
-
-
 def why_not_cold(directory):
     """Returns why files in that directory cannot be made cold, or None."""
     probe = directory / "probe"

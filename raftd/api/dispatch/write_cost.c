@@ -36,6 +36,7 @@ static void count_key(void *arg, struct slice key, struct mvcc_position at)
 static void count_query(struct estimate *e, struct mvcc_query q)
 {
     int64_t left = HEAVY_WRITE_KEYS - (int64_t)e->keys;
+    uint64_t before = e->keys;
     struct mvcc_range_result result;
 
     if (left <= 0)
@@ -48,7 +49,9 @@ static void count_query(struct estimate *e, struct mvcc_query q)
         uint64_t steps = (uint64_t)mvcc_foresee(e->store, &q, count_key, e);
         e->keys += steps / INDEX_STEPS_PER_KEY;
     }
-    if (q.values && !e->reads_values)
+    if (q.values && !q.span.point) /* even a warm store may have a whole range only on disk */
+        e->keys += (e->keys - before) * UNREAD_VALUE_KEYS;
+    else if (q.values && !e->reads_values)
         e->keys += UNREAD_VALUE_KEYS;
     else if (q.values && mvcc_range(e->store, &q, ignore_kv, NULL, &result) == ST_OK)
         e->keys += result.bytes / VALUE_BYTES_PER_KEY;
