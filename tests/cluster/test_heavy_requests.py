@@ -164,6 +164,6 @@ def test_lock_requests_wait_for_their_turn(raftd, tmp_path):
         greedy = Greedy(leader, [field(1, b"lock/1")] * count, "/v3lockpb.Lock/Unlock")
         greedy.wait_sent()
         wait_until("the node is busy", lambda: proposals_pending(leader) >= 4096)
-        assert proposals_pending(leader) == 4096
+        assert proposals_pending(leader) <= 4096 + 2  # its own proposals for the cluster version do not wait
         follower.resume()
         greedy.wait_all_succeed(count)

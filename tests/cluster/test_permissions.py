@@ -218,6 +218,7 @@ class Generator:
         table = {
             ETCD + "KV/Range": get,
             ETCD + "KV/RangeStream": get,
+            "/raftfs.Tree/Digests": get,
             ETCD + "KV/Put": lambda: self.kv(self.put),
             ETCD + "KV/DeleteRange": lambda: self.kv(self.delete),
             ETCD + "KV/Txn": lambda: self.kv(self.txn),
