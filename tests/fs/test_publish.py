@@ -139,7 +139,7 @@ def test_a_mount_follows_a_large_publication(raftd_cluster, mount_on, prefix, tm
         wait_until("caches know of it", lambda: shape(mount.at("app")) == shape(made))
 
 
-@pytest.mark.full
+@pytest.mark.real_clock  # on a busy machine, entries of this size delay the heartbeats beyond the election timeout
 @pytest.mark.parametrize("commit", ["auto", "close"])
 def test_files_of_15_mib_work_once_the_limit_is_raised(raftd, mount_on, prefix, tmp_path, commit):
     made = tmp_path / "made"
