@@ -4,6 +4,7 @@
 import contextlib
 import subprocess
 
+import clocks
 import programs
 import pytest
 import raftctl
@@ -28,12 +29,25 @@ def stored(node):
 
 
 @pytest.fixture
+def node(raftd, tmp_path, clock):
+    with servers.Node(raftd, tmp_path, clock=clock) as node:
+        yield node
+
+
+@pytest.fixture
+def host_clock():
+    """Advancing it leaves the leases of the store alone."""
+    with contextlib.closing(clocks.Clock()) as clock:
+        yield clock
+
+
+@pytest.fixture
 def fleet(node, publish, start):
     """fleet("abc") starts these hosts on the version ONE."""
 
-    def run(names, *options):
+    def run(names, *options, **how):
         publish(ONE)
-        hosts = [start(node, name, CHECK, RECORD, HEALTH, *options) for name in names]
+        hosts = [start(node, name, CHECK, RECORD, HEALTH, *options, **how) for name in names]
         wait_states(node, dict.fromkeys(names, "applied"))
         return hosts
 
@@ -133,12 +147,14 @@ def test_a_rollout_is_visible_exclusive_and_resumed(node, fleet, start, soaking,
 
 
 @pytest.mark.parametrize("end", ["abort", "revert", "expiry", "silence"])
-def test_hosts_return_when_a_rollout_ends(node, publish, fleet, soaking, end):
+def test_hosts_return_when_a_rollout_ends(node, publish, fleet, soaking, clock, end):
     publish({"limit": "0"})
     a, b = fleet("ab")
-    publisher = soaking(*["--hold=2s"] * (end == "expiry"))
+    publisher = soaking()
     if end == "expiry":
         publisher.kill()
+        publisher.wait()
+        wait_until("the lease expires", lambda: clock.advance(600) or syncing.hosts(node)["a"]["wave"] is None)
     elif end == "silence":
         a.kill9()
         raftctl.run(node, "rollout", "/app", "--forget=a")
@@ -159,8 +175,18 @@ MODES = [pytest.param("--in-place", marks=pytest.mark.full), pytest.param(RENDER
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking, mode):
-    (host,) = fleet("a", mode)
+def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking, host_clock, mode):
+    (host,) = fleet("a", mode, clock=host_clock)
+    soaking()
+    node.kill9()
+    host_clock.advance(3601)
+    host.wait_logged("event=sync.returned")
+    assert loaded(host) == ["1", "2", "1"]
+
+
+@pytest.mark.real_clock
+def test_a_host_returns_from_a_candidate_while_the_store_is_silent(node, fleet, soaking):
+    (host,) = fleet("a")
     soaking("--hold=3s")
     node.pause()
     try:
@@ -171,14 +197,15 @@ def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking,
 
 
 @pytest.mark.full
-def test_one_file_takes_part_in_waves_and_returns_without_the_store(node, publish, start, soaking, tmp_path):
+def test_one_file_takes_part_in_waves_and_returns_without_the_store(node, publish, start, soaking, tmp_path, host_clock):
     publish(ONE)
     file = fill(tmp_path / "etc", {"foreign": "x"}) / "limit"
-    host = start(node, "a", RECORD, path="/app/limit", target=file)
+    host = start(node, "a", RECORD, path="/app/limit", target=file, clock=host_clock)
     wait_states(node, {"a": "applied"})
-    soaking("--hold=3s")
+    soaking()
     assert file.read_text() == "2"
     node.kill9()
+    host_clock.advance(3601)
     host.wait_logged("event=sync.returned")
     assert visible(file.parent) == ONE | {"foreign": "x"} and loaded(host) == ["1", "2", "1"]
 
