@@ -24,6 +24,7 @@
 
 #define WHAT_MESSAGE_BYTES 200 /* of the message, in the plan of a rollout */
 #define ROLLED_BACK_BYTES 64   /* of an error message, kept free for the outcome of the rollback */
+#define ROLLBACKS_MAX 8        /* of one publication, whose files other writers' rollbacks can bring back */
 
 struct publish_conf {
     struct client_conf client;
@@ -198,16 +199,33 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     return st;
 }
 
+/* A file that another publisher has overwritten comes back if that publication is rolled back too. *ret_rev is the last revert. */
+static enum status revert_live_files(struct publisher *p, int64_t *ret_rev, struct error *ret_error)
+{
+    struct publication *published = &p->publication;
+    struct revert_request request = {.key = buf_slice(&p->prefix), .rev = p->rev, .publication = published};
+    struct error ignored;
+    bool is_rejected = true;
+    enum status st = ST_OK;
+
+    for (unsigned i = 0; is_rejected && i < ROLLBACKS_MAX; i++) {
+        st = revert_run(&request, p->client, ret_rev, ret_error);
+        if (published->live_count == published->count || (st != ST_OK && published->live_count))
+            break;
+        (void)!rollout_wait(p->client, published, p->conf->wait_timeout_ns, &is_rejected, &ignored);
+    }
+    return st;
+}
+
 /* Reverts a rejected publication and waits for the hosts again. Adds the outcome to the error, which names the host. */
 static void roll_back(struct publisher *p, struct error *error)
 {
     struct error rejection = *error, failure;
-    struct revert_request request = {.key = buf_slice(&p->prefix), .rev = p->rev, .publication = &p->publication};
     struct publication undone;
-    int64_t rev;
+    int64_t rev = 0;
     bool is_rejected;
 
-    if (revert_run(&request, p->client, &rev, &failure) != ST_OK) {
+    if (revert_live_files(p, &rev, &failure) != ST_OK) {
         error_set(error, ST_STALE, "the rollback of revision %" PRId64 " failed (%s) after a rejection: %s", p->rev, failure.text,
                   rejection.text);
         return;
@@ -215,8 +233,8 @@ static void roll_back(struct publisher *p, struct error *error)
     fflush(stdout);
     /* This cancels the automatic rollback, which is obsolete now. Otherwise the next publication does that. */
     if (p->conf->confirm_ns)
-        (void)!rollback_check_none_pending(p->client, request.key, false, &p->top, &failure);
-    publication_init(&undone, request.key); /* without files, so that any later tree will do */
+        (void)!rollback_check_none_pending(p->client, buf_slice(&p->prefix), false, &p->top, &failure);
+    publication_init(&undone, buf_slice(&p->prefix)); /* without files, so that any later tree will do */
     undone.rev = rev;
     if (rollout_wait(p->client, &undone, p->conf->wait_timeout_ns, &is_rejected, &failure) != ST_OK)
         fprintf(stderr, "raftctl: warning: after the rollback: %s\n", failure.text);

@@ -114,16 +114,17 @@ static void show_progress(struct waiter *w)
 static enum status poll_until_decided(struct waiter *w, int64_t timeout_ns, struct error *ret_error)
 {
     struct loop *loop = w->client->loop;
-    int64_t deadline_ns = loop_now_ns(loop) + timeout_ns, uncontested_ns = loop_now_ns(loop);
+    int64_t deadline_ns = loop_now_ns(loop) + timeout_ns, contested_ns = 0;
 
     for (;;) {
         int64_t start_ns = loop_now_ns(loop);
         enum status st = poll_hosts(w, start_ns >= deadline_ns, ret_error);
-        int64_t now_ns = loop_now_ns(loop);
         bool is_decided = st == ST_OK ? w->verdict != VERDICT_OPEN && w->verdict != VERDICT_CONTESTED : !poll_can_retry(st);
         if (st != ST_OK || w->verdict != VERDICT_CONTESTED)
-            uncontested_ns = now_ns;
-        if (is_decided || start_ns >= deadline_ns || now_ns - uncontested_ns >= CONTESTED_NS)
+            contested_ns = 0;
+        else if (!contested_ns)
+            contested_ns = loop_now_ns(loop);
+        if (is_decided || start_ns >= deadline_ns || (contested_ns && start_ns - contested_ns >= CONTESTED_NS))
             return st;
         if (st == ST_OK)
             show_progress(w);

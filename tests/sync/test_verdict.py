@@ -81,6 +81,28 @@ def test_a_rejected_value_that_is_written_again_is_still_rolled_back(node, host,
     assert stored(node, "limit") == "1"
 
 
+def test_a_rejected_file_that_the_rollback_of_another_writer_brings_back_is_reverted(node, publish, tmp_path):
+    """The test plays the host, which is pending between its reports."""
+
+    def report(revision, **fields):
+        put(node, b"rollout:/app//web", json.dumps({"seen": revision, **fields}).encode())
+
+    publish({"limit": "1", "other": "1"})
+    report(0)
+    put(node, b"rollout:/app//web/alive", b"")
+    command = raftctl.command(node, "publish", fill(tmp_path / "next", {"limit": "broken", "other": "2"}), "/app", "--wait")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as publisher:
+        try:
+            publisher.stdout.readline()
+            report(put(node, b"/app/limit", b"also broken"), error="no")
+            assert "1 change undone" in publisher.stdout.readline()
+            report(put(node, b"/app/limit", b"broken"), error="no")
+            report(raftctl.revision(publisher.stdout.readline()))
+            assert publisher.wait() == 1 and (stored(node, "limit"), stored(node, "other")) == ("1", "1")
+        finally:
+            publisher.kill()
+
+
 def test_clones_with_one_name_count_as_two_hosts(node, publish, start):
     publish({"limit": "1"})
     start(node, "web")
