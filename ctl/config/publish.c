@@ -106,20 +106,25 @@ static struct note note_of(const struct publisher *p)
     return n;
 }
 
-/* p->rev stays 0 after a conflict with a concurrent change. */
-static enum status commit_diff(struct publisher *p, struct key_set *current, struct tree_diff *d, struct changes *ch,
-                               struct error *ret_error)
+/* It reads the old values, so it must come before the waves, during which their revision can be compacted. */
+static enum status prepare_rollback(struct publisher *p, struct key_set *current, struct tree_diff *d, struct changes *ch,
+                                    struct error *ret_error)
 {
-    struct note note = note_of(p);
     enum status st = p->conf->confirm_ns ? rollback_check_supported(p->client, current, ret_error) : ST_OK;
 
     rollback_add_conditions(ch, p->top);
     ch->confirm_seconds = confirm_seconds(p->conf);
-    if (st == ST_OK && ch->confirm_seconds)
-        st = undo_build_rollback(d, current, p->client, ch, ret_error);
+    return st == ST_OK && ch->confirm_seconds ? undo_build_rollback(d, current, p->client, ch, ret_error) : st;
+}
+
+/* p->rev stays 0 after a conflict with a concurrent change. */
+static enum status commit_diff(struct publisher *p, struct tree_diff *d, struct changes *ch, struct error *ret_error)
+{
+    struct note note = note_of(p);
+    enum status st;
+
     note_add(&note, ch);
-    if (st == ST_OK)
-        st = changes_commit(ch, p->client, &p->rev, ret_error);
+    st = changes_commit(ch, p->client, &p->rev, ret_error);
     p->has_changed = p->rev != 0;
     if (p->rev && p->conf->waits)
         publication_of_summary(&p->publication, &d->summary, p->rev);
@@ -136,7 +141,7 @@ static enum status commit_in_waves(struct publisher *p, struct listing *current,
 {
     struct slice message = note_of(p).message;
     struct buf what = {0};
-    enum status st = p->conf->confirm_ns ? rollback_check_supported(p->client, &current->keys, ret_error) : ST_OK;
+    enum status st;
 
     buf_printf(&what, "%zu change%s", d->summary.count, d->summary.count == 1 ? "" : "s");
     if (message.len) {
@@ -150,8 +155,7 @@ static enum status commit_in_waves(struct publisher *p, struct listing *current,
                                 .canaries = buf_slice(&p->canaries),
                                 .what = buf_slice(&what),
                                 .hold_s = (p->conf->hold_ns + NS_PER_S - 1) / NS_PER_S};
-    if (st == ST_OK)
-        st = driver_prove(&p->driver, &current->version, &ch->steps, p->conf->is_dry_run, ret_error);
+    st = driver_prove(&p->driver, &current->version, &ch->steps, p->conf->is_dry_run, ret_error);
     buf_fini(&what);
     if (st != ST_OK)
         return st;
@@ -159,7 +163,9 @@ static enum status commit_in_waves(struct publisher *p, struct listing *current,
     p->publication.ignored_count = p->driver.ignored_count;
     if (!p->conf->is_dry_run)
         driver_add_promotion(&p->driver, ch);
-    st = commit_diff(p, &current->keys, d, ch, ret_error);
+    st = commit_diff(p, d, ch, ret_error);
+    if (st != ST_OK && !p->conf->is_dry_run && !poll_can_retry(st))
+        driver_abandon(&p->driver);
     if (st == ST_OK && p->conf->is_dry_run && !p->rev)
         return error_set(ret_error, ST_BUSY, "another client has just changed the directory; run the command again");
     return st == ST_OK && !p->conf->is_dry_run ? driver_end(&p->driver, p->rev != 0, ret_error) : st;
@@ -183,10 +189,12 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
     }
     if (st == ST_OK && !(p->conf->waves && d.summary.count))
         st = plan_check_none(p->client, buf_slice(&p->prefix), &current.version, ret_error);
+    if (st == ST_OK && d.summary.count)
+        st = prepare_rollback(p, &current.keys, &d, &ch, ret_error);
     if (st == ST_OK && d.summary.count && p->conf->waves) {
         st = commit_in_waves(p, &current, &d, &ch, ret_error);
     } else if (st == ST_OK && d.summary.count) {
-        st = commit_diff(p, &current.keys, &d, &ch, ret_error);
+        st = commit_diff(p, &d, &ch, ret_error);
     } else if (st == ST_OK) {
         p->rev = current.keys.rev;
         publication_of_listing(&p->publication, &current);

@@ -579,6 +579,15 @@ void driver_add_promotion(const struct driver *d, struct changes *ch)
     buf_fini(&key);
 }
 
+void driver_abandon(struct driver *d)
+{
+    struct error ignored;
+    int64_t rev = 0;
+
+    if (plan_delete(d->client, d->prefix, PART_DRIVER, d->driver_rev, &rev, &ignored) == ST_OK && rev)
+        plan_discard(d->client, d->plan.lease);
+}
+
 enum status driver_end(struct driver *d, bool is_promoted, struct error *ret_error)
 {
     struct buf reason = {0};

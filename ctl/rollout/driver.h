@@ -5,7 +5,7 @@
  *
  *     driver_prove(&d, ...);           then, if that succeeds:
  *     driver_add_promotion(&d, &ch);   commit ch
- *     driver_end(&d, ...);             unless the outcome of the commit is unknown
+ *     driver_end(&d, ...);             or driver_abandon(&d) if the store has refused the commit
  *
  * Every write depends on the driver key, which a publisher that resumes the rollout replaces. So only one process drives at a time.
  */
@@ -46,6 +46,8 @@ enum status driver_prove(struct driver *d, const struct tree_version *base, cons
                          struct error *ret_error) MUST_CHECK;
 /* Makes the changes delete the plan, and fail unless this process still drives it. */
 void driver_add_promotion(const struct driver *d, struct changes *ch);
+/* Ends the rollout after the store has refused the commit. If that fails too, the lease ends it. */
+void driver_abandon(struct driver *d);
 /* Cleans up after the commit. Without a promotion, it ends the rollout and fails. */
 enum status driver_end(struct driver *d, bool is_promoted, struct error *ret_error) MUST_CHECK;
 

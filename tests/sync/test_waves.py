@@ -2,6 +2,7 @@
 """publish --waves, the health command, and hosts that return from an unproven version by themselves."""
 
 import contextlib
+import os
 import subprocess
 
 import clocks
@@ -12,6 +13,7 @@ import servers
 import syncing
 from admin import Admin
 from conftest import CHECK, put, visible, wait_states
+from h2c import field
 from syncing import describe, fill
 from waiting import wait_until
 
@@ -168,6 +170,17 @@ def test_hosts_return_when_a_rollout_ends(node, publish, fleet, soaking, clock, 
         a.start()
     a.wait_for({"limit": "0"} if end == "revert" else ONE)
     assert "2" not in loaded(b) and "no rollout" in raftctl.refusal(node, "rollout", "/app", "--abort")
+
+
+def test_a_compaction_during_the_waves_does_not_prevent_a_promotion_with_confirm(node, publish, start, tmp_path):
+    publish({"limit": "1" * 1000})
+    host = start(node, "a", "--reload=test ! -e gate || cat gate")
+    wait_states(node, {"a": "applied"})
+    os.mkfifo(host.home / "gate")
+    command = raftctl.command(node, "publish", fill(tmp_path / "next", TWO), "/app", "--waves=1", "--soak=0s", "--confirm=1h")
+    with subprocess.Popen(command) as publisher, (host.home / "gate").open("w"):
+        node.call("/etcdserverpb.KV/Compact", field(1, put(node, b"/elsewhere", b"")))
+    assert publisher.returncode == 0 and stored(node) == "2"
 
 
 RENDER = '--render=cp limit "$RAFTFS_OUTPUT"'

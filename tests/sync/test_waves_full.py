@@ -84,6 +84,10 @@ def test_waves_work_with_etcd(start, tmp_path):
         wait_states(etcd, dict.fromkeys("ab", "applied"))
         raftctl.run(etcd, "publish", fill(tmp_path / "source", {"limit": "2"}), "/app", "--waves=1,2", "--soak=0s")
         assert [(texts(host.dir), (host.home / "loaded").read_text()) for host in hosts] == [({"limit": "2"}, "1\n2\n")] * 2
+        too_large = fill(tmp_path / "source", {"limit": "3", "a": "x" * 1_000_000, "b": "x" * 1_000_000})
+        command = raftctl.command(etcd, "publish", too_large, "/app", "--waves=1", "--soak=0s", "--hold=1h")
+        assert subprocess.run(command, check=False).returncode == 1
+        hosts[0].wait_for({"limit": "2"})
 
 
 def test_a_hundred_rollouts_with_crashes_pauses_and_other_writers(node, publish, start, tmp_path):
