@@ -159,8 +159,6 @@ static enum status commit_in_waves(struct publisher *p, struct listing *current,
     buf_fini(&what);
     if (st != ST_OK)
         return st;
-    p->publication.ignored_hosts = p->driver.ignored;
-    p->publication.ignored_count = p->driver.ignored_count;
     if (!p->conf->is_dry_run)
         driver_add_promotion(&p->driver, ch);
     st = commit_diff(p, d, ch, ret_error);
@@ -200,6 +198,9 @@ static enum status try_publish(struct publisher *p, struct error *ret_error)
         publication_of_listing(&p->publication, &current);
         if (!p->conf->is_dry_run)
             printf("revision %" PRId64 ": nothing to change\n", p->rev);
+        p->driver = (struct driver){.client = p->client, .prefix = buf_slice(&p->prefix)};
+        if (p->conf->waves)
+            st = driver_skip_missing(&p->driver, &current.version, ret_error);
     }
     changes_fini(&ch);
     tree_diff_fini(&d);
@@ -257,6 +258,8 @@ static enum status wait_for_hosts(struct publisher *p, struct error *ret_error)
     enum status st;
 
     fflush(stdout);
+    p->publication.ignored_hosts = p->driver.ignored;
+    p->publication.ignored_count = p->driver.ignored_count;
     st = rollout_wait(p->client, &p->publication, p->conf->wait_timeout_ns, &is_rejected, ret_error);
     if (st != ST_OK && is_rejected && p->has_changed)
         roll_back(p, ret_error);

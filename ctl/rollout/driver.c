@@ -567,6 +567,24 @@ enum status driver_prove(struct driver *d, const struct tree_version *base, cons
     return st;
 }
 
+enum status driver_skip_missing(struct driver *d, const struct tree_version *base, struct error *ret_error)
+{
+    enum status st = fleet_read(&d->first, d->client, d->prefix, base, ret_error);
+    struct buf text = {0};
+
+    d->ignored = mem_alloc((d->first.count + 1) * sizeof *d->ignored);
+    for (const struct host *h = d->first.hosts; h < d->first.hosts + d->first.count; h++) {
+        if (h->is_alive)
+            continue;
+        d->ignored[d->ignored_count++] = h->name;
+        buf_clear(&text);
+        append_fault(&(struct wave_host){.name = h->name, .fault = FAULT_MISSING}, &text);
+        fprintf(stderr, "skipped: %s\n", buf_text(&text));
+    }
+    buf_fini(&text);
+    return st;
+}
+
 void driver_add_promotion(const struct driver *d, struct changes *ch)
 {
     struct buf key = {0};

@@ -44,6 +44,8 @@ void driver_fini(struct driver *d);
  */
 enum status driver_prove(struct driver *d, const struct tree_version *base, const struct step_list *steps, bool is_dry_run,
                          struct error *ret_error) MUST_CHECK;
+/* Replaces driver_prove if there is nothing to change: it lists the missing hosts, and ignores them. It needs only the first two fields. */
+enum status driver_skip_missing(struct driver *d, const struct tree_version *base, struct error *ret_error) MUST_CHECK;
 /* Makes the changes delete the plan, and fail unless this process still drives it. */
 void driver_add_promotion(const struct driver *d, struct changes *ch);
 /* Ends the rollout after the store has refused the commit. If that fails too, the lease ends it. */

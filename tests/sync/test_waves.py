@@ -118,6 +118,13 @@ def test_unfit_hosts_neither_block_nor_prove_and_some_may_fail(node, fleet, star
     assert all(line in error for line in ("skipped: host a is unhealthy", "skipped: host gone is missing", "failed: host c rejected"))
 
 
+def test_a_missing_host_does_not_fail_waves_that_have_nothing_to_change(node, fleet, roll):
+    fleet("a")
+    put(node, b"rollout:/app//gone", b"{}")
+    status, error = roll(ONE, "1,100%")
+    assert status == 0 and "skipped: host gone is missing" in error
+
+
 def test_steady_health_causes_no_writes(node, fleet):
     def revision():
         return put(node, b"/elsewhere", b"")
