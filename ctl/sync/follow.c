@@ -120,6 +120,8 @@ static void return_if_due(struct follower *f)
     if (clock_monotonic_ns() < trial_deadline_ns(f))
         return;
     u->is_rendered = false;
+    if (u->trial.is_candidate)
+        u->left_candidate = u->trial.id;
     if (trial_return(&u->trial, u->mirror, &u->reload, &error) == ST_OK)
         log_warning("sync.returned", "an unproven version has reached its deadline; back on the proven one revision=%" PRId64,
                     u->mirror->current.rev);

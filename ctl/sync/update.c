@@ -142,6 +142,9 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
     enum status st = install_prepare(m, &u->reload, ret_error);
     bool was_rendered = u->is_rendered;
 
+    /* A candidate that cuts the host off shortly after each reload could otherwise answer every ticket, and be promoted. */
+    if (st == ST_OK && u->unproven.is_candidate && u->unproven.marker.rev == u->left_candidate)
+        st = error_set(ret_error, ST_STALE, "the host lost the store while it ran the candidate, and went back to the proven version");
     if (st == ST_OK)
         st = make_plan(u, l, b->plan, ret_error);
     if (st == ST_OK && u->unproven.marker.rev)

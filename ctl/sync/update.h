@@ -16,6 +16,7 @@ struct updater {
     struct slice host;        /* whose ticket to read; may be empty */
     struct unproven unproven; /* as of the last update */
     struct trial trial;
+    int64_t left_candidate; /* the ID of the rollout from which the host has returned at its deadline */
 };
 
 struct update {

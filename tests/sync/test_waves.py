@@ -197,10 +197,13 @@ MODES = [pytest.param("--in-place", marks=pytest.mark.full), pytest.param(RENDER
 @pytest.mark.parametrize("mode", MODES)
 def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking, host_clock, mode):
     (host,) = fleet("a", mode, clock=host_clock)
-    soaking()
+    publisher = soaking()
     node.kill9()
     host_clock.advance(3601)
     host.wait_logged("event=sync.returned")
+    node.start()
+    host.wait_logged("event=sync.rejected")
+    assert "host a rejected it: the host lost the store" in publisher.stderr.read() and publisher.wait() == 1
     assert loaded(host) == ["1", "2", "1"]
 
 
