@@ -4,6 +4,7 @@
 #include "common/clock.h"
 #include "ctl/rollout/plan_store.h"
 #include "ctl/tree/path.h"
+#include "proto/attributes.h"
 #include "proto/pending.h"
 
 #define NO_END slice_of(NULL, 0)
@@ -47,10 +48,18 @@ static enum status read_candidate(struct unproven *u, struct client *c, struct s
     return st;
 }
 
-static bool has_key_of(const struct listing *l, int64_t rev)
+/* The stamp that holds the message of a publication. A rollback can leave it as it is. */
+static bool is_note(const Mvccpb__KeyValue *kv)
+{
+    struct slice directory, component;
+
+    return kv->value.len && attributes_stamp_owner(key_of(kv), &directory, &component);
+}
+
+static bool has_key_of(const struct listing *l, int64_t rev, bool counts_notes)
 {
     for (size_t i = 0; i < l->keys.count; i++)
-        if (l->keys.list[i]->mod_revision == rev)
+        if (l->keys.list[i]->mod_revision == rev && (counts_notes || !is_note(l->keys.list[i])))
             return true;
     return false;
 }
@@ -88,7 +97,7 @@ static enum status read_pending(struct unproven *u, struct client *c, struct sli
         struct slice directory;
         int64_t seconds;
         if (!pending_parse(key_of(kv), &directory, &seconds) || (u->marker.rev && u->marker.rev < kv->mod_revision) ||
-            !has_key_of(l, kv->mod_revision))
+            !has_key_of(l, kv->mod_revision, true))
             continue;
         buf_clear(&u->marker.key);
         buf_append_slice(&u->marker.key, key_of(kv));
@@ -138,7 +147,7 @@ enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev
     struct listing l;
     enum status st = listing_read(&l, c, prefix, at, ret_error);
 
-    *ret_was_kept = st == ST_OK && has_key_of(&l, rev);
+    *ret_was_kept = st == ST_OK && has_key_of(&l, rev, false);
     listing_fini(&l);
     return st == ST_COMPACTED ? ST_OK : st;
 }

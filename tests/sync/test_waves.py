@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import signal
 import subprocess
 
 import clocks
@@ -252,6 +253,20 @@ def test_a_host_returns_from_an_unconfirmed_version_after_a_restart_and_keeps_a_
     clock.advance(3601)
     host.wait_logged("event=sync.returned")
     assert loaded(host) == ["1", "2", "3", "2"] and not (host.state / "trial").exists()
+
+
+@pytest.mark.parametrize(("verb", "proven"), [("revert", "1"), ("confirm", "2")])
+def test_a_host_that_misses_the_end_of_a_trial_keeps_the_right_proven_version(node, publish, fleet, verb, proven):
+    (host,) = fleet("a")
+    revision = publish(TWO, "--confirm=1h", "--wait", "--message=why")
+    host.process.send_signal(signal.SIGSTOP)
+    try:
+        raftctl.run(node, verb, *[revision] * (verb == "revert"), "/app")
+        publish({"limit": "3"}, "--confirm=1h")
+    finally:
+        host.process.send_signal(signal.SIGCONT)
+    wait_states(node, {"a": "applied"})
+    assert (host.state / "proven/limit").read_text() == proven
 
 
 def test_users_of_one_prefix_roll_out_in_waves(raftd, start, tmp_path):
