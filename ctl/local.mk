@@ -118,11 +118,12 @@ libctl_a_SOURCES = \
 	ctl/setup/import.c ctl/setup/import.h \
 	ctl/setup/init.c \
 	ctl/setup/invitation.c ctl/setup/invitation.h \
-	ctl/setup/invite.c \
+	ctl/setup/invite.c ctl/setup/invite.h \
 	ctl/setup/join.c \
 	ctl/setup/machine.c ctl/setup/machine.h \
 	ctl/setup/member_config.c ctl/setup/member_config.h \
 	ctl/setup/renew.c \
+	ctl/setup/replace.c \
 	ctl/etcd/bolt_format.h \
 	ctl/etcd/bolt_reader.c ctl/etcd/bolt_reader.h \
 	ctl/etcd/bolt_writer.c ctl/etcd/bolt_writer.h \

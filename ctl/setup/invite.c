@@ -1,17 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl invite and raftctl member replace. Standard output gets only the invitation. */
+/* raftctl invite. Standard output gets only the invitation. */
+#include "ctl/setup/invite.h"
+
 #include <errno.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "common/file.h"
 #include "ctl/admin/users.h"
-#include "ctl/client/env_file.h"
-#include "ctl/setup/arguments.h"
-#include "ctl/setup/authority.h"
-#include "ctl/setup/cluster.h"
 #include "ctl/setup/commands.h"
-#include "ctl/setup/invitation.h"
 #include "ctl/tree/path.h"
 
 static const struct option_row invite_rows[] = {
@@ -23,19 +20,7 @@ static const struct option_row invite_rows[] = {
     SETUP_TIMEOUT_ROW,
 };
 
-static const struct option_row replace_rows[] = {SETUP_TIMEOUT_ROW};
-
-struct invite {
-    struct setup_arguments arguments;
-    Raftfs__Invitation__Role role;
-    struct host host;
-    struct key_pair ca;
-    struct env_file defaults;
-    struct client_conf cluster; /* points into `defaults` */
-    struct buf prefix, endpoints;
-};
-
-static enum status invite_open(struct invite *v, struct error *ret_error)
+enum status invite_open(struct invite *v, struct error *ret_error)
 {
     enum status st = authority_load(&v->ca, ret_error);
     const char *endpoints;
@@ -47,7 +32,7 @@ static enum status invite_open(struct invite *v, struct error *ret_error)
     return st;
 }
 
-static void invite_close(struct invite *v)
+void invite_close(struct invite *v)
 {
     key_pair_fini(&v->ca);
     env_file_fini(&v->defaults);
@@ -132,7 +117,7 @@ static enum status print_invitation(struct invite *v, struct error *ret_error)
     return st;
 }
 
-static enum status invite(struct invite *v, struct error *ret_error)
+enum status invite(struct invite *v, struct error *ret_error)
 {
     enum status st = cluster_run(&v->cluster, v->arguments.timeout_ns, prepare_cluster, v, ret_error);
 
@@ -177,106 +162,6 @@ static enum status run_invite(struct command_call *call, struct error *ret_error
     return st;
 }
 
-/* ---- replacing a member ---- */
-
-static bool is_running(const Etcdserverpb__Member *m)
-{
-    struct client_conf conf;
-    struct member_progress progress = {0};
-    struct client client;
-    struct error ignored;
-    bool responds;
-
-    if (!m->n_clienturls)
-        return false;
-    conf = cluster_client_conf(m->clienturls[0], true);
-    responds = client_open(&client, &conf, &ignored) == ST_OK && cluster_get_progress(&client, &progress, &ignored) == ST_OK;
-    client_close(&client);
-    return responds && progress.member_id == m->id;
-}
-
-/* Takes the successor's address from the old member, unless it is known. Checks that no other member has that address. */
-static enum status choose_successor(struct invite *v, struct member_set *members, const Etcdserverpb__Member *old, struct error *ret_error)
-{
-    struct url url = {0};
-    enum status st = ST_OK;
-
-    if (!*v->host.address && old->n_peerurls)
-        st = url_parse(old->peerurls[0], &url, ret_error);
-    if (st == ST_OK && !*v->host.address)
-        st = host_parse(v->arguments.words[0], url.host, &v->host, ret_error);
-    for (size_t i = 0; st == ST_OK && i < members->count; i++) {
-        const struct member_set other = {.list = &members->list[i], .count = 1};
-        const Etcdserverpb__Member *ignored;
-        if (members->list[i] != old)
-            st = cluster_find_host(&other, &v->host, false, &ignored, ret_error);
-    }
-    return st;
-}
-
-static enum status remove_member(struct client *c, struct invite *v, struct member_set *members, const Etcdserverpb__Member *old,
-                                 struct error *ret_error)
-{
-    enum status st = choose_successor(v, members, old, ret_error);
-
-    if (st != ST_OK)
-        return st;
-    if (old->isreplica)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s is a replica; run raftctl member remove %s, and invite it again with --replica",
-                         old->name, old->name);
-    if (is_running(old)) {
-        if (old->islearner) /* the successor itself, whose raftctl join was interrupted */
-            return ST_OK;
-        return error_set(
-            ret_error, ST_BAD_ARGUMENT,
-            "member %s is running; to replace it, stop raftd there first; to finish its raftctl join, use raftctl invite %s %s",
-            v->host.name, v->host.name, v->host.address);
-    }
-    st = member_remove(members, c, old, ret_error);
-    if (st == ST_OK)
-        fprintf(stderr, "raftctl: removed member %s; if raftctl join fails, continue with raftctl invite %s %s\n", v->host.name,
-                v->host.name, v->host.address);
-    return st;
-}
-
-static enum status remove_predecessor(struct client *c, void *arg, struct error *ret_error)
-{
-    struct invite *v = arg;
-    const Etcdserverpb__Member *old = NULL;
-    struct member_set members;
-    enum status st = member_set_read(&members, c, true, ret_error);
-
-    for (size_t i = 0; st == ST_OK && i < members.count; i++)
-        if (strcmp(members.list[i]->name, v->host.name) == 0)
-            old = members.list[i];
-    if (old)
-        st = remove_member(c, v, &members, old, ret_error);
-    else if (st == ST_OK && !*v->host.address)
-        st = error_set(ret_error, ST_MEMBER_NOT_FOUND, "the cluster has no member %s; if it is already removed, add its ADDRESS",
-                       v->host.name);
-    else if (st == ST_OK)
-        fprintf(stderr, "raftctl: the cluster has no member %s to remove\n", v->host.name);
-    member_set_fini(&members);
-    return st;
-}
-
-static enum status run_member_replace(struct command_call *call, struct error *ret_error)
-{
-    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf, .role = RAFTFS__INVITATION__ROLE__VOTER};
-    enum status st;
-
-    buf_append_text(&v.prefix, "/");
-    st = host_parse(v.arguments.words[0], v.arguments.words[1], &v.host, ret_error);
-    if (st == ST_OK)
-        st = invite_open(&v, ret_error);
-    if (st == ST_OK)
-        st = cluster_run(&v.cluster, v.arguments.timeout_ns, remove_predecessor, &v, ret_error);
-    if (st == ST_OK)
-        st = invite(&v, ret_error);
-    invite_close(&v);
-    return st;
-}
-
 const struct command invite_command = {
     .name = "invite",
     .arguments = "NAME [ADDRESS]",
@@ -287,16 +172,4 @@ const struct command invite_command = {
     COMMAND_CONF(struct setup_arguments),
     COMMAND_ROWS(invite_rows),
     .run_fn = run_invite,
-};
-
-const struct command member_replace_command = {
-    .name = "member replace",
-    .arguments = "NAME [ADDRESS]",
-    .summary = "Remove a lost member, and invite its successor.",
-    .details = "The voting member NAME must not be running. ADDRESS is the old member's by default.",
-    .example = "raftctl member replace c 10.0.0.4 | ssh 10.0.0.4 raftctl join",
-    .kind = COMMAND_SETUP,
-    COMMAND_CONF(struct setup_arguments),
-    COMMAND_ROWS(replace_rows),
-    .run_fn = run_member_replace,
 };

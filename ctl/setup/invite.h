@@ -1,0 +1,28 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Invites a machine. Fill `arguments`, `role`, `host` and `prefix`, and then call invite_open, invite and invite_close. */
+#ifndef CTL_SETUP_INVITE_H
+#define CTL_SETUP_INVITE_H
+
+#include "ctl/client/env_file.h"
+#include "ctl/setup/arguments.h"
+#include "ctl/setup/authority.h"
+#include "ctl/setup/cluster.h"
+#include "ctl/setup/invitation.h"
+
+struct invite {
+    struct setup_arguments arguments;
+    Raftfs__Invitation__Role role;
+    struct host host;
+    struct key_pair ca;
+    struct env_file defaults;
+    struct client_conf cluster; /* points into `defaults` */
+    struct buf prefix, endpoints;
+};
+
+/* Loads the CA, and fills v->cluster. Call invite_close even after a failure. */
+enum status invite_open(struct invite *v, struct error *ret_error) MUST_CHECK;
+/* Prepares the cluster, and prints the invitation on standard output. Blocks. */
+enum status invite(struct invite *v, struct error *ret_error) MUST_CHECK;
+void invite_close(struct invite *v);
+
+#endif
