@@ -41,18 +41,38 @@ void fence_drop(struct fs *fs, struct fence *f)
     forget_processes(fs->fences);
 }
 
+void fence_release(struct fs *fs, struct fence *f)
+{
+    if (!f->end_epoch)
+        f->end_epoch = ++fs->fences->epoch;
+}
+
+void fence_release_handle(struct fs *fs, const struct fh *fh)
+{
+    struct fence *f;
+
+    TAILQ_FOREACH (f, &fs->fences->list, link)
+        if (f->fh == fh)
+            fence_release(fs, f);
+}
+
+static bool applies(const struct fence *f, uint64_t epoch)
+{
+    return !f->end_epoch || epoch < f->end_epoch;
+}
+
 /* Prefers a lost fence: a process that has lost one of its locks must not write, even if it holds another. */
 static const struct fence *prefer_lost(const struct fence *a, const struct fence *b)
 {
     return !a || (b && b->is_lost) ? b : a;
 }
 
-static const struct fence *of_process(const struct fs *fs, int32_t process)
+static const struct fence *of_process(const struct fs *fs, int32_t process, uint64_t epoch)
 {
     const struct fence *f, *found = NULL;
 
     TAILQ_FOREACH (f, &fs->fences->list, link)
-        if (process && f->process == process)
+        if (process && f->process == process && applies(f, epoch))
             found = prefer_lost(found, f);
     return found;
 }
@@ -103,7 +123,7 @@ static bool has_open(const struct fence *f, const uint64_t *numbers, size_t coun
 }
 
 /* Searches the open files of a process and its ancestors. Negative results are cached, because many writers share ancestors. */
-static const struct fence *of_inheritor(struct fs *fs, const int32_t *ancestors, size_t count)
+static const struct fence *of_inheritor(struct fs *fs, const int32_t *ancestors, size_t count, uint64_t epoch)
 {
     uint64_t numbers[DESCRIPTORS_MAX];
     int64_t now = loop_now_ns(fs->loop);
@@ -119,7 +139,7 @@ static const struct fence *of_inheritor(struct fs *fs, const int32_t *ancestors,
             if (!has_open(f, numbers, files))
                 continue;
             is_lockless = false;
-            if (!has_other_handle(f, ancestors + i, count - i))
+            if (applies(f, epoch) && !has_other_handle(f, ancestors + i, count - i))
                 found = prefer_lost(found, f);
         }
         fs->fences->lockless[slot].process = is_lockless ? ancestors[i] : 0;
@@ -131,7 +151,7 @@ static const struct fence *of_inheritor(struct fs *fs, const int32_t *ancestors,
 /* ---- the fence of a writer ---- */
 
 /* Returns the fence of the process or of one of its ancestors, or NULL. */
-static const struct fence *find(struct fs *fs, int32_t pid)
+static const struct fence *find(struct fs *fs, int32_t pid, uint64_t epoch)
 {
     int32_t ancestors[ANCESTORS_MAX], parent = pid;
     size_t count = 0;
@@ -139,28 +159,42 @@ static const struct fence *find(struct fs *fs, int32_t pid)
     bool look_further = is_any_lost(fs);
 
     while ((!found || look_further) && count < ANCESTORS_MAX && parent > 0 && process_find(parent, &ancestors[count], &parent))
-        found = prefer_lost(found, of_process(fs, ancestors[count++]));
+        found = prefer_lost(found, of_process(fs, ancestors[count++], epoch));
     if (!count)
-        return of_process(fs, pid); /* the process has exited, but its lock may have been inherited */
-    return found && (found->is_lost || !look_further) ? found : prefer_lost(found, of_inheritor(fs, ancestors, count));
+        return of_process(fs, pid, epoch); /* the process has exited, but its lock may have been inherited */
+    return found && (found->is_lost || !look_further) ? found : prefer_lost(found, of_inheritor(fs, ancestors, count, epoch));
 }
 
-static const struct fence *of_descendant(struct fs *fs, int32_t pid)
+static const struct fence *of_descendant(struct fs *fs, int32_t pid, uint64_t epoch)
 {
     struct fences *all = fs->fences;
     int64_t now = loop_now_ns(fs->loop);
 
-    if (all->last_lookup.pid != pid || now >= all->last_lookup.until_ns) {
+    if (all->last_lookup.pid != pid || all->last_lookup.epoch != epoch || now >= all->last_lookup.until_ns) {
         all->last_lookup.pid = pid;
-        all->last_lookup.fence = find(fs, pid);
+        all->last_lookup.epoch = epoch;
+        all->last_lookup.fence = find(fs, pid, epoch);
         all->last_lookup.until_ns = now + LOOKUP_CACHE_NS;
     }
     return all->last_lookup.fence;
 }
 
-static const struct fence *of_handle(struct fs *fs, const struct fh *fh)
+static const struct fence *of_handle(struct fs *fs, const struct fh *fh, uint64_t epoch)
 {
-    return prefer_lost(fh->pid ? of_descendant(fs, fh->pid) : NULL, of_process(fs, fh->holder));
+    return prefer_lost(fh->pid ? of_descendant(fs, fh->pid, epoch) : NULL, of_process(fs, fh->holder, epoch));
+}
+
+/* Returns the epoch of the oldest change that op may commit. */
+static uint64_t epoch_of_op(const struct op *op)
+{
+    uint64_t epoch = op->fence_epoch;
+    const struct fh *fh;
+
+    if (op->file)
+        TAILQ_FOREACH (fh, &op->file->handles, link)
+            if ((fh->wrote || (fh == op->fh && !op->has_caller)) && fh->fence_epoch < epoch)
+                epoch = fh->fence_epoch;
+    return epoch;
 }
 
 const struct fence *fence_of_op(const struct op *op)
@@ -168,17 +202,19 @@ const struct fence *fence_of_op(const struct op *op)
     struct fs *fs = op->fs;
     const struct fence *f = NULL;
     const struct fh *fh;
+    uint64_t epoch;
 
     if (TAILQ_EMPTY(&fs->fences->list))
         return NULL;
+    epoch = epoch_of_op(op);
     if (op_pid(op))
-        f = of_descendant(fs, op_pid(op));
+        f = of_descendant(fs, op_pid(op), epoch);
     if (!f && op->fh)
-        f = of_handle(fs, op->fh);
+        f = of_handle(fs, op->fh, epoch);
     if (!f && op->file)
         TAILQ_FOREACH (fh, &op->file->handles, link)
             if (!f && fh->wrote)
-                f = of_handle(fs, fh);
+                f = of_handle(fs, fh, epoch);
     return f;
 }
 
@@ -198,7 +234,7 @@ struct file *fence_find_unwritten(struct fs *fs, const struct fence *f)
         return NULL;
     HASH_ITER (by_key, fs->table.files.files, file, next)
         TAILQ_FOREACH (fh, &file->handles, link)
-            if (fh->wrote & FH_HELD && of_handle(fs, fh) == f)
+            if (fh->wrote & FH_HELD && of_handle(fs, fh, fh->fence_epoch) == f)
                 return file;
     return NULL;
 }
@@ -246,22 +282,24 @@ static void add_condition(const struct fence *f, struct buf *txn)
     txn_range(txn, TXN_ELSE, &a);
 }
 
-unsigned fence_add(struct fs *fs, const struct fence *f, struct buf *request, bool is_move)
+unsigned fence_add(struct op *op, const struct fence *f, bool is_move)
 {
+    struct fs *fs = op->fs;
+    uint64_t epoch = epoch_of_op(op);
     const struct fence *other;
     struct buf part = {0};
     unsigned count = 1;
 
     add_condition(f, &part);
     TAILQ_FOREACH (other, &fs->fences->list, link)
-        if (other != f && count < HOLDER_FENCES_MAX && is_under(fs, f->process, other)) {
+        if (other != f && count < HOLDER_FENCES_MAX && applies(other, epoch) && is_under(fs, f->process, other)) {
             add_condition(other, &part);
             count++;
         }
     if (is_move) /* protobuf merges repeated occurrences of a message field */
-        wire_bytes(request, MOVE_TXN_FIELD, buf_slice(&part));
+        wire_bytes(&op->request, MOVE_TXN_FIELD, buf_slice(&part));
     else
-        buf_append_slice(request, buf_slice(&part));
+        buf_append_slice(&op->request, buf_slice(&part));
     buf_fini(&part);
     return count;
 }

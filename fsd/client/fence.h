@@ -4,7 +4,8 @@
  * The store checks this, because a partitioned or stopped holder cannot know that it has lost the lock. A lost fence remains until the
  * lock file is closed. A process that inherits the descriptor holds the lock too, as do its descendants.
  *
- * A write is also fenced if it is committed later, in the background or after the writer has exited.
+ * A write is also fenced if it is committed later, in the background or after the writer has exited. A released fence therefore
+ * stays active until the earlier writes are committed, but does not apply to later ones. Epochs tell them apart: each release begins one.
  */
 #ifndef FSD_CLIENT_FENCE_H
 #define FSD_CLIENT_FENCE_H
@@ -28,14 +29,17 @@ struct fence {
     struct fh *fh;      /* the lock file's handle; NULL once closed */
     struct buf key;     /* freed by the fence's owner */
     int64_t create_rev; /* of the key */
+    uint64_t end_epoch; /* the first epoch that it does not apply to; 0: it is not released */
 };
 
 #define FENCES_LOCKLESS 64u
 #define ANCESTORS_MAX 64
 struct fences { /* of a mount */
     TAILQ_HEAD(, fence) list;
+    uint64_t epoch;
     struct {
         int32_t pid;
+        uint64_t epoch;
         const struct fence *fence;
         int64_t until_ns;
     } last_lookup;
@@ -53,6 +57,9 @@ struct fences { /* of a mount */
 void fence_activate(struct fs *fs, struct fence *f);
 void fence_lose(struct fs *fs, struct fence *f); /* the key is known to be gone */
 void fence_drop(struct fs *fs, struct fence *f); /* accepts an inactive fence */
+/* Exempts the writes that begin from now on: from one fence, or from all that were taken through a handle. */
+void fence_release(struct fs *fs, struct fence *f);
+void fence_release_handle(struct fs *fs, const struct fh *fh);
 
 /* Returns the fence of the op's caller, or of the writer whose data the op commits, or NULL. */
 const struct fence *fence_of_op(const struct op *op);
@@ -62,10 +69,10 @@ int32_t fence_holder(const struct op *op);
 struct file *fence_find_unwritten(struct fs *fs, const struct fence *f);
 
 /*
- * Adds to a transaction or a move the conditions that the keys of f and of its holder's other locks still exist. An administrator can
+ * Adds to op's transaction or move the conditions that the keys of f and of its holder's other locks still exist. An administrator can
  * break any one of them without the mount knowing. Returns their number, at most HOLDER_FENCES_MAX.
  */
-unsigned fence_add(struct fs *fs, const struct fence *f, struct buf *request, bool is_move);
+unsigned fence_add(struct op *op, const struct fence *f, bool is_move);
 /* Returns whether a failed transaction failed on one of its `count` fences. Removes the results of their ranges from the response. */
 bool fence_check_failed(Etcdserverpb__TxnResponse *r, unsigned count);
 

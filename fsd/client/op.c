@@ -52,6 +52,7 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     op->caller_uid = req ? fuse_req_ctx(req)->uid : 0;
     op->deadline_ns = loop_now_ns(fs->loop) + fs->options.timeout_ns;
     op->floor_rev = fs->store->seen_rev;
+    op->fence_epoch = fs->fences->epoch;
     loop_timer_init(&op->call.timer, on_timer, op);
     loop_timer_init(&op->call.grace, on_grace_over, op);
     TAILQ_INSERT_TAIL(&fs->ops->all, op, link);
@@ -524,7 +525,7 @@ static void fence(struct op *op)
 {
     const struct fence *f = op->call.repeatable ? NULL : fence_of_op(op);
 
-    op->call.fences = f && (is_move(op) || strcmp(op->call.path, PATH_TXN) == 0) ? fence_add(op->fs, f, &op->request, is_move(op)) : 0;
+    op->call.fences = f && (is_move(op) || strcmp(op->call.path, PATH_TXN) == 0) ? fence_add(op, f, is_move(op)) : 0;
 }
 
 void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)

@@ -71,6 +71,7 @@ struct op {
     TAILQ_ENTRY(op) link;
     int64_t deadline_ns;
     int64_t closing_until_ns; /* of a closing commit: other calls wait for it until then; else 0 (closing.h) */
+    uint64_t fence_epoch;     /* at the start (fence.h) */
     int64_t floor_rev;        /* newest revision seen at the start; a read with an older response is retried */
     int64_t rev;              /* of the last response */
     bool linearizable;        /* its reads must be linearizable */

@@ -125,6 +125,7 @@ struct fh {
         struct watch_reader *watch_reader;
         struct lease_file *lease;
     };
+    uint64_t fence_epoch; /* of its oldest uncommitted write, or of the open (fence.h) */
     void (*drop_locks)(struct fs *fs, const struct fh *fh); /* called at its end; NULL until a lock is requested through it */
     struct lock *lock;         /* flock(2): that it has, or waits for */
     uint64_t lock_owner;       /* its number there; 0: it never asked */

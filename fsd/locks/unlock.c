@@ -124,6 +124,7 @@ void lock_release(struct lock *l, int error)
     if (!l->is_fcntl)
         l->fence.fh->lock = NULL;
     l->fence.fh = NULL;
+    fence_release(l->all->fs, &l->fence);
     l->state = LOCK_RELEASED;
     start_unlock_timeout(l);
     if (!l->is_busy) /* otherwise lock_resume() does it when the op has ended */

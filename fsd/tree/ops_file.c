@@ -206,6 +206,7 @@ static void reply_open(struct op *op)
         state_content_changed(fs, ino_key(i)); /* else the kernel answers a stat of the plain path from its cache after close(2) */
     fh->uid = fuse_req_ctx(op->req)->uid;
     fh->holder = fh->writable ? fence_holder(op) : 0;
+    fh->fence_epoch = op->fence_epoch;
     if (o->wants_handle) {
         state_fill_attr(fs, i, &e.attr);
         if (i->known && op_is_fresh(op))
@@ -515,6 +516,8 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
     }
     if (!buf_len(&fh->file->held) && !fh->file->held_change.set)
         fh->file->held_since_ns = loop_now_ns(fs->loop);
+    if (!fh->wrote)
+        fh->fence_epoch = fs->fences->epoch;
     file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, data);
     if (!commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size))) {
         commit_timer_start(fs);
@@ -629,6 +632,7 @@ void fs_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
         return;
     }
     fuse_reply_err(req, 0); /* nobody hears of an error here */
+    fence_release_handle(fs, fh); /* close(2) has returned, but the locks stay until the handle's commit ends */
     op = op_new(fs, NULL, "close");
     op->fh = fh;
     op->on_end = close_abandoned;

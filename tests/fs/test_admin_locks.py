@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl locks and leases show who holds what, and a broken lock fences its holder and nothing else."""
 
+import concurrent.futures
 import contextlib
 import errno
 import fcntl
@@ -16,6 +17,7 @@ import pytest
 import servers
 from admin import Admin
 from conftest import PATIENT, WAIT_SECONDS, read, refusal, sh, wait_until, write
+from gateway import Gateway
 
 HOST = os.uname().nodename
 USER = pwd.getpwuid(os.getuid()).pw_name
@@ -31,6 +33,12 @@ def ctl(raftd_cluster):
 def store(raftd_cluster):
     """etcd records no holders."""
     return raftd_cluster
+
+
+@pytest.fixture
+def gateway(store):
+    with Gateway(store.nodes[0].client_port) as proxy:
+        yield proxy
 
 
 @contextlib.contextmanager
@@ -179,3 +187,36 @@ def test_on_etcd_locks_are_listed_and_broken_without_their_holders(etcd_cluster,
         assert ("lock", prefix + "lock") in ctl.columns("holds path", "leases")
         ctl("locks", "break", prefix + "lock")
         assert refusal(lambda: write(mount.at("data"), b"old")) == errno.ENOLCK
+
+
+@pytest.mark.parametrize("release", ["close", "unlock"])
+def test_a_broken_lock_fences_only_what_was_written_before_its_release(ctl, gateway, mount_on, prefix, release):
+    """The release waits for two commits: the truncation of the lock file, and the data that was written under the lock."""
+    mount = mount_on(None, "commit=close", source=gateway.url)
+    for name in ("lock", "data", "log"):
+        write(mount.at(name), b"old")
+
+    def transactions():
+        return sum(path.endswith("KV/Txn") for path in gateway.calls)
+
+    with (
+        open(mount.at("lock"), "wb") as lock,
+        open(mount.at("data"), "r+b", 0) as data,
+        open(mount.at("log"), "ab", 0) as log,
+        concurrent.futures.ThreadPoolExecutor(1) as pool,
+    ):
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        ctl("locks", "break", prefix + "lock")
+        data.write(b"new")
+        with gateway.holding("KV/Txn"):
+            before = transactions()
+            if release == "close":
+                lock.close()
+            else:
+                fcntl.flock(lock, fcntl.LOCK_UN)
+            wait_until("the release waits for a commit", lambda: transactions() > before)
+            later = pool.submit(log.write, b" and new")
+            wait_until("the later write is sent", lambda: transactions() > before + 1)
+        later.result(WAIT_SECONDS)
+        assert refusal(data.close) == errno.ENOLCK
+    assert (read(mount.linearizable("data")), read(mount.linearizable("log"))) == (b"old", b"old and new")
