@@ -19,7 +19,7 @@ AS_IF([test -z "$PROTOC_C"], [AC_MSG_ERROR([protoc-c is missing: install protobu
 AC_CHECK_PROGS([PYTHON], [python3])
 
 PKG_PROG_PKG_CONFIG([0.29])
-PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1.12 libevent_pthreads])
+PKG_CHECK_MODULES([EVENT], [libevent_core >= 2.1.12])
 PKG_CHECK_MODULES([NGHTTP2], [libnghttp2 >= 1.52])
 RAFTFS_LLHTTP
 PKG_CHECK_MODULES([CRYPTO], [libssl >= 3.0 libcrypto >= 3.0])
