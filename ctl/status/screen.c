@@ -85,7 +85,7 @@ static void add_row(struct table *t, const Raftfs__ClusterReport *r, const Raftf
 
     table_add_text(t, slice_of_text(report_member_name(m)));
     table_add_text(t, slice_of_text(address_of(m)));
-    table_add_text(t, slice_of_text(m->role));
+    table_add_text(t, slice_of_text(m->is_tiebreaker && report_is(m->role, ROLE_FOLLOWER) ? "tiebreaker" : m->role));
     table_add_text(t, slice_of_text(m->state));
     table_add_text(t, slice_of_text(s ? s->version : "-"));
     if (s || m->lag)

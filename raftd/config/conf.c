@@ -272,7 +272,7 @@ enum status conf_set_cluster(struct conf *c, const char *cluster, struct error *
 static bool is_raftd_only(const char *name)
 {
     static const char *const prefixes[] = {"backup-", "client-limits-file", "hold-cluster-version", "max-client-",
-                                           "memory-bytes", "memtable-bytes", "run-as", "sandbox", "scrub-time"};
+                                           "memory-bytes", "memtable-bytes", "run-as", "sandbox", "scrub-time", "tiebreaker"};
 
     for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
         if (slice_has_prefix(slice_of_text(name), slice_of_text(prefixes[i])))

@@ -95,6 +95,8 @@ static const struct option_row rows[] = {
     SWITCH("strict-reconfig-check", strict_reconfig_check, "true", "Reject membership changes that could lose the quorum."),
     NUMBER("max-learners", max_learners, DEFAULT_OF(LEARNERS_MAX_DEFAULT), 0, PLAIN_LEARNERS_MAX,
         "Maximum number of learners (non-voting members), 0 to 15."),
+    SWITCH("tiebreaker", tiebreaker, "false",
+        "Vote and store all data, but hand the leadership to a healthy ordinary voter."),
     SWITCH("hold-cluster-version", hold_cluster_version, "false",
         "Do not raise the cluster version, so that a downgrade to the previous release stays possible."),
     SWITCH("force-new-cluster", force_new_cluster, "false",

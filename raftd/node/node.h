@@ -112,6 +112,7 @@ struct node_options {
     unsigned learners_max;           /* --max-learners */
     unsigned level;                  /* LEVEL_NOW (cluster_version.h); tests use less to act as older programs */
     unsigned level_min;              /* programs below it are locked out of the data directory (level_fn) */
+    bool is_tiebreaker;              /* --tiebreaker: lead only while no ordinary voter can */
     bool holds_level;                /* --hold-cluster-version: advertise no version above the cluster's */
     unsigned slice_keys;             /* MOVE_SLICE_KEYS; does not affect the replicated state */
     size_t apply_turn_bytes;         /* APPLY_TURN_BYTES; 0: no limit */
@@ -277,6 +278,7 @@ enum status node_transfer_leader(struct node *n, uint64_t to, int64_t deadline_n
 /*
  * Who would lead soonest after this leader: of the voters that are there and could (one that recovers, whose disk stalls, or that the alarm CORRUPT names, cannot) the
  * one that holds the most of the log; one that is short of space only if all are. 0: nobody, or it does not lead.
+ * An ordinary voter is preferred to a tiebreaker.
  */
 uint64_t node_heir(const struct node *n);
 

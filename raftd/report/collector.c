@@ -82,6 +82,7 @@ static Raftfs__MemberReport *add_member(struct collector *c, const struct member
     const char *role = m->is_replica ? ROLE_REPLICA : members_is_learner(node_members(c->node), m->id) ? ROLE_LEARNER : ROLE_FOLLOWER;
     Raftfs__MemberReport *row = report_add_member(a, c->report, m->id, m->name, role, state);
 
+    row->is_tiebreaker = m->is_tiebreaker;
     for (unsigned i = 0; i < m->peer_url_count; i++)
         report_append_text(a, &row->peer_urls, &row->n_peer_urls, m->peer_urls[i]);
     for (unsigned i = 0; i < m->client_url_count; i++)

@@ -363,6 +363,7 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .learners_max = (unsigned)f->max_learners,
         .level = LEVEL_NOW,
         .level_min = o->dir->initial.level,
+        .is_tiebreaker = f->tiebreaker,
         .holds_level = f->hold_cluster_version,
         .slice_keys = MOVE_SLICE_KEYS,
         .apply_turn_bytes = APPLY_TURN_BYTES,

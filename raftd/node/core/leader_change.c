@@ -3,6 +3,8 @@
 #include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
 
+#define YIELD_PAUSE_ELECTIONS 10u /* a failed transfer delays writes for an election timeout, so a tiebreaker seldom repeats it */
+
 enum status node_transfer_leader(struct node *n, uint64_t to, int64_t deadline_ns, node_done_fn done_fn, void *arg,
                                  struct node_request **ret_request)
 {
@@ -41,39 +43,46 @@ static bool could_lead(const struct node *n, raft_id id, raft_index *ret_match)
     return true;
 }
 
+/* How well a voter suits as the leader, the worst first. */
+enum leader_rank { RANK_NO_SPACE, RANK_TIEBREAKER, RANK_ORDINARY };
+
+static enum leader_rank rank_of(const struct node *n, raft_id id)
+{
+    const struct member *m = members_look_up(&n->state.members, id);
+
+    return !m || m->no_space ? RANK_NO_SPACE : m->is_tiebreaker ? RANK_TIEBREAKER : RANK_ORDINARY;
+}
+
 uint64_t node_heir(const struct node *n)
 {
     const struct raft_conf *conf = raft_get_conf(n->raft);
-    bool best_has_space = false;
+    enum leader_rank best_rank = RANK_NO_SPACE;
     raft_index most = 0, match;
     raft_id best = 0;
 
     for (unsigned i = 0; i < conf->voter_count; i++) {
-        const struct member *m = members_look_up(&n->state.members, conf->voters[i]);
-        bool has_space = m && !m->no_space;
+        enum leader_rank rank = rank_of(n, conf->voters[i]);
         if (!could_lead(n, conf->voters[i], &match))
             continue;
-        if (best && (has_space != best_has_space ? best_has_space : match <= most))
+        if (best && (rank != best_rank ? rank < best_rank : match <= most))
             continue;
         best = conf->voters[i];
-        best_has_space = has_space;
+        best_rank = rank;
         most = match;
     }
     return best;
 }
 
 /* Of the voters that could lead the next one, in turn: the best of them may be one that the others do not elect. 0: nobody could now. */
-static raft_id next_heir(struct node *n, bool needs_space)
+static raft_id next_heir(struct node *n, enum leader_rank rank_min, raft_index match_min)
 {
     struct lead_offer *o = &n->requests->offer;
     const struct raft_conf *c = &n->state.members.conf;
     raft_index match;
 
     for (unsigned i = 0; i < c->voter_count; i++) {
-        const struct member *m;
         o->place = (o->place + 1) % c->voter_count;
-        m = members_look_up(&n->state.members, c->voters[o->place]);
-        if (!(needs_space && m && m->no_space) && could_lead(n, c->voters[o->place], &match))
+        if (rank_of(n, c->voters[o->place]) >= rank_min && could_lead(n, c->voters[o->place], &match) && match >= match_min)
             return c->voters[o->place];
     }
     return 0;
@@ -105,9 +114,25 @@ void transfer_offer_lead(struct node *n, bool needs_space)
     raft_get_status(n->raft, &st);
     if (st.role != RAFT_LEADER || st.transferee || rests_from_offering(n))
         return;
-    heir = next_heir(n, needs_space);
+    heir = next_heir(n, needs_space ? RANK_TIEBREAKER : RANK_NO_SPACE, 0);
     if (heir && raft_transfer_leader(n->raft, heir) == ST_OK) /* else no voter of the core's yet: another with the next tick */
         n->requests->offer.heir = heir;
+}
+
+void transfer_yield_lead(struct node *n)
+{
+    struct lead_offer *o = &n->requests->offer;
+    struct raft_status st;
+    raft_id heir;
+
+    raft_get_status(n->raft, &st);
+    if (o->yield_ticks)
+        o->yield_ticks = st.leader && st.leader != st.id ? 0 : o->yield_ticks - 1;
+    if (st.role != RAFT_LEADER || st.transferee || o->yield_ticks)
+        return;
+    heir = next_heir(n, RANK_ORDINARY, st.hard.commit); /* writes would wait while a transferee catches up */
+    if (heir && raft_transfer_leader(n->raft, heir) == ST_OK)
+        o->yield_ticks = YIELD_PAUSE_ELECTIONS * n->options.election_ticks;
 }
 
 /* The transfer is over, and that one does not lead: it was given up, replaced by another, or a third member was elected. */

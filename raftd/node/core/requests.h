@@ -40,6 +40,7 @@ struct lead_offer {
     unsigned place;          /* the index of the last voter that was tried */
     raft_id heir;            /* the current transferee, or 0 */
     unsigned heirless_ticks; /* until the next attempt */
+    unsigned yield_ticks;    /* until a tiebreaker's next attempt; it outlasts elections */
 };
 
 struct requests {
@@ -151,6 +152,8 @@ enum status changes_judge(void *arg, const struct raft_entry *entry);
 
 /* Offers the leadership to each suitable voter in turn. Call it on every tick while this member should not lead. */
 void transfer_offer_lead(struct node *n, bool needs_space);
+/* Hands a tiebreaker's leadership to an ordinary voter that has caught up. Call it on every tick of a tiebreaker. */
+void transfer_yield_lead(struct node *n);
 void transfers_run(struct node *n);
 void transfers_expire(struct node *n);
 

@@ -44,4 +44,6 @@ void fitness_on_tick(struct node *n)
     fitness_set(n);
     if (!should_lead(n))
         transfer_offer_lead(n, false);
+    else if (n->options.is_tiebreaker)
+        transfer_yield_lead(n);
 }

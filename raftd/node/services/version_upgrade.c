@@ -76,6 +76,7 @@ static enum status propose_record(struct node *n, const struct principal *who, c
     m.level = advertised_version(n);
     m.level_min = n->level_min;
     m.memory_bytes = n->options.memory_bytes;
+    m.is_tiebreaker = n->options.is_tiebreaker;
     row.number = hold->number;
     row.is_on = hold->is_on;
     row.level = hold->level;

@@ -9,8 +9,10 @@ void version_drop_unknown(struct state *s)
 {
     struct members *m = &s->members;
 
-    for (unsigned i = 0; s->program_level < LEVEL_0_4 && i < m->count; i++)
+    for (unsigned i = 0; s->program_level < LEVEL_0_4 && i < m->count; i++) {
         m->list[i].memory_bytes = 0;
+        m->list[i].is_tiebreaker = false;
+    }
     if (s->program_level)
         return;
     for (unsigned i = 0; i < m->count; i++)
@@ -27,6 +29,7 @@ static void record_version(struct state *s, const Raftfs__State__Member *publish
     member->level = published->level;
     member->level_min = published->level_min;
     member->memory_bytes = published->memory_bytes;
+    member->is_tiebreaker = published->is_tiebreaker;
     if (hold && hold->number > m->hold.number)
         m->hold = (struct level_hold){hold->number, hold->is_on, hold->level};
     if (published->level_min <= m->level || (hold && hold->is_on))

@@ -328,6 +328,7 @@ void members_encode(const struct members *m, struct buf *out)
         rows[i].is_replica = m->list[i].is_replica && !PLANTED(replica_flag_not_stored);
         rows[i].incarnation = m->list[i].incarnation;
         rows[i].memory_bytes = m->list[i].memory_bytes;
+        rows[i].is_tiebreaker = m->list[i].is_tiebreaker;
         rows[i].level = m->list[i].level;
         rows[i].level_min = m->list[i].level_min;
         pointers[i] = &rows[i];
@@ -406,6 +407,7 @@ static enum status decode_member(struct members *m, const Raftfs__State__Member 
     member_set_client_urls(added, row->client_urls, (unsigned)row->n_client_urls);
     added->incarnation = row->incarnation;
     added->memory_bytes = row->memory_bytes;
+    added->is_tiebreaker = row->is_tiebreaker;
     added->level = row->level;
     added->level_min = row->level_min;
     added->no_space = row->no_space;

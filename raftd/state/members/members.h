@@ -24,6 +24,7 @@ struct member {
     bool no_space; /* etcd's alarm NOSPACE */
     bool corrupt;  /* etcd's alarm CORRUPT: what it holds differs from what the others do */
     bool is_replica; /* a learner that serves all requests, and is never promoted */
+    bool is_tiebreaker; /* as it published it. Older programs drop it, so only the choice of a transferee may use it */
     uint64_t incarnation; /* of its data directory; 0 until it published itself */
     unsigned level;       /* the highest that its program knows */
     uint64_t memory_bytes; /* as it published it; 0: unknown. Older programs drop it, so only proposers may use it */
