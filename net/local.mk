@@ -16,6 +16,7 @@ libnet_a_SOURCES = \
 	net/tls/chain.c net/tls/chain.h \
 	net/tls/ciphers.c net/tls/ciphers.h \
 	net/tls/context.c net/tls/context.h \
+	net/tls/deny_list.c net/tls/deny_list.h \
 	net/tls/digest.c net/tls/digest.h \
 	net/tls/file.c net/tls/file.h \
 	net/tls/filter.c net/tls/filter.h \

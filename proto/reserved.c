@@ -3,6 +3,7 @@
 
 #include "common/limits.h"
 #include "proto/attributes.h"
+#include "proto/certificates.h"
 #include "proto/lock_keys.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
@@ -83,6 +84,12 @@ static bool parse_report(struct slice key, struct buf *subject)
            parse_host(slice_of(text.data, text.len - alive.len), subject);
 }
 
+static bool parse_certificate(struct slice key, struct buf *subject)
+{
+    (void)subject;
+    return key.len >= sizeof CERT_KEY_BEGIN && key.len < sizeof CERT_INVITATION_BEGIN + NAME_BYTES_MAX;
+}
+
 /* ---- the table ---- */
 
 /* clang-format off */
@@ -118,6 +125,10 @@ const struct key_family key_families[FAMILY_COUNT] = {
         .parse_fn = parse_report, .example = BYTES("/host"),
         .access = ACCESS_OWN_KEY,
         .value_bytes_max = REPORT_BYTES_MAX, .user_keys_max = 200000, .user_bytes_max = 64u << 20, .over_limit = ST_REPORT_LIMIT},
+    [FAMILY_CERTIFICATES] = {
+        .name = "certificates", .prefix = BYTES(CERT_KEY_BEGIN), .since = 6,
+        .parse_fn = parse_certificate, .example = BYTES("name"),
+        .access = ACCESS_ADMIN, .lease = LEASE_FORBIDDEN},
 };
 /* clang-format on */
 

@@ -22,7 +22,16 @@
 #define ROLLOUT_ALIVE_SUFFIX "/alive"
 #define REPORT_BYTES_MAX (64u << 10)
 
-enum family_id { FAMILY_ATTRIBUTES, FAMILY_LEASE_NAMES, FAMILY_LOCKS, FAMILY_PENDING, FAMILY_CHUNKS, FAMILY_REPORTS, FAMILY_COUNT };
+enum family_id {
+    FAMILY_ATTRIBUTES,
+    FAMILY_LEASE_NAMES,
+    FAMILY_LOCKS,
+    FAMILY_PENDING,
+    FAMILY_CHUNKS,
+    FAMILY_REPORTS,
+    FAMILY_CERTIFICATES,
+    FAMILY_COUNT
+};
 
 /* What gives a user access to a key, besides a permission on the key itself. */
 enum family_access {
@@ -30,6 +39,7 @@ enum family_access {
     ACCESS_FILE,      /* the same permission on the subject's key */
     ACCESS_DIRECTORY, /* the same permission on all keys below the subject */
     ACCESS_CLAIM,     /* every user may read it, and a user with any permission may create it if it does not exist */
+    ACCESS_ADMIN,     /* nothing else, and only the role root may change it */
 };
 
 enum family_lease { LEASE_OPTIONAL, LEASE_REQUIRED, LEASE_FORBIDDEN };
@@ -53,6 +63,11 @@ struct key_family {
 };
 
 extern const struct key_family key_families[FAMILY_COUNT];
+
+static inline bool family_has_subjects(const struct key_family *f)
+{
+    return f->access != ACCESS_CLAIM && f->access != ACCESS_ADMIN;
+}
 
 /* Returns the family of a key, or NULL for an ordinary key. */
 const struct key_family *family_of(struct slice key);

@@ -60,6 +60,7 @@ pytest_files = \
 	tests/cluster/test_restart_replay.py \
 	tests/cluster/test_hash.py \
 	tests/cluster/test_leader.py \
+	tests/cluster/test_machine_access.py \
 	tests/cluster/test_tiebreaker.py \
 	tests/cluster/test_leases.py \
 	tests/cluster/test_cluster_version.py \

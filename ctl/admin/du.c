@@ -147,10 +147,10 @@ static enum status count_family(struct counter *n, const struct key_family *f, s
     struct buf prefix = {0};
     enum status st;
 
-    if (f->access == ACCESS_CLAIM && n->total.key.len > 1)
+    if (!family_has_subjects(f) && n->total.key.len > 1)
         return ST_OK;
     buf_append_slice(&prefix, f->prefix);
-    if (f->access != ACCESS_CLAIM)
+    if (family_has_subjects(f))
         buf_append_slice(&prefix, slice_behind(n->total.key, f->prefix.data[f->prefix.len - 1] == '/'));
     *u = (struct usage){
         .key = arena_copy(&n->view.arena, buf_slice(&prefix)), .family = f, .has_history = n->total.has_history && can_watch};

@@ -232,7 +232,8 @@ static enum status open_tls(struct client *c, struct error *ret_error)
                                   .ca_file = c->conf->ca_file,
                                   .skips_peer_verify = c->conf->skips_peer_verify,
                                   .protocols = {"h2"},
-                                  .problem_fn = on_tls_problem};
+                                  .exception = c->conf->allows_expired ? TLS_EXCEPT_EXPIRED : TLS_EXCEPT_NOTHING,
+                                  .problem_fn = c->conf->allows_expired ? NULL : on_tls_problem};
     const char *key = c->conf->key_file;
 
     if (slice_has_prefix(slice_of_text(key), slice_of_text(CLIENT_DIR "/")) && access(key, R_OK) < 0 && errno == EACCES)

@@ -16,6 +16,7 @@ struct client_conf {
     const char *endpoints, *user, *password, *token;
     const char *ca_file, *cert_file, *key_file;
     bool skips_peer_verify, is_insecure; /* is_insecure defaults to true, as in etcdctl */
+    bool allows_expired;                 /* an expired certificate may connect, to request its renewal */
     int64_t connect_timeout_ns, timeout_ns;
 };
 

@@ -213,6 +213,8 @@ void requests_unpack_more(void *arg);
 
 /* Who does this has lost count of its own streams, or never had it: the connection ends, with this word. */
 void server_conn_broken(struct server_conn *sc, const char *what);
+
+#define RESTRICTED_TEXT "permission denied: an invitation or an expired certificate can only request a new certificate"
 /* Too much of what a good client does not do, or not often: the same. NULL: not yet. */
 void server_conn_judge(struct server_conn *sc, const char *what);
 /* For misuse_fn. */

@@ -163,6 +163,8 @@ static void admit_request(struct grpc_call *call)
         start_plain_http(call);
     else if (call->fault != FAULT_NONE)
         reject_headers(call);
+    else if (tls_is_restricted(call->sc->conn.tls) && !(call->method && call->method->allows_restricted))
+        call_refuse(call, ST_PERMISSION_DENIED, RESTRICTED_TEXT);
     else if (!headers_reject_excess_stream(call))
         headers_start_call(call);
 }

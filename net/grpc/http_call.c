@@ -22,6 +22,8 @@ void http_call_start(struct grpc_call *call, struct http_request *request)
     request->is_plain_tcp = !sc->conn.tls && sc->principal.place != PLACE_UNIX;
     if (sc->refused) {
         http_call_respond_text(h, HTTP_UNAVAILABLE, "too many connections");
+    } else if (tls_is_restricted(sc->conn.tls)) {
+        http_call_respond_text(h, HTTP_FORBIDDEN, RESTRICTED_TEXT);
     } else if (!o->http) {
         http_call_respond_text(h, HTTP_NOT_FOUND, "404 page not found");
     } else if (!headers_reject_excess_stream(call)) {

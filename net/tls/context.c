@@ -14,6 +14,7 @@
 #include "net/tls/filter.h"
 #include "net/tls/chain.h"
 #include "net/tls/ciphers.h"
+#include "net/tls/deny_list.h"
 #include "net/tls/material.h"
 #include "net/tls/revoked.h"
 
@@ -132,6 +133,25 @@ static void use_ticket(struct tls_context *c, SSL *ssl, const char *host)
 }
 
 /* ---- options ---- */
+
+static const char *const exception_protocols[] = {[TLS_EXCEPT_EXPIRED] = "raftfs-renewal", [TLS_EXCEPT_DENIED] = "raftd-removable"};
+
+bool tls_has_exception(const SSL *ssl, enum tls_exception exception)
+{
+    const unsigned char *name = NULL;
+    unsigned len = 0;
+
+    SSL_get0_alpn_selected(ssl, &name, &len);
+    return SSL_is_server(ssl) && slice_is(slice_of(name, len), exception_protocols[exception]);
+}
+
+static void add_protocol(struct tls_context *c, struct slice name)
+{
+    INVARIANT(c->protocols_len + 1 + name.len <= PROTOCOLS_BYTES_MAX);
+    c->protocols[c->protocols_len++] = (uint8_t)name.len;
+    memcpy(c->protocols + c->protocols_len, name.data, name.len);
+    c->protocols_len += (unsigned)name.len;
+}
 
 static int choose_protocol(SSL *ssl, const unsigned char **ret_chosen, unsigned char *ret_len, const unsigned char *offered,
                            unsigned offered_len, void *arg)
@@ -327,13 +347,10 @@ static enum status parse_options(struct tls_context *c, struct error *ret_error)
         c->min_version = TLS1_2_VERSION;
     if (o->ciphers && *o->ciphers && !buf_len(&c->ciphers))
         c->min_version = TLS1_3_VERSION; /* no suite of TLS 1.2 is left */
-    for (unsigned i = 0; i < 2 && o->protocols[i]; i++) {
-        size_t len = strlen(o->protocols[i]);
-        INVARIANT(c->protocols_len + 1 + len <= PROTOCOLS_BYTES_MAX);
-        c->protocols[c->protocols_len++] = (uint8_t)len;
-        memcpy(c->protocols + c->protocols_len, o->protocols[i], len);
-        c->protocols_len += (unsigned)len;
-    }
+    if (o->exception)
+        add_protocol(c, slice_of_text(exception_protocols[o->exception]));
+    for (unsigned i = 0; i < 2 && o->protocols[i]; i++)
+        add_protocol(c, slice_of_text(o->protocols[i]));
     return ST_OK;
 }
 
@@ -405,13 +422,20 @@ void tls_context_get_expiry(const struct tls_context *c, int64_t *ret_own_s, int
 
 void tls_context_refresh(struct tls_context *c)
 {
-    struct tls_subscriber *subscriber;
-
     if (!tls_material_refresh(&c->material))
         return;
     INVARIANT(rebuild_ssl(c)); /* the pair is the one in use, or has passed can_handshake */
+    tls_context_check_connections(c);
+}
+
+void tls_context_check_connections(struct tls_context *c)
+{
+    struct tls_subscriber *subscriber;
+
     TAILQ_FOREACH (subscriber, &c->subscribers, link) {
         const char *why = tls_context_check_revocation(c, subscriber->ssl);
+        if (tls_deny_list_has(c->options.deny_list, SSL_get0_peer_certificate(subscriber->ssl)))
+            why = TLS_DENIED_TEXT;
         if (why)
             subscriber->revoked_fn(subscriber->arg, why);
     }

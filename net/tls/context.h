@@ -19,6 +19,17 @@
 #include "common/workers.h"
 
 struct tls_context;
+struct tls_deny_list;
+
+/*
+ * A fault of a client's certificate for which a server completes the handshake, and marks the connection as restricted (filter.h). Both
+ * sides must choose the same one. They agree on it through ALPN, so any other client fails its handshake as usual.
+ */
+enum tls_exception {
+    TLS_EXCEPT_NOTHING,
+    TLS_EXCEPT_EXPIRED, /* so that a machine can renew its certificate; only for the cluster's own CA (names.h) */
+    TLS_EXCEPT_DENIED,  /* so that a member can learn of its removal */
+};
 
 struct tls_options {
     bool is_server;
@@ -35,6 +46,9 @@ struct tls_options {
     const char *min_version, *max_version; /* TLS1.2, TLS1.3 */
     const char *ciphers;                   /* TLS 1.2 suites, by their IANA names */
     const char *protocols[2];              /* for ALPN, preferred first; a client that offers only others is rejected */
+    enum tls_exception exception;
+    const char *restricted_name;                     /* a client with this common name always gets a restricted connection */
+    struct tls_deny_list *deny_list;                 /* must outlive the context; may be NULL */
     void (*problem_fn)(void *arg, const char *text); /* warnings, such as an unusable renewal or a world-readable key; may be NULL */
     void *arg;
 };
@@ -56,12 +70,17 @@ void tls_context_use_workers(struct tls_context *c, struct workers *workers);
 
 /* Reloads changed files and notifies revoked connections now, instead of at the next handshake. */
 void tls_context_refresh(struct tls_context *c);
+/* Notifies the connections whose keys have been added to the deny list. */
+void tls_context_check_connections(struct tls_context *c);
 
 /* ---- for filter.c ---- */
 
 struct ssl_st;
 struct stack_st_X509;
 struct tls_revoked;
+
+#define TLS_DENIED_TEXT "TLS: the remote certificate belongs to a machine that was removed from the cluster"
+
 /* An open connection that ends when its certificate is revoked. */
 struct tls_subscriber {
     TAILQ_ENTRY(tls_subscriber) link;
@@ -72,6 +91,8 @@ struct tls_subscriber {
 
 /* Checks a finished handshake against the current revocation lists. Returns NULL, or why the connection must end. */
 const char *tls_context_check_revocation(const struct tls_context *c, const struct ssl_st *ssl);
+/* Returns whether a server has agreed on this exception with its client. May run on any thread. */
+bool tls_has_exception(const struct ssl_st *ssl, enum tls_exception exception);
 /* Prevents the resumption of the session once a certificate of its verified chain has expired. May run on any thread. */
 void tls_limit_resumption(struct ssl_st *ssl, const struct stack_st_X509 *chain);
 /* Returns the current set. A caller that keeps it takes a reference. */

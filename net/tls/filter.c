@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "net/tls/chain.h"
+#include "net/tls/deny_list.h"
 #include "net/tls/names.h"
 #include "net/tls/revoked.h"
 
@@ -33,7 +34,7 @@ struct tls {
     struct slice in; /* received bytes that OpenSSL has not read yet */
     struct buf output;
     struct buf name;
-    bool is_handshake_done, open, eof, failed, sent_close_notify;
+    bool is_handshake_done, open, eof, failed, sent_close_notify, is_restricted;
     struct tls_revoked *revoked; /* a reference for the handshake, which may run on a thread; NULL once that has succeeded */
     struct tls_subscriber subscriber;
     struct handshake *handshake; /* NULL: no step is queued or running */
@@ -114,7 +115,8 @@ static const struct {
     {SSL_R_SSLV3_ALERT_BAD_CERTIFICATE, "the remote side rejected the local certificate; its log gives the reason"},
     {SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN, "the remote side rejected the local certificate; its log gives the reason"},
     {SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED, "the remote side reports that the local certificate has expired; renew it"},
-    {SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED, "the remote side reports that the local certificate is revoked; issue a new one"},
+    {SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED,
+     "the remote side reports that the local certificate is revoked; issue a new one, or invite a removed machine again"},
     {SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE,
      "the remote side rejected the usage of the local certificate; check serverAuth and clientAuth"},
     {SSL_R_TLSV1_ALERT_PROTOCOL_VERSION,
@@ -187,8 +189,31 @@ static const char *explain_verify_error(int error)
     }
 }
 
+/* Returns the time for which the chain is verified. An expired certificate that is excepted must have been valid at its end. */
+static int64_t choose_verification_time(struct tls *t, const X509 *leaf)
+{
+    int64_t now_s = clock_wall_ns() / NS_PER_S, end_s = tls_time_s(X509_get0_notAfter(leaf));
+
+    if (now_s <= end_s || !tls_has_exception(t->ssl, TLS_EXCEPT_EXPIRED) || !tls_is_from_cluster_ca(leaf))
+        return now_s;
+    t->is_restricted = true; /* tls_limit_resumption keeps a later connection from skipping this */
+    return end_s;
+}
+
+/* Returns false if the deny list forbids the connection. */
+static bool check_deny_list(struct tls *t, const X509 *leaf)
+{
+    if (!tls_deny_list_has(tls_context_options(t->context)->deny_list, leaf))
+        return true;
+    t->is_restricted = true;
+    if (tls_has_exception(t->ssl, TLS_EXCEPT_DENIED))
+        return true;
+    snprintf(t->why, sizeof t->why, TLS_DENIED_TEXT);
+    return false;
+}
+
 /* Returns X509_V_OK or an X509_V_ERR_ code. */
-static int verify_chain(const struct tls *t, X509_STORE_CTX *store)
+static int verify_chain(struct tls *t, X509_STORE_CTX *store)
 {
     X509 *leaf = X509_STORE_CTX_get0_cert(store);
     int error;
@@ -198,7 +223,7 @@ static int verify_chain(const struct tls *t, X509_STORE_CTX *store)
         return X509_V_ERR_CERT_REVOKED;
     if (tls_context_options(t->context)->skips_peer_verify)
         return X509_V_OK;
-    error = tls_chain_verify(store, t->host != NULL, t->revoked, clock_wall_ns() / NS_PER_S);
+    error = tls_chain_verify(store, t->host != NULL, t->revoked, choose_verification_time(t, leaf));
     if (error != X509_V_OK || !t->host || tls_is_for_host(leaf, t->host))
         return error;
     return tls_is_address(t->host) ? X509_V_ERR_IP_ADDRESS_MISMATCH : X509_V_ERR_HOSTNAME_MISMATCH;
@@ -212,6 +237,10 @@ int tls_verify_peer(X509_STORE_CTX *store, void *unused)
                                          : check_allowed_names(tls_context_options(t->context), X509_STORE_CTX_get0_cert(store));
 
     (void)unused;
+    if (!check_deny_list(t, X509_STORE_CTX_get0_cert(store))) {
+        X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED);
+        return 0;
+    }
     X509_STORE_CTX_set_error(store, why && error == X509_V_OK ? X509_V_ERR_CERT_REJECTED : error); /* selects the alert */
     if (error != X509_V_OK) /* OpenSSL's reason stays in the text, because operators search for it */
         snprintf(t->why, sizeof t->why, "TLS: the remote certificate was rejected: %s (%s)", explain_verify_error(error), why);
@@ -323,6 +352,7 @@ static void handshake_step(struct tls *t)
 
 static enum status finish_handshake(struct tls *t)
 {
+    const struct tls_options *o = tls_context_options(t->context);
     const X509 *certificate = SSL_get0_peer_certificate(t->ssl);
     const char *why = tls_context_check_revocation(t->context, t->ssl); /* the lists may have changed during the handshake */
 
@@ -332,7 +362,10 @@ static enum status finish_handshake(struct tls *t)
         snprintf(t->why, sizeof t->why, "%s", why);
         return fail(t);
     }
-    if (certificate && tls_context_options(t->context)->extracts_common_name)
+    if (certificate && !check_deny_list(t, certificate)) /* a resumed session has not been verified */
+        return fail(t);
+    t->is_restricted |= certificate && o->restricted_name && tls_has_name(certificate, o->restricted_name);
+    if (certificate && o->extracts_common_name)
         (void)tls_common_name(certificate, &t->name);
     t->open = true;
     if (certificate && t->subscriber.revoked_fn) {
@@ -491,6 +524,11 @@ const char *tls_error_text(const struct tls *t)
 struct slice tls_name(const struct tls *t)
 {
     return buf_slice(&t->name);
+}
+
+bool tls_is_restricted(const struct tls *t)
+{
+    return t && t->is_restricted;
 }
 
 bool tls_is_server(const struct tls *t)

@@ -51,6 +51,8 @@ bool tls_is_eof(const struct tls *t);  /* the peer has sent close_notify */
 const char *tls_error_text(const struct tls *t);
 /* Returns the common name of the peer's certificate if extracts_common_name is set, else an empty slice. The filter owns it. */
 struct slice tls_name(const struct tls *t);
+/* Returns whether the client of an open connection must not be served as usual (see tls_exception and restricted_name). Accepts NULL. */
+bool tls_is_restricted(const struct tls *t);
 bool tls_is_server(const struct tls *t);
 
 /* ---- for context.c ---- */

@@ -19,6 +19,8 @@ bool tls_has_name(const struct x509_st *certificate, const char *names);
 /* Returns whether the certificate matches a host name or address in the list. The common name is ignored, as in Go. */
 bool tls_has_host(struct x509_st *certificate, const char *hosts);
 bool tls_is_for_host(struct x509_st *certificate, const char *host); /* for one host name or address */
+/* Returns whether the issuer has the name of a CA that raftctl has made. */
+bool tls_is_from_cluster_ca(const struct x509_st *certificate);
 bool tls_is_address(const char *host);
 
 #endif

@@ -116,6 +116,10 @@ static const struct api_method rows[] = {
      .flags = METHOD_STREAMS | METHOD_PRIORITY | METHOD_UNLIMITED,
      .on_cancel = api_health_on_cancel},
     {.path = "/raftfs.Cluster/Report", .may = api_may_report, .handle = api_report, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_SECRET},
+    {.path = "/raftfs.Certificates/Request", .may = api_may_anyone,
+     .handle = api_relay_request, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_RESTRICTED},
+    {.path = "/raftfs.Certificates/Next", .may = api_may_root,
+     .handle = api_relay_next, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_UNLIMITED},
 };
 #define ROW_COUNT (sizeof rows / sizeof *rows)
 
@@ -231,6 +235,7 @@ const struct grpc_method *api_methods(unsigned *ret_count)
             .path = rows[i].path,
             .client_streams = rows[i].flags & METHOD_STREAMS,
             .server_streams = rows[i].flags & METHOD_SERVER_STREAMS,
+            .allows_restricted = rows[i].flags & METHOD_RESTRICTED,
             .on_message = on_message,
             .on_half_close = rows[i].on_half_close,
             .on_cancel = rows[i].on_cancel ? rows[i].on_cancel : api_on_pending_canceled,
@@ -272,6 +277,7 @@ struct api *api_new(struct loop *l, struct node *n)
     deferred_calls_init(a);
     long_ranges_init(a);
     api_hash_init(a);
+    api_relay_init(a);
     api_watch_init(a);
     wait_queues_init(a);
     require_leader_init(a);
@@ -331,6 +337,7 @@ void api_free(struct api *a)
     prefetcher_fini(&a->log_prefetcher->prefetcher);
     free(a->log_prefetcher);
     api_hash_fini(a);
+    api_relay_fini(a);
     require_leader_fini(a);
     wait_queues_fini(a);
     api_watch_fini(a);

@@ -49,6 +49,7 @@ libapi_a_SOURCES = \
 	raftd/api/services/probes.c \
 	raftd/api/services/report.c \
 	raftd/api/services/services.h \
+	raftd/api/services/signer_relay.c \
 	raftd/api/watch/events.c raftd/api/watch/events.h \
 	raftd/api/watch/send.c \
 	raftd/api/watch/streams.h \

@@ -635,10 +635,12 @@ static void guest_answer_question(struct guest *guest, unsigned level)
 
 static bool guest_greet(struct guest *guest, struct slice payload)
 {
+    const struct peers_options *o = &guest->peers->options;
+    bool is_denied = tls_is_restricted(guest->link.conn.tls); /* it may only learn why */
     struct greeting g;
     unsigned level;
 
-    if (frame_decode_question(payload, &level)) {
+    if (!is_denied && frame_decode_question(payload, &level)) {
         guest_answer_question(guest, level);
         return true;
     }
@@ -646,7 +648,12 @@ static bool guest_greet(struct guest *guest, struct slice payload)
         log_warning("peer.invalid_handshake", "closing a peer connection that sent an invalid handshake from=%s", guest->from);
         return false;
     }
-    guest_judge_member(guest, &g);
+    if (!is_denied)
+        guest_judge_member(guest, &g);
+    else if (g.cluster_id == o->cluster_id && o->is_removed_fn(o->arg, g.from))
+        guest_dismiss(guest, &g, DISMISSAL_REMOVED);
+    else
+        guest_refuse(guest, &g, "the certificate belongs to a machine that was removed from the cluster; invite it again");
     return true;
 }
 

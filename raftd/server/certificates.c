@@ -11,7 +11,9 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "net/tls/deny_list.h"
 #include "net/tls/issue.h"
+#include "proto/certificates.h"
 #include "raftd/datadir/small_file.h"
 
 #define DAYS_PER_YEAR 365
@@ -65,6 +67,8 @@ static struct tls_options listener_options(struct certificates *c, const struct 
                                 .min_version = conf->flags.tls_min_version,
                                 .max_version = conf->flags.tls_max_version,
                                 .ciphers = conf->flags.cipher_suites,
+                                .restricted_name = CERT_INVITATION_NAME,
+                                .deny_list = c->denied,
                                 .problem_fn = on_problem,
                                 .arg = c};
 }
@@ -195,6 +199,7 @@ static enum status open_for_clients(struct certificates *c, const struct conf *c
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "TLS key/cert (--cert-file, --key-file) must be provided for client url %s with HTTPS scheme", text);
     options.extracts_common_name = t->cert_auth;
+    options.exception = TLS_EXCEPT_EXPIRED;
     options.protocols[0] = "h2";
     options.protocols[1] = "http/1.1";
     return open_context("clients", &options, &c->clients, ret_error);
@@ -209,6 +214,7 @@ static enum status open_for_peers(struct certificates *c, const struct conf *con
     enum status st = ST_OK;
     char text[300];
 
+    options.exception = TLS_EXCEPT_DENIED;
     options.protocols[0] = "raftd";
     if (url) {
         url_format(url, text, sizeof text);
@@ -234,6 +240,7 @@ enum status certificates_open(struct certificates *c, const struct conf *conf, s
 {
     enum status st;
 
+    c->denied = tls_deny_list_new();
     c->client_flags = conf->flags.client_tls;
     c->peer_flags = conf->flags.peer_tls;
     warn_of_unused_crl("client", client_tls_urls(conf), &c->client_flags);
@@ -289,6 +296,18 @@ void certificates_start(struct certificates *c, struct loop *l)
     reload(c);
 }
 
+void certificates_deny(struct certificates *c, const uint64_t *ids, size_t count)
+{
+    struct tls_context *all[] = {c->clients, c->peers, c->peer_dialer};
+
+    if (!tls_deny_list_set(c->denied, ids, count))
+        return;
+    log_info("tls.deny_list_changed", "refusing the keys of removed machines keys=%zu", count);
+    for (size_t i = 0; i < sizeof all / sizeof *all; i++)
+        if (all[i])
+            tls_context_check_connections(all[i]);
+}
+
 void certificates_close(struct certificates *c)
 {
     if (c->loop)
@@ -298,4 +317,5 @@ void certificates_close(struct certificates *c)
     tls_context_free(c->clients);
     tls_context_free(c->peers);
     tls_context_free(c->peer_dialer);
+    tls_deny_list_free(c->denied);
 }

@@ -15,6 +15,7 @@ struct certificates {
     struct tls_context *clients;     /* for the client and metrics URLs; NULL: none uses https */
     struct tls_context *peers;       /* for the peer URLs; NULL: none uses https */
     struct tls_context *peer_dialer; /* for dialing https peers; NULL: no peer TLS files are configured */
+    struct tls_deny_list *denied;    /* the keys of removed machines, for all contexts */
     struct loop_workers threads;     /* for handshakes; started only if a listener uses TLS */
     struct loop *loop;               /* set by certificates_start */
     struct loop_timer reload;
@@ -39,6 +40,8 @@ enum status certificates_open_for_startup(const struct certificates *c, const st
  * waiting for a new handshake. Call it before the first connection.
  */
 void certificates_start(struct certificates *c, struct loop *l);
+/* Replaces the deny list with these ascending key IDs, and ends their connections. */
+void certificates_deny(struct certificates *c, const uint64_t *ids, size_t count);
 void certificates_close(struct certificates *c);
 
 #endif

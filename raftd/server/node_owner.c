@@ -2,12 +2,14 @@
 #include "raftd/server/node_owner.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/log.h"
 #include "common/rng.h"
+#include "raftd/cluster/machines.h"
 #include "raftd/config/memory_limit.h"
 #include "raftd/server/events.h"
 #include "raftd/server/signals.h"
@@ -94,11 +96,22 @@ static int64_t connected_since(void *arg, uint64_t member_id)
     return peers_connected_since(o->peers, member_id);
 }
 
+/* If the store is corrupt, the previous list stays in use until the repair. */
+static void load_deny_list(struct node_owner *o)
+{
+    struct denied_keys keys = {0};
+
+    if (machines_read_denied(node_store(o->node), &keys) == ST_OK)
+        certificates_deny(o->certificates, keys.ids, keys.count);
+    free(keys.ids);
+}
+
 static void on_members(void *arg)
 {
     struct node_owner *o = arg;
 
     roster_sync(o->roster);
+    load_deny_list(o);
     if (o->api)
         api_on_members(o->api);
 }
@@ -420,7 +433,10 @@ enum status node_owner_open(struct node_owner *o, struct error *ret_error)
     if (o->conf->flags.force_new_cluster)
         log_warning("cluster.forced_new", "--force-new-cluster: removing all other members and dropping entries not known to be committed; "
                                           "remove the flag before the next start");
-    return open_node(o, ret_error);
+    st = open_node(o, ret_error);
+    if (st == ST_OK)
+        load_deny_list(o);
+    return st;
 }
 
 void node_owner_start(struct node_owner *o)

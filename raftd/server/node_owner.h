@@ -13,6 +13,7 @@
 #include "raftd/datadir/storage.h"
 #include "raftd/metrics/member_metrics.h"
 #include "raftd/peer/peers.h"
+#include "raftd/server/certificates.h"
 #include "raftd/server/quorum_monitor.h"
 #include "raftd/worker/commit_file.h"
 #include "raftd/worker/node_work.h"
@@ -23,6 +24,7 @@ struct node_owner {
     struct loop *loop;
     const struct conf *conf;
     struct data_dir *dir; /* open, and holds the member's identity */
+    struct certificates *certificates;
 
     /* Set by the peer and client transports before the loop runs. */
     struct peers *peers;
@@ -53,7 +55,7 @@ struct node_owner {
     struct loop_timer tick;
 };
 
-/* Opens the store, the log and the node. The caller sets loop, conf and dir, and zeroes the rest. Stop and close it even after an error. */
+/* Opens the store, the log and the node. The caller sets the first four fields, and zeroes the rest. Stop and close it even after an error. */
 enum status node_owner_open(struct node_owner *o, struct error *ret_error) MUST_CHECK;
 /* Starts the tick timer. */
 void node_owner_start(struct node_owner *o);

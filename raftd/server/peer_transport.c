@@ -56,6 +56,13 @@ static enum peer_verdict on_admit(void *arg, uint64_t member_id, uint64_t incarn
     return roster_judge(t->roster, member_id, incarnation);
 }
 
+static bool is_removed(void *arg, uint64_t member_id)
+{
+    const struct peer_transport *t = arg;
+
+    return members_is_removed(node_members(t->owner->node), member_id);
+}
+
 static void on_cluster_request(void *arg, struct buf *ret_founders, struct buf *ret_members)
 {
     struct peer_transport *t = arg;
@@ -100,6 +107,7 @@ enum status peer_transport_open(struct peer_transport *t, struct error *ret_erro
         .levels_fn = get_versions,
         .dead_ns = 2 * o->conf->flags.election_ms * NS_PER_MS,
         .judge_fn = on_admit,
+        .is_removed_fn = is_removed,
         .cluster_fn = on_cluster_request,
         .dismissed_fn = on_dismissed,
         .message_fn = on_message,

@@ -169,7 +169,7 @@ enum status server_open(const struct conf *conf, struct server **ret_server, str
     s->conf = conf;
     s->loop = loop_new();
     s->dir = (struct data_dir){.lock_fd = -1, .member_fd = -1};
-    s->owner = (struct node_owner){.loop = s->loop, .conf = conf, .dir = &s->dir};
+    s->owner = (struct node_owner){.loop = s->loop, .conf = conf, .dir = &s->dir, .certificates = &s->certificates};
     s->peers = (struct peer_transport){.owner = &s->owner, .certificates = &s->certificates, .end_fn = on_no_member, .arg = s};
     s->clients = (struct client_transport){.owner = &s->owner, .conns_max = fd_limit_client_share(fd_limit_raise())};
     s->latency = (struct loop_latency){.loop = s->loop};

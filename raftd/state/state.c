@@ -3,6 +3,7 @@
 #include "raftd/state/state.h"
 
 #include "common/planted.h"
+#include "proto/certificates.h"
 #include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/lease_commands.h"
 #include "raftd/state/kv/kv_commit.h"
@@ -15,6 +16,7 @@ static void on_key_changed(void *arg, const struct mvcc_kv *kv, bool is_delete)
 
     leases_attach(&s->leases, kv->key, is_delete ? 0 : kv->lease);
     key_usage_on_change(&s->usage, kv, is_delete);
+    s->cluster_changed |= slice_has_prefix(kv->key, slice_of(CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1));
 }
 
 void state_init(struct state *s, struct mvcc *store, unsigned program_level, int64_t token_ttl_ns, uint64_t seed)

@@ -23,7 +23,7 @@ struct state {
     struct auth auth;
     struct tokens *tokens;
     unsigned program_level;        /* the highest cluster version that this program supports */
-    bool cluster_changed;          /* members, alarms, users or permissions changed; the owner clears this flag */
+    bool cluster_changed;          /* members, alarms, users, permissions or denied keys changed; the owner clears this flag */
     raft_index lease_expiry_index; /* of the last COMMAND_LEASE_END that was applied */
 
     /* The entry that is being applied, or was applied last. */

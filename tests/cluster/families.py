@@ -47,6 +47,11 @@ class Family:
     def __str__(self):
         return self.name.replace(" ", "-")
 
+    @property
+    def author(self):
+        """A client that may write the keys for /app/."""
+        return "root" if self.access == "admin" else "owner"
+
     def key(self, directory=APP, lease=0):
         return self.prefix.removesuffix(b"/") + directory + self.example.replace(b"LEASE", b"%016x" % lease)
 

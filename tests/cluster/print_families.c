@@ -15,8 +15,11 @@ static void print_bytes(const char *name, struct slice bytes)
 
 int main(void)
 {
-    static const char *const accesses[] = {
-        [ACCESS_OWN_KEY] = "own key", [ACCESS_FILE] = "file", [ACCESS_DIRECTORY] = "directory", [ACCESS_CLAIM] = "claim"};
+    static const char *const accesses[] = {[ACCESS_OWN_KEY] = "own key",
+                                           [ACCESS_FILE] = "file",
+                                           [ACCESS_DIRECTORY] = "directory",
+                                           [ACCESS_CLAIM] = "claim",
+                                           [ACCESS_ADMIN] = "admin"};
     static const char *const leases[] = {[LEASE_OPTIONAL] = "optional", [LEASE_REQUIRED] = "required", [LEASE_FORBIDDEN] = "forbidden"};
 
     for (const struct key_family *f = key_families; f < key_families + FAMILY_COUNT; f++) {

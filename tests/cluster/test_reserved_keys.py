@@ -32,11 +32,11 @@ def store(raftd, tmp_path, clock):
 
 
 def writers(family):
-    return {"own key": {"reader", "owner"}, "claim": set()}.get(family.access, {"owner"})
+    return {"own key": {"reader", "owner"}, "claim": set(), "admin": set()}.get(family.access, {"owner"})
 
 
 def readers(family):
-    return set(USERS) if family.access == "claim" else {"reader", "owner"}
+    return {"claim": set(USERS), "admin": set()}.get(family.access, {"reader", "owner"})
 
 
 def allowed(family, operation, route):
@@ -138,7 +138,7 @@ def try_all(store, family, routes):
     results = {}
     for operation, route, name in itertools.product(("put", "get", "delete"), routes, CLIENTS):
         lease = store.lease_for(family)
-        key = family.key(APP, lease) if operation == "put" else store.add("owner", family)
+        key = family.key(APP, lease) if operation == "put" else store.add(family.author, family)
         failure = failure_of(lambda: ROUTES[route](store, name, operation, key, lease))  # noqa: B023
         results.setdefault((operation, route), {})[name] = failure
         assert store.has(key) == {"put": not failure, "get": True, "delete": bool(failure)}[operation], (operation, route, name, failure)
@@ -163,7 +163,7 @@ def test_cluster_version_5_decides_as_its_release(raftd, tmp_path, family):
         with servers.Node(programs.peer("raftd-d41f0b5"), home, flags=FLAGS) as node, Store(node) as store:
             node.program, node.flags = program, [*node.flags, "--hold-cluster-version"]
             store.restart()
-            if not failure_of(lambda: kv.delete(store["root"], store.add("owner", family))):  # a newer family has no rule there
+            if not failure_of(lambda: kv.delete(store["root"], store.add(family.author, family))):  # a newer family has no rule there
                 results.append(try_all(store, family, [route for route in ROUTES if route != "rollback"]))
                 del results[-1]["get", "grpc"]  # not in the log: each member decides by itself
             else:
@@ -173,7 +173,7 @@ def test_cluster_version_5_decides_as_its_release(raftd, tmp_path, family):
 
 @each_family
 def test_the_route_for_plain_keys_reaches_no_family(store, family):
-    key = store.add("owner", family, value=b"" if family.holds_rollback else b"hidden")
+    key = store.add(family.author, family, value=b"" if family.holds_rollback else b"hidden")
     before = kv.scan(store["root"], family.prefix)
     for name in [*CLIENTS, "root"]:
         for target in ("/kv", "/kv/", "/kv/../"):
@@ -203,6 +203,18 @@ def test_a_lease_ends_the_key_and_only_a_writer_may_end_it_early(store, family, 
     wait_until("the lease has expired", lambda: not store.has(key))
 
 
+@pytest.mark.parametrize("family", [family for family in FAMILIES if family.access == "admin"], ids=str)
+def test_a_permission_on_all_keys_does_not_replace_the_root_role(store, family):
+    permission = field(1, 2) + field(2, b"\0") + field(3, b"\0")
+    store["root"].call("/etcdserverpb.Auth/RoleGrantPermission", field(1, "owner") + field(2, permission))
+    everything = field(1, b"\0") + field(2, b"\0")
+    store["owner"].call(kv.DELETE, everything)
+    for (operation, route), failures in try_all(store, family, ROUTES).items():
+        assert failures["owner"] or operation == "get", (operation, route)
+    key = store.add("root", family)
+    assert "permission denied" in failure_of(lambda: store["owner"].call(kv.DELETE, everything)) and store.has(key)
+
+
 # ---- shapes ----
 
 
@@ -227,7 +239,7 @@ def test_a_write_that_fits_no_row_is_refused_even_for_root(store, family):
 
 @pytest.mark.parametrize("family", [family for family in FAMILIES if not family.is_in_tree], ids=str)
 def test_a_key_cannot_grow_by_a_patch_or_a_move(store, family):
-    key = store.add("owner", family)
+    key = store.add(family.author, family)
     root, name = store["root"], family.prefix + b"app"
     assert RESERVED in failure_of(lambda: kv.patch(root, key, 0, 0, 0, b"more"))
     assert RESERVED in failure_of(lambda: root.call(kv.PUT, put_request(key) + field(6, 1)))  # ignore_lease

@@ -116,7 +116,7 @@ def test_du_shows_the_families_and_clean_deletes_what_one_user_has_left(store):
     left = [store.add("owner", family, directory) for family in COUNTED for directory in (APP, APP + b"sub/")]
     store.grant("owner")
     first_other_lease = store.last_lease + 1
-    kept = [store.add("other", family, OTHER) for family in FAMILIES]
+    kept = [store.add("root" if family.access == "admin" else "other", family, OTHER) for family in FAMILIES]
     assert families("/") == {family.name: 3 if family in COUNTED else 1 for family in FAMILIES}
     assert families("/app") == families("/app", OWNER) == {family.name: 2 for family in COUNTED if family.access != "claim"}
     assert "api.permission_denied" not in store.node.log_path.read_text()

@@ -4,6 +4,7 @@
 import contextlib
 
 import kv
+import pytest
 import web
 from conftest import SteppedCluster, leader_id_of, terms
 
@@ -47,6 +48,7 @@ def test_a_tiebreaker_with_the_only_complete_log_is_elected_and_hands_over(raftd
         assert [member.get("is_tiebreaker") for member in web.call(stale, "cluster/report")["members"]] == [None, None, True]
 
 
+@pytest.mark.full
 def test_tiebreakers_do_not_pass_the_leadership_between_them(raftd, tmp_path):
     with cluster_with_tiebreakers(raftd, tmp_path, 2) as cluster:
         ordinary, *small = cluster

@@ -62,6 +62,7 @@ struct api {
     struct deferred_calls *deferred;
     struct long_ranges *ranges;
     struct hashes *hashes;
+    struct signer_relay *relay;
     struct watch_service *watches;
     struct wait_queues *wait_queues;
     struct log_prefetcher *log_prefetcher;

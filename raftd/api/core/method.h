@@ -18,6 +18,7 @@ enum method_flags {
     METHOD_UNLIMITED = 128,    /* exempt from rate limits */
     METHOD_NAMES_KEY = 256,    /* requests normally start with a key */
     METHOD_USES_NODE = 512,    /* the handler submits to the node itself, so the request waits for its turn before it */
+    METHOD_RESTRICTED = 1024,  /* also for clients with an invitation or an expired certificate */
 };
 
 /* Handles a request, or continues to. Finishes the call now or later. The message is valid only until the function returns. */

@@ -42,6 +42,11 @@ void api_cluster_version(const struct api *a, char ret_text[API_VERSION_BYTES]);
 api_handler api_report;
 api_authorizer api_may_report;
 
+/* signer_relay.c */
+api_handler api_relay_request, api_relay_next;
+void api_relay_init(struct api *a);
+void api_relay_fini(struct api *a);
+
 /* health.c */
 api_handler api_health_check, api_health_watch;
 api_call_event api_health_on_cancel;

@@ -76,6 +76,33 @@ static enum status charge_user(struct state *s, const struct key_family *f, cons
     return ST_OK;
 }
 
+/* Returns whether a write can change a key of the family. A wide deletion counts only while the family has keys. */
+static bool touches_family(const struct state *s, const struct key_family *f, const struct mvcc_span *span)
+{
+    struct buf end = {0};
+    struct mvcc_span all;
+    bool has_keys;
+
+    if (slice_has_prefix(span->from, f->prefix))
+        return true;
+    if (span->point || !mvcc_span_contains(span, f->prefix))
+        return false;
+    family_range_end(f, &end);
+    all = mvcc_span_of(f->prefix, buf_slice(&end));
+    has_keys = mvcc_count(s->store, &all) > 0;
+    buf_fini(&end);
+    return has_keys;
+}
+
+/* A permission on all keys must not let a user invite a voter, or readmit a removed machine. */
+static bool lacks_root_role(const struct state *s, const struct kv_write *w)
+{
+    for (const struct key_family *f = key_families; s->who.user.len && f < key_families + FAMILY_COUNT; f++)
+        if (f->access == ACCESS_ADMIN && touches_family(s, f, &w->span))
+            return auth_authorize_admin(&s->auth, &s->who) != ST_OK;
+    return false;
+}
+
 enum status reserved_check_write(void *state, const struct kv_write *w)
 {
     struct state *s = state;
@@ -84,6 +111,8 @@ enum status reserved_check_write(void *state, const struct kv_write *w)
     const struct auth_user *account;
     uint64_t user;
 
+    if (lacks_root_role(s, w))
+        return ST_PERMISSION_DENIED;
     if (st != ST_OK || !f)
         return st;
     st = check_form(s, f, w);

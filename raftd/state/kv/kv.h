@@ -41,7 +41,7 @@ struct kv_header {
     struct kv_budget budget;     /* of the command that is applied */
     const struct leases *leases; /* that a put may name; NULL: none */
     struct kv_deferred *deferred;   /* gets what is long of a write's answer (kv_deferred.h); NULL: all is made at once */
-    /* Sees each write of a put, transaction or commit before anything changes, and may reject the command. NULL: none is checked. */
+    /* Sees each write of a command before anything changes, and may reject the command. NULL: none is checked. */
     enum status (*write_fn)(void *arg, const struct kv_write *w);
     void *write_arg;
 };

@@ -207,7 +207,7 @@ enum status kv_apply_delete(struct mvcc *store, const struct kv_header *h, const
     enum status st = kv_check_delete(r);
 
     if (st == ST_OK)
-        st = judge_delete(store, NULL, r, &budget);
+        st = judge_delete(store, h, r, &budget);
     kv_deferred_begin(h->deferred, NULL, false);
     return st == ST_OK ? answer_status(do_delete(store, h, r, NULL, out)) : st;
 }

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * raftfs.Certificates (proto/certificates.proto): passes requests for certificates to the signer on this machine, which polls for them.
+ * The bodies are opaque and stay in memory, so a renewal needs no quorum. The signer authenticates each request itself.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/mem.h"
+#include "common/rng.h"
+#include "proto/certificates.h"
+#include "proto/certificates.pb-c.h"
+#include "proto/fields.h"
+#include "proto/wire.h"
+#include "raftd/api/core/rate_limit.h"
+#include "raftd/api/core/reply.h"
+#include "raftd/api/services/services.h"
+
+#define CALLS_MAX 256u       /* waiting, per method */
+#define SOURCE_CALLS_MAX 16u /* of those, from one address */
+#define POLL_NS NS_PER_S
+#define RESPONSE_NS (10 * NS_PER_S)
+#define SIGNER_ABSENT_NS (5 * NS_PER_S) /* after the end of its last poll */
+
+TAILQ_HEAD(relay_calls, relay_call);
+
+struct relay_call {
+    struct api_pending pending;
+    struct api *api;
+    struct grpc_call *call;
+    struct principal_source source;
+    struct buf body;
+    uint64_t id; /* of a request; 0 until the signer has it */
+    struct loop_timer timer;
+    struct relay_calls *list;
+    TAILQ_ENTRY(relay_call) link;
+};
+
+struct signer_relay {
+    struct relay_calls requests, polls; /* oldest first */
+    uint64_t last_id;
+    int64_t signer_until_ns;
+};
+
+/* ---- waiting calls ---- */
+
+static void relay_call_free(struct api *a, struct api_pending *p)
+{
+    struct relay_call *c = (struct relay_call *)p;
+
+    grpc_call_set_data(c->call, NULL);
+    loop_timer_cancel(a->loop, &c->timer);
+    TAILQ_REMOVE(c->list, c, link);
+    buf_fini(&c->body);
+    free(c);
+}
+
+static void relay_call_reply(struct relay_call *c, uint64_t id, struct slice body)
+{
+    struct api *a = c->api;
+    struct grpc_call *call = c->call;
+    struct buf *response = api_response_buffer(a);
+
+    wire_uint(response, 1, id);
+    wire_bytes(response, 2, body);
+    relay_call_free(a, &c->pending);
+    api_reply(a, call, buf_slice(response));
+}
+
+static void on_timeout(void *arg)
+{
+    struct relay_call *c = arg;
+    struct grpc_call *call = c->call;
+
+    if (c->list == &c->api->relay->polls) {
+        relay_call_reply(c, 0, slice_of(NULL, 0));
+        return;
+    }
+    relay_call_free(c->api, &c->pending);
+    grpc_call_finish(call, ST_UNREACHABLE, "this member's signer did not respond; see journalctl -u raftfs-signer there");
+}
+
+static bool is_full(const struct relay_calls *list, const struct principal_source *source)
+{
+    const struct relay_call *c;
+    unsigned count = 0, own_count = 0;
+
+    TAILQ_FOREACH (c, list, link) {
+        count++;
+        own_count += memcmp(&c->source, source, sizeof *source) == 0;
+    }
+    return count >= CALLS_MAX || own_count >= SOURCE_CALLS_MAX;
+}
+
+static struct relay_call *find_request(const struct signer_relay *r, uint64_t id)
+{
+    struct relay_call *c;
+
+    TAILQ_FOREACH (c, &r->requests, link)
+        if (c->id == id)
+            return c;
+    return NULL;
+}
+
+/* Queues a call, and passes the oldest new request to the oldest poll. */
+static void enqueue(struct api *a, struct grpc_call *call, struct relay_calls *list, struct slice body, int64_t timeout_ns)
+{
+    struct principal_source source = principal_source_of(grpc_call_principal(call));
+    struct signer_relay *r = a->relay;
+    struct relay_call *c, *request;
+
+    if (is_full(list, &source)) {
+        api_reject(a, call, "requests for certificates");
+        return;
+    }
+    c = mem_alloc(sizeof *c);
+    *c = (struct relay_call){.pending = {relay_call_free}, .api = a, .call = call, .source = source, .list = list};
+    buf_append_slice(&c->body, body);
+    loop_timer_init(&c->timer, on_timeout, c);
+    loop_timer_set(a->loop, &c->timer, loop_now_ns(a->loop) + timeout_ns);
+    TAILQ_INSERT_TAIL(list, c, link);
+    grpc_call_set_data(call, c);
+    request = find_request(r, 0);
+    if (request && !TAILQ_EMPTY(&r->polls)) {
+        request->id = ++r->last_id;
+        relay_call_reply(TAILQ_FIRST(&r->polls), request->id, buf_slice(&request->body));
+    }
+}
+
+/* ---- the methods ---- */
+
+/* Fails the call and returns NULL if the message is invalid. */
+static const Raftfs__Relayed *decode(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Raftfs__Relayed *m = raftfs__relayed__unpack(&a->arena.allocator, message.len, message.data);
+
+    if (m && m->body.len <= CERT_BODY_BYTES_MAX)
+        return m;
+    api_fail(call, m ? ST_REQUEST_TOO_LARGE : ST_BAD_MESSAGE);
+    return NULL;
+}
+
+void api_relay_request(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Raftfs__Relayed *m = decode(a, call, message);
+
+    if (m && loop_now_ns(a->loop) >= a->relay->signer_until_ns)
+        grpc_call_finish(call, ST_UNREACHABLE, "no signer runs on this member; start raftfs-signer on a voter that has the CA's key");
+    else if (m)
+        enqueue(a, call, &a->relay->requests, slice_of_field(m->body), RESPONSE_NS);
+    arena_reset(&a->arena);
+}
+
+void api_relay_next(struct api *a, struct grpc_call *call, struct slice message)
+{
+    const Raftfs__Relayed *m = decode(a, call, message);
+    struct relay_call *answered = m && m->id ? find_request(a->relay, m->id) : NULL;
+
+    if (answered)
+        relay_call_reply(answered, 0, slice_of_field(m->body));
+    if (m) {
+        a->relay->signer_until_ns = loop_now_ns(a->loop) + POLL_NS + SIGNER_ABSENT_NS;
+        enqueue(a, call, &a->relay->polls, slice_of(NULL, 0), POLL_NS);
+    }
+    arena_reset(&a->arena);
+}
+
+void api_relay_init(struct api *a)
+{
+    a->relay = mem_zero(sizeof *a->relay);
+    TAILQ_INIT(&a->relay->requests);
+    TAILQ_INIT(&a->relay->polls);
+    a->relay->last_id = rng_seed_from_system() / 2; /* a response from before a restart must not match a new request */
+}
+
+/* The grpc_server has canceled all calls by now. */
+void api_relay_fini(struct api *a)
+{
+    free(a->relay);
+}
