@@ -60,6 +60,8 @@ libfsd_a_SOURCES = \
 	fsd/tree/commit_timer.c \
 	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
 	fsd/tree/list.c \
+	fsd/tree/list_ahead.c \
+	fsd/tree/list_ahead.h \
 	fsd/tree/ops_attr.c \
 	fsd/tree/ops_create.c \
 	fsd/tree/ops_dir.c \

@@ -151,6 +151,7 @@ pytest_files = \
 	tests/fs/test_lease_owners.py \
 	tests/fs/test_lease_view.py \
 	tests/fs/test_list.py \
+	tests/fs/test_round_trips.py \
 	tests/fs/test_load.py \
 	tests/fs/test_locks.py \
 	tests/fs/test_mapped.py \
@@ -226,7 +227,7 @@ check-threads: $(threaded_tests)
 # Files, never a directory: of one, make dist also takes what a build has left there (the tests' own logs).
 EXTRA_DIST += $(pytest_files) \
 	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/publish.py tests/bench/report.py \
-	tests/bench/copying.py tests/bench/publish_memory.py tests/bench/replicas.py \
+	tests/bench/trees.py tests/bench/latency.py tests/bench/moosefs.py tests/bench/publish_memory.py tests/bench/replicas.py \
 	tests/bench/fairness.py \
 	tests/bench/rollout.py \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watch_delay.py tests/bench/watches.py \

@@ -32,6 +32,8 @@ void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t
 {
     if (rev < i->attributes_rev)
         return;
+    if (kv && i->view == VIEW_LINEARIZABLE)
+        heard_note(&fs->store->heard, ino_key(i), kv->mod_revision); /* an older listing must not serve its lookup */
     retain(fs, i, kv);
     i->attributes_rev = rev;
     i->attributes_known = state_is_fresh(fs, i->view, ino_key(i), rev);
@@ -199,6 +201,8 @@ void attr_on_entry(struct fs *fs, const Mvccpb__KeyValue *file)
     attr_directory_of(fs, slice_of(file->key.data, file->key.len), &prefix);
     dir = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(&prefix));
     buf_fini(&prefix);
+    if (dir && dir->listing && dir->listing->rev < file->mod_revision)
+        tell_listing(&fs->teller, dir); /* also if a lookup has found the file before this event */
     if (!dir || dir->mod_rev >= file->mod_revision)
         return;
     set_dir_time(dir, file->mod_revision, attr_commit_ns(fs, file));

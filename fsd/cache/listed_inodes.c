@@ -113,7 +113,10 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
     } else {
         i = ino_get(&fs->table, dir->view, listed_kind(c), key);
         ino_hold(i);
-        i->known = i->known || (c->dir && state_is_fresh(fs, i->view, key, l->rev));
+        if (c->dir && state_is_fresh(fs, i->view, key, l->rev)) {
+            i->known = true;
+            i->marked = i->marked || c->has_marker;
+        }
     }
     if (c->dir)
         listed_take_directory(fs, i, l, child_component(l, c), &kv);

@@ -35,15 +35,19 @@ void readahead_request(struct op *op, struct slice key)
     struct range_args a = {.serializable = true};
     struct buf next = {0};
     size_t at, scanned = 0;
+    bool is_link;
+    unsigned count;
 
     if (!c)
         return;
     at = (size_t)(c - l->children);
-    for (unsigned requested = 0; requested < l->readahead_count && scanned < SCAN_MAX && scanned + 1 < l->count; scanned++) {
+    is_link = S_ISLNK(listed_type(fs, dir, l, c));
+    count = is_link ? READAHEAD_FILES_MAX : l->readahead_count;
+    for (unsigned requested = 0; requested < count && scanned < SCAN_MAX && scanned + 1 < l->count; scanned++) {
         c = &l->children[++at % l->count];
         listed_key(dir, l, c, &next);
         a.key = buf_slice(&next);
-        if (!is_wanted(fs, l, c, a.key))
+        if (!is_wanted(fs, l, c, a.key) || (is_link && !S_ISLNK(listed_type(fs, dir, l, c))))
             continue;
         txn_range(&op->request, TXN_THEN, &a);
         requested++;

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Prefetches the values of files in a listed directory. A read of one file also fetches some of the uncached files after it. The first
- * request fetches one file, the next two, then four, so reading a single file costs nothing extra.
+ * request fetches one file, the next two, then four, so reading a single file costs nothing extra. Link targets are short, so
+ * reading one fetches the maximum number of other targets at once, and no regular files.
  */
 #ifndef FSD_CACHE_READAHEAD_H
 #define FSD_CACHE_READAHEAD_H

@@ -437,6 +437,8 @@ struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv,
         take_past(fs, i, kv, with_value);
         return i;
     }
+    if (i->view == VIEW_LINEARIZABLE)
+        heard_note(&fs->store->heard, ino_key(i), kv->mod_revision); /* an older listing must not serve its lookup */
     if (i->mod_rev > kv->mod_revision)
         return i; /* we know newer: our own write, or the watch was faster */
     if (!with_value && i->mod_rev != kv->mod_revision && has_readers(i))

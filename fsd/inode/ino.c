@@ -122,6 +122,7 @@ static void ino_free(struct ino_table *t, struct ino *i)
     HASH_DELETE(by_id, t->ids, i);
     blob_unref(i->value);
     attributes_fini(&i->attributes);
+    blob_unref(i->witness);
     file_unref(&t->files, i->file);
     leave_view(t, past_of(i->view));
     free(i->tag);

@@ -65,6 +65,9 @@ struct ino {
     int64_t awaited_ns;       /* a directory: when a file was made in it that may not be in the store yet; 0: none */
     int64_t empty_rev;        /* a directory that this mount has created for a copy: it was empty at that revision; 0: any other */
     int32_t creator_pid;      /* the process that created the directory at empty_rev */
+    int32_t lookup_pid;       /* a directory: the process whose lookups in it last needed the store (list_ahead.h) */
+    uint32_t lookup_run;      /* the number of those lookups since a name was last created or removed */
+    struct blob *witness;     /* a directory: a key that it had when it was last listed (parent_marker.c), or NULL */
     bool is_value;            /* of a file that tells events: its name is %value */
     struct listing *listing;  /* a directory: what stands for it (listing_cache.h) */
     uint32_t listing_readers; /* those who have it open and read through the kernel's cache */

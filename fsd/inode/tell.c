@@ -115,6 +115,7 @@ uint64_t tell_pages(struct teller *t, struct ino *i)
 void tell_listing(struct teller *t, struct ino *dir)
 {
     listing_cache_drop(&t->table->kept, dir);
+    dir->lookup_run = 0;
     dir->notice = queue(t, NOTICE_LISTING, dir->id, slice_of(NULL, 0));
 }
 

@@ -5,6 +5,7 @@
  */
 #include <errno.h>
 
+#include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
 #include "fsd/tree/resolve.h"
@@ -65,54 +66,43 @@ static void fail(struct op *op, enum status st)
  * it has a value, where the listing did not tell. A key that is a marker itself (of a directory named %empty) is no file
  * without a value.
  */
-static void on_own_keys(struct op *op, enum status st, struct slice answer)
-{
-    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
-    struct slice prefix = ino_key(op->parent);
-    size_t at = 0;
-
-    if (!r) {
-        fail(op, st);
-        return;
-    }
-    if (op->listing.list->requested & OWN_VALUE) {
-        const Mvccpb__KeyValue *kv = txn_kv(r, at++);
-        if (kv && (kv_size(kv) || prefix.data[prefix.len - 2] != '/'))
-            listing_add_value(op->listing.list, kv);
-    }
-    if (op->listing.list->requested & OWN_MARKER) {
-        const Mvccpb__KeyValue *kv = txn_kv(r, at);
-        if (kv)
-            listing_add_key(op->listing.list, fs_is_top(op->fs, op->parent), prefix, kv);
-    }
-    finish(op);
-}
-
-static void ask_own_keys(struct op *op)
+static void request_own_keys(struct op *op)
 {
     struct listing *l = op->listing.list;
     struct slice prefix = ino_key(op->parent);
-    struct range_args a = {.rev = l->rev, .serializable = op_reads_locally(op, op->parent->view)};
+    struct range_args a = {.key = prefix, .rev = l->rev, .serializable = op_reads_locally(op, op->parent->view)};
 
+    if (l->requested & OWN_MARKER)
+        txn_range(&op->request, TXN_THEN, &a);
+    if (l->requested & OWN_VALUE) {
+        a.key.len--;
+        a.keys_only = prefix.data[prefix.len - 2] != '/';
+        txn_range(&op->request, TXN_THEN, &a);
+    }
+}
+
+static void take_own_keys(struct op *op, const Mvccpb__KeyValue *marker, const Mvccpb__KeyValue *value)
+{
+    struct listing *l = op->listing.list;
+    struct slice prefix = ino_key(op->parent);
+
+    if (marker && !l->has_sizes)
+        listing_add_key(l, fs_is_top(op->fs, op->parent), prefix, marker);
+    if (value && (kv_size(value) || prefix.data[prefix.len - 2] != '/'))
+        listing_add_value(l, value);
     l->requested = 0;
-    buf_clear(&op->request);
+}
+
+static unsigned own_keys_of(const struct op *op)
+{
+    struct slice prefix = ino_key(op->parent);
+
+    if (!prefix.len || op->listing.list->is_partial)
+        return 0;
     /* The mount's root is no key's directory here. */
-    if (prefix.len >= 2 && prefix.len > buf_len(&op->fs->root) && permitted_key(op->fs, slice_of(prefix.data, prefix.len - 1))) {
-        l->requested |= OWN_VALUE;
-        a.key = slice_of(prefix.data, prefix.len - 1);
-        a.keys_only = l->has_sizes || prefix.data[prefix.len - 2] != '/';
-        txn_range(&op->request, TXN_THEN, &a);
-    }
-    if (l->has_marker && !l->has_sizes) {
-        l->requested |= OWN_MARKER;
-        a.key = prefix;
-        a.keys_only = false;
-        txn_range(&op->request, TXN_THEN, &a);
-    }
-    if (l->requested)
-        op_call(op, PATH_TXN, true, on_own_keys);
-    else
-        finish(op);
+    if (prefix.len >= 2 && prefix.len > buf_len(&op->fs->root) && permitted_key(op->fs, slice_of(prefix.data, prefix.len - 1)))
+        return OWN_MARKER | OWN_VALUE;
+    return OWN_MARKER;
 }
 
 /* Where the next page begins: behind the last key, or behind everything below the directory it stood for. */
@@ -185,6 +175,7 @@ static void on_page(struct op *op, enum status st, struct slice answer)
     Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
     struct listing *l = op->listing.list;
     const Etcdserverpb__RangeResponse *children, *attributes;
+    const Mvccpb__KeyValue *marker, *value;
     size_t at = 0;
 
     if (!r) {
@@ -200,6 +191,8 @@ static void on_page(struct op *op, enum status st, struct slice answer)
     op->deadline_ns = loop_now_ns(op->fs->loop) + op->fs->options.timeout_ns; /* however many pages there are */
     children = l->has_children ? NULL : txn_answer(r, at++);
     attributes = buf_len(&l->more_attributes) ? txn_answer(r, at++) : NULL;
+    marker = l->requested & OWN_MARKER ? txn_kv(r, at++) : NULL;
+    value = l->requested & OWN_VALUE ? txn_kv(r, at++) : NULL;
     if (r->n_responses != at || !(children || attributes)) {
         fail(op, ST_BAD_MESSAGE);
         return;
@@ -208,10 +201,11 @@ static void on_page(struct op *op, enum status st, struct slice answer)
         take_children(op, children);
     if (attributes)
         take_attributes(op, attributes);
-    if (l->has_children && l->is_partial)
+    take_own_keys(op, marker, value);
+    if (l->has_children && !buf_len(&l->more_attributes))
         finish(op);
-    else if (l->has_children && !buf_len(&l->more_attributes))
-        ask_own_keys(op);
+    else if (l->names_max)
+        op->listing.done(op, E2BIG);
     else
         ask_page(op);
 }
@@ -229,6 +223,8 @@ static void ask_page(struct op *op)
     struct range_args attributes = {.rev = a.rev, .limit = ATTRIBUTES_PAGE, .serializable = a.serializable};
     struct buf first = {0}, end = {0};
 
+    if (op->listing.list->names_max)
+        a.limit = attributes.limit = op->listing.list->names_max;
     buf_clear(&op->request);
     if (!op->listing.list->has_children)
         txn_range(&op->request, TXN_THEN, &a);
@@ -238,6 +234,7 @@ static void ask_page(struct op *op)
         attributes.end = buf_slice(&end);
         txn_range(&op->request, TXN_THEN, &attributes);
     }
+    request_own_keys(op);
     buf_fini(&first);
     buf_fini(&end);
     op_call(op, PATH_TXN, true, on_page);
@@ -260,6 +257,7 @@ static void first_page(struct op *op)
         buf_append_byte(&op->key, 1); /* keys led by NUL are outside of every mount */
     ns_prefix_end(prefix, &op->end);
     op->listing.list->is_partial = permitted_is_partial(op->fs, prefix);
+    op->listing.list->requested = own_keys_of(op);
     if (op->listing.list->is_partial) {
         buf_clear(&op->listing.list->more_attributes); /* each child is asked for its own */
         roles_refresh_if_due(op->fs);
@@ -277,4 +275,17 @@ void listing_fetch(struct op *op, struct listing *l, void (*done)(struct op *op,
     op->listing.list = l;
     op->listing.done = done;
     first_page(op);
+}
+
+void listing_set_loaded(struct op *op)
+{
+    struct fs *fs = op->fs;
+    struct listing *l = op->listing.list;
+
+    l->is_loaded = true;
+    if (l->dir && !state_is_fresh(fs, l->dir->view, ino_key(l->dir), l->rev))
+        listing_cache_drop(&fs->table.kept, l->dir);
+    else
+        listing_cache_account(&fs->table.kept, l);
+    parent_marker_note_listing(op->parent, l);
 }

@@ -391,7 +391,6 @@ static void end_reading(struct op *op)
 
 static void on_listed(struct op *op, int error)
 {
-    struct fs *fs = op->fs;
     struct dir *d = reading_of(op)->dir;
     struct listing *l = d->listing;
 
@@ -399,13 +398,9 @@ static void on_listed(struct op *op, int error)
         op_fail(op, error);
         return;
     }
-    l->is_loaded = true;
+    listing_set_loaded(op);
     d->ino->read_reuse.listed = (struct reusable_read){l->requested_ns, op_pid(op)};
     d->ino->read_reuse.streak = 0;
-    if (l->dir && !state_is_fresh(fs, d->ino->view, ino_key(d->ino), l->rev))
-        listing_cache_drop(&fs->table.kept, d->ino);
-    else
-        listing_cache_account(&fs->table.kept, l);
     show(op);
 }
 

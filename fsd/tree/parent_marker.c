@@ -4,6 +4,7 @@
  * witness is any other key in the directory. The transaction requires that the witness still exists or, if there was none, that there
  * still is none. Comparing the whole directory each time would cost a visit to all of its keys.
  */
+#include "fsd/cache/listed_inodes.h"
 #include "fsd/tree/resolve.h"
 
 /* Returns the parent directory, or an empty slice if it needs no marker: the root, or the directory of a %value. */
@@ -44,14 +45,40 @@ static void ranges_fini(struct ranges *s)
     }
 }
 
+/* Without a marker, the best witness is the last file, because rm -r removes it last. */
+void parent_marker_note_listing(struct ino *dir, const struct listing *l)
+{
+    struct buf key = {0};
+
+    if (l->has_marker)
+        buf_append_slice(&key, ino_key(dir));
+    for (size_t n = l->count; n > 0 && !buf_len(&key); n--) {
+        const struct child *c = &l->children[n - 1];
+        if (!c->dir && !c->value && !c->pending)
+            listed_key(dir, l, c, &key);
+    }
+    blob_unref(dir->witness);
+    dir->witness = blob_new(buf_slice(&key));
+    buf_fini(&key);
+}
+
+/* Returns the witness from the last listing, unless it is the key to remove or may belong to another directory, as after a rename. */
+static struct slice listed_witness(const struct op *op)
+{
+    struct slice key = blob_slice(op->parent ? op->parent->witness : NULL);
+    bool remains = !slice_equal(key, buf_slice(&op->key)) && !slice_has_prefix(key, buf_slice(&op->end));
+
+    return remains && slice_has_prefix(key, directory_of(op)) ? key : slice_of(NULL, 0);
+}
+
 bool parent_marker_use_cache(struct op *op)
 {
     struct slice dir = directory_of(op);
     const struct ino *i = dir.len ? ino_find(&op->fs->table, VIEW_PLAIN, INO_DIR, dir) : NULL;
 
     buf_clear(&op->witness);
-    if (i && i->marked)
-        buf_append_slice(&op->witness, dir);
+    if (dir.len)
+        buf_append_slice(&op->witness, i && i->marked ? dir : listed_witness(op));
     return !dir.len || buf_len(&op->witness);
 }
 
@@ -72,6 +99,10 @@ void parent_marker_add_reads(struct op *op, bool serializable)
 
 void parent_marker_parse_reads(struct op *op, const Etcdserverpb__TxnResponse *r, size_t first)
 {
+    if (op->parent) { /* the listed witness is gone, or is about to go */
+        blob_unref(op->parent->witness);
+        op->parent->witness = NULL;
+    }
     buf_clear(&op->witness);
     for (size_t i = 0; i < RANGES && !buf_len(&op->witness); i++) {
         const Mvccpb__KeyValue *kv = txn_kv(r, first + i);

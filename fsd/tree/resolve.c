@@ -16,6 +16,7 @@
 #include "fsd/client/roles.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/staleness.h"
+#include "fsd/tree/list_ahead.h"
 #include "fsd/tree/tree.h"
 
 /* A key travels twice in some requests, beside a value. */
@@ -461,6 +462,7 @@ static void on_looked_up(struct op *op, struct ino *i)
     struct fuse_entry_param nothing = {.entry_timeout = ABSENT_CACHE_S};
 
     if (i) {
+        list_ahead_count(op);
         op_reply_entry(op, i, op_is_fresh(op));
     } else if (op_is_fresh(op) && !view_checks_lookups(op->fs, op->parent->view)) {
         teller_note(&op->fs->teller, op->resolving.name_hash);
@@ -558,6 +560,17 @@ static bool is_known_absent(struct op *op)
     return op_is_fresh(op);
 }
 
+static void look_up(struct op *op);
+
+static void on_listed_ahead(struct op *op, int error)
+{
+    set_keys(op);
+    if (error)
+        op_fail(op, error);
+    else
+        look_up(op);
+}
+
 static void look_up(struct op *op)
 {
     struct file *f = op->parent->view->local ? op_pending(op) : NULL; /* the cluster does not know it yet */
@@ -569,7 +582,7 @@ static void look_up(struct op *op)
         op_reply_entry(op, op->ino, op->ino->known);
     } else if (is_known_absent(op)) {
         on_looked_up(op, NULL);
-    } else {
+    } else if (!buf_len(&op->end) || !list_ahead_start(op, on_listed_ahead)) {
         ask_for_name(op);
     }
 }

@@ -37,8 +37,12 @@ void op_if_no_file(struct op *op);
 struct ino *op_pending_ino(struct op *op, struct file *f);
 /* Reads the children of op->parent at one revision into l, then calls done. Overwrites op->key and op->end (list.c). */
 void listing_fetch(struct op *op, struct listing *l, void (*done)(struct op *op, int error));
+/* Marks the fetched listing as loaded. It stays in the cache unless the directory has changed since. */
+void listing_set_loaded(struct op *op);
 
 /* ---- preserving the parent when op->key and the keys below op->end are removed (parent_marker.c) ---- */
+/* Remembers a witness from a listing of the directory. */
+void parent_marker_note_listing(struct ino *dir, const struct listing *l);
 /* Sets op->witness from the cache. Returns false if it has to be read from the store. */
 bool parent_marker_use_cache(struct op *op);
 /* Append the ranges that find a witness to a read transaction, and parse the results, which start at index `first`. */

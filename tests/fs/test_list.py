@@ -33,7 +33,7 @@ class CountingProxy:
         self.seconds_a_page = 0  # by which each request for the directory d advances the clock
         self._clock = clock
         self._lock = threading.Lock()
-        self._held_call = self._held_stream = None
+        self._held_call = self._held_stream = self._held_bytes = None
         self._held = []  # (socket, DATA frame)
         self._target = port
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -73,20 +73,22 @@ class CountingProxy:
                 self._held_stream = stream
         if kind == DATA and b"/d/" in frame:  # not for probes, whose number depends on the clock
             self._clock.advance(self.seconds_a_page)
+        if kind == DATA and self._held_bytes and self._held_bytes in frame:
+            self._held_stream = stream
         if kind == DATA and stream == self._held_stream:
             self._held.append((server, frame))
         else:
             server.sendall(frame)
 
     @contextlib.contextmanager
-    def holding(self, nth):
-        """Holds the request of the nth call from now until the block ends; other calls pass. Yields a function that waits for it."""
-        self._held_call = self.calls + nth
+    def holding(self, nth=0, containing=None):
+        """Holds the nth request from now, or one with these bytes, until the block ends. Yields a function that waits for it."""
+        self._held_call, self._held_bytes = self.calls + nth, containing
         try:
             yield lambda: wait_until("the call is held", lambda: self._held)
         finally:
             with self._lock:
-                self._held_call = self._held_stream = None
+                self._held_call = self._held_stream = self._held_bytes = None
                 while self._held:
                     server, frame = self._held.pop(0)
                     server.sendall(frame)
@@ -157,7 +159,7 @@ def test_what_is_cached_costs_at_most_a_call(store, prefix, counted):
 # ---- a listing that takes long ----
 
 NAMES = 6000  # five pages; the first four have more names than FETCHED_ONCE
-LISTING_CALLS = 6  # the pages, and the directory's own keys
+LISTING_CALLS = 5  # the pages
 
 
 @pytest.fixture

@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The number of requests that commands on a tree take, and the guarantees that hold although listings serve their lookups."""
+
+import concurrent.futures
+import contextlib
+import os
+
+import pytest
+from conftest import read, sh
+from test_list import CountingProxy, counting
+
+DIRECTORIES, FILES, LINKS = 3, 15, 10
+NAMES = [b"d/%03d" % n for n in range(40)]
+on_raftd = pytest.mark.parametrize("store", ["raftd"], indirect=True)
+
+
+@pytest.fixture
+def new_mount(store, mount_on, clock):
+    return lambda **more: mount_on(store.leader(), clock=clock, **more)
+
+
+def requests(mount, command):
+    with counting(mount) as cost:
+        assert sh(command, cwd=mount.path).stdout == ""
+    return cost["store_requests"]
+
+
+@on_raftd
+def test_idle_rsync_costs_by_directory_and_rm_by_entry(new_mount, keys, tmp_path):
+    for directory in (tmp_path / str(n) for n in range(DIRECTORIES)):
+        directory.mkdir()
+        for n in range(FILES):
+            (directory / f"file{n}").write_text("x" * n)
+        for n in range(LINKS):
+            (directory / f"link{n}").symlink_to(f"file{n}")
+    sh(f"cp -a {tmp_path} tree", cwd=new_mount().path)
+    assert requests(new_mount(), f"rsync -a --itemize-changes {tmp_path}/ tree") <= 3 * (DIRECTORIES + 2)
+    assert requests(new_mount(), "rm -r tree") <= 1.2 * DIRECTORIES * (FILES + LINKS + 1)
+    assert keys.all() == {}
+
+
+def test_rm_in_a_directory_without_a_marker(new_mount, keys):
+    keys.put_all(NAMES)
+    assert requests(new_mount(), "cd d && rm *") <= 1.3 * len(NAMES)
+    assert keys.all() == {b"d/": b""}
+
+
+def test_a_directory_stays_although_another_client_has_removed_its_other_files(new_mount, keys):
+    keys.put_all([b"d/a", b"d/b"])
+    mount = new_mount()
+    assert os.listdir(mount.at("d")) == ["a", "b"]
+    keys.delete(b"d/b")
+    os.unlink(mount.at("d", "a"))
+    assert keys.all() == {b"d/": b""}
+
+
+@on_raftd
+def test_a_large_directory_is_listed_only_for_a_long_run_of_lookups(new_mount, keys):
+    keys.put_all([b"d/%d" % n for n in range(3000)])
+    mount = new_mount()
+    with counting(mount) as few:
+        assert all(os.stat(mount.at("d", str(n))).st_size == 1 for n in range(10))
+    with counting(mount) as many:
+        assert all(os.stat(mount.at("d", str(n))).st_size == 1 for n in range(10, 200))
+    assert few["store_received_bytes"] < many["store_received_bytes"] / 4
+    assert many["store_requests"] < 20
+
+
+def prefetch(mount):
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    for name in ("000", "001"):
+        os.stat(mount.at("d", name))
+
+
+def test_a_prefetched_listing_follows_changes(new_mount, keys, there):
+    keys.put_all(NAMES)
+    mount = new_mount()
+    prefetch(mount)
+    keys.put(b"d/002", b"longer")
+    os.chmod(there.linearizable("d", "003"), 0o600)
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    assert os.stat(mount.at("d", "002")).st_size == 6
+    assert os.stat(mount.at("d", "003")).st_mode & 0o777 == 0o600
+    keys.delete(b"d/004")
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    assert not os.path.exists(mount.at("d", "004"))
+
+
+@contextlib.contextmanager
+def events_delayed(mount, proxy):
+    """A mount applies no watch events while it removes an open file."""
+    os.mkdir(mount.at("other"))
+    directory = os.open(mount.at("other"), os.O_PATH)  # a lookup of the directory would read its stamp
+    with open(mount.at("other", "open"), "xb"), concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with proxy.holding(containing=b"other/\1") as wait_for_call:  # the directory's stamp, which the removal writes
+            removal = pool.submit(os.unlink, "open", dir_fd=directory)
+            wait_for_call()
+            yield
+        removal.result()
+    os.close(directory)
+
+
+def test_a_listing_does_not_hide_what_was_read_ahead_of_the_watch(store, new_mount, keys, there, clock):
+    keys.put_all(NAMES)
+    with contextlib.closing(CountingProxy(store.leader().client_port, clock)) as proxy:
+        mount = new_mount(source=f"http://127.0.0.1:{proxy.port}")
+        prefetch(mount)
+        with events_delayed(mount, proxy):
+            keys.put(b"d/002", b"longer")
+            os.chmod(there.linearizable("d", "003"), 0o600)
+            for path in (mount.linearizable, mount.at):
+                assert os.stat(path("d", "002")).st_size == 6
+                assert os.stat(path("d", "003")).st_mode & 0o777 == 0o600
+            keys.put(b"d/new", b"1")
+            assert read(mount.at("d", "new")) == b"1"
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        assert "new" in os.listdir(mount.at("d"))
