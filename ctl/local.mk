@@ -66,6 +66,7 @@ libctl_a_SOURCES = \
 	ctl/admin/lock_commands.c \
 	ctl/admin/member_commands.c \
 	ctl/admin/members.c ctl/admin/members.h \
+	ctl/admin/removal.c ctl/admin/removal.h \
 	ctl/admin/new_password.c ctl/admin/new_password.h \
 	ctl/admin/read_commands.c \
 	ctl/admin/runner.c ctl/admin/runner.h \

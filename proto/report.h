@@ -35,7 +35,7 @@
 #define PROBLEM_LIMITED "limited"
 /* The members cannot see this problem: a client adds it to the report. */
 #define PROBLEM_CLIENT_CERTIFICATE "client_certificate"
-#define REMEDY_CLIENT_CERTIFICATE "On a voter, run raftctl renew. Elsewhere, join with a new invitation, or install a new certificate."
+#define REMEDY_CLIENT_CERTIFICATE "Run raftctl renew on this machine, or install a new certificate."
 
 /* ---- building a report ---- */
 
@@ -66,6 +66,12 @@ static inline bool report_is(const char *field, const char *value)
 static inline const char *report_member_name(const Raftfs__MemberReport *m)
 {
     return *m->name ? m->name : m->id;
+}
+
+/* Returns whether a certificate lasts as long as those that are renewed on time. With short lifetimes, a near expiry is normal. */
+static inline bool report_is_usual_expiry(const Raftfs__ClusterReport *r, int64_t expiry_s)
+{
+    return r->renewed_expiry_time && expiry_s >= r->renewed_expiry_time;
 }
 
 /* Returns NULL if no member has this ID. */

@@ -4,6 +4,7 @@
 
 #include "ctl/admin/commands.h"
 #include "ctl/admin/members.h"
+#include "ctl/admin/removal.h"
 #include "ctl/admin/runner.h"
 
 static const char *role_of(const struct member_set *m, const Etcdserverpb__Member *member)
@@ -51,38 +52,28 @@ static enum status list_members(struct command_call *call, struct error *ret_err
     return st;
 }
 
-typedef enum status (*member_change_fn)(const struct member_set *m, struct client *c, const Etcdserverpb__Member *member,
-                                        struct error *ret_error);
-
-static enum status change_member(const char *name, struct client *c, member_change_fn change_fn, const char *result,
-                                 struct error *ret_error)
-{
-    const Etcdserverpb__Member *member = NULL;
-    struct member_set m;
-    enum status st = member_set_read(&m, c, true, ret_error);
-
-    if (st == ST_OK)
-        st = member_set_find(&m, name, &member, ret_error);
-    if (st == ST_OK)
-        st = change_fn(&m, c, member, ret_error);
-    if (st == ST_OK)
-        admin_print("member %s (%" PRIx64 ") %s", *member->name ? member->name : "without a name", member->id, result);
-    member_set_fini(&m);
-    return st;
-}
-
 static enum status remove_member(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
 
-    return change_member(a->words[0], call->client, member_remove, "was removed", ret_error);
+    return removal_remove_member(call->client, a->words[0], ret_error);
 }
 
 static enum status transfer_leadership(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
+    const Etcdserverpb__Member *member = NULL;
+    struct member_set m;
+    enum status st = member_set_read(&m, call->client, true, ret_error);
 
-    return change_member(a->words[0], call->client, member_transfer, "is the leader", ret_error);
+    if (st == ST_OK)
+        st = member_set_find(&m, a->words[0], &member, ret_error);
+    if (st == ST_OK)
+        st = member_transfer(&m, call->client, member, ret_error);
+    if (st == ST_OK)
+        admin_print("member %s (%" PRIx64 ") is the leader", *member->name ? member->name : "without a name", member->id);
+    member_set_fini(&m);
+    return st;
 }
 
 const struct command member_list_command = {
@@ -98,7 +89,7 @@ const struct command member_remove_command = {
     .name = "member remove",
     .arguments = "MEMBER",
     .summary = "Remove a member, by name or ID.",
-    .details = "The removal is permanent.",
+    .details = "The removal is permanent. The cluster then refuses the certificates that it gave that machine.",
     .example = "raftctl member remove c",
     COMMAND_CONF(struct admin_args),
     .run_fn = remove_member,

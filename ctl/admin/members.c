@@ -109,46 +109,57 @@ enum status member_remove(const struct member_set *m, struct client *c, const Et
     return st;
 }
 
-/* Lists the leader's client URLs. Credentials that were given for TLS are never sent without it. */
-static void list_leader_urls(const struct member_set *m, const struct client *c, struct buf *out)
+/* Credentials that were given for TLS are never sent without it. */
+static void list_client_urls(const Etcdserverpb__Member *member, const struct client *c, struct buf *out)
+{
+    for (size_t i = 0; i < member->n_clienturls; i++) {
+        struct error ignored;
+        struct url url;
+        if (url_parse(member->clienturls[i], &url, &ignored) == ST_OK && (url.tls || !c->endpoints[c->connected].tls))
+            buf_printf(out, "%s,", member->clienturls[i]);
+    }
+}
+
+enum status voter_client_open(struct voter_client *v, const struct member_set *m, const struct client *c, uint64_t id,
+                              struct error *ret_error)
 {
     for (size_t i = 0; i < m->count; i++)
-        for (size_t k = 0; m->list[i]->id == m->leader_id && k < m->list[i]->n_clienturls; k++) {
-            struct error ignored;
-            struct url url;
-            if (url_parse(m->list[i]->clienturls[k], &url, &ignored) == ST_OK && (url.tls || !c->endpoints[c->connected].tls))
-                buf_printf(out, "%s,", m->list[i]->clienturls[k]);
-        }
+        if (id ? m->list[i]->id == id : !m->list[i]->islearner && m->list[i]->id != m->connected_id)
+            list_client_urls(m->list[i], c, &v->urls);
+    if (!buf_len(&v->urls))
+        return error_set(ret_error, ST_UNREACHABLE, "it advertises no suitable client URL");
+    buf_append_slice(&v->user, c->user);
+    buf_append_slice(&v->password, c->password);
+    v->conf = *c->conf;
+    v->conf.endpoints = buf_text(&v->urls);
+    if (c->password.len) { /* it may have been typed at a prompt */
+        v->conf.user = buf_text(&v->user);
+        v->conf.password = buf_text(&v->password);
+    }
+    return client_open(&v->client, &v->conf, ret_error);
+}
+
+void voter_client_close(struct voter_client *v)
+{
+    client_close(&v->client);
+    buf_fini(&v->urls);
+    buf_fini(&v->user);
+    buf_fini(&v->password);
 }
 
 static enum status transfer_at_leader(const struct member_set *m, const struct client *c, uint64_t to, struct error *ret_error)
 {
-    struct buf urls = {0}, user = {0}, password = {0};
-    struct client_conf conf = *c->conf;
-    struct client leader = {0};
-    struct error inner = {.text = "it advertises no suitable client URL"};
-    enum status st = ST_UNREACHABLE;
+    struct voter_client leader = {0};
+    struct error inner;
+    enum status st = voter_client_open(&leader, m, c, m->leader_id, &inner);
 
-    list_leader_urls(m, c, &urls);
-    buf_append_slice(&user, c->user);
-    buf_append_slice(&password, c->password);
-    conf.endpoints = buf_text(&urls);
-    if (c->password.len) { /* it may have been typed at a prompt */
-        conf.user = buf_text(&user);
-        conf.password = buf_text(&password);
-    }
-    if (buf_len(&urls))
-        st = client_open(&leader, &conf, &inner);
     if (st == ST_OK)
-        st = send_id(&leader, RPC_MOVE_LEADER, to, &inner);
-    if (st != ST_OK && (!leader.channel || !grpc_channel_is_connected(leader.channel)))
+        st = send_id(&leader.client, RPC_MOVE_LEADER, to, &inner);
+    if (st != ST_OK && (!leader.client.channel || !grpc_channel_is_connected(leader.client.channel)))
         error_set(ret_error, st, "cannot reach the leader; give its client URL in --endpoints: %s", inner.text);
     else if (st != ST_OK)
         *ret_error = inner;
-    client_close(&leader);
-    buf_fini(&urls);
-    buf_fini(&user);
-    buf_fini(&password);
+    voter_client_close(&leader);
     return st;
 }
 

@@ -22,6 +22,18 @@ void member_set_fini(struct member_set *m);
 enum status member_set_find(const struct member_set *m, const char *name_or_id, const Etcdserverpb__Member **ret_member,
                             struct error *ret_error) MUST_CHECK;
 
+/* A second client with the credentials of the first. */
+struct voter_client {
+    struct client client;
+    struct client_conf conf;
+    struct buf urls, user, password;
+};
+
+/* Connects a zeroed client to the voter with this ID, or with 0, to any voter but the connected one. Close it even after a failure. */
+enum status voter_client_open(struct voter_client *v, const struct member_set *m, const struct client *c, uint64_t id,
+                              struct error *ret_error) MUST_CHECK;
+void voter_client_close(struct voter_client *v);
+
 /* Removes a member of the set. The cluster refuses if that would cost the quorum. */
 enum status member_remove(const struct member_set *m, struct client *c, const Etcdserverpb__Member *member,
                           struct error *ret_error) MUST_CHECK;

@@ -4,6 +4,7 @@
 
 #include "ctl/admin/commands.h"
 #include "ctl/admin/new_password.h"
+#include "ctl/admin/removal.h"
 #include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
 #include "ctl/client/rpc.h"
@@ -111,7 +112,7 @@ static enum status change_password(struct command_call *call, struct error *ret_
 static enum status remove_user(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    enum status st = user_remove(call->client, a->words[0], ret_error);
+    enum status st = removal_remove_user(call->client, a->words[0], ret_error);
 
     if (st == ST_OK)
         admin_print("user %s was removed", a->words[0]);

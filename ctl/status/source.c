@@ -78,6 +78,12 @@ static enum status fetch(struct report_source *s, struct arena *a, Raftfs__Clust
     return st == ST_OK ? limited_report(&s->client, a, ret_report, ret_error) : st;
 }
 
+/* After a restore, another endpoint may lead to a healthy cluster that does not know the first reporter. */
+static bool supersedes(const Raftfs__ClusterReport *other, const Raftfs__ClusterReport *first)
+{
+    return other->has_quorum && report_is(other->cluster_id, first->cluster_id) && report_find_member(other, first->reporter);
+}
+
 /* A member without a quorum may only be cut off. Prefers the report of another endpoint that has a quorum. */
 static void try_other_endpoints(const struct report_source *s, struct arena *a, Raftfs__ClusterReport **report)
 {
@@ -88,7 +94,8 @@ static void try_other_endpoints(const struct report_source *s, struct arena *a, 
         struct error ignored = {0};
         url_format(&s->client.endpoints[i], url, sizeof url);
         other.conf.endpoints = url;
-        if (i != s->client.connected && endpoint_accepts(&other.conf) && fetch(&other, a, &better, &ignored) == ST_OK && better->has_quorum)
+        if (i != s->client.connected && endpoint_accepts(&other.conf) && fetch(&other, a, &better, &ignored) == ST_OK &&
+            supersedes(better, *report))
             *report = better;
         report_source_close(&other);
     }
@@ -113,10 +120,10 @@ static Raftfs__ClusterReport *report_failure(const struct report_source *s, stru
 
 static void check_own_certificate(const struct client *c, struct arena *a, Raftfs__ClusterReport *r)
 {
+    int64_t expiry_s = c->channel ? grpc_channel_certificate_expiry_s(c->channel) : 0;
     struct buf message = {0};
 
-    if (c->channel &&
-        report_check_client_certificate(grpc_channel_certificate_expiry_s(c->channel), clock_wall_ns() / NS_PER_S, &message)) {
+    if (!report_is_usual_expiry(r, expiry_s) && report_check_client_certificate(expiry_s, clock_wall_ns() / NS_PER_S, &message)) {
         Raftfs__Problem *added =
             report_add_problem(a, r, PROBLEM_CLIENT_CERTIFICATE, SEVERITY_WARNING, buf_text(&message), REMEDY_CLIENT_CERTIFICATE);
         size_t i = r->n_problems - 1;

@@ -116,6 +116,13 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.instance }} has failed or is overdue. Its log has the cause, as backup.failed."
 
+      - alert: RaftdRenewalFailing
+        expr: max by (job) (raftd_certificate_renewals_failing) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} machines do not renew their certificates. raftctl status names them."
+
       - alert: RaftdCertificateExpiring
         expr: (raftd_certificate_expiry_timestamp_seconds - time()) / 86400 < 14
         for: 15m

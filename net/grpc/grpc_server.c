@@ -399,6 +399,45 @@ static void start_shaking(struct server_conn *sc)
     TAILQ_INSERT_TAIL(&s->shaking, sc, shaking_link);
 }
 
+static void server_conn_drain(struct server_conn *sc, const char *why)
+{
+    struct grpc_call *call;
+
+    /* A bidirectional stream would not end by itself. */
+    TAILQ_FOREACH(call, &sc->calls, link)
+        if (call->headers_done && call->method && call->method->client_streams)
+            call_refuse(call, ST_STOPPED, NULL);
+    if (!sc->settled)
+        conn_close_later(&sc->conn, why);
+    else if (sc->http1)
+        http1_conn_drain(sc->http1);
+    else if (!sc->finished_at_ns && !sc->verdict && !sc->noticed)
+        say_goodbye(sc);
+}
+
+/* Asks the client to reconnect with its new certificate. Closes the connection if it is still open after TAKING_NS. */
+static void on_retirement(void *arg)
+{
+    struct server_conn *sc = arg;
+    struct loop *l = sc->server->options.loop;
+
+    if (sc->is_retiring) {
+        conn_close_later(&sc->conn, TLS_RETIRED_TEXT);
+        return;
+    }
+    sc->is_retiring = true;
+    loop_timer_set(l, &sc->retirement, loop_now_ns(l) + TAKING_NS);
+    server_conn_drain(sc, TLS_RETIRED_TEXT);
+}
+
+static void on_ca_retired(void *arg)
+{
+    struct server_conn *sc = arg;
+
+    if (!sc->is_retiring)
+        loop_timer_set(sc->server->options.loop, &sc->retirement, loop_now_ns(sc->server->options.loop));
+}
+
 /* Hands are shaken. */
 static void on_conn_open(void *arg)
 {
@@ -407,6 +446,7 @@ static void on_conn_open(void *arg)
 
     stop_shaking(sc);
     sc->principal.certificate = tls_name(sc->conn.tls);
+    tls_on_retired(sc->conn.tls, on_ca_retired, sc);
     loop_timer_set(l, &sc->patience, loop_now_ns(l) + PREFACE_NS);
 }
 
@@ -423,6 +463,7 @@ static void server_conn_free(struct server_conn *sc)
     loop_task_cancel(s->options.loop, &sc->resume);
     loop_timer_cancel(s->options.loop, &sc->patience);
     loop_timer_cancel(s->options.loop, &sc->silence);
+    loop_timer_cancel(s->options.loop, &sc->retirement);
     nghttp2_session_del(sc->session);
     conn_fini(&sc->conn);
     TAILQ_REMOVE(&s->conns, sc, link);
@@ -494,6 +535,7 @@ void grpc_server_accept(struct grpc_server *s, int fd, struct tls_context *tls)
     loop_task_init(&sc->resume, LOOP_WORK, requests_resume, sc);
     loop_timer_init(&sc->patience, on_patience, sc);
     loop_timer_init(&sc->silence, on_silence, sc);
+    loop_timer_init(&sc->retirement, on_retirement, sc);
     sc->flood.ping_interval_ns = s->options.ping_interval_ns;
     loop_timer_set(l, &sc->patience, loop_now_ns(l) + (tls ? HANDSHAKE_NS : PREFACE_NS));
     sc->conn = (struct conn){.tls = tls ? tls_new(tls, NULL) : NULL,
@@ -595,18 +637,7 @@ void grpc_server_drain(struct grpc_server *s)
     while ((call = TAILQ_FIRST(&s->paused)))
         call_refuse(call, ST_STOPPED, NULL);
     TAILQ_FOREACH(sc, &s->conns, link)
-    {
-        /* Both ways: it would not end by itself. */
-        TAILQ_FOREACH(call, &sc->calls, link)
-            if (call->headers_done && call->method && call->method->client_streams)
-                call_refuse(call, ST_STOPPED, NULL);
-        if (!sc->settled)
-            conn_close_later(&sc->conn, "the server is shutting down");
-        else if (sc->http1)
-            http1_conn_drain(sc->http1);
-        else if (!sc->finished_at_ns && !sc->verdict)
-            say_goodbye(sc);
-    }
+        server_conn_drain(sc, "the server is shutting down");
 }
 
 void grpc_server_end_calls(struct grpc_server *s, bool (*match_fn)(const struct grpc_call *call), enum status st)

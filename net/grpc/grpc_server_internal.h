@@ -66,6 +66,8 @@ struct server_conn {
     struct loop_task resume;   /* for the two lists above */
     TAILQ_ENTRY(server_conn) link;
     bool rejects_grpc;
+    bool is_retiring; /* the CA of its client was replaced, so it drains */
+    struct loop_timer retirement;
     struct tls_context *optional_tls; /* used if the client starts a handshake */
     bool shaking;              /* TLS is not agreed on yet */
     TAILQ_ENTRY(server_conn) shaking_link;

@@ -428,16 +428,49 @@ void tls_context_refresh(struct tls_context *c)
     tls_context_check_connections(c);
 }
 
+/* Returns whether a CA of the cluster has left the CA file since `old` was built. */
+static bool has_retired_ca(const struct tls_context *c, const SSL_CTX *old)
+{
+    const STACK_OF(X509_NAME) *before = SSL_CTX_get_client_CA_list(old), *now = SSL_CTX_get_client_CA_list(c->current);
+    bool is_retired = false;
+
+    for (int i = 0; !is_retired && i < sk_X509_NAME_num(before); i++) {
+        is_retired = tls_is_cluster_ca(sk_X509_NAME_value(before, i));
+        for (int k = 0; is_retired && k < sk_X509_NAME_num(now); k++)
+            is_retired = X509_NAME_cmp(sk_X509_NAME_value(before, i), sk_X509_NAME_value(now, k)) != 0;
+    }
+    return is_retired;
+}
+
+/* A holder of the old CA's key can forge any issuer name, so only the signature shows that a connection may outlast the rotation. */
+bool tls_context_is_retired(const struct tls_context *c, const SSL *ssl)
+{
+    const STACK_OF(X509) *cas = c->material.parts[TLS_CAS].certificates;
+    bool is_retired = has_retired_ca(c, SSL_get_SSL_CTX(ssl));
+
+    for (int i = 0; is_retired && i < sk_X509_num(cas); i++)
+        is_retired = !tls_is_issued_by(SSL_get0_peer_certificate(ssl), sk_X509_value(cas, i));
+    ERR_clear_error();
+    return is_retired;
+}
+
 void tls_context_check_connections(struct tls_context *c)
 {
     struct tls_subscriber *subscriber;
 
     TAILQ_FOREACH (subscriber, &c->subscribers, link) {
+        const X509 *leaf = SSL_get0_peer_certificate(subscriber->ssl);
         const char *why = tls_context_check_revocation(c, subscriber->ssl);
-        if (tls_deny_list_has(c->options.deny_list, SSL_get0_peer_certificate(subscriber->ssl)))
+        if (tls_deny_list_has(c->options.deny_list, leaf))
             why = TLS_DENIED_TEXT;
         if (why)
             subscriber->revoked_fn(subscriber->arg, why);
+        else if (!tls_context_is_retired(c, subscriber->ssl))
+            continue;
+        else if (subscriber->retired_fn)
+            subscriber->retired_fn(subscriber->retired_arg);
+        else
+            subscriber->revoked_fn(subscriber->arg, TLS_RETIRED_TEXT);
     }
 }
 

@@ -6,6 +6,8 @@
  * The files are checked before each handshake and read again when they have changed (material.h). A renewed certificate, CA or
  * revocation list applies to the next connection; open connections stay, unless their certificate is revoked. A file that cannot be
  * used is reported to problem_fn once, and its previous version stays in use.
+ *
+ * A server also ends a client's connection when the cluster's own CA (names.h) that certified it leaves the CA file.
  */
 #ifndef NET_TLS_CONTEXT_H
 #define NET_TLS_CONTEXT_H
@@ -79,6 +81,7 @@ struct ssl_st;
 struct stack_st_X509;
 struct tls_revoked;
 
+#define TLS_RETIRED_TEXT "TLS: the CA of the remote certificate has been replaced"
 #define TLS_DENIED_TEXT "TLS: the remote certificate belongs to a machine that was removed from the cluster"
 
 /* An open connection that ends when its certificate is revoked. */
@@ -87,10 +90,14 @@ struct tls_subscriber {
     struct ssl_st *ssl;                             /* NULL: not in a list */
     void (*revoked_fn)(void *arg, const char *why); /* must not free the connection synchronously; `why` is static */
     void *arg;
+    void (*retired_fn)(void *arg); /* see tls_on_retired; NULL: revoked_fn is called instead */
+    void *retired_arg;
 };
 
 /* Checks a finished handshake against the current revocation lists. Returns NULL, or why the connection must end. */
 const char *tls_context_check_revocation(const struct tls_context *c, const struct ssl_st *ssl);
+/* Returns whether the cluster's CA has been replaced since the handshake began, and no current CA has signed the client's certificate. */
+bool tls_context_is_retired(const struct tls_context *c, const struct ssl_st *ssl);
 /* Returns whether a server has agreed on this exception with its client. May run on any thread. */
 bool tls_has_exception(const struct ssl_st *ssl, enum tls_exception exception);
 /* Prevents the resumption of the session once a certificate of its verified chain has expired. May run on any thread. */

@@ -194,7 +194,7 @@ static int64_t choose_verification_time(struct tls *t, const X509 *leaf)
 {
     int64_t now_s = clock_wall_ns() / NS_PER_S, end_s = tls_time_s(X509_get0_notAfter(leaf));
 
-    if (now_s <= end_s || !tls_has_exception(t->ssl, TLS_EXCEPT_EXPIRED) || !tls_is_from_cluster_ca(leaf))
+    if (now_s <= end_s || !tls_has_exception(t->ssl, TLS_EXCEPT_EXPIRED) || !tls_is_cluster_ca(X509_get_issuer_name(leaf)))
         return now_s;
     t->is_restricted = true; /* tls_limit_resumption keeps a later connection from skipping this */
     return end_s;
@@ -331,6 +331,12 @@ void tls_on_revoked(struct tls *t, void (*revoked_fn)(void *arg, const char *why
     t->subscriber.arg = arg;
 }
 
+void tls_on_retired(struct tls *t, void (*retired_fn)(void *arg), void *arg)
+{
+    t->subscriber.retired_fn = retired_fn;
+    t->subscriber.retired_arg = arg;
+}
+
 void tls_start_handshake(struct tls *t)
 {
     session_start(t);
@@ -358,6 +364,8 @@ static enum status finish_handshake(struct tls *t)
 
     tls_revoked_unref(t->revoked);
     t->revoked = NULL;
+    if (certificate && tls_context_is_retired(t->context, t->ssl))
+        why = TLS_RETIRED_TEXT;
     if (why) {
         snprintf(t->why, sizeof t->why, "%s", why);
         return fail(t);

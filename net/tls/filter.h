@@ -26,6 +26,8 @@ void tls_free(struct tls *t); /* accepts NULL */
 struct buf *tls_output(struct tls *t);
 /* Sets the callback for when the peer's certificate is revoked after the handshake. It must not free the filter synchronously. */
 void tls_on_revoked(struct tls *t, void (*revoked_fn)(void *arg, const char *why), void *arg);
+/* Sets a callback that ends the connection gracefully when the CA of its client is replaced (context.h). It may be called repeatedly. */
+void tls_on_retired(struct tls *t, void (*retired_fn)(void *arg), void *arg);
 /* Sets the callback for when a worker has finished a handshake step, successfully or not. For servers only. */
 void tls_on_worker_done(struct tls *t, void (*worker_done_fn)(void *arg), void *arg);
 /* Selects the client's queue in the worker pool. `client` must outlive the filter. Filters without one, as of members, share a queue. */

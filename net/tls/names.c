@@ -119,10 +119,9 @@ bool tls_has_host(X509 *certificate, const char *hosts)
     return found;
 }
 
-bool tls_is_from_cluster_ca(const X509 *certificate)
+bool tls_is_cluster_ca(const X509_NAME *issuer)
 {
     static const char prefix[] = "raftfs CA ";
-    const X509_NAME *issuer = X509_get_issuer_name(certificate);
     int index = X509_NAME_get_index_by_NID(issuer, NID_commonName, -1);
     const ASN1_STRING *name = index < 0 ? NULL : X509_NAME_ENTRY_get_data(X509_NAME_get_entry(issuer, index));
 

@@ -648,6 +648,8 @@ static bool guest_greet(struct guest *guest, struct slice payload)
         log_warning("peer.invalid_handshake", "closing a peer connection that sent an invalid handshake from=%s", guest->from);
         return false;
     }
+    if (o->handshake_fn)
+        o->handshake_fn(o->arg, &g);
     if (!is_denied)
         guest_judge_member(guest, &g);
     else if (g.cluster_id == o->cluster_id && o->is_removed_fn(o->arg, g.from))

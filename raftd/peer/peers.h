@@ -52,6 +52,7 @@ struct peers_options {
     /* May the member with this data directory speak here? */
     enum peer_verdict (*judge_fn)(void *arg, uint64_t member_id, uint64_t incarnation);
     bool (*is_removed_fn)(void *arg, uint64_t member_id); /* for a peer with a denied key, which judge_fn must not record */
+    void (*handshake_fn)(void *arg, const struct greeting *g); /* sees each incoming handshake; may be NULL */
     /* Somebody is about to join: what to tell. Append the states to the buffers. */
     void (*cluster_fn)(void *arg, struct buf *ret_founders, struct buf *ret_members);
     /* A member says that this one can never be one again, why in words. May be called more than once. */

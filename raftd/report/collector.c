@@ -3,11 +3,49 @@
 
 #include <stdlib.h>
 
+#include "raftd/cluster/machines.h"
+
 #define ID_BASE 16
+#define STRAY_GONE_NS (5 * NS_PER_S) /* a rejected peer dials again every second */
 
 static bool is_connected(const struct collector *c, uint64_t id)
 {
     return peers_connected_since(c->peers, id) != INT64_MAX;
+}
+
+/* ---- stray peers ---- */
+
+/* The report has a row for each member, and a removed member exits by itself. */
+static bool is_stray(const struct members *members, uint64_t id, const char *url)
+{
+    for (unsigned i = 0; i < members->count; i++)
+        if (members->list[i].id == id || member_has_url(&members->list[i], url))
+            return false;
+    return !members_is_removed(members, id);
+}
+
+void collector_on_handshake(struct collector *c, const struct greeting *g)
+{
+    struct stray_peer *slot = c->strays;
+
+    if (!g->url_count || !slice_is_utf8(slice_of_text(g->urls[0])) || !is_stray(node_members(c->node), g->from, g->urls[0]))
+        return;
+    for (struct stray_peer *s = c->strays; s < c->strays + STRAYS_MAX && slot->id != g->from; s++)
+        if (s->id == g->from || s->seen_ns < slot->seen_ns)
+            slot = s;
+    slot->id = g->from;
+    slot->seen_ns = loop_now_ns(c->loop);
+    memcpy(slot->url, g->urls[0], sizeof slot->url);
+}
+
+static void add_strays(const struct collector *c, struct arena *a, Raftfs__MemberSummary *summary)
+{
+    for (const struct stray_peer *s = c->strays; s < c->strays + STRAYS_MAX; s++) {
+        /* With the same cluster ID it is accepted, and stays connected. */
+        bool is_there = s->id && (loop_now_ns(c->loop) - s->seen_ns < STRAY_GONE_NS || peers_traffic(c->peers, s->id));
+        if (is_there && is_stray(node_members(c->node), s->id, s->url))
+            report_append_text(a, &summary->stray_peers, &summary->n_stray_peers, s->url);
+    }
 }
 
 /* ---- this member's summary ---- */
@@ -47,6 +85,9 @@ static Raftfs__MemberSummary *summarize(const struct collector *c, struct arena 
     s->available_case = RAFTFS__MEMBER_SUMMARY__AVAILABLE_AVAILABLE_BYTES;
     s->available_bytes = node_available_bytes(c->node);
     s->is_recovering = raft.recovering;
+    s->time = clock_wall_ns() / NS_PER_S;
+    if (raft.leader) /* otherwise its member list may be out of date */
+        add_strays(c, a, s);
     if (raft.leader == raft.id)
         add_followers(c, a, s);
     c->summarize_fn(c->arg, a, s);
@@ -111,6 +152,13 @@ static void poll_member(struct collector *c, const struct member *m, uint64_t se
     }
 }
 
+static void add_machine(void *arg, const char *name, const Raftfs__MachineRecord *record)
+{
+    struct collector *c = arg;
+
+    report_check_machine(&c->arena, c->report, name, record);
+}
+
 void collector_request(struct collector *c)
 {
     const struct members *members = node_members(c->node);
@@ -131,6 +179,8 @@ void collector_request(struct collector *c)
         report_append_text(&c->arena, &c->report->alarms, &c->report->n_alarms, "CORRUPT");
     for (unsigned i = 0; i < members->count; i++)
         poll_member(c, &members->list[i], header.member_id);
+    if (!node_refuses_reads(c->node))
+        machines_for_each(node_store(c->node), add_machine, c);
     loop_timer_set(c->loop, &c->timer, loop_now_ns(c->loop) + (c->awaited_count ? wait_ns : 0));
 }
 

@@ -13,6 +13,14 @@
 #include "raftd/report/diagnosis.h"
 
 #define SUMMARY_BYTES_MAX 16384u /* a larger one is ignored */
+#define STRAYS_MAX 5u
+
+/* A raftd that has connected to the peer port without being a member, such as a replica of the cluster before a restore. */
+struct stray_peer {
+    uint64_t id; /* 0: unused */
+    char url[MEMBER_URL_BYTES_MAX + 1];
+    int64_t seen_ns;
+};
 
 struct collector {
     /* Set by the caller. */
@@ -31,6 +39,7 @@ struct collector {
     Raftfs__ClusterReport *report; /* NULL: no round is in progress */
     uint64_t round;
     unsigned awaited_count;
+    struct stray_peer strays[STRAYS_MAX];
 };
 
 void collector_init(struct collector *c);
@@ -38,6 +47,8 @@ void collector_init(struct collector *c);
 void collector_fini(struct collector *c);
 /* Starts a round, unless one is in progress. done_fn is called later, from the loop. */
 void collector_request(struct collector *c);
+/* Takes note of a peer's handshake, whether it is accepted or not. */
+void collector_on_handshake(struct collector *c, const struct greeting *g);
 /* Handles RAFT_MSG_SUMMARY and RAFT_MSG_SUMMARY_RESPONSE. Returns false for any other message. */
 bool collector_on_message(struct collector *c, const struct raft_message *m);
 

@@ -6,6 +6,7 @@
 
 #include "common/buf.h"
 #include "common/units.h"
+#include "proto/fields.h"
 
 #define NAMES_SHOWN_MAX 5u
 #define QUOTA_PARTS 10u
@@ -87,6 +88,13 @@ static void correct_member(struct arena *a, Raftfs__MemberReport *m, const Raftf
     }
 }
 
+/* 0 stands for no time. */
+static void keep_earliest(int64_t *earliest_s, int64_t time_s)
+{
+    if (time_s && (!*earliest_s || time_s < *earliest_s))
+        *earliest_s = time_s;
+}
+
 static void add_to_totals(Raftfs__ClusterReport *r, const Raftfs__MemberSummary *s)
 {
     if (s->term > r->term)
@@ -95,8 +103,7 @@ static void add_to_totals(Raftfs__ClusterReport *r, const Raftfs__MemberSummary 
         r->revision = s->revision;
     if (s->last_backup_time > r->last_backup_time)
         r->last_backup_time = s->last_backup_time;
-    if (s->certificate_expiry_time && (!r->certificate_expiry_time || s->certificate_expiry_time < r->certificate_expiry_time))
-        r->certificate_expiry_time = s->certificate_expiry_time;
+    keep_earliest(&r->certificate_expiry_time, s->certificate_expiry_time);
 }
 
 /* Returns whether the voter could help to elect a leader and to commit. */
@@ -181,7 +188,8 @@ static bool check_expiring(const struct subject *s)
 {
     int64_t expiry_s = s->summary->certificate_expiry_time;
 
-    if (expiry_s <= s->report->time || expiry_s - s->report->time >= REPORT_CERTIFICATE_WARNING_S)
+    if (expiry_s <= s->report->time || expiry_s - s->report->time >= REPORT_CERTIFICATE_WARNING_S ||
+        report_is_usual_expiry(s->report, expiry_s))
         return false;
     buf_printf(s->detail, "in %s", units_format_seconds(expiry_s - s->report->time).text);
     return true;
@@ -257,6 +265,27 @@ static bool check_errors(const struct subject *s)
     return s->summary->n_errors;
 }
 
+static bool check_strays(const struct subject *s)
+{
+    for (size_t i = 0; i < s->summary->n_stray_peers; i++)
+        buf_printf(s->detail, "%s%s", i ? ", " : "from ", s->summary->stray_peers[i]);
+    return s->summary->n_stray_peers;
+}
+
+static bool check_clock(const struct subject *s)
+{
+    int64_t skew_s = s->summary->time > 0 ? s->summary->time - s->report->time : 0;
+
+    buf_printf(s->detail, "%s %s %s", units_format_seconds(llabs(skew_s)).text, skew_s > 0 ? "ahead of" : "behind",
+               reporter_name(s->report));
+    return llabs(skew_s) > REPORT_CLOCK_SKEW_S_MAX;
+}
+
+static bool check_forced(const struct subject *s)
+{
+    return s->summary->forces_new_cluster && s->report->n_members > 1;
+}
+
 static bool check_version(const struct subject *s)
 {
     const Raftfs__MemberReport *reporter = report_find_member(s->report, s->report->reporter);
@@ -304,40 +333,134 @@ static const struct rule {
     {"backup_failing", SEVERITY_WARNING, check_backup, "backups fail on", "Check the free space and the permissions of --backup-dir."},
     {"certificate_expiring", SEVERITY_WARNING, check_expiring, "a certificate expires soon on",
      "Run raftctl renew there, or install a new certificate from your own CA."},
+    {"stray_peer", SEVERITY_WARNING, check_strays, "a raftd that is not a member of this cluster connects to",
+     "It may serve old data, for example after a restore. Stop it, move its data away, and add it again."},
+    {"clock_skew", SEVERITY_WARNING, check_clock, "the clock differs on", "Correct the wrong clock, and check the time synchronization."},
+    {"force_new_cluster", SEVERITY_WARNING, check_forced, "--force-new-cluster is still set on",
+     "Remove the option there, and then restart raftd. A restart with it would split the cluster."},
     {"member_error", SEVERITY_WARNING, check_errors, "errors on", "Read the member's log for the client or the cause."},
     {"mixed_versions", SEVERITY_NOTICE, check_version, "a different version runs on", "Finish the rolling upgrade."},
     {"learner_not_promoted", SEVERITY_NOTICE, check_learner,
      "not promoted to a voter yet:", "Repeat raftctl join there, or run etcdctl member promote."},
 };
 
-/* Adds one problem for all members that break the rule, so that a large cluster's report stays short. */
+/* The members or machines that break one rule. They share a problem, so that a large cluster's report stays short. */
+struct name_list {
+    struct buf text;
+    size_t count;
+};
+
+static void name_list_add(struct name_list *l, const char *name, const char *detail)
+{
+    if (++l->count > NAMES_SHOWN_MAX)
+        return;
+    buf_printf(&l->text, "%s %s", l->count > 1 ? "," : "", name);
+    if (*detail)
+        buf_printf(&l->text, " (%s)", detail);
+}
+
+/* Adds the rule's problem, and frees the list. Returns NULL if the list is empty. */
+static Raftfs__Problem *name_list_finish(struct name_list *l, struct arena *a, Raftfs__ClusterReport *r, const struct rule *rule)
+{
+    struct buf message = {0};
+    Raftfs__Problem *p;
+
+    if (!l->count)
+        return NULL;
+    buf_printf(&message, "%s%s", rule->title, buf_text(&l->text));
+    if (l->count > NAMES_SHOWN_MAX)
+        buf_printf(&message, " and %zu more", l->count - NAMES_SHOWN_MAX);
+    p = report_add_problem(a, r, rule->code, rule->severity, buf_text(&message), rule->remedy);
+    buf_fini(&message);
+    buf_fini(&l->text);
+    return p;
+}
+
 static void apply_rule(struct arena *a, Raftfs__ClusterReport *r, const struct rule *rule)
 {
     const Raftfs__MemberSummary *none = report_new_summary(a);
-    struct buf message = {0}, detail = {0};
+    struct name_list names = {0};
+    struct buf detail = {0};
+    Raftfs__Problem *p;
     char **ids = NULL;
     size_t count = 0;
 
-    buf_append_text(&message, rule->title);
     for (size_t i = 0; i < r->n_members; i++) {
         const Raftfs__MemberReport *m = r->members[i];
         buf_clear(&detail);
         if (!rule->check_fn(&(struct subject){r, m, m->summary ? m->summary : none, &detail}))
             continue;
         report_append_text(a, &ids, &count, m->id);
-        if (count <= NAMES_SHOWN_MAX)
-            buf_printf(&message, "%s %s", count > 1 ? "," : "", report_member_name(m));
-        if (count <= NAMES_SHOWN_MAX && buf_len(&detail))
-            buf_printf(&message, " (%s)", buf_text(&detail));
+        name_list_add(&names, report_member_name(m), buf_text(&detail));
     }
-    if (count > NAMES_SHOWN_MAX)
-        buf_printf(&message, " and %zu more", count - NAMES_SHOWN_MAX);
-    if (count) {
-        Raftfs__Problem *p = report_add_problem(a, r, rule->code, rule->severity, buf_text(&message), rule->remedy);
+    p = name_list_finish(&names, a, r, rule);
+    if (p) {
         p->members = ids;
         p->n_members = count;
     }
-    buf_fini(&message);
+    buf_fini(&detail);
+}
+
+static void apply_rules(struct arena *a, Raftfs__ClusterReport *r, const char *severity)
+{
+    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
+        if (report_is(rules[i].severity, severity))
+            apply_rule(a, r, &rules[i]);
+}
+
+/* ---- checks of the machines ---- */
+
+/* A member has no name until its first start. */
+static bool has_member_for(const Raftfs__ClusterReport *r, const char *name, const char *address)
+{
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Raftfs__MemberReport *m = r->members[i];
+        if (*m->name ? report_is(m->name, name) : m->n_peer_urls && strstr(m->peer_urls[0], address))
+            return true;
+    }
+    return false;
+}
+
+void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char *name, const Raftfs__MachineRecord *record)
+{
+    Raftfs__MachineReport m;
+
+    raftfs__machine_report__init(&m);
+    m.certificate_expiry_time = record->expires_s;
+    m.is_overdue = machine_is_overdue(record, r->time);
+    m.is_stranded = record->role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY && !has_member_for(r, name, record->address);
+    keep_earliest(&r->certificate_expiry_time, record->expires_s);
+    if (!m.is_overdue)
+        keep_earliest(&r->renewed_expiry_time, record->expires_s);
+    if (!m.is_overdue && !m.is_stranded)
+        return;
+    m.name = report_text(a, name);
+    r->machines = field_grow(a, r->machines, r->n_machines);
+    r->machines[r->n_machines++] = memcpy(arena_alloc(a, sizeof m), &m, sizeof m);
+}
+
+static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
+{
+    static const struct rule stranded_rule = {"machine_stranded", SEVERITY_WARNING, NULL, "set up as a member, but not in this cluster:",
+                                              "Invite each machine again, or withdraw its certificates with raftctl member remove NAME."};
+    static const struct rule overdue_rule = {
+        "renewal_failing", SEVERITY_WARNING, NULL, "certificates are not being renewed on",
+        "Read journalctl -u raftfs-renew there. If a machine is gone, run raftctl member remove or raftctl user remove."};
+    struct name_list stranded = {0}, overdue = {0};
+    struct buf detail = {0};
+
+    for (size_t i = 0; i < r->n_machines; i++) {
+        const Raftfs__MachineReport *m = r->machines[i];
+        buf_clear(&detail);
+        if (m->certificate_expiry_time > r->time)
+            buf_printf(&detail, "%s left", units_format_seconds(m->certificate_expiry_time - r->time).text);
+        if (m->is_stranded)
+            name_list_add(&stranded, m->name, "");
+        else
+            name_list_add(&overdue, m->name, buf_len(&detail) ? buf_text(&detail) : "expired");
+    }
+    name_list_finish(&stranded, a, r, &stranded_rule);
+    name_list_finish(&overdue, a, r, &overdue_rule);
     buf_fini(&detail);
 }
 
@@ -389,8 +512,10 @@ void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
     if (report_has_text(r->alarms, r->n_alarms, "NOSPACE")) /* etcd keeps the alarm of a removed member */
         report_add_problem(a, r, "alarm_nospace", SEVERITY_CRITICAL, "writes are rejected, because space ran out on a former member",
                            "Run etcdctl alarm disarm.");
-    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
-        apply_rule(a, r, &rules[i]);
+    apply_rules(a, r, SEVERITY_CRITICAL);
+    apply_rules(a, r, SEVERITY_WARNING);
+    check_machines(a, r);
+    apply_rules(a, r, SEVERITY_NOTICE);
     add_cluster_notices(a, r);
     r->health =
         r->n_problems && !report_is(r->problems[0]->severity, SEVERITY_NOTICE) ? r->problems[0]->severity : report_text(a, HEALTH_OK);

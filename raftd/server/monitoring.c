@@ -2,6 +2,7 @@
 #include "raftd/server/monitoring.h"
 
 #include "common/clock.h"
+#include "raftd/cluster/machines.h"
 
 /* Returns 0 if there is no backup. */
 static int64_t newest_backup_ns(const struct backups *b)
@@ -48,6 +49,24 @@ static void write_certificates(const struct certificates *c, struct metrics *out
     write_expiry(c->peer_dialer, "peer-client", out);
 }
 
+static void count_overdue(void *arg, const char *name, const Raftfs__MachineRecord *record)
+{
+    unsigned *count = arg;
+
+    (void)name;
+    *count += machine_is_overdue(record, clock_wall_ns() / NS_PER_S);
+}
+
+static void write_renewals(struct node *n, struct metrics *out)
+{
+    unsigned count = 0;
+
+    if (node_refuses_reads(n))
+        return;
+    machines_for_each(node_store(n), count_overdue, &count);
+    metrics_gauge(out, "raftd_certificate_renewals_failing", count, "Machines of the cluster whose certificates are overdue for renewal.");
+}
+
 static void write_all(void *arg, struct metrics *out)
 {
     const struct monitoring *m = arg;
@@ -57,6 +76,7 @@ static void write_all(void *arg, struct metrics *out)
     member_metrics_write(o->node, o->files.wal, o->peers, &o->counters, out);
     write_backups(m->backups, out);
     write_certificates(m->certificates, out);
+    write_renewals(o->node, out);
     api_write_watch_metrics(o->api, out);
     metrics_gauge(out, "raftd_client_connections_max", m->clients->conns_max, "The limit on client connections.");
 }
@@ -83,6 +103,7 @@ static void summarize(void *arg, struct arena *a, Raftfs__MemberSummary *s)
     s->quota_bytes = o->conf->flags.quota_bytes > 0 ? (uint64_t)o->conf->flags.quota_bytes : 0;
     s->start_time = m->process.started_ns / NS_PER_S;
     s->is_disk_stalled = o->counters.is_disk_stalled;
+    s->forces_new_cluster = o->conf->flags.force_new_cluster;
     s->has_backups = m->backups->thread != NULL;
     s->last_backup_time = newest_backup_ns(m->backups) / NS_PER_S;
     s->backup_error = report_text(a, m->backups->warning);

@@ -63,6 +63,13 @@ static bool is_removed(void *arg, uint64_t member_id)
     return members_is_removed(node_members(t->owner->node), member_id);
 }
 
+static void on_handshake(void *arg, const struct greeting *g)
+{
+    struct peer_transport *t = arg;
+
+    collector_on_handshake(t->collector, g);
+}
+
 static void on_cluster_request(void *arg, struct buf *ret_founders, struct buf *ret_members)
 {
     struct peer_transport *t = arg;
@@ -108,6 +115,7 @@ enum status peer_transport_open(struct peer_transport *t, struct error *ret_erro
         .dead_ns = 2 * o->conf->flags.election_ms * NS_PER_MS,
         .judge_fn = on_admit,
         .is_removed_fn = is_removed,
+        .handshake_fn = on_handshake,
         .cluster_fn = on_cluster_request,
         .dismissed_fn = on_dismissed,
         .message_fn = on_message,

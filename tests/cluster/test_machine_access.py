@@ -2,7 +2,9 @@
 """raftd's side of the cluster's own certificates: the relay to the signer, restricted connections, and the removal of machines."""
 
 import hashlib
+import json
 import ssl
+import time
 
 import certificates
 import h2c
@@ -12,11 +14,13 @@ import pki
 import pytest
 import scraping
 import servers
+from admin import Admin
 from h2c import field
 from waiting import wait_until
 
 REQUEST, NEXT = "/raftfs.Certificates/Request", "/raftfs.Certificates/Next"
-DENIED = b"\0cert:denied/"
+DENIED, MACHINE = b"\0cert:denied/", b"\0cert:machine/"
+VOTER, REPLICA, MOUNT_ONLY = 1, 2, 3
 EXPIRED = {"begin": -2 * pki.DAY, "end": -pki.DAY}
 RENEWAL = ("raftfs-renewal", "h2")
 
@@ -184,3 +188,99 @@ def test_a_denied_member_learns_nothing_but_its_removal(raftd, tmp_path, ca):
         members.insist(members.remove, leader, lost_id)
         members.wait_ended(lost)
         assert "permanently removed" in lost.log_path.read_text()
+
+
+@pytest.mark.parametrize("name", ["raftfs CA 1", "company CA"])
+def test_connections_end_with_their_ca_only_if_it_is_the_clusters_own(raftd, tmp_path, ca, clock, name):
+    old = Authority(tmp_path, name)
+    ca.cert.write_bytes(pki.pem(old.own, ca.own))
+    with Member(raftd, tmp_path, ca=ca, clock=clock) as node, connect(node, old.client("web")) as stale, node.channel() as current:
+        assert kv.get(stale, b"k") == kv.get(current, b"k")
+        (tmp_path / "new").write_bytes(pki.pem(ca.own))
+        (tmp_path / "new").replace(ca.cert)
+        assert "unknown ca" in refusal(node, old.client("web"))
+        for _ in range(2):
+            clock.advance(31)
+            kv.get(current, b"k")
+        assert bool(failure(lambda: kv.get(stale, b"k"))) == name.startswith("raftfs")
+
+
+# ---- raftctl ----
+
+
+def admin_of(node, key="root"):
+    pair = node.ca.issue("root", key)
+    return Admin(node, f"--cacert={node.ca.cert}", f"--cert={pair.cert}", f"--key={pair.key}")
+
+
+def add_machine(node, name, role, keys=(), days_left=300, is_overdue=False):
+    """Writes what a signer writes."""
+    now = int(time.time())
+    record = field(1, role) + field(2, "127.0.0.1") + b"".join(field(3, key_id(key)) for key in keys)
+    record += field(4, now + days_left * pki.DAY + 1800) + field(5, now + (-3600 if is_overdue else 3600))
+    node.call(kv.PUT, kv.put_message(MACHINE + name.encode(), record))
+    node.call("/etcdserverpb.Auth/UserAdd", field(1, f"mount-{name}") + field(3, field(1, 1)))
+
+
+def notes_of(admin, *words):
+    done = admin.attempt(*words)
+    assert done.returncode == 0, done
+    return done.stderr.decode()
+
+
+def warnings(admin):
+    report = json.loads(admin.attempt("status", "--json").stdout)
+    return {problem["code"]: problem["message"] for problem in report["problems"] if problem["severity"] != "notice"}
+
+
+def test_user_remove_denies_only_a_machine_that_is_no_member(member, ca):
+    admin = admin_of(member)
+    add_machine(member, "web", MOUNT_ONLY, ["web", "web"])
+    add_machine(member, "n0", VOTER, ["n0", "root"])
+    assert "user remove mount-web" in admin.refusal("member", "remove", "web")
+    assert "only voter" in admin.refusal("member", "remove", "n0")
+    assert "still a member" in notes_of(admin, "user", "remove", "mount-n0")
+    members.add(member, f"https://127.0.0.1:{servers.free_port()}", learner=True)  # at the address of n0
+    (learner,) = [row["id"] for row in admin.rows("member", "list") if row["role"] == "learner"]
+    assert not notes_of(admin, "member", "remove", learner)
+    assert not refusal(member, ca.client("web"))
+    member.call("/etcdserverpb.Auth/UserDelete", field(1, "mount-web"))  # as an interrupted command leaves it
+    assert "now refuses" in notes_of(admin, "user", "remove", "mount-web")
+    assert "revoked" in refusal(member, ca.client("web"))
+    assert "no user" in admin.refusal("user", "remove", "mount-other")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("leads", [False, True])
+def test_a_member_can_remove_itself_with_its_own_certificate(raftd, tmp_path, ca, leads):
+    with servers.Cluster(raftd, 3, tmp_path, ["--strict-reconfig-check=false"], kind=Member, ca=ca) as cluster:
+        servers.wait_version_raised(cluster)
+        gone = cluster.leader() if leads else cluster.followers()[0]
+        add_machine(gone, gone.name, VOTER, [gone.name, "own root"])
+        assert "rotate-ca" in notes_of(admin_of(gone, "own root"), "member", "remove", gone.name)
+        members.wait_ended(gone)
+        for node in cluster.running():
+            node.wait_ready()
+            assert "revoked" in refusal(node, ca.client("root", key="own root"))
+            assert not admin_of(node).rows("user", "list")
+            assert not notes_of(admin_of(node), "user", "remove", f"mount-{gone.name}")
+
+
+def test_status_and_a_metric_show_machines_that_are_overdue_or_stranded(member, ca):
+    admin, probe = admin_of(member), ca.client("probe", ["http/1.1"])
+    add_machine(member, "n0", VOTER)
+    add_machine(member, "short", MOUNT_ONLY, days_left=1)
+    member.call(kv.PUT, kv.put_message(MACHINE + b"malformed", b"\xff"))
+    ca.issue("root", end=2 * pki.DAY)  # normal with such short lifetimes
+    assert not warnings(admin)
+    add_machine(member, "web", MOUNT_ONLY, days_left=140, is_overdue=True)
+    add_machine(member, "off", MOUNT_ONLY, days_left=-1, is_overdue=True)
+    add_machine(member, "r", REPLICA, ["r"])
+    assert warnings(admin) == {
+        "machine_stranded": "set up as a member, but not in this cluster: r",
+        "renewal_failing": "certificates are not being renewed on off (expired), web (140d left)",
+    }
+    assert scraping.scrape(member.client_port, probe)("raftd_certificate_renewals_failing") == 2
+    for words in ("member", "remove", "r"), ("user", "remove", "mount-web"), ("user", "remove", "mount-off"):
+        notes_of(admin, *words)
+    assert not warnings(admin) and "revoked" in refusal(member, ca.client("r"))

@@ -143,6 +143,21 @@ def test_a_replica_reports_other_replicas_through_the_leader(raftd, tmp_path):
             assert wait_report(asked, ["member_down", "no_backups"])["has_quorum"]
 
 
+@pytest.mark.parametrize("token", ["another", pytest.param("raftfs-test", marks=pytest.mark.full)])
+def test_a_replica_of_the_previous_cluster_is_reported_on_both_sides(raftd, tmp_path, token):
+    """With the same token, the new cluster has the ID of the old one."""
+    with servers.Cluster(raftd, 1, tmp_path) as cluster, contextlib.closing(members.joiner(cluster, "r")) as replica:
+        servers.wait_version_raised(cluster, servers.LEVEL)
+        members.start_replica(cluster, replica)
+        replica.wait_ready()
+        cluster[0].kill9()
+        cluster[0].wipe()
+        cluster[0].token = token
+        cluster[0].start()
+        assert replica.peer_url in wait_report(cluster, ["stray_peer", "no_backups"])["problems"][0]["message"]
+        assert run(replica, f"--endpoints={replica.client_url},{cluster[0].client_url}").returncode != 0
+
+
 def test_watch_follows_a_restart_and_ends_with_its_reader(node):
     command = raftctl.command(node, "status", "--watch", "--json", "--interval=100ms", *SHORT_TIMEOUTS)
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as watcher:

@@ -10,6 +10,16 @@ SERIAL = "openssl x509 -noout -serial -in /etc/raftfs/mount.pem"
 
 
 @pytest.mark.full
+def test_a_voter_that_only_its_peers_reach_is_not_replaced(machines):
+    a, c = machines["a"], machines["c"]
+    init_cluster(machines)
+    c.run("echo ETCD_ADVERTISE_CLIENT_URLS=https://10.0.0.3:1 >>/etc/default/raftd\nsystemctl restart raftd")
+    wait_for(a, "raftctl status | grep '10.0.0.3:1 .* up '")
+    assert "is running" in refusal(a, "raftctl member replace c")
+    assert voters(a) == ["a", "b", "c"]
+
+
+@pytest.mark.full
 def test_machines_are_added_removed_and_replaced(page, machines):
     members, admin, a, d = page("members.md"), machines["admin"], machines["a"], machines["d"]
     init_cluster(machines)

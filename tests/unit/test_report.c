@@ -164,6 +164,17 @@ static void space_is_low_relative_to_a_small_quota(void **state)
     assert_string_equal(verdict_on_space(0, 0, true), "critical 1 alarm_nospace");
 }
 
+static void a_wrong_clock_and_a_forgotten_option_are_warnings(void **state)
+{
+    (void)state;
+    begin(3, 0);
+    nodes[1]->summary->time = NOW_S + REPORT_CLOCK_SKEW_S_MAX;
+    nodes[2]->summary->time = NOW_S - 3 * DAY_S;
+    nodes[3]->summary->forces_new_cluster = true;
+    assert_string_equal(verdict(), "warning 1 clock_skew force_new_cluster");
+    assert_string_equal(report->problems[0]->message, "the clock differs on m2 (3d behind m1)");
+}
+
 static void certificates_and_backups_are_checked_on_every_member(void **state)
 {
     (void)state;
@@ -231,6 +242,7 @@ int main(void)
         cmocka_unit_test(a_voter_that_cannot_help_does_not_count),
         cmocka_unit_test(the_leader_vouches_for_members_that_the_reporter_cannot_ask),
         cmocka_unit_test(space_is_low_relative_to_a_small_quota),
+        cmocka_unit_test(a_wrong_clock_and_a_forgotten_option_are_warnings),
         cmocka_unit_test(certificates_and_backups_are_checked_on_every_member),
         cmocka_unit_test(a_corrupt_replica_does_not_stop_the_cluster),
         cmocka_unit_test(notices_leave_the_health_ok),

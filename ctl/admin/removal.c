@@ -1,0 +1,276 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/admin/removal.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "ctl/admin/runner.h"
+#include "ctl/admin/users.h"
+#include "ctl/client/key_set.h"
+#include "ctl/client/rpc.h"
+#include "fskeys/ns.h"
+#include "fskeys/request.h"
+#include "proto/certificates.h"
+
+#define MACHINE_PREFIX slice_of(CERT_MACHINE_BEGIN, sizeof CERT_MACHINE_BEGIN - 1)
+#define DENIED_PREFIX slice_of(CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1)
+
+/* ---- the records ---- */
+
+/* Reads the key with this suffix, or all keys with the prefix if it is NULL. Call key_set_fini even after a failure. */
+static enum status read_keys(struct key_set *keys, struct client *c, struct slice prefix, const char *suffix, struct error *ret_error)
+{
+    struct buf from = {0}, end = {0};
+    enum status st;
+
+    key_set_init(keys);
+    buf_append_slice(&from, prefix);
+    if (suffix)
+        buf_append_text(&from, suffix);
+    else
+        ns_prefix_end(prefix, &end);
+    st = key_set_read(keys, c, buf_slice(&from), buf_slice(&end), ret_error);
+    buf_fini(&from);
+    buf_fini(&end);
+    return st == ST_PERMISSION_DENIED ? error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT) : st;
+}
+
+/* Returns NULL if the record is missing or malformed. */
+static const Raftfs__MachineRecord *record_at(struct key_set *keys, size_t i)
+{
+    return i < keys->count ? raftfs__machine_record__unpack(&keys->arena.allocator, keys->list[i]->value.len, keys->list[i]->value.data)
+                           : NULL;
+}
+
+static bool is_member_role(Raftfs__MachineRecord__Role role)
+{
+    return role != RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN && role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY;
+}
+
+enum status removal_get_role(struct client *c, const char *machine, Raftfs__MachineRecord__Role *ret_role, struct error *ret_error)
+{
+    struct key_set keys;
+    enum status st = read_keys(&keys, c, MACHINE_PREFIX, machine, ret_error);
+    const Raftfs__MachineRecord *record = record_at(&keys, 0);
+
+    if (st == ST_OK)
+        *ret_role = record ? record->role : RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    key_set_fini(&keys);
+    return st;
+}
+
+/* ---- withdrawing access ---- */
+
+static void build_denial(const char *machine, const Mvccpb__KeyValue *kv, const Raftfs__MachineRecord *record, struct buf *txn)
+{
+    struct buf key = {0};
+
+    txn_if_mod(txn, key_of(kv), kv->mod_revision);
+    txn_delete(txn, TXN_THEN, key_of(kv), slice_of(NULL, 0));
+    for (size_t i = 0; i < record->n_key_ids; i++) {
+        bool is_repeated = false; /* a transaction may put a key only once */
+        for (size_t k = 0; k < i; k++)
+            is_repeated |= strcmp(record->key_ids[k], record->key_ids[i]) == 0;
+        buf_clear(&key);
+        buf_append_slice(&key, DENIED_PREFIX);
+        buf_append_text(&key, record->key_ids[i]);
+        if (!is_repeated)
+            txn_put(txn, TXN_THEN, buf_slice(&key), slice_of_text(machine), 0);
+    }
+    buf_fini(&key);
+}
+
+enum status removal_deny_keys(struct client *c, const char *machine, struct error *ret_error)
+{
+    const Etcdserverpb__TxnResponse *response = NULL;
+    struct buf txn = {0};
+    struct key_set keys;
+    enum status st = read_keys(&keys, c, MACHINE_PREFIX, machine, ret_error);
+    const Raftfs__MachineRecord *record = st == ST_OK ? record_at(&keys, 0) : NULL;
+
+    if (record) {
+        build_denial(machine, keys.list[0], record, &txn);
+        st = rpc_call(c, RPC_TXN, buf_slice(&txn), &keys.arena, &response, ret_error);
+    }
+    if (response && !response->succeeded)
+        st = error_set(ret_error, ST_BUSY, "%s has just got new certificates", machine);
+    if (record && st == ST_OK)
+        fprintf(stderr, "raftctl: the cluster now refuses the certificates of %s%s\n", machine,
+                record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER
+                    ? "; it had the CA's key, so run raftctl rotate-ca unless its disk is erased"
+                    : "");
+    buf_fini(&txn);
+    key_set_fini(&keys);
+    return st;
+}
+
+void removal_warn_of_unknown_keys(const char *machine)
+{
+    fprintf(stderr, "raftctl: warning: %s never reported its keys, so its certificates stay valid until raftctl rotate-ca\n", machine);
+}
+
+/* The keys come last, because the client may be using one of them. */
+static enum status withdraw(struct client *c, const char *machine, struct error *ret_error)
+{
+    struct buf user = {0};
+    enum status st;
+
+    buf_printf(&user, CERT_USER_BEGIN "%s", machine);
+    st = user_remove(c, buf_text(&user), ret_error);
+    buf_fini(&user);
+    return st == ST_OK || st == ST_USER_NOT_FOUND ? removal_deny_keys(c, machine, ret_error) : st;
+}
+
+/* Returns whether raftctl init or raftctl join has configured the client. */
+static bool uses_cluster_ca(const struct client *c)
+{
+    return slice_has_prefix(slice_of_text(c->conf->ca_file), slice_of_text(CLIENT_DIR "/"));
+}
+
+/* ---- members ---- */
+
+static bool has_other_member(const struct member_set *m, struct slice name, const Etcdserverpb__Member *except)
+{
+    for (size_t i = 0; i < m->count; i++)
+        if (m->list[i] != except && slice_is(name, m->list[i]->name))
+            return true;
+    return false;
+}
+
+/* A member has no name until its first start. */
+static bool runs_on(const Etcdserverpb__Member *member, struct slice machine, const Raftfs__MachineRecord *record)
+{
+    struct error ignored;
+    struct url url;
+
+    if (*member->name)
+        return slice_is(machine, member->name);
+    return member->n_peerurls && url_parse(member->peerurls[0], &url, &ignored) == ST_OK && strcmp(url.host, record->address) == 0;
+}
+
+/* Appends the name of the member's machine, if that has a record. */
+static enum status find_machine(struct client *c, const struct member_set *m, const Etcdserverpb__Member *member, struct buf *out,
+                                struct error *ret_error)
+{
+    struct key_set keys;
+    enum status st = read_keys(&keys, c, MACHINE_PREFIX, *member->name ? member->name : NULL, ret_error);
+
+    for (size_t i = 0; st == ST_OK && i < keys.count && !buf_len(out); i++) {
+        const Raftfs__MachineRecord *record = record_at(&keys, i);
+        struct slice name = slice_behind(key_of(keys.list[i]), MACHINE_PREFIX.len);
+        if (record && is_member_role(record->role) && runs_on(member, name, record) && !has_other_member(m, name, member))
+            buf_append_slice(out, name);
+    }
+    key_set_fini(&keys);
+    return st;
+}
+
+static enum status withdraw_member(struct client *c, const struct member_set *m, uint64_t id, const char *machine, struct error *ret_error)
+{
+    struct voter_client other = {0};
+    struct error inner;
+    bool has_lost_member = m->connected_id == id;
+    enum status st = has_lost_member ? voter_client_open(&other, m, c, 0, &inner) : ST_OK;
+
+    if (st == ST_OK)
+        st = withdraw(has_lost_member ? &other.client : c, machine, &inner);
+    voter_client_close(&other);
+    if (st == ST_OK)
+        return ST_OK;
+    return error_set(ret_error, st, "the certificates of %s may still be valid; run raftctl member remove %s on another machine: %s",
+                     machine, machine, inner.text);
+}
+
+/* A member can be removed while the store rejects reads, as after the alarm CORRUPT. */
+static enum status remove_member(struct client *c, const struct member_set *m, const Etcdserverpb__Member *member, struct error *ret_error)
+{
+    struct buf machine = {0};
+    struct error why;
+    enum status lookup = find_machine(c, m, member, &machine, &why), st = member_remove(m, c, member, ret_error);
+
+    if (st == ST_OK) {
+        admin_print("member %s (%" PRIx64 ") was removed", *member->name ? member->name : "without a name", member->id);
+        if (buf_len(&machine))
+            st = withdraw_member(c, m, member->id, buf_text(&machine), ret_error);
+        else if (lookup != ST_OK && c->tls)
+            fprintf(stderr, "raftctl: warning: cannot look up its certificates; repeat the command to withdraw them: %s\n", why.text);
+        else if (*member->name && uses_cluster_ca(c))
+            removal_warn_of_unknown_keys(member->name);
+    }
+    buf_fini(&machine);
+    return st;
+}
+
+enum status removal_remove_member(struct client *c, const char *name_or_id, struct error *ret_error)
+{
+    Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    const Etcdserverpb__Member *member = NULL;
+    struct error ignored;
+    struct member_set m;
+    enum status st = member_set_read(&m, c, true, ret_error);
+
+    if (st == ST_OK)
+        st = member_set_find(&m, name_or_id, &member, ret_error);
+    if (st == ST_OK)
+        st = remove_member(c, &m, member, ret_error);
+    else if (st == ST_MEMBER_NOT_FOUND && removal_get_role(c, name_or_id, &role, &ignored) == ST_OK && is_member_role(role))
+        st = withdraw(c, name_or_id, ret_error);
+    else if (role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
+        error_set(ret_error, st, "%s only mounts, and is not a member; run raftctl user remove " CERT_USER_BEGIN "%s", name_or_id,
+                  name_or_id);
+    member_set_fini(&m);
+    return st;
+}
+
+/* ---- users ---- */
+
+static bool was_withdrawn(struct client *c, const char *machine)
+{
+    struct error ignored;
+    struct key_set keys;
+    bool is_read = read_keys(&keys, c, DENIED_PREFIX, NULL, &ignored) == ST_OK, is_found = false;
+
+    for (size_t i = 0; is_read && i < keys.count; i++)
+        is_found |= slice_is(value_of(keys.list[i]), machine);
+    key_set_fini(&keys);
+    return is_found;
+}
+
+/* Denying the keys of a member could cost the quorum. */
+static enum status deny_unless_member(struct client *c, const char *machine, Raftfs__MachineRecord__Role role, struct error *ret_error)
+{
+    struct member_set m;
+    enum status st = member_set_read(&m, c, true, ret_error);
+
+    if (st == ST_OK && is_member_role(role) && has_other_member(&m, slice_of_text(machine), NULL))
+        fprintf(stderr, "raftctl: warning: %s is still a member, and keeps its certificates; run raftctl member remove %s\n", machine,
+                machine);
+    else if (st == ST_OK)
+        st = removal_deny_keys(c, machine, ret_error);
+    member_set_fini(&m);
+    return st;
+}
+
+enum status removal_remove_user(struct client *c, const char *user, struct error *ret_error)
+{
+    const char *machine = slice_has_prefix(slice_of_text(user), slice_of_text(CERT_USER_BEGIN)) ? user + strlen(CERT_USER_BEGIN) : NULL;
+    Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    enum status st = machine ? removal_get_role(c, machine, &role, ret_error) : ST_OK;
+    struct error inner;
+
+    if (st == ST_OK)
+        st = user_remove(c, user, ret_error);
+    if (!machine || (st != ST_OK && st != ST_USER_NOT_FOUND))
+        return st;
+    if (role != RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN) {
+        st = deny_unless_member(c, machine, role, &inner);
+        return st == ST_OK
+                   ? st
+                   : error_set(ret_error, st, "the certificates of %s may still be valid; repeat the command: %s", machine, inner.text);
+    }
+    if (was_withdrawn(c, machine)) /* scripts for release 0.3.0 run this command after raftctl member remove */
+        return ST_OK;
+    if (st == ST_OK && uses_cluster_ca(c))
+        removal_warn_of_unknown_keys(machine);
+    return st;
+}

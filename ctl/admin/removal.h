@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Removes a member or a user together with the certificates of its machine (proto/certificates.h). The calls block.
+ *
+ * The last step denies the machine's keys and deletes its record in one transaction. So an interrupted removal shows in raftctl status, and
+ * can be repeated. A cluster without such records loses only the member or the user.
+ */
+#ifndef CTL_ADMIN_REMOVAL_H
+#define CTL_ADMIN_REMOVAL_H
+
+#include "ctl/admin/members.h"
+#include "proto/certificates.pb-c.h"
+
+enum status removal_remove_member(struct client *c, const char *name_or_id, struct error *ret_error) MUST_CHECK;
+enum status removal_remove_user(struct client *c, const char *user, struct error *ret_error) MUST_CHECK;
+
+/* Gets the role of a machine, which is UNKNOWN without a record. */
+enum status removal_get_role(struct client *c, const char *machine, Raftfs__MachineRecord__Role *ret_role,
+                             struct error *ret_error) MUST_CHECK;
+/* Performs only the last step, if the machine has a record. Says on standard error what was withdrawn. */
+enum status removal_deny_keys(struct client *c, const char *machine, struct error *ret_error) MUST_CHECK;
+/* Says on standard error that a machine without a record keeps valid certificates. */
+void removal_warn_of_unknown_keys(const char *machine);
+
+#endif
