@@ -24,6 +24,7 @@ libcommon_a_SOURCES = \
 	common/patch.c common/patch.h \
 	common/planted.c common/planted.def common/planted.h \
 	common/principal.c common/principal.h \
+	common/progress.c common/progress.h \
 	common/rng.c common/rng.h \
 	common/sanitized.h \
 	common/scheduler.c common/scheduler.h \

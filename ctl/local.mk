@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client cli tree rollout config sync etcd data admin status setup ui
-ctl_libs = libctl.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
+ctl_layers = client cli tree rollout config sync data admin status setup ui
+ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
 	ctl/cli/mount_warning.c ctl/cli/mount_warning.h \
@@ -10,7 +10,6 @@ libctl_a_SOURCES = \
 	ctl/client/history.c ctl/client/history.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
 	ctl/client/methods.c ctl/client/methods.h \
-	ctl/client/progress.c ctl/client/progress.h \
 	ctl/client/rpc.c ctl/client/rpc.h \
 	ctl/client/table.c ctl/client/table.h \
 	ctl/client/staged_commit.c ctl/client/staged_commit.h \
@@ -97,8 +96,6 @@ libctl_a_SOURCES = \
 	ctl/sync/update.c ctl/sync/update.h \
 	ctl/sync/walk.c ctl/sync/walk.h \
 	ctl/sync/commands.h ctl/sync/pulse.h ctl/sync/rollout_command.c ctl/sync/sync_command.c \
-	ctl/data/backup_file.c ctl/data/backup_file.h \
-	ctl/data/backup_info.c ctl/data/backup_info.h \
 	ctl/data/check.c ctl/data/check.h \
 	ctl/data/export.c ctl/data/export.h \
 	ctl/data/local_commands.c ctl/data/local_commands.h \
@@ -124,15 +121,7 @@ libctl_a_SOURCES = \
 	ctl/setup/machine.c ctl/setup/machine.h \
 	ctl/setup/member_config.c ctl/setup/member_config.h \
 	ctl/setup/renew.c \
-	ctl/setup/replace.c \
-	ctl/etcd/bolt_format.h \
-	ctl/etcd/bolt_reader.c ctl/etcd/bolt_reader.h \
-	ctl/etcd/bolt_writer.c ctl/etcd/bolt_writer.h \
-	ctl/etcd/etcd_auth.c ctl/etcd/etcd_auth.h \
-	ctl/etcd/etcd_history.c ctl/etcd/etcd_history.h \
-	ctl/etcd/etcd_snapshot.c ctl/etcd/etcd_snapshot.h \
-	ctl/etcd/etcd_writer.c ctl/etcd/etcd_writer.h \
-	ctl/etcd/etcd_schema.h
+	ctl/setup/replace.c
 
 ctl_libs += $(web_libs)
 libctl_a_SOURCES += ctl/ui/commands.h ctl/ui/relay.c ctl/ui/relay.h ctl/ui/ui.c

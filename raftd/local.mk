@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 include raftd/wal/local.mk
 include raftd/node/local.mk
+include raftd/convert/local.mk
 include raftd/api/local.mk
 
 noinst_LIBRARIES += libpeer.a

@@ -3,8 +3,8 @@
 #ifndef CTL_CLIENT_HISTORY_H
 #define CTL_CLIENT_HISTORY_H
 
+#include "common/progress.h"
 #include "ctl/client/client.h"
-#include "ctl/client/progress.h"
 #include "proto/kv.pb-c.h"
 
 /* Progress over several queries. They are read in turn, and the member scans all revisions for each. */

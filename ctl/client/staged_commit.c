@@ -5,7 +5,7 @@
 
 #include "common/clock.h"
 #include "common/limits.h"
-#include "ctl/client/progress.h"
+#include "common/progress.h"
 #include "ctl/client/rpc.h"
 #include "ctl/client/txn_batch.h"
 #include "fskeys/request.h"

@@ -3,7 +3,7 @@
 #ifndef CTL_CLIENT_STORE_VIEW_H
 #define CTL_CLIENT_STORE_VIEW_H
 
-#include "ctl/client/progress.h"
+#include "common/progress.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "common/limits.h"
-#include "ctl/client/progress.h"
+#include "common/progress.h"
 #include "mvcc/segment/inspect.h"
 #include "raftd/datadir/incarnations.h"
 #include "raftd/datadir/storage.h"

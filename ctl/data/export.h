@@ -5,7 +5,6 @@
 
 #include "ctl/cli/command.h"
 
-/* Holds the leases, the users, and the location of each record that a delta builds on in memory. */
 enum status backup_export(const char *backup_path, const char *path, struct error *ret_error) MUST_CHECK;
 
 extern const struct command export_command;

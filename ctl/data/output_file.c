@@ -25,6 +25,8 @@ enum status output_file_validate(const char *path, struct error *ret_error)
 {
     struct stat st;
 
+    if (strcmp(path, "-") == 0)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "this command cannot write to standard output; specify a file name");
     if (lstat(path, &st) < 0 || S_ISREG(st.st_mode))
         return ST_OK;
     if (S_ISDIR(st.st_mode))

@@ -5,16 +5,17 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/file.h"
+#include "common/progress.h"
 #include "ctl/client/client.h"
-#include "ctl/client/progress.h"
 #include "ctl/data/output_file.h"
-#include "ctl/etcd/bolt_reader.h"
 #include "net/tls/digest.h"
 #include "proto/rpc.pb-c.h"
+#include "raftd/convert/etcd/bolt_reader.h"
 
 #define IDLE_TIMEOUT_NS (60 * NS_PER_S) /* a member may wait for its disk between two chunks */
 
@@ -65,12 +66,12 @@ static void on_message(void *arg, struct slice message)
     struct download *s = arg;
     Etcdserverpb__SnapshotResponse *r = etcdserverpb__snapshot_response__unpack(NULL, message.len, message.data);
 
-    s->received_ns = loop_now_ns(s->client->loop);
     if (!r) {
         end_stream(s, ST_BAD_MESSAGE);
         return;
     }
     write_chunk(s, slice_of(r->blob.data, r->blob.len));
+    s->received_ns = clock_monotonic_ns(); /* a pipe may have blocked the write for long */
     /* remaining_bytes is only an estimate: a packed store is half the size of its backup */
     progress_update(&s->progress, "saving", s->bytes, 0);
     etcdserverpb__snapshot_response__free_unpacked(r, NULL);
@@ -129,54 +130,61 @@ static enum status download_file(struct download *s, struct error *ret_error)
 {
     enum status st;
 
+    s->digest = digest_new_sha256();
     receive(s);
+    progress_end(&s->progress);
     if (s->write_error)
-        return output_file_fail(&s->file, s->write_error, ret_error);
-    st = client_explain(s->client, s->status, buf_slice(&s->text), ret_error);
+        st = output_file_fail(&s->file, s->write_error, ret_error);
+    else
+        st = client_explain(s->client, s->status, buf_slice(&s->text), ret_error);
     if (st == ST_OK && !digest_matches(s))
-        st = error_set(ret_error, ST_CORRUPT, "%s: the downloaded backup does not match its SHA-256 checksum and was discarded; try again",
-                       s->file.path);
-    return st == ST_OK ? output_file_commit(&s->file, ret_error) : st;
+        st = error_set(ret_error, ST_CORRUPT, "%s: the downloaded backup does not match its SHA-256 checksum; try again", s->file.path);
+    digest_free(s->digest);
+    buf_fini(&s->tail);
+    buf_fini(&s->text);
+    return st;
 }
 
 enum status backup_save(struct client *client, const char *path, bool is_quiet, struct error *ret_error)
 {
-    struct download s = {.client = client, .digest = digest_new_sha256()};
+    struct download s = {.client = client};
     struct buf shown = {0};
     enum status st = output_file_open(&s.file, path, ret_error);
 
     if (st == ST_OK)
         st = download_file(&s, ret_error);
-    progress_end(&s.progress);
+    if (st == ST_OK)
+        st = output_file_commit(&s.file, ret_error);
     escape_name(slice_of_text(path), &shown);
     if (st == ST_OK && !is_quiet)
         printf("%s: saved%s\n", buf_text(&shown),
                bolt_has_magic(s.file.fd) ? "; this is an etcd snapshot, which both raftctl and etcdutl can restore" : "");
     output_file_close(&s.file);
-    digest_free(s.digest);
     buf_fini(&shown);
-    buf_fini(&s.tail);
-    buf_fini(&s.text);
     return st;
 }
 
 static enum status run_save(struct command_call *call, struct error *ret_error)
 {
     const struct save_conf *conf = call->conf;
-    enum status st = output_file_validate(conf->words[0], ret_error);
+    struct download to_stdout = {.client = call->client, .file = {.path = "standard output", .fd = STDOUT_FILENO}};
+    bool is_stdout = strcmp(conf->words[0], "-") == 0;
+    enum status st = is_stdout ? ST_OK : output_file_validate(conf->words[0], ret_error);
 
+    if (is_stdout && isatty(STDOUT_FILENO))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "refusing to write a backup to a terminal; redirect the output, or specify a file");
     if (st == ST_OK)
         st = client_open(call->client, &conf->client, ret_error);
-    if (st == ST_OK)
-        st = backup_save(call->client, conf->words[0], false, ret_error);
-    return st;
+    if (st != ST_OK)
+        return st;
+    return is_stdout ? download_file(&to_stdout, ret_error) : backup_save(call->client, conf->words[0], false, ret_error);
 }
 
 const struct command save_command = {
     .name = "snapshot save",
     .arguments = "FILE",
     .summary = "Save a backup of a running cluster.",
-    .details = "It has the keys, history, leases, users and roles of the first endpoint that responds.",
+    .details = "It has the keys, history, leases, users and roles of the first endpoint that responds. The FILE - is standard output.",
     .example = "raftctl snapshot save backup.db",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct save_conf),

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "ctl/client/progress.h"
+#include "common/progress.h"
 #include "ctl/setup/machine.h"
 
 #define POLL_MS 200

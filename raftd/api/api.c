@@ -14,6 +14,7 @@
 #include "raftd/api/dispatch/deferred.h"
 #include "raftd/api/dispatch/long_range.h"
 #include "raftd/api/locks/wait_queue.h"
+#include "raftd/api/services/etcd_spool.h"
 #include "raftd/api/services/services.h"
 #include "raftd/api/watch/watch.h"
 
@@ -336,6 +337,7 @@ void api_free(struct api *a)
     prefetcher_fini(&a->prefetcher);
     prefetcher_fini(&a->log_prefetcher->prefetcher);
     free(a->log_prefetcher);
+    etcd_spools_fini(a);
     api_hash_fini(a);
     api_relay_fini(a);
     require_leader_fini(a);

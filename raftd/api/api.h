@@ -32,6 +32,8 @@ struct api_proof {
 void api_set_proof(struct api *a, const struct api_proof *proof);
 /* --watch-progress-notify-interval; before the first request. */
 void api_set_progress_interval(struct api *a, int64_t interval_ns);
+/* Makes the Snapshot call return etcd's format, which it prepares in `dir`. Call it before the first request. */
+void api_enable_etcd_snapshots(struct api *a, const char *dir);
 /* Who sends the answers, before the first request. */
 void api_set_server(struct api *a, struct grpc_server *server);
 /* After the grpc_server that serves it: every call has ended by then. */

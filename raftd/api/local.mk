@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libapi.a
-api_libs = libapi.a $(web_libs) $(node_libs) $(auth_crypto_libs) $(net_libs)
+api_libs = libapi.a libconvert.a $(web_libs) $(node_libs) $(auth_crypto_libs) $(net_libs)
 api_layers = core access dispatch services watch locks http
 libapi_a_SOURCES = \
 	raftd/api/access/authorize.c raftd/api/access/authorize.h \
@@ -39,6 +39,7 @@ libapi_a_SOURCES = \
 	raftd/api/services/compact.c \
 	raftd/api/services/digests.c \
 	raftd/api/services/downgrade.c \
+	raftd/api/services/etcd_spool.c raftd/api/services/etcd_spool.h \
 	raftd/api/services/hash.c \
 	raftd/api/services/health.c \
 	raftd/api/services/kv.c \

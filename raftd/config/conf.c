@@ -271,8 +271,8 @@ enum status conf_set_cluster(struct conf *c, const char *cluster, struct error *
 /* Returns whether etcd lacks the option, so that no file for etcd can be expected to set it. */
 static bool is_raftd_only(const char *name)
 {
-    static const char *const prefixes[] = {"backup-", "client-limits-file", "hold-cluster-version", "max-client-",
-                                           "memory-bytes", "memtable-bytes", "run-as", "sandbox", "scrub-time", "tiebreaker"};
+    static const char *const prefixes[] = {"backup-", "client-limits-file", "enable-ui", "hold-cluster-version", "max-client-",
+                                           "memory-bytes", "memtable-bytes", "run-as", "sandbox", "scrub-time", "snapshot-format", "tiebreaker"};
 
     for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++)
         if (slice_has_prefix(slice_of_text(name), slice_of_text(prefixes[i])))
@@ -355,6 +355,8 @@ static enum status check_rules(const struct conf *c, int argc, char **argv, stru
         return error_set(ret_error, ST_BAD_ARGUMENT, "--discovery-srv and --initial-cluster both define the cluster; remove one of them");
     if (*f->discovery_srv_name && !*f->discovery_srv)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--discovery-srv-name needs --discovery-srv; set the domain, or remove the option");
+    if (strcmp(f->snapshot_format, "raftd") != 0 && strcmp(f->snapshot_format, "etcd") != 0)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--snapshot-format: \"%s\" is not valid; use raftd or etcd", f->snapshot_format);
     if (!f->pre_vote)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--pre-vote: raftd always uses pre-vote; remove the option");
     return check_name("name", f->name, ret_error);

@@ -54,7 +54,7 @@ struct conf_flags {
     int64_t progress_notify_ns;
     int64_t scrub_ns;
     int64_t slow_apply_ns;
-    const char *backup_dir;
+    const char *backup_dir, *snapshot_format;
     int64_t backup_ns, backup_count;
     bool tiebreaker;
     bool initial_corrupt_check, pre_vote, strict_reconfig_check, force_new_cluster, hold_cluster_version, sandbox, version, help;

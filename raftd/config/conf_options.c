@@ -171,6 +171,8 @@ static const struct option_row rows[] = {
     TEXT("backup-dir", backup_dir, "", "DIR\tWrite periodic backups to this directory."),
     DURATION("backup-interval", backup_ns, "24h", 1000000000, INT64_MAX / 4, "Time between backups, at least 1s."),
     NUMBER("backup-count", backup_count, "7", 1, 100000, "Number of backups to keep."),
+    TEXT("snapshot-format", snapshot_format, "raftd",
+        "FORMAT\tFormat of the files of etcdctl and raftctl snapshot save: raftd, or etcd for jobs that use etcdutl."),
 
     HEADING("Authentication"),
     TEXT("auth-token", auth_token, "simple",

@@ -321,6 +321,8 @@ bool node_is_freeing_space(const struct node *n);
 void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quota);
 /* Returns how many bytes can be written, without compaction, before writes are rejected. */
 uint64_t node_available_bytes(const struct node *n);
+/* Returns the free disk space that temporary files must leave, so that they cause no space pressure. */
+uint64_t node_disk_floor_bytes(const struct node *n);
 /* Returns the memory and the disk space that a command gets if this member proposes it now (kv_budget.h). */
 uint64_t node_command_memory(const struct node *n);
 uint64_t node_command_disk(const struct node *n);

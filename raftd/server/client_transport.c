@@ -135,6 +135,8 @@ void client_transport_open(struct client_transport *c)
     api_set_proof(c->api, &proof);
     api_set_http_options(c->api, &http);
     api_set_progress_interval(c->api, flags->progress_notify_ns);
+    if (strcmp(flags->snapshot_format, "etcd") == 0)
+        api_enable_etcd_snapshots(c->api, o->dir->member_path);
     api_on_leader(c->api, 0);
     options.methods = api_methods(&options.method_count);
     options.service_arg = c->api;

@@ -9,8 +9,8 @@
 
 #include "common/buf.h"
 #include "ctl/data/restore.h"
-#include "ctl/etcd/bolt_format.h"
 #include "mvcc/mvcc.h"
+#include "raftd/convert/etcd/bolt_format.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/unit/temp_dir.h"
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Builds small etcd snapshots (ctl/etcd/bolt_format.h, etcd_schema.h), including those that etcd would never write."""
+"""Builds small etcd snapshots (raftd/convert/etcd/bolt_format.h, etcd_schema.h), including those that etcd would never write."""
 
 import hashlib
 import struct

@@ -7,10 +7,10 @@
 #include <unistd.h>
 
 #include "common/mem.h"
-#include "ctl/etcd/bolt_format.h"
-#include "ctl/etcd/bolt_reader.h"
-#include "ctl/etcd/bolt_writer.h"
 #include "net/tls/digest.h"
+#include "raftd/convert/etcd/bolt_format.h"
+#include "raftd/convert/etcd/bolt_reader.h"
+#include "raftd/convert/etcd/bolt_writer.h"
 #include "tests/unit/check.h"
 
 static uint8_t filler[3 * BOLT_WRITER_PAGE_BYTES];

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "ctl/client/progress.h"
+#include "common/progress.h"
 
 static const char *line_at(struct progress *p, int64_t now_ns, const char *what, uint64_t done_mib)
 {

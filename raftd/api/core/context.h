@@ -66,6 +66,7 @@ struct api {
     struct watch_service *watches;
     struct wait_queues *wait_queues;
     struct log_prefetcher *log_prefetcher;
+    struct etcd_spools *etcd_spools; /* NULL: the Snapshot call returns raftd's format */
     unsigned backup_count; /* Snapshot calls in progress */
     const char *complaint; /* api_set_complaint */
     void (*write_metrics_fn)(void *arg, struct metrics *m);

@@ -1,15 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* etcdserverpb.Maintenance: Snapshot, which streams a backup file (raftd/node/snapshot/backup.h), and Defragment. */
+/* etcdserverpb.Maintenance: Snapshot, which streams a backup file (raftd/node/snapshot/backup.h) or an etcd snapshot, and Defragment. */
 #include <stdlib.h>
 
+#include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "proto/wire.h"
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/services/backup_sum.h"
+#include "raftd/api/services/etcd_spool.h"
 #include "raftd/api/services/services.h"
 #include "raftd/node/snapshot/backup.h"
+
+#define KEEPALIVE_NS (10 * NS_PER_S)
 
 enum { SNAPSHOT_HEADER = 1, SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3, SNAPSHOT_VERSION = 4 };
 
@@ -17,8 +21,11 @@ struct backup_stream {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
-    struct backup *backup;
+    char version[API_VERSION_BYTES];
+    struct backup *backup; /* for raftd's format */
     struct backup_sum sum;
+    struct etcd_spool *spool; /* for etcd's format */
+    struct loop_timer keepalive;
     struct task next;
 };
 
@@ -28,6 +35,8 @@ static void backup_stream_free(struct backup_stream *s)
     s->api->backup_count--;
     backup_end(s->backup);
     backup_sum_end(&s->sum);
+    etcd_spool_end(s->spool);
+    loop_timer_cancel(s->api->loop, &s->keepalive);
     free(s);
 }
 
@@ -51,20 +60,43 @@ void api_snapshot_on_writable(struct grpc_call *call, void *service_arg)
     queue_step(grpc_call_data(call));
 }
 
-/* Sends one message. The remaining bytes are an estimate from the store's size, and are 0 only in the last message. */
-static void send_blob(struct backup_stream *s, struct slice blob, bool is_last)
+/* Sends one message. `remaining` is 0 only in the last one. */
+static void send_blob(struct backup_stream *s, struct slice blob, uint64_t remaining)
 {
-    uint64_t used, quota, sent = s->sum.bytes;
     struct buf *out = api_response_buffer(s->api);
     struct kv_header h;
 
-    node_get_sizes(s->api->node, &used, &quota);
     node_get_header(s->api->node, &h);
     kv_encode_header(out, SNAPSHOT_HEADER, &h, mvcc_revision(node_store(s->api->node)));
-    wire_uint(out, SNAPSHOT_REMAINING, is_last ? 0 : used > sent ? used - sent : 1);
+    wire_uint(out, SNAPSHOT_REMAINING, remaining);
     wire_bytes(out, SNAPSHOT_BLOB, blob);
-    wire_text(out, SNAPSHOT_VERSION, ETCD_API_VERSION);
+    wire_text(out, SNAPSHOT_VERSION, s->spool ? s->version : ETCD_API_VERSION);
     put_bytes(grpc_call_message(s->call, buf_len(out)), buf_slice(out).data, buf_len(out));
+}
+
+/* Sends empty messages until the first bytes are ready, because clients and proxies give up on a silent stream. */
+static void on_keepalive(void *arg)
+{
+    struct backup_stream *s = arg;
+
+    if (!grpc_call_is_full(s->call))
+        send_blob(s, slice_of(NULL, 0), 1);
+    loop_timer_set(s->api->loop, &s->keepalive, loop_now_ns(s->api->loop) + KEEPALIVE_NS);
+}
+
+/* Works like etcd_spool_step. The remaining bytes are an estimate from the store's size. */
+static enum status step_backup(struct backup_stream *s, struct buf *out, uint64_t *ret_remaining, struct error *ret_error)
+{
+    uint64_t used, quota;
+    bool is_last;
+    enum status st = backup_step(s->backup, out, &is_last);
+
+    if (st != ST_OK)
+        return error_set(ret_error, st, "%s", backup_explain(st));
+    backup_sum_add(&s->sum, out, is_last);
+    node_get_sizes(s->api->node, &used, &quota);
+    *ret_remaining = is_last ? 0 : used > s->sum.bytes ? used - s->sum.bytes : 1;
+    return ST_OK;
 }
 
 static void step(void *arg)
@@ -72,20 +104,21 @@ static void step(void *arg)
     struct backup_stream *s = arg;
     struct grpc_call *call = s->call;
     struct buf bytes = {0};
-    bool is_last;
-    enum status st = backup_step(s->backup, &bytes, &is_last);
+    struct error error;
+    uint64_t remaining = 0;
+    enum status st = s->spool ? etcd_spool_step(s->spool, &bytes, &remaining, &error) : step_backup(s, &bytes, &remaining, &error);
 
-    if (st == ST_OK)
-        backup_sum_add(&s->sum, &bytes, is_last);
-    if (st == ST_OK && buf_len(&bytes))
-        send_blob(s, buf_slice(&bytes), is_last);
-    if (st == ST_OK && !is_last) {
+    if (st == ST_OK && buf_len(&bytes)) {
+        loop_timer_cancel(s->api->loop, &s->keepalive);
+        send_blob(s, buf_slice(&bytes), remaining);
+    }
+    if (st == ST_OK && remaining) {
         if (buf_len(&bytes))
             queue_step(s);
     } else {
         grpc_call_set_data(call, NULL);
         backup_stream_free(s);
-        grpc_call_finish(call, st, st == ST_OK ? NULL : backup_explain(st));
+        grpc_call_finish(call, st, st == ST_OK ? NULL : error.text);
     }
     buf_fini(&bytes);
 }
@@ -106,8 +139,15 @@ void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
     s->call = call;
     a->backup_count++;
     task_init(&s->next, node_scheduler(a->node), TASK_BACKGROUND, step, s);
-    s->backup = backup_begin(a->node, queue_step, s);
-    backup_sum_begin(&s->sum);
+    loop_timer_init(&s->keepalive, on_keepalive, s);
+    if (a->etcd_spools) {
+        api_cluster_version(a, s->version);
+        s->spool = etcd_spool_begin(a, s->version, queue_step, s);
+        loop_timer_set(a->loop, &s->keepalive, loop_now_ns(a->loop) + KEEPALIVE_NS);
+    } else {
+        s->backup = backup_begin(a->node, queue_step, s);
+        backup_sum_begin(&s->sum);
+    }
     grpc_call_set_data(call, s);
     queue_step(s);
 }

@@ -196,6 +196,13 @@ uint64_t node_available_bytes(const struct node *n)
     return n->disk->space.is_short || space_cluster_is_short(n) ? 0 : left < of_quota ? left : of_quota;
 }
 
+uint64_t node_disk_floor_bytes(const struct node *n)
+{
+    struct mvcc_stats stats = store_stats(n);
+
+    return enough_bytes(n) + stats.memtable_bytes + space_pressure_onset(stats.disk_bytes + stats.memtable_bytes);
+}
+
 /* Returns false if other files fill the disk, so that even an empty store would leave too little space. History is then kept. */
 static bool history_may_help(const struct node *n, uint64_t used)
 {

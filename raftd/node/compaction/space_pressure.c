@@ -13,6 +13,11 @@ unsigned space_pressure_percent(uint64_t left, uint64_t all)
     return left >= part ? 0 : SPACE_PRESSURE_MAX - (unsigned)(left * SPACE_PRESSURE_MAX / part);
 }
 
+uint64_t space_pressure_onset(uint64_t store_bytes)
+{
+    return store_bytes / (LAST_PART - 1) < GIVING_WAY_BYTES_MAX ? store_bytes / (LAST_PART - 1) : GIVING_WAY_BYTES_MAX;
+}
+
 mvcc_rev space_pressure_step(const struct history *h, unsigned pressure)
 {
     mvcc_rev step, least = (h->to - h->from) / STEPS_MAX + 1, old = h->recent - h->from, eligible = old > 0 ? old : h->to - h->from;

@@ -16,6 +16,8 @@
 
 /* Returns the pressure. `left` bytes can still be written; `all` is that plus the size of the store. */
 unsigned space_pressure_percent(uint64_t left, uint64_t all);
+/* Returns the value of `left` below which a store of this size is under pressure. */
+uint64_t space_pressure_onset(uint64_t store_bytes);
 
 struct history {
     mvcc_rev from;   /* the current compact revision */

@@ -5,16 +5,16 @@
  *
  * Functions fail with ST_CORRUPT, ST_BAD_ARGUMENT (not supported), ST_BUSY, ST_IO or ST_NO_SPACE. Their messages name the file.
  */
-#ifndef CTL_ETCD_ETCD_SNAPSHOT_H
-#define CTL_ETCD_ETCD_SNAPSHOT_H
+#ifndef RAFTD_CONVERT_ETCD_ETCD_SNAPSHOT_H
+#define RAFTD_CONVERT_ETCD_ETCD_SNAPSHOT_H
 
 #include <sys/stat.h>
 
 #include "auth/auth.h"
-#include "ctl/client/progress.h"
-#include "ctl/etcd/bolt_reader.h"
+#include "common/progress.h"
 #include "mvcc/transfer.h"
 #include "net/tls/digest.h"
+#include "raftd/convert/etcd/bolt_reader.h"
 
 /* Needs no cleanup. */
 struct etcd_snapshot {

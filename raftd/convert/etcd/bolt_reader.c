@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Uses pread instead of a mapping, so that a disk error is a status and the resident memory stays small. */
-#include "ctl/etcd/bolt_reader.h"
+#include "raftd/convert/etcd/bolt_reader.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -9,7 +9,7 @@
 
 #include "common/buf.h"
 #include "common/mem.h"
-#include "ctl/etcd/bolt_format.h"
+#include "raftd/convert/etcd/bolt_format.h"
 
 enum status bolt_read_at(int fd, uint64_t offset, void *ret_bytes, size_t len, struct error *ret_error)
 {

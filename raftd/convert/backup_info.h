@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads the contents of a raftd backup or an etcd snapshot: records and leases go to an import, the rest to a struct backup_info. */
-#ifndef CTL_DATA_BACKUP_INFO_H
-#define CTL_DATA_BACKUP_INFO_H
+#ifndef RAFTD_CONVERT_BACKUP_INFO_H
+#define RAFTD_CONVERT_BACKUP_INFO_H
 
 #include "auth/auth.h"
-#include "ctl/data/backup_file.h"
+#include "raftd/convert/backup_file.h"
 #include "raftd/state/members/members.h"
 
 /* Initialize with zeros, and free even after a failure. */

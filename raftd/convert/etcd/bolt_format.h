@@ -14,8 +14,8 @@
  *
  * Only the meta pages have a checksum. etcd's Snapshot call appends the SHA-256 of the whole file.
  */
-#ifndef CTL_ETCD_BOLT_FORMAT_H
-#define CTL_ETCD_BOLT_FORMAT_H
+#ifndef RAFTD_CONVERT_ETCD_BOLT_FORMAT_H
+#define RAFTD_CONVERT_ETCD_BOLT_FORMAT_H
 
 #include "common/codec.h"
 

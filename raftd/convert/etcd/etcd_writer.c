@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/etcd/etcd_writer.h"
+#include "raftd/convert/etcd/etcd_writer.h"
 
 #include "common/clock.h"
-#include "ctl/etcd/etcd_auth.h"
-#include "ctl/etcd/etcd_schema.h"
 #include "mvcc/record/record.h"
 #include "proto/wire.h"
+#include "raftd/convert/etcd/etcd_auth.h"
+#include "raftd/convert/etcd/etcd_schema.h"
 
 /* Field numbers of proto/kv.proto and proto/etcd_backend.proto. */
 enum { KV_KEY = 1, KV_CREATE_REVISION = 2, KV_MOD_REVISION = 3, KV_VERSION = 4, KV_VALUE = 5, KV_LEASE = 6 };
@@ -73,11 +73,14 @@ static void write_leases(struct bolt_writer *w, const struct leases *leases)
     buf_fini(&value);
 }
 
-void etcd_write_end(struct bolt_writer *w, mvcc_rev compact_revision, const struct leases *leases, const struct auth *auth)
+void etcd_write_end(struct bolt_writer *w, mvcc_rev compact_revision, const char *storage_version, const struct leases *leases,
+                    const struct auth *auth)
 {
     static const char *const empty_buckets[] = {ETCD_BUCKET_ALARM, ETCD_BUCKET_CLUSTER, ETCD_BUCKET_MEMBERS, ETCD_BUCKET_REMOVED_MEMBERS};
 
     write_meta(w, compact_revision);
+    if (storage_version)
+        bolt_writer_put(w, slice_of_text(ETCD_STORAGE_VERSION), slice_of_text(storage_version));
     write_leases(w, leases);
     etcd_auth_write(w, auth);
     for (size_t i = 0; i < sizeof empty_buckets / sizeof *empty_buckets; i++)

@@ -5,8 +5,8 @@
  *
  * Functions fail with ST_CORRUPT, ST_IO, or ST_BAD_ARGUMENT (valid but not supported). Their messages do not name the file.
  */
-#ifndef CTL_ETCD_BOLT_READER_H
-#define CTL_ETCD_BOLT_READER_H
+#ifndef RAFTD_CONVERT_ETCD_BOLT_READER_H
+#define RAFTD_CONVERT_ETCD_BOLT_READER_H
 
 #include "common/error.h"
 #include "common/slice.h"

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/etcd/etcd_auth.h"
+#include "raftd/convert/etcd/etcd_auth.h"
 
 #include "auth/password.h"
 #include "common/limits.h"
-#include "ctl/etcd/etcd_schema.h"
 #include "proto/arena.h"
 #include "proto/etcd_backend.pb-c.h"
 #include "proto/wire.h"
+#include "raftd/convert/etcd/etcd_schema.h"
 
 #define SHOWN_NAME_BYTES_MAX 64
 #define HASH_VARIANT_AT 2 /* the letter in "$2a$" */

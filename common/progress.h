@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A progress line on standard error. It appears after 2 seconds, and only on a terminal. */
-#ifndef CTL_CLIENT_PROGRESS_H
-#define CTL_CLIENT_PROGRESS_H
+#ifndef COMMON_PROGRESS_H
+#define COMMON_PROGRESS_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -13,6 +13,7 @@
 
 /* Initialize with zeros. */
 struct progress {
+    bool is_hidden;  /* show nothing, even on a terminal */
     bool in_percent; /* show a percentage; otherwise the counts are bytes */
     int64_t start_ns, shown_ns;
     unsigned columns; /* width of the visible line; 0: none */

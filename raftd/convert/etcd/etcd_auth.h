@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Converts users, roles and the state of authentication between etcd's three auth buckets and struct auth. Passwords stay hashed. */
-#ifndef CTL_ETCD_ETCD_AUTH_H
-#define CTL_ETCD_ETCD_AUTH_H
+#ifndef RAFTD_CONVERT_ETCD_ETCD_AUTH_H
+#define RAFTD_CONVERT_ETCD_ETCD_AUTH_H
 
 #include "auth/auth.h"
-#include "ctl/etcd/bolt_reader.h"
-#include "ctl/etcd/bolt_writer.h"
+#include "raftd/convert/etcd/bolt_reader.h"
+#include "raftd/convert/etcd/bolt_writer.h"
 
 /*
  * Fills an empty `auth`, which the caller frees even after a failure. Entries that grant nothing and that raftd cannot store are counted

@@ -17,8 +17,8 @@
  * A revision is 8 bytes main revision, '_' and 8 bytes sub-revision. A 't' after it marks a deletion. The store's revision is the highest
  * of the last record and the two compactions. A restore discards the buckets members and members_removed.
  */
-#ifndef CTL_ETCD_ETCD_SCHEMA_H
-#define CTL_ETCD_ETCD_SCHEMA_H
+#ifndef RAFTD_CONVERT_ETCD_ETCD_SCHEMA_H
+#define RAFTD_CONVERT_ETCD_ETCD_SCHEMA_H
 
 #include "common/codec.h"
 #include "mvcc/mvcc.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/etcd/bolt_writer.h"
+#include "raftd/convert/etcd/bolt_writer.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -8,8 +8,8 @@
 #include "common/buf.h"
 #include "common/file.h"
 #include "common/mem.h"
-#include "ctl/etcd/bolt_format.h"
 #include "net/tls/digest.h"
+#include "raftd/convert/etcd/bolt_format.h"
 
 #define PAGE_BYTES BOLT_WRITER_PAGE_BYTES
 #define IO_BYTES (1u << 20)

@@ -3,8 +3,8 @@
  * Writes a new bbolt file (bolt_format.h) from keys in ascending order, one bucket after the other. It builds each tree from the leaves
  * up, so it holds only a few nodes per level in memory. The pages are full, and the file has no free pages.
  */
-#ifndef CTL_ETCD_BOLT_WRITER_H
-#define CTL_ETCD_BOLT_WRITER_H
+#ifndef RAFTD_CONVERT_ETCD_BOLT_WRITER_H
+#define RAFTD_CONVERT_ETCD_BOLT_WRITER_H
 
 #include "common/invariant.h"
 #include "common/slice.h"

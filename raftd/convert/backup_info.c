@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/data/backup_info.h"
+#include "raftd/convert/backup_info.h"
 
 #include <inttypes.h>
 

@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads a backup file (raftd/node/snapshot/backup.h) frame by frame and verifies its checksums. Also recognizes an etcd snapshot. */
-#ifndef CTL_DATA_BACKUP_FILE_H
-#define CTL_DATA_BACKUP_FILE_H
+#ifndef RAFTD_CONVERT_BACKUP_FILE_H
+#define RAFTD_CONVERT_BACKUP_FILE_H
 
 #include <stdint.h>
 #include <stdio.h>
 
 #include "common/error.h"
-#include "ctl/client/progress.h"
-#include "ctl/etcd/etcd_snapshot.h"
+#include "common/progress.h"
 #include "net/tls/digest.h"
+#include "raftd/convert/etcd/etcd_snapshot.h"
 #include "raftd/node/snapshot/backup.h"
 
 struct backup_file {
@@ -28,6 +28,8 @@ struct backup_file {
 
 /* Opens the file. Fails with ST_IO, ST_BAD_ARGUMENT, or like etcd_snapshot_open. Call backup_file_close even after a failure. */
 enum status backup_file_open(struct backup_file *f, const char *path, bool skip_hash_check, struct error *ret_error) MUST_CHECK;
+/* Takes over a regular file that holds a raftd backup, to read it without a progress line. `name` is for messages. */
+void backup_file_adopt(struct backup_file *f, FILE *file, const char *name);
 /* Positions the reader at the first frame; may be called again. Fails with ST_BAD_ARGUMENT (not a backup), ST_CORRUPT or ST_IO. */
 enum status backup_file_begin(struct backup_file *f, const char *label, struct error *ret_error) MUST_CHECK;
 /*

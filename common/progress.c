@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/client/progress.h"
+#include "common/progress.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -33,6 +33,8 @@ void progress_update(struct progress *p, const char *what, uint64_t done, uint64
     static int is_terminal = -1; /* cached, because isatty is a system call and some callers report every record */
     struct buf line = {0};
 
+    if (p->is_hidden)
+        return;
     if (is_terminal < 0)
         is_terminal = isatty(STDERR_FILENO);
     if (!is_terminal)
@@ -46,5 +48,5 @@ void progress_end(struct progress *p)
 {
     if (p->columns)
         fprintf(stderr, "\r%*s\r", (int)p->columns, "");
-    *p = (struct progress){.in_percent = p->in_percent};
+    *p = (struct progress){.is_hidden = p->is_hidden, .in_percent = p->in_percent};
 }

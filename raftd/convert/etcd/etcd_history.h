@@ -5,12 +5,12 @@
  *
  * Apart from one record, this holds about 32 bytes per key that is not deleted.
  */
-#ifndef CTL_ETCD_ETCD_HISTORY_H
-#define CTL_ETCD_ETCD_HISTORY_H
+#ifndef RAFTD_CONVERT_ETCD_ETCD_HISTORY_H
+#define RAFTD_CONVERT_ETCD_ETCD_HISTORY_H
 
-#include "ctl/client/progress.h"
-#include "ctl/etcd/bolt_reader.h"
+#include "common/progress.h"
 #include "mvcc/transfer.h"
+#include "raftd/convert/etcd/bolt_reader.h"
 #include "raftd/state/lease/leases.h"
 
 struct etcd_history {

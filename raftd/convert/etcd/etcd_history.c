@@ -7,15 +7,15 @@
  *     cannot see. If none remains, a key without a name is put and deleted, as in mvcc_import_leap.
  *   - `etcdutl snapshot restore --bump-revision` adds a record without a key. It is skipped.
  */
-#include "ctl/etcd/etcd_history.h"
+#include "raftd/convert/etcd/etcd_history.h"
 
 #include <inttypes.h>
 
 #include "common/rng.h"
-#include "ctl/etcd/etcd_schema.h"
 #include "mvcc/record/record.h"
 #include "proto/arena.h"
 #include "proto/kv.pb-c.h"
+#include "raftd/convert/etcd/etcd_schema.h"
 
 #define FIRST_REVISION 2 /* revision 1 is the empty store */
 #define PROGRESS_STEP_BYTES (1u << 20)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/data/backup_file.h"
+#include "raftd/convert/backup_file.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/codec.h"
-#include "ctl/etcd/bolt_format.h"
+#include "raftd/convert/etcd/bolt_format.h"
 
 static enum status fail(const struct backup_file *f, struct error *ret_error)
 {
@@ -55,6 +55,11 @@ enum status backup_file_open(struct backup_file *f, const char *path, bool skip_
     f->is_regular = S_ISREG(st.st_mode);
     f->bytes = f->is_regular ? (uint64_t)st.st_size : 0;
     return f->is_regular && bolt_has_magic(fileno(f->file)) ? open_etcd(f, skip_hash_check, ret_error) : ST_OK;
+}
+
+void backup_file_adopt(struct backup_file *f, FILE *file, const char *name)
+{
+    *f = (struct backup_file){.path = name, .file = file, .is_regular = true, .progress.is_hidden = true};
 }
 
 /* Explains a wrong magic number, which has just been read. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/etcd/etcd_snapshot.h"
+#include "raftd/convert/etcd/etcd_snapshot.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -10,11 +10,11 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/rng.h"
-#include "ctl/etcd/etcd_auth.h"
-#include "ctl/etcd/etcd_history.h"
-#include "ctl/etcd/etcd_schema.h"
 #include "proto/etcd_backend.pb-c.h"
 #include "proto/rpc.pb-c.h"
+#include "raftd/convert/etcd/etcd_auth.h"
+#include "raftd/convert/etcd/etcd_history.h"
+#include "raftd/convert/etcd/etcd_schema.h"
 #include "raftd/state/lease/lease_image.h"
 
 #define TRAILER_ALIGNMENT 512u /* a database is a multiple of this, so the remainder of the file's size shows the trailer */
