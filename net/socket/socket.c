@@ -120,6 +120,25 @@ static enum status bind_and_listen(int fd, const struct url *url, const struct s
     return error_set(ret_error, error == EADDRINUSE ? ST_BUSY : ST_IO, "%s: cannot listen: %s", text, strerror(error));
 }
 
+/*
+ * Listens on all addresses of both families, which is what 0.0.0.0 means to a Go program. Returns -1 if the kernel has no IPv6, or
+ * another socket has the port for an IPv6 address.
+ */
+static int listen_dual_stack(const struct url *url)
+{
+    struct sockaddr_in6 any = {.sin6_family = AF_INET6, .sin6_port = htons(url->port)};
+    struct sockaddr_storage address = {0};
+    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0), off = 0;
+
+    if (fd < 0)
+        return -1;
+    memcpy(&address, &any, sizeof any);
+    if (setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) == 0 && bind_and_listen(fd, url, &address, sizeof any, NULL) == ST_OK)
+        return fd;
+    close(fd);
+    return -1;
+}
+
 /* Which file is ours, so that closing does not remove somebody else's. */
 static void remember_path(struct listener *l, const char *path)
 {
@@ -146,10 +165,13 @@ enum status listener_open(struct loop *loop, const struct url *url, void (*accep
         st = clear_stale(&address, len, url->path, ret_error);
     if (st != ST_OK)
         return st;
-    fd = socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return error_set(ret_error, ST_IO, "cannot create a socket: %s", strerror(errno));
-    st = bind_and_listen(fd, url, &address, len, ret_error);
+    fd = strcmp(url->host, "0.0.0.0") == 0 && !url->is_unix ? listen_dual_stack(url) : -1;
+    if (fd < 0) {
+        fd = socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+        if (fd < 0)
+            return error_set(ret_error, ST_IO, "cannot create a socket: %s", strerror(errno));
+        st = bind_and_listen(fd, url, &address, len, ret_error);
+    }
     if (st != ST_OK) {
         close(fd);
         return st;
@@ -244,6 +266,10 @@ void socket_get_principal(int fd, struct principal *ret_principal)
     if (address.ss_family == AF_INET) {
         *ret_principal = (struct principal){.place = PLACE_IPV4, .port = ntohs(in->sin_port)};
         memcpy(ret_principal->address, &in->sin_addr, sizeof in->sin_addr);
+    } else if (address.ss_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&in6->sin6_addr)) {
+        /* Limits group IPv6 clients by network, which would make all IPv4 clients of a dual-stack listener one client. */
+        *ret_principal = (struct principal){.place = PLACE_IPV4, .port = ntohs(in6->sin6_port)};
+        memcpy(ret_principal->address, &in6->sin6_addr.s6_addr[12], sizeof in->sin_addr);
     } else if (address.ss_family == AF_INET6) {
         *ret_principal = (struct principal){.place = PLACE_IPV6, .port = ntohs(in6->sin6_port)};
         memcpy(ret_principal->address, &in6->sin6_addr, sizeof in6->sin6_addr);

@@ -68,6 +68,18 @@ static enum status check_listened(const char *flag, const struct url *url, struc
     return ST_OK;
 }
 
+/* A listener on 0.0.0.0 also takes its port for all IPv6 addresses, unless a listener on one of them is opened before it. */
+static void move_wildcards_last(struct conf_urls *urls)
+{
+    const struct conf_urls given = *urls;
+
+    urls->count = 0;
+    for (int is_wildcard = 0; is_wildcard < 2; is_wildcard++)
+        for (unsigned i = 0; i < given.count; i++)
+            if ((strcmp(given.list[i].host, "0.0.0.0") == 0) == is_wildcard)
+                urls->list[urls->count++] = given.list[i];
+}
+
 static enum status parse_urls(const char *flag, const char *text, bool are_listened, struct conf_urls *ret_urls, struct error *ret_error)
 {
     struct error inner = {0};
@@ -79,6 +91,8 @@ static enum status parse_urls(const char *flag, const char *text, bool are_liste
         return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: no URL is given; use a URL such as http://10.0.0.1:2379", flag);
     for (unsigned i = 0; are_listened && st == ST_OK && i < ret_urls->count; i++)
         st = check_listened(flag, &ret_urls->list[i], ret_error);
+    if (are_listened)
+        move_wildcards_last(ret_urls);
     return st;
 }
 

@@ -10,6 +10,7 @@ import h2c
 import kv
 import pytest
 import servers
+from waiting import wait_until
 
 
 @pytest.fixture
@@ -54,3 +55,20 @@ def test_the_http_urls_serve_http_but_not_grpc(raftd, tmp_path, ca):
             with h2c.Channel("127.0.0.1", port, tls=tls) as channel, pytest.raises(h2c.CallFailed):
                 kv.put(channel, b"k", b"v")
         assert kv.revision(node) == 1
+
+
+@pytest.mark.parametrize("hosts", [["0.0.0.0"], ["0.0.0.0", "[::1]"]], ids=",".join)
+def test_the_ipv4_wildcard_also_accepts_ipv6(raftd, tmp_path, hosts):
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        pytest.skip("no IPv6 on the loopback interface")
+    node = servers.Node(raftd, tmp_path)
+    node.flags = ["--listen-client-urls=" + ",".join(f"http://{host}:{node.client_port}" for host in hosts)]
+    with node:
+        for host, logged in ("::1", "[::1]"), ("127.0.0.1", "127.0.0.1"):
+            with contextlib.closing(http.client.HTTPConnection(host, node.client_port, timeout=servers.CALL_SECONDS)) as connection:
+                connection.request("POST", "/v3/auth/role/add", f'{{"name": "{len(host)}"}}')
+                assert connection.getresponse().status == 200
+                client = f"{logged}:{connection.sock.getsockname()[1]}"
+            wait_until(f"the log names {client}", lambda client=client: client in node.log_path.read_text())
