@@ -7,6 +7,7 @@ import json
 import socket
 
 import certificates
+import h2c
 import pytest
 import servers
 import web
@@ -102,6 +103,25 @@ def test_a_stream_takes_messages_as_they_arrive(node):
         watch.send("nonsense")
         assert watch.next()["error"]["code"] == 3
         assert watch.next() is None
+
+
+@pytest.mark.parametrize("find", [raftd_or_skip, pytest.param(reference_or_skip, marks=pytest.mark.full)])
+def test_a_compacted_watch_keeps_its_id_until_it_is_canceled(start_node, find):
+    node = start_node(find(), "compacted")
+    call(node, "kv/compaction", revision=call(node, "kv/put", key=b64("a"))["header"]["revision"])
+    create, cancel = h2c.field(1, "a") + h2c.field(7, 1), h2c.field(2, h2c.field(1, 1))
+    with node.channel() as channel:
+
+        def exchange(request):
+            channel.send_more(request)
+            return {number: values[0] for number, values in channel.message().items() if number > 1}
+
+        channel.open("/etcdserverpb.Watch/Watch", h2c.field(1, create + h2c.field(3, 1)))
+        assert [channel.message().get(5) for _ in range(2)] == [None, [2]]
+        assert b"duplicate watch ID" in exchange(h2c.field(1, create))[6]
+        assert [exchange(h2c.field(1, h2c.field(1, "a"))).get(2, 0) for _ in range(2)] == [0, 2]
+        assert exchange(cancel) == {2: 1, 4: 1}
+        assert exchange(h2c.field(1, create)) == {2: 1, 3: 1}
 
 
 def test_a_watch_that_is_not_read_loses_no_event(node):

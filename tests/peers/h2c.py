@@ -209,6 +209,10 @@ class Channel:
         """The first message of a stream that stays open: message() gets what the server says to it."""
         self._send(path, message, 0)
 
+    def send_more(self, message):
+        """Sends another short message on the open stream."""
+        self._sock.sendall(self._frame(DATA, 0, self._stream, grpc_frame(message)))
+
     def _send(self, path, message, last_flag):
         self._stream += 2
         self._stream_window = self._initial_window

@@ -62,6 +62,7 @@ struct watch_stream {
     size_t unsent_bytes; /* approximate total of the unsent events of its watches */
     struct watch_list watches;
     struct watch *by_id;
+    struct held_id *held_ids; /* oldest first */
     struct loop_timer progress;
     TAILQ_ENTRY(watch_stream) link;
 };

@@ -19,6 +19,15 @@
 #define PROGRESS_NS (600 * NS_PER_S) /* as etcd, if nothing else is said */
 #define PROGRESS_NS_MIN (100 * NS_PER_MS)
 
+#define HELD_IDS_MAX 1024u /* per stream; some clients never cancel, so the oldest is then released */
+
+/* As in etcd, a watch that compaction has canceled keeps its ID until the client cancels it too. */
+struct held_id {
+    int64_t id;
+    struct limiter_client *client; /* holds a unit of SHARE_WATCHES */
+    UT_hash_handle hh;
+};
+
 /* ---- may he still? ---- */
 
 /* A missing right as etcd tells it here: with its code, as Go prints an error of gRPC. */
@@ -67,6 +76,42 @@ static struct watch *find_watch(struct watch_stream *s, int64_t id)
 
     HASH_FIND(hh, s->by_id, &id, sizeof id, w);
     return w;
+}
+
+static struct held_id *find_held_id(struct watch_stream *s, int64_t id)
+{
+    struct held_id *h;
+
+    HASH_FIND(hh, s->held_ids, &id, sizeof id, h);
+    return h;
+}
+
+static bool is_id_used(struct watch_stream *s, int64_t id)
+{
+    return find_watch(s, id) || find_held_id(s, id);
+}
+
+static void release_id(struct watch_stream *s, struct held_id *h)
+{
+    HASH_DEL(s->held_ids, h);
+    limiter_remove(s->api->limiter, SHARE_WATCHES, h->client, loop_now_ns(s->api->loop));
+    free(h);
+}
+
+/* Reports a freed watch as compacted, and holds its ID unless the client has used up its share of the watches. */
+static void report_compacted(struct watch_stream *s, const struct reply *r)
+{
+    struct limiter_client *client = limiter_add(s->api->limiter, SHARE_WATCHES, grpc_call_principal(s->call), loop_now_ns(s->api->loop));
+
+    if (client) {
+        struct held_id *h = mem_alloc(sizeof *h);
+
+        *h = (struct held_id){.id = r->id, .client = client};
+        HASH_ADD(hh, s->held_ids, id, sizeof h->id, h);
+    }
+    if (HASH_COUNT(s->held_ids) > HELD_IDS_MAX)
+        release_id(s, s->held_ids);
+    watch_send_reply(s, r);
 }
 
 static void watch_free(struct watch *w)
@@ -129,7 +174,7 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
         refuse_create(s, "mvcc: watcher range is empty", 0);
         return;
     }
-    if (r->watch_id && find_watch(s, r->watch_id)) {
+    if (r->watch_id && is_id_used(s, r->watch_id)) {
         refuse_create(s, "mvcc: duplicate watch ID provided on the WatchStream", 0);
         return;
     }
@@ -158,7 +203,7 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
         watch_wish(a->watches->hub, w->watcher, WATCH_OWNED);
     w->id = r->watch_id;
     if (!w->id) {
-        while (find_watch(s, s->next_id))
+        while (is_id_used(s, s->next_id))
             s->next_id++;
         w->id = s->next_id++;
     }
@@ -169,7 +214,7 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
         limiter_remove(a->limiter, SHARE_WATCHES, client, loop_now_ns(a->loop));
         free(w);
         watch_send_reply(s, &reply);
-        watch_send_reply(s, &gone);
+        report_compacted(s, &gone);
         return;
     }
     TAILQ_INSERT_TAIL(&s->watches, w, link);
@@ -188,7 +233,7 @@ void watch_end_compacted(struct api *a)
         struct watch_stream *s = w->stream;
         watch_send_now(w);
         watch_free(w);
-        watch_send_reply(s, &r);
+        report_compacted(s, &r);
     }
 }
 
@@ -201,17 +246,21 @@ void watch_end_oversized(struct watch *w)
     struct watch_stream *s = w->stream;
 
     watch_free(w);
-    watch_send_reply(s, &r);
+    report_compacted(s, &r);
 }
 
 static void cancel_watch(struct watch_stream *s, int64_t id)
 {
     struct reply r = {.id = id, .canceled = true};
     struct watch *w = find_watch(s, id);
+    struct held_id *held = find_held_id(s, id);
 
-    if (!w)
+    if (w)
+        watch_free(w);
+    else if (held)
+        release_id(s, held);
+    else
         return; /* etcd: silence */
-    watch_free(w);
     watch_send_reply(s, &r);
 }
 
@@ -282,6 +331,8 @@ static void stream_close(struct watch_stream *s, enum status st)
 
     while (!TAILQ_EMPTY(&s->watches))
         watch_free(TAILQ_FIRST(&s->watches));
+    while (s->held_ids)
+        release_id(s, s->held_ids);
     loop_timer_cancel(s->api->loop, &s->progress);
     TAILQ_REMOVE(&s->api->watches->streams, s, link);
     free(s);
