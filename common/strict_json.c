@@ -9,15 +9,34 @@
 
 #define OBJECT_WEIGHT 4u /* json-c allocates a hash table for each object, so an object counts as this many values */
 
-/*
- * Checks the four hex digits of a \u escape for values that json-c 0.16 decodes wrongly. It cuts a member name at \u0000, so that
- * "exp\u0000x" would replace "exp". It turns the surrogate pairs of U+xD800 to U+xDFFF into U+FFFD, which would name another user.
- */
-static bool escape_is_safe(const uint8_t *hex)
-{
-    unsigned long unit = strtoul((char[]){(char)hex[0], (char)hex[1], (char)hex[2], (char)hex[3], 0}, NULL, 16);
+#define ESCAPE_BYTES 6u
 
-    return unit && (unit & 0xfc3e) != 0xd836;
+/* Returns the code unit of the \u escape with which the text starts, or 0. */
+static unsigned long escaped_unit(struct slice text)
+{
+    char hex[5] = {0};
+
+    if (text.len >= ESCAPE_BYTES && slice_strip_prefix(&text, slice_of_text("\\u")))
+        memcpy(hex, text.data, 4);
+    return strspn(hex, "0123456789abcdefABCDEF") == 4 ? strtoul(hex, NULL, 16) : 0;
+}
+
+/*
+ * Returns the length of the escape or surrogate pair with which the text starts, or 0 if json-c 0.16 would decode it wrongly. It cuts a
+ * member name at \u0000, so that "exp\u0000x" would replace "exp". It turns lone surrogates, and the pairs of U+xD800 to U+xDFFF, into
+ * U+FFFD, which would name another user.
+ */
+static size_t escape_len(struct slice text)
+{
+    unsigned long unit = escaped_unit(text);
+
+    if (!slice_has_prefix(text, slice_of_text("\\u")))
+        return 2;
+    if ((unit & 0xf800) != 0xd800)
+        return unit ? ESCAPE_BYTES : 0;
+    if (unit >= 0xdc00 || (unit & 0xfc3e) == 0xd836)
+        return 0;
+    return (escaped_unit(slice_behind(text, ESCAPE_BYTES)) & 0xfc00) == 0xdc00 ? 2 * ESCAPE_BYTES : 0;
 }
 
 /* Rejects what json-c accepts even in strict mode: invalid UTF-8, single quotes, NaN, Infinity, control characters and unsafe escapes. */
@@ -26,14 +45,15 @@ static enum status check_text(struct slice text, struct error *ret_error)
     bool in_string = false;
     size_t values = 0;
 
-    for (size_t i = 0; i < text.len; i++) {
+    for (size_t i = 0, len; i < text.len; i += len) {
         uint8_t c = text.data[i];
+        len = c == '\\' ? escape_len(slice_behind(text, i)) : 1;
         if (in_string ? c < 0x20 : !c || c == '\'' || c == 'N' || c == 'I')
             return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unexpected character", i);
         if (c == '"')
             in_string = !in_string;
-        else if (c == '\\' && ++i + 4 < text.len && text.data[i] == 'u' && !escape_is_safe(text.data + i + 1))
-            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unsupported \\u escape", i - 1);
+        else if (!len)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unsupported \\u escape", i);
         else if (!in_string)
             values += c == '{' ? OBJECT_WEIGHT : c == ',' || c == '[';
     }

@@ -9,8 +9,8 @@
 #include "proto/proto_json.h"
 #include "proto/wire.h"
 
-#define DEPTH_MAX (2 * NESTING_MAX)         /* each message may be an element of an array */
-#define EXACT_DOUBLE_MAX 9007199254740992.0 /* 2^53 */
+#define DEPTH_MAX (2 * NESTING_MAX) /* each message may be an element of an array */
+#define EXPONENT_MAX 1000
 
 struct integer {
     uint64_t magnitude;
@@ -27,22 +27,63 @@ static struct slice string_of(struct json_object *value)
 
 /* ---- numbers ---- */
 
+/* Removes the digits with which the text starts, and returns them. */
+static struct slice cut_digits(struct slice *text)
+{
+    struct slice digits = slice_of(text->data, 0);
+
+    while (digits.len < text->len && (unsigned)text->data[digits.len] - '0' <= 9)
+        digits.len++;
+    *text = slice_behind(*text, digits.len);
+    return digits;
+}
+
+static bool append_digit(uint64_t *number, uint8_t digit)
+{
+    return !__builtin_mul_overflow(*number, 10, number) && !__builtin_add_overflow(*number, digit - '0', number);
+}
+
+/* Parses the end of a number: nothing, or an exponent such as e-3. */
+static bool parse_exponent(struct slice text, int64_t *ret_exponent)
+{
+    bool has_e = slice_strip_prefix(&text, slice_of_text("e")) || slice_strip_prefix(&text, slice_of_text("E"));
+    bool is_negative = has_e && !slice_strip_prefix(&text, slice_of_text("+")) && slice_strip_prefix(&text, slice_of_text("-"));
+    struct slice digits = cut_digits(&text);
+    int64_t exponent = 0;
+
+    for (size_t i = 0; i < digits.len && exponent <= EXPONENT_MAX; i++)
+        exponent = exponent * 10 + (digits.data[i] - '0');
+    *ret_exponent = is_negative ? -exponent : exponent;
+    return !text.len && has_e == (digits.len > 0) && exponent <= EXPONENT_MAX;
+}
+
+/* Parses a whole number in any notation, such as 100, 100.0 or 1e2. A double would lose the last digits of an ID. */
 static bool parse_decimal(struct slice text, struct integer *n)
 {
+    struct slice whole, fraction;
+    int64_t exponent, places;
+    bool has_point;
+
     n->is_negative = slice_strip_prefix(&text, slice_of_text("-"));
-    for (size_t i = 0; i < text.len; i++) {
-        unsigned digit = (unsigned)text.data[i] - '0';
-        if (digit > 9 || n->magnitude > (UINT64_MAX - digit) / 10)
+    whole = cut_digits(&text);
+    has_point = slice_strip_prefix(&text, slice_of_text("."));
+    fraction = cut_digits(&text);
+    if (!whole.len || (has_point && !fraction.len) || !parse_exponent(text, &exponent))
+        return false;
+    places = (int64_t)whole.len + exponent; /* the digits that remain before the decimal point */
+    for (size_t i = 0; i < whole.len + fraction.len; i++, places--) {
+        uint8_t digit = i < whole.len ? whole.data[i] : fraction.data[i - whole.len];
+        if (places > 0 ? !append_digit(&n->magnitude, digit) : digit != '0')
             return false;
-        n->magnitude = n->magnitude * 10 + digit;
     }
-    return text.len > 0;
+    for (; places > 0 && n->magnitude; places--)
+        if (!append_digit(&n->magnitude, '0'))
+            return false;
+    return true;
 }
 
 static bool parse_integer(struct json_object *value, struct integer *n)
 {
-    double real;
-
     switch (json_object_get_type(value)) {
     case json_type_string:
         return parse_decimal(string_of(value), n);
@@ -50,12 +91,8 @@ static bool parse_integer(struct json_object *value, struct integer *n)
         n->is_negative = json_object_get_int64(value) < 0;
         n->magnitude = n->is_negative ? -(uint64_t)json_object_get_int64(value) : json_object_get_uint64(value);
         return json_object_get_int64(value) != INT64_MIN && n->magnitude != UINT64_MAX;
-    case json_type_double: /* such as 30.0 or 1e3 */
-        real = json_object_get_double(value);
-        n->is_negative = real < 0;
-        real = real < 0 ? -real : real;
-        n->magnitude = real < EXACT_DOUBLE_MAX ? (uint64_t)real : 0;
-        return (double)n->magnitude == real;
+    case json_type_double: /* json-c keeps the text that it has parsed */
+        return parse_decimal(slice_of_text(json_object_get_string(value)), n);
     default:
         return false;
     }

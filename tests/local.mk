@@ -108,6 +108,7 @@ pytest_files = \
 	tests/compat/test_compare.py \
 	tests/compat/test_compressed.py \
 	tests/compat/test_gateway.py \
+	tests/compat/test_gateway_differential.py \
 	tests/compat/test_h2spec.py \
 	tests/compat/test_heads.py \
 	tests/compat/test_json_clients.py \

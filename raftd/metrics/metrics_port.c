@@ -49,7 +49,7 @@ static void on_request(struct http_call *call, const struct http_request *r, voi
 
     if (!is_metrics && !is_health && !is_livez && !is_readyz)
         respond_text(call, HTTP_NOT_FOUND, "404 page not found\n");
-    else if (!slice_is(r->method, "GET"))
+    else if (!slice_is(r->method, "GET") && !(is_metrics && slice_is(r->method, "HEAD")))
         respond_text(call, HTTP_METHOD_NOT_ALLOWED, "Method Not Allowed\n");
     else if (is_readyz && !p->is_serving)
         respond_text(call, HTTP_UNAVAILABLE, "[-]serving failed: the member is starting or stopping\n\n");

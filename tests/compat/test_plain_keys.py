@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """/kv/PATH: keys as plain HTTP resources."""
 
+import itertools
 import select
 import socket
 
@@ -53,6 +54,28 @@ def test_conditions(node, send):
     assert send(node, "GET", f"/kv/guarded?serializable&revision={old[1:-1]}").body == b"1"
     current = send(node, "GET", "/kv/guarded")
     assert current.body == b"2" and status("DELETE", "If-Match", current.headers["etag"][1:-1]) == 204
+
+
+@pytest.mark.parametrize("exists", [True, False])
+def test_conditions_take_lists_and_foreign_etags(node, exists):
+    matches = {None: None, "*": exists, '""': False, '"a,b", "1"': False, '"1",, W/{} , "x"': exists}
+    for match, none_match in itertools.product(matches, repeat=2):
+        etag = web.http1(node, "PUT", "/kv/tagged", b"old").headers["etag"]
+        headers = {name: value.format(etag) for name, value in (("If-Match", match), ("If-None-Match", none_match)) if value}
+        expected = 412 if matches[match] is False else 304 if matches[none_match] else 200
+        if exists:
+            assert web.http1(node, "GET", "/kv/tagged", None, headers).status == expected, headers
+        else:
+            web.http1(node, "DELETE", "/kv/tagged")
+        assert web.http1(node, "PUT", "/kv/tagged", b"new", headers).status == (204 if expected == 200 else 412), headers
+        assert (web.http1(node, "GET", "/kv/tagged").body == b"new") == (expected == 200)
+
+
+def test_curl_downloads_a_value_only_once(node, tmp_path):
+    web.http1(node, "PUT", "/kv/polled", b"value")
+    options = ["--http2-prior-knowledge", "--etag-compare", tmp_path / "etag", "--etag-save", tmp_path / "etag"]
+    (tmp_path / "etag").touch()
+    assert [web.http2(node, "GET", "/kv/polled", options=options).status for _ in range(3)] == [200, 304, 304]
 
 
 def test_a_listing_has_one_encoded_name_per_line(node):
@@ -122,8 +145,11 @@ def test_a_long_poll_waits_for_a_change_or_its_timeout(start_node, clock):
         ("GET", "a?recursive", {}, 400, b"slash"),
         ("GET", "100%", {}, 400, b"%25"),
         ("PUT", "a?b", {}, 400, b"%3F"),
-        ("PUT", "a", {"If-Match": ""}, 400, b"one ETag"),
-        ("PUT", "a", {"If-Match": '"1", "2"'}, 400, b"one ETag"),
+        ("PUT", "a", {"If-Match": ""}, 400, b"ETags"),
+        ("PUT", "a", {"If-Match": '"1" "2"'}, 400, b"ETags"),
+        ("PUT", "a", {"If-Match": '"1'}, 400, b"ETags"),
+        ("PUT", "a", {"If-None-Match": "file"}, 400, b"ETags"),
+        ("PUT", "a", {"If-None-Match": "1," * 65}, 400, b"64 ETags"),
         ("DELETE", "", {}, 405, b"directory"),
         ("POST", "a", {}, 405, b"PUT"),
         ("PUT", "a", {"Origin": "http://other.example"}, 403, b"--cors"),

@@ -13,7 +13,7 @@
 
 /* Field numbers in proto/rpc.proto and proto/kv.proto. Responses are read in place, because a listing can be very large. */
 enum { RESPONSE_HEADER = 1, HEADER_REVISION = 3, RANGE_KVS = 2, DELETE_DELETED = 2 };
-enum { TXN_SUCCEEDED = 2, TXN_RESPONSES = 3, OP_DELETE = 3 };
+enum { TXN_RESPONSES = 3, OP_DELETE = 3 };
 enum { WATCH_CREATED = 3, WATCH_CANCELED = 4, WATCH_COMPACT_REVISION = 5, WATCH_CANCEL_REASON = 6, WATCH_EVENTS = 11 };
 enum { EVENT_IS_DELETE = 1, EVENT_KV = 2, PAIR_KEY = 1, PAIR_MOD_REVISION = 3, PAIR_VALUE = 5 };
 
@@ -93,11 +93,6 @@ static void append_name(const struct kv_request *r, struct slice pair, struct bu
 
 /* ---- reads and writes ---- */
 
-static bool tag_matches(int64_t tag, int64_t revision)
-{
-    return tag == KV_TAG_ANY || tag == revision;
-}
-
 static void encode_get(struct http_call *call, struct slice response, struct http_response *head, struct buf *out)
 {
     const struct kv_request *r = http_call_data(call);
@@ -110,9 +105,9 @@ static void encode_get(struct http_call *call, struct slice response, struct htt
         return;
     }
     add_etag(call, revision);
-    if (r->if_match && !tag_matches(r->if_match, revision))
+    if (r->if_match.is_present && !kv_tags_match(&r->if_match, revision))
         set_text(HTTP_PRECONDITION_FAILED, PRECONDITION_TEXT, head, out);
-    else if (tag_matches(r->if_none_match, revision))
+    else if (kv_tags_match(&r->if_none_match, revision))
         head->status = HTTP_NOT_MODIFIED;
     else
         set_value(pair.bytes, head, out);
@@ -140,7 +135,7 @@ static void encode_write(struct http_call *call, struct slice response, struct h
     int64_t revision = revision_of(response);
 
     add_revision(call, revision);
-    if (kv_request_is_txn(r) && !wire_find(response, TXN_SUCCEEDED).value) {
+    if (kv_request_is_txn(r) && !wire_find(response, TXN_RESPONSES).number) {
         set_text(HTTP_PRECONDITION_FAILED, PRECONDITION_TEXT, head, out);
         return;
     }

@@ -24,17 +24,54 @@ static bool parse_positive(struct slice text, int64_t *ret_number)
     return number > 0;
 }
 
-/* The quotes are optional, because shells remove them. Proxies that compress a response mark its ETag as weak. */
-static bool parse_tag(struct slice text, int64_t *ret_tag)
+/*
+ * Removes the first ETag and its comma from a list. The quotes around a revision are optional, because shells remove them. Proxies that
+ * compress a response mark its ETag as weak.
+ */
+static bool parse_tag(struct slice *list, struct kv_tags *tags)
 {
-    if (!text.data || slice_is(text, "*")) {
-        *ret_tag = text.data ? KV_TAG_ANY : KV_TAG_ABSENT;
-        return true;
-    }
-    (void)slice_strip_prefix(&text, slice_of_text("W/"));
-    if (text.len >= 2 && text.data[0] == '"' && text.data[text.len - 1] == '"')
-        text = slice_of(text.data + 1, text.len - 2);
-    return parse_positive(text, ret_tag);
+    struct slice tag;
+    bool is_quoted;
+    int64_t revision;
+
+    (void)slice_strip_prefix(list, slice_of_text("W/"));
+    is_quoted = slice_strip_prefix(list, slice_of_text("\""));
+    if (is_quoted && !memchr(list->data, '"', list->len))
+        return false;
+    tag = is_quoted ? slice_cut_at(list, '"') : slice_trim(slice_cut_at(list, ','));
+    if (is_quoted && slice_trim(slice_cut_at(list, ',')).len)
+        return false;
+    if (!parse_positive(tag, &revision))
+        return is_quoted || !tag.len;
+    if (tags->count == KV_TAGS_MAX)
+        return false;
+    tags->revisions[tags->count++] = revision;
+    return true;
+}
+
+/* A write must not have an empty header, which usually comes from an unset variable. */
+static bool parse_tags(struct slice list, bool is_write, struct kv_tags *tags)
+{
+    bool is_valid = !list.data || list.len || !is_write;
+
+    tags->is_present = list.data != NULL;
+    tags->is_any = slice_is(list, "*");
+    for (; is_valid && !tags->is_any && list.len; list = slice_trim(list))
+        is_valid = parse_tag(&list, tags);
+    return is_valid;
+}
+
+bool kv_tags_match(const struct kv_tags *tags, int64_t revision)
+{
+    for (unsigned i = 0; i < tags->count; i++)
+        if (tags->revisions[i] == revision)
+            return true;
+    return tags->is_any;
+}
+
+static bool is_write(const struct kv_request *r)
+{
+    return r->action == KV_ACTION_PUT || r->action == KV_ACTION_DELETE;
 }
 
 static bool parse_switch(struct slice text, bool *ret_is_on)
@@ -69,7 +106,7 @@ static const char *parse_query(struct kv_request *r, struct slice query)
     bool names_revision = false;
     const char *why = NULL;
 
-    if (query.len && (r->action == KV_ACTION_PUT || r->action == KV_ACTION_DELETE))
+    if (query.len && is_write(r))
         return "PUT and DELETE take no query parameters; write a question mark in a key as %3F";
     while (query.len && !why) {
         struct slice parameter = slice_cut_at(&query, '&');
@@ -110,9 +147,9 @@ enum http_status kv_request_parse(struct kv_request *r, const struct http_reques
         return HTTP_METHOD_NOT_ALLOWED;
     }
     why = parse_query(r, request->query);
-    if (!parse_tag(request->headers[HTTP_HEADER_IF_MATCH], &r->if_match) ||
-        !parse_tag(request->headers[HTTP_HEADER_IF_NONE_MATCH], &r->if_none_match))
-        why = "If-Match and If-None-Match take * or one ETag, such as \"42\"";
+    if (!parse_tags(request->headers[HTTP_HEADER_IF_MATCH], is_write(r), &r->if_match) ||
+        !parse_tags(request->headers[HTTP_HEADER_IF_NONE_MATCH], is_write(r), &r->if_none_match))
+        why = "If-Match and If-None-Match take * or up to 64 ETags, such as \"42\", \"43\"";
     if (why)
         error_set(ret_error, ST_BAD_ARGUMENT, "%s", why);
     else if (r->timeout_s > HTTP_WAIT_MAX_S)
@@ -126,7 +163,7 @@ enum http_status kv_request_parse(struct kv_request *r, const struct http_reques
 
 bool kv_request_is_txn(const struct kv_request *r)
 {
-    return (r->action == KV_ACTION_PUT || r->action == KV_ACTION_DELETE) && (r->if_match || r->if_none_match);
+    return is_write(r) && (r->if_match.is_present || r->if_none_match.is_present);
 }
 
 const char *kv_request_method(const struct kv_request *r)
@@ -175,31 +212,42 @@ static void encode_watch(const struct kv_request *r, struct slice range_end, str
 }
 
 /* A key that does not exist has the mod revision 0. */
-static Etcdserverpb__Compare compare_tag(const struct kv_request *r, int64_t tag, bool must_match)
+static Etcdserverpb__Compare compare_tag(const struct kv_request *r, int64_t revision, bool is_equal)
 {
     Etcdserverpb__Compare compare = ETCDSERVERPB__COMPARE__INIT;
-    bool is_equal = must_match == (tag != KV_TAG_ANY);
 
     compare.key = field_of_slice(buf_slice(&r->key));
     compare.target = ETCDSERVERPB__COMPARE__COMPARE_TARGET__MOD;
     compare.result = is_equal ? ETCDSERVERPB__COMPARE__COMPARE_RESULT__EQUAL : ETCDSERVERPB__COMPARE__COMPARE_RESULT__NOT_EQUAL;
     compare.target_union_case = ETCDSERVERPB__COMPARE__TARGET_UNION_MOD_REVISION;
-    compare.mod_revision = tag == KV_TAG_ANY ? 0 : tag;
+    compare.mod_revision = revision;
     return compare;
 }
 
+/* A transaction has no OR. For the list of If-Match, it tests that the key has none of the revisions, and writes if that fails. */
 static void encode_txn(const struct kv_request *r, Etcdserverpb__RequestOp *op, struct buf *out)
 {
-    Etcdserverpb__Compare match = compare_tag(r, r->if_match, true), none_match = compare_tag(r, r->if_none_match, false), *compares[2];
+    Etcdserverpb__Compare compares[KV_TAGS_MAX + 2], *pointers[KV_TAGS_MAX + 2];
     Etcdserverpb__TxnRequest txn = ETCDSERVERPB__TXN_REQUEST__INIT;
 
-    if (r->if_match)
-        compares[txn.n_compare++] = &match;
-    if (r->if_none_match)
-        compares[txn.n_compare++] = &none_match;
-    txn.compare = compares;
-    txn.n_success = 1;
-    txn.success = &op;
+    if (r->if_match.is_present && !r->if_match.is_any) {
+        for (unsigned i = 0; i < r->if_match.count; i++)
+            if (!kv_tags_match(&r->if_none_match, r->if_match.revisions[i]))
+                compares[txn.n_compare++] = compare_tag(r, r->if_match.revisions[i], false);
+        txn.n_failure = 1;
+    } else {
+        if (r->if_match.is_any)
+            compares[txn.n_compare++] = compare_tag(r, 0, false);
+        if (r->if_none_match.is_any)
+            compares[txn.n_compare++] = compare_tag(r, 0, true);
+        for (unsigned i = 0; i < r->if_none_match.count; i++)
+            compares[txn.n_compare++] = compare_tag(r, r->if_none_match.revisions[i], false);
+        txn.n_success = 1;
+    }
+    for (size_t i = 0; i < txn.n_compare; i++)
+        pointers[i] = &compares[i];
+    txn.compare = pointers;
+    txn.success = txn.failure = &op;
     append_message(&txn.base, out);
 }
 
@@ -232,7 +280,7 @@ void kv_request_encode(const struct kv_request *r, struct slice body, struct buf
         buf_append(&range_end, buf_slice(&r->key).data, buf_len(&r->key) - 1);
         buf_append_byte(&range_end, '/' + 1);
     }
-    if (r->action == KV_ACTION_PUT || r->action == KV_ACTION_DELETE)
+    if (is_write(r))
         encode_write(r, body, out);
     else if (r->action == KV_ACTION_WAIT)
         encode_watch(r, buf_slice(&range_end), out);

@@ -8,8 +8,17 @@
 
 enum kv_action { KV_ACTION_GET, KV_ACTION_LIST, KV_ACTION_WAIT, KV_ACTION_PUT, KV_ACTION_DELETE };
 
-/* The value of If-Match or If-None-Match is a revision or one of these. */
-enum { KV_TAG_ABSENT = 0, KV_TAG_ANY = -1 };
+#define KV_TAGS_MAX 64u
+
+/* The value of If-Match or If-None-Match. ETags that are not revisions match nothing, and are left out. */
+struct kv_tags {
+    bool is_present, is_any;
+    unsigned count;
+    int64_t revisions[KV_TAGS_MAX];
+};
+
+/* Returns whether the header matches an existing key with this mod revision. */
+bool kv_tags_match(const struct kv_tags *tags, int64_t revision);
 
 struct kv_request {
     enum kv_action action;
@@ -18,13 +27,13 @@ struct kv_request {
     bool is_recursive, is_serializable;
     int64_t revision; /* to read at, or to wait after; 0: the current one */
     int64_t timeout_s;
-    int64_t if_match, if_none_match;
+    struct kv_tags if_match, if_none_match;
     uint64_t range_bytes; /* the length of the body according to Content-Range, or 0 */
 };
 
 /* Returns HTTP_OK, or the status to reject the request with. The caller frees r->key in both cases. */
 enum http_status kv_request_parse(struct kv_request *r, const struct http_request *request, struct slice key, struct error *ret_error);
-/* Returns whether a write is conditional, and so a transaction. */
+/* Returns whether a write is conditional, and so a transaction. That has a response op only if the conditions were met. */
 bool kv_request_is_txn(const struct kv_request *r);
 /* Returns the path of the gRPC method. */
 const char *kv_request_method(const struct kv_request *r);

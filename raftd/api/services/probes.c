@@ -309,9 +309,9 @@ static void begin(struct api *a, struct http_call *call, const struct probe_path
     on_read(p, st, slice_of(NULL, 0));
 }
 
-static void reject_method(struct http_call *call)
+static void reject_method(struct http_call *call, bool allows_head)
 {
-    http_call_add_header(call, "Allow", slice_of_text("GET"));
+    http_call_add_header(call, "Allow", slice_of_text(allows_head ? "GET, HEAD" : "GET"));
     reply_text(call, HTTP_METHOD_NOT_ALLOWED, slice_of_text("Method Not Allowed\n"));
 }
 
@@ -320,14 +320,15 @@ static void on_request(struct http_call *call, const struct http_request *r, voi
     struct buf name = {0};
     unsigned wanted = 0;
     const struct probe_path *path = http_path_decode(r->path, &name) ? find_path(buf_slice(&name), &wanted) : NULL;
+    bool allows_head = path && path->begin_fn == begin_metrics; /* as in etcd */
 
     buf_fini(&name);
     if (slice_equal(r->method, slice_of_text("OPTIONS")))
         reply_text(call, HTTP_OK, slice_of(NULL, 0));
     else if (!path)
         reply_text(call, HTTP_NOT_FOUND, slice_of_text("404 page not found\n"));
-    else if (!slice_equal(r->method, slice_of_text("GET")))
-        reject_method(call);
+    else if (!slice_is(r->method, "GET") && !(allows_head && slice_is(r->method, "HEAD")))
+        reject_method(call, allows_head);
     else
         begin(service_arg, call, path, wanted, r->query);
 }
