@@ -32,6 +32,7 @@ libraftd_config_a_SOURCES = \
 	raftd/config/client_limits.c raftd/config/client_limits.h \
 	raftd/config/conf.c raftd/config/conf.h \
 	raftd/config/conf_file.c raftd/config/conf_file.h \
+	raftd/config/conf_keys.c raftd/config/conf_keys.h \
 	raftd/config/conf_options.c \
 	raftd/config/discovery.c raftd/config/discovery.h \
 	raftd/config/logging.c raftd/config/logging.h \

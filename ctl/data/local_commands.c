@@ -58,7 +58,8 @@ static enum status parse_member(struct conf *conf, int argc, char **argv, struct
 {
     if (conf_parse(conf, argc, argv, environ, ret_error) != ST_OK)
         return ST_NOT_UNDERSTOOD;
-    if (conf->flags.help || conf->flags.version) /* conf_parse stops early for these */
+    fputs(buf_text(&conf->file.warnings), stderr); /* a misspelled key could restore another member than intended */
+    if (conf->flags.help || conf->flags.version)   /* conf_parse stops early for these */
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--%s is not an option for a restored member; remove it",
                          conf->flags.help ? "help" : "version");
     return conf_check_self(conf, ret_error) == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;

@@ -371,8 +371,6 @@ static enum status check_rules(const struct conf *c, int argc, char **argv, stru
         return error_set(ret_error, ST_BAD_ARGUMENT, "--discovery-srv-name needs --discovery-srv; set the domain, or remove the option");
     if (strcmp(f->snapshot_format, "raftd") != 0 && strcmp(f->snapshot_format, "etcd") != 0)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--snapshot-format: \"%s\" is not valid; use raftd or etcd", f->snapshot_format);
-    if (!f->pre_vote)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "--pre-vote: raftd always uses pre-vote; remove the option");
     return check_name("name", f->name, ret_error);
 }
 
@@ -498,6 +496,8 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
         st = http_origins_check("--cors", f->cors, ret_error);
     if (st == ST_OK)
         st = http_hosts_check("--host-whitelist", f->host_whitelist, ret_error);
+    if (!f->pre_vote && !*f->config_file) /* conf_file_apply names the line */
+        buf_append_text(&c->warnings, CONF_PRE_VOTE_WARNING);
     lower(c, "max-request-bytes", &f->request_bytes_max, REQUEST_BYTES_CEILING);
     lower(c, "max-txn-ops", &f->txn_ops_max, TXN_OPS_CEILING);
     lower(c, "max-concurrent-streams", &f->streams_max, CONN_STREAMS_MAX);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/config/conf_file.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,66 +13,35 @@
 #include "common/escape.h"
 #include "common/file.h"
 #include "common/mem.h"
-#include "common/suggest.h"
 #include "common/text_file.h"
 #include "common/units.h"
 #include "raftd/config/conf.h"
+#include "raftd/config/conf_keys.h"
 
 #define COUNT_OF(array) (sizeof(array) / sizeof *(array))
 #define NO_BREAK_SPACE "\xc2\xa0" /* comes with text that is copied from a web page */
 #define NUMBER_BYTES_MAX 40
+#define SHOWN_KEY_BYTES_MAX 80
 #define EXACT_DOUBLE_MAX 0x1p53
-
-enum section { TOP, CLIENT_TLS, PEER_TLS, SOCKETS, DISCOVERY, SECTION_COUNT };
-
-static const char *const section_names[SECTION_COUNT] = {"", "client-transport-security", "peer-transport-security", "socket-options",
-                                                         "discovery-config"};
-
-/* etcd has this setting only in its file. */
-static const struct option_row client_allowed_cn = {
-    .name = "client-cert-allowed-cn", .kind = OPTION_TEXT, .offset = offsetof(struct conf_flags, client_tls.allowed_cn)};
-
-/* The keys that are not the name of their option. */
-static const struct {
-    enum section section;
-    const char *key, *option;
-} aliases[] = {
-    {TOP, "experimental-snapshot-catch-up-entries", "snapshot-catchup-entries"},
-    {CLIENT_TLS, "cert-file", "cert-file"},
-    {CLIENT_TLS, "key-file", "key-file"},
-    {CLIENT_TLS, "client-cert-file", "client-cert-file"},
-    {CLIENT_TLS, "client-key-file", "client-key-file"},
-    {CLIENT_TLS, "client-cert-auth", "client-cert-auth"},
-    {CLIENT_TLS, "trusted-ca-file", "trusted-ca-file"},
-    {CLIENT_TLS, "ca-file", "ca-file"},
-    {CLIENT_TLS, "auto-tls", "auto-tls"},
-    {CLIENT_TLS, "allowed-cn", "client-cert-allowed-cn"},
-    {CLIENT_TLS, "allowed-hostname", "client-cert-allowed-hostname"},
-    {PEER_TLS, "cert-file", "peer-cert-file"},
-    {PEER_TLS, "key-file", "peer-key-file"},
-    {PEER_TLS, "client-cert-file", "peer-client-cert-file"},
-    {PEER_TLS, "client-key-file", "peer-client-key-file"},
-    {PEER_TLS, "client-cert-auth", "peer-client-cert-auth"},
-    {PEER_TLS, "trusted-ca-file", "peer-trusted-ca-file"},
-    {PEER_TLS, "ca-file", "peer-ca-file"},
-    {PEER_TLS, "auto-tls", "peer-auto-tls"},
-    {PEER_TLS, "allowed-cn", "peer-cert-allowed-cn"},
-    {PEER_TLS, "allowed-hostname", "peer-cert-allowed-hostname"},
-    {PEER_TLS, "skip-client-san-verification", "peer-skip-client-san-verification"},
-    {SOCKETS, "reuse-port", "socket-reuse-port"},
-    {SOCKETS, "reuse-address", "socket-reuse-address"},
-    {DISCOVERY, "token", "discovery-token"},
-};
 
 struct reader {
     struct conf_file *file;
     const char *name;
     yaml_document_t document;
-    size_t section_lines[SECTION_COUNT]; /* 0: not seen yet */
+    unsigned visits; /* keys and merged mappings so far */
     struct error *error;
 };
 
 #define FAIL(r, line, format, ...) error_set((r)->error, ST_BAD_ARGUMENT, "%s:%zu: " format, (r)->name, (size_t)(line), ##__VA_ARGS__)
+
+#define WARN(r, line, ...) buf_printf(append_source((r)->name, line, &(r)->file->warnings), __VA_ARGS__)
+
+static struct buf *append_source(const char *name, size_t line, struct buf *out)
+{
+    escape_name(slice_of_text(name), out);
+    buf_printf(out, ":%zu: ", line);
+    return out;
+}
 
 static size_t line_of(const yaml_node_t *node)
 {
@@ -92,44 +62,6 @@ static bool is_null(const yaml_node_t *node)
 {
     return is_text(node) && (!*text_of(node) || (node->data.scalar.style == YAML_PLAIN_SCALAR_STYLE &&
                                                  (strcmp(text_of(node), "~") == 0 || strcasecmp(text_of(node), "null") == 0)));
-}
-
-/* ---- keys ---- */
-
-static const struct option_row *find_row(enum section section, const char *key)
-{
-    for (size_t i = 0; i < COUNT_OF(aliases); i++) {
-        if (aliases[i].section != section || strcmp(aliases[i].key, key) != 0)
-            continue;
-        if (strcmp(aliases[i].option, client_allowed_cn.name) == 0)
-            return &client_allowed_cn;
-        return options_find(&conf_options, slice_of_text(aliases[i].option));
-    }
-    return section == TOP ? options_find(&conf_options, slice_of_text(key)) : NULL;
-}
-
-static enum status reject_key(struct reader *r, enum section section, const yaml_node_t *key)
-{
-    struct suggestion s = {.typed = slice_of_text(text_of(key))};
-    const char *in = section == TOP ? "" : " in ";
-
-    if (section != TOP && find_row(TOP, text_of(key)))
-        return FAIL(r, line_of(key), "\"%s\" does not belong in %s; remove its indentation", text_of(key), section_names[section]);
-    for (size_t i = 0; section == TOP && i < conf_options.row_count; i++)
-        suggestion_consider(&s, conf_options.rows[i].name);
-    for (size_t i = TOP + 1; section == TOP && i < SECTION_COUNT; i++)
-        suggestion_consider(&s, section_names[i]);
-    for (size_t i = 0; i < COUNT_OF(aliases); i++)
-        if (aliases[i].section == section)
-            suggestion_consider(&s, aliases[i].key);
-    if (s.name)
-        return FAIL(r, line_of(key), "unknown key \"%s\"%s%s; did you mean %s?", text_of(key), in, section_names[section], s.name);
-    return FAIL(r, line_of(key), "unknown key \"%s\"%s%s; raftd(8) lists the keys", text_of(key), in, section_names[section]);
-}
-
-static enum status reject_duplicate(struct reader *r, const yaml_node_t *key, size_t first_line)
-{
-    return FAIL(r, line_of(key), "duplicate key \"%s\": line %zu has the same setting; remove one of them", text_of(key), first_line);
 }
 
 /* ---- values ---- */
@@ -171,22 +103,29 @@ static void normalize_bool(struct buf *value)
     }
 }
 
-/* Rewrites whole numbers such as 10_000, or the 8.589934592e+09 that templates produce, as plain digits. */
+/* Returns the base that a prefix such as 0x selects, or 10. */
+static int base_of(const char *digits)
+{
+    int letter = digits[0] == '0' ? tolower((unsigned char)digits[1]) : 0;
+
+    return letter == 'x' ? 16 : letter == 'o' ? 8 : letter == 'b' ? 2 : 10;
+}
+
+/* Rewrites whole numbers such as 10_000, 0x400, or the 8.589934592e+09 that templates produce, as plain digits. */
 static void normalize_number(struct buf *value)
 {
     const char *text = buf_text(value);
-    char digits[NUMBER_BYTES_MAX + 1], *end;
+    char digits[NUMBER_BYTES_MAX + 1] = {0}, *end;
     size_t len = 0;
     double number;
 
-    if (buf_len(value) > NUMBER_BYTES_MAX || text[strspn(text, "0123456789_.eE+-")])
+    if (buf_len(value) > NUMBER_BYTES_MAX)
         return;
     for (; *text; text++)
         if (*text != '_')
             digits[len++] = *text;
-    digits[len] = 0;
-    number = strtod(digits, &end);
-    if (!len || *end || number < 0 || number > EXACT_DOUBLE_MAX || number != (double)(int64_t)number)
+    number = base_of(digits) == 10 || len == 2 ? strtod(digits, &end) : (double)strtoull(digits + 2, &end, base_of(digits));
+    if (!len || *end || !(number >= -EXACT_DOUBLE_MAX && number <= EXACT_DOUBLE_MAX) || number != (double)(int64_t)number)
         return;
     buf_clear(value);
     buf_printf(value, "%lld", (long long)number);
@@ -204,66 +143,177 @@ static void normalize(const struct option_row *row, struct buf *value)
         buf_append_text(value, "ns");
 }
 
+/* Replaces a number that etcd accepts but that is outside of the option's range. */
+static void fit_range(struct reader *r, const struct option_row *row, size_t line, struct buf *value)
+{
+    static const char *const unbounded[] = {
+        "auth-token-ttl",           "max-learners",  "max-request-bytes", "max-txn-ops", "self-signed-cert-validity",
+        "snapshot-catchup-entries", "snapshot-count"};
+    int64_t number, fitted;
+
+    if (!(row->kind == OPTION_DURATION ? units_parse_duration : units_parse_integer)(buf_text(value), &number))
+        return;
+    fitted = row->kind == OPTION_DURATION && !row->min && number < 0 ? 0 : number;
+    for (size_t i = 0; i < COUNT_OF(unbounded); i++)
+        if (strcmp(row->name, unbounded[i]) == 0 && number > row->max)
+            fitted = row->max;
+    if (strcmp(row->name, "bcrypt-cost") == 0 && number > 0 && (number < BCRYPT_COST_MIN || number > BCRYPT_COST_MAX))
+        fitted = BCRYPT_COST;
+    if (fitted == number)
+        return;
+    WARN(r, line, "--%s is out of range; using %lld\n", row->name, (long long)fitted);
+    buf_clear(value);
+    buf_printf(value, "%lld", (long long)fitted);
+}
+
 /* ---- mappings ---- */
 
-static enum status read_setting(struct reader *r, enum section section, const yaml_node_t *key, const yaml_node_t *node)
-{
-    const struct option_row *row = find_row(section, text_of(key));
-    struct conf_file *f = r->file;
-    struct buf value = {0};
-    enum status st;
+struct entry {
+    const yaml_node_t *key, *value;
+    char *name; /* in lower case, because etcd ignores the case of keys */
+    bool is_merged;
+};
 
-    if (!row)
-        return reject_key(r, section, key);
-    if (strcmp(row->name, "config-file") == 0 || strcmp(row->name, "help") == 0 || strcmp(row->name, "version") == 0)
-        return FAIL(r, line_of(key), "--%s works only on the command line; remove the key", row->name);
-    for (size_t i = 0; i < f->count; i++)
-        if (f->settings[i].row == row)
-            return reject_duplicate(r, key, f->settings[i].line);
-    st = append_value(r, key, node, &value);
+/* The entries of a mapping, including those of its merge keys. As in etcd, the last one with a name counts. */
+struct entries {
+    struct entry *list;
+    size_t count, cap;
+};
+
+static enum status collect(struct reader *r, const yaml_node_t *node, unsigned depth, struct entries *out);
+
+static enum status collect_pair(struct reader *r, const yaml_node_pair_t *pair, unsigned depth, struct entries *out)
+{
+    struct entry e = {.key = yaml_document_get_node(&r->document, pair->key),
+                      .value = yaml_document_get_node(&r->document, pair->value),
+                      .is_merged = depth > 0};
+
+    if (!is_text(e.key))
+        return FAIL(r, line_of(e.key), "a key must be the name of an option");
+    if (strcmp(text_of(e.key), "<<") == 0)
+        return collect(r, e.value, depth + 1, out);
+    if (++r->visits > CONF_FILE_KEYS_MAX)
+        return FAIL(r, line_of(e.key), "the file has more than %u keys; remove the unused ones", CONF_FILE_KEYS_MAX);
+    e.name = mem_text(text_of(e.key));
+    for (char *c = e.name; *c; c++)
+        *c = (char)tolower((unsigned char)*c);
+    out->list = mem_grow(out->list, &out->cap, out->count + 1, sizeof *out->list);
+    out->list[out->count++] = e;
+    return ST_OK;
+}
+
+/* `depth` counts the merges that lead to the node. In a list of merged mappings, the first one has priority. */
+static enum status collect(struct reader *r, const yaml_node_t *node, unsigned depth, struct entries *out)
+{
+    enum status st = ST_OK;
+
+    if (depth > CONF_FILE_DEPTH_MAX || ++r->visits > CONF_FILE_KEYS_MAX)
+        return FAIL(r, line_of(node), "the merge keys (<<) form a cycle or expand too far; write the settings out");
+    if (node->type == YAML_MAPPING_NODE)
+        for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start; st == ST_OK && pair < node->data.mapping.pairs.top; pair++)
+            st = collect_pair(r, pair, depth, out);
+    else if (node->type == YAML_SEQUENCE_NODE && depth)
+        for (const yaml_node_item_t *item = node->data.sequence.items.top; st == ST_OK && item > node->data.sequence.items.start; item--)
+            st = collect(r, yaml_document_get_node(&r->document, item[-1]), depth + 1, out);
+    else if (!is_null(node))
+        st = FAIL(r, line_of(node), "expected lines of the form \"key: value\", with a space after the colon");
+    return st;
+}
+
+/* `winner` is the entry that replaces this one, or NULL if the key is unknown. */
+static void warn_ignored(struct reader *r, enum conf_section section, const struct entry *e, const struct entry *winner)
+{
+    struct buf *out = &r->file->warnings;
+
+    WARN(r, line_of(e->key), "the key ");
+    escape_name(slice_of(text_of(e->key), strnlen(text_of(e->key), SHOWN_KEY_BYTES_MAX)), out);
+    buf_append_text(out, " is ignored: ");
+    if (winner) {
+        buf_printf(out, "line %zu replaces it; keep only one of them.", line_of(winner->key));
+        conf_key_append_risk(section, e->name, "Unless that line does the same", out);
+    } else {
+        conf_key_explain(section, e->name, out);
+    }
+    buf_append_byte(out, '\n');
+}
+
+/* Two different keys can set one option. The one that etcd reads has priority, unless it has no value. */
+static void add_setting(struct reader *r, struct conf_setting added, bool has_priority)
+{
+    struct conf_file *f = r->file;
+
+    for (size_t i = 0; i < f->count; i++) {
+        struct conf_setting *kept = &f->settings[i], dropped = added;
+
+        if (kept->row != added.row)
+            continue;
+        if (!*kept->value || (has_priority && *added.value)) {
+            dropped = *kept;
+            *kept = added;
+        }
+        WARN(r, dropped.line, "the key is ignored: line %zu also sets --%s; keep only one of them.", kept->line, kept->row->name);
+        conf_key_append_risk(SECTION_TOP, kept->row->name, "Unless that line does the same", &f->warnings);
+        buf_append_byte(&f->warnings, '\n');
+        free(dropped.value);
+        return;
+    }
+    f->settings = mem_grow(f->settings, &f->cap, f->count + 1, sizeof *f->settings);
+    f->settings[f->count++] = added;
+}
+
+static enum status read_setting(struct reader *r, enum conf_section section, const struct entry *e, const struct option_row *row)
+{
+    const char *usual_section = section == SECTION_TOP ? conf_key_tls_section(row) : NULL;
+    size_t line = line_of(e->key);
+    struct buf value = {0};
+    enum status st = ST_OK;
+
+    if (row->kind == OPTION_IDLE || row->kind == OPTION_IDLE_BOOL) /* any value causes the same warning */
+        buf_append_text(&value, is_null(e->value) ? "" : "true");
+    else
+        st = append_value(r, e->key, e->value, &value);
     if (st == ST_OK) {
         normalize(row, &value);
-        f->settings = mem_grow(f->settings, &f->cap, f->count + 1, sizeof *f->settings);
-        f->settings[f->count++] = (struct conf_setting){.row = row, .value = mem_text(buf_text(&value)), .line = line_of(key)};
+        fit_range(r, row, line, &value);
+        if (usual_section && buf_len(&value))
+            WARN(r, line, "etcd ignores --%s outside of %s, but raftd reads it; move it there\n", row->name, usual_section);
+        add_setting(r, (struct conf_setting){.row = row, .value = mem_text(buf_text(&value)), .line = line},
+                    section != SECTION_TOP || (!usual_section && strcmp(e->name, row->name) == 0));
     }
     buf_fini(&value);
     return st;
 }
 
-static enum section find_section(const char *key)
+static const struct entry *find_winner(const struct entries *all, size_t at)
 {
-    for (int i = TOP + 1; i < SECTION_COUNT; i++)
-        if (strcmp(key, section_names[i]) == 0)
-            return (enum section)i;
-    return TOP;
+    for (size_t i = all->count - 1; i > at; i--)
+        if (strcmp(all->list[i].name, all->list[at].name) == 0)
+            return &all->list[i];
+    return NULL;
 }
 
 /* Only the top level has sections, so the recursion is one level deep. */
-static enum status read_mapping(struct reader *r, enum section section, const yaml_node_t *mapping)
+static enum status read_mapping(struct reader *r, enum conf_section section, const yaml_node_t *mapping)
 {
-    enum status st = ST_OK;
+    struct entries all = {0};
+    enum status st = collect(r, mapping, 0, &all);
 
-    if (is_null(mapping))
-        return ST_OK;
-    if (mapping->type != YAML_MAPPING_NODE)
-        return FAIL(r, line_of(mapping), "expected lines of the form \"key: value\", with a space after the colon");
-    for (const yaml_node_pair_t *pair = mapping->data.mapping.pairs.start; st == ST_OK && pair < mapping->data.mapping.pairs.top; pair++) {
-        const yaml_node_t *key = yaml_document_get_node(&r->document, pair->key);
-        const yaml_node_t *value = yaml_document_get_node(&r->document, pair->value);
-        enum section inner;
+    for (size_t i = 0; st == ST_OK && i < all.count; i++) {
+        const struct entry *e = &all.list[i], *winner = find_winner(&all, i);
+        const struct option_row *row = conf_key_option(section, e->name);
 
-        if (!is_text(key))
-            return FAIL(r, line_of(key), "a key must be the name of an option");
-        inner = section == TOP ? find_section(text_of(key)) : TOP;
-        if (inner == TOP) {
-            st = read_setting(r, section, key, value);
-        } else if (r->section_lines[inner]) {
-            st = reject_duplicate(r, key, r->section_lines[inner]);
-        } else {
-            r->section_lines[inner] = line_of(key);
-            st = read_mapping(r, inner, value);
-        }
+        if (winner && e->is_merged) /* overriding is the purpose of a merge */
+            continue;
+        if (!winner && section == SECTION_TOP && conf_key_section(e->name) != SECTION_TOP)
+            st = read_mapping(r, conf_key_section(e->name), e->value);
+        else if (!winner && row)
+            st = read_setting(r, section, e, row);
+        else
+            warn_ignored(r, section, e, winner);
     }
+    for (size_t i = 0; i < all.count; i++)
+        free(all.list[i].name);
+    free(all.list);
     return st;
 }
 
@@ -288,25 +338,52 @@ static enum status reject_syntax(struct reader *r, const yaml_parser_t *parser, 
     return FAIL(r, line, "invalid YAML: %s; %s", problem, advice);
 }
 
+/* Runs before a document is loaded, because libyaml's time is quadratic in the depth. Leaves syntax errors to the loader. */
+static enum status check_depth(struct reader *r, yaml_parser_t *parser)
+{
+    yaml_event_type_t type = YAML_NO_EVENT;
+    yaml_event_t event;
+    unsigned depth = 0;
+
+    while (type != YAML_STREAM_END_EVENT && yaml_parser_parse(parser, &event)) {
+        size_t line = event.start_mark.line + 1;
+
+        type = event.type;
+        yaml_event_delete(&event);
+        depth += type == YAML_SEQUENCE_START_EVENT || type == YAML_MAPPING_START_EVENT;
+        depth -= type == YAML_SEQUENCE_END_EVENT || type == YAML_MAPPING_END_EVENT;
+        if (depth > CONF_FILE_DEPTH_MAX)
+            return FAIL(r, line, "the nesting is deeper than %u levels; check the brackets and the indentation", CONF_FILE_DEPTH_MAX);
+    }
+    return ST_OK;
+}
+
+/* Reads the first document that is not empty. */
 static enum status read_documents(struct reader *r, yaml_parser_t *parser, struct slice text)
 {
+    size_t end_line = 0; /* of that document */
     enum status st = ST_OK;
+    bool is_end = false, has_more = false;
 
-    for (bool has_settings = false, is_end = false; st == ST_OK && !is_end;) {
-        const yaml_node_t *root;
+    while (st == ST_OK && !is_end && !has_more && yaml_parser_load(parser, &r->document)) {
+        const yaml_node_t *root = yaml_document_get_root_node(&r->document);
 
-        if (!yaml_parser_load(parser, &r->document))
-            return reject_syntax(r, parser, text);
-        root = yaml_document_get_root_node(&r->document);
         is_end = !root;
-        if (root && !is_null(root)) {
-            st = has_settings ? FAIL(r, line_of(root), "a second YAML document starts here; remove the --- before it")
-                              : read_mapping(r, TOP, root);
-            has_settings = true;
+        has_more = root && !is_null(root) && end_line;
+        if (root && !is_null(root) && !end_line) {
+            st = read_mapping(r, SECTION_TOP, root);
+            end_line = r->document.end_mark.line + 1;
         }
         yaml_document_delete(&r->document);
     }
-    return st;
+    if (st != ST_OK || is_end)
+        return st;
+    if (!end_line)
+        return reject_syntax(r, parser, text);
+    WARN(r, end_line,
+         "the first YAML document ends here, and the rest is ignored, including any TLS settings; remove the --- or correct the "
+         "indentation\n");
+    return ST_OK;
 }
 
 enum status conf_file_parse(struct conf_file *f, const char *name, struct slice bytes, struct error *ret_error)
@@ -320,12 +397,12 @@ enum status conf_file_parse(struct conf_file *f, const char *name, struct slice 
         return error_set(ret_error, ST_BAD_ARGUMENT, "--config-file: %s is larger than the maximum of %u KiB", name,
                          CONF_FILE_BYTES_MAX >> 10);
     st = text_decode(name, bytes, &text, ret_error);
-    if (st == ST_OK) {
+    for (int pass = 0; st == ST_OK && pass < 2; pass++) {
         const unsigned char *input = (const unsigned char *)buf_text(&text);
 
         INVARIANT(yaml_parser_initialize(&parser));
         yaml_parser_set_input_string(&parser, input, buf_len(&text));
-        st = read_documents(&r, &parser, buf_slice(&text));
+        st = pass ? read_documents(&r, &parser, buf_slice(&text)) : check_depth(&r, &parser);
         yaml_parser_delete(&parser);
     }
     buf_fini(&text);
@@ -361,6 +438,7 @@ enum status conf_file_apply(const struct conf_file *f, const char *name, void *f
     struct buf source = {0};
     enum status st = ST_OK;
 
+    buf_append_slice(ret_warnings, buf_slice(&f->warnings));
     if (!f->count)
         buf_append_text(ret_warnings, "--config-file: the file has no settings, so the defaults apply; check that it is complete\n");
     for (size_t i = 0; st == ST_OK && i < f->count; i++) {
@@ -369,9 +447,10 @@ enum status conf_file_apply(const struct conf_file *f, const char *name, void *f
         if (!*s->value)
             continue;
         buf_clear(&source);
-        escape_name(slice_of_text(name), &source);
-        buf_printf(&source, ":%zu: ", s->line);
+        append_source(name, s->line, &source);
         st = options_apply(s->row, flags, buf_text(&source), s->value, ret_warnings, ret_error);
+        if (st == ST_OK && strcmp(s->row->name, "pre-vote") == 0 && !((const struct conf_flags *)flags)->pre_vote)
+            buf_printf(ret_warnings, "%s" CONF_PRE_VOTE_WARNING, buf_text(&source));
         if (st == ST_OK && is_tiny_duration(s))
             buf_printf(ret_warnings, "%s--%s is only %s; a number without a unit means nanoseconds, so add a unit as in 30s\n",
                        buf_text(&source), s->row->name, s->value);
@@ -392,6 +471,7 @@ void conf_file_fini(struct conf_file *f)
 {
     for (size_t i = 0; i < f->count; i++)
         free(f->settings[i].value);
+    buf_fini(&f->warnings);
     free(f->settings);
     *f = (struct conf_file){0};
 }

@@ -1,15 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The reader for --config-file: YAML with etcd's keys, which are mostly the names of the options. It turns the file into a list of
- * settings, whose values are spelled as on a command line. Errors start with "NAME:LINE: ".
+ * settings, whose values are spelled as on a command line. Errors and warnings start with "NAME:LINE: ".
  */
 #ifndef RAFTD_CONFIG_CONF_FILE_H
 #define RAFTD_CONFIG_CONF_FILE_H
 
 #include "common/options.h"
 
-/* Also the limit for a list once it is joined. libyaml's time is quadratic in the depth of nesting, so the limit is low. */
-#define CONF_FILE_BYTES_MAX (64u << 10)
+#define CONF_FILE_BYTES_MAX (64u << 10) /* also of a list once it is joined */
+#define CONF_FILE_DEPTH_MAX 32u         /* of nesting, and of merge keys */
+#define CONF_FILE_KEYS_MAX 2048u        /* after merge keys are expanded */
 
 struct conf_setting {
     const struct option_row *row;
@@ -20,6 +21,7 @@ struct conf_setting {
 struct conf_file {
     struct conf_setting *settings; /* in the file's order, at most one for each row */
     size_t count, cap;
+    struct buf warnings; /* lines about what is ignored; conf_file_apply passes them on */
 };
 
 /* Reads and parses a file. Returns ST_BAD_ARGUMENT for any failure. Call conf_file_fini in any case. */

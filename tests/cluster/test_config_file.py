@@ -7,6 +7,7 @@ import subprocess
 import certificates
 import h2c
 import kv
+import programs
 import pytest
 import servers
 from conftest import START_SECONDS, refused
@@ -87,15 +88,57 @@ def test_the_tls_sections_take_effect(raftd, tmp_path):
             assert not node.is_ready()
 
 
+# etcd starts with each of these, and with all of them in one file. A warning is expected for the line that is marked with "#!".
+TOLERATED = [
+    ("log-output: default #!", "did you mean log-outputs?"),
+    ("data_dir: x #!", "did you mean data-dir?"),
+    ("pre-vote: false #!", "raftd always uses pre-vote"),
+    ("client-transport-securty: #!", "did you mean client-transport-security? Without it, client connections are neither encrypted"),
+    ("peer-transport-security: #!\n  cert-file: absent", "Unless that line does the same, peer traffic is not encrypted"),
+    ("peer-transport-security:\n  cert-flie: x #!", "did you mean cert-file? Without it, peer traffic is not encrypted"),
+    ("  peer-client-cert-auth: true #!", "did you mean client-cert-auth? Without it, a host without a certificate"),
+    ("  name: x #!", "does not belong in peer-transport-security"),
+    ("  crl-file: x #!", "revoked certificates are accepted"),
+    ("client-transport-security:\n  auto-tls: no\n  ca-file: x #!", "did you mean trusted-ca-file? Without it, clients may connect"),
+    ("auto-tls: yes #!", "also sets --auto-tls"),
+    ("allowed-cn: x #!", "certificates with any name are accepted"),
+    ("use-ssl-everywhere: {a: [b]} #!", "adds no encryption"),
+    ('"a\\nb": 1 #!', "lists the keys"),
+    ("log-level: loud #!\nlog-level: info", "replaces it"),
+    ("version: 3 #!", "only on the command line"),
+    ("enable-v2: {a: b} #!", "no v2 API"),
+    ("bcrypt-cost: 99 #!", "using 10"),
+    ("max-learners: 0b1100100 #!", "using 15"),
+    ("grpc-keepalive-timeout: -1 #!", "using 0"),
+    ("x-shared: &shared #!\n  Max-Request-Bytes: 0x8_00\n  quota-backend-bytes: 1", "lists the keys"),
+    ("max-txn-ops: 1 #!\n<<: [*shared, {Max-Request-Bytes: 9999, max-txn-ops: 2}]\nquota-backend-bytes: 0o10000000000", "replaces it"),
+    ("--- #!\nmax-request-bytes: [", "the rest is ignored"),
+]
+
+
+@pytest.mark.parametrize("peer", [None, pytest.param("etcd-3.7.1", marks=pytest.mark.full)])
+def test_a_file_that_starts_etcd_starts_raftd_with_warnings(raftd, tmp_path, peer):
+    node = servers.Node(programs.peer(peer) if peer else raftd, tmp_path)
+    with configure(node, "".join(f"{text}\n" for text, _ in TOLERATED)):
+        kv.put(node, b"small", b"x" * 1900)
+        node.call("/etcdserverpb.KV/Txn", h2c.field(2, h2c.field(1, kv.get_message(b"a"))) * 2)
+        with pytest.raises(h2c.CallFailed):
+            kv.put(node, b"large", b"x" * 2048)
+    if not peer:
+        lines = [number for number, line in enumerate((tmp_path / "etcd.yml").read_text().splitlines(), 1) if line.endswith("#!")]
+        log = node.log_path.read_text()
+        assert set(map(int, re.findall(r"etcd.yml:(\d+): ", log))) == set(lines)
+        for line, (_, warning) in zip(lines, TOLERATED, strict=True):
+            assert re.search(f"etcd.yml:{line}: .*{re.escape(warning)}", log), log
+
+
 MISTAKES = [
-    (b"name: a\n\ndata-dri: x\n", ':3: unknown key "data-dri"; did you mean data-dir?'),
-    (b"data_dir: x\n", ':1: unknown key "data_dir"; did you mean data-dir?'),
-    (b"client-transport-securty:\n", "did you mean client-transport-security?"),
-    (b"peer-transport-security:\r\n  cert-flie: x\r\n", ':2: unknown key "cert-flie" in peer-transport-security; did you mean cert-file?'),
-    (b"peer-transport-security:\n  name: x\n", ':2: "name" does not belong in peer-transport-security'),
-    (b"name: a\n# b\nname:\n", ':3: duplicate key "name": line 1 '),
-    (b"cert-file: a\nclient-transport-security:\n  cert-file: b\n", ':3: duplicate key "cert-file": line 1 '),
-    (b"socket-options:\nsocket-options:\n", ':2: duplicate key "socket-options": line 1 '),
+    (b"\na: " + b"[" * 60000, ":2: the nesting is deeper than 32 levels"),
+    (b"- " * 30000, ":1: the nesting is deeper than 32 levels"),
+    (b"<<: &a {<<: *a}\n", ":1: the merge keys (<<) form a cycle"),
+    (b"<<: &0 {}\n" + b"".join(b"<<: &%d [%s]\n" % (i + 1, b"*%d ," % i * 9) for i in range(20)), "expand too far"),
+    (b"a:\n" * 3000, "more than 2048 keys"),
+    (b"snapshot-count: 0x\n", ":1: --snapshot-count: "),
     (b"\nheartbeat-interval: soon\n", ':2: --heartbeat-interval: "soon" is not'),
     (b"snapshot-count: 1.5\n", ':1: --snapshot-count: "1.5" is not a whole number'),
     (b"discovery-config:\n  token: a\n", ":2: --discovery-token: "),
@@ -107,8 +150,6 @@ MISTAKES = [
     (b"\n# gr\xf6\xdfer\n", ":2: invalid YAML: "),
     (b"name:\xc2\xa0a\ndata-dir: b\n", "no-break spaces"),
     (b"ETCD_NAME=a\n", ':1: expected lines of the form "key: value"'),
-    (b"name: a\n---\ndata-dir: b\n", ":3: a second YAML document"),
-    (b"config-file: other.yml\n", ":1: --config-file works only on the command line"),
     (b"#" * 70000, "larger than the maximum of 64 KiB"),
 ]
 
