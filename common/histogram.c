@@ -10,6 +10,15 @@ const struct histogram_scale histogram_network_scale = {
 const struct histogram_scale histogram_request_scale = {
     11, {5000, 10000, 25000, 50000, 100000, 250000, 500000, 1000000, 2500000, 5000000, 10000000}};
 
+struct histogram_scale histogram_doubling_scale(int64_t first_us, unsigned count)
+{
+    struct histogram_scale scale = {.count = count};
+
+    for (unsigned i = 0; i < count; i++)
+        scale.bounds_us[i] = first_us << i;
+    return scale;
+}
+
 void histogram_observe(struct histogram *h, const struct histogram_scale *scale, int64_t duration_ns)
 {
     unsigned i = 0;

@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#define HISTOGRAM_BOUNDS_MAX 16u
+#define HISTOGRAM_BOUNDS_MAX 24u
 
 /* The inclusive upper bounds of the buckets, ascending. One more bucket takes all longer durations. */
 struct histogram_scale {
@@ -15,6 +15,9 @@ struct histogram_scale {
 
 /* etcd's buckets, so that queries can combine members of both kinds. */
 extern const struct histogram_scale histogram_disk_scale, histogram_network_scale, histogram_request_scale;
+
+/* Returns a scale of `count` bounds, each of which is twice the previous one. */
+struct histogram_scale histogram_doubling_scale(int64_t first_us, unsigned count);
 
 /* A zeroed histogram is empty. Always use it with the same scale. */
 struct histogram {

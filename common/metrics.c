@@ -83,7 +83,7 @@ void metrics_histogram(struct metrics *m, const struct histogram *h, const struc
     for (unsigned i = 0; i <= scale->count; i++) {
         char bound[32] = "+Inf";
         if (i < scale->count)
-            snprintf(bound, sizeof bound, "%g", (double)scale->bounds_us[i] / 1e6);
+            snprintf(bound, sizeof bound, "%.7g", (double)scale->bounds_us[i] / 1e6);
         count += h->counts[i];
         metrics_label_text(m, "le", bound);
         write_line(m, "_bucket", (double)count);

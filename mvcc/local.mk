@@ -3,6 +3,7 @@ noinst_LIBRARIES += libmvcc.a
 mvcc_libs = libmvcc.a $(common_libs) $(TDB_LIBS)
 mvcc_layers = record index segment store gc watch
 libmvcc_a_SOURCES = \
+	mvcc/counters.h \
 	mvcc/record/delta.c mvcc/record/delta.h \
 	mvcc/record/memtable.c mvcc/record/memtable.h \
 	mvcc/record/record.c mvcc/record/record.h \

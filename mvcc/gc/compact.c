@@ -121,6 +121,7 @@ void store_forget_version(void *store, int64_t main, int64_t sub)
 {
     struct mvcc *s = store;
 
+    s->counters.compacted_versions++;
     if (!s->gc.forgets_key || PLANTED(patched_without_base) ||
         !delta_chains_forget(&s->chains, *s->gc.forgets_key, (struct mvcc_position){main, sub}))
         store_forget(s, main, sub);

@@ -126,6 +126,16 @@ static uint64_t alive_bytes(struct segment *seg)
                : (uint64_t)((double)segment_file_bytes(seg) * (double)(m->record_count - dead) / (double)m->record_count);
 }
 
+uint64_t mvcc_dead_bytes(const struct mvcc *s)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < s->segments.count; i++)
+        if (segment_get_garbage(s->segments.list[i])->dead.count)
+            bytes += segment_file_bytes(s->segments.list[i]) - alive_bytes(s->segments.list[i]);
+    return bytes;
+}
+
 /* Estimates the space that the live records of a segment take after a rewrite. Format 3 was written without TDB's padding. */
 static uint64_t rewritten_bytes(struct segment *seg)
 {

@@ -7,6 +7,7 @@
 
 #include "common/buf.h"
 #include "common/limits.h"
+#include "mvcc/counters.h"
 #include "mvcc/index/delta_chains.h"
 #include "mvcc/segment/dead_set.h"
 #include "mvcc/index/index.h"
@@ -74,6 +75,7 @@ struct mvcc {
     struct store_txn txn;
     struct store_gc gc;
     struct store_reader reader;
+    struct mvcc_counters counters;
     mvcc_change_fn change_fn;
     void *change_arg;
     struct known_times {
@@ -94,8 +96,10 @@ static inline bool store_shows_write(const struct mvcc *s)
     return s->txn.writing && !s->txn.rests && s->txn.subs;
 }
 
-static inline void store_notify_change(const struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
+static inline void store_notify_change(struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
 {
+    s->counters.puts += !tombstone;
+    s->counters.put_bytes += tombstone ? 0 : kv->key.len + kv->value.len;
     if (s->change_fn)
         s->change_fn(s->change_arg, kv, tombstone);
 }

@@ -108,6 +108,7 @@ bool mvcc_make(struct mvcc *s, unsigned *keys_left)
         index_add(s->index, kv.key, s->revision + 1, (uint32_t)sub, flags & RECORD_TOMBSTONE);
         s->last_time_ns = kv.mod_time_ns;
         store_notify_change(s, &kv, flags & RECORD_TOMBSTONE);
+        s->counters.deletes += (flags & RECORD_TOMBSTONE) != 0;
         s->txn.subs++;
         s->txn.staged--;
     }

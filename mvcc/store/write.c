@@ -63,6 +63,11 @@ static void add_record(struct mvcc *s, const struct mvcc_kv *kv, uint32_t flags)
     store_notify_change(s, kv, tombstone);
 }
 
+struct mvcc_counters *mvcc_counters(struct mvcc *s)
+{
+    return &s->counters;
+}
+
 void mvcc_on_change(struct mvcc *s, mvcc_change_fn fn, void *arg)
 {
     s->change_fn = fn;
@@ -236,6 +241,7 @@ int64_t mvcc_delete(struct mvcc *s, const struct mvcc_span *span)
     const struct keyindex *k;
     int64_t deleted = 0;
 
+    s->counters.deletes++;
     /* Tombstones are versions of keys that are there: the tree does not move under the cursor. */
     for (; (k = cursor_key(&c)); cursor_next(&c)) {
         struct mvcc_kv kv = {

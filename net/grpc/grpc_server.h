@@ -71,6 +71,9 @@ struct grpc_server_options {
     void (*handshake_failed_fn)(void *arg, const struct principal *who, const char *why);
     /* A client was refused something, or loses its connection, for how it behaves, why in words. May be as often as it likes. May be NULL. */
     void (*misuse_fn)(void *arg, const struct principal *who, const char *why);
+    /* Reports a unary call that took longer than slow_ns, from its headers to its result. 0: calls are not timed. */
+    int64_t slow_ns;
+    void (*slow_fn)(void *arg, const struct principal *who, const char *path, enum grpc_code code, int64_t took_ns);
     /* After grpc_server_drain: the last connection has gone, in a callback of the loop. May be NULL. */
     void (*drained_fn)(void *arg);
     void *arg;

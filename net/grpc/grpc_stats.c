@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "net/grpc/grpc_server_internal.h"
 
 /* ---- counting ---- */
@@ -32,6 +33,16 @@ void call_count_start(struct grpc_call *call)
     stats->started++;
 }
 
+/* Reads the clock, because a slow call may have spent all of its time in this loop iteration. */
+static void report_if_slow(struct grpc_call *call, enum grpc_code code)
+{
+    const struct grpc_server_options *o = &call->server->options;
+    int64_t took_ns = o->slow_ns ? clock_monotonic_ns() - call->begun_ns : 0;
+
+    if (took_ns > o->slow_ns)
+        o->slow_fn(o->arg, grpc_call_principal(call), call->method->path, code, took_ns);
+}
+
 void call_count_end(struct grpc_call *call, enum grpc_code code)
 {
     struct grpc_method_stats *stats = call->is_end_counted ? NULL : stats_of(call);
@@ -41,8 +52,10 @@ void call_count_end(struct grpc_call *call, enum grpc_code code)
     stats->started += !call->is_start_counted;
     call->is_start_counted = call->is_end_counted = true;
     stats->handled[code]++;
-    if (is_unary(call->method))
-        histogram_observe(&stats->duration, &histogram_request_scale, loop_now_ns(call->server->options.loop) - call->begun_ns);
+    if (!is_unary(call->method))
+        return;
+    report_if_slow(call, code);
+    histogram_observe(&stats->duration, &histogram_request_scale, loop_now_ns(call->server->options.loop) - call->begun_ns);
 }
 
 void call_count_received(struct grpc_call *call, size_t bytes)

@@ -264,6 +264,7 @@ struct api *api_new(struct loop *l, struct node *n)
     a->loop = l;
     a->node = n;
     arena_init(&a->arena);
+    api_counters_init(&a->counters);
     prefetcher_init(&a->prefetcher, l, n);
     a->log_prefetcher = mem_zero(sizeof *a->log_prefetcher);
     prefetcher_init(&a->log_prefetcher->prefetcher, l, n);

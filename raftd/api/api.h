@@ -51,6 +51,8 @@ void api_count_misuse(struct api *a);
 /* Sets the function that writes the metrics of the other modules for GET /metrics. */
 void api_set_metrics(struct api *a, void (*write_fn)(void *arg, struct metrics *m), void *arg);
 void api_write_watch_metrics(const struct api *a, struct metrics *m);
+/* Counts a step of node_options.apply_step_fn for the metrics. */
+void api_count_apply_step(struct api *a, const struct node_apply_step *step);
 
 /* Sets the function that requests a cluster report. The owner then calls api_on_report, but never from within request_fn. */
 void api_set_reporter(struct api *a, void (*request_fn)(void *arg), void *arg);

@@ -10,6 +10,7 @@ libapi_a_SOURCES = \
 	raftd/api/access/passwords.c raftd/api/access/passwords.h \
 	raftd/api/api.c raftd/api/api.h \
 	raftd/api/core/context.h \
+	raftd/api/core/counters.c raftd/api/core/counters.h \
 	raftd/api/core/decoded.c raftd/api/core/decoded.h \
 	raftd/api/core/limiter.c raftd/api/core/limiter.h \
 	raftd/api/core/method.c raftd/api/core/method.h \

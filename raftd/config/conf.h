@@ -54,7 +54,7 @@ struct conf_flags {
     int64_t corrupt_check_ns;
     int64_t progress_notify_ns;
     int64_t scrub_ns;
-    int64_t slow_apply_ns;
+    int64_t slow_apply_ns, slow_request_ns;
     const char *backup_dir, *snapshot_format;
     int64_t backup_ns, backup_count;
     bool tiebreaker;

@@ -227,6 +227,8 @@ static const struct option_row rows[] = {
     TEXT("log-outputs", log_outputs, "stderr", "OUTPUT,...\tDestinations of the log: stderr, stdout, or files to append to."),
     DURATION("warning-apply-duration", slow_apply_ns, "0s", 0, DURATION_MAX,
         "Log a warning if applying one log entry takes longer than this. 0 disables the warning."),
+    DURATION("warning-unary-request-duration", slow_request_ns, "0s", 0, DURATION_MAX,
+        "Log a warning if a request that is not a stream takes longer than this. 0 disables the warning."),
 
     HEADING("Other"),
     TEXT("feature-gates", feature_gates, "",
@@ -275,7 +277,6 @@ static const struct option_row rows[] = {
     IDLE_BOOL("initial-election-tick-advance", OWN_VALUE),
     IDLE_BOOL("socket-reuse-port", OWN_VALUE),
     IDLE_BOOL("socket-reuse-address", OWN_VALUE),
-    IDLE("warning-unary-request-duration", OWN_VALUE),
     IDLE("downgrade-check-time", OWN_VALUE),
     IDLE("v2-deprecation", NO_V2),
     IDLE_BOOL("enable-v2", NO_V2),

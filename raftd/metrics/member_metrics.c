@@ -4,12 +4,30 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "mvcc/counters.h"
 #include "raftd/state/lease/leases.h"
+
+static void count_transfer(struct member_counters *c, uint64_t member_id, enum transfer_result result)
+{
+    unsigned i = 0;
+
+    while (i < MEMBERS_MAX && c->transfers[i].member_id != member_id)
+        i++;
+    if (i == MEMBERS_MAX) {
+        i = c->transfers_added++ % MEMBERS_MAX;
+        c->transfers[i] = (struct transfer_counters){.member_id = member_id};
+    }
+    c->transfers[i].counts[result]++;
+}
 
 void member_counters_on_event(struct member_counters *c, const struct node_event *event)
 {
     c->snapshots_sent += event->kind == NODE_SNAPSHOT_SENT;
     c->snapshots_installed += event->kind == NODE_SNAPSHOT_INSTALLED;
+    if (event->kind == NODE_SNAPSHOT_SENT || event->kind == NODE_SNAPSHOT_NOT_SENT)
+        count_transfer(c, event->member, event->kind == NODE_SNAPSHOT_SENT ? TRANSFER_SENT : TRANSFER_NOT_SENT);
+    if (event->kind == NODE_SNAPSHOT_INSTALLED || event->kind == NODE_SNAPSHOT_GIVEN_UP)
+        count_transfer(c, event->member, event->kind == NODE_SNAPSHOT_INSTALLED ? TRANSFER_RECEIVED : TRANSFER_NOT_RECEIVED);
     c->disk_stalls += event->kind == NODE_DISK_STALLS;
     if (event->kind == NODE_DISK_STALLS || event->kind == NODE_DISK_RECOVERED)
         c->is_disk_stalled = event->kind == NODE_DISK_STALLS;
@@ -39,6 +57,9 @@ static void write_raft(const struct node *n, const struct raft_status *raft, con
     metrics_gauge(m, "etcd_server_proposals_pending", activity.proposals_pending, "Proposals of this member that are not applied yet.");
     metrics_counter(m, "etcd_server_proposals_failed_total", activity.proposals_failed,
                     "Proposals of this member that timed out, or were dropped or canceled.");
+    metrics_counter(m, "etcd_server_read_indexes_failed_total", activity.reads_failed, "Linearizable reads that failed or timed out.");
+    metrics_gauge(m, "etcd_server_snapshot_apply_in_progress_total", activity.receives_snapshot, "1 while a snapshot is received.");
+    metrics_gauge(m, "etcd_debugging_auth_revision", (double)auth_revision(node_auth(n)), "The revision of the users and roles.");
     metrics_gauge(m, "raftd_raft_term", (double)raft->hard.term, "The Raft term.");
     metrics_gauge(m, "raftd_cluster_version", node_members(n)->level, "The cluster version, which enables new features.");
     metrics_gauge(m, "raftd_cluster_voters", members_voters(&node_members(n)->conf), "Voting members.");
@@ -78,12 +99,19 @@ static void write_alarms(const struct node *n, struct metrics *m)
 static void write_store(struct node *n, struct metrics *m)
 {
     const struct mvcc *store = node_store(n);
+    const struct mvcc_counters *counters = mvcc_counters(node_store(n));
     struct mvcc_stats stats;
     uint64_t used, quota;
 
     mvcc_get_stats(store, &stats);
     node_get_sizes(n, &used, &quota);
     metrics_gauge(m, "etcd_mvcc_db_total_size_in_bytes", (double)used, "The size of the store: its segments and its memtable.");
+    metrics_gauge(m, "etcd_mvcc_db_total_size_in_use_in_bytes", (double)used - (double)mvcc_dead_bytes(store),
+                  "The size of the store without the compacted records that its segments still hold.");
+    metrics_counter(m, "etcd_mvcc_put_total", counters->puts, "Puts that this member has applied.");
+    metrics_counter(m, "etcd_mvcc_delete_total", counters->deletes, "Deletes that this member has applied.");
+    metrics_gauge(m, "etcd_debugging_mvcc_total_put_size_in_bytes", (double)counters->put_bytes, "Keys and values of all puts.");
+    metrics_counter(m, "etcd_debugging_mvcc_db_compaction_keys_total", counters->compacted_versions, "Versions that compaction removed.");
     metrics_gauge(m, "etcd_server_quota_backend_bytes", (double)quota, "The quota, or without one the store's size plus the free disk.");
     metrics_gauge(m, "etcd_debugging_mvcc_keys_total", (double)stats.keys, "Keys at the current revision.");
     metrics_gauge(m, "etcd_debugging_mvcc_current_revision", (double)mvcc_revision(store), "The current revision.");
@@ -103,6 +131,8 @@ static void write_wal(struct wal *wal, const struct member_counters *c, struct m
     metrics_gauge(m, "etcd_disk_wal_write_bytes_total", (double)stats.bytes, "Bytes written to the write-ahead log.");
     metrics_family(m, "etcd_disk_wal_fsync_duration_seconds", METRIC_HISTOGRAM, "Latency of syncing the write-ahead log.");
     metrics_histogram(m, &stats.sync_durations, &histogram_disk_scale);
+    metrics_family(m, "etcd_disk_wal_write_duration_seconds", METRIC_HISTOGRAM, "Latency of writing to the write-ahead log.");
+    metrics_histogram(m, &stats.write_durations, &histogram_disk_scale);
     metrics_counter(m, "raftd_disk_stalls_total", c->disk_stalls, "Times that the log made no progress for an election timeout.");
 }
 
@@ -154,6 +184,26 @@ static void write_peers(const struct members *members, struct peers *peers, uint
     }
 }
 
+static void write_transfers(const struct member_counters *c, struct metrics *m)
+{
+    static const struct {
+        const char *name, *label, *help;
+    } families[TRANSFER_RESULTS] = {
+        {"etcd_network_snapshot_send_success", "To", "Snapshots sent to a member."},
+        {"etcd_network_snapshot_send_failures", "To", "Snapshots that could not be sent to a member."},
+        {"etcd_network_snapshot_receive_success", "From", "Snapshots received from a member."},
+        {"etcd_network_snapshot_receive_failures", "From", "Snapshots from a member that were aborted."},
+    };
+
+    for (unsigned result = 0; c->transfers_added && result < TRANSFER_RESULTS; result++) {
+        metrics_family(m, families[result].name, METRIC_COUNTER, families[result].help);
+        for (unsigned i = 0; i < MEMBERS_MAX && c->transfers[i].member_id; i++) {
+            metrics_label_id(m, families[result].label, c->transfers[i].member_id);
+            metrics_sample(m, (double)c->transfers[i].counts[result]);
+        }
+    }
+}
+
 void member_metrics_write(struct node *n, struct wal *wal, struct peers *peers, const struct member_counters *c, struct metrics *m)
 {
     struct raft_status raft;
@@ -165,5 +215,6 @@ void member_metrics_write(struct node *n, struct wal *wal, struct peers *peers, 
     write_alarms(n, m);
     write_store(n, m);
     write_wal(wal, c, m);
+    write_transfers(c, m);
     write_peers(node_members(n), peers, raft.id, m);
 }

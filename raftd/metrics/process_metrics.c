@@ -87,9 +87,15 @@ void process_metrics_write(const struct process_metrics *p, struct metrics *m)
         metrics_family(m, "process_cpu_seconds_total", METRIC_COUNTER, "User and system CPU time.");
         metrics_sample(m, seconds_of(usage.ru_utime) + seconds_of(usage.ru_stime));
     }
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0)
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
         metrics_gauge(m, "process_max_fds", (double)limit.rlim_cur, "The limit on open file descriptors.");
-    if (fds)
+        metrics_gauge(m, "os_fd_limit", (double)limit.rlim_cur, "The limit on open file descriptors.");
+    }
+    if (fds) {
         metrics_gauge(m, "process_open_fds", (double)fds, "Open file descriptors.");
+        metrics_gauge(m, "os_fd_used", (double)fds, "Open file descriptors.");
+    }
+    if (getrlimit(RLIMIT_AS, &limit) == 0)
+        metrics_gauge(m, "process_virtual_memory_max_bytes", (double)limit.rlim_cur, "The limit on virtual memory.");
     write_memory(p, m);
 }

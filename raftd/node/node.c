@@ -416,5 +416,8 @@ void node_get_activity(const struct node *n, struct node_activity *ret_activity)
         .wal_syncs = wal.syncs,
         .proposals_pending = n->requests->proposals_pending,
         .proposals_failed = n->requests->proposals_failed,
+        .reads_failed = n->requests->reads_failed,
+        .leases_expired = n->state.leases_expired,
+        .receives_snapshot = !TAILQ_EMPTY(&n->snapshots->receivers),
     };
 }

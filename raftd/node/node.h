@@ -349,6 +349,8 @@ struct node_activity {
     uint64_t applied_index, wal_bytes, wal_syncs;
     unsigned proposals_pending;
     uint64_t proposals_failed; /* they timed out, or were dropped or canceled, before they were applied here */
+    uint64_t reads_failed, leases_expired;
+    bool receives_snapshot;
 };
 void node_get_activity(const struct node *n, struct node_activity *ret_activity);
 struct mvcc *node_store(struct node *n);

@@ -82,6 +82,21 @@ static void on_misuse(void *arg, const struct principal *who, const char *why)
                     fields);
 }
 
+static void on_slow(void *arg, const struct principal *who, const char *path, enum grpc_code code, int64_t took_ns)
+{
+    struct client_transport *c = arg;
+    bool waits_for_others = strcmp(path, "/v3lockpb.Lock/Lock") == 0 || strcmp(path, "/v3electionpb.Election/Campaign") == 0;
+    char from[PRINCIPAL_TEXT_BYTES];
+
+    if (waits_for_others || !log_limit_allows(&c->slow_log, principal_hash_address(who), slice_of_text(path), loop_now_ns(c->owner->loop)))
+        return;
+    principal_format(who, from);
+    log_warning("server.request_slow",
+                "request took too long; check the disk, the network and the load method=%s took_ms=%lld code=%d from=%s suppressed=%u",
+                path, (long long)(took_ns / NS_PER_MS), (int)code, from, c->slow_log.untold);
+    c->slow_log.untold = 0;
+}
+
 static void on_drained(void *arg)
 {
     struct client_transport *c = arg;
@@ -127,6 +142,8 @@ void client_transport_open(struct client_transport *c)
                                           .full_fn = on_full,
                                           .handshake_failed_fn = on_handshake_failed,
                                           .misuse_fn = on_misuse,
+                                          .slow_ns = flags->slow_request_ns,
+                                          .slow_fn = on_slow,
                                           .drained_fn = on_drained,
                                           .arg = c};
 

@@ -14,7 +14,7 @@ struct client_transport {
     struct api *api;
     struct jwt *jwt; /* passed to the API by client_transport_open */
     int64_t full_logged_ns;
-    struct log_limit handshake_log, misuse_log;
+    struct log_limit handshake_log, misuse_log, slow_log;
 };
 
 /* Raises the limit of open files to its hard limit, and returns the limit that is in force. */

@@ -74,6 +74,8 @@ static void write_all(void *arg, struct metrics *out)
 
     process_metrics_write(&m->process, out);
     member_metrics_write(o->node, o->files.wal, o->peers, &o->counters, out);
+    metrics_family(out, "etcd_disk_backend_commit_duration_seconds", METRIC_HISTOGRAM, "Latency of flushing one batch to a segment.");
+    metrics_histogram(out, &o->work.flush_batches, &histogram_disk_scale);
     write_backups(m->backups, out);
     write_certificates(m->certificates, out);
     write_renewals(o->node, out);

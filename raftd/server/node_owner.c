@@ -9,6 +9,7 @@
 #include "common/limits.h"
 #include "common/log.h"
 #include "common/rng.h"
+#include "mvcc/counters.h"
 #include "raftd/cluster/machines.h"
 #include "raftd/config/memory_limit.h"
 #include "raftd/server/events.h"
@@ -144,14 +145,17 @@ static void on_apply_step(void *arg, const struct node_apply_step *step)
 {
     struct node_owner *o = arg;
 
-    if (o->api)
-        api_on_apply_step(o->api, step);
+    if (!o->api)
+        return;
+    api_on_apply_step(o->api, step);
+    api_count_apply_step(o->api, step);
 }
 
 static void on_restored(void *arg, struct mvcc *store)
 {
     struct node_owner *o = arg;
 
+    *mvcc_counters(store) = *mvcc_counters(o->store);
     o->store = store;
     if (o->api)
         api_on_restored(o->api, store);

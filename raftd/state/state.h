@@ -25,6 +25,7 @@ struct state {
     unsigned program_level;        /* the highest cluster version that this program supports */
     bool cluster_changed;          /* members, alarms, users, permissions or denied keys changed; the owner clears this flag */
     raft_index lease_expiry_index; /* of the last COMMAND_LEASE_END that was applied */
+    uint64_t leases_expired;       /* since the start, for the metrics */
 
     /* The entry that is being applied, or was applied last. */
     raft_index index;

@@ -103,6 +103,7 @@ static void collect_stats(struct wal *w)
     w->stats.bytes += w->writer.bytes;
     w->stats.syncs += w->writer.syncs;
     histogram_move(&w->stats.sync_durations, &w->writer.sync_durations);
+    histogram_move(&w->stats.write_durations, &w->writer.write_durations);
     w->stats.sync_ns_last = w->writer.sync_ns;
     if (w->writer.sync_ns_max > w->stats.sync_ns_max)
         w->stats.sync_ns_max = w->writer.sync_ns_max;

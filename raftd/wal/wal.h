@@ -110,7 +110,7 @@ void wal_get_space(struct wal *w, struct wal_space *ret_space);
 struct wal_stats {
     uint64_t batches, syncs, bytes;
     int64_t sync_ns_last, sync_ns_max; /* duration of a sync; max since the last call */
-    struct histogram sync_durations;   /* by histogram_disk_scale */
+    struct histogram sync_durations, write_durations; /* by histogram_disk_scale */
     unsigned segments;
 };
 void wal_get_stats(struct wal *w, struct wal_stats *ret_stats);

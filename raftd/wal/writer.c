@@ -76,13 +76,21 @@ bool wal_writer_finds_space(const struct writer *w, uint64_t len)
     return space.free_bytes >= need;
 }
 
+static void write_timed(struct writer *w, const uint8_t *bytes, size_t len)
+{
+    int64_t started_ns = clock_monotonic_ns();
+
+    must(w, "write", w->options->disk->ops->write(w->file, w->offset, bytes, len));
+    histogram_observe(&w->write_durations, &histogram_disk_scale, clock_monotonic_ns() - started_ns);
+}
+
 static void seal_and_write(struct writer *w, uint8_t *bytes, size_t len)
 {
     uint64_t identity = last_segment(w)->header.identity;
 
     for (size_t at = 0; at < len; at += wal_record_size(bytes + at))
         wal_record_seal(bytes + at, identity, w->offset + at, w->group);
-    must(w, "write", w->options->disk->ops->write(w->file, w->offset, bytes, len));
+    write_timed(w, bytes, len);
     w->offset += len;
     w->bytes += len;
 }

@@ -30,7 +30,7 @@ struct writer {
     uint64_t bytes;               /* written since it was last asked */
     uint64_t syncs;               /* likewise */
     int64_t sync_ns, sync_ns_max; /* of the last sync; of those since it was last asked */
-    struct histogram sync_durations; /* not yet moved to wal_stats */
+    struct histogram sync_durations, write_durations; /* not yet moved to wal_stats */
 };
 
 /* Continue the log that state describes, or begin one. What was recovered is durable afterwards, a

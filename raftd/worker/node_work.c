@@ -24,6 +24,7 @@ struct seal_job {
     struct mvcc_seal *seal;
     bool has_room;
     int64_t rested_ns; /* when it did so last */
+    struct histogram batches;
     enum status status;
     struct error error;
 };
@@ -34,6 +35,7 @@ static void seal_rest(void *arg)
     int64_t ns = (clock_monotonic_ns() - j->rested_ns) * RESTS;
     struct timespec time = {.tv_nsec = ns < REST_MAX_NS ? ns : REST_MAX_NS};
 
+    histogram_observe(&j->batches, &histogram_disk_scale, clock_monotonic_ns() - j->rested_ns);
     if (j->has_room && !atomic_load(&j->work->hurries))
         (void)nanosleep(&time, NULL);
     j->rested_ns = clock_monotonic_ns();
@@ -46,12 +48,14 @@ static void seal_run(struct storage_job *job)
     j->rested_ns = clock_monotonic_ns();
     mvcc_seal_pace(j->seal, seal_rest, j);
     j->status = mvcc_seal_write(j->seal, &j->error);
+    histogram_observe(&j->batches, &histogram_disk_scale, clock_monotonic_ns() - j->rested_ns);
 }
 
 static void seal_done(struct storage_job *job)
 {
     struct seal_job *j = (struct seal_job *)job;
 
+    histogram_move(&j->work->flush_batches, &j->batches);
     node_on_seal_written(j->work->node, j->seal, j->status, &j->error);
     j->work->done_fn(j->work->arg);
     free(j);

@@ -13,6 +13,7 @@ struct node_work {
     struct node *node;          /* as it is when something is done */
     void (*done_fn)(void *arg); /* on the loop, after the node was told */
     void *arg;
+    struct histogram flush_batches; /* the time to write and sync each batch of a flush, by histogram_disk_scale */
     _Atomic bool hurries; /* whoever writes fills the next memtable already, or waits for the end: seals do not rest */
 };
 

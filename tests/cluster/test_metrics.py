@@ -2,8 +2,10 @@
 """/metrics, and the listeners of --listen-metrics-urls."""
 
 import contextlib
+import fnmatch
 import os
 import pathlib
+import re
 import socket
 import time
 
@@ -15,6 +17,7 @@ import programs
 import pytest
 import scraping
 import servers
+import web
 from conftest import refused
 from scraping import get, scrape
 from waiting import wait_until
@@ -58,6 +61,118 @@ def test_calls_are_counted_by_method_and_code(node):
     assert now("etcd_disk_wal_fsync_duration_seconds_count") >= before("etcd_disk_wal_fsync_duration_seconds_count") + 3
     assert 0 < now("etcd_mvcc_db_total_size_in_bytes") < now("etcd_server_quota_backend_bytes")
     assert 0 < now("process_open_fds") < now("process_max_fds") and now("process_resident_memory_bytes") > 0
+
+
+# The values after use_everything(), in etcd too.
+COUNTS = {
+    "etcd_mvcc_put_total": 3,
+    "etcd_mvcc_delete_total": 2,
+    "etcd_mvcc_txn_total": 1,
+    "etcd_debugging_mvcc_total_put_size_in_bytes": 4,
+    "etcd_debugging_mvcc_events_total": 2,
+    "etcd_debugging_mvcc_slow_watcher_total": 0,
+    "etcd_debugging_lease_granted_total": 1,
+    "etcd_debugging_lease_renewed_total": 1,
+    "etcd_debugging_lease_revoked_total": 1,
+    "etcd_debugging_lease_ttl_total_sum": 600,
+    "etcd_debugging_auth_revision": 2,
+    "etcd_disk_backend_snapshot_duration_seconds_count": 1,
+    "etcd_mvcc_hash_duration_seconds_count": 1,
+    "etcd_server_health_success": 1,
+}
+
+
+def use_everything(node):
+    a, b, c, d = map(web.b64, "abcd")
+    web.http1(node, "POST", "/v3/maintenance/snapshot")
+    web.call(node, "lease/grant", ID=1, TTL=600)
+    web.call(node, "lease/keepalive", ID=1)
+    with web.Stream(node, "watch", {"create_request": {"key": a}}) as watch:
+        watch.connection.getresponse().readline()
+        web.call(node, "kv/put", key=a, value=a, lease=1)
+        web.call(node, "lease/revoke", ID=1)
+        wait_until("the events are counted", lambda: of(node)("etcd_debugging_mvcc_events_total") == 2)
+    web.call(node, "kv/txn", success=[{"request_put": {"key": key}} for key in (b, c)])
+    web.call(node, "kv/deleterange", key=b, range_end=d)
+    web.call(node, "auth/role/add", name="role")
+    web.call(node, "maintenance/hash")
+    assert get(node.client_port, "/health")[0] == get(node.client_port, "/readyz")[0] == 200
+
+
+def test_operations_are_counted(node):
+    use_everything(node)
+    now = of(node)
+    assert {name: now(name) for name in COUNTS} == COUNTS
+    assert now("etcd_server_apply_duration_seconds_count", op="Txn", success="true") == 1
+    assert now("etcd_server_healthchecks_total", type="readyz", name="linearizable_read", status="success") == 1
+    assert now("etcd_disk_wal_write_duration_seconds_count") >= 6
+    kv.get(node, b"a")
+    assert of(node)("etcd_mvcc_range_total") == now("etcd_mvcc_range_total") + 1
+
+
+def test_flushes_compactions_and_expiries_are_measured(raftd, tmp_path, clock):
+    def unused_bytes():
+        node.wait_idle()
+        now = of(node)
+        return now("etcd_mvcc_db_total_size_in_bytes") - now("etcd_mvcc_db_total_size_in_use_in_bytes")
+
+    node = servers.Node(raftd, tmp_path, flags=["--memtable-bytes=1MiB"])
+    node.clock = clock
+    with node:
+        for number in range(50):
+            kv.put(node, b"%d" % (number % 49), os.urandom(30000))
+        assert unused_bytes() == 0 and of(node)("etcd_disk_backend_commit_duration_seconds_count") > 0
+        web.call(node, "kv/compaction", revision=kv.put(node, b"last", b""), physical=True)
+        assert 20000 < unused_bytes() < 60000  # one dead record is not worth a rewrite
+        assert of(node)("etcd_debugging_mvcc_db_compaction_keys_total") == 1 and of(node)("etcd_debugging_mvcc_db_compaction_last") > 0
+        web.call(node, "lease/grant", TTL=1)
+        wait_until("the lease expires", lambda: (clock.advance(1), of(node)("etcd_debugging_server_lease_expired_total"))[1] == 1)
+
+
+def test_slow_requests_are_logged_once_without_their_keys(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--warning-unary-request-duration=1ns"]) as node:
+        web.call(node, "lock/lock", name=web.b64("lock"), lease=web.call(node, "lease/grant", TTL=600)["ID"])
+        for _ in range(3):
+            kv.put(node, b"secret", b"secret")
+        node.stop()
+    log = node.log_path.read_text()
+    assert len(re.findall(rf"took too long.* method={PUT} took_ms=\d+ code=0 from=127.0.0.1:", log)) == 1
+    assert "secret" not in log and "Lock/Lock" not in log
+
+
+def test_head_is_allowed_on_both_ports(raftd, tmp_path):
+    node = servers.Node(raftd, tmp_path)
+    ports = node.client_port, add_metrics_port(node)
+    with node:
+        assert [get(port, "/metrics", method="HEAD")[:2] for port in ports] == [(200, "")] * 2
+
+
+# The series that the alert rules and the dashboard of etcd's mixin select. Prometheus itself adds `up`.
+MIXIN_NAMES = """
+    etcd_disk_backend_commit_duration_seconds_bucket etcd_disk_wal_fsync_duration_seconds_bucket etcd_mvcc_db_total_size_in_bytes
+    etcd_mvcc_db_total_size_in_use_in_bytes etcd_network_client_grpc_received_bytes_total etcd_network_client_grpc_sent_bytes_total
+    etcd_network_peer_received_bytes_total etcd_network_peer_round_trip_time_seconds_bucket etcd_network_peer_sent_bytes_total
+    etcd_network_peer_sent_failures_total etcd_server_has_leader etcd_server_leader_changes_seen_total etcd_server_proposals_failed_total
+    etcd_server_quota_backend_bytes process_resident_memory_bytes
+"""
+MIXIN_SERIES = [
+    *((name, {}) for name in MIXIN_NAMES.split()),
+    ("grpc_server_started_total", {"grpc_type": "unary"}),
+    ("grpc_server_handled_total", {"grpc_type": "unary", "grpc_code": "Unavailable"}),
+    ("grpc_server_handling_seconds_bucket", {"grpc_type": "unary"}),
+    *(
+        (f"grpc_server_{stage}_total", {"grpc_type": "bidi_stream", "grpc_service": f"etcdserverpb.{service}"})
+        for stage in ("started", "handled")
+        for service in ("Watch", "Lease")
+    ),
+]
+
+
+def test_every_query_of_etcds_rules_and_dashboard_finds_its_series(stepped_cluster):
+    for member in stepped_cluster.leader(), *stepped_cluster.followers():
+        kv.get(member, b"key", serializable=True)
+        now = of(member)
+        assert [(name, labels) for name, labels in MIXIN_SERIES if not now.all(name, **labels)] == []
 
 
 def test_a_stream_that_its_client_abandons_is_counted_as_handled(node):
@@ -203,7 +318,7 @@ def shapes(metrics):
     """Returns the label names and bucket bounds of each sample name."""
     found = {}
     for name, labels, _ in metrics.samples:
-        found.setdefault(name, set()).add((tuple(sorted(labels)), labels.get("le")))
+        found.setdefault(name, set()).add((tuple(sorted(labels)), float(labels.get("le", 0))))
     return found
 
 
@@ -216,12 +331,16 @@ def test_etcds_names_have_etcds_types_labels_and_buckets(raftd, tmp_path):
         with servers.Cluster(program, 3, directory, flags) as cluster:
             leader = cluster.leader()
             wait_until("a round trip is measured", lambda leader=leader: of(leader).all("etcd_network_peer_round_trip_time_seconds_count"))
+            use_everything(leader)
             scrapes.append(of(leader))
     etcd, ours = scrapes
     # etcd exports these two only after the first alarm or failure.
     shared = {name for name in ours.types if not name.startswith("raftd_")}
     shared -= {"etcd_debugging_server_alarms", "etcd_network_peer_sent_failures_total"}
     assert {name: ours.types[name] for name in shared} == {name: etcd.types.get(name) for name in shared}
+    assert [ours(name) for name in COUNTS] == [etcd(name) for name in COUNTS]
+    omitted = re.findall(r"`([\w*]+)`(?=.* \| )", (scraping.SOURCE / "doc/guide/monitoring.md").read_text().split("raftd omits")[1])
+    assert [name for name in etcd.types if (name in ours.types) == any(fnmatch.fnmatch(name, pattern) for pattern in omitted)] == []
     own, theirs = shapes(ours), shapes(etcd)
     assert {name: own[name] for name in own.keys() & theirs.keys()} == {name: theirs[name] for name in own.keys() & theirs.keys()}
 

@@ -11,6 +11,7 @@
 #include "proto/arena.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/api/api.h"
+#include "raftd/api/core/counters.h"
 #include "raftd/api/core/decoded.h"
 #include "raftd/api/core/limiter.h"
 #include "raftd/api/core/prefetcher.h"
@@ -74,6 +75,7 @@ struct api {
     LIST_HEAD(, report_call) report_calls; /* they wait for api_on_report */
     void (*request_report_fn)(void *arg);
     void *request_report_arg;
+    struct api_counters counters;
 };
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* GET /metrics, and the metrics of the client API. */
+/* Collects the metrics of all modules, and writes those of the client API. */
 #include <string.h>
 
 #include "net/grpc/grpc_stats.h"
@@ -39,15 +39,12 @@ static void write_clients(const struct api *a, struct metrics *m)
     metrics_sample(m, (double)(a->refusals.count - a->rate_limited_count));
 }
 
-void api_respond_metrics(const struct api *a, struct http_call *call)
+void api_write_metrics(const struct api *a, struct metrics *m)
 {
-    struct metrics m = {0};
-
     if (a->write_metrics_fn)
-        a->write_metrics_fn(a->write_metrics_arg, &m);
-    write_cluster_version(a, &m);
-    write_clients(a, &m);
-    grpc_stats_write(a->server, &m);
-    http_call_respond(call, &(struct http_response){.status = HTTP_OK, .type = METRICS_CONTENT_TYPE, .body = buf_slice(&m.text)});
-    metrics_fini(&m);
+        a->write_metrics_fn(a->write_metrics_arg, m);
+    write_cluster_version(a, m);
+    write_clients(a, m);
+    grpc_stats_write(a->server, m);
+    api_counters_write(a, m);
 }

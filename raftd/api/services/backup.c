@@ -21,6 +21,7 @@ struct backup_stream {
     struct api_pending pending;
     struct api *api;
     struct grpc_call *call;
+    int64_t begun_ns;
     char version[API_VERSION_BYTES];
     struct backup *backup; /* for raftd's format */
     struct backup_sum sum;
@@ -32,6 +33,7 @@ struct backup_stream {
 static void backup_stream_free(struct backup_stream *s)
 {
     task_cancel(&s->next);
+    api_counters_observe(&s->api->counters, TIMING_SNAPSHOT, loop_now_ns(s->api->loop) - s->begun_ns);
     s->api->backup_count--;
     backup_end(s->backup);
     backup_sum_end(&s->sum);
@@ -137,6 +139,7 @@ void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
     s->pending.cancel_fn = on_cancel;
     s->api = a;
     s->call = call;
+    s->begun_ns = loop_now_ns(a->loop);
     a->backup_count++;
     task_init(&s->next, node_scheduler(a->node), TASK_BACKGROUND, step, s);
     loop_timer_init(&s->keepalive, on_keepalive, s);

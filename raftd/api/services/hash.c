@@ -7,6 +7,7 @@
  */
 #include <stdlib.h>
 
+#include "common/clock.h"
 #include "common/mem.h"
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
@@ -19,6 +20,7 @@ struct hashing {
     struct mvcc_hasher hasher;
     struct read_ahead ahead;
     mvcc_rev header_rev, compact_rev; /* when it began */
+    int64_t begun_ns;
     bool plain;                       /* Hash: an answer of the number alone */
     TAILQ_ENTRY(hashing) link;
     struct mvcc_hold hold; /* a compaction waits with what is hashed */
@@ -62,6 +64,7 @@ static void answer(struct api *a, const struct hashing *x)
     Etcdserverpb__HashResponse plain = ETCDSERVERPB__HASH_RESPONSE__INIT;
     Etcdserverpb__ResponseHeader header;
 
+    api_counters_observe(&a->counters, x->plain ? TIMING_HASH : TIMING_HASH_KV, clock_monotonic_ns() - x->begun_ns);
     api_fill_header(a, &header, x->header_rev);
     if (x->plain) {
         plain.header = &header;
@@ -128,6 +131,7 @@ static void begin(struct api *a, struct grpc_call *call, mvcc_rev rev, bool plai
     struct hashing x = {.call = call, .header_rev = mvcc_revision(store), .compact_rev = mvcc_compact_revision(store), .plain = plain};
     enum status st = node_kept_hash(a->node, rev, &x.hasher, &x.compact_rev) ? ST_OK : mvcc_hash_begin(store, rev, &x.hasher);
 
+    x.begun_ns = clock_monotonic_ns();
     if (st == ST_OK && mvcc_hash_is_done(&x.hasher)) {
         answer(a, &x);
         return;

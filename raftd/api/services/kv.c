@@ -18,7 +18,7 @@ static const Etcdserverpb__RangeRequest *see_range(struct api *a, struct slice m
 static void read_in_slices(struct api *a, struct grpc_call *call, struct slice message, struct kv_range *x, api_handler *then_fn)
 {
     enum status st;
-    bool is_long;
+    bool is_long, is_txn = x->txn != NULL;
 
     if (api_should_prefetch(a) && api_defer_for_prefetch(a, call, message, kv_range_prefetch(x, KV_RANGE_SLICE_KEYS, NULL), then_fn))
         return;
@@ -29,6 +29,8 @@ static void read_in_slices(struct api *a, struct grpc_call *call, struct slice m
         kv_range_fini(x);
         return;
     }
+    a->counters.txns += is_txn;
+    a->counters.ranges += !is_txn;
     if (is_long) {
         api_range_continue(a, call, x);
         return;
@@ -86,6 +88,7 @@ static void answer_range_stream(struct api *a, struct grpc_call *call, struct sl
     INVARIANT(r != NULL); /* it was decoded before */
     node_get_header(a->node, &h);
     kv_range_init(&x, node_store(a->node), &h, r);
+    a->counters.ranges++;
     api_range_stream(a, call, &x);
     arena_reset(&a->arena);
 }

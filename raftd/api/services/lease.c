@@ -340,6 +340,7 @@ static void on_renewed(void *arg, enum status st, struct slice answer)
     struct keep_alive_stream *s = r->stream;
 
     TAILQ_REMOVE(&s->pending, r, link);
+    s->api->counters.leases_renewed += st == ST_OK && get_le64(answer.data);
     if (st == ST_OK)
         send_renewed(s, r->lease, (int64_t)get_le64(answer.data));
     renewal_free(r);

@@ -69,6 +69,12 @@ static const char *run_check(const struct api *a, unsigned check, enum status re
     return st == ST_OK ? NULL : status_text(st);
 }
 
+static void count_check(struct check_counters *c, bool has_passed)
+{
+    c->results[has_passed]++;
+    c->has_passed = has_passed;
+}
+
 /* ---- /livez and /readyz ---- */
 
 static unsigned find_check(struct slice name)
@@ -107,6 +113,8 @@ static void reply_checks(struct probe *p, enum status read)
             buf_printf(&text, "[-]%s failed: %s\n", checks[i].name, why);
         else if (p->wanted & checks[i].bit)
             buf_printf(&text, "[+]%s ok\n", checks[i].name);
+        if (p->wanted & checks[i].bit)
+            count_check(&p->api->counters.checks[strcmp(p->path->path, "/readyz") == 0][i], !why);
         is_healthy &= !why;
     }
     if (is_healthy && !p->verbose)
@@ -122,6 +130,7 @@ static void reply_health(struct probe *p, const char *what, const char *why)
 {
     struct buf text = {0};
 
+    count_check(&p->api->counters.health, !what);
     buf_printf(&text, "{\"health\":\"%s\",\"reason\":\"%s%s\"}%s", what ? "false" : "true", what ? what : "", why, what ? "\n" : "");
     http_call_respond(
         p->call, &(struct http_response){.status = what ? HTTP_UNAVAILABLE : HTTP_OK, .body = buf_slice(&text), .allows_sniffing = !what});
@@ -246,10 +255,40 @@ static bool begin_debug_vars(struct probe *p, struct slice query)
 
 /* ---- /metrics ---- */
 
+_Static_assert(CHECK_COUNT == API_CHECKS, "each check has its counters");
+
+/* Writes a sample for each check that has run: the count of one status, or with NULL the last result. */
+static void write_checks(const struct api *a, const char *status, struct metrics *m)
+{
+    for (size_t is_readyz = 0; is_readyz < 2; is_readyz++) {
+        for (size_t i = 0; i < CHECK_COUNT; i++) {
+            const struct check_counters *c = &a->counters.checks[is_readyz][i];
+            if (!c->results[false] && !c->results[true])
+                continue;
+            metrics_label_text(m, "name", checks[i].name);
+            if (status)
+                metrics_label_text(m, "status", status);
+            metrics_label_text(m, "type", is_readyz ? "readyz" : "livez");
+            metrics_sample(m, status ? (double)c->results[strcmp(status, "success") == 0] : c->has_passed);
+        }
+    }
+}
+
 static bool begin_metrics(struct probe *p, struct slice query)
 {
+    struct metrics m = {0};
+
     (void)query;
-    api_respond_metrics(p->api, p->call);
+    api_write_metrics(p->api, &m);
+    metrics_counter(&m, "etcd_server_health_success", p->api->counters.health.results[true], "Requests for /health that passed.");
+    metrics_counter(&m, "etcd_server_health_failures", p->api->counters.health.results[false], "Requests for /health that failed.");
+    metrics_family(&m, "etcd_server_healthcheck", METRIC_GAUGE, "1 if a check of /livez or /readyz passed the last time.");
+    write_checks(p->api, NULL, &m);
+    metrics_family(&m, "etcd_server_healthchecks_total", METRIC_COUNTER, "Results of the checks of /livez and /readyz.");
+    write_checks(p->api, "error", &m);
+    write_checks(p->api, "success", &m);
+    http_call_respond(p->call, &(struct http_response){.status = HTTP_OK, .type = METRICS_CONTENT_TYPE, .body = buf_slice(&m.text)});
+    metrics_fini(&m);
     return false;
 }
 

@@ -24,7 +24,7 @@ void api_log_failed_login(struct api *a, const struct grpc_call *call, struct sl
 api_handler api_page_viewer, api_page_load;
 
 /* api_metrics.c */
-void api_respond_metrics(const struct api *a, struct http_call *call);
+void api_write_metrics(const struct api *a, struct metrics *m);
 
 /* cluster.c */
 api_handler api_member_list, api_member_add, api_member_remove, api_member_update, api_member_promote;

@@ -95,6 +95,7 @@ static bool on_event(void *watcher_arg, const struct mvcc_event *e)
 
     if ((e->is_delete ? w->no_delete : w->no_put) || w->api->watches->encoder.is_unreadable || watch_authorize(w) != ST_OK)
         return true; /* an unauthorized watch is canceled shortly */
+    w->api->counters.events++;
     event = event_encode(&w->api->watches->encoder, w->format, e);
     if (event_queue_extend(&w->unsent, event))
         return true; /* the common case */

@@ -102,6 +102,7 @@ void requests_finish_ending(struct node *n, enum status st)
 
     while ((r = TAILQ_FIRST(&n->requests->ending))) {
         n->requests->proposals_failed += r->is_proposal && st != ST_OK;
+        n->requests->reads_failed += r->is_read && st != ST_OK;
         request_finish(n, r, st, slice_of(NULL, 0));
     }
 }

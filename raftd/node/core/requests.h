@@ -28,6 +28,7 @@ struct node_request {
     int64_t lease;                          /* a lease request: the lease ID */
     enum lease_question question;
     bool is_proposal;          /* it was created by request_new_write */
+    bool is_read;              /* it was created by node_read */
     bool allows_deferred;      /* node_allow_deferred */
     struct request_list *list; /* that contains it */
     TAILQ_ENTRY(node_request) link;
@@ -50,6 +51,7 @@ struct requests {
     size_t queued_bytes;        /* of writes */
     size_t queued_operations;   /* of transactions */
     int64_t earliest_deadline_ns;
+    uint64_t reads_failed;
     bool stopping;
     bool leader_was_lost;       /* since the last completed request; selects the error text of a timeout */
     struct request_list ending; /* whose callbacks are about to be called */

@@ -110,6 +110,7 @@ enum status node_read(struct node *n, int64_t deadline_ns, node_done_fn done_fn,
         return ST_CORRUPT; /* the read index would never be applied */
     lessor_expire_due(n);
     r = request_new(n, deadline_ns, done_fn, arg, &n->requests->reading);
+    r->is_read = true;
     if (PLANTED(replica_reads_locally) && node_is_replica(n))
         request_move(&n->requests->reached, r);
     if (ret_request)

@@ -198,8 +198,10 @@ static struct lease_revocation *revocation_of(struct leases *l, const Raftfs__St
 enum status lease_apply_end(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     (void)out;
-    if (!s->revocation)
+    if (!s->revocation) {
         revocation_begin(s, h, revocation_of(&s->leases, (const Raftfs__State__LeaseEnd *)request, s->now_ns));
+        s->leases_expired += s->revocation->count;
+    }
     if (revocation_step(s, h))
         s->lease_expiry_index = s->index;
     return ST_OK;
