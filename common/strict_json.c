@@ -8,8 +8,8 @@
 #include "common/limits.h"
 
 #define OBJECT_WEIGHT 4u /* json-c allocates a hash table for each object, so an object counts as this many values */
-
 #define ESCAPE_BYTES 6u
+#define DIGITS "0123456789"
 
 /* Returns the code unit of the \u escape with which the text starts, or 0. */
 static unsigned long escaped_unit(struct slice text)
@@ -39,7 +39,39 @@ static size_t escape_len(struct slice text)
     return (escaped_unit(slice_behind(text, ESCAPE_BYTES)) & 0xfc00) == 0xdc00 ? 2 * ESCAPE_BYTES : 0;
 }
 
-/* Rejects what json-c accepts even in strict mode: invalid UTF-8, single quotes, NaN, Infinity, control characters and unsafe escapes. */
+static bool is_one_of(struct slice text, size_t at, const char *characters)
+{
+    return at < text.len && text.data[at] && strchr(characters, text.data[at]);
+}
+
+/* Advances *at past digits. Returns false if there are none. */
+static bool skip_digits(struct slice text, size_t *at)
+{
+    size_t from = *at;
+
+    while (is_one_of(text, *at, DIGITS))
+        ++*at;
+    return *at > from;
+}
+
+/* Returns the length of the number with which the text starts, or 0 if it is malformed, such as 1. or -01 */
+static size_t number_len(struct slice text)
+{
+    size_t at = is_one_of(text, 0, "-");
+    bool is_valid = !(is_one_of(text, at, "0") && is_one_of(text, at + 1, DIGITS)) && skip_digits(text, &at);
+
+    if (is_one_of(text, at, ".")) {
+        at++;
+        is_valid &= skip_digits(text, &at);
+    }
+    if (is_one_of(text, at, "eE")) {
+        at += 1u + is_one_of(text, at + 1, "+-");
+        is_valid &= skip_digits(text, &at);
+    }
+    return is_valid ? at : 0;
+}
+
+/* Rejects what json-c accepts even in strict mode: invalid UTF-8, single quotes, malformed numbers, control characters, unsafe escapes. */
 static enum status check_text(struct slice text, struct error *ret_error)
 {
     bool in_string = false;
@@ -50,6 +82,8 @@ static enum status check_text(struct slice text, struct error *ret_error)
         len = c == '\\' ? escape_len(slice_behind(text, i)) : 1;
         if (in_string ? c < 0x20 : !c || c == '\'' || c == 'N' || c == 'I')
             return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unexpected character", i);
+        if (!in_string && is_one_of(text, i, "-" DIGITS) && !(len = number_len(slice_behind(text, i))))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: malformed number", i);
         if (c == '"')
             in_string = !in_string;
         else if (!len)

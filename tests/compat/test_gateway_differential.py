@@ -57,7 +57,7 @@ CALLS = {
 }
 STREAMS = {"watch", "lease/keepalive"}
 REQUIRED = {"key", "ID", "TTL", "create_request"}  # without the last three, the result depends on chance or time
-BAD_VALUES = ["1.5", "1e-1", "1e30", "-1e19", "[[]]", "[null]", "tru", "NaN", "'a'", "+1", ".5", "1.", "01", "-", "1e", "TRUE", "Null"]
+BAD_VALUES = ["1.5", "1e-1", "1e30", "-1e19", "[[]]", "[null]", "tru", "NaN", "'a'", "+1", ".5", "1.", "-01", "-", "1e", "TRUE", "Null"]
 BAD_VALUES += quoted(r"\ud800", r"\udc00\ud800", r"\ud800\u0041", r"\u12", r"\x41", "\t")
 BAD_NUMBERS = [*quoted("", " 1", "1 ", "+1", "0x10", "1.5", "1.", ".1e1", "1_0", "Infinity", 2**64), str(2**64), "true", "{}"]
 BAD_BYTES = [*quoted("Y", "YQ=", "Y Q==", "YQ==YQ==", "*", ""), "1", "null"]
@@ -131,7 +131,7 @@ def test_generated_requests_get_the_same_response(nodes):
     for _ in range(tiers.size(500, 5000)):
         request = generate_request(draw)
         theirs, ours = (send(node, *request) for node in nodes)
-        assert ours == theirs, request
+        assert ours == theirs, f"{request}: {ours} != {theirs}"
         statuses[ours[0]] += 1
     assert min(statuses[200], statuses[400]) > statuses.total() / 5
 

@@ -32,11 +32,11 @@ class Metrics:
                 seen.add((name, labels))
                 self.samples.append((name, dict(LABEL.findall(labels)), float(value)))
 
-    def all(self, name, **labels):
+    def all(self, name, /, **labels):
         """Returns the values of the samples that have these labels."""
         return [value for found, has, value in self.samples if found == name and labels.items() <= has.items()]
 
-    def __call__(self, name, **labels):
+    def __call__(self, name, /, **labels):
         """Returns the value of the only sample that has these labels."""
         (value,) = self.all(name, **labels)
         return value
