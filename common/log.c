@@ -7,6 +7,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -40,15 +41,15 @@ void log_set_level(enum log_level level)
 int log_level_from_text(const char *text, enum log_level *ret_level)
 {
     for (int i = 0; i <= LOG_DEBUG; i++)
-        if (strcmp(text, level_names[i]) == 0) {
+        if (strcasecmp(text, level_names[i]) == 0) {
             *ret_level = (enum log_level)i;
             return 0;
         }
-    if (strcmp(text, "warn") == 0) {
+    if (strcasecmp(text, "warn") == 0) {
         *ret_level = LOG_WARNING;
         return 0;
     }
-    if (strcmp(text, "dpanic") == 0 || strcmp(text, "panic") == 0 || strcmp(text, "fatal") == 0) {
+    if (strcasecmp(text, "dpanic") == 0 || strcasecmp(text, "panic") == 0 || strcasecmp(text, "fatal") == 0) {
         *ret_level = LOG_ERROR;
         return 0;
     }

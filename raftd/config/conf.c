@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/codec.h"
+#include "common/escape.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/units.h"
@@ -316,7 +317,7 @@ static enum status load_file(struct conf *c, int argc, char **argv, struct error
         const struct option_row *row = &conf_options.rows[i];
         if (!*row->name || strcmp(row->name, "config-file") == 0 || !options_given(&conf_options, argc, argv, c->environment, row->name))
             continue;
-        if (is_raftd_only(row->name) && !conf_file_sets(&c->file, row->name))
+        if (is_raftd_only(row->name) && !conf_file_line(&c->file, row->name))
             copy_flag(row, &given, &c->flags);
         else
             buf_printf(&c->warnings, "--%s is ignored: --config-file replaces flags and environment variables; set it in the file\n", row->name);
@@ -326,7 +327,7 @@ static enum status load_file(struct conf *c, int argc, char **argv, struct error
 
 static bool is_given(const struct conf *c, int argc, char **argv, const char *name)
 {
-    return *c->flags.config_file ? conf_file_sets(&c->file, name) : options_given(&conf_options, argc, argv, c->environment, name);
+    return *c->flags.config_file ? conf_file_line(&c->file, name) != 0 : options_given(&conf_options, argc, argv, c->environment, name);
 }
 
 /* Tools that write out every field of etcd's configuration put 0 or an empty text where they mean the default. */
@@ -347,6 +348,39 @@ static enum status restore_defaults(struct conf *c, struct error *ret_error)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--bcrypt-cost: %d is out of range; use %d to %d", (int)c->flags.bcrypt_cost,
                          (int)BCRYPT_COST_MIN, (int)BCRYPT_COST_MAX);
     return st;
+}
+
+static void warn_ignored(struct conf *c, const char *option, const char *why)
+{
+    if (*c->flags.config_file) {
+        escape_name(slice_of_text(c->flags.config_file), &c->warnings);
+        buf_printf(&c->warnings, ":%zu: ", conf_file_line(&c->file, option));
+    }
+    buf_printf(&c->warnings, "--%s is ignored: %s\n", option, why);
+}
+
+/* Handles settings with which etcd starts, and which are harmless without an effect. */
+static void drop_ineffective(struct conf *c)
+{
+    struct conf_flags *f = &c->flags;
+    int64_t ns;
+
+    if (!f->pre_vote)
+        warn_ignored(c, "pre-vote", "raftd always uses pre-vote; remove the option");
+    if (!*f->config_file)
+        return;
+    if (slice_has_prefix(slice_of_text(f->auth_token), slice_of_text("simple,"))) {
+        warn_ignored(c, "auth-token", "simple tokens take no options, and stay valid for --auth-token-ttl");
+        f->auth_token = "simple";
+    }
+    if (*f->discovery_srv_name && !*f->discovery_srv) {
+        warn_ignored(c, "discovery-srv-name", "it needs --discovery-srv");
+        f->discovery_srv_name = "";
+    }
+    if (strcmp(f->compaction_mode, "revision") == 0 && units_parse_duration(f->compaction_retention, &ns) && ns) {
+        warn_ignored(c, "auto-compaction-retention", "a duration needs --auto-compaction-mode=periodic");
+        f->compaction_retention = "0";
+    }
 }
 
 static enum status check_rules(const struct conf *c, int argc, char **argv, struct error *ret_error)
@@ -487,6 +521,7 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
         st = restore_defaults(c, ret_error);
     if (st != ST_OK)
         return st;
+    drop_ineffective(c);
     st = check_rules(c, argc, argv, ret_error);
     if (st == ST_OK)
         st = parse_gates(c, ret_error);
@@ -496,8 +531,6 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
         st = http_origins_check("--cors", f->cors, ret_error);
     if (st == ST_OK)
         st = http_hosts_check("--host-whitelist", f->host_whitelist, ret_error);
-    if (!f->pre_vote && !*f->config_file) /* conf_file_apply names the line */
-        buf_append_text(&c->warnings, CONF_PRE_VOTE_WARNING);
     lower(c, "max-request-bytes", &f->request_bytes_max, REQUEST_BYTES_CEILING);
     lower(c, "max-txn-ops", &f->txn_ops_max, TXN_OPS_CEILING);
     lower(c, "max-concurrent-streams", &f->streams_max, CONN_STREAMS_MAX);

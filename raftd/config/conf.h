@@ -15,7 +15,6 @@
 #include "raftd/state/members/members.h"
 
 #define CONF_URLS_MAX MEMBER_URLS_MAX
-#define CONF_PRE_VOTE_WARNING "--pre-vote is ignored: raftd always uses pre-vote; remove the option\n"
 
 /* TLS at the client URLs, or between members. */
 struct conf_tls {

@@ -117,6 +117,7 @@ static void normalize_number(struct buf *value)
     const char *text = buf_text(value);
     char digits[NUMBER_BYTES_MAX + 1] = {0}, *end;
     size_t len = 0;
+    unsigned long long whole;
     double number;
 
     if (buf_len(value) > NUMBER_BYTES_MAX)
@@ -124,7 +125,13 @@ static void normalize_number(struct buf *value)
     for (; *text; text++)
         if (*text != '_')
             digits[len++] = *text;
-    number = base_of(digits) == 10 || len == 2 ? strtod(digits, &end) : (double)strtoull(digits + 2, &end, base_of(digits));
+    whole = strtoull(digits + (base_of(digits) == 10 || len == 2 ? 0 : 2), &end, base_of(digits));
+    if (len && !*end && !strchr(digits, '-')) {
+        buf_clear(value);
+        buf_printf(value, "%llu", whole < INT64_MAX ? whole : INT64_MAX);
+        return;
+    }
+    number = strtod(digits, &end);
     if (!len || *end || !(number >= -EXACT_DOUBLE_MAX && number <= EXACT_DOUBLE_MAX) || number != (double)(int64_t)number)
         return;
     buf_clear(value);
@@ -141,6 +148,8 @@ static void normalize(const struct option_row *row, struct buf *value)
         normalize_number(value);
     if (row->kind == OPTION_DURATION && units_parse_integer(buf_text(value), &number))
         buf_append_text(value, "ns");
+    if (strcmp(row->name, "proxy") == 0 && strcmp(buf_text(value), "false") == 0) /* a YAML tool has rewritten the word off */
+        buf_clear(value);
 }
 
 /* Replaces a number that etcd accepts but that is outside of the option's range. */
@@ -153,7 +162,9 @@ static void fit_range(struct reader *r, const struct option_row *row, size_t lin
 
     if (!(row->kind == OPTION_DURATION ? units_parse_duration : units_parse_integer)(buf_text(value), &number))
         return;
-    fitted = row->kind == OPTION_DURATION && !row->min && number < 0 ? 0 : number;
+    fitted = number;
+    if (row->kind == OPTION_DURATION && !row->min)
+        fitted = number < 0 ? 0 : number < row->max ? number : row->max;
     for (size_t i = 0; i < COUNT_OF(unbounded); i++)
         if (strcmp(row->name, unbounded[i]) == 0 && number > row->max)
             fitted = row->max;
@@ -161,9 +172,9 @@ static void fit_range(struct reader *r, const struct option_row *row, size_t lin
         fitted = BCRYPT_COST;
     if (fitted == number)
         return;
-    WARN(r, line, "--%s is out of range; using %lld\n", row->name, (long long)fitted);
     buf_clear(value);
-    buf_printf(value, "%lld", (long long)fitted);
+    buf_printf(value, "%lld%s", (long long)fitted, row->kind == OPTION_DURATION ? "ns" : "");
+    WARN(r, line, "--%s is out of range; using %s\n", row->name, buf_text(value));
 }
 
 /* ---- mappings ---- */
@@ -261,6 +272,13 @@ static void add_setting(struct reader *r, struct conf_setting added, bool has_pr
     f->settings[f->count++] = added;
 }
 
+/* Returns whether the option only describes the connection to a discovery service. Asking for such a service is still an error. */
+static bool is_discovery_detail(const struct option_row *row)
+{
+    return row->kind >= OPTION_REFUSED && slice_has_prefix(slice_of_text(row->name), slice_of_text("discovery-")) &&
+           strcmp(row->name, "discovery-token") != 0 && strcmp(row->name, "discovery-endpoints") != 0;
+}
+
 static enum status read_setting(struct reader *r, enum conf_section section, const struct entry *e, const struct option_row *row)
 {
     const char *usual_section = section == SECTION_TOP ? conf_key_tls_section(row) : NULL;
@@ -270,6 +288,8 @@ static enum status read_setting(struct reader *r, enum conf_section section, con
 
     if (row->kind == OPTION_IDLE || row->kind == OPTION_IDLE_BOOL) /* any value causes the same warning */
         buf_append_text(&value, is_null(e->value) ? "" : "true");
+    else if (is_discovery_detail(row) && !is_null(e->value))
+        WARN(r, line, "--%s is ignored: %s\n", row->name, row->help);
     else
         st = append_value(r, e->key, e->value, &value);
     if (st == ST_OK) {
@@ -449,8 +469,6 @@ enum status conf_file_apply(const struct conf_file *f, const char *name, void *f
         buf_clear(&source);
         append_source(name, s->line, &source);
         st = options_apply(s->row, flags, buf_text(&source), s->value, ret_warnings, ret_error);
-        if (st == ST_OK && strcmp(s->row->name, "pre-vote") == 0 && !((const struct conf_flags *)flags)->pre_vote)
-            buf_printf(ret_warnings, "%s" CONF_PRE_VOTE_WARNING, buf_text(&source));
         if (st == ST_OK && is_tiny_duration(s))
             buf_printf(ret_warnings, "%s--%s is only %s; a number without a unit means nanoseconds, so add a unit as in 30s\n",
                        buf_text(&source), s->row->name, s->value);
@@ -459,12 +477,12 @@ enum status conf_file_apply(const struct conf_file *f, const char *name, void *f
     return st;
 }
 
-bool conf_file_sets(const struct conf_file *f, const char *option)
+size_t conf_file_line(const struct conf_file *f, const char *option)
 {
     for (size_t i = 0; i < f->count; i++)
-        if (strcmp(f->settings[i].row->name, option) == 0)
-            return *f->settings[i].value;
-    return false;
+        if (strcmp(f->settings[i].row->name, option) == 0 && *f->settings[i].value)
+            return f->settings[i].line;
+    return 0;
 }
 
 void conf_file_fini(struct conf_file *f)

@@ -31,8 +31,8 @@ enum status conf_file_parse(struct conf_file *f, const char *name, struct slice 
 /* Sets the options in `flags`, a struct conf_flags, whose texts then point into f. Appends a line to ret_warnings for each warning. */
 enum status conf_file_apply(const struct conf_file *f, const char *name, void *flags, struct buf *ret_warnings,
                             struct error *ret_error) MUST_CHECK;
-/* Returns whether the file gives the option a value. */
-bool conf_file_sets(const struct conf_file *f, const char *option);
+/* Returns the line that gives the option a value, or 0. */
+size_t conf_file_line(const struct conf_file *f, const char *option);
 void conf_file_fini(struct conf_file *f);
 
 #endif
