@@ -63,6 +63,7 @@ libraftd_a_SOURCES = \
 	raftd/metrics/member_metrics.c raftd/metrics/member_metrics.h \
 	raftd/metrics/metrics_port.c raftd/metrics/metrics_port.h \
 	raftd/metrics/process_metrics.c raftd/metrics/process_metrics.h \
+	raftd/metrics/transfer_metrics.c raftd/metrics/transfer_metrics.h \
 	raftd/report/collector.c raftd/report/collector.h \
 	raftd/server/bootstrap.c raftd/server/bootstrap.h \
 	raftd/server/certificates.c raftd/server/certificates.h \

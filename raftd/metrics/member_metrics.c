@@ -7,27 +7,11 @@
 #include "mvcc/counters.h"
 #include "raftd/state/lease/leases.h"
 
-static void count_transfer(struct member_counters *c, uint64_t member_id, enum transfer_result result)
-{
-    unsigned i = 0;
-
-    while (i < MEMBERS_MAX && c->transfers[i].member_id != member_id)
-        i++;
-    if (i == MEMBERS_MAX) {
-        i = c->transfers_added++ % MEMBERS_MAX;
-        c->transfers[i] = (struct transfer_counters){.member_id = member_id};
-    }
-    c->transfers[i].counts[result]++;
-}
-
 void member_counters_on_event(struct member_counters *c, const struct node_event *event)
 {
     c->snapshots_sent += event->kind == NODE_SNAPSHOT_SENT;
     c->snapshots_installed += event->kind == NODE_SNAPSHOT_INSTALLED;
-    if (event->kind == NODE_SNAPSHOT_SENT || event->kind == NODE_SNAPSHOT_NOT_SENT)
-        count_transfer(c, event->member, event->kind == NODE_SNAPSHOT_SENT ? TRANSFER_SENT : TRANSFER_NOT_SENT);
-    if (event->kind == NODE_SNAPSHOT_INSTALLED || event->kind == NODE_SNAPSHOT_GIVEN_UP)
-        count_transfer(c, event->member, event->kind == NODE_SNAPSHOT_INSTALLED ? TRANSFER_RECEIVED : TRANSFER_NOT_RECEIVED);
+    transfer_metrics_on_event(&c->sent, &c->received, event);
     c->disk_stalls += event->kind == NODE_DISK_STALLS;
     if (event->kind == NODE_DISK_STALLS || event->kind == NODE_DISK_RECOVERED)
         c->is_disk_stalled = event->kind == NODE_DISK_STALLS;
@@ -176,31 +160,20 @@ static void write_peers(const struct members *members, struct peers *peers, uint
         metrics_label_id(m, "Remote", members->list[i].id);
         metrics_sample(m, peers_connected_since(peers, members->list[i].id) != INT64_MAX);
     }
+    metrics_family(m, "etcd_network_disconnected_peers_total", METRIC_COUNTER, "Times that the connection to a member was lost.");
+    for (unsigned i = 0; i < members->count; i++) {
+        const struct peer_traffic *traffic = peers_traffic(peers, members->list[i].id);
+        if (!traffic)
+            continue;
+        metrics_label_id(m, "Local", self);
+        metrics_label_id(m, "Remote", members->list[i].id);
+        metrics_sample(m, (double)traffic->disconnects);
+    }
     metrics_family(m, "etcd_network_known_peers", METRIC_GAUGE, "1 for each member of the cluster.");
     for (unsigned i = 0; i < members->count; i++) {
         metrics_label_id(m, "Local", self);
         metrics_label_id(m, "Remote", members->list[i].id);
         metrics_sample(m, 1);
-    }
-}
-
-static void write_transfers(const struct member_counters *c, struct metrics *m)
-{
-    static const struct {
-        const char *name, *label, *help;
-    } families[TRANSFER_RESULTS] = {
-        {"etcd_network_snapshot_send_success", "To", "Snapshots sent to a member."},
-        {"etcd_network_snapshot_send_failures", "To", "Snapshots that could not be sent to a member."},
-        {"etcd_network_snapshot_receive_success", "From", "Snapshots received from a member."},
-        {"etcd_network_snapshot_receive_failures", "From", "Snapshots from a member that were aborted."},
-    };
-
-    for (unsigned result = 0; c->transfers_added && result < TRANSFER_RESULTS; result++) {
-        metrics_family(m, families[result].name, METRIC_COUNTER, families[result].help);
-        for (unsigned i = 0; i < MEMBERS_MAX && c->transfers[i].member_id; i++) {
-            metrics_label_id(m, families[result].label, c->transfers[i].member_id);
-            metrics_sample(m, (double)c->transfers[i].counts[result]);
-        }
     }
 }
 
@@ -215,6 +188,6 @@ void member_metrics_write(struct node *n, struct wal *wal, struct peers *peers, 
     write_alarms(n, m);
     write_store(n, m);
     write_wal(wal, c, m);
-    write_transfers(c, m);
+    transfer_metrics_write(&c->sent, &c->received, n, m);
     write_peers(node_members(n), peers, raft.id, m);
 }

@@ -7,23 +7,15 @@
 #define RAFTD_METRICS_MEMBER_METRICS_H
 
 #include "common/metrics.h"
+#include "raftd/metrics/transfer_metrics.h"
 #include "raftd/node/node.h"
 #include "raftd/peer/peers.h"
-
-enum transfer_result { TRANSFER_SENT, TRANSFER_NOT_SENT, TRANSFER_RECEIVED, TRANSFER_NOT_RECEIVED, TRANSFER_RESULTS };
-
-/* The snapshot transfers with one other member. */
-struct transfer_counters {
-    uint64_t member_id; /* 0: unused */
-    uint64_t counts[TRANSFER_RESULTS];
-};
 
 /* What the node's owner counts from the node's callbacks. */
 struct member_counters {
     uint64_t leader_changes, snapshots_sent, snapshots_installed, disk_stalls;
     bool is_disk_stalled;
-    struct transfer_counters transfers[MEMBERS_MAX];
-    unsigned transfers_added; /* when the table is full, a new member replaces the oldest */
+    struct transfer_table sent, received;
 };
 
 void member_counters_on_event(struct member_counters *c, const struct node_event *event);

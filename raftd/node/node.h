@@ -353,6 +353,9 @@ struct node_activity {
     bool receives_snapshot;
 };
 void node_get_activity(const struct node *n, struct node_activity *ret_activity);
+/* Count the snapshot transfers in progress to, and from, a member. */
+unsigned node_snapshots_to(const struct node *n, uint64_t member_id);
+unsigned node_snapshots_from(const struct node *n, uint64_t member_id);
 struct mvcc *node_store(struct node *n);
 const struct kv_limits *node_limits(const struct node *n);
 const struct members *node_members(const struct node *n);

@@ -126,6 +126,7 @@ static void peer_lose(struct peer *peer, const char *why, bool refused)
     if (!peer->told_down)
         log_warning("peer.unreachable", "member is unreachable; retrying peer=%" PRIx64 " url=%s why=\"%s\"", peer->id, url, why);
     peer->told_down = true;
+    peer->traffic.disconnects += peer->greeted;
     peer->greeted = false;
     if (!refused)
         peer->refusing_since = peer->next_url + 1;

@@ -10,6 +10,7 @@
 struct peer_traffic {
     uint64_t sent_bytes, received_bytes; /* of Raft and snapshot messages */
     uint64_t dropped;                    /* messages, because there was no connection or its queue was full */
+    uint64_t disconnects;                /* of established connections */
     struct histogram round_trip;
     int64_t next_sample_ns;
 };

@@ -227,6 +227,7 @@ def test_a_lost_member_and_a_lost_quorum_show(stepped_cluster):
 
     first.kill9()
     wait_until("the leader notices", lambda: of(leader)("etcd_network_active_peers", Remote=lost) == 0)
+    assert of(leader)("etcd_network_disconnected_peers_total", Remote=lost) >= 1
     failures = of(leader)("etcd_network_peer_sent_failures_total", To=lost)
     with leader.channel() as channel:
         for _ in range(5):
@@ -334,9 +335,9 @@ def test_etcds_names_have_etcds_types_labels_and_buckets(raftd, tmp_path):
             use_everything(leader)
             scrapes.append(of(leader))
     etcd, ours = scrapes
-    # etcd exports these two only after the first alarm or failure.
+    # etcd exports these only after the first alarm or failure.
     shared = {name for name in ours.types if not name.startswith("raftd_")}
-    shared -= {"etcd_debugging_server_alarms", "etcd_network_peer_sent_failures_total"}
+    shared -= {"etcd_network_disconnected_peers_total", "etcd_debugging_server_alarms", "etcd_network_peer_sent_failures_total"}
     assert {name: ours.types[name] for name in shared} == {name: etcd.types.get(name) for name in shared}
     assert [ours(name) for name in COUNTS] == [etcd(name) for name in COUNTS]
     omitted = re.findall(r"`([\w*]+)`(?=.* \| )", (scraping.SOURCE / "doc/guide/monitoring.md").read_text().split("raftd omits")[1])

@@ -12,6 +12,7 @@ import kv
 import members
 import network
 import pytest
+import scraping
 import servers
 import tiers
 import transfers
@@ -110,10 +111,15 @@ def test_a_member_that_was_away_catches_up_while_writes_go_on_and_can_lead(clust
         behind.hold_after(0)
         behind.start(wait=False)
         behind.wait_held()
+        sending = "etcd_network_snapshot_send_inflights_total"
+        wait_for(lambda: any(1 in scraping.scrape(node.client_port).all(sending) for node in cluster.nodes[:2]), sending, cluster)
         writers.wait_for_more(PAST_THE_LOG, DEADLINE)  # the log moves on during the transfer
         behind.release()
         wait_for(lambda: count_in_log(behind, "snapshot installed") > installed, "an installation", cluster)
         behind.wait_ready(DEADLINE)
+    metrics = scraping.scrape(behind.client_port)
+    successes = metrics.all("etcd_network_snapshot_receive_success")
+    assert sum(successes) >= 1 and metrics.all("etcd_network_snapshot_receive_total_duration_seconds_count") == successes
     # These clients wait for the member itself, so they cannot outrun it.
     with Writers([behind], b"away/later/") as later:
         later.wait_for_more(PAST_THE_LOG, DEADLINE)

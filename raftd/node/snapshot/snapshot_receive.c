@@ -675,3 +675,13 @@ void receivers_fini(struct node *n)
     mvcc_import_free(all->partial->import);
     free(all->partial);
 }
+
+unsigned node_snapshots_from(const struct node *n, uint64_t member_id)
+{
+    const struct snapshot_receiver *r;
+    unsigned count = 0;
+
+    TAILQ_FOREACH (r, &n->snapshots->receivers, link)
+        count += r->from == member_id;
+    return count;
+}

@@ -482,3 +482,13 @@ raft_index snapshot_pin(const struct node *n)
             lowest = s->index;
     return lowest;
 }
+
+unsigned node_snapshots_to(const struct node *n, uint64_t member_id)
+{
+    const struct snapshot_sender *s;
+    unsigned count = 0;
+
+    TAILQ_FOREACH (s, &n->snapshots->senders, link)
+        count += s->to == member_id;
+    return count;
+}
