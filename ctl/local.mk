@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client cli tree rollout config sync data admin status setup ui
+ctl_layers = client cli tree rollout config sync data admin status certs setup ui
 ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
@@ -106,22 +106,35 @@ libctl_a_SOURCES = \
 	ctl/status/screen.c ctl/status/screen.h \
 	ctl/status/source.c ctl/status/source.h \
 	ctl/status/status.c ctl/status/status.h \
+	ctl/certs/applicant.c ctl/certs/applicant.h \
+	ctl/certs/bundle.c ctl/certs/bundle.h \
+	ctl/certs/envelope.c ctl/certs/envelope.h \
+	ctl/certs/identity.c ctl/certs/identity.h \
+	ctl/certs/registry.c ctl/certs/registry.h \
 	ctl/setup/arguments.h \
 	ctl/setup/authority.c ctl/setup/authority.h \
 	ctl/setup/catch_up.c ctl/setup/catch_up.h \
 	ctl/setup/client_config.c ctl/setup/client_config.h \
 	ctl/setup/cluster.c ctl/setup/cluster.h \
 	ctl/setup/commands.h \
+	ctl/setup/credentials.c ctl/setup/credentials.h \
+	ctl/setup/enroll.c ctl/setup/enroll.h \
+	ctl/setup/grant.c ctl/setup/grant.h \
 	ctl/setup/host.c ctl/setup/host.h \
 	ctl/setup/import.c ctl/setup/import.h \
 	ctl/setup/init.c \
 	ctl/setup/invitation.c ctl/setup/invitation.h \
+	ctl/setup/invitations.c \
 	ctl/setup/invite.c ctl/setup/invite.h \
 	ctl/setup/join.c \
 	ctl/setup/machine.c ctl/setup/machine.h \
 	ctl/setup/member_config.c ctl/setup/member_config.h \
 	ctl/setup/renew.c \
-	ctl/setup/replace.c
+	ctl/setup/renewal.c ctl/setup/renewal.h \
+	ctl/setup/replace.c \
+	ctl/setup/rotate.c \
+	ctl/setup/signer.c \
+	ctl/setup/signer_call.c ctl/setup/signer_call.h
 
 ctl_libs += $(web_libs)
 libctl_a_SOURCES += ctl/ui/commands.h ctl/ui/relay.c ctl/ui/relay.h ctl/ui/ui.c
@@ -133,6 +146,10 @@ ctl_raftctl_LDADD = $(ctl_libs)
 if HAVE_CMOCKA
 check_PROGRAMS += test_bolt test_progress test_table
 TESTS += test_bolt test_progress test_table
+check_PROGRAMS += test_applicant
+TESTS += test_applicant
+test_applicant_SOURCES = tests/unit/test_applicant.c tests/unit/check.h
+test_applicant_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 check_PROGRAMS += test_invitation
 TESTS += test_invitation
 test_invitation_SOURCES = tests/unit/test_invitation.c tests/unit/check.h

@@ -26,6 +26,14 @@ CLEANFILES += etc/raftfs-sync@.service
 etc/raftfs-sync@.service: $(srcdir)/etc/raftfs-sync.service.in Makefile
 	$(AM_V_GEN)$(MKDIR_P) etc && sed 's|@bindir[@]|$(bindir)|' $(srcdir)/etc/raftfs-sync.service.in >$@.tmp && mv $@.tmp $@
 
+certificate_units = etc/raftfs-renew.service etc/raftfs-signer.service
+unit_DATA += $(certificate_units)
+EXTRA_DIST += etc/raftfs-renew.service.in etc/raftfs-signer.service.in
+CLEANFILES += $(certificate_units)
+
+$(certificate_units): %: $(srcdir)/%.in Makefile
+	$(AM_V_GEN)$(MKDIR_P) etc && sed 's|@bindir[@]|$(bindir)|' $< >$@.tmp && mv $@.tmp $@
+
 dist_sbin_SCRIPTS = etc/raftd-restart
 # Only the Debian package installs this file: make install would overwrite the administrator's settings.
 EXTRA_DIST += etc/raftd.default

@@ -21,6 +21,7 @@ libnet_a_SOURCES = \
 	net/tls/file.c net/tls/file.h \
 	net/tls/filter.c net/tls/filter.h \
 	net/tls/material.c net/tls/material.h \
+	net/tls/message.c net/tls/message.h \
 	net/tls/names.c net/tls/names.h \
 	net/tls/pem.c net/tls/pem.h \
 	net/tls/revoked.c net/tls/revoked.h \

@@ -2,7 +2,7 @@
 # Schemas; the generated code is made here and never committed.
 PROTO_FILES = proto/kv.proto proto/rpc.proto proto/health.proto proto/state.proto proto/attributes.proto proto/tree.proto proto/sync.proto proto/lock.proto proto/election.proto proto/permission.proto proto/auth.proto proto/invitation.proto proto/etcd_backend.proto proto/report.proto
 PROTO_FILES += proto/page.proto
-PROTO_FILES += proto/certificates.proto
+PROTO_FILES += proto/certificates.proto proto/signer.proto
 EXTRA_DIST += $(PROTO_FILES)
 
 noinst_LIBRARIES += libproto.a
@@ -22,6 +22,7 @@ nodist_libproto_a_SOURCES = \
 	proto/auth.pb-c.c proto/auth.pb-c.h \
 	proto/report.pb-c.c proto/report.pb-c.h \
 	proto/certificates.pb-c.c proto/certificates.pb-c.h \
+	proto/signer.pb-c.c proto/signer.pb-c.h \
 	proto/invitation.pb-c.c proto/invitation.pb-c.h \
 	proto/etcd_backend.pb-c.c proto/etcd_backend.pb-c.h
 libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h \

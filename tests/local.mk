@@ -8,7 +8,7 @@ AM_TESTS_ENVIRONMENT = top_builddir='$(abs_top_builddir)'; export top_builddir; 
 
 # The longest first, so that none of them is left alone at the end.
 pytest_files = \
-	tests/packages/test_debian.py tests/guide/test_setup_commands.py tests/ui/test_page.py \
+	tests/packages/test_debian.py tests/guide/test_setup_commands.py tests/guide/test_certificates.py tests/ui/test_page.py \
 	tests/cluster/test_damage.py \
 	tests/cluster/test_full_disk.py \
 	tests/cluster/test_cold_spans.py \
@@ -403,7 +403,7 @@ dist_noinst_SCRIPTS += tests/sim/hunt
 fuzz_programs = tests/fuzz/fuzz_frame tests/fuzz/fuzz_text tests/fuzz/fuzz_raft tests/fuzz/fuzz_wal tests/fuzz/fuzz_segment \
 	tests/fuzz/fuzz_apply tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_commit tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
 	tests/fuzz/fuzz_etcd tests/fuzz/fuzz_json tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options tests/fuzz/fuzz_config \
-	tests/fuzz/fuzz_invitation tests/fuzz/fuzz_server tests/fuzz/fuzz_source tests/fuzz/fuzz_sync tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
+	tests/fuzz/fuzz_applicant tests/fuzz/fuzz_invitation tests/fuzz/fuzz_server tests/fuzz/fuzz_source tests/fuzz/fuzz_sync tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
 EXTRA_DIST += tests/fuzz/corpus tests/fuzz/make-corpus tests/fuzz/run
 if FUZZERS
 noinst_PROGRAMS += $(fuzz_programs)
@@ -451,6 +451,9 @@ tests_fuzz_fuzz_sync_LDADD = $(ctl_libs)
 tests_fuzz_fuzz_invitation_SOURCES = tests/fuzz/fuzz_invitation.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_invitation_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_invitation_LDADD = $(ctl_libs)
+tests_fuzz_fuzz_applicant_SOURCES = tests/fuzz/fuzz_applicant.c tests/fuzz/fuzz.h $(fuzz_main)
+tests_fuzz_fuzz_applicant_LDFLAGS = $(fuzz_ldflags)
+tests_fuzz_fuzz_applicant_LDADD = $(ctl_libs)
 tests_fuzz_fuzz_jwt_SOURCES = tests/fuzz/fuzz_jwt.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_jwt_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_jwt_LDADD = $(auth_crypto_libs)

@@ -7,8 +7,6 @@
 #include "proto/auth.pb-c.h"
 #include "proto/wire.h"
 
-#define OWN_ROLE_PREFIX "user:"
-
 /* Sends a request with one or two strings. The status `tolerated` means that there was nothing to do. */
 static enum status send_names(struct client *c, enum rpc_method method, const char *first, const char *second, enum status tolerated,
                               struct error *ret_error)
@@ -108,7 +106,7 @@ enum status user_ensure(struct client *c, const struct user_spec *spec, struct e
     bool exists = false;
     enum status st = user_exists(c, spec->name, &exists, ret_error);
 
-    buf_printf(&role, OWN_ROLE_PREFIX "%s", spec->name);
+    buf_printf(&role, USER_OWN_ROLE_PREFIX "%s", spec->name);
     if (st == ST_OK && !exists)
         st = add_user(c, spec, buf_text(&role), ret_error);
     if (st == ST_OK && spec->is_admin)
@@ -145,7 +143,7 @@ enum status user_remove(struct client *c, const char *name, struct error *ret_er
 
     if (slice_is(c->user, name))
         return error_set(ret_error, ST_BAD_ARGUMENT, "user \"%s\" cannot remove itself; log in as another administrator", name);
-    buf_printf(&role, OWN_ROLE_PREFIX "%s", name);
+    buf_printf(&role, USER_OWN_ROLE_PREFIX "%s", name);
     st = send_names(c, RPC_USER_DELETE, name, "", ST_OK, ret_error);
     if (st == ST_OK)
         st = send_names(c, RPC_ROLE_DELETE, buf_text(&role), "", ST_ROLE_NOT_FOUND, ret_error);

@@ -9,6 +9,7 @@
 #include "ctl/client/client.h"
 
 #define USER_ADMIN_ROLE "root"
+#define USER_OWN_ROLE_PREFIX "user:"
 
 struct user_spec {
     const char *name;

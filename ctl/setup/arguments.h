@@ -4,20 +4,29 @@
 #define CTL_SETUP_ARGUMENTS_H
 
 #include "common/options.h"
+#include "ctl/certs/identity.h"
 
 /* Each command has rows for the fields that it uses. */
 struct setup_arguments {
     const char *words[2];
     const char *from, *prefix;
-    int64_t timeout_ns, days;
-    bool is_mount_only, is_replica, is_read_write;
+    int64_t timeout_ns, days, lifetime_s, valid_s;
+    bool is_mount_only, is_replica, is_tiebreaker, is_read_write, is_watching, are_programs_ready;
 };
 
 #define SETUP_FIELD(name) offsetof(struct setup_arguments, name)
 /* clang-format off */
 #define SETUP_TIMEOUT_ROW {"timeout", OPTION_DURATION, SETUP_FIELD(timeout_ns), "1m", 1000000, INT64_MAX / 4, \
                            "Give up when a step makes no progress for this long."}
-#define SETUP_DAYS_ROW {"days", OPTION_NUMBER, SETUP_FIELD(days), "365", 1, 3650, "Validity of the certificates, in days."}
+#define SETUP_LIFETIME_ROWS \
+    {"lifetime", OPTION_SECONDS, SETUP_FIELD(lifetime_s), NULL, LIFETIME_MIN_S, LIFETIME_MAX_S, \
+     "DURATION\tValidity of the certificates, such as 90d or 12h. The default is 365d, or for renew the current one."}, \
+    {"days", OPTION_NUMBER, SETUP_FIELD(days), NULL, 1, LIFETIME_MAX_S / DAY_S, "The lifetime in days, unless --lifetime is given."}
 /* clang-format on */
+
+static inline int64_t setup_get_lifetime_s(const struct setup_arguments *a, int64_t default_s)
+{
+    return a->lifetime_s ? a->lifetime_s : a->days ? a->days * DAY_S : default_s;
+}
 
 #endif

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "common/clock.h"
+#include "ctl/client/env_file.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/machine.h"
 #include "fskeys/request.h"
@@ -27,6 +28,17 @@ struct client_conf cluster_client_conf(const char *endpoints, bool is_root)
                                 .key_file = is_root ? MACHINE_ROOT_KEY : MACHINE_MOUNT_KEY,
                                 .connect_timeout_ns = REQUEST_TIMEOUT_NS / 2,
                                 .timeout_ns = REQUEST_TIMEOUT_NS};
+}
+
+enum status cluster_read_endpoints(struct buf *out, struct error *ret_error)
+{
+    struct env_file defaults;
+    enum status st = env_file_read(&defaults, CLIENT_DEFAULTS_FILE, ret_error);
+    const char *endpoints = env_file_get(&defaults, "ETCDCTL_ENDPOINTS");
+
+    buf_append_text(out, endpoints ? endpoints : HOST_LOCAL_URL);
+    env_file_fini(&defaults);
+    return st;
 }
 
 enum status cluster_run(const struct client_conf *conf, int64_t timeout_ns, cluster_step_fn step_fn, void *arg, struct error *ret_error)

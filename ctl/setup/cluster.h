@@ -8,6 +8,8 @@
 
 /* Returns the settings for a connection with this machine's certificate for root, or else for its mount. */
 struct client_conf cluster_client_conf(const char *endpoints, bool is_root);
+/* Appends the endpoints that raftctl uses on this machine, separated by commas. */
+enum status cluster_read_endpoints(struct buf *out, struct error *ret_error) MUST_CHECK;
 
 /* A step must be safe to repeat. It gets a new connection for each attempt. */
 typedef enum status (*cluster_step_fn)(struct client *c, void *arg, struct error *ret_error);

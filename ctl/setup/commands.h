@@ -10,9 +10,13 @@
 
 extern const struct command init_command;
 extern const struct command invite_command;
+extern const struct command invitations_command;
+extern const struct command invitations_revoke_command;
 extern const struct command join_command;
 extern const struct command member_replace_command;
 extern const struct command renew_command;
 extern const struct command certificate_command;
+extern const struct command rotate_ca_command;
+extern const struct command signer_command;
 
 #endif

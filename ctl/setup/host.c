@@ -7,6 +7,7 @@
 #include <ifaddrs.h>
 #include <limits.h>
 #include <net/if.h>
+#include <netdb.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -123,10 +124,35 @@ static enum status try_listening(const char *text, struct error *ret_error)
     return st;
 }
 
+bool host_is_floating(const struct host *host)
+{
+    const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM};
+    struct addrinfo *found = NULL;
+    bool is_floating;
+    int fd;
+
+    if (getaddrinfo(host->address, NULL, &hints, &found) != 0)
+        return false;
+    fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    is_floating = fd >= 0 && bind(fd, found->ai_addr, found->ai_addrlen) < 0 && errno == EADDRNOTAVAIL;
+    if (fd >= 0)
+        close(fd);
+    freeaddrinfo(found);
+    return is_floating;
+}
+
+const char *host_get_wildcard(const struct host *host)
+{
+    if (!host->has_host_name && !host_is_floating(host))
+        return NULL;
+    return strchr(host->address, ':') ? "[::]" : "0.0.0.0";
+}
+
 enum status host_check_ports(const struct host *host, struct error *ret_error)
 {
-    const char *urls[] = {HOST_LOCAL_URL, host->has_host_name ? "https://0.0.0.0:" HOST_CLIENT_PORT : host->client_url,
-                          host->has_host_name ? "https://0.0.0.0:" HOST_PEER_PORT : host->peer_url};
+    bool uses_wildcard = host_get_wildcard(host) != NULL;
+    const char *urls[] = {HOST_LOCAL_URL, uses_wildcard ? "https://0.0.0.0:" HOST_CLIENT_PORT : host->client_url,
+                          uses_wildcard ? "https://0.0.0.0:" HOST_PEER_PORT : host->peer_url};
     struct error why;
 
     for (size_t i = 0; i < sizeof urls / sizeof *urls; i++)

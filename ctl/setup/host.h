@@ -26,7 +26,11 @@ struct host {
 enum status host_parse(const char *name, const char *address, struct host *ret_host, struct error *ret_error) MUST_CHECK;
 /* Like host_parse, with this machine's short host name and its only address in place of a NULL. */
 enum status host_detect(const char *name, const char *address, struct host *ret_host, struct error *ret_error) MUST_CHECK;
-/* Checks that the address belongs to this machine, and that no program listens on raftd's ports. */
+/* Returns whether the address is an IP address that no interface of this machine has, as behind NAT. */
+bool host_is_floating(const struct host *host);
+/* Returns NULL if raftd can listen on the host's address, and otherwise the wildcard address as it is written in a URL. */
+const char *host_get_wildcard(const struct host *host);
+/* Checks that no program listens on raftd's ports. */
 enum status host_check_ports(const struct host *host, struct error *ret_error) MUST_CHECK;
 
 #endif

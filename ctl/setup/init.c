@@ -3,20 +3,23 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "ctl/admin/users.h"
 #include "ctl/setup/arguments.h"
-#include "ctl/setup/authority.h"
 #include "ctl/setup/client_config.h"
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/commands.h"
+#include "ctl/setup/credentials.h"
 #include "ctl/setup/import.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/member_config.h"
+#include "ctl/setup/renewal.h"
 
 static const struct option_row rows[] = {
     {"from", OPTION_TEXT, SETUP_FIELD(from), "", 0, 0,
      "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot."},
+    SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
 };
 
@@ -77,13 +80,18 @@ static enum status write_member_config(const struct init *i, bool is_founding, s
 static enum status write_files(const struct init *i, struct error *ret_error)
 {
     enum status st = authority_install(buf_slice(&i->ca.certificate), buf_slice(&i->ca.key), true, ret_error);
+    int lock = -1;
 
     if (st == ST_OK)
-        st = authority_certify_voter(&i->ca, &i->host, AUTHORITY_DAYS, ret_error);
+        st = credentials_lock(&lock, ret_error);
+    if (st != ST_OK)
+        return st;
+    st = credentials_certify_voter(&i->host, setup_get_lifetime_s(&i->arguments, LIFETIME_DEFAULT_S), ret_error);
     if (st == ST_OK)
         st = client_config_write(HOST_LOCAL_URL, true, ret_error);
     if (st == ST_OK)
         st = write_member_config(i, true, ret_error);
+    close(lock);
     if (st == ST_OK)
         printf("installed the CA and the certificates of %s\n", i->host.name);
     return st;
@@ -135,6 +143,11 @@ static enum status init(struct init *i, struct error *ret_error)
         printf("this machine is already member %s at %s\n", i->host.name, i->host.address);
         st = machine_systemctl("enable", MACHINE_SERVICE, ret_error);
     }
+    if (st == ST_OK)
+        st = renewal_enable(ret_error);
+    /* The first report shows that the signer works, which every join needs. */
+    if (st == ST_OK && renewal_run(&(struct renewal_options){.timeout_ns = i->arguments.timeout_ns}, ret_error) != ST_OK)
+        fprintf(stderr, "raftctl: warning: %s\n", ret_error->text);
     if (st == ST_OK)
         st = client_config_mount(HOST_LOCAL_URL, "/", false, ret_error);
     if (st == ST_OK)

@@ -89,6 +89,9 @@ static bool is_valid(const Raftfs__Invitation *v, struct host *ret_host)
         !invitation_is_valid_prefix(slice_of_text(v->prefix)) ||
         host_parse(v->name, is_mount_only ? NULL : v->address, ret_host, &ignored) != ST_OK)
         return false;
+    if (*v->certificate)
+        return v->role >= RAFTFS__INVITATION__ROLE__VOTER && v->role <= RAFTFS__INVITATION__ROLE__TIEBREAKER &&
+               tls_get_key_id(slice_of_text(v->ca_certificate), id) && is_key_pair(v->certificate, v->key);
     if (v->role == RAFTFS__INVITATION__ROLE__VOTER)
         return is_key_pair(v->ca_certificate, v->ca_key);
     if (!tls_get_key_id(slice_of_text(v->ca_certificate), id) || !is_key_pair(v->mount_certificate, v->mount_key))

@@ -2,7 +2,7 @@
 /*
  * The text of an invitation: a BEGIN line, the base64 of a raftfs.Invitation followed by its CRC-32C (little-endian), and an END line.
  * The reader ignores the text around it and every byte outside the base64 alphabet, so wrapping, quoting and CRLF do no harm. Pure.
- * An invitation contains private keys: errors never quote them.
+ * An invitation contains a private key: errors never quote it.
  */
 #ifndef CTL_SETUP_INVITATION_H
 #define CTL_SETUP_INVITATION_H

@@ -6,43 +6,55 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/file.h"
+#include "common/units.h"
 #include "ctl/admin/users.h"
+#include "ctl/certs/registry.h"
+#include "ctl/client/rpc.h"
 #include "ctl/setup/commands.h"
 #include "ctl/tree/path.h"
+#include "proto/auth.pb-c.h"
+#include "proto/certificates.h"
+#include "proto/wire.h"
+
+#define VALID_DEFAULT_S (3 * 3600LL)
+#define EXPIRED_DELETES_MAX 16 /* per invitation, to stay far below --max-txn-ops */
 
 static const struct option_row invite_rows[] = {
     {"mount-only", OPTION_BOOL, SETUP_FIELD(is_mount_only), "false", 0, 0, "Invite a machine that mounts the keys and runs no member."},
     {"replica", OPTION_BOOL, SETUP_FIELD(is_replica), "false", 0, 0, "Invite a member that has all data and does not vote."},
+    {"tiebreaker", OPTION_BOOL, SETUP_FIELD(is_tiebreaker), "false", 0, 0,
+     "Invite a voter that avoids leading, and does not get the CA's key."},
     {"prefix", OPTION_TEXT, SETUP_FIELD(prefix), "/", 0, 0, "PATH\tKey prefix that a machine other than a voter mounts and has rights on."},
     {"read-write", OPTION_BOOL, SETUP_FIELD(is_read_write), "false", 0, 0, "Allow that machine to write. Voters always may."},
-    SETUP_DAYS_ROW,
+    {"valid", OPTION_SECONDS, SETUP_FIELD(valid_s), "3h", 1, 365 * DAY_S, "DURATION\tHow long the invitation can be used."},
+    SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
 };
 
 enum status invite_open(struct invite *v, struct error *ret_error)
 {
     enum status st = authority_load(&v->ca, ret_error);
-    const char *endpoints;
 
     if (st == ST_OK)
-        st = env_file_read(&v->defaults, CLIENT_DEFAULTS_FILE, ret_error);
-    endpoints = env_file_get(&v->defaults, "ETCDCTL_ENDPOINTS");
-    v->cluster = cluster_client_conf(endpoints ? endpoints : HOST_LOCAL_URL, true);
+        st = cluster_read_endpoints(&v->own_endpoints, ret_error);
+    v->cluster = cluster_client_conf(buf_text(&v->own_endpoints), true);
     return st;
 }
 
 void invite_close(struct invite *v)
 {
     key_pair_fini(&v->ca);
-    env_file_fini(&v->defaults);
+    key_pair_fini(&v->credential);
+    buf_fini(&v->own_endpoints);
     buf_fini(&v->prefix);
     buf_fini(&v->endpoints);
 }
 
 static bool is_voter(const struct invite *v)
 {
-    return v->role == RAFTFS__INVITATION__ROLE__VOTER;
+    return v->role == RAFTFS__INVITATION__ROLE__VOTER || v->role == RAFTFS__INVITATION__ROLE__TIEBREAKER;
 }
 
 static bool is_read_only(const struct invite *v)
@@ -50,11 +62,121 @@ static bool is_read_only(const struct invite *v)
     return !is_voter(v) && !v->arguments.is_read_write;
 }
 
-/* Creates the user of the machine's mount, adds a replica, and collects the endpoints. */
+/* ---- a name that is in use ---- */
+
+/* Finds out whether the user's own role has at least the rights of this invitation on the prefix "/". */
+static enum status has_all_keys(const struct invite *v, struct client *c, bool *ret_has, struct error *ret_error)
+{
+    const Etcdserverpb__AuthRoleGetResponse *r = NULL;
+    struct buf role = {0}, request = {0};
+    struct arena arena;
+    enum status st;
+
+    arena_init(&arena);
+    buf_printf(&role, USER_OWN_ROLE_PREFIX "%s", v->host.user);
+    wire_bytes(&request, 1, buf_slice(&role));
+    st = rpc_call(c, RPC_ROLE_GET, buf_slice(&request), &arena, &r, ret_error);
+    *ret_has = false;
+    for (size_t i = 0; r && i < r->n_perm; i++)
+        *ret_has |= slice_is(slice_of_field(r->perm[i]->key), "/") && slice_is(slice_of_field(r->perm[i]->range_end), "0") &&
+                    (!is_voter(v) || r->perm[i]->permtype == AUTHPB__PERMISSION__TYPE__READWRITE);
+    arena_fini(&arena);
+    buf_fini(&role);
+    buf_fini(&request);
+    return st == ST_ROLE_NOT_FOUND ? ST_OK : st;
+}
+
+static enum status check_user(const struct invite *v, struct client *c, bool *ret_exists, struct error *ret_error)
+{
+    enum status st = user_exists(c, v->host.user, ret_exists, ret_error);
+    bool is_intended = true;
+
+    if (st == ST_OK && *ret_exists && (is_voter(v) || !v->has_prefix))
+        st = has_all_keys(v, c, &is_intended, ret_error);
+    if (st != ST_OK || is_intended)
+        return st;
+    if (is_voter(v))
+        return error_set(ret_error, ST_USER_EXISTS,
+                         "%s has restricted rights, and a voter has all; choose another name, or run raftctl user remove %s", v->host.name,
+                         v->host.user);
+    return error_set(ret_error, ST_USER_EXISTS,
+                     "%s has restricted rights (see raftctl user list); repeat its --prefix, or give it all keys with --prefix /",
+                     v->host.name);
+}
+
+static bool has_expired(const Raftfs__InvitationRecord *record)
+{
+    struct identity id;
+
+    return !identity_read(slice_of_field(record->certificate), &id) || clock_wall_ns() / NS_PER_S > id.expires_s;
+}
+
+static enum status check_records(const struct invite *v, struct registry *registry, struct error *ret_error)
+{
+    const Raftfs__InvitationRecord *earlier = NULL;
+    const Raftfs__MachineRecord *machine = NULL;
+    const char *name = v->host.name;
+    enum status st = registry_get(registry, REGISTRY_MACHINES, name, &machine, ret_error);
+
+    if (st == ST_OK)
+        st = registry_get(registry, REGISTRY_INVITATIONS, name, &earlier, ret_error);
+    if (machine && (int)machine->role != (int)v->role)
+        return error_set(ret_error, ST_MEMBER_EXISTS,
+                         "%s is a machine with another role than %s; choose another name, or first run raftctl member remove %s "
+                         "or, if it is not a member, raftctl user remove %s",
+                         name, role_name((enum machine_role)v->role), name, v->host.user);
+    if (earlier && !earlier->is_granted && !has_expired(earlier) && !v->has_prefix && strcmp(earlier->prefix, "/") != 0)
+        return error_set(ret_error, ST_USER_EXISTS,
+                         "the open invitation for %s has restricted rights; repeat --prefix %s, or run raftctl invitations revoke %s", name,
+                         earlier->prefix, name);
+    return st;
+}
+
+/* ---- the invitation ---- */
+
+struct sweep {
+    struct registry *registry;
+    const char *kept_name;
+    unsigned count;
+};
+
+static void delete_if_expired(void *arg, const char *name, const void *record)
+{
+    struct sweep *s = arg;
+
+    if (s->count < EXPIRED_DELETES_MAX && strcmp(name, s->kept_name) != 0 && has_expired(record)) {
+        registry_delete(s->registry, REGISTRY_INVITATIONS, name);
+        s->count++;
+    }
+}
+
+static enum status store_invitation(struct invite *v, struct client *c, struct error *ret_error)
+{
+    Raftfs__InvitationRecord record;
+    struct registry registry;
+    enum status st;
+
+    raftfs__invitation_record__init(&record);
+    record.certificate = field_of_slice(buf_slice(&v->credential.certificate));
+    record.address = v->host.address;
+    record.prefix = field_of_text(buf_text(&v->prefix));
+    record.read_only = is_read_only(v);
+    record.lifetime_s = setup_get_lifetime_s(&v->arguments, LIFETIME_DEFAULT_S);
+    registry_init(&registry, c);
+    registry_update(&registry, REGISTRY_INVITATIONS, v->host.name, NULL, &record);
+    st = check_records(v, &registry, ret_error);
+    if (st == ST_OK)
+        st = registry_list(&registry, REGISTRY_INVITATIONS, delete_if_expired, &(struct sweep){&registry, v->host.name, 0}, ret_error);
+    if (st == ST_OK)
+        st = registry_commit(&registry, ret_error);
+    registry_fini(&registry);
+    return st;
+}
+
+/* The user and the membership change only when the invitation is used (grant.c). */
 static enum status prepare_cluster(struct client *c, void *arg, struct error *ret_error)
 {
     struct invite *v = arg;
-    const struct user_spec user = {.name = v->host.user, .prefix = buf_slice(&v->prefix), .is_read_only = is_read_only(v)};
     const Etcdserverpb__Member *member = NULL;
     struct member_set members;
     bool has_user = false;
@@ -62,66 +184,59 @@ static enum status prepare_cluster(struct client *c, void *arg, struct error *re
 
     if (st == ST_OK)
         st = cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error);
-    if (st == ST_OK && !is_voter(v))
-        st = user_exists(c, user.name, &has_user, ret_error);
     if (st == ST_OK)
-        st = user_ensure(c, &user, ret_error);
-    if (st == ST_OK && v->arguments.is_replica && !member) /* a replica has no right to add itself */
-        st = cluster_add_learner(c, &v->host, true, ret_error);
-    if (st == ST_OK && has_user)
-        fprintf(stderr, "raftctl: the user %s already exists, and keeps any rights that it has on other prefixes\n", user.name);
+        st = check_user(v, c, &has_user, ret_error);
+    if (st == ST_OK)
+        st = store_invitation(v, c, ret_error);
+    if (st == ST_OK && has_user && !is_voter(v))
+        fprintf(stderr, "raftctl: the user %s already exists, and keeps any rights that it has on other prefixes%s\n", v->host.user,
+                member ? "" : "; if another machine joins under this name, the earlier one loses its access");
     if (st == ST_OK)
         cluster_append_endpoints(&members, NULL, &v->endpoints);
     member_set_fini(&members);
     return st;
 }
 
-static char *text_of(struct buf *b)
-{
-    return (char *)(uintptr_t)buf_text(b); /* protobuf-c's fields are not const */
-}
-
-static enum status print_invitation(struct invite *v, struct error *ret_error)
+static enum status print_invitation(struct invite *v, int64_t valid_s, struct error *ret_error)
 {
     Raftfs__Invitation invitation;
-    struct key_pair mount = {0}, member = {0};
     struct buf text = {0};
-    int days = (int)v->arguments.days;
-    enum status st = is_voter(v) ? ST_OK : authority_issue(&v->ca, v->host.user, NULL, days, &mount, ret_error);
+    enum status st = ST_OK;
 
-    if (st == ST_OK && v->role == RAFTFS__INVITATION__ROLE__REPLICA)
-        st = authority_issue(&v->ca, NULL, v->host.address, days, &member, ret_error);
     raftfs__invitation__init(&invitation);
     invitation.role = v->role;
     invitation.name = v->host.name;
     invitation.address = v->host.address;
-    invitation.endpoints = text_of(&v->endpoints);
-    invitation.prefix = text_of(&v->prefix);
+    invitation.endpoints = field_of_text(buf_text(&v->endpoints));
+    invitation.prefix = field_of_text(buf_text(&v->prefix));
     invitation.read_only = is_read_only(v);
-    invitation.ca_certificate = text_of(&v->ca.certificate);
-    if (is_voter(v))
-        invitation.ca_key = text_of(&v->ca.key);
-    invitation.mount_certificate = text_of(&mount.certificate);
-    invitation.mount_key = text_of(&mount.key);
-    invitation.member_certificate = text_of(&member.certificate);
-    invitation.member_key = text_of(&member.key);
+    invitation.ca_certificate = field_of_text(buf_text(&v->ca.certificate));
+    invitation.certificate = field_of_text(buf_text(&v->credential.certificate));
+    invitation.key = field_of_text(buf_text(&v->credential.key));
     invitation_encode(&invitation, &text);
-    if (st == ST_OK && !file_write_all(STDOUT_FILENO, buf_text(&text), buf_len(&text)))
+    if (!file_write_all(STDOUT_FILENO, buf_text(&text), buf_len(&text)))
         st = error_set(ret_error, ST_IO, "cannot write the invitation: %s", strerror(errno));
     if (st == ST_OK && isatty(STDOUT_FILENO))
-        fprintf(stderr, "Run raftctl join on %s, and paste the text above. Keep it secret: it gives %s.\n", v->host.name,
-                is_voter(v) ? "full control of the cluster" : "access to the cluster");
-    key_pair_fini(&mount);
-    key_pair_fini(&member);
+        fprintf(stderr, "Run raftctl join on %s within %s, and paste the text above. Keep it secret until then: it gives %s.\n",
+                v->host.name, units_format_seconds(valid_s).text, is_voter(v) ? "full control of the cluster" : "access to the cluster");
     buf_fini(&text);
     return st;
 }
 
 enum status invite(struct invite *v, struct error *ret_error)
 {
-    enum status st = cluster_run(&v->cluster, v->arguments.timeout_ns, prepare_cluster, v, ret_error);
+    struct tls_subject subject = {.common_name = CERT_INVITATION_NAME,
+                                  .unit = v->host.name,
+                                  .title = role_name((enum machine_role)v->role),
+                                  .lifetime_s = v->arguments.valid_s ? v->arguments.valid_s : VALID_DEFAULT_S};
+    enum status st;
 
-    return st == ST_OK ? print_invitation(v, ret_error) : st;
+    tls_make_key(&v->credential.key);
+    subject.key = buf_slice(&v->credential.key);
+    if (!tls_issue(&subject, buf_slice(&v->ca.certificate), buf_slice(&v->ca.key), &v->credential.certificate))
+        return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    st = cluster_run(&v->cluster, v->arguments.timeout_ns, prepare_cluster, v, ret_error);
+    return st == ST_OK ? print_invitation(v, subject.lifetime_s, ret_error) : st;
 }
 
 static enum status check_arguments(struct invite *v, struct error *ret_error)
@@ -129,19 +244,19 @@ static enum status check_arguments(struct invite *v, struct error *ret_error)
     const struct setup_arguments *a = &v->arguments;
     enum status st = path_to_prefix(a->prefix, &v->prefix, ret_error);
 
-    v->role = a->is_mount_only ? RAFTFS__INVITATION__ROLE__MOUNT_ONLY
-              : a->is_replica  ? RAFTFS__INVITATION__ROLE__REPLICA
-                               : RAFTFS__INVITATION__ROLE__VOTER;
+    v->role = a->is_mount_only   ? RAFTFS__INVITATION__ROLE__MOUNT_ONLY
+              : a->is_replica    ? RAFTFS__INVITATION__ROLE__REPLICA
+              : a->is_tiebreaker ? RAFTFS__INVITATION__ROLE__TIEBREAKER
+                                 : RAFTFS__INVITATION__ROLE__VOTER;
     if (st != ST_OK)
         return st;
-    if (a->is_mount_only && a->is_replica)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mount-only and --replica exclude each other; remove one");
+    if (a->is_mount_only + a->is_replica + a->is_tiebreaker > 1)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mount-only, --replica and --tiebreaker exclude each other; keep one");
     if (!a->is_mount_only && !a->words[1])
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
-                         "a member needs an ADDRESS: raftctl invite NAME (ADDRESS [--replica] | --mount-only)");
-    if (is_voter(v) && (buf_len(&v->prefix) > 1 || a->days != AUTHORITY_DAYS))
-        return error_set(ret_error, ST_NOT_UNDERSTOOD,
-                         "a voting member has all rights and issues its own certificates; remove --prefix and --days, or add --mount-only");
+                         "a member needs an ADDRESS: raftctl invite NAME (ADDRESS [--replica | --tiebreaker] | --mount-only)");
+    if (is_voter(v) && buf_len(&v->prefix) > 1)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "a voting member has all rights; remove --prefix, or add --mount-only");
     if (!invitation_is_valid_prefix(buf_slice(&v->prefix)))
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "--prefix %s: a mount unit cannot take a prefix with a blank, a quote, a control character or any of ,%%\\*?[",
@@ -151,7 +266,7 @@ static enum status check_arguments(struct invite *v, struct error *ret_error)
 
 static enum status run_invite(struct command_call *call, struct error *ret_error)
 {
-    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf};
+    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf, .has_prefix = command_has_option(call, "prefix")};
     enum status st = check_arguments(&v, ret_error);
 
     if (st == ST_OK)
@@ -166,7 +281,7 @@ const struct command invite_command = {
     .name = "invite",
     .arguments = "NAME [ADDRESS]",
     .summary = "Print an invitation for another machine.",
-    .details = "ADDRESS is required without --mount-only. The invitation contains private keys: pass it through ssh.",
+    .details = "ADDRESS is required without --mount-only. The invitation works once, and is secret until then: pass it through ssh.",
     .example = "raftctl invite b 10.0.0.2 | ssh b raftctl join",
     .kind = COMMAND_SETUP,
     COMMAND_CONF(struct setup_arguments),

@@ -3,7 +3,6 @@
 #ifndef CTL_SETUP_INVITE_H
 #define CTL_SETUP_INVITE_H
 
-#include "ctl/client/env_file.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/authority.h"
 #include "ctl/setup/cluster.h"
@@ -13,15 +12,16 @@ struct invite {
     struct setup_arguments arguments;
     Raftfs__Invitation__Role role;
     struct host host;
-    struct key_pair ca;
-    struct env_file defaults;
-    struct client_conf cluster; /* points into `defaults` */
+    struct key_pair ca, credential;
+    struct buf own_endpoints;
+    struct client_conf cluster; /* points into own_endpoints */
     struct buf prefix, endpoints;
+    bool has_prefix; /* the command line has --prefix */
 };
 
 /* Loads the CA, and fills v->cluster. Call invite_close even after a failure. */
 enum status invite_open(struct invite *v, struct error *ret_error) MUST_CHECK;
-/* Prepares the cluster, and prints the invitation on standard output. Blocks. */
+/* Records the invitation in the store, and prints it on standard output. Blocks. */
 enum status invite(struct invite *v, struct error *ret_error) MUST_CHECK;
 void invite_close(struct invite *v);
 

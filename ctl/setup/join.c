@@ -15,9 +15,10 @@
 #include "ctl/setup/catch_up.h"
 #include "ctl/setup/client_config.h"
 #include "ctl/setup/commands.h"
-#include "ctl/setup/invitation.h"
+#include "ctl/setup/enroll.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/member_config.h"
+#include "ctl/setup/renewal.h"
 #include "proto/wire.h"
 #include "raftd/datadir/data_dir.h"
 
@@ -27,7 +28,7 @@ static const struct option_row rows[] = {SETUP_TIMEOUT_ROW};
 
 struct join {
     const Raftfs__Invitation *invitation;
-    bool is_voter, is_member; /* by the invitation; a replica is a member, but not a voter */
+    bool is_member, is_voter, is_tiebreaker; /* by the invitation; each implies the previous one */
     struct host host;
     struct local_member local;
     int64_t timeout_ns;
@@ -74,39 +75,6 @@ static enum status check_machine(struct join *j, struct error *ret_error)
     return st;
 }
 
-static enum status install_pair(const char *certificate, const char *key, bool is_for_raftd, struct error *ret_error)
-{
-    enum status st = machine_write(is_for_raftd ? MACHINE_MEMBER_KEY : MACHINE_MOUNT_KEY, slice_of_text(key),
-                                   is_for_raftd ? MACHINE_RAFTD : MACHINE_ROOT, ret_error);
-
-    if (st != ST_OK)
-        return st;
-    return machine_write(is_for_raftd ? MACHINE_MEMBER_CERT : MACHINE_MOUNT_CERT, slice_of_text(certificate), MACHINE_PUBLIC, ret_error);
-}
-
-static enum status install_certificates(const struct join *j, struct error *ret_error)
-{
-    const Raftfs__Invitation *v = j->invitation;
-    struct key_pair ca = {0};
-    enum status st = ST_OK;
-
-    /* This comes first, so that raftctl init never finds the CA of this cluster on a machine that seems unused. */
-    if (j->is_member && !j->local.has_data && (j->local.is_founding || !local_member_is(&j->local, &j->host)))
-        st = member_config_write(&(struct member_config){.host = &j->host}, ret_error);
-    if (st == ST_OK)
-        st = authority_install(slice_of_text(v->ca_certificate), slice_of_text(j->is_voter ? v->ca_key : ""), j->is_member, ret_error);
-    if (st == ST_OK && j->is_voter)
-        st = authority_load(&ca, ret_error);
-    if (st == ST_OK && j->is_voter)
-        st = authority_certify_voter(&ca, &j->host, AUTHORITY_DAYS, ret_error);
-    if (st == ST_OK && !j->is_voter)
-        st = install_pair(v->mount_certificate, v->mount_key, false, ret_error);
-    if (st == ST_OK && !j->is_voter && j->is_member)
-        st = install_pair(v->member_certificate, v->member_key, true, ret_error);
-    key_pair_fini(&ca);
-    return st;
-}
-
 /* ---- the membership ---- */
 
 /* `self` is the member at this machine's address, or NULL. */
@@ -142,7 +110,8 @@ static enum status write_member_config(const struct join *j, const struct member
         for (size_t k = 0; m->id != j->goal.member_id && !m->isreplica && k < m->n_peerurls; k++)
             buf_printf(&list, ",%" PRIx64 "=%s", m->id, m->peerurls[k]);
     }
-    st = member_config_write(&(struct member_config){.host = &j->host, .initial_cluster = buf_text(&list)}, ret_error);
+    st = member_config_write(
+        &(struct member_config){.host = &j->host, .initial_cluster = buf_text(&list), .is_tiebreaker = j->is_tiebreaker}, ret_error);
     buf_fini(&list);
     return st;
 }
@@ -219,6 +188,8 @@ static enum status join_as_member(struct join *j, const struct client_conf *clus
     if (st == ST_OK)
         st = client_config_write(buf_text(&j->endpoints), j->is_voter, ret_error);
     if (st == ST_OK)
+        st = renewal_enable(ret_error);
+    if (st == ST_OK)
         st = catch_up(&local, &j->goal, j->timeout_ns, ret_error);
     if (st == ST_OK)
         printf("%s has caught up\n", j->host.name);
@@ -249,6 +220,8 @@ static enum status join_to_mount(struct join *j, const struct client_conf *clust
 
     if (st == ST_OK)
         st = client_config_write(buf_text(&j->endpoints), false, ret_error);
+    if (st == ST_OK)
+        st = renewal_enable(ret_error);
     return st == ST_OK ? client_config_mount(buf_text(&j->endpoints), j->invitation->prefix, j->invitation->read_only, ret_error) : st;
 }
 
@@ -260,7 +233,7 @@ static enum status join(struct join *j, struct error *ret_error)
     if (st == ST_OK)
         st = check_machine(j, ret_error);
     if (st == ST_OK)
-        st = install_certificates(j, ret_error);
+        st = enroll(j->invitation, &j->host, &j->local, j->timeout_ns, ret_error);
     if (st != ST_OK)
         return st;
     printf("installed the certificates of %s\n", j->host.name);
@@ -282,7 +255,8 @@ static enum status run_join(struct command_call *call, struct error *ret_error)
         st = invitation_decode(buf_slice(&text), &arena, &invitation, &j.host, ret_error);
     if (st == ST_OK) {
         j.invitation = invitation;
-        j.is_voter = invitation->role == RAFTFS__INVITATION__ROLE__VOTER;
+        j.is_tiebreaker = invitation->role == RAFTFS__INVITATION__ROLE__TIEBREAKER;
+        j.is_voter = j.is_tiebreaker || invitation->role == RAFTFS__INVITATION__ROLE__VOTER;
         j.is_member = invitation->role != RAFTFS__INVITATION__ROLE__MOUNT_ONLY;
         j.timeout_ns = a->timeout_ns;
         st = join(&j, ret_error);

@@ -64,7 +64,7 @@ enum status machine_lock(struct error *ret_error)
     if (flock(fd, LOCK_EX | LOCK_NB) == 0)
         return ST_OK;
     close(fd);
-    return error_set(ret_error, ST_BUSY, "another raftctl init, join or renew is running on this machine; wait until it ends");
+    return error_set(ret_error, ST_BUSY, "another raftctl init or join is running on this machine; wait until it ends");
 }
 
 enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *ret_error)
@@ -114,6 +114,19 @@ enum status machine_write(const char *path, struct slice content, enum machine_a
     if (st == ST_OK)
         st = output_file_commit(&file, ret_error);
     output_file_close(&file);
+    return st;
+}
+
+enum status machine_remove(const char *path, struct error *ret_error)
+{
+    char *dir;
+    enum status st;
+
+    if (unlink(path) < 0)
+        return errno == ENOENT ? ST_OK : error_set(ret_error, ST_IO, "%s: cannot remove the file: %s", path, strerror(errno));
+    dir = mem_text(path);
+    st = machine_sync_dir(dirname(dir), ret_error);
+    free(dir);
     return st;
 }
 

@@ -11,6 +11,7 @@
 #define MACHINE_CLUSTER_ENV MACHINE_SERVER_DIR "/cluster.env"
 #define MACHINE_CA MACHINE_SERVER_DIR "/ca.pem"
 #define MACHINE_CA_KEY MACHINE_SERVER_DIR "/ca.key"
+#define MACHINE_NEXT_CA_KEY MACHINE_SERVER_DIR "/ca-next.key"
 #define MACHINE_MEMBER_CERT MACHINE_SERVER_DIR "/member.pem"
 #define MACHINE_MEMBER_KEY MACHINE_SERVER_DIR "/member.key"
 #define MACHINE_CLIENT_CA CLIENT_DIR "/ca.pem"
@@ -37,6 +38,8 @@ enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *r
 enum status machine_read(const char *path, struct buf *content, struct error *ret_error) MUST_CHECK;
 /* Creates or replaces a file, and creates its directory if that is missing. */
 enum status machine_write(const char *path, struct slice content, enum machine_access access, struct error *ret_error) MUST_CHECK;
+/* Succeeds if the file does not exist. */
+enum status machine_remove(const char *path, struct error *ret_error) MUST_CHECK;
 /* Makes the entries of a directory durable. */
 enum status machine_sync_dir(const char *path, struct error *ret_error) MUST_CHECK;
 

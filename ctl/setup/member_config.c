@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/setup/member_config.h"
 
+#include <stdio.h>
+
 #include "common/escape.h"
 #include "ctl/client/env_file.h"
 #include "ctl/setup/authority.h"
@@ -19,7 +21,7 @@ static const char *const tls_settings[][2] = {
     {"ETCD_PEER_KEY_FILE", MACHINE_MEMBER_KEY},
     {"ETCD_PEER_TRUSTED_CA_FILE", MACHINE_CA},
     {"ETCD_PEER_CLIENT_CERT_AUTH", "true"},
-    {"ETCD_PEER_CERT_ALLOWED_CN", AUTHORITY_MEMBER_NAME},
+    {"ETCD_PEER_CERT_ALLOWED_CN", CERT_MEMBER_NAME},
 };
 /* With tls_settings, the variables that would make raftd another member than the one that raftctl sets up. */
 static const char *const reserved_variables[] = {
@@ -39,6 +41,7 @@ enum status member_config_read(struct local_member *ret_member, struct error *re
     struct url url;
 
     m.is_configured = buf_len(&file.settings) > 0;
+    m.is_tiebreaker = env_file_get(&file, "ETCD_TIEBREAKER") != NULL;
     m.is_founding = state && strcmp(state, "new") == 0;
     if (st == ST_OK && m.is_configured &&
         (!name || !peer_url || url_parse(peer_url, &url, &ignored) != ST_OK || host_parse(name, url.host, &m.host, &ignored) != ST_OK))
@@ -102,6 +105,11 @@ enum status member_config_prepare(const struct host *host, struct local_member *
         return st;
     if (local->has_data)
         return check_data(host, local, ret_error);
+    if (host_is_floating(host))
+        fprintf(stderr,
+                "raftctl: no interface of this machine has %s, so raftd will listen on all addresses; the network must forward the "
+                "ports " HOST_CLIENT_PORT " and " HOST_PEER_PORT " here\n",
+                host->address);
     return local_member_is(local, host) ? ST_OK : host_check_ports(host, ret_error);
 }
 
@@ -112,12 +120,14 @@ static void append_source(const char *source, struct buf *out)
     buf_append_text(out, ".\n");
 }
 
-/* raftd listens only on IP addresses, so a member with a host name listens on all of them. */
+/* raftd listens only on this machine's IP addresses, so a member with a host name or a floating address listens on all of them. */
 static void append_urls(const struct host *host, struct buf *out)
 {
-    if (host->has_host_name)
-        buf_append_text(out, "ETCD_LISTEN_CLIENT_URLS=https://0.0.0.0:" HOST_CLIENT_PORT "\n"
-                             "ETCD_LISTEN_PEER_URLS=https://0.0.0.0:" HOST_PEER_PORT "\n");
+    const char *wildcard = host_get_wildcard(host);
+
+    if (wildcard)
+        buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=https://%s:" HOST_CLIENT_PORT "\nETCD_LISTEN_PEER_URLS=https://%s:" HOST_PEER_PORT "\n",
+                   wildcard, wildcard);
     else
         buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=%s%s\nETCD_LISTEN_PEER_URLS=%s\n", host->client_url,
                    strcmp(host->client_url, HOST_LOCAL_URL) == 0 ? "" : "," HOST_LOCAL_URL, host->peer_url);
@@ -139,6 +149,8 @@ enum status member_config_write(const struct member_config *config, struct error
         buf_printf(&text, "ETCD_INITIAL_CLUSTER=%s\n", config->initial_cluster);
     else
         buf_printf(&text, "ETCD_INITIAL_CLUSTER=%s=%s\n", host->name, host->peer_url);
+    if (config->is_tiebreaker)
+        buf_append_text(&text, "ETCD_TIEBREAKER=true\n");
     if (config->token)
         buf_printf(&text, "ETCD_INITIAL_CLUSTER_TOKEN=%s\n", config->token);
     buf_printf(&text, "ETCD_INITIAL_CLUSTER_STATE=%s\n", config->is_founding ? "new" : "existing");

@@ -9,7 +9,7 @@
 struct local_member {
     bool is_configured; /* cluster.env exists, and `host` is from it */
     bool is_founding;   /* raftctl init has not finished: without data, raftd would create a cluster */
-    bool has_data;
+    bool has_data, is_tiebreaker;
     struct host host;
 };
 
@@ -27,7 +27,7 @@ struct member_config {
     const char *initial_cluster; /* NULL: only this member */
     const char *token;           /* NULL: none */
     const char *source;          /* of the imported data; NULL: none */
-    bool is_founding;
+    bool is_founding, is_tiebreaker;
 };
 enum status member_config_write(const struct member_config *config, struct error *ret_error) MUST_CHECK;
 /* Returns whether the file was written with this source. */

@@ -1,41 +1,37 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl renew and raftctl certificate. They need only this machine's files, so they work when no certificate is valid any more. */
-#include <inttypes.h>
+/* raftctl renew and raftctl certificate. */
 #include <stdio.h>
 #include <unistd.h>
 
 #include "common/escape.h"
+#include "ctl/certs/bundle.h"
 #include "ctl/setup/arguments.h"
-#include "ctl/setup/authority.h"
 #include "ctl/setup/commands.h"
-#include "ctl/setup/machine.h"
-#include "ctl/setup/member_config.h"
+#include "ctl/setup/credentials.h"
+#include "ctl/setup/renewal.h"
+#include "proto/certificates.h"
 
-static const struct option_row rows[] = {SETUP_DAYS_ROW};
+static const struct option_row renew_rows[] = {
+    SETUP_LIFETIME_ROWS,
+    {"watch", OPTION_BOOL, SETUP_FIELD(is_watching), "false", 0, 0,
+     "Keep running: renew at half of the lifetime, and follow raftctl rotate-ca."},
+    SETUP_TIMEOUT_ROW,
+};
+
+static const struct option_row certificate_rows[] = {SETUP_LIFETIME_ROWS};
 
 static enum status run_renew(struct command_call *call, struct error *ret_error)
 {
     const struct setup_arguments *a = call->conf;
-    struct local_member local = {0};
-    struct key_pair ca = {0};
-    enum status st = authority_load(&ca, ret_error);
+    const struct renewal_options options = {.is_forced = true, .lifetime_s = setup_get_lifetime_s(a, 0), .timeout_ns = a->timeout_ns};
 
-    if (st == ST_NOT_FOUND && access(CLIENT_DEFAULTS_FILE, F_OK) == 0)
-        error_set(ret_error, st,
-                  "only a voting member has the CA's key; to renew this machine's certificates, repeat its raftctl invite on a voting "
-                  "member, and raftctl join here");
-    if (st == ST_OK)
-        st = machine_lock(ret_error);
-    if (st == ST_OK)
-        st = member_config_read(&local, ret_error);
-    if (st == ST_OK && !local.is_configured)
-        st = error_set(ret_error, ST_NOT_FOUND, MACHINE_CLUSTER_ENV " is missing; finish raftctl init or raftctl join first");
-    if (st == ST_OK)
-        st = authority_certify_voter(&ca, &local.host, (int)a->days, ret_error);
-    if (st == ST_OK)
-        printf("renewed the certificates of %s for %" PRId64 " days; new connections use them\n", local.host.name, a->days);
-    key_pair_fini(&ca);
-    return st;
+    if (a->is_watching && options.lifetime_s)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--watch keeps the lifetime; to change it, run raftctl renew without --watch");
+    if (access(MACHINE_CLIENT_CA, F_OK) < 0)
+        return error_set(ret_error, ST_NOT_FOUND, MACHINE_CLIENT_CA " is missing; set up this machine with raftctl init or raftctl join");
+    if (a->is_watching)
+        renewal_watch();
+    return renewal_run(&options, ret_error);
 }
 
 static enum status write_file(const char *dir, const char *name, const char *suffix, const struct buf *content, enum machine_access mode,
@@ -58,22 +54,37 @@ static enum status write_file(const char *dir, const char *name, const char *suf
 static enum status read_existing(const char *dir, const char *user, const struct key_pair *ca, struct buf *key, struct error *ret_error)
 {
     struct buf path = {0}, found = {0};
-    char ids[2][TLS_KEY_ID_BYTES];
+    char id[TLS_KEY_ID_BYTES];
     enum status st;
 
     buf_printf(&path, "%s/ca.pem", dir);
     st = machine_read(buf_text(&path), &found, ret_error);
-    if (st == ST_OK && buf_len(&found) &&
-        !(tls_get_key_id(buf_slice(&found), ids[0]) && tls_get_key_id(buf_slice(&ca->certificate), ids[1]) && strcmp(ids[0], ids[1]) == 0))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s belongs to another CA; choose another directory", buf_text(&path));
+    if (st == ST_OK && buf_len(&found) && !bundle_overlaps(buf_slice(&found), buf_slice(&ca->certificate)))
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       "%s belongs to another CA, or to one that was replaced; delete the file, or choose another directory",
+                       buf_text(&path));
     buf_clear(&path);
     buf_printf(&path, "%s/%s.key", dir, user);
     if (st == ST_OK)
         st = machine_read(buf_text(&path), key, ret_error);
-    if (st == ST_OK && buf_len(key) && !tls_get_key_id(buf_slice(key), ids[0]))
+    if (st == ST_OK && buf_len(key) && !tls_get_key_id(buf_slice(key), id))
         st = error_set(ret_error, ST_BAD_ARGUMENT, "%s is not a private key in PEM; move it away", buf_text(&path));
     buf_fini(&path);
     buf_fini(&found);
+    return st;
+}
+
+/* During a rotation the new CA signs, so that the certificate outlasts it. */
+static enum status issue(const char *user, int64_t lifetime_s, struct key_pair *pair, struct error *ret_error)
+{
+    const struct tls_subject subject = {.common_name = user, .key = buf_slice(&pair->key), .lifetime_s = lifetime_s};
+    struct credentials own = {0};
+    enum status st = credentials_load(&own, ret_error);
+    const struct key_pair *ca = buf_len(&own.next_ca.certificate) ? &own.next_ca : &own.ca;
+
+    if (st == ST_OK && !tls_issue(&subject, buf_slice(&ca->certificate), buf_slice(&ca->key), &pair->certificate))
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "cannot issue a certificate for \"%s\"; a name is 1 to 64 characters of UTF-8", user);
+    credentials_fini(&own);
     return st;
 }
 
@@ -85,17 +96,20 @@ static enum status run_certificate(struct command_call *call, struct error *ret_
     const char *user = a->words[0], *dir = a->words[1];
     bool has_key;
 
-    if (strchr(user, '/') || strcmp(user, "ca") == 0 || strcmp(user, "member") == 0 || strcmp(user, AUTHORITY_MEMBER_NAME) == 0)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\": USER must not contain '/', or be ca, member or " AUTHORITY_MEMBER_NAME,
-                         user);
+    if (strchr(user, '/') || strcmp(user, "ca") == 0 || strcmp(user, "member") == 0 || strcmp(user, CERT_MEMBER_NAME) == 0 ||
+        strcmp(user, CERT_INVITATION_NAME) == 0)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "\"%s\": USER must not contain '/', or be ca, member, " CERT_MEMBER_NAME " or " CERT_INVITATION_NAME, user);
     if (!*dir)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "DIR is empty; give the directory for the files");
     st = authority_load(&ca, ret_error);
     if (st == ST_OK)
         st = read_existing(dir, user, &ca, &pair.key, ret_error);
     has_key = buf_len(&pair.key) > 0;
+    if (!has_key)
+        tls_make_key(&pair.key);
     if (st == ST_OK)
-        st = authority_issue(&ca, user, NULL, (int)a->days, &pair, ret_error);
+        st = issue(user, setup_get_lifetime_s(a, LIFETIME_DEFAULT_S), &pair, ret_error);
     if (st == ST_OK)
         st = write_file(dir, "ca", "pem", &ca.certificate, MACHINE_PUBLIC, ret_error);
     if (st == ST_OK && !has_key)
@@ -109,12 +123,12 @@ static enum status run_certificate(struct command_call *call, struct error *ret_
 
 const struct command renew_command = {
     .name = "renew",
-    .summary = "Renew the certificates of this member.",
-    .details = "It needs no other machine, and no restart.",
-    .example = "raftctl renew --days 90",
+    .summary = "Renew the certificates of this machine.",
+    .details = "raftfs-renew.service does this automatically. No restart is needed.",
+    .example = "raftctl renew --lifetime 90d",
     .kind = COMMAND_SETUP,
     COMMAND_CONF(struct setup_arguments),
-    COMMAND_ROWS(rows),
+    COMMAND_ROWS(renew_rows),
     .run_fn = run_renew,
 };
 
@@ -126,6 +140,6 @@ const struct command certificate_command = {
     .example = "raftctl certificate deploy ./deploy-tls",
     .kind = COMMAND_SETUP,
     COMMAND_CONF(struct setup_arguments),
-    COMMAND_ROWS(rows),
+    COMMAND_ROWS(certificate_rows),
     .run_fn = run_certificate,
 };

@@ -7,10 +7,14 @@
 #include <openssl/x509v3.h>
 #include <stdio.h>
 
+#include "common/clock.h"
 #include "common/codec.h"
+#include "net/tls/chain.h"
 #include "net/tls/digest.h"
 #include "net/tls/file.h"
+#include "net/tls/names.h"
 
+#define SECONDS_PER_DAY 86400LL
 #define SERIAL_BITS 127 /* random, so that serial numbers are unique */
 
 static void set_serial(X509 *x)
@@ -74,13 +78,20 @@ static void append_key(EVP_PKEY *key, struct buf *out)
     drain_bio(text, out);
 }
 
-static X509 *new_certificate(EVP_PKEY *key, int first_day, int last_day)
+static void set_time(ASN1_TIME *field, time_t now, int64_t offset_s)
 {
+    INVARIANT(X509_time_adj_ex(field, (int)(offset_s / SECONDS_PER_DAY), (long)(offset_s % SECONDS_PER_DAY), &now) != NULL);
+}
+
+static X509 *new_certificate(EVP_PKEY *key, int64_t backdate_s, int64_t lifetime_s)
+{
+    time_t now = (time_t)(clock_wall_ns() / NS_PER_S);
     X509 *x = X509_new();
 
     INVARIANT(x && key && X509_set_version(x, X509_VERSION_3) == 1 && X509_set_pubkey(x, key) == 1);
     set_serial(x);
-    INVARIANT(X509_time_adj_ex(X509_getm_notBefore(x), first_day, 0, NULL) && X509_time_adj_ex(X509_getm_notAfter(x), last_day, 0, NULL));
+    set_time(X509_getm_notBefore(x), now, -backdate_s);
+    set_time(X509_getm_notAfter(x), now, lifetime_s);
     return x;
 }
 
@@ -105,7 +116,7 @@ static bool sign(X509 *x, const X509 *issuer, EVP_PKEY *issuer_key, struct buf *
 void tls_make_self_signed(const char *const *hosts, unsigned count, int days, struct buf *ret_certificate, struct buf *ret_key)
 {
     EVP_PKEY *key = EVP_EC_gen("P-256");
-    X509 *x = new_certificate(key, 0, days);
+    X509 *x = new_certificate(key, 0, days * SECONDS_PER_DAY);
 
     INVARIANT(add_name(x, "O", "raftfs"));
     add_extension(x, x, NID_basic_constraints, "critical,CA:TRUE"); /* so that a client can use it as its CA */
@@ -126,26 +137,36 @@ void tls_make_key(struct buf *ret_key)
     EVP_PKEY_free(key);
 }
 
-bool tls_get_key_id(struct slice pem, char ret_id[TLS_KEY_ID_BYTES])
+static EVP_PKEY *public_key_of(const struct tls_file *file)
+{
+    const X509 *certificate = sk_X509_value(file->certificates, 0);
+
+    return certificate ? X509_get0_pubkey(certificate) : file->key;
+}
+
+static bool format_key_id(const EVP_PKEY *key, char ret_id[TLS_KEY_ID_BYTES])
 {
     uint8_t digest[DIGEST_SHA256_BYTES], *der = NULL;
-    struct tls_file file = {0};
-    const X509 *certificate;
-    EVP_PKEY *key;
-    int len;
+    int len = key ? i2d_PUBKEY(key, &der) : 0;
 
-    tls_file_parse(pem, &file);
-    certificate = sk_X509_value(file.certificates, 0);
-    key = certificate ? X509_get0_pubkey(certificate) : file.key;
-    len = key ? i2d_PUBKEY(key, &der) : 0;
     if (len > 0) {
         digest_sha256(slice_of(der, (size_t)len), digest);
         snprintf(ret_id, TLS_KEY_ID_BYTES, "%016" PRIx64, get_be64(digest));
     }
     OPENSSL_free(der);
+    return len > 0;
+}
+
+bool tls_get_key_id(struct slice pem, char ret_id[TLS_KEY_ID_BYTES])
+{
+    struct tls_file file = {0};
+    bool ok;
+
+    tls_file_parse(pem, &file);
+    ok = format_key_id(public_key_of(&file), ret_id);
     tls_file_fini(&file);
     ERR_clear_error();
-    return len > 0;
+    return ok;
 }
 
 /* Without an issuer, the certificate is a CA's own. */
@@ -153,11 +174,14 @@ static bool issue(const struct tls_subject *subject, X509 *issuer, EVP_PKEY *iss
 {
     struct tls_file own = {0};
     bool is_issued = false;
+    EVP_PKEY *key;
     X509 *x;
 
     tls_file_parse(subject->key, &own);
-    x = own.key ? new_certificate(own.key, -1, subject->days) : NULL;
-    if (x && add_name(x, "CN", subject->common_name)) {
+    key = issuer ? public_key_of(&own) : own.key;
+    x = key ? new_certificate(key, TLS_BACKDATE_S, subject->lifetime_s) : NULL;
+    if (x && (!subject->unit || add_name(x, "OU", subject->unit)) && (!subject->title || add_name(x, "title", subject->title)) &&
+        add_name(x, "CN", subject->common_name)) {
         add_extension(x, x, NID_subject_key_identifier, "hash");
         add_extension(x, x, NID_basic_constraints, issuer ? "critical,CA:FALSE" : "critical,CA:TRUE");
         add_extension(x, x, NID_key_usage, issuer ? "critical,digitalSignature" : "critical,keyCertSign,cRLSign");
@@ -179,18 +203,84 @@ bool tls_issue_ca(const struct tls_subject *subject, struct buf *ret_certificate
     return issue(subject, NULL, NULL, ret_certificate);
 }
 
-bool tls_issue(const struct tls_subject *subject, struct slice ca_certificate, struct slice ca_key, struct buf *ret_certificate)
+bool tls_issue(const struct tls_subject *subject, struct slice cas, struct slice ca_key, struct buf *ret_certificate)
 {
-    struct tls_file certificates = {0}, keys = {0};
-    X509 *issuer;
-    bool is_issued;
+    struct tls_file issuers = {0}, keys = {0};
+    bool is_issued = false;
 
-    tls_file_parse(ca_certificate, &certificates);
+    tls_file_parse(cas, &issuers);
     tls_file_parse(ca_key, &keys);
-    issuer = sk_X509_value(certificates.certificates, 0);
-    is_issued = issuer && keys.key && X509_check_private_key(issuer, keys.key) == 1 && issue(subject, issuer, keys.key, ret_certificate);
-    tls_file_fini(&certificates);
+    for (int i = 0; keys.key && !is_issued && i < sk_X509_num(issuers.certificates); i++) {
+        X509 *issuer = sk_X509_value(issuers.certificates, i);
+        is_issued = X509_check_private_key(issuer, keys.key) == 1 && issue(subject, issuer, keys.key, ret_certificate);
+    }
+    tls_file_fini(&issuers);
     tls_file_fini(&keys);
     ERR_clear_error();
     return is_issued;
+}
+
+static void read_name(const X509 *x, int kind, char ret_text[TLS_NAME_BYTES])
+{
+    const X509_NAME *name = X509_get_subject_name(x);
+    int index = X509_NAME_get_index_by_NID(name, kind, -1);
+    unsigned char *text = NULL;
+    int len = index < 0 ? 0 : ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(X509_NAME_get_entry(name, index)));
+
+    memset(ret_text, 0, TLS_NAME_BYTES);
+    if (len > 0 && len < TLS_NAME_BYTES && !memchr(text, 0, (size_t)len))
+        memcpy(ret_text, text, (size_t)len);
+    OPENSSL_free(text);
+}
+
+bool tls_describe(struct slice pem, struct tls_description *ret_description)
+{
+    struct tls_file file = {0};
+    struct tls_description d;
+    const X509 *x;
+    bool ok;
+
+    tls_file_parse(pem, &file);
+    x = sk_X509_value(file.certificates, 0);
+    ok = x && format_key_id(X509_get0_pubkey(x), d.key_id);
+    if (ok) {
+        read_name(x, NID_commonName, d.common_name);
+        read_name(x, NID_organizationalUnitName, d.unit);
+        read_name(x, NID_title, d.title);
+        d.begin_s = tls_time_s(X509_get0_notBefore(x));
+        d.end_s = tls_time_s(X509_get0_notAfter(x));
+        ok = d.begin_s != INT64_MAX && d.end_s != INT64_MAX;
+    }
+    if (ok)
+        *ret_description = d;
+    tls_file_fini(&file);
+    ERR_clear_error();
+    return ok;
+}
+
+bool tls_covers_host(struct slice pem, const char *host)
+{
+    struct tls_file file = {0};
+    bool covers;
+
+    tls_file_parse(pem, &file);
+    covers = sk_X509_num(file.certificates) > 0 && tls_is_for_host(sk_X509_value(file.certificates, 0), host);
+    tls_file_fini(&file);
+    ERR_clear_error();
+    return covers;
+}
+
+bool tls_has_issuer(struct slice pem, struct slice cas)
+{
+    struct tls_file file = {0}, issuers = {0};
+    bool found = false;
+
+    tls_file_parse(pem, &file);
+    tls_file_parse(cas, &issuers);
+    for (int i = 0; !found && sk_X509_num(file.certificates) > 0 && i < sk_X509_num(issuers.certificates); i++)
+        found = tls_is_issued_by(sk_X509_value(file.certificates, 0), sk_X509_value(issuers.certificates, i));
+    tls_file_fini(&file);
+    tls_file_fini(&issuers);
+    ERR_clear_error();
+    return found;
 }

@@ -33,6 +33,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (v) {
         v->ca_certificate = v->ca_key = v->mount_certificate = v->mount_key = v->member_certificate = v->member_key =
             (char *)(uintptr_t)buf_text(&key);
+        if (*v->certificate)
+            v->certificate = v->key = v->ca_key;
         invitation_encode(v, &text);
         try_text(buf_slice(&text), &arena);
     }

@@ -8,10 +8,13 @@ import machines as machines_module
 import mounts
 import network
 import pages
+import preload
 import programs
 import pytest
 import raftctl
 import servers
+
+KILLED = "137"
 
 
 @pytest.fixture
@@ -67,3 +70,17 @@ def mounted(machines):
     """The shell of a machine that runs a cluster of one at 127.0.0.1:2379, and mounts it on /mnt/raftfs."""
     machines["a"].run("systemd-sysusers raftd.conf\nsystemctl start raftd\nsystemctl start mnt-raftfs.mount")
     return machines["a"]
+
+
+@pytest.fixture
+def killed_at(tmp_path):
+    """killed_at(machine, step, arguments) runs raftctl, and kills it before that step. Returns False if raftctl succeeded before."""
+    library = preload.build(pathlib.Path(__file__).with_name("kill_preload.c"), tmp_path)
+
+    def run(machine, step, arguments):
+        variables = f"KILL_AT_STEP={step} LD_PRELOAD={library} ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0"
+        output, _, status = machine.run(f"{variables} raftctl {arguments} >log 2>&1 && s=0 || s=$?\ncat log\necho =$s").rpartition("=")
+        assert status.strip() in ("0", KILLED), output
+        return status.strip() == KILLED
+
+    return run

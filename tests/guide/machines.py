@@ -29,7 +29,9 @@ for program in {programs}; do
     mount --bind -o ro "$program" "usr/local/bin/${{program##*/}}"
 done
 etc={source}/etc
-sed 's|@bindir@|/usr/local/bin|' "$etc/raftd.service.in" >usr/local/lib/systemd/system/raftd.service
+for unit in raftd raftfs-renew raftfs-signer; do
+    sed 's|@bindir@|/usr/local/bin|' "$etc/$unit.service.in" >usr/local/lib/systemd/system/$unit.service
+done
 cp "$etc/mnt-raftfs.mount" usr/local/lib/systemd/system/
 cp "$etc/sysusers.d/raftd.conf" usr/local/lib/sysusers.d/
 for lower in /etc "$(realpath /sbin)"; do
@@ -94,6 +96,6 @@ class Machines(dict):
         for shell in self.values():
             shell.close()
         self._network.close()
-        for log in self._directory.glob("*/raftd.log"):
+        for log in self._directory.glob("*/raft*.log"):
             found = servers.FINDING.search(log.read_text(errors="replace"))
             assert not found, f"{log}: {found[0]}"

@@ -44,7 +44,7 @@ def test_machines_are_added_removed_and_replaced(page, machines):
     assert re.search(r"/app/limit +held .* mount-a ", admin.run("raftctl locks /app"))
     a.run("exec 9<&-")
     assert "you probably mean /app/limit" in refusal(a, "raftctl get /mnt/raftfs/app/limit")
-    assert "repeat its raftctl invite" in refusal(admin, "raftctl renew")
+    assert "renewed the certificates of web" in admin.run("raftctl renew")
     for machine, arguments in (d, "d 10.0.0.4 --replica --read-write"), (admin, "web --mount-only --prefix /app"):
         before = machine.run(SERIAL)
         machine.run(f"ssh b raftctl invite {arguments} | raftctl join\ntest ! -e /etc/raftd/ca.key -a ! -e /etc/raftfs/root.key")

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""doc/guide/security.md: users get and lose their rights, and a renewal takes effect without a restart."""
+"""doc/guide/security.md: users get and lose their rights, and a renewal and a new CA take effect without a restart."""
 
 import pytest
 from walkthrough import init_cluster, stored, wait_for
@@ -12,7 +12,11 @@ def test_users_and_renewal(page, machines):
     security, a = page("security.md"), machines["a"]
     init_cluster(machines)
     a.run("cp /etc/raftd/member.pem old.pem")
-    security.run(machines)
+    security.run(machines, until="Replace the CA")
+    for name in "bc":
+        machines[name].run("systemctl restart raftfs-renew")  # its pauses start short
+    assert "the programs of these users: report;" in security.run(machines)
+    a.run("openssl verify -CAfile /etc/raftd/ca.pem old.pem  # fails")
     a.run("cmp old.pem /etc/raftd/member.pem  # fails\nopenssl verify -x509_strict -CAfile /etc/raftd/ca.pem /etc/raftd/member.pem")
     wait_for(a, f"{SERVED_CERTIFICATE} | cmp - /etc/raftd/member.pem")
     machines["b"].run("flock /mnt/raftfs/app/lock sh -c 'echo 11 >/mnt/raftfs/app/limit'")

@@ -2,41 +2,25 @@
 """raftctl init, invite, join, renew and member replace: interruptions, mistakes and lost machines. The pages test the usual way."""
 
 import itertools
-import pathlib
 
-import preload
 import pytest
 from walkthrough import init_cluster, install, on_first_member, refusal, stored, voters, wait_for
 
-KILLED = "137"
 AS_NOBODY = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 WIPE = """
 if grep -q ' /mnt/raftfs ' /proc/mounts; then umount /mnt/raftfs; fi
-systemctl stop raftd
+for unit in raftfs-renew raftfs-signer raftd; do systemctl stop $unit; done
 rm -rf /var/lib/raftd /etc/raftd /etc/raftfs /etc/systemd/system/mnt-raftfs.mount.d
 """
 EXPIRE = """
+systemctl stop raftfs-renew
 for file in /etc/raftd/member.pem /etc/raftfs/{mount,root}.pem; do
     openssl x509 -in $file -x509toreq -key ${file%.pem}.key -copy_extensions copy -out request.pem
     openssl x509 -req -in request.pem -copy_extensions copy -CA /etc/raftd/ca.pem -CAkey /etc/raftd/ca.key -set_serial 1 -days -1 -out $file
 done
 systemctl stop raftd
 """
-FILES = "find /etc/raftd /etc/raftfs -type f ! -name .lock -exec sha256sum {} + 2>/dev/null | sort || true"
-
-
-@pytest.fixture
-def killed_at(tmp_path):
-    """killed_at(machine, step, arguments) runs raftctl, and kills it before that step. Returns False if raftctl succeeded before."""
-    library = preload.build(pathlib.Path(__file__).with_name("kill_preload.c"), tmp_path)
-
-    def run(machine, step, arguments):
-        variables = f"KILL_AT_STEP={step} LD_PRELOAD={library} ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0"
-        output, _, status = machine.run(f"{variables} raftctl {arguments} >log 2>&1 && s=0 || s=$?\ncat log\necho =$s").rpartition("=")
-        assert status.strip() in ("0", KILLED), output
-        return status.strip() == KILLED
-
-    return run
+FILES = "find /etc/raftd /etc/raftfs -type f ! -name '*.lock' -exec sha256sum {} + 2>/dev/null | sort || true"
 
 
 @pytest.fixture
@@ -142,7 +126,6 @@ def test_expired_certificates_are_renewed_and_the_first_machine_is_replaced(mach
 def test_an_unreachable_or_unused_invitation_leaves_the_quorum(machines, first):
     b, c = machines["b"], machines["c"]
     first.run("raftctl invite unused 10.0.0.9 >/dev/null")
-    assert "cannot run on this machine" in refusal(b, "ssh a raftctl invite b 10.0.0.8 | raftctl join")
     assert len(first.run("raftctl member list").splitlines()) == 2
 
     # Only b itself can resolve its name, so the leader cannot connect to it.

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 
 import containers
+import programs
 import pytest
 from containers import SHARED
 from waiting import wait_until
@@ -163,6 +164,21 @@ def test_a_single_member_is_upgraded_and_its_data_outlives_a_purge(machine):
     assert "data in /var/lib/raftd" in machine.run("apt-get purge -y raftd raftfs 2>&1")
     assert machine.attempt("set +e; pgrep -l raft; findmnt /mnt/raftfs; find /etc -name '*raft*'").stdout == ""
     assert machine.run(f"{install_command()}\n{start}\ncat /mnt/raftfs/file").endswith("\nkept\n")
+
+
+def test_an_upgrade_from_0_3_0_enables_the_renewal_and_the_signer(shared, tmp_path):
+    shutil.copy(programs.peer("raftctl-d41f0b5"), shared / "raftctl-0.3.0")
+    released = f"{SHARED}/raftctl-0.3.0"
+    with containers.machines(["a", "b"], tmp_path, shared) as (a, b):
+        a.run(f"{install_command()}\n{released} init a {a.address}")
+        b.run(install_command(names=["raftfs"]))
+        b.run(f"{released} join", stdin=a.run(f"{released} invite b --mount-only"))
+        for machine in a, b:
+            machine.run("DPKG_MAINTSCRIPT_PACKAGE=raftfs /var/lib/dpkg/info/raftfs.postinst configure 0.3.0")
+            machine.run("systemctl is-enabled raftfs-renew")
+        wait_until("the service has renewed a", lambda: "voter" in a.run("openssl x509 -in /etc/raftfs/mount.pem -noout -subject"))
+        a.run("raftctl rotate-ca")
+        b.run("raftctl ls /")
 
 
 def test_an_upgrade_obeys_the_policy_of_the_machine(machine):

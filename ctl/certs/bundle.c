@@ -1,0 +1,87 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/certs/bundle.h"
+
+#define BEGIN_LINE "-----BEGIN CERTIFICATE-----"
+#define END_LINE "-----END CERTIFICATE-----"
+
+static bool skip_to(struct slice *rest, const char *text)
+{
+    const uint8_t *found = rest->len ? memmem(rest->data, rest->len, text, strlen(text)) : NULL;
+
+    if (found)
+        *rest = slice_behind(*rest, (size_t)(found - rest->data));
+    return found;
+}
+
+bool bundle_next(struct slice *rest, struct bundle_entry *ret_entry)
+{
+    while (skip_to(rest, BEGIN_LINE)) {
+        struct slice block = *rest;
+        if (!skip_to(rest, END_LINE))
+            return false;
+        *rest = slice_behind(*rest, strlen(END_LINE));
+        slice_strip_prefix(rest, slice_of_text("\r"));
+        slice_strip_prefix(rest, slice_of_text("\n"));
+        block.len -= rest->len;
+        for (struct slice later = block; skip_to(&later, BEGIN_LINE); later = slice_behind(later, 1))
+            block = later; /* skips a certificate that is cut short */
+        if (tls_get_key_id(block, ret_entry->id)) {
+            ret_entry->certificate = block;
+            return true;
+        }
+    }
+    return false;
+}
+
+struct slice bundle_find(struct slice bundle, const char *id)
+{
+    struct bundle_entry entry;
+
+    while (bundle_next(&bundle, &entry))
+        if (strcmp(entry.id, id) == 0)
+            return entry.certificate;
+    return slice_of(NULL, 0);
+}
+
+struct slice bundle_find_for_key(struct slice bundle, struct slice key)
+{
+    char id[TLS_KEY_ID_BYTES];
+
+    return tls_get_key_id(key, id) ? bundle_find(bundle, id) : slice_of(NULL, 0);
+}
+
+bool bundle_overlaps(struct slice a, struct slice b)
+{
+    struct bundle_entry entry;
+
+    while (bundle_next(&a, &entry))
+        if (bundle_find(b, entry.id).len)
+            return true;
+    return false;
+}
+
+bool bundle_add(struct buf *bundle, struct slice certificate)
+{
+    struct slice text = buf_slice(bundle);
+
+    if (!certificate.len || bundle_overlaps(certificate, text))
+        return false;
+    if (text.len && text.data[text.len - 1] != '\n')
+        buf_append_byte(bundle, '\n');
+    buf_append_slice(bundle, certificate);
+    return true;
+}
+
+bool bundle_remove(struct buf *bundle, const char *id)
+{
+    for (bool has_changed = false;; has_changed = true) {
+        struct slice text = buf_slice(bundle), found = bundle_find(text, id);
+        struct buf kept = {0};
+        if (!found.len)
+            return has_changed;
+        buf_append(&kept, text.data, (size_t)(found.data - text.data));
+        buf_append_slice(&kept, slice_behind(text, buf_len(&kept) + found.len));
+        buf_fini(bundle);
+        *bundle = kept;
+    }
+}

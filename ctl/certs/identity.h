@@ -1,0 +1,46 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a certificate of the cluster says about its machine, and when it must be renewed. Times are Unix times. */
+#ifndef CTL_CERTS_IDENTITY_H
+#define CTL_CERTS_IDENTITY_H
+
+#include "net/tls/issue.h"
+
+#define CERT_MEMBER_NAME "raftd-member" /* the common name that members require of their peers */
+#define DAY_S 86400LL
+#define LIFETIME_DEFAULT_S (365 * DAY_S)
+#define LIFETIME_MIN_S 5
+#define LIFETIME_MAX_S (3650 * DAY_S)
+
+/* The numbers are those in raftfs.Invitation and raftfs.MachineRecord. */
+enum machine_role { ROLE_UNKNOWN, ROLE_VOTER, ROLE_REPLICA, ROLE_MOUNT_ONLY, ROLE_TIEBREAKER };
+/* A machine has the first role_certificate_count() of these certificates. */
+enum certificate_kind { KIND_MOUNT, KIND_MEMBER, KIND_ROOT, KIND_COUNT };
+
+const char *role_name(enum machine_role role);
+size_t role_certificate_count(enum machine_role role);
+
+struct identity {
+    char common_name[TLS_NAME_BYTES];
+    char machine[TLS_NAME_BYTES]; /* may be empty if the role is unknown */
+    enum machine_role role;       /* unknown in the certificates of programs, and in those that raftctl 0.3.0 issued */
+    char key_id[TLS_KEY_ID_BYTES];
+    int64_t lifetime_s, begins_s, due_s, overdue_s, expires_s;
+};
+/* Does not verify the certificate. Returns false if it cannot be decoded. */
+bool identity_read(struct slice certificate, struct identity *ret_identity) MUST_CHECK;
+/* Returns whether the common name is the one for this kind of certificate. */
+bool identity_is_kind(const struct identity *identity, enum certificate_kind kind);
+
+/* What the certificates of a machine should say. */
+struct machine_terms {
+    const char *name, *address;
+    enum machine_role role;
+    int64_t lifetime_s;
+};
+/* Returns whether a certificate is invalid, has passed half of its lifetime, or differs from the terms in more than the lifetime. */
+bool identity_is_due(struct slice certificate, enum certificate_kind kind, const struct machine_terms *terms, int64_t now_s);
+/* Appends a certificate for `key`, which is a private key or an earlier certificate. Fails like tls_issue. */
+bool identity_issue(const struct machine_terms *terms, enum certificate_kind kind, struct slice key, struct slice bundle,
+                    struct slice ca_key, struct buf *out) MUST_CHECK;
+
+#endif

@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/certs/registry.h"
+
+#include "ctl/client/rpc.h"
+#include "fskeys/ns.h"
+#include "fskeys/request.h"
+#include "proto/certificates.h"
+#include "proto/strings.h"
+
+static const struct {
+    const char *prefix;
+    size_t prefix_len;
+    const ProtobufCMessageDescriptor *type;
+} tables[] = {
+    [REGISTRY_MACHINES] = {CERT_MACHINE_BEGIN, sizeof CERT_MACHINE_BEGIN - 1, &raftfs__machine_record__descriptor},
+    [REGISTRY_DENIED] = {CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1, NULL},
+    [REGISTRY_INVITATIONS] = {CERT_INVITATION_BEGIN, sizeof CERT_INVITATION_BEGIN - 1, &raftfs__invitation_record__descriptor},
+    [REGISTRY_ROTATION] = {CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1, NULL},
+};
+
+void registry_init(struct registry *r, struct client *client)
+{
+    *r = (struct registry){.client = client};
+    key_set_init(&r->read);
+}
+
+void registry_fini(struct registry *r)
+{
+    key_set_fini(&r->read);
+    buf_fini(&r->compares);
+    buf_fini(&r->changes);
+}
+
+struct key_range {
+    struct slice key, end;
+};
+
+/* A NULL name selects the whole table. */
+static struct key_range locate(struct registry *r, enum registry_table table, const char *name)
+{
+    struct buf key = {0}, end = {0};
+    struct key_range range;
+
+    buf_append(&key, tables[table].prefix, tables[table].prefix_len);
+    if (name)
+        buf_append_text(&key, name);
+    else
+        ns_prefix_end(buf_slice(&key), &end);
+    range = (struct key_range){arena_copy(&r->read.arena, buf_slice(&key)), arena_copy(&r->read.arena, buf_slice(&end))};
+    buf_fini(&key);
+    buf_fini(&end);
+    return range;
+}
+
+/* Leaves the current keys in r->read.list. */
+static enum status read_keys(struct registry *r, enum registry_table table, const char *name, struct error *ret_error)
+{
+    struct key_range range = locate(r, table, name);
+    enum status st;
+
+    r->read.count = 0;
+    r->read.rev = 0;
+    st = key_set_read(&r->read, r->client, range.key, range.end, ret_error);
+    if (st == ST_OK && name)
+        txn_if_mod(&r->compares, range.key, r->read.count ? r->read.list[0]->mod_revision : 0);
+    return st;
+}
+
+/* A record that cannot be decoded counts as missing, so the next report or invitation replaces it. */
+static void *decode(struct registry *r, enum registry_table table, size_t index)
+{
+    return index < r->read.count ? proto_unpack_masked(tables[table].type, value_of(r->read.list[index]), &r->read.arena) : NULL;
+}
+
+enum status registry_get(struct registry *r, enum registry_table table, const char *name, void *ret_record, struct error *ret_error)
+{
+    enum status st = read_keys(r, table, name, ret_error);
+    void *record = decode(r, table, 0);
+
+    if (st == ST_OK)
+        memcpy(ret_record, &record, sizeof record);
+    return st;
+}
+
+enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret_denied, struct error *ret_error)
+{
+    enum status st = read_keys(r, REGISTRY_DENIED, key_id, ret_error);
+
+    if (st == ST_OK)
+        *ret_denied = r->read.count > 0;
+    return st;
+}
+
+enum status registry_get_rotation(struct registry *r, struct slice bundle, Raftfs__Rotation **ret_rotation, struct error *ret_error)
+{
+    enum status st = read_keys(r, REGISTRY_ROTATION, "", ret_error);
+    Raftfs__Rotation *rotation = NULL;
+    struct envelope e = {0};
+
+    if (st != ST_OK)
+        return st;
+    if (r->read.count)
+        rotation = envelope_decode(value_of(r->read.list[0]), &raftfs__rotation__descriptor, &r->read.arena, &e);
+    if (rotation && !envelope_is_from_ca(&e, bundle))
+        rotation = NULL;
+    if (rotation && (rotation->phase < RAFTFS__ROTATION__PHASE__TRUST || rotation->phase > RAFTFS__ROTATION__PHASE__RETIRE))
+        return error_set(ret_error, ST_BAD_MESSAGE, "the CA rotation is in an unknown phase; install the same release on all voters");
+    *ret_rotation = rotation;
+    return ST_OK;
+}
+
+enum status registry_list(struct registry *r, enum registry_table table, registry_record_fn record_fn, void *arg, struct error *ret_error)
+{
+    enum status st = read_keys(r, table, NULL, ret_error);
+    struct buf name = {0};
+
+    for (size_t i = 0; st == ST_OK && i < r->read.count; i++) {
+        const void *record = decode(r, table, i);
+        size_t changes_len = buf_len(&r->changes);
+        buf_clear(&name);
+        buf_append_slice(&name, slice_behind(key_of(r->read.list[i]), tables[table].prefix_len));
+        if (record)
+            record_fn(arg, buf_text(&name), record);
+        if (buf_len(&r->changes) != changes_len)
+            txn_if_mod(&r->compares, key_of(r->read.list[i]), r->read.list[i]->mod_revision);
+    }
+    buf_fini(&name);
+    return st;
+}
+
+void registry_put(struct registry *r, enum registry_table table, const char *name, struct slice value)
+{
+    txn_put(&r->changes, TXN_THEN, locate(r, table, name).key, value, 0);
+}
+
+void registry_update(struct registry *r, enum registry_table table, const char *name, const void *old, const void *record)
+{
+    struct buf before = {0}, after = {0};
+
+    if (old)
+        message_encode(old, &before);
+    message_encode(record, &after);
+    if (!slice_equal(buf_slice(&before), buf_slice(&after)))
+        registry_put(r, table, name, buf_slice(&after));
+    buf_fini(&before);
+    buf_fini(&after);
+}
+
+void registry_delete(struct registry *r, enum registry_table table, const char *name)
+{
+    struct key_range range = locate(r, table, name);
+
+    txn_delete(&r->changes, TXN_THEN, range.key, range.end);
+}
+
+enum status registry_commit(struct registry *r, struct error *ret_error)
+{
+    const Etcdserverpb__TxnResponse *response = NULL;
+    enum status st;
+
+    if (!buf_len(&r->changes))
+        return ST_OK;
+    buf_append_slice(&r->compares, buf_slice(&r->changes));
+    st = rpc_call(r->client, RPC_TXN, buf_slice(&r->compares), &r->read.arena, &response, ret_error);
+    buf_clear(&r->compares);
+    buf_clear(&r->changes);
+    if (st == ST_OK && !response->succeeded)
+        return error_set(ret_error, ST_CANCELED, "another command has changed the same record; try again");
+    return st;
+}

@@ -1,0 +1,173 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Certificates are written in reverse order. The mount's comes last, because a signer takes the name and the role from it. */
+#include "ctl/setup/credentials.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "ctl/certs/bundle.h"
+#include "net/tls/message.h"
+
+#define LOCK_FILE CLIENT_DIR "/.certificates.lock"
+
+const struct credential_files credential_files[KIND_COUNT] = {
+    [KIND_MOUNT] = {MACHINE_MOUNT_CERT, MACHINE_MOUNT_KEY, CLIENT_DIR "/mount.key.new", MACHINE_ROOT},
+    [KIND_MEMBER] = {MACHINE_MEMBER_CERT, MACHINE_MEMBER_KEY, CLIENT_DIR "/member.key.new", MACHINE_RAFTD},
+    [KIND_ROOT] = {MACHINE_ROOT_CERT, MACHINE_ROOT_KEY, CLIENT_DIR "/root.key.new", MACHINE_ROOT},
+};
+
+/* In this order, a reader without the lock finds a key that is moving from MACHINE_NEXT_CA_KEY to MACHINE_CA_KEY. */
+enum status credentials_load(struct credentials *c, struct error *ret_error)
+{
+    enum status st = machine_read(MACHINE_NEXT_CA_KEY, &c->next_ca.key, ret_error);
+
+    if (st == ST_OK)
+        st = machine_read(MACHINE_CA_KEY, &c->ca.key, ret_error);
+    if (st == ST_OK)
+        st = machine_read(MACHINE_CLIENT_CA, &c->ca.certificate, ret_error);
+    for (size_t i = 0; st == ST_OK && i < KIND_COUNT; i++) {
+        st = machine_read(credential_files[i].key, &c->pairs[i].key, ret_error);
+        if (st == ST_OK)
+            st = machine_read(credential_files[i].certificate, &c->pairs[i].certificate, ret_error);
+    }
+    buf_clear(&c->next_ca.certificate);
+    buf_append_slice(&c->next_ca.certificate, bundle_find_for_key(buf_slice(&c->ca.certificate), buf_slice(&c->next_ca.key)));
+    return st;
+}
+
+void credentials_fini(struct credentials *c)
+{
+    for (size_t i = 0; i < KIND_COUNT; i++)
+        key_pair_fini(&c->pairs[i]);
+    key_pair_fini(&c->ca);
+    key_pair_fini(&c->next_ca);
+}
+
+void credentials_append_held_cas(const struct credentials *c, struct buf *bundle)
+{
+    bundle_add(bundle, bundle_find_for_key(buf_slice(&c->ca.certificate), buf_slice(&c->ca.key)));
+    bundle_add(bundle, buf_slice(&c->next_ca.certificate));
+}
+
+static bool has_id(const struct buf *key, const char *id)
+{
+    char found[TLS_KEY_ID_BYTES];
+
+    return tls_get_key_id(buf_slice(key), found) && strcmp(found, id) == 0;
+}
+
+struct slice credentials_find_ca_key(const struct credentials *c, const char *id)
+{
+    if (has_id(&c->ca.key, id))
+        return buf_slice(&c->ca.key);
+    return has_id(&c->next_ca.key, id) ? buf_slice(&c->next_ca.key) : slice_of(NULL, 0);
+}
+
+enum status credentials_lock(int *ret_fd, struct error *ret_error)
+{
+    int fd = open(LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+
+    if (fd >= 0 && flock(fd, LOCK_EX) == 0) {
+        *ret_fd = fd;
+        return ST_OK;
+    }
+    error_set(ret_error, ST_IO, LOCK_FILE ": cannot lock the file: %s", strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return ST_IO;
+}
+
+static enum status update_bundle(const char *path, const Raftfs__Rotation *rotation, bool *has_changed, struct error *ret_error)
+{
+    struct buf bundle = {0};
+    enum status st = machine_read(path, &bundle, ret_error);
+    bool differs = buf_len(&bundle) && bundle_add(&bundle, slice_of_field(rotation->certificate));
+
+    for (size_t i = 0; rotation->phase == RAFTFS__ROTATION__PHASE__RETIRE && i < rotation->n_retired_ids; i++)
+        differs |= bundle_remove(&bundle, rotation->retired_ids[i]);
+    if (st == ST_OK && differs)
+        st = machine_write(path, buf_slice(&bundle), MACHINE_PUBLIC, ret_error);
+    *has_changed |= differs;
+    buf_fini(&bundle);
+    return st;
+}
+
+static enum status follow_rotation(const struct credentials *c, const Raftfs__Rotation *rotation, bool *has_changed,
+                                   struct error *ret_error)
+{
+    enum status st = update_bundle(MACHINE_CA, rotation, has_changed, ret_error);
+
+    if (st == ST_OK) /* second, because the machine reports this file */
+        st = update_bundle(MACHINE_CLIENT_CA, rotation, has_changed, ret_error);
+    if (st != ST_OK || rotation->phase < RAFTFS__ROTATION__PHASE__REISSUE || !has_id(&c->next_ca.key, rotation->id))
+        return st;
+    *has_changed = true;
+    st = machine_write(MACHINE_CA_KEY, buf_slice(&c->next_ca.key), MACHINE_ROOT, ret_error);
+    return st == ST_OK ? machine_remove(MACHINE_NEXT_CA_KEY, ret_error) : st;
+}
+
+static enum status install_ca_key(const struct credentials *c, const char *path, ProtobufCBinaryData ciphertext, struct error *ret_error)
+{
+    struct key_pair ca = {0};
+    enum status st;
+
+    if (tls_message_decrypt(buf_slice(&c->pairs[KIND_MOUNT].key), slice_of_field(ciphertext), &ca.key))
+        st = machine_write(path, buf_slice(&ca.key), MACHINE_ROOT, ret_error);
+    else
+        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decrypt the CA's key; install the members' release of raftfs");
+    key_pair_fini(&ca);
+    return st;
+}
+
+enum status credentials_install(const struct credentials *c, const Raftfs__SignerResponse *response, bool *has_changed,
+                                struct error *ret_error)
+{
+    enum status st = response->rotation ? follow_rotation(c, response->rotation, has_changed, ret_error) : ST_OK;
+
+    INVARIANT(response->n_certificates <= KIND_COUNT);
+    if (st == ST_OK && response->ca_key.len)
+        st = install_ca_key(c, MACHINE_CA_KEY, response->ca_key, ret_error);
+    if (st == ST_OK && response->next_key.len)
+        st = install_ca_key(c, MACHINE_NEXT_CA_KEY, response->next_key, ret_error);
+    for (size_t i = response->n_certificates; st == ST_OK && i--;)
+        st = machine_write(credential_files[i].certificate, slice_of_field(response->certificates[i]), MACHINE_PUBLIC, ret_error);
+    *has_changed |= response->ca_key.len || response->next_key.len || response->n_certificates;
+    return st;
+}
+
+static enum status certify(const struct key_pair *ca, const struct machine_terms *terms, enum certificate_kind kind,
+                           struct error *ret_error)
+{
+    const struct credential_files *files = &credential_files[kind];
+    char id[TLS_KEY_ID_BYTES];
+    struct key_pair pair = {0};
+    enum status st = machine_read(files->key, &pair.key, ret_error);
+
+    if (!tls_get_key_id(buf_slice(&pair.key), id)) {
+        buf_clear(&pair.key);
+        tls_make_key(&pair.key);
+    }
+    if (st == ST_OK &&
+        !identity_issue(terms, kind, buf_slice(&pair.key), buf_slice(&ca->certificate), buf_slice(&ca->key), &pair.certificate))
+        st = error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    if (st == ST_OK) /* also corrects the owner and mode of a key that was copied here */
+        st = machine_write(files->key, buf_slice(&pair.key), files->key_access, ret_error);
+    if (st == ST_OK)
+        st = machine_write(files->certificate, buf_slice(&pair.certificate), MACHINE_PUBLIC, ret_error);
+    key_pair_fini(&pair);
+    return st;
+}
+
+enum status credentials_certify_voter(const struct host *host, int64_t lifetime_s, struct error *ret_error)
+{
+    const struct machine_terms terms = {host->name, host->address, ROLE_VOTER, lifetime_s};
+    struct key_pair ca = {0};
+    enum status st = authority_load(&ca, ret_error);
+
+    for (size_t i = KIND_COUNT; st == ST_OK && i--;)
+        st = certify(&ca, &terms, (enum certificate_kind)i, ret_error);
+    key_pair_fini(&ca);
+    return st;
+}

@@ -1,0 +1,396 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/setup/grant.h"
+
+#include <stdio.h>
+
+#include "common/clock.h"
+#include "ctl/admin/users.h"
+#include "ctl/certs/applicant.h"
+#include "ctl/certs/bundle.h"
+#include "ctl/certs/registry.h"
+#include "ctl/setup/cluster.h"
+#include "ctl/setup/credentials.h"
+#include "net/tls/digest.h"
+#include "net/tls/message.h"
+
+#define RECORD_KEYS_MAX 64     /* a machine has up to 3, but several invitations of raftctl 0.3.0 may share a name */
+#define SKIP_STORE_NS NS_PER_S /* so that queued requests do not each wait for a timeout */
+#define NEW_INVITATION "; get a new one with raftctl invite"
+
+struct grant {
+    struct client *client;
+    struct arena arena;
+    struct registry registry;
+    struct credentials own;
+    struct buf issuers;  /* the CAs whose certificates prove an identity */
+    struct slice ca_key; /* that signs now */
+    int64_t now_s;
+    struct applicant applicant;
+    struct host host;
+    struct machine_terms terms;
+    Raftfs__SignerResponse response;
+    ProtobufCBinaryData issued[KIND_COUNT];
+};
+
+static bool is_reissuing(const struct grant *g)
+{
+    return g->response.rotation && g->response.rotation->phase >= RAFTFS__ROTATION__PHASE__REISSUE;
+}
+
+static enum status read_rotation(struct grant *g, struct error *ret_error)
+{
+    enum status st = registry_get_rotation(&g->registry, buf_slice(&g->issuers), &g->response.rotation, ret_error);
+    const Raftfs__Rotation *rotation = g->response.rotation;
+
+    if (st != ST_OK || !is_reissuing(g))
+        return st;
+    g->ca_key = credentials_find_ca_key(&g->own, rotation->id);
+    for (size_t i = 0; rotation->phase == RAFTFS__ROTATION__PHASE__REISSUE && i < rotation->n_retired_ids; i++)
+        bundle_add(&g->issuers, bundle_find(buf_slice(&g->own.ca.certificate), rotation->retired_ids[i]));
+    return ST_OK;
+}
+
+static enum status set_terms(struct grant *g, const char *address, int64_t lifetime_s, struct error *ret_error)
+{
+    const struct identity *id = &g->applicant.identity;
+
+    g->terms = (struct machine_terms){g->host.name, g->host.address, id->role, lifetime_s};
+    if (lifetime_s < LIFETIME_MIN_S || lifetime_s > LIFETIME_MAX_S)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the invitation has an invalid lifetime" NEW_INVITATION);
+    return host_parse(id->machine, id->role == ROLE_MOUNT_ONLY ? NULL : address, &g->host, ret_error);
+}
+
+/* ---- the response ---- */
+
+static ProtobufCBinaryData move_to_arena(struct grant *g, struct buf *b)
+{
+    struct slice copy = arena_copy(&g->arena, buf_slice(b));
+
+    buf_fini(b);
+    return field_of_slice(copy);
+}
+
+static enum status issue_certificates(struct grant *g, struct error *ret_error)
+{
+    for (enum certificate_kind kind = 0; kind < g->applicant.count; kind++) {
+        struct slice presented = slice_of_field(g->applicant.request->certificates[kind]);
+        struct buf certificate = {0};
+        if (!identity_issue(&g->terms, kind, presented, buf_slice(&g->own.ca.certificate), g->ca_key, &certificate))
+            return error_set(ret_error, ST_UNREACHABLE, AUTHORITY_CANNOT_SIGN);
+        g->issued[kind] = move_to_arena(g, &certificate);
+    }
+    g->response.certificates = g->issued;
+    g->response.n_certificates = g->applicant.count;
+    return ST_OK;
+}
+
+static enum status encrypt_key(struct grant *g, struct slice key, ProtobufCBinaryData *ret_field, struct error *ret_error)
+{
+    struct buf ciphertext = {0};
+
+    if (!key.len)
+        return error_set(ret_error, ST_UNREACHABLE, "no reachable voter has the key of the new CA; run raftctl rotate-ca again");
+    if (!tls_message_encrypt(slice_of_field(g->applicant.request->certificates[KIND_MOUNT]), key, &ciphertext))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot encrypt to " MACHINE_MOUNT_KEY "; move that file away, and run raftctl renew");
+    *ret_field = move_to_arena(g, &ciphertext);
+    return ST_OK;
+}
+
+/* After the first phase every voter has the new key, so no certificate of the old CA can obtain it any more. */
+static enum status share_next_key(struct grant *g, struct error *ret_error)
+{
+    const Raftfs__Rotation *rotation = g->response.rotation;
+    const Raftfs__SignerRequest *r = g->applicant.request;
+
+    if (g->terms.role != ROLE_VOTER || !rotation || is_reissuing(g) || field_has_text(r->held_ids, r->n_held_ids, rotation->id))
+        return ST_OK;
+    return encrypt_key(g, credentials_find_ca_key(&g->own, rotation->id), &g->response.next_key, ret_error);
+}
+
+/* ---- the cluster's state ---- */
+
+static enum status check_deny_list(struct grant *g, struct error *ret_error)
+{
+    enum status st = ST_OK;
+    bool is_denied = false;
+
+    for (size_t i = 0; st == ST_OK && !is_denied && i < g->applicant.count; i++)
+        st = registry_is_denied(&g->registry, g->applicant.certificates[i].key_id, &is_denied, ret_error);
+    return is_denied ? error_set(ret_error, ST_STALE, "the keys of %s were withdrawn; join with a new invitation", g->host.name) : st;
+}
+
+static enum status check_user(struct grant *g, struct error *ret_error)
+{
+    bool exists = false;
+    enum status st = user_exists(g->client, g->host.user, &exists, ret_error);
+
+    if (st == ST_OK && !exists)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the user %s was removed; join with a new invitation", g->host.user);
+    return st;
+}
+
+/* A member has no name until it has started, and its address may be about to change. */
+static enum status check_membership(struct grant *g, struct error *ret_error)
+{
+    struct member_set members;
+    enum status st = member_set_read(&members, g->client, false, ret_error);
+    bool is_member = false;
+
+    for (size_t i = 0; i < members.count; i++) {
+        const Etcdserverpb__Member *m = members.list[i];
+        is_member |= *m->name ? strcmp(m->name, g->host.name) == 0 : field_has_text(m->peerurls, m->n_peerurls, g->host.peer_url);
+    }
+    member_set_fini(&members);
+    if (st == ST_OK && is_member == (g->terms.role == ROLE_MOUNT_ONLY))
+        return error_set(ret_error, ST_PERMISSION_DENIED, "%s is %s; join with a new invitation", g->host.name,
+                         is_member ? "the name of a member" : "not a member any more");
+    return st;
+}
+
+static void describe_applicant(struct grant *g, Raftfs__MachineRecord *record)
+{
+    record->role = (Raftfs__MachineRecord__Role)g->terms.role;
+    record->address = g->host.address;
+    record->expires_s = record->overdue_s = INT64_MAX;
+    for (size_t i = 0; i < g->applicant.count; i++) {
+        struct identity *id = &g->applicant.certificates[i];
+        if (!field_has_text(record->key_ids, record->n_key_ids, id->key_id))
+            record->key_ids[record->n_key_ids++] = id->key_id;
+        record->expires_s = id->expires_s < record->expires_s ? id->expires_s : record->expires_s;
+        record->overdue_s = id->overdue_s < record->overdue_s ? id->overdue_s : record->overdue_s;
+    }
+    if (g->response.rotation && !g->applicant.request->invitation.len) {
+        record->rotation_id = g->response.rotation->id;
+        record->rotation_phase = applicant_get_phase(&g->applicant, g->response.rotation);
+    }
+}
+
+/* Earlier keys of the name are denied, or else stay in the record, so that a removal denies them. */
+static enum status commit_record(struct grant *g, bool denies_other_keys, struct error *ret_error)
+{
+    const Raftfs__MachineRecord *old = NULL;
+    char *ids[RECORD_KEYS_MAX];
+    Raftfs__MachineRecord record;
+    enum status st = registry_get(&g->registry, REGISTRY_MACHINES, g->host.name, &old, ret_error);
+
+    raftfs__machine_record__init(&record);
+    record.key_ids = ids;
+    describe_applicant(g, &record);
+    for (size_t i = 0; old && i < old->n_key_ids; i++) {
+        if (field_has_text(ids, record.n_key_ids, old->key_ids[i]))
+            continue;
+        if (denies_other_keys)
+            registry_put(&g->registry, REGISTRY_DENIED, old->key_ids[i], slice_of_text(g->host.name));
+        else if (record.n_key_ids < RECORD_KEYS_MAX)
+            ids[record.n_key_ids++] = old->key_ids[i];
+        else
+            return error_set(ret_error, ST_LIMIT,
+                             "more than %d keys (RECORD_KEYS_MAX) use the name %s; invite each machine under its own name", RECORD_KEYS_MAX,
+                             g->host.name);
+    }
+    registry_update(&g->registry, REGISTRY_MACHINES, g->host.name, old, &record);
+    return st == ST_OK ? registry_commit(&g->registry, ret_error) : st;
+}
+
+/* ---- a renewal ---- */
+
+static bool needs_certificates(const struct grant *g)
+{
+    const Raftfs__SignerRequest *r = g->applicant.request;
+    bool is_due = r->is_forced;
+
+    if (g->terms.role == ROLE_VOTER) /* it issues its own */
+        return false;
+    for (enum certificate_kind kind = 0; !is_due && kind < g->applicant.count; kind++)
+        is_due = identity_is_due(slice_of_field(r->certificates[kind]), kind, &g->terms, g->now_s);
+    return is_due || (is_reissuing(g) && applicant_get_phase(&g->applicant, g->response.rotation) < RAFTFS__ROTATION__PHASE__REISSUE);
+}
+
+static enum status keep_terms(struct grant *g, struct error *ret_error)
+{
+    const Raftfs__SignerRequest *r = g->applicant.request;
+
+    return set_terms(g, r->address, r->lifetime_s ? r->lifetime_s : g->applicant.identity.lifetime_s, ret_error);
+}
+
+/* The record has the certificates that the machine has presented, so a machine that cannot store new ones becomes overdue. */
+static enum status grant_renewal(struct grant *g, struct error *ret_error)
+{
+    enum status st = keep_terms(g, ret_error);
+
+    if (st == ST_OK)
+        st = check_deny_list(g, ret_error);
+    if (st == ST_OK)
+        st = check_user(g, ret_error);
+    if (st == ST_OK)
+        st = check_membership(g, ret_error);
+    if (st == ST_OK)
+        st = commit_record(g, false, ret_error);
+    if (st == ST_NO_SPACE && needs_certificates(g)) /* a full store must not let certificates expire; the next report shows the error */
+        st = ST_OK;
+    if (st == ST_OK && needs_certificates(g))
+        st = issue_certificates(g, ret_error);
+    return st == ST_OK ? share_next_key(g, ret_error) : st;
+}
+
+/* The quorum may depend on a tiebreaker's renewal. A removed one gains nothing, because its keys stay the same and stay denied. */
+static enum status grant_without_store(struct grant *g, const struct error *cause, struct error *ret_error)
+{
+    const Raftfs__SignerRequest *r = g->applicant.request;
+    enum status st;
+
+    if (r->invitation.len || g->applicant.identity.role != ROLE_TIEBREAKER)
+        return error_set(ret_error, ST_UNREACHABLE, "the signer cannot read the store: %s", cause->text);
+    if (tls_has_issuer(slice_of_field(r->certificates[KIND_MOUNT]), buf_slice(&g->own.next_ca.certificate)))
+        g->ca_key = buf_slice(&g->own.next_ca.key);
+    st = keep_terms(g, ret_error);
+    return st == ST_OK && needs_certificates(g) ? issue_certificates(g, ret_error) : st;
+}
+
+/* ---- a join ---- */
+
+/* Binds the invitation to the applicant's keys. The commit is separate, so that only one machine gets any further. */
+static enum status claim_invitation(struct grant *g, const char *key_ids, Raftfs__InvitationRecord **ret_record, struct error *ret_error)
+{
+    const struct identity *id = &g->applicant.identity;
+    Raftfs__InvitationRecord *v = NULL;
+    struct registry registry;
+    enum status st;
+
+    if (g->now_s > id->expires_s)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation for %s has expired" NEW_INVITATION, id->machine);
+    registry_init(&registry, g->client);
+    st = registry_get(&registry, REGISTRY_INVITATIONS, id->machine, &v, ret_error);
+    if (st == ST_OK && v && !*v->used_by && slice_equal(slice_of_field(v->certificate), slice_of_field(g->applicant.request->invitation))) {
+        v->used_by = field_of_text(key_ids);
+        registry_update(&registry, REGISTRY_INVITATIONS, id->machine, NULL, v);
+        st = registry_commit(&registry, ret_error);
+    }
+    registry_fini(&registry);
+    if (st == ST_OK)
+        st = registry_get(&g->registry, REGISTRY_INVITATIONS, id->machine, &v, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (!v || !slice_equal(slice_of_field(v->certificate), slice_of_field(g->applicant.request->invitation)))
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "the invitation for %s was revoked, or a later one has replaced it" NEW_INVITATION, id->machine);
+    if (strcmp(v->used_by, key_ids) != 0)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation for %s has already been used" NEW_INVITATION, id->machine);
+    *ret_record = v;
+    return ST_OK;
+}
+
+/* Creates the machine's user, and adds a replica, which has no right to add itself. */
+static enum status admit(struct grant *g, Raftfs__InvitationRecord *v, struct error *ret_error)
+{
+    const struct user_spec user = {.name = g->host.user, .prefix = slice_of_text(v->prefix), .is_read_only = v->read_only};
+    const Etcdserverpb__Member *member = NULL;
+    struct member_set members;
+    enum status st = member_set_read(&members, g->client, false, ret_error);
+
+    if (st == ST_OK)
+        st = cluster_find_host(&members, &g->host, g->terms.role == ROLE_REPLICA, &member, ret_error);
+    if (st == ST_OK && g->terms.role == ROLE_REPLICA && !member)
+        st = cluster_add_learner(g->client, &g->host, true, ret_error);
+    if (st == ST_OK)
+        st = user_ensure(g->client, &user, ret_error);
+    v->is_granted = true;
+    registry_update(&g->registry, REGISTRY_INVITATIONS, g->host.name, NULL, v);
+    if (st == ST_OK) /* only its removal takes the keys from a member that has run */
+        st = commit_record(g, !member || !*member->name, ret_error);
+    member_set_fini(&members);
+    return st;
+}
+
+static enum status grant_join(struct grant *g, struct error *ret_error)
+{
+    Raftfs__InvitationRecord *v = NULL;
+    struct buf key_ids = {0};
+    enum status st = check_deny_list(g, ret_error);
+
+    for (size_t i = 0; i < g->applicant.count; i++)
+        buf_append_text(&key_ids, g->applicant.certificates[i].key_id);
+    if (st == ST_OK && is_reissuing(g) &&
+        !tls_has_issuer(slice_of_field(g->applicant.request->invitation), slice_of_field(g->response.rotation->certificate)))
+        st = error_set(ret_error, ST_PERMISSION_DENIED, "the invitation is from the CA that is being replaced" NEW_INVITATION);
+    if (st == ST_OK)
+        st = claim_invitation(g, buf_text(&key_ids), &v, ret_error);
+    buf_fini(&key_ids);
+    if (!v)
+        return st;
+    st = set_terms(g, v->address, v->lifetime_s, ret_error);
+    if (st == ST_OK)
+        st = issue_certificates(g, ret_error);
+    for (size_t i = 0; st == ST_OK && i < g->applicant.count; i++)
+        INVARIANT(identity_read(slice_of_field(g->issued[i]), &g->applicant.certificates[i]));
+    if (st == ST_OK) /* a repeated join does not bring back rights that were taken away since */
+        st = v->is_granted ? check_user(g, ret_error) : admit(g, v, ret_error);
+    if (st == ST_OK && g->terms.role == ROLE_VOTER)
+        st = encrypt_key(g, g->ca_key, &g->response.ca_key, ret_error);
+    return st == ST_OK ? share_next_key(g, ret_error) : st;
+}
+
+/* ---- one request ---- */
+
+static enum status decide(struct grant *g, struct grantor *grantor, struct slice request, struct error *ret_error)
+{
+    bool has_store = clock_monotonic_ns() >= grantor->skips_store_ns;
+    enum status st;
+
+    credentials_append_held_cas(&g->own, &g->issuers);
+    g->ca_key = buf_slice(&g->own.ca.key);
+    if (has_store && read_rotation(g, &grantor->store_error) != ST_OK) {
+        grantor->skips_store_ns = clock_monotonic_ns() + SKIP_STORE_NS;
+        has_store = false;
+    }
+    st = applicant_authenticate(request, buf_slice(&g->issuers), &g->arena, &g->applicant, ret_error);
+    if (st != ST_OK) /* without the store, the issuers may be incomplete */
+        return has_store ? st : ST_UNREACHABLE;
+    if (!has_store)
+        return grant_without_store(g, &grantor->store_error, ret_error);
+    return g->applicant.request->invitation.len ? grant_join(g, ret_error) : grant_renewal(g, ret_error);
+}
+
+static Raftfs__SignerResponse__Outcome outcome_of(enum status st)
+{
+    if (st == ST_OK)
+        return RAFTFS__SIGNER_RESPONSE__OUTCOME__GRANTED;
+    if (st == ST_STALE)
+        return RAFTFS__SIGNER_RESPONSE__OUTCOME__KEYS_DENIED;
+    return status_has_rule(st, RETRY_LATER | RETRY_AFTER_JOIN) ? RAFTFS__SIGNER_RESPONSE__OUTCOME__RETRY
+                                                               : RAFTFS__SIGNER_RESPONSE__OUTCOME__REFUSED;
+}
+
+enum status grant_request(struct grantor *grantor, struct slice request, struct buf *out, struct error *ret_error)
+{
+    struct grant g = {.client = grantor->client, .now_s = clock_wall_ns() / NS_PER_S};
+    uint8_t digest[DIGEST_SHA256_BYTES];
+    enum status st = credentials_load(&g.own, ret_error);
+
+    arena_init(&g.arena);
+    registry_init(&g.registry, g.client);
+    raftfs__signer_response__init(&g.response);
+    if (st == ST_OK)
+        st = decide(&g, grantor, request, ret_error);
+    if (st != ST_OK) {
+        raftfs__signer_response__init(&g.response);
+        g.response.reason = ret_error->text;
+    }
+    digest_sha256(request, digest);
+    g.response.request_digest = field_of_slice(slice_of(digest, sizeof digest));
+    g.response.outcome = outcome_of(st);
+    if (!envelope_encode(&g.response.base, &g.ca_key, 1, out)) {
+        buf_clear(out);
+        st = error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    }
+    if (st == ST_OK && g.response.n_certificates)
+        printf("issued certificates: machine=%s role=%s key=%s\n", g.host.name, role_name(g.terms.role),
+               g.applicant.certificates[0].key_id);
+    if (st == ST_OK && (g.response.ca_key.len || g.response.next_key.len))
+        printf("sent the key of a CA: machine=%s key=%s\n", g.host.name, g.applicant.certificates[0].key_id);
+    buf_fini(&g.issuers);
+    credentials_fini(&g.own);
+    registry_fini(&g.registry);
+    arena_fini(&g.arena);
+    return st;
+}

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The signer's decision on one request: a join with an invitation, or a machine's report and renewal. Prints what it issues. */
+#ifndef CTL_SETUP_GRANT_H
+#define CTL_SETUP_GRANT_H
+
+#include "ctl/client/client.h"
+
+struct grantor {
+    struct client *client;    /* with the root role */
+    int64_t skips_store_ns;   /* until this monotonic time, because a read has just failed */
+    struct error store_error; /* of that read */
+};
+
+/* Blocks, and appends the signed response, also for a request that fails. It appends nothing if the CA's key is unusable. */
+enum status grant_request(struct grantor *grantor, struct slice request, struct buf *out, struct error *ret_error) MUST_CHECK;
+
+#endif

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl signer. It fetches requests from the raftd on this machine, so it needs no port, and raftd needs no access to the CA's key. */
+#include <poll.h>
+#include <stdio.h>
+
+#include "common/clock.h"
+#include "ctl/setup/arguments.h"
+#include "ctl/setup/authority.h"
+#include "ctl/setup/cluster.h"
+#include "ctl/setup/commands.h"
+#include "ctl/setup/grant.h"
+#include "proto/certificates.h"
+#include "proto/certificates.pb-c.h"
+#include "proto/fields.h"
+#include "proto/wire.h"
+
+#define TIMEOUT_NS (3 * NS_PER_S) /* raftd responds to CERT_NEXT_PATH within 1 s */
+#define RECONNECT_PAUSE_MS 200
+
+/* Skips a repetition of the previous error. */
+static void report(const char *what, const struct error *error, struct error *last)
+{
+    if (strcmp(error->text, last->text) != 0)
+        fprintf(stderr, "raftctl: %s: %s\n", what, error->text);
+    *last = *error;
+}
+
+/* Returns when a call to raftd has failed. Each call delivers the previous response. */
+static void serve(struct client *client, struct error *last, struct error *ret_error)
+{
+    struct grantor grantor = {.client = client};
+    struct buf sent = {0}, received = {0}, response = {0};
+
+    while (client_call(client, CERT_NEXT_PATH, buf_slice(&sent), &received, ret_error) == ST_OK) {
+        Raftfs__Relayed *next = raftfs__relayed__unpack(NULL, buf_len(&received), buf_slice(&received).data);
+        if (!next) {
+            error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response; install the same release of raftd and raftfs");
+            break;
+        }
+        buf_clear(&sent);
+        buf_clear(&response);
+        if (next->id && grant_request(&grantor, slice_of_field(next->body), &response, ret_error) != ST_OK)
+            report("refused a request", ret_error, last);
+        wire_uint(&sent, 1, next->id);
+        wire_bytes(&sent, 2, buf_slice(&response));
+        raftfs__relayed__free_unpacked(next, NULL);
+    }
+    buf_fini(&sent);
+    buf_fini(&received);
+    buf_fini(&response);
+}
+
+static enum status run_signer(struct command_call *call, struct error *ret_error)
+{
+    struct client_conf conf = cluster_client_conf(HOST_LOCAL_URL, true);
+    struct error last = {0};
+
+    (void)call;
+    conf.timeout_ns = TIMEOUT_NS;
+    for (;; poll(NULL, 0, RECONNECT_PAUSE_MS)) {
+        struct key_pair ca = {0};
+        struct client client;
+        enum status st = authority_load(&ca, ret_error);
+        key_pair_fini(&ca);
+        if (st != ST_OK)
+            return st;
+        if (client_open(&client, &conf, ret_error) == ST_OK)
+            serve(&client, &last, ret_error);
+        client_close(&client);
+        report("waiting for raftd", ret_error, &last);
+    }
+}
+
+const struct command signer_command = {
+    .name = "signer",
+    .summary = "Issue certificates to other machines.",
+    .details = "raftfs-signer.service runs this command on each voter that has the CA's key.",
+    .example = "raftctl signer",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    .run_fn = run_signer,
+};

@@ -1,0 +1,143 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/setup/signer_call.h"
+
+#include <poll.h>
+#include <sys/random.h>
+
+#include "common/clock.h"
+#include "ctl/certs/bundle.h"
+#include "net/tls/digest.h"
+#include "proto/certificates.h"
+#include "proto/certificates.pb-c.h"
+#include "proto/strings.h"
+#include "proto/wire.h"
+
+#define NONCE_BYTES 16
+#define CALL_TIMEOUT_NS (10 * NS_PER_S) /* a signer needs several seconds to find that there is no quorum */
+#define RETRY_PAUSE_MS 200
+
+struct exchange {
+    const struct signer_call *call;
+    struct arena *arena;
+    struct buf request; /* a raftfs.Relayed */
+    uint8_t digest[DIGEST_SHA256_BYTES];
+    const Raftfs__SignerResponse *response; /* the last one */
+};
+
+static char **list_ids(struct slice bundle, struct arena *arena, size_t *ret_count)
+{
+    struct bundle_entry ca;
+    char **list = NULL;
+    size_t count = 0;
+
+    while (bundle_next(&bundle, &ca)) {
+        list = field_grow(arena, list, count);
+        list[count++] = memcpy(arena_alloc(arena, sizeof ca.id), ca.id, sizeof ca.id);
+    }
+    *ret_count = count;
+    return list;
+}
+
+static enum status encode_request(struct exchange *x, struct error *ret_error)
+{
+    const struct credentials *own = x->call->credentials;
+    Raftfs__SignerRequest r = x->call->request;
+    ProtobufCBinaryData certificates[KIND_COUNT];
+    struct slice keys[KIND_COUNT + 1];
+    uint8_t nonce[NONCE_BYTES];
+    struct buf held = {0}, body = {0};
+    bool ok;
+
+    r.certificates = certificates;
+    r.n_certificates = x->call->certificate_count;
+    for (size_t i = 0; i < r.n_certificates; i++) {
+        certificates[i] = field_of_slice(buf_slice(&own->pairs[i].certificate));
+        keys[i] = buf_slice(&own->pairs[i].key);
+    }
+    keys[r.n_certificates] = x->call->invitation_key;
+    INVARIANT(getrandom(nonce, sizeof nonce, 0) == sizeof nonce);
+    r.nonce = field_of_slice(slice_of(nonce, sizeof nonce));
+    credentials_append_held_cas(own, &held);
+    r.held_ids = list_ids(buf_slice(&held), x->arena, &r.n_held_ids);
+    r.trusted_ids = list_ids(buf_slice(&own->ca.certificate), x->arena, &r.n_trusted_ids);
+    ok = envelope_encode(&r.base, keys, r.n_certificates + (r.invitation.len > 0), &body);
+    digest_sha256(buf_slice(&body), x->digest);
+    wire_bytes(&x->request, 2, buf_slice(&body));
+    buf_fini(&held);
+    buf_fini(&body);
+    if (!ok)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "a key in " CLIENT_DIR " or " MACHINE_SERVER_DIR " is missing or damaged; join with a new invitation");
+    return ST_OK;
+}
+
+static enum status decode_response(struct exchange *x, struct slice bytes, struct error *ret_error)
+{
+    const Raftfs__Relayed *relayed = proto_unpack_masked(&raftfs__relayed__descriptor, bytes, x->arena);
+    struct envelope e = {0};
+    const Raftfs__SignerResponse *r =
+        relayed ? envelope_decode(slice_of_field(relayed->body), &raftfs__signer_response__descriptor, x->arena, &e) : NULL;
+
+    if (!r || !slice_equal(slice_of_field(r->request_digest), slice_of(x->digest, sizeof x->digest)) ||
+        (r->n_certificates && r->n_certificates != x->call->certificate_count) ||
+        !envelope_is_from_ca(&e, buf_slice(&x->call->credentials->ca.certificate)))
+        return error_set(ret_error, ST_UNREACHABLE, "no trusted CA has signed the response; see journalctl -u raftfs-signer on the voters");
+    x->response = r;
+    if (r->outcome == RAFTFS__SIGNER_RESPONSE__OUTCOME__GRANTED)
+        return ST_OK;
+    if (r->outcome == RAFTFS__SIGNER_RESPONSE__OUTCOME__RETRY)
+        return error_set(ret_error, ST_UNREACHABLE, "%s", r->reason);
+    return error_set(ret_error, r->outcome == RAFTFS__SIGNER_RESPONSE__OUTCOME__KEYS_DENIED ? ST_STALE : ST_PERMISSION_DENIED, "%s",
+                     r->reason);
+}
+
+/* Calls the first endpoint that accepts a connection, and advances *endpoints past it. ST_UNREACHABLE: another signer may succeed. */
+static enum status call_next(struct exchange *x, struct slice *endpoints, struct error *ret_error)
+{
+    struct client_conf conf = x->call->cluster;
+    struct buf bytes = {0};
+    struct client client;
+    struct error error;
+    enum status st;
+
+    conf.endpoints = (const char *)endpoints->data;
+    conf.allows_expired = true;
+    conf.timeout_ns = CALL_TIMEOUT_NS;
+    st = client_open(&client, &conf, ret_error);
+    if (st == ST_OK && client_call(&client, CERT_REQUEST_PATH, buf_slice(&x->request), &bytes, &error) == ST_OK)
+        st = decode_response(x, buf_slice(&bytes), ret_error);
+    else if (st == ST_OK && x->response) /* what a signer has said is the better explanation */
+        st = error_set(ret_error, ST_UNREACHABLE, "%s", x->response->reason);
+    else if (st == ST_OK)
+        st = error_set(ret_error, ST_UNREACHABLE, "cannot reach raftfs-signer.service on any voter: %s", error.text);
+    if (st == ST_UNREACHABLE && !grpc_channel_is_connected(client.channel))
+        endpoints->len = 0;
+    for (unsigned i = 0; i <= client.connected; i++)
+        slice_cut_at(endpoints, ',');
+    client_close(&client);
+    buf_fini(&bytes);
+    return st;
+}
+
+enum status signer_call(const struct signer_call *call, struct arena *arena, const Raftfs__SignerResponse **ret_response,
+                        struct error *ret_error)
+{
+    int64_t deadline_ns = clock_monotonic_ns() + call->timeout_ns;
+    struct slice endpoints = slice_of_text(call->cluster.endpoints);
+    struct exchange x = {.call = call, .arena = arena};
+    enum status st = encode_request(&x, ret_error);
+
+    if (st == ST_OK)
+        st = call_next(&x, &endpoints, ret_error);
+    while (st == ST_UNREACHABLE && (endpoints.len || clock_monotonic_ns() < deadline_ns)) {
+        if (!endpoints.len) {
+            poll(NULL, 0, RETRY_PAUSE_MS);
+            endpoints = slice_of_text(call->cluster.endpoints);
+        }
+        st = call_next(&x, &endpoints, ret_error);
+    }
+    if (st == ST_OK)
+        *ret_response = x.response;
+    buf_fini(&x.request);
+    return st;
+}

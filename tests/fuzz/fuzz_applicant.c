@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Fuzzes requests to a signer and CA files. The input is an envelope, the fields of a correctly signed request, and text in a CA file. */
+#include "ctl/certs/applicant.h"
+#include "ctl/certs/bundle.h"
+#include "ctl/setup/authority.h"
+#include "tests/fuzz/fuzz.h"
+
+static struct key_pair ca, web;
+static char ca_id[TLS_KEY_ID_BYTES];
+
+static void make_pairs(void)
+{
+    const struct machine_terms terms = {"web", "", ROLE_MOUNT_ONLY, LIFETIME_DEFAULT_S};
+
+    tls_make_key(&ca.key);
+    tls_make_key(&web.key);
+    INVARIANT(authority_self_sign(&ca) && tls_get_key_id(buf_slice(&ca.key), ca_id));
+    INVARIANT(identity_issue(&terms, KIND_MOUNT, buf_slice(&web.key), buf_slice(&ca.certificate), buf_slice(&ca.key), &web.certificate));
+}
+
+static void try_signed(Raftfs__SignerRequest *r, struct arena *arena)
+{
+    const struct slice keys[] = {buf_slice(&web.key), buf_slice(&web.key)};
+    struct buf bytes = {0};
+    struct applicant a;
+    struct error error;
+
+    for (size_t i = 0; i < r->n_certificates && i <= KIND_COUNT; i++)
+        if (!r->certificates[i].len)
+            r->certificates[i] = field_of_slice(buf_slice(&web.certificate));
+    INVARIANT(envelope_encode(&r->base, keys, 2, &bytes));
+    if (applicant_authenticate(buf_slice(&bytes), buf_slice(&ca.certificate), arena, &a, &error) == ST_OK)
+        INVARIANT(strcmp(a.identity.machine, "web") == 0 && a.identity.role == ROLE_MOUNT_ONLY && a.count == 1);
+    buf_fini(&bytes);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    Raftfs__SignerRequest *r;
+    struct buf bundle = {0};
+    struct applicant a;
+    struct error error;
+    struct arena arena;
+
+    if (!*ca_id)
+        make_pairs();
+    arena_init(&arena);
+    INVARIANT(applicant_authenticate(slice_of(data, size), buf_slice(&ca.certificate), &arena, &a, &error) != ST_OK);
+    r = raftfs__signer_request__unpack(&arena.allocator, size, data);
+    if (r)
+        try_signed(r, &arena);
+    buf_append(&bundle, data, size);
+    INVARIANT(bundle_add(&bundle, buf_slice(&ca.certificate)) && bundle_remove(&bundle, ca_id));
+    INVARIANT(slice_has_prefix(buf_slice(&bundle), slice_of(data, size)));
+    buf_fini(&bundle);
+    arena_fini(&arena);
+    return 0;
+}
