@@ -66,7 +66,6 @@ static void build_denial(const char *machine, const Mvccpb__KeyValue *kv, const 
     struct buf key = {0};
 
     txn_if_mod(txn, key_of(kv), kv->mod_revision);
-    txn_delete(txn, TXN_THEN, key_of(kv), slice_of(NULL, 0));
     for (size_t i = 0; i < record->n_key_ids; i++) {
         bool is_repeated = false; /* a transaction may put a key only once */
         for (size_t k = 0; k < i; k++)
@@ -80,7 +79,9 @@ static void build_denial(const char *machine, const Mvccpb__KeyValue *kv, const 
     buf_fini(&key);
 }
 
-enum status removal_deny_keys(struct client *c, const char *machine, struct error *ret_error)
+enum record_fate { RECORD_KEPT, RECORD_DELETED };
+
+static enum status deny_keys(struct client *c, const char *machine, enum record_fate fate, struct error *ret_error)
 {
     const Etcdserverpb__TxnResponse *response = NULL;
     struct buf txn = {0};
@@ -90,6 +91,8 @@ enum status removal_deny_keys(struct client *c, const char *machine, struct erro
 
     if (record) {
         build_denial(machine, keys.list[0], record, &txn);
+        if (fate == RECORD_DELETED)
+            txn_delete(&txn, TXN_THEN, key_of(keys.list[0]), slice_of(NULL, 0));
         st = rpc_call(c, RPC_TXN, buf_slice(&txn), &keys.arena, &response, ret_error);
     }
     if (response && !response->succeeded)
@@ -102,6 +105,11 @@ enum status removal_deny_keys(struct client *c, const char *machine, struct erro
     buf_fini(&txn);
     key_set_fini(&keys);
     return st;
+}
+
+enum status removal_deny_keys(struct client *c, const char *machine, struct error *ret_error)
+{
+    return deny_keys(c, machine, RECORD_KEPT, ret_error);
 }
 
 void removal_warn_of_unknown_keys(const char *machine)
@@ -118,7 +126,7 @@ static enum status withdraw(struct client *c, const char *machine, struct error 
     buf_printf(&user, CERT_USER_BEGIN "%s", machine);
     st = user_remove(c, buf_text(&user), ret_error);
     buf_fini(&user);
-    return st == ST_OK || st == ST_USER_NOT_FOUND ? removal_deny_keys(c, machine, ret_error) : st;
+    return st == ST_OK || st == ST_USER_NOT_FOUND ? deny_keys(c, machine, RECORD_DELETED, ret_error) : st;
 }
 
 /* Returns whether raftctl init or raftctl join has configured the client. */
@@ -246,7 +254,7 @@ static enum status deny_unless_member(struct client *c, const char *machine, Raf
         fprintf(stderr, "raftctl: warning: %s is still a member, and keeps its certificates; run raftctl member remove %s\n", machine,
                 machine);
     else if (st == ST_OK)
-        st = removal_deny_keys(c, machine, ret_error);
+        st = deny_keys(c, machine, RECORD_DELETED, ret_error);
     member_set_fini(&m);
     return st;
 }

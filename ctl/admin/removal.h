@@ -17,7 +17,7 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
 /* Gets the role of a machine, which is UNKNOWN without a record. */
 enum status removal_get_role(struct client *c, const char *machine, Raftfs__MachineRecord__Role *ret_role,
                              struct error *ret_error) MUST_CHECK;
-/* Performs only the last step, if the machine has a record. Says on standard error what was withdrawn. */
+/* Denies the keys in a machine's record, if it has one, and says so on standard error. The record stays, with the role for a successor. */
 enum status removal_deny_keys(struct client *c, const char *machine, struct error *ret_error) MUST_CHECK;
 /* Says on standard error that a machine without a record keeps valid certificates. */
 void removal_warn_of_unknown_keys(const char *machine);

@@ -62,6 +62,8 @@ static enum status withdraw_predecessor(struct client *c, struct invite *v, bool
         return st;
     if (role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY || role == RAFTFS__MACHINE_RECORD__ROLE__REPLICA)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s was not a voter; use raftctl invite for it", v->host.name);
+    if (role == RAFTFS__MACHINE_RECORD__ROLE__TIEBREAKER)
+        v->role = RAFTFS__INVITATION__ROLE__TIEBREAKER;
     if (role == RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN && was_member)
         removal_warn_of_unknown_keys(v->host.name);
     /* A machine that replaces its own member still needs its keys to invite. The signer denies them at the join. */
@@ -110,7 +112,7 @@ static enum status remove_member(struct client *c, struct invite *v, struct memb
     }
     st = member_remove(members, c, old, ret_error);
     if (st == ST_OK)
-        fprintf(stderr, "raftctl: removed member %s; if raftctl join fails, continue with raftctl invite %s %s\n", v->host.name,
+        fprintf(stderr, "raftctl: removed member %s; if raftctl join fails, continue with raftctl member replace %s %s\n", v->host.name,
                 v->host.name, v->host.address);
     return st == ST_OK ? withdraw_predecessor(c, v, true, ret_error) : st;
 }

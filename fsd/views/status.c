@@ -127,13 +127,15 @@ static void print_health(const struct status_query *t, struct buf *out)
 
 static void print_warnings(const struct status_query *t, struct buf *out)
 {
+    int64_t expiry_s = grpc_channel_certificate_expiry_s(t->fs->channel);
     bool awaits_login = grpc_channel_is_connected(t->fs->channel) && identity_unknown_ns(t->fs) > 0 && !identity_is_refused(t->fs);
 
     if (t->report)
         warnings_append(t->report, out);
     else
         warnings_append_failure(awaits_login ? ST_NO_LEADER : t->cluster, out);
-    warnings_append_certificate(grpc_channel_certificate_expiry_s(t->fs->channel), clock_wall_ns() / NS_PER_S, out);
+    if (!t->report || !report_is_usual_expiry(t->report, expiry_s))
+        warnings_append_certificate(expiry_s, clock_wall_ns() / NS_PER_S, out);
 }
 
 static bool has_quorum(const struct status_query *t)

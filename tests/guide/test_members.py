@@ -10,6 +10,31 @@ SERIAL = "openssl x509 -noout -serial -in /etc/raftfs/mount.pem"
 
 
 @pytest.mark.full
+def test_a_tiebreaker_is_replaced_by_a_tiebreaker_and_removed_machines_are_refused(machines):
+    a, b, c, admin = (machines[name] for name in ("a", "b", "c", "admin"))
+    install(machines, "abc")
+    a.run("raftctl init")
+    b.run("ssh a raftctl invite b 10.0.0.2 | raftctl join")
+    c.run("ssh a raftctl invite c 10.0.0.3 --tiebreaker | raftctl join")
+    credentials = "--cacert /etc/raftfs/ca.pem --cert /etc/raftfs/mount.pem --key /etc/raftfs/mount.key"
+    ask_a = f"raftctl member list --endpoints https://10.0.0.1:2379 {credentials}"
+    is_refused = f"ETCDCTL_COMMAND_TIMEOUT=1s ETCDCTL_DIAL_TIMEOUT=1s {ask_a} 2>&1 | grep revoked"
+    c.run(f"{ask_a}\nsystemctl stop raftd\nrm -r /var/lib/raftd/member")
+    assert "now refuses" in a.run("raftctl member replace c 2>&1 >/dev/null")
+    wait_for(c, is_refused)
+    assert "machine_stranded" in refusal(a, "raftctl status")
+    c.run(f"ssh a raftctl member replace c 10.0.0.3 | raftctl join\ntest ! -e /etc/raftd/ca.key\n{ask_a}")
+    wait_for(a, "raftctl status && raftctl status | grep '^c .* tiebreaker '")
+    wait_for(c, "echo 1 >/mnt/raftfs/file")
+
+    admin.run(f"ssh a raftctl invite web --mount-only | raftctl join\n{ask_a}")
+    a.run("raftctl user remove mount-web\nraftctl member remove c")
+    for machine in admin, c:
+        wait_for(machine, is_refused)
+    admin.run(f"ssh a raftctl invite web --mount-only | raftctl join\n{ask_a}")
+
+
+@pytest.mark.full
 def test_a_voter_that_only_its_peers_reach_is_not_replaced(machines):
     a, c = machines["a"], machines["c"]
     init_cluster(machines)
