@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "fsd/mount_unit.h"
 
 #define CONNECTIONS "/sys/fs/fuse/connections"
 #define GUARD_NAME "guard" /* not "raftfs", so that killing raftfs by name spares the guard */
@@ -58,8 +59,9 @@ void guard_abort(const struct guard *g)
 }
 
 /* PDEATHSIG arrives when the forking thread exits, even if another thread keeps the process alive. */
-static void guard_main(const struct guard *g, pid_t parent)
+static void guard_main(const struct guard *g, pid_t parent, const char *unit, const char *dir)
 {
+    bool has_aborted;
     sigset_t death;
     siginfo_t info = {0};
 
@@ -76,7 +78,10 @@ static void guard_main(const struct guard *g, pid_t parent)
     if (chdir("/") == 0 && getppid() == parent)
         while (sigwaitinfo(&death, &info) != SIGUSR1 || info.si_pid != parent)
             continue;
-    _exit(write(STDIN_FILENO, "1", 1) != 1);
+    has_aborted = g->abort_fd >= 0 && write(STDIN_FILENO, "1", 1) == 1;
+    if (*unit)
+        mount_unit_restart(unit, dir);
+    _exit(!has_aborted);
 }
 
 /*
@@ -107,21 +112,24 @@ static void catch_crashes(int abort_fd)
 void guard_start(struct guard *g, const char *dir)
 {
     pid_t parent = getpid();
+    char unit[MOUNT_UNIT_NAME_BYTES] = "";
+    bool has_unit = mount_unit_find(unit);
     sigset_t all, before;
 
     g->pid = -1;
     g->abort_fd = open_abort(dir);
     sigfillset(&all);
     sigprocmask(SIG_SETMASK, &all, &before); /* the guard keeps all signals blocked */
-    if (g->abort_fd >= 0)
+    if (g->abort_fd >= 0 || has_unit)
         g->pid = fork();
     if (g->pid == 0)
-        guard_main(g, parent);
+        guard_main(g, parent, unit, dir);
     catch_crashes(g->abort_fd);
     sigprocmask(SIG_SETMASK, &before, NULL);
-    if (g->pid > 0)
+    if (g->pid < 0)
+        g->pid = 0;
+    if (g->pid && g->abort_fd >= 0)
         return;
-    g->pid = 0;
     log_warning("mount.guard_failed", "cannot start the guard process: %s; if raftfs is killed and callers hang, run umount -f",
                 strerror(errno));
 }

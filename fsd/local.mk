@@ -109,6 +109,7 @@ libfsd_a_SOURCES = \
 	fsd/contact.c fsd/contact.h \
 	fsd/embedded.c fsd/embedded.h \
 	fsd/guard.c fsd/guard.h \
+	fsd/mount_unit.c fsd/mount_unit.h \
 	fsd/mount.c fsd/mount.h \
 	fsd/mountpoint.c fsd/mountpoint.h \
 	fsd/options.c \

@@ -13,6 +13,7 @@
 #include "common/log.h"
 #include "fsd/embedded.h"
 #include "fsd/mount.h"
+#include "fsd/mount_unit.h"
 #include "fsd/mountpoint.h"
 
 /* The parent waits until the child serves, and says what went wrong if it does not. Returns only in the child. */
@@ -77,6 +78,7 @@ int main(int argc, char **argv)
 {
     static struct mount_conf conf;
     struct error error = {0};
+    char unit[MOUNT_UNIT_NAME_BYTES];
     int ready_fd = -1;
     enum status st = mount_parse(&conf, argc, argv, &error);
 
@@ -93,6 +95,8 @@ int main(int argc, char **argv)
         log_set_level(LOG_WARNING); /* the terminal is somebody else's */
     if (st == ST_OK)
         st = mountpoint_check(conf.dir, &error);
+    if (st == ST_OK && conf.wait_ns && mount_unit_find(unit)) /* the boot continues while this mount waits */
+        mountpoint_protect(conf.dir);
     if (st == ST_OK && !conf.endpoint_count)
         st = use_private_store(&conf, &error);
     if (st == ST_OK)

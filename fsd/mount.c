@@ -32,6 +32,7 @@
 #include "fsd/offline/staleness.h"
 #include "fsd/system_log.h"
 #include "fsd/tree/commit_txn.h"
+#include "fsd/tree/setattr.h"
 #include "fsd/tree/tree.h"
 #include "fsd/views/leases.h"
 #include "fsd/views/watch_reader.h"
@@ -230,6 +231,27 @@ static void await_watch(const struct mount *m)
         loop_run_once(fs->loop, 1);
 }
 
+static void on_root_attributes(struct op *op, struct ino *root)
+{
+    (void)root;
+    op_end(op);
+}
+
+/* The kernel checks the root's mode on the way to .status, which must be readable even if the store fails before the first call. */
+static void prefetch_root_attributes(struct mount *m)
+{
+    struct fs *fs = &m->fs;
+    struct op *op;
+
+    if (!fs->options.kernel_checks || !grpc_channel_is_connected(fs->channel) || offline_cache_is_serving(fs))
+        return;
+    op = op_new(fs, NULL, "stat");
+    op_set_ino(op, ino_by_id(&fs->table, INO_ROOT));
+    op_find_attributes(op, on_root_attributes);
+    while (fs->ops->count && !m->ending && grpc_channel_is_connected(fs->channel) && !offline_cache_is_serving(fs))
+        loop_run_once(fs->loop, 1);
+}
+
 static void set_root(struct fs *fs)
 {
     buf_append_text(&fs->root, fs->options.prefix);
@@ -407,6 +429,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
         staleness_start(fs);
         watch_start(fs);
         await_watch(&m);
+        prefetch_root_attributes(&m);
         loop_watch_want(m.fuse_watch, LOOP_READ);
         if (ready_fd >= 0)
             leave_terminal(ready_fd);

@@ -4,16 +4,19 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <linux/fs.h>
 #include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/log.h"
 #include "common/mem.h"
 
 #define MOUNTS "/proc/self/mountinfo" /* proc(5): ID PARENT MAJOR:MINOR ROOT DIR OPTIONS - TYPE SOURCE OPTIONS */
@@ -42,7 +45,7 @@ static int stat_uncached(const char *dir, struct statx *ret_st)
     return statx(AT_FDCWD, dir, AT_STATX_FORCE_SYNC, STATX_TYPE, ret_st) < 0 ? errno : 0;
 }
 
-static bool is_dead_raftfs(const char *dir)
+bool mountpoint_is_dead(const char *dir)
 {
     struct statx st;
 
@@ -55,7 +58,7 @@ enum status mountpoint_check(const char *dir, struct error *ret_error)
     struct statx st;
     int error = stat_uncached(dir, &st);
 
-    if (error && !is_dead_raftfs(dir))
+    if (error && !mountpoint_is_dead(dir))
         return error_set(ret_error, ST_IO, "%s: %s; the mount point must be an accessible directory", dir, strerror(error));
     if (!error && !S_ISDIR(st.stx_mode))
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory; the mount point must be one", dir);
@@ -101,8 +104,25 @@ static bool unmount(const char *dir)
 
 enum status mountpoint_clear(const char *dir, struct error *ret_error)
 {
-    while (is_dead_raftfs(dir))
+    while (mountpoint_is_dead(dir))
         if (!unmount(dir))
             return error_set(ret_error, ST_IO, "%s: cannot remove the dead raftfs mount on this directory; run umount on it first", dir);
     return ST_OK;
+}
+
+void mountpoint_protect(const char *dir)
+{
+    struct statx st;
+    int fd, flags = 0;
+
+    if (stat_uncached(dir, &st) || st.stx_attributes & (STATX_ATTR_MOUNT_ROOT | STATX_ATTR_IMMUTABLE))
+        return;
+    fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if ((fd < 0 || ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0 || ioctl(fd, FS_IOC_SETFLAGS, &(int){flags | FS_IMMUTABLE_FL}) < 0) &&
+        errno != EROFS)
+        log_warning("mount.point_unprotected",
+                    "cannot make the mount point immutable: %s; the mount will hide files that are written there before it path=%s",
+                    strerror(errno), dir);
+    if (fd >= 0)
+        close(fd);
 }

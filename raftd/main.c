@@ -13,6 +13,7 @@
 #include "raftd/datadir/data_dir.h"
 #include "raftd/sandbox/privileges.h"
 #include "raftd/server/server.h"
+#include "raftd/server/service_status.h"
 #include "raftd/server/signals.h"
 
 extern char **environ;
@@ -74,7 +75,7 @@ int main(int argc, char **argv)
             fprintf(stderr, " (in %s; for recovery, see doc/guide/backup.md)", conf.data_dir);
         fputc('\n', stderr);
         conf_fini(&conf);
-        return 1;
+        return st == ST_OTHER_INCARNATION ? service_status_of_lost_data() : 1;
     }
     exit_status = server_run(server);
     server_close(server);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "fsd/cache/attr_state.h"
 #include "fsd/fuse/view_guard.h"
 #include "fsd/locks/locks.h"
 #include "fsd/offline/staleness.h"
@@ -81,6 +82,16 @@ static void reject_stale_read(struct op *op)
     op_fail(op, ESTALE);
 }
 
+/* Without a connection, the root keeps its last attributes, because every path to .status leads through it. */
+static void reply_last_attributes(struct op *op)
+{
+    struct stat attributes;
+
+    state_fill_attr(op->fs, op->ino, &attributes);
+    fuse_reply_attr(op->req, &attributes, 0);
+    op_end(op);
+}
+
 static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
 {
     struct op *op = op_on_inode(req, id, "stat");
@@ -90,6 +101,8 @@ static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
     op->fh = fi ? fh_of(fi) : NULL;
     if (staleness_rejects_read(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
         reject_stale_read(op);
+    else if (id == INO_ROOT && op->ino->attributes_rev && !op->fs->keep && !grpc_channel_is_connected(op->fs->channel))
+        reply_last_attributes(op);
     else
         view_ops_of(op->fs, op->ino->view)->getattr(op);
 }

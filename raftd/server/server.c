@@ -63,7 +63,7 @@ static void on_no_member(void *arg, int exit_status, int64_t delay_ns, const cha
     if (s->ending)
         return;
     s->ending = true;
-    s->exit_status = exit_status;
+    s->exit_status = exit_status ? service_status_of_lost_data() : 0;
     log_error("cluster.membership_ended", "server error: %s", why);
     log_error("cluster.data_dir_obsolete",
               "data-dir used by this member must be removed; to rejoin, use etcdctl member add and --initial-cluster-state existing "

@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <sysexits.h>
 
 #include "common/clock.h"
 #include "net/socket/sd_notify.h"
@@ -60,4 +61,9 @@ void service_status_start(struct service_status *s)
 void service_status_stop(struct service_status *s)
 {
     loop_timer_cancel(s->publisher->loop, &s->timer);
+}
+
+int service_status_of_lost_data(void)
+{
+    return systemd_is_listening() ? EX_CONFIG : 1;
 }

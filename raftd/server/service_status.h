@@ -23,4 +23,7 @@ struct service_status {
 void service_status_start(struct service_status *s);
 void service_status_stop(struct service_status *s);
 
+/* Returns the exit status of a member that the cluster knows by another data directory. raftd.service does not restart it then. */
+int service_status_of_lost_data(void);
+
 #endif

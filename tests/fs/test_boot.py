@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Boot and shutdown with the installed units, under a real systemd that runs as PID 1 in its own namespaces."""
 
+import contextlib
 import os
 import pathlib
 import shutil
@@ -145,6 +146,7 @@ def test_the_mount_starts_without_a_quorum_and_works_during_shutdown(boot, raftd
         machine = boot(cluster[0])
         wait_until("the mount is there", lambda: pathlib.Path(machine.at("/mnt/raftfs/app/f")).read_bytes() == b"value")
         assert "raftd.service" in machine.run("systemctl", "list-jobs"), "it waits for the other member"
+        wait_until("the boot ends", lambda: "active" in machine.run("systemctl", "is-active", "machine.target").split())
         cluster[1].start()
         wait_until("there is a quorum", lambda: "active" in machine.run("systemctl", "is-active", "raftd-ready.target").split())
         wait_until("the application runs", lambda: "active" in machine.run("systemctl", "is-active", "app.service").split())
@@ -153,3 +155,26 @@ def test_the_mount_starts_without_a_quorum_and_works_during_shutdown(boot, raftd
         cluster[0].start()
         with cluster[1].channel() as channel:
             assert kv.get(channel, b"/app/f") == b"bye\n"
+
+
+@pytest.mark.full
+def test_a_killed_mount_returns_and_a_busy_one_stops(boot, raftd, tmp_path):
+    with servers.Cluster(raftd, 1, tmp_path) as cluster:
+        with cluster[0].channel() as channel:
+            kv.put(channel, b"/app/f", b"value")
+        cluster.stop()
+        machine = boot(cluster[0])
+        file = pathlib.Path(machine.at("/mnt/raftfs/app/f"))
+
+        def running():
+            return "active" in machine.run("systemctl", "is-active", "app.service").split() and machine.run("pgrep", "-x", "raftfs").split()
+
+        (pid,) = wait_until("the application runs", running)
+        with contextlib.suppress(OSError), file.open("rb"):  # close fails on a dead mount
+            machine.run("sh", "-c", f"kill -KILL {pid}")
+            wait_until(machine.log, lambda: running() not in (False, [], [pid]) and file.read_bytes())
+        assert running() != [pid]
+        with contextlib.suppress(OSError), file.open("rb"):
+            machine.run("systemctl", "stop", "mnt-raftfs.mount")
+            wait_until("raftfs exits", lambda: not machine.run("pgrep", "-x", "raftfs"))
+        assert not file.exists()

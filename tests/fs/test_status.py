@@ -6,6 +6,7 @@ import contextlib
 import errno
 import fcntl
 import os
+import subprocess
 import time
 
 import gateway
@@ -63,6 +64,19 @@ def test_health_reports_a_lost_quorum_and_a_lost_store(raftfs, raftd, mount_on, 
             read(mount.at(".status/leader"))
         cluster.start()
         wait_until("all is well", lambda: read(mount.at(".status/health")) == b"ok\n")
+
+
+def test_status_is_readable_if_the_member_stops_before_the_first_call(raftfs, raftd, tmp_path):
+    """With default_permissions, the kernel needs the mode of the root. The fixtures would make the first call."""
+    point = tmp_path / "mnt"
+    point.mkdir()
+    with servers.Node(raftd, tmp_path) as node:
+        subprocess.run([raftfs, "-o", "default_permissions,wait=60", node.client_url, point], check=True)
+        try:
+            node.kill9()
+            wait_until(".status is readable", lambda: b"raftfs_connected" in read(point / ".status/metrics.prom"))
+        finally:
+            subprocess.run(["fusermount3", "-uz", point], check=True)
 
 
 def test_warnings_reports_a_dead_member_while_health_stays_ok(raftd, mount_on, tmp_path):

@@ -281,5 +281,6 @@ def test_a_mount_logs_to_a_syslog_that_starts_after_it(raftfs, raftd, tmp_path, 
             first.close()
             with syslog(tmp_path / "syslog") as receiver:
                 node.kill9()
-                while b"event=mount.connection_lost" not in receiver.recv(4096):
+                while b"event=mount.connection_lost" not in (line := receiver.recv(4096)):
                     pass
+                assert line.startswith(b"<28>raftfs["), "a warning of a daemon, with its name"

@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/mount_unit.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <syslog.h>
+#include <unistd.h>
+
+#include "fsd/mountpoint.h"
+
+#define SUFFIX ".mount\n"
+#define RESTART_PAUSE_S 2 /* systemd gives a unit up after more than 5 starts in 10 seconds */
+
+bool mount_unit_find(char ret_name[MOUNT_UNIT_NAME_BYTES])
+{
+    FILE *file = fopen("/proc/self/cgroup", "re");
+    char *line = NULL;
+    size_t cap = 0;
+    bool is_found = false;
+
+    while (file && !is_found && getline(&line, &cap, file) > 0) {
+        const char *name = strrchr(line, '/');
+        is_found = name && strstr(name, SUFFIX);
+        if (is_found) {
+            name += name[1] == '_' ? 2 : 1; /* systemd escapes names that the kernel might use */
+            snprintf(ret_name, MOUNT_UNIT_NAME_BYTES, "%.*s", (int)strcspn(name, "\n"), name);
+        }
+    }
+    free(line);
+    if (file)
+        fclose(file);
+    return is_found;
+}
+
+void mount_unit_restart(const char *name, const char *dir)
+{
+    struct error error;
+    sigset_t stop;
+
+    sigemptyset(&stop);
+    sigaddset(&stop, SIGTERM);
+    signal(SIGTERM, SIG_DFL);
+    sigprocmask(SIG_UNBLOCK, &stop, NULL);
+    sleep(RESTART_PAUSE_S);
+    if (!mountpoint_is_dead(dir))
+        return;
+    openlog("raftfs", LOG_PID, LOG_DAEMON);
+    syslog(LOG_ERR, "raftfs has crashed or was killed; restarting %s", name);
+    if (mountpoint_clear(dir, &error) != ST_OK) /* systemd's own umount may fail while files are open */
+        syslog(LOG_ERR, "%s", error.text);
+    /* The job mode keeps a pending stop or shutdown in force. */
+    execlp("systemctl", "systemctl", "--no-block", "--job-mode=fail", "restart", "--", name, (char *)NULL);
+    syslog(LOG_ERR, "cannot run systemctl; restart %s by hand", name);
+}
