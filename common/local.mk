@@ -7,6 +7,7 @@ libcommon_a_SOURCES = \
 	common/clock.c common/clock.h \
 	common/codec.h \
 	common/crc32c.c common/crc32c.h \
+	common/env_file.c common/env_file.h \
 	common/error.c common/error.h \
 	common/escape.c common/escape.h \
 	common/file.c common/file.h \

@@ -6,7 +6,6 @@ libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
 	ctl/cli/mount_warning.c ctl/cli/mount_warning.h \
 	ctl/client/client.c ctl/client/client.h \
-	ctl/client/env_file.c ctl/client/env_file.h \
 	ctl/client/history.c ctl/client/history.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
 	ctl/client/methods.c ctl/client/methods.h \
@@ -120,6 +119,7 @@ libctl_a_SOURCES = \
 	ctl/setup/credentials.c ctl/setup/credentials.h \
 	ctl/setup/enroll.c ctl/setup/enroll.h \
 	ctl/setup/grant.c ctl/setup/grant.h \
+	ctl/setup/endpoints.c \
 	ctl/setup/host.c ctl/setup/host.h \
 	ctl/setup/import.c ctl/setup/import.h \
 	ctl/setup/init.c \
@@ -128,6 +128,7 @@ libctl_a_SOURCES = \
 	ctl/setup/invite.c ctl/setup/invite.h \
 	ctl/setup/join.c \
 	ctl/setup/machine.c ctl/setup/machine.h \
+	ctl/setup/member_move.c \
 	ctl/setup/member_config.c ctl/setup/member_config.h \
 	ctl/setup/renew.c \
 	ctl/setup/renewal.c ctl/setup/renewal.h \

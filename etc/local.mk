@@ -26,12 +26,12 @@ CLEANFILES += etc/raftfs-sync@.service
 etc/raftfs-sync@.service: $(srcdir)/etc/raftfs-sync.service.in Makefile
 	$(AM_V_GEN)$(MKDIR_P) etc && sed 's|@bindir[@]|$(bindir)|' $(srcdir)/etc/raftfs-sync.service.in >$@.tmp && mv $@.tmp $@
 
-certificate_units = etc/raftfs-renew.service etc/raftfs-signer.service
-unit_DATA += $(certificate_units)
-EXTRA_DIST += etc/raftfs-renew.service.in etc/raftfs-signer.service.in
-CLEANFILES += $(certificate_units)
+machine_units = etc/raftfs-members.service etc/raftfs-renew.service etc/raftfs-signer.service
+unit_DATA += $(machine_units)
+EXTRA_DIST += etc/raftfs-members.service.in etc/raftfs-renew.service.in etc/raftfs-signer.service.in
+CLEANFILES += $(machine_units)
 
-$(certificate_units): %: $(srcdir)/%.in Makefile
+$(machine_units): %: $(srcdir)/%.in Makefile
 	$(AM_V_GEN)$(MKDIR_P) etc && sed 's|@bindir[@]|$(bindir)|' $< >$@.tmp && mv $@.tmp $@
 
 dist_sbin_SCRIPTS = etc/raftd-restart

@@ -15,6 +15,7 @@
 #include "fsd/mount.h"
 #include "fsd/mount_unit.h"
 #include "fsd/mountpoint.h"
+#include "fskeys/machine_endpoints.h"
 
 /* The parent waits until the child serves, and says what went wrong if it does not. Returns only in the child. */
 static int go_to_background(void)
@@ -59,6 +60,30 @@ static enum status use_private_store(struct mount_conf *conf, struct error *ret_
     return ST_OK;
 }
 
+/* The mount of raftctl init and join needs no option, so the same unit works with release 0.3.0. */
+static enum status use_machine_endpoints(struct mount_conf *conf, struct error *ret_error)
+{
+    struct machine_endpoints e;
+    enum status st;
+
+    if (!conf->follows_members && !machine_is_default_mount(conf->source, conf->ca_file))
+        return ST_OK;
+    st = machine_endpoints_read(&e, ret_error);
+    if (st != ST_OK && conf->follows_members)
+        return st;
+    if (st != ST_OK) {
+        log_warning("mount.endpoints_invalid", "%s; until the next mount, only SOURCE is used", ret_error->text);
+        return ST_OK;
+    }
+    _Static_assert(sizeof conf->endpoints == sizeof e.list, "a mount takes all endpoints of the machine");
+    memcpy(conf->endpoints, e.list, sizeof e.list);
+    conf->endpoint_count = e.count;
+    conf->follows_members = true;
+    if (!conf->source)
+        conf->source = "none";
+    return mountpoint_check_outside(conf->dir, CLIENT_DEFAULTS_FILE, ret_error);
+}
+
 /* raftfs opens these paths again while it serves. Below its own mount point it would wait for itself for ever. */
 static enum status check_paths(const struct mount_conf *conf, struct error *ret_error)
 {
@@ -97,6 +122,8 @@ int main(int argc, char **argv)
         st = mountpoint_check(conf.dir, &error);
     if (st == ST_OK && conf.wait_ns && mount_unit_find(unit)) /* the boot continues while this mount waits */
         mountpoint_protect(conf.dir);
+    if (st == ST_OK)
+        st = use_machine_endpoints(&conf, &error);
     if (st == ST_OK && !conf.endpoint_count)
         st = use_private_store(&conf, &error);
     if (st == ST_OK)

@@ -36,6 +36,7 @@
 #include "fsd/tree/tree.h"
 #include "fsd/views/leases.h"
 #include "fsd/views/watch_reader.h"
+#include "fskeys/machine_endpoints.h"
 
 #define CONNECT_TIMEOUT_NS (2 * NS_PER_S)
 #define PATIENCE_NS (1 * NS_PER_S)       /* with a store that is silent, where there is another endpoint, or a tree that was kept */
@@ -54,6 +55,7 @@ struct mount {
     bool ending; /* a signal said so */
     char *path;  /* of the directory, with -o inotify; else NULL */
     struct loop_watch *fuse_watch;
+    struct endpoint_tracker *tracker; /* NULL: the endpoints are fixed */
 
     /* Storage for the subjects that allocate none themselves. They are reached through fs. */
     struct store_state store;
@@ -147,8 +149,9 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
 {
     struct mount *m = arg;
     struct fs *fs = &m->fs;
+    unsigned count, current;
 
-    url_format(&m->conf->endpoints[endpoint], fs->endpoint, sizeof fs->endpoint);
+    url_format(&grpc_channel_endpoints(fs->channel, &count, &current)[endpoint], fs->endpoint, sizeof fs->endpoint);
     if (connected)
         log_info("mount.connected", "connected to the store endpoint=%s", fs->endpoint);
     else
@@ -378,24 +381,46 @@ static enum status open_tls(const struct mount_conf *c, struct tls_context **ret
     return ST_OK;
 }
 
+static void serve(struct mount *m, int ready_fd)
+{
+    struct fs *fs = &m->fs;
+    struct guard guard;
+
+    identity_on_mounted(fs);
+    guard_start(&guard, m->conf->dir);
+    fs->teller.notifier = notifier_start(notify_kernel, fs->session);
+    if (m->path)
+        replay_start(fs, m->path);
+    staleness_start(fs);
+    watch_start(fs);
+    await_watch(m);
+    prefetch_root_attributes(m);
+    loop_watch_want(m->fuse_watch, LOOP_READ);
+    if (ready_fd >= 0)
+        leave_terminal(ready_fd);
+    if (!m->ending)
+        loop_run(fs->loop);
+    close_session(m, &guard);
+}
+
 enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_error)
 {
     struct mount m = {.conf = c};
     struct fs *fs = &m.fs;
+    bool has_fallback = c->endpoint_count > 1 || c->follows_members || c->keep;
     struct grpc_channel_options channel = {.endpoints = c->endpoints,
                                            .endpoint_count = c->endpoint_count,
                                            .message_bytes_max = ANSWER_BYTES_MAX,
                                            .connect_timeout_ns = CONNECT_TIMEOUT_NS,
                                            .probe_path = PATH_RANGE,
                                            .probe = slice_of_text(LIVENESS_PROBE),
-                                           .patience_ns = c->endpoint_count > 1 || c->keep ? PATIENCE_NS : PATIENCE_ALONE_NS,
+                                           .patience_ns = has_fallback ? PATIENCE_NS : PATIENCE_ALONE_NS,
                                            .idle_patience_ns = c->keep ? PATIENCE_NS : PATIENCE_IDLE_NS,
                                            .on_state = on_state,
                                            .on_refused = on_refused,
                                            .arg = &m};
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
     struct loop_signal *signals[sizeof numbers / sizeof *numbers];
-    struct guard guard;
     struct buf certified = {0};
     int64_t until;
     enum status st = open_tls(c, &channel.tls, ret_error);
@@ -407,6 +432,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     channel.loop = fs->loop;
     url_format(&c->endpoints[0], fs->endpoint, sizeof fs->endpoint);
     fs->channel = grpc_channel_new(&channel);
+    m.tracker = c->follows_members ? endpoint_tracker_new(fs->loop, fs->channel, channel.tls) : NULL;
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) /* unmount: a mount without its daemon helps nobody */
         signals[i] = loop_signal_new(fs->loop, numbers[i], on_signal, &m);
     if (channel.tls)
@@ -421,27 +447,14 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     if (st == ST_OK)
         st = open_session(&m, ret_error);
     if (st == ST_OK) {
-        identity_on_mounted(fs);
-        guard_start(&guard, c->dir);
-        fs->teller.notifier = notifier_start(notify_kernel, fs->session);
-        if (m.path)
-            replay_start(fs, m.path);
-        staleness_start(fs);
-        watch_start(fs);
-        await_watch(&m);
-        prefetch_root_attributes(&m);
-        loop_watch_want(m.fuse_watch, LOOP_READ);
-        if (ready_fd >= 0)
-            leave_terminal(ready_fd);
-        if (!m.ending)
-            loop_run(fs->loop);
-        close_session(&m, &guard);
+        serve(&m, ready_fd);
     } else if (fs->session) {
         fuse_session_destroy(fs->session);
     }
     offline_cache_stop(fs);
     identity_stop(fs);
     failures_stop(fs);
+    endpoint_tracker_free(m.tracker);
     grpc_channel_free(fs->channel);
     tls_context_free(channel.tls);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)

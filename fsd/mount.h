@@ -14,6 +14,7 @@ struct mount_conf {
     unsigned endpoint_count; /* 0: the embedded store */
     const char *ca_file, *cert_file, *key_file; /* for endpoints with https; NULL: not told */
     bool skips_tls_verify;
+    bool follows_members; /* the endpoints are those of fskeys/machine_endpoints.h */
     struct identity_conf identity;
     const char *source;      /* as it was given; NULL or "none": embedded */
     const char *keep;        /* a directory for the last tree; NULL: none is kept */

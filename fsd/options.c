@@ -92,6 +92,14 @@ static enum status set_skip_tls_verify(struct mount_conf *c, const char *value, 
     return ST_OK;
 }
 
+static enum status set_follow_members(struct mount_conf *c, const char *value, struct error *ret_error)
+{
+    (void)value;
+    (void)ret_error;
+    c->follows_members = true;
+    return ST_OK;
+}
+
 static enum status set_user(struct mount_conf *c, const char *value, struct error *ret_error)
 {
     (void)ret_error;
@@ -215,6 +223,7 @@ static const struct option {
     {"views", NULL, OPTION_FLAG, set_views, "List .status, .watch and the other views in the root directory."},
     {"timeout", "TIME", OPTION_VALUE, set_timeout, "Timeouts and outages\nHow long a call waits for the store. Default: 5s"},
     {"wait", "TIME", OPTION_VALUE, set_wait, "How long mounting waits for the store. Default: the timeout"},
+    {"follow_members", NULL, OPTION_FLAG, set_follow_members, "Use and follow the endpoints of this machine's cluster."},
     {"max_staleness", "TIME", OPTION_VALUE, set_max_staleness, "Fail plain reads that may be staler than this. Default: no limit"},
     {"keep", "DIR", OPTION_VALUE, set_keep, "Keep an offline cache in DIR, and serve it during outages. Default: none"},
     {"cacert", "FILE", OPTION_VALUE, set_cacert, "TLS\nCA certificates to verify the store with. Default: the system's"},

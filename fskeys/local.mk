@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # How files map to keys: names, attributes and the requests that read and write them. Also explains failed requests.
-# Shared by raftfs and raftctl. Only private_store.c and quorum_check.c do I/O.
+# Shared by raftfs and raftctl. Only machine_endpoints.c, private_store.c and quorum_check.c do I/O.
 noinst_LIBRARIES += libfskeys.a
 fskeys_libs = libfskeys.a $(proto_libs) $(net_libs)
 libfskeys_a_SOURCES = \
@@ -9,6 +9,7 @@ libfskeys_a_SOURCES = \
 	fskeys/author.c fskeys/author.h \
 	fskeys/blob.h \
 	fskeys/holder.c fskeys/holder.h \
+	fskeys/machine_endpoints.c fskeys/machine_endpoints.h \
 	fskeys/ns.c fskeys/ns.h \
 	fskeys/private_store.c fskeys/private_store.h \
 	fskeys/quorum_check.c fskeys/quorum_check.h \

@@ -8,6 +8,7 @@ noinst_LIBRARIES += libpeer.a
 peer_libs = libpeer.a $(raft_libs) $(net_libs)
 libpeer_a_SOURCES = \
 	raftd/peer/ask.c raftd/peer/ask.h \
+	raftd/peer/dial_list.c raftd/peer/dial_list.h \
 	raftd/peer/frame.c raftd/peer/frame.h \
 	raftd/peer/link.c raftd/peer/link.h \
 	raftd/peer/peers.c raftd/peer/peers.h \

@@ -13,7 +13,7 @@
 #include "common/escape.h"
 #include "common/limits.h"
 #include "common/mem.h"
-#include "ctl/client/env_file.h"
+#include "common/env_file.h"
 #include "fskeys/private_store.h"
 #include "fskeys/quorum_check.h"
 #include "fskeys/request.h"
@@ -139,6 +139,7 @@ static enum status apply_defaults(const struct option_table *table, void *conf, 
         return ST_OK;
     env_file_fini(&file);
     st = env_file_read(&file, CLIENT_DEFAULTS_FILE, ret_error);
+    ((struct client_conf *)conf)->uses_defaults = true;
     for (size_t i = 0; st == ST_OK && i < sizeof default_options / sizeof *default_options; i++) {
         const char *name = default_options[i].name, *value = env_file_get(&file, default_options[i].variable);
         if (value && !options_given(table, argc, argv, variables, name))
@@ -250,9 +251,13 @@ static enum status open_tls(struct client *c, struct error *ret_error)
 static void on_state(void *arg, bool connected, unsigned endpoint)
 {
     struct client *c = arg;
+    const struct url *list;
 
-    if (connected)
-        c->connected = endpoint;
+    (void)endpoint;
+    if (!connected)
+        return;
+    list = grpc_channel_endpoints(c->channel, &c->endpoint_count, &c->connected); /* the tracker may have replaced them */
+    memcpy(c->endpoints, list, c->endpoint_count * sizeof *list);
 }
 
 /* ---- authentication ---- */
@@ -377,8 +382,35 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
     return log_in(c, ret_error);
 }
 
+void client_follow_members(struct client *c)
+{
+    if (c->conf->uses_defaults && c->tls && c->channel && !c->tracker)
+        c->tracker = endpoint_tracker_new(c->loop, c->channel, c->tls);
+}
+
+void client_append_next_endpoints(const struct client *c, struct buf *out)
+{
+    unsigned count = c->endpoint_count, first = c->connected;
+    const struct url *list = c->tracker ? grpc_channel_endpoints(c->channel, &count, &first) : c->endpoints;
+    struct machine_endpoints next = {0}, stored = {0};
+    struct error ignored;
+
+    first += !c->tracker || grpc_channel_is_connected(c->channel);
+    for (; next.count < count; next.count++)
+        next.list[next.count] = list[(first + next.count) % count];
+    if (c->tracker && machine_endpoints_read(&stored, &ignored) == ST_OK) /* this client may have failed before its tracker ran */
+        for (unsigned i = 0; i < stored.count; i++)
+            machine_endpoints_add(&next, &stored.list[i]);
+    for (unsigned i = 0; i < next.count; i++) {
+        char url[MEMBER_URL_BYTES_MAX];
+        url_format(&next.list[i], url, sizeof url);
+        buf_printf(out, "%s,", url);
+    }
+}
+
 void client_close(struct client *c)
 {
+    endpoint_tracker_free(c->tracker);
     if (c->channel)
         grpc_channel_free(c->channel);
     if (c->loop)

@@ -9,6 +9,7 @@
 #include "common/options.h"
 #include "ctl/client/methods.h"
 #include "fskeys/advice.h"
+#include "fskeys/machine_endpoints.h"
 #include "net/grpc/grpc_client.h"
 #include "proto/arena.h"
 
@@ -17,12 +18,11 @@ struct client_conf {
     const char *ca_file, *cert_file, *key_file;
     bool skips_peer_verify, is_insecure; /* is_insecure defaults to true, as in etcdctl */
     bool allows_expired;                 /* an expired certificate may connect, to request its renewal */
+    bool uses_defaults;                  /* the endpoints came from CLIENT_DEFAULTS_FILE */
     int64_t connect_timeout_ns, timeout_ns;
 };
 
 #define CLIENT_ENVIRONMENT "ETCDCTL"
-#define CLIENT_DIR "/etc/raftfs"
-#define CLIENT_DEFAULTS_FILE CLIENT_DIR "/raftctl.env" /* written by raftctl init and raftctl join */
 #define CLIENT_NS_MIN 1000000
 #define CLIENT_NS_MAX (INT64_MAX / 4)
 
@@ -43,7 +43,8 @@ struct client {
     struct loop *loop;
     struct tls_context *tls;
     struct grpc_channel *channel;
-    struct url endpoints[16];
+    struct endpoint_tracker *tracker;
+    struct url endpoints[MACHINE_ENDPOINTS_MAX];
     unsigned endpoint_count;
     unsigned connected;          /* index in endpoints */
     struct slice scope;          /* the key or prefix that the command reads, for error messages; may be empty */
@@ -53,6 +54,10 @@ struct client {
 /* Connects and authenticates. Call client_close even after a failure. */
 enum status client_open(struct client *c, const struct client_conf *conf, struct error *ret_error) MUST_CHECK;
 void client_close(struct client *c);
+/* Makes a long-lived client follow changes of this machine's endpoints, unless the user has given others. */
+void client_follow_members(struct client *c);
+/* Appends the endpoints for the client that replaces this one. A connected member comes last, because it may have no leader. */
+void client_append_next_endpoints(const struct client *c, struct buf *out);
 
 /* Sends a unary request and waits. The response replaces the contents of ret_response. */
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response,

@@ -29,6 +29,7 @@ const struct rpc_method_row rpc_methods[] = {
     [RPC_MEMBERS] = {PATH_MEMBERS, &etcdserverpb__member_list_response__descriptor, 0},
     [RPC_MEMBER_ADD] = {CLUSTER "MemberAdd", NULL, RPC_NEEDS_ROOT},
     [RPC_MEMBER_PROMOTE] = {CLUSTER "MemberPromote", NULL, RPC_NEEDS_ROOT},
+    [RPC_MEMBER_UPDATE] = {CLUSTER "MemberUpdate", NULL, RPC_NEEDS_ROOT},
     [RPC_MEMBER_REMOVE] = {CLUSTER "MemberRemove", NULL, RPC_NEEDS_ROOT},
     [RPC_AUTHENTICATE] = {AUTH "Authenticate", NULL, 0},
     [RPC_AUTH_ENABLE] = {AUTH "AuthEnable", NULL, RPC_NEEDS_ROOT},

@@ -9,8 +9,6 @@
 #include "ctl/data/check.h"
 #include "ctl/data/restore.h"
 
-#define BUMP_MAX 1000000000000000 /* leaves more revisions than a cluster can ever use */
-
 struct path_conf {
     const char *words[1];
 };
@@ -23,7 +21,7 @@ struct restore_conf {
 };
 
 static const struct option_row restore_rows[] = {
-    {"bump-revision", OPTION_NUMBER, offsetof(struct restore_conf, bump_revision), "0", 0, BUMP_MAX,
+    {"bump-revision", OPTION_NUMBER, offsetof(struct restore_conf, bump_revision), "0", 0, RESTORE_BUMP_MAX,
      "Start the new cluster this many revisions after the backup's revision."},
     {"mark-compacted", OPTION_BOOL, offsetof(struct restore_conf, mark_compacted), "false", 0, 0,
      "Mark all earlier revisions as compacted."},

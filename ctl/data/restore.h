@@ -6,6 +6,8 @@
 #include "common/error.h"
 #include "raftd/config/conf.h"
 
+#define RESTORE_BUMP_MAX 1000000000000000 /* leaves more revisions than a cluster can ever use */
+
 struct restore_options {
     const char *path;        /* of the backup or etcd snapshot */
     const struct conf *conf; /* the member's configuration; its data directory must not hold a member */

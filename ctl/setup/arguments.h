@@ -10,8 +10,8 @@
 struct setup_arguments {
     const char *words[2];
     const char *from, *prefix;
-    int64_t timeout_ns, days, lifetime_s, valid_s;
-    bool is_mount_only, is_replica, is_tiebreaker, is_read_write, is_watching, are_programs_ready;
+    int64_t timeout_ns, days, lifetime_s, valid_s, bump_revision;
+    bool is_mount_only, is_replica, is_tiebreaker, is_read_write, is_watching, are_programs_ready, is_floating;
 };
 
 #define SETUP_FIELD(name) offsetof(struct setup_arguments, name)

@@ -2,29 +2,100 @@
 #include "ctl/setup/client_config.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/text_file.h"
 #include "ctl/setup/machine.h"
 
 #define MOUNT_PARENT "/mnt"
 #define MOUNT_POINT MOUNT_PARENT "/raftfs"
-#define MOUNT_UNIT "mnt-raftfs.mount"
-#define MOUNT_DROP_IN "/etc/systemd/system/" MOUNT_UNIT ".d/cluster.conf"
+#define DEFAULTS_MARK "# Written by raftctl"
+#define DEFAULTS_LOCK CLIENT_DIR "/.endpoints.lock"
 #define MOUNT_OPTIONS                                                                                                                      \
     "_netdev,nofail,allow_other,wait=86400,cacert=" MACHINE_CLIENT_CA ",cert=" MACHINE_MOUNT_CERT ",key=" MACHINE_MOUNT_KEY
+
+/* Serializes the writers of raftctl.env. Closing *ret_fd releases the lock. */
+static enum status lock_defaults(int *ret_fd, struct error *ret_error)
+{
+    int fd = open(DEFAULTS_LOCK, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+
+    if (fd >= 0 && flock(fd, LOCK_EX) == 0) {
+        *ret_fd = fd;
+        return ST_OK;
+    }
+    error_set(ret_error, ST_IO, DEFAULTS_LOCK ": cannot lock the file: %s", strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return ST_IO;
+}
 
 enum status client_config_write(const char *endpoints, bool is_root, struct error *ret_error)
 {
     struct buf text = {0};
-    enum status st;
+    int lock = -1;
+    enum status st = lock_defaults(&lock, ret_error);
 
+    if (st != ST_OK)
+        return st;
     buf_printf(&text,
-               "# Written by raftctl, which uses this file if no endpoints are given. For etcdctl: set -a; . " CLIENT_DEFAULTS_FILE "\n"
-               "ETCDCTL_ENDPOINTS=%s\nETCDCTL_CACERT=" MACHINE_CLIENT_CA "\nETCDCTL_CERT=%s\nETCDCTL_KEY=%s\n",
+               DEFAULTS_MARK ", which uses this file if no endpoints are given. For etcdctl: set -a; . " CLIENT_DEFAULTS_FILE "\n"
+                             "# raftfs-members.service updates the endpoints. To choose them yourself, delete these two lines.\n"
+                             "ETCDCTL_ENDPOINTS=%s\nETCDCTL_CACERT=" MACHINE_CLIENT_CA "\nETCDCTL_CERT=%s\nETCDCTL_KEY=%s\n",
                endpoints, is_root ? MACHINE_ROOT_CERT : MACHINE_MOUNT_CERT, is_root ? MACHINE_ROOT_KEY : MACHINE_MOUNT_KEY);
     st = machine_write(CLIENT_DEFAULTS_FILE, buf_slice(&text), MACHINE_PUBLIC, ret_error);
+    close(lock);
+    buf_fini(&text);
+    return st;
+}
+
+bool client_config_is_managed(void)
+{
+    struct buf text = {0};
+    struct error ignored;
+    bool is_managed = machine_read(CLIENT_DEFAULTS_FILE, &text, &ignored) == ST_OK && strstr(buf_text(&text), DEFAULTS_MARK);
+
+    buf_fini(&text);
+    return is_managed;
+}
+
+static void replace_endpoints(struct slice old, const char *endpoints, struct buf *out)
+{
+    struct text_lines lines = {.rest = old};
+    struct slice line, setting, name, value;
+
+    while (text_next_raw_line(&lines, &line)) {
+        if (text_next_line(&(struct text_lines){.rest = line}, &setting) && text_setting(setting, &name, &value) &&
+            slice_is(name, MACHINE_ENDPOINTS_VARIABLE))
+            buf_printf(out, "%.*s" MACHINE_ENDPOINTS_VARIABLE "=%s", (int)(name.data - line.data), (const char *)line.data, endpoints);
+        else
+            buf_append_slice(out, line);
+        buf_append_byte(out, '\n');
+    }
+}
+
+enum status client_config_set_endpoints(const struct machine_endpoints *expected, const char *endpoints, struct error *ret_error)
+{
+    struct machine_endpoints found;
+    struct buf old = {0}, text = {0};
+    int lock = -1;
+    enum status st = lock_defaults(&lock, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    st = machine_endpoints_read(&found, ret_error);
+    if (st == ST_OK && !machine_endpoints_equal(&found, expected))
+        st = error_set(ret_error, ST_STALE, CLIENT_DEFAULTS_FILE " has just changed; run the command again");
+    if (st == ST_OK)
+        st = machine_read(CLIENT_DEFAULTS_FILE, &old, ret_error);
+    replace_endpoints(buf_slice(&old), endpoints, &text);
+    if (st == ST_OK)
+        st = machine_write(CLIENT_DEFAULTS_FILE, buf_slice(&text), MACHINE_PUBLIC, ret_error);
+    close(lock);
+    buf_fini(&old);
     buf_fini(&text);
     return st;
 }
@@ -40,7 +111,7 @@ static bool is_mounted(void)
 
 enum status client_config_check_mount(struct error *ret_error)
 {
-    if ((access(MOUNT_DROP_IN, F_OK) < 0 || access(MACHINE_CLIENT_CA, F_OK) < 0) && is_mounted())
+    if ((access(MACHINE_MOUNT_DROP_IN, F_OK) < 0 || access(MACHINE_CLIENT_CA, F_OK) < 0) && is_mounted())
         return error_set(ret_error, ST_BUSY, MOUNT_POINT " is already mounted; unmount it, then run the same command again");
     return ST_OK;
 }
@@ -48,20 +119,24 @@ enum status client_config_check_mount(struct error *ret_error)
 enum status client_config_mount(const char *endpoints, const char *prefix, bool is_read_only, struct error *ret_error)
 {
     struct buf text = {0}, old = {0};
-    enum status st = machine_read(MOUNT_DROP_IN, &old, ret_error);
+    enum status st = machine_read(MACHINE_MOUNT_DROP_IN, &old, ret_error);
     bool is_outdated;
 
-    buf_printf(&text, "# Written by raftctl. Override it with: systemctl edit " MOUNT_UNIT "\n[Mount]\nWhat=%s\nOptions=%s,prefix=%s%s\n",
+    buf_printf(&text,
+               "# Written by raftctl. Override it with: systemctl edit " MACHINE_MOUNT_UNIT "\n[Mount]\nWhat=%s\nOptions=%s,prefix=%s%s\n",
                endpoints, MOUNT_OPTIONS, prefix, is_read_only ? ",ro" : "");
     is_outdated = !slice_equal(buf_slice(&old), buf_slice(&text)) && is_mounted();
     if (st == ST_OK)
-        st = machine_write(MOUNT_DROP_IN, buf_slice(&text), MACHINE_PUBLIC, ret_error);
+        st = machine_write(MACHINE_MOUNT_DROP_IN, buf_slice(&text), MACHINE_PUBLIC, ret_error);
     if (st == ST_OK)
         st = machine_systemctl("daemon-reload", NULL, ret_error);
     if (st == ST_OK)
-        st = machine_systemctl("enable", MOUNT_UNIT, ret_error);
+        st = machine_systemctl("enable", "raftfs-members.service", ret_error);
+    if (st == ST_OK)
+        st = machine_systemctl("enable", MACHINE_MOUNT_UNIT, ret_error);
     if (st == ST_OK && is_outdated)
-        printf(MOUNT_POINT " is still mounted with its previous settings; to apply the new ones: systemctl restart " MOUNT_UNIT "\n");
+        printf(MOUNT_POINT " is still mounted with its previous settings; to apply the new ones: systemctl restart " MACHINE_MOUNT_UNIT
+                           "\n");
     else if (st == ST_OK)
         printf("mounted %s on " MOUNT_POINT "%s\n", prefix, is_read_only ? ", read-only" : "");
     buf_fini(&text);

@@ -5,14 +5,19 @@
 
 #include <stdbool.h>
 
-#include "common/error.h"
+#include "fskeys/machine_endpoints.h"
 
 /* Writes raftctl.env, for root's certificate or else the mount's. */
 enum status client_config_write(const char *endpoints, bool is_root, struct error *ret_error) MUST_CHECK;
+/* Returns whether raftctl.env exists and has raftctl's comment, which the administrator deletes to choose the endpoints. */
+bool client_config_is_managed(void);
+/* Replaces the endpoints in raftctl.env, and keeps its other lines. Fails with ST_STALE if it no longer lists `expected`. */
+enum status client_config_set_endpoints(const struct machine_endpoints *expected, const char *endpoints,
+                                        struct error *ret_error) MUST_CHECK;
 
 /* Fails if another file system occupies the mount point, which systemd would take for this cluster's mount. */
 enum status client_config_check_mount(struct error *ret_error) MUST_CHECK;
-/* Configures, enables and starts the mount unit. A running mount is not restarted, because programs may be using it. */
+/* Configures, enables and starts the mount and raftfs-members.service. A running mount may be in use, and is not restarted. */
 enum status client_config_mount(const char *endpoints, const char *prefix, bool is_read_only, struct error *ret_error) MUST_CHECK;
 
 #endif

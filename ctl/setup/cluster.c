@@ -6,7 +6,8 @@
 #include <stdio.h>
 
 #include "common/clock.h"
-#include "ctl/client/env_file.h"
+#include "common/env_file.h"
+#include "ctl/certs/envelope.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/machine.h"
 #include "fskeys/request.h"
@@ -133,5 +134,21 @@ enum status cluster_add_learner(struct client *c, const struct host *host, bool 
     if (st == ST_UNHEALTHY)
         return error_set(ret_error, st,
                          "too few members are running to add one safely; start the missing members or remove them (see raftctl status)");
+    return st;
+}
+
+enum status cluster_move_member(struct client *c, const Etcdserverpb__Member *member, const struct host *host, struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    if (field_has_text(member->peerurls, member->n_peerurls, host->peer_url))
+        return ST_OK;
+    wire_uint(&request, 1, member->id);
+    wire_text(&request, 2, host->peer_url);
+    st = rpc_send(c, RPC_MEMBER_UPDATE, buf_slice(&request), ret_error);
+    buf_fini(&request);
+    if (st == ST_PEER_URL_EXISTS)
+        return error_set(ret_error, st, "another member is listed at %s; move or remove that member first", host->address);
     return st;
 }

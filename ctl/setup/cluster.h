@@ -33,5 +33,8 @@ enum status cluster_find_host(const struct member_set *members, const struct hos
 void cluster_append_endpoints(const struct member_set *members, const Etcdserverpb__Member *except, struct buf *out);
 /* Succeeds if a member already has the peer URL. */
 enum status cluster_add_learner(struct client *c, const struct host *host, bool is_replica, struct error *ret_error) MUST_CHECK;
+/* Changes the member's peer URL to the host's, unless it has that one. */
+enum status cluster_move_member(struct client *c, const Etcdserverpb__Member *member, const struct host *host,
+                                struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -13,6 +13,8 @@ extern const struct command invite_command;
 extern const struct command invitations_command;
 extern const struct command invitations_revoke_command;
 extern const struct command join_command;
+extern const struct command endpoints_command;
+extern const struct command member_move_command;
 extern const struct command member_replace_command;
 extern const struct command renew_command;
 extern const struct command certificate_command;

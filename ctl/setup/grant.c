@@ -139,6 +139,9 @@ static enum status check_membership(struct grant *g, struct error *ret_error)
     for (size_t i = 0; i < members.count; i++) {
         const Etcdserverpb__Member *m = members.list[i];
         is_member |= *m->name ? strcmp(m->name, g->host.name) == 0 : field_has_text(m->peerurls, m->n_peerurls, g->host.peer_url);
+        if (st == ST_OK && m->isreplica && g->terms.role == ROLE_REPLICA && g->applicant.request->is_forced &&
+            strcmp(m->name, g->host.name) == 0)
+            st = cluster_move_member(g->client, m, &g->host, ret_error); /* for raftctl member move */
     }
     member_set_fini(&members);
     if (st == ST_OK && is_member == (g->terms.role == ROLE_MOUNT_ONLY))

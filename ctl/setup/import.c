@@ -150,7 +150,7 @@ static bool remove_work_dir(void)
     return nftw(WORK_DIR, remove_file, OPEN_DIRS_MAX, FTW_PHYS | FTW_DEPTH | FTW_MOUNT) == 0 || errno == ENOENT;
 }
 
-static enum status restore(const char *backup, const struct host *host, const char *token, struct error *ret_error)
+static enum status restore(const char *backup, const struct host *host, const char *token, int64_t bump_revision, struct error *ret_error)
 {
     static struct conf conf;
     static const char data[] = WORK_DATA;
@@ -166,7 +166,7 @@ static enum status restore(const char *backup, const struct host *host, const ch
     if (st == ST_OK)
         st = conf_check_self(&conf, ret_error);
     if (st == ST_OK)
-        st = backup_restore(&(struct restore_options){.path = backup, .conf = &conf}, ret_error);
+        st = backup_restore(&(struct restore_options){.path = backup, .conf = &conf, .bump_revision = bump_revision}, ret_error);
     conf_fini(&conf);
     return st;
 }
@@ -179,7 +179,7 @@ static enum status move_into_place(struct error *ret_error)
     return machine_sync_dir(MACHINE_DATA_DIR, ret_error);
 }
 
-enum status import_data(const char *source, const struct host *host, const char *token, struct error *ret_error)
+enum status import_data(const char *source, const struct host *host, const char *token, int64_t bump_revision, struct error *ret_error)
 {
     bool is_store = is_directory(source);
     struct buf shown = {0};
@@ -190,7 +190,7 @@ enum status import_data(const char *source, const struct host *host, const char 
     if (st == ST_OK && is_store)
         st = export_store(source, ret_error);
     if (st == ST_OK)
-        st = restore(is_store ? WORK_BACKUP : source, host, token, ret_error);
+        st = restore(is_store ? WORK_BACKUP : source, host, token, bump_revision, ret_error);
     if (st == ST_OK)
         st = move_into_place(ret_error);
     if (!remove_work_dir())

@@ -6,11 +6,14 @@
 #ifndef CTL_SETUP_IMPORT_H
 #define CTL_SETUP_IMPORT_H
 
+#include <stdint.h>
+
 #include "ctl/setup/host.h"
 
 /* Rejects a directory that is not a private store, or whose store is running. */
 enum status import_check(const char *source, struct error *ret_error) MUST_CHECK;
 /* Blocks until the data is in place. It appears completely or not at all. `token` is the member's --initial-cluster-token. */
-enum status import_data(const char *source, const struct host *host, const char *token, struct error *ret_error) MUST_CHECK;
+enum status import_data(const char *source, const struct host *host, const char *token, int64_t bump_revision,
+                        struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "ctl/admin/users.h"
+#include "ctl/data/restore.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/client_config.h"
 #include "ctl/setup/cluster.h"
@@ -19,6 +20,8 @@
 static const struct option_row rows[] = {
     {"from", OPTION_TEXT, SETUP_FIELD(from), "", 0, 0,
      "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot."},
+    {"bump-revision", OPTION_NUMBER, SETUP_FIELD(bump_revision), "0", 0, RESTORE_BUMP_MAX,
+     "With --from: skip this many revisions, and discard the history."},
     SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
 };
@@ -116,7 +119,7 @@ static enum status found_cluster(struct init *i, struct error *ret_error)
     if (!i->local.has_data)
         st = write_files(i, ret_error);
     if (st == ST_OK && !i->local.has_data && i->source)
-        st = import_data(i->source, &i->host, i->token, ret_error);
+        st = import_data(i->source, &i->host, i->token, i->arguments.bump_revision, ret_error);
     if (st == ST_OK)
         st = machine_systemctl("enable", MACHINE_SERVICE, ret_error);
     if (st == ST_OK)
@@ -160,6 +163,8 @@ static enum status run_init(struct command_call *call, struct error *ret_error)
     struct init i = {.arguments = *(const struct setup_arguments *)call->conf};
     enum status st;
 
+    if (i.arguments.bump_revision && !*i.arguments.from)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--bump-revision needs --from BACKUP");
     if (*i.arguments.from) {
         i.source = realpath(i.arguments.from, NULL);
         if (!i.source)

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "common/escape.h"
-#include "ctl/client/env_file.h"
+#include "common/env_file.h"
 #include "ctl/setup/authority.h"
 #include "ctl/setup/machine.h"
 #include "raftd/datadir/data_dir.h"

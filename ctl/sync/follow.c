@@ -398,13 +398,9 @@ static enum status follow_connection(struct follower *f, struct error *ret_error
 static void prepare_next_connection(struct follower *f)
 {
     const struct client *c = f->client;
-    char url[MEMBER_URL_BYTES_MAX];
 
     buf_clear(&f->endpoints);
-    for (unsigned i = 1; i <= c->endpoint_count; i++) {
-        url_format(&c->endpoints[(c->connected + i) % c->endpoint_count], url, sizeof url);
-        buf_printf(&f->endpoints, "%s,", url);
-    }
+    client_append_next_endpoints(c, &f->endpoints);
     f->conf.endpoints = buf_text(&f->endpoints);
     if (c->password.len && !*f->conf.password && !strchr(f->conf.user, ':')) {
         buf_append_slice(&f->password, c->password);
@@ -454,6 +450,7 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
             client_close(f.client);
             return st;
         }
+        client_follow_members(f.client);
         f.client->scope = update_prefix(f.updater);
         if (st == ST_OK)
             st = follow_connection(&f, ret_error);

@@ -7,7 +7,7 @@
 #ifndef CTL_SYNC_SETTINGS_H
 #define CTL_SYNC_SETTINGS_H
 
-#include "ctl/client/env_file.h"
+#include "common/env_file.h"
 
 /* Parses the bytes of the file `path` into an empty env_file. Errors name the line and the setting, and never quote a value. */
 enum status settings_parse(const char *path, struct slice bytes, struct env_file *ret_file, struct error *ret_error) MUST_CHECK;

@@ -17,6 +17,21 @@
 #define CLOSE_REASON_BYTES 480u
 #define LATELY_NS (100 * NS_PER_MS)
 
+static void on_found(void *arg, int fd, unsigned endpoint);
+
+static void adopt_next_endpoints(struct grpc_channel *c)
+{
+    if (!c->next_endpoints || c->session)
+        return;
+    dialer_free(c->dialer);
+    free(c->endpoints);
+    c->options.endpoints = c->endpoints = c->next_endpoints;
+    c->options.endpoint_count = c->next_endpoint_count;
+    c->next_endpoints = NULL;
+    c->at = 0;
+    c->dialer = dialer_new(c->options.loop, c->endpoints, c->options.endpoint_count, on_found, c);
+}
+
 /* ---- its end ---- */
 
 static void on_conn_closed(void *arg, const char *why)
@@ -37,6 +52,7 @@ static void on_conn_closed(void *arg, const char *why)
     loop_timer_cancel(c->options.loop, &c->timer);
     dialer_redial(c->dialer, text);
     c->at = dialer_next_endpoint(c->dialer);
+    adopt_next_endpoints(c);
     request_connection_lost(c);
     if (was && c->options.on_state)
         c->options.on_state(c->options.arg, false, c->at);
@@ -240,11 +256,8 @@ struct grpc_channel *grpc_channel_new(const struct grpc_channel_options *options
 {
     struct grpc_channel *c = mem_zero(sizeof *c);
 
-    INVARIANT(options->endpoint_count > 0);
     c->options = *options;
-    c->endpoints = mem_copy(options->endpoints, options->endpoint_count * sizeof *c->endpoints);
-    c->options.endpoints = c->endpoints;
-    c->dialer = dialer_new(options->loop, c->endpoints, options->endpoint_count, on_found, c);
+    grpc_channel_set_endpoints(c, options->endpoints, options->endpoint_count);
     c->conn.fd = -1;
     TAILQ_INIT(&c->active);
     TAILQ_INIT(&c->ended);
@@ -279,6 +292,7 @@ void grpc_channel_free(struct grpc_channel *c)
     nghttp2_session_callbacks_del(c->callbacks);
     nghttp2_option_del(c->option);
     buf_fini(&c->probe);
+    free(c->next_endpoints);
     free(c->endpoints);
     free(c);
 }
@@ -303,6 +317,21 @@ const struct url *grpc_channel_endpoints(const struct grpc_channel *c, unsigned 
     *ret_count = c->options.endpoint_count;
     *ret_current = c->at;
     return c->endpoints;
+}
+
+void grpc_channel_set_endpoints(struct grpc_channel *c, const struct url *endpoints, unsigned count)
+{
+    INVARIANT(count > 0);
+    free(c->next_endpoints);
+    c->next_endpoints = mem_copy(endpoints, count * sizeof *endpoints);
+    c->next_endpoint_count = count;
+    adopt_next_endpoints(c);
+}
+
+void grpc_channel_reconnect(struct grpc_channel *c)
+{
+    c->leaving |= c->connected;
+    channel_maybe_leave(c);
 }
 
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out)

@@ -63,6 +63,10 @@ struct grpc_channel_counters {
 const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c);
 /* Returns the channel's endpoints. *ret_current is the index of the one that is in use or being tried. */
 const struct url *grpc_channel_endpoints(const struct grpc_channel *c, unsigned *ret_count, unsigned *ret_current);
+/* Replaces the endpoints as soon as the channel has no connection. It then tries the first of them first. They are copied. */
+void grpc_channel_set_endpoints(struct grpc_channel *c, const struct url *endpoints, unsigned count);
+/* Ends the connection as after a GOAWAY: unary calls finish first, new ones wait for the next connection, and streams fail. */
+void grpc_channel_reconnect(struct grpc_channel *c);
 /* Why there is no connection: "URL: why" of each endpoint that was tried, with semicolons. */
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out);
 

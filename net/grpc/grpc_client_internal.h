@@ -47,6 +47,8 @@ TAILQ_HEAD(request_list, grpc_request);
 struct grpc_channel {
     struct grpc_channel_options options;
     struct url *endpoints;
+    struct url *next_endpoints;  /* replace them when the connection ends; or NULL */
+    unsigned next_endpoint_count;
     char authority[sizeof ((struct url *)0)->host + 16];
     unsigned at;                 /* the endpoint that is used or tried */
     struct dialer *dialer;      /* finds whom to connect to */

@@ -17,6 +17,7 @@
 #include "net/socket/resolver.h"
 #include "net/socket/socket.h"
 #include "raftd/peer/frame.h"
+#include "raftd/peer/dial_list.h"
 #include "raftd/peer/link.h"
 
 #define REDIAL_FIRST_NS (5 * NS_PER_MS) /* by then a process that ended has closed all it had, and the others need to know */
@@ -35,8 +36,8 @@ struct peer {
     struct peers *peers;
     uint64_t id;
     bool stranger;   /* no member that we know: it goes with its guest */
-    struct url urls[MEMBER_URLS_MAX];
-    unsigned url_count, next_url;
+    struct dial_list dialed;
+    unsigned next_url;
     unsigned refusing_since; /* next_url, when all that were tried from then on refused */
     struct resolver_wait address; /* of the URL that is tried */
     struct link_socket link;
@@ -105,7 +106,7 @@ static void peer_redial_later(struct peer *peer)
 
 static const struct url *peer_url(const struct peer *peer)
 {
-    return &peer->urls[peer->next_url % peer->url_count];
+    return &peer->dialed.urls[peer->next_url % peer->dialed.count];
 }
 
 static struct guest *guest_find(struct peers *p, uint64_t id);
@@ -113,7 +114,7 @@ static struct guest *guest_find(struct peers *p, uint64_t id);
 /* Whoever is heard is there, whatever refuses us: a firewall, or a proxy that ended. */
 static bool peer_is_gone(const struct peer *peer)
 {
-    return peer->next_url >= peer->refusing_since + peer->url_count && !guest_find(peer->peers, peer->id);
+    return peer->next_url >= peer->refusing_since + peer->dialed.count && !guest_find(peer->peers, peer->id);
 }
 
 /* The connection, or an attempt. */
@@ -265,7 +266,7 @@ static void peer_dial(struct peer *peer)
 {
     struct loop *loop = peer->peers->options.loop;
 
-    if (!peer->url_count)
+    if (!peer->dialed.count)
         return; /* until it dials us, or gets one */
     loop_timer_set(loop, &peer->timer, loop_now_ns(loop) + dial_timeout_ns(&peer->peers->options));
     if (resolver_has_next(&peer->address))
@@ -296,24 +297,11 @@ static void peer_on_timer(void *arg)
     peer_lose(peer, "connection timed out", false);
 }
 
-static bool urls_are_equal(const struct url *a, const struct url *b)
-{
-    return a->tls == b->tls && a->is_unix == b->is_unix && a->port == b->port && strcmp(a->host, b->host) == 0 &&
-           strcmp(a->path, b->path) == 0;
-}
-
 /* From now on it is dialled there. */
 static void peer_set_urls(struct peer *peer, const struct url *urls, unsigned url_count)
 {
-    unsigned count = url_count < MEMBER_URLS_MAX ? url_count : MEMBER_URLS_MAX, same = 0;
-
-    while (same < count && same < peer->url_count && urls_are_equal(&peer->urls[same], &urls[same]))
-        same++;
-    if (same == count && same == peer->url_count)
+    if (!dial_list_set(&peer->dialed, urls, url_count))
         return;
-    if (count)
-        memcpy(peer->urls, urls, count * sizeof *urls);
-    peer->url_count = count;
     peer->next_url = peer->refusing_since = 0;
     /* What is connected to the old one may be somebody else there by now. */
     peer_give_up(peer);
@@ -549,6 +537,7 @@ static void guest_welcome(struct guest *guest, const struct greeting *g)
         guest_free(older);
     }
     meet_stranger(p, g);
+    dial_list_announce(&peers_find(p, g->from)->dialed, g->url_count ? g->urls[0] : "");
     guest->id = g->from;
     guest->incarnation = g->incarnation;
     guest->link.frame_bytes_max = PEER_FRAME_BYTES_MAX;

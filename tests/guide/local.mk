@@ -13,3 +13,4 @@ pytest_files += tests/guide/test_administration.py tests/guide/test_ci.py
 pytest_files += tests/guide/test_migrating.py
 pytest_files += tests/guide/test_http.py
 pytest_files += tests/guide/test_monitoring.py tests/guide/test_status.py
+pytest_files += tests/guide/test_endpoints.py

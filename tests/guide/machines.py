@@ -29,7 +29,7 @@ for program in {programs}; do
     mount --bind -o ro "$program" "usr/local/bin/${{program##*/}}"
 done
 etc={source}/etc
-for unit in raftd raftfs-renew raftfs-signer; do
+for unit in raftd raftfs-members raftfs-renew raftfs-signer; do
     sed 's|@bindir@|/usr/local/bin|' "$etc/$unit.service.in" >usr/local/lib/systemd/system/$unit.service
 done
 cp "$etc/mnt-raftfs.mount" usr/local/lib/systemd/system/

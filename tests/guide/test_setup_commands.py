@@ -9,10 +9,11 @@ from walkthrough import init_cluster, install, on_first_member, refusal, stored,
 AS_NOBODY = "setpriv --reuid=65534 --regid=65534 --clear-groups"
 WIPE = """
 if grep -q ' /mnt/raftfs ' /proc/mounts; then umount /mnt/raftfs; fi
-for unit in raftfs-renew raftfs-signer raftd; do systemctl stop $unit; done
+for unit in raftfs-members raftfs-renew raftfs-signer raftd; do systemctl stop $unit; done
 rm -rf /var/lib/raftd /etc/raftd /etc/raftfs /etc/systemd/system/mnt-raftfs.mount.d
 """
 EXPIRE = """
+systemctl stop raftfs-members
 systemctl stop raftfs-renew
 for file in /etc/raftd/member.pem /etc/raftfs/{mount,root}.pem; do
     openssl x509 -in $file -x509toreq -key ${file%.pem}.key -copy_extensions copy -out request.pem
@@ -196,7 +197,7 @@ def test_mistakes_are_explained(machines):
     a.run("sed -i '1s/^/\\xef\\xbb\\xbf/; s/$/ \\r/' /etc/raftfs/raftctl.env\nraftctl log /")
     a.run("ETCDCTL_ENDPOINTS=https://10.0.0.1:2379 ETCDCTL_COMMAND_TIMEOUT=1s raftctl log /  # fails: endpoints turn the whole file off")
     a.run("echo nonsense >>/etc/raftfs/raftctl.env")
-    assert "raftctl.env:6: expected NAME=VALUE" in refusal(a, "raftctl log /", 2)
+    assert "raftctl.env:7: expected NAME=VALUE" in refusal(a, "raftctl log /", 2)
 
 
 @pytest.mark.full

@@ -86,7 +86,7 @@ class Machine:
         return next((int(pid) for pid in children(self._process.pid) if os.readlink(f"/proc/{pid}/exe").endswith("/systemd")), None)
 
     def wait_booted(self):
-        """Waits for basic.target. The rest of the boot can wait for a quorum."""
+        """Waits for basic.target. Services that require the mount can delay the rest of the boot."""
         self._pid = wait_until(f"systemd runs on {self.name}", self._find_systemd)
         self.wait_for("systemctl is-active basic.target")
 

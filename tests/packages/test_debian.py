@@ -67,6 +67,18 @@ for file in packages/raft*_*.deb; do
     rm -r /tmp/package
 done
 """
+# The programs of release 0.3.0, without the services that came later.
+MAKE_RELEASE_0_3 = """
+mkdir old
+for file in packages/raftd_*.deb packages/raftfs_*.deb; do
+    dpkg-deb --raw-extract "$file" /tmp/package
+    sed -i "s/$(dpkg-deb --field "$file" Version)/0.3.0/" /tmp/package/DEBIAN/control
+    for program in /tmp/package/usr/bin/*; do cp "${program##*/}-0.3.0" "$program"; done
+    find /tmp/package -regex '.*/raftfs-[a-z]*.service' -delete
+    dpkg-deb -Znone --build /tmp/package old
+    rm -r /tmp/package
+done
+"""
 
 
 def commit_working_tree(repository):
@@ -127,6 +139,9 @@ def demonstration():
 
 def test_lintian_finds_no_error_or_warning(machine):
     machine.run(f"lintian --allow-root --fail-on error,warning {SHARED}/packages/*.changes")
+    for name in ("raftd", "raftfs"):
+        fields = machine.run(f"dpkg-deb --field {SHARED}/packages/{name}_*.deb Depends Built-Using")
+        assert "libllhttp" in fields or "Built-Using: node-undici (= " in fields
 
 
 def test_the_demonstration_works_from_a_git_url(machine):
@@ -339,3 +354,112 @@ def test_an_upgrade_neither_costs_the_quorum_nor_waits_for_one(machines):
     assert all(f" in {path};" in said for path in ("/var/lib/raftd", "/etc/raftd", "/etc/raftfs"))
     c.run(f"{install_command()}\nsystemctl start raftd mnt-raftfs.mount\necho back >/mnt/raftfs/file")
     assert a.run("cat /mnt/raftfs/.linearizable/file") == "back\n"
+
+
+def join(inviter, machine, *options):
+    address = "" if "--mount-only" in options else machine.address
+    machine.run("raftctl join", stdin=inviter.run(f"raftctl invite {machine.name} {address} {' '.join(options)}"))
+
+
+def start_sync(machine):
+    machine.run("printf 'SYNC_PATH=/app\\nSYNC_DIR=/etc/app\\n' >/etc/raftfs/sync/app.env\nsystemctl enable --now raftfs-sync@app")
+
+
+def wait_for_limit(machines, limit):
+    for machine in machines:
+        machine.wait_for(f"grep -x {limit} /mnt/raftfs/app/limit && grep -x {limit} /etc/app/limit")
+
+
+def test_machines_boot_without_a_quorum_and_mounts_return(shared, tmp_path):
+    with containers.machines("abc", tmp_path, shared) as (a, b, c):
+        for machine in (a, b, c):
+            machine.run(install_command())
+        a.run("raftctl init\nraftctl put /file kept")
+        join(a, b)
+        join(a, c, "--mount-only")
+        for machine in (c, b, a):
+            machine.shut_down()
+        c.boot().wait_for("systemctl is-active multi-user.target")
+        assert "not permitted" in c.attempt("echo lost >/mnt/raftfs/file").stderr
+        a.boot().wait_for("systemctl is-active multi-user.target && systemctl is-active getty.target && test ! -e /run/nologin")
+        a.wait_for("test $(systemctl is-active raftd) = activating && grep kept /mnt/raftfs/file")
+        b.boot()
+        c.wait_for("grep kept /mnt/raftfs/.linearizable/file")
+
+        hold = "exec 3</mnt/raftfs/file\nsleep infinity &>/dev/null &"
+        for name in ("KILL", "SEGV"):
+            pid = c.run(f"{hold}\npgrep -x raftfs").strip()
+            c.run(f"kill -{name} {pid}")
+            c.wait_for(f"test ! -e /proc/{pid} && systemctl is-active mnt-raftfs.mount && grep kept /mnt/raftfs/.linearizable/file")
+        c.wait_for("journalctl -t raftfs -p err | grep 'restarting mnt-raftfs.mount'")
+        c.run(f"{hold}\nsystemctl restart mnt-raftfs.mount\ngrep kept /mnt/raftfs/file")
+        c.run(f"{hold}\napt-get purge -y raftd raftfs\nrmdir /mnt/raftfs")
+        c.wait_for("! pgrep raft")
+
+        a.run("raftctl member remove b")
+        b.wait_for("! systemctl is-active raftd")
+        b.attempt("systemctl start raftd")
+        b.wait_for("systemctl is-failed raftd")  # a unit that waits for its restart is not failed
+
+
+def follow_guide(heading, machines):
+    """Runs the commands of a section of backup.md, on one machine after the other. The test takes the part of ssh."""
+    named = {machine.name: machine for machine in machines}
+    section = re.search(rf"^#+ {heading}\n(.*?)^##", (SOURCE / "doc/guide/backup.md").read_text(), re.DOTALL | re.MULTILINE)[1]
+    section = re.sub(r"10\.0\.0\.(\d)", lambda found: machines[int(found[1]) - 1].address, section)
+    blocks = re.findall(r"```sh\n *# On (.*?)\n(.*?)```", section, re.DOTALL)
+    assert blocks
+    for names, script in blocks:
+        if names == "admin":
+            for line in script.splitlines():
+                source, first, target, second = re.fullmatch(r"ssh (\w) (.*) \| ssh (\w) (.*)", line).groups()
+                named[target].run(second, stdin=named[source].run(first))
+        else:
+            for name in re.split(", | and ", names):
+                named[name].run(re.sub(r"(.*)# fails", r"if \1; then false; fi", script))
+
+
+def test_the_recovery_guide_brings_every_kind_of_machine_back(shared, tmp_path):
+    with containers.machines("abcde", tmp_path, shared) as made:
+        a, b, c, d, e = made
+        for machine in made:
+            machine.run(install_command())
+        a.run("raftctl init\nraftctl put /app/limit 1")
+        for machine, options in ((b, []), (c, []), (d, ["--replica"]), (e, ["--mount-only"])):
+            join(a, machine, *options)
+            start_sync(machine)
+        follow_guide("Save and verify a backup", made)
+        for machine in (b, c):
+            machine.run("systemctl stop raftd\nrm -r /var/lib/raftd/member")
+
+        for heading in ("Lost quorum", "Restore from a backup"):
+            follow_guide(heading, made)
+            wait_for_limit(made[1:], 1)
+            a.run("raftctl put /app/limit 2")
+            wait_for_limit(made[1:], 2)
+            follow_guide("Bring the other machines back", made)
+            wait_until_all_are_connected([a, b, c])
+            d.wait_for("systemctl status raftd | grep 'learner, 3 of 3'")
+            a.wait_for("raftctl status --json >report || true\ngrep health report && ! grep machine_stranded report")
+
+
+def test_machines_of_release_0_3_follow_the_members_after_an_upgrade(shared, tmp_path):
+    for name in ("raftd", "raftfs", "raftctl"):
+        shutil.copy(programs.peer(f"{name}-d41f0b5"), shared / f"{name}-0.3.0")
+    with containers.machines("abc", tmp_path, shared) as (a, b, c):
+        a.run(f"cd {SHARED}\n{MAKE_RELEASE_0_3}")
+        for machine in (a, c):
+            machine.run(install_command("old"))
+        a.run("raftctl init\nraftctl put /app/limit 1")
+        join(a, c, "--mount-only")
+        start_sync(c)
+        for machine in (a, b, c):
+            machine.run(install_command())
+        join(a, b)
+        c.wait_for(f"grep {b.address} /etc/raftfs/raftctl.env")
+        b.run("raftctl member remove a")
+        a.power_off()
+        reboot([c])
+        b.wait_for("raftctl put /app/limit 2")
+        wait_for_limit([c], 2)
+        c.run("systemctl is-active raftfs-members\nsystemctl is-active raftfs-renew\nraftctl renew")

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads a file of NAME=VALUE lines, such as a unit's EnvironmentFile=, in the syntax of common/text_file.h. */
-#ifndef CTL_CLIENT_ENV_FILE_H
-#define CTL_CLIENT_ENV_FILE_H
+#ifndef COMMON_ENV_FILE_H
+#define COMMON_ENV_FILE_H
 
 #include "common/buf.h"
 #include "common/error.h"

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/client/env_file.h"
+#include "common/env_file.h"
 
 #include <errno.h>
 #include <fcntl.h>

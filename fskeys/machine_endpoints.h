@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The endpoints of this machine's cluster, in order of preference. raftctl endpoints keeps them up to date in CLIENT_DEFAULTS_FILE.
+ *
+ * A tracker makes a long-lived channel follow that file. It also moves the channel back to the first endpoint, but only when a second
+ * connection has shown that this member has a leader and has caught up.
+ */
+#ifndef FSKEYS_MACHINE_ENDPOINTS_H
+#define FSKEYS_MACHINE_ENDPOINTS_H
+
+#include "net/grpc/grpc_client.h"
+
+#define CLIENT_DIR "/etc/raftfs"
+#define CLIENT_DEFAULTS_FILE CLIENT_DIR "/raftctl.env" /* written by raftctl init and raftctl join */
+#define MACHINE_MOUNT_UNIT "mnt-raftfs.mount"
+#define MACHINE_MOUNT_DROP_IN "/etc/systemd/system/" MACHINE_MOUNT_UNIT ".d/cluster.conf"
+#define MACHINE_ENDPOINTS_VARIABLE "ETCDCTL_ENDPOINTS"
+#define MACHINE_ENDPOINTS_MAX 16u /* the local member and 15 voters */
+
+struct machine_endpoints {
+    struct url list[MACHINE_ENDPOINTS_MAX];
+    unsigned count;
+};
+
+/* Fails unless the file lists at least one endpoint, and only https:// ones. */
+enum status machine_endpoints_read(struct machine_endpoints *ret_endpoints, struct error *ret_error) MUST_CHECK;
+/* Appends an endpoint, unless the list has it or is full. */
+void machine_endpoints_add(struct machine_endpoints *e, const struct url *url);
+bool machine_endpoints_equal(const struct machine_endpoints *a, const struct machine_endpoints *b);
+/* Returns whether a mount has the source and the CA file that raftctl has configured for MACHINE_MOUNT_UNIT. Both may be NULL. */
+bool machine_is_default_mount(const char *source, const char *ca_file);
+
+/* The arguments must outlive the tracker. While the file is invalid, the channel keeps its endpoints. */
+struct endpoint_tracker *endpoint_tracker_new(struct loop *loop, struct grpc_channel *channel, struct tls_context *tls);
+void endpoint_tracker_free(struct endpoint_tracker *t); /* accepts NULL */
+
+#endif
