@@ -10,8 +10,6 @@
 #include "net/tls/digest.h"
 #include "proto/wire.h"
 
-#define PATH_GRANT "/etcdserverpb.Lease/LeaseGrant"
-#define PATH_KEEP_ALIVE "/etcdserverpb.Lease/LeaseKeepAlive"
 #define RENEWALS_PER_TTL 3
 #define ALIAS_STEM_MAX 248 /* with the suffix, the longest name */
 
@@ -55,32 +53,30 @@ static void renew(void *arg)
     wire_int(&request, 1, r->lease);
     if (r->renewal)
         grpc_cancel(r->renewal);
-    r->renewal = grpc_unary(r->client->channel, PATH_KEEP_ALIVE, buf_slice(&request), next_renewal_ns(r), on_renewed, r);
+    r->renewal =
+        grpc_unary(r->client->channel, rpc_methods[RPC_LEASE_KEEP_ALIVE].path, buf_slice(&request), next_renewal_ns(r), on_renewed, r);
     loop_timer_set(r->client->loop, &r->timer, next_renewal_ns(r));
     buf_fini(&request);
 }
 
 static enum status grant(struct reporter *r, struct error *ret_error)
 {
-    struct buf request = {0}, response = {0};
-    Etcdserverpb__LeaseGrantResponse *granted = NULL;
+    const Etcdserverpb__LeaseGrantResponse *granted = NULL;
+    struct buf request = {0};
+    struct arena arena;
     enum status st;
 
+    arena_init(&arena);
     wire_int(&request, 1, r->ttl_s);
-    st = client_call(r->client, PATH_GRANT, buf_slice(&request), &response, ret_error);
-    if (st == ST_OK)
-        granted = etcdserverpb__lease_grant_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
-    if (granted) {
+    st = rpc_call(r->client, RPC_LEASE_GRANT, buf_slice(&request), &arena, &granted, ret_error);
+    if (st == ST_OK) {
         r->lease = granted->id;
         r->cluster_id = granted->header ? granted->header->cluster_id : 0;
         loop_timer_init(&r->timer, renew, r);
         loop_timer_set(r->client->loop, &r->timer, next_renewal_ns(r));
-        etcdserverpb__lease_grant_response__free_unpacked(granted, NULL);
-    } else if (st == ST_OK) {
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode a response; check that the endpoint is raftd or etcd");
     }
     buf_fini(&request);
-    buf_fini(&response);
+    arena_fini(&arena);
     return st;
 }
 
