@@ -175,6 +175,25 @@ static size_t add_tickets(const struct driver *d, size_t first, struct buf *requ
     return end;
 }
 
+/* Lists the hosts in [first, end) that get their first ticket. Returns false, and adds nothing, if there are none. */
+static bool add_host_list(const struct driver *d, size_t first, size_t end, struct buf *request)
+{
+    struct buf key = {0}, names = {0};
+
+    for (const struct wave_host *h = d->waves.hosts + first; h < d->waves.hosts + end; h++)
+        if (h->needs_ticket && !h->ticket_rev) {
+            buf_append_slice(&names, h->name);
+            buf_append_byte(&names, '/');
+        }
+    if (!buf_len(&names))
+        return false;
+    plan_host_list_key(d->prefix, &d->plan, d->host_list_count, &key);
+    txn_put(request, TXN_THEN, buf_slice(&key), buf_slice(&names), d->plan.lease);
+    buf_fini(&key);
+    buf_fini(&names);
+    return true;
+}
+
 /* Writes the tickets that are due, and the progress if it has changed. What fails is written after the next poll. */
 static enum status write_changes(struct driver *d, struct error *ret_error)
 {
@@ -187,6 +206,7 @@ static enum status write_changes(struct driver *d, struct error *ret_error)
 
     plan_progress_encode(&p, &value);
     for (size_t first = 0; st == ST_OK && rev;) {
+        bool has_list;
         size_t end;
         while (first < w->count && !w->hosts[first].needs_ticket)
             first++;
@@ -196,7 +216,9 @@ static enum status write_changes(struct driver *d, struct error *ret_error)
         add_condition(d, PART_DRIVER, d->driver_rev, &request);
         add_put(d, PART_PROGRESS, buf_slice(&value), &request);
         end = add_tickets(d, first, &request);
+        has_list = add_host_list(d, first, end, &request);
         st = send_txn(d, &request, &rev, ret_error);
+        d->host_list_count += rev && has_list;
         for (; rev && first < end; first++) {
             w->hosts[first].ticket_rev = w->hosts[first].needs_ticket ? rev : w->hosts[first].ticket_rev;
             w->hosts[first].needs_ticket = false;
@@ -247,9 +269,12 @@ static enum status read_tickets(struct driver *d, struct error *ret_error)
     }
     st = key_set_read_each(&tickets, d->client, keys, d->waves.count, ret_error);
     for (struct wave_host *h = d->waves.hosts; h < d->waves.hosts + d->waves.count; h++) {
+        const Mvccpb__KeyValue *kv;
         enum ticket t;
         plan_ticket_key(d->prefix, h->name, &key);
-        t = ticket_decode(d->plan.id, key_set_find(&tickets, buf_slice(&key)));
+        kv = key_set_find(&tickets, buf_slice(&key));
+        t = ticket_decode(d->plan.id, kv);
+        h->ticket_rev = t == TICKET_NONE ? 0 : kv->mod_revision;
         h->role = t == TICKET_ADMITTED ? ROLE_ADMITTED : t == TICKET_WITHDRAWN ? ROLE_FAILED : ROLE_WAITING;
     }
     key_set_fini(&tickets);
@@ -284,10 +309,32 @@ static enum status read_returned_hosts(struct driver *d, struct error *ret_error
     }
 }
 
+/* The report of an ephemeral host vanishes with the host, which the candidate may have brought down. */
+static enum status read_host_lists(struct driver *d, struct error *ret_error)
+{
+    struct buf key = {0};
+    struct key_set lists;
+    enum status st;
+
+    key_set_init(&lists);
+    for (;; d->host_list_count++) {
+        plan_host_list_key(d->prefix, &d->plan, d->host_list_count, &key);
+        st = key_set_read(&lists, d->client, buf_slice(&key), NO_END, ret_error);
+        if (st != ST_OK || lists.count == d->host_list_count)
+            break;
+        fleet_add_missing(&d->first, value_of(lists.list[d->host_list_count]));
+    }
+    key_set_fini(&lists);
+    buf_fini(&key);
+    return st;
+}
+
 static enum status read_hosts(struct driver *d, struct error *ret_error)
 {
     enum status st = read_returned_hosts(d, ret_error);
 
+    if (st == ST_OK && d->plan.id)
+        st = read_host_lists(d, ret_error);
     d->waves =
         (struct waves){.options = d->options, .hosts = mem_zero((d->first.count + 1) * sizeof *d->waves.hosts), .count = d->first.count};
     d->logged_roles = mem_zero((d->first.count + 1) * sizeof *d->logged_roles);
@@ -298,15 +345,18 @@ static enum status read_hosts(struct driver *d, struct error *ret_error)
 
 static enum status take_over(struct driver *d, struct error *ret_error)
 {
-    struct buf request = {0};
+    struct buf request = {0}, next_list = {0};
     enum status st;
 
+    plan_host_list_key(d->prefix, &d->plan, d->host_list_count, &next_list);
+    txn_if_mod(&request, buf_slice(&next_list), 0);
+    buf_fini(&next_list);
     add_condition(d, PART_PLAN, d->plan.id, &request);
     add_put(d, PART_DRIVER, NO_END, &request);
     st = send_txn(d, &request, &d->driver_rev, ret_error);
     buf_fini(&request);
     if (st == ST_OK && !d->driver_rev)
-        return error_set(ret_error, ST_BUSY, "the rollout of these files has just ended; run the command again");
+        return error_set(ret_error, ST_BUSY, "the rollout of these files has just ended or begun a wave; run the command again");
     return st == ST_OK ? read_tickets(d, ret_error) : st;
 }
 

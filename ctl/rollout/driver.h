@@ -27,6 +27,7 @@ struct driver {
     struct tree_version base;
     struct plan plan; /* without its texts */
     int64_t driver_rev, renewed_ns;
+    uint32_t host_list_count;
     struct fleet first, fleet; /* the first one owns the names of the hosts */
     struct waves waves;
     enum wave_role *logged_roles;

@@ -69,6 +69,23 @@ struct host *fleet_find(const struct fleet *f, struct slice name)
     return f->count ? bsearch(&(struct host){.name = name}, f->hosts, f->count, sizeof *f->hosts, compare_hosts) : NULL;
 }
 
+void fleet_add_missing(struct fleet *f, struct slice names)
+{
+    size_t count = f->count, cap = f->count;
+
+    while (names.len) {
+        struct slice name = slice_cut_at(&names, '/');
+        if (fleet_find(f, name))
+            continue;
+        f->hosts = mem_grow(f->hosts, &cap, count + 1, sizeof *f->hosts);
+        f->hosts[count++] = (struct host){.name = arena_copy(&f->reports.arena, name), .state = HOST_MISSING};
+        f->state_counts[HOST_MISSING]++;
+    }
+    if (count > f->count)
+        qsort(f->hosts, count, sizeof *f->hosts, compare_hosts);
+    f->count = count;
+}
+
 void fleet_ignore(struct fleet *f, const struct slice *names, size_t count)
 {
     size_t kept = 0;

@@ -25,6 +25,8 @@ enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, c
 void fleet_fini(struct fleet *f);
 /* Returns NULL if there is no such host. */
 struct host *fleet_find(const struct fleet *f, struct slice name);
+/* Adds a missing host for each name that has no report. Each name ends with '/'. */
+void fleet_add_missing(struct fleet *f, struct slice names);
 /* Drops the hosts with these names, which are sorted, from the list. */
 void fleet_ignore(struct fleet *f, const struct slice *names, size_t count);
 /* Sets the states with respect to another version. */

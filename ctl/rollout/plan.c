@@ -25,6 +25,11 @@ void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key
     staging_key(prefix, (int64_t)number, TICKET_NUMBER, ret_key);
 }
 
+void plan_host_list_key(struct slice prefix, const struct plan *p, uint32_t number, struct buf *ret_key)
+{
+    staging_key(prefix, p->lease, (uint32_t)p->chunk_count + number, ret_key);
+}
+
 void plan_encode(const struct plan *p, struct buf *out)
 {
     struct json_object *object = fields_new();

@@ -34,6 +34,8 @@ struct plan_progress {
 /* Each replaces the contents of ret_key. */
 void plan_key(struct slice prefix, enum plan_part part, struct buf *ret_key);
 void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key);
+/* A host list names the hosts that one transaction gave their first ticket. The lists are numbered from 0. */
+void plan_host_list_key(struct slice prefix, const struct plan *p, uint32_t number, struct buf *ret_key);
 
 void plan_encode(const struct plan *p, struct buf *out);
 /* Gives a plan with the ID 0 if kv is NULL or not valid. The texts are allocated in the arena. */

@@ -156,6 +156,18 @@ def test_a_rollout_is_visible_exclusive_and_resumed(node, fleet, start, soaking,
     assert status == 0 and "resuming" in error and loaded(a) == loaded(b) == ["1", "2"]
 
 
+def test_a_resumed_rollout_stops_for_an_admitted_host_whose_report_has_vanished(node, fleet, soaking, roll):
+    a, b = fleet("ab", "--ephemeral")
+    for _ in range(2):
+        publisher = soaking()
+        publisher.kill()
+        publisher.wait()
+    a.kill9()
+    raftctl.run(node, "rollout", "/app", "--forget=a")  # as the end of its lease would
+    status, error = roll(TWO, "1,100%")
+    assert status == 1 and "host a is missing; nothing was published" in error and loaded(b) == ["1"]
+
+
 @pytest.mark.parametrize("end", ["abort", "revert", "expiry", "silence"])
 def test_hosts_return_when_a_rollout_ends(node, publish, fleet, soaking, clock, end):
     publish({"limit": "0"})
