@@ -36,6 +36,7 @@ libctl_a_SOURCES = \
 	ctl/rollout/plan.c ctl/rollout/plan.h \
 	ctl/rollout/plan_store.c ctl/rollout/plan_store.h \
 	ctl/rollout/poll.c ctl/rollout/poll.h \
+	ctl/rollout/contested.c ctl/rollout/contested.h \
 	ctl/rollout/waves.c ctl/rollout/waves.h \
 	ctl/rollout/fleet.c ctl/rollout/fleet.h \
 	ctl/rollout/report.c ctl/rollout/report.h \

@@ -14,6 +14,7 @@
 #include "ctl/config/revert.h"
 #include "ctl/config/rollback.h"
 #include "ctl/config/source.h"
+#include "ctl/rollout/contested.h"
 #include "ctl/rollout/driver.h"
 #include "ctl/rollout/plan_store.h"
 #include "ctl/rollout/wait.h"
@@ -226,13 +227,53 @@ static enum status revert_live_files(struct publisher *p, int64_t *ret_rev, stru
     return st;
 }
 
+/* Reverts the live files of the contested publications that came after the revision that a host runs. Updates undone->rev. */
+static enum status revert_contested(struct publisher *p, struct publication *undone, struct error *ret_error)
+{
+    struct contested list = {0};
+    enum status st = contested_read(p->client, undone->prefix, &list, ret_error);
+
+    for (size_t i = 0; st == ST_OK && i < list.count && undone->accepted_rev && list.revs[i] > undone->accepted_rev; i++) {
+        struct publication other;
+        publication_init(&other, undone->prefix);
+        st = publication_read(&other, p->client, list.revs[i], ret_error);
+        if (st == ST_OK)
+            st = revert_run(&(struct revert_request){.key = other.prefix, .rev = other.rev, .publication = &other}, p->client, &undone->rev,
+                            ret_error);
+        if (st == ST_OK)
+            fprintf(stderr, "also rolled back revision %" PRId64 ", which was rejected earlier\n", other.rev);
+        else if (st == ST_STALE && !other.live_count)
+            st = ST_OK;
+        publication_fini(&other);
+    }
+    return st;
+}
+
+static enum status wait_for_rollback(struct publisher *p, int64_t rev, struct error *ret_error)
+{
+    struct publication undone;
+    struct error failure;
+    bool is_rejected;
+    enum status st;
+
+    publication_init(&undone, buf_slice(&p->prefix)); /* without files, so that any later tree will do */
+    undone.rev = rev;
+    undone.ignored_hosts = p->driver.ignored;
+    undone.ignored_count = p->driver.ignored_count;
+    st = rollout_wait(p->client, &undone, p->conf->wait_timeout_ns, &is_rejected, ret_error);
+    if (is_rejected && revert_contested(p, &undone, &failure) != ST_OK)
+        fprintf(stderr, "raftctl: warning: cannot roll back earlier rejected publications: %s\n", failure.text);
+    if (undone.rev != rev)
+        st = rollout_wait(p->client, &undone, p->conf->wait_timeout_ns, &is_rejected, ret_error);
+    publication_fini(&undone);
+    return st;
+}
+
 /* Reverts a rejected publication and waits for the hosts again. Adds the outcome to the error, which names the host. */
 static void roll_back(struct publisher *p, struct error *error)
 {
     struct error rejection = *error, failure;
-    struct publication undone;
     int64_t rev = 0;
-    bool is_rejected;
 
     if (revert_live_files(p, &rev, &failure) != ST_OK) {
         error_set(error, ST_STALE, "the rollback of revision %" PRId64 " failed (%s) after a rejection: %s", p->rev, failure.text,
@@ -243,11 +284,8 @@ static void roll_back(struct publisher *p, struct error *error)
     /* This cancels the automatic rollback, which is obsolete now. Otherwise the next publication does that. */
     if (p->conf->confirm_ns)
         (void)!rollback_check_none_pending(p->client, buf_slice(&p->prefix), false, &p->top, &failure);
-    publication_init(&undone, buf_slice(&p->prefix)); /* without files, so that any later tree will do */
-    undone.rev = rev;
-    if (rollout_wait(p->client, &undone, p->conf->wait_timeout_ns, &is_rejected, &failure) != ST_OK)
+    if (wait_for_rollback(p, rev, &failure) != ST_OK)
         fprintf(stderr, "raftctl: warning: after the rollback: %s\n", failure.text);
-    publication_fini(&undone);
     error_set(error, ST_STALE, "%.*s; rolled back in revision %" PRId64, (int)sizeof rejection.text - ROLLED_BACK_BYTES, rejection.text,
               rev);
 }

@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "ctl/tree/entry.h"
 #include "ctl/tree/path_history.h"
+#include "ctl/tree/undo.h"
 
 void publication_init(struct publication *p, struct slice prefix)
 {
@@ -37,6 +38,7 @@ static int compare_files(const void *a, const void *b)
 void publication_of_summary(struct publication *p, const struct summary *s, int64_t rev)
 {
     p->rev = rev;
+    p->is_own = true;
     for (size_t i = 0; i < s->count; i++)
         add_file(p, s->list[i]);
     if (p->count)
@@ -51,6 +53,26 @@ void publication_of_listing(struct publication *p, const struct listing *l)
         if (kv->mod_revision == l->version.changed_rev && key_is_file(kv))
             add_file(p, (struct summary_line){key_of(kv), 0, entry_of_key(&l->keys, key_of(kv), false, &p->arena).mode, true});
     }
+}
+
+enum status publication_read(struct publication *p, struct client *c, int64_t rev, struct error *ret_error)
+{
+    struct listing l;
+    struct undo u;
+    enum status st = undo_read(&u, c, p->prefix, rev, ret_error);
+
+    p->rev = rev;
+    if (st == ST_OK) {
+        st = listing_read(&l, c, p->prefix, rev, ret_error);
+        for (size_t i = 0; st == ST_OK && i < u.count; i++) {
+            struct slice key = u.list[i].key;
+            struct entry e = entry_of_key(&l.keys, key, !key_is_file(key_set_find(&l.keys, key)), &p->arena);
+            add_file(p, (struct summary_line){key, 0, e.kv ? e.mode : 0, u.list[i].is_changed && e.kind != ENTRY_DIR});
+        }
+        listing_fini(&l);
+    }
+    undo_fini(&u);
+    return st;
 }
 
 const struct published_file *publication_find(const struct publication *p, struct slice key)

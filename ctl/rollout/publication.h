@@ -19,6 +19,8 @@ struct publication {
     size_t count, cap, live_count;
     const struct slice *ignored_hosts; /* sorted, and borrowed: the verdict does not depend on them */
     size_t ignored_count;
+    bool is_own;          /* this process has committed it */
+    int64_t accepted_rev; /* after a rejection: the revision that a rejecting host still runs; 0: unknown */
 };
 
 void publication_init(struct publication *p, struct slice prefix);
@@ -26,6 +28,8 @@ void publication_fini(struct publication *p);
 /* Each fills an empty publication: with the changes that became `rev`, or with the files that the last change of a tree wrote. */
 void publication_of_summary(struct publication *p, const struct summary *s, int64_t rev);
 void publication_of_listing(struct publication *p, const struct listing *l);
+/* Fills an empty publication from the history of `rev`. */
+enum status publication_read(struct publication *p, struct client *c, int64_t rev, struct error *ret_error) MUST_CHECK;
 /* Returns NULL if the publication did not change that file or directory marker. */
 const struct published_file *publication_find(const struct publication *p, struct slice key);
 

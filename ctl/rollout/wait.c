@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "ctl/rollout/contested.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/rollout/poll.h"
 #include "ctl/tree/path.h"
@@ -132,6 +133,17 @@ static enum status poll_until_decided(struct waiter *w, int64_t timeout_ns, stru
     }
 }
 
+/* The other publisher reads the list after its rollback is rejected. So either it finds the entry, or the last poll finds the rejection. */
+static enum status hand_over(struct waiter *w, struct error *ret_error)
+{
+    struct error failure;
+
+    if (contested_add(w->client, w->prefix, w->publication->rev, &failure) != ST_OK)
+        fprintf(stderr, "raftctl: warning: the rollback of another writer may bring the rejected files back; publish good ones: %s\n",
+                failure.text);
+    return poll_hosts(w, true, ret_error);
+}
+
 static enum status fail_rejected(const struct waiter *w, struct error *ret_error)
 {
     const struct host *h = w->fleet.hosts;
@@ -140,6 +152,7 @@ static enum status fail_rejected(const struct waiter *w, struct error *ret_error
 
     while (h->state != HOST_REJECTED)
         h++;
+    w->publication->accepted_rev = h->report.rev;
     escape_name(h->name, &hosts);
     if (others)
         buf_printf(&hosts, " and %zu other host%s", others, others == 1 ? "" : "s");
@@ -231,6 +244,8 @@ enum status rollout_wait(struct client *c, struct publication *p, int64_t timeou
     loop_run_once(c->loop, 0); /* updates the loop's time */
     st = poll_until_decided(&w, timeout_ns, ret_error);
     status_line_end(&w.progress);
+    if (st == ST_OK && w.verdict == VERDICT_CONTESTED && p->is_own)
+        st = hand_over(&w, ret_error);
     *ret_is_rejected = st == ST_OK && w.verdict == VERDICT_REJECTED;
     if (st == ST_OK)
         st = conclude(&w, ret_error);

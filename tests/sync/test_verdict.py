@@ -1,11 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """publish --wait succeeds only if every host runs what it published, and a rejected change does not stay."""
 
+import contextlib
 import json
+import os
 import pathlib
 import signal
 import subprocess
 
+import clocks
 import kv
 import pytest
 import raftctl
@@ -101,6 +104,31 @@ def test_a_rejected_file_that_the_rollback_of_another_writer_brings_back_is_reve
             assert publisher.wait() == 1 and (stored(node, "limit"), stored(node, "other")) == ("1", "1")
         finally:
             publisher.kill()
+
+
+def test_a_stalled_publisher_also_reverts_the_rejected_files_that_it_brings_back(node, host, tmp_path):
+    with contextlib.ExitStack() as stack:
+        clock = stack.enter_context(contextlib.closing(clocks.Clock()))
+
+        def begin(text, **how):
+            source = fill(tmp_path / text, {"limit": text, "other": "1"})
+            command = raftctl.command(node, "publish", source, "/app", "--wait", "--wait-timeout=1000h", "--command-timeout=1000h")
+            publisher = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, **how))
+            stack.callback(publisher.kill)
+            publisher.stdout.readline()
+            return publisher
+
+        host.process.send_signal(signal.SIGSTOP)
+        stack.callback(host.process.send_signal, signal.SIGCONT)
+        early = [begin(f"broken {i}", env=clock.add_to(dict(os.environ))) for i in range(2)]
+        stalled = begin("broken too")
+        stalled.send_signal(signal.SIGSTOP)
+        put(node, b"/app/other", b"theirs")
+        host.process.send_signal(signal.SIGCONT)
+        wait_until("the early ones give up", lambda: clock.advance(1) or [p.poll() for p in early] == [1, 1])
+        stalled.send_signal(signal.SIGCONT)
+        assert stalled.wait() == 1 and stored(node, "limit") == "1"
+    assert syncing.texts(host.dir) == {"limit": "1", "other": "theirs"}
 
 
 def test_clones_with_one_name_count_as_two_hosts(node, publish, start):
