@@ -9,11 +9,12 @@ struct key_set {
     struct arena arena;
     Mvccpb__KeyValue **list; /* sorted if the ranges were read in key order */
     size_t count, cap;
-    int64_t rev;              /* revision of all reads; if 0, the first read sets it to the current one */
-    bool is_keys_only;        /* read no values; set it before the first read */
-    bool accepts_digests;     /* key_set_read may return digests instead of values (store_view.h) */
-    bool is_raftd;            /* the server is raftd, not etcd */
-    struct progress progress; /* of the running read */
+    int64_t rev;               /* revision of all reads; if 0, the first read sets it to the current one */
+    bool is_keys_only;         /* read no values; set it before the first read */
+    bool accepts_digests;      /* key_set_read may return digests instead of values (store_view.h) */
+    bool expects_small_values; /* key_set_read starts with a large page */
+    bool is_raftd;             /* the server is raftd, not etcd */
+    struct progress progress;  /* of the running read */
 };
 
 void key_set_init(struct key_set *k);

@@ -4,7 +4,8 @@
 #include "common/mem.h"
 #include "fskeys/ns.h"
 
-#define PAGE_KEYS 16 /* small, because each key may have a value of the maximum size */
+#define PAGE_KEYS 16         /* small, because each key may have a value of the maximum size */
+#define PAGE_KEYS_SMALL 1024 /* the first page if the values are small or left out */
 #define PAGE_KEYS_MAX 4096
 #define PAGE_BYTES (8u << 20) /* pages grow while they stay below this size */
 
@@ -99,7 +100,7 @@ static int64_t deliver_page(const struct store_scan *s, const Etcdserverpb__Rang
 
 enum status store_view_scan(struct store_view *v, const struct store_scan *s, struct error *ret_error)
 {
-    struct range_args a = {.limit = PAGE_KEYS,
+    struct range_args a = {.limit = s->is_keys_only || s->expects_small_values ? PAGE_KEYS_SMALL : PAGE_KEYS,
                            .authors = !s->omits_authors,
                            .rev = s->rev,
                            .children = s->only_children,

@@ -30,6 +30,7 @@ struct store_scan {
     bool needs_values;      /* otherwise only value_size_of is valid */
     bool is_keys_only;      /* not even the sizes are needed, so etcd need not send the values */
     bool accepts_digests;   /* raftd 0.4.0 and later replace long values by their SHA-256; see value_is_digest */
+    bool expects_small_values;
     bool omits_authors;
     bool only_children;        /* may skip keys of a subdirectory after its first one */
     bool is_transient;         /* a key is valid only during the call of key_fn; otherwise as long as the arena */

@@ -582,7 +582,8 @@ static enum status run(struct driver *d, struct error *ret_error)
         if (st == ST_OK ? buf_len(&reason) || d->waves.phase == WAVE_PROVEN
                         : !(poll_can_retry(st) || st == ST_LEASE_NOT_FOUND) || start_ns - contact_ns > d->plan.hold_s * NS_PER_S)
             break;
-        poll_pause(d->client, start_ns, d->waves.phase == WAVE_SOAKING && soak_left_s(d) > 1 ? SOAK_POLL_NS : POLL_NS);
+        if (st != ST_OK || d->waves.phase != WAVE_SOAKING || soak_left_s(d))
+            poll_pause(d->client, start_ns, d->waves.phase == WAVE_SOAKING && soak_left_s(d) > 1 ? SOAK_POLL_NS : POLL_NS);
     }
     status_line_end(&d->line);
     if (st == ST_OK && buf_len(&reason))

@@ -38,6 +38,7 @@ enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, c
     *f = (struct fleet){0};
     report_key(prefix, slice_of(NULL, 0), &begin);
     key_set_init(&f->reports);
+    f->reports.expects_small_values = true;
     st = listing_read_prefix(&f->reports, c, buf_slice(&begin), ret_error);
     f->hosts = mem_zero((f->reports.count + 1) * sizeof *f->hosts);
     for (size_t i = 0; st == ST_OK && i < f->reports.count; i++) {

@@ -40,7 +40,9 @@ static enum status read_listing(struct listing *l, struct client *c, struct slic
     *l = (struct listing){0};
     key_set_init(&l->keys);
     l->keys.rev = rev;
+    l->keys.expects_small_values = true;
     st = read_attributes(&l->keys, c, prefix, ret_error);
+    l->keys.expects_small_values = false;
     l->first_file = l->keys.count;
     l->keys.is_keys_only = !is_comparable;
     l->keys.accepts_digests = is_comparable;
