@@ -81,7 +81,8 @@ static enum status try_revert(struct undo *u, const struct revert_request *r, st
     if (st != ST_OK)
         return st;
     undo_build(u, r->is_dry_run, &ch);
-    note_add(&r->note, &ch);
+    if (r->note.message.len)
+        note_add(&r->note, &ch);
     st = changes_commit(&ch, client, ret_rev, ret_error);
     changes_fini(&ch);
     if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* the user may write the file, but perhaps not its directory's stamp */

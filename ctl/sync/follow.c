@@ -210,11 +210,17 @@ static enum status send_report(struct follower *f, struct error *ret_error)
 
 /* ---- one connection ---- */
 
-/* Arms the trigger, and returns when it has stayed quiet for the settle time. A new ticket needs none. */
+/*
+ * Arms the trigger, and returns when it has stayed quiet for the settle time. A new ticket needs none. A publication needs none either, but
+ * only the listing shows one: so the first update after a change comes at once, and leaves any other change to the next round.
+ */
 static enum status settle(struct follower *f, struct error *ret_error)
 {
-    int64_t settle_ns = f->trigger.is_urgent ? 0 : f->options->settle_ns, last_ns = clock_monotonic_ns() + SETTLE_ROUNDS_MAX * settle_ns;
+    bool tries_at_once = f->updater->is_settled && !f->trigger.is_urgent && !f->options->settles_publications;
+    int64_t settle_ns = f->trigger.is_urgent || tries_at_once ? 0 : f->options->settle_ns;
+    int64_t last_ns = clock_monotonic_ns() + SETTLE_ROUNDS_MAX * settle_ns;
 
+    f->updater->is_settled = !tries_at_once;
     for (;;) {
         enum status st = trigger_arm(&f->trigger, f->client, update_prefix(f->updater), f->possible_file, ret_error);
         int64_t end_ns = min_of(clock_monotonic_ns() + settle_ns, last_ns);
@@ -267,16 +273,18 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
     enum status st;
 
     take_update_request(f);
+    f->trigger.candidate = f->trigger.roll_call_rev = 0; /* the update reads the ticket */
     f->updater->event_rev = f->trigger.event_rev;
     if (f->options->reporter)
         f->updater->host = reporter_name(f->options->reporter);
     st = update_run(f->updater, &f->update, ret_error);
-    if (st != ST_OK)
+    if (st != ST_OK || !f->updater->is_settled)
         return st;
     if (f->store_status != ST_OK)
         log_notice("sync.resumed", "the store is available again");
     log_update(f, old_rev);
     f->store_status = ST_OK;
+    f->trigger.candidate = candidate_of(f);
     monitor_reset(&f->monitor, m);
     if (f->update.rejection.status != ST_OK)
         monitor_poll(&f->monitor, m);
@@ -322,6 +330,22 @@ static bool poll_files(struct follower *f)
     return true;
 }
 
+/* The trigger has not fired, so the candidate is unchanged. Only a host whose files differ from it needs an update first. */
+static enum status answer_roll_call(struct follower *f, struct error *ret_error)
+{
+    struct updater *u = f->updater;
+
+    if (f->update.rejection.status != ST_OK || buf_len(&f->monitor.paths) || mirror_scan(u->mirror, ret_error) != ST_OK ||
+        !u->mirror->is_intact) {
+        trigger_cancel(&f->trigger);
+        return ST_OK;
+    }
+    u->unproven.ticket.rev = f->trigger.roll_call_rev;
+    health_run(f->options->health, u->mirror, candidate_of(f), false);
+    limit_timeouts(f);
+    return send_report(f, ret_error);
+}
+
 /* Returns when the tree may have changed, when a rejected revision or a repair is due, or after SIGHUP. */
 static enum status wait_for_work(struct follower *f, struct error *ret_error)
 {
@@ -350,6 +374,8 @@ static enum status wait_for_work(struct follower *f, struct error *ret_error)
         } else if (clock_monotonic_ns() >= trial_deadline_ns(f)) { /* the store wants a version that the host rejects */
             return_if_due(f);
             break;
+        } else if (candidate_of(f) && f->trigger.roll_call_rev > u->unproven.ticket.rev) {
+            st = answer_roll_call(f, ret_error);
         } else {
             run_loop_once(f->client->loop, min_of(min_of(retry_at_ns, report_at_ns), timer_ns));
         }
@@ -382,7 +408,7 @@ static enum status follow_connection(struct follower *f, struct error *ret_error
             continue;
         if (st == ST_OK)
             st = update_and_report(f, ret_error);
-        if (st == ST_OK)
+        if (st == ST_OK && f->updater->is_settled)
             st = wait_for_work(f, ret_error);
     }
     trigger_cancel(&f->trigger);

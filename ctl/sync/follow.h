@@ -13,7 +13,7 @@ struct follow_options {
     struct reporter *reporter; /* NULL: do not report */
     struct slice file_host;    /* the name in the reports if PATH is one file */
     int64_t settle_ns;
-    bool repairs;
+    bool settles_publications, repairs;
     struct health_check *health;
 };
 

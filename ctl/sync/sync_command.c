@@ -26,6 +26,7 @@ struct sync_conf {
     const char *render, *check, *reload, *health, *name, *owner;
     int64_t settle_ns, exec_timeout_ns, health_interval_ns, ttl_ns;
     bool is_once, is_forced, is_in_place, repairs, reports, is_ephemeral;
+    bool has_settle; /* the option was given */
 };
 
 static const struct option_row rows[] = {
@@ -42,7 +43,7 @@ static const struct option_row rows[] = {
     {"exec-timeout", OPTION_DURATION, offsetof(struct sync_conf, exec_timeout_ns), "1m", NS_PER_MS, DAY_NS,
      "Time after which one of these commands is killed, and counts as failed."},
     {"settle", OPTION_DURATION, offsetof(struct sync_conf, settle_ns), "500ms", 0, DAY_NS,
-     "Time for which PATH must stay unchanged before it is synced."},
+     "Time for which PATH must stay unchanged before it is synced. A publication waits only if this is given."},
     {"once", OPTION_BOOL, offsetof(struct sync_conf, is_once), "false", 0, 0, "Sync the current revision and exit, without a report."},
     {"in-place", OPTION_BOOL, offsetof(struct sync_conf, is_in_place), "false", 0, 0,
      "Keep DIR itself and the files of others in it, and replace each file by a rename."},
@@ -118,7 +119,8 @@ static enum status sync_forever(const struct sync_conf *conf, const char *host, 
                                 .ttl_s = (conf->ttl_ns + NS_PER_S - 1) / NS_PER_S,
                                 .is_ephemeral = conf->is_ephemeral};
     struct health_check health = {.hook = {"health check", conf->health, conf->exec_timeout_ns}, .interval_ns = conf->health_interval_ns};
-    struct follow_options options = {&conf->client, u, conf->reports ? &reporter : NULL, {0}, conf->settle_ns, conf->repairs, &health};
+    struct follow_options options = {&conf->client, u,      conf->reports ? &reporter : NULL, {0}, conf->settle_ns, conf->has_settle,
+                                     conf->repairs, &health};
     struct buf file_host = {0};
     enum status st;
 
@@ -144,6 +146,7 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
     struct mirror mirror;
     struct updater u = {.mirror = &mirror,
                         .client = &client,
+                        .is_settled = true,
                         .render = {"render", conf->render, conf->exec_timeout_ns},
                         .check = {"check", conf->check, conf->exec_timeout_ns},
                         .reload = {"reload", conf->reload, conf->exec_timeout_ns}};
@@ -209,6 +212,7 @@ static enum status run_sync(struct command_call *call, struct error *ret_error)
                          "sync needs a key prefix and a local directory, for example: raftctl sync /app /etc/app");
     if (conf->is_once && *conf->health)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--health needs a sync that keeps running and reports; omit it, or --once");
+    conf->has_settle = command_has_option(call, "settle");
     gethostname(host_name, sizeof host_name - 1);
     if (!*host || strchr(host, '/') || strlen(host) > NAME_LEN_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", host,

@@ -2,6 +2,7 @@
 #include "ctl/sync/trigger.h"
 
 #include "common/clock.h"
+#include "ctl/rollout/plan.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
 #include "proto/attributes.h"
@@ -27,6 +28,7 @@ static void on_message(void *arg, struct slice message)
     struct trigger *t = arg;
     Etcdserverpb__WatchResponse *w = etcdserverpb__watch_response__unpack(NULL, message.len, message.data);
     const Mvccpb__KeyValue *last = w && w->n_events ? w->events[w->n_events - 1]->kv : NULL;
+    bool is_roll_call = last && t->candidate && !is_of_tree(key_of(last)) && ticket_decode(t->candidate, last) == TICKET_ADMITTED;
 
     if (!w)
         t->status = ST_BAD_MESSAGE;
@@ -34,10 +36,12 @@ static void on_message(void *arg, struct slice message)
         t->status = client_status_of_cancel_reason(w->cancel_reason);
     else if (last && is_of_tree(slice_of(last->key.data, last->key.len)))
         t->event_rev = last->mod_revision;
+    else if (is_roll_call)
+        t->roll_call_rev = last->mod_revision;
     else
         t->created_count += w->created != 0;
     t->is_urgent = last && !is_of_tree(slice_of(last->key.data, last->key.len)) && last->version;
-    if (!w || w->canceled || w->n_events)
+    if (!w || w->canceled || (w->n_events && !is_roll_call))
         trigger_cancel(t);
     if (w)
         etcdserverpb__watch_response__free_unpacked(w, NULL);

@@ -13,9 +13,11 @@ struct trigger {
     struct grpc_request *stream; /* NULL: the trigger has fired or failed, or was never armed */
     unsigned created_count;
     bool is_extended;
-    bool is_urgent;     /* it was fired by a put of a key of trigger_extend, so the tree is not changing */
-    int64_t event_rev;  /* of the event that fired it last */
-    enum status status; /* ST_OK, or why the watch failed */
+    bool is_urgent;        /* it was fired by a put of a key of trigger_extend, so the tree is not changing */
+    int64_t event_rev;     /* of the event that fired it last */
+    int64_t candidate;     /* set by the caller: a ticket that admits the host to this rollout again does not fire the trigger */
+    int64_t roll_call_rev; /* the mod revision of the last such ticket */
+    enum status status;    /* ST_OK, or why the watch failed */
 };
 
 /* Starts the watch on the tree, and on `key` unless that is empty. Blocks until the member has created it, unless it is running. */

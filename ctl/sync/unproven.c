@@ -48,7 +48,7 @@ static enum status read_candidate(struct unproven *u, struct client *c, struct s
     return st;
 }
 
-/* The stamp that holds the message of a publication. A rollback can leave it as it is. */
+/* The stamp that holds the note of a publication. A rollback can leave it as it is. */
 static bool is_note(const Mvccpb__KeyValue *kv)
 {
     struct slice directory, component;
@@ -147,7 +147,7 @@ enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev
     struct listing l;
     enum status st = listing_read(&l, c, prefix, at, ret_error);
 
-    *ret_was_kept = st == ST_OK && has_key_of(&l, rev, false);
+    *ret_was_kept = st == ST_OK && (l.version.changed_rev == rev || has_key_of(&l, rev, false));
     listing_fini(&l);
     return st == ST_COMPACTED ? ST_OK : st;
 }

@@ -7,6 +7,7 @@
 #include "ctl/sync/deploy.h"
 #include "ctl/sync/install.h"
 #include "ctl/sync/render.h"
+#include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 
 /* etcd does not list sizes, but a key that ends with '/' is a file if it has a value. */
@@ -216,6 +217,12 @@ enum status update_run(struct updater *u, struct update *ret_update, struct erro
 
     u->client->scope = update_prefix(u);
     st = listing_read(&l, u->client, update_prefix(u), 0, ret_error);
+    if (st == ST_OK && !u->is_settled && u->event_rev <= l.version.changed_rev)
+        st = note_find_last(&l, u->client, update_prefix(u), &u->is_settled, ret_error);
+    if (!u->is_settled) {
+        listing_fini(&l);
+        return st;
+    }
     if (st == ST_OK && !l.keys.is_raftd)
         st = read_marker_sizes(&l, u->client, ret_error);
     if (st == ST_OK && u->has_trials)

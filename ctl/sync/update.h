@@ -12,6 +12,7 @@ struct updater {
     int64_t event_rev;        /* of the last watch event, or 0. A listing does not show the revision of a deletion. */
     bool is_continuous;       /* the connection has lasted since the last successful update, so the store was not restored */
     bool is_rendered;         /* DIR got the output for the fetched tree; false makes the next update render again */
+    bool is_settled;          /* false: update_run applies the tree only if its last change is a publication, and then sets this */
     bool has_trials;          /* look for unproven versions; only a sync that keeps running can return from them */
     struct slice host;        /* whose ticket to read; may be empty */
     struct unproven unproven; /* as of the last update */

@@ -42,8 +42,6 @@ void note_add(const struct note *n, struct changes *ch)
     struct buf key = {0};
     uint8_t *value;
 
-    if (!n->message.len && !n->commit.len)
-        return;
     m.directory = field_of_slice(ch->directory);
     m.message = field_of_slice(n->message);
     m.commit = field_of_slice(n->commit);
@@ -70,19 +68,53 @@ void note_history_fini(struct note_history *h)
 }
 
 /* A directory that is renamed takes its stamp along. The note then names another directory, and is not that of the rename. */
-void note_history_take(struct note_history *h, const Mvccpb__Event *e)
+static const Raftfs__Note *decode(const Mvccpb__KeyValue *kv, struct arena *arena)
 {
-    const Raftfs__Note *m = e->kv->value.len ? raftfs__note__unpack(&h->arena.allocator, e->kv->value.len, e->kv->value.data) : NULL;
+    const Raftfs__Note *m = kv->value.len ? raftfs__note__unpack(&arena->allocator, kv->value.len, kv->value.data) : NULL;
     struct buf key = {0};
 
     if (!m)
-        return;
+        return NULL;
     attributes_stamp_key(slice_of_field(m->directory), &key);
-    if (slice_equal(buf_slice(&key), key_of(e->kv))) {
-        h->list = mem_grow(h->list, &h->cap, h->count + 1, sizeof *h->list);
-        h->list[h->count++] = (struct revision_note){e->kv->mod_revision, {slice_of_field(m->message), slice_of_field(m->commit)}};
-    }
+    m = slice_equal(buf_slice(&key), key_of(kv)) ? m : NULL;
     buf_fini(&key);
+    return m;
+}
+
+enum status note_find_last(const struct listing *l, struct client *c, struct slice prefix, bool *ret_exists, struct error *ret_error)
+{
+    struct buf stamp = {0};
+    struct store_view v;
+    bool exists = false;
+    enum status st = ST_OK;
+
+    store_view_init(&v, c);
+    v.rev = l->version.read_rev;
+    for (size_t i = 0; !exists && i < l->first_file; i++)
+        exists = l->keys.list[i]->mod_revision == l->version.changed_rev && decode(l->keys.list[i], &v.arena);
+    while (!exists && st == ST_OK && prefix.len > 1) {
+        const Mvccpb__KeyValue *kv = NULL;
+        prefix = parent_prefix(prefix);
+        attributes_stamp_key(prefix, &stamp);
+        st = store_view_get(&v, buf_slice(&stamp), &kv, ret_error);
+        exists = kv && kv->mod_revision == l->version.changed_rev && decode(kv, &v.arena);
+    }
+    store_view_fini(&v);
+    buf_fini(&stamp);
+    if (st != ST_OK && st != ST_PERMISSION_DENIED)
+        return st;
+    *ret_exists = exists;
+    return ST_OK;
+}
+
+void note_history_take(struct note_history *h, const Mvccpb__Event *e)
+{
+    const Raftfs__Note *m = decode(e->kv, &h->arena);
+
+    if (!m)
+        return;
+    h->list = mem_grow(h->list, &h->cap, h->count + 1, sizeof *h->list);
+    h->list[h->count++] = (struct revision_note){e->kv->mod_revision, {slice_of_field(m->message), slice_of_field(m->commit)}};
 }
 
 static void on_event(void *arg, const Mvccpb__Event *e)

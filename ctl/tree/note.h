@@ -3,11 +3,14 @@
  * The note of a revision: its message and git commit. It is the value of the stamp (proto/attributes.h) of the directory that the revision
  * changed, as a raftfs.Note. So it needs no other permission or cluster version, and programs that do not know it ignore it. The next write
  * of the stamp replaces it; older notes are in the history until that is compacted.
+ *
+ * Every publication has a note, which may be empty. It shows raftctl sync that the change is complete.
  */
 #ifndef CTL_TREE_NOTE_H
 #define CTL_TREE_NOTE_H
 
 #include "ctl/tree/changes.h"
+#include "ctl/tree/listing.h"
 
 #define NOTE_MESSAGE_BYTES_MAX 16384u
 
@@ -18,8 +21,11 @@ struct note {
 
 /* Checks the value of --message, which may be NULL. Fails with ST_NOT_UNDERSTOOD. */
 enum status note_check_message(const char *message, struct error *ret_error) MUST_CHECK;
-/* Adds a note to complete changes, unless it is empty. */
+/* Adds a note to complete changes. */
 void note_add(const struct note *n, struct changes *ch);
+/* Finds out whether the last write to a tree has a note: in the tree, or in a parent that the user may read. Blocks. */
+enum status note_find_last(const struct listing *l, struct client *c, struct slice prefix, bool *ret_exists,
+                           struct error *ret_error) MUST_CHECK;
 
 /* The notes of past revisions. */
 struct note_history {

@@ -156,6 +156,15 @@ def test_a_rollout_is_visible_exclusive_and_resumed(node, fleet, start, soaking,
     assert status == 0 and "resuming" in error and loaded(a) == loaded(b) == ["1", "2"]
 
 
+def test_a_host_restores_modified_files_before_it_answers_a_roll_call(node, publish, start, roll, host_clock):
+    publish(ONE)
+    host_clock.set_slowdown(100_000)  # no periodic scan finds the change first
+    edit = "if grep 2 app/limit && mkdir edited; then echo local > app/limit; fi"
+    host = start(node, "a", f"--health=! grep local app/limit && {edit}", RECORD, clock=host_clock)
+    wait_states(node, {"a": "applied"})
+    assert roll(TWO, "1")[0] == 0 and loaded(host) == ["1", "2", "2"]
+
+
 def test_a_resumed_rollout_stops_for_an_admitted_host_whose_report_has_vanished(node, fleet, soaking, roll):
     a, b = fleet("ab", "--ephemeral")
     for _ in range(2):
