@@ -77,6 +77,7 @@ libctl_a_SOURCES = \
 	ctl/sync/trial.c ctl/sync/trial.h \
 	ctl/sync/unproven.c ctl/sync/unproven.h \
 	ctl/sync/boot.c ctl/sync/boot.h \
+	ctl/sync/reuse.c ctl/sync/reuse.h \
 	ctl/sync/build.c ctl/sync/build.h \
 	ctl/sync/changes.c ctl/sync/changes.h \
 	ctl/sync/check.c ctl/sync/check.h \

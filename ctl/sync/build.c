@@ -12,6 +12,7 @@
 #include "common/mem.h"
 #include "ctl/rollout/candidate.h"
 #include "ctl/sync/changes.h"
+#include "ctl/sync/reuse.h"
 
 #define BATCH_KEYS 64
 #define BATCH_BYTES (4u << 20) /* a batch ends with the file that exceeds this; etcd does not report sizes */
@@ -24,6 +25,7 @@ struct builder {
     struct manifest_entry **missing; /* the files to fetch */
     size_t missing_count;
     size_t unflushed_count; /* of files and directories; above WALK_FSYNCS_MAX, they are flushed together */
+    bool has_reuse_failed;
     struct error *error;
 };
 
@@ -70,10 +72,10 @@ static const struct manifest_entry *find_same_value(const struct build *b, const
     return old && memcmp(old->sha256, e->sha256, sizeof e->sha256) == 0 ? old : NULL;
 }
 
-static void adopt(struct manifest_entry *e, const struct manifest_entry *old)
+/* Rendered files have digests from the start, and fetched ones have revisions. */
+static const struct manifest_entry *find_unchanged(const struct build *b, const struct manifest_entry *e)
 {
-    memcpy(e->sha256, old->sha256, sizeof e->sha256);
-    e->identity = old->identity;
+    return b->rendered_fd < 0 ? find_same_revision(b, e) : find_same_value(b, e);
 }
 
 /* Returns whether find_fn finds all of the plan in the old version, which has nothing else. If so, the plan adopts its files. */
@@ -87,7 +89,7 @@ static bool adopt_all(const struct build *b, const struct manifest_entry *(*find
         if (!find_fn(b, &plan->entries[i]))
             return false;
     for (size_t i = 0; i < plan->count; i++)
-        adopt(&plan->entries[i], find_fn(b, &plan->entries[i]));
+        manifest_adopt(&plan->entries[i], find_fn(b, &plan->entries[i]));
     return true;
 }
 
@@ -222,9 +224,7 @@ static enum status copy_or_queue(struct builder *w, struct manifest_entry *e)
     enum status st = ST_STALE;
 
     if (old)
-        adopt(e, old);
-    if ((old || b->rendered_fd >= 0) && is_left_out(w, e))
-        return ST_OK;
+        manifest_adopt(e, old);
     if (old || b->rendered_fd >= 0)
         st = copy_entry(w, e, old ? b->old_fd : b->rendered_fd, e->identity);
     if (st != ST_STALE)
@@ -247,10 +247,10 @@ static enum status create_from_local(struct builder *w)
     enum status st = ST_OK;
 
     for (size_t i = 0; st == ST_OK && i < plan->count; i++, pulse_beat(&w->mirror->pulse))
-        if (S_ISDIR(plan->entries[i].mode))
+        if (S_ISDIR(plan->entries[i].mode) && !plan->entries[i].is_reused)
             st = create_dir(w, &plan->entries[i]);
     for (size_t i = 0; st == ST_OK && i < plan->count; i++, pulse_beat(&w->mirror->pulse))
-        if (!S_ISDIR(plan->entries[i].mode))
+        if (!S_ISDIR(plan->entries[i].mode) && !plan->entries[i].is_reused)
             st = copy_or_queue(w, &plan->entries[i]);
     return st;
 }
@@ -315,7 +315,7 @@ static enum status flush(struct builder *w)
     for (size_t i = 0; st == ST_OK && !plan->entries[0].is_shared && i < plan->count; i++) {
         const struct manifest_entry *e = &plan->entries[i];
         int fd;
-        if (!S_ISDIR(e->mode) || ++w->unflushed_count > WALK_FSYNCS_MAX)
+        if (!S_ISDIR(e->mode) || e->is_reused || ++w->unflushed_count > WALK_FSYNCS_MAX)
             continue;
         fd = walk_open_dir(w->fd, e->path);
         if (fd < 0 || fsync(fd) < 0)
@@ -328,38 +328,83 @@ static enum status flush(struct builder *w)
     return st;
 }
 
+/* Decides which entries need not be created, and returns the number of the others. A new entry needs its directories in build/. */
+static size_t mark_reused(const struct build *b)
+{
+    struct manifest *plan = b->plan;
+    size_t count = 0;
+
+    for (struct manifest_entry *e = plan->entries + 1; e < plan->entries + plan->count; e++) {
+        const struct manifest_entry *old = b->is_sparse || b->uses_previous ? find_unchanged(b, e) : NULL;
+        e->is_reused = old != NULL;
+        if (old && b->is_sparse)
+            manifest_adopt(e, old);
+        for (struct manifest_entry *up = e; !old && (up = manifest_find_parent(plan, up->path)) && up->is_reused;)
+            up->is_reused = false;
+    }
+    if (b->uses_previous)
+        reuse_plan(b->mirror, plan);
+    for (size_t i = 0; i < plan->count; i++)
+        count += !plan->entries[i].is_reused;
+    return count;
+}
+
 static enum status build_tree(struct builder *w)
 {
     struct mirror *m = w->mirror;
+    size_t new_count = mark_reused(w->build);
     enum status st;
 
     if (mkdirat(m->state_fd, MIRROR_BUILD, S_IRWXU) == 0)
         w->fd = walk_open_dir(m->state_fd, MIRROR_BUILD);
     if (w->fd < 0)
         return mirror_fail(m, "create", MIRROR_BUILD, w->error);
-    if (!w->build->plan->entries[0].is_shared && w->build->plan->count > WALK_FSYNCS_MAX)
+    if (!w->build->plan->entries[0].is_shared && new_count > WALK_FSYNCS_MAX)
         w->unflushed_count = WALK_FSYNCS_MAX;
     st = create_from_local(w);
     if (st == ST_OK)
         st = fetch_files(w);
     w->build->is_changed = st == ST_OK && !adopt_all(w->build, find_same_value);
+    if (w->build->is_changed && w->build->uses_previous && !reuse_move(m, w->build->plan, w->fd)) {
+        w->has_reuse_failed = true;
+        return ST_STALE;
+    }
     return w->build->is_changed ? flush(w) : st;
 }
 
-enum status build_run(struct build *b, struct error *ret_error)
+static enum status try_build(struct build *b, bool *ret_has_reuse_failed, struct error *ret_error)
 {
     struct builder w = {.build = b, .mirror = b->mirror, .fd = -1, .error = ret_error};
     enum status st = ST_OK;
 
     if (!walk_remove(w.mirror->state_fd, MIRROR_BUILD, &w.mirror->pulse))
         st = mirror_discard(w.mirror, MIRROR_BUILD, ret_error);
-    if (st != ST_OK || adopt_all(b, b->rendered_fd < 0 ? find_same_revision : find_same_value))
+    if (st != ST_OK || adopt_all(b, find_unchanged))
         return st;
     w.missing = mem_alloc(b->plan->count * sizeof(struct manifest_entry *));
     st = build_tree(&w);
+    *ret_has_reuse_failed = w.has_reuse_failed;
     free(w.missing);
     walk_close(w.fd);
     if (st != ST_OK || !b->is_changed) /* frees a full disk */
         walk_remove(w.mirror->state_fd, MIRROR_BUILD, &w.mirror->pulse);
+    return st;
+}
+
+/* The state of previous/ must never stop an update. reuse_plan overwrites the identities that a copy of rendered files needs. */
+enum status build_run(struct build *b, struct error *ret_error)
+{
+    size_t bytes = b->plan->count * sizeof *b->plan->entries;
+    struct manifest_entry *planned = b->uses_previous ? memcpy(mem_alloc(bytes), b->plan->entries, bytes) : NULL;
+    bool has_reuse_failed = false;
+    enum status st = try_build(b, &has_reuse_failed, ret_error);
+
+    if (planned && has_reuse_failed) {
+        memcpy(b->plan->entries, planned, bytes);
+        b->uses_previous = false;
+        b->fetched_count = 0;
+        st = try_build(b, &has_reuse_failed, ret_error);
+    }
+    free(planned);
     return st;
 }

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Builds one version of the tree in the mirror's build/ directory. A file that the old version has is copied, because programs such as cron
- * distrust a file with two hard links. Every entry is created exclusively, in a directory that the build has just created, so no path can
- * lead through a symbolic link.
+ * Builds one version of the tree in the mirror's build/ directory. A file that the old version has is taken from previous/ (reuse.h) or
+ * copied, because programs such as cron distrust a file with two hard links. Every entry is created exclusively, in a directory that the
+ * build has just created, so no path can lead through a symbolic link.
  */
 #ifndef CTL_SYNC_BUILD_H
 #define CTL_SYNC_BUILD_H
@@ -20,7 +20,8 @@ struct build {
     bool is_old_intact;
     bool is_continuous; /* see struct updater */
     bool is_source;     /* the tree is for the render command, and gets no --owner */
-    bool is_sparse;     /* leave out the files that stay in place */
+    bool is_sparse;     /* leave out the entries that stay in place */
+    bool uses_previous; /* `old` is the current version, and the build will be exchanged with it */
     /* Results. */
     size_t fetched_count;
     bool is_changed;     /* false: the old version has these contents, and build/ does not exist */

@@ -44,6 +44,18 @@ static enum status lock_dir(struct mirror *m, const struct manifest *plan, int64
     return ST_OK;
 }
 
+/* Takes what DIR has at the paths of the plan from the scan of the current version. Returns false if the plan has other paths. */
+static bool copy_found(const struct manifest *current, struct manifest *plan)
+{
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct manifest_entry *old = manifest_find(current, plan->entries[i].path);
+        if (!old)
+            return false;
+        plan->entries[i].found = old->found;
+    }
+    return true;
+}
+
 /* Compares DIR with the current version, and finds what it has at the paths of the plan. */
 static enum status inspect(struct mirror *m, struct manifest *plan, struct error *ret_error)
 {
@@ -51,7 +63,7 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
     enum status st = mirror_scan(m, ret_error);
     bool has_state_inside = slice_has_prefix(buf_slice(&m->state_path), buf_slice(&m->path));
 
-    if (st == ST_OK && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->pulse, &s))
+    if (st == ST_OK && !copy_found(&m->current, plan) && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->pulse, &s))
         st = error_set(ret_error, ST_IO, "cannot list %s: %s", mirror_dir(m), strerror(errno));
     buf_fini(&s.first_foreign);
     if (mirror_is_shared(m))
@@ -110,6 +122,7 @@ enum status deploy_run(struct build *b, const struct hook *check, const struct h
     b->old = &m->current;
     b->old_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
     b->is_old_intact = m->is_intact;
+    b->uses_previous = !mirror_is_shared(m);
     b->is_sparse = mirror_is_shared(m) && !*check->command;
     if (st == ST_OK)
         st = build_run(b, ret_error);

@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "ctl/sync/reuse.h"
+
 #define ADDED "added"
 
 static enum status fail_rename(struct mirror *m, struct error *ret_error)
@@ -93,5 +95,6 @@ enum status exchange_commit(struct mirror *m, struct error *ret_error)
 {
     enum status st = keep_foreign(m, &m->current, ret_error);
 
+    reuse_remember(m);
     return st == ST_OK && walk_exists(m->state_fd, MIRROR_BUILD) ? mirror_replace(m, MIRROR_BUILD, MIRROR_PREVIOUS, ret_error) : st;
 }

@@ -73,6 +73,23 @@ struct manifest_entry *manifest_find(const struct manifest *m, const char *path)
     return bsearch(&(struct manifest_entry){.path = path}, m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);
 }
 
+struct manifest_entry *manifest_find_parent(const struct manifest *m, const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    char parent[PATH_MAX];
+
+    if (!slash || slash - path >= PATH_MAX)
+        return slash ? NULL : m->entries;
+    *(char *)mempcpy(parent, path, (size_t)(slash - path)) = 0;
+    return manifest_find(m, parent);
+}
+
+void manifest_adopt(struct manifest_entry *e, const struct manifest_entry *old)
+{
+    memcpy(e->sha256, old->sha256, sizeof e->sha256);
+    e->identity = old->identity;
+}
+
 void manifest_sort(struct manifest *m)
 {
     qsort(m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);

@@ -44,6 +44,7 @@ struct manifest_entry {
     bool is_shared;             /* a directory that sync did not create, and neither changes nor removes */
     struct file_access found;   /* what the last scan found at the path */
     bool is_intact;             /* the last scan found the entry as it was written */
+    bool is_reused;             /* of a planned entry: the build does not create it, because DIR keeps it or previous/ supplies it */
 };
 
 struct manifest {
@@ -79,6 +80,9 @@ enum status manifest_plan(struct manifest *m, const struct listing *l, struct sl
 
 /* Returns NULL if there is no such entry. */
 struct manifest_entry *manifest_find(const struct manifest *m, const char *path);
+struct manifest_entry *manifest_find_parent(const struct manifest *m, const char *path);
+/* Gives `e` the digest and the identity of `old`. */
+void manifest_adopt(struct manifest_entry *e, const struct manifest_entry *old);
 struct file_identity file_identity_of(const struct stat *s);
 /* Returns whether the file is unchanged since its identity was recorded. */
 bool file_identity_matches(const struct file_identity *i, const struct stat *s);

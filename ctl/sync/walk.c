@@ -150,8 +150,10 @@ static bool is_intact(struct scanner *w, struct manifest_entry *e, int dir_fd, c
         return e->is_shared && S_ISDIR(s->st_mode);
     if (S_ISDIR(s->st_mode)) /* it may inherit the set-group-ID bit */
         return e->mode == (s->st_mode & ~(mode_t)S_ISGID);
-    if (e->mode != s->st_mode || e->identity.size != s->st_size || w->scan->skips_contents)
+    if (e->mode != s->st_mode || e->identity.size != s->st_size)
         return false;
+    if (w->scan->skips_contents)
+        return s->st_nlink == 1 && file_identity_matches(&e->identity, s);
     if (file_identity_matches(&e->identity, s))
         return true;
     if (!hash_entry(w, dir_fd, name, e->mode, sha256)) /* its mode may deny sync itself */

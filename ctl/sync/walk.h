@@ -18,7 +18,7 @@ struct owner {
 struct scan {
     /* Inputs. */
     bool removes_foreign;                  /* remove the entries that the manifest lacks */
-    bool skips_contents;                   /* read no file; is_intact then says nothing about files */
+    bool skips_contents;                   /* read no file; one that was touched or linked is then not intact */
     const struct owner *owner;             /* that entries must have, or NULL */
     void (*dir_fn)(void *arg, int dir_fd); /* called before a directory is read, unless NULL */
     void *dir_arg;

@@ -24,6 +24,7 @@ OLD = {"limit": "old", "same": "same", "kind/gone": "old"}
 NEW = {"limit": "new", "same": "same", "kind": "new", "new/added": "new"}
 PACKAGE = {"limit": "package's limit", "other": "package's other"}
 MODES = {"exchange": [], "in-place": ["--in-place"], "file": [], "render": ['--render=cp -R . "$RAFTFS_OUTPUT"']}
+MODES["reuse"] = []  # an exchange that takes the unchanged file from previous/
 STRIDE = tiers.size(23, 1)
 REPORT_STRIDE = 8
 HOST_NUMBERS = itertools.count()
@@ -91,13 +92,15 @@ def assert_reports(store, host, state):
 @pytest.mark.parametrize("fault", ["kill", "enospc"])
 @pytest.mark.parametrize("is_bad", [False, True], ids=["good", "failing-reload"])
 @pytest.mark.parametrize(
-    ("mode", "is_first"), [*itertools.product(["exchange", "in-place", "file"], [True, False]), ("render", True)], ids=str
+    ("mode", "is_first"), [*itertools.product(["exchange", "in-place", "file"], [True, False]), ("render", True), ("reuse", False)], ids=str
 )
 def test_the_last_good_version_runs_after_a_fault_at_any_step(stores, library, tmp_path, request, mode, is_first, is_bad, fault):
     old_store, new_store = stores
     stride = STRIDE * (3 if mode == "render" else 1)  # after the render, it is an exchange
     for number in itertools.count(1 + sum(request.node.name.encode()) % STRIDE, stride):
         host = Host(tmp_path / "host", mode, is_first, is_bad)
+        if mode == "reuse":
+            once(new_store, host.target, "--force")
         if not is_first:
             once(old_store, host.target, *host.options, path=host.path)
         done = host.run(new_store, environment=preload.add(library, {"SYNC_FAULT": fault, "SYNC_FAULT_AT": str(number)}))

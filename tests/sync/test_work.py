@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The work that sync leaves out: the settle time of a publication, and the copies of unchanged files."""
+
+import os
+import random
+import shutil
+
+import pytest
+import raftctl
+import tiers
+from conftest import CHECK, NOBODY, mounted, needs_mounts, needs_root, once, put, refusal, wait_states
+from syncing import describe, fill, texts
+from waiting import wait_until
+
+KEPT = {"top": "same", "dir/file": "same", "dir/sub/file": "same"}
+
+
+@pytest.mark.parametrize("path", ["/app", "/", "/app/sub"])
+def test_only_a_publication_skips_the_default_settle_time(node, publish, start, clock, path):
+    publish({"sub/limit": "1"})
+    clock.set_slowdown(100_000)
+    host, eager = start(node, "host", settle=(), clock=clock), start(node, "eager")
+    wait_states(node, {"host": "applied", "eager": "applied"})
+    publish({os.path.relpath("/app/sub/limit", path): "2"}, path=path)
+    host.wait_logged("sync.applied", 2)
+    for text in "34":
+        put(node, b"/app/sub/limit", text.encode())
+        eager.wait_for({"sub/limit": text})
+    assert texts(host.dir) == {"sub/limit": "2"}
+    wait_until("it has settled", lambda: clock.advance(1) or (host.dir / "sub/limit").read_text() == "4")
+
+
+@pytest.fixture
+def previous(node, publish, tmp_path):
+    """Syncs two versions to app/, publishes a third, and returns the path of the first."""
+    for text in "12":
+        publish(KEPT | {"limit": text})
+        once(node, tmp_path / "app")
+    publish(KEPT | {"limit": "3"})
+    return tmp_path / ".app.sync/previous"
+
+
+def assert_synced(node, home, *options):
+    once(node, home / "app", *options)
+    assert describe(home / "app") == describe(home / "source")
+    assert all(path.stat().st_nlink == 1 for path in (home / "app").rglob("*") if path.is_file())
+
+
+def test_unchanged_entries_come_from_the_previous_version(node, tmp_path):
+    source, seen = fill(tmp_path / "source", KEPT), []
+    (source / "dir/link").symlink_to("file")
+    for text in "123":
+        (source / "limit").write_text(text)
+        raftctl.run(node, "publish", source, "/app")
+        assert_synced(node, tmp_path, CHECK)
+        seen.append([((s := (tmp_path / "app" / name).lstat()).st_ino, s.st_mtime_ns) for name in (*KEPT, "dir", "dir/link")])
+    assert seen[0] == seen[2]
+
+
+def test_an_open_directory_of_the_previous_version_never_gets_an_unchecked_file(node, publish, previous, tmp_path):
+    fd = os.open(previous / "dir", os.O_RDONLY)
+    publish(KEPT | {"limit": "broken", "dir/new": "broken"})
+    assert "check failed" in refusal(node, tmp_path / "app", CHECK)
+    assert "new" not in os.listdir(fd) and texts(tmp_path / "app") == KEPT | {"limit": "2"}
+    os.close(fd)
+
+
+DAMAGE = {
+    "edited": lambda path: path.write_text("SAME"),
+    "removed": lambda path: shutil.rmtree(path.parent),
+    "added": lambda path: path.with_name("foreign").touch(),
+    "mode": lambda path: path.parent.chmod(0o777),
+    "linked": lambda path: os.link(path, path.parents[4] / "backup"),
+    "manifest": lambda path: (path.parents[3] / "previous.manifest").write_text("corrupt"),
+}
+
+
+@pytest.mark.parametrize("damage", DAMAGE)
+def test_changes_to_the_previous_version_are_not_installed(node, previous, tmp_path, damage):
+    DAMAGE[damage](previous / "dir/sub/file")
+    assert_synced(node, tmp_path)
+
+
+@needs_root
+@pytest.mark.usefixtures("previous")
+def test_an_owner_that_was_set_since_the_previous_version_stays(node, tmp_path):
+    os.chown(tmp_path / "app/dir/sub/file", NOBODY, NOBODY)
+    assert_synced(node, tmp_path)
+    assert (tmp_path / "app/dir/sub/file").stat().st_uid == NOBODY
+
+
+@needs_mounts
+@pytest.mark.parametrize("mode", [[], ['--render=cp -R . "$RAFTFS_OUTPUT"']], ids=["fetched", "rendered"])
+def test_what_cannot_be_moved_is_copied(node, previous, tmp_path, mode):
+    fd = os.open(previous, os.O_RDONLY)  # sync renames it
+    with mounted("--bind", previous / "top", f"/proc/{os.getpid()}/fd/{fd}/top"):
+        assert_synced(node, tmp_path, *mode)
+    os.close(fd)
+
+
+@pytest.mark.parametrize("mode", [[], ["--in-place"], ['--render=cp -R . "$RAFTFS_OUTPUT"']], ids=["exchange", "in-place", "render"])
+def test_any_series_of_small_changes_arrives(node, publish, tmp_path, mode):
+    rng, files = random.Random(tiers.seed()), {"top": ""}
+    for _ in range(tiers.size(12, 100)):
+        name = "/".join(rng.choices(["a", "a.b", "c"], k=rng.choice([1, 2, 2, 3, 3, 3])))
+        files = {old: text for old, text in files.items() if os.path.commonpath([old, name]) not in (old, name)}
+        if rng.randrange(4):
+            files[name] = rng.choice("12")
+        publish(files)
+        assert_synced(node, tmp_path, *mode)
