@@ -230,6 +230,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/publish.py tests/bench/report.py \
 	tests/bench/trees.py tests/bench/latency.py tests/bench/moosefs.py tests/bench/publish_memory.py tests/bench/replicas.py \
 	tests/bench/fairness.py \
+	tests/bench/reload.py \
 	tests/bench/rollout.py \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watch_delay.py tests/bench/watches.py \
 	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/families.py tests/cluster/rights.py tests/cluster/long_log_pause.c tests/cluster/odd_file_system.c tests/cluster/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \

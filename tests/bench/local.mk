@@ -54,6 +54,11 @@ bench-rollout: all
 	$(srcdir)/tests/bench/rollout.py $(ROLLOUTFLAGS) $(builddir)
 .PHONY: bench-rollout
 
+# The time from publish to reload, beside release 0.3.0 and etcdctl watch.
+bench-reload: all
+	$(srcdir)/tests/bench/reload.py $(RELOADFLAGS) $(builddir)
+.PHONY: bench-reload
+
 # One user's writes, locks and rollbacks while another client abuses the cluster.
 bench-fairness: all
 	$(srcdir)/tests/bench/fairness.py $(FAIRNESSFLAGS) $(builddir)

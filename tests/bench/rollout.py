@@ -4,7 +4,7 @@
 
     tests/bench/rollout.py build --hosts 100 300 1000
 
-The time runs from the start of raftctl publish --wait until it returns, so it includes sync's settle time and all reports. The processes
+The time runs from the start of raftctl publish --wait until it returns, so it includes all reports. The processes
 are spread over three members. The table shows the median round. CPU time and memory are per sync process.
 
 With --waves 1,10%,100%, publish uses these waves without a soak, and each process has a health command. The load on the store grows
@@ -81,7 +81,7 @@ def main() -> None:
         hosts: list[syncing.Sync] = []
         for count in sorted(options.hosts):
             for i in range(len(hosts), count):
-                host = syncing.Sync(cluster[i % 3], home, f"host{i}", "--settle=500ms", "--ttl=15s", *health)  # the defaults
+                host = syncing.Sync(cluster[i % 3], home, f"host{i}", "--ttl=15s", *health, settle=())  # the defaults
                 hosts.append(stack.enter_context(contextlib.closing(host)))
             print(measure(options, cluster, source, hosts), flush=True)
 

@@ -1,0 +1,114 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Measures the time from the start of raftctl publish until the reload command of the last host runs.
+
+    tests/bench/reload.py build
+
+Each round changes one file in a copy of a tree. The same run measures release 0.3.0, and the baseline: etcdctl put of that file on etcd,
+with etcdctl watch -- COMMAND on each host. Each store has one member. tests/peers/build makes the other programs.
+"""
+
+import argparse
+import contextlib
+import os
+import pathlib
+import select
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+
+import bench  # noqa: F401 (adds tests/peers to sys.path)
+import raftctl
+import servers
+from report import machine
+
+QUIET_SECONDS = 0.1
+
+
+def arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("build", metavar="BUILD-DIRECTORY")
+    parser.add_argument("--hosts", type=int, nargs="+", default=[1, 20], help="numbers of hosts (default: 1 20)")
+    parser.add_argument("--rounds", type=int, default=7, help="changes after the first one (default: 7)")
+    parser.add_argument("--tree", default="/usr/share/zoneinfo", help="the tree (default: /usr/share/zoneinfo)")
+    parser.add_argument("--file", default="Europe/Berlin", help="the file that changes (default: Europe/Berlin)")
+    parser.add_argument("--dir", default="/dev/shm", help="where all files and stores are (default: /dev/shm)")
+    return parser.parse_args()
+
+
+def peer(name: str) -> str:
+    return servers.find_peer(name) or sys.exit(f"{name} is missing; make it with tests/peers/build")
+
+
+def wait_idle(hosts: list[subprocess.Popen]) -> None:
+    """Keeps the start of a host, and its cleanup after a reload, out of the next round."""
+    before = None
+    while before != (now := [pathlib.Path(f"/proc/{host.pid}/schedstat").read_text() for host in hosts]):
+        before = now
+        time.sleep(QUIET_SECONDS)
+
+
+def wait_reloads(pipe: int, count: int) -> None:
+    while count:
+        if not select.select([pipe], [], [], servers.PATIENCE_SECONDS)[0]:
+            sys.exit(f"{count} hosts did not reload")
+        count -= len(os.read(pipe, count))
+
+
+def measure(options: argparse.Namespace, count: int, server: str, client: str, sync_options: list[str] | None) -> list[float]:
+    """Returns the milliseconds of each change. Without sync_options, the client is etcdctl."""
+    with contextlib.ExitStack() as stack:
+        home = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.dir)))
+        endpoints = f"--endpoints={stack.enter_context(servers.Node(server, home)).client_url}"
+        source = shutil.copytree(options.tree, home / "source", symlinks=True)
+        os.mkfifo(home / "reloads")
+        pipe = os.open(home / "reloads", os.O_RDWR)
+        stack.callback(os.close, pipe)
+        reload = f"echo > {home}/reloads"
+        if sync_options is None:
+            write = [client, endpoints, "put", f"/app/{options.file}"]
+            commands = [[client, endpoints, "watch", "--prefix", "/app/", "--", "sh", "-c", reload]] * count
+        else:
+            write = [client, "publish", endpoints, source, "/app"]
+            sync = [client, "sync", endpoints, f"--reload={reload}", *sync_options]
+            commands = [[*sync, f"--name={i}", "/app", home / f"host{i}"] for i in range(count)]
+            subprocess.run(write, check=True, stdout=subprocess.DEVNULL)
+        hosts = [stack.enter_context(subprocess.Popen(c, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)) for c in commands]
+        for host in hosts:
+            stack.callback(host.terminate)
+        wait_reloads(pipe, 0 if sync_options is None else count)
+        times = []
+        for number in range(1 + options.rounds):
+            value = b"%d\n" % number * 1000
+            (source / options.file).write_bytes(value)
+            wait_idle(hosts)
+            with (source / options.file).open() as file:
+                start = time.monotonic()
+                with subprocess.Popen(write, stdin=file, stdout=subprocess.DEVNULL):
+                    wait_reloads(pipe, count)
+                    times.append(1000 * (time.monotonic() - start))
+            assert sync_options is None or all((home / f"host{i}" / options.file).read_bytes() == value for i in range(count))
+        return times
+
+
+def main() -> None:
+    options = arguments()
+    os.environ["top_builddir"] = options.build  # noqa: SIM112
+    sides = {
+        "sync": (servers.find_raftd(), raftctl.find(), []),
+        "sync of 0.3.0": (peer("raftd-d41f0b5"), peer("raftctl-d41f0b5"), []),
+        "sync --in-place": (servers.find_raftd(), raftctl.find(), ["--in-place"]),
+        "etcdctl watch": (peer("etcd-3.7.1"), peer("etcdctl-3.7.1"), None),
+    }
+    print(machine(), "\n\n| hosts | each runs | first change, ms | later changes, median ms |\n|---|---|---|---|")
+    for count in options.hosts:
+        for name, side in sides.items():
+            first, *later = measure(options, count, *side)
+            print(f"| {count} | {name} | {first:.0f} | {statistics.median(later):.1f} |", flush=True)
+
+
+if __name__ == "__main__":
+    main()
