@@ -16,6 +16,7 @@ libnode_a_SOURCES = \
 	raftd/node/core/apply_control.c raftd/node/core/apply_control.h \
 	raftd/node/core/clocks.c raftd/node/core/clocks.h \
 	raftd/node/core/context.c \
+	raftd/node/core/free_space.c raftd/node/core/free_space.h \
 	raftd/node/core/leader_change.c \
 	raftd/node/core/lost_writes.c \
 	raftd/node/core/memory_plan.c raftd/node/core/memory_plan.h \

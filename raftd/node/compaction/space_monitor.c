@@ -184,7 +184,7 @@ static void note_measurement(struct node *n)
     if (space.looks == s->looks)
         return;
     s->looks = space.looks;
-    s->seen_bytes = apply_bytes(n);
+    n->applying->measured_bytes = apply_bytes(n);
 }
 
 uint64_t node_available_bytes(const struct node *n)

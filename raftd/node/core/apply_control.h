@@ -11,6 +11,7 @@
 
 struct applying {
     uint64_t bytes;                   /* of all entries applied since startup */
+    uint64_t measured_bytes;          /* `bytes` when the free space was last measured */
     size_t turn_bytes;                /* of the entries applied in this run */
     struct task task;                 /* resumes after a run that used up its budget, or after one step of a long command */
     struct buf answer;                /* the response for the client that waits on this member */

@@ -187,6 +187,8 @@ struct node_request *request_new_write(struct node *n, const struct principal *w
     r->is_proposal = true;
     n->requests->proposals_pending++;
     r->entry = command_new(&header, payload.len);
+    if (command_row_of(kind)->has_budget)
+        command_set_budget(r->entry, node_command_memory(n), node_command_disk(n));
     put_bytes(command_payload_room(r->entry), payload.data, payload.len);
     n->requests->queued_bytes += r->entry->len;
     return r;

@@ -13,6 +13,7 @@
 
 #include "raftd/state/commands/command_table.h"
 #include "raftd/state/lease/lease_image.h"
+#include "raftd/node/core/free_space.h"
 #include "raftd/node/node.h"
 
 /* A message that is sent once the log is durable up to its ticket. */
@@ -65,7 +66,6 @@ struct node_space {
     bool was_unsettled;     /* compaction.is_unsettled at the last measurement */
     int64_t settled_ns;     /* the last measurement at which it was false */
     uint64_t looks;         /* the last seen value of wal_space.looks */
-    uint64_t seen_bytes;    /* apply_bytes when that value changed */
     uint64_t intake_bytes;  /* how many bytes of unapplied entries a follower accepts */
     uint64_t taken_bytes;   /* how many it has accepted */
     bool alarm_asked;       /* a proposal to raise or clear the alarm is in flight */
@@ -129,15 +129,10 @@ void storage_forget(struct node *n, raft_index pin);
 
 /* ---- space.c ---- */
 
-#define SPACE_WRITE_COPIES 2u  /* a write is stored in the log and in a segment */
 #define SPACE_CLEARING_PART 2u /* this fraction of space_low_bytes is reserved for freeing space */
 
 /* Returns whether the disk is short of space. The quota does not count: it limits clients, not replication. */
 bool space_is_short_on_disk(const struct node *n);
-/* Returns the last measured free space minus what was written since. On a busy disk the measurement can be old. */
-uint64_t space_free_bytes(const struct node *n);
-/* Returns how many bytes of client writes may be in flight. The reserve can hold that many. */
-uint64_t space_in_flight_max(const struct node *n);
 /* Returns ST_NO_SPACE if the command must not be proposed now. */
 enum status space_admit(struct node *n, const struct command_row *row, struct slice payload) MUST_CHECK;
 /* Returns whether the log can take that many bytes without using the space that is reserved for the hard state. */

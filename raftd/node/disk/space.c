@@ -6,12 +6,10 @@
  * leader is short or those with space form no quorum. So a follower's full disk stops no other member, and a leader's only until it has
  * transferred leadership. Deletes, alarms and Raft's own entries use the log's reserve, down to a floor that is left for the hard state.
  */
-#include "raftd/node/core/apply_control.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/auth/shared_locks.h"
 
-#define UNDER_WAY_PART 4u               /* this fraction of space_low_bytes is for writes in flight; the rest is for freeing space */
 #define LOCK_RESERVE_BYTES (128u << 20) /* above the quota, for shared locks, their leases and their history */
 #define FREE_UNKNOWN_BYTES (1ull << 31) /* reported until the free space has been measured */
 
@@ -118,38 +116,4 @@ void node_get_sizes(const struct node *n, uint64_t *ret_used, uint64_t *ret_quot
     *ret_used = stats.disk_bytes + stats.memtable_bytes;
     *ret_quota = n->options.quota_bytes ? n->options.quota_bytes
                                         : *ret_used + (space.free_bytes == UINT64_MAX ? FREE_UNKNOWN_BYTES : space.free_bytes);
-}
-
-uint64_t space_free_bytes(const struct node *n)
-{
-    struct wal_space space;
-    uint64_t taken = SPACE_WRITE_COPIES * (apply_bytes(n) - n->disk->space.seen_bytes);
-
-    wal_get_space(n->options.wal, &space);
-    return space.free_bytes > taken ? space.free_bytes - taken : 0;
-}
-
-/*
- * A revision that cannot be flushed would keep the member from ever freeing space. A byte takes up to 1.6 bytes during the flush,
- * because TDB pads a record by a quarter and grows its file by a quarter. A spilled byte takes 2.6, because the spill file lasts until the
- * flush ends. The reserve always holds the lower bound.
- */
-uint64_t node_command_disk(const struct node *n)
-{
-    uint64_t left = space_free_bytes(n), spill_bytes = n->options.store_options.spill_bytes;
-    struct mvcc_stats stats;
-
-    mvcc_get_stats(n->state.store, &stats);
-    left = left / 8 * 5;
-    left = left > stats.memtable_bytes ? left - stats.memtable_bytes : 0;
-    if (spill_bytes && left > spill_bytes)
-        left = spill_bytes + (left - spill_bytes) / 13 * 8;
-    return left > space_in_flight_max(n) ? left : space_in_flight_max(n);
-}
-
-uint64_t space_in_flight_max(const struct node *n)
-{
-    uint64_t part = n->options.space_low_bytes / UNDER_WAY_PART;
-
-    return part && part < NODE_BUSY_BYTES ? part : NODE_BUSY_BYTES;
 }

@@ -85,8 +85,6 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     if (st != ST_OK)
         return st;
     r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);
-    if (row->has_budget)
-        command_set_budget(r->entry, node_command_memory(n), node_command_disk(n));
     r->decoded = p->lasts ? p->request : NULL;
     r->operations = p->operations;
     n->requests->queued_operations += r->operations;

@@ -204,7 +204,6 @@ static void propose(struct node *n, const struct due_rollback *d, enum command_k
     const struct command_row *row = command_row_of(kind);
     struct principal who = {.rollback_rev = d->rev, .rollback_author = author};
     bool runs = d->attempt == ROLLBACK_RUN;
-    struct node_request *request;
 
     /* Retry in a later round if the disk is full, an alarm is on or a record is corrupt. */
     if (space_admit(n, row, payload) != ST_OK || command_is_blocked(&n->state, row) ||
@@ -214,8 +213,7 @@ static void propose(struct node *n, const struct due_rollback *d, enum command_k
         node_report_event(n,
                           &(struct node_event){.kind = runs ? NODE_ROLLBACK_STARTED : NODE_ROLLBACK_FAILED, .rev = d->rev, .why = d->why});
     n->rollback->is_in_flight = true;
-    request = request_new_write(n, runs && n->state.members.level >= LEVEL_0_4 ? &who : NULL, kind, payload, INT64_MAX, on_done, n);
-    command_set_budget(request->entry, node_command_memory(n), node_command_disk(n));
+    request_new_write(n, runs && n->state.members.level >= LEVEL_0_4 ? &who : NULL, kind, payload, INT64_MAX, on_done, n);
 }
 
 /* Encodes the current attempt. If the rollback cannot run, this moves on to deleting its key. */
