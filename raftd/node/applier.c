@@ -190,8 +190,6 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
         arena_reset(&n->arena);
         /* No client may read before the replay of the log is complete, unless that has to wait for the disk. */
     } while (progress == APPLY_CONTINUES && !n->was_run && !storage_is_out_of_memory(n));
-    if (progress == APPLY_CONTINUES && !n->was_run && n->options.force_new_cluster)
-        n->options.fail_fn(n->options.arg, NO_SPACE_TO_FORCE);
     if (progress == APPLY_DONE)
         answer(n, e, waiting, result.status);
     else if (progress == APPLY_CONTINUES)

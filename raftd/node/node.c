@@ -280,8 +280,6 @@ static bool flush_delays_apply(struct node *n)
     if (!n->was_run && n->options.force_new_cluster && mvcc_applied_index(n->state.store) + 1 >= n->disk->log.decree_index)
         return false;
     n->applying->awaits_flush = storage_is_out_of_memory(n);
-    if (n->applying->awaits_flush && !n->was_run && n->options.force_new_cluster)
-        n->options.fail_fn(n->options.arg, NO_SPACE_TO_FORCE);
     return n->applying->awaits_flush;
 }
 
@@ -309,6 +307,9 @@ static void run_ready(struct node *n, const struct raft_ready *rd)
             break;
         applied = rd->committed[i]->index;
     }
+    /* The replay leaves a command unfinished only if the disk is full. */
+    if (!n->was_run && n->options.force_new_cluster && (n->applying->awaits_flush || state_is_applying(&n->state)))
+        n->options.fail_fn(n->options.arg, "--force-new-cluster: the disk has no space to apply the log; free space and start raftd again");
     for (size_t i = 0; i < rd->read_count; i++)
         requests_on_read_state(n, &rd->reads[i]);
     raft_advance(n->raft);

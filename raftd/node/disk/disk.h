@@ -161,8 +161,6 @@ void fitness_on_tick(struct node *n);
 
 /* ---- force_new_cluster.c ---- */
 
-#define NO_SPACE_TO_FORCE "--force-new-cluster: the disk has no space to apply the log; free space and start raftd again"
-
 /*
  * Cuts the log at the known commit index, and appends committed entries that remove all other members. They start at
  * (*entries)[*ret_from], and are not on disk yet.
