@@ -140,12 +140,12 @@ enum grpc_code {
     X(MEMBER_IS_REPLICA,    GRPC_FAILED_PRECONDITION, EIO,          "a replica cannot be promoted; remove it and add the machine again as a voting member") \
     /* The rules for reserved keys (proto/reserved.h), and for what one user may hold */              \
     X(RESERVED_KEY,         GRPC_INVALID_ARGUMENT,    EPERM,        "the key is reserved for raftfs, and this write breaks the rules for its name, value or lease; use another key") \
-    X(LEASE_NAME_LIMIT,     GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of lease names reached: 320 bytes per value, and 100000 keys or 16 MiB per user; revoke unused leases") \
-    X(LOCK_LIMIT,           GRPC_RESOURCE_EXHAUSTED,  ENOLCK,       "limit of locks reached: 256 KiB per value, and 100000 keys or 32 MiB per user; release unused locks") \
+    X(LEASE_NAME_LIMIT,     GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of lease names reached: 320 bytes per value, and 100000 keys, 16 MiB or 1/16 of the quota per user; revoke unused leases") \
+    X(LOCK_LIMIT,           GRPC_RESOURCE_EXHAUSTED,  ENOLCK,       "limit of locks reached: 256 KiB per value, and 100000 keys, 32 MiB or 1/16 of the quota per user; release unused locks") \
     X(PENDING_LIMIT,        GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of pending rollbacks reached: 1000 keys or 256 MiB per user; confirm earlier publications") \
     X(CHUNK_LIMIT,          GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of staged chunks reached: 100000 keys or 8192 MiB per user; confirm earlier publications, or wait for them") \
-    X(REPORT_LIMIT,         GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of rollout reports reached: 64 KiB per value, and 200000 keys or 64 MiB per user; forget retired hosts") \
-    X(LEASE_LIMIT,          GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of leases reached: 250000 per user; revoke unused leases") \
+    X(REPORT_LIMIT,         GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of rollout reports reached: 64 KiB per value, and 200000 keys, 64 MiB or 1/16 of the quota per user; forget retired hosts") \
+    X(LEASE_LIMIT,          GRPC_RESOURCE_EXHAUSTED,  EDQUOT,       "limit of leases reached: 250000 or 1/16 of the quota per user, with 128 MiB of key names (16 MiB on another user's leases); revoke unused leases") \
     X(NOT_A_RESTORE,        GRPC_FAILED_PRECONDITION, EACCES,       "its author has lost write permission, and the history does not show that it only restores earlier values") \
     X(COPIES_TOO_LARGE,     GRPC_INVALID_ARGUMENT,    EFBIG,        "the transaction rewrites more than 256 MiB of existing values (TXN_COPY_BYTES_MAX); split it") \
     X(SCAN_TOO_LARGE,       GRPC_INVALID_ARGUMENT,    EFBIG,        "the transaction examines more than 16 million keys or 2 GiB (TXN_SCAN_KEYS_MAX, TXN_SCAN_BYTES_MAX); use fewer or narrower ranges") \

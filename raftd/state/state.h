@@ -33,6 +33,8 @@ struct state {
     int64_t now_ns; /* the lease clock at that time */
     struct buf author;
     struct key_amount added[FAMILY_COUNT]; /* to its user's reserved keys, by the writes that were checked so far */
+    uint64_t added_leased_bytes;           /* to the names of leased keys, by those writes */
+    unsigned quota_log2;                   /* command.quota_log2 */
     struct principal who;                  /* its slices are valid only during state_apply_command */
     const struct apply_input *input;       /* valid only during state_apply_command */
     struct apply_result *result;           /* valid only during state_apply_command */

@@ -74,6 +74,8 @@ enum apply_progress state_apply_command(struct state *s, const struct raft_entry
         author_encode(c->principal, &s->author);
         mvcc_set_author(s->store, buf_slice(&s->author));
         memset(s->added, 0, sizeof s->added);
+        s->added_leased_bytes = 0;
+        s->quota_log2 = c->quota_log2;
     }
     if (!principal_decode(c->principal, &s->who))
         s->who = (struct principal){0};

@@ -7,12 +7,13 @@ import os
 import subprocess
 
 import h2c
+import heavy
 import kv
 import pytest
 import raftctl
 import releases
 import servers
-from families import APP, FAMILIES, FLAGS, LEASE, OTHER, Store, failure_of, put_op
+from families import APP, FAMILIES, FLAGS, LEASE, OTHER, Store, claim, failure_of, put_op
 from h2c import field
 from syncing import fill
 from test_publish import CONFIRM, CONFIRM_SECONDS, PENDING, pass_deadline, values  # noqa: F401
@@ -133,6 +134,48 @@ def test_du_shows_the_families_and_clean_deletes_what_one_user_has_left(store):
 def test_a_user_without_roles_can_store_no_key(store):
     for family in FAMILIES:
         assert "permission denied" in failure_of(lambda: store.add("no-role", family))  # noqa: B023
+
+
+# ---- limits ----
+
+
+def first_failure(attempt, count):
+    """Returns the number and the error of the first attempt that fails."""
+    return next((i, text) for i in range(count) if (text := failure_of(lambda i=i: attempt(i))))
+
+
+@pytest.mark.parametrize("store", [["--quota-backend-bytes=1048576"]], indirect=True)
+def test_what_a_reader_can_store_is_a_part_of_the_quota(store):
+    for family in COUNTED:
+        if family.name not in ("lease names", "locks", "rollout reports"):
+            continue
+        name = "owner" if family.name == "locks" else "reader"  # the example is not a shared lock
+        lease = store.lease_for(family, name)
+        keys = [family.key(APP + b"%03d/" % i, lease) for i in range(300)]
+        count, text = first_failure(lambda i: store[name].call(kv.TXN, claim(keys[i], b"", lease)), len(keys))  # noqa: B023
+        assert count == 65536 // (len(keys[0]) + 256) and "1/16 of the quota" in text
+        store.add("other", family, OTHER)
+    count, text = first_failure(lambda _: store.grant("no-role"), 2000)
+    assert count == 65536 // 64 and "1/16 of the quota" in text
+    kv.put(store["other"], OTHER + b"x", bytes(100_000))
+
+
+@pytest.mark.parametrize("granter, limit_mib", [("other", 16), pytest.param("owner", 128, marks=pytest.mark.full)])
+def test_one_user_cannot_use_up_the_lease_table(store, granter, limit_mib):
+    lease, long = store.grant(granter), b"x" * ((1 << 20) - 100)
+
+    def attach(i):
+        store["owner"].call(kv.TXN, put_op(APP + b"dir/%03d" % i + long, lease=lease))
+
+    count, text = first_failure(attach, limit_mib + 1)
+    assert count == limit_mib and f"{limit_mib} MiB" in text
+    attach(0)  # replacing a key adds nothing
+    store.restart()
+    assert failure_of(lambda: attach(count)) == text
+    assert "limit of leases" in failure_of(lambda: store["owner"].call(*heavy.exchange(APP + b"dir/", APP + b"d" * 200 + b"/")))
+    kv.delete(store["owner"], APP + b"dir/000" + long)
+    attach(count)
+    store["other"].call(kv.TXN, put_op(OTHER + long, lease=store.grant("other")))
 
 
 # ---- earlier releases ----

@@ -171,12 +171,19 @@ static unsigned header_level(const struct node *n, const struct command_row *row
     return row->since || n->state.members.level >= LEVEL_0_2 ? COMMAND_PRINCIPAL_LEVEL : 0;
 }
 
+/* The quota is an option of each member, so the limits that depend on it need it in the log. */
+static unsigned quota_log2(const struct node *n)
+{
+    return n->options.quota_bytes && n->state.members.level >= LEVEL_0_4 ? 63u - (unsigned)__builtin_clzll(n->options.quota_bytes) : 0;
+}
+
 struct node_request *request_new_write(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload,
                                        int64_t deadline_ns, node_done_fn done_fn, void *arg)
 {
     uint8_t principal[PRINCIPAL_BYTES_MAX];
     struct command header = {.kind = kind,
                              .level = header_level(n, command_row_of(kind)),
+                             .quota_log2 = quota_log2(n),
                              .origin = n->options.member_id,
                              .request = requests_next_id(n),
                              .time_ns = clocks_now(n),

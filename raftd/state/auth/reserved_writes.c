@@ -5,12 +5,55 @@
 #include "raftd/state/kv/author.h"
 #include "raftd/state/kv/kv_commit.h"
 
+#define QUOTA_PART 16          /* this fraction of the quota is a user's limit for each thing that a reader can store */
+#define STORED_KEY_BYTES 256   /* counted against that limit for each key, in addition to the key and its value */
+#define STORED_LEASE_BYTES 64u /* counted for each lease */
+
 uint64_t state_limited_user(const struct state *s)
 {
     bool is_limited = s->members.level >= LEVEL_0_4 && s->who.user.len && auth_authorize_admin(&s->auth, &s->who) != ST_OK;
 
     return is_limited ? author_id_of_name(s->who.user) : 0;
 }
+
+static bool exceeds_quota_part(const struct state *s, uint64_t bytes)
+{
+    return s->quota_log2 && s->quota_log2 < 64 && bytes > (1ull << s->quota_log2) / QUOTA_PART;
+}
+
+/* ---- leases ---- */
+
+enum status reserved_check_grant(const struct state *s)
+{
+    uint64_t user = state_limited_user(s);
+
+    return user && exceeds_quota_part(s, (leases_usage(&s->leases, user).leases + 1) * STORED_LEASE_BYTES) ? ST_LEASE_LIMIT : ST_OK;
+}
+
+static size_t leased_bytes_added(struct state *s, const struct kv_write *w)
+{
+    size_t len = w->span.from.len;
+
+    if (w->moved_key_len)
+        return len > w->moved_key_len ? len - w->moved_key_len : 0;
+    return leases_owner(&s->leases, w->span.from) == w->lease ? 0 : len + LEASED_KEY_BYTES;
+}
+
+/* A key counts for the user who granted its lease. etcd lets other users attach keys too, so they can use only a part of that limit. */
+static enum status charge_lease(struct state *s, const struct kv_write *w)
+{
+    uint64_t user = w->lease ? state_limited_user(s) : 0, total;
+    const struct lease *lease = user ? leases_find(&s->leases, w->lease) : NULL;
+    size_t added = lease ? leased_bytes_added(s, w) : 0;
+
+    if (!added)
+        return ST_OK;
+    s->added_leased_bytes += added;
+    total = leases_usage(&s->leases, lease->user).key_bytes + s->added_leased_bytes;
+    return total > (lease->user == user ? USER_LEASED_BYTES_MAX : FOREIGN_LEASED_BYTES_MAX) ? ST_LEASE_LIMIT : ST_OK;
+}
+
+/* ---- reserved keys ---- */
 
 static bool has_allowed_lease(const struct key_family *f, const struct kv_write *w)
 {
@@ -58,6 +101,11 @@ static enum status check_form(const struct state *s, const struct key_family *f,
     return st;
 }
 
+static int64_t stored_bytes(struct key_amount amount)
+{
+    return amount.bytes + amount.keys * STORED_KEY_BYTES;
+}
+
 /* A user who is over a limit, because of keys from an earlier version, may still make writes that do not add to it. */
 static enum status charge_user(struct state *s, const struct key_family *f, const struct kv_write *w, uint64_t user)
 {
@@ -72,6 +120,10 @@ static enum status charge_user(struct state *s, const struct key_family *f, cons
     added->bytes += (int64_t)(w->span.from.len + w->value.len) - old.bytes;
     if ((added->keys > 0 && total.keys + added->keys > f->user_keys_max) ||
         (added->bytes > 0 && total.bytes + added->bytes > (int64_t)f->user_bytes_max))
+        return f->over_limit;
+    /* The writer of a directory can fill the store anyway. */
+    if (f->access != ACCESS_DIRECTORY && stored_bytes(*added) > 0 &&
+        exceeds_quota_part(s, (uint64_t)(stored_bytes(total) + stored_bytes(*added))))
         return f->over_limit;
     return ST_OK;
 }
@@ -106,8 +158,8 @@ static bool lacks_root_role(const struct state *s, const struct kv_write *w)
 enum status reserved_check_write(void *state, const struct kv_write *w)
 {
     struct state *s = state;
-    const struct key_family *f = w->is_delete ? NULL : family_of(w->span.from);
-    enum status st = s->who.rollback_rev ? rollback_check_write(s, w) : ST_OK;
+    const struct key_family *f = w->is_delete || w->moved_key_len ? NULL : family_of(w->span.from);
+    enum status st = s->who.rollback_rev ? rollback_check_write(s, w) : charge_lease(s, w);
     const struct auth_user *account;
     uint64_t user;
 

@@ -16,7 +16,7 @@ struct raft_entry *command_new(const struct command *header, size_t payload_len)
 
     p = put_u8(p, COMMAND_FORMAT);
     p = put_u8(p, (uint8_t)header->kind);
-    p = put_u8(put_u8(p, (uint8_t)header->level), 0);
+    p = put_u8(put_u8(p, (uint8_t)header->level), (uint8_t)header->quota_log2);
     p = put_le32(p, (uint32_t)header->principal.len);
     p = put_le64(p, header->origin);
     p = put_le64(p, header->request);
@@ -61,6 +61,7 @@ bool command_parse(const struct raft_entry *e, struct command *ret_command)
     *ret_command = (struct command){
         .kind = (enum command_kind)e->data[1],
         .level = e->data[2],
+        .quota_log2 = e->data[3],
         .origin = get_le64(e->data + 8),
         .request = get_le64(e->data + 16),
         .time_ns = (int64_t)get_le64(e->data + 24),

@@ -7,7 +7,7 @@
  *          0      1  format (COMMAND_FORMAT)
  *          1      1  kind (enum command_kind)
  *          2      1  level: programs below it cannot apply it (cluster_version.h)
- *          3      1  reserved, zero
+ *          3      1  from cluster version 6 on: log2 of the origin's quota, rounded down; zero without a quota
  *          4      4  length of the principal, little-endian; reserved, zero, below level 1
  *          8      8  origin: member that proposed it, little-endian
  *         16      8  request: unique among the origin's, over restarts too
@@ -67,6 +67,7 @@ enum command_kind {
 struct command {
     enum command_kind kind;
     unsigned level;
+    unsigned quota_log2;
     uint64_t origin, request;
     int64_t time_ns;
     uint32_t memory_kib, disk_kib; /* below COMMAND_BUDGET_LEVEL there are none */

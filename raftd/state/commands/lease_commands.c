@@ -31,6 +31,8 @@ enum status lease_apply_grant(struct state *s, const struct kv_header *h, const 
     if (r->id && r->ttl > 0 && r->change)
         st = leases_set_ttl(l, r->id, r->ttl, s->index, s->now_ns) ? ST_OK : ST_LEASE_NOT_FOUND;
     else if (r->id && r->ttl > 0)
+        st = reserved_check_grant(s);
+    if (st == ST_OK && !r->change)
         st = leases_grant_as(l, state_limited_user(s), r->id, r->ttl, s->index, s->now_ns);
     if (st == ST_OK)
         encode_response(s, h, r->id, r->ttl, out);

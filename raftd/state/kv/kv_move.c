@@ -182,6 +182,7 @@ static struct mvcc_span remaining_span(const struct kv_move *m, const struct tre
 /* The state of one batch of puts. */
 struct put_batch {
     struct mvcc *store;
+    const struct kv_header *header;
     struct arena *arena;
     const struct tree *from, *to;
     unsigned which;
@@ -248,6 +249,12 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
             return true;
         value = buf_slice(&p->value);
     }
+    if (kv->lease) {
+        struct kv_write w = {.span = {.from = buf_slice(&p->key), .point = true}, .lease = kv->lease, .moved_key_len = kv->key.len};
+        p->status = kv_check_write(p->header, &w);
+        if (p->status != ST_OK)
+            return false;
+    }
     mvcc_stage_put(p->store, buf_slice(&p->key), value, kv->lease);
     /* The transaction was charged for the values before the move, but it finds the moved ones. */
     if (chunk_table_get(p->txn_puts, buf_slice(&p->key)))
@@ -260,10 +267,12 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
     return p->status == ST_OK;
 }
 
-static enum status stage_puts(struct mvcc *store, struct arena *arena, struct kv_move *m, unsigned *keys_left, bool *ret_done)
+static enum status stage_puts(struct mvcc *store, const struct kv_header *h, struct arena *arena, struct kv_move *m, unsigned *keys_left,
+                              bool *ret_done)
 {
     bool is_reverse = m->step >= EXCHANGE_PUTS;
     struct put_batch p = {.store = store,
+                          .header = h,
                           .arena = arena,
                           .from = is_reverse ? &m->to : &m->from,
                           .to = is_reverse ? &m->from : &m->to,
@@ -315,7 +324,7 @@ static enum status run_batch(struct mvcc *store, const struct kv_header *h, cons
         else if (m->step == APPLY_STAGED)
             is_done = mvcc_make(store, &keys_left);
         else if (m->step < EXCHANGE_PUTS || r->exchange)
-            st = stage_puts(store, arena, m, &keys_left, &is_done);
+            st = stage_puts(store, h, arena, m, &keys_left, &is_done);
         m->step += is_done;
         if (m->step < PUTS && mvcc_staged_bytes(store) > MOVE_BYTES_MAX)
             st = ST_MOVE_TOO_LARGE;

@@ -8,7 +8,6 @@
 #include "common/planted.h"
 
 #define LEASE_BYTES 40u /* accounted per lease, without keys; the real memory use is about four times that */
-#define KEY_BYTES 6u    /* accounted per key, in addition to its length */
 #define ID_BYTES 8u
 /* A lease gets a checkpoint after this long without a renewal. Shorter leases expire first. */
 #define CHECKPOINT_INTERVAL_NS (600 * NS_PER_S)
@@ -28,8 +27,9 @@ static struct id_key key_of(int64_t id)
 
 void leases_init(struct leases *l, uint64_t secret)
 {
-    *l = (struct leases){
-        .by_id = {.tail_bytes = sizeof(struct lease)}, .by_user = {.tail_bytes = sizeof(uint64_t)}, .secret = {{secret, ~secret}}};
+    *l = (struct leases){.by_id = {.tail_bytes = sizeof(struct lease)},
+                         .by_user = {.tail_bytes = sizeof(struct lease_usage)},
+                         .secret = {{secret, ~secret}}};
 }
 
 struct leases leases_copy(const struct leases *l)
@@ -171,20 +171,23 @@ int64_t lease_expiry_from_remaining(int64_t now_ns, uint64_t left_ms)
     return left_ms < (uint64_t)(INT64_MAX - now_ns) / NS_PER_MS ? now_ns + (int64_t)left_ms * NS_PER_MS : INT64_MAX;
 }
 
-static uint64_t count_of_user(const struct leases *l, uint64_t user)
+struct lease_usage leases_usage(const struct leases *l, uint64_t user)
 {
-    const uint64_t *count = (const void *)chunk_table_get(&l->by_user, slice_of(&user, sizeof user));
+    const struct lease_usage *usage = (const void *)chunk_table_get(&l->by_user, slice_of(&user, sizeof user));
 
-    return count ? *count : 0;
+    return usage ? *usage : (struct lease_usage){0};
 }
 
-static void set_count_of_user(struct leases *l, uint64_t user, uint64_t count)
+/* Adds to the totals of the table and of a user. The amounts may be negative. */
+static void account(struct leases *l, uint64_t user, int64_t leases, int64_t key_bytes)
 {
     bool is_new;
+    struct lease_usage *usage = (void *)chunk_table_put(&l->by_user, slice_of(&user, sizeof user), &is_new);
 
-    if (count)
-        memcpy(chunk_table_put(&l->by_user, slice_of(&user, sizeof user), &is_new), &count, sizeof count);
-    else
+    l->bytes += (uint64_t)(leases * LEASE_BYTES + key_bytes);
+    usage->leases += (uint64_t)leases;
+    usage->key_bytes += (uint64_t)key_bytes;
+    if (!usage->leases)
         chunk_table_remove(&l->by_user, slice_of(&user, sizeof user));
 }
 
@@ -196,7 +199,7 @@ enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_
 
     if (l->bytes + LEASE_BYTES > LEASES_BYTES_MAX)
         return ST_LIMIT;
-    if (lease->user && count_of_user(l, lease->user) >= USER_LEASES_MAX)
+    if (lease->user && leases_usage(l, lease->user).leases >= USER_LEASES_MAX)
         return ST_LEASE_LIMIT;
     row = (void *)chunk_table_put(&l->by_id, slice_of(key.bytes, sizeof key.bytes), &is_new);
     if (!is_new)
@@ -204,9 +207,7 @@ enum status leases_add(struct leases *l, const struct lease *lease, int64_t now_
     *row = *lease;
     add_due(l, row, lease->ends_ns);
     schedule_checkpoint(l, row, now_ns);
-    l->bytes += LEASE_BYTES;
-    if (lease->user)
-        set_count_of_user(l, lease->user, count_of_user(l, lease->user) + 1);
+    account(l, lease->user, 1, 0);
     return ST_OK;
 }
 
@@ -297,12 +298,13 @@ int64_t leases_owner(struct leases *l, struct slice key)
 /* key may point into the row that this removes. */
 static void detach(struct leases *l, struct slice key, uint64_t hash, int64_t id)
 {
+    struct lease *lease = edit(l, id);
     size_t len = key.len;
 
     key_owners_remove(&l->owners, hash, id);
     chunk_table_remove(&l->keys, key_row(l, id, key));
-    edit(l, id)->key_count--;
-    l->bytes -= len + KEY_BYTES;
+    lease->key_count--;
+    account(l, lease->user, 0, -(int64_t)(len + LEASED_KEY_BYTES));
 }
 
 void leases_attach(struct leases *l, struct slice key, int64_t id)
@@ -320,7 +322,7 @@ void leases_attach(struct leases *l, struct slice key, int64_t id)
     key_owners_add(&l->owners, hash, id);
     chunk_table_put(&l->keys, key_row(l, id, key), &is_new);
     lease->key_count++;
-    l->bytes += key.len + KEY_BYTES;
+    account(l, lease->user, 0, (int64_t)(key.len + LEASED_KEY_BYTES));
 }
 
 enum status leases_check_attach(const struct leases *l, int64_t id, struct slice key)
@@ -329,7 +331,7 @@ enum status leases_check_attach(const struct leases *l, int64_t id, struct slice
         return ST_OK;
     if (!leases_find(l, id))
         return ST_LEASE_NOT_FOUND;
-    return l->bytes + key.len + KEY_BYTES > LEASES_BYTES_MAX ? ST_LIMIT : ST_OK;
+    return l->bytes + key.len + LEASED_KEY_BYTES > LEASES_BYTES_MAX ? ST_LIMIT : ST_OK;
 }
 
 struct chunk_table_cursor lease_keys(const struct leases *l, int64_t id)
@@ -376,12 +378,10 @@ void leases_remove(struct leases *l, int64_t id)
         detach(l, key, keyed_hash(&l->secret, key), id);
         lease = leases_find(l, id);
     }
-    if (lease->user)
-        set_count_of_user(l, lease->user, count_of_user(l, lease->user) - 1);
+    account(l, lease->user, -1, 0);
     remove_due(l, lease);
     cancel_checkpoint(l, edit(l, id));
     chunk_table_remove(&l->by_id, slice_of(row.bytes, sizeof row.bytes));
-    l->bytes -= LEASE_BYTES;
 }
 
 /* ---- expiry ---- */

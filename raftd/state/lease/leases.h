@@ -25,7 +25,17 @@
 #include "raftd/state/lease/key_owners.h"
 #include "raftd/state/lease/chunk_table.h"
 
-#define USER_LEASES_MAX 250000u /* that one user has granted; ST_LEASE_LIMIT names it. Changing it needs a new cluster version */
+/* ST_LEASE_LIMIT names these limits. Changing one needs a new cluster version. */
+#define USER_LEASES_MAX 250000u              /* that one user has granted */
+#define USER_LEASED_BYTES_MAX (128u << 20)   /* of the names of the keys on those leases */
+#define FOREIGN_LEASED_BYTES_MAX (16u << 20) /* other users can add keys to those leases only up to this total */
+
+#define LEASED_KEY_BYTES 6u /* accounted per key, in addition to its length */
+
+/* The leases that one user has granted. */
+struct lease_usage {
+    uint64_t leases, key_bytes;
+};
 
 struct lease {
     int64_t id;
@@ -55,7 +65,7 @@ struct leases {
     struct chunk_table keys;        /* (ID, key) */
     struct chunk_table dues;        /* (due_ns, ID) */
     struct chunk_table checkpoints; /* (checkpoint_ns, ID) */
-    struct chunk_table by_user;     /* user ID -> the number of its leases, as a uint64_t */
+    struct chunk_table by_user;     /* lease.user -> struct lease_usage */
     uint64_t bytes;                 /* accounted size of leases and keys; identical on every member */
     struct buf scratch;             /* for building a row of keys */
     raft_term term;                 /* of the last applied entry */
@@ -68,6 +78,8 @@ void leases_fini(struct leases *l);
 /* Returns a copy-on-write copy. It supports only reading leases and their keys, and leases_fini, on any thread. */
 struct leases leases_copy(const struct leases *l);
 size_t leases_count(const struct leases *l);
+/* User 0 stands for all clients without limits. */
+struct lease_usage leases_usage(const struct leases *l, uint64_t user);
 
 /* Returns the lease or NULL. The pointer is valid until the table changes. */
 const struct lease *leases_find(const struct leases *l, int64_t id);
