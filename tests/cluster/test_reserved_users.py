@@ -57,6 +57,26 @@ def test_a_rollback_runs_after_its_author_was_removed_and_names_it(store, tmp_pa
     assert "  taken back for user owner  " in raftctl.run(store.node, "log", "/app", "--limit=1", ROOT)
 
 
+@pytest.mark.parametrize("store", [["--auto-compaction-mode=revision", "--auto-compaction-retention=1"]], indirect=True)
+def test_the_retention_keeps_the_history_for_the_rollback_of_a_removed_user(store, clock):
+    def wait_compacted(rev):
+        request = kv.get_message(b"/app/x") + field(4, rev)
+        wait_until("it is compacted", lambda: "compacted" in str(failure_of(lambda: store["root"].call(kv.RANGE, request))) or clock.advance(300))
+
+    day = 24 * 3600
+    too_long = kv.put(store["other"], PENDING + OTHER + b"\0%d" % (32 * day), b"")
+    old = kv.put(store["owner"], b"/app/x", b"old")
+    store["owner"].call(kv.TXN, put_op(b"/app/x", b"new") + put_op(PENDING + b"/app/\0%d" % day, put_op(b"/app/x", b"old")))
+    for _ in range(3):
+        kv.put(store["other"], OTHER + b"x", b"")
+    assert admin(store, "user", "remove", "owner").returncode == 0
+    wait_compacted(too_long)
+    clock.set_wall_ahead(2 * day)
+    wait_until("the rollback has ended", lambda: not kv.scan(store["root"], PENDING + APP) or clock.advance(1))
+    assert kv.scan(store["root"], APP)[b"/app/x"][0] == b"old"
+    wait_compacted(old)
+
+
 def staged(store, key, value):
     lease = store.grant("owner")
     chunk = field(1, field(2, kv.put_message(key, value)))
