@@ -53,6 +53,7 @@ libapi_a_SOURCES = \
 	raftd/api/services/services.h \
 	raftd/api/services/signer_relay.c \
 	raftd/api/watch/events.c raftd/api/watch/events.h \
+	raftd/api/watch/oversized.c \
 	raftd/api/watch/send.c \
 	raftd/api/watch/streams.h \
 	raftd/api/watch/watch.c raftd/api/watch/watch.h \

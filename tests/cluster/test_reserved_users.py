@@ -198,6 +198,23 @@ def test_one_user_cannot_use_up_the_lease_table(store, granter, limit_mib):
     store["other"].call(kv.TXN, put_op(OTHER + long, lease=store.grant("other")))
 
 
+@pytest.mark.parametrize("store", [[f"--memory-bytes={64 << 20}"]], indirect=True)
+def test_the_watches_of_one_user_do_not_cancel_that_of_another(store):
+    """Each watch needs 4 MB for the revision, and all share 21 MiB. The modest user's watch is neither the first nor the last."""
+    keys = 8000
+    heavy.fill(store["owner"], APP + b"x" * 500, keys)
+    watches = []
+    for name in ["reader"] * 8 + ["owner"] + ["reader"] * 8:
+        watch = store.enter_context(store.node.channel(servers.PATIENCE_SECONDS))
+        watch.metadata = store[name].metadata
+        watch.open(kv.WATCH, field(1, heavy.span(APP)))
+        assert watch.message()[3]
+        watches.append(watch)
+    store["owner"].call(*heavy.range_delete(APP))
+    events = [len(watch.message().get(11, [])) for watch in watches]
+    assert events[8] == keys and set(events) == {0, keys}
+
+
 # ---- earlier releases ----
 
 

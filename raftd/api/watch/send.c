@@ -3,8 +3,11 @@
  * Sends events to watches. Events are collected while the store publishes them, and go out as one response per watch at the end of the
  * loop iteration. If a client does not read, its watches are paused, and later catch up from history.
  */
+#include <stdlib.h>
+
 #include "common/clock.h"
 #include "common/limits.h"
+#include "common/mem.h"
 #include "proto/attributes.h"
 #include "proto/wire.h"
 #include "raftd/api/watch/streams.h"
@@ -137,39 +140,28 @@ void watch_send_now(struct watch *w)
 }
 
 /*
- * A watch without fragments needs each revision in one response. That must neither use up the memory nor block the event loop while it
- * is copied, so such a watch is canceled if its incomplete revision grows too large. *held is the total of the watches before it.
- */
-static void limit_incomplete(struct watch *w, size_t *held)
-{
-    size_t bytes = event_queue_bytes(&w->unsent), all_max = node_response_bytes_max(w->api->node);
-
-    if (w->fragment || bytes <= FRAGMENT_BYTES_MAX)
-        return;
-    if (bytes > all_max / 4 || *held + bytes > all_max)
-        watch_end_oversized(w);
-    else
-        *held += bytes;
-}
-
-/*
  * Sends one batch and leaves the remaining watches to the next step, when newer events join their responses. While new events keep
  * arriving, the steps are SEND_PAUSE_NS apart, because one message per event and watch would need more than one CPU.
  */
 static void send_dirty(void *arg)
 {
     struct api *a = arg;
-    struct watch *w, *next;
-    size_t left = SEND_BYTES, held = 0, bytes;
+    struct watch *w, *next, **large = NULL;
+    size_t left = SEND_BYTES, count = 0, cap = 0, bytes;
 
     for (w = TAILQ_FIRST(&a->watches->dirty); w && left; w = next) {
         next = TAILQ_NEXT(w, dirty_link);
         bytes = SEND_OVERHEAD_BYTES + event_queue_bytes(&w->unsent);
-        if (send_whole(w))
+        if (send_whole(w)) {
             left -= bytes < left ? bytes : left;
-        else
-            limit_incomplete(w, &held);
+        } else if (!w->fragment && event_queue_bytes(&w->unsent) > FRAGMENT_BYTES_MAX) {
+            large = mem_grow(large, &cap, count + 1, sizeof(struct watch *));
+            large[count++] = w;
+        }
     }
+    if (count)
+        watch_limit_incomplete(large, count, node_response_bytes_max(a->node));
+    free(large);
     if (!left)
         task_queue_at(&a->watches->send_rest, loop_now_ns(a->loop) + (a->watches->has_new_events ? SEND_PAUSE_NS : 1));
     a->watches->has_new_events = false;

@@ -101,6 +101,14 @@ static inline enum status watch_authorize(struct watch *w)
     return w->authorized_at == rights_now(w->api) ? ST_OK : watch_reauthorize(w);
 }
 
+/* ---- oversized.c ---- */
+
+/*
+ * Cancels each of these watches that holds more than a quarter of bytes_max. While together they exceed bytes_max, it also cancels
+ * those beyond their client's equal share. The array must not be empty, and is invalid afterwards.
+ */
+void watch_limit_incomplete(struct watch **watches, size_t count, size_t bytes_max);
+
 /* ---- send.c ---- */
 
 void watch_send_init(struct api *a);
