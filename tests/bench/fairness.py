@@ -91,12 +91,16 @@ def named_leases() -> Iterator[heavy.Request]:
         yield kv.TXN, field(1, field(2, 1) + field(3, key)) + field(2, field(2, put(key, lease=lease)[1]))
 
 
-def revoked_leases() -> Iterator[heavy.Request]:
-    for lease in itertools.count(1 << 30):
-        yield heavy.GRANT, field(1, 3600) + field(2, lease)
-        for batch in range(50):
-            puts = (put(b"/greedy/leased/%d/%d/%d" % (lease, batch, i), lease=lease)[1] for i in range(heavy.TXN_OPS))
-            yield kv.TXN, b"".join(field(2, field(2, message)) for message in puts)
+def leased_puts(lease: int) -> Iterator[heavy.Request]:
+    for batch in itertools.count():
+        puts = (put(b"/greedy/leased/%d/%d/%d" % (lease, batch, i), lease=lease)[1] for i in range(heavy.TXN_OPS))
+        yield kv.TXN, b"".join(field(2, field(2, message)) for message in puts)
+
+
+def revoked_leases(leases: list[int]) -> Iterator[heavy.Request]:
+    """The leases exist already, because the rate limit would reject most grants, as it does most of these transactions."""
+    for lease in leases:
+        yield from itertools.islice(leased_puts(lease), 500)
         yield heavy.revocation(lease)
 
 
@@ -120,7 +124,7 @@ def abuses(greedy: h2c.Channel, reader: h2c.Channel) -> dict[str, Abuse]:
         "scans": ("reader", False, repeat(heavy.scan(BIG))),
         "range compares": ("greedy", True, repeat(heavy.range_compare(BIG))),
         "tree moves": ("greedy", True, repeat(heavy.exchange(BIG, OTHER))),
-        "lease revocations": ("greedy", False, revoked_leases()),
+        "lease revocations": ("greedy", False, revoked_leases([heavy.grant(greedy) for _ in range(200)])),
         "range deletes": ("greedy", True, repeat(heavy.range_delete(DELETED))),
         "failing commits": ("greedy", True, repeat(heavy.failing_commit(greedy, b"/greedy/", 100))),
     }

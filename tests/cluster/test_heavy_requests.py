@@ -66,6 +66,37 @@ def test_a_write_waits_for_only_one_heavy_write_of_another_client(raftd, tmp_pat
                 assert raw.answer(1).ended
 
 
+def test_a_client_has_one_heavy_move_in_the_log_whichever_members_it_uses(raftd, tmp_path):
+    """Nothing commits while two of four members are paused. The put follows the second move on its way to the leader."""
+    with SteppedCluster(raftd, 4, tmp_path) as cluster:
+        leader, (follower, *others) = cluster.leader(), cluster.followers()
+        with leader.channel() as channel:
+            heavy.fill(channel, BIG, KEYS)
+        cluster.wait_idle()
+        for node in others:
+            node.pause()
+        with (
+            RawConnection(leader.client_port, source=OTHER) as first,
+            RawConnection(follower.client_port, source=OTHER) as second,
+            follower.channel() as modest,
+        ):
+            for raw, node in (first, leader), (second, follower):
+                send(raw, heavy.exchange(BIG, b"/other/"))
+                wait_until("the move is proposed", lambda node=node: proposals_pending(node) >= 1)
+            modest.send(kv.PUT, kv.put_message(b"/modest", b""))
+            wait_until("the put is proposed", lambda: proposals_pending(follower) >= 2)
+            cluster.settle()
+            cluster.settle()  # the leader has read what the follower sent in the first round
+            for node in others:
+                node.resume()
+            modest.receive()
+            assert first.answer(1).code == 0
+            cluster.tick()  # ends the pause
+            assert second.answer(1).code == 0
+            moved = {rev for _, rev in kv.scan(modest, BIG).values()}
+            assert moved == {kv.scan(modest, b"/modest")[b"/modest"][1] + 1}
+
+
 def test_canceling_a_heavy_write_does_not_admit_the_next_at_once(raftd, tmp_path):
     with SteppedCluster(raftd, 2, tmp_path) as cluster, cluster.leader().channel() as channel:
         leader, (follower,) = cluster.leader(), cluster.followers()
@@ -85,18 +116,19 @@ def test_canceling_a_heavy_write_does_not_admit_the_next_at_once(raftd, tmp_path
         follower.resume()
 
 
-@pytest.mark.parametrize("kind", ["commit", "scan"])
+@pytest.mark.parametrize("kind", ["commit", "scan", "transaction"])
 def test_the_rate_limit_charges_the_work_of_a_request(raftd, tmp_path, clock, kind):
-    """The commit scans the directory 10 times in one request, and the range is requested 10 times."""
-    with limited_node(raftd, tmp_path, clock, ["--max-client-requests-per-second=1", "--max-client-requests-burst=60"]) as node:
+    """The commit scans the directory 10 times in one request, the range is requested 10 times, and the transaction twice."""
+    with limited_node(raftd, tmp_path, clock, ["--max-client-requests-per-second=1", "--max-client-requests-burst=400"]) as node:
         with node.channel() as channel:
             heavy.fill(channel, BIG, KEYS)
-            requests = [heavy.failing_commit(channel, BIG, 10)] if kind == "commit" else [heavy.scan(BIG)] * 10
+            deletes = (kv.TXN, field(2, field(3, field(1, b"missing"))) * heavy.TXN_OPS)
+            requests = {"commit": [heavy.failing_commit(channel, BIG, 10)], "scan": [heavy.scan(BIG)] * 10, "transaction": [deletes] * 2}[kind]
         with RawConnection(node.client_port, source=OTHER) as raw:
             assert raw.call(*requests[0]).text != TOO_MANY
             for request in requests[1:]:
                 raw.call(*request)
-        assert accepted(node, 100, OTHER) <= 60 - 15
+        assert accepted(node, 450, OTHER) <= 400 - 15
         assert 'limit="requests or bytes per second"' in node.log_path.read_text()
 
 

@@ -376,6 +376,23 @@ static void client_has_one_heavy_write_at_a_time(void **state)
     limiter_free(l);
 }
 
+static void forwarded_write_is_in_progress_until_it_ends_or_is_overdue(void **state)
+{
+    struct limiter *l = limiter_new(1000, IDLE_MAX);
+    struct principal a = user("a"), b = user("b");
+
+    (void)state;
+    assert_true(limiter_start_forwarded(l, &a, 1, NOW));
+    assert_false(limiter_start_forwarded(l, &a, 2, NOW));
+    assert_true(limiter_start_forwarded(l, &b, 3, NOW));
+    limiter_end_forwarded(l, &a, 2);
+    assert_false(may_start_heavy(l, a, NOW));
+    limiter_end_forwarded(l, &a, 1);
+    assert_true(may_start_heavy(l, a, NOW));
+    assert_pause(l, b, NOW, PAUSE_NS_MAX);
+    limiter_free(l);
+}
+
 static void costly_write_causes_a_pause_only_while_others_write(void **state)
 {
     struct limiter *l = limiter_new(1000, IDLE_MAX);
@@ -490,6 +507,7 @@ int main(void)
         cmocka_unit_test(buckets_are_independent),
         cmocka_unit_test(request_above_burst_passes_and_leaves_debt),
         cmocka_unit_test(client_has_one_heavy_write_at_a_time),
+        cmocka_unit_test(forwarded_write_is_in_progress_until_it_ends_or_is_overdue),
         cmocka_unit_test(costly_write_causes_a_pause_only_while_others_write),
         cmocka_unit_test(repeated_failure_causes_a_longer_pause),
         cmocka_unit_test(work_of_a_write_takes_request_tokens),

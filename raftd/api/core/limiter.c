@@ -44,6 +44,8 @@ struct limiter_client {
     int64_t paused_until_ns;    /* its heavy writes wait while other clients are writing */
     int64_t abandoned_until_ns; /* they wait in any case */
     int64_t failed_until_ns;    /* another wasted write counts as a repeated failure */
+    int64_t forwarded_until_ns; /* a heavy write from another member is in progress */
+    uint64_t forwarded_request; /* its ID */
     TAILQ_ENTRY(limiter_client) idle_link;
     UT_hash_handle hh;
 };
@@ -119,7 +121,8 @@ static bool has_no_debt(const struct limiter *l, const struct limiter_client *c,
     for (int i = 0; i < LIMITER_BUCKETS; i++)
         if (c->buckets[i].requests_full_ns > now_ns || c->buckets[i].bytes_full_ns > now_ns)
             return false;
-    return c->paused_until_ns <= now_ns && c->abandoned_until_ns <= now_ns && c->failed_until_ns <= now_ns;
+    return c->paused_until_ns <= now_ns && c->abandoned_until_ns <= now_ns && c->failed_until_ns <= now_ns &&
+           c->forwarded_until_ns <= now_ns;
 }
 
 static void evict_idle(struct limiter *l, int64_t now_ns)
@@ -142,10 +145,10 @@ static void client_settle(struct limiter *l, struct limiter_client *c, int64_t n
     evict_idle(l, now_ns);
 }
 
-static const struct limiter_client *client_find(const struct limiter *l, const struct principal *who)
+static struct limiter_client *client_find(const struct limiter *l, const struct principal *who)
 {
     struct name name = name_of(who);
-    const struct limiter_client *c;
+    struct limiter_client *c;
 
     HASH_FIND(hh, l->by_name, &name, sizeof name, c);
     return c;
@@ -350,7 +353,8 @@ static bool may_start_heavy(const struct limiter *l, const struct limiter_client
     bool is_last_writer = memcmp(&c->name, &l->last_writer, sizeof c->name) == 0;
     bool has_rivals = now_ns < (is_last_writer ? l->other_writer_until_ns : l->last_writer_until_ns);
 
-    return !c->held[SHARE_HEAVY] && c->abandoned_until_ns <= now_ns && (c->paused_until_ns <= now_ns || !has_rivals);
+    return !c->held[SHARE_HEAVY] && c->forwarded_until_ns <= now_ns && c->abandoned_until_ns <= now_ns &&
+           (c->paused_until_ns <= now_ns || !has_rivals);
 }
 
 /* Searches the whole heap, which has one element for each client whose heavy writes wait. */
@@ -503,18 +507,18 @@ static void note_writer(struct limiter *l, const struct principal *who, int64_t 
 }
 
 /* The debt is capped, because a client must be able to confirm a large publication before its deadline. */
-static void take_for_work(const struct limiter *l, struct bucket *b, int64_t work_ns, int64_t now_ns)
+static void take_for_work(const struct limiter *l, struct bucket *b, int64_t requests, int64_t now_ns)
 {
     const struct limiter_rates *r = &l->rates;
     int64_t latest_ns = now_ns + refill_ns(r->requests_burst ? r->requests_burst : r->requests, r->requests) + PAUSE_NS_MAX;
 
     if (b->requests_full_ns >= latest_ns)
         return;
-    consume(&b->requests_full_ns, work_ns / WORK_REQUEST_NS, r->requests, now_ns);
+    consume(&b->requests_full_ns, requests, r->requests, now_ns);
     b->requests_full_ns = at_most(b->requests_full_ns, latest_ns);
 }
 
-/* Pauses add up, because each member admits a write. One failure is normal: another client may have changed the directory first. */
+/* Pauses add up, because several members can admit writes. One failure is normal: another client may have changed the directory first. */
 static void start_pause(struct limiter_client *c, int64_t work_ns, bool is_wasted, int64_t now_ns)
 {
     int64_t left_ns = c->paused_until_ns > now_ns ? c->paused_until_ns - now_ns : 0;
@@ -536,10 +540,42 @@ void limiter_charge_write(struct limiter *l, const struct principal *who, int64_
     if (work_ns < WORK_REQUEST_NS)
         return;
     c = client_of(l, who);
-    take_for_work(l, &c->buckets[BUCKET_NORMAL], work_ns, now_ns);
+    take_for_work(l, &c->buckets[BUCKET_NORMAL], work_ns / WORK_REQUEST_NS, now_ns);
     if (work_ns >= PAUSE_WORK_NS_MIN)
         start_pause(c, work_ns, is_wasted, now_ns);
     client_settle(l, c, now_ns);
+}
+
+void limiter_charge_operations(struct limiter *l, const struct principal *who, unsigned operations, int64_t now_ns)
+{
+    struct limiter_client *c;
+
+    if (!l->rates.requests || operations < WORK_REQUEST_OPERATIONS)
+        return;
+    c = client_of(l, who);
+    take_for_work(l, &c->buckets[BUCKET_NORMAL], operations / WORK_REQUEST_OPERATIONS, now_ns);
+    client_settle(l, c, now_ns);
+}
+
+bool limiter_start_forwarded(struct limiter *l, const struct principal *who, uint64_t request, int64_t now_ns)
+{
+    struct limiter_client *c = client_of(l, who);
+    bool may_start = may_start_heavy(l, c, now_ns);
+
+    if (may_start) {
+        c->forwarded_until_ns = now_ns + PAUSE_NS_MAX;
+        c->forwarded_request = request;
+    }
+    client_settle(l, c, now_ns);
+    return may_start;
+}
+
+void limiter_end_forwarded(struct limiter *l, const struct principal *who, uint64_t request)
+{
+    struct limiter_client *c = client_find(l, who);
+
+    if (c && c->forwarded_request == request)
+        c->forwarded_until_ns = 0;
 }
 
 void limiter_abandon_heavy(struct limiter_client *c, int64_t now_ns)

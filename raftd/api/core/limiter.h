@@ -17,6 +17,7 @@
  *
  * Heavy writes. The log is applied in order, so all writes wait for a write that touches many keys. A client has one such write in
  * progress at a time. While other clients are writing, it must also pause after a write that took long to apply.
+ * The leader also applies these rules to the moves and commits that other members forward.
  */
 #ifndef RAFTD_API_CORE_LIMITER_H
 #define RAFTD_API_CORE_LIMITER_H
@@ -30,6 +31,7 @@
 #include "common/principal.h"
 
 #define WORK_REQUEST_NS NS_PER_MS           /* of applying a write, which the rate limit counts as one more request */
+#define WORK_REQUEST_OPERATIONS 16u         /* of a write, which the rate limit counts as one more request */
 #define PAUSE_WORK_NS_MIN (10 * NS_PER_MS)  /* a write that is applied faster causes no pause */
 #define PAUSE_FACTOR 20                     /* the pause, as a multiple of the time to apply the write */
 #define PAUSE_NS_MAX (3 * NS_PER_S)         /* below the timeouts of clients, so that a revert can follow a publication */
@@ -128,6 +130,14 @@ void limiter_charge(struct limiter *l, enum limiter_bucket bucket, const struct 
  * is_wasted: it was a long command, and failed.
  */
 void limiter_charge_write(struct limiter *l, const struct principal *who, int64_t work_ns, bool is_wasted, int64_t now_ns);
+/* Charges the operations of a write as request tokens, with the same cap. Most of their cost comes after the apply, in the flush. */
+void limiter_charge_operations(struct limiter *l, const struct principal *who, unsigned operations, int64_t now_ns);
+/*
+ * Returns whether a heavy write from another member may start. If so, it is in progress until limiter_end_forwarded gets its request ID,
+ * but at most for PAUSE_NS_MAX, because it may be lost.
+ */
+bool limiter_start_forwarded(struct limiter *l, const struct principal *who, uint64_t request, int64_t now_ns);
+void limiter_end_forwarded(struct limiter *l, const struct principal *who, uint64_t request);
 /* Starts a pause for a client that has canceled a heavy write, which may still be in the log. Call it before limiter_remove. */
 void limiter_abandon_heavy(struct limiter_client *c, int64_t now_ns);
 

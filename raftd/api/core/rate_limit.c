@@ -69,9 +69,12 @@ void api_on_apply_step(struct api *a, const struct node_apply_step *step)
     w->is_unfinished = !step->is_last;
     /* A full batch counts as a request however fast the machine is. */
     w->work_ns += step->is_last || step->took_ns > WORK_REQUEST_NS ? step->took_ns : WORK_REQUEST_NS;
-    if (step->is_last && step->command->principal.len && step->command->kind != COMMAND_TOKENS &&
-        principal_decode(step->command->principal, &who))
-        limiter_charge_write(a->limiter, &who, w->work_ns, w->steps > 1 && step->status != ST_OK, loop_now_ns(a->loop));
+    if (!step->is_last || !step->command->principal.len || step->command->kind == COMMAND_TOKENS ||
+        !principal_decode(step->command->principal, &who))
+        return;
+    limiter_charge_write(a->limiter, &who, w->work_ns, w->steps > 1 && step->status != ST_OK, loop_now_ns(a->loop));
+    if (command_needs_admission(step->command->kind))
+        limiter_end_forwarded(a->limiter, &who, step->command->request);
 }
 
 /* ---- rejections ---- */

@@ -51,6 +51,7 @@ struct deferred_call {
     void (*resume_fn)(struct deferred_call *w); /* called when it leaves its queue */
     api_handler *then_fn;                       /* NULL: the node's result is the response */
     struct proposal proposal;                   /* a write that is not proposed yet; kind 0: none */
+    int64_t retry_until_ns;                     /* once the leader has dropped that write: when to give up */
     bool is_heavy;                              /* that write is heavy (write_cost.h) */
     bool is_unauthorized;                       /* then_fn authorizes the request */
     bool is_secret;                             /* METHOD_SECRET */
@@ -275,12 +276,33 @@ static void reply(struct api *a, struct grpc_call *call, struct slice response)
     grpc_call_finish(call, ST_OK, NULL);
 }
 
+static void propose_now(struct deferred_call *w);
+
+static void retry_dropped(struct deferred_call *w)
+{
+    int64_t now_ns = loop_now_ns(w->api->loop);
+
+    if (!w->retry_until_ns)
+        w->retry_until_ns = w->item.queued_ns + node_request_timeout_ns(w->api->node);
+    if (now_ns < w->retry_until_ns) {
+        propose_now(w);
+        return;
+    }
+    grpc_call_set_data(w->call, NULL);
+    api_reject(w->api, w->call, queue_limits[QUEUE_HEAVY]);
+    deferred_free(w);
+}
+
 static void on_node_done(void *arg, enum status st, struct slice response)
 {
     struct deferred_call *w = arg;
     bool is_first = w->priority;
 
     leave_node(w, st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL);
+    if (st == ST_NO_LEADER && w->proposal.reports_drop) {
+        enqueue(w, QUEUE_HEAVY, retry_dropped);
+        return;
+    }
     if (st == ST_OK && w->then_fn) {
         if (w->item.client && !is_first && must_wait_for_loop(w->api))
             enqueue(w, QUEUE_LOOP, resume_or_hold);
@@ -396,25 +418,30 @@ bool api_defer_if_loop_busy(struct api *a, struct grpc_call *call, struct slice 
     return defer_in(QUEUE_LOOP, resume_or_hold, defer(a, call, message, 0, then_fn));
 }
 
+static void submit(struct deferred_call *w, const struct proposal *p, bool is_heavy)
+{
+    const struct principal *who = grpc_call_principal(w->call);
+    enum status st;
+
+    enter_node(w);
+    if (is_heavy)
+        w->heavy = limiter_add(w->api->limiter, SHARE_HEAVY, who, loop_now_ns(w->api->loop));
+    st = node_submit_proposal(w->api->node, who, p, grpc_call_deadline_ns(w->call), on_node_done, w, &w->request);
+    if (st == ST_OK && !w->then_fn)
+        node_allow_deferred(w->request);
+    on_submitted(w->call, w, st);
+}
+
 /* Submits the proposal. Takes `decoded`, the arena of p->request, if p->lasts. */
 static void propose(struct api *a, struct grpc_call *call, const struct proposal *p, struct arena *decoded, bool is_heavy,
                     api_handler *then_fn)
 {
     struct deferred_call *w = deferred_new(a, call, slice_of(NULL, 0), then_fn);
-    enum status st;
 
     if (p->lasts)
         arena_take(&w->decoded, decoded);
-    enter_node(w);
-    if (is_heavy)
-        w->heavy = limiter_add(a->limiter, SHARE_HEAVY, grpc_call_principal(call), loop_now_ns(a->loop));
-    st = node_submit_proposal(a->node, grpc_call_principal(call), p, grpc_call_deadline_ns(call), on_node_done, w, &w->request);
-    if (st == ST_OK && !then_fn)
-        node_allow_deferred(w->request);
-    on_submitted(call, w, st);
+    submit(w, p, is_heavy);
 }
-
-static void propose_now(struct deferred_call *w);
 
 static void on_space_freed(struct deferred_call *w)
 {
@@ -429,6 +456,10 @@ static void propose_now(struct deferred_call *w)
 {
     if (node_is_freeing_space(w->api->node) && !(api_method_of(w->call)->flags & METHOD_PRIORITY)) {
         enqueue(w, QUEUE_SPACE, on_space_freed);
+        return;
+    }
+    if (w->proposal.reports_drop) { /* w keeps the proposal for a retry */
+        submit(w, &w->proposal, true);
         return;
     }
     propose(w->api, w->call, &w->proposal, &w->decoded, w->is_heavy, w->then_fn);
@@ -525,6 +556,8 @@ void api_propose_then(struct api *a, struct grpc_call *call, const struct propos
     struct proposal counted = *p;
     struct deferred_call *w;
 
+    limiter_charge_operations(a->limiter, grpc_call_principal(call), p->operations, loop_now_ns(a->loop));
+    counted.reports_drop = is_heavy && command_needs_admission(p->kind);
     if (!is_heavy) /* many writes of moderate cost make the node busy, as many operations do */
         counted.operations += cost;
     if (!missing && !is_heavy && !must_wait_for_space(a, call) && !must_wait_for_node(a, call)) {

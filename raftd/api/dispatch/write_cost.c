@@ -154,3 +154,17 @@ unsigned write_cost_estimate(struct api *a, const struct proposal *p)
         count_commit(&e, (const Raftfs__CommitRequest *)p->request);
     return e.keys < HEAVY_WRITE_KEYS ? (unsigned)e.keys : HEAVY_WRITE_KEYS;
 }
+
+bool api_admit_forwarded(struct api *a, const struct command *c)
+{
+    struct proposal p = {.kind = c->kind, .payload = c->payload};
+    struct principal who;
+    bool is_heavy;
+
+    if (!c->principal.len || !principal_decode(c->principal, &who) || who.rollback_rev)
+        return true;
+    p.request = proposal_decode(&p, &a->arena);
+    is_heavy = write_cost_estimate(a, &p) >= HEAVY_WRITE_KEYS;
+    arena_reset(&a->arena);
+    return !is_heavy || limiter_start_forwarded(a->limiter, &who, c->request, loop_now_ns(a->loop));
+}
