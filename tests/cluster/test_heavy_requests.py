@@ -97,6 +97,22 @@ def test_a_client_has_one_heavy_move_in_the_log_whichever_members_it_uses(raftd,
             assert moved == {kv.scan(modest, b"/modest")[b"/modest"][1] + 1}
 
 
+def test_the_ranges_of_a_client_with_many_heavy_writes_are_not_examined(raftd, tmp_path):
+    """The delete of an empty range waits only after the flood. A put never does."""
+    with SteppedCluster(raftd, 2, tmp_path) as cluster, cluster.leader().channel() as channel:
+        leader, (follower,) = cluster.leader(), cluster.followers()
+        heavy.fill(channel, BIG, KEYS)
+        cluster.wait_idle()
+        follower.pause()
+        with RawConnection(leader.client_port, source=OTHER) as raw:
+            light = heavy.range_delete(b"/empty/")
+            for request in [light, *[heavy.range_delete(BIG)] * 40, light, (kv.PUT, kv.put_message(b"key", b""))]:
+                send(raw, request)
+            wait_until("the put is proposed", lambda: proposals_pending(leader) >= 3)
+            assert raw.ping() and proposals_pending(leader) == 3
+        follower.resume()
+
+
 def test_canceling_a_heavy_write_does_not_admit_the_next_at_once(raftd, tmp_path):
     with SteppedCluster(raftd, 2, tmp_path) as cluster, cluster.leader().channel() as channel:
         leader, (follower,) = cluster.leader(), cluster.followers()

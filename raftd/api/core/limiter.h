@@ -53,7 +53,8 @@ enum limiter_share {
     SHARE_LOGINS,
     SHARE_LONG_TXNS,
     SHARE_LONG_RANGES,
-    SHARE_HEAVY, /* heavy writes in progress */
+    SHARE_HEAVY,     /* heavy writes in progress */
+    SHARE_ESTIMATES, /* waiting writes that a walk of the index has shown to be heavy */
     LIMITER_SHARES
 };
 

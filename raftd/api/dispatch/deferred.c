@@ -21,6 +21,7 @@
 #define SMALL_RESPONSE_BYTES 65536u   /* a response up to this size ignores the response budget */
 #define REQUEST_COST 10000u           /* fixed cost of serving a request, added to its CPU time in ns and its bytes */
 #define OPERATION_COST 1000u          /* of each operation of a write, which is about its time in ns */
+#define ESTIMATES_MAX 32u             /* SHARE_ESTIMATES; one such walk can take a millisecond */
 
 /* The limit that a request has hit if it times out in a queue. */
 static const char *const queue_limits[LIMITER_QUEUES] = {
@@ -46,7 +47,8 @@ struct deferred_call {
     struct grpc_call *call;
     struct node_request *request;               /* NULL: not submitted yet, or completed */
     struct limiter_client *priority;            /* holds a unit of SHARE_PRIORITY while in the node; otherwise NULL */
-    struct limiter_client *heavy;               /* holds the unit of SHARE_HEAVY of a heavy write in the node; otherwise NULL */
+    struct limiter_client *heavy;               /* holds the unit of SHARE_HEAVY from the prefetch of a heavy write on, or NULL */
+    struct limiter_client *estimate;            /* holds a unit of SHARE_ESTIMATES, or NULL */
     struct prefetcher_job *prefetch;            /* NULL: no prefetch is running */
     void (*resume_fn)(struct deferred_call *w); /* called when it leaves its queue */
     api_handler *then_fn;                       /* NULL: the node's result is the response */
@@ -84,6 +86,8 @@ static void leave_node(struct deferred_call *w, bool is_abandoned)
 static void deferred_free(struct deferred_call *w)
 {
     leave_node(w, w->request != NULL);
+    if (w->estimate)
+        limiter_remove(w->api->limiter, SHARE_ESTIMATES, w->estimate, loop_now_ns(w->api->loop));
     limiter_drop(w->api->limiter, &w->item, loop_now_ns(w->api->loop));
     arena_fini(&w->decoded);
     if (w->is_secret)
@@ -443,10 +447,12 @@ static void propose(struct api *a, struct grpc_call *call, const struct proposal
     submit(w, p, is_heavy);
 }
 
+static void start_heavy(struct deferred_call *w);
+
 static void on_space_freed(struct deferred_call *w)
 {
     if (w->is_heavy)
-        enqueue(w, QUEUE_HEAVY, propose_now);
+        enqueue(w, QUEUE_HEAVY, start_heavy);
     else
         propose_now(w);
 }
@@ -472,7 +478,7 @@ static void schedule_write(struct deferred_call *w)
     if (must_wait_for_space(w->api, w->call))
         enqueue(w, QUEUE_SPACE, on_space_freed);
     else if (w->is_heavy)
-        enqueue(w, QUEUE_HEAVY, propose_now);
+        enqueue(w, QUEUE_HEAVY, start_heavy);
     else if (must_wait_for_node(w->api, w->call))
         enqueue(w, QUEUE_NODE, propose_now);
     else
@@ -502,6 +508,11 @@ static void on_fetched(void *arg)
     struct deferred_call *w = arg;
 
     w->prefetch = NULL;
+    if (w->heavy) { /* it has had its turn */
+        leave_node(w, false);
+        propose_now(w);
+        return;
+    }
     if (!w->proposal.kind && must_wait_for_loop(w->api))
         enqueue(w, QUEUE_LOOP, resume_prefetched);
     else if (!w->proposal.kind)
@@ -517,6 +528,19 @@ static void wait_for_disk(struct deferred_call *w, struct mvcc_prefetch *missing
         w->prefetch = prefetcher_start(&w->api->prefetcher, grpc_call_principal(w->call), missing, on_fetched, w);
     else
         mvcc_prefetch_free(missing);
+}
+
+/* Planning the prefetch of a heavy write takes milliseconds, so that waits for the client's turn too. */
+static void start_heavy(struct deferred_call *w)
+{
+    struct mvcc_prefetch *missing = prefetcher_plan_proposal(&w->api->prefetcher, &w->proposal);
+
+    if (!missing) {
+        propose_now(w);
+        return;
+    }
+    w->heavy = limiter_add(w->api->limiter, SHARE_HEAVY, grpc_call_principal(w->call), loop_now_ns(w->api->loop));
+    wait_for_disk(w, missing);
 }
 
 bool api_defer_for_prefetch(struct api *a, struct grpc_call *call, struct slice message, struct mvcc_prefetch *missing,
@@ -550,13 +574,15 @@ static struct deferred_call *defer_proposal(struct api *a, struct grpc_call *cal
 
 void api_propose_then(struct api *a, struct grpc_call *call, const struct proposal *p, api_handler *then_fn)
 {
-    struct mvcc_prefetch *missing = prefetcher_plan_proposal(&a->prefetcher, p);
-    unsigned cost = write_cost_estimate(a, p);
+    const struct principal *who = grpc_call_principal(call);
+    bool may_walk = limiter_is_empty(a->limiter, QUEUE_HEAVY) || limiter_can_add(a->limiter, SHARE_ESTIMATES, who);
+    unsigned cost = write_cost_estimate(a, p, may_walk);
     bool is_heavy = cost >= HEAVY_WRITE_KEYS;
+    struct mvcc_prefetch *missing = is_heavy ? NULL : prefetcher_plan_proposal(&a->prefetcher, p);
     struct proposal counted = *p;
     struct deferred_call *w;
 
-    limiter_charge_operations(a->limiter, grpc_call_principal(call), p->operations, loop_now_ns(a->loop));
+    limiter_charge_operations(a->limiter, who, p->operations, loop_now_ns(a->loop));
     counted.reports_drop = is_heavy && command_needs_admission(p->kind);
     if (!is_heavy) /* many writes of moderate cost make the node busy, as many operations do */
         counted.operations += cost;
@@ -567,6 +593,8 @@ void api_propose_then(struct api *a, struct grpc_call *call, const struct propos
     w = defer_proposal(a, call, &counted, mvcc_prefetch_memory(missing), then_fn);
     if (w)
         w->is_heavy = is_heavy;
+    if (w && is_heavy)
+        w->estimate = limiter_add(a->limiter, SHARE_ESTIMATES, who, loop_now_ns(a->loop));
     if (missing)
         wait_for_disk(w, missing);
     else if (w)
@@ -647,6 +675,7 @@ void api_transfer_leader(struct api *a, struct grpc_call *call, uint64_t to)
 void deferred_calls_init(struct api *a)
 {
     a->deferred = mem_zero(sizeof *a->deferred);
+    limiter_set_share(a->limiter, SHARE_ESTIMATES, ESTIMATES_MAX);
     task_init(&a->deferred->serve, node_scheduler(a->node), TASK_RESPONSE, serve_queues, a);
 }
 

@@ -13,6 +13,7 @@
 struct estimate {
     struct mvcc *store;
     bool reads_values; /* false while a read might wait for the disk */
+    bool may_walk;
     uint64_t keys;
 };
 
@@ -41,6 +42,10 @@ static void count_query(struct estimate *e, struct mvcc_query q)
 
     if (left <= 0)
         return;
+    if (!q.span.point && !e->may_walk) {
+        e->keys = HEAVY_WRITE_KEYS;
+        return;
+    }
     q.no_count = true;
     q.limit = q.limit > 0 && q.limit < left ? q.limit : left;
     q.visit_max = left * INDEX_STEPS_PER_KEY;
@@ -134,9 +139,9 @@ static void count_revocation(struct estimate *e, struct api *a, const struct pro
     arena_reset(&a->arena);
 }
 
-unsigned write_cost_estimate(struct api *a, const struct proposal *p)
+unsigned write_cost_estimate(struct api *a, const struct proposal *p, bool may_walk)
 {
-    struct estimate e = {.store = node_store(a->node), .reads_values = !prefetcher_is_active(&a->prefetcher)};
+    struct estimate e = {.store = node_store(a->node), .reads_values = !prefetcher_is_active(&a->prefetcher), .may_walk = may_walk};
 
     if (p->kind == COMMAND_LEASE_REVOKE)
         count_revocation(&e, a, p);
@@ -164,7 +169,7 @@ bool api_admit_forwarded(struct api *a, const struct command *c)
     if (!c->principal.len || !principal_decode(c->principal, &who) || who.rollback_rev)
         return true;
     p.request = proposal_decode(&p, &a->arena);
-    is_heavy = write_cost_estimate(a, &p) >= HEAVY_WRITE_KEYS;
+    is_heavy = write_cost_estimate(a, &p, true) >= HEAVY_WRITE_KEYS;
     arena_reset(&a->arena);
     return !is_heavy || limiter_start_forwarded(a->limiter, &who, c->request, loop_now_ns(a->loop));
 }

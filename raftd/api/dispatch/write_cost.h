@@ -12,8 +12,8 @@
 
 /*
  * Returns how many keys the write visits in its ranges or its lease, but at most HEAVY_WRITE_KEYS. Deleted keys count as a fraction of
- * a key. Each KiB of a stored value that it compares or copies counts as a key.
+ * a key. Each KiB of a stored value that it compares or copies counts as a key. Unless may_walk, any range makes it heavy.
  */
-unsigned write_cost_estimate(struct api *a, const struct proposal *p);
+unsigned write_cost_estimate(struct api *a, const struct proposal *p, bool may_walk);
 
 #endif
