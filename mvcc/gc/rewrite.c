@@ -12,7 +12,6 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/planted.h"
-#include "mvcc/segment/dbfile.h"
 #include "mvcc/store/internal.h"
 #include "mvcc/record/record.h"
 
@@ -119,11 +118,11 @@ static uint64_t alive_bytes(struct segment *seg)
     const struct segment_meta *m = segment_meta(seg);
     uint64_t dead = segment_get_garbage(seg)->dead.count, bytes = segment_get_garbage(seg)->bytes;
 
-    if (bytes)
+    if (dead >= m->record_count)
+        return 0;
+    if (bytes) /* too high for a segment of release 0.3.0, whose padding counts as alive */
         return segment_file_bytes(seg) > bytes ? segment_file_bytes(seg) - bytes : 0;
-    return dead >= m->record_count
-               ? 0
-               : (uint64_t)((double)segment_file_bytes(seg) * (double)(m->record_count - dead) / (double)m->record_count);
+    return (uint64_t)((double)segment_file_bytes(seg) * (double)(m->record_count - dead) / (double)m->record_count);
 }
 
 uint64_t mvcc_dead_bytes(const struct mvcc *s)
@@ -134,12 +133,6 @@ uint64_t mvcc_dead_bytes(const struct mvcc *s)
         if (segment_get_garbage(s->segments.list[i])->dead.count)
             bytes += segment_file_bytes(s->segments.list[i]) - alive_bytes(s->segments.list[i]);
     return bytes;
-}
-
-/* Estimates the space that the live records of a segment take after a rewrite. Format 3 was written without TDB's padding. */
-static uint64_t rewritten_bytes(struct segment *seg)
-{
-    return segment_meta(seg)->format == SEGMENT_FORMAT_PACKED ? dbfile_space_for(alive_bytes(seg)) : alive_bytes(seg);
 }
 
 /* Formats 1 and 2 cannot record delta chains. A packed segment that may be part of one stays until format 4 is allowed. */
@@ -188,7 +181,7 @@ static size_t run_length(const struct mvcc *s, size_t at, bool dead_only)
     size_t i = at;
 
     for (; i < s->segments.count && !must_stay(s, i); i++) {
-        bytes += rewritten_bytes(s->segments.list[i]);
+        bytes += alive_bytes(s->segments.list[i]);
         files += segment_file_size(s->segments.list[i]);
         if (bytes > s->gc.room_bytes || (i > at && (bytes > bytes_max || files > REWRITE_FILES_BYTES_MAX)) ||
             (dead_only ? !is_mostly_dead(s, i) : segment_get_garbage(s->segments.list[i])->is_stuck))
@@ -285,7 +278,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
     record_filter_init(&r->filter, s, at, &(struct dead_set){0});
     for (size_t i = 0; i < count; i++) {
         struct segment_garbage *garbage = segment_get_garbage(r->from[i]);
-        r->expected_bytes += rewritten_bytes(r->from[i]);
+        r->expected_bytes += alive_bytes(r->from[i]);
         dead_set_move(&garbage->dead, &r->filter.dead); /* constant time */
         garbage->weighed = garbage->bytes = 0;
     }

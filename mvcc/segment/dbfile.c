@@ -93,11 +93,19 @@ static void run_wipe(void *arg)
     m->error = tdb_wipe_all(m->tdb) == 0 ? 0 : write_error();
 }
 
+/*
+ * TDB gives a new record a quarter more space than it needs, so that it can grow in place. These records never change. So four fifths of
+ * one are stored first, and the whole record then fills that space. With another allocation policy, only the file's size would differ.
+ */
 static void run_store(void *arg)
 {
     struct mapped_write *m = arg;
+    size_t fifth = (m->key.len + m->value.len) / 5;
+    struct slice part = slice_of(m->value.data, m->value.len > fifth ? m->value.len - fifth : 0);
 
-    m->error = tdb_store(m->tdb, data_of(m->key), data_of(m->value), TDB_INSERT) == 0 ? 0 : write_error();
+    if (tdb_store(m->tdb, data_of(m->key), data_of(part), TDB_INSERT) != 0 ||
+        tdb_store(m->tdb, data_of(m->key), data_of(m->value), TDB_MODIFY) != 0)
+        m->error = write_error();
 }
 
 /* Writing to a hole raises SIGBUS if the disk is full. An I/O error is reported by the next sync. */
@@ -122,7 +130,7 @@ int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size,
     if (!w->tdb)
         return write_error();
     w->used_bytes = tdb_map_size(w->tdb);
-    error = ftruncate(tdb_fd(w->tdb), (off_t)(w->used_bytes + dbfile_space_for(bytes) / 4 * 4 + PRESIZE_EXTRA_BYTES)) == 0 ? 0 : errno;
+    error = ftruncate(tdb_fd(w->tdb), (off_t)(w->used_bytes + bytes / 4 * 4 + PRESIZE_EXTRA_BYTES)) == 0 ? 0 : errno;
     close_tdb(w->tdb);
     w->tdb = error ? NULL : open_tdb(path, 0, legacy_hash, O_RDWR); /* libtdb reads the size when it opens a file */
     if (!w->tdb)
@@ -139,7 +147,7 @@ int dbfile_store(struct dbfile_writer *w, struct slice key, struct slice value)
         return error;
     if (tdb_map_size(w->tdb) > size)
         w->grown_from = size;
-    w->used_bytes += dbfile_space_for(key.len + value.len) + RECORD_OVERHEAD_BYTES;
+    w->used_bytes += key.len + value.len + RECORD_OVERHEAD_BYTES;
     w->unsynced_bytes += key.len + value.len;
     if (w->no_sync || w->unsynced_bytes < SEGMENT_SYNC_BYTES)
         return 0;

@@ -16,12 +16,6 @@
 struct tdb_context;
 struct dbfile;
 
-/* Returns the file space that a record of len bytes takes: TDB allocates a quarter more than it needs. */
-static inline uint64_t dbfile_space_for(uint64_t len)
-{
-    return len + len / 4;
-}
-
 /* ---- writing: each function returns 0 or an errno value ---- */
 
 struct dbfile_writer {

@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 
 #include "common/codec.h"
+#include "common/mem.h"
 #include "mvcc/segment/dbfile.h"
 #include "mvcc/record/record.h"
 #include "mvcc/segment/segment.h"
@@ -103,8 +104,11 @@ static inline size_t segment_find_block(const struct segment *s, struct mvcc_pos
 {
     size_t low = 0;
 
-    for (size_t count = s->block_count; count > 1; count -= count / 2)
+    for (size_t count = s->block_count; count > 1; count -= count / 2) {
+        for (size_t eighth = 1; eighth < 8; eighth += 2) /* the candidates two steps ahead, so that the cache misses overlap */
+            mem_expect_line(&s->block_starts[low + count * eighth / 8]);
         low += position_is_before(at, s->block_starts[low + count / 2]) ? 0 : count / 2;
+    }
     return low;
 }
 

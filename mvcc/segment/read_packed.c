@@ -9,6 +9,8 @@
 #include "mvcc/segment/block.h"
 #include "mvcc/segment/layout.h"
 
+#define PREFETCH_BYTES 2048u /* a whole block, unless its keys are long */
+
 /* ---- single records ---- */
 
 struct row_lookup {
@@ -28,6 +30,7 @@ static void read_row(void *arg, struct slice bytes)
 
     if (!block.len)
         return;
+    mem_expect(block.data, block.len < PREFETCH_BYTES ? block.len : PREFETCH_BYTES); /* the search would miss the cache at each step */
     if (!packed_find(block, l->at, &row)) {
         l->status = ST_NOT_FOUND;
     } else if (!l->out) {

@@ -306,7 +306,7 @@ uint64_t segment_record_bytes(struct segment *s, struct mvcc_position at)
     uint64_t len = begin_background_read(s, &b) ? s->kind->weigh(s, at) : 0;
 
     end_background_read(s, &b);
-    return s->meta.format == SEGMENT_FORMAT_PACKED ? len : dbfile_space_for(len);
+    return len;
 }
 
 uint64_t segment_prefetch(struct segment *s, struct mvcc_position at, bool value, struct buf *scratch, bool *waited)

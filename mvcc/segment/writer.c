@@ -17,7 +17,8 @@
 #define BLOCK_POSITIONS 1024
 #define RECORDS_PER_CHAIN 8u /* format 4: these two give about two hash chains per TDB record */
 #define BYTES_PER_CHAIN 4096u
-#define BYTES_PER_RECORD 64u /* at most what a format adds to a record */
+#define BYTES_PER_RECORD 64u /* at most what formats 1 and 2 add to a record; a row of format 4 is smaller than its record */
+#define MARGIN_DIVISOR 16u   /* for heads, parity and the headers of chunks */
 /* A TDB file ends at 4 GiB. The rest is for the last record, the meta record and TDB's own free space. */
 #define SEGMENT_FILE_BYTES_MAX (UINT64_C(3584) << 20)
 
@@ -59,7 +60,7 @@ void segment_set_file_bytes_max(uint64_t bytes)
 
 static void create_file(struct segment_writer *w)
 {
-    uint64_t left = dbfile_space_for(w->expected_bytes) > w->overflow_bytes ? w->expected_bytes - w->overflow_bytes / 5 * 4 : 0;
+    uint64_t left = w->expected_bytes > w->overflow_bytes ? w->expected_bytes - w->overflow_bytes : 0;
     char tmp[MVCC_FILE_BYTES];
 
     segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
@@ -93,7 +94,7 @@ struct segment_writer *segment_writer_new(const char *dir, uint64_t sequence, ui
     w->format = format;
     w->no_sync = no_sync;
     w->hash_size = format == SEGMENT_FORMAT_CHUNKED ? records / RECORDS_PER_CHAIN + bytes / BYTES_PER_CHAIN : records;
-    w->expected_bytes = bytes + records * BYTES_PER_RECORD;
+    w->expected_bytes = bytes + bytes / MARGIN_DIVISOR + (format == SEGMENT_FORMAT_CHUNKED ? 0 : records * BYTES_PER_RECORD);
     create_file(w);
     return w;
 }
@@ -243,7 +244,7 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
     if (w->format != SEGMENT_FORMAT)
         p = put_le64(put_le64(p, (uint64_t)m->base), blocks);
     if (w->format == SEGMENT_FORMAT_CHUNKED)
-        p = put_le64(p, w->overflow_bytes + w->file.used_bytes + dbfile_space_for((size_t)(p - b.data) + buf_len(&w->heads) + state.len));
+        p = put_le64(p, w->overflow_bytes + w->file.used_bytes + (size_t)(p - b.data) + buf_len(&w->heads) + state.len);
     buf_commit(&b, (size_t)(p - b.data));
     buf_append_slice(&b, buf_slice(&w->heads));
     buf_append_slice(&b, state);

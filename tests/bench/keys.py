@@ -105,6 +105,17 @@ def large_range_row(options, name, cluster):
     return [name, median(took), median(slowest), max(slowest)]
 
 
+def measure_restart(cluster):
+    """Returns a stopped member's MiB on disk without and with its WAL, and the seconds until it serves again."""
+    node = cluster.leader()
+    node.stop()
+    sizes = {path: path.stat().st_blocks * 512 / 2**20 for path in node.files("**/*")}
+    start = time.monotonic()
+    node.start()
+    kv.get(node, PREFIX)
+    return [sum(size for path, size in sizes.items() if path.parent.name != "wal"), sum(sizes.values()), time.monotonic() - start]
+
+
 def run(options, directory, emit):
     with contextlib.ExitStack() as stack:
         clusters, filled = [], []
@@ -114,8 +125,8 @@ def run(options, directory, emit):
             cluster = stack.enter_context(bench.cluster_of(name, program, options.nodes, options, place))
             clusters.append((name, cluster))
             _, seconds, _, _ = run_load(options, cluster.leader(), "fill")
-            filled.append([name, options.keys / seconds, max(cluster.rss_bytes()) / 2**20])
-        emit(table(["server", "keys put a second", "MiB then"], filled))
+            filled.append([name, options.keys / seconds, max(cluster.rss_bytes()) / 2**20, *measure_restart(cluster)])
+        emit(table(["server", "keys put a second", "MiB then", "store on disk, MiB", "with the WAL", "restart, s"], filled))
         cells = [tuple(map(int, cell.split("x"))) for cell in options.cells.split(",")]
         emit(table(bench.HEADS, [row for work in WORK for cell in cells for row in rows_of(options, clusters, work, cell)]))
         emit(table(["server", "MiB after all of the above"], [[name, max(cluster.rss_bytes()) / 2**20] for name, cluster in clusters]))

@@ -43,8 +43,8 @@ def reads_of(node):
 
 
 def stored_bytes(node):
-    """Estimates the data in the segments, which are sparse files in which TDB pads each record by a quarter."""
-    return sum(path.stat().st_blocks * 512 for path in node.files("member/store*/*.tdb")) / 1.27
+    """Estimates the data in the segments, which are sparse files with a TDB header for each chunk."""
+    return sum(path.stat().st_blocks * 512 for path in node.files("member/store*/*.tdb")) / 1.02
 
 
 def grow_cold(cluster, disk_path):

@@ -197,7 +197,7 @@ def test_space_pressure_compacts_history_in_small_steps(raftd, tmp_path):
     quota, value = 24 << 20, VALUE[: 32 << 10]
     with with_quota(raftd, tmp_path, quota) as node, node.channel() as channel:
         first = kv.put(channel, b"big", value)
-        for _ in range(quota * 3 // 5 // len(value)):  # three quarters with the overhead of TDB
+        for _ in range(quota * 3 // 4 // len(value)):
             kv.put(channel, b"big", value)
         node.wait_idle()
         assert is_readable(channel, first), "history goes though there is room"

@@ -48,8 +48,8 @@ def touch_all(groups):
 @pytest.mark.full
 @pytest.mark.skipif(not os.environ.get("RAFTFS_HUGE"), reason="takes minutes and gigabytes: set RAFTFS_HUGE=1")
 def test_a_revision_that_release_0_3_0_could_not_flush_is_flushed(raftd, disk_path):
-    """One transaction writes 3.3 GiB, which needs more than the 4 GiB of a TDB file."""
-    groups = [[b"/big/%d/%d" % (group, i) for i in range(64)] for group in range(36)]
+    """One transaction writes 3.6 GiB, which needs a second TDB file."""
+    groups = [[b"/big/%d/%d" % (group, i) for i in range(64)] for group in range(39)]
     value = b"v" * 1_550_000
     with servers.Node(releases.program("raftd", "d41f0b5"), disk_path, flags=[f"--quota-backend-bytes={32 << 30}"]) as node:
         servers.wait_version_raised([node])

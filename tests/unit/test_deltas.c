@@ -327,13 +327,13 @@ static void restart(void)
     mvcc_set_compacted(s, compacted);
 }
 
-/* Adds TDB's overhead to a bound: a quarter of the data, and a hash table per file. */
+/* Adds TDB's overhead to a bound: record headers, and a hash table per file. */
 static uint64_t with_overhead(uint64_t bytes)
 {
     struct mvcc_stats stats;
 
     mvcc_get_stats(s, &stats);
-    return bytes + bytes / 4 + stats.segments * 1024ull;
+    return bytes + bytes / 16 + stats.segments * 1024ull;
 }
 
 static void interleaved_appends_store_only_the_new_lines(void **state)

@@ -151,6 +151,19 @@ static void space_that_tdb_adds_but_does_not_use_is_released(void **state)
     buf_fini(&value);
 }
 
+static void records_of_any_length_fit_without_padding(void **state)
+{
+    const unsigned count = 2000;
+    struct dbfile_writer w;
+
+    (void)state;
+    assert_int_equal(dbfile_create(&w, name_of(copy, 1, ".tdb"), count, count * (count / 2 + 40ull), false, true), 0);
+    for (unsigned len = 0; len < count; len++)
+        assert_int_equal(dbfile_store(&w, slice_of(&len, sizeof len), slice_of(value_of(0).data, len)), 0);
+    assert_int_equal(w.grown_from, 0);
+    assert_int_equal(dbfile_finish(&w), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -160,6 +173,7 @@ int main(void)
         cmocka_unit_test(overflow_files_are_removed_with_their_segment),
         cmocka_unit_test(a_history_in_many_files_equals_the_model),
         cmocka_unit_test(space_that_tdb_adds_but_does_not_use_is_released),
+        cmocka_unit_test(records_of_any_length_fit_without_padding),
     };
 
     return RUN_IN_EACH_FORMAT(tests);

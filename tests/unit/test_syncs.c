@@ -108,7 +108,7 @@ static void seal(void)
 
 static void open_first(struct store_dir *d)
 {
-    char path[STORE_PATH_BYTES];
+    char path[STORE_PATH_BYTES] = "";
     struct mvcc_options o = options_for(path);
 
     assert_int_equal(store_dir_open(d, root, false, &failure), ST_OK);
@@ -176,7 +176,7 @@ static void a_snapshot_is_durable_before_it_is_the_store_and_that_is_before_the_
 
 static void open_again(void)
 {
-    char path[STORE_PATH_BYTES];
+    char path[STORE_PATH_BYTES] = "";
     struct mvcc_options o = options_for(path);
     struct store_dir d;
     uint32_t hash;
