@@ -47,7 +47,7 @@ struct listing {
     bool has_children;          /* all children are loaded (list.c) */
     struct buf more_attributes; /* first key of the next page of attributes; empty: all are loaded (list.c) */
     unsigned page;              /* keys per request (list.c) */
-    unsigned names_max;         /* if not 0, the fetch is one request for so many keys, and fails with E2BIG beyond (list.c) */
+    unsigned names_max;         /* if not 0, the fetch is one request for so many keys, and fails with EFBIG beyond (list.c) */
     unsigned requested;             /* which keys were requested besides those below the prefix (list.c) */
     unsigned readahead_count;             /* number of files that the next read-ahead fetches (readahead.h) */
     /* for sharing between readers (listing_cache.h) */

@@ -205,7 +205,7 @@ static void on_page(struct op *op, enum status st, struct slice answer)
     if (l->has_children && !buf_len(&l->more_attributes))
         finish(op);
     else if (l->names_max)
-        op->listing.done(op, E2BIG);
+        op->listing.done(op, EFBIG);
     else
         ask_page(op);
 }
