@@ -17,7 +17,7 @@ uint64_t space_free_bytes(const struct node *n)
 
 /*
  * A revision that cannot be flushed would keep the member from ever freeing space. A byte takes up to 1.6 bytes during the flush,
- * because TDB pads a record by a quarter and grows its file by a quarter. A spilled byte takes 2.6, because the spill file lasts until the
+ * because of parity, and because TDB grows its file by a quarter. A spilled byte takes 2.6, because the spill file lasts until the
  * flush ends. The reserve always holds the lower bound.
  */
 uint64_t node_command_disk(const struct node *n)
