@@ -42,7 +42,7 @@ bool identity_read(struct slice certificate, struct identity *ret_identity)
     if (id.role != ROLE_UNKNOWN)
         memcpy(id.machine, d.unit, sizeof id.machine);
     else if (slice_has_prefix(slice_of_text(d.common_name), slice_of_text(CERT_USER_BEGIN)))
-        snprintf(id.machine, sizeof id.machine, "%s", d.common_name + strlen(CERT_USER_BEGIN));
+        memcpy(id.machine, d.common_name + strlen(CERT_USER_BEGIN), sizeof d.common_name - strlen(CERT_USER_BEGIN));
     id.lifetime_s = d.end_s - d.begin_s - (id.role == ROLE_UNKNOWN ? OLD_BACKDATE_S : TLS_BACKDATE_S);
     if (id.lifetime_s < LIFETIME_MIN_S || id.lifetime_s > LIFETIME_MAX_S) /* another tool has issued it */
         id.lifetime_s = LIFETIME_DEFAULT_S;
