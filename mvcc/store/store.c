@@ -35,6 +35,8 @@ static enum status read_segment(struct mvcc *s, struct mvcc_position at, bool va
     struct segment *seg = segment_set_find(&s->segments, at.main);
     enum status st = !seg ? ST_NOT_FOUND : segment_set_open_file(&s->segments, seg);
 
+    if (st == ST_BUSY)
+        return ST_IO; /* the state machine would take ST_BUSY for the entry's result, and only this member would skip the entry */
     return st == ST_OK ? segment_get(seg, at.main, at.sub, value, &s->reader.scratch) : st;
 }
 

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/mem.h"
@@ -429,6 +430,35 @@ static void what_cannot_be_read_is_tried_once(void **state)
     mvcc_close(s);
 }
 
+static void a_record_is_unreadable_while_no_file_can_be_opened(void **state)
+{
+    enum { FILES = 32, SEGMENTS = 8 }; /* more segments than the store keeps open under this limit */
+    struct rlimit usual;
+    struct mvcc *s;
+    enum status st;
+
+    (void)state;
+    empty_dir(dir);
+    assert_int_equal(getrlimit(RLIMIT_NOFILE, &usual), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){FILES, usual.rlim_max}), 0);
+    s = open_store(dir);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
+    for (unsigned i = 0; i < SEGMENTS; i++) {
+        mvcc_begin(s, i + 1, 1, 1);
+        assert_int_equal(mvcc_put(s, model_key(i), slice_of_text("old"), 0), ST_OK);
+        mvcc_end(s);
+        seal_all(s, "state");
+    }
+    mvcc_begin(s, SEGMENTS + 1, 1, 1);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, usual.rlim_max}), 0);
+    st = mvcc_put(s, model_key(0), slice_of_text("new"), 0);
+    assert_int_equal(setrlimit(RLIMIT_NOFILE, &usual), 0);
+    assert_int_equal(st, ST_IO);
+    assert_int_equal(mvcc_put(s, model_key(0), slice_of_text("new"), 0), ST_OK);
+    mvcc_end(s);
+    mvcc_close(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest first[] = {
@@ -443,6 +473,7 @@ int main(void)
         cmocka_unit_test(no_record_is_missing_where_some_may_be),
         cmocka_unit_test(a_damaged_sector_costs_no_key),
         cmocka_unit_test(what_cannot_be_read_is_tried_once),
+        cmocka_unit_test(a_record_is_unreadable_while_no_file_can_be_opened),
     };
 
     return cmocka_run_group_tests(first, set_up, tear_down) + RUN_IN_EACH_FORMAT(tests);
