@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "raftd/state/members/membership.h"
+#include "raftd/node/core/free_space.h"
 #include "tests/unit/one_node.h"
 
 /* It is elected by 2, which also stores all that it is sent; 3 stores what the test says. */
@@ -551,6 +552,20 @@ static void no_more_bytes_wait_for_a_leader_than_may(void **state)
 
 /* ---- no space ---- */
 
+static void voters_divide_the_writes_in_flight_when_space_runs_low(void **state)
+{
+    (void)state;
+    space_low_bytes = 12 << 20;
+    open_node(3, UINT64_MAX, false);
+    lead();
+    assert_int_equal(space_in_flight_share(node), 3 << 20);
+    memory_disk_set_size(disk, 30 << 20);
+    for (int i = 0; i < 5; i++)
+        pass(10);
+    assert_int_equal(space_in_flight_share(node), 1 << 20);
+    close_node();
+}
+
 static void a_leader_without_space_gives_the_lead_to_one_that_can_take_it(void **state)
 {
     (void)state;
@@ -663,6 +678,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(no_more_bytes_wait_for_a_leader_than_may, set_up, tear_down),
         cmocka_unit_test_setup_teardown(an_heir_that_lets_time_pass_holds_up_nobody_for_good, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_leader_short_of_space_tells_why_it_takes_no_change, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(voters_divide_the_writes_in_flight_when_space_runs_low, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

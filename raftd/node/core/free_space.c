@@ -39,3 +39,12 @@ uint64_t space_in_flight_max(const struct node *n)
 
     return part && part < NODE_BUSY_BYTES ? part : NODE_BUSY_BYTES;
 }
+
+uint64_t space_in_flight_share(const struct node *n)
+{
+    unsigned voters = members_voters(&n->state.members.conf);
+
+    if (voters > 1 && space_free_bytes(n) / voters < n->options.space_low_bytes)
+        return space_in_flight_max(n) / voters;
+    return space_in_flight_max(n);
+}

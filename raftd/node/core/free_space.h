@@ -13,5 +13,7 @@ struct node;
 uint64_t space_free_bytes(const struct node *n);
 /* Returns how many bytes of client writes may be in flight. The reserve can hold that many. */
 uint64_t space_in_flight_max(const struct node *n);
+/* Returns the part of that for this member's clients. Every disk gets the writes of all voters, so they divide it when space runs low. */
+uint64_t space_in_flight_share(const struct node *n);
 
 #endif

@@ -31,7 +31,7 @@ bool node_has_capacity(const struct node *n, bool is_vital)
 
     if (is_vital)
         return n->requests->waiting < b->pending_max / 2 && n->requests->queued_bytes < b->uncommitted_bytes_max / 2;
-    return n->requests->waiting < NODE_BUSY_REQUESTS && n->requests->queued_bytes < space_in_flight_max(n) &&
+    return n->requests->waiting < NODE_BUSY_REQUESTS && n->requests->queued_bytes < space_in_flight_share(n) &&
            n->requests->queued_operations < NODE_BUSY_OPERATIONS && apply_lag(n) <= b->apply_lag_max / 2;
 }
 
