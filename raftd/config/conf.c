@@ -108,9 +108,9 @@ static char *trim(char *word)
 }
 
 /* It stands in log lines, where one line is one event, and in texts of protobuf. */
-static enum status check_name(const char *flag, const char *name, struct error *ret_error)
+static enum status check_name(const struct conf *c, const char *flag, const char *name, struct error *ret_error)
 {
-    if (!*name || strpbrk(name, ",=/"))
+    if (!*name || strpbrk(name, *c->flags.config_file ? ",=" : ",=/"))
         return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: \"%s\" is not a valid member name; it must not be empty or contain , = or /", flag, name);
     if (strlen(name) > MEMBER_NAME_BYTES_MAX)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--%s: the member name has %zu bytes; the maximum is %u", flag, strlen(name), MEMBER_NAME_BYTES_MAX);
@@ -129,7 +129,7 @@ struct initial_url {
     bool used;
 };
 
-static enum status parse_initial(const char *text, struct initial_url *ret_list, unsigned max,
+static enum status parse_initial(const struct conf *c, const char *text, struct initial_url *ret_list, unsigned max,
                                  unsigned *ret_count, char *scratch, struct error *ret_error)
 {
     char *save = NULL;
@@ -148,7 +148,7 @@ static enum status parse_initial(const char *text, struct initial_url *ret_list,
             return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: too many URLs; the maximum is %u", max);
         *equals = 0;
         name = trim(name);
-        if (check_name("initial-cluster", name, ret_error) != ST_OK)
+        if (check_name(c, "initial-cluster", name, ret_error) != ST_OK)
             return ST_BAD_ARGUMENT;
         if (url_parse(trim(equals + 1), &url, &inner) != ST_OK)
             return error_set(ret_error, ST_BAD_ARGUMENT, "--initial-cluster: %s: %s", name, inner.text);
@@ -253,7 +253,7 @@ static enum status parse_cluster(struct conf *c, const char *cluster, struct err
         buf_printf(&text, "%s%s=%s", i ? "," : "", c->flags.name, url);
     }
     buf_append_byte(&text, 0);
-    st = parse_initial(cluster, list, (c->join ? MEMBERS_MAX : RAFT_VOTERS_MAX) * CONF_URLS_MAX, &count, (char *)text.data,
+    st = parse_initial(c, cluster, list, (c->join ? MEMBERS_MAX : RAFT_VOTERS_MAX) * CONF_URLS_MAX, &count, (char *)text.data,
                        ret_error);
     for (unsigned i = 0; st == ST_OK && i < count; i++) {
         bool is_self = false;
@@ -350,13 +350,32 @@ static enum status restore_defaults(struct conf *c, struct error *ret_error)
     return st;
 }
 
-static void warn_ignored(struct conf *c, const char *option, const char *why)
+/* Starts a warning with the option's line in the file, if there is a file. */
+static struct buf *begin_warning(struct conf *c, const char *option)
 {
     if (*c->flags.config_file) {
         escape_name(slice_of_text(c->flags.config_file), &c->warnings);
         buf_printf(&c->warnings, ":%zu: ", conf_file_line(&c->file, option));
     }
-    buf_printf(&c->warnings, "--%s is ignored: %s\n", option, why);
+    return &c->warnings;
+}
+
+static void warn_ignored(struct conf *c, const char *option, const char *why)
+{
+    buf_printf(begin_warning(c, option), "--%s is ignored: %s\n", option, why);
+}
+
+/* etcd accepts any entry in a file. An invalid one stays in the list, because an empty list would allow more hosts. */
+static enum status check_hosts(struct conf *c, struct error *ret_error)
+{
+    struct error unused = {0};
+
+    if (!*c->flags.config_file)
+        return http_hosts_check("--host-whitelist", c->flags.host_whitelist, ret_error);
+    if (http_hosts_check("--host-whitelist", c->flags.host_whitelist, &unused) != ST_OK)
+        buf_append_text(begin_warning(c, "host-whitelist"), "--host-whitelist has an entry that matches no host; "
+                                                            "use names or IP addresses without a scheme, port, brackets or pattern\n");
+    return ST_OK;
 }
 
 /* Handles settings with which etcd starts, and which are harmless without an effect. */
@@ -377,6 +396,8 @@ static void drop_ineffective(struct conf *c)
         warn_ignored(c, "discovery-srv-name", "it needs --discovery-srv");
         f->discovery_srv_name = "";
     }
+    if (strchr(f->name, '/'))
+        buf_append_text(begin_warning(c, "name"), "--name has a slash, which only a file may have; use --config-file on every member\n");
     if (strcmp(f->compaction_mode, "revision") == 0 && units_parse_duration(f->compaction_retention, &ns) && ns) {
         warn_ignored(c, "auto-compaction-retention", "a duration needs --auto-compaction-mode=periodic");
         f->compaction_retention = "0";
@@ -405,7 +426,7 @@ static enum status check_rules(const struct conf *c, int argc, char **argv, stru
         return error_set(ret_error, ST_BAD_ARGUMENT, "--discovery-srv-name needs --discovery-srv; set the domain, or remove the option");
     if (strcmp(f->snapshot_format, "raftd") != 0 && strcmp(f->snapshot_format, "etcd") != 0)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--snapshot-format: \"%s\" is not valid; use raftd or etcd", f->snapshot_format);
-    return check_name("name", f->name, ret_error);
+    return check_name(c, "name", f->name, ret_error);
 }
 
 /* etcd's NAME=BOOL,NAME=BOOL. Most mean nothing here, which is no reason not to start. AllAlpha is every gate of that kind that is not named. */
@@ -530,7 +551,7 @@ enum status conf_parse(struct conf *c, int argc, char **argv, char **envp, struc
     if (st == ST_OK)
         st = http_origins_check("--cors", f->cors, ret_error);
     if (st == ST_OK)
-        st = http_hosts_check("--host-whitelist", f->host_whitelist, ret_error);
+        st = check_hosts(c, ret_error);
     lower(c, "max-request-bytes", &f->request_bytes_max, REQUEST_BYTES_CEILING);
     lower(c, "max-txn-ops", &f->txn_ops_max, TXN_OPS_CEILING);
     lower(c, "max-concurrent-streams", &f->streams_max, CONN_STREAMS_MAX);

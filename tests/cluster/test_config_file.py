@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """--config-file: files that were written for etcd, and mistakes in them."""
 
+import contextlib
+import http.client
 import re
 import subprocess
 
@@ -136,6 +138,21 @@ def test_a_file_that_starts_etcd_starts_raftd_with_warnings(raftd, tmp_path, pee
         assert set(map(int, re.findall(r"etcd.yml:(\d+): ", log))) == set(lines)
         for line, (_, warning) in zip(lines, TOLERATED, strict=True):
             assert re.search(f"etcd.yml:{line}: .*{re.escape(warning)}", log), log
+
+
+@pytest.mark.parametrize("peer", [None, pytest.param("etcd-3.7.1", marks=pytest.mark.full)])
+def test_values_that_only_a_file_may_have(raftd, tmp_path, peer):
+    node = servers.Node(programs.peer(peer) if peer else raftd, tmp_path)
+    settings = f"name: rack/a\ninitial-cluster: rack/a={node.peer_url}\nhost-whitelist: lb.example:2379\n"
+    with configure(node, settings):
+        assert b"rack/a" in node.call("/etcdserverpb.Cluster/MemberList", b"")
+        for host in ("lb.example:2379", "localhost"):
+            with contextlib.closing(http.client.HTTPConnection(node.client_url.removeprefix("http://"), timeout=START_SECONDS)) as client:
+                client.request("GET", "/version", headers={"Host": host})
+                assert client.getresponse().status == 421
+    if not peer:
+        for warning in ("--name has a slash", "--host-whitelist has an entry"):
+            assert re.search(rf"etcd.yml:[1-9]\d*: {warning}", node.log_path.read_text())
 
 
 MISTAKES = [
