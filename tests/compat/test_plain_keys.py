@@ -149,6 +149,7 @@ def test_a_long_poll_waits_for_a_change_or_its_timeout(start_node, clock):
         ("PUT", "a", {"If-Match": '"1" "2"'}, 400, b"ETags"),
         ("PUT", "a", {"If-Match": '"1'}, 400, b"ETags"),
         ("PUT", "a", {"If-None-Match": "file"}, 400, b"ETags"),
+        ("PUT", "a", {"If-None-Match": '"*"'}, 400, b"without quotes"),
         ("PUT", "a", {"If-None-Match": "1," * 65}, 400, b"64 ETags"),
         ("DELETE", "", {}, 405, b"directory"),
         ("POST", "a", {}, 405, b"PUT"),

@@ -41,6 +41,8 @@ static bool parse_tag(struct slice *list, struct kv_tags *tags)
     tag = is_quoted ? slice_cut_at(list, '"') : slice_trim(slice_cut_at(list, ','));
     if (is_quoted && slice_trim(slice_cut_at(list, ',')).len)
         return false;
+    if (slice_is(tag, "*")) /* as an ordinary ETag, it would let a write replace the key that it was meant to protect */
+        return false;
     if (!parse_positive(tag, &revision))
         return is_quoted || !tag.len;
     if (tags->count == KV_TAGS_MAX)
@@ -149,7 +151,7 @@ enum http_status kv_request_parse(struct kv_request *r, const struct http_reques
     why = parse_query(r, request->query);
     if (!parse_tags(request->headers[HTTP_HEADER_IF_MATCH], is_write(r), &r->if_match) ||
         !parse_tags(request->headers[HTTP_HEADER_IF_NONE_MATCH], is_write(r), &r->if_none_match))
-        why = "If-Match and If-None-Match take * or up to 64 ETags, such as \"42\", \"43\"";
+        why = "If-Match and If-None-Match take * without quotes, or up to 64 ETags, such as \"42\", \"43\"";
     if (why)
         error_set(ret_error, ST_BAD_ARGUMENT, "%s", why);
     else if (r->timeout_s > HTTP_WAIT_MAX_S)
