@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "ctl/client/history.h"
 #include "ctl/tree/path.h"
+#include "fskeys/ns.h"
 #include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
 #include "proto/fields.h"
@@ -81,6 +82,24 @@ static const Raftfs__Note *decode(const Mvccpb__KeyValue *kv, struct arena *aren
     return m;
 }
 
+/* An etcd client's deletion writes no stamp, so only the number of keys shows one that came after the last put. */
+static enum status is_last_put_current(const struct listing *l, struct store_view *v, struct slice prefix, bool *ret_is_current,
+                                       struct error *ret_error)
+{
+    struct range_args a = {.key = prefix, .rev = l->version.changed_rev, .count_only = true};
+    Etcdserverpb__RangeResponse *r = NULL;
+    struct buf end = {0};
+    enum status st;
+
+    ns_prefix_end(prefix, &end);
+    a.end = buf_slice(&end);
+    st = store_view_range(v, &a, &r, ret_error);
+    buf_fini(&end);
+    if (st == ST_OK)
+        *ret_is_current = r->count == (int64_t)(l->keys.count - l->first_file);
+    return st;
+}
+
 enum status note_find_last(const struct listing *l, struct client *c, struct slice prefix, bool *ret_exists, struct error *ret_error)
 {
     struct buf stamp = {0};
@@ -92,18 +111,20 @@ enum status note_find_last(const struct listing *l, struct client *c, struct sli
     v.rev = l->version.read_rev;
     for (size_t i = 0; !exists && i < l->first_file; i++)
         exists = l->keys.list[i]->mod_revision == l->version.changed_rev && decode(l->keys.list[i], &v.arena);
-    while (!exists && st == ST_OK && prefix.len > 1) {
+    for (struct slice parent = prefix; !exists && st == ST_OK && parent.len > 1;) {
         const Mvccpb__KeyValue *kv = NULL;
-        prefix = parent_prefix(prefix);
-        attributes_stamp_key(prefix, &stamp);
+        parent = parent_prefix(parent);
+        attributes_stamp_key(parent, &stamp);
         st = store_view_get(&v, buf_slice(&stamp), &kv, ret_error);
         exists = kv && kv->mod_revision == l->version.changed_rev && decode(kv, &v.arena);
     }
+    if (exists && l->version.changed_rev < l->version.read_rev)
+        st = is_last_put_current(l, &v, prefix, &exists, ret_error);
     store_view_fini(&v);
     buf_fini(&stamp);
-    if (st != ST_OK && st != ST_PERMISSION_DENIED)
+    if (st != ST_OK && st != ST_PERMISSION_DENIED && st != ST_COMPACTED)
         return st;
-    *ret_exists = exists;
+    *ret_exists = st == ST_OK && exists;
     return ST_OK;
 }
 

@@ -5,10 +5,12 @@ import os
 import random
 import shutil
 
+import kv
 import pytest
 import raftctl
 import tiers
 from conftest import CHECK, NOBODY, mounted, needs_mounts, needs_root, once, put, refusal, wait_states
+from h2c import field
 from syncing import describe, fill, texts
 from waiting import wait_until
 
@@ -18,6 +20,7 @@ KEPT = {"top": "same", "dir/file": "same", "dir/sub/file": "same"}
 @pytest.mark.parametrize("path", ["/app", "/", "/app/sub"])
 def test_only_a_publication_skips_the_default_settle_time(node, publish, start, clock, path):
     publish({"sub/limit": "1"})
+    put(node, b"other", b"1")  # a later revision outside the tree does not matter
     clock.set_slowdown(100_000)
     host, eager = start(node, "host", settle=(), clock=clock), start(node, "eager")
     wait_states(node, {"host": "applied", "eager": "applied"})
@@ -28,6 +31,25 @@ def test_only_a_publication_skips_the_default_settle_time(node, publish, start, 
         eager.wait_for({"sub/limit": text})
     assert texts(host.dir) == {"sub/limit": "2"}
     wait_until("it has settled", lambda: clock.advance(1) or (host.dir / "sub/limit").read_text() == "4")
+
+
+def test_a_deletion_after_a_publication_waits_for_the_settle_time(node, publish, start, clock):
+    publish({"limit": "1", "replaced": "1"})
+    with node.channel() as channel:
+        kv.delete(channel, b"/app/replaced")
+    clock.set_slowdown(100_000)
+    host = start(node, "host", settle=(), clock=clock)
+    for name in "ab":
+        start(node, name).wait_logged("sync.applied", 1)
+    assert not host.dir.exists()
+    wait_until("it has settled", lambda: clock.advance(1) or host.dir.exists())
+
+
+def test_a_host_starts_from_a_compacted_publication(node, publish, start):
+    publish({"limit": "1"})
+    with node.channel() as channel:
+        node.call("/etcdserverpb.KV/Compact", field(1, kv.put(channel, b"/other", b"1")))
+    start(node, "host", settle=()).wait_for({"limit": "1"})
 
 
 @pytest.fixture
