@@ -216,6 +216,25 @@ static enum status keep_terms(struct grant *g, struct error *ret_error)
     return set_terms(g, r->address, r->lifetime_s ? r->lifetime_s : g->applicant.identity.lifetime_s, ret_error);
 }
 
+/* Release 0.3.0 had no deny list. It relied on expiry to end an old invitation, and the access of a machine whose name was used again. */
+static enum status check_superseded(struct grant *g, struct error *ret_error)
+{
+    const Raftfs__MachineRecord *record = NULL;
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < g->applicant.count; i++) {
+        const struct identity *id = &g->applicant.certificates[i];
+        if (id->role != ROLE_UNKNOWN || g->now_s <= id->expires_s)
+            continue;
+        st = registry_get(&g->registry, REGISTRY_MACHINES, g->host.name, &record, ret_error);
+        if (st == ST_OK && record && !field_has_text(record->key_ids, record->n_key_ids, id->key_id))
+            st = error_set(ret_error, ST_PERMISSION_DENIED,
+                           "the certificate has expired, and another machine has the name %s; join with an invitation for another name",
+                           g->host.name);
+    }
+    return st;
+}
+
 /* The record has the certificates that the machine has presented, so a machine that cannot store new ones becomes overdue. */
 static enum status grant_renewal(struct grant *g, struct error *ret_error)
 {
@@ -224,6 +243,8 @@ static enum status grant_renewal(struct grant *g, struct error *ret_error)
     if (st == ST_OK)
         st = check_deny_list(g, ret_error);
     if (st == ST_OK)
+        st = check_superseded(g, ret_error);
+    if (st == ST_OK && g->terms.role == ROLE_MOUNT_ONLY) /* a member needs its certificates even if its mount has no user */
         st = check_user(g, ret_error);
     if (st == ST_OK)
         st = check_membership(g, ret_error);

@@ -30,6 +30,16 @@ struct renewal {
     Raftfs__Rotation__Phase phase;
 };
 
+/* The certificates of release 0.3.0 have no role. As in that release, raftctl renew on a voter does not need the member's data. */
+static enum machine_role infer_role(const struct renewal *r)
+{
+    if (!r->local.is_configured)
+        return ROLE_MOUNT_ONLY;
+    if (buf_len(&r->own.ca.key) && (r->local.has_data || (r->options.is_forced && strcmp(r->mount.machine, r->local.host.name) == 0)))
+        return ROLE_VOTER;
+    return r->local.has_data ? ROLE_REPLICA : ROLE_MOUNT_ONLY;
+}
+
 static enum status read_machine(struct renewal *r, struct error *ret_error)
 {
     enum status st = credentials_load(&r->own, ret_error);
@@ -44,7 +54,7 @@ static enum status read_machine(struct renewal *r, struct error *ret_error)
     *t = (struct machine_terms){r->mount.machine, r->local.host.address, r->mount.role,
                                 r->options.lifetime_s ? r->options.lifetime_s : r->mount.lifetime_s};
     if (t->role == ROLE_UNKNOWN)
-        t->role = !r->local.is_configured || !r->local.has_data ? ROLE_MOUNT_ONLY : buf_len(&r->own.ca.key) ? ROLE_VOTER : ROLE_REPLICA;
+        t->role = infer_role(r);
     if (t->role != ROLE_MOUNT_ONLY && !r->local.is_configured)
         return error_set(ret_error, ST_NOT_FOUND, MACHINE_CLUSTER_ENV " is missing; finish raftctl init or raftctl join first");
     if (t->role == ROLE_VOTER)

@@ -50,7 +50,7 @@ struct step {
     struct credentials own;
     Raftfs__Rotation *rotation;
     struct buf accounted; /* the names of the machines that are complete or already listed, each between two NUL bytes */
-    struct name_list machines, programs;
+    struct name_list machines, programs, shared_names;
 };
 
 static void name_list_add(struct name_list *list, const char *name)
@@ -89,6 +89,9 @@ static void note_record(void *arg, const char *name, const void *record)
 
     if (strcmp(m->rotation_id, s->rotation->id) == 0 && m->rotation_phase >= (uint32_t)s->rotation->phase)
         account_for(s, name);
+    /* Release 0.3.0 let machines share a name. Their record shows only the progress of the last one that has reported. */
+    if (m->role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY && m->n_key_ids > 1)
+        name_list_add(&s->shared_names, name);
 }
 
 /* The users and members are the list of machines, because a machine that still runs 0.3.0 has no record. */
@@ -166,6 +169,11 @@ static enum status advance(struct rotate *r, struct step *s, struct error *ret_e
     snprintf(r->id, sizeof r->id, "%s", s->rotation->id);
     if (st != ST_OK)
         return st;
+    if (s->rotation->phase == RAFTFS__ROTATION__PHASE__TRUST && s->shared_names.count)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "the next phase could lock out machines that share a name: %s; join each of them again under its own name, "
+                         "remove the user mount-NAME if none keeps the name, and run raftctl rotate-ca again",
+                         name_list_finish(&s->shared_names));
     if (s->machines.count) {
         buf_printf(&r->waiting, "%s: waiting for %s", phase_texts[s->rotation->phase], name_list_finish(&s->machines));
         return ST_OK;
@@ -218,6 +226,7 @@ static enum status take_step(struct client *c, void *arg, struct error *ret_erro
     buf_fini(&s.accounted);
     buf_fini(&s.machines.text);
     buf_fini(&s.programs.text);
+    buf_fini(&s.shared_names.text);
     credentials_fini(&s.own);
     registry_fini(&s.registry);
     return st;

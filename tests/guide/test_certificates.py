@@ -266,6 +266,47 @@ def test_the_machines_and_invitations_of_the_previous_release_keep_working(machi
 
 
 @pytest.mark.full
+def test_an_expired_machine_of_the_previous_release_cannot_take_its_name_back(calendar, machines):
+    released = programs.peer("raftctl-d41f0b5")
+    a, b, c = set_up(machines, released, b=f"{MOUNT_ONLY} --days 1", c=f"{MOUNT_ONLY} --days 1")
+    a.run(f"{released} user remove mount-b\nsystemctl start raftfs-signer")
+    calendar.skip(2 * DAY)
+    machines["d"].run(f"ssh a {calendar.raftctl} invite b --mount-only --read-write | raftctl join")
+    assert "another machine has the name b" in refusal(b, "raftctl renew")
+    c.run("raftctl renew\nraftctl get /app/limit")
+
+
+@pytest.mark.full
+def test_a_rotation_stops_for_machines_of_the_previous_release_that_share_a_name(machines):
+    released = programs.peer("raftctl-d41f0b5")
+    (a,), b, c = set_up(machines), machines["b"], machines["c"]
+    old = read(a, "/etc/raftd/ca.pem")
+    for machine in b, c:
+        machine.run(f"ssh a {released} invite web {MOUNT_ONLY} | raftctl join\nraftctl renew")
+    c.run("systemctl stop raftfs-renew")
+    assert "share a name: web;" in refusal(a, "raftctl rotate-ca")
+    for machine, name in (c, "web2"), (b, "web"):
+        machine.run(f"ssh a raftctl invite {name} {MOUNT_ONLY} | raftctl join")
+    rotate([a, b, c])
+    check_one_new_ca([a, b, c], old)
+
+
+@pytest.mark.full
+def test_a_voter_of_the_previous_release_renews_without_its_data(machines):
+    (a,) = set_up(machines, programs.peer("raftctl-d41f0b5"))
+    a.run(f"{POWER_OFF}\nmv /var/lib/raftd/member .\nraftctl renew --days 500 --timeout 1ms")
+    a.run(f"openssl x509 -in /etc/raftd/member.pem -checkend {499 * DAY}")
+
+
+@pytest.mark.full
+def test_a_member_renews_without_the_user_of_its_mount(machines):
+    a, b = set_up(machines, b="10.0.0.2 --replica")
+    assert "keeps its certificates" in a.run("raftctl user remove mount-b")
+    renew_all([b], lambda: b.run("raftctl renew"))
+    assert "mount-b" not in a.run("raftctl user list")
+
+
+@pytest.mark.full
 def test_a_cluster_from_a_clock_that_was_ahead_takes_a_member_at_a_floating_address(calendar, machines):
     calendar.skip(3 * DAY)
     (a,), b = set_up(machines, calendar.raftctl), machines["b"]
