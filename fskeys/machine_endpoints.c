@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/env_file.h"
 #include "common/mem.h"
 #include "common/text_file.h"
 #include "fskeys/request.h"
@@ -17,13 +16,21 @@
 
 /* ---- the list ---- */
 
+const char *machine_endpoints_text(const struct env_file *file)
+{
+    const char *first = env_file_get(file, MACHINE_ENDPOINTS_VARIABLE), *all = env_file_get(file, MACHINE_ALL_ENDPOINTS_VARIABLE);
+    struct slice rest = slice_of_text(all ? all : "");
+
+    return first && slice_is(slice_cut_at(&rest, ','), first) ? all : first; /* they differ after an edit by hand */
+}
+
 enum status machine_endpoints_read(struct machine_endpoints *ret_endpoints, struct error *ret_error)
 {
     struct machine_endpoints e = {0};
     struct env_file file;
     struct error ignored;
     enum status st = env_file_read(&file, CLIENT_DEFAULTS_FILE, ret_error);
-    const char *text = env_file_get(&file, MACHINE_ENDPOINTS_VARIABLE);
+    const char *text = machine_endpoints_text(&file);
     bool is_valid = text && url_parse_list(text, e.list, MACHINE_ENDPOINTS_MAX, &e.count, &ignored) == ST_OK && e.count;
 
     env_file_fini(&file);

@@ -8,6 +8,7 @@
 #ifndef FSKEYS_MACHINE_ENDPOINTS_H
 #define FSKEYS_MACHINE_ENDPOINTS_H
 
+#include "common/env_file.h"
 #include "net/grpc/grpc_client.h"
 
 #define CLIENT_DIR "/etc/raftfs"
@@ -15,6 +16,8 @@
 #define MACHINE_MOUNT_UNIT "mnt-raftfs.mount"
 #define MACHINE_MOUNT_DROP_IN "/etc/systemd/system/" MACHINE_MOUNT_UNIT ".d/cluster.conf"
 #define MACHINE_ENDPOINTS_VARIABLE "ETCDCTL_ENDPOINTS"
+/* Has the whole list where the variable above has one endpoint: etcdctl snapshot save, in scripts that read the file, refuses several. */
+#define MACHINE_ALL_ENDPOINTS_VARIABLE "RAFTFS_ALL_ENDPOINTS"
 #define MACHINE_ENDPOINTS_MAX 16u /* the local member and 15 voters */
 
 struct machine_endpoints {
@@ -22,6 +25,8 @@ struct machine_endpoints {
     unsigned count;
 };
 
+/* Returns the endpoints of CLIENT_DEFAULTS_FILE, separated by commas, or NULL. The file owns them. */
+const char *machine_endpoints_text(const struct env_file *file);
 /* Fails unless the file lists at least one endpoint, and only https:// ones. */
 enum status machine_endpoints_read(struct machine_endpoints *ret_endpoints, struct error *ret_error) MUST_CHECK;
 /* Appends an endpoint, unless the list has it or is full. */

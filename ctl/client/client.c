@@ -142,6 +142,8 @@ static enum status apply_defaults(const struct option_table *table, void *conf, 
     ((struct client_conf *)conf)->uses_defaults = true;
     for (size_t i = 0; st == ST_OK && i < sizeof default_options / sizeof *default_options; i++) {
         const char *name = default_options[i].name, *value = env_file_get(&file, default_options[i].variable);
+        if (strcmp(name, "endpoints") == 0)
+            value = machine_endpoints_text(&file);
         if (value && !options_given(table, argc, argv, variables, name))
             st = options_apply(options_find(table, slice_of_text(name)), conf, CLIENT_DEFAULTS_FILE ": ", value, NULL, ret_error);
     }

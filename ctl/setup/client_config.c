@@ -68,11 +68,18 @@ static void replace_endpoints(struct slice old, const char *endpoints, struct bu
     struct slice line, setting, name, value;
 
     while (text_next_raw_line(&lines, &line)) {
-        if (text_next_line(&(struct text_lines){.rest = line}, &setting) && text_setting(setting, &name, &value) &&
-            slice_is(name, MACHINE_ENDPOINTS_VARIABLE))
-            buf_printf(out, "%.*s" MACHINE_ENDPOINTS_VARIABLE "=%s", (int)(name.data - line.data), (const char *)line.data, endpoints);
-        else
+        bool is_setting = text_next_line(&(struct text_lines){.rest = line}, &setting) && text_setting(setting, &name, &value);
+        if (is_setting && slice_is(name, MACHINE_ALL_ENDPOINTS_VARIABLE))
+            continue;
+        if (is_setting && slice_is(name, MACHINE_ENDPOINTS_VARIABLE)) {
+            size_t len = memchr(line.data, ',', line.len) ? strlen(endpoints) : strcspn(endpoints, ",");
+            buf_append_slice(out, slice_of(line.data, (size_t)(name.data - line.data)));
+            buf_printf(out, MACHINE_ENDPOINTS_VARIABLE "=%.*s", (int)len, endpoints);
+            if (endpoints[len])
+                buf_printf(out, "\n" MACHINE_ALL_ENDPOINTS_VARIABLE "=%s", endpoints);
+        } else {
             buf_append_slice(out, line);
+        }
         buf_append_byte(out, '\n');
     }
 }

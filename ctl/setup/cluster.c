@@ -35,7 +35,7 @@ enum status cluster_read_endpoints(struct buf *out, struct error *ret_error)
 {
     struct env_file defaults;
     enum status st = env_file_read(&defaults, CLIENT_DEFAULTS_FILE, ret_error);
-    const char *endpoints = env_file_get(&defaults, "ETCDCTL_ENDPOINTS");
+    const char *endpoints = machine_endpoints_text(&defaults);
 
     buf_append_text(out, endpoints ? endpoints : HOST_LOCAL_URL);
     env_file_fini(&defaults);

@@ -9,7 +9,8 @@ LOCAL = "127.0.0.1"
 
 
 def wait_for_endpoints(machine, *addresses):
-    wait_for(machine, f"grep -x ETCDCTL_ENDPOINTS={','.join(f'https://{address}:2379' for address in addresses)} {DEFAULTS}")
+    urls = ",".join(f"https://{address}:2379" for address in addresses)
+    wait_for(machine, f"grep ENDPOINTS= {DEFAULTS} | tail -n 1 | cut -d= -f2 | grep -x {urls}")
 
 
 def wait_for_connections(machine, address):
@@ -30,6 +31,7 @@ def test_clients_outlive_the_only_member_that_they_knew(machines):
     wait_for(admin, "grep -x 1 /srv/app/limit")
     admin.run("ssh a raftctl invite b 10.0.0.2 | ssh b raftctl join")
     wait_for_endpoints(a, LOCAL, "10.0.0.2")
+    a.run(f"grep -x ETCDCTL_ENDPOINTS=https://{LOCAL}:2379 {DEFAULTS}")  # etcdctl snapshot save refuses several
     wait_for_endpoints(admin, "10.0.0.1", "10.0.0.2")
     b.run("raftctl member remove a")
     wait_for(b, "raftctl put /app/limit 2")
