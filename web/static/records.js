@@ -89,7 +89,7 @@ export function noteOf({ key, value }) {
   try {
     const fields = fieldsOf(value);
     const [directory, text, commit] = [1, 2, 3].map((number) => String(fields[number]?.[0] ?? ""));
-    return stampKeyOf(directory) === key ? { text, commit } : null;
+    return stampKeyOf(directory) === key && (text || commit) ? { text, commit } : null;
   } catch {
     return null;
   }
