@@ -11,9 +11,12 @@
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
 #include "proto/certificates.h"
+#include "proto/signer.pb-c.h"
 
 #define MACHINE_PREFIX slice_of(CERT_MACHINE_BEGIN, sizeof CERT_MACHINE_BEGIN - 1)
 #define DENIED_PREFIX slice_of(CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1)
+#define INVITATION_PREFIX slice_of(CERT_INVITATION_BEGIN, sizeof CERT_INVITATION_BEGIN - 1)
+#define DENIALS_PER_TXN 64 /* half of the default --max-txn-ops */
 
 /* ---- the records ---- */
 
@@ -61,12 +64,40 @@ enum status removal_get_role(struct client *c, const char *machine, Raftfs__Mach
 
 /* ---- withdrawing access ---- */
 
-static void build_denial(const char *machine, const Mvccpb__KeyValue *kv, const Raftfs__MachineRecord *record, struct buf *txn)
+/* An invitation that was granted stays, because it works only with the keys in the machine's record. */
+static enum status revoke_invitation(struct client *c, const char *machine, bool *ret_revoked, struct error *ret_error)
+{
+    const Raftfs__InvitationRecord *invitation = NULL;
+    const Etcdserverpb__TxnResponse *response = NULL;
+    struct buf txn = {0};
+    struct key_set keys;
+    enum status st = read_keys(&keys, c, INVITATION_PREFIX, machine, ret_error);
+    bool is_open;
+
+    if (st == ST_OK && keys.count)
+        invitation = raftfs__invitation_record__unpack(&keys.arena.allocator, keys.list[0]->value.len, keys.list[0]->value.data);
+    is_open = invitation && !invitation->is_granted;
+    if (is_open) {
+        txn_delete(&txn, TXN_THEN, key_of(keys.list[0]), slice_of(NULL, 0));
+        st = rpc_call(c, RPC_TXN, buf_slice(&txn), &keys.arena, &response, ret_error);
+    }
+    buf_fini(&txn);
+    key_set_fini(&keys);
+    if (st != ST_OK)
+        return st;
+    if (is_open)
+        fprintf(stderr, "raftctl: revoked the invitation for %s\n", machine);
+    *ret_revoked = is_open;
+    return ST_OK;
+}
+
+static void build_denial(const char *machine, const Mvccpb__KeyValue *kv, const Raftfs__MachineRecord *record, size_t first,
+                         struct buf *txn)
 {
     struct buf key = {0};
 
     txn_if_mod(txn, key_of(kv), kv->mod_revision);
-    for (size_t i = 0; i < record->n_key_ids; i++) {
+    for (size_t i = first; i < record->n_key_ids && i < first + DENIALS_PER_TXN; i++) {
         bool is_repeated = false; /* a transaction may put a key only once */
         for (size_t k = 0; k < i; k++)
             is_repeated |= strcmp(record->key_ids[k], record->key_ids[i]) == 0;
@@ -88,15 +119,18 @@ static enum status deny_keys(struct client *c, const char *machine, enum record_
     struct key_set keys;
     enum status st = read_keys(&keys, c, MACHINE_PREFIX, machine, ret_error);
     const Raftfs__MachineRecord *record = st == ST_OK ? record_at(&keys, 0) : NULL;
+    bool is_done = !record;
 
-    if (record) {
-        build_denial(machine, keys.list[0], record, &txn);
-        if (fate == RECORD_DELETED)
+    for (size_t first = 0; st == ST_OK && !is_done; first += DENIALS_PER_TXN) {
+        is_done = first + DENIALS_PER_TXN >= record->n_key_ids;
+        buf_clear(&txn);
+        build_denial(machine, keys.list[0], record, first, &txn);
+        if (is_done && fate == RECORD_DELETED)
             txn_delete(&txn, TXN_THEN, key_of(keys.list[0]), slice_of(NULL, 0));
         st = rpc_call(c, RPC_TXN, buf_slice(&txn), &keys.arena, &response, ret_error);
+        if (st == ST_OK && !response->succeeded)
+            st = error_set(ret_error, ST_BUSY, "%s has just got new certificates", machine);
     }
-    if (response && !response->succeeded)
-        st = error_set(ret_error, ST_BUSY, "%s has just got new certificates", machine);
     if (record && st == ST_OK)
         fprintf(stderr, "raftctl: the cluster now refuses the certificates of %s%s\n", machine,
                 record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER
@@ -194,8 +228,13 @@ static enum status remove_member(struct client *c, const struct member_set *m, c
 {
     struct buf machine = {0};
     struct error why;
-    enum status lookup = find_machine(c, m, member, &machine, &why), st = member_remove(m, c, member, ret_error);
+    enum status lookup = find_machine(c, m, member, &machine, &why), st;
+    const char *name = buf_len(&machine) ? buf_text(&machine) : member->name;
+    bool is_revoked = false;
 
+    if (lookup == ST_OK && *name && revoke_invitation(c, name, &is_revoked, &why) != ST_OK)
+        fprintf(stderr, "raftctl: warning: %s may still have an open invitation; see raftctl invitations: %s\n", name, why.text);
+    st = member_remove(m, c, member, ret_error);
     if (st == ST_OK) {
         admin_print("member %s (%" PRIx64 ") was removed", *member->name ? member->name : "without a name", member->id);
         if (buf_len(&machine))
@@ -209,11 +248,30 @@ static enum status remove_member(struct client *c, const struct member_set *m, c
     return st;
 }
 
-enum status removal_remove_member(struct client *c, const char *name_or_id, struct error *ret_error)
+/* Removes a machine that has left the members, or has not joined yet. If there is none, ret_error keeps the caller's text. */
+static enum status remove_non_member(struct client *c, const char *machine, struct error *ret_error)
 {
     Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
-    const Etcdserverpb__Member *member = NULL;
+    bool is_revoked = false;
     struct error ignored;
+    enum status st;
+
+    if (removal_get_role(c, machine, &role, &ignored) != ST_OK)
+        return ST_MEMBER_NOT_FOUND;
+    if (role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
+        return error_set(ret_error, ST_MEMBER_NOT_FOUND,
+                         "%s only mounts, and is not a member; run raftctl user remove " CERT_USER_BEGIN "%s", machine, machine);
+    st = revoke_invitation(c, machine, &is_revoked, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (is_member_role(role))
+        return withdraw(c, machine, ret_error);
+    return is_revoked ? ST_OK : ST_MEMBER_NOT_FOUND;
+}
+
+enum status removal_remove_member(struct client *c, const char *name_or_id, struct error *ret_error)
+{
+    const Etcdserverpb__Member *member = NULL;
     struct member_set m;
     enum status st = member_set_read(&m, c, true, ret_error);
 
@@ -221,11 +279,8 @@ enum status removal_remove_member(struct client *c, const char *name_or_id, stru
         st = member_set_find(&m, name_or_id, &member, ret_error);
     if (st == ST_OK)
         st = remove_member(c, &m, member, ret_error);
-    else if (st == ST_MEMBER_NOT_FOUND && removal_get_role(c, name_or_id, &role, &ignored) == ST_OK && is_member_role(role))
-        st = withdraw(c, name_or_id, ret_error);
-    else if (role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
-        error_set(ret_error, st, "%s only mounts, and is not a member; run raftctl user remove " CERT_USER_BEGIN "%s", name_or_id,
-                  name_or_id);
+    else if (st == ST_MEMBER_NOT_FOUND)
+        st = remove_non_member(c, name_or_id, ret_error);
     member_set_fini(&m);
     return st;
 }
@@ -263,9 +318,12 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
 {
     const char *machine = slice_has_prefix(slice_of_text(user), slice_of_text(CERT_USER_BEGIN)) ? user + strlen(CERT_USER_BEGIN) : NULL;
     Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
-    enum status st = machine ? removal_get_role(c, machine, &role, ret_error) : ST_OK;
+    bool is_revoked = false;
+    enum status st = machine ? revoke_invitation(c, machine, &is_revoked, ret_error) : ST_OK;
     struct error inner;
 
+    if (st == ST_OK && machine)
+        st = removal_get_role(c, machine, &role, ret_error);
     if (st == ST_OK)
         st = user_remove(c, user, ret_error);
     if (!machine || (st != ST_OK && st != ST_USER_NOT_FOUND))
@@ -280,5 +338,5 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
         return ST_OK;
     if (st == ST_OK && uses_cluster_ca(c))
         removal_warn_of_unknown_keys(machine);
-    return st;
+    return is_revoked ? ST_OK : st;
 }

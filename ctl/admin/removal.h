@@ -2,8 +2,8 @@
 /*
  * Removes a member or a user together with the certificates of its machine (proto/certificates.h). The calls block.
  *
- * The last step denies the machine's keys and deletes its record in one transaction. So an interrupted removal shows in raftctl status, and
- * can be repeated. A cluster without such records loses only the member or the user.
+ * The first step revokes the name's open invitation. The last one denies the machine's keys, and then deletes its record. So an
+ * interrupted removal shows in raftctl status, and can be repeated. A cluster without such records loses only the member or the user.
  */
 #ifndef CTL_ADMIN_REMOVAL_H
 #define CTL_ADMIN_REMOVAL_H

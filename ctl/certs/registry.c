@@ -109,6 +109,11 @@ enum status registry_get_rotation(struct registry *r, struct slice bundle, Raftf
     return ST_OK;
 }
 
+bool registry_is_shared_name(const Raftfs__MachineRecord *record)
+{
+    return record->role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY && record->n_key_ids > 1;
+}
+
 enum status registry_list(struct registry *r, enum registry_table table, registry_record_fn record_fn, void *arg, struct error *ret_error)
 {
     enum status st = read_keys(r, table, NULL, ret_error);

@@ -29,6 +29,9 @@ enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret
 enum status registry_get_rotation(struct registry *r, struct slice bundle, Raftfs__Rotation **ret_rotation,
                                   struct error *ret_error) MUST_CHECK;
 
+/* Returns whether several machines use the record's name. The record then does not show the progress of each. */
+bool registry_is_shared_name(const Raftfs__MachineRecord *record);
+
 typedef void (*registry_record_fn)(void *arg, const char *name, const void *record);
 /* Calls record_fn for each machine or invitation, in the order of their names. A record that it changes counts as read. */
 enum status registry_list(struct registry *r, enum registry_table table, registry_record_fn record_fn, void *arg,

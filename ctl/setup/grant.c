@@ -13,7 +13,7 @@
 #include "net/tls/digest.h"
 #include "net/tls/message.h"
 
-#define RECORD_KEYS_MAX 64     /* a machine has up to 3, but several invitations of raftctl 0.3.0 may share a name */
+#define RECORD_KEYS_MAX 1024   /* a member has up to 3, but machines that only mount may share a name */
 #define SKIP_STORE_NS NS_PER_S /* so that queued requests do not each wait for a timeout */
 #define NEW_INVITATION "; get a new one with raftctl invite"
 
@@ -168,6 +168,13 @@ static void describe_applicant(struct grant *g, Raftfs__MachineRecord *record)
     }
 }
 
+/* Machines that share a name would otherwise overwrite each other's dates with every report. */
+static bool is_redundant_report(const struct grant *g, const Raftfs__MachineRecord *old, const Raftfs__MachineRecord *record)
+{
+    return old && registry_is_shared_name(old) && old->n_key_ids == record->n_key_ids && record->overdue_s <= old->overdue_s &&
+           g->now_s < record->overdue_s;
+}
+
 /* Earlier keys of the name are denied, or else stay in the record, so that a removal denies them. */
 static enum status commit_record(struct grant *g, bool denies_other_keys, struct error *ret_error)
 {
@@ -191,7 +198,8 @@ static enum status commit_record(struct grant *g, bool denies_other_keys, struct
                              "more than %d keys (RECORD_KEYS_MAX) use the name %s; invite each machine under its own name", RECORD_KEYS_MAX,
                              g->host.name);
     }
-    registry_update(&g->registry, REGISTRY_MACHINES, g->host.name, old, &record);
+    if (denies_other_keys || !is_redundant_report(g, old, &record))
+        registry_update(&g->registry, REGISTRY_MACHINES, g->host.name, old, &record);
     return st == ST_OK ? registry_commit(&g->registry, ret_error) : st;
 }
 
@@ -320,8 +328,8 @@ static enum status admit(struct grant *g, Raftfs__InvitationRecord *v, struct er
         st = user_ensure(g->client, &user, ret_error);
     v->is_granted = true;
     registry_update(&g->registry, REGISTRY_INVITATIONS, g->host.name, NULL, v);
-    if (st == ST_OK) /* only its removal takes the keys from a member that has run */
-        st = commit_record(g, !member || !*member->name, ret_error);
+    if (st == ST_OK) /* only a removal takes the keys from a member that has run, or from machines that only mount */
+        st = commit_record(g, g->terms.role != ROLE_MOUNT_ONLY && (!member || !*member->name), ret_error);
     member_set_fini(&members);
     return st;
 }

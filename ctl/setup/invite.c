@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/file.h"
 #include "common/units.h"
+#include "ctl/admin/removal.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/registry.h"
 #include "ctl/client/rpc.h"
@@ -104,6 +105,18 @@ static enum status check_user(const struct invite *v, struct client *c, bool *re
                      v->host.name);
 }
 
+/* A record without a user remains from an incomplete removal. Its keys would work again once the join has created the user. */
+static enum status finish_removal(const struct invite *v, struct client *c, struct error *ret_error)
+{
+    Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    enum status st = removal_get_role(c, v->host.name, &role, ret_error);
+    bool has_user = true;
+
+    if (st == ST_OK && role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
+        st = user_exists(c, v->host.user, &has_user, ret_error);
+    return st == ST_OK && !has_user ? removal_remove_user(c, v->host.user, ret_error) : st;
+}
+
 static bool has_expired(const Raftfs__InvitationRecord *record)
 {
     struct identity id;
@@ -185,12 +198,14 @@ static enum status prepare_cluster(struct client *c, void *arg, struct error *re
     if (st == ST_OK)
         st = cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error);
     if (st == ST_OK)
+        st = finish_removal(v, c, ret_error);
+    if (st == ST_OK)
         st = check_user(v, c, &has_user, ret_error);
     if (st == ST_OK)
         st = store_invitation(v, c, ret_error);
     if (st == ST_OK && has_user && !is_voter(v))
         fprintf(stderr, "raftctl: the user %s already exists, and keeps any rights that it has on other prefixes%s\n", v->host.user,
-                member ? "" : "; if another machine joins under this name, the earlier one loses its access");
+                v->arguments.is_mount_only ? "; earlier machines with this name keep their access until you remove that user" : "");
     if (st == ST_OK)
         cluster_append_endpoints(&members, NULL, &v->endpoints);
     member_set_fini(&members);

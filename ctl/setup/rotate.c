@@ -89,8 +89,7 @@ static void note_record(void *arg, const char *name, const void *record)
 
     if (strcmp(m->rotation_id, s->rotation->id) == 0 && m->rotation_phase >= (uint32_t)s->rotation->phase)
         account_for(s, name);
-    /* Release 0.3.0 let machines share a name. Their record shows only the progress of the last one that has reported. */
-    if (m->role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY && m->n_key_ids > 1)
+    if (registry_is_shared_name(m))
         name_list_add(&s->shared_names, name);
 }
 
@@ -169,10 +168,10 @@ static enum status advance(struct rotate *r, struct step *s, struct error *ret_e
     snprintf(r->id, sizeof r->id, "%s", s->rotation->id);
     if (st != ST_OK)
         return st;
-    if (s->rotation->phase == RAFTFS__ROTATION__PHASE__TRUST && s->shared_names.count)
+    if (s->shared_names.count) /* in every phase, because a machine can join at any time */
         return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "the next phase could lock out machines that share a name: %s; join each of them again under its own name, "
-                         "remove the user mount-NAME if none keeps the name, and run raftctl rotate-ca again",
+                         "cannot track machines that share a name: %s; join each of them again under a new name of its own, "
+                         "run raftctl user remove mount-NAME for the shared name, and run raftctl rotate-ca again",
                          name_list_finish(&s->shared_names));
     if (s->machines.count) {
         buf_printf(&r->waiting, "%s: waiting for %s", phase_texts[s->rotation->phase], name_list_finish(&s->machines));

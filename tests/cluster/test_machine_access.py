@@ -251,6 +251,15 @@ def test_user_remove_denies_only_a_machine_that_is_no_member(member, ca):
 
 
 @pytest.mark.full
+def test_user_remove_denies_more_keys_than_fit_in_one_transaction(member, ca):
+    keys = [f"web{i}" for i in range(129)]
+    add_machine(member, "web", MOUNT_ONLY, keys)
+    assert "now refuses" in notes_of(admin_of(member), "user", "remove", "mount-web")
+    for i in 0, 63, 64, 128:
+        assert "revoked" in refusal(member, ca.client(keys[i]))
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("leads", [False, True])
 def test_a_member_can_remove_itself_with_its_own_certificate(raftd, tmp_path, ca, leads):
     with servers.Cluster(raftd, 3, tmp_path, ["--strict-reconfig-check=false"], kind=Member, ca=ca) as cluster:

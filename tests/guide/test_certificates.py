@@ -167,7 +167,7 @@ def test_an_invitation_works_once_until_it_expires_or_is_revoked(calendar, machi
 
 
 @pytest.mark.full
-def test_the_keys_of_a_removed_or_reinstalled_machine_stay_refused(machines):
+def test_the_keys_of_a_removed_machine_stay_refused(machines):
     (a,), b, c = set_up(machines), machines["b"], machines["c"]
     get = "ETCDCTL_COMMAND_TIMEOUT=2s raftctl get /app/limit"
     join = f"ssh a raftctl invite web {MOUNT_ONLY} >invitation\nraftctl join invitation\nraftctl get /app/limit"
@@ -177,8 +177,52 @@ def test_the_keys_of_a_removed_or_reinstalled_machine_stay_refused(machines):
     assert "used" in refusal(b, "raftctl join invitation")
     b.run(join)
     assert "revoked" in refusal(b, f"{get} --cert mount.pem --key mount.key")
+    a.run(f"{programs.peer('raftctl-d41f0b5')} user remove mount-web")  # leaves the keys, as an interrupted removal does
     c.run(join)
     assert "revoked" in refusal(b, get)
+
+
+@pytest.mark.full
+def test_machines_that_share_a_name_work_until_its_user_is_removed(machines):
+    (a,), b, c = set_up(machines), machines["b"], machines["c"]
+    join = f"ssh a raftctl invite web {MOUNT_ONLY} | raftctl join\nraftctl get /app/limit"
+    for machine in b, c, b:
+        machine.run(join)
+    renew_all([b, c], lambda: [machine.run("raftctl renew\nraftctl get /app/limit") for machine in (b, c)])
+    assert "share a name: web;" in refusal(a, "raftctl rotate-ca")
+    a.run("raftctl user remove mount-web")
+    machines["d"].run(join)
+    for machine in b, c:
+        assert "revoked" in refusal(machine, "ETCDCTL_COMMAND_TIMEOUT=2s raftctl get /app/limit")
+        assert "revoked" in refusal(machine, "raftctl renew --timeout 1ms")
+
+
+@pytest.mark.full
+def test_a_rotation_stops_for_a_name_that_becomes_shared_in_its_second_phase(machines):
+    a, b = set_up(machines, b=MOUNT_ONLY)
+    b.run("systemctl stop raftfs-renew")
+    assert "trust the new CA: waiting for b;" in refusal(a, "raftctl rotate-ca --timeout 1s")
+    b.run("raftctl renew")
+    assert "reissue the certificates: waiting for b;" in refusal(a, "raftctl rotate-ca --timeout 1s")
+    machines["c"].run(f"ssh a raftctl invite b {MOUNT_ONLY} | raftctl join\nraftctl renew")
+    assert "share a name: b;" in refusal(a, "raftctl rotate-ca")
+    b.run("raftctl renew\nraftctl get /app/limit")
+
+
+@pytest.mark.full
+def test_a_removal_revokes_the_open_invitation(machines):
+    a, _, _ = set_up(machines, b="10.0.0.2 --replica", c=MOUNT_ONLY)
+    install(machines, "d")
+    for invited, removal in (
+        ("b 10.0.0.2 --replica", "member remove b"),
+        (f"c {MOUNT_ONLY}", "user remove mount-c"),
+        ("d 10.0.0.4", "member remove d"),
+        (f"d {MOUNT_ONLY}", "user remove mount-d"),
+    ):
+        assert "revoked the invitation" in a.run(f"raftctl invite {invited} >invitation\nraftctl {removal}")
+        assert "was revoked" in refusal(machines["d"], "ssh a cat invitation | raftctl join")
+    assert "no user" in refusal(a, "raftctl user remove mount-d")
+    assert "no member" in refusal(a, "raftctl member remove d")
 
 
 @pytest.mark.full
@@ -285,8 +329,9 @@ def test_a_rotation_stops_for_machines_of_the_previous_release_that_share_a_name
         machine.run(f"ssh a {released} invite web {MOUNT_ONLY} | raftctl join\nraftctl renew")
     c.run("systemctl stop raftfs-renew")
     assert "share a name: web;" in refusal(a, "raftctl rotate-ca")
-    for machine, name in (c, "web2"), (b, "web"):
+    for machine, name in (c, "web2"), (b, "web1"):
         machine.run(f"ssh a raftctl invite {name} {MOUNT_ONLY} | raftctl join")
+    a.run("raftctl user remove mount-web")
     rotate([a, b, c])
     check_one_new_ca([a, b, c], old)
 
