@@ -526,7 +526,8 @@ enum status client_explain(const struct client *c, enum status st, struct slice 
 
     if (st == ST_OK)
         return ST_OK;
-    if (st == ST_CANCELED && slice_is(text, status_text(st))) /* etcd says so if its copy of the deadline expires first */
+    /* If etcd's copy of the deadline expires first, it reports a cancellation or resets the stream. */
+    if (st == ST_CANCELED && (!text.len || slice_is(text, status_text(st))))
         st = ST_DEADLINE;
     if (!grpc_channel_is_connected(c->channel))
         return explain_connection(c, st, ret_error);

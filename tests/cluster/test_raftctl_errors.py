@@ -78,6 +78,8 @@ def test_a_deadline_that_the_server_reports_as_a_cancellation_is_a_timeout(raftd
     with servers.Node(raftd, tmp_path) as node, gateway.Gateway(node.client_port) as relay:
         with relay.refusing("KV/Range", 1, "context canceled"):
             canceled = raftctl.refusal(relay.url, "log", "/app")
+        with relay.resetting("KV/Range"):
+            assert canceled == raftctl.refusal(relay.url, "log", "/app")
         with relay.refusing("KV/Range", 4, "context deadline exceeded"):
             assert canceled == raftctl.refusal(relay.url, "log", "/app")
 

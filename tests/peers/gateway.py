@@ -21,6 +21,7 @@ from h2raw import frame, header_block
 from inflater import Inflater
 
 HELD, LOST = "held", "lost"
+CANCEL = (8).to_bytes(4, "big")  # an HTTP/2 error code
 GARBLED = b"\xff" * 8  # not a valid protobuf message
 
 
@@ -69,6 +70,9 @@ class Gateway:
 
     def refusing(self, path, grpc_code, text):
         return self._responding(path, self._refusal(200, grpc_code, text))
+
+    def resetting(self, path):
+        return self._responding(path, [(RST_STREAM, 0, CANCEL)])
 
     def garbling(self, path):
         head, tail = [(":status", "200"), ("content-type", "application/grpc")], [("grpc-status", "0")]
