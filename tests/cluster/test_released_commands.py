@@ -87,6 +87,7 @@ def test_raftd_still_accepts_the_options_of_etcd(raftd, tmp_path, release):
         "listen-metrics-urls": f"http://127.0.0.1:{servers.free_port()}",
         "wal-dir": tmp_path / "wal",
         "warning-apply-duration": "1s",
+        "warning-unary-request-duration": "1s",
     }
     flags = [f"--{name}={HARMLESS_VALUES.get(name, '')}" for name in refused] + [f"--{name}={valid.get(name, 1)}" for name in ignored]
     with servers.Node(raftd, tmp_path, flags=flags) as node:
