@@ -103,8 +103,10 @@ static void add_url(struct machine_endpoints *e, const char *text)
         machine_endpoints_add(e, &url);
 }
 
-static bool is_local(const struct refresh *r, const Etcdserverpb__Member *m)
+static bool is_local(const struct refresh *r, const struct member_set *members, const Etcdserverpb__Member *m)
 {
+    if (strcmp(r->url, HOST_LOCAL_URL) == 0) /* while it moves, its configuration and the list have different addresses */
+        return m->id == members->connected_id;
     return r->local.is_configured && m->n_peerurls && strcmp(m->peerurls[0], r->local.host.peer_url) == 0;
 }
 
@@ -116,7 +118,7 @@ enum rank { RANK_LOCAL, RANK_RESPONDER, RANK_VOTER, RANK_LEARNER, RANK_STALLED, 
 
 static enum rank rank_member(const struct refresh *r, const struct member_set *members, const Etcdserverpb__Member *m)
 {
-    if (is_local(r, m))
+    if (is_local(r, members, m))
         return r->is_local_stalled ? RANK_STALLED : RANK_LOCAL;
     if (m->isreplica || !m->n_clienturls)
         return RANK_UNUSED;
@@ -131,7 +133,7 @@ static void choose_endpoints(const struct refresh *r, const struct member_set *m
         for (size_t i = 0; i < members->count; i++) {
             const Etcdserverpb__Member *m = members->list[i];
             if (rank_member(r, members, m) == rank)
-                add_url(chosen, is_local(r, m) ? HOST_LOCAL_URL : m->clienturls[0]);
+                add_url(chosen, is_local(r, members, m) ? HOST_LOCAL_URL : m->clienturls[0]);
         }
     if (!url_is_local(&r->client.endpoints[0]) || !chosen->count) /* the advertised URLs may be out of this machine's reach */
         add_url(chosen, r->url);

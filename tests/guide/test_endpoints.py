@@ -39,6 +39,9 @@ def test_clients_outlive_the_only_member_that_they_knew(machines):
     wait_for(admin, "grep -x 2 /srv/app/limit && grep -x 2 /mnt/raftfs/app/limit")
     admin.run(f"systemctl restart mnt-raftfs.mount\ngrep -x 2 /mnt/raftfs/app/limit\nraftctl get /app/limit\ngrep -x '# mine' {DEFAULTS}")
 
+    b.run("sed -i.old s/10.0.0.2/10.0.0.5/g /etc/raftd/cluster.env")  # as in the middle of a move
+    assert b.run("raftctl endpoints").strip() == f"https://{LOCAL}:2379"
+    b.run("mv /etc/raftd/cluster.env.old /etc/raftd/cluster.env")
     renumber(b, "10.0.0.5")
     assert "--floating" in refusal(b, "raftctl member move 10.0.0.6")
     assert "run the command on the member" in refusal(admin, "raftctl member move")
