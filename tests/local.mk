@@ -213,6 +213,7 @@ input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tes
 	test_codecs test_net_flood test_fsd_attributes test_fsd_offline_tree test_fsd_names test_grpc_text test_http_fields test_http_text test_jwt \
 	test_kv test_kv_patch test_nesting test_net_server test_net_tls test_net_url test_packed test_peer_frame \
 	test_snapshot_frame test_view test_wal_damage test_escape test_text_file
+input_tests += test_applicant tests/cluster/test_machine_access.py
 input_tests += test_proto_json tests/compat/test_gateway.py tests/compat/test_plain_keys.py
 # What scripts/test --full runs under them: everything but the longest files, whose code the simulator and other files reach too.
 sanitizer_tests = $(check_PROGRAMS) tests/examples/test_three_node.sh $(filter-out tests/compat/test_etcdctl.py tests/cluster/test_snapshot.py \
