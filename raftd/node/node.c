@@ -415,7 +415,7 @@ void node_get_activity(const struct node *n, struct node_activity *ret_activity)
         .applied_index = raft.applied,
         .wal_bytes = wal.bytes,
         .wal_syncs = wal.syncs,
-        .proposals_pending = n->requests->proposals_pending,
+        .proposals_pending = n->requests->proposals_pending - n->requests->is_fencing, /* a fence only probes for the others */
         .proposals_failed = n->requests->proposals_failed,
         .reads_failed = n->requests->reads_failed,
         .leases_expired = n->state.leases_expired,

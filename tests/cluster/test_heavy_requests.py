@@ -105,11 +105,15 @@ def test_the_ranges_of_a_client_with_many_heavy_writes_are_not_examined(raftd, t
         cluster.wait_idle()
         follower.pause()
         with RawConnection(leader.client_port, source=OTHER) as raw:
-            light = heavy.range_delete(b"/empty/")
-            for request in [light, *[heavy.range_delete(BIG)] * 40, light, (kv.PUT, kv.put_message(b"key", b""))]:
-                send(raw, request)
-            wait_until("the put is proposed", lambda: proposals_pending(leader) >= 3)
-            assert raw.ping() and proposals_pending(leader) == 3
+            light, big, put = heavy.range_delete(b"/empty/"), heavy.range_delete(BIG), (kv.PUT, kv.put_message(b"key", b""))
+            # In steps, because a write that left the queue during the flood would allow one more range to be examined.
+            for requests, proposed in ([light, big], 2), ([*[big] * 40, put], 3), ([light, put], 4):
+                for request in requests:
+                    send(raw, request)
+                wait_until("the last request is proposed", lambda proposed=proposed: proposals_pending(leader) >= proposed)
+                assert raw.ping() and proposals_pending(leader) == proposed
+            cluster.advance(0.3)  # the member now probes whether they were lost
+            assert raw.ping() and raw.ping() and proposals_pending(leader) == 4
         follower.resume()
 
 
