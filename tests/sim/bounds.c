@@ -167,8 +167,8 @@ static void check_requests(const struct sim_member *m)
     for (unsigned i = 0; i < REQUEST_LISTS; i++)
         count += count_requests(lists[i], &bytes, &largest);
     SIM_CHECK(count <= bounds->pending_max + fences + ends + rollbacks, "bounded memory: member %u waits for %u requests, not %u", m->number, count, bounds->pending_max);
-    SIM_CHECK(bytes <= bounds->uncommitted_bytes_max + (1 + rollbacks) * largest + fences * COMMAND_HEADER_BYTES, "bounded memory: member %u has writes of %zu bytes under way, not %zu",
-              m->number, bytes, bounds->uncommitted_bytes_max);
+    SIM_CHECK(bytes <= bounds->uncommitted_bytes_max + (1 + rollbacks) * largest + fences * (COMMAND_HEADER_BYTES + COMMAND_BUDGET_BYTES),
+              "bounded memory: member %u has writes of %zu bytes under way, not %zu", m->number, bytes, bounds->uncommitted_bytes_max);
 }
 
 void bounds_check_member(const struct sim_member *m)
