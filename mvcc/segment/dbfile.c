@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <tdb.h>
@@ -115,6 +116,14 @@ static int write_mapped(void (*write_fn)(void *arg), struct mapped_write m)
     return mapped_access(write_fn, &m) ? m.error : ENOSPC;
 }
 
+/* tdb_reopen would keep the old mapping and size. */
+static int reopen(struct dbfile_writer *w)
+{
+    close_tdb(w->tdb);
+    w->tdb = open_tdb(w->path, 0, w->legacy_hash, O_RDWR);
+    return w->tdb ? 0 : write_error();
+}
+
 /*
  * The file is mapped, because libtdb otherwise makes dozens of system calls per record. It starts as a sparse file of the expected size,
  * which tdb_wipe_all turns into free space. So the space that stays unused is never allocated on the disk.
@@ -126,16 +135,41 @@ int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size,
     hash_size = hash_size < HASH_SIZE_MIN ? HASH_SIZE_MIN : hash_size > HASH_SIZE_MAX ? HASH_SIZE_MAX : hash_size;
     bytes = bytes > PRESIZE_BYTES_MAX ? PRESIZE_BYTES_MAX : bytes;
     unlink(path);
-    *w = (struct dbfile_writer){.tdb = open_tdb(path, (unsigned)hash_size | 1, legacy_hash, O_RDWR | O_CREAT | O_EXCL), .no_sync = no_sync};
+    *w = (struct dbfile_writer){.legacy_hash = legacy_hash, .no_sync = no_sync};
+    if (snprintf(w->path, sizeof w->path, "%s", path) >= (int)sizeof w->path)
+        return ENAMETOOLONG;
+    w->tdb = open_tdb(path, (unsigned)hash_size | 1, legacy_hash, O_RDWR | O_CREAT | O_EXCL);
     if (!w->tdb)
         return write_error();
     w->used_bytes = tdb_map_size(w->tdb);
-    error = ftruncate(tdb_fd(w->tdb), (off_t)(w->used_bytes + bytes / 4 * 4 + PRESIZE_EXTRA_BYTES)) == 0 ? 0 : errno;
-    close_tdb(w->tdb);
-    w->tdb = error ? NULL : open_tdb(path, 0, legacy_hash, O_RDWR); /* libtdb reads the size when it opens a file */
-    if (!w->tdb)
-        return error ? error : write_error();
-    return write_mapped(run_wipe, (struct mapped_write){.tdb = w->tdb});
+    error = ftruncate(tdb_fd(w->tdb), (off_t)(w->used_bytes + bytes / 4 * 4 + PRESIZE_EXTRA_BYTES)) == 0 ? reopen(w) : errno;
+    return error ? error : write_mapped(run_wipe, (struct mapped_write){.tdb = w->tdb});
+}
+
+/*
+ * Closes the database before a sync, and returns a descriptor of its file. libtdb offers no msync(2), but unmapping hands all changes to the
+ * file system. The kernel would also write-protect mapped pages one by one, and interrupt the other cores for each.
+ */
+static int unmap(struct dbfile_writer *w, int *ret_fd)
+{
+    int fd = fcntl(tdb_fd(w->tdb), F_DUPFD_CLOEXEC, 0);
+
+    if (fd < 0)
+        return write_error();
+    dbfile_cancel(w);
+    *ret_fd = fd;
+    return 0;
+}
+
+static int sync_and_reopen(struct dbfile_writer *w)
+{
+    int fd = -1, error = unmap(w, &fd);
+
+    if (error)
+        return error;
+    error = fdatasync(fd) == 0 ? 0 : errno;
+    close(fd);
+    return error ? error : reopen(w);
 }
 
 int dbfile_store(struct dbfile_writer *w, struct slice key, struct slice value)
@@ -152,7 +186,7 @@ int dbfile_store(struct dbfile_writer *w, struct slice key, struct slice value)
     if (w->no_sync || w->unsynced_bytes < SEGMENT_SYNC_BYTES)
         return 0;
     w->unsynced_bytes = 0;
-    return fdatasync(tdb_fd(w->tdb)) == 0 ? 0 : errno;
+    return sync_and_reopen(w);
 }
 
 /*
@@ -173,12 +207,10 @@ static void release_unused_space(int fd, uint64_t grown_from)
         (void)fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, start, end - start);
 }
 
-/* libtdb offers no msync(2). So the file is unmapped first, which hands all changes to the file system, and then synced. */
 int dbfile_finish(struct dbfile_writer *w)
 {
-    int fd = fcntl(tdb_fd(w->tdb), F_DUPFD_CLOEXEC, 0), error = fd < 0 ? errno : 0;
+    int fd = -1, error = unmap(w, &fd);
 
-    dbfile_cancel(w);
     if (error)
         return error;
     error = w->no_sync || fsync(fd) == 0 ? 0 : errno;

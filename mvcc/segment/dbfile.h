@@ -8,6 +8,7 @@
 #ifndef MVCC_SEGMENT_DBFILE_H
 #define MVCC_SEGMENT_DBFILE_H
 
+#include <limits.h>
 #include <stdbool.h>
 
 #include "common/buf.h"
@@ -20,10 +21,11 @@ struct dbfile;
 
 struct dbfile_writer {
     struct tdb_context *tdb;
+    char path[PATH_MAX];
     uint64_t used_bytes; /* an estimate of the file space in use, which does not depend on the file system */
     uint64_t grown_from; /* the size before TDB last enlarged the file, or 0 */
     size_t unsynced_bytes;
-    bool no_sync;
+    bool legacy_hash, no_sync;
 };
 
 /* Creates a file for about `bytes` of records, replacing any old one. legacy_hash selects the hash function of segment formats 1 to 3. */
