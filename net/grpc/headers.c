@@ -204,8 +204,10 @@ static void retain_head(struct server_conn *sc, int which, nghttp2_rcbuf *value)
 /* Keeps a header in case the request turns out to be plain HTTP. */
 static void retain_plain_header(struct server_conn *sc, nghttp2_vec name, nghttp2_rcbuf *value)
 {
-    enum http_header header = is_text(name, ":authority") ? HTTP_HEADER_HOST : http_header_find(slice_of(name.base, name.len));
+    enum http_header header = is_text(name, ":authority") ? HTTP_HEADER_HOST : HTTP_HEADER_COUNT;
 
+    if (name.base[0] != ':') /* every gRPC call passes here with its first pseudo-headers */
+        header = http_header_find(slice_of(name.base, name.len));
     if ((header == HTTP_HEADER_HOST || header == HTTP_HEADER_CONTENT_TYPE) && sc->head[header])
         return; /* the first one wins, so :authority overrides Host */
     if (header < HTTP_HEADER_COUNT)
