@@ -19,7 +19,7 @@
 
 #define STAGING_BEGIN "\0stage:"
 #define STAGING_CHUNKS_MAX (1u << 20)           /* per lease */
-#define COMMIT_BYTES_MAX (1536ull << 20)        /* of the records of one commit, which stay in memory until they are flushed */
+#define COMMIT_BYTES_MAX (1536ull << 20)        /* of the records of one commit */
 #define COMMIT_KEYS_MAX 4000000u                /* written or deleted by one commit */
 #define COMMIT_CHECKS_MAX (8 * COMMIT_KEYS_MAX) /* keys that the conditions of one commit examine */
 

@@ -330,10 +330,25 @@ static void a_commit_beyond_its_budget_changes_nothing(void **state)
     assert_int_equal(commit(), ST_OK);
 }
 
+static void the_directories_of_conditions_need_memory(void **state)
+{
+    (void)state;
+    add_condition(S("/a/x/"), S("/a/x0"), 0, 0);
+    add_condition(S("/a/y/"), S("/a/y0"), 0, 0);
+    end_chunk();
+    budget = kv_budget_of(2 * kv_key_memory(5) - 1, UINT64_MAX);
+    assert_int_equal(commit(), ST_OVER_MEMORY);
+    chunk_count = 1;
+    budget.memory_bytes++;
+    assert_int_equal(commit(), ST_OK);
+    budget = (struct kv_budget){0};
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_commit_beyond_its_budget_changes_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_directories_of_conditions_need_memory, set_up, tear_down),
         cmocka_unit_test_setup_teardown(all_chunks_become_one_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(conditions_see_the_state_before_the_commit, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rejected_commit_changes_nothing, set_up, tear_down),

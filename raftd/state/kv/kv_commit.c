@@ -222,6 +222,7 @@ struct kv_commit {
     struct buf next;                /* the key at which that condition resumes; empty at its start */
     struct chunk_table written;     /* the set of all written keys */
     struct chunk_table directories; /* the set of directories that a condition has covered exactly */
+    uint64_t directory_memory;      /* of that set; it may take the memory budget once more */
     unsigned other_ranges;          /* the number of all other range conditions */
     uint64_t checks;
     struct kv_budget budget;
@@ -296,6 +297,7 @@ static bool count_range(struct kv_commit *c, struct mvcc_span span)
     if (is_whole_directory(&span))
         chunk_table_put(&c->directories, span.from, &is_new);
     c->other_ranges += !is_new;
+    c->directory_memory += is_new ? kv_key_memory(span.from.len) : 0;
     return c->other_ranges <= TXN_PARTS_MAX && c->directories.count <= COMMIT_KEYS_MAX;
 }
 
@@ -325,7 +327,9 @@ static enum status run_condition(struct batch *b, const Raftfs__Condition *condi
     c->checks += 1 + (uint64_t)seen->keys;
     c->at.seen = (struct mvcc_mod_range){0};
     c->at.condition++;
-    return c->checks <= COMMIT_CHECKS_MAX && count_range(c, condition_span(condition)) ? ST_OK : ST_REQUEST_TOO_LARGE;
+    if (c->checks > COMMIT_CHECKS_MAX || !count_range(c, condition_span(condition)))
+        return ST_REQUEST_TOO_LARGE;
+    return c->budget.is_limited && c->directory_memory > b->header->budget.memory_bytes ? ST_OVER_MEMORY : ST_OK;
 }
 
 /* `value` is NULL for a delete. A staged write builds on the key's state before the commit, so there can be only one per key. */
