@@ -8,6 +8,7 @@ import os
 import cgroups
 import disks
 import h2c
+import heavy
 import kv
 import programs
 import pytest
@@ -132,6 +133,18 @@ def test_a_response_follows_the_memory(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
         fill(channel, 1)
         assert "larger than a message can be" in refusal(channel, kv.TXN, field(2, field(1, field(1, "/a/0"))) * 30)
+
+
+def test_ranges_between_two_writes_cannot_read_without_end(raftd, tmp_path):
+    """No revision shows what these ranges see, so they run during the apply. Their filter drops every key."""
+    first, last = (field(2, field(2, kv.put_message(key, b"v"))) for key in (b"/a/first", b"/a/last"))
+    scan = field(2, field(1, heavy.scan(b"/a/")[1]))
+    with servers.Node(raftd, tmp_path) as node, node.channel() as channel:
+        fill(channel, 17)
+        with pytest.raises(h2c.CallFailed, match="larger than a message can be"):
+            channel.call(kv.TXN, first + scan * 126 + last)
+        assert kv.get(channel, b"/a/last") == b"v"
+        channel.call(kv.TXN, first + scan * 2 + last)
 
 
 @pytest.fixture

@@ -168,12 +168,17 @@ static enum status do_inner_put(struct mvcc *store, const struct kv_header *h, c
     return do_put(store, h, r, &patch, tells_old, out);
 }
 
-static enum status do_range(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RequestOp *op, struct buf *out)
+/* Only the member that responds reads the values, so too many of them fail the response and not the transaction. */
+static enum status do_range(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RequestOp *op, struct kv_path *path,
+                            struct buf *out)
 {
     struct kv_range x;
+    enum status st;
 
     kv_range_init(&x, store, h, op->request_range);
-    return kv_deferred_read(h->deferred, &x, op, out);
+    st = kv_deferred_read(h->deferred, &x, op, out);
+    path->range_bytes += x.visited_bytes;
+    return st == ST_OK && path->range_bytes > TXN_SCAN_BYTES_MAX ? ST_ANSWER_TOO_LARGE : st;
 }
 
 /* Always done; only its answer can fail. */
@@ -287,12 +292,12 @@ enum status kv_txn_check_rev(const struct mvcc *store, mvcc_rev rev)
     return rev < mvcc_compact_revision(store) ? ST_COMPACTED : ST_OK;
 }
 
-/* The limit on the response bounds a plain range. One that filters, sorts or counts old keys can walk far for a short response. */
+/* The limit on the response bounds a plain range. One that filters, sorts or counts old keys or groups can walk far for a short response. */
 static enum status judge_range(const struct mvcc *store, const Etcdserverpb__RangeRequest *r, struct kv_budget *budget)
 {
     struct mvcc_span span = span_of(&r->key, &r->range_end);
     bool walks = r->revision > 0 || r->sort_target != ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__KEY || r->min_mod_revision ||
-                 r->max_mod_revision || r->min_create_revision || r->max_create_revision;
+                 r->max_mod_revision || r->min_create_revision || r->max_create_revision || (r->count_only && r->delimiter.len);
     enum status st = kv_txn_check_rev(store, r->revision);
 
     return st == ST_OK && walks ? kv_budget_scan(budget, (uint64_t)mvcc_count(store, &span), 0) : st;
@@ -334,7 +339,7 @@ static enum status run_op(struct mvcc *store, const struct kv_header *inner, con
     switch (op->request_case) {
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
         if (out)
-            path->answer = do_range(store, inner, op, out);
+            path->answer = do_range(store, inner, op, path, out);
         break;
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:

@@ -142,7 +142,8 @@ enum status kv_deferred_read(struct kv_deferred *deferred, struct kv_range *x, c
             return ST_OK;
         }
         x->in_one_piece = true;
-        st = kv_range_step(x, 0, out);
+        while (st == ST_OK && !kv_range_is_done(x)) /* a filter can read far more than the response holds */
+            st = x->visited_bytes > TXN_SCAN_BYTES_MAX ? ST_ANSWER_TOO_LARGE : kv_range_step(x, KV_RANGE_SLICE_KEYS, out);
     }
     kv_range_fini(x);
     return st;

@@ -49,7 +49,7 @@ void kv_deferred_begin(struct kv_deferred *deferred, const Etcdserverpb__TxnRequ
 bool kv_deferred_over_budget(const struct kv_deferred *deferred, const struct kv_header *h, const struct buf *out);
 /*
  * Appends the result of x to out, or leaves a gap for the remainder. Takes ownership of x. op is the operation in the transaction, if
- * there is one. Fails like kv_range_step.
+ * there is one. Fails like kv_range_step. x->visited_bytes stays valid.
  */
 enum status kv_deferred_read(struct kv_deferred *deferred, struct kv_range *x, const Etcdserverpb__RequestOp *op,
                              struct buf *out) MUST_CHECK;
