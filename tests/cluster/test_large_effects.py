@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """A command whose effect is much larger than its request is applied in bounded memory, or refused by all members alike."""
 
+import concurrent.futures
 import contextlib
 import hashlib
 import os
@@ -230,6 +231,21 @@ def test_members_publish_more_than_their_memory(raftd, tmp_path, disk_path):
         for node in cluster:
             with node.channel() as channel:
                 assert all(kv.get(channel, b"/app/%d" % i) == (tree / str(i)).read_bytes() for i in (0, 299, 599))
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("method", [kv.RANGE, "/etcdserverpb.KV/RangeStream"])
+def test_ranges_that_sort_share_the_memory(raftd, disk_path, method):
+    by_value_without_values = heavy.span(b"/a/") + field(6, 4) + field(8, 1)
+
+    def count_keys(node):
+        with node.channel() as channel:
+            return channel.call(method, by_value_without_values).count(b"/a/")
+
+    with small_machines(raftd, 1, disk_path) as (node,), concurrent.futures.ThreadPoolExecutor(12) as clients:
+        with node.channel() as channel:
+            fill(channel, 100)
+        assert list(clients.map(count_keys, [node] * 12)) == [100] * 12
 
 
 @pytest.mark.full

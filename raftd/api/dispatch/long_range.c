@@ -56,13 +56,25 @@ static void park(struct api *a, struct long_range *l, bool parked)
     TAILQ_INSERT_TAIL(parked ? &a->ranges->parked : &a->ranges->ready, l, link);
 }
 
+/* Returns what the range counts against the response budget. */
+static size_t held_bytes(const struct long_range *l)
+{
+    return buf_len(&l->answer) + buf_len(&l->larger) + l->range.heap_bytes;
+}
+
+/* A stream holds one part at a time, and so needs no budget. One that sorts holds all keys, like a single response. */
+static bool is_paced_by_client(const struct long_range *l)
+{
+    return l->range.in_parts && !l->range.sorted;
+}
+
 static void long_range_free(struct api *a, struct long_range *l)
 {
     if (l->fetching)
         prefetcher_cancel(l->fetching);
     TAILQ_REMOVE(l->parked ? &a->ranges->parked : &a->ranges->ready, l, link);
     loop_timer_cancel(a->loop, &l->stalled);
-    a->budget.building_bytes -= buf_len(&l->answer) + buf_len(&l->larger);
+    a->budget.building_bytes -= held_bytes(l);
     a->ranges->txn_count -= l->range.txn != NULL;
     if (l->has_txn_share)
         limiter_remove(a->limiter, SHARE_LONG_TXNS, l->client, loop_now_ns(a->loop));
@@ -158,13 +170,10 @@ static enum status send_part(struct api *a, struct long_range *l)
 
 static enum status step(struct api *a, struct long_range *l)
 {
-    size_t before = buf_len(&l->answer);
-    enum status st;
+    size_t before = held_bytes(l);
+    enum status st = l->range.in_parts ? send_part(a, l) : kv_range_step(&l->range, KV_RANGE_SLICE_KEYS, &l->answer);
 
-    if (l->range.in_parts)
-        return send_part(a, l);
-    st = kv_range_step(&l->range, KV_RANGE_SLICE_KEYS, &l->answer);
-    a->budget.building_bytes += buf_len(&l->answer) - before;
+    a->budget.building_bytes = a->budget.building_bytes - before + held_bytes(l);
     return st;
 }
 
@@ -193,14 +202,14 @@ static void wait_for_next_turn(struct api *a, struct long_range *l)
     if (l->is_let_go)
         return;
     park(a, l, true);
-    if (!l->range.in_parts || !grpc_call_is_full(l->call))
+    if (!is_paced_by_client(l) || !grpc_call_is_full(l->call))
         park(a, l, false);
 }
 
 /* A write is done, and its client has to learn that: its answer waits only for what he himself has not taken. */
 static bool needs_no_room(const struct long_range *l)
 {
-    return l->range.in_parts || (l->range.deferred && !l->fetching && !grpc_call_is_full(l->call));
+    return is_paced_by_client(l) || (l->range.deferred && !l->fetching && !grpc_call_is_full(l->call));
 }
 
 /*
@@ -212,7 +221,7 @@ static struct long_range *next_range(struct api *a)
     struct long_range *l = TAILQ_FIRST(&a->ranges->ready);
 
     if (l && !l->fetching) { /* else it was let go, and has its place until it can go on */
-        if (l->range.in_parts || l->is_let_go || api_has_response_budget(a))
+        if (is_paced_by_client(l) || l->is_let_go || api_has_response_budget(a))
             return l;
         if (grpc_server_unsent_bytes(a->server) < node_response_bytes_max(a->node) / 4 || api_take_budget_exemption(a)) {
             l->is_let_go = true;
@@ -330,7 +339,7 @@ void api_range_continue(struct api *a, struct grpc_call *call, struct kv_range *
     buf_commit(&l->answer, GRPC_FRAME_BYTES);
     l->range.answer_at += GRPC_FRAME_BYTES;
     buf_append_slice(&l->answer, buf_slice(&a->answer));
-    a->budget.building_bytes += buf_len(&l->answer);
+    a->budget.building_bytes += held_bytes(l);
     go_on_soon(a);
 }
 

@@ -231,10 +231,14 @@ static void write_kv(struct kv_range *x, const struct mvcc_kv *kv)
     x->too_large = buf_len(x->out) > x->header.answer_bytes_max;
 }
 
+static size_t sorted_bytes(const struct mvcc_kv *kv)
+{
+    return sizeof(struct sorted_kv) + kv->key.len + kv->value.len + kv->author.len;
+}
+
 static void collect_kv(struct kv_range *x, const struct mvcc_kv *kv)
 {
-    size_t len = kv->key.len + kv->value.len + kv->author.len;
-    struct sorted_kv *s = mem_alloc(sizeof *s + len);
+    struct sorted_kv *s = mem_alloc(sorted_bytes(kv));
     uint8_t *p;
 
     s->kv = *kv;
@@ -246,7 +250,7 @@ static void collect_kv(struct kv_range *x, const struct mvcc_kv *kv)
     s->kv.value.data = s->bytes + kv->key.len;
     s->kv.author.data = s->kv.value.data + kv->value.len;
     heap_add(x, s);
-    x->heap_bytes += len;
+    x->heap_bytes += sorted_bytes(kv);
     x->too_large = x->heap_bytes > x->header.answer_bytes_max; /* no more is held for sorting than can be answered */
 }
 
@@ -405,6 +409,7 @@ static void write_sorted(struct kv_range *x, struct left *left)
         struct sorted_kv *s = x->more ? x->heap[--x->heap_count] : heap_take_first(x);
         (void)write_within_limit(x, &s->kv);
         use_up(left, 1, s->kv.key.len + s->kv.value.len);
+        x->heap_bytes -= sorted_bytes(&s->kv);
         free(s);
     }
 }
