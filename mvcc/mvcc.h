@@ -280,6 +280,8 @@ struct mvcc_spill_backlog mvcc_retry_spill(struct mvcc *s);
 uint64_t mvcc_applied_index(const struct mvcc *s);
 /* What changes took in memory since the last seal began. */
 uint64_t mvcc_written_bytes(const struct mvcc *s);
+/* Returns the memory of the index. Unlike mvcc_get_stats, it takes constant time. */
+uint64_t mvcc_index_bytes(const struct mvcc *s);
 /* Is some value stored as changes of an older one? */
 bool mvcc_has_parts(const struct mvcc *s);
 /* Of values that were read whole since it was opened, to change a part of them. */

@@ -50,7 +50,7 @@ static enum status commit(struct change *ch, int64_t *ret_rev, struct error *ret
     enum status st = send_txn(ch, true, ret_rev, ret_error);
     struct error inner;
 
-    if ((st == ST_PERMISSION_DENIED || st == ST_NO_SPACE) && buf_len(&ch->parent_ops))
+    if ((st == ST_PERMISSION_DENIED || st == ST_NO_SPACE || st == ST_INDEX_FULL) && buf_len(&ch->parent_ops))
         st = send_txn(ch, false, ret_rev, ret_error);
     if (st == ST_PERMISSION_DENIED)
         return client_explain_denial(c, ADVICE_READ_WRITE, c->scope, ret_error);

@@ -206,7 +206,7 @@ static void on_removed(struct op *op, enum status st, struct slice answer)
 {
     Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
 
-    if (!r && st == ST_NO_SPACE && !is_store_full(op)) {
+    if (!r && (st == ST_NO_SPACE || st == ST_INDEX_FULL) && !is_store_full(op)) {
         ((struct removal *)op->own)->is_full = true;
         take(op);
         return;

@@ -245,6 +245,11 @@ uint64_t mvcc_written_bytes(const struct mvcc *s)
     return memtable_bytes(s->memtable);
 }
 
+uint64_t mvcc_index_bytes(const struct mvcc *s)
+{
+    return index_bytes(s->index);
+}
+
 void mvcc_get_stats(const struct mvcc *s, struct mvcc_stats *ret_stats)
 {
     *ret_stats = (struct mvcc_stats){

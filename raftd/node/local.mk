@@ -36,6 +36,7 @@ libnode_a_SOURCES = \
 	raftd/node/disk/storage.c \
 	raftd/node/lease/lease_renewals.c raftd/node/lease/lease_renewals.h \
 	raftd/node/lease/lessor.c raftd/node/lease/lessor.h \
+	raftd/node/propose/index_limit.c raftd/node/propose/index_limit.h \
 	raftd/node/propose/proposals.c raftd/node/propose/proposals.h \
 	raftd/node/services/compare.c raftd/node/services/compare.h \
 	raftd/node/services/divergence.c raftd/node/services/divergence.h \

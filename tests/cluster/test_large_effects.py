@@ -4,6 +4,7 @@
 import concurrent.futures
 import contextlib
 import hashlib
+import itertools
 import os
 
 import cgroups
@@ -146,6 +147,26 @@ def test_ranges_between_two_writes_cannot_read_without_end(raftd, tmp_path):
             channel.call(kv.TXN, first + scan * 126 + last)
         assert kv.get(channel, b"/a/last") == b"v"
         channel.call(kv.TXN, first + scan * 2 + last)
+
+
+def test_a_full_index_takes_no_new_keys_until_a_compaction(raftd, tmp_path):
+    """Each move leaves 7 MB of old names in the index."""
+    names = [b"/a", *(b"/%d" % i + b"n" * 70000 for i in range(6))]
+    *moves, last = (field(1, old) + field(2, new) for old, new in itertools.pairwise(names))
+    with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
+        servers.wait_version_raised([node])
+        heavy.fill(channel, b"/a/", 100)
+        kv.put(channel, b"next", b"0")
+        kv.put(channel, b"/dir/only", b"0")
+        for request in moves:
+            channel.call(MOVE, request)
+        for method, request in (MOVE, last), (kv.PUT, kv.put_message(b"new", b"1")):
+            assert "the index of keys takes half" in refusal(channel, method, request)
+        raftctl.run(node, "rm", "/dir/only")
+        assert not kv.scan(channel, b"/dir/only")
+        channel.call("/etcdserverpb.KV/Compact", field(1, kv.revision(channel)) + field(2, 1))
+        channel.call(MOVE, last)
+        assert len(kv.scan(channel, names[-1])) == 100
 
 
 @pytest.fixture

@@ -68,6 +68,7 @@ static enum http_status http_status_of(enum status st)
     case ST_TOO_MANY_REQUESTS:
         return HTTP_TOO_MANY_REQUESTS;
     case ST_NO_SPACE:
+    case ST_INDEX_FULL:
         return HTTP_INSUFFICIENT_STORAGE;
     case ST_USER_EMPTY:
     case ST_AUTH_OLD_REVISION:

@@ -17,6 +17,7 @@ struct memory_plan {
     uint64_t window_bytes_max;   /* node_options */
     uint64_t response_bytes_max; /* node_bounds */
     uint64_t command_bytes;      /* the memory budget of one command (kv_budget.h) */
+    uint64_t index_bytes_max;    /* above it, new keys are rejected (index_limit.h) */
 };
 
 struct memory_plan memory_plan_compute(uint64_t memory_bytes);

@@ -13,6 +13,7 @@
 #include "raftd/node/internal.h"
 #include "raftd/node/lease/lease_renewals.h"
 #include "raftd/node/lease/lessor.h"
+#include "raftd/node/propose/index_limit.h"
 #include "raftd/state/commands/command_table.h"
 
 #define READ_RETRY_NS (500 * NS_PER_MS) /* as in etcd */
@@ -81,7 +82,9 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     if (n->requests->waiting >= bounds->pending_max || n->requests->queued_bytes > bounds->uncommitted_bytes_max || stall_is_log_full(n) ||
         (apply_lag(n) > bounds->apply_lag_max && !PLANTED(apply_lag_unbounded)))
         return ST_TOO_MANY_REQUESTS;
-    st = apply_foresee(n, p);
+    st = index_limit_check(n, p);
+    if (st == ST_OK)
+        st = apply_foresee(n, p);
     if (st != ST_OK)
         return st;
     r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);

@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/node/propose/index_limit.h"
+
+#include "proto/reserved.h"
+#include "proto/staging.h"
+#include "raftd/node/core/memory_plan.h"
+#include "raftd/node/internal.h"
+#include "raftd/state/commands/command_table.h"
+
+/* A small learner or replica must not stop the cluster's writes. */
+static uint64_t smallest_voter_memory(const struct node *n)
+{
+    const struct members *m = &n->state.members;
+    uint64_t smallest = UINT64_MAX;
+
+    for (unsigned i = 0; i < m->count; i++) {
+        uint64_t bytes = m->list[i].id == n->options.member_id ? n->options.memory_bytes : m->list[i].memory_bytes;
+        if (bytes && bytes < smallest && !m->list[i].is_replica && !members_is_learner(m, m->list[i].id))
+            smallest = bytes;
+    }
+    return smallest;
+}
+
+static bool is_index_full(const struct node *n)
+{
+    uint64_t bytes = mvcc_index_bytes(n->state.store);
+
+    return bytes > memory_plan_compute(MEMORY_BYTES_MIN).index_bytes_max &&
+           bytes > memory_plan_compute(smallest_voter_memory(n)).index_bytes_max;
+}
+
+struct key_search {
+    const struct mvcc *store;
+    bool has_new_key;
+};
+
+/* Locks, reports and certificates keep the fleet running, and have limits of their own. An upload would only end in a rejected commit. */
+static void note_new_key(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
+{
+    struct key_search *s = arg;
+    struct slice directory;
+
+    (void)lease;
+    if (use == KEYS_PUT && (key_is_in_tree(span->from) || staging_parse(span->from, &directory)))
+        s->has_new_key |= !span->point || !mvcc_count(s->store, span);
+}
+
+enum status index_limit_check(struct node *n, const struct proposal *p)
+{
+    const struct command_row *row = command_row_of(p->kind);
+    struct key_search s = {.store = n->state.store};
+    const ProtobufCMessage *request;
+
+    if (!row->spans_fn || !is_index_full(n))
+        return ST_OK;
+    request = proposal_decode(p, &n->arena);
+    if (request)
+        row->spans_fn(request, note_new_key, &s);
+    arena_reset(&n->arena);
+    return s.has_new_key ? ST_INDEX_FULL : ST_OK;
+}
