@@ -28,6 +28,8 @@ enum http_header http_header_find(struct slice name)
         [HTTP_HEADER_RANGE] = "range",
         [HTTP_HEADER_IF_MODIFIED_SINCE] = "if-modified-since",
         [HTTP_HEADER_IF_UNMODIFIED_SINCE] = "if-unmodified-since",
+        [HTTP_HEADER_IF] = "if",
+        [HTTP_HEADER_METHOD_OVERRIDE] = "x-http-method-override",
     };
     enum http_header header = 0;
 

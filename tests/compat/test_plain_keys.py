@@ -180,6 +180,8 @@ DATE = "Sat, 01 Jan 2000 00:00:00 GMT"
         ("Content-Type", "Multipart/Form-Data; boundary=x", 415, b"curl -T"),
         ("If-Unmodified-Since", DATE, 400, b"; use "),
         ("If-Modified-Since", DATE, 400, b"; use "),
+        ("If", '(["1"])', 400, b"; use "),
+        ("X-HTTP-Method-Override", "PATCH", 400, b"that method"),
     ],
 )
 def test_a_write_with_a_header_that_changes_its_meaning_stores_nothing(node, send, header, value, status, text):

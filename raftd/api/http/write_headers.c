@@ -58,8 +58,11 @@ static const char *check_conditions(const struct slice *headers, bool has_etags)
     bool has_date = (headers[HTTP_HEADER_IF_UNMODIFIED_SINCE].data && !headers[HTTP_HEADER_IF_MATCH].data) ||
                     (headers[HTTP_HEADER_IF_MODIFIED_SINCE].data && !headers[HTTP_HEADER_IF_NONE_MATCH].data);
 
-    if (!has_etags && (has_date || headers[HTTP_HEADER_IF_MATCH].data || headers[HTTP_HEADER_IF_NONE_MATCH].data))
+    if (!has_etags &&
+        (has_date || headers[HTTP_HEADER_IF].data || headers[HTTP_HEADER_IF_MATCH].data || headers[HTTP_HEADER_IF_NONE_MATCH].data))
         return "the gateway does not support conditional headers; use a compare in kv/txn";
+    if (headers[HTTP_HEADER_IF].data)
+        return "the If header of WebDAV is not supported; use If-Match with the key's ETag";
     return has_date ? "a write cannot depend on a date; use If-Match with the key's ETag" : NULL;
 }
 
@@ -71,6 +74,8 @@ enum http_status write_headers_check(const struct http_request *request, bool ha
     /* RFC 9110 14.5 requires status 400 for a partial PUT. */
     if (!why && (headers[HTTP_HEADER_RANGE].data || (headers[HTTP_HEADER_CONTENT_RANGE].data && !write_headers_range_bytes(request))))
         why = "a partial or resumed write is not supported; send the whole value, without Content-Range or Range";
+    if (!why && headers[HTTP_HEADER_METHOD_OVERRIDE].data && !slice_equal(headers[HTTP_HEADER_METHOD_OVERRIDE], request->method))
+        why = "X-HTTP-Method-Override is not supported; send the request with that method";
     if (!why)
         return HTTP_OK;
     *ret_why = why;
