@@ -2,9 +2,7 @@
 #include "ctl/setup/client_config.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdio.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,26 +16,11 @@
 #define MOUNT_OPTIONS                                                                                                                      \
     "_netdev,nofail,allow_other,wait=86400,cacert=" MACHINE_CLIENT_CA ",cert=" MACHINE_MOUNT_CERT ",key=" MACHINE_MOUNT_KEY
 
-/* Serializes the writers of raftctl.env. Closing *ret_fd releases the lock. */
-static enum status lock_defaults(int *ret_fd, struct error *ret_error)
-{
-    int fd = open(DEFAULTS_LOCK, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-
-    if (fd >= 0 && flock(fd, LOCK_EX) == 0) {
-        *ret_fd = fd;
-        return ST_OK;
-    }
-    error_set(ret_error, ST_IO, DEFAULTS_LOCK ": cannot lock the file: %s", strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    return ST_IO;
-}
-
 enum status client_config_write(const char *endpoints, bool is_root, struct error *ret_error)
 {
     struct buf text = {0};
     int lock = -1;
-    enum status st = lock_defaults(&lock, ret_error);
+    enum status st = machine_wait_for_lock(DEFAULTS_LOCK, &lock, ret_error);
 
     if (st != ST_OK)
         return st;
@@ -89,7 +72,7 @@ enum status client_config_set_endpoints(const struct machine_endpoints *expected
     struct machine_endpoints found;
     struct buf old = {0}, text = {0};
     int lock = -1;
-    enum status st = lock_defaults(&lock, ret_error);
+    enum status st = machine_wait_for_lock(DEFAULTS_LOCK, &lock, ret_error);
 
     if (st != ST_OK)
         return st;

@@ -2,9 +2,6 @@
 /* Certificates are written in reverse order. The mount's comes last, because a signer takes the name and the role from it. */
 #include "ctl/setup/credentials.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <sys/file.h>
 #include <unistd.h>
 
 #include "ctl/certs/bundle.h"
@@ -67,16 +64,7 @@ struct slice credentials_find_ca_key(const struct credentials *c, const char *id
 
 enum status credentials_lock(int *ret_fd, struct error *ret_error)
 {
-    int fd = open(LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-
-    if (fd >= 0 && flock(fd, LOCK_EX) == 0) {
-        *ret_fd = fd;
-        return ST_OK;
-    }
-    error_set(ret_error, ST_IO, LOCK_FILE ": cannot lock the file: %s", strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    return ST_IO;
+    return machine_wait_for_lock(LOCK_FILE, ret_fd, ret_error);
 }
 
 static enum status update_bundle(const char *path, const Raftfs__Rotation *rotation, bool *has_changed, struct error *ret_error)

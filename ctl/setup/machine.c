@@ -79,6 +79,20 @@ enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *r
     return ST_OK;
 }
 
+enum status machine_wait_for_lock(const char *path, int *ret_fd, struct error *ret_error)
+{
+    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+
+    if (fd >= 0 && flock(fd, LOCK_EX) == 0) {
+        *ret_fd = fd;
+        return ST_OK;
+    }
+    error_set(ret_error, ST_IO, "%s: cannot lock the file: %s", path, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return ST_IO;
+}
+
 enum status machine_read(const char *path, struct buf *content, struct error *ret_error)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);

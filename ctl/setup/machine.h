@@ -31,6 +31,8 @@ enum machine_access {
 
 /* Excludes other setup commands until the process ends. Fails with ST_BUSY if one is running. */
 enum status machine_lock(struct error *ret_error) MUST_CHECK;
+/* Locks a file, and creates it if necessary. Closing *ret_fd releases the lock. */
+enum status machine_wait_for_lock(const char *path, int *ret_fd, struct error *ret_error) MUST_CHECK;
 /* Looks up the system user raftd. */
 enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *ret_error) MUST_CHECK;
 
