@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Adds replicas, and checks their rules (doc/design/members.md): a replica stays one, and its faults affect only its own clients. */
 #include "common/clock.h"
+#include "raftd/node/core/requests.h"
 #include "raftd/node/internal.h"
 #include "tests/sim/run.h"
 
@@ -53,7 +54,11 @@ void replicas_check_table(const struct run *run, const struct sim_member *m)
 static void check_leader_writes(struct run *run, struct sim_member *leader, raft_term term)
 {
     struct client *c = &run->clients[0];
+    int64_t deadline_ns = run->world.now_ns + client_wait_ns(run);
 
+    /* With the smallest bounds, one request of the leader's own leaves no place for the client's. */
+    while (leader->node->requests->waiting && world_step(&run->world, deadline_ns))
+        ;
     client_begin(c, leader, OP_PUT);
     member_run(leader);
     while (c->waiting && world_step(&run->world, INT64_MAX))
