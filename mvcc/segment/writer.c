@@ -35,13 +35,13 @@ struct segment_writer {
     uint64_t overflow_bytes;
     struct buf heads; /* the first position of each block, encoded for the meta */
     int error;        /* the first, or 0 */
+    struct buf block; /* the current block: of positions, or of rows in format 4 */
     /* formats 1 and 2 */
     struct key_file keys;
-    struct buf block; /* the current block of positions */
     /* format 4 */
     struct packer packer;
-    struct buf blocks; /* finished blocks; they are stored after all values, so that startup finds them close together */
-    uint64_t block_count;
+    struct slice *blocks; /* finished blocks; they are stored after all values, so that startup finds them close together */
+    size_t block_count, block_cap;
 };
 
 /* Reports a failed write. A full disk gives ST_NO_SPACE, because the write can be retried later. */
@@ -170,7 +170,8 @@ static void end_block(struct segment_writer *w)
 {
     uint8_t key[SEGMENT_CHUNK_KEY_BYTES];
     struct slice values = buf_slice(&w->packer.values);
-    size_t begin = buf_len(&w->blocks), len;
+    uint32_t crc;
+    size_t len;
 
     if (!w->packer.count)
         return;
@@ -178,11 +179,13 @@ static void end_block(struct segment_writer *w)
         len = values.len - at < SEGMENT_CHUNK_BYTES ? values.len - at : SEGMENT_CHUNK_BYTES;
         store(w, segment_chunk_key(key, w->block_count, at / SEGMENT_CHUNK_BYTES), slice_of(values.data + at, len));
     }
-    w->block_count++;
-    packer_end(&w->packer, &w->blocks);
-    len = buf_len(&w->blocks) - begin;
-    put_le32(buf_reserve(&w->blocks, SEGMENT_BLOCK_CRC_BYTES), crc32c(0, w->blocks.data + begin, len));
-    buf_commit(&w->blocks, SEGMENT_BLOCK_CRC_BYTES);
+    buf_clear(&w->block);
+    packer_end(&w->packer, &w->block);
+    crc = crc32c(0, w->block.data, buf_len(&w->block));
+    put_le32(buf_reserve(&w->block, SEGMENT_BLOCK_CRC_BYTES), crc);
+    buf_commit(&w->block, SEGMENT_BLOCK_CRC_BYTES);
+    w->blocks = mem_grow(w->blocks, &w->block_cap, w->block_count + 1, sizeof *w->blocks);
+    w->blocks[w->block_count++] = slice_of(mem_copy(w->block.data, buf_len(&w->block)), buf_len(&w->block));
 }
 
 static void add_packed(struct segment_writer *w, const uint8_t *record)
@@ -198,14 +201,11 @@ static void store_blocks(struct segment_writer *w)
 {
     uint64_t groups = segment_parity_groups(w->block_count);
     struct buf *parity = mem_zero((groups + 1) * sizeof *parity);
-    struct slice left = buf_slice(&w->blocks), block;
     uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
 
     for (uint64_t i = 0; i < w->block_count; i++) {
-        block = slice_of(left.data, packed_len(left) + SEGMENT_BLOCK_CRC_BYTES);
-        store(w, segment_part_key(key, i, PART_BLOCK), block);
-        packed_xor(&parity[i % groups], block);
-        left = slice_of(left.data + block.len, left.len - block.len);
+        store(w, segment_part_key(key, i, PART_BLOCK), w->blocks[i]);
+        packed_xor(&parity[i % groups], w->blocks[i]);
     }
     for (uint64_t i = 0; i < groups; i++) {
         store(w, segment_part_key(key, i, PART_PARITY), buf_slice(&parity[i]));
@@ -318,7 +318,9 @@ static void writer_free(struct segment_writer *w)
     dbfile_cancel(&w->file);
     key_file_fini(&w->keys);
     packer_fini(&w->packer);
-    buf_fini(&w->blocks);
+    for (size_t i = 0; i < w->block_count; i++)
+        free((void *)(uintptr_t)w->blocks[i].data);
+    free(w->blocks);
     buf_fini(&w->block);
     buf_fini(&w->heads);
     free(w);
