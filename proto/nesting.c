@@ -12,7 +12,7 @@ struct hidden {
     unsigned number; /* and all behind it: the odd one after each is no field, and takes as many bytes */
 };
 
-static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most, const struct hidden *hidden)
+static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most, const struct hidden *hidden, size_t *parts)
 {
     struct reader r = reader_of(bytes);
 
@@ -27,6 +27,8 @@ static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, uns
             *at |= 1u << 3;
             tag |= 1u << 3;
         }
+        field = protobuf_c_message_descriptor_get_field(type, (unsigned)(uint32_t)(tag >> 3));
+        *parts += !field || field->type == PROTOBUF_C_TYPE_MESSAGE;
         switch (tag & 7) {
         case TYPE_VARINT:
             read_varint(&r);
@@ -47,8 +49,7 @@ static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, uns
         if (len > reader_left(&r))
             return false;
         inside = read_slice(&r, (size_t)len);
-        field = protobuf_c_message_descriptor_get_field(type, (unsigned)(uint32_t)(tag >> 3));
-        if (field && field->type == PROTOBUF_C_TYPE_MESSAGE && !walk(field->descriptor, inside, most - 1, hidden))
+        if (field && field->type == PROTOBUF_C_TYPE_MESSAGE && !walk(field->descriptor, inside, most - 1, hidden, parts))
             return false;
     }
     return !r.bad;
@@ -56,10 +57,17 @@ static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, uns
 
 bool proto_nests_within(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most)
 {
-    return walk(type, bytes, most, &(struct hidden){0});
+    return walk(type, bytes, most, &(struct hidden){0}, &(size_t){0});
+}
+
+bool proto_has_few_parts(const ProtobufCMessageDescriptor *type, struct slice bytes)
+{
+    size_t parts = 0;
+
+    return bytes.len / 2 <= PROTO_PARTS_MAX || (walk(type, bytes, NESTING_MAX, &(struct hidden){0}, &parts) && parts <= PROTO_PARTS_MAX);
 }
 
 void proto_hide(const ProtobufCMessageDescriptor *type, uint8_t *bytes, size_t len, const ProtobufCMessageDescriptor *in, unsigned number)
 {
-    (void)walk(type, slice_of(bytes, len), NESTING_MAX, &(struct hidden){in, number}); /* what it does not reach is refused */
+    (void)walk(type, slice_of(bytes, len), NESTING_MAX, &(struct hidden){in, number}, &(size_t){0}); /* what it does not reach is refused */
 }

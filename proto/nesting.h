@@ -20,6 +20,12 @@
  */
 bool proto_nests_within(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most);
 
+/* A part is an inner message or an unknown field. Two bytes of one can take 100 once decoded. The value is part of cluster version 6. */
+#define PROTO_PARTS_MAX 200000u
+
+/* Returns whether the message has at most PROTO_PARTS_MAX parts. A malformed one fails if it is long enough to have more. */
+bool proto_has_few_parts(const ProtobufCMessageDescriptor *type, struct slice bytes);
+
 /*
  * So that a message decodes as by a program that knows no fields from `number` on of messages of type `in`, which stand in it: they get odd
  * numbers, which nobody may have there.

@@ -169,6 +169,17 @@ def test_a_full_index_takes_no_new_keys_until_a_compaction(raftd, tmp_path):
         assert len(kv.scan(channel, names[-1])) == 100
 
 
+def test_a_flood_of_empty_messages_is_not_decoded(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path) as node, node.channel() as channel:
+        servers.wait_version_raised([node])
+        lease, flood = heavy.grant(channel), b"\x0a\x00" * 200001
+        channel.call(kv.PUT, kv.put_message(heavy.chunk_key(b"/a/", lease), flood) + field(3, lease))
+        assert "too many operations" in refusal(channel, heavy.COMMIT, field(1, "/a/") + field(2, field(1, lease) + field(3, 1)))
+        assert "too many operations" in refusal(channel, kv.TXN, flood)
+        refusal(channel, kv.PUT, kv.put_message(b"\0pending:/a/\0" + b"3600", b"\x12\x00" * 200001))
+        refusal(channel, kv.PUT, kv.put_message(b"k", b"v") + b"\x78\x00" * 200001)
+
+
 @pytest.fixture
 def on_disk(raftd, tmp_path):
     """A stopped member and its disk, with 16 MiB below /a/ in segments."""

@@ -2,6 +2,7 @@
 #include "raftd/api/access/authorize.h"
 
 #include "auth/auth.h"
+#include "proto/nesting.h"
 #include "proto/auth.pb-c.h"
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
@@ -59,6 +60,8 @@ static enum status may_command(struct api *a, struct access_request *q, enum com
     const ProtobufCMessage *request = decoded_get(&a->write, kind, q->message)->request;
     enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
+    if (st == ST_OK && !request && !proto_has_few_parts(row->request, q->message))
+        return ST_TOO_MANY_OPS; /* not every handler would reject it */
     if (st == ST_OK && request)
         st = node_authorize_command(a->node, row, request, q->who);
     if (st == ST_PERMISSION_DENIED && request)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/api/core/decoded.h"
 
+#include "proto/nesting.h"
 #include "raftd/state/commands/command_table.h"
 
 #define PUT_BYTES 128u   /* enough for a put with a value of any length */
@@ -15,7 +16,9 @@ const struct proposal *decoded_get(struct decoded *d, enum command_kind kind, st
         return p;
     decoded_fini(d);
     arena_init_small(&d->arena, row->nests ? SMALL_BYTES + message.len / 2 : PUT_BYTES);
-    *p = (struct proposal){.kind = kind, .payload = message, .request = command_decode(row, &d->arena, message)};
+    *p = (struct proposal){.kind = kind, .payload = message};
+    if (proto_has_few_parts(row->request, message))
+        p->request = command_decode(row, &d->arena, message);
     if (row->operations_fn && p->request)
         p->operations = row->operations_fn(p->request);
     return p;

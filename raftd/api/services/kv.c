@@ -165,9 +165,9 @@ static void answer_txn(struct api *a, struct grpc_call *call, struct slice messa
 static enum status why_undecodable(struct slice message)
 {
     const ProtobufCMessageDescriptor *txn = &etcdserverpb__txn_request__descriptor;
-    bool is_only_deep = !proto_nests_within(txn, message, NESTING_MAX) && proto_nests_within(txn, message, 10 * NESTING_MAX);
+    bool is_over_limit = !proto_nests_within(txn, message, NESTING_MAX) || !proto_has_few_parts(txn, message);
 
-    return is_only_deep ? ST_TOO_MANY_OPS : ST_BAD_MESSAGE;
+    return is_over_limit && proto_nests_within(txn, message, 10 * NESTING_MAX) ? ST_TOO_MANY_OPS : ST_BAD_MESSAGE;
 }
 
 void api_kv_txn(struct api *a, struct grpc_call *call, struct slice message)

@@ -2,6 +2,7 @@
 #include "raftd/state/auth/rollback_rules.h"
 
 #include "proto/attributes.h"
+#include "proto/nesting.h"
 #include "proto/staging.h"
 #include "raftd/state/kv/author.h"
 #include "raftd/state/kv/kv_commit.h"
@@ -25,9 +26,12 @@ static void check_span(void *arg, enum key_use use, const struct mvcc_span *span
 bool rollback_parse(const struct state *s, struct slice directory, struct slice value, struct arena *arena,
                     struct stored_rollback *ret_rollback)
 {
-    struct stored_rollback r = {.chunks = s->members.level >= LEVEL_0_3 ? staging_parse_rollback(value, arena) : NULL};
+    struct stored_rollback r;
     struct scope scope = {.directory = directory};
 
+    if (s->members.level >= LEVEL_0_4 && !proto_has_few_parts(&etcdserverpb__txn_request__descriptor, value))
+        return false;
+    r.chunks = s->members.level >= LEVEL_0_3 ? staging_parse_rollback(value, arena) : NULL;
     r.txn = r.chunks ? NULL : kv_unpack_txn(arena, value);
     if (r.txn)
         kv_txn_spans(r.txn, check_span, &scope);

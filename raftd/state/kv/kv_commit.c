@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/attributes.h"
+#include "proto/nesting.h"
 #include "proto/pending.h"
 #include "proto/reserved.h"
 #include "proto/staging.h"
@@ -385,6 +386,8 @@ static enum status decode_chunk(struct batch *b, struct slice value)
 {
     struct kv_commit *c = b->commit;
 
+    if (b->header->level >= LEVEL_0_4 && !proto_has_few_parts(&raftfs__chunk__descriptor, value))
+        return ST_TOO_MANY_OPS;
     arena_reset(&c->arena);
     buf_clear(&c->bytes);
     buf_append_slice(&c->bytes, value);
