@@ -4,8 +4,10 @@
 import concurrent.futures
 import contextlib
 import hashlib
+import http.client
 import itertools
 import os
+import re
 
 import cgroups
 import disks
@@ -278,6 +280,26 @@ def test_ranges_that_sort_share_the_memory(raftd, disk_path, method):
         with node.channel() as channel:
             fill(channel, 100)
         assert list(clients.map(count_keys, [node] * 12)) == [100] * 12
+
+
+def unsent_bytes(node):
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.client_port)) as connection:
+        connection.request("GET", "/metrics")
+        return float(re.search(rb"^raftd_client_unsent_bytes (.*)", connection.getresponse().read(), re.MULTILINE)[1])
+
+
+@pytest.mark.full
+def test_large_reads_wait_while_unread_responses_fill_the_memory(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
+        fill(channel, 20)
+        with h2c.Channel("127.0.0.1", node.client_port, window_bytes=65535) as stalled:
+            stalled.send(kv.RANGE, heavy.span(b"/a/"))
+            wait_until("the response is built", lambda: unsent_bytes(node) > 16 * MIB)
+            with node.channel(3) as impatient, pytest.raises(h2c.CallFailed):
+                impatient.call(kv.RANGE, heavy.span(b"/a/"))
+            kv.put(channel, b"small", b"1")
+            assert kv.get(channel, b"small") == b"1"
+        assert len(channel.call(kv.RANGE, heavy.span(b"/a/"))) > 20 * MIB
 
 
 @pytest.mark.full

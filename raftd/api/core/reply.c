@@ -97,7 +97,8 @@ bool api_has_response_budget(const struct api *a)
 
 bool api_take_budget_exemption(struct api *a)
 {
-    if (loop_now_ns(a->loop) - a->budget.exempted_ns < EXEMPTION_INTERVAL_NS)
+    if (loop_now_ns(a->loop) - a->budget.exempted_ns < EXEMPTION_INTERVAL_NS ||
+        grpc_server_unsent_bytes(a->server) > memory_plan_compute(node_memory_bytes(a->node)).unsent_bytes_max)
         return false;
     a->budget.exempted_ns = loop_now_ns(a->loop);
     return true;

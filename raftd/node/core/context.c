@@ -99,11 +99,16 @@ size_t node_response_bytes_max(const struct node *n)
     return n->options.bounds.response_bytes_max;
 }
 
+uint64_t node_memory_bytes(const struct node *n)
+{
+    return n->options.memory_bytes ? n->options.memory_bytes : UINT64_MAX;
+}
+
 /* Every member applies the command, so the smallest one counts. That includes replicas, and members that are down. */
 uint64_t node_command_memory(const struct node *n)
 {
     const struct members *m = &n->state.members;
-    uint64_t smallest = n->options.memory_bytes ? n->options.memory_bytes : UINT64_MAX;
+    uint64_t smallest = node_memory_bytes(n);
 
     if (n->options.command_memory_bytes)
         return n->options.command_memory_bytes;

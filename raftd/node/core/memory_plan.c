@@ -22,6 +22,7 @@ struct memory_plan memory_plan_compute(uint64_t memory_bytes)
         .spill_bytes = at_most(m / 16, MEMTABLE_BYTES / 2),
         .window_bytes_max = window > WAL_RECORD_BYTES_MAX ? window : WAL_RECORD_BYTES_MAX,
         .response_bytes_max = at_most(m / 3, RESPONSE_BYTES_MAX),
+        .unsent_bytes_max = m / 4,
         .command_bytes = m / 4,
         .index_bytes_max = m / 2,
     };

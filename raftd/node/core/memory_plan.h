@@ -16,6 +16,7 @@ struct memory_plan {
     uint64_t spill_bytes;        /* mvcc_options */
     uint64_t window_bytes_max;   /* node_options */
     uint64_t response_bytes_max; /* node_bounds */
+    uint64_t unsent_bytes_max;   /* above it, no large response is exempt from the budget */
     uint64_t command_bytes;      /* the memory budget of one command (kv_budget.h) */
     uint64_t index_bytes_max;    /* above it, new keys are rejected (index_limit.h) */
 };
