@@ -23,6 +23,8 @@ static const struct {
     {ST_NOT_FOR_LEARNER, "the member is a learner", "use a voting member, or promote the learner with etcdctl member promote"},
     {ST_NO_SPACE, "the store has reached its quota, or a member's disk is full",
      "delete keys and compact the history, free disk space, or raise --quota-backend-bytes; then check raftctl status"},
+    {ST_INDEX_FULL, "no more keys fit into a member's memory",
+     "run raftctl status; add memory, or delete keys and compact a later revision"},
     {ST_REQUEST_TOO_LARGE, "the request exceeds the store's size limit", "write less data, or raise --max-request-bytes on all members"},
     {ST_MESSAGE_TOO_LARGE, "the message exceeds the size limit", "write less data, or raise --max-request-bytes on all members"},
     {ST_TOO_MANY_OPS, "the transaction has too many operations", "change fewer keys at once, or raise --max-txn-ops on all members"},

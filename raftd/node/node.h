@@ -330,6 +330,8 @@ uint64_t node_command_memory(const struct node *n);
 uint64_t node_command_disk(const struct node *n);
 /* Returns --memory-bytes, or UINT64_MAX if it is unknown. */
 uint64_t node_memory_bytes(const struct node *n);
+/* Returns about how much memory the index of keys and the leases take (index_limit.h). */
+uint64_t node_index_bytes(const struct node *n);
 /* Returns bounds.response_bytes_max. */
 size_t node_response_bytes_max(const struct node *n);
 /* Returns whether this member is still reclaiming the space of a compaction up to `rev`. */

@@ -10,6 +10,8 @@
 
 #define NAMES_SHOWN_MAX 5u
 #define QUOTA_PARTS 10u
+#define INDEX_PARTS 5u /* the last of them is a warning */
+#define MEMORY_REMEDY "Add memory, or delete keys (raftctl du counts them) and compact a later revision."
 
 /* ---- the leader, the members' states and the totals ---- */
 
@@ -252,6 +254,24 @@ static bool check_space(const struct subject *s)
     return s->summary->available_case && s->summary->available_bytes < bytes_min;
 }
 
+static bool check_memory(const struct subject *s)
+{
+    uint64_t used = s->summary->index_bytes, limit = s->summary->index_limit_bytes;
+
+    buf_printf(s->detail, "%s of %s used", units_format_size(used).text, units_format_size(limit).text);
+    return used > limit - limit / INDEX_PARTS;
+}
+
+static bool check_index_full(const struct subject *s)
+{
+    return check_memory(s) && is_voter(s->member) && s->summary->index_bytes > s->summary->index_limit_bytes;
+}
+
+static bool check_low_memory(const struct subject *s)
+{
+    return check_memory(s) && (!is_voter(s->member) || s->summary->index_bytes <= s->summary->index_limit_bytes);
+}
+
 static bool check_backup(const struct subject *s)
 {
     buf_append_text(s->detail, s->summary->backup_error);
@@ -309,6 +329,7 @@ static const struct rule {
      "Replace the named members, then run etcdctl alarm disarm."},
     {"alarm_nospace", SEVERITY_CRITICAL, check_no_space, "writes are rejected, because space has run out on",
      "Free disk space, delete keys and compact the history, or raise --quota-backend-bytes."},
+    {"index_full", SEVERITY_CRITICAL, check_index_full, "new keys are rejected, because their memory has run out on", MEMORY_REMEDY},
     {"certificate_expired", SEVERITY_CRITICAL, check_expired, "a certificate has expired on",
      "Run raftctl renew there, or install a new certificate from your own CA."},
     {"member_down", SEVERITY_WARNING, check_down, "no response from",
@@ -330,6 +351,7 @@ static const struct rule {
      "Wait while the lag shrinks. Otherwise check the disk and the network there."},
     {"low_space", SEVERITY_WARNING, check_space, "space is low on",
      "Free disk space, delete keys (raftctl du shows the largest), or raise --quota-backend-bytes."},
+    {"low_memory", SEVERITY_WARNING, check_low_memory, "memory for keys is low on", MEMORY_REMEDY},
     {"backup_failing", SEVERITY_WARNING, check_backup, "backups fail on", "Check the free space and the permissions of --backup-dir."},
     {"certificate_expiring", SEVERITY_WARNING, check_expiring, "a certificate expires soon on",
      "Run raftctl renew there, or install a new certificate from your own CA."},

@@ -153,7 +153,7 @@ def test_ranges_between_two_writes_cannot_read_without_end(raftd, tmp_path):
 
 def test_a_full_index_takes_no_new_keys_until_a_compaction(raftd, tmp_path):
     """Each move leaves 7 MB of old names in the index."""
-    names = [b"/a", *(b"/%d" % i + b"n" * 70000 for i in range(6))]
+    names = [b"/a", *(b"/%d" % i + b"n" * 70000 for i in range(4))]
     *moves, last = (field(1, old) + field(2, new) for old, new in itertools.pairwise(names))
     with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
         servers.wait_version_raised([node])
@@ -163,7 +163,8 @@ def test_a_full_index_takes_no_new_keys_until_a_compaction(raftd, tmp_path):
         for request in moves:
             channel.call(MOVE, request)
         for method, request in (MOVE, last), (kv.PUT, kv.put_message(b"new", b"1")):
-            assert "the index of keys takes half" in refusal(channel, method, request)
+            assert "the index of keys and leases" in refusal(channel, method, request)
+        assert b"index_full" in channel.call("/raftfs.Cluster/Report")
         raftctl.run(node, "rm", "/dir/only")
         assert not kv.scan(channel, b"/dir/only")
         channel.call("/etcdserverpb.KV/Compact", field(1, kv.revision(channel)) + field(2, 1))
@@ -180,6 +181,20 @@ def test_a_flood_of_empty_messages_is_not_decoded(raftd, tmp_path):
         assert "too many operations" in refusal(channel, kv.TXN, flood)
         refusal(channel, kv.PUT, kv.put_message(b"\0pending:/a/\0" + b"3600", b"\x12\x00" * 200001))
         refusal(channel, kv.PUT, kv.put_message(b"k", b"v") + b"\x78\x00" * 200001)
+
+
+def test_leases_count_against_the_index(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
+        servers.wait_version_raised([node])
+        kv.put(channel, b"next", b"0")
+        lease = heavy.grant(channel)
+        for i in range(3):
+            assert (b"low_memory" in channel.call("/raftfs.Cluster/Report")) == (i == 2)
+            channel.call(kv.PUT, kv.put_message(b"%d" % i * 1450000, b"") + field(3, lease))
+        for method, request in (heavy.GRANT, field(1, 60)), (kv.PUT, kv.put_message(b"new", b"1")):
+            assert "the index of keys and leases" in refusal(channel, method, request)
+        channel.call(*heavy.revocation(lease))
+        kv.put(channel, b"new", b"1")
 
 
 @pytest.fixture
@@ -300,6 +315,20 @@ def test_large_reads_wait_while_unread_responses_fill_the_memory(raftd, tmp_path
             kv.put(channel, b"small", b"1")
             assert kv.get(channel, b"small") == b"1"
         assert len(channel.call(kv.RANGE, heavy.span(b"/a/"))) > 20 * MIB
+
+
+@pytest.mark.full
+def test_a_member_with_a_full_index_can_delete_all_keys(raftd, disk_path):
+    with small_machines(raftd, 1, disk_path) as (node,):
+        with node.channel() as channel:
+            with pytest.raises(h2c.CallFailed, match="the index of keys and leases"):
+                heavy.fill(channel, b"/a/" + b"n" * 4000, 200000)
+            channel.call(*heavy.range_delete(b"/a/"))
+        node.wait_idle()
+        node.kill9()
+        node.start()
+        with node.channel() as channel:
+            assert not kv.scan(channel, b"/a/")
 
 
 @pytest.mark.full

@@ -24,6 +24,6 @@ struct memory_plan memory_plan_compute(uint64_t memory_bytes)
         .response_bytes_max = at_most(m / 3, RESPONSE_BYTES_MAX),
         .unsent_bytes_max = m / 4,
         .command_bytes = m / 4,
-        .index_bytes_max = m / 2,
+        .index_bytes_max = m / 4,
     };
 }

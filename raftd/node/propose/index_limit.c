@@ -7,6 +7,18 @@
 #include "raftd/node/internal.h"
 #include "raftd/state/commands/command_table.h"
 
+#define LEASE_MEMORY_FACTOR 4u /* per accounted byte: the tables, and their copy during a flush */
+
+static uint64_t lease_bytes(const struct node *n)
+{
+    return LEASE_MEMORY_FACTOR * n->state.leases.bytes;
+}
+
+uint64_t node_index_bytes(const struct node *n)
+{
+    return mvcc_index_bytes(n->state.store) + lease_bytes(n);
+}
+
 /* A small learner or replica must not stop the cluster's writes. */
 static uint64_t smallest_voter_memory(const struct node *n)
 {
@@ -21,10 +33,8 @@ static uint64_t smallest_voter_memory(const struct node *n)
     return smallest;
 }
 
-static bool is_index_full(const struct node *n)
+static bool exceeds_limit(const struct node *n, uint64_t bytes)
 {
-    uint64_t bytes = mvcc_index_bytes(n->state.store);
-
     return bytes > memory_plan_compute(MEMORY_BYTES_MIN).index_bytes_max &&
            bytes > memory_plan_compute(smallest_voter_memory(n)).index_bytes_max;
 }
@@ -51,7 +61,9 @@ enum status index_limit_check(struct node *n, const struct proposal *p)
     struct key_search s = {.store = n->state.store};
     const ProtobufCMessage *request;
 
-    if (!row->spans_fn || !is_index_full(n))
+    if (p->kind == COMMAND_LEASE_GRANT) /* locks need leases, so other keys do not count against them */
+        return exceeds_limit(n, lease_bytes(n)) ? ST_INDEX_FULL : ST_OK;
+    if (!row->spans_fn || !exceeds_limit(n, node_index_bytes(n)))
         return ST_OK;
     request = proposal_decode(p, &n->arena);
     if (request)

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps the index of keys within the voters' memory (doc/design/limits.md). A member loads the whole index at startup, so one that does not
+ * Keeps the index of keys and leases within the voters' memory (doc/design/limits.md). A member loads the whole index at startup, so one that does not
  * fit would stop it for good. The size differs between members, so only the proposer checks it.
  */
 #ifndef RAFTD_NODE_PROPOSE_INDEX_LIMIT_H
@@ -11,7 +11,7 @@
 struct node;
 struct proposal;
 
-/* Returns ST_INDEX_FULL if the index is at its limit, and the proposal may add a key to it. */
+/* Returns ST_INDEX_FULL if the index is at its limit, and the proposal may add to it. */
 enum status index_limit_check(struct node *n, const struct proposal *p) MUST_CHECK;
 
 #endif
