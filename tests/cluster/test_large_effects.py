@@ -49,6 +49,12 @@ def refusal(channel, path, request):
     return str(failure.value)
 
 
+def gauge(node, name):
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.client_port)) as connection:
+        connection.request("GET", "/metrics")
+        return float(re.search(f"^{name} (.*)", connection.getresponse().read().decode(), re.MULTILINE)[1])
+
+
 def assert_equal(nodes):
     assert len(kv.hashes(list(nodes), servers.PATIENCE_SECONDS)) == 1
 
@@ -152,24 +158,32 @@ def test_ranges_between_two_writes_cannot_read_without_end(raftd, tmp_path):
 
 
 def test_a_full_index_takes_no_new_keys_until_a_compaction(raftd, tmp_path):
-    """Each move leaves 7 MB of old names in the index."""
-    names = [b"/a", *(b"/%d" % i + b"n" * 70000 for i in range(4))]
-    *moves, last = (field(1, old) + field(2, new) for old, new in itertools.pairwise(names))
     with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
         servers.wait_version_raised([node])
-        heavy.fill(channel, b"/a/", 100)
-        kv.put(channel, b"next", b"0")
-        kv.put(channel, b"/dir/only", b"0")
-        for request in moves:
-            channel.call(MOVE, request)
-        for method, request in (MOVE, last), (kv.PUT, kv.put_message(b"new", b"1")):
+        for key in b"next", b"/dir/only", *(b"/a/%d" % i + b"n" * 1500000 for i in range(12)):
+            kv.put(channel, key, b"0")
+        for method, request in (MOVE, field(1, "/dir") + field(2, "/b")), (kv.PUT, kv.put_message(b"new", b"1")):
             assert "the index of keys and leases" in refusal(channel, method, request)
         assert b"index_full" in channel.call("/raftfs.Cluster/Report")
+        channel.call(*heavy.range_delete(b"/a/"))
         raftctl.run(node, "rm", "/dir/only")
-        assert not kv.scan(channel, b"/dir/only")
-        channel.call("/etcdserverpb.KV/Compact", field(1, kv.revision(channel)) + field(2, 1))
-        channel.call(MOVE, last)
-        assert len(kv.scan(channel, names[-1])) == 100
+        channel.call(kv.COMPACT, field(1, kv.revision(channel)) + field(2, 1))
+        kv.put(channel, b"new", b"1")
+
+
+def test_moves_that_build_on_each_other_stay_within_the_index(raftd, tmp_path):
+    """Each move would leave 4 MB of old names in the index. All are sent before the first is applied."""
+    names = [b"/a", *(b"/%02d" % i + b"n" * 1000 for i in range(16))]
+    with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
+        servers.wait_version_raised([node])
+        heavy.fill(channel, b"/a/", 4000)
+        for old, new in itertools.pairwise(names):
+            channel.send(MOVE, field(1, old) + field(2, new))
+        with contextlib.suppress(h2c.CallFailed):
+            channel.receive()
+        wait_until("the first move is applied", lambda: not kv.scan(channel, b"/a/"))
+        node.wait_idle()
+        assert gauge(node, "raftd_store_index_bytes") < 16 * MIB
 
 
 def test_a_flood_of_empty_messages_is_not_decoded(raftd, tmp_path):
@@ -297,19 +311,13 @@ def test_ranges_that_sort_share_the_memory(raftd, disk_path, method):
         assert list(clients.map(count_keys, [node] * 12)) == [100] * 12
 
 
-def unsent_bytes(node):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.client_port)) as connection:
-        connection.request("GET", "/metrics")
-        return float(re.search(rb"^raftd_client_unsent_bytes (.*)", connection.getresponse().read(), re.MULTILINE)[1])
-
-
 @pytest.mark.full
 def test_large_reads_wait_while_unread_responses_fill_the_memory(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=[SMALL]) as node, node.channel() as channel:
         fill(channel, 20)
         with h2c.Channel("127.0.0.1", node.client_port, window_bytes=65535) as stalled:
             stalled.send(kv.RANGE, heavy.span(b"/a/"))
-            wait_until("the response is built", lambda: unsent_bytes(node) > 16 * MIB)
+            wait_until("the response is built", lambda: gauge(node, "raftd_client_unsent_bytes") > 16 * MIB)
             with node.channel(3) as impatient, pytest.raises(h2c.CallFailed):
                 impatient.call(kv.RANGE, heavy.span(b"/a/"))
             kv.put(channel, b"small", b"1")

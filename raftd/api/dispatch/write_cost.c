@@ -117,7 +117,7 @@ static void count_deleted_span(void *arg, enum key_use use, const struct mvcc_sp
         count_query(arg, (struct mvcc_query){.span = *span});
 }
 
-/* Each key gets the new name. Moves with long names thus run one at a time, and each meets the limit on the index. */
+/* Each key gets the new name. */
 static void count_move(struct estimate *e, const Raftfs__MoveRequest *r)
 {
     command_row_of(COMMAND_MOVE)->spans_fn(&r->base, count_deleted_span, e);

@@ -7,7 +7,8 @@
 #include "raftd/node/internal.h"
 #include "raftd/state/commands/command_table.h"
 
-#define LEASE_MEMORY_FACTOR 4u /* per accounted byte: the tables, and their copy during a flush */
+#define MOVE_BUDGET_BYTES_MIN 65536u /* a few hundred keys */
+#define LEASE_MEMORY_FACTOR 4u       /* per accounted byte: the tables, and their copy during a flush */
 
 static uint64_t lease_bytes(const struct node *n)
 {
@@ -70,4 +71,16 @@ enum status index_limit_check(struct node *n, const struct proposal *p)
         row->spans_fn(request, note_new_key, &s);
     arena_reset(&n->arena);
     return s.has_new_key ? ST_INDEX_FULL : ST_OK;
+}
+
+/*
+ * A move adds about half of its budget to the index. Pending moves can build on each other, and the index does not show them yet. Their
+ * shares of 1, 1/4, 1/9 and so on add up to less than 2.
+ */
+uint64_t index_limit_move_budget(const struct node *n, unsigned pending)
+{
+    uint64_t limit = memory_plan_compute(smallest_voter_memory(n)).index_bytes_max, used = node_index_bytes(n);
+    uint64_t share = (limit > used ? limit - used : 0) / pending / pending + MOVE_BUDGET_BYTES_MIN;
+
+    return share < node_command_memory(n) ? share : node_command_memory(n);
 }

@@ -6,6 +6,8 @@
 #ifndef RAFTD_NODE_PROPOSE_INDEX_LIMIT_H
 #define RAFTD_NODE_PROPOSE_INDEX_LIMIT_H
 
+#include <stdint.h>
+
 #include "common/status.h"
 
 struct node;
@@ -13,5 +15,7 @@ struct proposal;
 
 /* Returns ST_INDEX_FULL if the index is at its limit, and the proposal may add to it. */
 enum status index_limit_check(struct node *n, const struct proposal *p) MUST_CHECK;
+/* Returns the memory budget of a move. `pending` counts this member's moves that are not applied yet, including this one. */
+uint64_t index_limit_move_budget(const struct node *n, unsigned pending);
 
 #endif

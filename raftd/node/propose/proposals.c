@@ -92,6 +92,10 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     r->reports_drop = p->reports_drop;
     r->operations = p->operations;
     n->requests->queued_operations += r->operations;
+    r->is_move = p->kind == COMMAND_MOVE;
+    n->requests->moves_pending += r->is_move;
+    if (r->is_move)
+        command_set_budget(r->entry, index_limit_move_budget(n, n->requests->moves_pending), node_command_disk(n));
     if (is_early)
         request_move(&n->requests->early, r);
     else if (!row->is_vital)
