@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps the index of keys and leases within the voters' memory (doc/design/limits.md). A member loads the whole index at startup, so one that does not
- * fit would stop it for good. The size differs between members, so only the proposer checks it.
+ * Keeps the index of keys and leases within the voters' memory (doc/design/limits.md). A member loads the whole index at startup, so one
+ * that does not fit would stop it for good. The size differs between members, so only the proposer checks it.
  */
 #ifndef RAFTD_NODE_PROPOSE_INDEX_LIMIT_H
 #define RAFTD_NODE_PROPOSE_INDEX_LIMIT_H
