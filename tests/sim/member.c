@@ -396,7 +396,7 @@ static void event_fn(void *arg, const struct node_event *e)
     else if (e->kind == NODE_ROLLBACK_FAILED && strcmp(e->why, status_text(ST_NOT_A_RESTORE)) == 0)
         m->shared->history->unauthorized_rollback = e->rev;
     else if (e->kind == NODE_REWRITE_FAILED)
-        SIM_CHECK(damage_is_open(m) || m->is_full || m->found_no_space || m->store_error, "member %u cannot clear up: %s", m->number, e->why);
+        SIM_CHECK(damage_is_open(m) || m->is_full || m->met_disk_fault || m->store_error, "member %u cannot clear up: %s", m->number, e->why);
 }
 
 static void members_fn(void *arg)
@@ -470,7 +470,7 @@ void member_run(struct sim_member *m)
     }
     m->shared->rewrites += m->is_rewriting && !m->node->compaction->is_writing;
     m->is_rewriting = m->node->compaction->is_writing;
-    m->found_no_space = m->is_rewriting && (m->found_no_space || m->is_full);
+    m->met_disk_fault = m->is_rewriting && (m->met_disk_fault || m->is_full);
     if (m->shared->ran_fn)
         m->shared->ran_fn(m->shared->ran_arg, m);
     if (m->log_step_due || !wal_wants_step(m->files.wal))
@@ -658,7 +658,7 @@ void member_start(struct sim_member *m)
     m->clock_base_ns = world_between(s->world, 0, 1000 * NS_PER_S); /* another boot */
     m->clock_percent = (unsigned)world_between(s->world, 90, 110);
     m->paused_until_ns = m->disk_stalled_until_ns = m->storage_stalled_until_ns = 0;
-    m->log_step_due = m->cuts_writing = m->is_rewriting = m->found_no_space = false;
+    m->log_step_due = m->cuts_writing = m->is_rewriting = m->met_disk_fault = false;
     m->store_error = 0;
     m->program = s->has_old_programs && !m->is_too_old && world_chance(s->world, 500) ? s->old_program : LEVEL_NOW;
     m->is_too_old = false;

@@ -68,7 +68,7 @@ struct sim_member {
     unsigned clock_percent; /* its monotonic clock against the world's */
     bool log_step_due;
     bool is_rewriting; /* segments, */
-    bool found_no_space; /* and its disk was full meanwhile: it hears of that in the end */
+    bool met_disk_fault; /* the disk was full or failing during that rewrite, which reports it only at its end */
     unsigned installed; /* so many snapshots */
     bool cuts_writing; /* the power goes in the middle of the next step of its log */
     uint64_t snapshot_count, snapshot_catchup; /* each has its own: who leads next may hold more of the log, or less */

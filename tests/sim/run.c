@@ -113,7 +113,7 @@ static void check_quota(struct run *run)
     run_pass(run, CLEARING_NS / run->members.tick_ns);
     for (unsigned i = 0; i < run->members.count; i++) {
         struct sim_member *m = &run->members.members[i];
-        if (!member_is_in(m))
+        if (!member_is_in(m) || node_is_replica(m->node)) /* a replica never compacts for its own space */
             continue;
         node_get_sizes(m->node, &used, &quota);
         SIM_CHECK(used <= quota, "space: the store of member %u takes %llu bytes, and may take %llu", m->number, (unsigned long long)used,

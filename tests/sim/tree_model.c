@@ -146,16 +146,23 @@ static void check_other_change(const struct history *h, const struct note *n)
         SIM_CHECK(!has_chunk(h, first + i, n->rev), "commits: revision %lld deletes only some chunks of a lease", (long long)n->rev);
 }
 
+/* The rejection and the drop are two entries. A publication between them can leave less to restore. */
+static bool was_too_large(const struct history *h, struct commit rollback, mvcc_rev dropped_rev)
+{
+    rollback.memory_budget = h->rollback_budget;
+    for (mvcc_rev rev = rollback.pending_rev; rev < dropped_rev; rev++)
+        if (evaluate(h, &rollback, rev).is_too_large)
+            return true;
+    return false;
+}
+
 /* A rollback that cannot run is dropped: with its chunks if they are complete, and otherwise only its key. */
 static void check_rollback(struct history *h, mvcc_rev rev, size_t changes)
 {
-    struct commit c = rollback_at(h, rev - 1), limited = c;
-    struct outcome o;
-    bool may_drop;
+    struct commit c = rollback_at(h, rev - 1);
+    bool may_drop =
+        h->drops_pending || evaluate(h, &c, rev - 1).lacks_chunk || was_too_large(h, c, rev) || h->unauthorized_rollback == c.pending_rev;
 
-    limited.memory_budget = h->rollback_budget;
-    o = evaluate(h, &limited, rev - 1);
-    may_drop = h->drops_pending || o.lacks_chunk || o.is_too_large || h->unauthorized_rollback == c.pending_rev;
     SIM_CHECK(changes > 1 || may_drop, "commits: revision %lld drops a rollback that could run", (long long)rev);
     if (changes == 1)
         return;

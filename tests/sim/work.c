@@ -15,6 +15,7 @@ void work_run(struct sim_member *m, struct member_work *work)
 {
     int error = m->is_full ? ENOSPC : work->io ? 0 : m->store_error;
 
+    m->met_disk_fault |= error && work->job && m->is_rewriting;
     if (error)
         write_errors_begin(1 + (unsigned)rng_below(&m->shared->world->rng, work->io ? 2 : 20), error); /* a small file is one write */
     if (work->job)
@@ -53,7 +54,7 @@ void member_set_full(struct sim_member *m, bool full)
     if (m->is_full == full)
         return;
     m->is_full = full;
-    m->found_no_space |= full && m->is_rewriting;
+    m->met_disk_fault |= full && m->is_rewriting;
     memory_disk_set_size(m->disk, full ? memory_disk_used(m->disk) + left : UINT64_MAX);
     m->shared->full_disks += full;
     sim_trace(m->shared, "%u: %s", m->number, full ? "the disk is full" : "there is space again");
