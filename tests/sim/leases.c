@@ -76,13 +76,13 @@ static bool hears(const struct run *run, const struct sim_member *leader, const 
            !run->world.cut[m->number][leader->number];
 }
 
-/* One that needs a snapshot stores nothing until it is there, and a damaged leader cannot make one. */
+/* One that needs a snapshot stores nothing until it is there. */
 static bool follows(const struct run *run, const struct sim_member *leader, unsigned i)
 {
     struct raft_progress p = {.state = RAFT_PROBE};
 
     (void)raft_get_progress(leader->node->raft, i + 1, &p);
-    return hears(run, leader, &run->members.members[i]) && !(damage_is_open(leader) && p.state == RAFT_SNAPSHOT);
+    return hears(run, leader, &run->members.members[i]) && p.state != RAFT_SNAPSHOT;
 }
 
 /* The member that leads, and hears enough others; NULL: there is none. */

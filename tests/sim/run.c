@@ -14,6 +14,7 @@
 #include "raftd/node/core/wall_clock.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/services/version_upgrade.h"
 #include "tests/sim/bounds.h"
 #include "tests/sim/memory.h"
 
@@ -400,6 +401,12 @@ static void on_nothing(void *arg, enum status st, struct slice answer)
     (void)answer;
 }
 
+/* An older program drops the others' memory sizes. The tables agree again once every member has published itself after its restart. */
+static bool is_upgraded(const struct sim_member *m)
+{
+    return node_members(m->node)->level == LEVEL_NOW && m->node->upgrade->is_published;
+}
+
 /* Once nobody runs an older program, and no operator wants to go back to one, all of them use what is new. */
 static void raise_level(struct run *run)
 {
@@ -409,7 +416,7 @@ static void raise_level(struct run *run)
         bool is_raised = true;
         for (unsigned k = 0; k < run->members.count; k++)
             if (member_is_in(&run->members.members[k]))
-                is_raised = is_raised && node_members(run->members.members[k].node)->level == LEVEL_NOW;
+                is_raised = is_raised && is_upgraded(&run->members.members[k]);
         if (is_raised)
             return;
         if (version_is_held(node_members(m->node)) &&
