@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftd keeps its data on file systems that behave unlike ext4, and in segments that are too large for one file."""
 
+import contextlib
 import os
 import pathlib
 
@@ -57,7 +58,9 @@ def test_a_revision_that_release_0_3_0_could_not_flush_is_flushed(raftd, disk_pa
             for keys in groups:
                 for key in keys:
                     kv.put(channel, key, value)
-        revision = kv.revision_of(h2c.parse(node.call(bulk.TXN, touch_all(groups))))
+        revision = kv.revision(node) + 1
+        with contextlib.suppress(h2c.CallFailed):  # applying it can take longer than the request timeout
+            node.call(bulk.TXN, touch_all(groups))
         wait_until("the flush fails", lambda: alarms(node))
         node.kill9()
         node.program = raftd
