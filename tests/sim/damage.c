@@ -382,6 +382,21 @@ static bool is_recovering(const struct sim_member *m)
     return raft_is_recovering(core) || (core->options.lost_term && raft_log_term(&core->log, core->log.stored) <= core->options.lost_term);
 }
 
+static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
+{
+    (void)kv;
+    (void)arg;
+    return true;
+}
+
+/* A read without the value has a checksum of its own, which the hash does not verify. */
+static bool has_readable_heads(struct mvcc *store)
+{
+    struct mvcc_range_result result;
+
+    return mvcc_range(store, &(struct mvcc_query){.span = {.from = slice_of("", 1), .open = true}}, ignore_kv, NULL, &result) == ST_OK;
+}
+
 void damage_look(struct sim_member *m)
 {
     const struct damage *d = &m->damage;
@@ -391,7 +406,7 @@ void damage_look(struct sim_member *m)
         return;
     if (member_is_in(m) && (is_recovering(m) || mvcc_applied_index(m->store) < d->committed))
         return;
-    if (mvcc_hash(m->store, 0, &hash) != ST_OK)
+    if (mvcc_hash(m->store, 0, &hash) != ST_OK || !has_readable_heads(m->store))
         return; /* it knows now, and acts on it with its next tick */
     m->damage = (struct damage){0};
     sim_trace(m->shared, "%u is whole again", m->number);
