@@ -267,6 +267,14 @@ static bool clients_wait(const struct run *run)
     return false;
 }
 
+static bool awaits_snapshot(const struct run *run, const struct sim_member *m)
+{
+    const struct sim_member *leader = m->node->raft->leader ? &run->members.members[m->node->raft->leader - 1] : NULL;
+    struct raft_progress p;
+
+    return leader && leader->up && raft_get_progress(leader->node->raft, m->number + 1, &p) == ST_OK && p.state == RAFT_SNAPSHOT;
+}
+
 /*
  * Writes that are under way at the others when their leader dies, and nothing else is wrong, succeed. But for those of a member that got a snapshot, which may
  * hold them.
@@ -297,7 +305,7 @@ static void check_leader_dies(struct run *run)
         ;
     for (unsigned i = 0; i < asked; i++) {
         enum op_state state = run->history.ops[run->clients[i].op].state;
-        if (run->clients[i].member->installed != installed[i])
+        if (run->clients[i].member->installed != installed[i] || awaits_snapshot(run, run->clients[i].member))
             continue;
         if (state == OP_UNKNOWN)
             tell_state(run);
