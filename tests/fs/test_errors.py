@@ -217,9 +217,10 @@ def test_a_raftd_whose_disk_is_about_to_be_full(raftd, tmp_path, mount_on):
 
 
 def test_a_value_that_is_too_large(store, mount_on):
+    """The size lies well between the request limit and gRPC's 2 MiB, whose message differs."""
     mount = mount_on(store.leader())
     write(mount.at("f"), b"old\n")
-    assert_fails(mount, "value=$(head -c 2M /dev/zero | tr '\\0' x); echo $value > f", errno.EFBIG)
+    assert_fails(mount, "value=$(head -c 1800K /dev/zero | tr '\\0' x); echo $value > f", errno.EFBIG)
     assert_logged(mount, "f", "etcdserver: request is too large")
     assert mount.last_error()["path"] == "f" and "--max-request-bytes" in mount.last_error()["remedy"]
     assert sh("cat f", cwd=mount.path).stdout == "old\n"
