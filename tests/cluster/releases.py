@@ -18,7 +18,8 @@ import servers
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
-PREVIOUS = "d41f0b5"
+PREVIOUS = "cd66bab"
+LOWER_VERSION = "d41f0b5"  # the newest release whose cluster version is lower than today's
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 # The cluster token and the ports of the members in those fixtures.
 TOKEN = "released"
@@ -32,9 +33,9 @@ def with_file(name):
     return [release for release in ALL if (DIRECTORY / release / name).exists()]
 
 
-def by_tier(names):
-    """Returns the releases as parameters of a slow test. The quick tier runs only the previous release."""
-    return [pytest.param(name, marks=[] if name == PREVIOUS else [pytest.mark.full]) for name in names]
+def by_tier(names, quick=PREVIOUS):
+    """Returns the releases as parameters of a test that runs their programs. The quick tier runs only one of them."""
+    return [pytest.param(name, marks=[] if name == quick else [pytest.mark.full]) for name in names]
 
 
 def options_in(text):

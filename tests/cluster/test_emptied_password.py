@@ -28,7 +28,7 @@ def assert_locked(node):
             log_in(node, "alice", password)
 
 
-@pytest.mark.parametrize("writer", [None, "raftd-7d33b9f"], ids=["today", "0.2.0"])
+@pytest.mark.parametrize("writer", [None, pytest.param("raftd-7d33b9f", marks=pytest.mark.full)], ids=["today", "0.2.0"])
 def test_an_emptied_password_rejects_logins_until_a_new_one_is_set(raftd, tmp_path, writer):
     with servers.Node(programs.peer(writer) if writer else raftd, tmp_path, flags=CHEAP) as node:
         node.call(AUTH + "UserAdd", field(1, "root") + field(2, "secret"))
@@ -45,6 +45,7 @@ def test_an_emptied_password_rejects_logins_until_a_new_one_is_set(raftd, tmp_pa
         assert log_in(node, "alice", "again")
 
 
+@pytest.mark.full
 def test_a_released_member_keeps_a_user_locked(raftd, tmp_path):
     cluster = servers.Cluster(raftd, 2, tmp_path, flags=CHEAP)
     new, old = cluster

@@ -167,6 +167,7 @@ def test_a_backup_contains_the_value(raftd, raftctl, trio, values, tmp_path):
         values.check(new)
 
 
+@pytest.mark.full
 def test_delta_chains_survive_an_upgrade_with_a_held_version_and_a_downgrade(raftd, tmp_path):
     """Release 0.2.0 writes format 3, which today's raftd cannot write. Its compactions must keep the bases of those deltas."""
     old = releases.program("raftd", "7d33b9f")

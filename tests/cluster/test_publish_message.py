@@ -43,7 +43,7 @@ def test_the_user_of_one_prefix_writes_and_reads_messages(node, tmp_path):  # no
     assert "--message also needs" in raftctl.refusal(node, "revert", row["revision"], "/app/new", "--message=why", "--user=eve:eve")
 
 
-@pytest.mark.parametrize("program", ["etcd-3.7.1", "raftd-7d33b9f", "raftd-d41f0b5"])
+@pytest.mark.parametrize("program", ["etcd-3.7.1", pytest.param("raftd-7d33b9f", marks=pytest.mark.full), "raftd-d41f0b5"])
 def test_messages_work_with_etcd_and_released_members(tmp_path, program):
     with servers.Node(programs.peer(program), tmp_path, flags=["--bcrypt-cost=4"]) as store:
         if program.startswith("raftd"):

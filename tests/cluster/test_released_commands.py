@@ -37,7 +37,11 @@ GENERIC_MOUNT_OPTIONS = ["noexec", "nodev", "nosuid", "noatime", "nofail", "_net
 # Commands that need a machine, a terminal or further members. Their own tests run them.
 PARSED_ONLY = {"init", "invite", "join", "renew", "certificate", "ui", "user passwd", "locks break"}
 PARSED_ONLY |= {"member remove", "member replace", "member transfer", "embedded status", "embedded stop"}
-DEPENDENT_OPTIONS = {"wait-timeout", "interval"}  # rejected without --wait or --watch
+PARSED_ONLY |= {"invitations", "signer", "endpoints", "member move"}
+# Rejected without --wait, --watch, --waves or --health.
+DEPENDENT_OPTIONS = {"wait-timeout", "interval", "soak", "canary", "max-failed", "hold", "health-interval"}
+# Values for the options of raftctl that have no default and reject an empty value. They change what a command does, so they are only parsed.
+PARSED_VALUES = {"lifetime": "24h", "days": "1", "exclude-from": "/dev/null", "git": "HEAD", "max-delete": "20%", "waves": "1,100%"}
 
 each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
 each_with_raftctl = pytest.mark.parametrize("release", releases.with_file("raftctl.help"))
@@ -124,6 +128,9 @@ def test_raftfs_accepts_every_option(raftd, tmp_path, release):
     raftfs = releases.todays_raftfs()
     names = re.findall(r"^  -o (\w+=?)", (release / "raftfs.help").read_text(), re.M)
     assert len(names) > 8
+    if "follow_members" in names:  # it needs a machine that has joined a cluster, which its own tests have
+        names.remove("follow_members")
+        assert "  -o follow_members " in run(raftfs, "--help")
     if os.geteuid():
         names.remove("allow_other")  # fusermount3 allows it for other users only if /etc/fuse.conf does
     values = MOUNT_VALUES | {"user": "root", "credentials": tmp_path / "password", "keep": tmp_path / "cache"}
@@ -159,16 +166,19 @@ class Raftctl:
         self.program = program
         self.connection = connection
         self.way = way
-        sections = re.split(r"^\$ raftctl (.*?) ?--help\n", (releases.DIRECTORY / release / "raftctl.help").read_text(), flags=re.M)
+        pages, _, shared = (releases.DIRECTORY / release / "raftctl.help").read_text().partition("$ raftctl help connection\n")
+        pages = re.sub(r"^For .* see raftctl help connection\.$", lambda _: shared, pages, flags=re.M)
+        sections = re.split(r"^\$ raftctl (.*?) ?--help\n", pages, flags=re.M)
         texts = dict(zip(sections[1::2], sections[2::2], strict=True))
         self.options = {command: releases.options_in(text) for command, text in texts.items() if command}
         for options in self.options.values():
             options.pop("help", None)
+        assert "endpoints" in self.options["publish"]
         self.unused = set(self.options)
 
     def __call__(self, command, *words, **own):
         self.unused.discard(command)
-        options = {name: value for name, value in self.options[command].items() if name not in DEPENDENT_OPTIONS}
+        options = {name: value for name, value in self.options[command].items() if name not in DEPENDENT_OPTIONS | PARSED_VALUES.keys()}
         options |= {name.replace("_", "-"): value for name, value in own.items()}
         connection = {name: value for name, value in self.connection.items() if name in options}
         environment = {name: value for name, value in os.environ.items() if not name.startswith("ETCDCTL_")}
@@ -177,7 +187,7 @@ class Raftctl:
             options = {name: value for name, value in options.items() if name not in connection}
         else:
             options |= connection
-        flags = [f"--{name}={value}" for name, value in options.items()]
+        flags = [f"--{name}={value}" for name, value in options.items() if f"--{name}" not in words]
         return run(self.program, *command.split(), *map(str, words), *flags, env=environment)
 
 
@@ -232,6 +242,8 @@ def use_admin_commands(ctl, node):
     ctl("user add", "reader", "/app", read_only="true", no_password="true")
     assert "reader" in ctl("user list")
     ctl("user remove", "reader")
+    if "user clean" in ctl.options:
+        ctl("user clean", "reader")
     node.call("/etcdserverpb.Lease/LeaseGrant", field(1, 3600) + field(2, 0xABC))
     assert "0000000000000abc" in ctl("leases")
     ctl("leases revoke", "0000000000000abc")
@@ -267,7 +279,7 @@ def test_raftctl_accepts_every_command_and_option(raftd, raftctl, tmp_path, rele
 def test_raftctl_parses_the_options_of_every_command(raftctl, release, monkeypatch):
     monkeypatch.delenv("ETCDCTL_DIAL_TIMEOUT", raising=False)  # it would conflict with the flag
     for command, options in Raftctl(raftctl, release, {}).options.items():
-        assert run(raftctl, *command.split(), *(f"--{name}={value}" for name, value in options.items()), "--help")
+        assert run(raftctl, *command.split(), *(f"--{name}={value or PARSED_VALUES.get(name, '')}" for name, value in options.items()), "--help")
 
 
 @each_with_raftctl
@@ -276,7 +288,7 @@ def test_raftctl_help_and_version_options_work(raftctl, release):
         assert run(raftctl, *words.split())
 
 
-@each_with_raftctl
+@pytest.mark.parametrize("release", releases.by_tier(releases.with_file("raftctl.help")))
 def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, release):
     old = releases.program("raftctl", release)
     with secured(raftd, tmp_path) as (node, tls):
@@ -284,15 +296,16 @@ def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, re
         use_offline_commands(Raftctl(raftctl, release, {}), node, tmp_path)
 
 
-def test_a_directory_that_the_previous_release_synced_is_taken_over(raftd, raftctl, tmp_path):
+@pytest.mark.parametrize("release", ["d41f0b5", "cd66bab"])
+def test_a_directory_that_a_release_synced_is_taken_over(raftd, raftctl, tmp_path, release):
     with servers.Node(raftd, tmp_path) as node:
-        for value, program in enumerate([releases.program("raftctl", releases.PREVIOUS), raftctl]):
+        for value, program in enumerate([releases.program("raftctl", release), raftctl]):
             kv.put(node, b"/app/limit", b"%d" % value)
             run(program, "sync", "/app", tmp_path / "synced", "--once", "--endpoints", node.client_url, f"--command-timeout={PATIENCE}s")
             assert (tmp_path / "synced" / "limit").read_text() == str(value)
 
 
-@pytest.mark.parametrize("release", releases.with_file("full.tar.xz"))
+@pytest.mark.parametrize("release", releases.by_tier(releases.with_file("full.tar.xz")))
 def test_a_released_raftfs_uses_attributes_deltas_and_leases_of_todays_raftd(raftd, tmp_path, release):
     """Over TLS and as a user. Today's raftfs shows the same files."""
     new, old = releases.todays_raftfs(), releases.program("raftfs", release)
@@ -320,11 +333,11 @@ def test_a_released_raftfs_uses_attributes_deltas_and_leases_of_todays_raftd(raf
         assert shown[0] == shown[1] and 'user.note="hello"' in shown[0]
 
 
-@each_release
+@pytest.mark.parametrize("release", releases.by_tier(releases.ALL))
 def test_the_private_store_of_a_release_is_found(raftd, release):
     """The store is mounted first while the released raftd still serves it, and then with the current raftd."""
     raftfs = releases.todays_raftfs()
-    old = {name: releases.program(name, release.name) for name in ("raftd", "raftfs")}
+    old = {name: releases.program(name, release) for name in ("raftd", "raftfs")}
     with tempfile.TemporaryDirectory(prefix="h") as home:
         try:
             with releases.patient_mount(old["raftfs"], None, environment={"XDG_DATA_HOME": home, "RAFTFS_RAFTD": old["raftd"]}) as mount:

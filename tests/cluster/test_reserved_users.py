@@ -260,7 +260,9 @@ def test_members_with_different_quotas_decide_alike_through_an_upgrade(raftd, tm
 
 
 @pytest.mark.parametrize(
-    "release, store", [("7d33b9f", []), ("d41f0b5", []), ("d41f0b5", ["--max-request-bytes=10000"])], indirect=["store"]
+    "release, store",
+    [pytest.param("7d33b9f", [], marks=pytest.mark.full), ("d41f0b5", []), ("d41f0b5", ["--max-request-bytes=10000"])],
+    indirect=["store"],
 )
 def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path, pass_deadline, release):  # noqa: F811
     def run(name, *words, user=OWNER, status=0):
@@ -291,7 +293,7 @@ def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path,
                 sync.kill()
 
 
-@pytest.mark.parametrize("release", ["7d33b9f", "d41f0b5"])
+@pytest.mark.parametrize("release", [pytest.param("7d33b9f", marks=pytest.mark.full), "d41f0b5"])
 def test_an_earlier_raftfs_keeps_attributes_locks_and_lease_names(store, tmp_path, release):
     releases.todays_raftfs()  # skips the test if mounting is impossible
     (tmp_path / "password").write_text("owner")

@@ -185,6 +185,7 @@ def ask_all(cluster):
     return taken
 
 
+@pytest.mark.full
 def test_new_requests_are_rejected_until_the_last_member_is_upgraded(raftd, tmp_path, clock):
     cluster = servers.Cluster(releases.program("raftd"), 3, tmp_path, clock=clock)
     cluster[0].program = raftd
@@ -201,9 +202,10 @@ def test_new_requests_are_rejected_until_the_last_member_is_upgraded(raftd, tmp_
             assert ask_all(cluster) == {name for name, (_, _, is_taken) in REQUESTS.items() if is_taken}
 
 
-def test_a_removed_member_of_an_older_version_exits(raftd, tmp_path):
+@pytest.mark.parametrize("release", releases.by_tier([releases.FIRST, releases.LOWER_VERSION], quick=releases.LOWER_VERSION))
+def test_a_removed_member_of_an_older_version_exits(raftd, tmp_path, release):
     """The member was down when it was removed, and the others now use features that it lacks."""
-    cluster = servers.Cluster(releases.program("raftd"), 3, tmp_path, ["--strict-reconfig-check=false"])
+    cluster = servers.Cluster(releases.program("raftd", release), 3, tmp_path, ["--strict-reconfig-check=false"])
     with cluster:
         last = cluster[2]
         last_id = members.id_of(last)
@@ -213,7 +215,7 @@ def test_a_removed_member_of_an_older_version_exits(raftd, tmp_path):
             node.program = raftd
             node.start(wait=False)
         members.insist(members.remove, cluster[0], last_id)
-        servers.wait_version_raised(cluster.nodes[:2])
+        servers.wait_version_raised(cluster.nodes[:2], servers.LEVEL)
         last.start(wait=False)
         members.wait_ended(last)
         assert "permanently removed from the cluster" in last.log_path.read_text()

@@ -7,6 +7,7 @@ import re
 import h2c
 import kv
 import members
+import pytest
 import releases
 import servers
 from h2c import field
@@ -59,6 +60,7 @@ def test_every_member_logs_the_client_of_an_admin_request(raftd, tmp_path, clock
         assert not any(logged_requests(node) for node in cluster if node is not asked)
 
 
+@pytest.mark.full
 def test_the_client_is_not_replicated_while_an_older_member_runs(raftd, tmp_path):
     old = releases.program("raftd")
     with servers.Cluster(old, 3, tmp_path, kind=TcpAndUnixNode) as cluster:

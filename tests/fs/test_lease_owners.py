@@ -360,6 +360,7 @@ def test_an_ordinary_lease_has_no_owner(users):
 # ---- release 0.2.0 ----
 
 
+@pytest.mark.full
 def test_a_lease_of_a_released_mount_belongs_to_its_store_user(users, mount_as):
     if users.is_etcd:
         pytest.skip("etcd records no authors")
@@ -371,6 +372,7 @@ def test_a_lease_of_a_released_mount_belongs_to_its_store_user(users, mount_as):
     os.rmdir(released.at(".leases", "new"))
 
 
+@pytest.mark.full
 def test_a_released_raftd_accepts_no_owner_record_from_a_limited_user(mount_as, tmp_path):
     with store_with_users(programs.peer("raftd-7d33b9f"), tmp_path) as users:
         alice, bob = mount_as(users, "alice"), mount_as(users, "bob")

@@ -229,6 +229,7 @@ def check_denied(mount):
     mount.wait_idle()
 
 
+@pytest.mark.full
 def test_an_older_cluster_version_denies_a_readers_lock(raftd, tmp_path, mount_as):
     with servers.Node(programs.peer("raftd-7d33b9f"), tmp_path, flags=["--bcrypt-cost=4"]) as node:
         Users(node, programs.any_etcdctl()).ctl("role", "add", "waits-for-the-cluster-version")

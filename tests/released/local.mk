@@ -28,4 +28,15 @@ EXTRA_DIST += tests/released/README.md tests/released/make \
 	tests/released/d41f0b5/single.tar.xz \
 	tests/released/d41f0b5/three.expected \
 	tests/released/d41f0b5/three.tar.xz \
-	tests/released/d41f0b5/workshop
+	tests/released/d41f0b5/workshop \
+	tests/released/cd66bab/full.expected \
+	tests/released/cd66bab/full.tar.xz \
+	tests/released/cd66bab/raftctl.help \
+	tests/released/cd66bab/raftd.help \
+	tests/released/cd66bab/raftfs.help \
+	tests/released/cd66bab/single.expected \
+	tests/released/cd66bab/single.rev73.json \
+	tests/released/cd66bab/single.tar.xz \
+	tests/released/cd66bab/three.expected \
+	tests/released/cd66bab/three.tar.xz \
+	tests/released/cd66bab/workshop
