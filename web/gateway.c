@@ -28,11 +28,13 @@ static void append_error(enum grpc_code code, const char *text, struct buf *out)
     buf_append_text(out, "}");
 }
 
-/* Clients of etcd 3.5 and older read `grpc_code` and `http_code`. */
+/* Clients of etcd 3.5 and older read `grpc_code`, `http_code` and `http_status`. */
 static void append_stream_error(enum grpc_code code, const char *text, struct buf *out)
 {
-    buf_printf(out, "{\"error\":{\"grpc_code\":%d,\"http_code\":%d,", (int)code, (int)http_status_of_grpc(code));
-    buf_printf(out, "\"code\":%d,\"message\":", (int)code);
+    enum http_status status = http_status_of_grpc(code);
+
+    buf_printf(out, "{\"error\":{\"grpc_code\":%d,\"http_code\":%d,", (int)code, (int)status);
+    buf_printf(out, "\"http_status\":\"%s\",\"code\":%d,\"message\":", http_status_reason(status), (int)code);
     proto_json_quote(slice_of_text(text), out);
     buf_append_text(out, "}}\n");
 }

@@ -134,7 +134,7 @@ enum http_status http_status_of_grpc(enum grpc_code code)
     return statuses[code];
 }
 
-static const char *reason_of(enum http_status status)
+const char *http_status_reason(enum http_status status)
 {
     switch (status) {
 #define STATUS_CASE(name, number, reason)                                                                                                  \
@@ -161,7 +161,7 @@ void http1_format_head(enum http_status status, struct slice headers, int64_t wa
     struct tm tm;
 
     strftime(date, sizeof date, "%a, %d %b %Y %H:%M:%S GMT", gmtime_r(&seconds, &tm));
-    buf_printf(out, "HTTP/1.1 %d %s\r\nDate: %s\r\n", (int)status, reason_of(status), date);
+    buf_printf(out, "HTTP/1.1 %d %s\r\nDate: %s\r\n", (int)status, http_status_reason(status), date);
     buf_append_slice(out, headers);
     buf_append_text(out, "\r\n");
 }

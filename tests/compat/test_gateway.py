@@ -173,6 +173,7 @@ def test_users_and_permissions_apply(start_node, send):
     assert post("auth/authenticate", None, name="alice", password="wrong").status == 400
     renewal = post("lease/keepalive", "bad", ID=1)
     assert (renewal.status, renewal.json["error"]["code"], renewal.json["error"]["grpc_code"]) == (401, 16, 16)
+    assert (renewal.json["error"]["http_code"], renewal.json["error"]["http_status"]) == (401, "Unauthorized")
     watch = post("watch", alice, create_request={"key": b64("/bob/a")}).json["result"]
     assert watch["watch_id"] == "-1" and watch["canceled"] and "permission denied" in watch["cancel_reason"]
 

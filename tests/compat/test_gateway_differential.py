@@ -105,6 +105,7 @@ def comparable(value):
         assert value.pop("error", value["message"]) == value["message"]
         assert value.pop("grpc_code", value["code"]) == value["code"]
         value.pop("http_code", None)
+        value.pop("http_status", None)
         if value["code"] == 3 and not value["message"].startswith("etcdserver:"):
             value["message"] = "the decoder's own text"
     return value
