@@ -21,7 +21,7 @@ struct open_case {
     bool writes;  /* or truncates */
     bool plain;   /* not below .linearizable/, where nothing is cached */
     bool linked;  /* its name leads to this inode */
-    bool known;   /* its newest revision is cached, and the watch will report the next one */
+    bool known;   /* its value is in memory, and the kernel has no pages from before an append */
     bool awaited; /* the retry of another open is expected */
     bool written; /* it is open for writing on this mount */
     bool cached;  /* it has page cache readers */

@@ -274,9 +274,12 @@ struct op *op_on_inode(fuse_req_t req, fuse_ino_t id, const char *what)
     return op;
 }
 
+/* Without the watch, the kernel sends a getattr before each read from the page cache. An open file must not need the store for that. */
 void tree_getattr(struct op *op)
 {
-    if (read_reuse_for_getattr(&op->ino->read_reuse, op_pid(op), loop_now_ns(op->fs->loop)) && op->ino->linked && !ino_is_open(op->ino))
+    bool is_reused = read_reuse_for_getattr(&op->ino->read_reuse, op_pid(op), loop_now_ns(op->fs->loop));
+
+    if ((is_reused && op->ino->linked && !ino_is_open(op->ino)) || (op->fh && op->ino->kind == INO_FILE && op->fh->cached))
         on_found(op, op->ino);
     else
         op_find_attributes(op, on_found);

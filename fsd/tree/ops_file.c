@@ -34,7 +34,7 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
     struct open_case c = {.writes = opening_changes(flags),
                           .plain = (i->view->local && !fs->options.inotify) || i->view->rev,
                           .linked = i->linked,
-                          .known = i->known && i->value && notifier_is_done(fs->teller.notifier, i->grown),
+                          .known = i->value && notifier_is_done(fs->teller.notifier, i->grown),
                           .awaited = open_retries_pending(&fs->tree->sent_back, ino_key(i), loop_now_ns(fs->loop)),
                           .written = f && !TAILQ_EMPTY(&f->handles),
                           .cached = i->cached_readers};

@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import errno
+import mmap
 import os
 
 import gateway
@@ -14,6 +15,7 @@ import pytest
 import servers
 import tiers
 from conftest import PATIENT, SHELL_SECONDS, meanwhile, read, refusal, rounds, sh, wait_until, write
+from test_mapped import mapped
 from test_parts import BLOCK, LONG, write_apart
 
 A_WHILE = AT_ONCE_SECONDS = 1
@@ -62,7 +64,7 @@ def test_a_mount_without_its_store_serves_the_offline_cache(cluster, mount_on, t
     mount.close()
     cluster.stop()
     mount = mount_on(cluster[0], keep, "timeout=2")
-    assert listing(mount) == expected
+    assert listing(mount) == expected and mapped(mount.at("app/002"), mmap.MAP_SHARED) == b"22"
     assert read(mount.at(".status/health")) == b"unreachable\n" and 0 <= age(mount) < SHELL_SECONDS
     with pytest.raises(OSError) as refused:
         write(mount.at("app/000"), b"new")

@@ -6,9 +6,10 @@ import mmap
 import os
 
 import pytest
-import tiers
-from conftest import write
+from conftest import wait_until, write
+from gateway import Gateway
 
+UNAVAILABLE = 14
 VALUE = b"0123456789" * 1000
 
 
@@ -23,18 +24,22 @@ def mapped(path, flags, how=os.O_RDONLY, protection=mmap.PROT_READ):
 
 
 def test_a_file_without_writers_is_mapped_as_on_a_disk(mount):
-    mount.wait_idle()  # a shared mapping needs the watch
     write(mount.at("f"), VALUE)
     assert mapped(mount.at("f"), mmap.MAP_SHARED) == VALUE
     assert mapped(mount.at("f"), mmap.MAP_PRIVATE) == VALUE
 
 
-def test_the_first_file_of_a_mount_can_be_mapped(store, mount_on, clock):
-    with clock.slowed():  # raftfs waits for its first watch for one second only
-        for _ in range(tiers.size(4, 8)):
-            mount = mount_on(store.followers()[0], clock=clock)
-            write(mount.at("f"), VALUE)
-            assert mapped(mount.at("f"), mmap.MAP_SHARED) == VALUE
+def test_a_mount_without_a_watch_maps_one_revision_for_each_open(store, mount_on, keys):
+    keys.put(b"f", VALUE)
+    with Gateway(store.leader().client_port) as gateway, gateway.refusing("Watch/Watch", UNAVAILABLE, "not now"):
+        mount = mount_on(None, source=gateway.url)
+        with open(mount.at("f"), "rb", buffering=0) as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as data:
+            for value in VALUE[::-1], b"short", VALUE * 2:
+                keys.put(b"f", value)
+                wait_until("the new value is mapped", lambda value=value: mapped(mount.at("f"), mmap.MAP_SHARED) == value)
+            assert data[:] == file.read() == VALUE
+        with open(mount.at("f"), "rb", buffering=0) as file, gateway.refusing("KV/Txn", UNAVAILABLE, "not now"):
+            assert os.pread(file.fileno(), 3 * len(VALUE), 0) == VALUE * 2, "reading an open file does not need the store"
 
 
 def test_writes_to_a_private_mapping_do_not_change_the_file(mount):

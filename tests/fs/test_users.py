@@ -6,6 +6,7 @@ import contextlib
 import errno
 import fcntl
 import json
+import mmap
 import os
 import pathlib
 import re
@@ -23,6 +24,7 @@ import pytest
 import servers
 from conftest import ETCD, PATIENT, WAIT_SECONDS, read, sh, wait_until, write
 from h2c import field
+from test_mapped import mapped
 
 AUTH = "/etcdserverpb.Auth/"
 TOKEN_SECONDS = 60
@@ -144,6 +146,10 @@ def refused(call, *args):
     with pytest.raises(PermissionError) as raised:
         call(*args)
     return raised.value.errno == errno.EACCES
+
+
+def test_a_user_of_one_directory_can_map_its_files(mount_as):
+    assert mapped(mount_as("alice", PASSWORD).at("app/db/host"), mmap.MAP_SHARED) == b"first"
 
 
 def test_a_mount_needs_valid_credentials(raftfs, users, tmp_path):
