@@ -18,14 +18,14 @@ struct key_change {
     bool is_empty; /* its value is empty */
 };
 
-enum file_action_kind { ACTION_CREATE, ACTION_WRITE, ACTION_REMOVE, ACTION_RENAME };
+enum file_action_kind { ACTION_CREATE, ACTION_WRITE, ACTION_REMOVE, ACTION_RENAME, ACTION_SETATTR };
 
 struct file_action {
     enum file_action_kind kind;
     bool is_dir;      /* keys end with '/' */
     bool has_content; /* for a created file */
     struct slice key, to;
-    int64_t rev; /* for a created or written file that a scan found (key_index.h); otherwise 0 */
+    int64_t rev; /* for a creation, write or attribute change that a scan found (key_index.h); otherwise 0 */
 };
 
 /* Reports the operations in a valid order: a directory is removed after its contents, and created before them. */

@@ -11,10 +11,10 @@
 /* What a scan has found out about an entry, and has not reported yet. */
 enum difference { SAME, WRITTEN, CREATED, RECREATED };
 
-/* A key or a directory. */
+/* A key, a directory, or the attribute key of either. */
 struct entry {
     UT_hash_handle hh;
-    struct key_version version; /* of a key */
+    struct key_version version; /* of a directory: only create_rev, which is 0 if a scan found it */
     uint32_t keys_below;        /* of a directory, at any depth and including its marker */
     enum difference difference;
     bool is_current; /* an event or the scan has confirmed it since the scan began */
@@ -27,6 +27,7 @@ struct key_index {
     struct slice root;
     size_t keys_max;
     struct entry *keys, *directories;
+    struct entry *attributes; /* by the owner's key */
     int64_t reported_rev;
     bool is_scanning, is_restored, is_complete, has_overflowed;
 };
@@ -87,6 +88,7 @@ void key_index_free(struct key_index *x)
 {
     erase_all(&x->keys);
     erase_all(&x->directories);
+    erase_all(&x->attributes);
     free(x);
 }
 
@@ -103,7 +105,7 @@ static bool is_marker(struct slice key)
 }
 
 /* Counts key in each directory on its path. Directories are inserted parents first, and the table iterates in that order. */
-static void count_key(struct key_index *x, struct slice key, enum difference of_new_directory)
+static void count_key(struct key_index *x, struct slice key, enum difference of_new_directory, int64_t rev)
 {
     for (size_t i = x->root.len; i < key.len; i++) {
         struct entry *dir;
@@ -113,6 +115,7 @@ static void count_key(struct key_index *x, struct slice key, enum difference of_
         if (!dir) {
             dir = insert(&x->directories, slice_of(key.data, i + 1));
             dir->difference = of_new_directory;
+            dir->version.create_rev = rev;
         }
         dir->keys_below++;
     }
@@ -136,14 +139,14 @@ static void uncount_key(struct key_index *x, struct slice key, report_fn report,
 /* ---- keys ---- */
 
 /* Returns NULL if the index is full. The new entry is not counted in its directories yet. */
-static struct entry *insert_key(struct key_index *x, struct slice key)
+static struct entry *insert_key(struct key_index *x, struct entry **table, struct slice key)
 {
-    size_t count = HASH_COUNT(x->keys) + HASH_COUNT(x->directories);
+    size_t count = HASH_COUNT(x->keys) + HASH_COUNT(x->directories) + HASH_COUNT(x->attributes);
 
     for (size_t i = x->root.len; i < key.len; i++)
         count += key.data[i] == '/';
     if (count < x->keys_max)
-        return insert(&x->keys, key);
+        return insert(table, key);
     x->has_overflowed = true;
     x->is_complete = false;
     return NULL;
@@ -174,17 +177,17 @@ bool key_index_put(struct key_index *x, struct slice key, const struct key_versi
     bool is_new = v->create_rev == v->mod_rev || (is_absent ? x->is_complete : e->difference == CREATED);
 
     if (!e)
-        e = insert_key(x, key);
+        e = insert_key(x, &x->keys, key);
     if (!e)
         return is_new;
     /* During a scan, the event may be the first sign of a directory that was created in the gap. */
     if (is_absent)
-        count_key(x, key, x->is_scanning && x->is_complete && v->create_rev != v->mod_rev ? CREATED : SAME);
+        count_key(x, key, x->is_scanning && x->is_complete && v->create_rev != v->mod_rev ? CREATED : SAME, v->create_rev);
     e->version = *v;
     e->difference = SAME;
     e->is_current = true;
     e->is_deleted = false;
-    return is_new;
+    return is_new && !(is_marker(key) && key_index_is_older(x, key, v->create_rev)); /* chmod gives an implicit directory a marker */
 }
 
 void key_index_delete(struct key_index *x, struct slice key)
@@ -199,17 +202,61 @@ void key_index_delete(struct key_index *x, struct slice key)
         return;
     }
     if (!e)
-        e = insert_key(x, key);
+        e = insert_key(x, &x->keys, key);
     if (e)
         e->is_current = e->is_deleted = true;
 }
 
+/* ---- attributes ---- */
+
+static const struct entry *find_owner(const struct key_index *x, struct slice owner)
+{
+    const struct entry *e = find(is_marker(owner) ? x->directories : x->keys, owner);
+
+    return e && !e->is_deleted ? e : NULL;
+}
+
+bool key_index_is_older(const struct key_index *x, struct slice owner, int64_t rev)
+{
+    const struct entry *e = find_owner(x, owner);
+
+    return e ? e->version.create_rev < rev : !x->is_complete || slice_equal(owner, x->root);
+}
+
+void key_index_set_attributes(struct key_index *x, struct slice owner, const struct key_version *v)
+{
+    struct entry *e = find(x->attributes, owner);
+
+    if (!v && !x->is_scanning) {
+        if (e)
+            erase(&x->attributes, e);
+        return;
+    }
+    if (!e)
+        e = insert_key(x, &x->attributes, owner);
+    if (!e)
+        return;
+    e->version = v ? *v : (struct key_version){0};
+    e->difference = SAME;
+    e->is_current = true;
+    e->is_deleted = !v;
+}
+
 /* ---- scans ---- */
 
-void key_index_begin_scan(struct key_index *x, int64_t reported_rev, bool is_restored)
+static void mark_unconfirmed(struct entry **table)
 {
     struct entry *e, *next;
 
+    HASH_ITER (hh, *table, e, next) {
+        e->is_current = false;
+        if (e->is_deleted)
+            erase(table, e);
+    }
+}
+
+void key_index_begin_scan(struct key_index *x, int64_t reported_rev, bool is_restored)
+{
     if (!x->is_scanning) {
         x->reported_rev = reported_rev;
         x->is_restored = false;
@@ -217,16 +264,13 @@ void key_index_begin_scan(struct key_index *x, int64_t reported_rev, bool is_res
     x->is_restored = x->is_restored || is_restored;
     x->is_scanning = true;
     x->has_overflowed = false;
-    HASH_ITER (hh, x->keys, e, next) {
-        e->is_current = false;
-        if (e->is_deleted)
-            erase(&x->keys, e);
-    }
+    mark_unconfirmed(&x->keys);
+    mark_unconfirmed(&x->attributes);
 }
 
-void key_index_scan(struct key_index *x, struct slice key, const struct key_version *v, int64_t watch_rev)
+static void scan(struct key_index *x, struct entry **table, struct slice key, const struct key_version *v, int64_t watch_rev)
 {
-    struct entry *e = find(x->keys, key);
+    struct entry *e = find(*table, key);
     enum difference difference;
 
     if (e && e->is_current)
@@ -238,15 +282,44 @@ void key_index_scan(struct key_index *x, struct slice key, const struct key_vers
     }
     difference = e ? difference_of_known(x, &e->version, v) : difference_of_unknown(x, v);
     if (!e) {
-        e = insert_key(x, key);
+        e = insert_key(x, table, key);
         if (!e)
             return;
-        count_key(x, key, x->is_complete ? CREATED : SAME);
+        if (table == &x->keys)
+            count_key(x, key, x->is_complete ? CREATED : SAME, 0);
     }
     if (e->difference != CREATED && difference > e->difference) /* an interrupted scan may have found one already */
         e->difference = difference;
     e->version = *v;
     e->is_current = true;
+}
+
+void key_index_scan(struct key_index *x, struct slice key, const struct key_version *v, int64_t watch_rev)
+{
+    scan(x, &x->keys, key, v, watch_rev);
+}
+
+void key_index_scan_attributes(struct key_index *x, struct slice owner, const struct key_version *v, int64_t watch_rev)
+{
+    scan(x, &x->attributes, owner, v, watch_rev);
+}
+
+/* The attributes of a file or directory that is reported as created or removed are part of that change. */
+static void report_attributes(struct key_index *x, report_fn report, void *arg)
+{
+    struct entry *e, *next;
+
+    HASH_ITER (hh, x->attributes, e, next) {
+        struct file_action a = {.kind = ACTION_SETATTR, .is_dir = is_marker(key_of(e)), .key = key_of(e)};
+        const struct entry *owner = find_owner(x, a.key);
+        bool has_stayed = owner ? owner->difference <= WRITTEN : slice_equal(a.key, x->root);
+        a.rev = e->is_current ? e->version.mod_rev : 0;
+        if (has_stayed && (!e->is_current || e->difference != SAME))
+            report(arg, &a);
+        e->difference = SAME;
+        if (!e->is_current || e->is_deleted)
+            erase(&x->attributes, e);
+    }
 }
 
 static void report_removals(struct key_index *x, report_fn report, void *arg)
@@ -269,6 +342,7 @@ void key_index_end_scan(struct key_index *x, report_fn report, void *arg)
     struct entry *e;
 
     report_removals(x, report, arg);
+    report_attributes(x, report, arg);
     for (e = x->directories; e; e = e->hh.next) {
         if (e->difference != SAME)
             report(arg, &(struct file_action){.kind = ACTION_CREATE, .is_dir = true, .key = key_of(e)});

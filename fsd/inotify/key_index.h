@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The keys of a mount with their revisions, and the directories that they imply, as last reported to inotify. Watch events keep the index
- * current. After a gap in the watch, a scan of the store is compared with the index, which yields the changes that were missed.
+ * The keys of a mount and their attribute keys with their revisions, and the directories that they imply, as last reported to inotify.
+ * Watch events keep the index current. After a gap in the watch, a scan of the store is compared with the index, which yields the changes
+ * that were missed.
  *
  * A scan is key_index_begin_scan, key_index_scan for each key in the store, and key_index_end_scan. Events may arrive in between, and a
  * scan may be begun again before it has ended. The index is complete if a scan has ended and no key was left out because of keys_max. An
@@ -25,13 +26,17 @@ struct key_version {
 
 struct key_index;
 
-/* root: the prefix of the mount, which must outlive the index. keys_max bounds keys and directories together. */
+/* root: the prefix of the mount, which must outlive the index. keys_max bounds keys, directories and attribute keys together. */
 struct key_index *key_index_new(struct slice root, size_t keys_max);
 void key_index_free(struct key_index *x);
 
-/* Applies a put event. Returns true if inotify has not reported the file yet. */
+/* Applies a put event. Returns true if inotify has not reported the file, or the marker's directory, yet. */
 bool key_index_put(struct key_index *x, struct slice key, const struct key_version *v);
 void key_index_delete(struct key_index *x, struct slice key);
+/* Applies an event of the attribute key of `owner`, a file's key or a directory's prefix. v is NULL for a deletion. */
+void key_index_set_attributes(struct key_index *x, struct slice owner, const struct key_version *v);
+/* Returns false if the file or directory is known to be gone, or to have been created at or after `rev`. */
+bool key_index_is_older(const struct key_index *x, struct slice owner, int64_t rev);
 
 /*
  * reported_rev: all changes up to this revision were reported. is_restored: revisions may have been reused since, because the store was
@@ -40,7 +45,8 @@ void key_index_delete(struct key_index *x, struct slice key);
 void key_index_begin_scan(struct key_index *x, int64_t reported_rev, bool is_restored);
 /* watch_rev: the watch reports all changes after this revision, so the scan does not. */
 void key_index_scan(struct key_index *x, struct slice key, const struct key_version *v, int64_t watch_rev);
-/* Reports the differences: removals first, a directory after its contents; then new directories, parents first; then files. */
+void key_index_scan_attributes(struct key_index *x, struct slice owner, const struct key_version *v, int64_t watch_rev);
+/* Reports the differences in this order: removals, a directory after its contents; attributes; new directories, parents first; files. */
 void key_index_end_scan(struct key_index *x, void (*report)(void *arg, const struct file_action *a), void *arg);
 
 /* Returns true if a key was left out since the last scan began. */

@@ -10,6 +10,7 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/client/watch.h"
 #include "fsd/inotify/replay_thread.h"
 #include "fsd/inotify/rescan.h"
 #include "fsd/tree/resolve.h"
@@ -25,6 +26,7 @@ struct replay {
     struct replay_job job;
     struct buf names;               /* holds the strings of job */
     struct buf dir_key;             /* of the parent directory, or of the directory itself if is_implicit */
+    struct buf owner;               /* for an event of an attribute key: its file or directory */
     bool is_implicit;               /* a directory without a marker; the store is asked whether it appeared or vanished */
     struct ino *removed, *replaced; /* the old inodes of source and target, whose watchers need the event; held, or NULL */
     int64_t rev;
@@ -45,6 +47,7 @@ struct replay_queue {
     struct replay *current; /* or NULL */
     bool is_full;
     int64_t own_revs[OWN_SLOTS];
+    int64_t rename_revs[OWN_SLOTS]; /* recent revisions that were renames, indexed in the same way */
     /* the events of the revision that is being received */
     struct key_change *changes;
     size_t change_count, change_cap, delete_count;
@@ -101,15 +104,25 @@ static void replay_free(struct fs *fs, struct replay *r)
         ino_release(&fs->table, r->replaced);
     buf_fini(&r->names);
     buf_fini(&r->dir_key);
+    buf_fini(&r->owner);
     free(r);
 }
 
 static bool is_ready(const struct replay_queue *all, struct replay *r)
 {
+    if (buf_len(&r->owner) && fs_watch_is_up(all->fs) && !watch_has_heard(all->fs, r->rev)) /* is_side_effect() needs the files' events */
+        return false;
     if (!r->has_invalidation)
         r->invalidation = all->fs->teller.last;
     r->has_invalidation = true;
     return notifier_is_done(all->fs->teller.notifier, r->invalidation) && !has_writes_in_flight(all->fs, r->last_write);
+}
+
+/* An attribute key also changes when its owner is created, removed or renamed. That operation has its own events. */
+static bool is_side_effect(const struct replay_queue *all, const struct replay *r)
+{
+    return buf_len(&r->owner) &&
+           (all->rename_revs[(uint64_t)r->rev % OWN_SLOTS] == r->rev || !rescan_is_older(all->rescan, buf_slice(&r->owner), r->rev));
 }
 
 static void check_implicit_dir(struct replay_queue *all);
@@ -126,7 +139,7 @@ static void run_queue(void *arg)
         }
         TAILQ_REMOVE(&all->waiting, r, link);
         all->count--;
-        if (all->own_revs[(uint64_t)r->rev % OWN_SLOTS] == r->rev) {
+        if (all->own_revs[(uint64_t)r->rev % OWN_SLOTS] == r->rev || is_side_effect(all, r)) {
             replay_free(all->fs, r);
             continue;
         }
@@ -201,6 +214,12 @@ static struct ino *find_known(struct fs *fs, enum ino_kind kind, struct slice ke
     return i && (i->lookups || i->id == INO_ROOT) ? i : NULL;
 }
 
+/* The mount's root stands for its own parent. */
+static struct slice parent_of(const struct fs *fs, struct slice key)
+{
+    return key.len == buf_len(&fs->root) ? key : ns_parent(key, buf_slice(&fs->root));
+}
+
 /* Offsets into replay.names, which may be reallocated until all names are added. */
 struct offsets {
     size_t dir, name;
@@ -208,7 +227,7 @@ struct offsets {
 
 static struct offsets add_names(struct fs *fs, struct slice key, struct buf *names)
 {
-    struct slice root = buf_slice(&fs->root), dir = ns_parent(key, root);
+    struct slice root = buf_slice(&fs->root), dir = parent_of(fs, key);
     struct offsets at = {.dir = buf_len(names)};
     bool is_dir = key.len && key.data[key.len - 1] == '/';
 
@@ -218,7 +237,10 @@ static struct offsets add_names(struct fs *fs, struct slice key, struct buf *nam
         buf_append_byte(names, '.');
     buf_append_byte(names, 0);
     at.name = buf_len(names);
-    ns_name_of(slice_of(key.data + dir.len, key.len - dir.len - is_dir), dir.len <= root.len, names);
+    if (key.len > dir.len)
+        ns_name_of(slice_of(key.data + dir.len, key.len - dir.len - is_dir), dir.len <= root.len, names);
+    else
+        buf_append_byte(names, '.');
     buf_append_byte(names, 0);
     return at;
 }
@@ -250,7 +272,7 @@ static struct replay *replay_new(struct replay_queue *all, const struct file_act
     at = add_names(all->fs, a->key, &r->names);
     if (a->kind == ACTION_RENAME)
         to = add_names(all->fs, a->to, &r->names);
-    buf_append_slice(&r->dir_key, ns_parent(a->key, buf_slice(&all->fs->root)));
+    buf_append_slice(&r->dir_key, parent_of(all->fs, a->key));
     r->job.at = path_at(&r->names, at, dir);
     r->job.to = path_at(&r->names, to, NULL);
     r->rev = all->change_rev;
@@ -267,7 +289,7 @@ static struct replay *enqueue(struct replay_queue *all, const struct file_action
 {
     struct fs *fs = all->fs;
     struct slice root = buf_slice(&fs->root);
-    const struct ino *dir = find_known(fs, INO_DIR, ns_parent(a->key, root));
+    const struct ino *dir = find_known(fs, INO_DIR, parent_of(fs, a->key));
     struct replay *r;
 
     if (!dir && !find_known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) &&
@@ -345,6 +367,8 @@ static void on_action(void *arg, const struct file_action *a)
 {
     struct replay_queue *all = arg;
 
+    if (a->kind == ACTION_RENAME)
+        all->rename_revs[(uint64_t)all->change_rev % OWN_SLOTS] = all->change_rev;
     if (a->kind == ACTION_CREATE || a->kind == ACTION_RENAME)
         note_ancestors(all, ACTION_CREATE, a->kind == ACTION_RENAME ? a->to : a->key);
     enqueue(all, a);
@@ -369,8 +393,13 @@ static void replay_on_gap(struct fs *fs, const struct watch_gap *gap)
 {
     if (!fs->replays)
         return;
-    if (gap->is_restored) /* other writers will reuse these revisions */
+    if (gap->is_restored) { /* other writers will reuse these revisions */
+        struct replay *r;
         memset(fs->replays->own_revs, 0, sizeof fs->replays->own_revs);
+        memset(fs->replays->rename_revs, 0, sizeof fs->replays->rename_revs);
+        TAILQ_FOREACH (r, &fs->replays->waiting, link)
+            buf_clear(&r->owner); /* the watch may never reach its revision */
+    }
     rescan_on_gap(fs->replays->rescan, gap->last_rev, gap->is_restored);
 }
 
@@ -452,6 +481,29 @@ static void replay_on_events(struct fs *fs, const struct watch_batch *b)
         finish_revision(all);
     if (!all->current && all->count)
         loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop)); /* runs after the cache has applied the events */
+}
+
+static void replay_on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t count, int64_t cut_rev)
+{
+    struct replay_queue *all = fs->replays;
+    struct buf owner = {0};
+
+    (void)cut_rev;
+    for (size_t i = 0; all && i < count; i++) {
+        struct file_action a = {.kind = ACTION_SETATTR};
+        struct replay *r;
+        if (!rescan_on_attribute_event(all->rescan, events[i], &owner))
+            continue;
+        a.key = buf_slice(&owner);
+        a.is_dir = a.key.data[a.key.len - 1] == '/';
+        r = enqueue(all, &a);
+        if (!r)
+            continue;
+        r->rev = events[i]->kv->mod_revision;
+        buf_append_slice(&r->owner, a.key);
+        loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop));
+    }
+    buf_fini(&owner);
 }
 
 /* ---- requests from the replay thread ---- */
@@ -537,7 +589,7 @@ static void replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct replay *r = is_replay(req) ? fs->replays->current : NULL;
     const struct replay_job *job = r ? &r->job : NULL;
 
-    if (!r || job->kind == ACTION_WRITE)
+    if (!r || job->kind == ACTION_WRITE || job->kind == ACTION_SETATTR)
         wrapped.lookup(req, parent, name);
     else if (job->kind == ACTION_RENAME && r->replaced && matches_path(fs, &job->to, parent, name))
         reply_entry(req, r->replaced, NULL);
@@ -731,6 +783,7 @@ const struct subscriber inotify_subscriber = {
     .on_open = replay_on_open,
     .on_established = replay_on_watch,
     .on_events = replay_on_events,
+    .on_attribute_events = replay_on_attribute_events,
     .on_gap = replay_on_gap,
     .on_own_write = on_own_write,
     .on_fallback_read = replay_on_offline_read,

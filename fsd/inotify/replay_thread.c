@@ -77,6 +77,8 @@ static int perform(const struct replay_job *r, int dir, int to)
         return unlinkat(dir, r->at.name, r->is_dir ? AT_REMOVEDIR : 0);
     case ACTION_RENAME:
         return renameat(dir, r->at.name, to, r->to.name);
+    case ACTION_SETATTR: /* setting both times makes the kernel report IN_ATTRIB */
+        return utimensat(dir, r->at.name, NULL, AT_SYMLINK_NOFOLLOW);
     }
     return 0;
 }

@@ -14,6 +14,9 @@
 #define PAGE_KEYS 10000
 #define RETRY_NS (NS_PER_S / 2)
 
+/* The key ranges of a scan, in its order. */
+enum part { PART_FILES, PART_ATTRIBUTES, PART_ROOT_ATTRIBUTES };
+
 struct rescan {
     struct fs *fs;
     struct key_index *index;
@@ -26,7 +29,8 @@ struct rescan {
         RESCAN_IDLE,
     } state;
     int64_t watch_rev;   /* when the scan started */
-    struct buf next_key; /* where the next page starts; empty: at the first key of the mount */
+    enum part part;      /* of the next page */
+    struct buf next_key; /* where the next page starts; empty: at the first key of the part */
     struct grpc_request *call;
     struct loop_timer retry;
     bool has_logged_overflow, has_logged_failure;
@@ -43,6 +47,16 @@ static bool is_below_root(const struct rescan *s, struct slice key)
     return key.len > buf_len(&s->fs->root) && slice_has_prefix(key, buf_slice(&s->fs->root));
 }
 
+/* Returns false for a stamp, or for a key that has no owner in the mount. */
+static bool find_owner(const struct rescan *s, struct slice key, struct buf *ret_owner)
+{
+    struct slice directory, component;
+
+    buf_clear(ret_owner);
+    return !attributes_stamp_owner(key, &directory, &component) && attributes_owner_key(key, ret_owner) && buf_len(ret_owner) &&
+           slice_has_prefix(buf_slice(ret_owner), buf_slice(&s->fs->root));
+}
+
 static void log_overflow(struct rescan *s)
 {
     if (s->has_logged_overflow || !key_index_has_overflowed(s->index))
@@ -57,14 +71,24 @@ static void log_overflow(struct rescan *s)
 static void encode_request(const struct rescan *s, bool serializable, struct buf *ret_request)
 {
     struct range_args a = {.limit = PAGE_KEYS, .keys_only = true, .serializable = serializable};
-    struct buf end = {0};
+    struct buf begin = {0}, end = {0};
 
-    fs_root_range(s->fs, &a.key, &end);
+    if (s->part == PART_FILES) {
+        fs_root_range(s->fs, &a.key, &end);
+    } else if (s->part == PART_ATTRIBUTES) {
+        attributes_below(buf_slice(&s->fs->root), &begin);
+        a.key = buf_slice(&begin);
+        ns_prefix_end(a.key, &end);
+    } else {
+        attributes_key(true, buf_slice(&s->fs->root), &begin);
+        a.key = buf_slice(&begin);
+    }
     if (buf_len(&s->next_key))
         a.key = buf_slice(&s->next_key);
     a.end = buf_slice(&end);
     buf_clear(ret_request);
     request_range(ret_request, &a);
+    buf_fini(&begin);
     buf_fini(&end);
 }
 
@@ -72,20 +96,27 @@ static void encode_request(const struct rescan *s, bool serializable, struct buf
 static bool take_page(struct rescan *s, struct slice response, bool *ret_more)
 {
     Etcdserverpb__RangeResponse *r = etcdserverpb__range_response__unpack(NULL, response.len, response.data);
+    struct buf owner = {0};
 
     if (!r)
         return false;
     for (size_t i = 0; i < r->n_kvs; i++) {
         struct slice key = slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len);
         struct key_version version = version_of(r->kvs[i]);
-        if (is_below_root(s, key))
+        if (s->part == PART_FILES && is_below_root(s, key))
             key_index_scan(s->index, key, &version, s->watch_rev);
+        else if (s->part != PART_FILES && find_owner(s, key, &owner))
+            key_index_scan_attributes(s->index, buf_slice(&owner), &version, s->watch_rev);
     }
+    buf_fini(&owner);
     *ret_more = r->more && r->n_kvs;
     buf_clear(&s->next_key);
     if (*ret_more) {
         buf_append(&s->next_key, r->kvs[r->n_kvs - 1]->key.data, r->kvs[r->n_kvs - 1]->key.len);
         buf_append_byte(&s->next_key, 0);
+    } else if (s->part < (buf_len(&s->fs->root) ? PART_ROOT_ATTRIBUTES : PART_ATTRIBUTES)) {
+        s->part++;
+        *ret_more = true;
     }
     etcdserverpb__range_response__free_unpacked(r, NULL);
     log_overflow(s);
@@ -158,6 +189,22 @@ bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e)
     return is_new;
 }
 
+bool rescan_on_attribute_event(struct rescan *s, const Mvccpb__Event *e, struct buf *ret_owner)
+{
+    struct key_version version = version_of(e->kv);
+
+    if (!find_owner(s, slice_of(e->kv->key.data, e->kv->key.len), ret_owner))
+        return false;
+    key_index_set_attributes(s->index, buf_slice(ret_owner), e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? NULL : &version);
+    log_overflow(s);
+    return true;
+}
+
+bool rescan_is_older(const struct rescan *s, struct slice owner, int64_t rev)
+{
+    return key_index_is_older(s->index, owner, rev);
+}
+
 void rescan_on_gap(struct rescan *s, int64_t last_rev, bool is_restored)
 {
     if (s->state == RESCAN_NEW)
@@ -176,6 +223,7 @@ void rescan_on_watch(struct rescan *s)
     s->state = RESCAN_RUNNING;
     s->watch_rev = fs_watch_rev(s->fs);
     s->has_logged_failure = false;
+    s->part = PART_FILES;
     buf_clear(&s->next_key);
     request_page(s);
 }

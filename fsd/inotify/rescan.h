@@ -9,7 +9,7 @@
 #include "fsd/fs.h"
 #include "fsd/inotify/actions.h"
 
-/* Keys and directories in the index, about 130 bytes each plus the key. Missed changes of further keys are not reported. */
+/* Keys, attribute keys and directories in the index, about 130 bytes each plus the key. Missed changes of further keys are not reported. */
 #define RESCAN_KEYS_MAX (1u << 20)
 
 struct rescan;
@@ -20,6 +20,10 @@ void rescan_free(struct rescan *s);
 
 /* Applies a watch event. Returns true if it is a put of a file that inotify has not reported yet. */
 bool rescan_on_event(struct rescan *s, const Mvccpb__Event *e);
+/* Applies an event of the watch on attribute keys, and returns the file or directory that it concerns. Returns false for a stamp. */
+bool rescan_on_attribute_event(struct rescan *s, const Mvccpb__Event *e, struct buf *ret_owner);
+/* Returns false if the file or directory is known to be gone, or to have been created at or after `rev`. */
+bool rescan_is_older(const struct rescan *s, struct slice owner, int64_t rev);
 /* The watch cannot continue after last_rev. is_restored: the store was restored or replaced. */
 void rescan_on_gap(struct rescan *s, int64_t last_rev, bool is_restored);
 /* The watch is established. Starts the scan if one is needed. */

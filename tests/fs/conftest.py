@@ -246,6 +246,9 @@ class Keys:
     def delete(self, name):
         kv.delete(self._channel, self.prefix + name)
 
+    def delete_attributes(self, directory, name):
+        kv.delete(self._channel, b"\0attr:" + self.prefix + directory + b"\0" + name)
+
     def put_all(self, names):
         """In as few revisions as the store allows."""
         for at in range(0, len(names), TXN_PUTS):

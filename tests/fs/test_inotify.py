@@ -15,6 +15,7 @@ import tiers
 from conftest import WAIT_SECONDS, meanwhile, read, rounds, sh, wait_until, write
 
 MODIFY, CLOSE_WRITE, MOVED_FROM, MOVED_TO, CREATE, DELETE, DELETE_SELF, ISDIR = 0x2, 0x8, 0x40, 0x80, 0x100, 0x200, 0x400, 0x40000000
+ATTRIB = 0x4
 NAMES = {
     MODIFY: "modify",
     CLOSE_WRITE: "close",
@@ -24,6 +25,7 @@ NAMES = {
     DELETE: "delete",
     DELETE_SELF: "gone",
 }
+WITH_ATTRIB = {**NAMES, ATTRIB: "attrib"}
 HEADER = struct.Struct("iIII")
 LIBC = ctypes.CDLL(None, use_errno=True)
 END = "the end"
@@ -32,10 +34,11 @@ END = "the end"
 class Watcher:
     """An inotify instance that watches these paths. Events are (kind, name); the name of a directory ends in a slash."""
 
-    def __init__(self, *paths):
+    def __init__(self, *paths, names=NAMES):
+        self.names = names
         self.fd = LIBC.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
         for path in paths:
-            assert LIBC.inotify_add_watch(self.fd, os.fsencode(path), sum(NAMES)) >= 0, os.strerror(ctypes.get_errno())
+            assert LIBC.inotify_add_watch(self.fd, os.fsencode(path), sum(names)) >= 0, os.strerror(ctypes.get_errno())
 
     def close(self):
         os.close(self.fd)
@@ -47,7 +50,7 @@ class Watcher:
         while at < len(data):
             _, mask, _, size = HEADER.unpack_from(data, at)
             name = data[at + HEADER.size : at + HEADER.size + size].rstrip(b"\0").decode()
-            found += [(text, name + "/" * bool(mask & ISDIR)) for bit, text in NAMES.items() if mask & bit]
+            found += [(text, name + "/" * bool(mask & ISDIR)) for bit, text in self.names.items() if mask & bit]
             at += HEADER.size + size
         return found
 
@@ -59,8 +62,8 @@ class Watcher:
 
 
 @contextlib.contextmanager
-def watching(*paths):
-    watcher = Watcher(*paths)
+def watching(*paths, names=NAMES):
+    watcher = Watcher(*paths, names=names)
     try:
         yield watcher
     finally:
@@ -117,6 +120,53 @@ def test_local_changes_are_not_reported_twice(here, there):
             assert events_so_far(watcher, there) == expected, act
         shutil.rmtree(there.at("d"))
         wait_until("it is gone", lambda: not os.path.exists(here.at("d")))
+
+
+def events_of(command, watcher, writer, here):
+    """Attributes have their own watch, so the end is marked only after the mount has caught up."""
+    sh(command, cwd=writer.at("d"))
+    here.wait_idle(ignore=["delayed-invalidations"])
+    found = events_so_far(watcher, writer)
+    os.rmdir(writer.at("d", END))
+    watcher.until(("delete", f"{END}/"))
+    return found
+
+
+def test_each_attribute_change_is_reported_once(keys, here, there):
+    keys.put(b"d/implicit/f", b"1")
+    sh("mkdir sub; echo 1 > f; ln -s f link", cwd=there.at("d"))
+    here.wait_idle(ignore=["delayed-invalidations"])
+    changes = {
+        "touch -c f": "f",
+        "touch -c -d 2001-01-01 f": "f",
+        "chmod 600 f": "f",
+        "setfattr -n user.a -v 1 f": "f",
+        "setfattr -x user.a f": "f",
+        "touch -h link": "link",
+        "chmod 700 sub": "sub/",
+        "chmod 700 implicit": "implicit/",
+    }
+    if os.geteuid() == 0:
+        changes["chown 1:1 f"] = "f"
+    with watching(here.at("d"), names=WITH_ATTRIB) as watcher:
+        for command, name in changes.items():
+            assert events_of(command, watcher, there, here) == [("attrib", name)], command
+        assert events_of("chmod 640 f", watcher, here, here) == [("attrib", "f")]
+        keys.delete_attributes(b"d/", b"f")  # as publish does for a file that gets the default mode
+        assert watcher.some() == [("attrib", "f")] and os.stat(here.at("d", "f")).st_mode == 0o100644
+    for path in "d/f", "d/sub", ".":
+        with watching(here.at(path), names={ATTRIB: "attrib"}) as watcher:
+            os.chmod(there.at(path), 0o751)
+            assert watcher.some()[0][0] == "attrib" and os.stat(here.at(path)).st_mode & 0o777 == 0o751
+
+
+def test_attributes_that_come_or_go_with_their_file_are_not_reported(here, there):
+    prepare(here, there)
+    commands = ["umask 77; echo 1 > a", "mv a b", "mv b old", "rm old", "ln -s a link", "mkdir -m 700 e", "mv e f", "rmdir f"]
+    with watching(here.at("d"), names=WITH_ATTRIB) as watcher:
+        for command in commands:
+            found = events_of(command, watcher, there, here)
+            assert found and "attrib" not in dict(found), command
 
 
 def test_a_recreated_directory(here, there):

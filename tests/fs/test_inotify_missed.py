@@ -7,9 +7,9 @@ import shutil
 
 import pytest
 import servers
-from conftest import Keys, read, wait_until, write
+from conftest import Keys, read, sh, wait_until, write
 from gateway import Gateway
-from test_inotify import END, WRITTEN, watching
+from test_inotify import END, WITH_ATTRIB, WRITTEN, watching
 
 UNAVAILABLE = 14
 CREATED = ["create", *WRITTEN]
@@ -87,6 +87,21 @@ def test_after_a_compaction(node, client, mount_on):
                 keys.compact(change(keys))
             assert events_by_name(watcher, mount, client) == CHANGES
             assert read(mount.at("d", "written")) == b"new"
+
+
+def test_attribute_changes_after_a_compaction(node, client, mount_on):
+    there = mount_on(node)
+    sh("mkdir d d/sub; cd d; for f in same changed first reset removed; do echo 1 > $f; done; chmod 600 s?me ch* re*", cwd=there.path)
+    with client() as keys, Gateway(node.client_port) as gateway:
+        mount = mount_on(None, "inotify", source=gateway.url)
+        settle(mount)
+        with watching(mount.at("d"), names=WITH_ATTRIB) as watcher:
+            with disconnected(gateway):
+                sh("chmod 700 changed first sub; rm removed; echo 1 > new; chmod 600 new", cwd=there.at("d"))
+                keys.delete_attributes(b"d/", b"reset")
+                keys.compact(keys.put(b"elsewhere", b"x"))
+            expected = {name: ["attrib"] for name in ("changed", "first", "reset", "sub/")}
+            assert events_by_name(watcher, mount, client) == {**expected, "removed": ["delete"], "new": CREATED}
 
 
 def test_watches_on_single_files_after_a_compaction(node, client, mount_on):
