@@ -206,9 +206,11 @@ int64_t contact_await(struct fs *fs, const struct mount_conf *c, const bool *end
             return loop_now_ns(fs->loop); /* serve the offline cache at once */
         if (loop_now_ns(fs->loop) >= warn_at) {
             log_warning("mount.waiting_for_store", "waiting for the store endpoint=%s", fs->endpoint);
-            warn_at = until;
+            warn_at = INT64_MAX;
         }
         loop_run_once(fs->loop, 10);
+        if (!offline_cache_has_tree(fs) && grpc_channel_is_resolving(fs->channel)) /* the resolver has its own timeout */
+            until = loop_now_ns(fs->loop) + wait_ns;
     }
     return until;
 }

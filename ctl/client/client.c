@@ -22,6 +22,7 @@
 
 #define PROBE_NS (1 * NS_PER_S)
 #define IDLE_PROBE_NS (10 * NS_PER_S)
+#define LOOKUP_POLL_MS 20 /* a channel has no callback for the end of a lookup */
 
 extern char **environ;
 
@@ -381,6 +382,8 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
     options.endpoints = c->endpoints;
     options.endpoint_count = c->endpoint_count;
     c->channel = grpc_channel_new(&options);
+    while (conf->awaits_lookups && grpc_channel_is_resolving(c->channel))
+        loop_run_once(c->loop, LOOKUP_POLL_MS);
     return log_in(c, ret_error);
 }
 

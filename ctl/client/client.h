@@ -18,6 +18,7 @@ struct client_conf {
     const char *ca_file, *cert_file, *key_file;
     bool skips_peer_verify, is_insecure; /* is_insecure defaults to true, as in etcdctl */
     bool allows_expired;                 /* an expired certificate may connect, to request its renewal */
+    bool awaits_lookups;                 /* client_open waits for host name lookups for as long as the resolver takes */
     bool uses_defaults;                  /* the endpoints came from CLIENT_DEFAULTS_FILE */
     int64_t connect_timeout_ns, timeout_ns;
 };

@@ -88,6 +88,7 @@ static enum status run_status(struct command_call *call, struct error *ret_error
     enum status st;
 
     source.conf = conf->client;
+    source.conf.awaits_lookups = conf->watches;
     while ((st = report_once(conf, &source, &call->exit_status, ret_error)) == ST_OK && conf->watches)
         nanosleep(&(struct timespec){.tv_sec = conf->interval_ns / NS_PER_S, .tv_nsec = conf->interval_ns % NS_PER_S}, NULL);
     report_source_close(&source);

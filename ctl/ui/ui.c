@@ -151,9 +151,13 @@ static enum status check_access(struct client *client, struct error *ret_error)
 
 static enum status run_ui(struct command_call *call, struct error *ret_error)
 {
-    const struct ui_conf *conf = call->conf;
-    enum status st = check_access(call->client, ret_error);
+    struct ui_conf *conf = call->conf;
+    enum status st;
 
+    conf->client.awaits_lookups = true;
+    st = client_open(call->client, &conf->client, ret_error);
+    if (st == ST_OK)
+        st = check_access(call->client, ret_error);
     if (st == ST_OK)
         st = serve(call->client, (uint16_t)conf->port, ret_error);
     return st;
@@ -164,6 +168,7 @@ const struct command ui_command = {
     .summary = "Serve the web page on this machine, with raftctl's credentials.",
     .details = "It prints the URL of the page, which is read-only.",
     .example = "raftctl ui --port 8080",
+    .kind = COMMAND_CONNECTS_ITSELF,
     .conf_size = sizeof(struct ui_conf),
     COMMAND_ROWS(rows),
     .run_fn = run_ui,

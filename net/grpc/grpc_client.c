@@ -344,6 +344,11 @@ bool grpc_channel_is_refused(const struct grpc_channel *c)
     return dialer_is_refused(c->dialer);
 }
 
+bool grpc_channel_is_resolving(const struct grpc_channel *c)
+{
+    return !c->connected && dialer_is_resolving(c->dialer);
+}
+
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c)
 {
     return c->heard_ns;

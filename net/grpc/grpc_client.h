@@ -52,6 +52,8 @@ void grpc_channel_free(struct grpc_channel *c);
 bool grpc_channel_is_connected(const struct grpc_channel *c);
 /* Is there nobody who takes a connection? False: perhaps one is silent, or slow. */
 bool grpc_channel_is_refused(const struct grpc_channel *c);
+/* Returns whether the channel has no connection, and the first lookup of an endpoint's host name is still running. */
+bool grpc_channel_is_resolving(const struct grpc_channel *c);
 /* When the server last said something. */
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c);
 /* Returns when the certificate for the next connection expires, in Unix time; 0 if the channel has none. */

@@ -18,7 +18,8 @@ struct target {
     struct dialer *dialer;
     const struct url *url;
     struct resolver_wait wait;
-    int64_t resolved_ns; /* 0: never */
+    int64_t resolved_ns; /* when the last lookup started; 0: never */
+    bool has_result;     /* a lookup has ended, or the URL needs none */
     struct url_addresses addresses;
     unsigned next; /* index of the address to try next */
     struct error failure;
@@ -139,6 +140,7 @@ static void on_address(void *arg, const struct sockaddr_storage *address, sockle
     struct dialer *d = t->dialer;
     bool is_new;
 
+    t->has_result = true;
     if (!address) { /* the previous addresses stay in use */
         error_set(&t->failure, ST_UNREACHABLE, "%s", why);
         return;
@@ -158,6 +160,8 @@ static void resolve(struct dialer *d, struct target *t)
 {
     int64_t now = loop_now_ns(d->loop);
 
+    if (t->wait.name && !t->addresses.count && now - t->resolved_ns >= DIALER_INTERVAL_NS)
+        (void)resolver_recall(t->url, &t->addresses);
     if (t->wait.name || (t->resolved_ns && now - t->resolved_ns < RESOLVE_INTERVAL_NS))
         return;
     t->resolved_ns = now;
@@ -197,6 +201,10 @@ struct dialer *dialer_new(struct loop *l, const struct url *endpoints, unsigned 
     d->targets = mem_zero(endpoint_count * sizeof *d->targets);
     for (unsigned i = 0; i < endpoint_count; i++) {
         struct target *t = &d->targets[i];
+        struct sockaddr_storage address;
+        struct error is_name;
+        socklen_t len;
+        t->has_result = url_address(&endpoints[i], &address, &len, &is_name) == ST_OK;
         t->dialer = d;
         t->url = &endpoints[i];
         t->wait = (struct resolver_wait){.found_fn = on_address, .arg = t};
@@ -239,6 +247,14 @@ void dialer_redial(struct dialer *d, const char *why)
 bool dialer_is_refused(const struct dialer *d)
 {
     return d->rounds && !d->found;
+}
+
+bool dialer_is_resolving(const struct dialer *d)
+{
+    for (unsigned i = 0; i < d->count; i++)
+        if (!d->targets[i].has_result && !d->targets[i].addresses.count)
+            return true;
+    return false;
 }
 
 unsigned dialer_next_endpoint(const struct dialer *d)

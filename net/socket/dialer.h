@@ -7,6 +7,7 @@
  * DIALER_INTERVAL_NS: the kernel would retransmit the SYN only after a second or more. Each attempt stays open for DIALER_ATTEMPT_NS.
  *
  * Every address of a host name is tried. The name is resolved again every second; the previous addresses are used until that succeeds.
+ * If its first lookup takes longer than DIALER_INTERVAL_NS, the dialer uses the addresses that earlier dialers of the process have found.
  */
 #ifndef NET_SOCKET_DIALER_H
 #define NET_SOCKET_DIALER_H
@@ -34,6 +35,8 @@ void dialer_reset_backoff(struct dialer *d);
 void dialer_redial(struct dialer *d, const char *why);
 /* Returns whether a full round of endpoints has failed and there is no connection. */
 bool dialer_is_refused(const struct dialer *d);
+/* Returns whether the dialer has no address for an endpoint, because the first lookup of its name is still running. */
+bool dialer_is_resolving(const struct dialer *d);
 /* Returns the index of the endpoint that is tried next. */
 unsigned dialer_next_endpoint(const struct dialer *d);
 /* Appends "URL: reason" for each endpoint that has failed, separated by semicolons. */

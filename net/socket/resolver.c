@@ -43,6 +43,38 @@ struct resolver {
     unsigned count;
 };
 
+/* The last successful lookup of each name, by any resolver. A new name replaces the one that was added first. */
+static struct {
+    pthread_mutex_t lock;
+    struct last_result {
+        char host[sizeof((struct url *)0)->host];
+        struct url_addresses found;
+    } list[RESOLVER_NAMES_MAX];
+    unsigned next;
+} last = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* The caller holds last.lock. */
+static struct last_result *find_last_result(const char *host)
+{
+    for (struct last_result *r = last.list; r < last.list + RESOLVER_NAMES_MAX; r++)
+        if (r->found.count && strcmp(r->host, host) == 0)
+            return r;
+    return NULL;
+}
+
+static void remember(const struct lookup *l)
+{
+    struct last_result *r;
+
+    pthread_mutex_lock(&last.lock);
+    r = find_last_result(l->url.host);
+    if (!r)
+        r = &last.list[last.next++ % RESOLVER_NAMES_MAX];
+    memcpy(r->host, l->url.host, sizeof r->host);
+    r->found = l->found;
+    pthread_mutex_unlock(&last.lock);
+}
+
 static void lookup_let_go(struct lookup *l)
 {
     if (atomic_fetch_sub(&l->holders, 1) != 1)
@@ -57,6 +89,8 @@ static void *lookup_main(void *arg)
     struct lookup *l = arg;
 
     l->status = l->look_up_fn(&l->url, &l->found, &l->error);
+    if (l->status == ST_OK)
+        remember(l);
     if (write(l->event_fd, &one, sizeof one) != sizeof one)
         INVARIANT(false); /* the only one that ever is */
     lookup_let_go(l);
@@ -101,6 +135,20 @@ static void set_port(struct sockaddr_storage *address, uint16_t port)
         ((struct sockaddr_in *)address)->sin_port = htons(port);
     else if (address->ss_family == AF_INET6)
         ((struct sockaddr_in6 *)address)->sin6_port = htons(port);
+}
+
+bool resolver_recall(const struct url *url, struct url_addresses *ret_addresses)
+{
+    const struct last_result *r;
+
+    pthread_mutex_lock(&last.lock);
+    r = find_last_result(url->host);
+    if (r)
+        *ret_addresses = r->found;
+    pthread_mutex_unlock(&last.lock);
+    for (unsigned i = 0; r && i < ret_addresses->count; i++)
+        set_port(&ret_addresses->list[i].address, url->port);
+    return r != NULL;
 }
 
 bool resolver_has_next(const struct resolver_wait *w)

@@ -3,7 +3,10 @@
  * Addresses of hosts, without blocking the loop. getaddrinfo(3) honours all that the machine's owner configured, and takes seconds when
  * no name server answers: just when the network is broken, and everything else must go on. So a name that is looked up has a thread of
  * its own for as long. Who asks for a name that is being looked up waits for the same lookup, so at most one thread a name is under way,
- * and RESOLVER_NAMES_MAX of them. Nothing is remembered: the next one who asks gets what is true then.
+ * and RESOLVER_NAMES_MAX of them. resolver_find always starts or joins a lookup.
+ *
+ * A lookup runs to its end even if its resolver is freed, and the process remembers the last addresses of RESOLVER_NAMES_MAX names
+ * (resolver_recall). So a client that reconnects after each timeout also succeeds if every lookup takes longer than that timeout.
  *
  * A name may have several addresses. Who connects tries one after the other: resolver_find gives the first, resolver_next the others.
  */
@@ -46,5 +49,8 @@ bool resolver_has_next(const struct resolver_wait *w);
 void resolver_next(struct resolver_wait *w);
 /* found_fn will not be called, and other addresses are forgotten. Fine if it does not wait. */
 void resolver_cancel(struct resolver_wait *w);
+
+/* Gets the addresses from this process's last successful lookup of the URL's host, however old. Returns false if there are none. */
+bool resolver_recall(const struct url *url, struct url_addresses *ret_addresses);
 
 #endif
