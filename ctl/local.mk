@@ -20,6 +20,8 @@ libctl_a_SOURCES = \
 	ctl/tree/entry.c ctl/tree/entry.h \
 	ctl/tree/exclude.c ctl/tree/exclude.h \
 	ctl/tree/git.c ctl/tree/git.h \
+	ctl/tree/git_filters.c ctl/tree/git_filters.h \
+	ctl/tree/links.c ctl/tree/links.h \
 	ctl/tree/note.c ctl/tree/note.h \
 	ctl/tree/file_tree.c ctl/tree/file_tree.h \
 	ctl/tree/listing.c ctl/tree/listing.h \

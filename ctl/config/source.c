@@ -2,16 +2,65 @@
 #include "ctl/config/source.h"
 
 #include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
 
+#include "common/escape.h"
+#include "ctl/tree/git_filters.h"
+#include "ctl/tree/links.h"
 #include "fskeys/ns.h"
+
+#define WARNING_PATHS_MAX 10
+#define ANY_NAME "\1" /* only a pattern that matches every name matches this one */
+
+/* ---- the options ---- */
 
 typedef enum status (*value_fn)(struct source *s, const char *value, struct error *ret_error);
 
 static enum status add_pattern(struct source *s, const char *pattern, struct error *ret_error)
 {
     (void)ret_error;
-    exclude_add(&s->excludes, slice_of_text(pattern));
+    exclude_add(&s->patterns, slice_of_text(pattern));
     return ST_OK;
+}
+
+/* Appends the absolute path of a directory, with a trailing '/'. Links are resolved in the part of it that exists. */
+static void append_real_directory(struct slice dir, struct buf *out)
+{
+    struct buf text = {0};
+    char real[PATH_MAX];
+    size_t len = dir.len;
+
+    buf_append_slice(&text, dir.len ? dir : slice_of_text("."));
+    if (realpath(buf_text(&text), real)) {
+        buf_printf(out, "%s%s", real, real[1] ? "/" : "");
+    } else if (len) {
+        for (len--; len && dir.data[len - 1] != '/';)
+            len--;
+        append_real_directory(slice_of(dir.data, len), out);
+        dir = slice_behind(dir, len);
+        dir = slice_cut_at(&dir, '/');
+        if (dir.len && !slice_is(dir, "."))
+            buf_printf(out, "%.*s/", (int)dir.len, (const char *)dir.data);
+    }
+    buf_fini(&text);
+}
+
+/* If the file is one that git reads, adds its patterns for the directory in which git applies them. */
+static void add_gitignore(struct source *s, const char *path, struct slice text)
+{
+    static const char *const names[] = {".gitignore", ".git/info/exclude"};
+
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        size_t dir_len = strlen(path) - strlen(names[i]);
+        struct buf base = {0};
+
+        if (strlen(path) < strlen(names[i]) || strcmp(path + dir_len, names[i]) != 0 || (dir_len && path[dir_len - 1] != '/'))
+            continue;
+        append_real_directory(slice_of(path, dir_len), &base);
+        exclude_add_lines(exclude_scopes_add(&s->gitignores, buf_slice(&base)), text);
+        buf_fini(&base);
+    }
 }
 
 static enum status add_file(struct source *s, const char *path, struct error *ret_error)
@@ -28,8 +77,10 @@ static enum status add_file(struct source *s, const char *path, struct error *re
         problem = "the file exceeds 1 MiB; give a list of patterns, as in .gitignore";
     else if (!strchr(buf_text(&text), '\n') && strcspn(buf_text(&text), "\r") + 1 < strlen(buf_text(&text)))
         problem = "its lines end with a carriage return only; save it with LF or CRLF";
-    else if (!exclude_add_lines(&s->excludes, buf_slice(&text)))
+    else if (!exclude_add_lines(&s->file_patterns, buf_slice(&text)))
         problem = "the file is binary or UTF-16; save it as UTF-8";
+    else
+        add_gitignore(s, path, buf_slice(&text));
     if (file)
         fclose(file);
     buf_fini(&text);
@@ -51,12 +102,11 @@ static enum status add_all(struct source *s, const struct command_call *call, co
     return st;
 }
 
-/* As in git, the patterns on the command line override those in files. */
 enum status source_open(struct source *s, const struct source_conf *conf, const struct command_call *call, struct error *ret_error)
 {
     enum status st;
 
-    *s = (struct source){.ref = conf->ref};
+    *s = (struct source){.ref = conf->ref, .copies_unsafe_links = conf->copies_unsafe_links, .has_files = conf->exclude_from != NULL};
     if (s->ref && !*s->ref) /* probably an unset variable */
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--git is empty; give a commit, such as HEAD");
     st = add_all(s, call, "exclude-from", conf->exclude_from, add_file, ret_error);
@@ -65,44 +115,252 @@ enum status source_open(struct source *s, const struct source_conf *conf, const 
 
 void source_close(struct source *s)
 {
-    exclude_fini(&s->excludes);
+    exclude_fini(&s->patterns);
+    exclude_fini(&s->file_patterns);
+    exclude_scopes_fini(&s->gitignores);
     git_commit_fini(&s->commit);
     buf_fini(&s->git_dir);
 }
 
+/* ---- warnings ---- */
+
+/* The paths that one warning names. */
+struct findings {
+    struct buf text;
+    size_t count;
+};
+
+static void findings_add(struct findings *f, const char *dir, const char *path)
+{
+    if (++f->count > WARNING_PATHS_MAX)
+        return;
+    buf_append_text(&f->text, f->count > 1 ? ", " : "");
+    escape_name(slice_of_text(dir), &f->text);
+    buf_append_text(&f->text, *path && *dir && dir[strlen(dir) - 1] != '/' ? "/" : "");
+    escape_name(slice_of_text(path), &f->text);
+}
+
+/* Prints nothing if there are no findings. */
+static void findings_print(struct findings *f, const char *problem, const char *advice)
+{
+    if (f->count > WARNING_PATHS_MAX)
+        buf_printf(&f->text, " and %zu more", f->count - WARNING_PATHS_MAX);
+    if (f->count)
+        fprintf(stderr, "raftctl: warning: %s: %s; %s\n", problem, buf_text(&f->text), advice);
+}
+
+void source_warn(const struct source *s, const char *dir, const struct tree *t)
+{
+    struct findings git_dir = {0}, writable = {0};
+    struct buf path = {0};
+
+    buf_append_slice(&path, buf_slice(&s->git_dir));
+    if (buf_len(&path)) {
+        findings_add(&git_dir, dir, buf_text(&path));
+        fprintf(stderr,
+                "raftctl: warning: %s is published too, with the repository's history and any credentials in it; use --git HEAD, or "
+                "--exclude .git\n",
+                buf_text(&git_dir.text));
+    }
+    for (size_t i = 0; i < t->count; i++) {
+        const struct entry *e = &t->list[i];
+        bool is_dir = e->kind == ENTRY_DIR;
+
+        if (e->kind == ENTRY_LINK || !(e->mode & S_IWOTH) || (is_dir && e->mode & S_ISVTX))
+            continue;
+        buf_clear(&path);
+        if (e->key.len > t->prefix.len || !is_dir)
+            ns_path_of(slice_of(e->key.data, e->key.len - is_dir), t->prefix, &path);
+        findings_add(&writable, dir, buf_text(&path));
+    }
+    findings_print(&writable, "world-writable, so every user of a host can change the synced copy",
+                   "run chmod -R o-w on the directory, or create the files with umask 022");
+    buf_fini(&git_dir.text);
+    buf_fini(&writable.text);
+    buf_fini(&path);
+}
+
+/* ---- reading ---- */
+
+struct reading {
+    struct source *source;
+    const char *dir;
+    struct buf real_dir;   /* empty if the patterns apply only relative to dir */
+    struct path_map paths; /* of the entries that were added */
+    struct path_map roots; /* where git is asked for ignored files: dir, nested repositories, and the copies of links */
+    struct findings filtered;
+};
+
+/* As in git, the patterns on the command line override those in files. */
+static bool is_excluded(const struct source *s, struct slice real_dir, const char *path, bool is_dir)
+{
+    enum exclude_verdict verdict = exclude_match(&s->patterns, path, is_dir);
+    struct buf real = {0};
+    bool is_ignored;
+
+    if (verdict != EXCLUDE_NO_MATCH)
+        return verdict == EXCLUDE_MATCHED;
+    if (exclude_match(&s->file_patterns, path, is_dir) == EXCLUDE_MATCHED)
+        return true;
+    buf_append_slice(&real, real_dir);
+    buf_append_text(&real, path);
+    is_ignored = real_dir.len && exclude_scopes_match(&s->gitignores, buf_text(&real), is_dir);
+    buf_fini(&real);
+    return is_ignored;
+}
+
+/* A .gitignore that ignores all of the directory's entries marks a build's output. Obeying it would delete every published file. */
+static void find_real_dir(struct reading *r)
+{
+    if (!r->source->gitignores.count)
+        return;
+    append_real_directory(slice_of_text(r->dir), &r->real_dir);
+    if (is_excluded(r->source, buf_slice(&r->real_dir), ANY_NAME, false) && !is_excluded(r->source, slice_of(NULL, 0), ANY_NAME, false))
+        buf_clear(&r->real_dir);
+}
+
 static bool on_entry(void *arg, const char *path, bool is_dir)
 {
-    struct source *s = arg;
+    struct reading *r = arg;
     const char *slash = strrchr(path, '/');
+    bool is_git = strcmp(slash ? slash + 1 : path, ".git") == 0;
 
-    if (exclude_matches(&s->excludes, path, is_dir))
+    if (is_git && slash)
+        path_map_add(&r->roots, path, 0)->path[slash - path] = 0;
+    if (is_excluded(r->source, buf_slice(&r->real_dir), path, is_dir))
         return true;
-    if (is_dir && !buf_len(&s->git_dir) && strcmp(slash ? slash + 1 : path, ".git") == 0)
-        buf_append_text(&s->git_dir, path);
+    if (is_git && is_dir && !buf_len(&r->source->git_dir))
+        buf_append_text(&r->source->git_dir, path);
     return false;
+}
+
+static void on_added(void *arg, const struct tree_file *f)
+{
+    struct reading *r = arg;
+    struct path_node *node = path_map_add(&r->paths, f->path, f->mode);
+
+    if (S_ISLNK(f->mode))
+        path_node_set_target(node, f->value);
+    if (f->is_copy || !*f->path)
+        path_map_add(&r->roots, f->path, 0);
+    if ((f->has_filter && f->value.len) || git_is_encrypted(f->value) || git_is_lfs_pointer(f->value))
+        findings_add(&r->filtered, r->dir, f->path);
+}
+
+static void warn_of_links(struct reading *r)
+{
+    struct findings outside = {0}, dangling = {0};
+
+    for (size_t i = 0; i < r->paths.count; i++) {
+        struct path_node *node = &r->paths.list[i], *target;
+        enum link_result result = S_ISLNK(node->mode) ? path_map_resolve(&r->paths, node->path, &target) : LINK_RESOLVED;
+
+        if (result != LINK_RESOLVED)
+            findings_add(result == LINK_OUTSIDE ? &outside : &dangling, r->dir, node->path);
+    }
+    findings_print(&outside, "symbolic links that lead out of the directory, and dangle on a host that lacks their target",
+                   "--copy-unsafe-links takes the targets instead");
+    findings_print(&dangling, "symbolic links whose target is missing or excluded", "add the target, or --exclude the link");
+    buf_fini(&outside.text);
+    buf_fini(&dangling.text);
+}
+
+/* Adds the files at or below a root that git ignores, unless they are excluded, or --exclude has included them on purpose. */
+static enum status find_ignored(struct reading *r, const char *root, struct findings *ignored, struct error *ret_error)
+{
+    struct buf path = {0}, list = {0};
+    enum status st;
+
+    buf_printf(&path, "%s%s%s", r->dir, *root ? "/" : "", root);
+    st = git_list_ignored(buf_text(&path), &list, ret_error);
+    for (const char *name = buf_text(&list), *end = name + buf_len(&list); st == ST_OK && name < end; name += strlen(name) + 1) {
+        const struct path_node *node;
+
+        buf_clear(&path);
+        buf_printf(&path, "%s%s%s", root, *root && *name ? "/" : "", name);
+        path.end -= *name && name[strlen(name) - 1] == '/';
+        node = path_map_find(&r->paths, buf_text(&path));
+        if (node && exclude_match(&r->source->patterns, node->path, S_ISDIR(node->mode)) != EXCLUDE_NEGATED)
+            findings_add(ignored, r->dir, node->path);
+    }
+    buf_fini(&path);
+    buf_fini(&list);
+    return st;
+}
+
+/* A user who names an ignored directory, such as a build's output, means its files, unless --exclude-from asks for git's view. */
+static void warn_of_ignored(struct reading *r)
+{
+    struct findings ignored = {0};
+    struct error error;
+    enum status st = ST_OK;
+
+    path_map_sort(&r->roots);
+    for (size_t i = 0; st == ST_OK && i < r->roots.count; i++)
+        if (!i || strcmp(r->roots.list[i].path, r->roots.list[i - 1].path) != 0)
+            st = find_ignored(r, r->roots.list[i].path, &ignored, &error);
+    if (ignored.count && (r->source->has_files || !git_ignores_directory(r->dir)))
+        findings_print(&ignored, "ignored by git, but not excluded",
+                       "use --git HEAD or --exclude PATTERN, or keep them without this warning with --exclude '!PATTERN'");
+    if (st != ST_OK)
+        fprintf(stderr, "raftctl: warning: cannot check for files that git ignores: %s\n", error.text);
+    buf_fini(&ignored.text);
+}
+
+static void warn_of_ambiguous_name(struct git_commit *c)
+{
+    struct buf text = {0};
+    const char *name;
+
+    escape_name(buf_slice(&c->ambiguous_name), &text);
+    name = buf_text(&text);
+    if (*name)
+        fprintf(stderr,
+                "raftctl: warning: --git: the name %s is ambiguous, and git chose the commit %.12s; give a full name, such as refs/tags/%s "
+                "or refs/heads/%s\n",
+                name, buf_text(&c->id), name, name);
+    buf_fini(&text);
 }
 
 enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error)
 {
-    const struct tree_filter filter = {on_entry, s};
+    struct reading r = {.source = s, .dir = dir};
+    const struct tree_filter filter = {on_entry, on_added, &r, s->copies_unsafe_links};
+    enum status st;
 
     if (s->ref && !*dir) /* probably an unset variable; git would read the whole current directory */
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "DIR is empty; give a directory, or . for the current one");
-    return s->ref ? tree_read_git(t, dir, s->ref, &filter, &s->commit, ret_error) : tree_read_directory(t, dir, &filter, ret_error);
+    find_real_dir(&r);
+    st = s->ref ? tree_read_git(t, dir, s->ref, &filter, &s->commit, ret_error) : tree_read_directory(t, dir, &filter, ret_error);
+    warn_of_ambiguous_name(&s->commit); /* it may explain a failure */
+    if (st == ST_OK) {
+        path_map_sort(&r.paths);
+        warn_of_links(&r);
+        findings_print(&r.filtered, "still encrypted or otherwise changed by a git filter, such as git-crypt",
+                       s->ref ? "use an unlocked checkout without --git, or --exclude them"
+                              : "restore them first (git-crypt unlock, git lfs pull), or --exclude them");
+    }
+    if (st == ST_OK && !s->ref)
+        warn_of_ignored(&r);
+    path_map_fini(&r.paths);
+    path_map_fini(&r.roots);
+    buf_fini(&r.filtered.text);
+    buf_fini(&r.real_dir);
+    return st;
 }
 
 bool source_excludes_key(const struct source *s, struct slice prefix, struct slice key)
 {
     struct buf path = {0};
-    bool is_excluded = false;
+    bool is_found = false;
 
-    for (; s->excludes.count && key.len > prefix.len && !is_excluded; key = ns_parent(key, prefix)) {
+    for (; (s->patterns.count || s->file_patterns.count) && key.len > prefix.len && !is_found; key = ns_parent(key, prefix)) {
         bool is_dir = key.data[key.len - 1] == '/';
 
         buf_clear(&path);
         ns_path_of(slice_of(key.data, key.len - is_dir), prefix, &path);
-        is_excluded = exclude_matches(&s->excludes, buf_text(&path), is_dir);
+        is_found = is_excluded(s, slice_of(NULL, 0), buf_text(&path), is_dir);
     }
     buf_fini(&path);
-    return is_excluded;
+    return is_found;
 }

@@ -12,6 +12,7 @@
 /* An option that was not given is NULL. */
 struct source_conf {
     const char *ref, *exclude, *exclude_from;
+    bool copies_unsafe_links;
 };
 
 /* Option rows that fill the field `source` of a command's struct `type`. */
@@ -22,12 +23,17 @@ struct source_conf {
     {"exclude", OPTION_TEXT, offsetof(type, source.exclude), NULL, 0, 0,                                          \
      "PATTERN\tTreat the local files that match this gitignore pattern as absent. May be repeated."},             \
     {"exclude-from", OPTION_FILE, offsetof(type, source.exclude_from), NULL, 0, 0,                                \
-     "Read such patterns from a file in the format of .gitignore. May be repeated."}
+     "Read such patterns from a file in the format of .gitignore. May be repeated."},                             \
+    {"copy-unsafe-links", OPTION_BOOL, offsetof(type, source.copies_unsafe_links), "false", 0, 0,                 \
+     "Replace each symbolic link that leads out of the local directory with the file or directory that it names."}
 /* clang-format on */
 
 struct source {
     const char *ref;
-    struct exclude_list excludes;
+    bool copies_unsafe_links, has_files;
+    struct exclude_list patterns;      /* of --exclude */
+    struct exclude_list file_patterns; /* of --exclude-from, relative to the directory that is read */
+    struct exclude_scopes gitignores;  /* those of git's own files again, relative to the absolute directory in which git applies them */
     /* After source_read: */
     struct git_commit commit; /* empty without --git */
     struct buf git_dir;       /* the relative path of a .git directory that was read; empty: none */
@@ -38,8 +44,10 @@ enum status source_open(struct source *s, const struct source_conf *conf, const 
                         struct error *ret_error) MUST_CHECK;
 void source_close(struct source *s);
 
-/* Fills an empty tree. */
+/* Fills an empty tree. Warns on standard error of files that are probably not what the user means. Call it once. */
 enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error) MUST_CHECK;
+/* Warns of what is only harmful once it is published: a .git directory, and modes that let everyone write. `t` is from source_read. */
+void source_warn(const struct source *s, const char *dir, const struct tree *t);
 /* Returns whether a key below the prefix, or one of its directories, is excluded. */
 bool source_excludes_key(const struct source *s, struct slice prefix, struct slice key);
 

@@ -7,6 +7,7 @@
 
 #include "common/file.h"
 #include "common/limits.h"
+#include "ctl/tree/links.h"
 #include "ctl/tree/tree.h"
 
 #define READ_BYTES 65536u
@@ -18,6 +19,7 @@ struct walk {
     struct buf path;  /* of the current entry, relative to dir */
     struct buf value; /* of the current entry */
     uint64_t bytes;   /* read so far */
+    unsigned copies;  /* links that were followed to reach the current entry */
     struct progress progress;
     struct error *error;
 };
@@ -28,9 +30,9 @@ static enum status fail(struct walk *w, const char *what)
 }
 
 /* Stops beyond the largest possible value, which tree_add then rejects. */
-static enum status read_file(struct walk *w, int dir_fd, const char *name)
+static enum status read_file(struct walk *w, int dir_fd, const char *name, int flags)
 {
-    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags);
     enum status st;
     ssize_t n;
 
@@ -80,27 +82,42 @@ static enum status add_children(struct walk *w, int fd)
     return st;
 }
 
-/* Only the top directory may be reached through a link. */
+/* Only the top directory and the copies of unsafe links are reached through a link. */
 static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool is_top)
 {
+    struct tree_file f = {.path = buf_text(&w->path)};
     enum status st = ST_OK;
+    int flags, copy_error = 0;
     struct stat s;
 
+    buf_clear(&w->value);
     if (fstatat(dir_fd, name, &s, is_top ? 0 : AT_SYMLINK_NOFOLLOW) < 0)
         return fail(w, is_top ? "cannot open" : "cannot stat");
-    if (is_top)
-        s.st_mode = S_IFDIR | (s.st_mode & ALLPERMS); /* opening it reports any other type */
-    else if (w->filter && w->filter->excludes_fn(w->filter->arg, buf_text(&w->path), S_ISDIR(s.st_mode)))
+    if (S_ISLNK(s.st_mode) && (st = read_link(w, dir_fd, name)) != ST_OK)
+        return st;
+    f.is_copy = S_ISLNK(s.st_mode) && w->filter->copies_unsafe_links && link_is_unsafe(f.path, buf_slice(&w->value));
+    if (f.is_copy && fstatat(dir_fd, name, &s, 0) < 0)
+        copy_error = errno;
+    f.mode = is_top ? S_IFDIR | (s.st_mode & ALLPERMS) : s.st_mode; /* opening the top reports any other type */
+    if (!is_top && w->filter->excludes_fn(w->filter->arg, f.path, S_ISDIR(f.mode)))
         return ST_OK;
-    buf_clear(&w->value);
-    if (S_ISREG(s.st_mode))
-        st = read_file(w, dir_fd, name);
-    else if (S_ISLNK(s.st_mode))
-        st = read_link(w, dir_fd, name);
+    if (copy_error)
+        return error_set(w->error, ST_IO, "%s/%s: cannot copy the link's target %s: %s; correct the link, or --exclude it", w->dir, f.path,
+                         buf_text(&w->value), strerror(copy_error));
+    if (f.is_copy && w->copies == LINK_COPIES_MAX)
+        return error_set(w->error, ST_BAD_ARGUMENT, "%s/%s: %s", w->dir, f.path, LINK_LOOP_PROBLEM);
+    if (f.is_copy)
+        buf_clear(&w->value);
+    flags = is_top || f.is_copy ? 0 : O_NOFOLLOW;
+    if (S_ISREG(f.mode))
+        st = read_file(w, dir_fd, name, flags);
+    f.value = buf_slice(&w->value);
     if (st == ST_OK)
-        st = tree_add(w->tree, w->dir, buf_text(&w->path), s.st_mode, buf_slice(&w->value), w->error);
-    if (st == ST_OK && S_ISDIR(s.st_mode))
-        st = add_children(w, openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | (is_top ? 0 : O_NOFOLLOW)));
+        st = tree_add_file(w->tree, w->dir, &f, w->filter, w->error);
+    w->copies += f.is_copy;
+    if (st == ST_OK && S_ISDIR(f.mode))
+        st = add_children(w, openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags));
+    w->copies -= f.is_copy;
     return st;
 }
 

@@ -7,8 +7,6 @@
 
 #include "common/mem.h"
 
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
-
 struct exclude_pattern {
     struct buf globs; /* each is followed by a NUL */
     bool is_negated, is_for_directories;
@@ -101,7 +99,7 @@ bool exclude_add_lines(struct exclude_list *x, struct slice text)
 {
     if (text.len && memchr(text.data, 0, text.len))
         return false;
-    slice_strip_prefix(&text, slice_of_text(BYTE_ORDER_MARK));
+    slice_strip_prefix(&text, slice_of_text(EXCLUDE_BYTE_ORDER_MARK));
     while (text.len) {
         struct slice line = trim_line(slice_cut_at(&text, '\n'));
 
@@ -144,7 +142,7 @@ static bool globs_match(struct slice globs, const char *name, const char *names_
     return glob == globs_end;
 }
 
-bool exclude_matches(const struct exclude_list *x, const char *path, bool is_dir)
+enum exclude_verdict exclude_match(const struct exclude_list *x, const char *path, bool is_dir)
 {
     char *names = mem_text(path), *end = names + strlen(names) + 1;
     const struct exclude_pattern *found = NULL;
@@ -155,5 +153,41 @@ bool exclude_matches(const struct exclude_list *x, const char *path, bool is_dir
         if ((is_dir || !x->list[i].is_for_directories) && globs_match(buf_slice(&x->list[i].globs), names, end))
             found = &x->list[i];
     free(names);
-    return found && !found->is_negated;
+    return !found ? EXCLUDE_NO_MATCH : found->is_negated ? EXCLUDE_NEGATED : EXCLUDE_MATCHED;
+}
+
+struct exclude_list *exclude_scopes_add(struct exclude_scopes *s, struct slice base)
+{
+    s->list = mem_grow(s->list, &s->cap, s->count + 1, sizeof *s->list);
+    s->list[s->count] = (struct exclude_scope){0};
+    buf_append_slice(&s->list[s->count].base, base);
+    return &s->list[s->count++].patterns;
+}
+
+void exclude_scopes_fini(struct exclude_scopes *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        buf_fini(&s->list[i].base);
+        exclude_fini(&s->list[i].patterns);
+    }
+    free(s->list);
+}
+
+bool exclude_scopes_match(const struct exclude_scopes *s, const char *path, bool is_dir)
+{
+    size_t deepest = 0;
+    bool is_matched = false;
+
+    for (size_t i = 0; i < s->count; i++) {
+        struct slice base = buf_slice(&s->list[i].base);
+        enum exclude_verdict verdict = EXCLUDE_NO_MATCH;
+
+        if (s->list[i].patterns.count && base.len >= deepest && slice_has_prefix(slice_of_text(path), base))
+            verdict = exclude_match(&s->list[i].patterns, path + base.len, is_dir);
+        if (verdict != EXCLUDE_NO_MATCH) {
+            deepest = base.len;
+            is_matched = verdict == EXCLUDE_MATCHED;
+        }
+    }
+    return is_matched;
 }

@@ -8,6 +8,8 @@
 
 #include "common/buf.h"
 
+#define EXCLUDE_BYTE_ORDER_MARK "\xef\xbb\xbf"
+
 struct exclude_list {
     struct exclude_pattern *list;
     size_t count, cap;
@@ -19,7 +21,23 @@ void exclude_add(struct exclude_list *x, struct slice pattern);
 bool exclude_add_lines(struct exclude_list *x, struct slice text);
 void exclude_fini(struct exclude_list *x);
 
+enum exclude_verdict { EXCLUDE_NO_MATCH, EXCLUDE_MATCHED, EXCLUDE_NEGATED };
 /* `path` is relative, without a trailing '/'. Its parents are not examined: the caller skips the contents of an excluded directory. */
-bool exclude_matches(const struct exclude_list *x, const char *path, bool is_dir);
+enum exclude_verdict exclude_match(const struct exclude_list *x, const char *path, bool is_dir);
+
+/* Lists that each apply to the paths below one directory, as the .gitignore files of a repository do. Initialize with zeros. */
+struct exclude_scopes {
+    struct exclude_scope {
+        struct buf base; /* empty, or ends with '/' */
+        struct exclude_list patterns;
+    } * list;
+    size_t count, cap;
+};
+
+/* Returns a new empty list, which is valid until the next call. */
+struct exclude_list *exclude_scopes_add(struct exclude_scopes *s, struct slice base);
+void exclude_scopes_fini(struct exclude_scopes *s);
+/* The deepest directory with a matching pattern decides. */
+bool exclude_scopes_match(const struct exclude_scopes *s, const char *path, bool is_dir);
 
 #endif

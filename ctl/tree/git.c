@@ -15,21 +15,36 @@
 #include "common/file.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "ctl/tree/git_filters.h"
+#include "ctl/tree/links.h"
 
-#define ARGUMENTS_MAX 12
 #define READ_BYTES 65536u
-#define COMPLAINT_BYTES_MAX 300
+#define COMPLAINT_BYTES_MAX 4096
+#define COMPLAINT_BYTES_SHOWN 300
+#define BLOB_HEADER_BYTES_MAX 128
+#define ATTRIBUTES_NAME ".gitattributes"
 #define HEX_DIGITS "0123456789abcdef"
-#define LFS_POINTER_BEGIN "version https://git-lfs.github.com/spec/v1\noid sha256:"
 #define WORDS(...) ((const char *const[]){__VA_ARGS__, NULL})
+
+/* A file of the commit whose content is needed. */
+struct wanted_blob {
+    struct path_node *node;
+    char *path; /* in the tree; NULL for a link or .gitattributes that only the reader needs */
+    bool is_copy;
+};
 
 struct reader {
     struct tree *tree;
+    const struct tree_filter *filter;
     const char *dir;
-    struct buf cwd;    /* the deepest existing directory of dir, in which git runs */
-    struct buf object; /* COMMIT:PATH */
-    struct git_entry *files;
-    size_t file_count, file_cap;
+    struct buf cwd;            /* the deepest existing directory of dir, in which git runs */
+    struct buf prefix;         /* the path of dir in the repository: empty, or with a trailing '/' */
+    struct buf listing;        /* the output of git ls-tree */
+    struct path_map map;       /* of the listing, by path in the repository */
+    struct wanted_blob *blobs; /* still to be read */
+    size_t blob_count, blob_cap;
+    struct git_filters filters;
+    char complaint[COMPLAINT_BYTES_MAX]; /* the standard error of the last git command */
     struct error *error;
 };
 
@@ -41,39 +56,54 @@ struct process {
     int complaint_fd; /* its standard error */
 };
 
-/* In a hook, GIT_DIR would make git take the directory in which it runs for the top of the repository. The caller frees the list. */
+/*
+ * In a hook, GIT_DIR would make git take the directory in which it runs for the top of the repository. read_commit needs git's messages
+ * in English. The caller frees the list.
+ */
 static char **make_environment(void)
 {
+    static const char *const dropped[] = {"GIT_DIR=", "GIT_WORK_TREE=", "GIT_INDEX_FILE=", "LANGUAGE="};
+    static char language[] = "LANGUAGE=en";
     size_t count = 0;
     char **list;
 
     while (environ[count])
         count++;
-    list = mem_zero((count + 1) * sizeof *list);
+    list = mem_zero((count + 2) * sizeof *list);
     count = 0;
-    for (char **v = environ; *v; v++)
-        if (strncmp(*v, "GIT_DIR=", strlen("GIT_DIR=")) != 0 && strncmp(*v, "GIT_WORK_TREE=", strlen("GIT_WORK_TREE=")) != 0)
+    for (char **v = environ; *v; v++) {
+        bool is_dropped = false;
+
+        for (size_t i = 0; i < sizeof dropped / sizeof *dropped; i++)
+            is_dropped |= strncmp(*v, dropped[i], strlen(dropped[i])) == 0;
+        if (!is_dropped)
             list[count++] = *v;
+    }
+    list[count] = language;
     return list;
 }
 
 /* Returns 0 or an error number. `fds` become the standard input, output and error. */
 static int spawn(struct reader *r, const char *const *words, const int fds[3], pid_t *ret_pid)
 {
-    const char *all[ARGUMENTS_MAX] = {"git", "-C", buf_text(&r->cwd)};
-    char *argv[ARGUMENTS_MAX], **environment = make_environment();
+    const char *const first[] = {"git", "-C", buf_text(&r->cwd)};
+    size_t count = 0, first_count = sizeof first / sizeof *first;
+    char **argv, **environment = make_environment();
     posix_spawn_file_actions_t actions;
     int error;
 
-    for (size_t i = 0; words[i]; i++)
-        all[3 + i] = words[i];
-    memcpy(argv, all, sizeof argv);
+    while (words[count])
+        count++;
+    argv = mem_zero((first_count + count + 1) * sizeof *argv);
+    memcpy(argv, first, sizeof first);
+    memcpy(argv + first_count, words, count * sizeof *argv);
     posix_spawn_file_actions_init(&actions);
     for (int fd = 0; fd < 3; fd++)
         posix_spawn_file_actions_adddup2(&actions, fds[fd], fd);
     error = posix_spawnp(ret_pid, "git", &actions, NULL, argv, environment);
     posix_spawn_file_actions_destroy(&actions);
     free(environment);
+    free(argv);
     return error;
 }
 
@@ -93,41 +123,52 @@ static enum status start(struct reader *r, const char *const *words, struct slic
     if (!p->output)
         close(ends[0]);
     if (error || !p->output)
-        return error_set(r->error, ST_IO, "cannot run git, which --git needs: %s", strerror(error));
+        return error_set(r->error, ST_IO, "cannot run git: %s; install it", strerror(error));
     return ST_OK;
 }
 
 /* Waits for git. Returns st, unless that is ST_OK and git has failed. */
 static enum status finish(struct reader *r, struct process *p, enum status st)
 {
-    char complaint[COMPLAINT_BYTES_MAX] = "";
     int status = -1;
+    size_t line_len;
 
     if (p->output)
         fclose(p->output);
     while (p->pid && waitpid(p->pid, &status, 0) < 0 && errno == EINTR)
         ;
-    if (st == ST_OK && status != 0) {
-        (void)!pread(p->complaint_fd, complaint, sizeof complaint - 1, 0);
-        st = error_set(r->error, ST_IO, "%s: git failed: %.*s", r->dir, (int)strcspn(complaint, "\n"), complaint);
-    }
+    memset(r->complaint, 0, sizeof r->complaint);
+    (void)!pread(p->complaint_fd, r->complaint, sizeof r->complaint - 1, 0);
     close(p->complaint_fd);
-    return st;
+    if (st != ST_OK || status == 0)
+        return st;
+    line_len = strcspn(r->complaint, "\n");
+    return error_set(r->error, ST_IO, "%s: git failed: %.*s", r->dir,
+                     line_len < COMPLAINT_BYTES_SHOWN ? (int)line_len : COMPLAINT_BYTES_SHOWN, r->complaint);
 }
 
-/* Replaces the contents of ret_output with what git prints, without the final newline. */
-static enum status run(struct reader *r, const char *const *words, struct buf *ret_output)
+/* Replaces the contents of ret_output with what git prints, without the final newline. NULL discards it. */
+static enum status run_with_input(struct reader *r, const char *const *words, struct slice input, struct buf *ret_output)
 {
+    struct buf discarded = {0}, *out = ret_output ? ret_output : &discarded;
     struct process p;
-    enum status st = start(r, words, slice_of(NULL, 0), &p);
+    enum status st = start(r, words, input, &p);
 
-    buf_clear(ret_output);
-    while (st == ST_OK && !feof(p.output) && !ferror(p.output))
-        buf_commit(ret_output, fread(buf_reserve(ret_output, READ_BYTES), 1, READ_BYTES, p.output));
+    buf_clear(out);
+    while (st == ST_OK && !feof(p.output) && !ferror(p.output)) {
+        buf_clear(&discarded);
+        buf_commit(out, fread(buf_reserve(out, READ_BYTES), 1, READ_BYTES, p.output));
+    }
     if (st == ST_OK && ferror(p.output))
         st = error_set(r->error, ST_IO, "cannot read the output of git: %s", strerror(errno));
-    ret_output->end -= buf_len(ret_output) && ret_output->data[ret_output->end - 1] == '\n';
+    out->end -= buf_len(out) && out->data[out->end - 1] == '\n';
+    buf_fini(&discarded);
     return finish(r, &p, st);
+}
+
+static enum status run(struct reader *r, const char *const *words, struct buf *ret_output)
+{
+    return run_with_input(r, words, slice_of(NULL, 0), ret_output);
 }
 
 /* ---- finding the commit and the directory ---- */
@@ -168,13 +209,23 @@ static enum status append_prefix(struct reader *r, struct buf *out)
     return st;
 }
 
+/* Only git knows which part of a ref such as v1~2 is a name, and it reports an ambiguous one only as a warning. */
+static void take_ambiguous_name(const struct reader *r, struct buf *out)
+{
+    const char *name = strstr(r->complaint, "refname '"), *end = name ? strstr(name, "' is ambiguous") : NULL;
+
+    if (end && end > name + strlen("refname '"))
+        buf_append(out, name + strlen("refname '"), (size_t)(end - name) - strlen("refname '"));
+}
+
 static enum status read_commit(struct reader *r, const char *ref, struct git_commit *c)
 {
     struct buf name = {0};
     enum status st;
 
     buf_printf(&name, "%s^{commit}", ref);
-    st = run(r, WORDS("rev-parse", "--verify", "--quiet", "--end-of-options", buf_text(&name)), &c->id);
+    st = run(r, WORDS("-c", "core.warnAmbiguousRefs=true", "rev-parse", "--verify", "--end-of-options", buf_text(&name)), &c->id);
+    take_ambiguous_name(r, &c->ambiguous_name);
     buf_fini(&name);
     if (st != ST_OK || strspn(buf_text(&c->id), HEX_DIGITS) != buf_len(&c->id)) /* ^REF yields ^ID */
         return error_set(r->error, ST_NOT_FOUND,
@@ -189,32 +240,23 @@ static enum status read_commit(struct reader *r, const char *ref, struct git_com
     return st;
 }
 
-static enum status find_object(struct reader *r, const char *ref, struct git_commit *c)
+static enum status find_prefix(struct reader *r)
 {
     struct slice rest = split_existing(r);
-    struct buf path = {0}, type = {0};
-    enum status st = append_prefix(r, &path);
+    enum status st = append_prefix(r, &r->prefix);
 
     while (rest.len) {
         struct slice name = slice_cut_at(&rest, '/');
 
         if (name.len && !slice_is(name, "."))
-            buf_printf(&path, "%.*s/", (int)name.len, (const char *)name.data);
+            buf_printf(&r->prefix, "%.*s/", (int)name.len, (const char *)name.data);
     }
-    if (st == ST_OK)
-        st = read_commit(r, ref, c);
-    buf_printf(&r->object, "%s:%s", buf_text(&c->id), buf_text(&path));
-    if (st == ST_OK && (run(r, WORDS("cat-file", "-t", buf_text(&r->object)), &type) != ST_OK || !slice_is(buf_slice(&type), "tree")))
-        st =
-            error_set(r->error, ST_NOT_FOUND, "--git %s: this commit has no directory %s; commit it, or correct DIR", ref, buf_text(&path));
-    buf_fini(&path);
-    buf_fini(&type);
     return st;
 }
 
-/* ---- reading the entries ---- */
+/* ---- listing the entries ---- */
 
-/* A record is "MODE TYPE ID SIZE<tab>PATH". */
+/* A record is "MODE TYPE ID<tab>PATH". */
 bool git_entry_parse(const char *record, struct git_entry *ret_entry)
 {
     const char *tab = strchr(record, '\t');
@@ -222,10 +264,9 @@ bool git_entry_parse(const char *record, struct git_entry *ret_entry)
     struct git_entry e = {.path = tab ? tab + 1 : ""};
 
     slice_cut_at(&head, ' ');
-    e.id = slice_cut_at(&head, ' ');
-    if (!e.id.len || !head.len || strspn((const char *)e.id.data, HEX_DIGITS) != e.id.len)
+    e.id = head;
+    if (!e.id.len || strspn((const char *)e.id.data, HEX_DIGITS) != e.id.len)
         return false;
-    e.bytes = strtoul((const char *)head.data, NULL, 10);
     e.mode = slice_is(mode, "040000")   ? S_IFDIR | 0755
              : slice_is(mode, "120000") ? S_IFLNK | 0777
              : slice_is(mode, "100755") ? S_IFREG | 0755
@@ -240,93 +281,244 @@ bool git_entry_parse(const char *record, struct git_entry *ret_entry)
     return true;
 }
 
-static enum status reject(struct reader *r, const char *path, const char *problem)
+/* Lists the directory and the .gitattributes above it, or the whole commit if links may lead out of the directory. */
+static enum status run_ls_tree(struct reader *r, const char *commit)
 {
-    return error_set(r->error, ST_BAD_ARGUMENT, "%s/%s: %s", r->dir, path, problem);
+    const char *const first[] = {"--literal-pathspecs", "ls-tree", "-r", "-t", "-z", "--full-tree", commit, "--"};
+    const char *prefix = buf_text(&r->prefix), **words = mem_zero(sizeof first + (strlen(prefix) + 2) * sizeof *words);
+    size_t count = sizeof first / sizeof *first;
+    struct buf paths = {0};
+    enum status st;
+
+    memcpy(words, first, sizeof first);
+    if (*prefix && !r->filter->copies_unsafe_links) {
+        for (const char *name = prefix; *name; name += strcspn(name, "/") + 1) {
+            buf_append(&paths, prefix, (size_t)(name - prefix));
+            buf_append(&paths, ATTRIBUTES_NAME, sizeof ATTRIBUTES_NAME);
+        }
+        words[count++] = prefix;
+    }
+    for (const char *path = buf_text(&paths); *path; path += strlen(path) + 1)
+        words[count++] = path;
+    st = run(r, words, &r->listing);
+    buf_fini(&paths);
+    free(words);
+    return st;
 }
 
-/* Adds the directories to the tree, and collects the files. A directory precedes its contents in the listing. */
-static enum status take_listing(struct reader *r, struct buf *listing, const struct tree_filter *filter)
+/* Asks for no sizes: a partial clone would fetch each file separately to learn them. */
+static enum status read_listing(struct reader *r, const char *commit)
 {
-    const char *record = buf_text(listing), *end = record + buf_len(listing);
-    struct slice excluded = {0};
-    enum status st = tree_add(r->tree, r->dir, "", S_IFDIR | 0755, slice_of(NULL, 0), r->error);
+    enum status st = run_ls_tree(r, commit);
+    const char *record = buf_text(&r->listing), *end = record + buf_len(&r->listing);
 
+    path_map_add(&r->map, "", S_IFDIR | 0755);
     for (; st == ST_OK && record < end; record += strlen(record) + 1) {
         struct git_entry e;
 
         if (!git_entry_parse(record, &e))
             return error_set(r->error, ST_BAD_ARGUMENT, "%s: the commit has an invalid entry; run git fsck: %.200s", r->dir, record);
-        if (excluded.len && slice_has_prefix(slice_of_text(e.path), excluded) && e.path[excluded.len] == '/')
-            continue;
-        if (filter->excludes_fn(filter->arg, e.path, !e.mode || S_ISDIR(e.mode))) {
-            excluded = slice_of_text(e.path);
-        } else if (!e.mode) {
-            st = reject(r, e.path, "the commit lacks the files of this submodule; --exclude it, or publish a checkout without --git");
-        } else if (S_ISDIR(e.mode)) {
-            st = tree_add(r->tree, r->dir, e.path, e.mode, slice_of(NULL, 0), r->error);
-        } else if (e.bytes > REQUEST_BYTES_CEILING) {
-            st = reject(r, e.path, "the file exceeds the largest possible value (15 MiB); split it, or --exclude it");
-        } else {
-            r->files = mem_grow(r->files, &r->file_cap, r->file_count + 1, sizeof *r->files);
-            r->files[r->file_count++] = e;
-        }
+        path_map_add(&r->map, e.path, e.mode)->id = e.id;
     }
+    path_map_sort(&r->map);
     return st;
 }
 
-/* git cat-file --batch prints "ID blob SIZE", a newline, the content and another newline. */
-static enum status read_file(struct reader *r, FILE *output, const struct git_entry *e, struct buf *scratch)
-{
-    struct slice value;
-    size_t head_len;
-    uint8_t *received;
+/* ---- reading the contents ---- */
 
-    buf_clear(scratch);
-    buf_printf(scratch, "%.*s blob %zu\n", (int)e->id.len, (const char *)e->id.data, e->bytes);
-    head_len = buf_len(scratch);
-    received = buf_reserve(scratch, head_len + e->bytes + 1);
-    if (fread(received, head_len + e->bytes + 1, 1, output) != 1 || memcmp(received, buf_slice(scratch).data, head_len) != 0)
-        return error_set(r->error, ST_IO, "%s/%s: git cannot read this file of the commit; run git fsck", r->dir, e->path);
-    value = slice_of(received + head_len, e->bytes);
-    if (slice_has_prefix(value, slice_of_text(LFS_POINTER_BEGIN)))
-        return reject(r, e->path, "the commit has only a Git LFS pointer to this file; --exclude it, or publish a checkout without --git");
-    return tree_add(r->tree, r->dir, e->path, e->mode, value, r->error);
+static enum status reject(struct reader *r, const char *path, const char *problem)
+{
+    return error_set(r->error, ST_BAD_ARGUMENT, "%s/%s: %s", r->dir, path, problem);
 }
 
-static enum status read_files(struct reader *r)
+static void want_blob(struct reader *r, struct path_node *node, const char *path, bool is_copy)
 {
-    struct buf text = {0};
+    r->blobs = mem_grow(r->blobs, &r->blob_cap, r->blob_count + 1, sizeof *r->blobs);
+    r->blobs[r->blob_count++] = (struct wanted_blob){node, path ? mem_text(path) : NULL, is_copy};
+}
+
+static void forget_blobs(struct reader *r)
+{
+    while (r->blob_count)
+        free(r->blobs[--r->blob_count].path);
+}
+
+static enum status take_blob(struct reader *r, const struct wanted_blob *b, struct slice value)
+{
+    struct tree_file f = {.path = b->path, .mode = b->node->mode, .value = value, .is_copy = b->is_copy};
+
+    if (!b->path && S_ISLNK(f.mode))
+        path_node_set_target(b->node, value);
+    else if (!b->path)
+        git_filters_add(&r->filters, slice_of(b->node->path, strlen(b->node->path) - strlen(ATTRIBUTES_NAME)), value);
+    if (!b->path)
+        return ST_OK;
+    if (git_is_lfs_pointer(value))
+        return reject(r, b->path, "the commit has only a Git LFS pointer to this file; --exclude it, or publish a checkout without --git");
+    f.has_filter = S_ISREG(f.mode) && git_filters_apply_to(&r->filters, b->node->path);
+    return tree_add_file(r->tree, r->dir, &f, r->filter, r->error);
+}
+
+/* git cat-file --batch prints "ID blob SIZE", a newline, the content and another newline. */
+static enum status read_blob(struct reader *r, FILE *output, const struct wanted_blob *b, struct buf *scratch)
+{
+    char header[BLOB_HEADER_BYTES_MAX];
+    struct slice rest = slice_of_text(fgets(header, sizeof header, output) ? header : "");
+    bool is_blob = slice_strip_prefix(&rest, b->node->id) && slice_strip_prefix(&rest, slice_of_text(" blob "));
+    size_t bytes = is_blob ? strtoul((const char *)rest.data, NULL, 10) : 0;
+    uint8_t *content;
+
+    if (bytes > REQUEST_BYTES_CEILING && b->path)
+        return reject(r, b->path, "the file exceeds the largest possible value (15 MiB); split it, or --exclude it");
+    content = is_blob && bytes <= REQUEST_BYTES_CEILING ? buf_reserve(scratch, bytes + 1) : NULL;
+    if (!content || fread(content, bytes + 1, 1, output) != 1)
+        return error_set(r->error, ST_IO, "%s: git cannot read the file %s of the commit; run git fsck", r->dir, b->node->path);
+    return take_blob(r, b, slice_of(content, bytes));
+}
+
+/*
+ * In a partial clone, cat-file fetches each missing object over a new connection. pack-objects fetches all that it lacks in one request,
+ * from whichever remote has promised them.
+ */
+static enum status fetch_missing(struct reader *r, struct slice ids)
+{
+    if (run(r, WORDS("config", "--get-regexp", "^(remote\\..*\\.promisor|extensions\\.partialclone)$"), NULL) != ST_OK)
+        return ST_OK; /* no such setting */
+    if (run_with_input(r, WORDS("pack-objects", "--quiet", "--stdout", "--window=0", "--compression=0"), ids, NULL) == ST_OK)
+        return ST_OK;
+    return error_set(r->error, ST_IO, "%s: cannot fetch the files that this partial clone lacks; check the access to its remote: %.*s",
+                     r->dir, (int)strcspn(r->complaint, "\n"), r->complaint);
+}
+
+static enum status read_blobs(struct reader *r)
+{
+    struct buf ids = {0}, scratch = {0};
     struct process p;
     enum status st;
 
-    for (size_t i = 0; i < r->file_count; i++)
-        buf_printf(&text, "%.*s\n", (int)r->files[i].id.len, (const char *)r->files[i].id.data);
-    st = start(r, WORDS("cat-file", "--batch", "--buffer"), buf_slice(&text), &p);
-    for (size_t i = 0; st == ST_OK && i < r->file_count; i++)
-        st = read_file(r, p.output, &r->files[i], &text);
-    buf_fini(&text);
-    return finish(r, &p, st);
+    if (!r->blob_count)
+        return ST_OK;
+    for (size_t i = 0; i < r->blob_count; i++)
+        buf_printf(&ids, "%.*s\n", (int)r->blobs[i].node->id.len, (const char *)r->blobs[i].node->id.data);
+    st = fetch_missing(r, buf_slice(&ids));
+    if (st == ST_OK) {
+        st = start(r, WORDS("cat-file", "--batch", "--buffer"), buf_slice(&ids), &p);
+        for (size_t i = 0; st == ST_OK && i < r->blob_count; i++)
+            st = read_blob(r, p.output, &r->blobs[i], &scratch);
+        st = finish(r, &p, st);
+    }
+    forget_blobs(r);
+    buf_fini(&ids);
+    buf_fini(&scratch);
+    return st;
+}
+
+/* ---- choosing the entries ---- */
+
+static enum status add_directory(struct reader *r, const struct path_node *dir, const struct tree_file *f, unsigned copies);
+
+/* `copies` counts the links that were followed to reach the entry. */
+static enum status add_entry(struct reader *r, struct path_node *node, const char *path, unsigned copies)
+{
+    bool is_copy = S_ISLNK(node->mode) && r->filter->copies_unsafe_links && link_is_unsafe(path, slice_of_text(node->target));
+    enum link_result result = is_copy ? path_map_resolve(&r->map, node->path, &node) : LINK_RESOLVED;
+
+    if (r->filter->excludes_fn(r->filter->arg, path, !node->mode || S_ISDIR(node->mode)))
+        return ST_OK;
+    if (result != LINK_RESOLVED)
+        return error_set(r->error, ST_BAD_ARGUMENT, "%s/%s: cannot copy the link's target %s: %s; correct the link, or --exclude it",
+                         r->dir, path, node->target,
+                         result == LINK_OUTSIDE ? "it is outside the repository" : "the commit has no such file");
+    if (is_copy && copies == LINK_COPIES_MAX)
+        return reject(r, path, LINK_LOOP_PROBLEM);
+    if (!node->mode)
+        return reject(r, path, "the commit lacks the files of this submodule; --exclude it, or publish a checkout without --git");
+    if (S_ISDIR(node->mode))
+        return add_directory(r, node, &(struct tree_file){.path = path, .mode = node->mode, .is_copy = is_copy}, copies + is_copy);
+    want_blob(r, node, path, is_copy);
+    return ST_OK;
+}
+
+static enum status add_directory(struct reader *r, const struct path_node *dir, const struct tree_file *f, unsigned copies)
+{
+    struct buf prefix = {0}, path = {0};
+    enum status st = tree_add_file(r->tree, r->dir, f, r->filter, r->error);
+
+    buf_printf(&prefix, "%s%s", dir->path, *dir->path ? "/" : "");
+    for (size_t i = path_map_seek(&r->map, buf_text(&prefix)); st == ST_OK && i < r->map.count; i++) {
+        struct slice name = slice_of_text(r->map.list[i].path);
+
+        if (!slice_strip_prefix(&name, buf_slice(&prefix)))
+            break;
+        if (!name.len || memchr(name.data, '/', name.len))
+            continue;
+        buf_clear(&path);
+        buf_printf(&path, "%s%s%s", f->path, *f->path ? "/" : "", (const char *)name.data);
+        st = add_entry(r, &r->map.list[i], buf_text(&path), copies);
+    }
+    buf_fini(&prefix);
+    buf_fini(&path);
+    return st;
+}
+
+/* The attributes must be read before the files, and those of the top directory first. */
+static void want_attributes(struct reader *r)
+{
+    struct path_node *top = path_map_find(&r->map, ATTRIBUTES_NAME);
+
+    if (top && S_ISREG(top->mode))
+        want_blob(r, top, NULL, false);
+    for (size_t i = 0; i < r->map.count; i++) {
+        const char *slash = strrchr(r->map.list[i].path, '/');
+
+        if (slash && strcmp(slash + 1, ATTRIBUTES_NAME) == 0 && S_ISREG(r->map.list[i].mode))
+            want_blob(r, &r->map.list[i], NULL, false);
+    }
+}
+
+static enum status read_entries(struct reader *r, const char *ref)
+{
+    char *path = mem_text(buf_text(&r->prefix));
+    const struct path_node *top;
+    enum status st;
+
+    if (*path)
+        path[strlen(path) - 1] = 0;
+    top = path_map_find(&r->map, path);
+    free(path);
+    if (!top || !S_ISDIR(top->mode))
+        return error_set(r->error, ST_NOT_FOUND, "--git %s: this commit has no directory %s; commit it, or correct DIR", ref,
+                         buf_text(&r->prefix));
+    for (size_t i = 0; r->filter->copies_unsafe_links && i < r->map.count; i++)
+        if (S_ISLNK(r->map.list[i].mode))
+            want_blob(r, &r->map.list[i], NULL, false);
+    st = read_blobs(r);
+    want_attributes(r);
+    if (st == ST_OK)
+        st = add_directory(r, top, &(struct tree_file){.path = "", .mode = top->mode}, 0);
+    return st == ST_OK ? read_blobs(r) : st;
 }
 
 enum status tree_read_git(struct tree *t, const char *dir, const char *ref, const struct tree_filter *filter, struct git_commit *ret_commit,
                           struct error *ret_error)
 {
-    struct reader r = {.tree = t, .dir = dir, .error = ret_error};
-    struct buf listing = {0};
-    enum status st = find_object(&r, ref, ret_commit);
+    struct reader r = {.tree = t, .filter = filter, .dir = dir, .error = ret_error};
+    enum status st = find_prefix(&r);
 
     if (st == ST_OK)
-        st = run(&r, WORDS("ls-tree", "-r", "-t", "-l", "-z", "--full-tree", buf_text(&r.object)), &listing);
+        st = read_commit(&r, ref, ret_commit);
     if (st == ST_OK)
-        st = take_listing(&r, &listing, filter);
+        st = read_listing(&r, buf_text(&ret_commit->id));
     if (st == ST_OK)
-        st = read_files(&r);
+        st = read_entries(&r, ref);
     tree_sort(t);
-    free(r.files);
-    buf_fini(&listing);
+    forget_blobs(&r);
+    free(r.blobs);
+    git_filters_fini(&r.filters);
+    path_map_fini(&r.map);
+    buf_fini(&r.listing);
+    buf_fini(&r.prefix);
     buf_fini(&r.cwd);
-    buf_fini(&r.object);
     return st;
 }
 
@@ -334,4 +526,66 @@ void git_commit_fini(struct git_commit *c)
 {
     buf_fini(&c->id);
     buf_fini(&c->subject);
+    buf_fini(&c->ambiguous_name);
+}
+
+/* ---- the working tree ---- */
+
+/* `real` is an absolute path without links. */
+static bool is_in_working_tree(const char *real)
+{
+    struct buf path = {0};
+    bool is_found = false;
+
+    for (size_t len = 0; !is_found && len <= strlen(real); len += strcspn(real + len + (real[len] != 0), "/") + 1) {
+        buf_clear(&path);
+        buf_printf(&path, "%.*s/.git", (int)len, real);
+        is_found = access(buf_text(&path), F_OK) == 0;
+    }
+    buf_fini(&path);
+    return is_found;
+}
+
+enum status git_list_ignored(const char *path, struct buf *ret_paths, struct error *ret_error)
+{
+    struct reader r = {.dir = path, .error = ret_error};
+    char real[PATH_MAX];
+    const char *name;
+    struct stat s;
+    enum status st;
+
+    buf_clear(ret_paths);
+    if (!realpath(path, real) || stat(real, &s) < 0)
+        return error_set(ret_error, ST_IO, "%s: %s", path, strerror(errno));
+    if (!is_in_working_tree(real))
+        return ST_OK;
+    name = S_ISDIR(s.st_mode) ? real + strlen(real) : strrchr(real, '/') + 1;
+    buf_append(&r.cwd, real, (size_t)(name - real));
+    st = run(&r,
+             WORDS("--literal-pathspecs", "-c", "core.fsmonitor=", "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--",
+                   *name ? name : "."),
+             ret_paths);
+    if (st == ST_OK && buf_len(ret_paths)) /* relative to itself, a file has the empty path */
+        buf_consume(ret_paths, strlen(name));
+    buf_fini(&r.cwd);
+    return st;
+}
+
+/* Asks from the parent: inside the directory, git reports "." as ignored if a pattern matches all of its entries. */
+bool git_ignores_directory(const char *dir)
+{
+    struct error ignored;
+    struct reader r = {.dir = dir, .error = &ignored};
+    char real[PATH_MAX];
+    bool is_ignored;
+
+    if (!realpath(dir, real))
+        return false;
+    buf_printf(&r.cwd, "%s/.git", real);
+    is_ignored = access(buf_text(&r.cwd), F_OK) < 0; /* the top of a working tree is never ignored */
+    buf_clear(&r.cwd);
+    buf_printf(&r.cwd, "%s/..", real);
+    is_ignored = is_ignored && run(&r, WORDS("-c", "core.fsmonitor=", "check-ignore", "--quiet", real), NULL) == ST_OK;
+    buf_fini(&r.cwd);
+    return is_ignored;
 }

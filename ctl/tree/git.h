@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Reads a directory of a git commit into a tree, by running git. Files are the committed bytes: the working tree, the index and
- * .gitattributes have no effect. Directories and executable files get mode 0755, and other files 0644.
+ * .gitattributes do not change them. Directories and executable files get mode 0755, and other files 0644.
  */
 #ifndef CTL_TREE_GIT_H
 #define CTL_TREE_GIT_H
@@ -10,20 +10,29 @@
 
 struct git_commit {
     struct buf id, subject;
+    struct buf ambiguous_name; /* a name in the ref that git could read in several ways; empty: none */
 };
 
 /*
  * Fills an empty tree with `dir` as it is in the commit `ref` of the repository that contains it, and sorts it. `dir` need not exist in the
- * working tree. A submodule or a Git LFS pointer is an error unless the filter excludes it. Free *ret_commit even after a failure.
+ * working tree. A submodule or a Git LFS pointer is an error unless the filter excludes it. An unsafe link is copied from the commit, never
+ * from the disk. A partial clone fetches its missing files together. Free *ret_commit even after a failure.
  */
 enum status tree_read_git(struct tree *t, const char *dir, const char *ref, const struct tree_filter *filter, struct git_commit *ret_commit,
                           struct error *ret_error) MUST_CHECK;
 void git_commit_fini(struct git_commit *c);
 
-/* An entry in the output of git ls-tree -l -z. */
+/*
+ * Lists the untracked files that git ignores at or below `path`. Each is relative to `path`, and followed by a NUL; a nested repository ends
+ * with '/'. Outside a working tree the list is empty, and git is not run.
+ */
+enum status git_list_ignored(const char *path, struct buf *ret_paths, struct error *ret_error) MUST_CHECK;
+/* Returns whether git ignores the directory itself. */
+bool git_ignores_directory(const char *dir);
+
+/* An entry in the output of git ls-tree -z. */
 struct git_entry {
     mode_t mode; /* as it is published; 0: a submodule */
-    size_t bytes;
     struct slice id;
     const char *path;
 };

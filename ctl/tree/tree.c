@@ -90,6 +90,16 @@ enum status tree_add(struct tree *t, const char *origin, const char *path, mode_
     return problem ? error_set(ret_error, ST_BAD_ARGUMENT, "%s/%s: %s", origin, path, problem) : ST_OK;
 }
 
+enum status tree_add_file(struct tree *t, const char *origin, const struct tree_file *f, const struct tree_filter *filter,
+                          struct error *ret_error)
+{
+    enum status st = tree_add(t, origin, f->path, f->mode, f->value, ret_error);
+
+    if (st == ST_OK)
+        filter->added_fn(filter->arg, f);
+    return st;
+}
+
 /* Sorts by key, and the file %empty before its directory, which has the same key. */
 static int compare_entries(const void *a, const void *b)
 {

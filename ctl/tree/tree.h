@@ -30,12 +30,26 @@ enum status tree_add(struct tree *t, const char *origin, const char *path, mode_
                      struct error *ret_error) MUST_CHECK;
 void tree_sort(struct tree *t);
 
+/* An entry that a source has added. */
+struct tree_file {
+    const char *path;
+    mode_t mode;
+    struct slice value;
+    bool is_copy;    /* it replaces a symbolic link */
+    bool has_filter; /* it comes from a commit whose attributes give it a git filter */
+};
+
 /* Selects entries by their relative path. An excluded directory is not opened. */
 struct tree_filter {
     bool (*excludes_fn)(void *arg, const char *path, bool is_dir);
+    void (*added_fn)(void *arg, const struct tree_file *f);
     void *arg;
+    bool copies_unsafe_links; /* replace each link that link_is_unsafe (links.h) with the file or directory that it leads to */
 };
-/* Fills an empty tree from a local directory, and sorts it. The filter may be NULL. Shows progress on a terminal. */
+/* Adds an entry as tree_add does, and reports it to the filter. */
+enum status tree_add_file(struct tree *t, const char *origin, const struct tree_file *f, const struct tree_filter *filter,
+                          struct error *ret_error) MUST_CHECK;
+/* Fills an empty tree from a local directory, and sorts it. Shows progress on a terminal. */
 enum status tree_read_directory(struct tree *t, const char *dir, const struct tree_filter *filter, struct error *ret_error) MUST_CHECK;
 /* Fills an empty tree with the files and directory markers of a sorted set (listing.h), to which it then refers. */
 void tree_add_keys(struct tree *t, const struct key_set *keys);

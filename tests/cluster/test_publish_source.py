@@ -1,10 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""What raftctl publish and diff read and delete: --git, --exclude, --exclude-from and --max-delete."""
+"""What raftctl publish and diff read and delete: --git, --exclude, --exclude-from, --copy-unsafe-links and --max-delete."""
 
 import itertools
 import os
 import pty
 import random
+import re
 import shutil
 import subprocess
 
@@ -185,6 +186,212 @@ def test_patterns_match_as_in_git(node, app, tmp_path):
         assert kept == files - ignored, text
         outcomes.add(len(kept))
     assert len(outcomes) > 5
+
+
+def preview(node, app, source, *options, **more):
+    """Returns the files that publish would add, and its warnings. diff must agree on both."""
+    published = attempt(node, "publish", source, app, "--dry-run", *options, **more)
+    compared = attempt(node, "diff", source, app, "--brief", *options, **more)
+    assert published.returncode == compared.returncode == 0 and published.stderr == compared.stderr, (published, compared)
+    files, same = (set(re.findall(rf"^add +{app}/(.*[^/\n])$", done.stdout, re.M)) for done in (published, compared))
+    assert files == same
+    return files, published.stderr
+
+
+def named(warnings, problem):
+    """Returns the paths in the warning that starts with that problem."""
+    found = re.search(rf"^raftctl: warning: {problem}[^:]*: (.*); ", warnings, re.M)
+    return set(found[1].split(", ")) if found else set()
+
+
+def link(directory, links):
+    for name, target in links.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).symlink_to(target)
+
+
+def test_a_gitignore_applies_from_its_own_directory_and_from_dir(node, app, tmp_path):
+    patterns = "app/secret.env\n/app/cache/\n*/sub/*.key\n/today\n*.log\n!app/kept.log\n"
+    names = {"limit", "secret.env", "cache/f", "sub/a.key", "sub/b.key", "sub/own", "today", "kept.log"}
+    fill(tmp_path, {".gitignore": patterns, "app/sub/.gitignore": "/own\n!b.key\n"} | {f"app/{name}": "1" for name in names})
+    shutil.copy(tmp_path / ".gitignore", tmp_path / "other")
+    link(tmp_path, {"alias": "app"})
+    kept = {"limit", "sub/own", "sub/.gitignore"}
+    for cwd, source, file in (tmp_path, "app", ".gitignore"), (tmp_path / "app", ".", "../.gitignore"), ("/", tmp_path / "alias", tmp_path / ".gitignore"):
+        assert preview(node, app, source, "--exclude-from", file, cwd=cwd) == (kept, "")
+
+    def files(*options):
+        return preview(node, app, "app", *options, cwd=tmp_path)[0]
+
+    assert files("--exclude-from=app/sub/.gitignore", "--exclude-from=.gitignore") == kept - {"sub/own"} | {"sub/b.key"}
+    assert files("--exclude-from=.gitignore", "--exclude=!secret.env") == kept | {"secret.env"}
+    assert files("--exclude-from=other") == names - {"today", "kept.log"} | kept
+    git(tmp_path, "init", "--quiet")
+    git(tmp_path, "add", "--force", "--all")
+    git(tmp_path, "commit", "--quiet", "--message=all")
+    fill(tmp_path, {".git/info/exclude": patterns})
+    shutil.rmtree(tmp_path / "app")
+    assert files("--git=HEAD", "--exclude-from=.gitignore") == files("--git=HEAD", "--exclude-from=.git/info/exclude") == kept
+
+
+def test_files_that_git_ignores_get_a_warning(node, app, tmp_path):
+    commit(tmp_path, {"app/tracked.env": "1", "app/sub/.gitignore": "own\n", "common/f": "1"})
+    commit(tmp_path / "app/module", {".gitignore": "inner\n"})
+    fill(tmp_path, {".gitignore": "*.env\n", ".git/info/exclude": "local\n", "common/c.env": "1", "one.env": "1"})
+    fill(tmp_path / "app", dict.fromkeys(["new", "a.env", "local", "sub/own", "module/inner"], "1"))
+
+    def ignored(*options, **more):
+        return named(preview(node, app, "app", "--exclude=.git", *options, cwd=tmp_path, **more)[1], "ignored by git")
+
+    assert ignored() == {"app/a.env", "app/local", "app/sub/own", "app/module/inner"}
+    assert ignored("--exclude-from=.gitignore", "--exclude=sub", "--exclude=!inner") == {"app/local"}
+    assert ignored("--git=HEAD") == set()
+    link(tmp_path / "app", {"common": "../common", "one": "../one.env", "f": "../common/f"})
+    assert ignored("--copy-unsafe-links") - ignored() == {"app/common/c.env", "app/one"}
+    assert "cannot check for files that git ignores" in preview(node, app, tmp_path / "common", env={"PATH": str(tmp_path)})[1]
+
+
+@pytest.mark.parametrize("pattern", ["build", "/build/", "build/*", "/build/**"])
+def test_an_ignored_output_directory_is_not_emptied(node, app, tmp_path, pattern):
+    commit(tmp_path, {".gitignore": f"{pattern}\n*.log\n", "build/f": "1", "build/a.log": "1"})
+    files, warnings = preview(node, app, "build", "--exclude-from=.gitignore", cwd=tmp_path)
+    assert files == {"f"} and named(warnings, "ignored by git") == {"build/f"}
+    assert bool(preview(node, app, "build", cwd=tmp_path)[1]) == ("*" in pattern)  # git ignores the entries, but not the directory
+
+
+def test_a_gitignore_that_lists_the_wanted_files_gets_a_warning(node, app, tmp_path):
+    commit(tmp_path, {".gitignore": "*\n!.gitignore\n!limit\n", "limit": "1", "secret": "1"})
+    assert named(preview(node, app, ".", "--exclude=.git", cwd=tmp_path)[1], "ignored by git") == {"./secret"}
+
+
+LINKED_FILES = {"prod/a": "a", "prod/sub/b": "b", "common/tls.conf": "tls", "common/d/x": "x", "other/o": "o"}
+LINKS = {
+    "prod/tls.conf": "../common/tls.conf",
+    "prod/d": "../common/d/",
+    "prod/back": "../prod/a",
+    "prod/safe": "a",
+    "prod/chain": "tls.conf",
+    "prod/sub/up": "../a",
+    "prod/sub/top": "..",
+    "prod/through": "sub/top/../alias/x",
+    "alias": "common/d",
+    "common/d/near": "x",
+    "common/d/far": "../../other",
+}
+
+
+def test_links_that_would_dangle_get_a_warning(node, app, tmp_path):
+    more = {"absolute": tmp_path / "prod/a", "missing": "nothing", "loop": "loop", "to_excluded": "sub/b", "file": "a/", "inside": "sub/../a"}
+    link(tmp_path, LINKS | {f"prod/{name}": target for name, target in more.items()})
+    commit(tmp_path, LINKED_FILES)
+    for options in [], ["--git=HEAD"]:
+        _, warnings = preview(node, app, "prod", "--exclude=b", *options, cwd=tmp_path)
+        assert named(warnings, "symbolic links that lead out") == {f"prod/{n}" for n in ("tls.conf", "d", "back", "chain", "through", "absolute")}
+        assert named(warnings, "symbolic links whose target") == {f"prod/{n}" for n in ("missing", "loop", "to_excluded", "file")}
+        assert "--copy-unsafe-links" in warnings
+
+
+@pytest.mark.parametrize("options", [[], ["--git=HEAD"]])
+def test_unsafe_links_are_copied(node, app, tmp_path, options):
+    link(fill(tmp_path, LINKED_FILES), LINKS)
+    (tmp_path / "common/tls.conf").chmod(0o755)
+    commit(tmp_path, {})
+    if options:
+        shutil.rmtree(tmp_path / "common")
+    words = [tmp_path / "prod", app, "--copy-unsafe-links", *options]
+    done = attempt(node, "publish", *words)
+    assert (done.returncode, done.stderr) == (0, "") and raftctl.run(node, "diff", *words) == ""
+    copies = {"a": "a", "sub/b": "b", "tls.conf": "tls", "d/x": "x", "d/far/o": "o", "back": "a", "through": "x"}
+    links = {"safe": "a", "chain": "tls.conf", "sub/up": "../a", "sub/top": "..", "d/near": "x"}
+    assert stored(node, app) == copies | links
+    assert re.search(r"^file +0755 .* tls.conf ", raftctl.run(node, "ls", app), re.M)
+    raftctl.run(node, "publish", *words, "--exclude=/d/far/")
+    assert stored(node, app).keys() == (copies | links).keys() - {"d/far/o"}
+
+
+def test_unsafe_links_are_those_of_rsync(node, app, tmp_path):
+    rsync = shutil.which("rsync") or pytest.skip("no rsync")
+    link(fill(tmp_path, LINKED_FILES), LINKS | {"prod/absolute": tmp_path / "other", "common/d/up": "../tls.conf"})
+    subprocess.run([rsync, "-a", "--copy-unsafe-links", "prod/", "copy"], cwd=tmp_path, timeout=PATIENCE, check=True)
+    raftctl.run(node, "publish", tmp_path / "prod", app, "--copy-unsafe-links", "--exclude=through")
+    assert raftctl.run(node, "diff", tmp_path / "copy", app, "--exclude=through") == ""  # rsync's versions differ on that link
+
+
+def test_a_link_that_cannot_be_copied_is_an_error(node, app, tmp_path):
+    work = tmp_path / "work"
+    link(work, {"missing/l": "../nothing", "outside/l": "../../local", "absolute/l": work / "f", "loop/l": "../loop", "self/l": "../self/l"})
+    commit(work, {"f": "1", "../local": "1"})
+    for name, options, message in [
+        ("missing", [], "l: cannot copy the link's target ../nothing: No such file"),
+        ("missing", ["--git=HEAD"], "the commit has no such file"),
+        ("self", ["--git=HEAD"], "the commit has no such file"),
+        ("outside", ["--git=HEAD"], "outside the repository"),
+        ("absolute", ["--git=HEAD"], "outside the repository"),
+    ]:
+        assert message in raftctl.refusal(node, "publish", work / name, app, "--copy-unsafe-links", *options)
+        raftctl.run(node, "diff", work / name, app, "--copy-unsafe-links", "--exclude=l", *options)
+    link(work, {"loop/absolute": work / "loop", "deep/a/b/l": "../../../deep/a/../a"})
+    commit(work, {})
+    for name, options in ("loop", []), ("deep", ["--git=HEAD"]):
+        assert "remove the loop" in raftctl.refusal(node, "publish", work / name, app, "--copy-unsafe-links", *options)
+    assert "needs a local directory" in raftctl.refusal(node, "diff", "1", app, "--copy-unsafe-links", status=2)
+    assert not stored(node, app)
+
+
+@pytest.mark.parametrize(
+    ("kind", "options", "connections"),
+    [("blob:none", [], 1), ("tree:0", [], 2), ("blob:none", ["--copy-unsafe-links"], 2)],
+)
+def test_a_partial_clone_fetches_what_is_needed_together(node, app, tmp_path, kind, options, connections):
+    origin, clone, log = tmp_path / "origin", tmp_path / "clone", tmp_path / "log"
+    files = {f"{i % 6}/{i}": str(i) for i in range(60)}
+    link(origin, {"app/one": "../common", "app/two": "../common"})
+    commit(origin, {f"app/{name}": text for name, text in files.items()} | {"common": "c", "app/excluded": "x", "other": "y", ".gitattributes": "#"})
+    git(origin, "config", "uploadpack.allowFilter", "true")
+    git(tmp_path, "clone", "--quiet", "--no-checkout", "--origin=upstream", f"--filter={kind}", origin.as_uri(), clone)
+    words = ["publish", clone / "app", app, "--git=HEAD", "--exclude=excluded", *options]
+    git(clone, "config", "remote.upstream.uploadpack", "false")
+    assert ("cannot fetch" if kind == "blob:none" else "git failed") in raftctl.refusal(node, *words)
+    git(clone, "config", "remote.upstream.uploadpack", f"echo >>{log}; git-upload-pack")
+    for _ in range(2):
+        raftctl.run(node, *words)
+        assert log.read_text() == "\n" * connections
+    assert stored(node, app) == files | dict.fromkeys(["one", "two"], "c" if options else "../common")
+    missing = re.findall(r"^\?(.*)", git(clone, "rev-list", "--objects", "--missing=print", "HEAD"), re.M)
+    assert set(git(origin, "rev-parse", "HEAD:other", "HEAD:app/excluded").split()) <= set(missing)
+
+
+def test_an_ambiguous_name_gets_a_warning(node, app, tmp_path):
+    first = commit(tmp_path, {"old": "1"})
+    git(tmp_path, "tag", "v1")
+    commit(tmp_path, {"new": "1"})
+    git(tmp_path, "branch", "v1")
+    git(tmp_path, "config", "core.warnAmbiguousRefs", "false")
+    for ref in "v1", "v1~0":
+        files, warnings = preview(node, app, tmp_path, "--git", ref, env=os.environ | {"LANGUAGE": "de", "LC_ALL": "C.UTF-8"})
+        assert files == {"old"} and all(part in warnings for part in ("v1 is ambiguous", first[:12], "refs/heads/v1"))
+    assert preview(node, app, tmp_path, "--git=refs/heads/v1") == ({"old", "new"}, "")
+
+
+def test_files_with_a_filter_get_a_warning(node, app, tmp_path):
+    top = '\ufeff*.key crypt\r\n[attr]crypt filter=crypt diff=crypt\n# * filter=x\n"/a/b/\\303\\251 x" filter=x\nd filter=x\n*.bin filter=lfs\n'
+    attributes = {".gitattributes": top, "a/.gitattributes": "b/s/** filter=x\nopen.key !filter\n", "a/b/s/.gitattributes": ".git* -filter\n"}
+    names = ["plain", "a.key", "open.key", "é x", "d/f", "s/t/f", "a.bin"]
+    commit(tmp_path, attributes | {f"a/b/{name}": "1" for name in names})
+    found = git(tmp_path / "a/b", "check-attr", "-z", "filter", *names).split("\0")
+    expected = {f"./{name}" for name, value in zip(found[::3], found[2::3], strict=False) if value in ("x", "crypt")}
+    assert len(expected) == 3
+    for name in attributes:
+        (tmp_path / name).unlink()
+    assert named(preview(node, app, ".", "--git=HEAD", cwd=tmp_path / "a/b")[1], "still encrypted") == expected
+    assert preview(node, app, tmp_path / "a/b")[1] == ""
+
+
+def test_encrypted_files_and_pointers_in_a_checkout_get_a_warning(node, app, tmp_path):
+    commit(tmp_path, {"app/locked": "\0GITCRYPT\0nonce", "app/plain": "GITCRYPT"})
+    fill(tmp_path, {"app/lfs": "version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 1\n"})
+    for options, expected in ([], {"app/locked", "app/lfs"}), (["--git=HEAD"], {"app/locked"}), (["--exclude=l*"], set()):
+        assert named(preview(node, app, "app", *options, cwd=tmp_path)[1], "still encrypted") == expected
 
 
 def test_max_delete_counts_files(node, app, tmp_path):

@@ -17,3 +17,4 @@ def test_the_page(page, mounted):
     assert f"/app/limit\t{commit} Raise the limit for the sale\n" in ci.run(mounted)
     assert mounted.run("raftctl log /app --limit 1").endswith("\tThe database cannot take the load\n")
     assert mounted.run("raftctl get /app/limit") == "10\n"
+    assert mounted.run("raftctl get /prod/tls.conf") == "min_version = 1.3\n"

@@ -1,0 +1,137 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/tree/links.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+
+struct path_node *path_map_add(struct path_map *m, const char *path, mode_t mode)
+{
+    m->list = mem_grow(m->list, &m->cap, m->count + 1, sizeof *m->list);
+    m->list[m->count] = (struct path_node){.path = mem_text(path), .mode = mode};
+    return &m->list[m->count++];
+}
+
+void path_node_set_target(struct path_node *n, struct slice target)
+{
+    struct buf text = {0};
+
+    buf_append_slice(&text, target);
+    free(n->target);
+    n->target = mem_text(buf_text(&text));
+    buf_fini(&text);
+}
+
+static int compare_nodes(const void *a, const void *b)
+{
+    return strcmp(((const struct path_node *)a)->path, ((const struct path_node *)b)->path);
+}
+
+void path_map_sort(struct path_map *m)
+{
+    if (m->count)
+        qsort(m->list, m->count, sizeof *m->list, compare_nodes);
+}
+
+void path_map_fini(struct path_map *m)
+{
+    for (size_t i = 0; i < m->count; i++) {
+        free(m->list[i].path);
+        free(m->list[i].target);
+    }
+    free(m->list);
+}
+
+size_t path_map_seek(const struct path_map *m, const char *path)
+{
+    size_t low = 0, high = m->count;
+
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+
+        if (strcmp(m->list[middle].path, path) < 0)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+struct path_node *path_map_find(const struct path_map *m, const char *path)
+{
+    size_t at = path_map_seek(m, path);
+
+    return at < m->count && strcmp(m->list[at].path, path) == 0 ? &m->list[at] : NULL;
+}
+
+/* Returns the entry `name` of a directory, or NULL. */
+static struct path_node *find_entry(const struct path_map *m, struct path_node *dir, struct slice name)
+{
+    const char *slash = strrchr(dir->path, '/');
+    struct buf path = {0};
+    struct path_node *found;
+
+    if (!name.len || slice_is(name, "."))
+        return dir;
+    if (slice_is(name, ".."))
+        buf_append(&path, dir->path, slash ? (size_t)(slash - dir->path) : 0);
+    else
+        buf_printf(&path, "%s%s%.*s", dir->path, *dir->path ? "/" : "", (int)name.len, (const char *)name.data);
+    found = path_map_find(m, buf_text(&path));
+    buf_fini(&path);
+    return found;
+}
+
+/* Moves *at, which starts as a directory, along the path. */
+static enum link_result follow(const struct path_map *m, const char *path, unsigned *hops, struct path_node **at)
+{
+    struct slice rest = slice_of_text(path);
+    enum link_result result = *path == '/' ? LINK_OUTSIDE : LINK_RESOLVED;
+
+    while (result == LINK_RESOLVED && rest.len) {
+        struct slice name = slice_cut_at(&rest, '/');
+        struct path_node *next = find_entry(m, *at, name);
+
+        if (slice_is(name, "..") && !*(*at)->path)
+            return LINK_OUTSIDE;
+        if (!next || (S_ISLNK(next->mode) && (++*hops > LINK_HOPS_MAX || !*next->target)))
+            return LINK_DANGLING;
+        if (S_ISLNK(next->mode))
+            result = follow(m, next->target, hops, at);
+        else
+            *at = next;
+        if (result == LINK_RESOLVED && name.data[name.len] == '/' && !S_ISDIR((*at)->mode))
+            return LINK_DANGLING;
+    }
+    return result;
+}
+
+enum link_result path_map_resolve(const struct path_map *m, const char *path, struct path_node **ret_node)
+{
+    struct path_node *at = path_map_find(m, "");
+    unsigned hops = 0;
+    enum link_result result = follow(m, path, &hops, &at);
+
+    if (result == LINK_RESOLVED)
+        *ret_node = at;
+    return result;
+}
+
+bool link_is_unsafe(const char *path, struct slice target)
+{
+    size_t depth = 0;
+
+    if (!target.len || target.data[0] == '/')
+        return true;
+    for (const char *c = path; *c; c++)
+        depth += *c == '/';
+    while (target.len) {
+        struct slice name = slice_cut_at(&target, '/');
+
+        if (slice_is(name, "..") && !depth--)
+            return true;
+        if (name.len && !slice_is(name, "..")) /* the name may be a link, so a later ".." can lead anywhere */
+            depth = 0;
+    }
+    return false;
+}

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves symbolic links in a list of paths, as the kernel would in a directory that has exactly those paths. Pure. */
+#ifndef CTL_TREE_LINKS_H
+#define CTL_TREE_LINKS_H
+
+#include <sys/stat.h>
+
+#include "common/buf.h"
+
+#define LINK_HOPS_MAX 40  /* in one resolution, as in Linux */
+#define LINK_COPIES_MAX 8 /* links to directories that are copied inside each other */
+#define LINK_LOOP_PROBLEM "--copy-unsafe-links would copy more than 8 links inside each other; remove the loop, or --exclude this link"
+
+struct path_node {
+    char *path; /* relative, without a trailing '/'; empty for the top directory */
+    mode_t mode;
+    char *target;    /* of a link; owned by the map */
+    struct slice id; /* borrowed, and only for the caller */
+};
+
+/* Initialize with zeros. Add the top directory and all other paths, and sort the map before any lookup. */
+struct path_map {
+    struct path_node *list;
+    size_t count, cap;
+};
+
+/* The result is valid until the next call that changes the map. */
+struct path_node *path_map_add(struct path_map *m, const char *path, mode_t mode);
+void path_node_set_target(struct path_node *n, struct slice target);
+void path_map_sort(struct path_map *m);
+void path_map_fini(struct path_map *m);
+
+/* Returns the index of the first path that does not sort before `path`. */
+size_t path_map_seek(const struct path_map *m, const char *path);
+/* Follows no links. Returns NULL if the path is absent. */
+struct path_node *path_map_find(const struct path_map *m, const char *path);
+
+enum link_result {
+    LINK_RESOLVED,
+    LINK_OUTSIDE,  /* a target is absolute, or leads above the top directory */
+    LINK_DANGLING, /* a target is absent, or the links form a loop */
+};
+/* Follows all links in a path, including the last name. */
+enum link_result path_map_resolve(const struct path_map *m, const char *path, struct path_node **ret_node);
+
+/* Returns whether the link at `path` is unsafe, as in rsync: its target is absolute, leads above the top, or has ".." after another name. */
+bool link_is_unsafe(const char *path, struct slice target);
+
+#endif
