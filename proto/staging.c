@@ -2,6 +2,7 @@
 #include "proto/staging.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 static const char key_prefix[] = STAGING_BEGIN;
 #define KEY_PREFIX_BYTES (sizeof key_prefix - 1)
@@ -25,6 +26,29 @@ bool staging_parse(struct slice key, struct slice *ret_directory)
         return false;
     *ret_directory = key;
     return true;
+}
+
+static bool has_digits(struct slice key, const char *digits)
+{
+    struct slice directory;
+
+    return staging_parse(key, &directory) && slice_is(slice_behind(key, key.len - strlen(digits)), digits);
+}
+
+bool staging_has_number(struct slice key, uint32_t number)
+{
+    char digits[SUFFIX_BYTES];
+
+    snprintf(digits, sizeof digits, "%08" PRIx32, number);
+    return has_digits(key, digits);
+}
+
+bool staging_is_lock(struct slice key)
+{
+    char digits[SUFFIX_BYTES];
+
+    snprintf(digits, sizeof digits, "%024x", STAGING_LOCK_NUMBER);
+    return has_digits(key, digits);
 }
 
 Raftfs__Chunks *staging_parse_rollback(struct slice value, struct arena *arena)

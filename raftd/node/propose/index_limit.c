@@ -9,6 +9,7 @@
 
 #define MOVE_BUDGET_BYTES_MIN 65536u /* a few hundred keys */
 #define LEASE_MEMORY_FACTOR 4u       /* per accounted byte: the tables, and their copy during a flush */
+#define RESERVE_DIVISOR 2u           /* the reserve is half of the limit, by which one staged commit can exceed it */
 
 static uint64_t lease_bytes(const struct node *n)
 {
@@ -42,18 +43,23 @@ static bool exceeds_limit(const struct node *n, uint64_t bytes)
 
 struct key_search {
     const struct mvcc *store;
-    bool has_new_key;
+    bool has_new_key, may_use_reserve;
 };
 
-/* Locks, reports and certificates keep the fleet running, and have limits of their own. An upload would only end in a rejected commit. */
+/*
+ * Locks, reports and certificates keep the fleet running, and have limits of their own. The reserve is for the rollback of a rollout, which
+ * names the rollout's lock, and for staged keys, which end with their lease.
+ */
 static void note_new_key(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {
     struct key_search *s = arg;
     struct slice directory;
 
-    (void)lease;
+    if (use == KEYS_OF_LEASE)
+        return;
     if (use == KEYS_PUT && (key_is_in_tree(span->from) || staging_parse(span->from, &directory)))
         s->has_new_key |= !span->point || !mvcc_count(s->store, span);
+    s->may_use_reserve |= staging_is_lock(span->from) || (use == KEYS_PUT && lease && staging_parse(span->from, &directory));
 }
 
 enum status index_limit_check(struct node *n, const struct proposal *p)
@@ -70,6 +76,8 @@ enum status index_limit_check(struct node *n, const struct proposal *p)
     if (request)
         row->spans_fn(request, note_new_key, &s);
     arena_reset(&n->arena);
+    if (s.may_use_reserve && !exceeds_limit(n, node_index_bytes(n) / (RESERVE_DIVISOR + 1) * RESERVE_DIVISOR))
+        return ST_OK;
     return s.has_new_key ? ST_INDEX_FULL : ST_OK;
 }
 
