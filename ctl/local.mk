@@ -7,6 +7,8 @@ libctl_a_SOURCES = \
 	ctl/cli/mount_warning.c ctl/cli/mount_warning.h \
 	ctl/client/client.c ctl/client/client.h \
 	ctl/client/history.c ctl/client/history.h \
+	ctl/client/interrupt.c ctl/client/interrupt.h \
+	ctl/client/lease_keeper.c ctl/client/lease_keeper.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
 	ctl/client/methods.c ctl/client/methods.h \
 	ctl/client/rpc.c ctl/client/rpc.h \
@@ -38,13 +40,16 @@ libctl_a_SOURCES = \
 	ctl/rollout/plan.c ctl/rollout/plan.h \
 	ctl/rollout/plan_store.c ctl/rollout/plan_store.h \
 	ctl/rollout/poll.c ctl/rollout/poll.h \
-	ctl/rollout/contested.c ctl/rollout/contested.h \
+	ctl/rollout/lock.c ctl/rollout/lock.h \
+	ctl/rollout/messages.c ctl/rollout/messages.h \
+	ctl/rollout/outcome.c ctl/rollout/outcome.h \
+	ctl/rollout/procedure.c ctl/rollout/procedure.h ctl/rollout/rollout.h \
+	ctl/rollout/roster.c ctl/rollout/roster.h \
 	ctl/rollout/waves.c ctl/rollout/waves.h \
 	ctl/rollout/fleet.c ctl/rollout/fleet.h \
 	ctl/rollout/report.c ctl/rollout/report.h \
 	ctl/rollout/publication.c ctl/rollout/publication.h \
 	ctl/rollout/verdict.c ctl/rollout/verdict.h \
-	ctl/rollout/wait.c ctl/rollout/wait.h \
 	ctl/config/commands.h \
 	ctl/config/confirm.c \
 	ctl/config/delete_guard.c ctl/config/delete_guard.h \
@@ -53,7 +58,7 @@ libctl_a_SOURCES = \
 	ctl/config/log.c \
 	ctl/config/pending_state.c ctl/config/pending_state.h \
 	ctl/config/publish.c \
-	ctl/config/revert.c ctl/config/revert.h \
+	ctl/config/revert.c \
 	ctl/config/rollback.c ctl/config/rollback.h \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \
 	ctl/config/text_diff.c ctl/config/text_diff.h \
@@ -165,10 +170,10 @@ check_PROGRAMS += test_report
 TESTS += test_report
 test_report_SOURCES = tests/unit/test_report.c tests/unit/check.h
 test_report_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
-check_PROGRAMS += test_rollouts
-TESTS += test_rollouts
-test_rollouts_SOURCES = tests/unit/test_rollouts.c tests/unit/check.h
-test_rollouts_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
+check_PROGRAMS += test_waves
+TESTS += test_waves
+test_waves_SOURCES = tests/unit/test_waves.c tests/unit/check.h
+test_waves_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 check_PROGRAMS += test_host_state
 TESTS += test_host_state
 test_host_state_SOURCES = tests/unit/test_host_state.c tests/unit/check.h

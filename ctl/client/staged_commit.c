@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/progress.h"
+#include "ctl/client/interrupt.h"
 #include "ctl/client/rpc.h"
 #include "ctl/client/txn_batch.h"
 #include "fskeys/request.h"
@@ -243,7 +244,8 @@ static enum status upload_steps(struct upload *u, const struct step_list *l, Raf
 
     for (size_t done = 0; st == ST_OK && done < l->count;) {
         size_t count = count_fitting(u, l, done);
-        st = keep_lease(u, ret_error);
+        st = !u->s->is_rollback && interrupt_take() ? error_set(ret_error, ST_BAD_ARGUMENT, "a signal has interrupted the upload")
+                                                    : keep_lease(u, ret_error);
         if (st == ST_OK)
             st = put_chunk(u, l->list + done, count, ret_error);
         if (status_has_rule(st, RETRY_SMALLER) && count > 1) { /* the members have a lower --max-request-bytes than the default */
@@ -347,7 +349,7 @@ enum status staged_commit_run(struct staged_commit *s, struct client *c, int64_t
     arena_init(&u.arena);
     u.change_bytes = measure(&u, s->changes);
     u.rollback_bytes = measure(&u, s->rollback);
-    if (st == ST_OK)
+    if (st == ST_OK && !s->is_rollback) /* a full index refuses the probe, but not the rollback */
         st = probe(&u, &rev, ret_error);
     if (st == ST_OK)
         st = check_space(&u, ret_error);

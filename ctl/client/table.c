@@ -54,21 +54,27 @@ static void add_literal(struct table *t, const char *text)
     end_cell(t, start);
 }
 
-void table_add_text(struct table *t, struct slice text)
+void table_add_escaped(struct table *t, struct slice text)
 {
-    struct buf escaped = {0};
     size_t start = buf_len(&t->cells);
     const char *quote = t->is_json ? "\"" : "";
 
-    escape_name(text, &escaped);
     buf_append_text(&t->cells, quote);
-    for (const char *c = buf_text(&escaped); *c; c++) {
-        if (t->is_json && (*c == '"' || *c == '\\')) /* escape_name leaves no control characters */
+    for (size_t i = 0; i < text.len; i++) {
+        if (t->is_json && (text.data[i] == '"' || text.data[i] == '\\'))
             buf_append_byte(&t->cells, '\\');
-        buf_append_byte(&t->cells, (uint8_t)*c);
+        buf_append_byte(&t->cells, text.data[i]);
     }
     buf_append_text(&t->cells, quote);
     end_cell(t, start);
+}
+
+void table_add_text(struct table *t, struct slice text)
+{
+    struct buf escaped = {0};
+
+    escape_name(text, &escaped);
+    table_add_escaped(t, buf_slice(&escaped));
     buf_fini(&escaped);
 }
 

@@ -33,7 +33,8 @@ void table_fini(struct table *t);
 
 /* Each adds one cell. The comments show it in the table, and in JSON. */
 void table_add_text(struct table *t, struct slice text);
-void table_add_exact(struct table *t, struct slice text); /* only for JSON: decodes to the same text, if that is UTF-8 */
+void table_add_escaped(struct table *t, struct slice text); /* it has only printable characters already */
+void table_add_exact(struct table *t, struct slice text);   /* only for JSON: decodes to the same text, if that is UTF-8 */
 void table_add_number(struct table *t, int64_t number);
 void table_add_id(struct table *t, uint64_t id);           /* 8e9e05c5, "8e9e05c5" */
 void table_add_bool(struct table *t, bool value);          /* yes, true */

@@ -139,7 +139,8 @@ static void print_entry(const struct entry *e, struct note note)
         strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%S%z", &tm);
     key_to_path(e->key, &path);
     append_note(note, &path);
-    printf("%" PRId64 "  %s  %.*s  %-6s  %s\n", e->rev, when, (int)e->author.len, (const char *)e->author.data, e->what, buf_text(&path));
+    printf("%" PRId64 "  %s  %s%.*s  %-6s  %s\n", e->rev, when, note.rollback_of ? ROLLBACK_FOR : "", (int)e->author.len,
+           (const char *)e->author.data, e->what, buf_text(&path));
     buf_fini(&path);
 }
 
@@ -168,7 +169,7 @@ static void print_json_entry(struct table *t, const struct entry *e, struct note
     else
         table_add_unknown(t);
     add_known(t, slice_is(author, rollback_author) || slice_is(author, no_author) ? slice_of(NULL, 0) : author);
-    table_add_bool(t, is_rollback);
+    table_add_bool(t, is_rollback || note.rollback_of);
     table_add_text(t, slice_of_text(e->what));
     table_add_exact(t, buf_slice(&path));
     add_known(t, note.message);

@@ -1,29 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl revert: undoes the changes of a revision with a new revision, which can itself be reverted. */
-#include "ctl/config/revert.h"
+/* raftctl revert: undoes a revision, or all since one, with a new revision, which can itself be reverted. */
+#include "ctl/config/commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "ctl/config/commands.h"
 #include "ctl/config/rollback_history.h"
+#include "ctl/rollout/procedure.h"
+#include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/undo.h"
 
 struct revert_conf {
     struct client_conf client;
-    const char *words[2]; /* REVISION, PATH */
-    const char *message;
-    bool is_forced, is_dry_run;
+    const char *words[2];     /* REVISION, PATH */
+    const char *message, *to; /* `to` is NULL, or replaces the first word */
+    int64_t wait_timeout_ns;
+    bool is_forced, is_dry_run, waits;
 };
 
 static const struct option_row rows[] = {
+    {"to", OPTION_TEXT, offsetof(struct revert_conf, to), NULL, 0, 0,
+     "REVISION\tUndo all later revisions, so that PATH is as it was then. PATH is the only argument."},
     {"message", OPTION_TEXT, offsetof(struct revert_conf, message), "", 0, 0, "Why the revision is undone, for raftctl log."},
     {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0,
      "Revert even if files have changed again, or if the revision is an automatic rollback."},
+    {"wait", OPTION_BOOL, offsetof(struct revert_conf, waits), "false", 0, 0, "Wait for the hosts, as publish --wait does."},
+    {"wait-timeout", OPTION_DURATION, offsetof(struct revert_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
+     "How long to wait for another rollout to end, and for the hosts."},
     {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry_run), "false", 0, 0,
      "Check and print the changes without committing them."},
+};
+
+struct reverter {
+    const struct revert_conf *conf;
+    struct client *client;
+    struct buf key; /* a file, or a directory with or without its trailing '/' */
+    int64_t rev;
+    bool is_confined; /* see struct undo */
+    bool is_done;
+    struct rollout_options options;
+    struct buf directory; /* of the rollout; empty until that has begun */
+    struct rollout rollout;
 };
 
 /* Fails with ST_STALE, naming the first such file, if files have changed again since the revision. */
@@ -50,103 +69,174 @@ static enum status check_unchanged(const struct undo *u, struct error *ret_error
     return count ? ST_STALE : ST_OK;
 }
 
-/* The undo then depends on the keys of u->now, so no file can change between this choice and the commit. */
-static enum status keep_live_files(struct undo *u, struct publication *p, struct client *client, struct error *ret_error)
+static enum status check_not_rollback(const struct reverter *r, struct error *ret_error)
 {
-    enum status st = publication_compare(p, client, u->now->rev, ret_error);
-    size_t kept = 0;
+    bool is_rollback = false;
+    enum status st = rollback_history_find(r->client, buf_slice(&r->key), r->rev, &is_rollback, ret_error);
 
-    for (size_t i = 0; st == ST_OK && i < u->count; i++) {
-        const struct published_file *f = publication_find(p, u->list[i].key);
-        int64_t rev;
-        if (f ? f->is_live : !undo_is_outdated(u, &u->list[i], &rev))
-            u->list[kept++] = u->list[i];
-    }
-    u->count = kept;
-    return st == ST_OK && !kept ? error_set(ret_error, ST_STALE, "others have changed all of its files") : st;
+    if (st == ST_OK && is_rollback)
+        st = error_set(ret_error, ST_STALE,
+                       "revision %" PRId64 " is the rollback of a publication that failed or was not confirmed: nothing was reverted; use "
+                       "--force to restore the publication",
+                       r->rev);
+    return st;
+}
+
+/* ---- finding what to undo ---- */
+
+static enum status read_one(const struct reverter *r, struct undo *u, struct error *ret_error)
+{
+    enum status st = undo_read(u, r->client, buf_slice(&r->key), r->rev, ret_error);
+
+    if (st == ST_OK && !u->count)
+        st = error_set(ret_error, ST_NOT_FOUND,
+                       "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", r->rev);
+    if (st == ST_OK && !r->conf->is_forced)
+        st = check_not_rollback(r, ret_error);
+    return st == ST_OK && !r->conf->is_forced ? check_unchanged(u, ret_error) : st;
+}
+
+/* A mistyped revision must not delete the whole directory. */
+static enum status read_since(const struct reverter *r, struct undo *u, int64_t current_rev, struct error *ret_error)
+{
+    enum status st = undo_read_since(u, r->client, buf_slice(&r->key), r->rev, current_rev, ret_error);
+    struct listing then;
+
+    if (st != ST_OK || r->conf->is_forced || key_set_find(u->before, buf_slice(&r->key)) || key_set_has_prefix(u->before, u->top) ||
+        !u->count)
+        return st;
+    st = listing_read(&then, r->client, u->top, r->rev, ret_error);
+    if (st == ST_OK && then.first_file == then.keys.count)
+        st = error_set(ret_error, ST_NOT_FOUND,
+                       "that path did not exist in revision %" PRId64 ", so nothing was reverted; use --force to delete it", r->rev);
+    listing_fini(&then);
+    return st;
+}
+
+/* ---- committing ---- */
+
+static void begin_rollout(struct reverter *r, struct slice directory)
+{
+    if (slice_equal(buf_slice(&r->directory), directory))
+        return;
+    if (buf_len(&r->directory))
+        rollout_fini(&r->rollout);
+    buf_clear(&r->directory);
+    buf_append_slice(&r->directory, directory);
+    rollout_init(&r->rollout, r->client, buf_slice(&r->directory), &r->options);
 }
 
 /* *ret_rev stays 0 after a conflict with a concurrent change. */
-static enum status try_revert(struct undo *u, const struct revert_request *r, struct client *client, int64_t *ret_rev,
-                              struct error *ret_error)
+static enum status commit(struct reverter *r, struct changes *ch, size_t count, int64_t *ret_rev, struct error *ret_error)
+{
+    const struct note note = {.message = slice_of_text(r->conf->message)};
+    bool is_ready = false;
+    enum status st;
+
+    if (note.message.len)
+        note_add(&note, ch->directory, ch);
+    if (!r->conf->waits)
+        return changes_commit(ch, r->client, ret_rev, ret_error);
+    begin_rollout(r, ch->directory);
+    st = rollout_prepare(&r->rollout, &(struct rollout_change){ch, NULL, count, note.message}, &is_ready, ret_error);
+    return st == ST_OK && is_ready ? rollout_commit(&r->rollout, ch, ret_rev, ret_error) : st;
+}
+
+static enum status apply(struct reverter *r, struct undo *u, struct error *ret_error)
 {
     struct summary summary = {0};
     struct changes ch;
-    enum status st = ST_OK;
+    int64_t rev = 0;
+    enum status st;
 
-    if (r->publication)
-        st = keep_live_files(u, r->publication, client, ret_error);
-    else if (!r->is_forced)
-        st = check_unchanged(u, ret_error);
-    if (st != ST_OK)
-        return st;
-    undo_build(u, r->is_dry_run, &ch);
-    if (r->note.message.len)
-        note_add(&r->note, &ch);
-    st = changes_commit(&ch, client, ret_rev, ret_error);
-    changes_fini(&ch);
-    if (st == ST_PERMISSION_DENIED && !u->is_confined) { /* the user may write the file, but perhaps not its directory's stamp */
-        u->is_confined = true;
+    u->is_confined = r->is_confined;
+    undo_build(u, r->conf->is_dry_run, &ch);
+    st = commit(r, &ch, u->count, &rev, ret_error);
+    if (st == ST_PERMISSION_DENIED && !r->is_confined) { /* the user may write the file, but perhaps not its directory's stamp */
+        r->is_confined = true;
         st = ST_OK;
-    } else if (st == ST_PERMISSION_DENIED && r->note.message.len) {
+    } else if (st == ST_PERMISSION_DENIED && *r->conf->message) {
         struct error denial = *ret_error;
 
         error_set(ret_error, st, "%s; --message also needs write permission on the directory of the files", denial.text);
     }
-    if (*ret_rev && r->is_dry_run) {
-        undo_summarize(u, client, &summary);
+    r->is_done = rev != 0;
+    if (rev && r->conf->is_dry_run) {
+        undo_summarize(u, r->client, &summary);
         summary_print(&summary);
-    } else if (*ret_rev) {
-        printf("revision %" PRId64 ": %zu change%s undone\n", *ret_rev, u->count, u->count == 1 ? "" : "s");
+    } else if (rev) {
+        printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
+        st = r->conf->waits ? rollout_conclude(&r->rollout, ret_error) : ST_OK;
     }
+    changes_fini(&ch);
     summary_fini(&summary);
     return st;
 }
 
-static enum status check_not_rollback(struct client *client, struct slice key, int64_t rev, struct error *ret_error)
+/* The hosts of a file report on its directory. */
+static enum status wait_unchanged(struct reverter *r, const struct undo *u, struct error *ret_error)
 {
-    struct rollback_history t = {0};
-    enum status st = rollback_history_read(&t, client, key, rev, rev, ret_error);
+    struct listing l;
+    enum status st = listing_read(&l, r->client, u->top, 0, ret_error);
+    struct slice directory = st == ST_OK && l.first_file == l.keys.count ? parent_prefix(u->top) : u->top;
 
-    if (st == ST_OK && t.count)
-        st = error_set(ret_error, ST_STALE,
-                       "revision %" PRId64
-                       " is the rollback of an unconfirmed publication: nothing was reverted; use --force to restore the publication",
-                       rev);
-    rollback_history_fini(&t);
+    if (directory.len < u->top.len) {
+        listing_fini(&l);
+        st = listing_read(&l, r->client, directory, 0, ret_error);
+    }
+    begin_rollout(r, directory);
+    if (st == ST_OK)
+        st = rollout_observe(&r->rollout, &l, ret_error);
+    if (st == ST_OK)
+        st = rollout_conclude(&r->rollout, ret_error);
+    listing_fini(&l);
     return st;
 }
 
-enum status revert_run(const struct revert_request *r, struct client *client, int64_t *ret_rev, struct error *ret_error)
+static enum status try_revert(struct reverter *r, struct error *ret_error)
 {
     struct undo u;
-    int64_t rev = r->rev, new_rev = 0;
-    enum status st = undo_read(&u, client, r->key, rev, ret_error);
-    int64_t deadline_ns = loop_now_ns(client->loop) + client->conf->timeout_ns;
+    int64_t newest = 0;
+    enum status st = read_current_revision(r->client, buf_slice(&r->key), &newest, ret_error);
 
+    if (st == ST_OK && r->rev > newest)
+        st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, r->rev,
+                       newest);
+    if (st != ST_OK)
+        return st;
+    st = r->conf->to ? read_since(r, &u, newest, ret_error) : read_one(r, &u, ret_error);
     if (st == ST_COMPACTED)
         error_set(ret_error, st,
-                  "cannot revert revision %" PRId64
-                  ": the history before it has been compacted; publish the old files again, or take them from a backup",
-                  rev);
-    if (st == ST_OK && !u.count)
-        st = error_set(ret_error, ST_NOT_FOUND,
-                       "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", rev);
-    if (st == ST_OK && !r->is_forced)
-        st = check_not_rollback(client, r->key, rev, ret_error);
-    while (st == ST_OK && !new_rev) {
-        st = try_revert(&u, r, client, &new_rev, ret_error);
-        if (st == ST_OK && !new_rev)
-            st = loop_now_ns(client->loop) < deadline_ns
-                     ? undo_read_now(&u, client, ret_error)
-                     : error_set(ret_error, ST_BUSY,
-                                 "other clients kept changing these keys, so nothing was reverted; retry, or raise --command-timeout");
+                  "cannot revert %srevision %" PRId64 ": %s has been compacted; publish the old files again, or take them from a backup",
+                  r->conf->to ? "to " : "", r->rev, r->conf->to ? "it" : "the history before it");
+    if (st == ST_OK && u.count) {
+        st = apply(r, &u, ret_error);
+    } else if (st == ST_OK) {
+        r->is_done = true;
+        if (!r->conf->is_dry_run)
+            printf("revision %" PRId64 ": nothing to change\n", newest);
+        st = r->conf->waits && !r->conf->is_dry_run ? wait_unchanged(r, &u, ret_error) : ST_OK;
     }
-    if (st == ST_OK)
-        *ret_rev = new_rev;
     undo_fini(&u);
     return st;
 }
+
+static enum status revert(struct reverter *r, struct error *ret_error)
+{
+    enum status st = try_revert(r, ret_error); /* it may wait for its turn */
+    int64_t deadline_ns = loop_now_ns(r->client->loop) + r->conf->client.timeout_ns;
+
+    while (st == ST_OK && !r->is_done)
+        st = loop_now_ns(r->client->loop) < deadline_ns
+                 ? try_revert(r, ret_error)
+                 : error_set(ret_error, ST_BUSY,
+                             "other clients kept changing these keys, so nothing was reverted; retry, or raise --command-timeout");
+    if (buf_len(&r->directory))
+        rollout_fini(&r->rollout);
+    return st;
+}
+
+/* ---- the command ---- */
 
 static enum status parse_revision(const char *text, int64_t *ret_rev, struct error *ret_error)
 {
@@ -163,29 +253,27 @@ static enum status parse_revision(const char *text, int64_t *ret_rev, struct err
 static enum status run_revert(struct command_call *call, struct error *ret_error)
 {
     const struct revert_conf *conf = call->conf;
-    struct buf key = {0};
-    int64_t rev = 0, newest = 0;
-    enum status st = parse_revision(conf->words[0], &rev, ret_error);
+    const char *path = conf->words[conf->to ? 0 : 1];
+    struct reverter r = {.conf = conf, .client = call->client};
+    enum status st;
 
+    if (conf->to && conf->words[1])
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "with --to, PATH is the only argument, for example: raftctl revert --to 42 /app");
+    if (!conf->waits && command_has_option(call, "wait-timeout"))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
+    r.options = (struct rollout_options){.waves.answer_ns = conf->wait_timeout_ns, .is_dry_run = conf->is_dry_run};
+    st = parse_revision(conf->to ? conf->to : conf->words[0], &r.rev, ret_error);
     if (st == ST_OK)
         st = note_check_message(conf->message, ret_error);
     if (st == ST_OK)
-        st = path_to_key(conf->words[1] ? conf->words[1] : "/", &key, ret_error);
+        st = path_to_key(path ? path : "/", &r.key, ret_error);
     if (st == ST_OK)
         st = client_open(call->client, &conf->client, ret_error);
-    call->client->scope = buf_slice(&key);
+    call->client->scope = buf_slice(&r.key);
     if (st == ST_OK)
-        st = read_current_revision(call->client, buf_slice(&key), &newest, ret_error);
-    if (st == ST_OK && rev > newest)
-        st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, rev, newest);
-    if (st == ST_OK)
-        st = revert_run(&(struct revert_request){.key = buf_slice(&key),
-                                                 .rev = rev,
-                                                 .is_forced = conf->is_forced,
-                                                 .is_dry_run = conf->is_dry_run,
-                                                 .note.message = slice_of_text(conf->message)},
-                        call->client, &newest, ret_error);
-    buf_fini(&key);
+        st = revert(&r, ret_error);
+    buf_fini(&r.key);
+    buf_fini(&r.directory);
     return st;
 }
 
@@ -193,7 +281,8 @@ const struct command revert_command = {
     .name = "revert",
     .arguments = "REVISION [PATH]",
     .summary = "Undo the changes of a revision.",
-    .details = "A new revision undoes the changes at or below PATH, which is / by default.",
+    .details =
+        "A new revision undoes the changes at or below PATH, which is / by default. To return to a revision: raftctl revert --to 42 /app",
     .example = "raftctl revert 42 /app",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct revert_conf),

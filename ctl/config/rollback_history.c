@@ -6,7 +6,9 @@
 
 #include "common/mem.h"
 #include "ctl/client/history.h"
+#include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
+#include "ctl/tree/path_history.h"
 #include "proto/pending.h"
 
 static void on_event(void *arg, const Mvccpb__Event *e)
@@ -69,4 +71,37 @@ void rollback_history_fini(struct rollback_history *t)
 bool rollback_history_has(const struct rollback_history *t, int64_t rev)
 {
     return t->count && bsearch(&rev, t->revs, t->count, sizeof rev, compare);
+}
+
+static void on_change(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *e)
+{
+    (void)arg;
+    (void)key;
+    (void)is_attributes;
+    (void)e;
+}
+
+static void on_stamp(void *arg, const Mvccpb__Event *e)
+{
+    note_history_take(arg, e);
+}
+
+enum status rollback_history_find(struct client *c, struct slice key, int64_t rev, bool *ret_is_rollback, struct error *ret_error)
+{
+    struct rollback_history t = {0};
+    struct note_history notes;
+    const struct path_query query = {
+        .key = key, .first_rev = rev, .last_rev = rev, .change_fn = on_change, .stamp_fn = on_stamp, .arg = &notes};
+    enum status st = rollback_history_read(&t, c, key, rev, rev, ret_error);
+
+    note_history_init(&notes);
+    if (st == ST_OK)
+        st = history_read_path(&query, c, ret_error);
+    if (st == ST_OK)
+        st = note_history_read_above(&notes, c, key, rev, rev, ret_error);
+    if (st == ST_OK)
+        *ret_is_rollback = t.count || note_history_find(&notes, rev).rollback_of;
+    note_history_fini(&notes);
+    rollback_history_fini(&t);
+    return st;
 }

@@ -3,21 +3,30 @@
 
 #include <stdlib.h>
 
+#include "common/mem.h"
 #include "proto/attributes.h"
 #include "proto/fields.h"
-
-void candidate_encode(const struct step_list *steps, struct buf *out)
-{
-    Raftfs__Chunk chunk = RAFTFS__CHUNK__INIT;
-
-    chunk.steps = steps->list;
-    chunk.n_steps = steps->count;
-    buf_commit(out, raftfs__chunk__pack(&chunk, buf_reserve(out, raftfs__chunk__get_packed_size(&chunk) + 1)));
-}
 
 static struct slice key_of_step(const Raftfs__Step *s)
 {
     return slice_of_field(s->success[0]->key);
+}
+
+/* The hosts of a subdirectory may lack the permission to read the other files. */
+void candidate_encode(const struct step_list *steps, struct slice prefix, struct buf *out)
+{
+    Raftfs__Chunk chunk = RAFTFS__CHUNK__INIT;
+    struct buf owner = {0};
+
+    chunk.steps = mem_alloc((steps->count + 1) * sizeof(Raftfs__Step *));
+    for (size_t i = 0; i < steps->count; i++) {
+        struct slice key = key_of_step(steps->list[i]);
+        if (slice_has_prefix(attributes_owner_key(key, &owner) ? buf_slice(&owner) : key, prefix))
+            chunk.steps[chunk.n_steps++] = steps->list[i];
+    }
+    buf_commit(out, raftfs__chunk__pack(&chunk, buf_reserve(out, raftfs__chunk__get_packed_size(&chunk) + 1)));
+    free(chunk.steps);
+    buf_fini(&owner);
 }
 
 static int compare_steps(const void *a, const void *b)

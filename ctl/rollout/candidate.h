@@ -6,8 +6,8 @@
 #include "ctl/client/step_list.h"
 #include "ctl/rollout/plan.h"
 
-/* Appends the steps of a publication as one raftfs.Chunk. */
-void candidate_encode(const struct step_list *steps, struct buf *out);
+/* Appends the steps of a publication that concern a directory, as one raftfs.Chunk. An empty prefix selects all. */
+void candidate_encode(const struct step_list *steps, struct slice prefix, struct buf *out);
 /*
  * Makes a listing show the directory as if the changes had been committed together with the plan. Its version stays that of the store.
  * Returns false, and leaves the keys as they are, if the bytes are not changes of this directory.

@@ -1,57 +1,42 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Drives a rollout in waves for raftctl publish: stores the candidate, polls the reports, and writes what the rules (waves.h) decide.
- * The calls block, and show their progress on standard error.
+ * Writes the keys of a rollout in waves (plan.h): a plan for the published directory and for each subdirectory that has waiting hosts, and
+ * the tickets. The calls block.
  *
- *     driver_prove(&d, ...);           then, if that succeeds:
- *     driver_add_promotion(&d, &ch);   commit ch
- *     driver_end(&d, ...);             or driver_abandon(&d) if the store has refused the commit
- *
- * Every write depends on the driver key, which a publisher that resumes the rollout replaces. So only one process drives at a time.
+ * Every ticket and the promotion depend on the driver key, which a publisher that resumes the rollout replaces. So only one process drives
+ * at a time.
  */
 #ifndef CTL_ROLLOUT_DRIVER_H
 #define CTL_ROLLOUT_DRIVER_H
 
-#include "ctl/rollout/poll.h"
-#include "ctl/rollout/waves.h"
-#include "ctl/tree/changes.h"
+#include "ctl/client/lease_keeper.h"
+#include "ctl/rollout/plan_store.h"
+#include "ctl/rollout/roster.h"
 
-/* Set the first six fields, and zero the others. */
+/* Set the first three fields, and zero the others. */
 struct driver {
     struct client *client;
-    struct slice prefix;
-    const struct wave_options *options;
-    struct slice canaries; /* names, each followed by a NUL */
-    struct slice what;     /* describes the change for people */
-    int64_t hold_s;
-    struct tree_version base;
-    struct plan plan; /* without its texts */
-    int64_t driver_rev, renewed_ns;
-    uint32_t host_list_count;
-    struct fleet first, fleet; /* the first one owns the names of the hosts */
-    struct waves waves;
-    enum wave_role *logged_roles;
+    struct roster *roster;
+    struct plan plan; /* its texts, hold_s and is_check_only */
+    struct lease_keeper lease;
+    int64_t driver_rev;            /* 0: this process does not drive */
     struct plan_progress progress; /* as stored */
-    int64_t soak_end_s;
-    struct status_line line;
-    struct slice *ignored; /* after driver_prove: the sorted names of the hosts that failed, or were unfit before */
-    size_t ignored_count;
 };
 
-void driver_fini(struct driver *d);
-/*
- * Starts or resumes the rollout of `steps`, which apply to the tree `base`, and returns when the last wave has soaked. If the rollout
- * stops, it waits until the hosts have returned, and the error names the host and the reason. A dry run only checks the hosts.
- */
-enum status driver_prove(struct driver *d, const struct tree_version *base, const struct step_list *steps, bool is_dry_run,
-                         struct error *ret_error) MUST_CHECK;
-/* Replaces driver_prove if there is nothing to change: it lists the missing hosts, and ignores them. It needs only the first two fields. */
-enum status driver_skip_missing(struct driver *d, const struct tree_version *base, struct error *ret_error) MUST_CHECK;
-/* Makes the changes delete the plan, and fail unless this process still drives it. */
+/* Starts a rollout of the steps, which apply to the tree at base_rev. */
+enum status driver_start(struct driver *d, const struct step_list *steps, int64_t base_rev, struct error *ret_error) MUST_CHECK;
+/* Takes over a rollout of the same steps, and fills the empty roster with its hosts. Poll the roster and assign its roles next. */
+enum status driver_take_over(struct driver *d, const struct plan *running, struct error *ret_error) MUST_CHECK;
+/* Then gives the hosts the roles of their tickets, and completes the plans. */
+enum status driver_resume(struct driver *d, const struct step_list *steps, int64_t base_rev, struct error *ret_error) MUST_CHECK;
+
+/* Writes the tickets that are due, and the progress if it has changed. What fails stays due. */
+enum status driver_write(struct driver *d, const struct plan_progress *progress, struct error *ret_error) MUST_CHECK;
+/* Appends the reason if the plan is no longer in effect. Fails with ST_STALE if another process has taken over. */
+enum status driver_check(struct driver *d, struct buf *ret_reason, struct error *ret_error) MUST_CHECK;
+/* Makes the changes delete the plan, and fail unless this process still drives it. Revoke the lease after the commit. */
 void driver_add_promotion(const struct driver *d, struct changes *ch);
-/* Ends the rollout after the store has refused the commit. If that fails too, the lease ends it. */
-void driver_abandon(struct driver *d);
-/* Cleans up after the commit. Without a promotion, it ends the rollout and fails. */
-enum status driver_end(struct driver *d, bool is_promoted, struct error *ret_error) MUST_CHECK;
+/* Ends the rollout, unless another process has taken over. */
+enum status driver_stop(struct driver *d, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -5,101 +5,86 @@
 
 #include "common/mem.h"
 #include "ctl/client/rpc.h"
+#include "ctl/tree/path.h"
 #include "fskeys/request.h"
 
-static void add_host(struct fleet *f, const Mvccpb__KeyValue *kv, struct slice name)
+static int compare_hosts(const void *a, const void *b)
 {
-    struct host *h = &f->hosts[f->count++];
-    struct buf alive = {0};
+    const struct host *x = a, *y = b;
+    int order = slice_compare(x->prefix, y->prefix);
 
-    buf_append_slice(&alive, key_of(kv));
-    buf_append_text(&alive, ROLLOUT_ALIVE_SUFFIX);
-    h->name = name;
-    if (!report_decode(value_of(kv), &f->reports.arena, &h->report))
-        h->report = (struct report){0};
-    h->is_alive = key_set_find(&f->reports, buf_slice(&alive)) != NULL;
-    buf_fini(&alive);
+    return order ? order : slice_compare(x->name, y->name);
 }
 
-void fleet_judge(struct fleet *f, const struct tree_version *wanted)
+static struct host *find(const struct fleet *f, struct slice prefix, struct slice name)
 {
-    memset(f->state_counts, 0, sizeof f->state_counts);
-    for (struct host *h = f->hosts; h < f->hosts + f->count; h++) {
-        h->state = report_state(&h->report, h->is_alive, wanted);
-        f->state_counts[h->state]++;
+    return f->count ? bsearch(&(struct host){.prefix = prefix, .name = name}, f->hosts, f->count, sizeof *f->hosts, compare_hosts) : NULL;
+}
+
+const struct host *fleet_find(const struct fleet *f, struct slice prefix, struct slice name)
+{
+    return find(f, prefix, name);
+}
+
+static void list_hosts(struct fleet *f)
+{
+    const struct slice suffix = slice_of_text(ROLLOUT_ALIVE_SUFFIX);
+    struct slice prefix, name;
+
+    f->hosts = mem_zero((f->reports.count + 1) * sizeof *f->hosts);
+    for (size_t i = 0; i < f->reports.count; i++) {
+        struct host *h = &f->hosts[f->count];
+        if (!report_key_parse(key_of(f->reports.list[i]), &h->prefix, &h->name))
+            continue;
+        (void)report_decode(value_of(f->reports.list[i]), &f->reports.arena, &h->report);
+        f->count++;
+    }
+    qsort(f->hosts, f->count, sizeof *f->hosts, compare_hosts);
+    for (size_t i = 0; i < f->reports.count; i++) {
+        struct slice key = key_of(f->reports.list[i]);
+        bool is_alive_key = key.len > suffix.len && slice_equal(slice_behind(key, key.len - suffix.len), suffix) &&
+                            report_key_parse(slice_of(key.data, key.len - suffix.len), &prefix, &name);
+        struct host *h = is_alive_key ? find(f, prefix, name) : NULL;
+        if (h)
+            h->is_alive = true;
     }
 }
 
-enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, const struct tree_version *wanted, struct error *ret_error)
+static enum status read_reports(struct fleet *f, struct client *c, struct slice prefix, bool is_exact, struct error *ret_error)
 {
     struct buf begin = {0};
     enum status st;
 
-    *f = (struct fleet){0};
     report_key(prefix, slice_of(NULL, 0), &begin);
+    st = listing_read_prefix(&f->reports, c, slice_of(buf_text(&begin), buf_len(&begin) - !is_exact), ret_error);
+    buf_fini(&begin);
+    return st;
+}
+
+enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, enum fleet_scope scope, struct error *ret_error)
+{
+    enum status st;
+
+    *f = (struct fleet){0};
     key_set_init(&f->reports);
     f->reports.expects_small_values = true;
-    st = listing_read_prefix(&f->reports, c, buf_slice(&begin), ret_error);
-    f->hosts = mem_zero((f->reports.count + 1) * sizeof *f->hosts);
-    for (size_t i = 0; st == ST_OK && i < f->reports.count; i++) {
-        const Mvccpb__KeyValue *kv = f->reports.list[i];
-        struct slice name = key_of(kv);
-        if (slice_strip_prefix(&name, buf_slice(&begin)) && name.len && !memchr(name.data, '/', name.len))
-            add_host(f, kv, name);
+    st = read_reports(f, c, prefix, scope == FLEET_EXACT, ret_error);
+    while (st == ST_OK && scope == FLEET_ALL && prefix.len > 1) {
+        prefix = parent_prefix(prefix);
+        st = read_reports(f, c, prefix, true, ret_error);
+        f->has_hidden_parents |= st == ST_PERMISSION_DENIED;
+        st = st == ST_PERMISSION_DENIED ? ST_OK : st;
     }
-    fleet_judge(f, wanted);
-    buf_fini(&begin);
+    list_hosts(f);
     return st == ST_PERMISSION_DENIED ? report_explain_denial(prefix, ret_error) : st;
 }
 
 void fleet_fini(struct fleet *f)
 {
-    key_set_fini(&f->reports);
+    if (f->hosts)
+        key_set_fini(&f->reports);
     free(f->hosts);
-}
-
-static int compare_hosts(const void *a, const void *b)
-{
-    const struct host *x = a, *y = b;
-
-    return slice_compare(x->name, y->name);
-}
-
-struct host *fleet_find(const struct fleet *f, struct slice name)
-{
-    return f->count ? bsearch(&(struct host){.name = name}, f->hosts, f->count, sizeof *f->hosts, compare_hosts) : NULL;
-}
-
-void fleet_add_missing(struct fleet *f, struct slice names)
-{
-    size_t count = f->count, cap = f->count;
-
-    while (names.len) {
-        struct slice name = slice_cut_at(&names, '/');
-        if (fleet_find(f, name))
-            continue;
-        f->hosts = mem_grow(f->hosts, &cap, count + 1, sizeof *f->hosts);
-        f->hosts[count++] = (struct host){.name = arena_copy(&f->reports.arena, name), .state = HOST_MISSING};
-        f->state_counts[HOST_MISSING]++;
-    }
-    if (count > f->count)
-        qsort(f->hosts, count, sizeof *f->hosts, compare_hosts);
-    f->count = count;
-}
-
-void fleet_ignore(struct fleet *f, const struct slice *names, size_t count)
-{
-    size_t kept = 0;
-
-    for (size_t i = 0, k = 0; i < f->count; i++) {
-        while (k < count && slice_compare(names[k], f->hosts[i].name) < 0)
-            k++;
-        if (k < count && slice_equal(names[k], f->hosts[i].name))
-            f->state_counts[f->hosts[i].state]--;
-        else
-            f->hosts[kept++] = f->hosts[i];
-    }
-    f->count = kept;
+    *f = (struct fleet){0};
 }
 
 static enum status read_cluster_id(struct client *c, struct slice prefix, uint64_t *ret_id, struct error *ret_error)
@@ -139,15 +124,11 @@ enum status fleet_read_version(struct client *c, struct slice prefix, int64_t re
 
 enum status fleet_forget(struct client *c, struct slice prefix, struct slice host, struct error *ret_error)
 {
-    struct buf key = {0}, request = {0};
+    struct buf request = {0};
     enum status st;
 
-    report_key(prefix, host, &key);
-    txn_delete(&request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
-    buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
-    txn_delete(&request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    report_add_deletes(prefix, host, &request);
     st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
-    buf_fini(&key);
     buf_fini(&request);
     return st == ST_PERMISSION_DENIED ? report_explain_denial(prefix, ret_error) : st;
 }

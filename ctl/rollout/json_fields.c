@@ -3,6 +3,7 @@
 
 #include <json.h>
 
+#include "common/escape.h"
 #include "common/strict_json.h"
 
 #define DEPTH_MAX 8 /* leaves room for the fields of later versions */
@@ -63,8 +64,9 @@ int64_t fields_number(const struct json_object *object, const char *name)
 struct slice fields_text(const struct json_object *object, const char *name, struct arena *arena)
 {
     struct json_object *member = json_object_object_get(object, name);
+    char text[FIELDS_TEXT_BYTES_MAX];
 
     if (!json_object_is_type(member, json_type_string))
         return slice_of(NULL, 0);
-    return arena_copy(arena, slice_of(json_object_get_string(member), (size_t)json_object_get_string_len(member)));
+    return arena_copy(arena, slice_of(text, escape_message(json_object_get_string(member), text, sizeof text)));
 }

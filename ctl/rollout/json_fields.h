@@ -6,6 +6,8 @@
 #include "common/buf.h"
 #include "proto/arena.h"
 
+#define FIELDS_TEXT_BYTES_MAX 8192 /* a longer text is cut when it is read */
+
 struct json_object;
 
 struct json_object *fields_new(void);
@@ -21,6 +23,7 @@ struct json_object *fields_parse(struct slice value);
 void fields_free(struct json_object *object);
 uint64_t fields_id(const struct json_object *object, const char *name);
 int64_t fields_number(const struct json_object *object, const char *name);
+/* The result is safe to print, and is not escaped again: see escape_message. */
 struct slice fields_text(const struct json_object *object, const char *name, struct arena *arena);
 
 #endif

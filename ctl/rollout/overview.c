@@ -3,7 +3,6 @@
 
 #include <inttypes.h>
 
-#include "common/escape.h"
 #include "common/metrics.h"
 #include "common/units.h"
 #include "ctl/client/table.h"
@@ -15,10 +14,15 @@ static int64_t soak_left_s(const struct overview *o)
     return o->rollout && o->rollout->progress.soak_end_s > o->now_s ? o->rollout->progress.soak_end_s - o->now_s : 0;
 }
 
+static const char *label_of(const struct overview *o, const struct host *h)
+{
+    return report_label(&h->report, report_state(&h->report, h->is_alive, o->tree));
+}
+
 static void add_text_if(struct table *t, bool is_known, struct slice text)
 {
     if (is_known)
-        table_add_text(t, text);
+        table_add_escaped(t, text);
     else
         table_add_unknown(t);
 }
@@ -38,7 +42,7 @@ static void add_row(struct table *t, const struct overview *o, const struct host
     struct slice error = r->error.len || t->is_json ? r->error : r->health_error;
 
     table_add_text(t, h->name);
-    table_add_text(t, slice_of_text(report_label(r, h->state)));
+    table_add_text(t, slice_of_text(label_of(o, h)));
     add_text_if(t, r->health != HEALTH_UNKNOWN && h->is_alive, slice_of_text(health_name(r->health)));
     table_add_bool(t, h->is_alive);
     add_number_if(t, r->rev != 0, r->rev);
@@ -46,7 +50,7 @@ static void add_row(struct table *t, const struct overview *o, const struct host
         table_add_time(t, r->time_s);
     else
         table_add_unknown(t);
-    table_add_text(t, r->dir);
+    table_add_escaped(t, r->dir);
     add_text_if(t, error.len > 0, error);
     add_text_if(t, r->health_error.len > 0, r->health_error);
     add_number_if(t, o->rollout != NULL, p.wave);
@@ -60,11 +64,14 @@ static void append_progress(const struct overview *o, struct buf *out)
     const struct plan_progress *p = &o->rollout->progress;
 
     buf_append_byte(out, '\n');
-    escape_name(o->rollout->plan.by, out);
-    buf_append_text(out, " is rolling out ");
-    escape_name(o->rollout->plan.what, out);
-    buf_printf(out, ": wave %" PRId64 " of %" PRId64 ", %" PRId64 " of %" PRId64 " hosts", p->wave, p->wave_count, p->admitted_count,
-               p->host_count);
+    buf_append_slice(out, o->rollout->plan.by);
+    buf_append_text(out, o->rollout->plan.is_check_only ? " is checking " : " is rolling out ");
+    buf_append_slice(out, o->rollout->plan.what);
+    if (p->wave)
+        buf_printf(out, ": wave %" PRId64 " of %" PRId64 ", %" PRId64 " of %" PRId64 " hosts", p->wave, p->wave_count, p->admitted_count,
+                   p->host_count);
+    else
+        buf_append_text(out, ": the hosts check the candidate");
     if (soak_left_s(o))
         buf_printf(out, ", soaking, %s left", units_format_seconds(soak_left_s(o)).text);
     buf_append_byte(out, '\n');
@@ -106,7 +113,7 @@ void overview_metrics(const struct overview *o, struct buf *out)
     for (size_t i = 0; i < sizeof labels / sizeof *labels; i++) {
         size_t count = 0;
         for (const struct host *h = hosts; h < end; h++)
-            count += strcmp(report_label(&h->report, h->state), labels[i]) == 0;
+            count += strcmp(label_of(o, h), labels[i]) == 0;
         metrics_label_text(&m, "state", labels[i]);
         metrics_sample(&m, (double)count);
     }

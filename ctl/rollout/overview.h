@@ -8,7 +8,8 @@
 
 struct overview {
     struct slice prefix;
-    const struct fleet *fleet;
+    const struct fleet *fleet; /* of exactly this directory */
+    const struct tree_version *tree;
     const struct stored_plan *rollout; /* NULL: none is in progress */
     int64_t now_s;                     /* since 1970 */
 };

@@ -5,9 +5,10 @@
 
 #include "ctl/rollout/json_fields.h"
 #include "net/tls/digest.h"
-#include "proto/staging.h"
 
 #define TICKET_NUMBER UINT32_MAX /* above every chunk number */
+
+static const char *const ticket_names[] = {[TICKET_PREPARE] = "prepare", [TICKET_ADMITTED] = "admitted", [TICKET_WITHDRAWN] = "withdrawn"};
 
 void plan_key(struct slice prefix, enum plan_part part, struct buf *ret_key)
 {
@@ -25,9 +26,9 @@ void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key
     staging_key(prefix, (int64_t)number, TICKET_NUMBER, ret_key);
 }
 
-void plan_host_list_key(struct slice prefix, const struct plan *p, uint32_t number, struct buf *ret_key)
+bool plan_is_ticket_key(struct slice key)
 {
-    staging_key(prefix, p->lease, (uint32_t)p->chunk_count + number, ret_key);
+    return staging_has_number(key, TICKET_NUMBER);
 }
 
 void plan_encode(const struct plan *p, struct buf *out)
@@ -41,6 +42,8 @@ void plan_encode(const struct plan *p, struct buf *out)
     fields_add_number(object, "changed", p->changed_rev);
     fields_add_number(object, "keys", p->key_count);
     fields_add_number(object, "hold", p->hold_s);
+    if (p->is_check_only)
+        fields_add_number(object, "check_only", 1);
     fields_finish(object, out);
 }
 
@@ -59,7 +62,8 @@ struct plan plan_decode(const Mvccpb__KeyValue *kv, struct arena *arena)
                           .chunk_count = fields_number(object, "chunks"),
                           .changed_rev = fields_number(object, "changed"),
                           .key_count = fields_number(object, "keys"),
-                          .hold_s = fields_number(object, "hold")};
+                          .hold_s = fields_number(object, "hold"),
+                          .is_check_only = fields_number(object, "check_only") > 0};
     fields_free(object);
     if (p.chunk_count < 1 || p.chunk_count > CANDIDATE_BYTES_MAX / CANDIDATE_CHUNK_BYTES || p.hold_s < 1 || p.hold_s > PLAN_HOLD_S_MAX)
         return (struct plan){0};
@@ -90,24 +94,26 @@ struct plan_progress plan_progress_decode(const Mvccpb__KeyValue *kv)
     return p;
 }
 
-void ticket_encode(int64_t plan_id, enum ticket t, struct buf *out)
+void ticket_encode(int64_t plan_id, enum ticket_kind kind, struct buf *out)
 {
-    buf_printf(out, "%" PRId64 " %s", plan_id, t == TICKET_ADMITTED ? "admitted" : "withdrawn");
+    buf_printf(out, "%" PRId64 " %s", plan_id, ticket_names[kind]);
 }
 
-enum ticket ticket_decode(int64_t plan_id, const Mvccpb__KeyValue *kv)
+struct ticket ticket_decode(const Mvccpb__KeyValue *kv)
 {
-    enum ticket found = TICKET_NONE;
-    struct buf value = {0};
+    struct slice name = kv ? value_of(kv) : slice_of(NULL, 0), digits = slice_cut_at(&name, ' ');
+    struct ticket t = {.rev = kv ? kv->mod_revision : 0};
+    int64_t id = 0;
 
-    for (enum ticket t = TICKET_ADMITTED; kv && t <= TICKET_WITHDRAWN; t++) {
-        buf_clear(&value);
-        ticket_encode(plan_id, t, &value);
-        if (slice_equal(buf_slice(&value), value_of(kv)))
-            found = t;
+    for (size_t i = 0; i < digits.len; i++) {
+        if (digits.data[i] < '0' || digits.data[i] > '9' || id >= INT64_MAX / 10)
+            return t;
+        id = 10 * id + (digits.data[i] - '0');
     }
-    buf_fini(&value);
-    return found;
+    for (enum ticket_kind kind = TICKET_PREPARE; id && kind <= TICKET_WITHDRAWN; kind++)
+        if (slice_is(name, ticket_names[kind]))
+            t = (struct ticket){kind, id, t.rev};
+    return t;
 }
 
 bool plan_is_current(const struct plan *p, const struct tree_version *tree)

@@ -6,12 +6,10 @@
 #include "ctl/rollout/candidate.h"
 #include "ctl/tree/changes.h"
 #include "ctl/tree/path.h"
-#include "proto/staging.h"
-#include "proto/wire.h"
 
 #define NO_END slice_of(NULL, 0)
 
-enum status stored_plan_read(struct stored_plan *s, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
+enum status stored_plan_read(struct stored_plan *s, struct client *c, struct slice prefix, struct error *ret_error)
 {
     const Mvccpb__KeyValue *found[PART_PROGRESS + 1] = {0};
     struct buf key = {0};
@@ -19,7 +17,6 @@ enum status stored_plan_read(struct stored_plan *s, struct client *c, struct sli
 
     *s = (struct stored_plan){0};
     key_set_init(&s->keys);
-    s->keys.rev = rev;
     for (enum plan_part part = PART_PLAN; st == ST_OK && part <= PART_PROGRESS && (part == PART_PLAN || found[PART_PLAN]); part++) {
         plan_key(prefix, part, &key);
         st = key_set_read(&s->keys, c, buf_slice(&key), NO_END, ret_error);
@@ -29,6 +26,12 @@ enum status stored_plan_read(struct stored_plan *s, struct client *c, struct sli
     s->progress = plan_progress_decode(found[PART_PROGRESS]);
     s->plan_rev = found[PART_PLAN] ? found[PART_PLAN]->mod_revision : 0;
     s->driver_rev = found[PART_DRIVER] ? found[PART_DRIVER]->mod_revision : 0;
+    if (st == ST_OK && s->plan.id) {
+        struct listing l;
+        st = listing_read(&l, c, prefix, s->keys.rev, ret_error);
+        s->is_current = st == ST_OK && plan_is_current(&s->plan, &l.version);
+        listing_fini(&l);
+    }
     buf_fini(&key);
     return st;
 }
@@ -38,52 +41,95 @@ void stored_plan_fini(struct stored_plan *s)
     key_set_fini(&s->keys);
 }
 
+void stored_plan_describe(const struct stored_plan *s, struct slice prefix, struct buf *out)
+{
+    const struct plan *p = &s->plan;
+
+    buf_append_slice(out, p->by);
+    buf_append_text(out, p->is_check_only ? " is checking " : " is rolling out ");
+    buf_append_slice(out, p->what);
+    buf_append_text(out, p->is_check_only ? " for " : " to ");
+    key_to_shell_path(prefix, out);
+    if (s->progress.wave)
+        buf_printf(out, ", and is in wave %" PRId64 " of %" PRId64, s->progress.wave, s->progress.wave_count);
+}
+
 enum status stored_plan_refuse(const struct stored_plan *s, struct slice prefix, struct error *ret_error)
 {
-    struct buf path = {0};
+    struct buf text = {0};
 
-    key_to_shell_path(prefix, &path);
-    error_set(ret_error, ST_BUSY,
-              "%.*s is rolling out %.*s to %s, and is in wave %" PRId64 " of %" PRId64
-              "; nothing was published. Wait for the end, or run raftctl rollout %s --abort",
-              (int)s->plan.by.len, (const char *)s->plan.by.data, (int)s->plan.what.len, (const char *)s->plan.what.data, buf_text(&path),
-              s->progress.wave, s->progress.wave_count, buf_text(&path));
-    buf_fini(&path);
+    stored_plan_describe(s, prefix, &text);
+    buf_append_text(&text, "; nothing was published. Wait for the end, or run raftctl rollout ");
+    key_to_shell_path(prefix, &text);
+    error_set(ret_error, ST_BUSY, "%s --abort", buf_text(&text));
+    buf_fini(&text);
     return ST_BUSY;
 }
 
-enum status plan_check_none(struct client *c, struct slice prefix, const struct tree_version *tree, struct error *ret_error)
+enum status plan_check_none(struct client *c, struct slice prefix, struct error *ret_error)
 {
     struct stored_plan s;
-    enum status st = stored_plan_read(&s, c, prefix, 0, ret_error);
+    enum status st = stored_plan_read(&s, c, prefix, ret_error);
 
-    if (st == ST_OK && plan_is_current(&s.plan, tree))
+    if (st == ST_OK && s.is_current && !s.plan.is_check_only)
         st = stored_plan_refuse(&s, prefix, ret_error);
     stored_plan_fini(&s);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-enum status plan_read_candidate(const struct plan *p, struct client *c, struct slice prefix, struct listing *l, struct error *ret_error)
+enum status plan_read_chunks(struct client *c, struct slice prefix, int64_t lease, uint32_t first, uint32_t count, int64_t rev,
+                             struct buf *out, struct error *ret_error)
 {
-    struct buf key = {0}, bytes = {0};
-    bool is_whole = true;
+    struct buf key = {0};
+    bool is_found = true;
     enum status st = ST_OK;
 
-    for (uint32_t i = 0; st == ST_OK && is_whole && i < p->chunk_count; i++) {
+    for (uint32_t i = 0; st == ST_OK && is_found && i < count; i++) {
         struct key_set chunk;
         key_set_init(&chunk);
-        chunk.rev = l->version.read_rev;
-        staging_key(prefix, p->lease, i, &key);
+        chunk.rev = rev;
+        staging_key(prefix, lease, first + i, &key);
         st = key_set_read(&chunk, c, buf_slice(&key), NO_END, ret_error);
-        is_whole = chunk.count && chunk.list[0]->value.len <= CANDIDATE_CHUNK_BYTES;
-        if (is_whole)
-            buf_append_slice(&bytes, value_of(chunk.list[0]));
+        is_found = chunk.count && chunk.list[0]->value.len <= CANDIDATE_CHUNK_BYTES;
+        if (is_found)
+            buf_append_slice(out, value_of(chunk.list[0]));
         key_set_fini(&chunk);
     }
+    buf_fini(&key);
+    return st;
+}
+
+/* All chunks but the last are full. */
+static enum status apply_chunks(const struct plan *p, struct client *c, struct slice prefix, struct listing *l, struct error *ret_error)
+{
+    struct buf bytes = {0};
+    enum status st = plan_read_chunks(c, prefix, p->lease, 0, (uint32_t)p->chunk_count, l->version.read_rev, &bytes, ret_error);
+    bool is_whole = buf_len(&bytes) > (size_t)(p->chunk_count - 1) * CANDIDATE_CHUNK_BYTES;
+
     if (st == ST_OK && !(is_whole && candidate_apply(l, prefix, p, buf_slice(&bytes))))
         st = error_set(ret_error, ST_BAD_MESSAGE, "the candidate of the rollout is corrupt; end it with raftctl rollout PATH --abort");
-    buf_fini(&key);
     buf_fini(&bytes);
+    return st;
+}
+
+enum status plan_read_candidate(struct client *c, struct slice prefix, int64_t id, struct listing *l, struct plan *ret_plan,
+                                struct error *ret_error)
+{
+    struct buf key = {0};
+    struct key_set k;
+    struct plan p;
+    enum status st;
+
+    key_set_init(&k);
+    k.rev = l->version.read_rev;
+    plan_key(prefix, PART_PLAN, &key);
+    st = key_set_read(&k, c, buf_slice(&key), NO_END, ret_error);
+    p = plan_decode(k.count ? k.list[0] : NULL, &k.arena);
+    p.by = p.what = p.digest = NO_END;
+    if (p.id == id && plan_is_current(&p, &l->version) && (st = apply_chunks(&p, c, prefix, l, ret_error)) == ST_OK)
+        *ret_plan = p;
+    key_set_fini(&k);
+    buf_fini(&key);
     return st;
 }
 
@@ -102,14 +148,4 @@ enum status plan_delete(struct client *c, struct slice prefix, enum plan_part pa
     changes_fini(&ch);
     buf_fini(&key);
     return st;
-}
-
-void plan_discard(struct client *c, int64_t lease)
-{
-    struct buf request = {0};
-    struct error ignored;
-
-    wire_int(&request, 1, lease);
-    (void)!rpc_send(c, RPC_LEASE_REVOKE, buf_slice(&request), &ignored);
-    buf_fini(&request);
 }

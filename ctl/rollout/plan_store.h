@@ -10,23 +10,27 @@ struct stored_plan {
     struct plan plan;
     struct plan_progress progress;
     int64_t plan_rev, driver_rev; /* mod revisions; plan_rev is also set for a plan that is not valid */
+    bool is_current;              /* see plan_is_current */
 };
 
-/* Reads the plan at `rev`, or the current one if that is 0. Call stored_plan_fini even after a failure. */
-enum status stored_plan_read(struct stored_plan *s, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error) MUST_CHECK;
+/* Call stored_plan_fini even after a failure. */
+enum status stored_plan_read(struct stored_plan *s, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
 void stored_plan_fini(struct stored_plan *s);
-/* Fails with ST_BUSY, and says who is rolling out what. */
+/* Appends who is rolling out what, and how far the rollout is. */
+void stored_plan_describe(const struct stored_plan *s, struct slice prefix, struct buf *out);
+/* Fails with ST_BUSY, and gives that description. */
 enum status stored_plan_refuse(const struct stored_plan *s, struct slice prefix, struct error *ret_error);
+/* Calls stored_plan_refuse if hosts may be running a candidate of this tree. A user who may not read plans is not refused. */
+enum status plan_check_none(struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
 
-/* Calls stored_plan_refuse if a rollout of this tree is in effect. A user who may not read plans is not refused. */
-enum status plan_check_none(struct client *c, struct slice prefix, const struct tree_version *tree, struct error *ret_error) MUST_CHECK;
-/* Turns a listing into that of the candidate. It must have been read at a revision at which the plan is current. */
-enum status plan_read_candidate(const struct plan *p, struct client *c, struct slice prefix, struct listing *l,
+/* Appends the values of up to `count` consecutive staging keys of a lease, at `rev` or, if that is 0, as they are now. */
+enum status plan_read_chunks(struct client *c, struct slice prefix, int64_t lease, uint32_t first, uint32_t count, int64_t rev,
+                             struct buf *out, struct error *ret_error) MUST_CHECK;
+/* If the plan `id` is in effect for the listing, turns that into the listing of the candidate, and gives the plan without its texts. */
+enum status plan_read_candidate(struct client *c, struct slice prefix, int64_t id, struct listing *l, struct plan *ret_plan,
                                 struct error *ret_error) MUST_CHECK;
-/* Deletes the plan, unless the key `part` has another mod revision than `rev`; then *ret_rev is 0. */
+/* Deletes the plan, unless the key `part` has another mod revision than `rev`; then *ret_rev is 0. Revoke its lease afterwards. */
 enum status plan_delete(struct client *c, struct slice prefix, enum plan_part part, int64_t rev, int64_t *ret_rev,
                         struct error *ret_error) MUST_CHECK;
-/* Removes the other keys of a plan that has been deleted. If that fails, they expire. */
-void plan_discard(struct client *c, int64_t lease);
 
 #endif

@@ -6,10 +6,11 @@
 
 #include "common/clock.h"
 
+#define PAUSE_MIN_NS (50 * NS_PER_MS)
 #define PAUSE_MAX_NS (1 * NS_PER_S)
 #define PAUSE_FACTOR 3
 
-void poll_pause(struct client *c, int64_t start_ns, int64_t min_ns)
+static void pause_after(struct client *c, int64_t start_ns, int64_t min_ns)
 {
     int64_t pause_ns = min_ns + PAUSE_FACTOR * (loop_now_ns(c->loop) - start_ns);
     int64_t end_ns = loop_now_ns(c->loop) + (pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS);
@@ -18,9 +19,18 @@ void poll_pause(struct client *c, int64_t start_ns, int64_t min_ns)
         loop_run_once(c->loop, (int)((end_ns - loop_now_ns(c->loop)) / NS_PER_MS) + 1);
 }
 
-bool poll_can_retry(enum status st)
+enum status poll_until(struct client *c, int64_t patience_ns, poll_fn fn, void *arg, struct error *ret_error)
 {
-    return status_has_rule(st, RETRY_LATER) || st == ST_COMPACTED;
+    loop_run_once(c->loop, 0); /* updates the loop's time */
+    for (int64_t contact_ns = loop_now_ns(c->loop);;) {
+        struct poll p = {.start_ns = loop_now_ns(c->loop), .pause_ns = PAUSE_MIN_NS};
+        enum status st = fn(arg, &p, ret_error);
+        if (st == ST_OK ? p.is_done : !(status_has_rule(st, RETRY_LATER) || st == ST_COMPACTED) || p.start_ns - contact_ns > patience_ns)
+            return st;
+        if (st == ST_OK)
+            contact_ns = p.start_ns;
+        pause_after(c, p.start_ns, p.pause_ns);
+    }
 }
 
 void status_line_show(struct status_line *l, const char *text, const char *detail)

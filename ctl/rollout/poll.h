@@ -5,10 +5,16 @@
 
 #include "ctl/client/client.h"
 
-/* Pauses after a poll that began at start_ns: for min_ns, and longer if the poll was slow, which bounds the load of a large fleet. */
-void poll_pause(struct client *c, int64_t start_ns, int64_t min_ns);
-/* Returns whether a later poll may succeed. */
-bool poll_can_retry(enum status st);
+struct poll {
+    int64_t start_ns; /* of this poll, by the client's loop */
+    int64_t pause_ns; /* the least pause after it, which the function may change. A slow poll gets a longer one, to bound the load */
+    bool is_done;     /* set by the function */
+};
+
+typedef enum status (*poll_fn)(void *arg, struct poll *p, struct error *ret_error);
+
+/* Calls the function until it is done. Fails if that fails for good, or has kept failing for patience_ns while the store is unavailable. */
+enum status poll_until(struct client *c, int64_t patience_ns, poll_fn fn, void *arg, struct error *ret_error) MUST_CHECK;
 
 /* A line on standard error. Initialize with zeros. */
 struct status_line {

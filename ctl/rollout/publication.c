@@ -4,138 +4,181 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "ctl/tree/entry.h"
-#include "ctl/tree/path_history.h"
-#include "ctl/tree/undo.h"
+#include "proto/attributes.h"
 
-void publication_init(struct publication *p, struct slice prefix)
-{
-    *p = (struct publication){.prefix = prefix};
-    arena_init(&p->arena);
-}
+struct published_file {
+    struct slice key;         /* a file's key or a directory's prefix */
+    struct slice written_key; /* that key or, if only the attributes change, theirs */
+    struct slice value;
+    bool is_removed, has_value, is_live;
+};
 
 void publication_fini(struct publication *p)
 {
+    if (p->is_saved)
+        undo_fini(&p->saved);
+    if (p->files)
+        arena_fini(&p->arena);
     free(p->files);
-    arena_fini(&p->arena);
+    *p = (struct publication){0};
 }
 
-static void add_file(struct publication *p, struct summary_line line)
+static void add_file(struct publication *p, struct published_file f)
 {
-    line.key = arena_copy(&p->arena, line.key);
+    if (!p->files)
+        arena_init(&p->arena);
+    f.key = arena_copy(&p->arena, f.key);
     p->files = mem_grow(p->files, &p->cap, p->count + 1, sizeof *p->files);
-    p->files[p->count++] = (struct published_file){line, true};
-    p->live_count++;
+    p->files[p->count++] = f;
 }
 
+/* A file precedes its attributes. */
 static int compare_files(const void *a, const void *b)
 {
     const struct published_file *x = a, *y = b;
+    int order = slice_compare(x->key, y->key);
 
-    return slice_compare(x->line.key, y->line.key);
+    return order ? order : slice_compare(y->written_key, x->written_key);
 }
 
-void publication_of_summary(struct publication *p, const struct summary *s, int64_t rev)
+/* Another writer's chmod does not make a published value theirs, so a file is judged by its value if that is written. */
+void publication_of_changes(struct publication *p, const struct changes *ch)
 {
-    p->rev = rev;
-    p->is_own = true;
-    for (size_t i = 0; i < s->count; i++)
-        add_file(p, s->list[i]);
+    struct buf owner = {0};
+    size_t kept = 0;
+
+    for (size_t i = 0; i < ch->steps.count; i++)
+        for (size_t k = 0; k < ch->steps.list[i]->n_success; k++) {
+            const Raftfs__Write *w = ch->steps.list[i]->success[k];
+            struct slice key = slice_of_field(w->key);
+            if (key.data[0] || attributes_owner_key(key, &owner))
+                add_file(p, (struct published_file){key.data[0] ? key : buf_slice(&owner), key, slice_of_field(w->value), w->remove, true,
+                                                    true});
+        }
     if (p->count)
         qsort(p->files, p->count, sizeof *p->files, compare_files);
+    for (size_t i = 0; i < p->count; i++)
+        if (!kept || !slice_equal(p->files[kept - 1].key, p->files[i].key))
+            p->files[kept++] = p->files[i];
+    p->count = kept;
+    buf_fini(&owner);
 }
 
 void publication_of_listing(struct publication *p, const struct listing *l)
 {
     p->rev = l->version.read_rev;
-    for (size_t i = l->first_file; i < l->keys.count; i++) {
-        const Mvccpb__KeyValue *kv = l->keys.list[i];
-        if (kv->mod_revision == l->version.changed_rev && key_is_file(kv))
-            add_file(p, (struct summary_line){key_of(kv), 0, entry_of_key(&l->keys, key_of(kv), false, &p->arena).mode, true});
-    }
+    for (size_t i = l->first_file; i < l->keys.count; i++)
+        if (l->keys.list[i]->mod_revision == l->version.changed_rev)
+            add_file(p, (struct published_file){.key = key_of(l->keys.list[i]), .written_key = key_of(l->keys.list[i])});
 }
 
-enum status publication_read(struct publication *p, struct client *c, int64_t rev, struct error *ret_error)
+/* Returns the first file whose key is not less than `key`, or NULL. */
+static const struct published_file *lower_bound(const struct publication *p, struct slice key)
 {
-    struct listing l;
-    struct undo u;
-    enum status st = undo_read(&u, c, p->prefix, rev, ret_error);
+    size_t low = 0, high = p->count;
 
-    p->rev = rev;
-    if (st == ST_OK) {
-        st = listing_read(&l, c, p->prefix, rev, ret_error);
-        for (size_t i = 0; st == ST_OK && i < u.count; i++) {
-            struct slice key = u.list[i].key;
-            struct entry e = entry_of_key(&l.keys, key, !key_is_file(key_set_find(&l.keys, key)), &p->arena);
-            add_file(p, (struct summary_line){key, 0, e.kv ? e.mode : 0, u.list[i].is_changed && e.kind != ENTRY_DIR});
-        }
-        listing_fini(&l);
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (slice_compare(p->files[middle].key, key) < 0)
+            low = middle + 1;
+        else
+            high = middle;
     }
-    undo_fini(&u);
+    return low < p->count ? &p->files[low] : NULL;
+}
+
+bool publication_touches(const struct publication *p, struct slice key)
+{
+    const struct published_file *f = lower_bound(p, key);
+
+    return f && (key.data[key.len - 1] == '/' ? slice_has_prefix(f->key, key) : slice_equal(f->key, key));
+}
+
+enum status publication_save(struct publication *p, struct client *c, const struct changes *ch, struct error *ret_error)
+{
+    if (p->is_saved)
+        undo_fini(&p->saved);
+    p->is_saved = true;
+    return undo_save(&p->saved, c, ch, ret_error);
+}
+
+/* ---- live files ---- */
+
+/* Reads the keys without their values at *rev, which may be 0, and then the values of those that were written again. */
+static enum status read_files(const struct publication *p, struct client *c, struct key_set *keys, struct key_set *values,
+                              struct error *ret_error)
+{
+    struct slice *list = mem_alloc((p->count + 1) * sizeof *list);
+    size_t count = 0;
+    enum status st;
+
+    for (size_t i = 0; i < p->count; i++)
+        list[i] = p->files[i].written_key;
+    keys->is_keys_only = true;
+    st = key_set_read_each(keys, c, list, p->count, ret_error);
+    for (size_t i = 0; i < keys->count; i++)
+        if (keys->list[i]->mod_revision > p->rev)
+            list[count++] = key_of(keys->list[i]);
+    values->rev = keys->rev;
+    if (st == ST_OK)
+        st = key_set_read_each(values, c, list, count, ret_error);
+    free(list);
     return st;
 }
 
-const struct published_file *publication_find(const struct publication *p, struct slice key)
+static enum status check_at(struct publication *p, struct client *c, int64_t rev, struct liveness *ret_liveness, struct error *ret_error)
 {
-    return p->count ? bsearch(&(struct published_file){.line.key = key}, p->files, p->count, sizeof *p->files, compare_files) : NULL;
+    struct liveness l = {.written_rev = p->rev};
+    struct key_set keys, values;
+    enum status st;
+
+    key_set_init(&keys);
+    key_set_init(&values);
+    keys.rev = rev;
+    st = read_files(p, c, &keys, &values, ret_error);
+    for (struct published_file *f = p->files; st == ST_OK && f < p->files + p->count; f++) {
+        const Mvccpb__KeyValue *kv = key_set_find(&keys, f->written_key), *rewritten = key_set_find(&values, f->written_key);
+        f->is_live = f->is_removed ? !kv : kv && (!rewritten || (f->has_value && slice_equal(value_of(rewritten), f->value)));
+        l.live_count += f->is_live;
+        if (f->is_live && kv && kv->mod_revision > l.written_rev)
+            l.written_rev = kv->mod_revision;
+        if (!f->is_live && !l.first_lost.len)
+            l.first_lost = f->key;
+    }
+    l.read_rev = keys.rev;
+    if (st == ST_OK)
+        *ret_liveness = l;
+    key_set_fini(&keys);
+    key_set_fini(&values);
+    return st;
 }
 
-struct search {
-    const struct publication *publication;
-    bool is_found;
-};
-
-static void on_change(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *e)
+enum status publication_check(struct publication *p, struct client *c, struct liveness *ret_liveness, struct error *ret_error)
 {
-    struct search *s = arg;
-
-    (void)is_attributes;
-    (void)e;
-    s->is_found |= publication_find(s->publication, key) != NULL;
+    return check_at(p, c, 0, ret_liveness, ret_error);
 }
 
-enum status publication_was_touched(const struct publication *p, struct client *c, int64_t first_rev, int64_t last_rev,
-                                    bool *ret_was_touched, struct error *ret_error)
+enum status publication_undo(struct publication *p, struct client *c, struct liveness *ret_liveness, struct changes *ret_changes,
+                             struct error *ret_error)
 {
-    struct search s = {p, false};
-    struct path_query query = {
-        .key = p->prefix, .first_rev = first_rev, .last_rev = last_rev, .is_exact = true, .change_fn = on_change, .arg = &s};
-    enum status st = p->count && first_rev <= last_rev ? history_read_path(&query, c, ret_error) : ST_OK;
+    struct undo *u = &p->saved;
+    struct undo_file *all = u->list;
+    size_t count = u->count;
+    enum status st = undo_read_now(u, c, ret_error);
 
-    if (st != ST_OK && st != ST_COMPACTED)
+    if (st == ST_OK)
+        st = check_at(p, c, u->now->rev, ret_liveness, ret_error);
+    if (st != ST_OK || !ret_liveness->live_count)
         return st;
-    *ret_was_touched = s.is_found || st == ST_COMPACTED;
+    u->rev = p->rev;
+    u->list = mem_alloc(count * sizeof *all);
+    u->count = 0;
+    for (size_t i = 0; i < count; i++)
+        if (lower_bound(p, all[i].key)->is_live)
+            u->list[u->count++] = all[i];
+    undo_build(u, false, ret_changes);
+    free(u->list);
+    u->list = all; /* a lost file can be live again at the next attempt */
+    u->count = count;
     return ST_OK;
-}
-
-/* Another writer's chmod does not make a published value theirs. `then` lacks the file if its revision was compacted. */
-static bool is_live(const struct summary_line *line, int64_t rev, const struct key_set *then, const struct key_set *now,
-                    struct arena *arena)
-{
-    struct entry e = entry_of_key(now, line->key, S_ISDIR(line->new_mode), arena);
-    const Mvccpb__KeyValue *published = key_set_find(then, line->key);
-
-    if (!line->new_mode || !e.kv)
-        return !line->new_mode && !e.kv;
-    if (!line->is_written)
-        return e.mode == line->new_mode;
-    return e.kv->mod_revision <= rev || (published && slice_equal(value_of(published), value_of(e.kv)));
-}
-
-enum status publication_compare(struct publication *p, struct client *c, int64_t rev, struct error *ret_error)
-{
-    struct listing then, now;
-    enum status st = listing_read_comparable(&then, c, p->prefix, p->rev, ret_error);
-
-    if (st == ST_OK || st == ST_COMPACTED) {
-        st = listing_read_comparable(&now, c, p->prefix, rev, ret_error);
-        for (size_t i = 0; st == ST_OK && i < p->count; i++) {
-            p->live_count -= p->files[i].is_live;
-            p->files[i].is_live = is_live(&p->files[i].line, p->rev, &then.keys, &now.keys, &now.keys.arena);
-            p->live_count += p->files[i].is_live;
-        }
-        listing_fini(&now);
-    }
-    listing_fini(&then);
-    return st;
 }

@@ -3,6 +3,12 @@
 
 #include "common/escape.h"
 #include "ctl/rollout/json_fields.h"
+#include "fskeys/request.h"
+
+#define REPORT_FORMAT 2 /* releases 0.3.0 and 0.4.0 write none */
+
+static const char *const answer_names[] = {
+    [ANSWER_NONE] = "none", [ANSWER_UNCHANGED] = "unchanged", [ANSWER_READY] = "ready", [ANSWER_REJECTED] = "rejected"};
 
 void report_key(struct slice prefix, struct slice host, struct buf *out)
 {
@@ -12,11 +18,49 @@ void report_key(struct slice prefix, struct slice host, struct buf *out)
     buf_append_slice(out, host);
 }
 
+bool report_key_parse(struct slice key, struct slice *ret_prefix, struct slice *ret_host)
+{
+    size_t at;
+
+    if (!slice_strip_prefix(&key, slice_of_text(ROLLOUT_KEY_BEGIN)))
+        return false;
+    for (at = key.len; at && key.data[at - 1] != '/';)
+        at--;
+    if (at < 2 || key.data[at - 2] != '/' || at == key.len)
+        return false;
+    *ret_prefix = slice_of(key.data, at - 1);
+    *ret_host = slice_behind(key, at);
+    return true;
+}
+
+void report_add_deletes(struct slice prefix, struct slice host, struct buf *txn)
+{
+    struct buf key = {0};
+
+    report_key(prefix, host, &key);
+    txn_delete(txn, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
+    txn_delete(txn, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    buf_fini(&key);
+}
+
+static void add_file(struct json_object *object, struct slice file)
+{
+    struct buf escaped = {0};
+
+    escape_name(file, &escaped);
+    if (file.len && buf_len(&escaped) == file.len)
+        fields_add_text(object, "file", file);
+    buf_fini(&escaped);
+}
+
 void report_encode(const struct report *r, struct buf *out)
 {
     struct json_object *object = fields_new();
 
+    fields_add_number(object, "format", REPORT_FORMAT);
     fields_add_text(object, "dir", r->dir);
+    add_file(object, r->file);
     fields_add_number(object, "revision", r->rev);
     /* For readers of release 0.3.0, such a host has seen no revision. So it is pending: neither applied, nor a reason to roll back. */
     fields_add_number(object, "seen", r->is_modified || r->candidate ? 0 : r->seen_rev);
@@ -33,8 +77,16 @@ void report_encode(const struct report *r, struct buf *out)
         fields_add_number(object, "waves", 1);
     if (r->candidate) {
         fields_add_number(object, "candidate", r->candidate);
-        fields_add_number(object, "ticket", r->ticket_rev);
+    } else if (r->prepared) {
+        fields_add_number(object, "prepared", r->prepared);
+        fields_add_text(object, "answer", slice_of_text(answer_names[r->answer]));
+        if (r->answer == ANSWER_REJECTED)
+            fields_add_text(object, "answer_error", r->answer_error);
     }
+    if (r->candidate || r->prepared)
+        fields_add_number(object, "ticket", r->ticket_rev);
+    if (r->is_checking)
+        fields_add_number(object, "checking", 1);
     if (r->health != HEALTH_UNKNOWN)
         fields_add_text(object, "health", slice_of_text(health_name(r->health)));
     if (r->health == HEALTH_FAILING)
@@ -45,10 +97,12 @@ void report_encode(const struct report *r, struct buf *out)
 bool report_decode(struct slice value, struct arena *arena, struct report *ret_report)
 {
     struct json_object *object = fields_parse(value);
+    struct slice health, answer;
 
     if (!object)
         return false;
     *ret_report = (struct report){.dir = fields_text(object, "dir", arena),
+                                  .file = fields_text(object, "file", arena),
                                   .rev = fields_number(object, "revision"),
                                   .seen_rev = fields_number(object, "seen"),
                                   .key_count = fields_number(object, "keys"),
@@ -59,15 +113,55 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
                                   .error = fields_text(object, "error", arena),
                                   .joins_waves = fields_number(object, "waves") > 0,
                                   .candidate = fields_number(object, "candidate"),
+                                  .prepared = fields_number(object, "prepared"),
+                                  .answer_error = fields_text(object, "answer_error", arena),
+                                  .is_checking = fields_number(object, "checking") > 0,
+                                  .is_old = fields_number(object, "format") < REPORT_FORMAT,
                                   .ticket_rev = fields_number(object, "ticket"),
                                   .health_error = fields_text(object, "health_error", arena)};
     if (ret_report->is_modified)
         ret_report->seen_rev = fields_number(object, "modified");
+    health = fields_text(object, "health", arena);
     for (enum health h = HEALTH_OK; h <= HEALTH_FAILING; h++)
-        if (slice_is(fields_text(object, "health", arena), health_name(h)))
+        if (slice_is(health, health_name(h)))
             ret_report->health = h;
+    answer = fields_text(object, "answer", arena);
+    for (enum answer a = ANSWER_UNCHANGED; a <= ANSWER_REJECTED; a++)
+        if (slice_is(answer, answer_names[a]))
+            ret_report->answer = a;
     fields_free(object);
     return true;
+}
+
+bool report_has_seen(const struct report *r, const struct tree_version *wanted)
+{
+    /* A restore brings back old reports and their leases, while the hosts have moved on. The restored cluster has a new ID. */
+    bool is_from_backup = r->cluster_id && r->cluster_id != wanted->cluster_id;
+    bool is_same_tree = r->seen_rev >= wanted->changed_rev && r->key_count == wanted->key_count;
+
+    return !is_from_backup && !r->candidate && (r->seen_rev >= wanted->read_rev || is_same_tree);
+}
+
+enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted)
+{
+    bool has_seen = report_has_seen(r, wanted);
+    /* The host applied the tree, and rejects only a later one. After a restore, it may run a higher revision of the old cluster. */
+    bool is_error_later = r->rejected_rev > wanted->read_rev && r->rev >= wanted->changed_rev && r->rev < r->rejected_rev;
+
+    if (has_seen && !r->is_modified && r->error.len && !is_error_later)
+        return HOST_REJECTED;
+    if (!is_alive)
+        return HOST_MISSING;
+    if (!has_seen)
+        return HOST_PENDING;
+    return r->is_modified ? HOST_MODIFIED : HOST_APPLIED;
+}
+
+const char *report_label(const struct report *r, enum host_state state)
+{
+    if (state != HOST_PENDING || !r->candidate)
+        return host_state_name(state);
+    return r->is_modified ? host_state_name(HOST_MODIFIED) : r->error.len ? host_state_name(HOST_REJECTED) : "candidate";
 }
 
 const char *health_name(enum health health)

@@ -15,9 +15,12 @@
 #include "proto/reserved.h"
 
 enum health { HEALTH_UNKNOWN, HEALTH_OK, HEALTH_FAILING };
+/* What a host says about a candidate that it has only checked. */
+enum answer { ANSWER_NONE, ANSWER_UNCHANGED, ANSWER_READY, ANSWER_REJECTED };
 
 struct report {
     struct slice dir;     /* the local directory */
+    struct slice file;    /* the name of the one file that the host syncs; empty: the whole directory, or unknown */
     int64_t rev;          /* the revision in that directory; 0: none */
     int64_t seen_rev;     /* read_rev of the tree that the host processed last */
     int64_t key_count;    /* of that tree */
@@ -28,19 +31,35 @@ struct report {
     struct slice error;   /* empty if the host runs that tree */
     bool joins_waves;     /* the host watches its ticket (plan.h) */
     int64_t candidate;    /* the ID of the plan whose candidate the host processed instead of that tree; 0: none */
-    int64_t ticket_rev;   /* the mod revision of the ticket that it had then. The health check ran after that */
+    int64_t prepared;     /* the ID of the plan whose candidate the host has only checked; 0: none */
+    int64_t ticket_rev;   /* the mod revision of the ticket that either of these answers */
+    enum answer answer;
+    struct slice answer_error;
     enum health health;
+    bool is_checking; /* the health is from right after a reload, and another result follows */
     struct slice health_error;
+    bool is_old; /* it was written by release 0.3.0 or 0.4.0 */
 };
 
 enum host_state { HOST_REJECTED, HOST_MODIFIED, HOST_MISSING, HOST_PENDING, HOST_APPLIED, HOST_STATE_COUNT };
 
 /* Appends the key of a host's report. An empty host gives the prefix of all reports of the directory. */
 void report_key(struct slice prefix, struct slice host, struct buf *out);
-/* The texts of the report must be valid UTF-8. */
+/* Splits the key of a report into slices of it. Returns false for any other key. */
+bool report_key_parse(struct slice key, struct slice *ret_prefix, struct slice *ret_host);
+/* Adds the deletion of a host's keys to a transaction. */
+void report_add_deletes(struct slice prefix, struct slice host, struct buf *txn);
+/* The texts of the report must be escaped, except for `file`, which is left out if it would need that. */
 void report_encode(const struct report *r, struct buf *out);
-/* Returns false if the value is not a report. The texts are allocated in the arena. */
+/* Returns false if the value is not a report. The texts are allocated in the arena, and are safe to print. */
 bool report_decode(struct slice value, struct arena *arena, struct report *ret_report);
+
+/* Returns whether the host has processed the `wanted` state of the tree, or a later one. */
+bool report_has_seen(const struct report *r, const struct tree_version *wanted);
+/* Returns how far a host is with that state. web/static/host_state.js has a copy, and tests/sync/host_states.json tests both. */
+enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted);
+/* Returns the state for display. A host that has a candidate is pending for the tree, and is shown by how it does with the candidate. */
+const char *report_label(const struct report *r, enum host_state state);
 
 const char *health_name(enum health health);
 const char *host_state_name(enum host_state state);

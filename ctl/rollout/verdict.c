@@ -1,40 +1,114 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/rollout/verdict.h"
 
-enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted)
+enum condition condition_of(const struct host *h)
 {
-    /* A restore brings back old reports and their leases, while the hosts have moved on. The restored cluster has a new ID. */
-    bool is_from_backup = r->cluster_id && r->cluster_id != wanted->cluster_id;
-    bool is_same_tree = r->seen_rev >= wanted->changed_rev && r->key_count == wanted->key_count;
-    bool has_seen = !is_from_backup && !r->candidate && (r->seen_rev >= wanted->read_rev || is_same_tree);
-    /* The host applied the tree, and rejects only a later one. After a restore, it may run a higher revision of the old cluster. */
-    bool is_error_later = r->rejected_rev > wanted->read_rev && r->rev >= wanted->changed_rev && r->rev < r->rejected_rev;
+    return !h->is_alive ? WAS_MISSING : h->report.health == HEALTH_FAILING ? WAS_UNHEALTHY : WAS_HEALTHY;
+}
 
-    if (has_seen && !r->is_modified && r->error.len && !is_error_later)
-        return HOST_REJECTED;
-    if (!is_alive)
+bool participant_is_judged(const struct participant *p)
+{
+    return p->role == ROLE_BYSTANDER || p->role == ROLE_WAITING || p->role == ROLE_ADMITTED;
+}
+
+bool participant_has_same_group(const struct participant *a, const struct participant *b)
+{
+    return a->site == b->site && slice_equal(a->file, b->file);
+}
+
+static bool is_published(const struct participant *p)
+{
+    return p->site->version.read_rev != 0;
+}
+
+static bool has_candidate(const struct participant *p)
+{
+    return p->site->plan_id && p->seen->report.candidate == p->site->plan_id;
+}
+
+static bool has_prepared(const struct participant *p)
+{
+    return p->site->plan_id && p->seen->report.prepared == p->site->plan_id;
+}
+
+enum host_state participant_state(const struct participant *p)
+{
+    if (!p->seen)
         return HOST_MISSING;
-    if (!has_seen)
-        return HOST_PENDING;
-    return r->is_modified ? HOST_MODIFIED : HOST_APPLIED;
+    return is_published(p) ? report_state(&p->seen->report, p->seen->is_alive, &p->site->version) : HOST_PENDING;
 }
 
-enum verdict verdict_of(const size_t state_counts[HOST_STATE_COUNT], size_t live_count, size_t file_count)
+bool participant_has_answered(const struct participant *p, bool needs_final_health)
 {
-    bool is_gone = file_count && !live_count;
-
-    if (state_counts[HOST_REJECTED])
-        return is_gone ? VERDICT_CONTESTED : VERDICT_REJECTED;
-    if (state_counts[HOST_PENDING])
-        return VERDICT_OPEN;
-    if (live_count < file_count)
-        return VERDICT_REPLACED;
-    return state_counts[HOST_MISSING] || state_counts[HOST_MODIFIED] || !state_counts[HOST_APPLIED] ? VERDICT_INCOMPLETE : VERDICT_APPLIED;
+    if (!is_published(p) && !p->due && !p->ticket_rev)
+        return true;
+    if (!p->seen || (needs_final_health && p->seen->is_alive && p->seen->report.is_checking))
+        return false;
+    if (is_published(p))
+        return participant_state(p) != HOST_PENDING;
+    return !p->due && (p->is_exposed ? has_candidate(p) : has_prepared(p)) && p->seen->report.ticket_rev >= p->ticket_rev;
 }
 
-const char *report_label(const struct report *r, enum host_state state)
+/* Files that were modified on the host are restored before the roll call, so they are no rejection. */
+static bool has_rejected(const struct participant *p)
 {
-    if (state != HOST_PENDING || !r->candidate)
-        return host_state_name(state);
-    return r->is_modified ? host_state_name(HOST_MODIFIED) : r->error.len ? host_state_name(HOST_REJECTED) : "candidate";
+    const struct report *r = &p->seen->report;
+
+    if (is_published(p))
+        return participant_state(p) == HOST_REJECTED;
+    return has_candidate(p) ? r->error.len && !r->is_modified : has_prepared(p) && r->answer == ANSWER_REJECTED;
+}
+
+static enum fault find_fault(const struct participant *p, bool is_late)
+{
+    if (p->seen && has_rejected(p))
+        return FAULT_REJECTED;
+    if (!p->seen || !p->seen->is_alive)
+        return p->before == WAS_MISSING ? FAULT_NONE : FAULT_MISSING;
+    if (p->before == WAS_HEALTHY && p->seen->report.health == HEALTH_FAILING)
+        return FAULT_UNHEALTHY;
+    if (p->has_joined && !is_published(p) && !has_candidate(p))
+        return FAULT_LEFT;
+    return is_late && !participant_has_answered(p, true) ? FAULT_SILENT : FAULT_NONE;
+}
+
+void participant_judge(struct participant *p, bool is_late)
+{
+    if (!participant_is_judged(p))
+        return;
+    if (!p->seen && !p->is_exposed) { /* an ephemeral host has ended, or an operator has retired it */
+        p->role = ROLE_GONE;
+        return;
+    }
+    p->fault = find_fault(p, is_late);
+    if (p->fault != FAULT_NONE)
+        p->role = ROLE_FAILED;
+    else
+        p->has_joined |= p->seen && has_candidate(p);
+}
+
+struct slice participant_detail(const struct participant *p)
+{
+    if (p->fault == FAULT_UNHEALTHY)
+        return p->seen->report.health_error;
+    if (p->fault != FAULT_REJECTED)
+        return slice_of(NULL, 0);
+    return is_published(p) || has_candidate(p) ? p->seen->report.error : p->seen->report.answer_error;
+}
+
+enum return_state participant_return_state(const struct participant *p, int64_t published_rev, int64_t rollback_rev)
+{
+    const struct report *r = p->seen ? &p->seen->report : NULL;
+    int64_t first_rev = p->is_exposed ? p->site->plan_id : published_rev, end_rev = published_rev ? rollback_rev : first_rev + 1;
+    bool may_report = r && p->seen->is_alive && p->fault != FAULT_SILENT;
+
+    if (!p->is_exposed && (!published_rev || p->role == ROLE_UNCHANGED || p->role == ROLE_GONE))
+        return RETURN_DONE;
+    if (p->before == WAS_MISSING && (!r || (!p->seen->is_alive && r->seen_rev < published_rev)))
+        return RETURN_DONE;
+    if (!r || !(published_rev ? report_has_seen(r, &p->site->version) : !r->candidate && r->seen_rev >= p->admitted_rev))
+        return may_report ? RETURN_PENDING : RETURN_FAILED;
+    if (r->error.len && !r->is_modified && (!r->rev || (first_rev <= r->rev && r->rev < end_rev)))
+        return RETURN_FAILED;
+    return may_report && r->is_checking ? RETURN_PENDING : RETURN_DONE;
 }

@@ -1,30 +1,66 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides whether a publication has reached its hosts. Pure. doc/design/rollouts.md gives the reasons.
+ * Judges one host of a rollout by its report. Pure. doc/design/rollouts.md gives the reasons.
  *
- * A file of a publication is "live" while the store has it as it was published. A later revision proves nothing by itself, because it can
- * be the rollback. So a host counts only if it runs a tree from a period in which all files were live. web/static/host_state.js has a copy
- * of report_state, and tests/sync/host_states.json tests both.
+ * A "participant" is a host whose synced path contains a changed entry. Its "site" is the directory that it reports on. Participants with
+ * the same synced path form a "group".
  */
 #ifndef CTL_ROLLOUT_VERDICT_H
 #define CTL_ROLLOUT_VERDICT_H
 
-#include "ctl/rollout/report.h"
+#include "ctl/rollout/fleet.h"
+#include "ctl/rollout/plan.h"
 
-enum verdict {
-    VERDICT_OPEN,       /* wait */
-    VERDICT_APPLIED,    /* every host runs the publication */
-    VERDICT_REJECTED,   /* a host has rejected it; roll back the live files */
-    VERDICT_REPLACED,   /* it was rolled back or overwritten, at least in part */
-    VERDICT_CONTESTED,  /* what overwrote all of it is rejected too, and the rollback of that may bring it back */
-    VERDICT_INCOMPLETE, /* only missing and modified hosts remain */
+struct site {
+    struct slice prefix;
+    struct tree_version version; /* that its hosts must reach after the publication or its rollback; read_rev is 0 before */
+    int64_t plan_id;             /* 0: it has no plan */
 };
 
-/* Returns how far a host is with the `wanted` state of the tree. Later states count as well, so the caller must watch the live files. */
-enum host_state report_state(const struct report *r, bool is_alive, const struct tree_version *wanted);
-/* Returns the state for display. A host that has a candidate is pending for the tree, and is shown by how it does with the candidate. */
-const char *report_label(const struct report *r, enum host_state state);
-/* state_counts has the number of hosts in each state. */
-enum verdict verdict_of(const size_t state_counts[HOST_STATE_COUNT], size_t live_count, size_t file_count);
+/* How a host was before the change. A host without a health command counts as healthy. The letters are stored. */
+enum condition { WAS_HEALTHY = 'h', WAS_UNHEALTHY = 'u', WAS_MISSING = 'm' };
+
+enum role {
+    ROLE_BYSTANDER, /* it gets the change when that is published */
+    ROLE_WAITING,   /* for its wave */
+    ROLE_ADMITTED,
+    ROLE_FAILED,
+    ROLE_UNCHANGED, /* its files stay the same, so it is no longer judged */
+    ROLE_GONE,      /* its report has vanished before it was admitted, so it is no longer judged */
+};
+
+enum fault { FAULT_NONE, FAULT_REJECTED, FAULT_UNHEALTHY, FAULT_MISSING, FAULT_SILENT, FAULT_LEFT };
+
+struct participant {
+    struct site *site;
+    struct slice name, file; /* see struct report */
+    enum condition before;
+    const struct host *seen; /* by the last poll; NULL: it has no report */
+    enum role role;
+    enum fault fault; /* with ROLE_FAILED; FAULT_NONE if it failed before the rollout was resumed */
+    bool is_canary;
+    bool is_exposed;      /* it has been admitted, whatever happened then */
+    bool has_joined;      /* it has reported the candidate */
+    bool is_named;        /* the output has named it as not covered */
+    enum ticket_kind due; /* the ticket to write. The caller then sets the two revisions, and clears this */
+    int64_t ticket_rev;   /* of its last ticket */
+    int64_t admitted_rev; /* of the first ticket that admitted it */
+};
+
+enum condition condition_of(const struct host *h);
+bool participant_is_judged(const struct participant *p);
+bool participant_has_same_group(const struct participant *a, const struct participant *b);
+/* Returns HOST_PENDING until the change is published. */
+enum host_state participant_state(const struct participant *p);
+/* Returns whether the host has answered its last ticket or, after the publication, has nothing more to report. */
+bool participant_has_answered(const struct participant *p, bool needs_final_health);
+/* Gives the participant ROLE_FAILED or ROLE_GONE if that is due. is_late: its time for an answer is over. */
+void participant_judge(struct participant *p, bool is_late);
+/* Returns the host's own words about its fault, which may be empty. */
+struct slice participant_detail(const struct participant *p);
+
+enum return_state { RETURN_DONE, RETURN_PENDING, RETURN_FAILED };
+/* Returns whether the host has the proven files after a failure. The revisions are 0 if nothing was published. */
+enum return_state participant_return_state(const struct participant *p, int64_t published_rev, int64_t rollback_rev);
 
 #endif

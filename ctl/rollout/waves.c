@@ -39,40 +39,9 @@ enum status waves_parse(const char *text, struct wave_options *o, struct error *
     return ST_OK;
 }
 
-/* ---- hosts ---- */
+/* ---- counting ---- */
 
-enum wave_fault waves_obstacle(const struct host *h)
-{
-    if (!h || !h->is_alive)
-        return FAULT_MISSING;
-    if (h->state == HOST_REJECTED)
-        return FAULT_REJECTED;
-    if (h->report.health == HEALTH_FAILING)
-        return FAULT_UNHEALTHY;
-    return h->report.joins_waves ? FAULT_NONE : FAULT_OLD;
-}
-
-static bool has_answered(const struct waves *w, const struct wave_host *h)
-{
-    return h->seen && !h->needs_ticket && h->seen->report.candidate == w->id && h->seen->report.ticket_rev >= h->ticket_rev;
-}
-
-static enum wave_fault find_fault(const struct waves *w, const struct wave_host *h, int64_t now_ns)
-{
-    bool has_candidate = h->seen && h->seen->report.candidate == w->id;
-
-    if (has_candidate && h->seen->report.error.len)
-        return FAULT_REJECTED;
-    if (has_candidate && h->seen->report.health == HEALTH_FAILING)
-        return FAULT_UNHEALTHY;
-    if (!h->seen || !h->seen->is_alive)
-        return FAULT_MISSING;
-    if (h->has_joined && !has_candidate)
-        return FAULT_LEFT;
-    return !has_answered(w, h) && now_ns - w->since_ns > w->options->answer_ns ? FAULT_SILENT : FAULT_NONE;
-}
-
-size_t waves_count(const struct waves *w, enum wave_role role)
+size_t waves_count(const struct waves *w, enum role role)
 {
     size_t count = 0;
 
@@ -81,54 +50,125 @@ size_t waves_count(const struct waves *w, enum wave_role role)
     return count;
 }
 
-size_t waves_count_answered(const struct waves *w)
+/* The soak begins with the first health check after the reload, and ends only after the second. */
+size_t waves_count_unanswered(const struct waves *w)
 {
     size_t count = 0;
 
     for (size_t i = 0; i < w->count; i++)
-        count += w->hosts[i].role == ROLE_ADMITTED && has_answered(w, &w->hosts[i]);
+        count += participant_is_judged(&w->hosts[i]) && !participant_has_answered(&w->hosts[i], w->phase == WAVE_CALLING);
     return count;
 }
 
-/* ---- waves ---- */
+struct group {
+    struct participant *begin, *end;
+    size_t exposed_count, waiting_count;
+};
 
-static size_t count_with_ticket(const struct waves *w)
+/* Moves to the next group, from a group of zeros to the first. Returns false after the last. */
+static bool next_group(const struct waves *w, struct group *g)
 {
-    return waves_count(w, ROLE_ADMITTED) + waves_count(w, ROLE_FAILED);
+    struct participant *begin = g->end ? g->end : w->hosts;
+
+    for (*g = (struct group){begin, begin, 0, 0}; g->end < w->hosts + w->count && participant_has_same_group(begin, g->end); g->end++) {
+        g->exposed_count += g->end->is_exposed;
+        g->waiting_count += g->end->role == ROLE_WAITING;
+    }
+    return g->end > begin;
 }
 
 /* A percentage is rounded up. */
-static size_t wave_size(const struct waves *w)
+static size_t wave_size(const struct waves *w, size_t wave, const struct group *g)
 {
-    struct wave_size size = w->options->sizes[w->wave];
+    struct wave_size size = w->options->sizes[wave];
 
-    return size.is_percent ? (size.number * w->eligible_count + PERCENT - 1) / PERCENT : size.number;
+    return size.is_percent ? (size.number * (g->exposed_count + g->waiting_count) + PERCENT - 1) / PERCENT : size.number;
 }
 
-static void skip_if_unfit(struct wave_host *h)
+/* ---- admitting ---- */
+
+/* Lower ranks go first. An old sync cannot say whether its files change, so it may prove nothing. */
+enum rank { RANK_CANARY, RANK_HEALTHY, RANK_HEALTHY_OLD, RANK_UNHEALTHY, RANK_COUNT };
+
+static enum rank rank_of(const struct participant *p)
 {
-    h->fault = waves_obstacle(h->seen);
-    if (h->fault != FAULT_NONE)
-        h->role = ROLE_SKIPPED;
+    if (p->is_canary)
+        return RANK_CANARY;
+    return p->before != WAS_HEALTHY ? RANK_UNHEALTHY : p->seen->report.is_old ? RANK_HEALTHY_OLD : RANK_HEALTHY;
 }
 
 /* Admits all canaries, and then other hosts up to the size of the wave. Returns whether it admitted any. */
-static bool admit(struct waves *w)
+static bool admit(struct waves *w, size_t wave)
 {
-    size_t before = count_with_ticket(w), count = before;
+    bool has_admitted = false;
 
-    for (int pass = 0; pass < 2; pass++)
-        for (struct wave_host *h = w->hosts; h < w->hosts + w->count; h++) {
-            if (h->role != ROLE_WAITING || (pass ? count >= wave_size(w) : !h->is_canary))
-                continue;
-            skip_if_unfit(h);
-            if (h->role == ROLE_SKIPPED)
-                continue;
-            h->role = ROLE_ADMITTED;
-            h->needs_ticket = true;
-            count++;
+    for (struct group g = {0}; next_group(w, &g);) {
+        size_t size = wave_size(w, wave, &g);
+        for (enum rank rank = RANK_CANARY; rank < RANK_COUNT; rank++)
+            for (struct participant *p = g.begin; p < g.end && (rank == RANK_CANARY || g.exposed_count < size); p++) {
+                if (p->role != ROLE_WAITING || rank_of(p) != rank)
+                    continue;
+                p->role = ROLE_ADMITTED;
+                p->due = TICKET_ADMITTED;
+                p->is_exposed = has_admitted = true;
+                g.exposed_count++;
+            }
+    }
+    return has_admitted;
+}
+
+/* A resumed rollout repeats the soak of the hosts that are admitted, before it admits more than a first wave. */
+static enum wave_phase begin_first_wave(struct waves *w)
+{
+    for (struct group g = {0}; next_group(w, &g);)
+        while (w->wave + 1 < w->options->count && wave_size(w, w->wave, &g) < g.exposed_count)
+            w->wave++;
+    admit(w, 0);
+    return waves_count(w, ROLE_ADMITTED) || waves_count(w, ROLE_FAILED) ? WAVE_APPLYING : WAVE_PROVEN;
+}
+
+/* Passes over waves that would add no host. The current one is not full if a publisher died while it wrote the tickets. */
+static enum wave_phase begin_next_wave(struct waves *w)
+{
+    while (!admit(w, w->wave)) {
+        if (w->wave + 1 == w->options->count)
+            return WAVE_PROVEN;
+        w->wave++;
+    }
+    return WAVE_APPLYING;
+}
+
+/* ---- proving ---- */
+
+/* The rollout needs proof from one host, and a group needs its own before more of its hosts get the change. */
+static const struct participant *find_unproven(const struct waves *w, bool is_soak_over)
+{
+    const struct participant *culprit = NULL;
+    bool has_any_proof = false;
+
+    for (struct group g = {0}; next_group(w, &g);) {
+        const struct participant *tried = NULL;
+        bool has_proof = false;
+        for (const struct participant *p = g.begin; p < g.end; p++) {
+            has_proof |= p->role == ROLE_ADMITTED && !(is_soak_over && p->seen->report.health == HEALTH_FAILING);
+            tried = p->is_exposed || (!tried && p->role == ROLE_FAILED) ? p : tried;
         }
-    return count > before;
+        if (!has_proof && g.waiting_count)
+            return tried;
+        has_any_proof |= has_proof;
+        culprit = tried ? tried : culprit;
+    }
+    return has_any_proof ? NULL : culprit;
+}
+
+/* A waiting host is called too if it has a health command, because an admitted neighbour can harm it. */
+static void call_roll(struct waves *w, bool calls_all)
+{
+    for (struct participant *p = w->hosts; p < w->hosts + w->count; p++)
+        if (p->role == ROLE_ADMITTED)
+            p->due = TICKET_ADMITTED;
+        else if (p->role == ROLE_WAITING && p->seen && !p->seen->report.is_old && (calls_all || p->seen->report.health != HEALTH_UNKNOWN))
+            p->due = TICKET_PREPARE;
 }
 
 static void enter(struct waves *w, enum wave_phase phase, int64_t now_ns)
@@ -137,62 +177,42 @@ static void enter(struct waves *w, enum wave_phase phase, int64_t now_ns)
     w->since_ns = now_ns;
 }
 
-static void call_roll(struct waves *w)
-{
-    for (size_t i = 0; i < w->count; i++)
-        w->hosts[i].needs_ticket |= w->hosts[i].role == ROLE_ADMITTED;
-}
-
-/* A resumed rollout repeats the soak of the hosts that have tickets, before it admits any other. */
 void waves_start(struct waves *w, int64_t now_ns)
 {
-    for (size_t i = 0; i < w->count; i++)
-        if (w->hosts[i].role == ROLE_WAITING)
-            skip_if_unfit(&w->hosts[i]);
-    w->eligible_count = w->count - waves_count(w, ROLE_SKIPPED);
-    w->wave = 0;
-    while (w->wave + 1 < w->options->count && wave_size(w) < count_with_ticket(w))
-        w->wave++;
-    if (count_with_ticket(w))
-        call_roll(w);
-    else
-        admit(w);
-    enter(w, WAVE_APPLYING, now_ns);
+    call_roll(w, true);
+    enter(w, WAVE_PREPARING, now_ns);
 }
 
-/* Passes over waves that would add no host. The current one is not full if a publisher died while it wrote the tickets. */
-static enum wave_phase begin_next_wave(struct waves *w)
+static void judge(struct waves *w, int64_t now_ns)
 {
-    while (!admit(w)) {
-        if (w->wave + 1 == w->options->count)
-            return WAVE_PROVEN;
-        w->wave++;
+    for (struct participant *p = w->hosts; p < w->hosts + w->count; p++) {
+        bool was_admitted = p->role == ROLE_ADMITTED;
+        participant_judge(p, w->phase != WAVE_SOAKING && now_ns - w->since_ns > w->options->answer_ns);
+        if (was_admitted && p->role == ROLE_FAILED)
+            p->due = TICKET_WITHDRAWN;
+        if (w->phase == WAVE_PREPARING && p->role == ROLE_WAITING && p->ticket_rev && participant_has_answered(p, false) &&
+            p->seen->report.answer == ANSWER_UNCHANGED)
+            p->role = ROLE_UNCHANGED;
     }
-    return WAVE_APPLYING;
 }
 
 void waves_step(struct waves *w, int64_t now_ns)
 {
-    for (struct wave_host *h = w->hosts; h < w->hosts + w->count; h++) {
-        if (h->role != ROLE_ADMITTED)
-            continue;
-        h->fault = find_fault(w, h, now_ns);
-        h->has_joined |= has_answered(w, h);
-        if (h->fault != FAULT_NONE) {
-            h->role = ROLE_FAILED;
-            h->needs_ticket = true;
+    bool have_all_answered;
+
+    judge(w, now_ns);
+    have_all_answered = !waves_count_unanswered(w);
+    w->unproven = w->phase >= WAVE_APPLYING ? find_unproven(w, w->phase == WAVE_CALLING && have_all_answered) : NULL;
+    if (waves_count(w, ROLE_FAILED) > w->options->failed_max || w->unproven) {
+        w->phase = WAVE_STOPPED;
+    } else if (w->phase == WAVE_SOAKING) {
+        if (now_ns - w->since_ns >= w->options->soak_ns) {
+            call_roll(w, false);
+            enter(w, WAVE_CALLING, now_ns);
         }
-    }
-    if (waves_count(w, ROLE_FAILED) > w->options->failed_max || !waves_count(w, ROLE_ADMITTED)) {
-        enter(w, WAVE_STOPPED, now_ns);
-    } else if (waves_count_answered(w) < waves_count(w, ROLE_ADMITTED)) {
-        return;
-    } else if (w->phase == WAVE_APPLYING) {
-        enter(w, WAVE_SOAKING, now_ns);
-    } else if (w->phase == WAVE_SOAKING && now_ns - w->since_ns >= w->options->soak_ns) {
-        call_roll(w);
-        enter(w, WAVE_CALLING, now_ns);
-    } else if (w->phase == WAVE_CALLING) {
-        enter(w, begin_next_wave(w), now_ns);
+    } else if (w->phase == WAVE_PREPARED) {
+        enter(w, begin_first_wave(w), now_ns);
+    } else if (have_all_answered) {
+        enter(w, w->phase == WAVE_PREPARING ? WAVE_PREPARED : w->phase == WAVE_APPLYING ? WAVE_SOAKING : begin_next_wave(w), now_ns);
     }
 }

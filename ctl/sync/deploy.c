@@ -76,8 +76,7 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
     return st;
 }
 
-static enum status check_and_install(struct mirror *m, struct manifest *plan, const struct hook *check, const struct hook *reload,
-                                     struct error *ret_error)
+static enum status check_version(struct mirror *m, struct manifest *plan, const struct hook *check, struct error *ret_error)
 {
     enum status st = mirror_is_shared(m) ? in_place_prepare(m, plan, ret_error) : ST_OK;
 
@@ -93,7 +92,7 @@ static enum status check_and_install(struct mirror *m, struct manifest *plan, co
         if (kept)
             plan->entries[i].identity = kept->identity;
     }
-    return st == ST_OK ? install_run(m, plan, reload, ret_error) : st;
+    return st;
 }
 
 /* Records that DIR's files are also those of the plan's revision. */
@@ -110,7 +109,7 @@ static enum status relabel(const struct build *b, struct error *ret_error)
     return st;
 }
 
-enum status deploy_run(struct build *b, const struct hook *check, const struct hook *reload, struct error *ret_error)
+enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook *check, const struct hook *reload, struct error *ret_error)
 {
     struct mirror *m = b->mirror;
     int lock_fd = -1;
@@ -122,14 +121,18 @@ enum status deploy_run(struct build *b, const struct hook *check, const struct h
     b->old = &m->current;
     b->old_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
     b->is_old_intact = m->is_intact;
-    b->uses_previous = !mirror_is_shared(m);
+    b->uses_previous = !mirror_is_shared(m) && mode != DEPLOY_CHECK_ONLY;
     b->is_sparse = mirror_is_shared(m) && !*check->command;
     if (st == ST_OK)
         st = build_run(b, ret_error);
     walk_close(b->old_fd);
-    if (st == ST_OK)
-        st = b->is_changed ? check_and_install(m, b->plan, check, reload, ret_error) : relabel(b, ret_error);
-    if (st == ST_OK && !b->is_changed)
+    if (st == ST_OK && b->is_changed)
+        st = check_version(m, b->plan, check, ret_error);
+    if (st == ST_OK && mode == DEPLOY_CHECK_ONLY)
+        st = mirror_discard(m, MIRROR_BUILD, ret_error);
+    else if (st == ST_OK && b->is_changed)
+        st = install_run(m, b->plan, mode == DEPLOY_FINAL, reload, ret_error);
+    else if (st == ST_OK && (st = relabel(b, ret_error)) == ST_OK)
         st = install_resume(m, reload, ret_error);
     walk_close(lock_fd);
     return st;

@@ -40,6 +40,11 @@ struct follower {
     struct slice possible_file; /* see update_find_layout */
     struct monitor monitor;
     struct update update; /* the last one */
+    struct {
+        int64_t plan_id, ticket_rev;
+        enum answer answer;
+        struct error rejection;
+    } prepared; /* the last candidate that was only checked */
     int64_t repair_delay_ns, repair_at_ns;
     int64_t retry_delay_ns, reconnect_delay_ns;
     int64_t report_retry_at_ns;
@@ -112,23 +117,47 @@ static void limit_timeouts(struct follower *f)
     f->conf.connect_timeout_ns = min_of(f->options->client->connect_timeout_ns, left_ns);
 }
 
-static void return_if_due(struct follower *f)
+static void return_to_proven(struct follower *f, const char *reason, const char *detail)
 {
     struct updater *u = f->updater;
     struct error error = {0};
 
-    if (clock_monotonic_ns() < trial_deadline_ns(f))
-        return;
     u->is_rendered = false;
-    if (u->trial.is_candidate)
+    if (u->trial.is_candidate) {
         u->left_candidate = u->trial.id;
+        error_set(&u->left_reason, ST_STALE, "%s, so the host went back to the proven version%s%s", reason, *detail ? ": " : "", detail);
+    }
     if (trial_return(&u->trial, u->mirror, &u->reload, &error) == ST_OK)
-        log_warning("sync.returned", "an unproven version has reached its deadline; back on the proven one revision=%" PRId64,
-                    u->mirror->current.rev);
+        log_warning("sync.returned", "left an unproven version, and is back on the proven one revision=%" PRId64 " why=\"%s\"",
+                    u->mirror->current.rev, reason);
     else
         log_warning("sync.return_failed", "cannot return to the proven version; sync will retry why=\"%s\"", error.text);
     f->options->health->result = HEALTH_UNKNOWN;
+    monitor_reset(&f->monitor, u->mirror);
     tidy(f);
+}
+
+static void return_if_due(struct follower *f)
+{
+    if (clock_monotonic_ns() >= trial_deadline_ns(f))
+        return_to_proven(f, "the store was out of reach until the deadline", "");
+}
+
+/* A host leaves a candidate as soon as its service becomes unhealthy. Returns whether there is news to report. */
+static bool check_health(struct follower *f, bool is_after_reload)
+{
+    struct health_check *h = f->options->health;
+    struct updater *u = f->updater;
+    bool was_failing = h->result == HEALTH_FAILING, has_news = health_run(h, u->mirror, is_after_reload);
+
+    if (!was_failing && h->result == HEALTH_FAILING && u->trial.is_candidate && u->mirror->current.rev == u->trial.id) {
+        return_to_proven(f, "the service became unhealthy", h->failure.text);
+        f->update.rejection = u->left_reason;
+        health_run(h, u->mirror, true);
+    }
+    u->is_unhealthy = h->result == HEALTH_FAILING;
+    limit_timeouts(f);
+    return has_news;
 }
 
 /* Asks the store whether the ticket and the marker are unchanged. If so, the trial goes on; if not, an update is due. */
@@ -147,51 +176,56 @@ static enum status recheck(struct follower *f, struct error *ret_error)
 
 /* ---- reporting ---- */
 
-static void append_utf8(const char *text, struct buf *out)
+static enum status write_report(struct follower *f, struct error *ret_error)
 {
-    if (slice_is_utf8(slice_of_text(text)))
-        buf_append_text(out, text);
-    else
-        escape_name(slice_of_text(text), out);
+    struct mirror *m = f->updater->mirror;
+    const struct health_check *health = f->options->health;
+    const struct update *u = &f->update;
+    bool is_rejected = u->rejection.status != ST_OK, is_modified = buf_len(&f->monitor.paths) > 0;
+    struct buf dir = {0}, error = {0};
+    /* A rejection lets the revision in DIR count as applied, so there is none if DIR does not hold it. */
+    struct report r = {.rev = is_rejected && (is_modified || m->machine.phase != PHASE_IDLE) ? 0 : m->current.rev,
+                       .seen_rev = u->version.read_rev,
+                       .key_count = u->version.key_count,
+                       .time_s = clock_wall_ns() / NS_PER_S,
+                       .rejected_rev = u->rev,
+                       .is_modified = is_modified && !is_rejected,
+                       .joins_waves = buf_len(&f->updater->unproven.ticket.key) > 0,
+                       .candidate = candidate_of(f),
+                       .ticket_rev = candidate_of(f) ? f->updater->unproven.ticket.rev : f->prepared.ticket_rev,
+                       .prepared = f->prepared.plan_id,
+                       .answer = f->prepared.answer,
+                       .answer_error = slice_of_text(f->prepared.rejection.text),
+                       .health = health->result,
+                       .is_checking = health->is_provisional,
+                       .health_error = slice_of_text(health->failure.text)};
+    enum status st;
+
+    escape_name(buf_slice(&m->path), &dir);
+    if (is_rejected)
+        buf_append_text(&error, u->rejection.text);
+    if (is_modified)
+        buf_printf(&error, "%smodified on the host: %s", is_rejected ? "; " : "", buf_text(&f->monitor.paths));
+    r.dir = buf_slice(&dir);
+    r.error = buf_slice(&error);
+    r.file = slice_behind(m->options.prefix, update_prefix(f->updater).len);
+    r.file.len -= r.file.len > 0; /* the final '/' */
+    pulse_beat(&m->pulse);
+    st = reporter_send(f->options->reporter, &r, ret_error);
+    buf_fini(&dir);
+    buf_fini(&error);
+    return st;
 }
 
 /* A store that is full or denies the report can still be followed, so only a failure that suggests another member is returned. */
 static enum status send_report(struct follower *f, struct error *ret_error)
 {
-    struct mirror *m = f->updater->mirror;
-    const struct update *u = &f->update;
-    bool is_rejected = u->rejection.status != ST_OK, is_modified = buf_len(&f->monitor.paths) > 0, is_name_shared;
-    struct buf dir = {0}, error = {0}, health_error = {0};
+    bool is_name_shared;
     enum status st;
 
     if (!f->options->reporter)
         return ST_OK;
-    escape_name(buf_slice(&m->path), &dir);
-    if (is_rejected)
-        append_utf8(u->rejection.text, &error);
-    if (is_modified)
-        buf_printf(&error, "%smodified on the host: %s", is_rejected ? "; " : "", buf_text(&f->monitor.paths));
-    append_utf8(f->options->health->failure.text, &health_error);
-    pulse_beat(&m->pulse);
-    /* A rejection lets the revision in DIR count as applied, so there is none if DIR does not hold it. */
-    st = reporter_send(f->options->reporter,
-                       &(struct report){.dir = buf_slice(&dir),
-                                        .rev = is_rejected && (is_modified || m->machine.phase != PHASE_IDLE) ? 0 : m->current.rev,
-                                        .seen_rev = u->version.read_rev,
-                                        .key_count = u->version.key_count,
-                                        .time_s = clock_wall_ns() / NS_PER_S,
-                                        .rejected_rev = u->rev,
-                                        .is_modified = is_modified && !is_rejected,
-                                        .error = buf_slice(&error),
-                                        .joins_waves = buf_len(&f->updater->unproven.ticket.key) > 0,
-                                        .candidate = candidate_of(f),
-                                        .ticket_rev = f->updater->unproven.ticket.rev,
-                                        .health = f->options->health->result,
-                                        .health_error = buf_slice(&health_error)},
-                       ret_error);
-    buf_fini(&dir);
-    buf_fini(&error);
-    buf_fini(&health_error);
+    st = write_report(f, ret_error);
     if (st == ST_DEADLINE || status_grpc_code(st) == GRPC_UNAVAILABLE)
         return st;
     is_name_shared = buf_len(&f->options->reporter->alias) > 0;
@@ -273,7 +307,9 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
     enum status st;
 
     take_update_request(f);
-    f->trigger.candidate = f->trigger.roll_call_rev = 0; /* the update reads the ticket */
+    f->trigger.candidate = -1; /* the update reads the ticket, and any write of it meanwhile needs another */
+    if (f->options->health->result == HEALTH_UNKNOWN)
+        check_health(f, false);
     f->updater->event_rev = f->trigger.event_rev;
     if (f->options->reporter)
         f->updater->host = reporter_name(f->options->reporter);
@@ -285,11 +321,13 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
     log_update(f, old_rev);
     f->store_status = ST_OK;
     f->trigger.candidate = candidate_of(f);
+    f->trigger.call = (struct ticket){TICKET_PREPARE, f->updater->unproven.plan_to_check, f->updater->unproven.ticket.rev};
+    f->prepared.ticket_rev = 0;
     monitor_reset(&f->monitor, m);
     if (f->update.rejection.status != ST_OK)
         monitor_poll(&f->monitor, m);
-    if (f->update.is_switched || candidate_of(f) || f->options->health->result != HEALTH_OK)
-        health_run(f->options->health, m, candidate_of(f), f->update.is_switched);
+    if (f->update.is_switched || f->update.rejection.status != ST_OK || candidate_of(f) || f->options->health->result != HEALTH_OK)
+        check_health(f, f->update.is_switched);
     limit_timeouts(f);
     st = send_report(f, ret_error);
     if (st == ST_OK) /* a change before this watch is found by the read after it */
@@ -340,16 +378,33 @@ static enum status answer_roll_call(struct follower *f, struct error *ret_error)
         trigger_cancel(&f->trigger);
         return ST_OK;
     }
-    u->unproven.ticket.rev = f->trigger.roll_call_rev;
-    health_run(f->options->health, u->mirror, candidate_of(f), false);
-    limit_timeouts(f);
+    u->unproven.ticket.rev = f->trigger.call.rev;
+    check_health(f, false);
     return send_report(f, ret_error);
+}
+
+/* A host that is not admitted checks the candidate once. It answers the later tickets of the same plan with a new health check. */
+static enum status answer_prepare(struct follower *f, struct error *ret_error)
+{
+    struct ticket call = f->trigger.call;
+    enum status st = ST_OK;
+
+    if (call.plan_id == f->prepared.plan_id) {
+        check_health(f, false);
+    } else {
+        st = update_prepare(f->updater, call.plan_id, &f->prepared.answer, &f->prepared.rejection, ret_error);
+        f->prepared.plan_id = st == ST_OK ? call.plan_id : 0;
+        tidy(f);
+    }
+    f->prepared.ticket_rev = call.rev;
+    return st == ST_OK ? send_report(f, ret_error) : st;
 }
 
 /* Returns when the tree may have changed, when a rejected revision or a repair is due, or after SIGHUP. */
 static enum status wait_for_work(struct follower *f, struct error *ret_error)
 {
     const struct reporter *reporter = f->options->reporter;
+    const struct ticket *call = &f->trigger.call;
     struct updater *u = f->updater;
     int64_t retry_at_ns = NEVER;
 
@@ -357,7 +412,7 @@ static enum status wait_for_work(struct follower *f, struct error *ret_error)
     if (f->retry_delay_ns)
         retry_at_ns = clock_monotonic_ns() + f->retry_delay_ns;
     while (f->trigger.stream && clock_monotonic_ns() < retry_at_ns && !is_update_requested) {
-        int64_t report_at_ns = reporter && (!reporter->lease || f->is_name_shared) ? f->report_retry_at_ns : NEVER;
+        int64_t report_at_ns = reporter && reporter_is_due(reporter) ? f->report_retry_at_ns : NEVER;
         int64_t health_at_ns = health_due_ns(f->options->health, u->mirror), recheck_at_ns = trial_recheck_ns(&u->trial, &u->unproven);
         int64_t timer_ns = min_of(min_of(health_at_ns, recheck_at_ns), min_of(trial_deadline_ns(f), f->monitor.due_ns));
         bool has_news = poll_files(f);
@@ -365,7 +420,9 @@ static enum status wait_for_work(struct follower *f, struct error *ret_error)
         if (take_repair(f))
             break;
         if (clock_monotonic_ns() >= health_at_ns)
-            has_news |= health_run(f->options->health, u->mirror, candidate_of(f), false);
+            has_news |= check_health(f, false);
+        if (!candidate_of(f)) /* or the next recheck would take the call for a change */
+            u->unproven.ticket.rev = call->rev;
         limit_timeouts(f);
         if (has_news || clock_monotonic_ns() >= report_at_ns) {
             st = send_report(f, ret_error);
@@ -374,8 +431,10 @@ static enum status wait_for_work(struct follower *f, struct error *ret_error)
         } else if (clock_monotonic_ns() >= trial_deadline_ns(f)) { /* the store wants a version that the host rejects */
             return_if_due(f);
             break;
-        } else if (candidate_of(f) && f->trigger.roll_call_rev > u->unproven.ticket.rev) {
+        } else if (candidate_of(f) && call->rev > u->unproven.ticket.rev) {
             st = answer_roll_call(f, ret_error);
+        } else if (call->kind == TICKET_PREPARE && call->plan_id && call->rev > f->prepared.ticket_rev) {
+            st = answer_prepare(f, ret_error);
         } else {
             run_loop_once(f->client->loop, min_of(min_of(retry_at_ns, report_at_ns), timer_ns));
         }
@@ -392,7 +451,8 @@ static enum status follow_connection(struct follower *f, struct error *ret_error
 {
     enum status st = ST_OK;
 
-    f->trigger = (struct trigger){0};
+    f->trigger = (struct trigger){.candidate = -1};
+    f->prepared.plan_id = 0; /* a restore reuses the IDs */
     f->updater->is_continuous = false;
     f->updater->mirror->pulse.loop = f->client->loop;
     while (st == ST_OK) {

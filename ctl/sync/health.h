@@ -12,13 +12,14 @@ struct health_check {
     int64_t interval_ns;
     enum health result;
     struct error failure;
-    int64_t failed_candidate; /* a failure with a candidate stands until the host leaves that, so that no poll can miss it */
     int64_t due_ns;
+    int64_t settled_ns;  /* from this time on, a run shows the effect of the last reload */
+    bool is_provisional; /* the last run began earlier */
 };
 
 /* Returns when the command is due, or INT64_MAX. */
 int64_t health_due_ns(const struct health_check *h, const struct mirror *m);
-/* Runs the command, if there is one. `candidate` is the ID of the host's plan, or 0. Logs and returns whether the result has changed. */
-bool health_run(struct health_check *h, struct mirror *m, int64_t candidate, bool is_after_reload);
+/* Runs the command, if there is one. Logs a new result. Returns whether the result or is_provisional has changed. */
+bool health_run(struct health_check *h, struct mirror *m, bool is_after_reload);
 
 #endif

@@ -271,10 +271,10 @@ static enum status fail(const struct hook *h, bool is_in_time, int status, int o
 }
 
 /* The output goes to a new file, not a pipe, because a daemon that the command starts may keep it open. */
-static int create_output(struct mirror *m)
+static int create_output(struct mirror *m, const char *name)
 {
-    unlinkat(m->state_fd, MIRROR_OUTPUT, 0);
-    return openat(m->state_fd, MIRROR_OUTPUT, O_RDWR | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    unlinkat(m->state_fd, name, 0);
+    return openat(m->state_fd, name, O_RDWR | O_CREAT | O_EXCL | O_APPEND | O_CLOEXEC, S_IRUSR | S_IWUSR);
 }
 
 enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_call *call, struct error *ret_error)
@@ -285,7 +285,7 @@ enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_c
 
     if (!*h->command)
         return ST_OK;
-    fd = call->output ? -1 : create_output(m); /* a full disk must not prevent a reload */
+    fd = call->output ? -1 : create_output(m, call->log ? call->log : MIRROR_OUTPUT); /* a full disk must not prevent a reload */
     pid = spawn(h, m, call, fd < 0 ? STDERR_FILENO : fd);
     if (pid < 0) {
         st = error_set(ret_error, ST_IO, "cannot start the %s: %s", h->name, strerror(errno));

@@ -16,6 +16,7 @@ struct hook_call {
     int64_t rev;
     bool runs_in_dir;    /* otherwise it runs in sync's working directory */
     const char *output;  /* the directory for a render command, whose messages go only to standard error; otherwise NULL */
+    const char *log;     /* the file of the state directory for its messages; NULL: MIRROR_OUTPUT */
     struct slice mounts; /* to bind in a mount namespace of the command: sources and targets in turn, each with a NUL */
 };
 

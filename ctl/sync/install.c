@@ -27,8 +27,6 @@ static enum status perform(struct mirror *m, enum install_step step, const struc
 /* Fails if work remains. ret_rejection gets the failure of the new version's switch or reload. */
 static enum status drive(struct mirror *m, const struct hook *reload, struct error *ret_rejection, struct error *ret_error)
 {
-    bool has_reload_failed = false;
-
     for (unsigned failures = 0;;) {
         enum install_phase phase = m->machine.phase;
         enum install_step step = machine_step(m->machine);
@@ -36,10 +34,6 @@ static enum status drive(struct mirror *m, const struct hook *reload, struct err
         bool is_stored = st == ST_OK;
         if (is_stored && step == STEP_NONE)
             return ST_OK;
-        if (is_stored && step == STEP_RELOAD && has_reload_failed) { /* a first version has stayed */
-            *ret_error = *ret_rejection;
-            return ret_error->status;
-        }
         if (is_stored)
             st = perform(m, step, reload, ret_error);
         if (is_stored || step == STEP_SWITCH)
@@ -48,7 +42,6 @@ static enum status drive(struct mirror *m, const struct hook *reload, struct err
             continue;
         if (step == STEP_SWITCH || (is_stored && phase == PHASE_RELOADING)) {
             *ret_rejection = *ret_error;
-            has_reload_failed = m->machine.phase == PHASE_COMMITTING;
             if (m->stored.phase == PHASE_IDLE) /* the switch has not begun */
                 m->machine = m->stored;
         } else if ((is_stored && step == STEP_RELOAD) || ++failures == ATTEMPTS_MAX) {
@@ -57,14 +50,14 @@ static enum status drive(struct mirror *m, const struct hook *reload, struct err
     }
 }
 
-enum status install_run(struct mirror *m, struct manifest *plan, const struct hook *reload, struct error *ret_error)
+enum status install_run(struct mirror *m, struct manifest *plan, bool is_final, const struct hook *reload, struct error *ret_error)
 {
     struct error rejection = {0}, failure = {0};
     bool was_empty = plan->was_empty;
     enum status st;
 
     manifest_swap(&m->next, plan);
-    m->machine = machine_begin(was_empty);
+    m->machine = machine_begin(was_empty, is_final);
     st = drive(m, reload, &rejection, &failure);
     if (m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE)
         manifest_clear(&m->next);
@@ -72,6 +65,8 @@ enum status install_run(struct mirror *m, struct manifest *plan, const struct ho
         return error_set(ret_error, st, "%s; cannot switch back: %s", rejection.text, failure.text);
     if (st != ST_OK && rejection.status != ST_OK && !was_empty)
         return error_set(ret_error, st, "%s; the reload also failed after switching back", rejection.text);
+    if (st != ST_OK && rejection.status == ST_OK && m->machine.phase == PHASE_IDLE && is_final && !was_empty)
+        return error_set(ret_error, st, "%s; the files stay in place, because the previous ones were no better", failure.text);
     if (st == ST_OK && rejection.status == ST_OK)
         return ST_OK;
     *ret_error = rejection.status != ST_OK ? rejection : failure;

@@ -5,8 +5,12 @@
 
 #include "ctl/sync/hook.h"
 
-/* Installs the version in build/, and takes the contents of its manifest `plan`. Fails unless the service has loaded that version. */
-enum status install_run(struct mirror *m, struct manifest *plan, const struct hook *reload, struct error *ret_error) MUST_CHECK;
+/*
+ * Installs the version in build/, and takes the contents of its manifest `plan`. Fails unless the service has loaded that version. After a
+ * failed reload it switches back, unless is_final.
+ */
+enum status install_run(struct mirror *m, struct manifest *plan, bool is_final, const struct hook *reload,
+                        struct error *ret_error) MUST_CHECK;
 /*
  * Finishes what a crash or an error has interrupted. Fails if the machine is not idle afterwards, or a reload is still due. If it had to
  * revert a version, it does not fail for that.

@@ -1,13 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/machine.h"
 
-struct machine machine_begin(bool was_empty)
+/* A first version is final: its reload may fail because the service cannot start without one. */
+struct machine machine_begin(bool was_empty, bool is_final)
 {
-    return (struct machine){.phase = PHASE_SWITCHING, .needs_reload = true, .was_empty = was_empty};
+    return (struct machine){.phase = PHASE_SWITCHING, .needs_reload = true, .was_empty = was_empty, .is_final = is_final || was_empty};
 }
 
 struct machine machine_recover(struct machine m)
 {
+    if (m.phase == PHASE_RELOADING && m.was_empty) /* stored by release 0.4.0 */
+        m.phase = PHASE_COMMITTING;
     return m.phase == PHASE_SWITCHING ? machine_next(m, false) : m;
 }
 
@@ -30,10 +33,10 @@ struct machine machine_next(struct machine m, bool has_succeeded)
     case PHASE_IDLE:
         break;
     case PHASE_SWITCHING:
-        m.phase = has_succeeded ? PHASE_RELOADING : PHASE_REVERTING;
+        m.phase = !has_succeeded ? PHASE_REVERTING : m.is_final ? PHASE_COMMITTING : PHASE_RELOADING;
         break;
-    case PHASE_RELOADING: /* A first version stays: the reload may have failed because the service cannot start without one. */
-        m.phase = has_succeeded || m.was_empty ? PHASE_COMMITTING : PHASE_REVERTING;
+    case PHASE_RELOADING:
+        m.phase = has_succeeded ? PHASE_COMMITTING : PHASE_REVERTING;
         break;
     case PHASE_COMMITTING:
         m.phase = has_succeeded ? PHASE_IDLE : m.phase;

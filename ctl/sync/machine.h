@@ -6,7 +6,8 @@
  *                 |            |
  *                 +------------+------> REVERTING  -> IDLE, and then a reload of the earlier version
  *
- * Every step but the switch can be repeated, and an interrupted switch is reverted. The earlier version exists until the commit.
+ * Every step but the switch can be repeated, and an interrupted switch is reverted. The earlier version exists until the commit. A final
+ * version stays whatever its reload does, so it goes from SWITCHING to COMMITTING, and is reloaded afterwards.
  */
 #ifndef CTL_SYNC_MACHINE_H
 #define CTL_SYNC_MACHINE_H
@@ -20,10 +21,11 @@ struct machine {
     enum install_phase phase;
     bool needs_reload; /* the service may have loaded other files than those in DIR */
     bool was_empty;    /* there is no earlier version to return to */
+    bool is_final;     /* matters only during the switch, so it is not stored */
 };
 
 /* Returns the state in which a new version is ready for the switch. */
-struct machine machine_begin(bool was_empty);
+struct machine machine_begin(bool was_empty, bool is_final);
 /* Returns the state in which to continue after a crash in the state `m`. */
 struct machine machine_recover(struct machine m);
 enum install_step machine_step(struct machine m);

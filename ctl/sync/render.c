@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <stdio.h>
 
-#define SOURCE "source"
 #define SOURCE_MANIFEST "source.manifest"
 
 enum status render_load(struct mirror *m, struct manifest *ret_source, bool *ret_is_intact, struct error *ret_error)
@@ -13,17 +12,17 @@ enum status render_load(struct mirror *m, struct manifest *ret_source, bool *ret
     struct scan s = {.removes_foreign = true};
     enum status st = mirror_load(m, SOURCE_MANIFEST, ret_source, ret_error);
 
-    *ret_is_intact = st == ST_OK && ret_source->count && walk_scan(m->state_fd, SOURCE, ret_source, &m->pulse, &s) &&
+    *ret_is_intact = st == ST_OK && ret_source->count && walk_scan(m->state_fd, RENDER_SOURCE, ret_source, &m->pulse, &s) &&
                      s.intact_count == ret_source->count;
     return st;
 }
 
 enum status render_forget(struct mirror *m, struct error *ret_error)
 {
-    return mirror_discard(m, SOURCE, ret_error);
+    return mirror_discard(m, RENDER_SOURCE, ret_error);
 }
 
-enum status render_fetch(struct build *b, struct error *ret_error)
+enum status render_fetch(struct build *b, bool is_check_only, struct error *ret_error)
 {
     struct mirror *m = b->mirror;
     struct manifest old;
@@ -32,14 +31,14 @@ enum status render_fetch(struct build *b, struct error *ret_error)
     manifest_init(&old);
     st = render_load(m, &old, &b->is_old_intact, ret_error);
     b->old = &old;
-    b->old_fd = walk_open_dir(m->state_fd, SOURCE);
+    b->old_fd = walk_open_dir(m->state_fd, RENDER_SOURCE);
     b->rendered_fd = -1;
     b->is_source = true;
     if (st == ST_OK)
         st = build_run(b, ret_error);
     if (st == ST_OK && b->is_changed)
-        st = mirror_replace(m, MIRROR_BUILD, SOURCE, ret_error);
-    if (st == ST_OK && (b->is_changed || b->fetched_count || old.rev != b->plan->rev))
+        st = mirror_replace(m, MIRROR_BUILD, is_check_only ? RENDER_CANDIDATE : RENDER_SOURCE, ret_error);
+    if (st == ST_OK && !is_check_only && (b->is_changed || b->fetched_count || old.rev != b->plan->rev))
         st = mirror_save(m, SOURCE_MANIFEST, b->plan, ret_error);
     walk_close(b->old_fd);
     b->old = NULL;
@@ -73,13 +72,13 @@ static enum status list_output(struct mirror *m, struct manifest *output, struct
     return m->layout == LAYOUT_FILE ? name_single_file(m, output, ret_error) : ST_OK;
 }
 
-enum status render_run(const struct hook *render, struct mirror *m, const struct manifest *source, struct manifest *ret_output,
-                       struct error *ret_error)
+enum status render_run(const struct hook *render, struct mirror *m, const char *name, const struct manifest *source,
+                       struct manifest *ret_output, struct error *ret_error)
 {
     struct buf dir = {0}, output = {0};
     enum status st = mirror_discard(m, RENDER_OUTPUT, ret_error);
 
-    buf_printf(&dir, "%s/" SOURCE, buf_text(&m->state_path));
+    buf_printf(&dir, "%s/%s", buf_text(&m->state_path), name);
     buf_printf(&output, "%s/" RENDER_OUTPUT, buf_text(&m->state_path));
     if (st == ST_OK && (mkdirat(m->state_fd, RENDER_OUTPUT, S_IRWXU) < 0 ||
                         fchmodat(m->state_fd, RENDER_OUTPUT, source->entries[0].mode & ALLPERMS, 0) < 0))

@@ -4,80 +4,63 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "common/clock.h"
 #include "ctl/sync/boot.h"
 #include "fskeys/request.h"
 #include "net/tls/digest.h"
-#include "proto/wire.h"
 
-#define RENEWALS_PER_TTL 3
 #define ALIAS_STEM_MAX 248 /* with the suffix, the longest name */
+#define NO_END slice_of(NULL, 0)
 
-static int64_t next_renewal_ns(const struct reporter *r)
+static void give_up_name(struct reporter *r)
 {
-    return loop_now_ns(r->client->loop) + r->ttl_s * NS_PER_S / RENEWALS_PER_TTL;
+    if (r->watch)
+        grpc_cancel(r->watch);
+    r->watch = NULL;
+    r->has_name = false;
 }
 
 void reporter_stop(struct reporter *r)
 {
-    if (r->renewal)
-        grpc_cancel(r->renewal);
-    if (r->timer.fire_fn)
-        loop_timer_cancel(r->client->loop, &r->timer);
-    r->timer = (struct loop_timer){0};
-    r->renewal = NULL;
-    r->lease = 0;
+    give_up_name(r);
+    lease_keeper_stop(&r->lease);
 }
 
-/* After a timeout or a failover the lease probably still exists, and the next renewal tries again. */
-static void on_renewed(void *arg, enum status st, struct slice message, struct slice text)
+bool reporter_is_due(const struct reporter *r)
 {
-    struct reporter *r = arg;
-    Etcdserverpb__LeaseKeepAliveResponse *response =
-        st == ST_OK ? etcdserverpb__lease_keep_alive_response__unpack(NULL, message.len, message.data) : NULL;
-    bool is_lost = response ? response->ttl <= 0 : st != ST_DEADLINE && status_grpc_code(st) != GRPC_UNAVAILABLE;
+    return !r->has_name || r->lease.was_refused;
+}
 
+/* This process writes the key only before the watch begins. After a deletion by --forget, it waits for its next report. */
+static void on_alive_event(void *arg, struct slice message)
+{
+    Etcdserverpb__WatchResponse *w = etcdserverpb__watch_response__unpack(NULL, message.len, message.data);
+
+    if (w && w->n_events && w->events[w->n_events - 1]->type == MVCCPB__EVENT__EVENT_TYPE__PUT)
+        give_up_name(arg);
+    if (w)
+        etcdserverpb__watch_response__free_unpacked(w, NULL);
+}
+
+/* Without the watch, the next report finds the other process. */
+static void on_watch_end(void *arg, enum status st, struct slice message, struct slice text)
+{
+    (void)st;
+    (void)message;
     (void)text;
-    r->renewal = NULL;
-    if (is_lost)
-        reporter_stop(r);
-    if (response)
-        etcdserverpb__lease_keep_alive_response__free_unpacked(response, NULL);
+    ((struct reporter *)arg)->watch = NULL;
 }
 
-static void renew(void *arg)
+static void hold_name(struct reporter *r, struct slice alive_key, int64_t rev)
 {
-    struct reporter *r = arg;
     struct buf request = {0};
 
-    wire_int(&request, 1, r->lease);
-    if (r->renewal)
-        grpc_cancel(r->renewal);
-    r->renewal =
-        grpc_unary(r->client->channel, rpc_methods[RPC_LEASE_KEEP_ALIVE].path, buf_slice(&request), next_renewal_ns(r), on_renewed, r);
-    loop_timer_set(r->client->loop, &r->timer, next_renewal_ns(r));
+    r->alive_rev = rev;
+    r->has_name = r->has_reported = true;
+    buf_clear(&r->alias);
+    request_watch(&request, alive_key, NO_END, rev + 1, false);
+    r->watch = grpc_stream_open(r->client->channel, PATH_WATCH, false, on_alive_event, on_watch_end, r);
+    grpc_stream_send(r->watch, buf_slice(&request));
     buf_fini(&request);
-}
-
-static enum status grant(struct reporter *r, struct error *ret_error)
-{
-    const Etcdserverpb__LeaseGrantResponse *granted = NULL;
-    struct buf request = {0};
-    struct arena arena;
-    enum status st;
-
-    arena_init(&arena);
-    wire_int(&request, 1, r->ttl_s);
-    st = rpc_call(r->client, RPC_LEASE_GRANT, buf_slice(&request), &arena, &granted, ret_error);
-    if (st == ST_OK) {
-        r->lease = granted->id;
-        r->cluster_id = granted->header ? granted->header->cluster_id : 0;
-        loop_timer_init(&r->timer, renew, r);
-        loop_timer_set(r->client->loop, &r->timer, next_renewal_ns(r));
-    }
-    buf_fini(&request);
-    arena_fini(&arena);
-    return st;
 }
 
 void reporter_identify(struct reporter *r, int state_fd)
@@ -99,21 +82,21 @@ struct slice reporter_name(const struct reporter *r)
     return buf_len(&r->alias) ? buf_slice(&r->alias) : r->host;
 }
 
-/* Adds the writes of both keys of a name. Without a value, it deletes them. */
-static void add_writes(const struct reporter *r, struct slice name, struct slice value, bool is_ephemeral, struct buf *request)
+static void append_alias(const struct reporter *r, struct buf *out)
+{
+    buf_printf(out, "%.*s~%.6s", (int)(r->host.len < ALIAS_STEM_MAX ? r->host.len : ALIAS_STEM_MAX), (const char *)r->host.data,
+               r->instance);
+}
+
+static void add_puts(const struct reporter *r, struct slice name, struct slice value, bool is_ephemeral, struct buf *request)
 {
     struct buf key = {0};
 
     report_key(r->prefix, name, &key);
-    if (value.len)
-        txn_put(request, TXN_THEN, buf_slice(&key), value, is_ephemeral ? r->lease : 0);
-    else
-        txn_delete(request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    txn_put(request, TXN_THEN, buf_slice(&key), value, is_ephemeral ? r->lease.id : 0);
     buf_append_text(&key, ROLLOUT_ALIVE_SUFFIX);
-    if (value.len)
-        txn_put(request, TXN_THEN, buf_slice(&key), slice_of_text(r->instance), r->lease);
-    else
-        txn_delete(request, TXN_THEN, buf_slice(&key), slice_of(NULL, 0));
+    if (!r->has_name)
+        txn_put(request, TXN_THEN, buf_slice(&key), slice_of_text(r->instance), r->lease.id);
     buf_fini(&key);
 }
 
@@ -123,50 +106,46 @@ static enum status put_as_alias(struct reporter *r, struct slice value, struct e
     enum status st;
 
     buf_clear(&r->alias);
-    buf_printf(&r->alias, "%.*s~%.6s", (int)(r->host.len < ALIAS_STEM_MAX ? r->host.len : ALIAS_STEM_MAX), (const char *)r->host.data,
-               r->instance);
+    append_alias(r, &r->alias);
     r->alive_rev = 0;
-    add_writes(r, buf_slice(&r->alias), value, true, &request);
+    add_puts(r, buf_slice(&r->alias), value, true, &request);
     st = rpc_send(r->client, RPC_TXN, buf_slice(&request), ret_error);
     buf_fini(&request);
     return st;
 }
 
-/* Release 0.3.0 writes no identity. Its key is taken for that of this host before an upgrade, unless it has replaced ours. */
-static bool is_of_another(const struct reporter *r, const Mvccpb__KeyValue *alive)
-{
-    return alive && (alive->value.len ? !slice_is(value_of(alive), r->instance) : r->has_reported);
-}
-
 /* *ret_is_done is false if the alive key was not as expected, but may be taken. */
 static enum status try_put(struct reporter *r, struct slice value, bool *ret_is_done, struct error *ret_error)
 {
-    struct buf alive = {0}, request = {0};
+    struct buf alive = {0}, alias = {0}, request = {0};
     const Etcdserverpb__TxnResponse *result = NULL;
+    bool claims = !r->has_name;
     struct arena arena;
     enum status st;
 
     arena_init(&arena);
     report_key(r->prefix, r->host, &alive);
     buf_append_text(&alive, ROLLOUT_ALIVE_SUFFIX);
+    append_alias(r, &alias);
     txn_if_mod(&request, buf_slice(&alive), r->alive_rev);
-    add_writes(r, r->host, value, r->is_ephemeral, &request);
-    if (buf_len(&r->alias))
-        add_writes(r, buf_slice(&r->alias), slice_of(NULL, 0), false, &request);
+    add_puts(r, r->host, value, r->is_ephemeral, &request);
+    if (claims) /* the alias may also be left from before a restart */
+        report_add_deletes(r->prefix, buf_slice(&alias), &request);
     txn_range(&request, TXN_ELSE, &(struct range_args){.key = buf_slice(&alive)});
     st = rpc_call(r->client, RPC_TXN, buf_slice(&request), &arena, &result, ret_error);
-    *ret_is_done = st != ST_OK || result->succeeded || is_of_another(r, txn_kv(result, 0));
-    if (!*ret_is_done) {
-        r->alive_rev = txn_kv(result, 0) ? txn_kv(result, 0)->mod_revision : 0;
-    } else if (st == ST_OK && result->succeeded) {
-        r->alive_rev = result->header->revision;
-        r->has_reported = true;
-        buf_clear(&r->alias);
-    } else if (st == ST_OK) {
-        st = put_as_alias(r, value, ret_error);
+    *ret_is_done = true;
+    if (st == ST_OK && !result->succeeded) {
+        const Mvccpb__KeyValue *holder = txn_kv(result, 0);
+        give_up_name(r);
+        r->alive_rev = holder ? holder->mod_revision : 0;
+        *ret_is_done = holder && r->has_reported && !slice_is(value_of(holder), r->instance);
+        st = *ret_is_done ? put_as_alias(r, value, ret_error) : ST_OK;
+    } else if (st == ST_OK && claims) {
+        hold_name(r, buf_slice(&alive), result->header->revision);
     }
     arena_fini(&arena);
     buf_fini(&alive);
+    buf_fini(&alias);
     buf_fini(&request);
     return st;
 }
@@ -177,7 +156,7 @@ static enum status put_report(struct reporter *r, const struct report *report, s
     struct buf value = {0};
     enum status st = ST_OK;
 
-    stamped.cluster_id = r->cluster_id;
+    stamped.cluster_id = r->lease.cluster_id;
     report_encode(&stamped, &value);
     for (bool is_done = false; !is_done;)
         st = try_put(r, buf_slice(&value), &is_done, ret_error);
@@ -187,11 +166,11 @@ static enum status put_report(struct reporter *r, const struct report *report, s
 
 enum status reporter_send(struct reporter *r, const struct report *report, struct error *ret_error)
 {
-    enum status st = r->lease ? put_report(r, report, ret_error) : ST_LEASE_NOT_FOUND;
+    enum status st = r->lease.id && !r->lease.was_refused ? put_report(r, report, ret_error) : ST_LEASE_NOT_FOUND;
 
     if (st == ST_LEASE_NOT_FOUND) {
         reporter_stop(r);
-        st = grant(r, ret_error);
+        st = lease_keeper_grant(&r->lease, r->client, r->ttl_s, ret_error);
         if (st == ST_OK)
             st = put_report(r, report, ret_error);
     }

@@ -7,8 +7,10 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/rollout/overview.h"
-#include "ctl/rollout/wait.h"
+#include "ctl/rollout/procedure.h"
 #include "ctl/tree/path.h"
+
+#define SUBDIRECTORIES_SHOWN_MAX 20
 
 struct rollout_conf {
     struct client_conf client;
@@ -36,8 +38,8 @@ static enum status print_hosts(const struct rollout_conf *conf, struct client *c
                                struct error *ret_error)
 {
     struct stored_plan s;
-    enum status st = stored_plan_read(&s, c, c->scope, 0, ret_error);
-    struct overview o = {c->scope, f, plan_is_current(&s.plan, tree) ? &s : NULL, clock_wall_ns() / NS_PER_S};
+    enum status st = stored_plan_read(&s, c, c->scope, ret_error);
+    struct overview o = {c->scope, f, tree, s.is_current ? &s : NULL, clock_wall_ns() / NS_PER_S};
     struct buf text = {0};
 
     if (st == ST_PERMISSION_DENIED)
@@ -58,12 +60,12 @@ static enum status abort_waves(const struct rollout_conf *conf, struct client *c
 {
     struct stored_plan s;
     int64_t rev = 0;
-    enum status st = stored_plan_read(&s, c, c->scope, 0, ret_error);
+    enum status st = stored_plan_read(&s, c, c->scope, ret_error);
 
     if (st == ST_OK && s.plan_rev)
         st = plan_delete(c, c->scope, PART_PLAN, s.plan_rev, &rev, ret_error);
     if (rev) {
-        plan_discard(c, s.plan.lease);
+        lease_discard(c, s.plan.lease);
         puts("the rollout is aborted, and its hosts return to the proven version");
     } else if (st == ST_OK) {
         st = error_set(ret_error, ST_NOT_FOUND, "no rollout of %s is in progress; to undo one that was promoted, use raftctl revert",
@@ -98,8 +100,46 @@ static enum status forget_hosts(const struct rollout_conf *conf, struct client *
     return st;
 }
 
+/* The list has the hosts of one directory, so that the metrics of two directories never count a host twice. */
+static void mention_subdirectories(struct client *c)
+{
+    struct buf path = {0};
+    struct error ignored; /* the hosts have been printed */
+    struct fleet f;
+
+    if (fleet_read(&f, c, c->scope, FLEET_BELOW, &ignored) == ST_OK)
+        for (size_t i = 0, shown = 0; i < f.count && shown < SUBDIRECTORIES_SHOWN_MAX; i++) {
+            if (slice_equal(f.hosts[i].prefix, i ? f.hosts[i - 1].prefix : c->scope))
+                continue;
+            buf_clear(&path);
+            key_to_shell_path(f.hosts[i].prefix, &path);
+            fprintf(stderr, "other hosts sync a subdirectory: raftctl rollout %s\n", buf_text(&path));
+            shown++;
+        }
+    fleet_fini(&f);
+    buf_fini(&path);
+}
+
+static enum status wait_for_hosts(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
+{
+    const struct rollout_options options = {.waves.answer_ns = conf->wait_timeout_ns};
+    struct rollout r;
+    struct listing l;
+    enum status st = listing_read(&l, c, c->scope, 0, ret_error);
+
+    rollout_init(&r, c, c->scope, &options);
+    if (st == ST_OK)
+        st = rollout_observe(&r, &l, ret_error);
+    if (st == ST_OK)
+        st = rollout_conclude(&r, ret_error);
+    rollout_fini(&r);
+    listing_fini(&l);
+    return st;
+}
+
 static enum status run(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
+    bool forgets = *conf->forget || conf->forgets_missing;
     struct tree_version version;
     struct fleet f;
     enum status st;
@@ -107,16 +147,17 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
     if (conf->aborts)
         return abort_waves(conf, c, ret_error);
     if (conf->waits)
-        return rollout_wait_current(c, c->scope, conf->wait_timeout_ns, ret_error);
+        return wait_for_hosts(conf, c, ret_error);
     st = fleet_read_version(c, c->scope, 0, &version, ret_error);
     if (st != ST_OK)
         return st;
-    st = fleet_read(&f, c, c->scope, &version, ret_error);
-    if (st == ST_OK && (*conf->forget || conf->forgets_missing))
-        st = forget_hosts(conf, c, &f, ret_error);
-    else if (st == ST_OK)
-        st = print_hosts(conf, c, &f, &version, ret_error);
+    st = fleet_read(&f, c, c->scope, FLEET_EXACT, ret_error);
+    if (st == ST_OK)
+        st = forgets ? forget_hosts(conf, c, &f, ret_error) : print_hosts(conf, c, &f, &version, ret_error);
     fleet_fini(&f);
+    fflush(stdout);
+    if (st == ST_OK && !forgets && !conf->is_json && !conf->is_metrics)
+        mention_subdirectories(c);
     return st;
 }
 

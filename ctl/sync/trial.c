@@ -131,10 +131,10 @@ enum status trial_return(struct trial *t, struct mirror *m, const struct hook *r
     list.prefix = m->options.prefix;
     list.rev = t->proven_rev;
     if (st == ST_OK)
-        st = deploy_run(&b, &no_check, reload, ret_error);
+        st = deploy_run(&b, DEPLOY_FINAL, &no_check, reload, ret_error);
     walk_close(b.rendered_fd);
     manifest_fini(&list);
-    if (st == ST_OK)
+    if (st == ST_OK || (m->machine.phase == PHASE_IDLE && m->current.rev == t->proven_rev)) /* at most the reload has failed */
         trial_end(t, m);
     else
         t->deadline_ns = clock_monotonic_ns() + RETRY_NS;

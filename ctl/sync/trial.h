@@ -30,7 +30,7 @@ void trial_load(struct trial *t, struct mirror *m);
 enum status trial_extend(struct trial *t, struct mirror *m, const struct unproven *u, struct error *ret_error) MUST_CHECK;
 /* Returns when to ask the store again, so that the answer arrives before the deadline; or TRIAL_NEVER. */
 int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u);
-/* Installs the proven version without the check, and ends the trial. After a failure, the deadline is that of the next attempt. */
+/* Installs the proven version without the check, and ends the trial. If the files cannot be installed, it sets the next deadline. */
 enum status trial_return(struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error) MUST_CHECK;
 /* Call mirror_tidy afterwards. */
 void trial_end(struct trial *t, struct mirror *m);

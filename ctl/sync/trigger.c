@@ -2,7 +2,6 @@
 #include "ctl/sync/trigger.h"
 
 #include "common/clock.h"
-#include "ctl/rollout/plan.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
 #include "proto/attributes.h"
@@ -23,12 +22,23 @@ static bool is_of_tree(struct slice key)
     return (key.len && key.data[0]) || slice_has_prefix(key, slice_of(ATTRIBUTE_KEY_BEGIN, sizeof ATTRIBUTE_KEY_BEGIN - 1));
 }
 
+static bool is_call(const struct trigger *t, const Etcdserverpb__WatchResponse *w)
+{
+    for (size_t i = 0; i < w->n_events; i++) {
+        const Mvccpb__KeyValue *kv = w->events[i]->kv;
+        struct ticket ticket = ticket_decode(kv);
+        if (!kv || !plan_is_ticket_key(key_of(kv)) || (ticket.kind == TICKET_ADMITTED ? ticket.plan_id : 0) != t->candidate)
+            return false;
+    }
+    return true;
+}
+
 static void on_message(void *arg, struct slice message)
 {
     struct trigger *t = arg;
     Etcdserverpb__WatchResponse *w = etcdserverpb__watch_response__unpack(NULL, message.len, message.data);
     const Mvccpb__KeyValue *last = w && w->n_events ? w->events[w->n_events - 1]->kv : NULL;
-    bool is_roll_call = last && t->candidate && !is_of_tree(key_of(last)) && ticket_decode(t->candidate, last) == TICKET_ADMITTED;
+    bool fires = last && !is_call(t, w);
 
     if (!w)
         t->status = ST_BAD_MESSAGE;
@@ -36,12 +46,12 @@ static void on_message(void *arg, struct slice message)
         t->status = client_status_of_cancel_reason(w->cancel_reason);
     else if (last && is_of_tree(slice_of(last->key.data, last->key.len)))
         t->event_rev = last->mod_revision;
-    else if (is_roll_call)
-        t->roll_call_rev = last->mod_revision;
+    else if (last && !fires)
+        t->call = ticket_decode(last);
     else
         t->created_count += w->created != 0;
-    t->is_urgent = last && !is_of_tree(slice_of(last->key.data, last->key.len)) && last->version;
-    if (!w || w->canceled || (w->n_events && !is_roll_call))
+    t->is_urgent = fires && !is_of_tree(slice_of(last->key.data, last->key.len)) && last->version;
+    if (!w || w->canceled || fires)
         trigger_cancel(t);
     if (w)
         etcdserverpb__watch_response__free_unpacked(w, NULL);

@@ -6,18 +6,18 @@
 #ifndef CTL_SYNC_TRIGGER_H
 #define CTL_SYNC_TRIGGER_H
 
-#include "ctl/client/client.h"
+#include "ctl/rollout/plan.h"
 
 /* Initialize with zeros. */
 struct trigger {
     struct grpc_request *stream; /* NULL: the trigger has fired or failed, or was never armed */
     unsigned created_count;
     bool is_extended;
-    bool is_urgent;        /* it was fired by a put of a key of trigger_extend, so the tree is not changing */
-    int64_t event_rev;     /* of the event that fired it last */
-    int64_t candidate;     /* set by the caller: a ticket that admits the host to this rollout again does not fire the trigger */
-    int64_t roll_call_rev; /* the mod revision of the last such ticket */
-    enum status status;    /* ST_OK, or why the watch failed */
+    bool is_urgent;     /* it was fired by a put of a key of trigger_extend, so the tree is not changing */
+    int64_t event_rev;  /* of the event that fired it last */
+    int64_t candidate;  /* set by the caller: the ID of the plan that the host is admitted to; 0: none; -1: unknown */
+    struct ticket call; /* the last write of the ticket that left the admission as it was. Such a write does not fire the trigger */
+    enum status status; /* ST_OK, or why the watch failed */
 };
 
 /* Starts the watch on the tree, and on `key` unless that is empty. Blocks until the member has created it, unless it is running. */

@@ -18,34 +18,30 @@ void unproven_fini(struct unproven *u)
 static enum status read_candidate(struct unproven *u, struct client *c, struct slice prefix, struct slice host, struct listing *l,
                                   struct error *ret_error)
 {
-    struct buf key = {0};
     struct key_set k;
-    struct plan p;
+    struct ticket t;
+    struct plan p = {0};
     enum status st;
 
     key_set_init(&k);
     k.rev = l->version.read_rev;
     plan_ticket_key(prefix, host, &u->ticket.key);
-    plan_key(prefix, PART_PLAN, &key);
     st = key_set_read(&k, c, buf_slice(&u->ticket.key), NO_END, ret_error);
-    if (st == ST_OK && k.count) {
-        u->ticket.rev = k.list[0]->mod_revision;
-        st = key_set_read(&k, c, buf_slice(&key), NO_END, ret_error);
-    }
-    p = plan_decode(k.count == 2 ? k.list[1] : NULL, &k.arena);
-    if (plan_is_current(&p, &l->version) && ticket_decode(p.id, k.list[0]) == TICKET_ADMITTED) {
-        buf_append_slice(&u->marker.key, buf_slice(&key));
+    t = ticket_decode(k.count ? k.list[0] : NULL);
+    key_set_fini(&k);
+    u->ticket.rev = t.rev;
+    u->plan_to_check = t.kind == TICKET_PREPARE ? t.plan_id : 0;
+    if (t.kind == TICKET_ADMITTED)
+        st = plan_read_candidate(c, prefix, t.plan_id, l, &p, ret_error);
+    if (p.id) {
+        plan_key(prefix, PART_PLAN, &u->marker.key);
         u->marker.rev = p.id;
         u->is_candidate = true;
         u->period_ns = p.hold_s * NS_PER_S;
-        st = plan_read_candidate(&p, c, prefix, l, ret_error);
-    } else if (st == ST_PERMISSION_DENIED) {
-        buf_clear(&u->ticket.key);
-        st = ST_OK;
     }
-    key_set_fini(&k);
-    buf_fini(&key);
-    return st;
+    if (st == ST_PERMISSION_DENIED)
+        buf_clear(&u->ticket.key);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
 /* The stamp that holds the note of a publication. A rollback can leave it as it is. */

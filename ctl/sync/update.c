@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "ctl/rollout/plan_store.h"
 #include "ctl/sync/deploy.h"
 #include "ctl/sync/install.h"
 #include "ctl/sync/render.h"
@@ -114,66 +115,99 @@ static enum status make_plan(struct updater *u, const struct listing *l, struct 
 
 /* ---- applying ---- */
 
-static enum status render_and_deploy(struct updater *u, const struct manifest *source, int64_t read_rev, struct update *r,
-                                     struct error *ret_error)
+/* Sets b->is_changed. `name` is the directory that holds b->plan. */
+static enum status render_and_deploy(struct updater *u, struct build *b, const char *name, enum deploy_mode mode, struct error *ret_error)
 {
     struct manifest output;
-    struct build b = {.mirror = u->mirror, .plan = &output, .read_rev = read_rev};
+    struct build rendered = {.mirror = u->mirror, .plan = &output, .read_rev = b->read_rev};
     struct error ignored;
     enum status st;
 
     manifest_init(&output);
-    st = render_run(&u->render, u->mirror, source, &output, ret_error);
+    st = render_run(&u->render, u->mirror, name, b->plan, &output, ret_error);
     output.prefix = u->mirror->options.prefix;
-    b.rendered_fd = walk_open_dir(u->mirror->state_fd, RENDER_OUTPUT);
+    rendered.rendered_fd = walk_open_dir(u->mirror->state_fd, RENDER_OUTPUT);
+    if (st == ST_OK && rendered.rendered_fd < 0)
+        st = mirror_fail(u->mirror, "open", RENDER_OUTPUT, ret_error);
     if (st == ST_OK)
-        st =
-            b.rendered_fd < 0 ? mirror_fail(u->mirror, "open", RENDER_OUTPUT, ret_error) : deploy_run(&b, &u->check, &u->reload, ret_error);
-    walk_close(b.rendered_fd);
+        st = deploy_run(&rendered, mode, &u->check, &u->reload, ret_error);
+    walk_close(rendered.rendered_fd);
     (void)!mirror_discard(u->mirror, RENDER_OUTPUT, &ignored); /* or before the command runs again */
     manifest_fini(&output);
-    r->is_switched = st == ST_OK && b.is_changed;
-    u->is_rendered = st == ST_OK;
+    b->is_changed = rendered.is_changed;
     return st;
 }
 
-static enum status apply(struct updater *u, const struct listing *l, struct build *b, struct update *r, struct error *ret_error)
+/*
+ * After a failed reload, sync goes back only to a version that is worth it: not to one that the service was failing on, and not to one
+ * that is being taken back. A retry does not count the harm of its own first attempt.
+ */
+static enum deploy_mode choose_mode(struct updater *u, const struct listing *l, int64_t rev)
+{
+    const struct mirror *m = u->mirror;
+    bool ends_trial = u->trial.id && !u->unproven.marker.rev && m->current.rev != u->trial.proven_rev;
+
+    if (rev != u->tried_rev)
+        u->was_failing = u->is_unhealthy || m->machine.needs_reload;
+    u->tried_rev = rev;
+    return u->was_failing || ends_trial || note_rolls_back(l, m->current.rev) ? DEPLOY_FINAL : DEPLOY_REVERSIBLE;
+}
+
+/* On success, b->is_changed says whether the target has changed. */
+static enum status apply(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
 {
     struct mirror *m = u->mirror;
     enum status st = install_prepare(m, &u->reload, ret_error);
+    enum deploy_mode mode = choose_mode(u, l, b->plan->rev);
     bool was_rendered = u->is_rendered;
 
     /* A candidate that cuts the host off shortly after each reload could otherwise answer every ticket, and be promoted. */
     if (st == ST_OK && u->unproven.is_candidate && u->unproven.marker.rev == u->left_candidate)
-        st = error_set(ret_error, ST_STALE, "the host lost the store while it ran the candidate, and went back to the proven version");
+        st = (*ret_error = u->left_reason).status;
     if (st == ST_OK)
         st = make_plan(u, l, b->plan, ret_error);
     if (st == ST_OK && u->unproven.marker.rev)
         st = trial_extend(&u->trial, m, &u->unproven, ret_error);
     if (st != ST_OK)
         return st;
-    if (!*u->render.command) {
-        st = deploy_run(b, &u->check, &u->reload, ret_error);
-        r->is_switched = st == ST_OK && b->is_changed;
-        return st;
-    }
+    if (!*u->render.command)
+        return deploy_run(b, mode, &u->check, &u->reload, ret_error);
     u->is_rendered = false;
-    st = render_fetch(b, ret_error);
+    st = render_fetch(b, false, ret_error);
     /* A new connection alone does not run the command, whose output may differ each time. */
-    if (st == ST_OK && was_rendered && !b->is_changed && r->rev <= m->current.rev && m->current.rev <= b->read_rev)
+    if (st == ST_OK && was_rendered && !b->is_changed && b->plan->rev <= m->current.rev && m->current.rev <= b->read_rev)
         u->is_rendered = mirror_scan(m, ret_error) == ST_OK && m->is_intact;
-    return st == ST_OK && !u->is_rendered ? render_and_deploy(u, b->plan, b->read_rev, r, ret_error) : st;
+    if (st == ST_OK && !u->is_rendered)
+        st = render_and_deploy(u, b, RENDER_SOURCE, mode, ret_error);
+    u->is_rendered = st == ST_OK;
+    return st;
+}
+
+static struct build build_of(const struct updater *u, const struct listing *l, struct manifest *plan)
+{
+    return (struct build){.mirror = u->mirror,
+                          .client = u->client,
+                          .plan = plan,
+                          .rendered_fd = -1,
+                          .read_rev = l->version.read_rev,
+                          .is_continuous = u->is_continuous};
+}
+
+/* If the host rejects what the store has after a candidate, the copy of its proven version replaces the candidate. */
+static void end_trial(struct updater *u, bool is_rejected)
+{
+    struct error ignored; /* the rejection is reported, and the deadline brings another attempt */
+
+    if (is_rejected && u->trial.is_candidate && u->mirror->current.rev != u->trial.proven_rev)
+        (void)!trial_return(&u->trial, u->mirror, &u->reload, &ignored);
+    else
+        trial_end(&u->trial, u->mirror);
 }
 
 static enum status update_from(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)
 {
     struct manifest plan;
-    struct build b = {.mirror = u->mirror,
-                      .client = u->client,
-                      .plan = &plan,
-                      .rendered_fd = -1,
-                      .read_rev = l->version.read_rev,
-                      .is_continuous = u->is_continuous};
+    struct build b = build_of(u, l, &plan);
     enum status st;
 
     *r = (struct update){.version = l->version, .rev = l->version.changed_rev};
@@ -183,13 +217,13 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
         r->rev = u->unproven.marker.rev;
     manifest_init(&plan);
     plan.rev = r->rev;
-    st = apply(u, l, &b, r, ret_error);
+    st = apply(u, l, &b, ret_error);
     manifest_fini(&plan);
+    r->is_switched = st == ST_OK && b.is_changed;
     r->fetched_count = b.fetched_count;
     u->is_continuous |= st == ST_OK;
-    /* If the proven version is rejected after a candidate, the deadline brings back its copy. */
-    if (!u->unproven.marker.rev && (st == ST_OK || (!u->trial.is_candidate && !b.is_store_error)))
-        trial_end(&u->trial, u->mirror);
+    if (!u->unproven.marker.rev && !b.is_store_error)
+        end_trial(u, st != ST_OK);
     if (st == ST_OK || b.is_store_error)
         return st;
     r->rejection = *ret_error;
@@ -233,6 +267,59 @@ enum status update_run(struct updater *u, struct update *ret_update, struct erro
     return st;
 }
 
+/* ---- checking a candidate ---- */
+
+/* On success, b->is_changed says whether the target would change. */
+static enum status check_only(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
+{
+    struct error ignored;
+    enum status st = install_prepare(u->mirror, &u->reload, ret_error);
+
+    if (st == ST_OK)
+        st = make_plan(u, l, b->plan, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (!*u->render.command)
+        return deploy_run(b, DEPLOY_CHECK_ONLY, &u->check, &u->reload, ret_error);
+    st = render_fetch(b, true, ret_error);
+    if (st == ST_OK)
+        st = render_and_deploy(u, b, b->is_changed ? RENDER_CANDIDATE : RENDER_SOURCE, DEPLOY_CHECK_ONLY, ret_error);
+    (void)!mirror_discard(u->mirror, RENDER_CANDIDATE, &ignored); /* or the next one replaces it */
+    return st;
+}
+
+enum status update_prepare(struct updater *u, int64_t plan_id, enum answer *ret_answer, struct error *ret_rejection,
+                           struct error *ret_error)
+{
+    struct listing l;
+    struct manifest plan;
+    struct plan found = {0};
+    enum status st = listing_read(&l, u->client, update_prefix(u), 0, ret_error);
+    struct build b = build_of(u, &l, &plan);
+
+    *ret_answer = ANSWER_NONE;
+    *ret_rejection = (struct error){0};
+    manifest_init(&plan);
+    plan.rev = plan_id;
+    if (st == ST_OK && !l.keys.is_raftd)
+        st = read_marker_sizes(&l, u->client, ret_error);
+    if (st == ST_OK)
+        st = plan_read_candidate(u->client, update_prefix(u), plan_id, &l, &found, ret_error);
+    if (st == ST_OK && found.id) {
+        st = check_only(u, &l, &b, ret_error);
+        *ret_answer = st != ST_OK ? ANSWER_REJECTED : b.is_changed ? ANSWER_READY : ANSWER_UNCHANGED;
+    }
+    if (*ret_answer == ANSWER_REJECTED && !b.is_store_error) {
+        *ret_rejection = *ret_error;
+        st = ST_OK;
+    }
+    manifest_fini(&plan);
+    listing_fini(&l);
+    return st;
+}
+
+/* ---- without the store ---- */
+
 bool update_offline(struct updater *u, struct update *ret_update)
 {
     struct mirror *m = u->mirror;
@@ -245,8 +332,10 @@ bool update_offline(struct updater *u, struct update *ret_update)
         render_load(m, &source, &is_intact, &error) == ST_OK)
         is_intact &= slice_equal(source.prefix, m->options.prefix) && source.rev >= m->current.rev;
     if (is_intact) {
-        *ret_update = (struct update){.rev = source.rev};
-        if (render_and_deploy(u, &source, source.rev, ret_update, &error) != ST_OK)
+        struct build b = {.plan = &source, .read_rev = source.rev};
+        u->is_rendered = render_and_deploy(u, &b, RENDER_SOURCE, DEPLOY_REVERSIBLE, &error) == ST_OK;
+        *ret_update = (struct update){.rev = source.rev, .is_switched = u->is_rendered && b.is_changed};
+        if (!u->is_rendered)
             ret_update->rejection = error;
     }
     manifest_fini(&source);

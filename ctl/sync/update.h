@@ -3,6 +3,7 @@
 #ifndef CTL_SYNC_UPDATE_H
 #define CTL_SYNC_UPDATE_H
 
+#include "ctl/rollout/report.h"
 #include "ctl/sync/trial.h"
 
 struct updater {
@@ -17,7 +18,11 @@ struct updater {
     struct slice host;        /* whose ticket to read; may be empty */
     struct unproven unproven; /* as of the last update */
     struct trial trial;
-    int64_t left_candidate; /* the ID of the rollout from which the host has returned at its deadline */
+    int64_t left_candidate;   /* the ID of the rollout from which the host has returned by itself */
+    struct error left_reason; /* why it rejects that candidate from then on */
+    bool is_unhealthy;        /* the health command fails; the caller sets it */
+    int64_t tried_rev;        /* of the last update */
+    bool was_failing;         /* the service, before the first attempt at tried_rev */
 };
 
 struct update {
@@ -34,6 +39,9 @@ struct slice update_prefix(const struct updater *u);
 enum status update_find_layout(struct updater *u, struct slice *ret_key, struct error *ret_error) MUST_CHECK;
 /* Fails only if the store does; then there is nothing to report. Call mirror_tidy afterwards. */
 enum status update_run(struct updater *u, struct update *ret_update, struct error *ret_error) MUST_CHECK;
+/* Builds and checks the candidate of a plan, and leaves the target alone. Fails only if the store does. Call mirror_tidy afterwards. */
+enum status update_prepare(struct updater *u, int64_t plan_id, enum answer *ret_answer, struct error *ret_rejection,
+                           struct error *ret_error) MUST_CHECK;
 /* Renders and deploys the tree that was fetched last, without the store. Returns false if there is none. */
 bool update_offline(struct updater *u, struct update *ret_update);
 

@@ -212,7 +212,7 @@ static bool needs_staging(const struct changes *ch)
 
 static enum status commit_staged(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
 {
-    struct staged_commit s = {ch->directory, &ch->head, &ch->steps, &ch->rollback, ch->confirm_seconds, ch->is_dry_run};
+    struct staged_commit s = {ch->directory, &ch->head, &ch->steps, &ch->rollback, ch->confirm_seconds, ch->is_dry_run, ch->is_rollback};
 
     return staged_commit_run(&s, c, ret_rev, ret_error);
 }

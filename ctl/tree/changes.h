@@ -18,6 +18,7 @@ struct changes {
     int64_t confirm_seconds;    /* 0: no rollback */
     const struct key_set *base; /* set by changes_require_unchanged */
     bool is_dry_run;            /* check sizes, permissions and free space, and change nothing */
+    bool is_rollback;           /* see struct staged_commit */
 };
 
 void changes_init(struct changes *ch, struct slice directory, bool is_dry_run);

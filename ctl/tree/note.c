@@ -37,17 +37,18 @@ static void drop_stamp(struct step_list *steps, struct slice key)
     steps->count = kept;
 }
 
-void note_add(const struct note *n, struct changes *ch)
+void note_add(const struct note *n, struct slice directory, struct changes *ch)
 {
     Raftfs__Note m = RAFTFS__NOTE__INIT;
     struct buf key = {0};
     uint8_t *value;
 
-    m.directory = field_of_slice(ch->directory);
+    m.directory = field_of_slice(directory);
     m.message = field_of_slice(n->message);
     m.commit = field_of_slice(n->commit);
+    m.rollback_of = n->rollback_of;
     value = arena_alloc(&ch->steps.arena, raftfs__note__get_packed_size(&m));
-    attributes_stamp_key(ch->directory, &key);
+    attributes_stamp_key(directory, &key);
     drop_stamp(&ch->steps, buf_slice(&key));
     step_list_begin(&ch->steps, false);
     step_list_put(&ch->steps, buf_slice(&key), slice_of(value, raftfs__note__pack(&m, value)));
@@ -80,6 +81,20 @@ static const Raftfs__Note *decode(const Mvccpb__KeyValue *kv, struct arena *aren
     m = slice_equal(buf_slice(&key), key_of(kv)) ? m : NULL;
     buf_fini(&key);
     return m;
+}
+
+bool note_rolls_back(const struct listing *l, int64_t rev)
+{
+    struct arena arena;
+    bool is_found = false;
+
+    arena_init(&arena);
+    for (size_t i = 0; !is_found && i < l->first_file; i++) {
+        const Raftfs__Note *m = l->keys.list[i]->mod_revision > rev ? decode(l->keys.list[i], &arena) : NULL;
+        is_found = m && m->rollback_of && m->rollback_of <= rev;
+    }
+    arena_fini(&arena);
+    return is_found;
 }
 
 /* An etcd client's deletion writes no stamp, so only the number of keys shows one that came after the last put. */
@@ -135,7 +150,8 @@ void note_history_take(struct note_history *h, const Mvccpb__Event *e)
     if (!m)
         return;
     h->list = mem_grow(h->list, &h->cap, h->count + 1, sizeof *h->list);
-    h->list[h->count++] = (struct revision_note){e->kv->mod_revision, {slice_of_field(m->message), slice_of_field(m->commit)}};
+    h->list[h->count++] =
+        (struct revision_note){e->kv->mod_revision, {slice_of_field(m->message), slice_of_field(m->commit), m->rollback_of}};
 }
 
 static void on_event(void *arg, const Mvccpb__Event *e)

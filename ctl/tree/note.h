@@ -14,15 +14,18 @@
 
 #define NOTE_MESSAGE_BYTES_MAX 16384u
 
-/* Either part may be empty. */
+/* Any part may be empty. */
 struct note {
     struct slice message, commit;
+    int64_t rollback_of; /* the revision that publish --wait has taken back with this one */
 };
 
 /* Checks the value of --message, which may be NULL. Fails with ST_NOT_UNDERSTOOD. */
 enum status note_check_message(const char *message, struct error *ret_error) MUST_CHECK;
-/* Adds a note to complete changes. */
-void note_add(const struct note *n, struct changes *ch);
+/* Adds a note to complete changes, in the stamp of ch->directory or of one of its subdirectories. */
+void note_add(const struct note *n, struct slice directory, struct changes *ch);
+/* Returns whether a note of the tree says that a publication which the revision `rev` contains was rolled back later. */
+bool note_rolls_back(const struct listing *l, int64_t rev);
 /* Finds out whether the last write to a tree has a note: in the tree, or in a parent that the user may read. Blocks. */
 enum status note_find_last(const struct listing *l, struct client *c, struct slice prefix, bool *ret_exists,
                            struct error *ret_error) MUST_CHECK;

@@ -102,18 +102,80 @@ static void undo_init(struct undo *u, struct slice path, int64_t rev)
     buf_fini(&top);
 }
 
-enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_t rev, struct error *ret_error)
+static enum status read_revisions(struct undo *u, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
+                                  struct error *ret_error)
 {
-    struct path_query p = {.key = key, .first_rev = rev, .last_rev = rev, .is_exact = true, .change_fn = on_change, .arg = u};
+    struct path_query p = {.key = key, .first_rev = first_rev, .last_rev = last_rev, .is_exact = true, .change_fn = on_change, .arg = u};
     enum status st;
 
-    undo_init(u, key, rev);
-    u->own_before.rev = rev - 1;
-    st = history_read_path(&p, c, ret_error);
+    undo_init(u, key, last_rev);
+    u->own_before.rev = first_rev - 1;
+    st = first_rev <= last_rev ? history_read_path(&p, c, ret_error) : ST_OK;
     undo_merge(u);
-    if (st == ST_OK)
-        st = read_state(u, c, true, &u->own_before, ret_error);
+    return st == ST_OK ? read_state(u, c, true, &u->own_before, ret_error) : st;
+}
+
+enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_t rev, struct error *ret_error)
+{
+    enum status st = read_revisions(u, c, key, rev, rev, ret_error);
+
     return st == ST_OK ? undo_read_now(u, c, ret_error) : st;
+}
+
+static bool has_same_attributes(struct undo *u, const struct undo_file *f)
+{
+    bool is_dir = f->key.data[f->key.len - 1] == '/';
+    bool had_some = entry_of_key(u->before, f->key, is_dir, &u->arena).attributes;
+
+    if (had_some != (entry_of_key(u->now, f->key, is_dir, &u->arena).attributes != NULL))
+        return false;
+    return !had_some || attributes_equal_but_for_times(value_of(key_set_find(u->before, f->attributes)),
+                                                       value_of(key_set_find(u->now, f->attributes)), &u->arena);
+}
+
+enum status undo_read_since(struct undo *u, struct client *c, struct slice key, int64_t old_rev, int64_t current_rev,
+                            struct error *ret_error)
+{
+    enum status st = read_revisions(u, c, key, old_rev + 1, current_rev, ret_error);
+    size_t kept = 0;
+
+    u->own_now.rev = current_rev;
+    if (st == ST_OK)
+        st = read_state(u, c, true, &u->own_now, ret_error);
+    for (size_t i = 0; st == ST_OK && i < u->count; i++) {
+        struct undo_file f = u->list[i];
+        const Mvccpb__KeyValue *old = key_set_find(u->before, f.key), *now = key_set_find(u->now, f.key);
+        f.is_changed = !old != !now || (old && !slice_equal(value_of(old), value_of(now)));
+        f.are_attributes_changed = !has_same_attributes(u, &f);
+        if (f.is_changed || f.are_attributes_changed)
+            u->list[kept++] = f;
+    }
+    u->count = kept;
+    return st;
+}
+
+/* Lists the files that the steps write. A stamp belongs to none. */
+static void add_written(struct undo *u, const struct step_list *steps)
+{
+    struct buf owner = {0};
+
+    for (size_t i = 0; i < steps->count; i++)
+        for (size_t k = 0; k < steps->list[i]->n_success; k++) {
+            const Raftfs__Write *w = steps->list[i]->success[k];
+            if (w->key.len && w->key.data[0])
+                add(u, slice_of_field(w->key), false, w->remove);
+            else if (attributes_owner_key(slice_of_field(w->key), &owner))
+                add(u, buf_slice(&owner), true, w->remove);
+        }
+    undo_merge(u);
+    buf_fini(&owner);
+}
+
+enum status undo_save(struct undo *u, struct client *c, const struct changes *ch, struct error *ret_error)
+{
+    undo_init(u, ch->directory, 0);
+    add_written(u, &ch->steps);
+    return read_state(u, c, true, &u->own_before, ret_error);
 }
 
 void undo_fini(struct undo *u)
@@ -371,27 +433,19 @@ enum status undo_build_rollback(const struct tree_diff *d, struct key_set *curre
                                 struct error *ret_error)
 {
     struct slice *written = mem_alloc((ch->steps.count + 1) * sizeof *written);
-    struct buf owner = {0};
     struct undo u;
     enum status st;
 
     undo_init(&u, ch->directory, PENDING_REV);
     u.before = current;
     predict_keys(d, current, &u.own_now);
-    for (size_t i = 0; i < ch->steps.count; i++) {
-        const Raftfs__Write *w = ch->steps.list[i]->success[0];
-        written[i] = slice_of_field(w->key);
-        if (w->key.len && w->key.data[0])
-            add(&u, slice_of_field(w->key), false, w->remove);
-        else if (attributes_owner_key(slice_of_field(w->key), &owner))
-            add(&u, buf_slice(&owner), true, w->remove);
-    }
-    undo_merge(&u);
+    for (size_t i = 0; i < ch->steps.count; i++)
+        written[i] = slice_of_field(ch->steps.list[i]->success[0]->key);
+    add_written(&u, &ch->steps);
     st = key_set_fetch_values(current, c, written, ch->steps.count, ret_error);
     if (st == ST_OK && u.count)
         (void)build_steps(&u, false, &ch->rollback);
     undo_fini(&u);
-    buf_fini(&owner);
     free(written);
     return st;
 }

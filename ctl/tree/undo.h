@@ -19,7 +19,7 @@ struct undo_file {
 
 struct undo {
     struct arena arena;
-    int64_t rev;
+    int64_t rev;            /* the last revision that is undone */
     struct slice top;       /* the path being undone, as a directory prefix */
     bool is_confined;       /* write nothing above top, where the user may lack permission */
     struct undo_file *list; /* sorted */
@@ -34,6 +34,11 @@ struct undo {
  * gone. Call undo_fini even after a failure.
  */
 enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_t rev, struct error *ret_error) MUST_CHECK;
+/* Initializes u with what has changed at `key` and below between two revisions, and is not as it was. Works as undo_read otherwise. */
+enum status undo_read_since(struct undo *u, struct client *c, struct slice key, int64_t old_rev, int64_t current_rev,
+                            struct error *ret_error) MUST_CHECK;
+/* Initializes u with what the changes are about to replace, so that their undo needs no history. Set u->rev after the commit. */
+enum status undo_save(struct undo *u, struct client *c, const struct changes *ch, struct error *ret_error) MUST_CHECK;
 void undo_fini(struct undo *u);
 
 /* Reads the current keys again. */

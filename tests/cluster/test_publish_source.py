@@ -394,6 +394,19 @@ def test_encrypted_files_and_pointers_in_a_checkout_get_a_warning(node, app, tmp
         assert named(preview(node, app, "app", *options, cwd=tmp_path)[1], "still encrypted") == expected
 
 
+def test_world_writable_files_get_a_warning_from_publish(node, app, tmp_path):
+    link(fill(tmp_path, dict.fromkeys(["open", "group", "d/f", "sticky/f", "excluded"], "1")), {"link": "open"})
+    for name, mode in {".": 0o777, "open": 0o666, "group": 0o664, "d": 0o757, "sticky": 0o1777, "excluded": 0o666}.items():
+        (tmp_path / name).chmod(mode)
+    done = attempt(node, "publish", ".", app, "--exclude=excluded", cwd=tmp_path)
+    assert done.returncode == 0 and named(done.stderr, "world-writable") == {".", "./open", "./d"}
+    assert attempt(node, "diff", tmp_path, app).stderr == ""
+    for i in range(20):
+        fill(tmp_path, {f"\x1b{i}": "1"}).joinpath(f"\x1b{i}").chmod(0o666)
+    (line,) = attempt(node, "publish", tmp_path, app).stderr.splitlines()
+    assert " and 13 more; " in line and "\x1b" not in line
+
+
 def test_max_delete_counts_files(node, app, tmp_path):
     full = fill(tmp_path / "full", {f"{i // 5}/{i}": "1" for i in range(10)})
     (full / "empty").mkdir()

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the files of raftctl sync: the input is used as a settings file, and as a manifest. */
 #include "ctl/rollout/candidate.h"
+#include "ctl/rollout/roster.h"
 #include "ctl/rollout/waves.h"
 #include "ctl/sync/changes.h"
 #include "ctl/sync/settings.h"
@@ -66,9 +67,33 @@ static void try_rollout(struct slice bytes)
     listing_fini(&l);
 }
 
+static void try_hosts(struct slice bytes)
+{
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    struct roster roster, again;
+    struct buf encoded = {0};
+    struct report report;
+
+    kv.value = field_of_slice(bytes);
+    INVARIANT(ticket_decode(&kv).plan_id >= 0);
+    roster_init(&roster, slice_of_text("/app/"), NULL);
+    roster_init(&again, roster.prefix, NULL);
+    roster_decode(&roster, bytes);
+    roster_encode(&roster, &encoded);
+    roster_decode(&again, buf_slice(&encoded));
+    INVARIANT(again.count == roster.count);
+    if (report_decode(bytes, &roster.arena, &report))
+        for (size_t i = 0; i < report.error.len; i++)
+            INVARIANT(report.error.data[i] >= ' ');
+    roster_fini(&roster);
+    roster_fini(&again);
+    buf_fini(&encoded);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     try_rollout(slice_of(data, size));
+    try_hosts(slice_of(data, size));
     try_settings(slice_of(data, size));
     try_manifest(slice_of(data, size));
     return 0;

@@ -175,7 +175,7 @@ def test_one_file_takes_part_in_the_rollouts_of_its_directory(node, publish, sta
     assert raftctl.run(node, "rollout", "/app/proxy.cfg", "--json").strip() == "[]"
     publish({"proxy.cfg": "2", "other": "1"}, "--wait")
     publish({"proxy.cfg": "2", "other": "2"}, "--wait")
-    with pytest.raises(AssertionError, match="host host rejected revision .* rolled back"):
+    with pytest.raises(AssertionError, match=r"host host \(/app/proxy.cfg\) rejected revision .* rolled back"):
         publish({"proxy.cfg": "broken", "other": "2"}, "--wait")
     with pytest.raises(AssertionError, match="/app/proxy.cfg is not a file in the store"):
         publish({"other": "2"}, "--wait")
@@ -364,7 +364,7 @@ def test_local_changes_are_reported_and_healed_by_the_next_publication(node, pub
         wait_with(clock, paths, lambda paths=paths: syncing.hosts(node)["host"]["error"] == f"modified on the host: {paths}")
         assert states(node) == {"host": "modified"}
         failed = subprocess.run(raftctl.command(node, "rollout", "/app", "--wait"), capture_output=True, text=True, check=False)
-        assert failed.returncode == 1 and "1 has files that were modified" in failed.stderr
+        assert failed.returncode == 1 and "has files that were modified" in failed.stderr
         publish({"limit": str(number), "dir/same": "1"}, "--wait")
         assert texts(host.dir) == {"limit": str(number), "dir/same": "1"}
     (host.dir / "limit").write_text("x")

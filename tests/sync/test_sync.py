@@ -202,7 +202,7 @@ def test_hosts_report_what_they_apply_and_reject(node, publish, start):
     assert "another raftctl sync is running" in refusal(node, lax.dir)
 
     bad = publish({"limit": "broken", "extra": "1"})
-    assert re.fullmatch(r"raftctl: host strict rejected revision \d+: check failed with exit status 1: broken\n", failed_wait(node))
+    assert re.fullmatch(r"raftctl: host strict rejected revision \d+: check failed with exit status 1: broken; the .*\n", failed_wait(node))
     wait_states(node, {"strict": "rejected", "lax": "applied"})
     assert {name: row["revision"] for name, row in syncing.hosts(node).items()} == {"strict": good, "lax": bad}
     assert re.search(rf"^strict +rejected +{good} .* {strict.dir} +check failed", raftctl.run(node, "rollout", "/app"), re.M)
@@ -216,7 +216,7 @@ def test_hosts_report_what_they_apply_and_reject(node, publish, start):
         kv.delete(channel, b"/app/extra")  # raises no mod revision
     wait_states(node, {"strict": "applied", "lax": "pending"})
     late = failed_wait(node, "--wait-timeout=1ms")
-    assert late.startswith("lax: pending") and "1 did not finish in time" in late
+    assert "did not answer within --wait-timeout" in late and "stays published" in late
     lax.process.send_signal(signal.SIGCONT)
     lax.wait_for({"limit": "1"})
 
@@ -254,7 +254,7 @@ def test_a_host_that_disappears_stays_listed_until_it_is_forgotten(raftd, start,
         start(node, "here")
         wait_until("it has reported", lambda: "here" in states(node))
         incomplete = failed_wait(node)
-        assert incomplete.startswith("gone: missing") and "only 1 of 3 hosts" in incomplete
+        assert incomplete.startswith("not covered: host gone is missing") and "only 1 of 3 hosts" in incomplete
         assert "no host named" in raftctl.refusal(node, "rollout", "/app", "--forget=typo")
         assert raftctl.run(node, "rollout", "/app", "--forget=gone") == "gone: forgotten\n"
         assert raftctl.run(node, "rollout", "/app", "--forget-missing") == "gone-too: forgotten\n"
@@ -309,7 +309,7 @@ def test_reports_are_untrusted_and_a_shared_name_is_noticed(node, publish, start
     put(node, b"rollout:/app//junk", b"[")
     put(node, b"rollout:/app//\x1b[2J", b'{"seen": 999999, "time": 99999999999999999999, "dir": 1, "error": "\\u001b[2J"}')
     assert states(node)["junk"] == "missing"
-    assert "\x1b" not in raftctl.run(node, "rollout", "/app") + raftctl.refusal(node, "rollout", "/app", "--wait")
+    assert "\x1b" not in raftctl.run(node, "rollout", "/app") + failed_wait(node)
 
 
 def test_users_of_one_prefix_publish_and_sync_many_files_with_modes(raftd, tmp_path):

@@ -1,14 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """publish --wait succeeds only if every host runs what it published, and a rejected change does not stay."""
 
-import contextlib
 import json
-import os
 import pathlib
 import signal
 import subprocess
 
-import clocks
 import kv
 import pytest
 import raftctl
@@ -84,58 +81,12 @@ def test_a_rejected_value_that_is_written_again_is_still_rolled_back(node, host,
     assert stored(node, "limit") == "1"
 
 
-def test_a_rejected_file_that_the_rollback_of_another_writer_brings_back_is_reverted(node, publish, tmp_path):
-    """The test plays the host, which is pending between its reports."""
-
-    def report(revision, **fields):
-        put(node, b"rollout:/app//web", json.dumps({"seen": revision, **fields}).encode())
-
-    publish({"limit": "1", "other": "1"})
-    report(0)
-    put(node, b"rollout:/app//web/alive", b"")
-    command = raftctl.command(node, "publish", fill(tmp_path / "next", {"limit": "broken", "other": "2"}), "/app", "--wait")
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as publisher:
-        try:
-            publisher.stdout.readline()
-            report(put(node, b"/app/limit", b"also broken"), error="no")
-            assert "1 change undone" in publisher.stdout.readline()
-            report(put(node, b"/app/limit", b"broken"), error="no")
-            report(raftctl.revision(publisher.stdout.readline()))
-            assert publisher.wait() == 1 and (stored(node, "limit"), stored(node, "other")) == ("1", "1")
-        finally:
-            publisher.kill()
-
-
-def test_a_stalled_publisher_also_reverts_the_rejected_files_that_it_brings_back(node, host, tmp_path):
-    with contextlib.ExitStack() as stack:
-        clock = stack.enter_context(contextlib.closing(clocks.Clock()))
-
-        def begin(text, **how):
-            source = fill(tmp_path / text, {"limit": text, "other": "1"})
-            command = raftctl.command(node, "publish", source, "/app", "--wait", "--wait-timeout=1000h", "--command-timeout=1000h")
-            publisher = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, **how))
-            stack.callback(publisher.kill)
-            publisher.stdout.readline()
-            return publisher
-
-        host.process.send_signal(signal.SIGSTOP)
-        stack.callback(host.process.send_signal, signal.SIGCONT)
-        early = [begin(f"broken {i}", env=clock.add_to(dict(os.environ))) for i in range(2)]
-        stalled = begin("broken too")
-        stalled.send_signal(signal.SIGSTOP)
-        put(node, b"/app/other", b"theirs")
-        host.process.send_signal(signal.SIGCONT)
-        wait_until("the early ones give up", lambda: clock.advance(1) or [p.poll() for p in early] == [1, 1])
-        stalled.send_signal(signal.SIGCONT)
-        assert stalled.wait() == 1 and stored(node, "limit") == "1"
-    assert syncing.texts(host.dir) == {"limit": "1", "other": "theirs"}
-
-
 def test_clones_with_one_name_count_as_two_hosts(node, publish, start):
     publish({"limit": "1"})
-    start(node, "web")
+    first = start(node, "web", CHECK)
     wait_states(node, {"web": "applied"})
-    start(node, "clone", "--name=web", CHECK).wait_logged("event=sync.name_shared")
+    start(node, "clone", "--name=web")
+    first.wait_logged("event=sync.name_shared")
     with pytest.raises(AssertionError, match=r"host web~\w{6} rejected.*rolled back"):
         publish({"limit": "broken"}, "--wait")
     publish({"limit": "2"}, "--wait")

@@ -50,7 +50,7 @@ def fleet(node, publish, start):
 
     def run(names, *options, **how):
         publish(ONE)
-        hosts = [start(node, name, CHECK, RECORD, HEALTH, *options, **how) for name in names]
+        hosts = [start(node, name, CHECK, RECORD, HEALTH, "--health-interval=50ms", *options, **how) for name in names]
         wait_states(node, dict.fromkeys(names, "applied"))
         return hosts
 
@@ -97,33 +97,47 @@ def test_a_good_change_reaches_each_host_with_one_reload(node, fleet, tmp_path):
     assert not any((host.state / "trial").exists() for host in hosts)
 
 
-@pytest.mark.parametrize(("text", "reason", "seen"), [("sick", "is unhealthy", ["1", "sick", "1"]), ("broken", "rejected it", ["1"])])
-def test_a_bad_change_stops_at_the_canary(node, fleet, roll, text, reason, seen):
+def test_a_bad_change_stops_at_the_canary(node, fleet, roll):
     a, b = fleet("ab")
-    status, error = roll({"limit": text}, "1,100%", "--canary=b")
-    assert status == 1 and f"stopped in wave 1 of 2: host b {reason}" in error and "back on the proven version" in error
-    assert (loaded(a), loaded(b), stored(node)) == (["1"], seen, "1")
+    status, error = roll({"limit": "sick"}, "1,100%", "--canary=b")
+    assert status == 1 and "stopped in wave 1 of 2: host b rejected the change: the service became unhealthy" in error
+    assert error.count("exit status 1: sick") == 1 and "back on the proven version" in error
+    assert (loaded(a), loaded(b), stored(node)) == (["1"], ["1", "sick", "1"], "1")
+
+
+@pytest.mark.parametrize("cause", ["check", "backup file"])
+def test_a_change_that_the_last_host_rejects_is_loaded_nowhere(node, fleet, start, roll, cause):
+    (a,) = fleet("a")
+    z = start(node, "z", *["--check=! grep 2 limit"] * (cause == "check"))
+    wait_states(node, dict.fromkeys("az", "applied"))
+    if cause == "backup file":
+        (z.dir / "limit~").touch()
+    status, error = roll(TWO, "1,100%")
+    assert status == 1 and "before its first wave: host z rejected the change" in error and "no host has loaded the change" in error
+    assert (loaded(a), stored(node)) == (["1"], "1")
 
 
 def test_unfit_hosts_neither_block_nor_prove_and_some_may_fail(node, fleet, start, roll):
-    a, _ = fleet("ab", "--health-interval=50ms")
+    a, _ = fleet("ab")
     start(node, "c", "--check=! grep 2 limit")
     put(node, b"rollout:/app//gone", b"{}")
     (a.home / "ill").touch()
     wait_until("a is unhealthy", lambda: syncing.hosts(node)["a"]["health"] == "failing")
     wait_states(node, dict.fromkeys("abc", "applied") | {"gone": "missing"})
-    assert "host a is unhealthy" in roll(TWO, "1", "--canary=a")[1] and "no host named" in roll(TWO, "1", "--canary=x")[1]
+    assert "host gone is missing" in roll(TWO, "1", "--canary=gone")[1] and "no host named" in roll(TWO, "1", "--canary=x")[1]
+    assert "host a is still unhealthy with the change" in roll({"limit": "3"}, "1,100%", "--canary=a")[1]
     assert roll(TWO, "1,100%")[0] == 1
     status, error = roll(TWO, "1,100%", "--max-failed=1")
     assert status == 0 and stored(node) == "2", error
-    assert all(line in error for line in ("skipped: host a is unhealthy", "skipped: host gone is missing", "failed: host c rejected"))
+    lines = "warning: host a runs the revision, and is still unhealthy", "not covered: host gone is missing", "not covered: host c rejected"
+    assert all(error.count(line) == 1 for line in lines), error
 
 
 def test_a_missing_host_does_not_fail_waves_that_have_nothing_to_change(node, fleet, roll):
     fleet("a")
     put(node, b"rollout:/app//gone", b"{}")
     status, error = roll(ONE, "1,100%")
-    assert status == 0 and "skipped: host gone is missing" in error
+    assert status == 0 and "not covered: host gone is missing" in error
 
 
 def test_steady_health_causes_no_writes(node, fleet):
@@ -131,6 +145,7 @@ def test_steady_health_causes_no_writes(node, fleet):
         return put(node, b"/elsewhere", b"")
 
     (host,) = fleet("a", "--health-interval=10ms")
+    raftctl.run(node, "rollout", "/app", "--wait")  # for the second result after the reload
     first, checks = revision(), (host.home / "checks").stat().st_size
     wait_until("it has run five more times", lambda: (host.home / "checks").stat().st_size > checks + 5)
     assert revision() == first + 1 and "HEALTH" in raftctl.run(node, "rollout", "/app")
@@ -146,9 +161,9 @@ def test_a_rollout_is_visible_exclusive_and_resumed(node, fleet, start, soaking,
     assert "wave 1 of 2, 1 of 2 hosts, soaking" in raftctl.run(node, "rollout", "/app")
     metrics = raftctl.run(node, "rollout", "/app", "--metrics")
     assert 'raftfs_rollout_wave{path="/app"} 1\n' in metrics and '{path="/app",state="candidate"} 1\n' in metrics
-    for options in [], ["--waves=1"]:
-        refusal = raftctl.refusal(node, "publish", fill(tmp_path / "rival", {"limit": "3"}), "/app", *options)
-        assert "is rolling out 1 change (more) to /app" in refusal
+    assert "is rolling out 1 change (more) to /app" in raftctl.refusal(node, "publish", fill(tmp_path / "rival", {"limit": "3"}), "/app")
+    status, error = roll({"limit": "3"}, "1", "--wait-timeout=1ms")
+    assert status == 1 and "is rolling out 1 change (more) to /app/, and is in wave 1 of 2; nothing was published" in error
     publisher.kill()
     a.kill9()
     a.start()
@@ -160,7 +175,7 @@ def test_a_host_restores_modified_files_before_it_answers_a_roll_call(node, publ
     publish(ONE)
     host_clock.set_slowdown(100_000)  # no periodic scan finds the change first
     edit = "if grep 2 app/limit && mkdir edited; then echo local > app/limit; fi"
-    host = start(node, "a", f"--health=! grep local app/limit && {edit}", RECORD, clock=host_clock)
+    host = start(node, "a", f"{RECORD}; {edit}", clock=host_clock)
     wait_states(node, {"a": "applied"})
     assert roll(TWO, "1")[0] == 0 and loaded(host) == ["1", "2", "2"]
 
@@ -225,7 +240,7 @@ def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking,
     host.wait_logged("event=sync.returned")
     node.start()
     host.wait_logged("event=sync.rejected")
-    assert "host a rejected it: the host lost the store" in publisher.stderr.read() and publisher.wait() == 1
+    assert "host a rejected the change: the store was out of reach" in publisher.stderr.read() and publisher.wait() == 1
     assert loaded(host) == ["1", "2", "1"]
 
 
@@ -315,7 +330,7 @@ def test_release_0_3_0_never_sees_a_candidate_and_reads_the_new_reports(node, fl
             soaking().kill()
             assert "pending" in subprocess.check_output(released("rollout", "/app"), text=True)
             assert (tmp_path / "old.loaded").read_text() == "1"
-            assert "skipped: host 0old cannot take part" in roll(TWO, "1,100%")[1] and (tmp_path / "old.loaded").read_text() == "12"
+            assert "not in the waves: host 0old runs raftctl 0.3.0" in roll(TWO, "1,100%")[1] and (tmp_path / "old.loaded").read_text() == "12"
             words = "publish", fill(tmp_path / "source", ONE), "/app", "--wait"
             assert "applied on 2 hosts" in subprocess.check_output(released(*words), text=True)
         finally:

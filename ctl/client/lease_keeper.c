@@ -1,0 +1,99 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/client/lease_keeper.h"
+
+#include "common/clock.h"
+#include "ctl/client/rpc.h"
+#include "proto/wire.h"
+
+#define RENEWALS_PER_TTL 3
+
+static int64_t next_renewal_ns(const struct lease_keeper *k)
+{
+    return loop_now_ns(k->client->loop) + k->ttl_s * NS_PER_S / RENEWALS_PER_TTL;
+}
+
+/* After a timeout or a failover the lease probably still exists, and the next renewal tries again. */
+static void on_renewed(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct lease_keeper *k = arg;
+    Etcdserverpb__LeaseKeepAliveResponse *response =
+        st == ST_OK ? etcdserverpb__lease_keep_alive_response__unpack(NULL, message.len, message.data) : NULL;
+
+    (void)text;
+    k->renewal = NULL;
+    k->was_refused = response ? response->ttl <= 0 : st != ST_DEADLINE && status_grpc_code(st) != GRPC_UNAVAILABLE;
+    if (response)
+        etcdserverpb__lease_keep_alive_response__free_unpacked(response, NULL);
+}
+
+static void renew(void *arg)
+{
+    struct lease_keeper *k = arg;
+    struct buf request = {0};
+
+    wire_int(&request, 1, k->id);
+    if (k->renewal)
+        grpc_cancel(k->renewal);
+    k->renewal =
+        grpc_unary(k->client->channel, rpc_methods[RPC_LEASE_KEEP_ALIVE].path, buf_slice(&request), next_renewal_ns(k), on_renewed, k);
+    loop_timer_set(k->client->loop, &k->timer, next_renewal_ns(k));
+    buf_fini(&request);
+}
+
+void lease_keeper_adopt(struct lease_keeper *k, struct client *c, int64_t id, int64_t ttl_s)
+{
+    lease_keeper_stop(k);
+    *k = (struct lease_keeper){.client = c, .id = id, .ttl_s = ttl_s};
+    loop_timer_init(&k->timer, renew, k);
+    loop_timer_set(c->loop, &k->timer, loop_now_ns(c->loop));
+}
+
+enum status lease_keeper_grant(struct lease_keeper *k, struct client *c, int64_t ttl_s, struct error *ret_error)
+{
+    const Etcdserverpb__LeaseGrantResponse *granted = NULL;
+    struct buf request = {0};
+    struct arena arena;
+    enum status st;
+
+    lease_keeper_stop(k);
+    arena_init(&arena);
+    wire_int(&request, 1, ttl_s);
+    st = rpc_call(c, RPC_LEASE_GRANT, buf_slice(&request), &arena, &granted, ret_error);
+    if (st == ST_OK) {
+        lease_keeper_adopt(k, c, granted->id, ttl_s);
+        loop_timer_set(c->loop, &k->timer, next_renewal_ns(k));
+        k->cluster_id = granted->header ? granted->header->cluster_id : 0;
+    }
+    buf_fini(&request);
+    arena_fini(&arena);
+    return st;
+}
+
+void lease_keeper_stop(struct lease_keeper *k)
+{
+    if (k->renewal)
+        grpc_cancel(k->renewal);
+    if (k->client)
+        loop_timer_cancel(k->client->loop, &k->timer);
+    *k = (struct lease_keeper){0};
+}
+
+void lease_keeper_revoke(struct lease_keeper *k)
+{
+    struct client *c = k->client;
+    int64_t id = k->id;
+
+    lease_keeper_stop(k);
+    if (id)
+        lease_discard(c, id);
+}
+
+void lease_discard(struct client *c, int64_t id)
+{
+    struct buf request = {0};
+    struct error ignored;
+
+    wire_int(&request, 1, id);
+    (void)!rpc_send(c, RPC_LEASE_REVOKE, buf_slice(&request), &ignored);
+    buf_fini(&request);
+}

@@ -1,0 +1,106 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/rollout/lock.h"
+
+#include "ctl/rollout/json_fields.h"
+#include "ctl/tree/path.h"
+
+#define NO_END slice_of(NULL, 0)
+
+static enum status put_lock(const struct lease_keeper *lease, struct client *c, struct slice key, const struct plan *owner, bool takes_over,
+                            struct error *ret_error)
+{
+    struct json_object *object = fields_new();
+    struct buf value = {0}, request = {0};
+    enum status st;
+
+    fields_add_text(object, "by", owner->by);
+    fields_add_text(object, "what", owner->what);
+    fields_finish(object, &value);
+    if (!takes_over)
+        txn_if_mod(&request, key, 0);
+    txn_put(&request, TXN_THEN, key, buf_slice(&value), lease->id);
+    st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
+    buf_fini(&value);
+    buf_fini(&request);
+    return st;
+}
+
+/* Lists the locks that overlap with that of the directory, without their values, and among other staging keys. */
+static enum status list_others(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
+{
+    struct buf key = {0};
+    enum status st;
+
+    k->is_keys_only = true;
+    buf_append(&key, STAGING_BEGIN, sizeof STAGING_BEGIN - 1);
+    buf_append_slice(&key, prefix);
+    st = listing_read_prefix(k, c, buf_slice(&key), ret_error);
+    while ((st == ST_OK || st == ST_PERMISSION_DENIED) && prefix.len > 1) {
+        prefix = parent_prefix(prefix);
+        plan_key(prefix, PART_LOCK, &key);
+        st = key_set_read(k, c, buf_slice(&key), NO_END, ret_error);
+    }
+    buf_fini(&key);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+static enum status describe(struct client *c, struct slice key, int64_t rev, struct buf *out, struct error *ret_error)
+{
+    struct json_object *object;
+    struct slice prefix = NO_END;
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    k.rev = rev;
+    st = key_set_read(&k, c, key, NO_END, ret_error);
+    object = k.count ? fields_parse(value_of(k.list[0])) : NULL;
+    (void)staging_parse(key, &prefix);
+    buf_append_slice(out, fields_text(object, "by", &k.arena));
+    buf_append_text(out, " is rolling out ");
+    buf_append_slice(out, fields_text(object, "what", &k.arena));
+    buf_append_text(out, " to ");
+    key_to_shell_path(prefix, out);
+    fields_free(object);
+    key_set_fini(&k);
+    return st;
+}
+
+/* *ret_is_held is false if the directory's lock has just been released. */
+static enum status find_holder(const struct lease_keeper *lease, struct client *c, struct slice prefix, struct slice key, bool *ret_is_held,
+                               struct buf *ret_holder, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *oldest = NULL;
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    st = key_set_read(&k, c, key, NO_END, ret_error);
+    oldest = k.count ? k.list[0] : NULL;
+    if (st == ST_OK && oldest && oldest->lease == lease->id)
+        st = list_others(&k, c, prefix, ret_error);
+    for (size_t i = 0; oldest && i < k.count; i++)
+        if (staging_is_lock(key_of(k.list[i])) && k.list[i]->create_revision < oldest->create_revision)
+            oldest = k.list[i];
+    *ret_is_held = oldest != NULL;
+    if (st == ST_OK && oldest && oldest->lease != lease->id)
+        st = describe(c, key_of(oldest), k.rev, ret_holder, ret_error);
+    key_set_fini(&k);
+    return st;
+}
+
+enum status lock_try(struct lease_keeper *lease, struct client *c, struct slice prefix, const struct plan *owner, bool takes_over,
+                     struct buf *ret_holder, struct error *ret_error)
+{
+    struct buf key = {0};
+    enum status st = lease->id && !lease->was_refused ? ST_OK : lease_keeper_grant(lease, c, LOCK_TTL_S, ret_error);
+
+    plan_key(prefix, PART_LOCK, &key);
+    for (bool is_held = false; st == ST_OK && !is_held;) {
+        st = put_lock(lease, c, buf_slice(&key), owner, takes_over, ret_error);
+        if (st == ST_OK)
+            st = find_holder(lease, c, prefix, buf_slice(&key), &is_held, ret_holder, ret_error);
+    }
+    buf_fini(&key);
+    return st;
+}

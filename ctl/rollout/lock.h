@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The lock with which publishers that wait for hosts take turns. It covers a directory, and those above and below it, as far as the user
+ * may read their locks. Of two overlapping locks, the older one holds. It stops no write. The calls block.
+ */
+#ifndef CTL_ROLLOUT_LOCK_H
+#define CTL_ROLLOUT_LOCK_H
+
+#include "ctl/client/lease_keeper.h"
+#include "ctl/rollout/plan.h"
+
+#define LOCK_TTL_S 15
+
+/*
+ * Takes the lock, or a place in its queue. Appends a description of the holder to ret_holder if that is another publisher. `owner` gives
+ * the texts `by` and `what`. With takes_over, it replaces a lock on the same directory. The lease starts as zeros, and revoking it releases
+ * the lock.
+ */
+enum status lock_try(struct lease_keeper *lease, struct client *c, struct slice prefix, const struct plan *owner, bool takes_over,
+                     struct buf *ret_holder, struct error *ret_error) MUST_CHECK;
+
+#endif

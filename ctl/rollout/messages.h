@@ -1,0 +1,34 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a rollout says about its hosts. Lines go to standard error, unless stated otherwise. */
+#ifndef CTL_ROLLOUT_MESSAGES_H
+#define CTL_ROLLOUT_MESSAGES_H
+
+#include "ctl/rollout/poll.h"
+#include "ctl/rollout/roster.h"
+#include "ctl/rollout/waves.h"
+
+struct narrator {
+    const struct roster *roster;
+    struct status_line line; /* is erased before each message */
+};
+
+/* Appends "host NAME", and its synced path if that is not the published directory. */
+void narrate_host(const struct narrator *n, const struct participant *p, struct buf *out);
+/* Appends the host, and why it has failed. `change` is what it may have rejected. */
+void narrate_fault(const struct narrator *n, const struct participant *p, const char *change, struct buf *out);
+/* Prints "LABEL: host NAME TEXT". */
+void narrate_line(struct narrator *n, const char *label, const struct participant *p, const char *text);
+
+/* Names the hosts that are missing, and with has_waves those that the waves cannot reach. */
+void narrate_gaps(struct narrator *n, bool has_waves);
+/* Says which hosts prove less than others: old syncs, and those without a health command. */
+void narrate_weaknesses(struct narrator *n, bool has_waves);
+/* Names the hosts that have failed, vanished or been modified since the last call as not covered. */
+void narrate_losses(struct narrator *n);
+void narrate_waves(struct narrator *n, const struct waves *w, int64_t soak_left_s);
+/* Names the hosts that are not as they were after a failure. Returns the number of those that may still have the change. */
+size_t narrate_return(struct narrator *n, int64_t published_rev, int64_t rollback_rev);
+/* Prints the answers to --check-only on standard output. */
+void narrate_answers(struct narrator *n);
+
+#endif

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The end of a rollout (procedure.h): the verdict, and the return of the hosts after a failure. The calls block. */
+#ifndef CTL_ROLLOUT_OUTCOME_H
+#define CTL_ROLLOUT_OUTCOME_H
+
+#include "ctl/rollout/rollout.h"
+
+/* Ends the poll, and sets the reason, if SIGINT or SIGTERM has arrived. */
+bool outcome_is_interrupted(struct rollout *r, struct poll *p);
+/* Sets the reason from a host that has failed, unless that has been named already. `change` is what it may have rejected. */
+void outcome_blame(struct rollout *r, const char *change);
+/* Ends the waves for r->reason, waits for the hosts, and fails with the one message. */
+enum status outcome_stop(struct rollout *r, struct error *ret_error);
+/* Waits for the verdict on r->publication. If a host fails, it rolls back what was saved, waits for the hosts, and fails likewise. */
+enum status outcome_judge(struct rollout *r, struct error *ret_error) MUST_CHECK;
+
+#endif

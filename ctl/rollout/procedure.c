@@ -1,0 +1,479 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/rollout/procedure.h"
+
+#include <limits.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/escape.h"
+#include "ctl/client/interrupt.h"
+#include "ctl/rollout/candidate.h"
+#include "ctl/rollout/lock.h"
+#include "ctl/rollout/outcome.h"
+#include "ctl/tree/path.h"
+#include "net/tls/digest.h"
+
+#define SLOW_POLL_NS (250 * NS_PER_MS)
+#define WHAT_MESSAGE_BYTES 200 /* of the message, in the plan and the lock */
+
+void rollout_init(struct rollout *r, struct client *c, struct slice prefix, const struct rollout_options *options)
+{
+    const struct passwd *account = getpwuid(geteuid());
+    char host[HOST_NAME_MAX + 1] = "";
+
+    *r = (struct rollout){.client = c, .prefix = prefix, .options = options, .narrator.roster = &r->roster};
+    r->driver = (struct driver){.client = c, .roster = &r->roster};
+    roster_init(&r->roster, prefix, NULL);
+    gethostname(host, sizeof host - 1);
+    if (account)
+        escape_name(slice_of_text(account->pw_name), &r->by);
+    else
+        buf_printf(&r->by, "%ju", (uintmax_t)geteuid());
+    buf_append_byte(&r->by, '@');
+    escape_name(slice_of_text(host), &r->by);
+}
+
+void rollout_fini(struct rollout *r)
+{
+    status_line_end(&r->narrator.line);
+    lease_keeper_stop(&r->driver.lease);
+    lease_keeper_revoke(&r->lock);
+    roster_fini(&r->roster);
+    publication_fini(&r->publication);
+    buf_fini(&r->by);
+    buf_fini(&r->what);
+    buf_fini(&r->digest);
+    buf_fini(&r->reason);
+}
+
+/* ---- 1. the lock ---- */
+
+struct turn {
+    struct rollout *rollout;
+    struct buf holder;   /* describes the rollout that is in the way */
+    struct plan running; /* the rollout of the same change, without its texts; its ID is 0 if there is none */
+    bool has_waited;
+};
+
+/* A plan is in the way even without a lock: its publisher may have died, or be of release 0.4.0. */
+static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
+{
+    struct turn *t = arg;
+    struct rollout *r = t->rollout;
+    struct stored_plan s;
+    enum status st;
+
+    if (outcome_is_interrupted(r, p))
+        return ST_OK;
+    st = stored_plan_read(&s, r->client, r->prefix, ret_error);
+    t->running = s.is_current && s.plan.digest.len && slice_equal(s.plan.digest, buf_slice(&r->digest)) ? s.plan : (struct plan){0};
+    buf_clear(&t->holder);
+    if (st == ST_OK && s.is_current && !t->running.id)
+        stored_plan_describe(&s, r->prefix, &t->holder);
+    else if (st == ST_OK)
+        st = lock_try(&r->lock, r->client, r->prefix, &r->driver.plan, t->running.id != 0, &t->holder, ret_error);
+    stored_plan_fini(&s);
+    p->is_done = !buf_len(&t->holder) || p->start_ns - r->since_ns > r->options->waves.answer_ns;
+    p->pause_ns = SLOW_POLL_NS;
+    if (st == ST_OK && buf_len(&t->holder) && !t->has_waited)
+        fprintf(stderr, "waiting for its turn, because %s\n", buf_text(&t->holder));
+    t->has_waited |= buf_len(&t->holder) > 0;
+    return st;
+}
+
+/* Since release 0.3.0, --wait needs no more than the permissions of a publication, which on etcd do not include the lock. */
+static enum status take_turn(struct turn *t, struct error *ret_error)
+{
+    struct rollout *r = t->rollout;
+    enum status st;
+
+    interrupt_catch();
+    r->since_ns = loop_now_ns(r->client->loop);
+    st = r->is_lock_denied ? ST_OK : poll_until(r->client, r->client->conf->timeout_ns, poll_turn, t, ret_error);
+    if (st == ST_OK && buf_len(&r->reason))
+        return error_set(ret_error, ST_STALE, "%s; nothing was published", buf_text(&r->reason));
+    if (st == ST_OK && buf_len(&t->holder))
+        return error_set(ret_error, ST_BUSY,
+                         "%s; nothing was published. Raise --wait-timeout, or end a rollout in waves with raftctl rollout PATH --abort",
+                         buf_text(&t->holder));
+    if (st == ST_PERMISSION_DENIED && r->options->mode != ROLLOUT_WAIT)
+        return error_set(ret_error, st,
+                         "permission denied for the plan. --waves and --check-only need write permission on all of PATH and, with "
+                         "authentication, raftd 0.3.0 or later, or the root role for the publisher and the hosts");
+    if (st != ST_PERMISSION_DENIED)
+        return st;
+    r->is_lock_denied = true;
+    fputs("note: this user may not take the lock of the directory, so publishers do not wait for each other\n", stderr);
+    return ST_OK;
+}
+
+/* ---- 2. the hosts ---- */
+
+static enum status fail_without_hosts(const struct rollout *r, struct error *ret_error)
+{
+    struct buf path = {0};
+
+    escape_shell_word(slice_of(r->prefix.data, r->prefix.len - (r->prefix.len > 1)), &path);
+    error_set(ret_error, ST_NOT_FOUND,
+              "no running host syncs %s%s, so there is nothing to wait for; start raftctl sync %s DIR, or omit --wait",
+              r->roster.count && r->roster.publication ? "the changed files of " : "", buf_text(&path), buf_text(&path));
+    buf_fini(&path);
+    return ST_NOT_FOUND;
+}
+
+/* It is no failure if running hosts sync the directory, and the change concerns none of them. */
+static enum status check_hosts(const struct rollout *r, struct error *ret_error)
+{
+    bool has_any = false;
+
+    for (size_t i = 0; i < r->roster.count; i++)
+        has_any |= r->roster.hosts[i].before != WAS_MISSING;
+    for (size_t i = 0; !r->roster.count && i < r->roster.fleet.count; i++)
+        has_any |= r->roster.fleet.hosts[i].is_alive && slice_has_prefix(r->roster.fleet.hosts[i].prefix, r->prefix);
+    return has_any ? ST_OK : fail_without_hosts(r, ret_error);
+}
+
+/* A host that is still returning from a stopped rollout would be noted as unhealthy, and its next failure would not count. */
+static enum status poll_hosts(void *arg, struct poll *p, struct error *ret_error)
+{
+    struct rollout *r = arg;
+    const struct publication *publication = r->roster.publication;
+    bool is_returning = false;
+    enum status st;
+
+    if (outcome_is_interrupted(r, p))
+        return error_set(ret_error, ST_STALE, "%s; nothing was published", buf_text(&r->reason));
+    roster_fini(&r->roster);
+    roster_init(&r->roster, r->prefix, publication);
+    st = roster_poll(&r->roster, r->client, ret_error);
+    for (size_t i = 0; i < r->roster.count; i++)
+        is_returning |= r->roster.hosts[i].seen->is_alive && r->roster.hosts[i].seen->report.candidate;
+    p->is_done = !is_returning || r->options->is_dry_run || p->start_ns - r->since_ns > r->options->waves.answer_ns;
+    if (!p->is_done)
+        status_line_show(&r->narrator.line, "waiting for hosts to return from an earlier rollout", "");
+    return st;
+}
+
+static enum status list_hosts(struct rollout *r, struct error *ret_error)
+{
+    enum status st;
+
+    r->since_ns = loop_now_ns(r->client->loop);
+    st = poll_until(r->client, r->client->conf->timeout_ns, poll_hosts, r, ret_error);
+    status_line_end(&r->narrator.line);
+    return st == ST_OK ? check_hosts(r, ret_error) : st;
+}
+
+static bool can_take_part(const struct rollout *r, const struct participant *p)
+{
+    if (p->before == WAS_MISSING || roster_is_parent(&r->roster, p->site))
+        return false;
+    return !p->seen || (p->seen->report.joins_waves && !(p->seen->report.is_old && r->options->mode == ROLLOUT_CHECK));
+}
+
+/* A canary that the change does not concern is passed over, so that one command line serves for all changes. */
+static enum status mark_canary(struct rollout *r, struct slice name, bool is_resumed, struct error *ret_error)
+{
+    bool exists = is_resumed;
+
+    for (size_t i = 0; i < r->roster.fleet.count; i++)
+        exists |= slice_equal(r->roster.fleet.hosts[i].name, name);
+    for (struct participant *p = r->roster.hosts; p < r->roster.hosts + r->roster.count; p++) {
+        p->is_canary |= slice_equal(p->name, name);
+        if (!is_resumed && p->role == ROLE_BYSTANDER && slice_equal(p->name, name) && !roster_is_parent(&r->roster, p->site))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "--canary: choose another one, because host %s %s", (const char *)name.data,
+                             p->before == WAS_MISSING ? "is missing" : "cannot take part in waves");
+    }
+    return exists ? ST_OK
+                  : error_set(ret_error, ST_NOT_FOUND, "--canary: no host named \"%s\" syncs this PATH; raftctl rollout lists the hosts",
+                              (const char *)name.data);
+}
+
+static enum status assign_roles(struct rollout *r, bool is_resumed, struct error *ret_error)
+{
+    bool has_waves = r->options->mode == ROLLOUT_WAVES, has_any = is_resumed || !r->roster.count;
+    enum status st = ST_OK;
+
+    for (struct participant *p = r->roster.hosts; p < r->roster.hosts + r->roster.count; p++) {
+        p->role = can_take_part(r, p) ? ROLE_WAITING : ROLE_BYSTANDER;
+        has_any |= p->role == ROLE_WAITING;
+    }
+    for (struct slice rest = r->options->canaries; st == ST_OK && has_waves && rest.len;)
+        st = mark_canary(r, slice_cut_at(&rest, 0), is_resumed, ret_error);
+    if (st != ST_OK)
+        return st;
+    narrate_gaps(&r->narrator, has_waves);
+    if (has_waves)
+        narrate_weaknesses(&r->narrator, true);
+    if (has_any)
+        return ST_OK;
+    return error_set(ret_error, ST_NOT_FOUND,
+                     has_waves ? "no host can prove the change, so nothing was published; upgrade or start one, or use --wait"
+                               : "no host can check the change; that needs raftctl 0.5.0 on a host that syncs PATH or a part of it");
+}
+
+/* ---- 3. and 4. the check and the waves ---- */
+
+static int64_t soak_left_s(const struct rollout *r)
+{
+    int64_t left_ns = r->waves.since_ns + r->waves.options->soak_ns - loop_now_ns(r->client->loop);
+
+    return r->waves.phase == WAVE_SOAKING && left_ns > 0 ? (left_ns + NS_PER_S - 1) / NS_PER_S : 0;
+}
+
+static void explain_stop(struct rollout *r)
+{
+    const struct participant *unproven = r->waves.unproven;
+
+    outcome_blame(r, "the change");
+    if (buf_len(&r->reason))
+        return;
+    narrate_host(&r->narrator, unproven, &r->reason);
+    buf_append_text(&r->reason, unproven->role == ROLE_FAILED ? " has failed" : " is still unhealthy with the change");
+    buf_append_text(&r->reason, ", and no other host has proven it");
+}
+
+static enum status write_changes(struct rollout *r, struct error *ret_error)
+{
+    const struct waves *w = &r->waves;
+    size_t admitted = waves_count(w, ROLE_ADMITTED);
+    struct plan_progress progress = {w->phase == WAVE_PREPARING ? 0 : (int64_t)w->wave + 1, (int64_t)w->options->count, (int64_t)admitted,
+                                     (int64_t)(admitted + waves_count(w, ROLE_WAITING)), 0};
+
+    if (soak_left_s(r))
+        progress.soak_end_s = r->driver.progress.soak_end_s ? r->driver.progress.soak_end_s : clock_wall_ns() / NS_PER_S + soak_left_s(r);
+    return driver_write(&r->driver, &progress, ret_error);
+}
+
+/* The plan is read after the reports, because its end explains why a host has left the candidate. */
+static enum status poll_waves(void *arg, struct poll *p, struct error *ret_error)
+{
+    struct rollout *r = arg;
+    struct waves *w = &r->waves;
+    enum wave_phase last = r->options->mode == ROLLOUT_CHECK ? WAVE_PREPARED : WAVE_PROVEN, old;
+    enum status st = outcome_is_interrupted(r, p) ? ST_OK : roster_poll(&r->roster, r->client, ret_error);
+
+    if (st == ST_OK && !p->is_done)
+        st = driver_check(&r->driver, &r->reason, ret_error);
+    p->is_done = buf_len(&r->reason) > 0;
+    if (st != ST_OK || p->is_done)
+        return st;
+    w->hosts = r->roster.hosts;
+    w->count = r->roster.count;
+    do {
+        old = w->phase;
+        waves_step(w, old == WAVE_APPLYING ? loop_now_ns(r->client->loop) : p->start_ns);
+    } while (w->phase != old && w->phase < last);
+    if (w->phase == WAVE_STOPPED)
+        explain_stop(r);
+    else if (r->options->mode == ROLLOUT_WAVES)
+        narrate_losses(&r->narrator);
+    p->is_done = w->phase >= last;
+    if (p->is_done)
+        return ST_OK;
+    if (soak_left_s(r) > 1)
+        p->pause_ns = SLOW_POLL_NS;
+    st = write_changes(r, ret_error);
+    narrate_waves(&r->narrator, w, soak_left_s(r));
+    return st;
+}
+
+static enum status stop(struct rollout *r, struct error *ret_error)
+{
+    struct buf reason = {0};
+
+    if (r->driver.progress.wave)
+        buf_printf(&reason, "the rollout stopped in wave %zu of %zu: ", r->waves.wave + 1, r->waves.options->count);
+    else
+        buf_append_text(&reason, "the rollout stopped before its first wave: ");
+    buf_append_slice(&reason, buf_slice(&r->reason));
+    buf_fini(&r->reason);
+    r->reason = reason;
+    return outcome_stop(r, ret_error);
+}
+
+static enum status end_check(struct rollout *r, struct error *ret_error)
+{
+    size_t failed = waves_count(&r->waves, ROLE_FAILED);
+
+    lease_keeper_revoke(&r->driver.lease);
+    if (buf_len(&r->reason))
+        return error_set(ret_error, ST_STALE, "the check did not finish: %s; nothing was changed. Run it again", buf_text(&r->reason));
+    narrate_answers(&r->narrator);
+    if (!failed)
+        return ST_OK;
+    return error_set(ret_error, ST_STALE, "%zu host%s failed the check; nothing was changed. Remove the cause, and check again", failed,
+                     failed == 1 ? "" : "s");
+}
+
+static enum status run_waves(struct rollout *r, struct error *ret_error)
+{
+    enum status st;
+
+    r->waves = (struct waves){.options = &r->options->waves, .hosts = r->roster.hosts, .count = r->roster.count};
+    waves_start(&r->waves, loop_now_ns(r->client->loop));
+    st = poll_until(r->client, r->driver.plan.hold_s * NS_PER_S, poll_waves, r, ret_error);
+    status_line_end(&r->narrator.line);
+    if (st != ST_OK && !r->driver.driver_rev) /* another process goes on */
+        return st;
+    if (st != ST_OK)
+        buf_append_text(&r->reason, ret_error->text);
+    if (r->options->mode == ROLLOUT_CHECK)
+        return end_check(r, ret_error);
+    return buf_len(&r->reason) ? stop(r, ret_error) : ST_OK;
+}
+
+static enum status prove(struct rollout *r, const struct rollout_change *change, const struct plan *running, struct error *ret_error)
+{
+    const struct step_list *steps = &change->changes->steps;
+    int64_t base_rev = change->current->version.read_rev;
+    enum status st = running->id ? driver_take_over(&r->driver, running, ret_error) : list_hosts(r, ret_error);
+
+    if (st == ST_OK && running->id) {
+        fputs("resuming the rollout of these files\n", stderr);
+        st = roster_poll(&r->roster, r->client, ret_error);
+    }
+    if (st == ST_OK)
+        st = assign_roles(r, running->id != 0, ret_error);
+    if (st != ST_OK || r->options->is_dry_run)
+        return st;
+    st = running->id ? driver_resume(&r->driver, steps, base_rev, ret_error) : driver_start(&r->driver, steps, base_rev, ret_error);
+    return st == ST_OK ? run_waves(r, ret_error) : st;
+}
+
+/* ---- the steps together ---- */
+
+/* Only a rollout in waves has a digest, by which the same command resumes it. */
+static enum status describe(struct rollout *r, const struct rollout_change *change, struct error *ret_error)
+{
+    uint8_t sha256[DIGEST_SHA256_BYTES];
+    struct buf bytes = {0};
+    bool is_too_large;
+
+    buf_clear(&r->what);
+    buf_printf(&r->what, "%zu change%s%s", change->count, change->count == 1 ? "" : "s", change->message.len ? " (" : "");
+    escape_name(slice_of(change->message.data, change->message.len < WHAT_MESSAGE_BYTES ? change->message.len : WHAT_MESSAGE_BYTES),
+                &r->what);
+    buf_append_text(&r->what, change->message.len ? ")" : "");
+    if (change->changes && r->options->mode != ROLLOUT_WAIT)
+        candidate_encode(&change->changes->steps, slice_of(NULL, 0), &bytes);
+    digest_sha256(buf_slice(&bytes), sha256);
+    buf_clear(&r->digest);
+    for (size_t i = 0; buf_len(&bytes) && r->options->mode == ROLLOUT_WAVES && i < sizeof sha256; i++)
+        buf_printf(&r->digest, "%02x", sha256[i]);
+    r->driver.plan = (struct plan){.by = buf_slice(&r->by),
+                                   .what = buf_slice(&r->what),
+                                   .digest = buf_slice(&r->digest),
+                                   .hold_s = r->options->mode == ROLLOUT_CHECK ? LOCK_TTL_S : r->options->hold_s,
+                                   .is_check_only = r->options->mode == ROLLOUT_CHECK};
+    is_too_large = buf_len(&bytes) > CANDIDATE_BYTES_MAX;
+    buf_fini(&bytes);
+    if (!is_too_large)
+        return ST_OK;
+    return error_set(ret_error, ST_REQUEST_TOO_LARGE,
+                     "the changed files take more than %u MiB, too much for --waves and --check-only; publish them in several steps",
+                     CANDIDATE_BYTES_MAX >> 20);
+}
+
+/* The last holder of the lock may have written just before it left. A commit notices that by itself. */
+static enum status check_unchanged(struct rollout *r, const struct listing *base, bool *ret_is_unchanged, struct error *ret_error)
+{
+    struct tree_version now = {0};
+    enum status st = fleet_read_version(r->client, r->prefix, 0, &now, ret_error);
+
+    *ret_is_unchanged = now.changed_rev == base->version.changed_rev && now.key_count == base->version.key_count;
+    return st;
+}
+
+enum status rollout_prepare(struct rollout *r, const struct rollout_change *change, bool *ret_is_ready, struct error *ret_error)
+{
+    bool has_candidate = change->changes && r->options->mode != ROLLOUT_WAIT;
+    struct turn t = {.rollout = r};
+    enum status st = describe(r, change, ret_error);
+
+    if (st == ST_OK && !r->options->is_dry_run)
+        st = take_turn(&t, ret_error);
+    buf_fini(&t.holder);
+    *ret_is_ready = st == ST_OK && !t.has_waited;
+    if (*ret_is_ready && (has_candidate || !change->changes))
+        st = check_unchanged(r, change->current, ret_is_ready, ret_error);
+    if (st != ST_OK || !*ret_is_ready)
+        return st;
+    publication_fini(&r->publication);
+    if (!change->changes)
+        return rollout_observe(r, change->current, ret_error);
+    publication_of_changes(&r->publication, change->changes);
+    r->roster.publication = &r->publication;
+    if (has_candidate)
+        return prove(r, change, &t.running, ret_error);
+    st = list_hosts(r, ret_error);
+    if (st == ST_OK) {
+        narrate_gaps(&r->narrator, false);
+        narrate_weaknesses(&r->narrator, false);
+    }
+    return st;
+}
+
+enum status rollout_observe(struct rollout *r, const struct listing *current, struct error *ret_error)
+{
+    enum status st;
+
+    roster_fini(&r->roster);
+    roster_init(&r->roster, r->prefix, NULL);
+    publication_of_listing(&r->publication, current);
+    st = roster_poll(&r->roster, r->client, ret_error);
+    if (st == ST_OK)
+        st = check_hosts(r, ret_error);
+    if (st == ST_OK)
+        narrate_gaps(&r->narrator, false);
+    return st;
+}
+
+/* ---- 5. the publication ---- */
+
+struct saving {
+    struct rollout *rollout;
+    const struct changes *changes;
+};
+
+static enum status poll_save(void *arg, struct poll *p, struct error *ret_error)
+{
+    const struct saving *s = arg;
+
+    p->is_done = true;
+    return publication_save(&s->rollout->publication, s->rollout->client, s->changes, ret_error);
+}
+
+enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_rev, struct error *ret_error)
+{
+    enum status st =
+        ch->is_dry_run ? ST_OK : poll_until(r->client, r->client->conf->timeout_ns, poll_save, &(struct saving){r, ch}, ret_error);
+    bool is_sent = st == ST_OK && !outcome_is_interrupted(r, &(struct poll){0});
+
+    *ret_rev = 0;
+    if (r->driver.driver_rev)
+        driver_add_promotion(&r->driver, ch);
+    if (is_sent)
+        st = changes_commit(ch, r->client, ret_rev, ret_error);
+    r->publication.rev = *ret_rev;
+    if (*ret_rev)
+        lease_keeper_revoke(&r->driver.lease);
+    if (!r->driver.driver_rev && buf_len(&r->reason))
+        return error_set(ret_error, ST_STALE, "%s; nothing was published", buf_text(&r->reason));
+    if (*ret_rev || !r->driver.driver_rev || (is_sent && status_has_rule(st, RETRY_OUTCOME_UNKNOWN)))
+        return st;
+    if (st != ST_OK)
+        buf_append_text(&r->reason, ret_error->text);
+    else if (is_sent && (st = driver_check(&r->driver, &r->reason, ret_error)) != ST_OK)
+        return st;
+    if (!buf_len(&r->reason))
+        buf_append_text(&r->reason, "another publication is waiting for confirmation");
+    return stop(r, ret_error);
+}
+
+enum status rollout_conclude(struct rollout *r, struct error *ret_error)
+{
+    return outcome_judge(r, ret_error);
+}

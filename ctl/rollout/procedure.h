@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The one procedure of --wait, --waves and --check-only, which doc/design/rollouts.md describes. The calls block, and show their progress
+ * on standard error. SIGINT and SIGTERM abort it.
+ *
+ *     rollout_init(&r, ...);
+ *     do  compute the changes;  rollout_prepare(&r, ...);  if it is ready, rollout_commit(&r, ...);  while nothing is committed;
+ *     rollout_conclude(&r, ...);     while the changes still exist
+ *     rollout_fini(&r);              while the client is open; it releases the lock
+ *
+ * After SIGKILL, the lock expires, waves hold and can be resumed, and a publication stays.
+ */
+#ifndef CTL_ROLLOUT_PROCEDURE_H
+#define CTL_ROLLOUT_PROCEDURE_H
+
+#include "ctl/rollout/rollout.h"
+
+/* `prefix` ends with '/', and holds everything that the changes touch. */
+void rollout_init(struct rollout *r, struct client *c, struct slice prefix, const struct rollout_options *options);
+void rollout_fini(struct rollout *r);
+
+/* What a command is about to commit. */
+struct rollout_change {
+    struct changes *changes;       /* NULL: the directory is as wanted already */
+    const struct listing *current; /* that they were computed from; may be NULL with ROLLOUT_WAIT and changes */
+    size_t count;                  /* of changed files, for people */
+    struct slice message;
+};
+
+/*
+ * Takes the lock, lists the hosts and, unless the mode is ROLLOUT_WAIT, lets them check and prove the change. *ret_is_ready is false if the
+ * directory may have changed meanwhile; the lock is then kept for the next attempt. With ROLLOUT_CHECK, no other step follows.
+ */
+enum status rollout_prepare(struct rollout *r, const struct rollout_change *change, bool *ret_is_ready, struct error *ret_error) MUST_CHECK;
+/* Works as changes_commit. After waves, a conflict ends the rollout. */
+enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
+/* Replaces those two steps for a command that only waits for the tree as it is, without the lock. */
+enum status rollout_observe(struct rollout *r, const struct listing *current, struct error *ret_error) MUST_CHECK;
+/* Waits for the hosts, and prints the result. If one fails, it rolls the commit back. */
+enum status rollout_conclude(struct rollout *r, struct error *ret_error) MUST_CHECK;
+
+#endif
