@@ -43,23 +43,29 @@ static bool exceeds_limit(const struct node *n, uint64_t bytes)
 
 struct key_search {
     const struct mvcc *store;
-    bool has_new_key, may_use_reserve;
+    bool has_new_file, has_new_chunk, has_lease, names_lock;
 };
 
-/*
- * Locks, reports and certificates keep the fleet running, and have limits of their own. The reserve is for the rollback of a rollout, which
- * names the rollout's lock, and for staged keys, which end with their lease.
- */
+/* Locks, reports and certificates keep the fleet running, and have limits of their own. */
 static void note_new_key(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {
     struct key_search *s = arg;
     struct slice directory;
 
-    if (use == KEYS_OF_LEASE)
-        return;
-    if (use == KEYS_PUT && (key_is_in_tree(span->from) || staging_parse(span->from, &directory)))
-        s->has_new_key |= !span->point || !mvcc_count(s->store, span);
-    s->may_use_reserve |= staging_is_lock(span->from) || (use == KEYS_PUT && lease && staging_parse(span->from, &directory));
+    (void)lease;
+    s->has_lease |= use == KEYS_OF_LEASE;
+    s->names_lock |= use == KEYS_READ && staging_is_lock(span->from);
+    if (use == KEYS_PUT && key_is_in_tree(span->from))
+        s->has_new_file |= !span->point || !mvcc_count(s->store, span);
+    else if (use == KEYS_PUT && staging_parse(span->from, &directory))
+        s->has_new_chunk |= !mvcc_count(s->store, span);
+}
+
+/* The rollback of a rollout names its lock. Staged keys end with their lease; the probe before an ordinary upload has none. */
+static bool may_use_reserve(const struct node *n, const struct key_search *s)
+{
+    return (s->names_lock || (s->has_lease && !s->has_new_file)) &&
+           !exceeds_limit(n, node_index_bytes(n) / (RESERVE_DIVISOR + 1) * RESERVE_DIVISOR);
 }
 
 enum status index_limit_check(struct node *n, const struct proposal *p)
@@ -76,9 +82,7 @@ enum status index_limit_check(struct node *n, const struct proposal *p)
     if (request)
         row->spans_fn(request, note_new_key, &s);
     arena_reset(&n->arena);
-    if (s.may_use_reserve && !exceeds_limit(n, node_index_bytes(n) / (RESERVE_DIVISOR + 1) * RESERVE_DIVISOR))
-        return ST_OK;
-    return s.has_new_key ? ST_INDEX_FULL : ST_OK;
+    return (s.has_new_file || s.has_new_chunk) && !may_use_reserve(n, &s) ? ST_INDEX_FULL : ST_OK;
 }
 
 /*
