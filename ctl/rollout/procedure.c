@@ -406,14 +406,7 @@ enum status rollout_prepare(struct rollout *r, const struct rollout_change *chan
         return rollout_observe(r, change->current, ret_error);
     publication_of_changes(&r->publication, change->changes);
     r->roster.publication = &r->publication;
-    if (has_candidate)
-        return prove(r, change, &t.running, ret_error);
-    st = list_hosts(r, ret_error);
-    if (st == ST_OK) {
-        narrate_gaps(&r->narrator, false);
-        narrate_weaknesses(&r->narrator, false);
-    }
-    return st;
+    return has_candidate ? prove(r, change, &t.running, ret_error) : list_hosts(r, ret_error);
 }
 
 enum status rollout_observe(struct rollout *r, const struct listing *current, struct error *ret_error)
@@ -424,11 +417,7 @@ enum status rollout_observe(struct rollout *r, const struct listing *current, st
     roster_init(&r->roster, r->prefix, NULL);
     publication_of_listing(&r->publication, current);
     st = roster_poll(&r->roster, r->client, ret_error);
-    if (st == ST_OK)
-        st = check_hosts(r, ret_error);
-    if (st == ST_OK)
-        narrate_gaps(&r->narrator, false);
-    return st;
+    return st == ST_OK ? check_hosts(r, ret_error) : st;
 }
 
 /* ---- 5. the publication ---- */
@@ -473,7 +462,13 @@ enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_r
     return stop(r, ret_error);
 }
 
+/* Without waves, the remarks on the hosts follow the line with the revision, which scripts expect first. */
 enum status rollout_conclude(struct rollout *r, struct error *ret_error)
 {
+    fflush(stdout);
+    if (!r->driver.plan.id)
+        narrate_gaps(&r->narrator, false);
+    if (!r->driver.plan.id && r->publication.is_saved)
+        narrate_weaknesses(&r->narrator, false);
     return outcome_judge(r, ret_error);
 }

@@ -277,12 +277,14 @@ def test_wait_logs_one_line_for_each_change_of_the_counts(node, tmp_path):
         command = raftctl.command(node, "publish", fill(tmp_path / "new", NEW), "/app", "--wait")
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
             try:
+                assert process.stderr.readline().startswith("note: raftctl 0.3.0")
                 assert process.stderr.readline() == "waiting: applied on 0 of 3 hosts\n"
                 wait_polled(node)
                 report(channel, b"web1")
                 assert process.stderr.readline() == "waiting: applied on 1 of 3 hosts\n"
-                kv.delete(channel, b"rollout:/app//web2/alive")
-                assert process.stderr.readline() == "waiting: applied on 1 of 3 hosts, 1 missing\n"
+                report(channel, b"web2", modified=kv.revision(channel), error="modified on the host: limit")
+                assert process.stderr.readline().startswith("not covered: host web2")
+                assert process.stderr.readline() == "waiting: applied on 1 of 3 hosts, 1 modified\n"
             finally:
                 process.kill()
 
@@ -299,13 +301,12 @@ def test_wait_rolls_back_what_a_host_rejects(node, tmp_path, options):
         assert raftctl.run(node, "publish", tmp_path / "made", "/app", "--wait").endswith(": applied on 1 host\n")
         command = raftctl.command(node, "publish", made, "/app", "--wait", *options)
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-            lines = (line for line in process.stdout if not line.startswith("waiting: "))
+            lines = (line for line in process.stdout if not line.startswith(("waiting", "note: ")))
             report(channel, rejected=raftctl.revision(next(lines)), error="bad syntax")
             undone = raftctl.revision(next(lines))
             report(channel)
-            *_, applied, error = lines
-        assert applied == f"revision {undone}: applied on 1 host\n"
-        assert process.returncode == 1 and re.search(f"web1.*bad syntax.*; rolled back in revision {undone}\n$", error), error
+            (error,) = lines
+        assert process.returncode == 1 and re.search(f"web1.*bad syntax.*; rolled back in revision {undone}, and the hosts are back", error), error
         assert values(channel) == OLD and not is_waiting(channel) and not has_garbage(channel)
 
 
