@@ -1,16 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """The commands of distributing.md publish, sync, confirm, revert and watch a configuration."""
 
-import shutil
-
-import pytest
-
 LIMIT = "cat /mnt/raftfs/.linearizable/app/limit"
 
 
 def test_the_page(page, mounted):
-    if not shutil.which("rsync"):
-        pytest.skip("no rsync")
     distributing = page("distributing.md")
     assert distributing.run(mounted, until="Keep a local copy and reload a service").endswith("10\ndb1.example.com\n")
 
@@ -22,13 +16,9 @@ def test_the_page(page, mounted):
     assert mounted.run(LIMIT) == "20\n"
     mounted.run("mkdir other\nraftctl publish other /app --dry-run")  # an unconfirmed publication would block this
 
-    output = distributing.run(mounted, until="Return to an earlier revision")
-    assert " change " in output
-    assert "-10\n+20\n" in output
-    assert mounted.run(LIMIT) == "16\n"
-
-    mounted.run("echo 1 > /mnt/raftfs/app/added")
-    distributing.run(mounted, until="React to changes")
+    output = distributing.run(mounted, until="React to changes")
+    assert " change " in output and "-10\n+20\n" in output and output.count(" undone\n") == 2
+    assert mounted.run(LIMIT) == "10\n"
     assert mounted.run("ls /mnt/raftfs/.linearizable/app").split() == ["database", "limit"]
 
     assert distributing.run(mounted) == "put app/limit\n"
