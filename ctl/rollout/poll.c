@@ -8,11 +8,10 @@
 
 #define PAUSE_MIN_NS (50 * NS_PER_MS)
 #define PAUSE_MAX_NS (1 * NS_PER_S)
-#define PAUSE_FACTOR 3
 
 static void pause_after(struct client *c, int64_t start_ns, int64_t min_ns)
 {
-    int64_t pause_ns = min_ns + PAUSE_FACTOR * (loop_now_ns(c->loop) - start_ns);
+    int64_t pause_ns = min_ns + loop_now_ns(c->loop) - start_ns;
     int64_t end_ns = loop_now_ns(c->loop) + (pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS);
 
     while (loop_now_ns(c->loop) < end_ns)
