@@ -233,6 +233,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/bench/fairness.py \
 	tests/bench/reload.py \
 	tests/bench/rollout.py \
+	tests/bench/simulated_hosts.py \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watch_delay.py tests/bench/watches.py \
 	tests/cluster/conftest.py tests/cluster/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/families.py tests/cluster/rights.py tests/cluster/long_log_pause.c tests/cluster/odd_file_system.c tests/cluster/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
