@@ -1,27 +1,142 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "common/env_file.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "common/text_file.h"
+struct parser {
+    struct text_lines *lines;
+    struct slice rest; /* of the current line */
+    struct env_line *line;
+};
+
+static uint8_t take(struct slice *s)
+{
+    uint8_t c = s->data[0];
+
+    *s = slice_behind(*s, 1);
+    return c;
+}
+
+/* Returns false at the end of the line, or true after the closing quote. */
+static bool read_quoted_line(struct parser *p, uint8_t quote)
+{
+    while (p->rest.len) {
+        uint8_t c = take(&p->rest);
+        if (c == quote)
+            return true;
+        if (c == '\\' && quote == '"' && !p->rest.len)
+            return false;
+        if (c == '\\' && quote == '"' && strchr("\"\\`$", p->rest.data[0]))
+            c = take(&p->rest);
+        buf_append_byte(&p->line->value, c);
+    }
+    buf_append_byte(&p->line->value, '\n');
+    return false;
+}
+
+static void read_quoted(struct parser *p)
+{
+    uint8_t quote = take(&p->rest);
+
+    while (!read_quoted_line(p, quote))
+        if (!text_next_raw_line(p->lines, &p->rest)) {
+            p->line->problem = "a quote is not closed; add the closing one";
+            return;
+        }
+}
+
+/* Quotes are ordinary characters here. */
+static void read_unquoted(struct parser *p, bool is_after_blank)
+{
+    struct env_line *l = p->line;
+    size_t kept = buf_len(&l->value);
+
+    while (p->rest.len) {
+        uint8_t c = take(&p->rest);
+        bool is_escaped = c == '\\';
+        if (is_escaped && !slice_trim(p->rest).len) {
+            l->is_extended |= p->rest.len > 0;
+            if (!text_next_raw_line(p->lines, &p->rest))
+                break;
+            continue;
+        }
+        if (c == '#' && is_after_blank && kept < l->bare_len)
+            l->bare_len = kept;
+        buf_append_byte(&l->value, is_escaped ? take(&p->rest) : c);
+        is_after_blank = isblank(c);
+        if (!is_after_blank)
+            kept = buf_len(&l->value);
+    }
+    l->value.end = l->value.start + kept;
+}
+
+static void read_value(struct parser *p)
+{
+    for (bool is_first = true; p->rest.len; is_first = false) {
+        bool has_blank = isblank(p->rest.data[0]);
+        while (p->rest.len && isblank(p->rest.data[0]))
+            take(&p->rest);
+        if (!p->rest.len)
+            return;
+        if (!is_first && has_blank && p->rest.data[0] == '#') {
+            p->line->is_extended = true;
+            return;
+        }
+        if (!is_first && has_blank)
+            p->line->problem = "the blank after a closing quote is dropped; put one pair of quotes around the whole value";
+        if (p->rest.data[0] != '"' && p->rest.data[0] != '\'') {
+            read_unquoted(p, has_blank);
+            return;
+        }
+        read_quoted(p);
+    }
+}
+
+bool env_line_next(struct text_lines *lines, struct env_line *l)
+{
+    struct parser p = {.lines = lines, .line = l};
+    struct slice raw, text;
+
+    do {
+        if (!text_next_raw_line(lines, &raw))
+            return false;
+    } while (!text_next_line(&(struct text_lines){.rest = raw}, &text));
+    buf_clear(&l->value);
+    *l = (struct env_line){.number = lines->number, .name = slice_of(text.data, 0), .value = l->value, .bare_len = SIZE_MAX};
+    l->is_valid = text_setting(raw, &l->name, &p.rest);
+    if (l->is_valid) {
+        l->is_extended = l->name.data != text.data;
+        read_value(&p);
+    } else {
+        l->problem = "expected NAME=VALUE; correct the line, or start it with #";
+        while (l->name.len < text.len && (isalnum(text.data[l->name.len]) || text.data[l->name.len] == '_'))
+            l->name.len++;
+    }
+    if (l->bare_len > buf_len(&l->value))
+        l->bare_len = buf_len(&l->value);
+    return true;
+}
+
+void env_file_add(struct env_file *f, struct slice name, struct slice value)
+{
+    buf_append_slice(&f->settings, name);
+    buf_append_byte(&f->settings, 0);
+    buf_append_slice(&f->settings, value);
+    buf_append_byte(&f->settings, 0);
+}
 
 static enum status add_settings(struct env_file *f, const char *path, struct slice text, struct error *ret_error)
 {
     struct text_lines lines = {.rest = text};
-    struct slice line, name, value;
+    struct env_line l = {0};
 
-    while (text_next_line(&lines, &line)) {
-        if (!text_setting(line, &name, &value) || !text_value(value, &value))
-            return error_set(ret_error, ST_BAD_ARGUMENT, "%s:%u: expected NAME=VALUE on one line; correct or remove the line", path,
-                             lines.number);
-        buf_append_slice(&f->settings, name);
-        buf_append_byte(&f->settings, 0);
-        buf_append_slice(&f->settings, value);
-        buf_append_byte(&f->settings, 0);
-    }
-    return ST_OK;
+    while (env_line_next(&lines, &l) && !l.problem)
+        env_file_add(f, l.name, slice_of(buf_text(&l.value), l.bare_len));
+    buf_fini(&l.value);
+    return l.problem ? error_set(ret_error, ST_BAD_ARGUMENT, "%s:%u: %s", path, l.number, l.problem) : ST_OK;
 }
 
 enum status env_file_read(struct env_file *f, const char *path, struct error *ret_error)

@@ -10,7 +10,6 @@
 
 #include "common/escape.h"
 #include "common/mem.h"
-#include "common/text_file.h"
 #include "ctl/sync/settings.h"
 
 struct unit_conf {
@@ -27,27 +26,29 @@ static const char *get_variable(const char *name)
     return getenv(name);
 }
 
-/* Returns whether systemd has read the variable's line as settings_parse does. Another value then comes from a drop-in. */
-static bool is_read_by_systemd(struct slice bytes, const char *name)
+/* In the unit, systemd has read the file before. A variable that has another value then comes from a drop-in, and stays. */
+static enum status export_variables(const char *path, const struct settings *s, struct error *ret_error)
 {
     const char *pid = getenv("SYSTEMD_EXEC_PID");
-    bool is_plain = false;
+    bool is_unit = pid && strtol(pid, NULL, 10) == getpid();
 
-    if (!pid || strtol(pid, NULL, 10) != getpid())
-        return false;
-    while (bytes.len) {
-        struct slice line = slice_trim(slice_cut_at(&bytes, '\n'));
-        if (slice_is(slice_cut_at(&line, '='), name))
-            is_plain = !line.len || (!memchr(line.data, '#', line.len) && line.data[line.len - 1] != '\\');
+    for (struct slice rest = buf_slice(&s->warnings); rest.len;) {
+        struct slice line = slice_cut_at(&rest, '\n');
+        fprintf(stderr, "raftctl: warning: %.*s\n", (int)line.len, (const char *)line.data);
     }
-    return is_plain;
+    for (struct slice rest = buf_slice(&s->variables.settings); rest.len; slice_cut_at(&rest, 0)) {
+        const char *name = (const char *)slice_cut_at(&rest, 0).data, *value = env_file_get(&s->variables, name);
+        if (setenv(name, value ? value : "", !is_unit || env_file_get(&s->extended, name)) < 0)
+            return error_set(ret_error, ST_IO, "%s: cannot set %s: %s", path, name, strerror(errno));
+    }
+    return ST_OK;
 }
 
 /* A drop-in may name another file, or a User= that cannot read this one. systemd has then put the settings into the environment. */
 static enum status export_settings(const char *path, struct error *ret_error)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    struct env_file file = {0};
+    struct settings settings = {0};
     struct buf bytes = {0};
     enum status st = ST_OK;
 
@@ -60,15 +61,12 @@ static enum status export_settings(const char *path, struct error *ret_error)
     else if (buf_len(&bytes) >= ENV_FILE_BYTES_MAX)
         st = error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: the file has %u bytes or more; name a settings file", path, ENV_FILE_BYTES_MAX);
     else
-        st = settings_parse(path, buf_slice(&bytes), &file, ret_error);
-    for (struct slice rest = buf_slice(&file.settings); st == ST_OK && rest.len;) {
-        const char *name = (const char *)slice_cut_at(&rest, 0).data, *value = (const char *)slice_cut_at(&rest, 0).data;
-        if (setenv(name, value, !is_read_by_systemd(buf_slice(&bytes), name)) < 0)
-            st = error_set(ret_error, ST_IO, "%s: cannot set %s: %s", path, name, strerror(errno));
-    }
+        st = settings_parse(&settings, path, buf_slice(&bytes), ret_error);
+    if (st == ST_OK)
+        st = export_variables(path, &settings, ret_error);
     if (fd >= 0)
         close(fd);
-    env_file_fini(&file);
+    settings_fini(&settings);
     buf_fini(&bytes);
     return st;
 }

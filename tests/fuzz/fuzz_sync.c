@@ -7,11 +7,11 @@
 #include "ctl/sync/settings.h"
 #include "tests/fuzz/fuzz.h"
 
-static struct env_file file;
+static struct settings file;
 
 static const char *get_setting(const char *name)
 {
-    return env_file_get(&file, name);
+    return env_file_get(&file.variables, name);
 }
 
 static void try_settings(struct slice bytes)
@@ -19,11 +19,11 @@ static void try_settings(struct slice bytes)
     struct buf arguments = {0};
     struct error error;
 
-    file = (struct env_file){0};
-    if (settings_parse("file", bytes, &file, &error) == ST_OK && settings_arguments("file", get_setting, &arguments, &error) == ST_OK)
+    file = (struct settings){0};
+    if (settings_parse(&file, "file", bytes, &error) == ST_OK && settings_arguments("file", get_setting, &arguments, &error) == ST_OK)
         INVARIANT(arguments.data[arguments.end - 1] == 0);
     buf_fini(&arguments);
-    env_file_fini(&file);
+    settings_fini(&file);
 }
 
 static void try_manifest(struct slice bytes)

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The settings file of the unit raftfs-sync@ means what people intend, or is refused by name."""
+"""The settings file of the unit raftfs-sync@ means what it does to systemd; only an unknown SYNC_ name is refused."""
 
 import os
 import pathlib
@@ -43,10 +43,26 @@ def test_what_people_type_is_accepted(tmp_path):
         assert options_of(tmp_path, data) == ["--check=app -t"]
 
 
-def test_a_variable_that_a_command_uses_is_no_slip(tmp_path):
-    text = "OWNER=app\nRSYNC_OPTIONS=-a\nSYNC_RELOAD=copy $OWNER ${RSYNC_OPTIONS}"
-    assert options_of(tmp_path, REQUIRED + text) == ["--reload=copy $OWNER ${RSYNC_OPTIONS}"]
-    assert "did you mean SYNC_CHECK?" in run(tmp_path, REQUIRED + "CHECK=x\nSYNC_RELOAD=$CHECKED", "--dry-run").stderr
+def test_other_variables_and_any_command_are_accepted_in_silence(tmp_path):
+    text = "RSYNC_OPTIONS=-a\nOWNER=ops\nCHECK=x\nASYNC_CHECK=1\nsync_interval=5\nSYNC_RELOAD=first\n"
+    text += "SYNC_RELOAD='env GIT_SYNC_DIR=/srv SYNC_PATH=/b reload'"
+    assert options_of(tmp_path, REQUIRED + text) == ["--reload=env GIT_SYNC_DIR=/srv SYNC_PATH=/b reload"]
+    assert not run(tmp_path, REQUIRED + text, "--dry-run").stderr
+
+
+@pytest.mark.parametrize(
+    ("line", "options", "message"),
+    [
+        ("sync_check=x", [], ":3: this line sets a variable for the commands; the setting is spelled SYNC_CHECK"),
+        ("SYNC-CHECK=x", [], "the setting is spelled SYNC_CHECK"),
+        ("SYNC_CHECK=app\n  --test", ["--check=app"], ":4: expected NAME=VALUE"),
+        ("ZONE='x\nSYNC_CHECK=y\n", [], ":3: a quote is not closed"),
+        ("SYNC_CHECK='app' -t", ["--check=app-t"], ":3: the blank after a closing quote is dropped"),
+    ],
+)
+def test_a_doubtful_line_is_read_as_systemd_does_with_a_warning(tmp_path, line, options, message):
+    assert options_of(tmp_path, REQUIRED + line) == options
+    assert message in run(tmp_path, REQUIRED + line, "--dry-run").stderr
 
 
 def test_a_drop_in_can_override_or_replace_the_file(tmp_path):
@@ -80,22 +96,12 @@ def test_each_setting_becomes_its_option(tmp_path):
     ("line", "message"),
     [
         ("SYNC_CHEK=x", ":3: unknown setting SYNC_CHEK; did you mean SYNC_CHECK?"),
-        ("sync_check=x", "did you mean SYNC_CHECK?"),
-        ("SYNC-CHECK=x", "did you mean SYNC_CHECK?"),
-        ("SNYC_CHECK=x", "unknown setting SNYC_CHECK; did you mean SYNC_CHECK?"),
-        ("CHECK=x", "unknown setting CHECK; did you mean SYNC_CHECK?"),
-        ("SYNC_VALIDATE=x", "unknown setting SYNC_VALIDATE;"),
-        ("SYNC_CHECK: x", ":3: expected SYNC_CHECK=VALUE"),
-        ("SYNC_CHECK=app\n  --test", ":4: expected NAME=VALUE"),
-        ("SYNC_RELOAD='x\nSYNC_CHECK=y", ":3: SYNC_RELOAD has a quote that is not closed"),
-        ("SYNC_RELOAD=x \\\nSYNC_CHECK=y", "SYNC_RELOAD contains another setting"),
-        ("SYNC_RELOAD=x SYNC_CHECK=y", "SYNC_RELOAD contains another setting"),
-        ("SYNC_CHECK='app' -t", "SYNC_CHECK has more text after its closing quote"),
-        ("SYNC_CHECK=x\nSYNC_CHECK=", ":4: SYNC_CHECK is set twice"),
+        ("SYNC_VALIDATE=x", "unknown setting SYNC_VALIDATE; raftctl(8) lists them"),
+        ("SYNC_CHECK: x", ":3: expected NAME=VALUE"),
         ("SYNC_REPAIR=maybe", "SYNC_REPAIR must be yes or no"),
     ],
 )
-def test_the_rest_is_refused_by_name(tmp_path, line, message):
+def test_a_sync_line_that_is_no_setting_is_refused(tmp_path, line, message):
     done = run(tmp_path, REQUIRED + line, "--dry-run")
     assert done.returncode == 2 and message in done.stderr, done  # systemd does not restart the unit after this status
 
