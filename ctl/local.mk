@@ -84,7 +84,9 @@ libctl_a_SOURCES = \
 	ctl/sync/trial.c ctl/sync/trial.h \
 	ctl/sync/unproven.c ctl/sync/unproven.h \
 	ctl/sync/boot.c ctl/sync/boot.h \
-	ctl/sync/reuse.c ctl/sync/reuse.h \
+	ctl/sync/chmod.c ctl/sync/chmod.h \
+	ctl/sync/rights.c ctl/sync/rights.h \
+	ctl/sync/shelf.c ctl/sync/shelf.h \
 	ctl/sync/build.c ctl/sync/build.h \
 	ctl/sync/changes.c ctl/sync/changes.h \
 	ctl/sync/check.c ctl/sync/check.h \

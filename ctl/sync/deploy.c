@@ -6,24 +6,31 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "common/log.h"
 #include "ctl/sync/changes.h"
 #include "ctl/sync/check.h"
 #include "ctl/sync/install.h"
 #include "ctl/sync/switch.h"
 
 #define LOCK_TIMEOUTS 4 /* the holder runs a check and at most two reloads */
+#define WARNINGS_MAX 10
 
 static bool create_dir(struct mirror *m, mode_t mode)
 {
     const char *path = mirror_dir(m);
+    mode_t old_umask;
     struct stat s;
+    int result;
 
     if (m->layout == LAYOUT_FILE || walk_exists(AT_FDCWD, path))
         return true;
-    if (mkdir(path, mode & ALLPERMS) < 0)
+    old_umask = umask(0); /* only a default ACL may limit the mode */
+    result = mkdir(path, mode & ALLPERMS);
+    umask(old_umask);
+    if (result < 0)
         return errno == EEXIST;
     if (lstat(path, &s) == 0 && lchown(path, m->options.owner.uid, m->options.owner.gid) == 0 &&
-        fchmodat(AT_FDCWD, path, (mode & ALLPERMS) | (s.st_mode & S_ISGID), AT_SYMLINK_NOFOLLOW) == 0)
+        (!(mode & S_ISGID) || fchmodat(AT_FDCWD, path, (s.st_mode & ALLPERMS) | S_ISGID, AT_SYMLINK_NOFOLLOW) == 0))
         return true;
     rmdir(path);
     return false;
@@ -61,7 +68,6 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
 {
     struct scan s = {.skips_contents = true};
     enum status st = mirror_scan(m, ret_error);
-    bool has_state_inside = slice_has_prefix(buf_slice(&m->state_path), buf_slice(&m->path));
 
     if (st == ST_OK && !copy_found(&m->current, plan) && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->pulse, &s))
         st = error_set(ret_error, ST_IO, "cannot list %s: %s", mirror_dir(m), strerror(errno));
@@ -71,8 +77,8 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
     if (m->layout == LAYOUT_EXCHANGE)
         plan->was_empty = m->is_empty;
     else
-        plan->was_empty =
-            !m->current.count && (m->layout == LAYOUT_FILE ? !plan->entries[1].found.mode : s.found_count <= 1u + has_state_inside);
+        plan->was_empty = !m->current.count &&
+                          (m->layout == LAYOUT_FILE ? !plan->entries[1].found.mode : s.found_count <= 1u + mirror_has_state_inside(m));
     return st;
 }
 
@@ -90,9 +96,26 @@ static enum status check_version(struct mirror *m, struct manifest *plan, const 
     for (size_t i = 0; mirror_is_shared(m) && i < plan->count; i++) {
         const struct manifest_entry *kept = changes_find_kept(&m->current, &plan->entries[i]);
         if (kept)
-            plan->entries[i].identity = kept->identity;
+            manifest_adopt(&plan->entries[i], kept);
     }
     return st;
+}
+
+/* A package or an administrator may have had a reason for the narrower mode. */
+static void warn_of_wider_modes(struct mirror *m, const struct manifest *plan)
+{
+    unsigned count = 0;
+
+    for (const struct manifest_entry *e = plan->entries; e < plan->entries + plan->count && count < WARNINGS_MAX; e++) {
+        const struct manifest_entry *old = manifest_find(&m->current, e->path);
+        if ((old && !old->is_shared) || e->is_shared || (e->found.mode & S_IFMT) != (e->mode & S_IFMT) ||
+            !(e->mode & ~e->found.mode & (S_IRWXG | S_IRWXO)))
+            continue;
+        log_warning("sync.mode_widened",
+                    "the published mode is wider than the one it replaces; --chmod can narrow it dir=\"%s\" path=\"%s\" old=%04o new=%04o",
+                    mirror_dir(m), e->path, e->found.mode & ALLPERMS, e->mode & ALLPERMS);
+        count++;
+    }
 }
 
 /* Records that DIR's files are also those of the plan's revision. */
@@ -113,21 +136,25 @@ enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook
 {
     struct mirror *m = b->mirror;
     int lock_fd = -1;
-    enum status st = mirror_is_shared(m) ? lock_dir(m, b->plan, check->timeout_ns, &lock_fd, ret_error) : ST_OK;
+    enum status st;
 
     b->plan->layout = m->layout;
+    chmod_apply(&m->options.chmod, b->plan);
+    st = mirror_is_shared(m) ? lock_dir(m, b->plan, check->timeout_ns, &lock_fd, ret_error) : ST_OK;
     if (st == ST_OK)
         st = inspect(m, b->plan, ret_error);
     b->old = &m->current;
     b->old_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
     b->is_old_intact = m->is_intact;
-    b->uses_previous = !mirror_is_shared(m) && mode != DEPLOY_CHECK_ONLY;
+    b->shelf = mirror_is_shared(m) || mode == DEPLOY_CHECK_ONLY ? NULL : MIRROR_PREVIOUS;
     b->is_sparse = mirror_is_shared(m) && !*check->command;
     if (st == ST_OK)
         st = build_run(b, ret_error);
     walk_close(b->old_fd);
     if (st == ST_OK && b->is_changed)
         st = check_version(m, b->plan, check, ret_error);
+    if (st == ST_OK && b->is_changed && mode != DEPLOY_CHECK_ONLY)
+        warn_of_wider_modes(m, b->plan);
     if (st == ST_OK && mode == DEPLOY_CHECK_ONLY)
         st = mirror_discard(m, MIRROR_BUILD, ret_error);
     else if (st == ST_OK && b->is_changed)

@@ -3,19 +3,22 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
-#include "ctl/sync/reuse.h"
+#include "ctl/sync/shelf.h"
 
 #define ADDED "added"
+#define LIFTED "lifted"
 
 static enum status fail_rename(struct mirror *m, struct error *ret_error)
 {
     const char *advice = "";
 
     if (errno == EBUSY || errno == EXDEV)
-        advice = "; it is a mount point or part of a container's image, so pass --in-place";
+        advice = "; it is or contains a mount point, so pass --in-place";
     else if (errno == EINVAL || errno == ENOSYS)
         advice = "; its file system cannot exchange directories, so pass --in-place";
     else if (errno == EACCES || errno == EPERM)
@@ -32,12 +35,38 @@ static enum status flush_parent(struct mirror *m, struct error *ret_error)
     return is_ok ? ST_OK : error_set(ret_error, ST_IO, "cannot flush %s to disk: %s", buf_text(&m->parent), strerror(errno));
 }
 
+static bool exchange(struct mirror *m)
+{
+    return renameat2(m->state_fd, MIRROR_BUILD, AT_FDCWD, buf_text(&m->path), m->next.was_empty ? 0 : RENAME_EXCHANGE) == 0;
+}
+
+static bool return_lifted(struct mirror *m)
+{
+    return !walk_exists(m->state_fd, LIFTED) ||
+           walk_move((struct place){m->state_fd, LIFTED}, (struct place){AT_FDCWD, buf_text(&m->path)}, &m->pulse);
+}
+
+/* overlayfs cannot rename a directory of a container's image. Moving its entries out and back makes it a directory of the container. */
+static bool lift(struct mirror *m)
+{
+    struct statfs fs;
+
+    if (errno != EXDEV || fstatfs(m->state_fd, &fs) < 0 || fs.f_type != OVERLAYFS_SUPER_MAGIC)
+        return false;
+    return walk_move((struct place){AT_FDCWD, buf_text(&m->path)}, (struct place){m->state_fd, LIFTED}, &m->pulse) && return_lifted(m);
+}
+
 enum status exchange_switch(struct mirror *m, struct error *ret_error)
 {
-    /* A plain rename also replaces an empty directory of a container's image, which overlayfs cannot exchange. */
-    if (renameat2(m->state_fd, MIRROR_BUILD, AT_FDCWD, buf_text(&m->path), m->next.was_empty ? 0 : RENAME_EXCHANGE) < 0)
-        return fail_rename(m, ret_error);
-    return flush_parent(m, ret_error);
+    enum status st = mirror_check_exchange(m, ret_error);
+
+    if (st == ST_OK && !exchange(m) && !(lift(m) && exchange(m)))
+        st = fail_rename(m, ret_error);
+    if (st == ST_OK)
+        st = flush_parent(m, ret_error);
+    if (st == ST_OK)
+        shelf_hide(m, MIRROR_BUILD, &m->current);
+    return st;
 }
 
 static bool is_next_root(const struct mirror *m, int dir_fd, const char *name)
@@ -61,15 +90,23 @@ static bool is_switched(struct mirror *m)
     return s.intact_count < m->next.count;
 }
 
-/* Moves build/ away if it has entries that the manifest lacks. Only those that were added to a DIR under --force expire. */
-static enum status keep_foreign(struct mirror *m, struct manifest *manifest, struct error *ret_error)
+/* Returns whether build/ has only entries of the manifest. */
+static bool scan_build(struct mirror *m, struct manifest *manifest)
 {
-    struct scan s = {.skips_contents = true};
+    struct scan s = {.skips_contents = true, .finds_hidden = true};
     bool is_own = walk_scan(m->state_fd, MIRROR_BUILD, manifest, &m->pulse, &s) && !s.foreign_count;
 
     buf_fini(&s.first_foreign);
-    if (is_own)
+    return is_own;
+}
+
+/* Moves build/ away if it has entries that the manifest lacks. Only those that were added to a DIR under --force expire. */
+static enum status keep_foreign(struct mirror *m, struct manifest *manifest, struct error *ret_error)
+{
+    if (scan_build(m, manifest))
         return ST_OK;
+    if (!shelf_reveal(m, MIRROR_BUILD, manifest, false))
+        return mirror_fail(m, "rename the files of", MIRROR_BUILD, ret_error);
     if (manifest->layout == LAYOUT_EXCHANGE && m->options.is_forced) /* a shared DIR has the files of packages */
         return mirror_replace(m, MIRROR_BUILD, ADDED, ret_error);
     return mirror_keep(m, MIRROR_BUILD, MIRROR_ORIGINAL, ret_error);
@@ -81,12 +118,15 @@ static bool switch_back(struct mirror *m)
 
     if (!walk_exists(m->state_fd, MIRROR_BUILD))
         return renameat(AT_FDCWD, path, m->state_fd, MIRROR_BUILD) == 0;
+    scan_build(m, &m->current);
+    if (!shelf_reveal(m, MIRROR_BUILD, &m->current, true))
+        return false;
     return renameat2(m->state_fd, MIRROR_BUILD, AT_FDCWD, path, walk_exists(AT_FDCWD, path) ? RENAME_EXCHANGE : 0) == 0;
 }
 
 enum status exchange_revert(struct mirror *m, struct error *ret_error)
 {
-    enum status st = is_switched(m) && !switch_back(m) ? fail_rename(m, ret_error) : flush_parent(m, ret_error);
+    enum status st = !return_lifted(m) || (is_switched(m) && !switch_back(m)) ? fail_rename(m, ret_error) : flush_parent(m, ret_error);
 
     return st == ST_OK ? keep_foreign(m, &m->next, ret_error) : st;
 }
@@ -94,7 +134,13 @@ enum status exchange_revert(struct mirror *m, struct error *ret_error)
 enum status exchange_commit(struct mirror *m, struct error *ret_error)
 {
     enum status st = keep_foreign(m, &m->current, ret_error);
+    struct error ignored;
 
-    reuse_remember(m);
-    return st == ST_OK && walk_exists(m->state_fd, MIRROR_BUILD) ? mirror_replace(m, MIRROR_BUILD, MIRROR_PREVIOUS, ret_error) : st;
+    if (st != ST_OK || !walk_exists(m->state_fd, MIRROR_BUILD))
+        return st;
+    shelf_hide(m, MIRROR_BUILD, &m->current); /* after a switch by release 0.4.0 */
+    st = mirror_replace(m, MIRROR_BUILD, MIRROR_PREVIOUS, ret_error);
+    if (st == ST_OK)
+        (void)!shelf_save(m, MIRROR_PREVIOUS, &m->current, &ignored);
+    return st;
 }

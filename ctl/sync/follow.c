@@ -14,6 +14,7 @@
 #include "common/log.h"
 #include "common/rng.h"
 #include "ctl/rollout/fleet.h"
+#include "ctl/sync/build.h"
 #include "ctl/sync/install.h"
 #include "ctl/sync/monitor.h"
 #include "ctl/sync/trigger.h"
@@ -92,6 +93,8 @@ static void tidy(struct follower *f)
 
     if (f->updater->mirror->state_fd >= 0 && mirror_tidy(f->updater->mirror, &error) != ST_OK)
         log_warning("sync.cleanup_failed", "cannot remove an old version; remove it by hand why=\"%s\"", error.text);
+    if (f->updater->mirror->state_fd >= 0)
+        build_spare(f->updater->mirror);
 }
 
 /* ---- trials ---- */
@@ -521,7 +524,6 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
     struct follower f = {.options = o, .updater = o->updater, .client = o->updater->client, .conf = *o->client};
 
     f.rng.state = rng_seed_from_system();
-    monitor_init(&f.monitor);
     f.updater->has_trials = true;
     trial_load(&f.updater->trial, f.updater->mirror);
     if (*f.updater->check.command && !hook_can_mount(f.updater->mirror))

@@ -30,6 +30,13 @@ void hook_terminate(void)
         kill(-running_pid, SIGTERM);
 }
 
+void hook_reap_orphans(void)
+{
+    signal(SIGCHLD, SIG_IGN);
+    while (waitpid(-1, NULL, WNOHANG) > 0)
+        continue;
+}
+
 /* ---- the environment ---- */
 
 struct environment {
@@ -129,7 +136,7 @@ static pid_t fork_with_default_signals(void)
     sigset_t signals, old_mask;
     pid_t pid;
 
-    signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would discard the exit status */
+    signal(SIGCHLD, SIG_DFL); /* SIG_IGN would discard the exit status */
     sigfillset(&signals);
     pthread_sigmask(SIG_SETMASK, &signals, &old_mask);
     pid = fork();
@@ -161,6 +168,7 @@ bool hook_can_mount(struct mirror *m)
     if (pid > 0)
         waitpid(pid, &status, 0);
     running_pid = 0;
+    hook_reap_orphans();
     buf_fini(&mounts);
     has_mounted = status == 0;
     return has_mounted;
@@ -295,6 +303,7 @@ enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_c
         if (!is_in_time || status)
             st = fail(h, is_in_time, status, fd, ret_error);
     }
+    hook_reap_orphans();
     walk_close(fd);
     return st;
 }

@@ -24,6 +24,8 @@ struct hook_call {
 enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_call *call, struct error *ret_error) MUST_CHECK;
 /* Returns whether this process may give a command a mount namespace. */
 bool hook_can_mount(struct mirror *m);
+/* Makes the kernel reap the orphans that a container's first process inherits. hook_run reaps them itself while it waits. */
+void hook_reap_orphans(void);
 /* Terminates the running command, if any. Safe in a signal handler. */
 void hook_terminate(void);
 

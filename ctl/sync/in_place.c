@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What the change with the index N displaces is saved/N. The presence of saved/N and build/PATH shows how far a change has come, so a revert
- * needs no record of its own and no free space.
+ * needs no record of its own. It needs free space only if the state directory is on another file system, where each move is a copy.
  */
 #include "ctl/sync/switch.h"
 
@@ -16,6 +16,7 @@
 
 struct site {
     const struct local_change *change;
+    const struct pulse *pulse;
     int state_fd;
     int dir_fd; /* the parent of the change's path in DIR */
     const char *name;
@@ -30,39 +31,65 @@ static void name_saved(size_t index, struct buf *out)
 
 /* ---- one change ---- */
 
+static bool move_over(const struct site *s, const char *from)
+{
+    return walk_move((struct place){s->state_fd, from}, (struct place){s->dir_fd, s->name}, s->pulse);
+}
+
 static bool move_in(const struct site *s, const char *from)
 {
     if (renameat2(s->state_fd, from, s->dir_fd, s->name, RENAME_NOREPLACE) == 0)
         return true;
-    if (errno != EINVAL) /* NFS lacks the flag */
+    if (errno != EINVAL && errno != EXDEV) /* NFS lacks the flag */
         return false;
     if (!walk_exists(s->dir_fd, s->name))
-        return renameat(s->state_fd, from, s->dir_fd, s->name) == 0;
+        return move_over(s, from);
     errno = EEXIST;
     return false;
 }
 
 static bool move_out(const struct site *s, const char *to)
 {
-    return renameat(s->dir_fd, s->name, s->state_fd, to) == 0 || errno == ENOENT;
+    return walk_move((struct place){s->dir_fd, s->name}, (struct place){s->state_fd, to}, s->pulse) || errno == ENOENT;
 }
 
-/* The owner comes from a directory that this process has created or found, so a refusal means that it has no need to change. */
-static bool set_access(int dir_fd, const char *name, struct file_access a)
+/* Where the file can be neither linked nor copied, it is absent until its successor arrives. */
+static bool save_file(const struct site *s, const char *to)
 {
-    int fd = walk_open_dir(dir_fd, name);
-    bool is_ok = fd >= 0 && (fchown(fd, a.uid, a.gid) == 0 || errno == EPERM) && fchmod(fd, a.mode & ALLPERMS) == 0;
+    if (linkat(s->dir_fd, s->name, s->state_fd, to, 0) == 0)
+        return true;
+    if (errno == EXDEV)
+        return walk_copy_file((struct place){s->dir_fd, s->name}, (struct place){s->state_fd, to}, s->pulse);
+    return errno != ENOSPC && errno != EDQUOT && move_out(s, to);
+}
 
+/* A move that copies can be interrupted before it removes its source. */
+static bool has_arrived(const struct site *s, const char *from)
+{
+    struct stat source, copy;
+
+    return fstatat(s->state_fd, from, &source, AT_SYMLINK_NOFOLLOW) < 0 ||
+           (fstatat(s->dir_fd, s->name, &copy, AT_SYMLINK_NOFOLLOW) == 0 && copy.st_mode == source.st_mode &&
+            copy.st_size == source.st_size && file_identity_of(&copy).mtime_ns == file_identity_of(&source).mtime_ns);
+}
+
+/* The owner comes from a directory that this process has found, so a refusal means that it has no need to change. */
+static void restore_access(const struct site *s)
+{
+    int fd = walk_open_dir(s->dir_fd, s->name);
+
+    if (fd >= 0 && (fchown(fd, s->change->old.uid, s->change->old.gid) == 0 || errno == EPERM))
+        fchmod(fd, s->change->old.mode & ALLPERMS);
     walk_close(fd);
-    return is_ok;
 }
 
 static bool copy_access(struct site *s, int dir_fd, const char *name)
 {
-    struct stat built;
+    int fd = walk_open_dir(dir_fd, name);
+    bool is_ok = fd >= 0 && rights_clone((struct place){s->state_fd, buf_text(&s->built)}, (struct place){fd, "."});
 
-    return fstatat(s->state_fd, buf_text(&s->built), &built, AT_SYMLINK_NOFOLLOW) == 0 &&
-           set_access(dir_fd, name, (struct file_access){built.st_mode, built.st_uid, built.st_gid});
+    walk_close(fd);
+    return is_ok;
 }
 
 static bool stop_at_entry(void *arg, int dir_fd, const char *name)
@@ -80,9 +107,8 @@ static bool apply(struct site *s)
     switch (s->change->kind) {
     case CHANGE_ADD:
         return move_in(s, built);
-    case CHANGE_REPLACE: /* Where the file cannot be linked, it is absent between the two renames. */
-        return (linkat(s->dir_fd, s->name, s->state_fd, saved, 0) == 0 || (errno != ENOSPC && errno != EDQUOT && move_out(s, saved))) &&
-               renameat(s->state_fd, built, s->dir_fd, s->name) == 0;
+    case CHANGE_REPLACE:
+        return save_file(s, saved) && move_over(s, built);
     case CHANGE_RMDIR: /* It stays if it has foreign entries. */
         return !walk_each(s->dir_fd, s->name, stop_at_entry, NULL) || move_out(s, saved);
     case CHANGE_REMOVE:
@@ -99,19 +125,20 @@ static bool undo(struct site *s)
     const char *saved = buf_text(&s->saved), *built = buf_text(&s->built);
     struct stat found;
 
+    unlinkat(s->dir_fd, WALK_HIDDEN_SUFFIX, 0); /* of an interrupted copy */
     switch (s->change->kind) {
     case CHANGE_ADD:
-        return walk_exists(s->state_fd, built) || move_out(s, built);
+        return !has_arrived(s, built) || move_out(s, built);
     case CHANGE_MKDIR: /* It stays if it has foreign entries. */
         unlinkat(s->dir_fd, s->name, AT_REMOVEDIR);
         return true;
     case CHANGE_CHMOD:
-        set_access(s->dir_fd, s->name, s->change->old); /* fails if the change did */
+        restore_access(s); /* fails if the change did */
         return true;
     default:
         if (fstatat(s->state_fd, saved, &found, AT_SYMLINK_NOFOLLOW) < 0)
             return errno == ENOENT;
-        if (renameat(s->state_fd, saved, s->dir_fd, s->name) < 0)
+        if (!move_over(s, saved))
             return false;
         return unlinkat(s->state_fd, saved, 0) == 0 || errno == ENOENT; /* a rename between two links to one file leaves both */
     }
@@ -123,8 +150,8 @@ static enum status fail_change(struct mirror *m, const struct local_change *c, s
 {
     const char *advice = "";
 
-    if (errno == EBUSY || errno == EXDEV)
-        advice = "; it is a mount point or below one, so mount the directory that contains it instead";
+    if (errno == EBUSY)
+        advice = "; it is a mount point, so mount the directory that contains it instead";
     else if (errno == EEXIST)
         advice = "; something that sync did not create is in the way, so move that away";
     return error_set(ret_error, ST_IO, "cannot replace %s/%.300s: %s%s", mirror_dir(m), c->path, strerror(errno), advice);
@@ -135,7 +162,7 @@ static enum status run_changes(struct mirror *m, bool is_revert, struct error *r
 {
     size_t count = m->next.change_count;
     int root_fd = walk_open_dir(AT_FDCWD, buf_text(m->next.layout == LAYOUT_FILE ? &m->parent : &m->path));
-    struct site s = {.state_fd = m->state_fd};
+    struct site s = {.pulse = &m->pulse, .state_fd = m->state_fd};
     enum status st = ST_OK;
 
     for (size_t n = 0; n < count && (st == ST_OK || is_revert); n++) {
@@ -152,7 +179,7 @@ static enum status run_changes(struct mirror *m, bool is_revert, struct error *r
         walk_close(s.dir_fd);
         pulse_beat(&m->pulse);
     }
-    if (st == ST_OK && count > WALK_FSYNCS_MAX && !walk_syncfs(m->state_fd, &m->pulse))
+    if (st == ST_OK && count > WALK_FSYNCS_MAX && root_fd >= 0 && !walk_syncfs(root_fd, &m->pulse))
         st = mirror_fail(m, "flush", "", ret_error);
     walk_close(root_fd);
     buf_fini(&s.saved);
@@ -208,7 +235,11 @@ enum status in_place_commit(struct mirror *m, struct error *ret_error)
 
 enum status in_place_switch(struct mirror *m, struct error *ret_error)
 {
-    return run_changes(m, false, ret_error);
+    enum status st = run_changes(m, false, ret_error);
+
+    if (st == ST_OK) /* what remains in build/ was copied for the check */
+        mirror_hide_leftovers(m, true);
+    return st;
 }
 
 enum status in_place_revert(struct mirror *m, struct error *ret_error)

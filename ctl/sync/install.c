@@ -14,6 +14,7 @@ static enum status perform(struct mirror *m, enum install_step step, const struc
     case STEP_SWITCH:
         return is_exchange ? exchange_switch(m, ret_error) : in_place_switch(m, ret_error);
     case STEP_RELOAD:
+        mirror_hide_leftovers(m, m->machine.phase == PHASE_IDLE);
         return hook_run(reload, m, &(struct hook_call){.dir = mirror_dir(m), .rev = rev}, ret_error);
     case STEP_COMMIT:
         return is_exchange ? exchange_commit(m, ret_error) : in_place_commit(m, ret_error);

@@ -88,6 +88,9 @@ void manifest_adopt(struct manifest_entry *e, const struct manifest_entry *old)
 {
     memcpy(e->sha256, old->sha256, sizeof e->sha256);
     e->identity = old->identity;
+    e->withheld = old->withheld;
+    e->rights = old->rights;
+    e->is_hidden = old->is_hidden;
 }
 
 void manifest_sort(struct manifest *m)
@@ -233,6 +236,8 @@ void manifest_encode(const struct manifest *m, struct buf *out)
         wire_int(out, 8, e->identity.mtime_ns);
         wire_int(out, 9, e->identity.ctime_ns);
         wire_bool(out, 10, e->is_shared);
+        wire_uint(out, 11, e->withheld);
+        wire_uint(out, 12, e->rights);
         wire_close(out, opened);
     }
     wire_uint(out, 4, m->layout);
@@ -288,6 +293,8 @@ static void copy_stored(struct manifest *m, const Raftfs__SyncManifest *stored)
         e->mod_time_ns = s->mod_time;
         e->identity = (struct file_identity){.inode = s->inode, .size = s->size, .mtime_ns = s->mtime_ns, .ctime_ns = s->ctime_ns};
         e->is_shared = s->shared;
+        e->withheld = s->withheld & ACCESSPERMS;
+        e->rights = s->rights;
         memcpy(e->sha256, s->sha256.data, sizeof e->sha256);
     }
     for (size_t i = 0; i < stored->n_changes; i++) {

@@ -37,14 +37,17 @@ struct local_change {
 struct manifest_entry {
     const char *path; /* relative; no component of it is "..", or a symbolic link of the manifest */
     mode_t mode;      /* including the file type */
+    mode_t withheld;  /* the bits of `mode` that a default ACL took from the local entry */
     int64_t mod_rev, mod_time_ns;
     uint8_t sha256[DIGEST_SHA256_BYTES];
     struct file_identity identity;
+    uint64_t rights;            /* see rights_digest; of a file, it is valid as long as the identity is */
     const Mvccpb__KeyValue *kv; /* of a planned file: its key in the listing */
     bool is_shared;             /* a directory that sync did not create, and neither changes nor removes */
     struct file_access found;   /* what the last scan found at the path */
     bool is_intact;             /* the last scan found the entry as it was written */
-    bool is_reused;             /* of a planned entry: the build does not create it, because DIR keeps it or previous/ supplies it */
+    bool is_hidden;             /* in the state directory: the file has its hidden name (walk.h) */
+    bool is_reused;             /* of a planned entry: the build does not create it, because DIR keeps it or a shelf supplies it */
 };
 
 struct manifest {
@@ -81,7 +84,7 @@ enum status manifest_plan(struct manifest *m, const struct listing *l, struct sl
 /* Returns NULL if there is no such entry. */
 struct manifest_entry *manifest_find(const struct manifest *m, const char *path);
 struct manifest_entry *manifest_find_parent(const struct manifest *m, const char *path);
-/* Gives `e` the digest and the identity of `old`. */
+/* Gives `e` the digest of `old`, and what that knows about its local entry. */
 void manifest_adopt(struct manifest_entry *e, const struct manifest_entry *old);
 struct file_identity file_identity_of(const struct stat *s);
 /* Returns whether the file is unchanged since its identity was recorded. */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/file.h"
+#include "common/log.h"
 
 #define PARTIAL "next.tmp"
 #define RELOAD "reload"
@@ -42,6 +43,21 @@ bool mirror_is_shared(const struct mirror *m)
 bool mirror_is_state_name(const char *name)
 {
     return fnmatch(".*" STATE_SUFFIX, name, 0) == 0 || (*name == '.' && fnmatch("*" STATE_SUFFIX "-????????", name, 0) == 0);
+}
+
+static bool is_below(struct buf *path, struct buf *dir)
+{
+    return slice_has_prefix(buf_slice(path), buf_slice(dir)) && strchr("/", buf_text(path)[buf_len(dir)]);
+}
+
+bool mirror_has_state_inside(struct mirror *m)
+{
+    return is_below(&m->state_path, &m->path);
+}
+
+bool mirror_hides(const struct mirror *m)
+{
+    return !buf_len(&m->state_parent);
 }
 
 /* ---- files of the state directory ---- */
@@ -131,7 +147,7 @@ enum status mirror_keep(struct mirror *m, const char *from, const char *to, stru
         buf_clear(&name);
         buf_printf(&name, "%s.%u", to, i);
     }
-    if (renameat(m->state_fd, from, m->state_fd, buf_text(&name)) < 0)
+    if (!walk_move((struct place){m->state_fd, from}, (struct place){m->state_fd, buf_text(&name)}, &m->pulse))
         st = mirror_fail(m, "rename", from, ret_error);
     buf_fini(&name);
     return st;
@@ -149,6 +165,26 @@ enum status mirror_replace(struct mirror *m, const char *from, const char *to, s
     return st == ST_OK ? mirror_keep(m, from, to, ret_error) : st;
 }
 
+static bool is_trash(const char *name)
+{
+    return slice_has_prefix(slice_of_text(name), slice_of_text(TRASH));
+}
+
+static bool hide_leftover(void *arg, int dir_fd, const char *name)
+{
+    if (is_trash(name) || strcmp(name, MIRROR_RENDERED) == 0 || strcmp(name, MIRROR_CANDIDATE) == 0)
+        walk_hide(dir_fd, name, arg);
+    return true;
+}
+
+void mirror_hide_leftovers(struct mirror *m, bool includes_build)
+{
+    if (mirror_hides(m) && includes_build)
+        walk_hide(m->state_fd, MIRROR_BUILD, &m->pulse);
+    if (mirror_hides(m))
+        walk_each(m->state_fd, ".", hide_leftover, &m->pulse);
+}
+
 struct tidier {
     struct mirror *mirror;
     struct error *error;
@@ -159,7 +195,7 @@ static bool remove_trash(void *arg, int dir_fd, const char *name)
 {
     struct tidier *t = arg;
 
-    if (slice_has_prefix(slice_of_text(name), slice_of_text(TRASH)) && !walk_remove(dir_fd, name, &t->mirror->pulse))
+    if (is_trash(name) && !walk_remove(dir_fd, name, &t->mirror->pulse))
         t->status = mirror_fail(t->mirror, "remove", name, t->error);
     return true;
 }
@@ -168,50 +204,69 @@ enum status mirror_tidy(struct mirror *m, struct error *ret_error)
 {
     struct tidier t = {m, ret_error, ST_OK};
 
-    return walk_each(m->state_fd, ".", remove_trash, &t) ? t.status : mirror_fail(m, "list", "", ret_error);
+    if (!walk_each(m->state_fd, ".", remove_trash, &t))
+        return mirror_fail(m, "list", "", ret_error);
+    mirror_hide_leftovers(m, m->stored.phase == PHASE_IDLE);
+    return t.status;
 }
 
 /* ---- finding the target and its state directory ---- */
 
-static void append_prefix_hash(const struct mirror *m, struct buf *out)
+static void append_hash(struct slice text, char separator, struct buf *out)
 {
     uint8_t h[DIGEST_SHA256_BYTES];
 
-    digest_sha256(m->options.prefix, h);
-    buf_printf(out, "-%02x%02x%02x%02x", h[0], h[1], h[2], h[3]);
+    digest_sha256(text, h);
+    buf_printf(out, "%c%02x%02x%02x%02x", separator, h[0], h[1], h[2], h[3]);
 }
 
-/* A link with a state directory beside it can be the one file that was published, which must not lead sync elsewhere. */
-static bool has_state_beside(const struct mirror *m, const char *given, const char *name)
+/* Appends how the names of a target's state directories begin. Below --state-dir, targets with the same name must differ. */
+static void append_state_name(const char *target, bool is_apart, struct buf *out)
+{
+    buf_printf(out, "%s%s", is_apart ? "" : ".", strrchr(target, '/') + 1);
+    if (is_apart)
+        append_hash(slice_of_text(target), '.', out);
+    buf_append_text(out, STATE_SUFFIX);
+}
+
+enum state_place { STATE_BESIDE, STATE_BESIDE_BY_PATH, STATE_INSIDE_BY_PATH };
+
+/* With is_apart, --state-dir takes the place of the parent. Syncs that share DIR have different PATHs. Returns whether `out` exists. */
+static bool name_state(struct mirror *m, enum state_place place, bool is_apart, struct buf *out)
+{
+    struct buf *parent = is_apart ? &m->state_parent : place == STATE_INSIDE_BY_PATH ? &m->path : &m->parent;
+
+    buf_clear(out);
+    buf_printf(out, "%s/", buf_len(parent) > 1 ? buf_text(parent) : "");
+    if (place == STATE_INSIDE_BY_PATH)
+        buf_append_text(out, STATE_SUFFIX);
+    else
+        append_state_name(buf_text(&m->path), is_apart, out);
+    if (place != STATE_BESIDE)
+        append_hash(m->options.prefix, '-', out);
+    return walk_exists(AT_FDCWD, buf_text(out));
+}
+
+static bool has_state_beside(struct mirror *m, bool is_apart)
 {
     struct buf path = {0};
-    bool exists;
+    bool exists = name_state(m, STATE_BESIDE, is_apart, &path) || name_state(m, STATE_BESIDE_BY_PATH, is_apart, &path);
 
-    buf_printf(&path, "%.*s.%s" STATE_SUFFIX, (int)(name - given), given, name);
-    exists = walk_exists(AT_FDCWD, buf_text(&path));
-    append_prefix_hash(m, &path);
-    exists = exists || walk_exists(AT_FDCWD, buf_text(&path));
     buf_fini(&path);
     return exists;
 }
 
-/* Resolves the symbolic links above the target. Only --in-place also follows the target itself, to a directory. */
-static enum status locate(struct mirror *m, struct error *ret_error)
+/* Resolves the symbolic links above the target. */
+static enum status set_target(struct mirror *m, const char *target, struct error *ret_error)
 {
-    const char *given = buf_text(&m->given), *name = strrchr(given, '/') + 1;
-    char path[PATH_MAX], parent[PATH_MAX];
-    struct stat s;
+    const char *name = strrchr(target, '/') + 1;
+    char parent[PATH_MAX];
 
-    if (m->options.is_in_place && stat(given, &s) == 0 && S_ISDIR(s.st_mode) && !has_state_beside(m, given, name) &&
-        realpath(given, path)) {
-        given = path;
-        name = strrchr(path, '/') + 1;
-    }
     if (!*name || strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\": sync keeps its state beside DIR, so give its name, such as /etc/app",
                          m->options.target);
     buf_clear(&m->name);
-    buf_append(&m->name, given, (size_t)(name - given));
+    buf_append(&m->name, target, (size_t)(name - target));
     if (!realpath(buf_text(&m->name), parent)) {
         error_set(ret_error, ST_IO, "cannot open %s, the parent of DIR: %s", buf_text(&m->name), strerror(errno));
         parent[0] = 0;
@@ -227,19 +282,21 @@ static enum status locate(struct mirror *m, struct error *ret_error)
     return ST_OK;
 }
 
-enum state_place { STATE_BESIDE, STATE_BESIDE_BY_PATH, STATE_INSIDE_BY_PATH };
-
-/* Syncs that share DIR have different PATHs. Returns whether the state directory exists. */
-static bool set_state_path(struct mirror *m, enum state_place place)
+/*
+ * Only --in-place follows the target itself, to a directory. A link with a state directory of its own can be the one file that was
+ * published, which must not lead sync elsewhere.
+ */
+static enum status locate(struct mirror *m, struct error *ret_error)
 {
-    buf_clear(&m->state_path);
-    if (place == STATE_INSIDE_BY_PATH)
-        buf_printf(&m->state_path, "%s/" STATE_SUFFIX, buf_text(&m->path));
-    else
-        buf_printf(&m->state_path, "%s/.%s" STATE_SUFFIX, buf_len(&m->parent) > 1 ? buf_text(&m->parent) : "", buf_text(&m->name));
-    if (place != STATE_BESIDE)
-        append_prefix_hash(m, &m->state_path);
-    return walk_exists(AT_FDCWD, buf_text(&m->state_path));
+    const char *given = buf_text(&m->given);
+    enum status st = set_target(m, given, ret_error);
+    char path[PATH_MAX];
+    struct stat s;
+
+    if (!m->options.is_in_place || stat(given, &s) < 0 || !S_ISDIR(s.st_mode) ||
+        (st == ST_OK && (has_state_beside(m, false) || (buf_len(&m->state_parent) && has_state_beside(m, true)))))
+        return st;
+    return realpath(given, path) ? set_target(m, path, ret_error) : st;
 }
 
 static bool has_same_prefix(struct mirror *m)
@@ -255,29 +312,44 @@ static bool has_same_prefix(struct mirror *m)
     return is_same;
 }
 
-/* A rename cannot cross a mount point, and the parent of a container's volume does not last as long as the volume. */
-static bool needs_state_inside(struct mirror *m)
+/* Returns false only if both exist, and a rename cannot lead from one into the other. */
+static bool is_same_mount(struct buf *a, struct buf *b)
 {
-    struct statx dir, parent;
+    struct statx s, t;
 
-    if (statx(AT_FDCWD, buf_text(&m->path), 0, STATX_TYPE, &dir) < 0 || statx(AT_FDCWD, buf_text(&m->parent), 0, STATX_TYPE, &parent) < 0)
-        return false;
-    return dir.stx_attributes & STATX_ATTR_MOUNT_ROOT || dir.stx_dev_major != parent.stx_dev_major ||
-           dir.stx_dev_minor != parent.stx_dev_minor || faccessat(AT_FDCWD, buf_text(&m->parent), W_OK, AT_EACCESS) < 0;
+    return statx(AT_FDCWD, buf_text(a), 0, STATX_MNT_ID, &s) < 0 || statx(AT_FDCWD, buf_text(b), 0, STATX_MNT_ID, &t) < 0 ||
+           (s.stx_mnt_id == t.stx_mnt_id && s.stx_dev_major == t.stx_dev_major && s.stx_dev_minor == t.stx_dev_minor);
+}
+
+static bool has_read_only_parent(struct mirror *m)
+{
+    return walk_exists(AT_FDCWD, buf_text(&m->path)) && faccessat(AT_FDCWD, buf_text(&m->parent), W_OK, AT_EACCESS) < 0;
 }
 
 /* Prefers a state directory that exists, so that --in-place can be added or dropped later. Returns whether it does. */
-static bool choose_state_path(struct mirror *m)
+static bool choose_state_path(struct mirror *m, bool is_apart)
 {
-    bool is_in_place = m->options.is_in_place && m->layout != LAYOUT_FILE;
+    bool is_in_place = m->options.is_in_place && m->layout != LAYOUT_FILE, may_be_inside = is_in_place && !is_apart;
+    struct buf *path = &m->state_path;
 
-    if ((is_in_place && set_state_path(m, STATE_INSIDE_BY_PATH)) || set_state_path(m, STATE_BESIDE_BY_PATH))
+    if ((may_be_inside && name_state(m, STATE_INSIDE_BY_PATH, false, path)) || name_state(m, STATE_BESIDE_BY_PATH, is_apart, path))
         return true;
     if (!is_in_place)
-        return set_state_path(m, STATE_BESIDE);
-    if (needs_state_inside(m))
-        return set_state_path(m, STATE_INSIDE_BY_PATH);
-    return (set_state_path(m, STATE_BESIDE) && has_same_prefix(m)) || set_state_path(m, STATE_BESIDE_BY_PATH);
+        return name_state(m, STATE_BESIDE, is_apart, path);
+    /* The parent of a container's volume does not last as long as the volume. */
+    if (may_be_inside && (!is_same_mount(&m->path, &m->parent) || has_read_only_parent(m)))
+        return name_state(m, STATE_INSIDE_BY_PATH, false, path);
+    return (name_state(m, STATE_BESIDE, is_apart, path) && has_same_prefix(m)) || name_state(m, STATE_BESIDE_BY_PATH, is_apart, path);
+}
+
+enum status mirror_check_exchange(struct mirror *m, struct error *ret_error)
+{
+    if (!buf_len(&m->state_parent) || is_same_mount(&m->state_parent, &m->parent))
+        return ST_OK;
+    return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                     "--state-dir %s is on another mount than %s, so sync cannot exchange that directory; choose one on the same mount, or "
+                     "pass --in-place",
+                     buf_text(&m->state_parent), buf_text(&m->path));
 }
 
 /* ---- scanning ---- */
@@ -288,8 +360,11 @@ enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_e
     bool has_parent = locate(m, &ignored) == ST_OK;
     bool is_ok, is_shared = mirror_is_shared(m);
 
-    for (size_t i = 0; i < m->current.count; i++) /* --in-place may have been added or dropped */
-        m->current.entries[i].is_shared = is_shared && (!i || m->current.entries[i].is_shared);
+    for (size_t i = 0; i < m->current.count; i++) {
+        m->current.entries[i].is_shared =
+            is_shared && (!i || m->current.entries[i].is_shared); /* --in-place may have been added or dropped */
+        m->current.entries[i].is_hidden = false;
+    }
     s->owner = &m->options.owner;
     is_ok = walk_scan(AT_FDCWD, has_parent ? mirror_dir(m) : "", &m->current, &m->pulse, s);
     m->is_empty = s->found_count <= 1;
@@ -363,9 +438,12 @@ bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf
     buf_append_text(&c.begin, STATE_SUFFIX "-");
     walk_each(fd, ".", search_claim, &c);
     buf_clear(&c.begin);
-    buf_printf(&c.begin, ".%s" STATE_SUFFIX, strrchr(mirror_dir(m), '/') + 1);
+    append_state_name(mirror_dir(m), false, &c.begin);
     c.is_in_dir = false;
     walk_each(fd, "..", search_claim, &c);
+    buf_clear(&c.begin);
+    append_state_name(mirror_dir(m), true, &c.begin);
+    walk_each(AT_FDCWD, buf_text(&m->state_parent), search_claim, &c);
     walk_close(fd);
     buf_fini(&c.begin);
     return buf_len(ret_path) > 0;
@@ -433,9 +511,10 @@ static enum status lock_state(struct mirror *m, struct error *ret_error)
     const char *path = buf_text(&m->state_path);
     struct stat s;
 
+    if (buf_len(&m->state_parent)) /* it may have been removed */
+        mkdir(buf_text(&m->state_parent), S_IRWXU);
     if (mkdir(path, S_IRWXU) < 0 && errno != EEXIST)
-        return error_set(ret_error, ST_IO, "cannot create %s: %s; sync needs write access to the parent of DIR, or --in-place", path,
-                         strerror(errno));
+        return error_set(ret_error, ST_IO, "cannot create %s: %s; sync needs write access there, or --state-dir", path, strerror(errno));
     m->state_fd = walk_open_dir(AT_FDCWD, path);
     if (m->state_fd < 0 || fstat(m->state_fd, &s) < 0)
         return error_set(ret_error, ST_IO, "cannot open the state directory %s: %s", path, strerror(errno));
@@ -445,6 +524,7 @@ static enum status lock_state(struct mirror *m, struct error *ret_error)
     /* Kubernetes opens everything in a volume to the pod's fsGroup whenever the pod starts. */
     if (s.st_mode & S_IWGRP && fchmod(m->state_fd, s.st_mode & (S_ISGID | S_IRWXU)) < 0)
         return mirror_fail(m, "protect", "", ret_error);
+    rights_drop_default(m->state_fd); /* the trees in it must not inherit one */
     if (flock(m->state_fd, LOCK_EX | LOCK_NB) == 0)
         return ST_OK;
     if (errno == EWOULDBLOCK)
@@ -496,7 +576,7 @@ enum status mirror_reopen(struct mirror *m, struct error *ret_error)
 {
     enum status st = locate(m, ret_error);
 
-    if (st != ST_OK || (choose_state_path(m) && is_own_state(m, AT_FDCWD, buf_text(&m->state_path))))
+    if (st != ST_OK || (choose_state_path(m, buf_len(&m->state_parent) > 0) && is_own_state(m, AT_FDCWD, buf_text(&m->state_path))))
         return st;
     walk_close(m->state_fd);
     m->state_fd = -1;
@@ -526,8 +606,62 @@ static enum status refuse_foreign(struct mirror *m, struct error *ret_error)
     return m->layout == LAYOUT_EXCHANGE ? mirror_scan(m, ret_error) : ST_OK;
 }
 
+/* Nothing else can work where a container has a volume, or a read-only root. */
+static void fall_back_to_in_place(struct mirror *m)
+{
+    bool is_mount_point = walk_is_mount_point(AT_FDCWD, buf_text(&m->path));
+
+    if (m->layout != LAYOUT_EXCHANGE || !(is_mount_point || has_read_only_parent(m)))
+        return;
+    m->options.is_in_place = true;
+    m->layout = LAYOUT_IN_PLACE;
+    log_warning("sync.in_place",
+                "cannot exchange %s, so files are replaced one by one; pass --in-place, or sync to a directory below it dir=\"%s\"",
+                is_mount_point ? "a mount point" : "a directory whose parent is read-only", buf_text(&m->path));
+}
+
+static enum status resolve_state_parent(struct mirror *m, struct error *ret_error)
+{
+    const char *given = m->options.state_dir;
+    bool is_new = mkdir(given, S_IRWXU) == 0;
+    char path[PATH_MAX];
+    enum status st;
+
+    if ((!is_new && errno != EEXIST) || !realpath(given, path))
+        return error_set(ret_error, ST_IO, "--state-dir: cannot create %s: %s", given, strerror(errno));
+    buf_append_text(&m->state_parent, path);
+    st = locate(m, ret_error);
+    if (st == ST_OK && is_below(&m->state_parent, &m->path))
+        st =
+            error_set(ret_error, ST_NOT_UNDERSTOOD, "--state-dir %s is inside %s; choose a directory outside it", path, buf_text(&m->path));
+    if (st != ST_OK && is_new)
+        rmdir(given);
+    return st;
+}
+
+/* When --state-dir is added, the state directory moves there. It gets its name last, so an interrupted move continues at the next start. */
+static enum status move_state(struct mirror *m, struct error *ret_error)
+{
+    struct buf to = {0}, partial = {0};
+    enum status st = ST_OK;
+
+    buf_append_text(&to, buf_text(&m->state_path));
+    buf_printf(&partial, "%s/.partial.%s", buf_text(&m->state_parent), strrchr(buf_text(&to), '/') + 1);
+    if (choose_state_path(m, false) && (st = lock_state(m, ret_error)) == ST_OK &&
+        !walk_move((struct place){AT_FDCWD, buf_text(&m->state_path)}, (struct place){AT_FDCWD, buf_text(&partial)}, &m->pulse))
+        st = error_set(ret_error, ST_IO, "cannot move %s to --state-dir: %s", buf_text(&m->state_path), strerror(errno));
+    if (st == ST_OK && rename(buf_text(&partial), buf_text(&to)) < 0 && errno != ENOENT)
+        st = error_set(ret_error, ST_IO, "cannot create %s: %s", buf_text(&to), strerror(errno));
+    walk_close(m->state_fd);
+    m->state_fd = -1;
+    buf_fini(&to);
+    buf_fini(&partial);
+    return st;
+}
+
 enum status mirror_open(struct mirror *m, const struct mirror_options *options, struct error *ret_error)
 {
+    bool is_apart = *options->state_dir;
     char cwd[PATH_MAX];
     enum status st;
 
@@ -541,11 +675,16 @@ enum status mirror_open(struct mirror *m, const struct mirror_options *options, 
     buf_append_text(&m->given, options->target);
     while (buf_len(&m->given) > 1 && m->given.data[m->given.end - 1] == '/')
         m->given.end--;
-    st = locate(m, ret_error);
+    st = is_apart ? resolve_state_parent(m, ret_error) : locate(m, ret_error);
     if (st != ST_OK)
         return st;
     find_layout(m);
-    if (!choose_state_path(m))
+    fall_back_to_in_place(m);
+    if (m->layout == LAYOUT_EXCHANGE)
+        st = mirror_check_exchange(m, ret_error);
+    if (st == ST_OK && is_apart && !choose_state_path(m, true))
+        st = move_state(m, ret_error);
+    if (st == ST_OK && !choose_state_path(m, is_apart))
         st = refuse_foreign(m, ret_error); /* leaves no state directory beside a target that is refused */
     if (st == ST_OK)
         st = open_state(m, ret_error);
@@ -563,6 +702,7 @@ void mirror_close(struct mirror *m)
     buf_fini(&m->given);
     buf_fini(&m->path);
     buf_fini(&m->state_path);
+    buf_fini(&m->state_parent);
     buf_fini(&m->parent);
     buf_fini(&m->name);
 }

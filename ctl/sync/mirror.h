@@ -7,20 +7,27 @@
 #ifndef CTL_SYNC_MIRROR_H
 #define CTL_SYNC_MIRROR_H
 
+#include "ctl/sync/chmod.h"
 #include "ctl/sync/machine.h"
 #include "ctl/sync/walk.h"
 
 #define MIRROR_BUILD "build"
+#define MIRROR_CANDIDATE "candidate" /* a fetched tree that is only checked, and must not be rendered after a restart */
 #define MIRROR_MANIFEST "manifest"
 #define MIRROR_ORIGINAL "original"
 #define MIRROR_OUTPUT "output"
 #define MIRROR_PREVIOUS "previous"
+#define MIRROR_PROVEN "proven"
+#define MIRROR_RENDERED "rendered"
+#define MIRROR_SOURCE "source"
 
 struct mirror_options {
     const char *target;
-    struct slice prefix; /* PATH with a final '/' */
+    const char *state_dir; /* empty: the state directory is beside the target, or inside it */
+    struct slice prefix;   /* PATH with a final '/' */
     bool is_in_place, is_forced;
     struct owner owner;
+    struct chmod_rules chmod;
 };
 
 struct mirror {
@@ -29,6 +36,7 @@ struct mirror {
     struct buf given;            /* the target as an absolute path, with its symbolic links */
     struct buf path, state_path; /* absolute, and without symbolic links */
     struct buf parent, name;     /* the two parts of `path` */
+    struct buf state_parent;     /* --state-dir, resolved; or empty */
     int state_fd;
     struct pulse pulse;
     struct manifest current; /* the last version that was committed; empty before the first */
@@ -49,6 +57,11 @@ const char *mirror_dir(struct mirror *m);
 /* Returns whether DIR stays in place, and may have foreign entries. */
 bool mirror_is_shared(const struct mirror *m);
 bool mirror_is_state_name(const char *name);
+bool mirror_has_state_inside(struct mirror *m);
+/* Returns whether the files in the state directory get hidden names (walk.h). */
+bool mirror_hides(const struct mirror *m);
+/* Fails if --state-dir is on another mount than the target's parent. */
+enum status mirror_check_exchange(struct mirror *m, struct error *ret_error) MUST_CHECK;
 
 /* Compares DIR with the current version. The caller sets up and frees `s`. */
 enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_error) MUST_CHECK;
@@ -69,7 +82,9 @@ enum status mirror_discard(struct mirror *m, const char *name, struct error *ret
 enum status mirror_replace(struct mirror *m, const char *from, const char *to, struct error *ret_error) MUST_CHECK;
 /* Renames `from` in the state directory to the first unused name of `to`, `to`.2, `to`.3 and so on. */
 enum status mirror_keep(struct mirror *m, const char *from, const char *to, struct error *ret_error) MUST_CHECK;
-/* Removes what has been discarded. What it cannot remove does not stop updates. */
+/* Hides the files that are left over from an update. build/ must be neither installed nor exchanged later, if it is included. */
+void mirror_hide_leftovers(struct mirror *m, bool includes_build);
+/* Removes what has been discarded, and hides a rejected version. What it cannot remove does not stop updates. */
 enum status mirror_tidy(struct mirror *m, struct error *ret_error) MUST_CHECK;
 
 /* Sets the message for errno after an operation on `name` in the state directory. Returns ST_IO. */

@@ -6,17 +6,13 @@
 #include "ctl/sync/build.h"
 #include "ctl/sync/hook.h"
 
-#define RENDER_SOURCE "source"
-#define RENDER_CANDIDATE "candidate" /* a tree that is only checked, and must not be rendered after a restart */
-#define RENDER_OUTPUT "rendered"
-
 /*
  * Makes source/ hold b->plan. With is_check_only, source/ stays, and a tree that differs from it goes to candidate/. The caller sets the
  * fields of `b` that are about the store.
  */
 enum status render_fetch(struct build *b, bool is_check_only, struct error *ret_error) MUST_CHECK;
-/* Reads the manifest of source/, and removes what a command has left there. *ret_is_intact is false if source/ is missing or changed. */
-enum status render_load(struct mirror *m, struct manifest *ret_source, bool *ret_is_intact, struct error *ret_error) MUST_CHECK;
+/* Reads the manifest of source/, and removes what a command has left there. Returns false if source/ is missing or changed. */
+bool render_load(struct mirror *m, struct manifest *ret_source);
 /* Discards source/. */
 enum status render_forget(struct mirror *m, struct error *ret_error) MUST_CHECK;
 /* Runs the command in `name`, which holds the tree `source`, and lists its output in the empty manifest ret_output. */

@@ -15,6 +15,7 @@
 #include "common/mem.h"
 #include "ctl/sync/follow.h"
 #include "ctl/sync/install.h"
+#include "ctl/sync/shelf.h"
 #include "ctl/tree/path.h"
 
 #define DAY_NS (86400 * NS_PER_S)
@@ -23,7 +24,7 @@
 struct sync_conf {
     struct client_conf client;
     const char *words[2]; /* PATH, DIR */
-    const char *render, *check, *reload, *health, *name, *owner;
+    const char *render, *check, *reload, *health, *name, *owner, *chmod, *state_dir;
     int64_t settle_ns, exec_timeout_ns, health_interval_ns, ttl_ns;
     bool is_once, is_forced, is_in_place, repairs, reports, is_ephemeral;
     bool has_settle; /* the option was given */
@@ -49,6 +50,10 @@ static const struct option_row rows[] = {
      "Keep DIR itself and the files of others in it, and replace each file by a rename."},
     {"owner", OPTION_TEXT, offsetof(struct sync_conf, owner), "", 0, 0,
      "USER:GROUP\tOwner of the files. Without it, each keeps the owner of the file that it replaces."},
+    {"chmod", OPTION_TEXT, offsetof(struct sync_conf, chmod), "", 0, 0,
+     "MODES\tChange the published modes, as rsync does: for example D750,F640 or go-w."},
+    {"state-dir", OPTION_TEXT, offsetof(struct sync_conf, state_dir), "", 0, 0,
+     "DIRECTORY\tKeep the state and the old versions below this directory, instead of beside or inside DIR."},
     {"repair", OPTION_BOOL, offsetof(struct sync_conf, repairs), "false", 0, 0, "Restore files that are changed on this host, and reload."},
     {"force", OPTION_BOOL, offsetof(struct sync_conf, is_forced), "false", 0, 0, "Also replace files that sync did not create."},
     {"", OPTION_HEADING, 0, NULL, 0, 0, "Reports"},
@@ -157,7 +162,10 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
     sigaction(SIGINT, &stop, NULL);
     if (!conf->is_once)
         sigaction(SIGHUP, &hangup, NULL);
+    hook_reap_orphans();
     st = mirror_open(&mirror, options, ret_error);
+    if (st == ST_OK)
+        shelf_hide_all(&mirror);
     if (st == ST_OK)
         st = conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, host, &u, ret_error);
     unproven_fini(&u.unproven);
@@ -201,12 +209,17 @@ static enum status parse_owner(const char *text, struct owner *ret_owner, struct
 static enum status run_sync(struct command_call *call, struct error *ret_error)
 {
     struct sync_conf *conf = call->conf;
-    struct mirror_options options = {.target = conf->words[1], .is_in_place = conf->is_in_place, .is_forced = conf->is_forced};
+    struct mirror_options options = {.target = conf->words[1],
+                                     .state_dir = conf->state_dir,
+                                     .is_in_place = conf->is_in_place,
+                                     .is_forced = conf->is_forced,
+                                     .chmod = {conf->chmod, umask(0)}};
     char host_name[HOST_NAME_MAX + 1] = "";
     const char *host = *conf->name ? conf->name : host_name;
     struct buf prefix = {0};
     enum status st;
 
+    umask(options.chmod.umask);
     if (!*conf->words[0] || !*conf->words[1]) /* an unset variable is an empty word */
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "sync needs a key prefix and a local directory, for example: raftctl sync /app /etc/app");
@@ -218,6 +231,8 @@ static enum status run_sync(struct command_call *call, struct error *ret_error)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", host,
                          NAME_LEN_MAX);
     st = parse_owner(conf->owner, &options.owner, ret_error);
+    if (st == ST_OK)
+        st = chmod_validate(&options.chmod, ret_error);
     if (st == ST_OK)
         st = path_to_prefix(conf->words[0], &prefix, ret_error);
     options.prefix = buf_slice(&prefix);

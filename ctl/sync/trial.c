@@ -14,7 +14,6 @@
 
 #define TRIAL "trial"
 #define TRIAL_PARTIAL "trial.tmp"
-#define PROVEN "proven"
 #define TRIAL_BYTES_MAX 1024
 #define GRACE_NS (3 * NS_PER_S) /* a publication that is still pending gets this long, because its rollback can be late */
 #define RETRY_NS (10 * NS_PER_S)
@@ -29,7 +28,7 @@ void trial_load(struct trial *t, struct mirror *m)
 
     arena_init(&arena);
     *t = (struct trial){0};
-    if (object && walk_exists(m->state_fd, PROVEN))
+    if (object && walk_exists(m->state_fd, MIRROR_PROVEN))
         *t = (struct trial){fields_number(object, "id"), fields_number(object, "candidate") != 0, fields_number(object, "proven"),
                             slice_is(fields_text(object, "boot", &arena), boot_id().text) ? fields_number(object, "deadline") : 0};
     fields_free(object);
@@ -58,45 +57,11 @@ static enum status save(const struct trial *t, struct mirror *m, struct error *r
     return is_ok ? ST_OK : mirror_fail(m, "write", TRIAL, ret_error);
 }
 
-/* Lists the entries of the current version as they are in DIR now, since that is what the service has been running on. */
-static void list_present(struct mirror *m, int dir_fd, struct manifest *ret_list)
-{
-    for (size_t i = 0; i < m->current.count; i++, pulse_beat(&m->pulse)) {
-        const struct manifest_entry *e = &m->current.entries[i];
-        const char *name;
-        int parent_fd = walk_open_parent(dir_fd, e->path, &name);
-        struct stat s;
-        if (parent_fd >= 0 && fstatat(parent_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0 && (s.st_mode & S_IFMT) == (e->mode & S_IFMT))
-            manifest_add(ret_list, e->path, e->mode)->identity = file_identity_of(&s);
-        walk_close(parent_fd);
-    }
-}
-
-/* *ret_has_copy is false if DIR has nothing to return to. */
-static enum status copy_proven(struct mirror *m, bool *ret_has_copy, struct error *ret_error)
-{
-    const struct manifest none = {0};
-    struct manifest list;
-    struct build b = {.mirror = m, .plan = &list, .old = &none, .old_fd = -1, .is_source = true};
-    enum status st = ST_OK;
-
-    manifest_init(&list);
-    b.rendered_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
-    if (b.rendered_fd >= 0)
-        list_present(m, b.rendered_fd, &list);
-    *ret_has_copy = list.count > (m->layout == LAYOUT_FILE);
-    if (*ret_has_copy && (st = build_run(&b, ret_error)) == ST_OK)
-        st = mirror_replace(m, MIRROR_BUILD, PROVEN, ret_error);
-    walk_close(b.rendered_fd);
-    manifest_fini(&list);
-    return st;
-}
-
 enum status trial_extend(struct trial *t, struct mirror *m, const struct unproven *u, struct error *ret_error)
 {
     struct trial next = {u->marker.rev, u->is_candidate, t->id ? t->proven_rev : m->current.rev, u->asked_ns + u->period_ns};
     bool has_copy = t->id != 0;
-    enum status st = has_copy ? ST_OK : copy_proven(m, &has_copy, ret_error);
+    enum status st = has_copy ? ST_OK : build_copy(m, MIRROR_PROVEN, false, &has_copy, ret_error);
 
     if (st != ST_OK || !has_copy)
         return st;
@@ -126,8 +91,9 @@ enum status trial_return(struct trial *t, struct mirror *m, const struct hook *r
     manifest_init(&list);
     if (st == ST_OK)
         st = render_forget(m, ret_error); /* or a start without the store would render the unproven tree again */
-    if (st == ST_OK && (!walk_list(m->state_fd, PROVEN, &m->pulse, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, PROVEN)) < 0))
-        st = mirror_fail(m, "read", PROVEN, ret_error);
+    if (st == ST_OK &&
+        (!walk_list(m->state_fd, MIRROR_PROVEN, &m->pulse, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, MIRROR_PROVEN)) < 0))
+        st = mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
     list.prefix = m->options.prefix;
     list.rev = t->proven_rev;
     if (st == ST_OK)
@@ -148,5 +114,5 @@ void trial_end(struct trial *t, struct mirror *m)
     *t = (struct trial){0};
     if (unlinkat(m->state_fd, TRIAL, 0) == 0)
         (void)fsync(m->state_fd);
-    (void)!mirror_discard(m, PROVEN, &ignored); /* or the next trial replaces it */
+    (void)!mirror_discard(m, MIRROR_PROVEN, &ignored); /* or the next trial replaces it */
 }

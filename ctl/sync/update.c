@@ -126,13 +126,13 @@ static enum status render_and_deploy(struct updater *u, struct build *b, const c
     manifest_init(&output);
     st = render_run(&u->render, u->mirror, name, b->plan, &output, ret_error);
     output.prefix = u->mirror->options.prefix;
-    rendered.rendered_fd = walk_open_dir(u->mirror->state_fd, RENDER_OUTPUT);
+    rendered.rendered_fd = walk_open_dir(u->mirror->state_fd, MIRROR_RENDERED);
     if (st == ST_OK && rendered.rendered_fd < 0)
-        st = mirror_fail(u->mirror, "open", RENDER_OUTPUT, ret_error);
+        st = mirror_fail(u->mirror, "open", MIRROR_RENDERED, ret_error);
     if (st == ST_OK)
         st = deploy_run(&rendered, mode, &u->check, &u->reload, ret_error);
     walk_close(rendered.rendered_fd);
-    (void)!mirror_discard(u->mirror, RENDER_OUTPUT, &ignored); /* or before the command runs again */
+    (void)!mirror_discard(u->mirror, MIRROR_RENDERED, &ignored); /* or before the command runs again */
     manifest_fini(&output);
     b->is_changed = rendered.is_changed;
     return st;
@@ -178,7 +178,7 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
     if (st == ST_OK && was_rendered && !b->is_changed && b->plan->rev <= m->current.rev && m->current.rev <= b->read_rev)
         u->is_rendered = mirror_scan(m, ret_error) == ST_OK && m->is_intact;
     if (st == ST_OK && !u->is_rendered)
-        st = render_and_deploy(u, b, RENDER_SOURCE, mode, ret_error);
+        st = render_and_deploy(u, b, MIRROR_SOURCE, mode, ret_error);
     u->is_rendered = st == ST_OK;
     return st;
 }
@@ -283,8 +283,8 @@ static enum status check_only(struct updater *u, const struct listing *l, struct
         return deploy_run(b, DEPLOY_CHECK_ONLY, &u->check, &u->reload, ret_error);
     st = render_fetch(b, true, ret_error);
     if (st == ST_OK)
-        st = render_and_deploy(u, b, b->is_changed ? RENDER_CANDIDATE : RENDER_SOURCE, DEPLOY_CHECK_ONLY, ret_error);
-    (void)!mirror_discard(u->mirror, RENDER_CANDIDATE, &ignored); /* or the next one replaces it */
+        st = render_and_deploy(u, b, b->is_changed ? MIRROR_CANDIDATE : MIRROR_SOURCE, DEPLOY_CHECK_ONLY, ret_error);
+    (void)!mirror_discard(u->mirror, MIRROR_CANDIDATE, &ignored); /* or the next one replaces it */
     return st;
 }
 
@@ -325,15 +325,14 @@ bool update_offline(struct updater *u, struct update *ret_update)
     struct mirror *m = u->mirror;
     struct manifest source;
     struct error error = {0};
-    bool is_intact = false;
+    bool is_intact;
 
     manifest_init(&source);
-    if (m->layout != LAYOUT_UNKNOWN && install_prepare(m, &u->reload, &error) == ST_OK &&
-        render_load(m, &source, &is_intact, &error) == ST_OK)
-        is_intact &= slice_equal(source.prefix, m->options.prefix) && source.rev >= m->current.rev;
+    is_intact = m->layout != LAYOUT_UNKNOWN && install_prepare(m, &u->reload, &error) == ST_OK && render_load(m, &source) &&
+                slice_equal(source.prefix, m->options.prefix) && source.rev >= m->current.rev;
     if (is_intact) {
         struct build b = {.plan = &source, .read_rev = source.rev};
-        u->is_rendered = render_and_deploy(u, &b, RENDER_SOURCE, DEPLOY_REVERSIBLE, &error) == ST_OK;
+        u->is_rendered = render_and_deploy(u, &b, MIRROR_SOURCE, DEPLOY_REVERSIBLE, &error) == ST_OK;
         *ret_update = (struct update){.rev = source.rev, .is_switched = u->is_rendered && b.is_changed};
         if (!u->is_rendered)
             ret_update->rejection = error;

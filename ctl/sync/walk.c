@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "common/file.h"
@@ -52,12 +53,18 @@ bool walk_exists(int dir_fd, const char *name)
     return fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-/* Takes the descriptor. */
-static bool each_in(int fd, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+bool walk_is_mount_point(int dir_fd, const char *name)
 {
+    struct statx s;
+
+    return statx(dir_fd, name, AT_SYMLINK_NOFOLLOW, STATX_TYPE, &s) == 0 && s.stx_attributes & STATX_ATTR_MOUNT_ROOT;
+}
+
+bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+{
+    int fd = walk_open_dir(parent_fd, name), error;
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     const struct dirent *d = NULL;
-    int error;
 
     while (dir && (d = file_next(dir)) && visit_fn(arg, fd, d->d_name))
         continue;
@@ -70,9 +77,133 @@ static bool each_in(int fd, bool (*visit_fn)(void *arg, int dir_fd, const char *
     return dir && !d && !error;
 }
 
-bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+/* ---- hiding ---- */
+
+bool walk_is_hidden(const char *path)
 {
-    return each_in(walk_open_dir(parent_fd, name), visit_fn, arg);
+    size_t len = strlen(path);
+
+    return len >= strlen(WALK_HIDDEN_SUFFIX) && strcmp(path + len - strlen(WALK_HIDDEN_SUFFIX), WALK_HIDDEN_SUFFIX) == 0;
+}
+
+bool walk_can_hide(const char *path)
+{
+    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+
+    return strchr(name, '.') && !walk_is_hidden(name) && strlen(name) + strlen(WALK_HIDDEN_SUFFIX) <= NAME_MAX &&
+           strlen(path) + strlen(WALK_HIDDEN_SUFFIX) < PATH_MAX;
+}
+
+const char *walk_stored_name(const char *path, bool is_hidden, char ret_path[PATH_MAX])
+{
+    if (!is_hidden)
+        return path;
+    snprintf(ret_path, PATH_MAX, "%s" WALK_HIDDEN_SUFFIX, path);
+    return ret_path;
+}
+
+static bool hide_entry(void *arg, int dir_fd, const char *name)
+{
+    static char hidden[PATH_MAX]; /* not on the stack of a recursive walk */
+
+    pulse_beat(arg);
+    if (!walk_is_mount_point(dir_fd, name) && !walk_each(dir_fd, name, hide_entry, arg) && errno == ENOTDIR && walk_can_hide(name))
+        renameat(dir_fd, name, dir_fd, walk_stored_name(name, true, hidden));
+    return true;
+}
+
+void walk_hide(int parent_fd, const char *name, const struct pulse *pulse)
+{
+    struct pulse copy = *pulse;
+
+    walk_each(parent_fd, name, hide_entry, &copy);
+}
+
+/* ---- copying and moving ---- */
+
+bool walk_copy_bytes(int from_fd, int to_fd, const struct pulse *pulse)
+{
+    static uint8_t bytes[READ_BYTES];
+    ssize_t n;
+
+    while ((n = read(from_fd, bytes, sizeof bytes)) > 0 && file_write_all(to_fd, bytes, (size_t)n))
+        pulse_beat(pulse);
+    return n == 0;
+}
+
+static bool flush_parent(struct place p)
+{
+    const char *name;
+    int fd = walk_open_parent(p.dir_fd, p.name, &name);
+    bool is_ok = fd >= 0 && fsync(fd) == 0;
+
+    walk_close(fd);
+    return is_ok;
+}
+
+bool walk_copy_file(struct place from, struct place to, const struct pulse *pulse)
+{
+    static char target[PATH_MAX];
+    const struct place copy = {to.dir_fd, WALK_HIDDEN_SUFFIX};
+    int from_fd = -1, fd = -1, error;
+    struct stat s;
+    bool is_ok = fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) == 0;
+
+    unlinkat(copy.dir_fd, copy.name, 0);
+    if (is_ok && S_ISLNK(s.st_mode)) {
+        memset(target, 0, sizeof target);
+        is_ok = readlinkat(from.dir_fd, from.name, target, sizeof target - 1) > 0 && symlinkat(target, copy.dir_fd, copy.name) == 0;
+    } else {
+        errno = !is_ok ? ENOENT : S_ISREG(s.st_mode) ? EBUSY : EXDEV;
+        is_ok = is_ok && S_ISREG(s.st_mode) && !walk_is_mount_point(from.dir_fd, from.name) &&
+                (from_fd = walk_open_file(from.dir_fd, from.name)) >= 0 &&
+                (fd = openat(copy.dir_fd, copy.name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR)) >= 0 &&
+                walk_copy_bytes(from_fd, fd, pulse);
+    }
+    is_ok = is_ok && rights_clone(from, copy) &&
+            utimensat(copy.dir_fd, copy.name, (struct timespec[]){s.st_atim, s.st_mtim}, AT_SYMLINK_NOFOLLOW) == 0 &&
+            (fd < 0 || fsync(fd) == 0) && renameat(copy.dir_fd, copy.name, to.dir_fd, to.name) == 0 && flush_parent(to);
+    error = errno;
+    if (!is_ok)
+        unlinkat(copy.dir_fd, copy.name, 0);
+    walk_close(from_fd);
+    walk_close(fd);
+    errno = error;
+    return is_ok;
+}
+
+struct mover {
+    int to_fd;
+    const struct pulse *pulse;
+};
+
+static bool move_entry(void *arg, int dir_fd, const char *name)
+{
+    const struct mover *m = arg;
+
+    pulse_beat(m->pulse);
+    return walk_move((struct place){dir_fd, name}, (struct place){m->to_fd, name}, m->pulse);
+}
+
+bool walk_move(struct place from, struct place to, const struct pulse *pulse)
+{
+    struct mover m = {.to_fd = -1, .pulse = pulse};
+    struct stat s;
+    bool is_ok;
+
+    if (renameat(from.dir_fd, from.name, to.dir_fd, to.name) == 0)
+        return true;
+    if ((errno != EXDEV && errno != ENOTEMPTY && errno != EEXIST) || fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        return false;
+    if (!S_ISDIR(s.st_mode))
+        return walk_copy_file(from, to, pulse) && unlinkat(from.dir_fd, from.name, 0) == 0;
+    errno = EBUSY;
+    is_ok = !walk_is_mount_point(from.dir_fd, from.name) &&
+            (mkdirat(to.dir_fd, to.name, S_IRWXU) == 0 ? rights_clone(from, to) : errno == EEXIST) &&
+            (m.to_fd = walk_open_dir(to.dir_fd, to.name)) >= 0 && walk_each(from.dir_fd, from.name, move_entry, &m) &&
+            fsync(m.to_fd) == 0 && unlinkat(from.dir_fd, from.name, AT_REMOVEDIR) == 0;
+    walk_close(m.to_fd);
+    return is_ok;
 }
 
 /* ---- removing ---- */
@@ -142,15 +273,23 @@ static bool has_owner(const struct owner *o, const struct stat *s)
     return !o || ((o->uid == NO_UID || o->uid == s->st_uid) && (o->gid == NO_GID || o->gid == s->st_gid));
 }
 
+/* A directory may inherit the set-group-ID bit. With an ACL, the group bits are its mask, which setfacl(1) adjusts. */
+static bool has_mode(const struct manifest_entry *e, const struct stat *s)
+{
+    mode_t ignored = (S_ISDIR(e->mode) ? S_ISGID & ~e->mode : 0) | (e->rights & RIGHTS_HAS_ACL ? S_IRWXG : 0);
+
+    return !(((e->mode & ~e->withheld) ^ s->st_mode) & ~ignored);
+}
+
 static bool is_intact(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
 {
     uint8_t sha256[DIGEST_SHA256_BYTES];
 
     if (e->is_shared || !has_owner(w->scan->owner, s))
         return e->is_shared && S_ISDIR(s->st_mode);
-    if (S_ISDIR(s->st_mode)) /* it may inherit the set-group-ID bit */
-        return e->mode == (s->st_mode & ~(mode_t)S_ISGID);
-    if (e->mode != s->st_mode || e->identity.size != s->st_size)
+    if (S_ISDIR(s->st_mode))
+        return has_mode(e, s);
+    if (!has_mode(e, s) || e->identity.size != s->st_size)
         return false;
     if (w->scan->skips_contents)
         return s->st_nlink == 1 && file_identity_matches(&e->identity, s);
@@ -167,19 +306,19 @@ static bool is_intact(struct scanner *w, struct manifest_entry *e, int dir_fd, c
 static void compare_entry(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
 {
     e->found = (struct file_access){s->st_mode, s->st_uid, s->st_gid};
+    if (S_ISDIR(s->st_mode) || (file_identity_matches(&e->identity, s) ? !e->rights : !w->scan->skips_contents))
+        e->rights = rights_digest((struct place){dir_fd, name});
     e->is_intact = is_intact(w, e, dir_fd, name, s);
     w->scan->intact_count += e->is_intact;
 }
 
-static bool scan_entry(void *arg, int dir_fd, const char *name);
-
-static bool scan_dir(struct scanner *w, int parent_fd, const char *name)
+/* Appends the real name to w->path, and returns whether `name` is a hidden one. */
+static bool append_name(struct scanner *w, const char *name, bool finds_hidden)
 {
-    int fd = walk_open_dir(parent_fd, name);
+    bool is_hidden = finds_hidden && walk_is_hidden(name) && strlen(name) > strlen(WALK_HIDDEN_SUFFIX);
 
-    if (fd >= 0 && w->scan->dir_fn)
-        w->scan->dir_fn(w->scan->dir_arg, fd);
-    return each_in(fd, scan_entry, w);
+    buf_append(&w->path, name, strlen(name) - (is_hidden ? strlen(WALK_HIDDEN_SUFFIX) : 0));
+    return is_hidden;
 }
 
 /* What cannot be read, or has just been removed, is not intact. That must not keep an update from replacing it. */
@@ -189,21 +328,23 @@ static bool scan_entry(void *arg, int dir_fd, const char *name)
     size_t dir_len = buf_len(&w->path);
     struct manifest_entry *e;
     struct stat s;
-    bool is_ok = true;
+    bool is_ok = true, is_hidden = append_name(w, name, w->scan->finds_hidden);
 
     pulse_beat(w->pulse);
     w->scan->found_count++;
-    buf_append_text(&w->path, name);
     e = manifest_find(w->manifest, buf_text(&w->path));
+    if (e && e->found.mode) /* it exists under both names */
+        e = NULL;
     if (!e && w->scan->removes_foreign) {
         is_ok = walk_remove(dir_fd, name, w->pulse);
     } else if (!e) {
         if (!w->scan->foreign_count++)
             buf_append_slice(&w->scan->first_foreign, buf_slice(&w->path));
     } else if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0) {
+        e->is_hidden |= is_hidden;
         compare_entry(w, e, dir_fd, name, &s);
         buf_append_byte(&w->path, '/');
-        is_ok = !S_ISDIR(s.st_mode) || scan_dir(w, dir_fd, name) || errno == EACCES || errno == ENOENT;
+        is_ok = !S_ISDIR(s.st_mode) || walk_each(dir_fd, name, scan_entry, w) || errno == EACCES || errno == ENOENT;
     } else {
         is_ok = errno == EACCES || errno == ENOENT;
     }
@@ -219,6 +360,7 @@ bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct
 
     for (size_t i = 0; i < m->count; i++) {
         m->entries[i].is_intact = false;
+        m->entries[i].is_hidden &= !s->finds_hidden;
         m->entries[i].found = (struct file_access){0};
     }
     if (fstatat(parent_fd, name, &root, AT_SYMLINK_NOFOLLOW) < 0)
@@ -226,7 +368,7 @@ bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct
     s->found_count++;
     if (m->count)
         compare_entry(&w, m->entries, parent_fd, name, &root);
-    is_ok = scan_dir(&w, parent_fd, name);
+    is_ok = walk_each(parent_fd, name, scan_entry, &w);
     buf_fini(&w.path);
     return is_ok;
 }
@@ -237,12 +379,12 @@ static bool list_entry(void *arg, int dir_fd, const char *name)
     size_t dir_len = buf_len(&w->path);
     struct manifest_entry *e;
     struct stat s;
-    bool is_ok;
+    bool is_ok, is_hidden;
 
     pulse_beat(w->pulse);
     if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return false;
-    buf_append_text(&w->path, w->manifest->count ? name : "");
+    is_hidden = append_name(w, w->manifest->count ? name : "", !S_ISDIR(s.st_mode));
     e = manifest_add(w->manifest, w->manifest->count ? buf_text(&w->path) : MANIFEST_ROOT, s.st_mode & (S_IFMT | ACCESSPERMS));
     if (S_ISDIR(s.st_mode)) {
         e->mode |= S_IRWXU | (s.st_mode & S_ISVTX);
@@ -252,6 +394,7 @@ static bool list_entry(void *arg, int dir_fd, const char *name)
         w->depth--;
     } else {
         e->identity = file_identity_of(&s);
+        e->is_hidden = is_hidden;
         errno = EINVAL;
         is_ok = w->depth && (S_ISREG(s.st_mode) || S_ISLNK(s.st_mode)) && hash_entry(w, dir_fd, name, s.st_mode, e->sha256);
     }

@@ -4,7 +4,7 @@
 
     tests/bench/reload.py build
 
-Each round changes one file in a copy of a tree. The same run measures release 0.3.0, and the baseline: etcdctl put of that file on etcd,
+Each round changes one file in a copy of a tree. The same run measures release 0.4.0, and the baseline: etcdctl put of that file on etcd,
 with etcdctl watch -- COMMAND on each host. Each store has one member. tests/peers/build makes the other programs.
 """
 
@@ -35,6 +35,8 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--rounds", type=int, default=7, help="changes after the first one (default: 7)")
     parser.add_argument("--tree", default="/usr/share/zoneinfo", help="the tree (default: /usr/share/zoneinfo)")
     parser.add_argument("--file", default="Europe/Berlin", help="the file that changes (default: Europe/Berlin)")
+    parser.add_argument("--megabytes", type=int, default=0, help="add so many unchanged files of 1 MB to the tree (default: 0)")
+    parser.add_argument("--conf-files", type=int, default=0, help="add so many small unchanged *.conf files to the tree (default: 0)")
     parser.add_argument("--dir", default="/dev/shm", help="where all files and stores are (default: /dev/shm)")
     return parser.parse_args()
 
@@ -58,12 +60,25 @@ def wait_reloads(pipe: int, count: int) -> None:
         count -= len(os.read(pipe, count))
 
 
-def measure(options: argparse.Namespace, count: int, server: str, client: str, sync_options: list[str] | None) -> list[float]:
-    """Returns the milliseconds of each change. Without sync_options, the client is etcdctl."""
+def bytes_written(host: subprocess.Popen) -> int:
+    return int(pathlib.Path(f"/proc/{host.pid}/io").read_text().partition("wchar:")[2].split()[0])
+
+
+def copy_tree(options: argparse.Namespace, home: pathlib.Path) -> pathlib.Path:
+    source = shutil.copytree(options.tree, home / "source", symlinks=True)
+    for number, size in enumerate([1_000_000] * options.megabytes + [100] * options.conf_files):
+        path = source / f"added{number // 100}/{number}.conf"
+        path.parent.mkdir(exist_ok=True)
+        path.write_bytes(os.urandom(size))
+    return source
+
+
+def measure(options: argparse.Namespace, count: int, server: str, client: str, sync_options: list[str] | None) -> list[tuple[float, int]]:
+    """Returns the milliseconds of each change, and the bytes that one host wrote for it. Without sync_options, the client is etcdctl."""
     with contextlib.ExitStack() as stack:
         home = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.dir)))
         endpoints = f"--endpoints={stack.enter_context(servers.Node(server, home)).client_url}"
-        source = shutil.copytree(options.tree, home / "source", symlinks=True)
+        source = copy_tree(options, home)
         os.mkfifo(home / "reloads")
         pipe = os.open(home / "reloads", os.O_RDWR)
         stack.callback(os.close, pipe)
@@ -73,7 +88,7 @@ def measure(options: argparse.Namespace, count: int, server: str, client: str, s
             commands = [[client, endpoints, "watch", "--prefix", "/app/", "--", "sh", "-c", reload]] * count
         else:
             write = [client, "publish", endpoints, source, "/app"]
-            sync = [client, "sync", endpoints, f"--reload={reload}", *sync_options]
+            sync = [client, "sync", endpoints, f"--reload={reload}", *(word.format(home=home) for word in sync_options)]
             commands = [[*sync, f"--name={i}", "/app", home / f"host{i}"] for i in range(count)]
             subprocess.run(write, check=True, stdout=subprocess.DEVNULL)
         hosts = [stack.enter_context(subprocess.Popen(c, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)) for c in commands]
@@ -85,11 +100,12 @@ def measure(options: argparse.Namespace, count: int, server: str, client: str, s
             value = b"%d\n" % number * 1000
             (source / options.file).write_bytes(value)
             wait_idle(hosts)
+            written = bytes_written(hosts[0])
             with (source / options.file).open() as file:
                 start = time.monotonic()
                 with subprocess.Popen(write, stdin=file, stdout=subprocess.DEVNULL):
                     wait_reloads(pipe, count)
-                    times.append(1000 * (time.monotonic() - start))
+                    times.append((1000 * (time.monotonic() - start), bytes_written(hosts[0]) - written))
             assert sync_options is None or all((home / f"host{i}" / options.file).read_bytes() == value for i in range(count))
         return times
 
@@ -99,15 +115,16 @@ def main() -> None:
     os.environ["top_builddir"] = options.build  # noqa: SIM112
     sides = {
         "sync": (servers.find_raftd(), raftctl.find(), []),
-        "sync of 0.3.0": (peer("raftd-d41f0b5"), peer("raftctl-d41f0b5"), []),
+        "sync of 0.4.0": (peer("raftd-cd66bab"), peer("raftctl-cd66bab"), []),
+        "sync --state-dir": (servers.find_raftd(), raftctl.find(), ["--state-dir={home}/state"]),
         "sync --in-place": (servers.find_raftd(), raftctl.find(), ["--in-place"]),
         "etcdctl watch": (peer("etcd-3.7.1"), peer("etcdctl-3.7.1"), None),
     }
-    print(machine(), "\n\n| hosts | each runs | first change, ms | later changes, median ms |\n|---|---|---|---|")
+    print(machine(), "\n\n| hosts | each runs | first change, ms | its writes, kB | later changes, median ms |\n|---|---|---|---|---|")
     for count in options.hosts:
         for name, side in sides.items():
             first, *later = measure(options, count, *side)
-            print(f"| {count} | {name} | {first:.0f} | {statistics.median(later):.1f} |", flush=True)
+            print(f"| {count} | {name} | {first[0]:.0f} | {first[1] / 1000:.0f} | {statistics.median(ms for ms, _ in later):.1f} |", flush=True)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ import contextlib
 import itertools
 import os
 import pathlib
-import shutil
 import signal
 import subprocess
 
@@ -15,16 +14,18 @@ import raftctl
 import servers
 import syncing
 import tiers
-from conftest import once, put, visible
+from conftest import mounted, needs_mounts, once, put, visible
 from syncing import describe, fill
 from waiting import wait_until
 
 # Between them, a file is kept, replaced, removed and added, and a directory becomes a file.
-OLD = {"limit": "old", "same": "same", "kind/gone": "old"}
-NEW = {"limit": "new", "same": "same", "kind": "new", "new/added": "new"}
+OLD = {"limit": "old", "same.conf": "same", "kind/gone": "old"}
+NEW = {"limit": "new", "same.conf": "same", "kind": "new", "new/added.conf": "new"}
 PACKAGE = {"limit": "package's limit", "other": "package's other"}
 MODES = {"exchange": [], "in-place": ["--in-place"], "file": [], "render": ['--render=cp -R . "$RAFTFS_OUTPUT"']}
 MODES["reuse"] = []  # an exchange that takes the unchanged file from previous/
+MODES["apart"] = ["--in-place"]  # with a state directory on another mount, so that each move is a copy
+MODES["image"] = []  # an exchange of a directory that overlayfs cannot rename
 STRIDE = tiers.size(23, 1)
 REPORT_STRIDE = 8
 HOST_NUMBERS = itertools.count()
@@ -46,10 +47,16 @@ def library(tmp_path_factory):
     return preload.build(pathlib.Path(__file__).with_name("failing_writes.c"), tmp_path_factory.mktemp("preload"))
 
 
+@pytest.fixture
+def mounts():
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
 class Host:
     """A service that loads a copy of its directory at each reload, even at one that fails."""
 
-    def __init__(self, home, mode, is_first, is_bad):
+    def __init__(self, home, mode, is_first, is_bad, mounts):
         self.home, self.dir, self.loaded = home, home / "app", home / "loaded"
         self.path, self.target = ("/app/limit", self.dir / "limit") if mode == "file" else ("/app", self.dir)
         reload = f"find {self.dir} -name '.*' -prune -o -type f -exec grep -H '' {{}} + > {self.loaded}"
@@ -58,12 +65,18 @@ class Host:
         self.options = [*MODES[mode], "--force", "--check=test -s limit", f"--reload={reload}"]
         self.before = PACKAGE if is_first else self.installed(mode, OLD)
         self.after = self.installed(mode, NEW)
-        shutil.rmtree(home, ignore_errors=True)
+        mounts.close()
         fill(fill(home, {}) / "app", PACKAGE)
+        if mode == "apart":
+            mounts.enter_context(mounted("-t", "tmpfs", "state", fill(home / "state", {})))
+            self.options.append(f"--state-dir={home}/state")
+        if mode == "image":
+            layers = f"lowerdir={home},upperdir={fill(home.with_name('upper'), {})},workdir={fill(home.with_name('work'), {})}"
+            mounts.enter_context(mounted("-t", "overlay", "-o", layers, "overlay", home))
 
     @staticmethod
     def installed(mode, files):
-        return {"in-place": PACKAGE | files, "file": PACKAGE | {"limit": files["limit"]}}.get(mode, files)
+        return {"in-place": PACKAGE | files, "apart": PACKAGE | files, "file": PACKAGE | {"limit": files["limit"]}}.get(mode, files)
 
     def run(self, store, *options, environment=None):
         command = raftctl.command(store, "sync", self.path, self.target, "--once", *self.options, *options)
@@ -92,13 +105,20 @@ def assert_reports(store, host, state):
 @pytest.mark.parametrize("fault", ["kill", "enospc"])
 @pytest.mark.parametrize("is_bad", [False, True], ids=["good", "failing-reload"])
 @pytest.mark.parametrize(
-    ("mode", "is_first"), [*itertools.product(["exchange", "in-place", "file"], [True, False]), ("render", True), ("reuse", False)], ids=str
+    ("mode", "is_first"),
+    [
+        *itertools.product(["exchange", "in-place", "file"], [True, False]),
+        ("render", True),
+        ("reuse", False),
+        *(pytest.param(*case, marks=[needs_mounts, pytest.mark.full]) for case in [("apart", True), ("apart", False), ("image", True)]),
+    ],
+    ids=str,
 )
-def test_the_last_good_version_runs_after_a_fault_at_any_step(stores, library, tmp_path, request, mode, is_first, is_bad, fault):
+def test_the_last_good_version_runs_after_a_fault_at_any_step(stores, library, tmp_path, mounts, request, mode, is_first, is_bad, fault):
     old_store, new_store = stores
-    stride = STRIDE * (3 if mode == "render" else 1)  # after the render, it is an exchange
+    stride = STRIDE * (3 if mode in ("render", "apart", "image") else 1)  # most of their steps are those of another mode
     for number in itertools.count(1 + sum(request.node.name.encode()) % STRIDE, stride):
-        host = Host(tmp_path / "host", mode, is_first, is_bad)
+        host = Host(tmp_path / "host", mode, is_first, is_bad, mounts)
         if mode == "reuse":
             once(new_store, host.target, "--force")
         if not is_first:
@@ -110,7 +130,7 @@ def test_the_last_good_version_runs_after_a_fault_at_any_step(stores, library, t
             return
         if fault == "kill":
             assert done.returncode == -signal.SIGKILL
-            if mode != "in-place":
+            if mode not in ("in-place", "apart", "image"):
                 assert host.files() in (host.before, host.after)
             host.run(f"unix://{tmp_path}/no-store", "--command-timeout=1ms")
         else:

@@ -10,7 +10,6 @@ import stat
 import subprocess
 import tempfile
 
-import bulk
 import programs
 import pytest
 import raftctl
@@ -153,13 +152,10 @@ def test_a_mount_point_and_a_container_s_bind_mount_get_good_versions_only(node,
     volume, container = fill(tmp_path / "volume", {}), fill(tmp_path / "container", {})
     options = ["--in-place", f"--check=! grep -r broken {volume} && test -f $RAFTFS_DIR/limit"]
     with mounted("-t", "tmpfs", "volume", volume), mounted("--bind", volume, container):
-        publish({"limit": "1"})
-        assert "pass --in-place" in refusal(node, volume)
         for text, expected in ("1", "1"), ("broken", "1"), ("3", "3"):
             publish({"limit": text})
             (once if text == expected else refusal)(node, volume, *options)
             assert visible(container) == {"limit": expected}
-        shutil.rmtree(tmp_path / ".volume.sync")
         assert "nothing to change" in once(node, container, *options[:1])  # the state lasts as long as the volume
 
 
@@ -382,22 +378,6 @@ def test_repair_restores_the_files_and_reloads(node, publish, start, tmp_path, c
         wait_with(clock, "it has reloaded", lambda count=count: reloads(host) == count)
         wait_states(node, {"host": "applied"})
         assert texts(host.dir) == {"limit": "1"}
-
-
-def test_a_large_tree_is_watched_instead_of_scanned(node, start, clock):
-    bulk.load(node, ((b"/app/%d/%d" % (i % 10, i), b"1") for i in range(600)))
-    host = start(node, "host", clock=clock)
-    wait_states(node, {"host": "applied"})
-    descriptors = pathlib.Path(f"/proc/{host.process.pid}/fdinfo")
-
-    def watches():
-        return subprocess.run(["grep", "-rhs", "^inotify", descriptors], capture_output=True, check=False).stdout.count(b"\n")
-
-    wait_with(clock, "it watches each directory", lambda: watches() == 11)
-    (host.dir / "7/7").write_text("2")
-    began = clock.now()
-    wait_with(clock, "it notices", lambda: states(node) == {"host": "modified"})
-    assert clock.now() - began < 900  # the time of a scan without an event
 
 
 # ---- release 0.3.0 ----

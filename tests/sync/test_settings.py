@@ -80,10 +80,13 @@ def test_a_drop_in_can_override_or_replace_the_file(tmp_path):
 
 def test_each_setting_becomes_its_option(tmp_path):
     text = 'SYNC_RENDER=echo "$A" # b\nSYNC_RELOAD="echo \\"\\$A\\""\nSYNC_OWNER=a:b\nSYNC_IN_PLACE=Yes\nSYNC_REPAIR=0\nSYNC_CHECK=\n'
+    text += "SYNC_CHMOD=D750,F640\nSYNC_STATE_DIR=/state\n"
     assert options_of(tmp_path, f"{REQUIRED}{text}SYNC_OPTIONS=--force  --name 'a b'") == [
         '--render=echo "$A" # b',
         '--reload=echo "$A"',
         "--owner=a:b",
+        "--chmod=D750,F640",
+        "--state-dir=/state",
         "--in-place=true",
         "--repair=false",
         "--force",

@@ -14,7 +14,7 @@ from h2c import field
 from syncing import describe, fill, texts
 from waiting import wait_until
 
-KEPT = {"top": "same", "dir/file": "same", "dir/sub/file": "same"}
+KEPT = {"top": "same", "a.conf": "same", "dir/file": "same", "dir/b.conf": "same", "dir/sub/file": "same"}
 
 
 @pytest.mark.parametrize("path", ["/app", "/", "/app/sub"])
@@ -75,8 +75,27 @@ def test_unchanged_entries_come_from_the_previous_version(node, tmp_path):
         (source / "limit").write_text(text)
         raftctl.run(node, "publish", source, "/app")
         assert_synced(node, tmp_path, CHECK)
-        seen.append([((s := (tmp_path / "app" / name).lstat()).st_ino, s.st_mtime_ns) for name in (*KEPT, "dir", "dir/link")])
+        seen.append([((s := (tmp_path / "app" / name).lstat()).st_ino, name == "dir" or s.st_mtime_ns) for name in (*KEPT, "dir", "dir/link")])
     assert seen[0] == seen[2]
+
+
+@pytest.mark.parametrize("mode", [[], ["--render=cp limit $RAFTFS_OUTPUT"]], ids=["fetched", "rendered"])
+def test_the_first_change_after_a_start_or_a_rejection_copies_no_unchanged_file(node, publish, start, mode):
+    def inodes():
+        return {path.stat().st_ino for path in host.state.glob(f"{tree}/**/*") if path.is_file() and path.name != "limit"}
+
+    tree = "source" if mode else "previous"
+    publish(KEPT | {"limit": "1"})
+    host = start(node, "host", CHECK, *mode)
+    for count, text in enumerate("23"):
+        if count:
+            publish(KEPT | {"limit": "broken"})
+            host.wait_logged("sync.rejected")
+        wait_until("it has a spare", (host.state / "previous.manifest").exists)
+        stored = inodes()
+        publish(KEPT | {"limit": text})
+        host.wait_logged("sync.applied", count + 2)
+        assert len(stored) == len(KEPT) and stored == (inodes() if mode else {(host.dir / name).stat().st_ino for name in KEPT})
 
 
 def test_an_open_directory_of_the_previous_version_never_gets_an_unchecked_file(node, publish, previous, tmp_path):

@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/chmod.h"
+
+#define EXECUTE_BITS (S_IXUSR | S_IXGRP | S_IXOTH)
+#define SET_ID_BITS (S_ISUID | S_ISGID)
+
+struct rule {
+    mode_t clears, sets;
+};
+
+/* If the text starts with one of the letters, removes it, and adds the value with the same index to *bits. */
+static bool take_letter(struct slice *text, const char *letters, const mode_t *values, mode_t *bits)
+{
+    const char *letter = text->len ? strchr(letters, text->data[0]) : NULL;
+
+    if (!letter)
+        return false;
+    *bits |= values[letter - letters];
+    *text = slice_behind(*text, 1);
+    return true;
+}
+
+static bool parse_octal(struct slice text, struct rule *ret_rule)
+{
+    mode_t bits = 0;
+
+    for (size_t i = 0; i < text.len; i++)
+        if (text.data[i] < '0' || text.data[i] > '7' || (bits = bits * 8 + text.data[i] - '0') > ALLPERMS)
+            return false;
+    *ret_rule = (struct rule){ALLPERMS, bits};
+    return text.len > 0;
+}
+
+/* `mode` decides what X means. */
+static bool parse_symbolic(struct slice text, mode_t mode, mode_t umask, struct rule *ret_rule)
+{
+    static const mode_t classes[] = {S_IRWXU | S_ISUID, S_IRWXG | S_ISGID, S_IRWXO, ACCESSPERMS | SET_ID_BITS};
+    const mode_t permissions[] = {0444, 0222, EXECUTE_BITS, S_ISDIR(mode) || mode & EXECUTE_BITS ? EXECUTE_BITS : 0, SET_ID_BITS, S_ISVTX};
+    mode_t who = 0, bits = 0;
+    uint8_t op;
+
+    while (take_letter(&text, "ugoa", classes, &who))
+        continue;
+    if (!text.len || !strchr("+-=", op = text.data[0]))
+        return false;
+    text = slice_behind(text, 1);
+    while (take_letter(&text, "rwxXst", permissions, &bits))
+        continue;
+    bits &= who ? who | S_ISVTX : ~umask;
+    *ret_rule = (struct rule){op == '-' ? bits : op == '=' ? (who ? who & ACCESSPERMS : ACCESSPERMS) : 0, op == '-' ? 0 : bits};
+    return !text.len;
+}
+
+/* Returns false, and the rule in *ret_invalid, for a syntax error. */
+static bool apply_rules(const struct chmod_rules *r, mode_t *mode, struct slice *ret_invalid)
+{
+    static const mode_t types[] = {S_IFDIR, S_IFREG};
+    mode_t published = *mode;
+
+    for (struct slice rest = slice_of_text(r->text); rest.len;) {
+        struct slice whole = slice_cut_at(&rest, ','), text = whole;
+        mode_t type = 0;
+        struct rule rule;
+        take_letter(&text, "DF", types, &type);
+        if (!parse_octal(text, &rule) && !parse_symbolic(text, published, r->umask, &rule)) {
+            *ret_invalid = whole;
+            return false;
+        }
+        if (!type || type == (published & S_IFMT))
+            *mode = (*mode & ~rule.clears) | rule.sets;
+    }
+    return true;
+}
+
+enum status chmod_validate(const struct chmod_rules *r, struct error *ret_error)
+{
+    mode_t file = S_IFREG, dir = S_IFDIR;
+    struct slice invalid;
+
+    if (!apply_rules(r, &file, &invalid) || !apply_rules(r, &dir, &invalid))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--chmod: \"%.*s\" is not a mode; give modes as for rsync, such as D750,F640 or go-w", (int)invalid.len,
+                         (const char *)invalid.data);
+    if (file & SET_ID_BITS || dir & S_ISUID)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--chmod: sync sets no set-user-ID bit, and the set-group-ID bit only on directories; use Dg+s or D2750");
+    return ST_OK;
+}
+
+void chmod_apply(const struct chmod_rules *r, struct manifest *plan)
+{
+    struct slice invalid;
+
+    for (struct manifest_entry *e = plan->entries; *r->text && e < plan->entries + plan->count; e++)
+        if (!S_ISLNK(e->mode) && apply_rules(r, &e->mode, &invalid) && S_ISDIR(e->mode))
+            e->mode |= S_IRWXU;
+}
