@@ -116,6 +116,7 @@ libctl_a_SOURCES = \
 	ctl/status/screen.c ctl/status/screen.h \
 	ctl/status/source.c ctl/status/source.h \
 	ctl/status/status.c ctl/status/status.h \
+	ctl/status/survey.c ctl/status/survey.h \
 	ctl/certs/applicant.c ctl/certs/applicant.h \
 	ctl/certs/bundle.c ctl/certs/bundle.h \
 	ctl/certs/envelope.c ctl/certs/envelope.h \

@@ -10,6 +10,7 @@
 
 #define REPLICA_ROWS_MAX 4u
 #define PENDING_ROWS_MAX 3u
+#define HOST_PROBLEMS_MAX 5u
 #define LABEL "%-14s"
 
 static void append_member_name(const Raftfs__ClusterReport *r, const char *id, struct buf *out)
@@ -46,14 +47,20 @@ static void append_verdict(const Raftfs__ClusterReport *r, struct buf *out)
     }
 }
 
-static void append_problems(const Raftfs__ClusterReport *r, struct buf *out)
+static void append_problems(const Raftfs__ClusterReport *r, bool shows_all, struct buf *out)
 {
+    size_t host_problems = 0;
+
     if (r->n_problems)
         buf_append_byte(out, '\n');
     for (size_t i = 0; i < r->n_problems; i++) {
+        if (!shows_all && *r->problems[i]->path && ++host_problems > HOST_PROBLEMS_MAX)
+            continue;
         report_format_problem(r->problems[i], "\n    ", out);
         buf_append_byte(out, '\n');
     }
+    if (host_problems > HOST_PROBLEMS_MAX)
+        buf_printf(out, "and %zu more about hosts; --all lists them\n", host_problems - HOST_PROBLEMS_MAX);
 }
 
 /* ---- the members ---- */
@@ -207,7 +214,7 @@ static void append_facts(const Raftfs__ClusterReport *r, struct buf *out)
 void screen_format(const Raftfs__ClusterReport *r, bool shows_all, struct buf *out)
 {
     append_verdict(r, out);
-    append_problems(r, out);
+    append_problems(r, shows_all, out);
     if (!r->n_members)
         return;
     append_members(r, shows_all, out);

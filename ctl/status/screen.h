@@ -6,7 +6,7 @@
 #include "common/buf.h"
 #include "proto/report.h"
 
-/* Without shows_all, the lists of replicas and publications are shortened to fit a screen. */
+/* Without shows_all, the lists of replicas, publications and problems of hosts are shortened to fit a screen. */
 void screen_format(const Raftfs__ClusterReport *r, bool shows_all, struct buf *out);
 
 #endif

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 
+#include "common/escape.h"
 #include "ctl/client/rpc.h"
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
@@ -15,6 +16,7 @@
 void report_source_close(struct report_source *s)
 {
     client_close(&s->client);
+    survey_fini(&s->survey);
     s->client = (struct client){0};
     s->is_open = s->sends_password = false;
 }
@@ -78,6 +80,51 @@ static enum status fetch(struct report_source *s, struct arena *a, Raftfs__Clust
     return st == ST_OK ? limited_report(&s->client, a, ret_report, ret_error) : st;
 }
 
+static void add_finding(const struct finding *f, struct arena *a, Raftfs__ClusterReport *r)
+{
+    struct buf path = {0}, message = {0}, remedy = {0};
+    bool is_rejection = f->symptom == SYMPTOM_REJECTING;
+    Raftfs__Problem *p;
+
+    escape_name(buf_slice(&f->path), &path);
+    buf_printf(&message, "%s %s on %zu of %zu running host%s: ", buf_text(&path), is_rejection ? "is rejected" : "fails its health check",
+               f->count, f->running_count, f->running_count == 1 ? "" : "s");
+    buf_append_slice(&message, buf_slice(&f->names));
+    if (f->count > SURVEY_NAMES_MAX)
+        buf_printf(&message, " and %zu more", f->count - SURVEY_NAMES_MAX);
+    buf_append_text(&remedy, "For the reasons, run: raftctl rollout ");
+    escape_shell_word(buf_slice(&f->path), &remedy);
+    if (is_rejection)
+        p = report_add_problem(a, r, "hosts_rejecting", SEVERITY_NOTICE, buf_text(&message), buf_text(&remedy));
+    else
+        p = report_add_problem(a, r, "hosts_unhealthy", SEVERITY_NOTICE, buf_text(&message), buf_text(&remedy));
+    p->path = report_text(a, buf_text(&path));
+    buf_fini(&path);
+    buf_fini(&message);
+    buf_fini(&remedy);
+}
+
+/*
+ * A host's service is no part of the cluster, so these are notices, which leave the health as it is. The reads get little time, and are
+ * skipped when they would fail, so that they do not delay the report on the cluster.
+ */
+static void check_hosts(struct report_source *s, struct arena *a, Raftfs__ClusterReport *r)
+{
+    int64_t timeout_ns = s->conf.timeout_ns;
+    const Raftfs__MemberReport *reporter = report_find_member(r, r->reporter);
+    struct error error = {0};
+
+    if (!r->has_quorum || report_is(r->health, SEVERITY_CRITICAL) || s->sends_password ||
+        (reporter && report_is(reporter->role, ROLE_LEARNER)))
+        return;
+    s->conf.timeout_ns = s->conf.connect_timeout_ns < timeout_ns ? s->conf.connect_timeout_ns : timeout_ns;
+    if (survey_update(&s->survey, &s->client, &error) != ST_OK)
+        report_add_problem(a, r, "hosts_unknown", SEVERITY_NOTICE, error.text, "Run raftctl rollout PATH to see the hosts of a directory.");
+    s->conf.timeout_ns = timeout_ns;
+    for (size_t i = 0; i < s->survey.count; i++)
+        add_finding(&s->survey.findings[i], a, r);
+}
+
 /* After a restore, another endpoint may lead to a healthy cluster that does not know the first reporter. */
 static bool supersedes(const Raftfs__ClusterReport *other, const Raftfs__ClusterReport *first)
 {
@@ -95,8 +142,10 @@ static void try_other_endpoints(const struct report_source *s, struct arena *a, 
         url_format(&s->client.endpoints[i], url, sizeof url);
         other.conf.endpoints = url;
         if (i != s->client.connected && endpoint_accepts(&other.conf) && fetch(&other, a, &better, &ignored) == ST_OK &&
-            supersedes(better, *report))
+            supersedes(better, *report)) {
+            check_hosts(&other, a, better);
             *report = better;
+        }
         report_source_close(&other);
     }
 }
@@ -153,8 +202,10 @@ enum status report_source_fetch(struct report_source *s, struct arena *a, Raftfs
     }
     if (st == ST_NOT_UNDERSTOOD)
         return error_set(ret_error, st, "%s", error.text);
-    if (st == ST_OK)
+    if (st == ST_OK) {
+        check_hosts(s, a, report);
         try_other_endpoints(s, a, &report);
+    }
     *ret_report = st == ST_OK ? report : report_failure(s, a, error.text);
     check_own_certificate(&s->client, a, *ret_report);
     if (st != ST_OK || (s->sends_password && report->has_quorum))

@@ -4,6 +4,7 @@
 #define CTL_STATUS_SOURCE_H
 
 #include "ctl/client/client.h"
+#include "ctl/status/survey.h"
 #include "proto/report.h"
 
 /* Set `conf` and zero the rest. The connection stays open between reports. */
@@ -11,13 +12,14 @@ struct report_source {
     struct client_conf conf;
     /* private */
     struct client client;
+    struct survey survey;
     bool is_open;
     bool sends_password; /* the login failed for lack of a quorum, so each request carries the password */
 };
 
 /*
- * Returns a report in the arena. If no member gives one, the report has a single problem that says why. Fails only with
- * ST_NOT_UNDERSTOOD, for invalid options.
+ * Returns a report in the arena, with notices about syncing hosts (survey.h). If no member gives one, the report has a single problem that
+ * says why. Fails only with ST_NOT_UNDERSTOOD, for invalid options.
  */
 enum status report_source_fetch(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report,
                                 struct error *ret_error) MUST_CHECK;

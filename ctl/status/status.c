@@ -23,7 +23,7 @@ struct status_conf {
 
 static const struct option_row rows[] = {
     {"json", OPTION_BOOL, offsetof(struct status_conf, is_json), "false", 0, 0, "Print the report as one line of JSON."},
-    {"all", OPTION_BOOL, offsetof(struct status_conf, shows_all), "false", 0, 0, "List every replica and unconfirmed publication."},
+    {"all", OPTION_BOOL, offsetof(struct status_conf, shows_all), "false", 0, 0, "List every replica, publication and problem of hosts."},
     {"watch", OPTION_BOOL, offsetof(struct status_conf, watches), "false", 0, 0, "Repeat the report until interrupted."},
     {"interval", OPTION_DURATION, offsetof(struct status_conf, interval_ns), "2s", INTERVAL_NS_MIN, CLIENT_NS_MAX,
      "Pause between the reports of --watch."},

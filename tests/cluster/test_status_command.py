@@ -3,9 +3,11 @@
 
 import contextlib
 import json
+import os
 import subprocess
 import time
 
+import bulk
 import certificates
 import h2c
 import kv
@@ -15,13 +17,17 @@ import pytest
 import raftctl
 import releases
 import servers
+import tiers
 import web
+from gateway import Gateway
 from waiting import wait_until
 
 EXIT_STATUS = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
 RELEASE_0_2 = "7d33b9f"
 FAST_BCRYPT = "--bcrypt-cost=4"
 SHORT_TIMEOUTS = ("--dial-timeout=300ms", "--command-timeout=300ms")
+PATIENT_DIAL = f"--dial-timeout={servers.PATIENCE_SECONDS}s"
+UNAVAILABLE = 14
 
 
 @pytest.fixture(autouse=True)
@@ -168,6 +174,96 @@ def test_watch_follows_a_restart_and_ends_with_its_reader(node):
             assert watcher.wait(servers.PATIENCE_SECONDS) == 1
         finally:
             watcher.kill()
+
+
+def host_keys(directory, name, is_alive=True, **report):
+    key = f"rollout:{directory}/{name}".encode()
+    return [(key, json.dumps({"revision": 1, "seen": 1, **report}).encode())] + [(key + b"/alive", b"")] * is_alive
+
+
+def host_problems(report):
+    return [(problem["code"], problem["path"]) for problem in report.get("problems", []) if "path" in problem]
+
+
+def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(node):
+    odd = "/it's \x1b[2J\\/"
+    hosts = [
+        host_keys("/app/", "fine", health="ok"),
+        host_keys("/app/", "edited", modified=1, error="modified on the host: conf"),
+        host_keys("/app/", "only-checked", prepared=7, answer="rejected", answer_error="no"),
+        host_keys("/app/", "retired", is_alive=False, health="failing", error="no"),
+        host_keys("/app/", "strict", rejected=2, error="no"),
+        *(host_keys("/app/web/", f"web{i}", health="failing") for i in range(5)),
+        host_keys("/old/", "retired", is_alive=False, health="failing"),
+        host_keys(odd, "\x1b[31m\n", error="no", health="failing"),
+        [(b"rollout:/junk//a", b"\xff{"), (b"rollout:/junk//a/alive", b"")],
+    ]
+    bulk.load(node, (pair for pairs in hosts for pair in pairs))
+    report = wait_report(node, ["no_backups", *["hosts_rejecting", "hosts_unhealthy"] * 2])
+    assert report["health"] == "ok"
+    assert [path for _, path in host_problems(report)] == ["/app", "/app/web", *[r"/it's \033[2J\134"] * 2]
+    done = run(node, PATIENT_DIAL)
+    assert done.returncode == 0 and "\x1b" not in done.stdout
+    assert "notice hosts_rejecting: /app is rejected on 1 of 4 running hosts: strict\n" in done.stdout
+    assert "/app/web fails its health check on 5 of 5 running hosts: web0, web1, web2 and 2 more\n" in done.stdout
+    assert "on 1 of 1 running host: \\033[31m\\012\n" in done.stdout
+    words = [line.partition("raftctl rollout ")[2] for line in done.stdout.splitlines() if "raftctl rollout " in line]
+    assert subprocess.check_output(["bash", "-c", "printf '%s/' " + words[2]], text=True) == odd and words[:2] == ["/app", "/app/web"]
+
+    bulk.load(node, (pair for i in range(3) for pair in host_keys(f"/more{i}/", "a", error="no")))
+    assert "and 2 more about hosts; --all lists them" in run(node, PATIENT_DIAL).stdout
+    assert run(node, "--all", PATIENT_DIAL).stdout.count("notice hosts_") == 7
+
+
+def test_a_user_sees_the_hosts_that_it_may_read_and_nothing_is_read_without_a_quorum(raftd, tmp_path):
+    with servers.Cluster(raftd, 2, tmp_path, [FAST_BCRYPT]) as cluster:
+        node = cluster[0]
+        servers.wait_version_raised(cluster, servers.LEVEL)
+        bulk.load(node, (pair for path in ("/alice/app/", "/secret/") for pair in host_keys(path, "a", error="no")))
+        root, _ = web.enable_auth(node)
+        wait_report(node, ["no_backups"], "--user=alice:secret")
+        for key in "rollout:/alice/", "rollout:/alice/app/":
+            permission = {"permType": "READ", "key": web.b64(key), "range_end": web.b64(key[:-1] + "0")}
+            web.call(node, "auth/role/grant", root, name="alice", perm=permission)
+        report = wait_report(node, ["no_backups", "hosts_rejecting"], "--user=alice:secret")
+        assert host_problems(report) == [("hosts_rejecting", "/alice/app")]
+        assert "api.permission_denied" not in node.log_path.read_text()
+        with Gateway(node.client_port) as gateway:
+            with gateway.refusing("KV/Range", UNAVAILABLE, "not now"):
+                assert wait_report(gateway.url, ["no_backups", "hosts_unknown"], "--user=root:secret")["health"] == "ok"
+            cluster[1].kill9()
+            gateway.calls.clear()
+            assert run(gateway.url, "--user=root:secret", *SHORT_TIMEOUTS).returncode == EXIT_STATUS["critical"]
+            assert not [path for path in gateway.calls if path.endswith("Viewer")]
+
+
+def test_watch_reads_the_reports_again_only_after_a_change(node, clock):
+    count = tiers.size(1000, 10_000)
+    bulk.load(node, (pair for i in range(count) for pair in host_keys("/app/", f"web{i}", health="ok")))
+    with Gateway(node.client_port) as gateway:
+        command = raftctl.command(gateway.url, "status", "--watch", "--json", "--interval=100ms", PATIENT_DIAL)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, env=clock.add_to(dict(os.environ))) as watcher:
+
+            def calls(method):
+                return sum(path.endswith(method) for path in list(gateway.calls))
+
+            def next_problems():
+                return host_problems(json.loads(watcher.stdout.readline()))
+
+            try:
+                assert next_problems() == []
+                pages = calls("KV/Range") - calls("Viewer")  # each check for changes is one call of both methods
+                clock.advance(count / 1000)
+                kv.put(node, b"/other", b"")
+                wait_until("three more checks", lambda: next_problems() == [] and calls("Viewer") > 3)
+                assert calls("KV/Range") - calls("Viewer") <= pages + 1
+                kv.put(node, *host_keys("/app/", "web7", health="failing")[0])
+                wait_until("the failure is shown", lambda: next_problems() == [("hosts_unhealthy", "/app")])
+                kv.delete(node, b"rollout:/app//web7/alive")
+                clock.advance(count / 1000)
+                wait_until("the missing host no longer counts", lambda: next_problems() == [])
+            finally:
+                watcher.kill()
 
 
 def test_invalid_options_are_usage_errors():

@@ -1,0 +1,188 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/status/survey.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/escape.h"
+#include "common/mem.h"
+#include "ctl/client/rpc.h"
+#include "ctl/rollout/fleet.h"
+#include "fskeys/ns.h"
+#include "proto/fields.h"
+#include "proto/page.pb-c.h"
+#include "proto/wire.h"
+
+#define ALL_REPORTS ROLLOUT_KEY_BEGIN "/"
+#define NAME_BYTES_SHOWN 64u
+#define FIELD_SORT_ORDER 5 /* of a RangeRequest */
+#define FIELD_SORT_TARGET 6
+
+/* The key prefixes of the reports that the user may read. Each ends with a slash, and none contains another. */
+struct scopes {
+    struct arena arena;
+    struct slice *list;
+    size_t count, cap;
+};
+
+/* ---- what the user may read ---- */
+
+/* Adds the directory at which the range [from, end) starts, if the range has all reports at and below it. */
+static void add_scope(struct scopes *s, struct slice from, struct slice end)
+{
+    struct buf scope = {0}, scope_end = {0};
+
+    buf_append_slice(&scope, slice_compare(from, slice_of_text(ALL_REPORTS)) < 0 ? slice_of_text(ALL_REPORTS) : from);
+    if (buf_slice(&scope).data[buf_len(&scope) - 1] != '/')
+        buf_append_byte(&scope, '/');
+    ns_prefix_end(buf_slice(&scope), &scope_end);
+    if (slice_has_prefix(buf_slice(&scope), slice_of_text(ALL_REPORTS)) &&
+        (slice_equal(end, slice_of("", 1)) || slice_compare(end, buf_slice(&scope_end)) >= 0)) {
+        s->list = mem_grow(s->list, &s->cap, s->count + 1, sizeof *s->list);
+        s->list[s->count++] = arena_copy(&s->arena, buf_slice(&scope));
+    }
+    buf_fini(&scope);
+    buf_fini(&scope_end);
+}
+
+static int compare_slices(const void *a, const void *b)
+{
+    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+static void drop_nested_scopes(struct scopes *s)
+{
+    size_t kept = 0;
+
+    if (s->count)
+        qsort(s->list, s->count, sizeof *s->list, compare_slices);
+    for (size_t i = 0; i < s->count; i++)
+        if (!kept || !slice_has_prefix(s->list[i], s->list[kept - 1]))
+            s->list[kept++] = s->list[i];
+    s->count = kept;
+}
+
+/* etcd does not list the caller's permissions, so raftctl tries all reports there. */
+static enum status read_scopes(struct scopes *s, struct client *c, struct error *ret_error)
+{
+    struct buf response = {0};
+    enum status st = client_call(c, rpc_methods[RPC_VIEWER].path, slice_of(NULL, 0), &response, ret_error);
+    const Raftfs__ViewerResponse *r =
+        st == ST_OK ? raftfs__viewer_response__unpack(&s->arena.allocator, buf_len(&response), buf_slice(&response).data) : NULL;
+
+    buf_fini(&response);
+    if (st == ST_OK && !r)
+        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the user's permissions; check that the endpoint is raftd or etcd");
+    if (st == ST_UNKNOWN_METHOD || (r && r->reads_all))
+        add_scope(s, slice_of(NULL, 0), slice_of("", 1));
+    for (size_t i = 0; r && i < r->n_readable; i++)
+        add_scope(s, slice_of_field(r->readable[i]->key), slice_of_field(r->readable[i]->range_end));
+    drop_nested_scopes(s);
+    return st == ST_UNKNOWN_METHOD ? ST_OK : st;
+}
+
+/* A write raises the highest mod revision, and a deletion without a write lowers the number of keys. The response has one key. */
+static enum status append_version(struct client *c, struct slice scope, struct arena *arena, struct buf *out, struct error *ret_error)
+{
+    const Etcdserverpb__RangeResponse *r = NULL;
+    struct buf request = {0}, end = {0};
+    enum status st;
+
+    ns_prefix_end(scope, &end);
+    request_range(&request, &(struct range_args){.key = scope, .end = buf_slice(&end), .limit = 1, .keys_only = true});
+    wire_uint(&request, FIELD_SORT_ORDER, ETCDSERVERPB__RANGE_REQUEST__SORT_ORDER__DESCEND);
+    wire_uint(&request, FIELD_SORT_TARGET, ETCDSERVERPB__RANGE_REQUEST__SORT_TARGET__MOD);
+    st = rpc_call(c, RPC_RANGE, buf_slice(&request), arena, &r, ret_error);
+    if (st == ST_OK && r->n_kvs) {
+        buf_append_slice(out, scope);
+        buf_printf(out, " %" PRIu64 " %" PRId64 " %" PRId64 "\n", r->header->cluster_id, r->count, r->kvs[0]->mod_revision);
+    }
+    buf_fini(&request);
+    buf_fini(&end);
+    return st;
+}
+
+/* ---- findings ---- */
+
+/* A missing host may be retired, so its last report does not count. The error of a modified host only names the files. */
+static bool has_symptom(const struct host *h, enum symptom symptom)
+{
+    return h->is_alive &&
+           (symptom == SYMPTOM_REJECTING ? h->report.error.len && !h->report.is_modified : h->report.health == HEALTH_FAILING);
+}
+
+/* Adds a finding if one of a directory's hosts has the symptom. */
+static void examine(struct survey *s, const struct host *hosts, size_t count, enum symptom symptom)
+{
+    struct finding f = {.symptom = symptom};
+
+    for (const struct host *h = hosts; h < hosts + count; h++) {
+        f.running_count += h->is_alive;
+        if (!has_symptom(h, symptom) || ++f.count > SURVEY_NAMES_MAX)
+            continue;
+        buf_append_text(&f.names, f.count > 1 ? ", " : "");
+        escape_name(slice_of(h->name.data, h->name.len < NAME_BYTES_SHOWN ? h->name.len : NAME_BYTES_SHOWN), &f.names);
+    }
+    if (!f.count)
+        return;
+    buf_append(&f.path, hosts->prefix.data, hosts->prefix.len - (hosts->prefix.len > 1));
+    s->findings = mem_grow(s->findings, &s->cap, s->count + 1, sizeof *s->findings);
+    s->findings[s->count++] = f;
+}
+
+static enum status read_findings(struct survey *s, struct client *c, struct slice scope, struct error *ret_error)
+{
+    struct fleet f;
+    enum status st = fleet_read(&f, c, slice_behind(scope, strlen(ROLLOUT_KEY_BEGIN)), FLEET_BELOW, ret_error);
+
+    for (size_t first = 0, end = 0; st == ST_OK && first < f.count; first = end) {
+        while (end < f.count && slice_equal(f.hosts[end].prefix, f.hosts[first].prefix))
+            end++;
+        examine(s, f.hosts + first, end - first, SYMPTOM_REJECTING);
+        examine(s, f.hosts + first, end - first, SYMPTOM_UNHEALTHY);
+    }
+    s->next_read_ns += (int64_t)f.count * (NS_PER_S / SURVEY_HOSTS_PER_S);
+    fleet_fini(&f);
+    return st;
+}
+
+/* ---- public functions ---- */
+
+void survey_fini(struct survey *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        buf_fini(&s->findings[i].path);
+        buf_fini(&s->findings[i].names);
+    }
+    free(s->findings);
+    buf_fini(&s->version);
+    *s = (struct survey){0};
+}
+
+enum status survey_update(struct survey *s, struct client *c, struct error *ret_error)
+{
+    struct scopes scopes = {0};
+    struct buf version = {0};
+    enum status st;
+
+    if (clock_monotonic_ns() < s->next_read_ns)
+        return ST_OK;
+    arena_init(&scopes.arena);
+    st = read_scopes(&scopes, c, ret_error);
+    for (size_t i = 0; st == ST_OK && i < scopes.count; i++)
+        st = append_version(c, scopes.list[i], &scopes.arena, &version, ret_error);
+    if (st == ST_OK && !slice_equal(buf_slice(&version), buf_slice(&s->version))) {
+        survey_fini(s);
+        buf_append_slice(&s->version, buf_slice(&version));
+        s->next_read_ns = clock_monotonic_ns();
+        for (size_t i = 0; st == ST_OK && i < scopes.count; i++)
+            st = read_findings(s, c, scopes.list[i], ret_error);
+    }
+    if (st != ST_OK)
+        survey_fini(s);
+    buf_fini(&version);
+    free(scopes.list);
+    arena_fini(&scopes.arena);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
