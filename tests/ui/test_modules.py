@@ -86,6 +86,12 @@ def test_attributes_belong_to_one_key_and_may_be_malformed(apply):
     assert results == {"malformed", None}, "random bytes do not name the key's create revision"
 
 
+def test_a_note_names_the_revision_that_it_rolls_back(apply):
+    function = "value => String(m.noteOf({key: m.stampKeyOf('/app/'), value})?.rollbackOf)"
+    notes = [field(1, "/app/") + field(4, 7), field(1, "/other/") + field(4, 7), field(1, "/app/") + field(4, "7")]
+    assert apply("records", function, [note.decode("latin-1") for note in notes]) == ["7", "undefined", "undefined"]
+
+
 def test_markdown_yields_only_harmless_elements(apply):
     def tags(trees):
         return {tag for tree in trees if isinstance(tree, list) for tag in (tree[0], *tags(tree[2:]))}

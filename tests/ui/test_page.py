@@ -344,6 +344,71 @@ def test_a_rollout_in_waves_shows_its_progress(browser, node, tmp_path):
         browser.wait_texts("#rollouts .waves", [])
 
 
+def test_a_check_of_a_candidate_changes_no_state(browser, node, tmp_path):
+    put(node, "/app/web/conf", "good")
+    (tmp_path / "source/web").mkdir(parents=True)
+    (tmp_path / "source/web/conf").write_text("bad")
+    browser.open(page(node, "#/activity"))
+    with contextlib.ExitStack() as stack:
+
+        def spawn(*words):
+            process = stack.enter_context(subprocess.Popen(raftctl.command(node, *words)))
+            stack.callback(process.terminate)
+            return process
+
+        os.mkfifo(tmp_path / "gate")
+        check = r"grep -q good conf || { printf 'a\\b\033'; exit 1; }"
+        spawn("sync", "/app/web", tmp_path / "a", "--name=a", f"--check={check}")
+        spawn("sync", "/app/web", tmp_path / "b", "--name=b", f"--check=grep -q good conf || cat {tmp_path}/gate")
+        browser.wait_texts("#rollouts h3 .badge", ["2 applied"])
+        publisher = spawn("publish", tmp_path / "source", "/app", "--check-only")
+        browser.wait_text("#rollouts .waves", "checking the candidate", "is only checking")
+        browser.wait_text("#rollouts", "would reject the candidate: ")
+        browser.wait_texts("#rollouts h3 .badge", ["2 applied"])
+        answer = json.loads(kv.get(node, b"rollout:/app/web//a"))["answer_error"]
+        assert "\\" in answer and answer in browser.text("#rollouts"), "the host has escaped it already"
+        (tmp_path / "gate").write_text("")
+        assert publisher.wait(servers.PATIENCE_SECONDS) == 1
+        browser.wait_texts("#rollouts .waves", [])
+        assert "would reject" not in browser.text("#rollouts")
+
+
+def test_both_kinds_of_rollback_are_marked_in_the_changes_and_in_a_history(browser, node, tmp_path):
+    servers.wait_version_raised([node])
+    (tmp_path / "source/web").mkdir(parents=True)
+
+    def publish(text, *options):
+        (tmp_path / "source/web/conf").write_text(text)
+        subprocess.run(raftctl.command(node, "publish", tmp_path / "source", "/alice", *options), check=False)
+
+    publish("good")
+    publish("good, but not confirmed", "--confirm=1s")
+    wait_until("the rollback", lambda: kv.get(node, b"/alice/web/conf") == b"good")
+    browser.open(page(node, "#/activity"))
+    with subprocess.Popen(raftctl.command(node, "sync", "/alice/web", tmp_path / "a", "--name=a", "--check=grep -q good conf")) as host:
+        try:
+            browser.wait_texts("#rollouts h3 .badge", ["1 applied"])
+            publish("bad", "--wait")
+        finally:
+            host.terminate()
+    rollback = int(web.call(node, "kv/range", key=b64("/alice/web/conf"))["kvs"][0]["mod_revision"])
+    rejected = web.call(node, "kv/range", key=b64("/alice/web/conf"), revision=rollback - 1)["kvs"][0]["mod_revision"]
+    put(node, "/alice/web/conf", "good again")
+    web.enable_auth(node)
+
+    def check(selector):
+        expected = [None, f"rollback of revision {rejected}", None, "automatic rollback", None, None]
+        script = "return [...document.querySelectorAll(arguments[0])].map(cell => cell.querySelector('.badge + .muted')?.textContent)"
+        browser.wait("the rollbacks are marked", lambda: browser.run(script, f"{selector} td[data-label=Author]") == expected)
+
+    browser.open(page(node, "#/activity?prefix=/alice/web/conf"))
+    browser.log_in("alice")
+    check("#changes")
+    browser.go(key_link("/alice/web/conf"))
+    check("#history")
+    assert "api.permission_denied" not in node.log_path.read_text()
+
+
 def test_raftctl_holds_the_certificate_and_follows_a_failover(browser, raftd, tmp_path):
     ca = certificates.Authority(tmp_path / "ca")
     pair = ca.issue("viewer")

@@ -7,7 +7,7 @@ import { ATTRIBUTES, PENDING, ROLLOUTS, attributesKeyOf, noteOf, ownerOf, stampK
 import { readRevision, readableRanges, readsDirectory } from "./store.js";
 import { coalesce, repeat, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
-import { author, badge, bytesText, changeBadge, empty, failure, keyName, loading, muted, name, note, table, time } from "./widgets.js";
+import { badge, bytesText, changeBadge, empty, failure, keyName, loading, muted, name, note, origin, table, time } from "./widgets.js";
 
 const FIRST_DEPTH = 1000n; // revisions
 const DEPTH_FACTOR = 10n;
@@ -35,18 +35,18 @@ function addRecord(revisions, record, prefix) {
   const owner = ownerOf(record.key);
   const key = owner ?? record.key;
   const message = noteOf(record);
-  if (message) entry.message = message;
-  else if (record.key.startsWith(PENDING) && record.isDeleted && (record.isByRollback || !record.author)) entry.isRollback = true;
-  else if (key.startsWith("\0") && !prefix.startsWith("\0")) return;
-  else if (prefix ? !key.startsWith(prefix) : key.startsWith(ROLLOUTS)) return;
-  else {
+  entry.isByRollback ||= record.isByRollback;
+  entry.rollbackOf ??= message?.rollbackOf;
+  if (message?.text || message?.commit) entry.message = message;
+  if (record.key.startsWith(PENDING) && record.isDeleted && !record.author) entry.isByRollback = true; // before cluster version 6
+  if (!message && (prefix ? key.startsWith(prefix) : !key.startsWith("\0") && !key.startsWith(ROLLOUTS))) {
     if (entry.keys.size <= KEYS_COUNTED) entry.keys.add(key);
     if (entry.shown.has(key) ? !owner : entry.shown.size < KEYS_PER_ROW) entry.shown.set(key, { ...record, key, value: "", isMode: !!owner });
   }
-  revisions.set(record.revision, entry);
+  if (entry.shown.size || message || entry.isByRollback) revisions.set(record.revision, entry);
 }
 
-function row({ revision, keys, shown, message, isRollback }) {
+function row({ revision, keys, shown, message, ...rollback }) {
   const records = [...shown.values()];
   const change = (record) => {
     const params = record.isMode || record.version === 1n ? { rev: revision } : { base: revision - 1n, rev: revision };
@@ -56,9 +56,7 @@ function row({ revision, keys, shown, message, isRollback }) {
   const rest = others > 0 && muted(`and ${keys.size > KEYS_COUNTED ? "at least " : ""}${formatCount(others, "other key")}`);
   const commit = message?.commit && [muted(name(message.commit.slice(0, COMMIT_DIGITS))), " "];
   const reason = message && h("div", { class: "message" }, commit, h("bdi", {}, bytesText(message.text.replace(/[\r\n]+$/, ""), "\n")));
-  const publisher = records[0].author && [" ", author(records[0].author)];
-  const who = isRollback ? [badge("warning", "taken back"), " ", muted("automatic rollback"), publisher] : author(records[0].author);
-  return [[reason, records.map(change), rest], who, time(records[0].time), String(revision)];
+  return [[reason, records.map(change), rest], origin(records[0].author, rollback), time(records[0].time), String(revision)];
 }
 
 // Follows the keys with a prefix in `container`, and shows the state of the watch in `status`. Returns a function that pauses the display.

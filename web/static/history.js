@@ -3,12 +3,13 @@
 // deleted key, and it makes the member scan its whole history, so it runs only for a missing key or on request.
 import { h, update } from "./dom.js";
 import { formatSize } from "./format.js";
-import { keyRange } from "./ranges.js";
+import { keyRange, parentOf, pathsTo, prefixRange } from "./ranges.js";
+import { PENDING, noteOf, stampKeyOf } from "./records.js";
 import { keyLink } from "./route.js";
-import { readKey } from "./store.js";
+import { readKey, readPage, readsDirectory } from "./store.js";
 import { coalesce, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
-import { author, card, changeBadge, empty, failure, form, none, table, time } from "./widgets.js";
+import { card, changeBadge, empty, failure, form, none, origin, table, time } from "./widgets.js";
 
 const PAGE_VERSIONS = 15;
 const VERSIONS_MAX = 500; // of those that a watch adds
@@ -21,8 +22,32 @@ const ENDS = {
   replayed: ["Earlier changes appear above as the member finds them in its history."],
 };
 
+// Returns the result of a read, or that of `fallback` if its revision is compacted.
+const unlessCompacted = (read, fallback) => read.catch((error) => (error.kind === "compacted" ? fallback() : Promise.reject(error)));
+
+// Returns {isByRollback, rollbackOf} for a version of a key. The evidence is in the keys of the directories above it, at that revision.
+async function readRollback({ key, revision, author, isByRollback }, signal) {
+  const directories = pathsTo(parentOf(key)).filter(readsDirectory);
+  for (const directory of isByRollback ? [] : directories.reverse()) {
+    const readStamp = (options) => readKey(stampKeyOf(directory), signal, options);
+    const countPending = async (at) => {
+      const page = await readPage([prefixRange(`${PENDING}${directory}\0`)], 1, signal, { keys_only: true, revision: String(at) });
+      return page.records.length;
+    };
+    const wasPendingDeleted = async () => (await countPending(revision - 1n)) > (await countPending(revision));
+    const { record } = await unlessCompacted(readStamp({ revision }), readStamp);
+    const rollbackOf = record?.revision === revision && noteOf(record)?.rollbackOf;
+    if (rollbackOf) return { rollbackOf };
+    // Before cluster version 6, a rollback has no author.
+    if (!author && (await unlessCompacted(wasPendingDeleted(), () => false))) return { isByRollback: true };
+  }
+  return { isByRollback };
+}
+
 export class History {
   #versions = []; // newest first, without values
+  #rollbacks = new Map(); // the results of readRollback, by revision
+  #isMarking = false;
   #end = "loading";
   #error = null;
   #selected = [];
@@ -67,6 +92,20 @@ export class History {
   #add(records) {
     const all = new Map([...this.#versions, ...records].map((record) => [record.revision, { ...record, value: "" }]));
     this.#versions = [...all.values()].sort((a, b) => Number(b.revision - a.revision));
+    if (!this.#isMarking) this.#markRollbacks();
+  }
+
+  // Sends one request at a time, for the newest version first.
+  async #markRollbacks() {
+    this.#isMarking = true;
+    try {
+      for (let record; (record = this.#versions.find(({ revision }) => !this.#rollbacks.has(revision))); this.renderSoon())
+        this.#rollbacks.set(record.revision, await readRollback(record, this.signal));
+    } catch (error) {
+      this.#error = error;
+      this.renderSoon();
+    }
+    this.#isMarking = false;
   }
 
   #follow(firstRevision) {
@@ -120,7 +159,7 @@ export class History {
       h("a", { href: keyLink(this.key, { rev }), class: "figure" }, String(rev)),
       changeBadge(record),
       time(record.time),
-      author(record.author),
+      origin(record.author, this.#rollbacks.get(rev) ?? record),
       record.isDeleted ? none() : formatSize(record.size),
       h(
         "a",

@@ -1,16 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
-// A copy of the rules in ctl/rollout/report.c and verdict.c. tests/sync/host_states.json tests both. Pure.
+// A copy of the rules in ctl/rollout/report.c. tests/sync/host_states.json tests both. Pure.
 
-// Any user with the permission can write a report, so every field is checked.
-export function parseReport(text) {
-  const whole = (number) => (Number.isSafeInteger(number) ? BigInt(number) : 0n);
-  const words = (value) => (typeof value === "string" ? value : "");
-  let fields = {};
+// Any user with the permission can write these keys, so every field is checked.
+const whole = (number) => (Number.isSafeInteger(number) ? BigInt(number) : 0n);
+const words = (value) => (typeof value === "string" ? value : "");
+
+function fieldsOf(text) {
   try {
-    fields = JSON.parse(text) ?? {};
+    return JSON.parse(text) ?? {};
   } catch {
-    // It counts as a host that has seen nothing.
+    return {};
   }
+}
+
+// A malformed report counts as that of a host that has seen nothing.
+export function parseReport(text) {
+  const fields = fieldsOf(text);
   const isModified = whole(fields.modified) > 0n;
   return {
     revision: whole(fields.revision),
@@ -21,6 +26,9 @@ export function parseReport(text) {
     isModified,
     error: words(fields.error),
     isCandidate: whole(fields.candidate) !== 0n,
+    prepared: whole(fields.prepared),
+    answer: ["unchanged", "ready", "rejected"].includes(fields.answer) ? fields.answer : null,
+    answerError: words(fields.answer_error),
     health: ["ok", "failing"].includes(fields.health) ? fields.health : null,
     healthError: words(fields.health_error),
   };
@@ -39,14 +47,11 @@ export function stateOf(report, isAlive, tree) {
   return report.isModified ? "modified" : "applied";
 }
 
-// Returns the rollout in waves that the values of its plan and progress keys describe (doc/formats/rollouts.md), or null if it is over.
+// Returns the rollout that the values of its plan and progress keys describe (doc/formats/rollouts.md), or null if it is over.
 export function rolloutOf(planText, progressText, tree) {
-  try {
-    const [plan, progress] = [JSON.parse(planText), JSON.parse(progressText)];
-    if (BigInt(plan.changed) !== tree.changed || BigInt(plan.keys) !== tree.keys) return null;
-    const [wave, waves, admitted, hosts, soakEnd] = ["wave", "waves", "admitted", "hosts", "soak_end"].map((name) => Number(progress[name]));
-    return { by: String(plan.by), what: String(plan.what), wave, waves, admitted, hosts, soakEnd };
-  } catch {
-    return null;
-  }
+  const [plan, progress] = [fieldsOf(planText), fieldsOf(progressText)];
+  if (!whole(plan.chunks) || whole(plan.changed) !== tree.changed || whole(plan.keys) !== tree.keys) return null;
+  const count = (name) => Number(whole(progress[name]));
+  const [wave, waves, admitted, hosts, soakEnd] = ["wave", "waves", "admitted", "hosts", "soak_end"].map(count);
+  return { by: words(plan.by), what: words(plan.what), isCheckOnly: whole(plan.check_only) > 0n, wave, waves, admitted, hosts, soakEnd };
 }

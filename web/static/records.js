@@ -83,13 +83,14 @@ export function attributesOf(stored, file) {
   return { mode: mode ? (mode & 0o7777).toString(8).padStart(4, "0") : null, isLink, uid: owner(3), gid: owner(4), extended };
 }
 
-// Returns the message of a revision as {text, commit} if the record is a stamp that has one (ctl/tree/note.h), or else null.
+// Returns the note of a revision as {text, commit, rollbackOf} if the record is a stamp that has one (ctl/tree/note.h), or else null.
 export function noteOf({ key, value }) {
   if (!key.startsWith(ATTRIBUTES) || !key.endsWith("/\x01") || !value) return null;
   try {
     const fields = fieldsOf(value);
     const [directory, text, commit] = [1, 2, 3].map((number) => String(fields[number]?.[0] ?? ""));
-    return stampKeyOf(directory) === key && (text || commit) ? { text, commit } : null;
+    const rollbackOf = typeof fields[4]?.[0] === "bigint" && BigInt.asIntN(64, fields[4][0]) > 0n ? fields[4][0] : null;
+    return stampKeyOf(directory) === key && (text || commit || rollbackOf) ? { text, commit, rollbackOf } : null;
   } catch {
     return null;
   }

@@ -23,8 +23,9 @@ const TONES = {
 };
 const STATES = Object.keys(TONES);
 
-function hostsByDirectory(records) {
-  const keys = new Set(records.map((record) => record.key));
+// `next` is the first key after the records, or null.
+function hostsByDirectory(records, next) {
+  const keys = new Set(records.map((record) => record.key)).add(next);
   const directories = new Map();
   for (const record of records) {
     const [, directory, host] = record.key.slice(ROLLOUTS.length).match(/^([^]*?\/)\/([^/]+)$/) ?? [];
@@ -47,15 +48,28 @@ async function readTree(directory, signal) {
 async function readRollout(directory, tree, signal) {
   const read = async (part) => (await readKey(`\0stage:${directory}\0${String(part).padStart(24, "0")}`, signal)).record;
   const plan = await read(1);
-  const progress = plan && (await read(3));
-  return progress && rolloutOf(toText(plan.value), toText(progress.value), tree);
+  const rollout = plan && rolloutOf(toText(plan.value), toText((await read(3))?.value ?? ""), tree);
+  return rollout && { ...rollout, id: plan.revision };
 }
 
-function rolloutView({ by, what, wave, waves, admitted, hosts, soakEnd }) {
+function rolloutView({ by, what, isCheckOnly, wave, waves, admitted, hosts, soakEnd }) {
   const left = Math.ceil(soakEnd - Date.now() / 1000);
   const soak = left > 0 ? `, soaking, ${formatCount(left, "second")} left` : "";
-  const progress = badge("notice", `wave ${wave} of ${waves}`);
-  return h("p", { class: "waves" }, progress, ` ${admitted} of ${hosts} hosts${soak}: `, safeText(by), " is rolling out ", safeText(what));
+  const progress = wave
+    ? [badge("notice", `wave ${wave} of ${waves}`), ` ${admitted} of ${hosts} hosts${soak}: `]
+    : [badge("notice", "checking the candidate"), " "];
+  return h("p", { class: "waves" }, progress, safeText(by), isCheckOnly ? " is only checking " : " is rolling out ", safeText(what));
+}
+
+// The answer to a check of the candidate says nothing about the host's files, and counts only while that rollout lasts.
+function errorsOf(host, rollout) {
+  const rejectsCandidate = host.prepared === rollout?.id && host.answer === "rejected";
+  const errors = [
+    host.error,
+    host.isAlive && host.health === "failing" && host.healthError,
+    rejectsCandidate && `would reject the candidate: ${host.answerError}`,
+  ].filter(Boolean);
+  return errors.length ? errors.map((error) => h("div", {}, safeText(error))) : none();
 }
 
 async function directoryView(directory, hosts, signal) {
@@ -73,7 +87,7 @@ async function directoryView(directory, hosts, signal) {
     host.isAlive && host.health ? badge(isFailing(host) ? "critical" : "ok", host.health) : none(),
     String(host.revision),
     time(host.time),
-    host.error || host.healthError ? safeText(host.error || host.healthError) : none(),
+    errorsOf(host, rollout),
   ];
   return [
     h("h3", {}, h("a", { href: directoryLink(directory) }, name(directory)), tree && muted(`revision ${tree.changed}`), totals),
@@ -86,7 +100,7 @@ async function directoryView(directory, hosts, signal) {
 export async function readRolloutsView(signal) {
   const { records, next } = await readPage(readableRanges(ROLLOUTS), KEYS_MAX, signal);
   const views = [];
-  for (const [directory, hosts] of hostsByDirectory(records)) views.push(await directoryView(directory, hosts, signal));
+  for (const [directory, hosts] of hostsByDirectory(records, next)) views.push(await directoryView(directory, hosts, signal));
   if (!views.length) return empty("No rollouts", "Each host that runs ", h("code", {}, "raftctl sync"), " reports its revision here.");
   return [views, next && note("There are more reports than the page reads. Use raftctl rollout.")];
 }

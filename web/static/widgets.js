@@ -55,6 +55,13 @@ export function author(who) {
   );
 }
 
+// Shows the author of a change, and marks a rollback: one that the cluster ran (`isByRollback`), or that of publish --wait (`rollbackOf`).
+export function origin(who, { isByRollback, rollbackOf }) {
+  if (!isByRollback && !rollbackOf) return author(who);
+  const kind = muted(isByRollback ? "automatic rollback" : `rollback of revision ${rollbackOf}`);
+  return [badge("warning", "taken back"), " ", kind, who && [" ", author(who)]];
+}
+
 export const loading = () => h("div", { class: "state loading", role: "status" }, h("span", { class: "spinner" }), "Loading…");
 export const empty = (title, ...advice) => h("div", { class: "state" }, h("strong", {}, title), h("p", {}, advice));
 export const note = (...children) => h("p", { class: "note" }, children);
