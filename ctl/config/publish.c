@@ -150,9 +150,9 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
 
     if (st == ST_OK && change.count)
         st = prepare_rollback(p, &current->keys, d, ch, ret_error);
-    if (st == ST_OK && !conf->waits)
+    if (st == ST_OK && (!conf->waits || conf->is_dry_run))
         st = plan_check_none(p->client, buf_slice(&p->prefix), ret_error);
-    else if (st == ST_OK && (change.count || !conf->is_check_only))
+    if (st == ST_OK && conf->waits && (change.count || !conf->is_check_only))
         st = rollout_prepare(&p->rollout, &change, &is_ready, ret_error);
     if (st != ST_OK || !is_ready)
         return st;

@@ -135,6 +135,9 @@ void narrate_losses(struct narrator *n)
             buf_append_text(&text, "has left the list of hosts");
         else if (participant_is_judged(p) && participant_state(p) == HOST_MODIFIED)
             buf_printf(&text, "has files that were %.*s", (int)p->seen->report.error.len, (const char *)p->seen->report.error.data);
+        else if (participant_is_judged(p) && participant_state(p) == HOST_REJECTED)
+            buf_printf(&text, "has the files, but has not loaded them: %.*s", (int)p->seen->report.error.len,
+                       (const char *)p->seen->report.error.data);
         p->is_named = buf_len(&text) > 0;
         if (p->is_named)
             narrate_line(n, "not covered", p, buf_text(&text));
@@ -199,7 +202,7 @@ void narrate_answers(struct narrator *n)
         changed += is_changed;
         rejecting += is_rejecting;
         unchanged += p->role == ROLE_UNCHANGED;
-        if (!p->is_named && participant_is_judged(p) && !is_changed)
+        if (!p->is_named && participant_is_judged(p) && !p->ticket_rev)
             narrate_line(n, "not covered", p,
                          roster_is_parent(n->roster, p->site) ? "syncs a parent directory"
                                                               : "runs a raftctl before 0.5.0, or may not read the plan");

@@ -23,7 +23,7 @@ void narrate_line(struct narrator *n, const char *label, const struct participan
 void narrate_gaps(struct narrator *n, bool has_waves);
 /* Says which hosts prove less than others: old syncs, and those without a health command. */
 void narrate_weaknesses(struct narrator *n, bool has_waves);
-/* Names the hosts that have failed, vanished or been modified since the last call as not covered. */
+/* Names the hosts that have turned out not to be covered since the last call. */
 void narrate_losses(struct narrator *n);
 void narrate_waves(struct narrator *n, const struct waves *w, int64_t soak_left_s);
 /* Names the hosts that are not as they were after a failure. Returns the number of those that may still have the change. */

@@ -4,19 +4,20 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/clock.h"
 #include "ctl/client/interrupt.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 
 #define REASON_BYTES_MAX 700 /* the rest of an error message is for the state and the next step */
 
-static enum status wait_for(struct rollout *r, poll_fn fn, struct error *ret_error)
+static enum status wait_for(struct rollout *r, int64_t patience_ns, poll_fn fn, struct error *ret_error)
 {
     enum status st;
 
     fflush(stdout);
     r->since_ns = loop_now_ns(r->client->loop);
-    st = poll_until(r->client, r->options->waves.answer_ns, fn, r, ret_error);
+    st = poll_until(r->client, patience_ns, fn, r, ret_error);
     status_line_end(&r->narrator.line);
     return st;
 }
@@ -52,8 +53,11 @@ static enum status read_hosts(struct rollout *r, struct error *ret_error)
 bool outcome_is_interrupted(struct rollout *r, struct poll *p)
 {
     p->is_done = interrupt_take();
-    if (p->is_done && !buf_len(&r->reason))
+    if (p->is_done && !buf_len(&r->reason)) {
         buf_append_text(&r->reason, "a signal has interrupted the command");
+        status_line_end(&r->narrator.line);
+        fputs("aborting; the same signal again ends raftctl at once\n", stderr);
+    }
     return p->is_done;
 }
 
@@ -109,7 +113,7 @@ static enum status fail_after_return(struct rollout *r, struct buf *state, struc
 
     for (size_t i = 0; i < r->roster.count; i++)
         was_loaded |= r->roster.hosts[i].is_exposed;
-    st = was_loaded ? wait_for(r, poll_return, ret_error) : ST_OK;
+    st = was_loaded ? wait_for(r, r->options->waves.answer_ns, poll_return, ret_error) : ST_OK;
     if (st == ST_OK && was_loaded)
         count = narrate_return(&r->narrator, r->publication.rev, r->wanted_rev);
     if (st != ST_OK)
@@ -135,7 +139,7 @@ static enum status poll_stop(void *arg, struct poll *p, struct error *ret_error)
 enum status outcome_stop(struct rollout *r, struct error *ret_error)
 {
     struct buf state = {0};
-    enum status st = wait_for(r, poll_stop, ret_error);
+    enum status st = wait_for(r, r->driver.plan.hold_s * NS_PER_S, poll_stop, ret_error); /* after that, the hosts have returned anyway */
 
     buf_append_text(&state, "nothing was published");
     if (st == ST_OK)
@@ -149,19 +153,22 @@ enum status outcome_stop(struct rollout *r, struct error *ret_error)
 
 /* ---- rolling back ---- */
 
-/* Each synced directory gets the note, because its hosts may not be allowed to read that of a parent. */
+/* Each synced directory that changes gets the note, because its hosts may not be allowed to read that of a parent. */
 static void mark_rollback(const struct rollout *r, struct changes *ch)
 {
+    struct publication undone = {0};
     struct buf lock = {0};
 
+    publication_of_changes(&undone, ch);
     ch->directory = r->prefix;
     ch->is_rollback = true;
     for (size_t i = 0; i < r->roster.site_count; i++)
-        if (!roster_is_parent(&r->roster, r->roster.sites[i]))
+        if (!roster_is_parent(&r->roster, r->roster.sites[i]) && publication_touches(&undone, r->roster.sites[i]->prefix))
             note_add(&(struct note){.rollback_of = r->publication.rev}, r->roster.sites[i]->prefix, ch);
     plan_key(r->prefix, PART_LOCK, &lock);
     if (!r->is_lock_denied) /* this always holds, but lets the rollback use the reserve of a full index */
         step_list_if_unchanged(&ch->head, buf_slice(&lock), slice_of(NULL, 0), INT64_MAX - 1, 0);
+    publication_fini(&undone);
     buf_fini(&lock);
 }
 
@@ -190,7 +197,7 @@ static enum status poll_rollback(void *arg, struct poll *p, struct error *ret_er
 static enum status roll_back(struct rollout *r, struct error *ret_error)
 {
     struct buf state = {0};
-    enum status st = wait_for(r, poll_rollback, ret_error);
+    enum status st = wait_for(r, r->options->waves.answer_ns, poll_rollback, ret_error);
 
     if (st != ST_OK) {
         fprintf(stderr, "raftctl: cannot roll back: %s\n", ret_error->text);
@@ -212,7 +219,7 @@ static enum status roll_back(struct rollout *r, struct error *ret_error)
 static void show_progress(struct rollout *r)
 {
     size_t applied = count_state(r, HOST_APPLIED), missing = count_state(r, HOST_MISSING), modified = count_state(r, HOST_MODIFIED);
-    size_t pending = count_state(r, HOST_PENDING), count = applied + missing + modified + pending;
+    size_t pending = count_state(r, HOST_PENDING), count = applied + missing + modified + pending + count_state(r, HOST_REJECTED);
     struct buf line = {0};
 
     buf_printf(&line, "waiting: applied on %zu of %zu host%s", applied, count, count == 1 ? "" : "s");
@@ -261,8 +268,7 @@ static enum status poll_verdict(void *arg, struct poll *p, struct error *ret_err
     snprintf(change, sizeof change, "revision %" PRId64, r->publication.rev);
     if (count_role(r, ROLE_FAILED) > r->options->waves.failed_max)
         outcome_blame(r, change);
-    else if (!unanswered && count_role(r, ROLE_GONE) + count_role(r, ROLE_FAILED) && !count_state(r, HOST_APPLIED) &&
-             !count_role(r, ROLE_UNCHANGED))
+    else if (!unanswered && count_role(r, ROLE_GONE) + count_role(r, ROLE_FAILED) && !count_state(r, HOST_APPLIED))
         buf_append_text(&r->reason, "every host has failed, or has left the list");
     p->is_done = buf_len(&r->reason) > 0;
     if (p->is_done)
@@ -273,21 +279,28 @@ static enum status poll_verdict(void *arg, struct poll *p, struct error *ret_err
     return unanswered ? ST_OK : check_files(r, p, ret_error);
 }
 
-/* Since release 0.3.0, --wait succeeds only if no host lacks the revision. */
+/* Since release 0.3.0, --wait succeeds only if no host of the directory itself is missing or modified. */
 static enum status conclude(struct rollout *r, struct error *ret_error)
 {
-    size_t applied = count_state(r, HOST_APPLIED), missing = count_state(r, HOST_MISSING), modified = count_state(r, HOST_MODIFIED);
+    size_t applied = count_state(r, HOST_APPLIED), counts[HOST_STATE_COUNT] = {[HOST_REJECTED] = count_state(r, HOST_REJECTED)}, count = 0;
 
-    for (const struct participant *p = r->roster.hosts; p < r->roster.hosts + r->roster.count; p++)
-        if (participant_is_judged(p) && participant_state(p) == HOST_APPLIED && p->seen->report.health == HEALTH_FAILING)
+    for (const struct participant *p = r->roster.hosts; p < r->roster.hosts + r->roster.count; p++) {
+        if (!participant_is_judged(p))
+            continue;
+        count++;
+        counts[participant_state(p)] += slice_equal(p->site->prefix, r->prefix);
+        if (participant_state(p) == HOST_APPLIED && !participant_is_well(p))
             narrate_line(&r->narrator, "warning", p, "runs the revision, and is still unhealthy");
-    if (r->options->mode != ROLLOUT_WAIT || !(missing || modified)) {
+    }
+    if (r->options->mode != ROLLOUT_WAIT || !(counts[HOST_REJECTED] || counts[HOST_MODIFIED] || counts[HOST_MISSING])) {
         printf("revision %" PRId64 ": applied on %zu host%s\n", r->publication.rev, applied, applied == 1 ? "" : "s");
         return ST_OK;
     }
     buf_printf(&r->reason, "revision %" PRId64 " stays published, but only %zu of %zu hosts have applied it", r->publication.rev, applied,
-               applied + missing + modified);
-    if (modified)
+               count);
+    if (counts[HOST_REJECTED])
+        return fail(r, "a service that was failing before cannot be reloaded", "Start it, and see raftctl rollout", ret_error);
+    if (counts[HOST_MODIFIED])
         return fail(r, "files were modified on a host", "For their names, see raftctl rollout", ret_error);
     return fail(r, "the others are missing", "To drop a retired host, run raftctl rollout --forget HOST", ret_error);
 }
@@ -297,7 +310,7 @@ enum status outcome_judge(struct rollout *r, struct error *ret_error)
     enum status st;
 
     r->wanted_rev = r->publication.rev;
-    st = wait_for(r, poll_verdict, ret_error);
+    st = wait_for(r, r->options->waves.answer_ns, poll_verdict, ret_error);
     if (st == ST_OK && !buf_len(&r->reason))
         return conclude(r, ret_error);
     if (st == ST_STALE)

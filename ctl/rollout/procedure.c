@@ -74,6 +74,8 @@ static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
         stored_plan_describe(&s, r->prefix, &t->holder);
     else if (st == ST_OK)
         st = lock_try(&r->lock, r->client, r->prefix, &r->driver.plan, t->running.id != 0, &t->holder, ret_error);
+    if (st == ST_OK && !buf_len(&t->holder) && s.plan.id && !s.is_current) /* its subdirectories would hold their candidates */
+        lease_discard(r->client, s.plan.lease);
     stored_plan_fini(&s);
     p->is_done = !buf_len(&t->holder) || p->start_ns - r->since_ns > r->options->waves.answer_ns;
     p->pause_ns = SLOW_POLL_NS;
@@ -101,7 +103,7 @@ static enum status take_turn(struct turn *t, struct error *ret_error)
     if (st == ST_PERMISSION_DENIED && r->options->mode != ROLLOUT_WAIT)
         return error_set(ret_error, st,
                          "permission denied for the plan. --waves and --check-only need write permission on all of PATH and, with "
-                         "authentication, raftd 0.3.0 or later, or the root role for the publisher and the hosts");
+                         "authentication, raftd 0.3.0 or later, or on etcd the grant under USERS in raftfs(8)");
     if (st != ST_PERMISSION_DENIED)
         return st;
     r->is_lock_denied = true;
@@ -231,8 +233,11 @@ static void explain_stop(struct rollout *r)
     if (buf_len(&r->reason))
         return;
     narrate_host(&r->narrator, unproven, &r->reason);
-    buf_append_text(&r->reason, unproven->role == ROLE_FAILED ? " has failed" : " is still unhealthy with the change");
-    buf_append_text(&r->reason, ", and no other host has proven it");
+    if (unproven->role == ROLE_ADMITTED)
+        buf_append_text(&r->reason, " is still failing with the change, so it proves nothing (--canary chooses another host)");
+    else
+        buf_printf(&r->reason, " %s, and no other host has proven the change",
+                   unproven->role == ROLE_FAILED ? "has failed" : "is not in the waves");
 }
 
 static enum status write_changes(struct rollout *r, struct error *ret_error)

@@ -73,6 +73,12 @@ void report_encode(const struct report *r, struct buf *out)
         fields_add_number(object, "rejected", r->rejected_rev);
         fields_add_text(object, "error", r->error);
     }
+    if (r->installed_rev != r->rev)
+        fields_add_number(object, "installed", r->installed_rev);
+    if (r->is_kept)
+        fields_add_number(object, "kept", 1);
+    if (r->harmful_rev)
+        fields_add_number(object, "harmful", r->harmful_rev);
     if (r->joins_waves)
         fields_add_number(object, "waves", 1);
     if (r->candidate) {
@@ -115,10 +121,13 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
                                   .candidate = fields_number(object, "candidate"),
                                   .prepared = fields_number(object, "prepared"),
                                   .answer_error = fields_text(object, "answer_error", arena),
+                                  .is_kept = fields_number(object, "kept") > 0,
+                                  .harmful_rev = fields_number(object, "harmful"),
                                   .is_checking = fields_number(object, "checking") > 0,
                                   .is_old = fields_number(object, "format") < REPORT_FORMAT,
                                   .ticket_rev = fields_number(object, "ticket"),
                                   .health_error = fields_text(object, "health_error", arena)};
+    ret_report->installed_rev = ret_report->rev ? ret_report->rev : ret_report->is_old ? -1 : fields_number(object, "installed");
     if (ret_report->is_modified)
         ret_report->seen_rev = fields_number(object, "modified");
     health = fields_text(object, "health", arena);

@@ -19,24 +19,27 @@ enum health { HEALTH_UNKNOWN, HEALTH_OK, HEALTH_FAILING };
 enum answer { ANSWER_NONE, ANSWER_UNCHANGED, ANSWER_READY, ANSWER_REJECTED };
 
 struct report {
-    struct slice dir;     /* the local directory */
-    struct slice file;    /* the name of the one file that the host syncs; empty: the whole directory, or unknown */
-    int64_t rev;          /* the revision in that directory; 0: none */
-    int64_t seen_rev;     /* read_rev of the tree that the host processed last */
-    int64_t key_count;    /* of that tree */
-    int64_t time_s;       /* since 1970, by the host's clock */
-    int64_t rejected_rev; /* the revision that `error` is about */
-    uint64_t cluster_id;  /* of the cluster that received the report; 0: unknown */
-    bool is_modified;     /* the host applied that tree, but its files have been changed since; `error` names them */
-    struct slice error;   /* empty if the host runs that tree */
-    bool joins_waves;     /* the host watches its ticket (plan.h) */
-    int64_t candidate;    /* the ID of the plan whose candidate the host processed instead of that tree; 0: none */
-    int64_t prepared;     /* the ID of the plan whose candidate the host has only checked; 0: none */
-    int64_t ticket_rev;   /* the mod revision of the ticket that either of these answers */
+    struct slice dir;      /* the local directory */
+    struct slice file;     /* the name of the one file that the host syncs; empty: the whole directory, or unknown */
+    int64_t rev;           /* the revision in that directory; 0: none */
+    int64_t installed_rev; /* as `rev`, but also if it was modified; -1: unknown */
+    int64_t seen_rev;      /* read_rev of the tree that the host processed last */
+    int64_t key_count;     /* of that tree */
+    int64_t time_s;        /* since 1970, by the host's clock */
+    int64_t rejected_rev;  /* the revision that `error` is about */
+    uint64_t cluster_id;   /* of the cluster that received the report; 0: unknown */
+    bool is_modified;      /* the host applied that tree, but its files have been changed since; `error` names them */
+    struct slice error;    /* empty if the host runs that tree */
+    bool is_kept;          /* despite the error, it has the files, because its service was failing before */
+    bool joins_waves;      /* the host watches its ticket (plan.h) */
+    int64_t candidate;     /* the ID of the plan whose candidate the host processed instead of that tree; 0: none */
+    int64_t prepared;      /* the ID of the plan whose candidate the host has only checked; 0: none */
+    int64_t ticket_rev;    /* the mod revision of the ticket that either of these answers */
     enum answer answer;
     struct slice answer_error;
     enum health health;
-    bool is_checking; /* the health is from right after a reload, and another result follows */
+    bool is_checking;    /* the health is from right after a reload, and another result follows */
+    int64_t harmful_rev; /* the revision whose reload made the service unhealthy; 0: none */
     struct slice health_error;
     bool is_old; /* it was written by release 0.3.0 or 0.4.0 */
 };

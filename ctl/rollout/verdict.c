@@ -8,7 +8,12 @@ enum condition condition_of(const struct host *h)
 
 bool participant_is_judged(const struct participant *p)
 {
-    return p->role == ROLE_BYSTANDER || p->role == ROLE_WAITING || p->role == ROLE_ADMITTED;
+    return p->role != ROLE_FAILED && p->role != ROLE_GONE;
+}
+
+bool participant_is_well(const struct participant *p)
+{
+    return p->seen && p->seen->report.health != HEALTH_FAILING && !p->seen->report.is_kept;
 }
 
 bool participant_has_same_group(const struct participant *a, const struct participant *b)
@@ -49,14 +54,23 @@ bool participant_has_answered(const struct participant *p, bool needs_final_heal
     return !p->due && (p->is_exposed ? has_candidate(p) : has_prepared(p)) && p->seen->report.ticket_rev >= p->ticket_rev;
 }
 
-/* Files that were modified on the host are restored before the roll call, so they are no rejection. */
+/* Modified files are restored before the roll call. A service that was failing, and still cannot load its files, is no worse off. */
 static bool has_rejected(const struct participant *p)
 {
     const struct report *r = &p->seen->report;
 
     if (is_published(p))
-        return participant_state(p) == HOST_REJECTED;
-    return has_candidate(p) ? r->error.len && !r->is_modified : has_prepared(p) && r->answer == ANSWER_REJECTED;
+        return participant_state(p) == HOST_REJECTED && !r->is_kept;
+    return has_candidate(p) ? r->error.len && !r->is_modified && !r->is_kept : has_prepared(p) && r->answer == ANSWER_REJECTED;
+}
+
+/* The report of step 2 can be a whole interval old, so the host says itself if the reload has harmed a service that had recovered. */
+static bool has_become_unhealthy(const struct participant *p)
+{
+    const struct report *r = &p->seen->report;
+
+    return r->health == HEALTH_FAILING &&
+           (p->before == WAS_HEALTHY || (is_published(p) && r->harmful_rev && r->harmful_rev >= p->site->version.changed_rev));
 }
 
 static enum fault find_fault(const struct participant *p, bool is_late)
@@ -65,7 +79,7 @@ static enum fault find_fault(const struct participant *p, bool is_late)
         return FAULT_REJECTED;
     if (!p->seen || !p->seen->is_alive)
         return p->before == WAS_MISSING ? FAULT_NONE : FAULT_MISSING;
-    if (p->before == WAS_HEALTHY && p->seen->report.health == HEALTH_FAILING)
+    if (has_become_unhealthy(p))
         return FAULT_UNHEALTHY;
     if (p->has_joined && !is_published(p) && !has_candidate(p))
         return FAULT_LEFT;
@@ -80,6 +94,8 @@ void participant_judge(struct participant *p, bool is_late)
         p->role = ROLE_GONE;
         return;
     }
+    if (p->before == WAS_UNHEALTHY && p->seen && p->seen->report.health == HEALTH_OK)
+        p->before = WAS_HEALTHY;
     p->fault = find_fault(p, is_late);
     if (p->fault != FAULT_NONE)
         p->role = ROLE_FAILED;
@@ -108,7 +124,7 @@ enum return_state participant_return_state(const struct participant *p, int64_t 
         return RETURN_DONE;
     if (!r || !(published_rev ? report_has_seen(r, &p->site->version) : !r->candidate && r->seen_rev >= p->admitted_rev))
         return may_report ? RETURN_PENDING : RETURN_FAILED;
-    if (r->error.len && !r->is_modified && (!r->rev || (first_rev <= r->rev && r->rev < end_rev)))
+    if (r->error.len && !r->is_modified && (r->installed_rev < 0 || (first_rev <= r->installed_rev && r->installed_rev < end_rev)))
         return RETURN_FAILED;
     return may_report && r->is_checking ? RETURN_PENDING : RETURN_DONE;
 }

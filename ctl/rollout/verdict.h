@@ -25,7 +25,7 @@ enum role {
     ROLE_WAITING,   /* for its wave */
     ROLE_ADMITTED,
     ROLE_FAILED,
-    ROLE_UNCHANGED, /* its files stay the same, so it is no longer judged */
+    ROLE_UNCHANGED, /* its files stay the same, so it can prove nothing */
     ROLE_GONE,      /* its report has vanished before it was admitted, so it is no longer judged */
 };
 
@@ -48,9 +48,11 @@ struct participant {
 };
 
 enum condition condition_of(const struct host *h);
+/* Returns whether the host runs its files without an error, and is not unhealthy. */
+bool participant_is_well(const struct participant *p);
 bool participant_is_judged(const struct participant *p);
 bool participant_has_same_group(const struct participant *a, const struct participant *b);
-/* Returns HOST_PENDING until the change is published. */
+/* Returns HOST_PENDING until the change is published. A host that is still judged with HOST_REJECTED has kept the files. */
 enum host_state participant_state(const struct participant *p);
 /* Returns whether the host has answered its last ticket or, after the publication, has nothing more to report. */
 bool participant_has_answered(const struct participant *p, bool needs_final_health);

@@ -87,14 +87,18 @@ static size_t wave_size(const struct waves *w, size_t wave, const struct group *
 
 /* ---- admitting ---- */
 
-/* Lower ranks go first. An old sync cannot say whether its files change, so it may prove nothing. */
-enum rank { RANK_CANARY, RANK_HEALTHY, RANK_HEALTHY_OLD, RANK_UNHEALTHY, RANK_COUNT };
+/* The best proof goes first. An old sync cannot say whether its files change, and a host without a health command sees less. */
+enum rank { RANK_CANARY, RANK_HEALTHY, RANK_HEALTHY_OLD, RANK_UNCHECKED, RANK_UNCHECKED_OLD, RANK_UNHEALTHY, RANK_COUNT };
 
 static enum rank rank_of(const struct participant *p)
 {
-    if (p->is_canary)
-        return RANK_CANARY;
-    return p->before != WAS_HEALTHY ? RANK_UNHEALTHY : p->seen->report.is_old ? RANK_HEALTHY_OLD : RANK_HEALTHY;
+    const struct report *r = &p->seen->report;
+
+    if (p->is_canary || !participant_is_well(p))
+        return p->is_canary ? RANK_CANARY : RANK_UNHEALTHY;
+    if (r->health == HEALTH_OK)
+        return r->is_old ? RANK_HEALTHY_OLD : RANK_HEALTHY;
+    return r->is_old ? RANK_UNCHECKED_OLD : RANK_UNCHECKED;
 }
 
 /* Admits all canaries, and then other hosts up to the size of the wave. Returns whether it admitted any. */
@@ -118,13 +122,12 @@ static bool admit(struct waves *w, size_t wave)
 }
 
 /* A resumed rollout repeats the soak of the hosts that are admitted, before it admits more than a first wave. */
-static enum wave_phase begin_first_wave(struct waves *w)
+static void begin_first_wave(struct waves *w)
 {
     for (struct group g = {0}; next_group(w, &g);)
         while (w->wave + 1 < w->options->count && wave_size(w, w->wave, &g) < g.exposed_count)
             w->wave++;
     admit(w, 0);
-    return waves_count(w, ROLE_ADMITTED) || waves_count(w, ROLE_FAILED) ? WAVE_APPLYING : WAVE_PROVEN;
 }
 
 /* Passes over waves that would add no host. The current one is not full if a publisher died while it wrote the tickets. */
@@ -140,7 +143,7 @@ static enum wave_phase begin_next_wave(struct waves *w)
 
 /* ---- proving ---- */
 
-/* The rollout needs proof from one host, and a group needs its own before more of its hosts get the change. */
+/* A group needs proof before more of its hosts get the change, and the publication needs some unless no host's files change. */
 static const struct participant *find_unproven(const struct waves *w, bool is_soak_over)
 {
     const struct participant *culprit = NULL;
@@ -150,8 +153,8 @@ static const struct participant *find_unproven(const struct waves *w, bool is_so
         const struct participant *tried = NULL;
         bool has_proof = false;
         for (const struct participant *p = g.begin; p < g.end; p++) {
-            has_proof |= p->role == ROLE_ADMITTED && !(is_soak_over && p->seen->report.health == HEALTH_FAILING);
-            tried = p->is_exposed || (!tried && p->role == ROLE_FAILED) ? p : tried;
+            has_proof |= p->role == ROLE_ADMITTED && (!is_soak_over || participant_is_well(p));
+            tried = p->is_exposed || (!tried && p->role != ROLE_UNCHANGED && p->role != ROLE_GONE && p->before != WAS_MISSING) ? p : tried;
         }
         if (!has_proof && g.waiting_count)
             return tried;
@@ -161,13 +164,14 @@ static const struct participant *find_unproven(const struct waves *w, bool is_so
     return has_any_proof ? NULL : culprit;
 }
 
-/* A waiting host is called too if it has a health command, because an admitted neighbour can harm it. */
+/* Any other host is called too if it has a health command, because an admitted neighbour can harm it. */
 static void call_roll(struct waves *w, bool calls_all)
 {
     for (struct participant *p = w->hosts; p < w->hosts + w->count; p++)
         if (p->role == ROLE_ADMITTED)
             p->due = TICKET_ADMITTED;
-        else if (p->role == ROLE_WAITING && p->seen && !p->seen->report.is_old && (calls_all || p->seen->report.health != HEALTH_UNKNOWN))
+        else if ((p->role == ROLE_WAITING || p->role == ROLE_UNCHANGED) && p->seen && !p->seen->report.is_old &&
+                 (calls_all || p->seen->report.health != HEALTH_UNKNOWN))
             p->due = TICKET_PREPARE;
 }
 
@@ -211,7 +215,10 @@ void waves_step(struct waves *w, int64_t now_ns)
             enter(w, WAVE_CALLING, now_ns);
         }
     } else if (w->phase == WAVE_PREPARED) {
-        enter(w, begin_first_wave(w), now_ns);
+        begin_first_wave(w);
+        enter(w, WAVE_APPLYING, now_ns);
+    } else if (w->phase == WAVE_APPLYING && !waves_count(w, ROLE_ADMITTED)) {
+        enter(w, WAVE_PROVEN, now_ns);
     } else if (have_all_answered) {
         enter(w, w->phase == WAVE_PREPARING ? WAVE_PREPARED : w->phase == WAVE_APPLYING ? WAVE_SOAKING : begin_next_wave(w), now_ns);
     }

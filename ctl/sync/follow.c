@@ -130,7 +130,7 @@ static void return_to_proven(struct follower *f, const char *reason, const char 
         u->left_candidate = u->trial.id;
         error_set(&u->left_reason, ST_STALE, "%s, so the host went back to the proven version%s%s", reason, *detail ? ": " : "", detail);
     }
-    if (trial_return(&u->trial, u->mirror, &u->reload, &error) == ST_OK)
+    if (trial_return(&u->trial, u->mirror, &u->reload, &error) == ST_OK || !u->trial.id) /* the next update reports a failed reload */
         log_warning("sync.returned", "left an unproven version, and is back on the proven one revision=%" PRId64 " why=\"%s\"",
                     u->mirror->current.rev, reason);
     else
@@ -188,6 +188,9 @@ static enum status write_report(struct follower *f, struct error *ret_error)
     struct buf dir = {0}, error = {0};
     /* A rejection lets the revision in DIR count as applied, so there is none if DIR does not hold it. */
     struct report r = {.rev = is_rejected && (is_modified || m->machine.phase != PHASE_IDLE) ? 0 : m->current.rev,
+                       .installed_rev = m->machine.phase == PHASE_IDLE ? m->current.rev : -1,
+                       .is_kept = is_rejected && f->updater->was_failing && m->machine.needs_reload && m->current.rev == u->rev,
+                       .harmful_rev = health->harmful_rev,
                        .seen_rev = u->version.read_rev,
                        .key_count = u->version.key_count,
                        .time_s = clock_wall_ns() / NS_PER_S,
@@ -310,8 +313,8 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
     enum status st;
 
     take_update_request(f);
-    f->trigger.candidate = -1; /* the update reads the ticket, and any write of it meanwhile needs another */
-    if (f->options->health->result == HEALTH_UNKNOWN)
+    f->trigger.candidate = -1;                   /* the update reads the ticket, and any write of it meanwhile needs another */
+    if (f->options->health->result != HEALTH_OK) /* a recovery must not pass for the state before the change */
         check_health(f, false);
     f->updater->event_rev = f->trigger.event_rev;
     if (f->options->reporter)
@@ -392,9 +395,9 @@ static enum status answer_prepare(struct follower *f, struct error *ret_error)
     struct ticket call = f->trigger.call;
     enum status st = ST_OK;
 
-    if (call.plan_id == f->prepared.plan_id) {
+    if (call.plan_id == f->prepared.plan_id || f->options->health->result != HEALTH_OK)
         check_health(f, false);
-    } else {
+    if (call.plan_id != f->prepared.plan_id) {
         st = update_prepare(f->updater, call.plan_id, &f->prepared.answer, &f->prepared.rejection, ret_error);
         f->prepared.plan_id = st == ST_OK ? call.plan_id : 0;
         tidy(f);

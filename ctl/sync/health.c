@@ -23,6 +23,8 @@ bool health_run(struct health_check *h, struct mirror *m, bool is_after_reload)
     if (is_after_reload)
         h->settled_ns = now_ns + (h->interval_ns < AFTER_RELOAD_NS ? h->interval_ns : AFTER_RELOAD_NS);
     h->result = hook_run(&h->hook, m, &call, &h->failure) == ST_OK ? HEALTH_OK : HEALTH_FAILING;
+    if (h->result != old)
+        h->harmful_rev = old == HEALTH_OK && (is_after_reload || was_provisional) ? m->current.rev : 0;
     h->is_provisional = now_ns < h->settled_ns;
     h->due_ns = h->is_provisional ? h->settled_ns : clock_monotonic_ns() + h->interval_ns;
     if (h->result == HEALTH_FAILING && old != HEALTH_FAILING)

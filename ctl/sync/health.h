@@ -12,6 +12,7 @@ struct health_check {
     int64_t interval_ns;
     enum health result;
     struct error failure;
+    int64_t harmful_rev; /* see struct report */
     int64_t due_ns;
     int64_t settled_ns;  /* from this time on, a run shows the effect of the last reload */
     bool is_provisional; /* the last run began earlier */

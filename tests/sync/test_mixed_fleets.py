@@ -91,7 +91,7 @@ def test_a_host_whose_files_stay_the_same_is_no_canary(publish, fleet, begin):
     status, output = end(begin({"c": "sick ", "other": "1"}, *WAVES))
     assert status == 1 and [loaded(host) for host in web] == [["1", "sick", "1"], ["1"]], output
     status, output = end(begin({"c": "2 ", "other": "1"}, *WAVES))
-    assert status == 0 and "applied on 2 hosts" in output and "db1" not in output
+    assert status == 0 and "applied on 3 hosts" in output and "db1" not in output
 
 
 def test_each_synced_path_has_its_own_canary_and_a_parent_is_named(node, publish, fleet, begin):
@@ -106,13 +106,29 @@ def test_each_synced_path_has_its_own_canary_and_a_parent_is_named(node, publish
     assert "raftctl rollout /app/web" in subprocess.run(raftctl.command(node, "rollout", "/app"), capture_output=True, text=True, check=True).stderr
 
 
-def test_a_canary_that_harms_its_neighbours_stops_the_rollout(publish, fleet, begin, tmp_path):
+@pytest.mark.parametrize("render", [[], ['--render=echo 1 > "$RAFTFS_OUTPUT"/c']], ids=["waiting", "unchanged"])
+def test_a_canary_that_harms_its_neighbours_stops_the_rollout(publish, fleet, begin, render):
     """No periodic health check finds the harm."""
     publish({"c": "1 "})
-    fleet("a", '--reload=if grep -q 2 "$RAFTFS_DIR"/c; then touch ../ill; fi')
-    (neighbour,) = fleet("b", RECORD, HEALTH[0], "--health-interval=1d")
+    fleet("a", '--reload=if grep -q 2 "$RAFTFS_DIR"/c; then touch ../ill; fi', "--health=true", HEALTH[1])
+    (neighbour,) = fleet("b", RECORD, HEALTH[0], "--health-interval=1d", *render)
     status, output = end(begin({"c": "2 "}, *WAVES))
     assert status == 1 and "host b is unhealthy" in output and loaded(neighbour) == ["1"]
+
+
+def test_a_host_without_a_health_command_is_the_last_choice_of_canary(publish, fleet, begin):
+    publish({"c": "1 "})
+    hosts = fleet("a", RECORD) + fleet("b c", RECORD, *HEALTH)
+    assert end(begin({"c": "sick "}, *WAVES))[0] == 1 and [loaded(host) for host in hosts] == [["1"], ["1", "sick", "1"], ["1"]]
+
+
+def test_hosts_whose_files_stay_the_same_prove_nothing_for_a_parent(node, publish, fleet, begin):
+    publish({"c": "1 ", "other": "1"})
+    fleet("same", '--render=cp other "$RAFTFS_OUTPUT"')
+    assert end(begin({"c": "2 ", "other": "1"}, *WAVES))[0] == 0
+    fleet("parent", path="/")
+    assert "host parent (/) is not in the waves, and no other" in end(begin({"c": "3 ", "other": "1"}, *WAVES))[1]
+    assert raftctl.run(node, "get", "/app/c") == "2 "
 
 
 def test_check_only_lists_the_hosts_and_changes_nothing(node, publish, fleet, begin):
@@ -158,11 +174,31 @@ def test_wait_sees_a_service_that_fails_just_after_its_reload(publish, fleet, be
     assert "host a is unhealthy" in end(begin({"c": "2 "}, "--wait"))[1]
 
 
+def test_wait_knows_that_a_host_had_recovered_and_fails_again_when_it_is_repeated(node, publish, fleet, begin, tmp_path):
+    publish({"c": "1 "})
+    (tmp_path / "ill").touch()
+    fleet("a", HEALTH[0], "--health-interval=1d")
+    raftctl.run(node, "rollout", "/app", "--wait")
+    (tmp_path / "ill").unlink()
+    assert "rolled back" in end(begin({"c": "sick "}, "--wait"))[1]
+    publish({"c": "sick "})
+    assert "host a is unhealthy" in end(begin({"c": "sick "}, "--wait"))[1]
+
+
+def test_a_retired_host_of_another_path_is_only_named(node, publish, fleet, begin):
+    publish({"web/c": "1 "})
+    fleet("a")
+    for key in b"rollout://gone", b"rollout:/app/web//gone":
+        put(node, key, b"{}")
+    status, output = end(begin({"web/c": "2 "}, "--wait"))
+    assert status == 0 and "not covered: host gone (/) is missing" in output and "not covered: host gone (/app/web)" in output
+
+
 def test_waves_fix_a_broken_fleet_and_mention_health_only_where_it_is_checked(publish, fleet, begin):
     publish({"sick/c": "sick ", "plain/c": "1 "})
     sick = fleet("a b", RECORD, *HEALTH, path="/app/sick")
     fleet("c", path="/app/plain")
-    assert "is still unhealthy with the change" in end(begin({"c": "still-sick "}, *WAVES, path="/app/sick"))[1]
+    assert "is still failing with the change" in end(begin({"c": "still-sick "}, *WAVES, path="/app/sick"))[1]
     assert end(begin({"c": "2 "}, *WAVES, path="/app/sick"))[0] == 0 and loaded(sick[1]) == ["sick", "2"]
     status, output = end(begin({"c": "2 "}, *WAVES, path="/app/plain"))
     assert status == 0 and output.count("without a health command") == 1 and "checking health" not in output
@@ -203,9 +239,8 @@ def test_a_dead_service_gets_the_proven_files_back_and_then_the_fix(publish, fle
     status, output = end(begin({"web/c": "sick"}, *options))
     assert status == 1 and "the hosts are back" in output and "warning: host a (/app/web) has the proven files, but is unhealthy" in output
     assert texts(host.dir) == {"c": "1"}
-    publish({"web/c": "2"})
-    host.wait_logged("the files stay in place", 2)
-    assert texts(host.dir) == {"c": "2"}
+    status, output = end(begin({"web/c": "2"}, "--wait"))
+    assert status == 1 and "stays published" in output and "Start it" in output and texts(host.dir) == {"c": "2"}
 
 
 def test_a_rollback_is_not_undone_without_a_health_command(publish, fleet, begin):
@@ -250,6 +285,46 @@ def test_sigterm_takes_the_change_back(node, publish, fleet, begin, options):
     status, output = end(publisher)
     assert status == 1 and "a signal has interrupted" in output and "the hosts are back" in output
     assert loaded(host) == ["1", "2", "1"] and raftctl.run(node, "get", "/app/c") == "1 "
+
+
+def test_a_signal_is_answered_while_the_store_is_down(node, publish, fleet, begin):
+    publish({"c": "1 "})
+    fleet("a")
+    publisher = begin({"c": "2 "}, "--waves=1", "--soak=1d", "--hold=1d", "--command-timeout=2s")
+    read_until(publisher, "soaking")
+    node.kill9()
+    publisher.terminate()
+    read_until(publisher, "aborting")
+
+
+def test_the_plan_of_a_subdirectory_does_not_outlast_the_next_publisher(node, publish, fleet, begin):
+    publish({"web/c": "1 "})
+    (host,) = fleet("a", RECORD, path="/app/web")
+    publisher = begin({"web/c": "2 "}, "--waves=1", "--soak=1d", "--hold=1d")
+    read_until(publisher, "soaking")
+    publisher.kill()
+    publisher.wait()
+    put(node, b"/app/other", b"")
+    with node.channel() as channel:
+        kv.delete(channel, b"\0stage:/app/\0%024x" % 5)  # as the end of the lock's lease would
+    assert end(begin({"web/c": "3 "}, *WAVES))[0] == 0 and loaded(host) == ["1", "2", "1", "3"]
+
+
+def test_a_rollback_does_not_wait_for_hosts_that_it_does_not_concern(node, publish, fleet, begin):
+    publish({"c": "1 ", "web/c": "1 "})
+    (strict,), _ = fleet("strict", "--check=! grep broken c"), fleet("web", path="/app/web")
+    with paused(strict):
+        publisher = begin({"c": "broken", "web/c": "2 "}, "--wait")
+        publisher.stdout.readline()
+        put(node, b"/app/web/c", b"theirs")
+    assert "the hosts are back" in end(publisher)[1] and listed(node, "/app/web")["web"]["state"] == "applied"
+
+
+def test_a_host_that_never_had_the_change_counts_as_returned(publish, fleet, begin):
+    publish({"c": "1 "})
+    (host,) = fleet("a")
+    (host.dir / "c~").touch()
+    assert "the hosts are back" in end(begin({"c": "2 "}, "--wait"))[1]
 
 
 def test_a_host_that_cannot_return_is_named(node, publish, fleet, begin):

@@ -125,7 +125,7 @@ def test_unfit_hosts_neither_block_nor_prove_and_some_may_fail(node, fleet, star
     wait_until("a is unhealthy", lambda: syncing.hosts(node)["a"]["health"] == "failing")
     wait_states(node, dict.fromkeys("abc", "applied") | {"gone": "missing"})
     assert "host gone is missing" in roll(TWO, "1", "--canary=gone")[1] and "no host named" in roll(TWO, "1", "--canary=x")[1]
-    assert "host a is still unhealthy with the change" in roll({"limit": "3"}, "1,100%", "--canary=a")[1]
+    assert "host a is still failing with the change" in roll({"limit": "3"}, "1,100%", "--canary=a")[1]
     assert roll(TWO, "1,100%")[0] == 1
     status, error = roll(TWO, "1,100%", "--max-failed=1")
     assert status == 0 and stored(node) == "2", error
