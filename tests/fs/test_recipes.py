@@ -210,8 +210,6 @@ def test_compare_and_back_up(shell):
 
 def test_go_back_to_a_revision(shell):
     """Since that revision, files were added and removed, and one became a directory."""
-    if not shutil.which("rsync"):
-        pytest.skip("no rsync")
     code = guide_block("distributing.md", "Return to an earlier revision")
     for name in ("limit", "gone", "d/x"):
         shell.write(f"/mnt/raftfs/app/{name}", "1\n")
@@ -219,7 +217,7 @@ def test_go_back_to_a_revision(shell):
     shell.run("cd /mnt/raftfs/app; echo 2 > limit; echo 2 > new; rm gone; mkdir gone; echo 2 > gone/x; rm -r d")
     assert "/app/new" in shell.run(f"good={good}\n" + guide_block("distributing.md", "See what changed, and undo it"))
     shell.run(f"good={good}\n{code}")
-    assert shell.run("cd /mnt/raftfs/app; grep -r . | sort") == "d/x:1\ngone:1\nlimit:1\n"
+    assert shell.run("cd /mnt/raftfs/.linearizable/app; grep -r . | sort") == "d/x:1\ngone:1\nlimit:1\n"
 
 
 def test_a_service_is_listed_each_time_it_is_started(shell):
