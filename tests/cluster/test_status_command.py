@@ -159,7 +159,9 @@ def test_a_replica_of_the_previous_cluster_is_reported_on_both_sides(raftd, tmp_
         cluster[0].kill9()
         cluster[0].wipe()
         cluster[0].token = token
+        replica.pause()  # a member that is still starting would accept it, and be expelled as a wiped one
         cluster[0].start()
+        replica.resume()
         assert replica.peer_url in wait_report(cluster, ["stray_peer", "no_backups"])["problems"][0]["message"]
         assert run(replica, f"--endpoints={replica.client_url},{cluster[0].client_url}").returncode != 0
 
