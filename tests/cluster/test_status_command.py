@@ -151,7 +151,7 @@ def test_a_replica_reports_other_replicas_through_the_leader(raftd, tmp_path):
 
 @pytest.mark.parametrize("token", ["another", pytest.param("raftfs-test", marks=pytest.mark.full)])
 def test_a_replica_of_the_previous_cluster_is_reported_on_both_sides(raftd, tmp_path, token):
-    """With the same token, the new cluster has the ID of the old one."""
+    """With the same token, the new member has the ID of the old one, so the replica expels it as one that has lost its data."""
     with servers.Cluster(raftd, 1, tmp_path) as cluster, contextlib.closing(members.joiner(cluster, "r")) as replica:
         servers.wait_version_raised(cluster, servers.LEVEL)
         members.start_replica(cluster, replica)
@@ -159,10 +159,12 @@ def test_a_replica_of_the_previous_cluster_is_reported_on_both_sides(raftd, tmp_
         cluster[0].kill9()
         cluster[0].wipe()
         cluster[0].token = token
-        replica.pause()  # a member that is still starting would accept it, and be expelled as a wiped one
-        cluster[0].start()
-        replica.resume()
-        assert replica.peer_url in wait_report(cluster, ["stray_peer", "no_backups"])["problems"][0]["message"]
+        cluster[0].start(wait=token == "another")
+        if token == "another":
+            assert replica.peer_url in wait_report(cluster, ["stray_peer", "no_backups"])["problems"][0]["message"]
+        else:
+            wait_until("the member exits", lambda: not cluster[0].is_running())
+            assert "event=peer.expelled_by_peer" in cluster[0].log_tail()
         assert run(replica, f"--endpoints={replica.client_url},{cluster[0].client_url}").returncode != 0
 
 
