@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Waves with real nginx, with etcd as the store, and while processes are killed and paused."""
+"""Waves with real nginx, and with etcd as the store."""
 
 import collections
 import contextlib
 import http.client
-import random
-import signal
 import socket
 import subprocess
 
@@ -13,17 +11,14 @@ import programs
 import pytest
 import raftctl
 import servers
-import syncing
-import tiers
-from conftest import CHECK, put, wait_states
+from conftest import CHECK, wait_states
+from observer import observing
 from syncing import fill, texts
-from test_rollouts import observing
 from test_services import find, service
 from waiting import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.full
 RECORD = "--reload=cat app/limit >> loaded; echo >> loaded"
-DISTURB_WITHIN_SECONDS = 0.4  # about as long as a rollout takes
 
 
 def request(path):
@@ -70,7 +65,7 @@ def test_of_ten_nginx_hosts_one_ever_serves_a_bad_configuration(node, publish, s
             publish({"site.conf": "return 200 two;"}, *waves)
             wait_all((200, "two"))
             assert [(home / "reloads").read_text() for home in homes.values()] == ["\n"] * 10
-            with pytest.raises(AssertionError, match="stopped in wave 1 of 3: host web0 is unhealthy.*500"):
+            with pytest.raises(AssertionError, match="stopped in wave 1 of 3: host web0 .*unhealthy.*500"):
                 publish({"site.conf": "return 500 bad;"}, *waves)
             wait_all((200, "two"))
     assert served[500, "bad"] <= {"web0"}
@@ -88,49 +83,3 @@ def test_waves_work_with_etcd(start, tmp_path):
         command = raftctl.command(etcd, "publish", too_large, "/app", "--waves=1", "--soak=0s", "--hold=1h")
         assert subprocess.run(command, check=False).returncode == 1
         hosts[0].wait_for({"limit": "2"})
-
-
-def test_a_hundred_rollouts_with_crashes_pauses_and_other_writers(node, publish, start, tmp_path):
-    rng = random.Random(tiers.seed())
-    publish({"limit": "good0"})
-    hosts = [start(node, f"host{i}", CHECK, RECORD, "--health=! grep sick app/limit") for i in range(4)]
-
-    def settle():
-        wait_until("all are applied and healthy", lambda: [(h["state"], h["health"]) for h in syncing.hosts(node).values()] == [("applied", "ok")] * 4)
-
-    def disturb(publisher):
-        host, fault = rng.choice(hosts), rng.choice(["kill host", "pause host", "kill publisher", "pause publisher", "write", "abort", None])
-        victim = publisher if fault == "pause publisher" else host.process
-        if fault == "kill host":
-            host.kill9()
-            host.start()
-        elif fault == "kill publisher":
-            publisher.kill()
-        elif fault in ("pause host", "pause publisher"):
-            victim.send_signal(signal.SIGSTOP)
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                publisher.wait(rng.uniform(0, DISTURB_WITHIN_SECONDS / 2))
-            victim.send_signal(signal.SIGCONT)
-        elif fault == "write":
-            put(node, b"/app/other", b"")
-        elif fault == "abort":
-            subprocess.run(raftctl.command(node, "rollout", "/app", "--abort"), capture_output=True, check=False)
-        return fault
-
-    for number in range(1, 101):
-        settle()
-        text = f"{rng.choice(['good', 'good', 'sick', 'broken'])}{number}"
-        command = raftctl.command(node, "publish", fill(tmp_path / "source", {"limit": text}), "/app", "--waves=1,50%,100%", "--soak=0s")
-        with subprocess.Popen(command, stdout=subprocess.DEVNULL) as publisher:
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                publisher.wait(rng.uniform(0, DISTURB_WITHIN_SECONDS))
-            fault = disturb(publisher)
-        status = subprocess.run(command, check=False).returncode if publisher.returncode < 0 else publisher.returncode
-        assert status == 0 or not text.startswith("good") or fault in ("write", "abort"), (text, fault)
-        if status == 0:
-            assert [(host.dir / "limit").read_text() for host in hosts] == [text] * 4
-        settle()
-        current = raftctl.run(node, "get", "/app/limit")
-        assert current.startswith("good") and all((host.dir / "limit").read_text() == current for host in hosts)
-        reached = sum(text in (host.home / "loaded").read_text().split() for host in hosts)
-        assert text.startswith("good") or reached <= text.startswith("sick"), (text, fault)

@@ -1,0 +1,46 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rollout trial (trial.py) can fail: it finds that release 0.4.0 breaks each of the four promises."""
+
+import re
+
+import programs
+import pytest
+import servers
+import trial
+import trial_draw as draw
+
+pytestmark = pytest.mark.full
+SEEDS = range(1, 2000)
+
+
+def is_fair(scenario, flaw):
+    """Leaves out the scenarios in which release 0.4.0 would fail only for lack of a newer option or output line."""
+    change = scenario.changes[0]
+    has_plain_hosts = all(host.path and host.has_health and not host.condition for host in scenario.hosts)
+    return has_plain_hosts and change.mode != draw.CHECK_ONLY and change.flaw == flaw and not change.fault
+
+
+@pytest.mark.parametrize(
+    ("mode", "flaw", "finding"),
+    [
+        (draw.WAVES, draw.SICK, "Reach: .* loaded the change, but the first wave admits"),
+        (draw.WAIT, draw.SICK, "Success: exit status 0, but .* have become unhealthy"),
+        (draw.WAVES, draw.FATAL, "Return: .* still has"),
+        (draw.WAVES, draw.FATAL, "Truth: .* still has .*, but publish says that the hosts are back"),
+    ],
+    ids=["reach", "success", "return", "truth"],
+)
+def test_release_0_4_0_breaks_the_promise(raftd, tmp_path, clock, mode, flaw, finding):
+    old = {draw.CURRENT: programs.peer(trial.PEERS[draw.RELEASE_4])}
+    scenarios = (draw.draw(seed, mode, has_releases=False) for seed in SEEDS)
+    with servers.Node(raftd, tmp_path, clock=clock) as node:
+        for scenario in (scenario for scenario in scenarios if is_fair(scenario, flaw)):
+            run = trial.Trial(node, tmp_path / f"seed{scenario.seed}", scenario, old)
+            try:
+                with run.running() as stored:
+                    run.publish(scenario.changes[0], stored)
+            except trial.Broken as broken:
+                if re.search(finding, str(broken)):
+                    print(f"seed {scenario.seed}: {broken}")
+                    return
+    pytest.fail(f"no seed shows {finding}")
