@@ -125,23 +125,28 @@ static bool inherit(struct builder *w, struct manifest_entry *e, struct place fr
     const struct manifest_entry *old = manifest_find(w->build->old, e->path);
     mode_t mode = e->is_shared ? e->found.mode | S_IRWXU : e->mode | (S_ISDIR(e->mode) ? e->found.mode & S_ISGID : 0);
     struct owner wanted = find_wanted_owner(w, e);
+    /* A stand-in is not installed, so the group that it passes on matters more than its own permissions. */
+    bool keeps_access = e->is_shared && mode & S_ISGID && !rights_keep_set_gid(e->found.gid);
     bool has_rights;
     struct stat s;
 
     if (!rights_chown(to, wanted.uid == NO_UID ? e->found.uid : NO_UID, wanted.gid == NO_GID ? e->found.gid : NO_GID) && !e->is_shared &&
         !warn_if_refused(w, "owner", e))
         return false;
-    has_rights = rights_copy(from, to);
+    has_rights = keeps_access ? rights_copy_inherited(from, to) : rights_copy(from, to);
     if ((!has_rights && !warn_if_refused(w, "ACL or security label", e)) || fstatat(to.dir_fd, to.name, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return false;
-    e->withheld = old && !e->is_shared ? old->withheld & e->mode : 0;
+    e->withheld = old && !e->is_shared ? old->withheld : 0;
+    e->revoked = old && !e->is_shared ? old->revoked : 0;
     mode &= ~e->withheld;
     if (has_rights && old && old->mode == e->mode && old->rights & RIGHTS_HAS_ACL) /* the mask is part of the ACL */
         mode = (mode & ~(mode_t)S_IRWXG) | (e->found.mode & S_IRWXG);
-    if (s.st_mode != mode && !S_ISLNK(mode) && !rights_chmod(to, mode))
+    if ((s.st_mode != mode || (e->revoked && old->mode != e->mode)) && !S_ISLNK(mode) && !keeps_access &&
+        (!rights_chmod(to, mode, &e->revoked) || fstatat(to.dir_fd, to.name, &s, AT_SYMLINK_NOFOLLOW) < 0))
         return false;
     errno = EPERM;
-    return !e->is_shared || !(mode & S_ISGID) || s.st_gid == e->found.gid || warn_if_refused(w, "group of the directory", e);
+    return !(mode & S_ISGID) || (s.st_mode & S_ISGID && (!e->is_shared || s.st_gid == e->found.gid)) ||
+           warn_if_refused(w, "group of the directory", e);
 }
 
 /* The entry has just been created with its mode. This sets the rest, and records the result. */
@@ -160,6 +165,11 @@ static enum status finish_entry(struct builder *w, struct manifest_entry *e, con
         is_ok = fstatat(w->fd, path, &s, AT_SYMLINK_NOFOLLOW) == 0 &&
                 (!(e->mode & S_ISGID & ~s.st_mode) || fchmodat(w->fd, path, (s.st_mode & ALLPERMS) | S_ISGID, 0) == 0);
         e->withheld = is_ok ? e->mode & ~s.st_mode & ACCESSPERMS : 0;
+        e->revoked = 0;
+        if (is_ok && s.st_mode & S_ISGID && w->build->plan->entries[0].is_shared && !rights_keep_set_gid(s.st_gid)) {
+            errno = EPERM; /* a switch in place sets the mode of a new directory */
+            warn_if_refused(w, "group of the directory", e);
+        }
     }
     if (!is_ok)
         return fail(w, "set the access rights of", e);

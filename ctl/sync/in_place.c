@@ -13,6 +13,7 @@
 #include "ctl/sync/changes.h"
 
 #define SAVED "saved"
+#define SAVING SAVED "/rights"
 
 struct site {
     const struct local_change *change;
@@ -74,13 +75,23 @@ static bool has_arrived(const struct site *s, const char *from)
 }
 
 /* The owner comes from a directory that this process has found, so a refusal means that it has no need to change. */
-static void restore_access(const struct site *s)
+static void restore_access(struct site *s)
 {
     int fd = walk_open_dir(s->dir_fd, s->name);
 
+    if (fd >= 0)
+        rights_copy((struct place){s->state_fd, buf_text(&s->saved)}, (struct place){fd, ""});
     if (fd >= 0 && (fchown(fd, s->change->old.uid, s->change->old.gid) == 0 || errno == EPERM))
         fchmod(fd, s->change->old.mode & ALLPERMS);
     walk_close(fd);
+}
+
+/* A change of the mode can change the ACL too. An empty directory keeps that for a revert. */
+static bool save_rights(const struct site *s, const char *to)
+{
+    return mkdirat(s->state_fd, SAVING, S_IRWXU) == 0 &&
+           (rights_copy((struct place){s->dir_fd, s->name}, (struct place){s->state_fd, SAVING}) || rights_are_refused()) &&
+           renameat(s->state_fd, SAVING, s->state_fd, to) == 0;
 }
 
 static bool copy_access(struct site *s, int dir_fd, const char *name)
@@ -116,7 +127,7 @@ static bool apply(struct site *s)
     case CHANGE_MKDIR:
         return mkdirat(s->state_fd, saved, S_IRWXU) == 0 && copy_access(s, s->state_fd, saved) && move_in(s, saved);
     default:
-        return copy_access(s, s->dir_fd, s->name);
+        return save_rights(s, saved) && copy_access(s, s->dir_fd, s->name);
     }
 }
 

@@ -89,6 +89,7 @@ void manifest_adopt(struct manifest_entry *e, const struct manifest_entry *old)
     memcpy(e->sha256, old->sha256, sizeof e->sha256);
     e->identity = old->identity;
     e->withheld = old->withheld;
+    e->revoked = old->revoked;
     e->rights = old->rights;
     e->is_hidden = old->is_hidden;
 }
@@ -238,6 +239,7 @@ void manifest_encode(const struct manifest *m, struct buf *out)
         wire_bool(out, 10, e->is_shared);
         wire_uint(out, 11, e->withheld);
         wire_uint(out, 12, e->rights);
+        wire_uint(out, 13, e->revoked);
         wire_close(out, opened);
     }
     wire_uint(out, 4, m->layout);
@@ -294,6 +296,7 @@ static void copy_stored(struct manifest *m, const Raftfs__SyncManifest *stored)
         e->identity = (struct file_identity){.inode = s->inode, .size = s->size, .mtime_ns = s->mtime_ns, .ctime_ns = s->ctime_ns};
         e->is_shared = s->shared;
         e->withheld = s->withheld & ACCESSPERMS;
+        e->revoked = s->revoked & S_IRWXG;
         e->rights = s->rights;
         memcpy(e->sha256, s->sha256.data, sizeof e->sha256);
     }

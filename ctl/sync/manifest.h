@@ -37,7 +37,8 @@ struct local_change {
 struct manifest_entry {
     const char *path; /* relative; no component of it is "..", or a symbolic link of the manifest */
     mode_t mode;      /* including the file type */
-    mode_t withheld;  /* the bits of `mode` that a default ACL took from the local entry */
+    mode_t withheld;  /* the bits that a default ACL took from the mode when the local entry was first created */
+    mode_t revoked;   /* the group bits that a narrower mode took from the owning group in the ACL */
     int64_t mod_rev, mod_time_ns;
     uint8_t sha256[DIGEST_SHA256_BYTES];
     struct file_identity identity;

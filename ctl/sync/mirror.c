@@ -406,18 +406,35 @@ struct claim_search {
     struct buf *path, *prefix;
 };
 
+/* Returns whether `name` is the one that a sync of a single file in DIR has below --state-dir. */
+static bool is_apart_state_of_file(struct mirror *m, const char *name)
+{
+    const char *dir = mirror_dir(m);
+    size_t len = strlen(name), suffix_len = strlen(".12345678" STATE_SUFFIX);
+    struct buf file = {0}, expected = {0};
+    bool is_equal;
+
+    buf_printf(&file, "%s/%.*s", dir[1] ? dir : "", (int)(len > suffix_len ? len - suffix_len : 0), name);
+    append_state_name(buf_text(&file), true, &expected);
+    is_equal = strcmp(buf_text(&expected), name) == 0;
+    buf_fini(&file);
+    buf_fini(&expected);
+    return is_equal;
+}
+
 static bool search_claim(void *arg, int dir_fd, const char *name)
 {
     struct claim_search *c = arg;
     bool lists_dir = slice_has_prefix(slice_of_text(name), buf_slice(&c->begin));
+    bool lists_file = c->is_in_dir ? mirror_is_state_name(name) : is_apart_state_of_file(c->mirror, name);
     struct manifest other;
     int fd;
 
-    if (!(lists_dir || (c->is_in_dir && mirror_is_state_name(name))) || is_own_state(c->mirror, dir_fd, name))
+    if (!(lists_dir || lists_file) || is_own_state(c->mirror, dir_fd, name))
         return true;
     manifest_init(&other);
     fd = walk_open_dir(dir_fd, name);
-    if (fd >= 0 && read_manifest(fd, MIRROR_MANIFEST, &other) && (other.layout == LAYOUT_FILE ? c->is_in_dir : lists_dir))
+    if (fd >= 0 && read_manifest(fd, MIRROR_MANIFEST, &other) && (other.layout == LAYOUT_FILE ? lists_file : lists_dir))
         for (size_t i = 1; i < other.count && !buf_len(c->path); i++) {
             const struct manifest_entry *theirs = &other.entries[i], *ours = manifest_find(c->plan, theirs->path);
             if (ours && !(S_ISDIR(ours->mode) && S_ISDIR(theirs->mode)) && !manifest_find(&c->mirror->current, ours->path)) {
@@ -639,6 +656,18 @@ static enum status resolve_state_parent(struct mirror *m, struct error *ret_erro
     return st;
 }
 
+/* Another user who may write to --state-dir could have prepared the directory, to receive the files. */
+static enum status claim_partial(const char *path, struct error *ret_error)
+{
+    struct stat s;
+
+    if ((mkdir(path, S_IRWXU) < 0 && errno != EEXIST) || lstat(path, &s) < 0)
+        return error_set(ret_error, ST_IO, "cannot create %s: %s", path, strerror(errno));
+    return S_ISDIR(s.st_mode) && s.st_uid == geteuid()
+               ? ST_OK
+               : error_set(ret_error, ST_IO, "%s was not created by this sync; remove it, or choose another --state-dir", path);
+}
+
 /* When --state-dir is added, the state directory moves there. It gets its name last, so an interrupted move continues at the next start. */
 static enum status move_state(struct mirror *m, struct error *ret_error)
 {
@@ -648,6 +677,7 @@ static enum status move_state(struct mirror *m, struct error *ret_error)
     buf_append_text(&to, buf_text(&m->state_path));
     buf_printf(&partial, "%s/.partial.%s", buf_text(&m->state_parent), strrchr(buf_text(&to), '/') + 1);
     if (choose_state_path(m, false) && (st = lock_state(m, ret_error)) == ST_OK &&
+        (st = claim_partial(buf_text(&partial), ret_error)) == ST_OK &&
         !walk_move((struct place){AT_FDCWD, buf_text(&m->state_path)}, (struct place){AT_FDCWD, buf_text(&partial)}, &m->pulse))
         st = error_set(ret_error, ST_IO, "cannot move %s to --state-dir: %s", buf_text(&m->state_path), strerror(errno));
     if (st == ST_OK && rename(buf_text(&partial), buf_text(&to)) < 0 && errno != ENOENT)

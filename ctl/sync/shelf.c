@@ -150,7 +150,7 @@ void shelf_hide_all(struct mirror *m)
 static bool is_equal(const struct manifest_entry *a, const struct manifest_entry *b)
 {
     return a->found.mode == b->found.mode && a->found.uid == b->found.uid && a->found.gid == b->found.gid && a->rights == b->rights &&
-           a->withheld == b->withheld && (S_ISLNK(a->mode) || a->identity.mtime_ns == b->identity.mtime_ns) &&
+           a->withheld == b->withheld && a->revoked == b->revoked && (S_ISLNK(a->mode) || a->identity.mtime_ns == b->identity.mtime_ns) &&
            memcmp(a->sha256, b->sha256, sizeof a->sha256) == 0;
 }
 

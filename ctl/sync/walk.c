@@ -160,9 +160,13 @@ bool walk_copy_file(struct place from, struct place to, const struct pulse *puls
                 (fd = openat(copy.dir_fd, copy.name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR)) >= 0 &&
                 walk_copy_bytes(from_fd, fd, pulse);
     }
-    is_ok = is_ok && rights_clone(from, copy) &&
-            utimensat(copy.dir_fd, copy.name, (struct timespec[]){s.st_atim, s.st_mtim}, AT_SYMLINK_NOFOLLOW) == 0 &&
-            (fd < 0 || fsync(fd) == 0) && renameat(copy.dir_fd, copy.name, to.dir_fd, to.name) == 0 && flush_parent(to);
+    if (is_ok && fd >= 0) /* a user who may write to either directory can have put another file under the name meanwhile */
+        is_ok = rights_clone((struct place){from_fd, ""}, (struct place){fd, ""}) &&
+                futimens(fd, (struct timespec[]){s.st_atim, s.st_mtim}) == 0 && fsync(fd) == 0;
+    else if (is_ok)
+        is_ok = rights_clone(from, copy) &&
+                utimensat(copy.dir_fd, copy.name, (struct timespec[]){s.st_atim, s.st_mtim}, AT_SYMLINK_NOFOLLOW) == 0;
+    is_ok = is_ok && renameat(copy.dir_fd, copy.name, to.dir_fd, to.name) == 0 && flush_parent(to);
     error = errno;
     if (!is_ok)
         unlinkat(copy.dir_fd, copy.name, 0);

@@ -2,6 +2,7 @@
 /*
  * Preloaded into raftctl sync. It counts the calls that change files, and disturbs the one with the number SYNC_FAULT_AT: with
  * SYNC_FAULT=kill the process is killed before it, and otherwise it fails with ENOSPC. The call's name goes to standard error.
+ * With SYNC_FAULT=stop, the process instead stops with SIGSTOP before each write.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -17,7 +18,7 @@
 #include <unistd.h>
 
 static long remaining;
-static bool kills;
+static bool kills, stops;
 static pid_t owner;
 
 __attribute__((constructor)) static void start(void)
@@ -26,12 +27,15 @@ __attribute__((constructor)) static void start(void)
 
     remaining = at ? strtol(at, NULL, 10) : 0;
     kills = fault && strcmp(fault, "kill") == 0;
+    stops = fault && strcmp(fault, "stop") == 0;
     owner = getpid();
     unsetenv("LD_PRELOAD");
 }
 
 static bool fails(const char *name)
 {
+    if (stops && strcmp(name, "write") == 0)
+        raise(SIGSTOP);
     if (getpid() != owner || --remaining != 0)
         return false;
     fprintf(stderr, "injected: %s\n", name);

@@ -3,9 +3,11 @@
 
 import contextlib
 import os
+import pathlib
 import shutil
 import stat
 import subprocess
+import tempfile
 
 import pytest
 import raftctl
@@ -121,6 +123,42 @@ def test_a_narrower_mode_locks_out_the_group_but_no_named_user(node, publish, tm
     acl = subprocess.run(["getfacl", "-cn", tmp_path / "app/key"], capture_output=True, text=True, check=True).stdout
     assert acl.split() == ["user::rw-", "user:1234:r--", "group::---", "mask::r--", "other::---"]
     assert "nothing to change" in once(node, tmp_path / "app", "--chmod=F600")
+
+
+@needs_acls
+@pytest.mark.parametrize("mode", [[], ["--in-place"]], ids=["exchange", "in-place"])
+def test_taking_back_a_narrower_mode_restores_the_access(node, publish, tmp_path, mode):
+    publish({"dir/key": "1", "dir/no-group": "1", "dir/inherits": "1"})
+    shell("setfacl -m d:o::- .", etc := fill(tmp_path / "etc", {}))
+    once(node, etc / "app", *mode, "--chmod=D755,F644")
+    shell("setfacl -m u:1234:rX . key no-group; setfacl -m g::- no-group", etc / "app/dir")
+    paths = [etc / "app/dir", *(etc / "app/dir").iterdir()]
+    before = [access(path) for path in paths]
+    refusal(node, etc / "app", *mode, "--chmod=D700,F600", "--reload=test $(stat -c %a $RAFTFS_DIR/dir/inherits) != 600")
+    assert [access(path) for path in paths] == before
+    for text in "123":
+        publish({"dir/key": text, "dir/no-group": "1", "dir/inherits": "1"})
+        once(node, etc / "app", *mode, "--chmod=D700,F600")
+        assert access(etc / "app/dir") != before[0]
+    once(node, etc / "app", *mode, "--chmod=D755,F644")
+    assert [access(path) for path in paths] == before
+
+
+@needs_root
+@needs_acls
+@pytest.mark.parametrize("mode", [[], ["--in-place"]], ids=["exchange", "in-place"])
+def test_a_user_outside_the_group_of_a_directory_passes_it_on_or_says_so(node, publish, mode):
+    with tempfile.TemporaryDirectory() as name:
+        top = pathlib.Path(name)
+        shell(f"chmod 755 .; mkdir etc; chgrp {GROUP} etc; chmod 2750 etc; setfacl -m u:{NOBODY}:rwx,d:u:{NOBODY}:rwx etc", top)
+        command = [shutil.copy(raftctl.find(), top), *raftctl.command(node, "sync", "/app", top / "etc/app", "--once", *mode)[1:]]
+
+        def run(files):
+            publish(files)
+            return subprocess.run(command, user=NOBODY, group=NOBODY, extra_groups=[], capture_output=True, text=True, check=True).stderr
+
+        assert not run({"a": "1"}) and (top / "etc/app/a").stat().st_gid == GROUP
+        assert "cannot keep the group of the directory" in run({"a": "1", "dir/b": "1"})
 
 
 @needs_mounts

@@ -12,7 +12,7 @@ import programs
 import pytest
 import raftctl
 import tiers
-from conftest import mounted, needs_mounts, once, refusal, visible, wait_states
+from conftest import NOBODY, mounted, needs_mounts, needs_root, once, refusal, visible, wait_states
 from syncing import fill, texts
 from waiting import wait_until
 
@@ -90,6 +90,43 @@ def test_syncs_can_share_a_state_dir(node, publish, tmp_path):
     assert "belongs to the raftctl sync of /app" in refusal(node, apps[0], option, "--in-place", "--force", path="/other")
     assert "is inside" in refusal(node, apps[0], f"--state-dir={apps[0]}/state", status=2) and os.listdir(apps[0]) == ["a"]
     assert "--state-dir: cannot create" in refusal(node, apps[0], f"--state-dir={tmp_path}/no/state")
+
+
+def test_a_single_file_is_not_taken_from_a_sync_with_the_same_state_dir(node, publish, tmp_path):
+    option, app = f"--state-dir={tmp_path}/state", fill(tmp_path / "app", {})
+    publish({"a": "1"})
+    publish({"a": "2"}, path="/other")
+    once(node, app / "a", option, path="/app/a")
+    assert "belongs to the raftctl sync of /app/a" in refusal(node, app, option, "--in-place", "--force", path="/other")
+    once(node, tmp_path / "elsewhere", option, "--in-place", path="/other")
+
+
+@needs_root
+def test_the_state_does_not_move_into_a_directory_of_another_user(node, publish, tmp_path):
+    publish({"a": "1"})
+    option = f"--state-dir={tmp_path}/state"
+    once(node, tmp_path / "app", option)
+    (name,) = os.listdir(tmp_path / "state")
+    (tmp_path / "state" / name).rename(tmp_path / ".app.sync")
+    os.chown(planted := fill(tmp_path / f"state/.partial.{name}", {"bait": ""}), NOBODY, NOBODY)
+    assert "was not created by this sync" in refusal(node, tmp_path / "app", option)
+    assert os.listdir(planted) == ["bait"] and (tmp_path / ".app.sync/manifest").exists()
+
+
+@needs_mounts
+def test_a_file_that_takes_the_name_of_a_copy_keeps_its_rights(node, publish, library, tmp_path):
+    publish({"a": "1"})
+    app, state = fill(tmp_path / "app", {"secret": "of root"}), fill(tmp_path / "state", {})
+    (app / "secret").chmod(0o600)
+    command = raftctl.command(node, "sync", "/app", app, "--once", "--in-place", f"--state-dir={state}", f"--owner={NOBODY}")
+    environment = os.environ | preload.add(library, {"SYNC_FAULT": "stop"})
+    with open(app / "secret") as secret, mounted("-t", "tmpfs", "state", state), subprocess.Popen(command, env=environment) as process:
+        while os.waitid(os.P_PID, process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT).si_code == os.CLD_STOPPED:
+            if (app / ".sync~").exists():
+                (app / "secret").rename(app / ".sync~")
+            process.send_signal(signal.SIGCONT)
+        found = os.fstat(secret.fileno())
+    assert not (app / "secret").exists() and (found.st_uid, found.st_mode & 0o777) == (0, 0o600)
 
 
 # ---- containers ----
