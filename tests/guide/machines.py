@@ -8,7 +8,10 @@ ssh and scp.
 
 import json
 import os
+import pathlib
+import select
 import shlex
+import shutil
 
 import clocks
 import network
@@ -23,26 +26,27 @@ echo {name} >/proc/sys/kernel/hostname
 ip address flush dev eth0
 ip address add {address}/24 dev eth0
 cd {directory}
-mkdir -p usr/local/bin usr/local/lib/systemd/system usr/local/lib/sysusers.d
+[ -d upper ] && is_new= || is_new=yes
+sbin=$(realpath /sbin) etc={source}/etc
+mkdir -p usr/local/bin usr/local/lib/systemd/system usr/local/lib/sysusers.d {{upper,work}}{{/etc,"$sbin"}} $(printf '.%s ' {private})
 for program in {programs}; do
-    touch "usr/local/bin/${{program##*/}}"
+    [ ! "$is_new" ] || : >"usr/local/bin/${{program##*/}}"
     mount --bind -o ro "$program" "usr/local/bin/${{program##*/}}"
 done
-etc={source}/etc
-for unit in raftd raftfs-members raftfs-renew raftfs-signer; do
-    sed 's|@bindir@|/usr/local/bin|' "$etc/$unit.service.in" >usr/local/lib/systemd/system/$unit.service
-done
-cp "$etc/mnt-raftfs.mount" usr/local/lib/systemd/system/
-cp "$etc/sysusers.d/raftd.conf" usr/local/lib/sysusers.d/
-for lower in /etc "$(realpath /sbin)"; do
-    mkdir -p "upper$lower" "work$lower"
+for lower in /etc "$sbin"; do
     mount -t overlay -o "lowerdir=$lower,upperdir=upper$lower,workdir=work$lower" overlay "$lower"
 done
-sed 's|@bindir@|/usr/local/bin|' "$etc/mount.raftfs.in" >/sbin/mount.raftfs
-chmod 755 /sbin/mount.raftfs
-rm -rf /etc/raftd /etc/raftfs /etc/default/raftd /etc/default/raftd.limits /etc/systemd/system/raftd.* /etc/systemd/system/mnt-raftfs.*
+if [ "$is_new" ]; then
+    for unit in raftd raftfs-members raftfs-renew raftfs-signer; do
+        sed 's|@bindir@|/usr/local/bin|' "$etc/$unit.service.in" >usr/local/lib/systemd/system/$unit.service
+    done
+    cp "$etc/mnt-raftfs.mount" usr/local/lib/systemd/system/
+    cp "$etc/sysusers.d/raftd.conf" usr/local/lib/sysusers.d/
+    sed 's|@bindir@|/usr/local/bin|' "$etc/mount.raftfs.in" >/sbin/mount.raftfs
+    chmod 755 /sbin/mount.raftfs
+    rm -rf /etc/raftd /etc/raftfs /etc/default/raftd /etc/default/raftd.limits /etc/systemd/system/{{raftd,mnt-raftfs}}.*
+fi
 for private in {private}; do
-    mkdir -p ".$private"
     mount -n --rbind ".$private" "$private"
 done
 cd
@@ -60,13 +64,18 @@ def environment(path):
 
 
 class Machines(dict):
-    """Maps the names in ADDRESSES to shells. A machine starts when it is first used. `programs` are the paths to install."""
+    """Maps the names in ADDRESSES to shells. A machine starts when it is first used. `programs` are the paths to install.
+
+    `addresses` and `service_environment` apply to the machines that start later.
+    """
 
     def __init__(self, directory, programs):
+        self.addresses = dict(ADDRESSES)
+        self.service_environment = clocks.environment(None, {})
         self._directory = directory
         self._programs = [*programs, *(pages.SOURCE / "tests/guide/bin").iterdir()]
         self._network = network.Network(len(ADDRESSES))
-        self._hosts = dict(zip(ADDRESSES, self._network.hosts, strict=True))
+        self.hosts = dict(zip(ADDRESSES, self._network.hosts, strict=True))
         for name in ADDRESSES:
             (directory / name / "home").mkdir(parents=True)
 
@@ -75,17 +84,27 @@ class Machines(dict):
         variables = environment("/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin") | {
             "HOME": str(directory / "home"),
             "GUIDE_MACHINES": str(self._directory),
-            "GUIDE_SERVICE_ENVIRONMENT": json.dumps(clocks.environment(None, {})),
+            "GUIDE_SERVICE_ENVIRONMENT": json.dumps(self.service_environment),
         }
 
         def before_exec():
             servers.die_with_parent()
-            self._hosts[name].enter()
+            self.hosts[name].enter()
 
         self[name] = shell = pages.Shell(directory, directory, variables, UNSHARE, before_exec)
         paths = {"directory": [directory], "source": [pages.SOURCE], "programs": self._programs, "private": PRIVATE}
-        shell.run(SETUP.format(name=name, address=ADDRESSES[name], **{key: shlex.join(map(str, value)) for key, value in paths.items()}))
+        words = {key: shlex.join(map(str, value)) for key, value in paths.items()}
+        shell.run(SETUP.format(name=name, address=self.addresses[name], **words))
         return shell
+
+    def power_off(self, name):
+        """Kills the machine's processes, and waits until they are gone. Its next use starts it with its files, and without services."""
+        shell = self.pop(name)
+        first = os.pidfd_open(int(pathlib.Path(f"/proc/{shell.pid}/task/{shell.pid}/children").read_text()))
+        shell.close()
+        select.select([first], [], [])  # the first process of a PID namespace ends last
+        os.close(first)
+        shutil.rmtree(shell.directory / "run")
 
     def serve_ssh(self, *names):
         """Starts the machines, and lets the others run commands on them with ssh."""

@@ -81,7 +81,7 @@ class Shell:
         self._script = directory / "block.sh"
         self._log = directory / "output"
         self._log.touch()
-        self._output_offset = 0
+        self._output_offset = self._log.stat().st_size
         self._process = subprocess.Popen(
             [*prefix, "bash"],
             cwd=cwd,
@@ -92,6 +92,7 @@ class Shell:
             start_new_session=True,
             preexec_fn=before_exec,
         )
+        self.pid = self._process.pid
         self._process.stdin.write(PROLOGUE.format(log=shlex.quote(str(self._log))).encode())
 
     def start(self, block):
@@ -99,9 +100,13 @@ class Shell:
         self._script.write_text("\n" * (block.line - 1) + "\n".join(lines) + "\n")  # so that bash counts the page's lines
         self._process.stdin.write(f". {shlex.quote(str(self._script))} </dev/null; echo ok >&63\n".encode())
 
+    def is_done(self, seconds):
+        """Returns whether the block that start() began has ended, after waiting at most that long."""
+        return bool(select.select([self._process.stdout], [], [], seconds)[0])
+
     def finish(self, block):
         """Waits for the block that start() began. Returns its standard output and error."""
-        is_done = select.select([self._process.stdout], [], [], BLOCK_SECONDS)[0]
+        is_done = self.is_done(BLOCK_SECONDS)
         result = self._process.stdout.readline().decode().strip() if is_done else ""
         output = self._log.read_bytes()[self._output_offset :]
         self._output_offset += len(output)
