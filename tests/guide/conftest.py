@@ -5,13 +5,9 @@ import os
 import pathlib
 
 import machines as machines_module
-import mounts
-import network
 import pages
 import preload
-import programs
 import pytest
-import raftctl
 import servers
 
 KILLED = "137"
@@ -36,11 +32,7 @@ def page(request):
 @pytest.fixture
 def installed(tmp_path):
     """The paths of raftd, raftfs, raftctl and etcdctl, as links in one directory."""
-    found = {"raftd": servers.find_raftd(), "raftfs": mounts.find_raftfs(), "raftctl": raftctl.find(), "etcdctl": programs.any_etcdctl()}
-    (tmp_path / "bin").mkdir()
-    for name, path in found.items():
-        (tmp_path / "bin" / name).symlink_to(path or pytest.skip(f"no {name}: build it first"))
-    return [tmp_path / "bin" / name for name in found]
+    return machines_module.link_programs(tmp_path)
 
 
 @pytest.fixture
@@ -56,10 +48,7 @@ def shell(installed, tmp_path):
 @pytest.fixture
 def machines(installed, tmp_path):
     """The machines a, b, c, d (10.0.0.1 to 10.0.0.4) and admin, on which raftfs is installed and nothing runs."""
-    if reason := network.why_not() or mounts.why_not():
-        pytest.skip(reason)
-    if "overlay" not in pathlib.Path("/proc/filesystems").read_text():
-        pytest.skip("the guide's machines need overlayfs")
+    machines_module.require()
     made = machines_module.Machines(tmp_path, installed)
     yield made
     made.close()

@@ -14,8 +14,12 @@ import shlex
 import shutil
 
 import clocks
+import mounts
 import network
 import pages
+import programs
+import pytest
+import raftctl
 import servers
 
 ADDRESSES = {"a": "10.0.0.1", "b": "10.0.0.2", "c": "10.0.0.3", "d": "10.0.0.4", "admin": "10.0.0.10"}
@@ -63,17 +67,34 @@ def environment(path):
     return direct | {"PATH": path, "LC_ALL": "C.UTF-8", "ETCDCTL_COMMAND_TIMEOUT": timeout, "ETCDCTL_DIAL_TIMEOUT": timeout}
 
 
+def require():
+    """Skips the test if machines cannot run here."""
+    if reason := network.why_not() or mounts.why_not():
+        pytest.skip(reason)
+    if "overlay" not in pathlib.Path("/proc/filesystems").read_text():
+        pytest.skip("the guide's machines need overlayfs")
+
+
+def link_programs(directory):
+    """Returns the paths of raftd, raftfs, raftctl and etcdctl, as links in one directory."""
+    found = {"raftd": servers.find_raftd(), "raftfs": mounts.find_raftfs(), "raftctl": raftctl.find(), "etcdctl": programs.any_etcdctl()}
+    (directory / "bin").mkdir()
+    for name, path in found.items():
+        (directory / "bin" / name).symlink_to(path or pytest.skip(f"no {name}: build it first"))
+    return [directory / "bin" / name for name in found]
+
+
 class Machines(dict):
-    """Maps the names in ADDRESSES to shells. A machine starts when it is first used. `programs` are the paths to install.
+    """Maps the names in ADDRESSES to shells. A machine starts when it is first used. `installed` are the paths to install.
 
     `addresses` and `service_environment` apply to the machines that start later.
     """
 
-    def __init__(self, directory, programs):
+    def __init__(self, directory, installed):
         self.addresses = dict(ADDRESSES)
         self.service_environment = clocks.environment(None, {})
         self._directory = directory
-        self._programs = [*programs, *(pages.SOURCE / "tests/guide/bin").iterdir()]
+        self._programs = [*installed, *(pages.SOURCE / "tests/guide/bin").iterdir()]
         self._network = network.Network(len(ADDRESSES))
         self.hosts = dict(zip(ADDRESSES, self._network.hosts, strict=True))
         for name in ADDRESSES:

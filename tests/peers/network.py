@@ -87,6 +87,10 @@ class Host:
             raise OSError(ctypes.get_errno(), "setns")
         os.close(fd)
 
+    def ip_batch(self, *commands):
+        """Runs commands of ip(8) on this host."""
+        self._namespace.ip_batch(*commands)
+
     def cut(self):
         self._switch.ip("link", "set", self._port, "nomaster")
 
