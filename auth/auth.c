@@ -106,6 +106,25 @@ uint64_t auth_password_fingerprint(const struct auth *a, struct slice user)
     return len < 8 ? 0 : get_le64((const uint8_t *)u->password + len - 8); /* a bcrypt string ends with the hash */
 }
 
+void auth_keep_logins(struct auth *a)
+{
+    for (size_t i = 0; i < a->user_count; i++)
+        if (!a->users[i]->logins_from)
+            a->users[i]->logins_from = auth_revision(a);
+}
+
+void auth_set_logins_from(struct auth *a, struct slice user, uint64_t revision)
+{
+    find_user(a, user)->logins_from = revision;
+}
+
+bool auth_login_has_ended(const struct auth *a, struct slice user, uint64_t revision)
+{
+    const struct auth_user *u = revision < auth_revision(a) ? find_user(a, user) : NULL;
+
+    return revision < (u && u->logins_from ? u->logins_from : auth_revision(a));
+}
+
 /* ---- helpers for all changes ---- */
 
 static bool is_root(struct slice name)
@@ -155,6 +174,8 @@ enum status auth_enable(struct auth *a)
 
 void auth_disable(struct auth *a)
 {
+    for (size_t i = 0; a->is_on && i < a->user_count; i++)
+        a->users[i]->logins_from = 0;
     a->changes += a->is_on;
     a->is_on = false;
 }
@@ -237,6 +258,7 @@ enum status auth_set_password(struct auth *a, struct slice name, struct slice pa
         free(u->password);
         u->password = copy_text(password);
     }
+    u->logins_from = 0;
     a->changes++;
     return ST_OK;
 }

@@ -45,6 +45,7 @@ struct auth_user {
     char *password; /* bcrypt hash; empty if the user can authenticate only with a certificate */
     char **roles;   /* sorted */
     size_t role_count, role_cap;
+    uint64_t logins_from;           /* the oldest auth revision whose logins are valid; 0: only the current one */
     struct permission_cache *cache; /* the merged permissions of all roles, computed on demand */
 };
 
@@ -74,6 +75,13 @@ const struct auth_role *auth_find_role(const struct auth *a, struct slice name);
 bool auth_user_has_role(const struct auth_user *u, struct slice role);
 /* Returns a number that changes with the user's password, or 0 if the user has no password or does not exist. */
 uint64_t auth_password_fingerprint(const struct auth *a, struct slice user);
+
+/*
+ * A login is a token, or a request that a member has admitted, with the auth revision of its time. As in etcd, every change ends all
+ * logins, unless auth_keep_logins precedes it. Then a login ends only with its user, with a password change or with authentication.
+ */
+void auth_keep_logins(struct auth *a);
+bool auth_login_has_ended(const struct auth *a, struct slice user, uint64_t revision);
 
 /* ---- authorization: every check returns ST_OK while authentication is disabled ---- */
 

@@ -169,7 +169,7 @@ static enum status find_principal(const struct auth *a, const struct principal *
         return ST_OK;
     if (!principal->auth_revision || !principal->user.len)
         return ST_USER_EMPTY;
-    if (principal->auth_revision < auth_revision(a))
+    if (auth_login_has_ended(a, principal->user, principal->auth_revision))
         return ST_AUTH_OLD_REVISION;
     *ret_user = auth_find_user(a, principal->user);
     return *ret_user ? ST_OK : ST_PERMISSION_DENIED;

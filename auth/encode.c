@@ -2,6 +2,7 @@
 /* Serializes users and roles for checkpoints and snapshots. Decoding validates everything, because snapshots come from peers. */
 #include "auth/auth.h"
 
+#include "auth/internal.h"
 #include "proto/state.pb-c.h"
 #include "proto/wire.h"
 
@@ -9,7 +10,7 @@
 enum { TABLE_IS_ON = 9, TABLE_CHANGES = 10, TABLE_ROLES = 11, TABLE_USERS = 12 };
 enum { ROLE_NAME = 1, ROLE_PERMISSIONS = 2 };
 enum { PERMISSION_RIGHT = 1, PERMISSION_KEY = 2, PERMISSION_RANGE_END = 3 };
-enum { USER_NAME = 1, USER_PASSWORD = 2, USER_ROLES = 3 };
+enum { USER_NAME = 1, USER_PASSWORD = 2, USER_ROLES = 3, USER_LOGINS_FROM = 4 };
 
 /* Far above any real count, and low enough that the auth revision cannot wrap around to 0. */
 #define CHANGES_MAX ((uint64_t)INT64_MAX)
@@ -37,6 +38,7 @@ static void encode_user(struct buf *out, const struct auth_user *u)
     wire_text(out, USER_PASSWORD, u->password);
     for (size_t i = 0; i < u->role_count; i++)
         wire_text(out, USER_ROLES, u->roles[i]);
+    wire_uint(out, USER_LOGINS_FROM, u->logins_from);
     wire_close(out, user);
 }
 
@@ -71,6 +73,8 @@ static enum status decode_user(struct auth *a, const Raftfs__State__User *messag
 
     for (size_t i = 0; st == ST_OK && i < message->n_roles; i++)
         st = auth_grant_role(a, name, slice_of_text(message->roles[i]));
+    if (st == ST_OK)
+        auth_set_logins_from(a, name, message->logins_from);
     return st;
 }
 

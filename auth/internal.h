@@ -16,4 +16,7 @@ struct permission_cache {
 
 void permission_cache_free(struct permission_cache *r);
 
+/* Restores a decoded value. The user must exist. */
+void auth_set_logins_from(struct auth *a, struct slice user, uint64_t revision);
+
 #endif

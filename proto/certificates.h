@@ -8,6 +8,8 @@
 #define CERT_DENIED_BEGIN CERT_KEY_BEGIN "denied/"         /* followed by a key ID; the value is the machine's name */
 #define CERT_INVITATION_BEGIN CERT_KEY_BEGIN "invitation/" /* followed by a machine's name */
 #define CERT_ROTATION_KEY CERT_KEY_BEGIN "rotation"
+#define CERT_KEY_END "\0cert;" /* the first key after those with CERT_KEY_BEGIN */
+#define CERT_DENIED_END CERT_KEY_BEGIN "denied0"
 
 #define CERT_REQUEST_PATH "/raftfs.Certificates/Request"
 #define CERT_NEXT_PATH "/raftfs.Certificates/Next"

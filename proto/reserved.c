@@ -10,6 +10,7 @@
 
 #define FIRST_GENERIC_LEVEL 5u /* reserved_directories applies to the families from this cluster version on */
 #define RANGES_LEVEL 6u        /* from which it also maps ranges */
+#define KEPT_RECORDS_LEVEL 7u  /* from which range deletes skip certificate records */
 
 /* ---- the shapes of keys ---- */
 
@@ -196,4 +197,27 @@ bool reserved_listing_subjects(struct slice key, struct slice range_end, struct 
     if (memcmp(key.data, range_end.data, last) != 0 || key.data[last] + 1 != range_end.data[last])
         return false; /* range_end is not the end of a prefix of the key */
     return attributes_range_owners(f->prefix, slice_of(key.data, range_end.len), range_end, ret_key, ret_end);
+}
+
+/* ---- range deletes ---- */
+
+size_t reserved_delete_parts(struct slice key, struct slice range_end, unsigned level, struct delete_part ret_parts[DELETE_PARTS_MAX])
+{
+    static const struct delete_part records = {BYTES(CERT_KEY_BEGIN), BYTES(CERT_KEY_END)},
+                                    deny_list = {BYTES(CERT_DENIED_BEGIN), BYTES(CERT_DENIED_END)};
+    bool is_open = range_end.len == 1 && !range_end.data[0];
+    bool has_only_records = !is_open && slice_compare(key, records.key) >= 0 && slice_compare(range_end, records.range_end) <= 0;
+    const struct delete_part *kept = has_only_records ? &deny_list : &records;
+    size_t count = 0;
+
+    if (level < KEPT_RECORDS_LEVEL || !range_end.len || slice_compare(key, kept->range_end) >= 0 ||
+        (!is_open && slice_compare(range_end, kept->key) <= 0)) {
+        ret_parts[0] = (struct delete_part){key, range_end};
+        return 1;
+    }
+    if (slice_compare(key, kept->key) < 0)
+        ret_parts[count++] = (struct delete_part){key, kept->key};
+    if (is_open || slice_compare(range_end, kept->range_end) > 0)
+        ret_parts[count++] = (struct delete_part){kept->range_end, range_end};
+    return count;
 }

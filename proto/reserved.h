@@ -89,4 +89,18 @@ bool reserved_directories(struct slice key, struct slice range_end, unsigned lev
  */
 bool reserved_listing_subjects(struct slice key, struct slice range_end, struct buf *ret_key, struct buf *ret_end);
 
+/* ---- range deletes ---- */
+
+struct delete_part {
+    struct slice key, range_end; /* as in a DeleteRangeRequest */
+};
+
+#define DELETE_PARTS_MAX 2u
+
+/*
+ * Splits a delete into the parts that it removes, in key order, and returns their number. From cluster version 7 on, a range skips the
+ * certificate records, unless it holds nothing else; then it skips only the deny list. The parts may point into the arguments.
+ */
+size_t reserved_delete_parts(struct slice key, struct slice range_end, unsigned level, struct delete_part ret_parts[DELETE_PARTS_MAX]);
+
 #endif

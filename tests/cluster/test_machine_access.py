@@ -4,6 +4,7 @@
 import hashlib
 import json
 import ssl
+import subprocess
 import time
 
 import certificates
@@ -12,6 +13,7 @@ import kv
 import members
 import pki
 import pytest
+import releases
 import scraping
 import servers
 from admin import Admin
@@ -173,6 +175,76 @@ def test_a_denied_key_loses_its_connections_and_stays_out(member, ca):
         member.start()
     member.call(kv.DELETE, field(1, DENIED + key_id("web")))
     assert not refusal(member, lost)
+
+
+def keys_in(node):
+    return [h2c.parse(row)[1][0] for row in h2c.parse(node.call(kv.RANGE, releases.ALL_KEYS)).get(2, [])]
+
+
+def delete_range(node, key, end, depth):
+    """Deletes a range by itself, or inside `depth` transactions. Returns the count and the previous keys of the response."""
+    request = field(1, key) + field(2, end) + field(3, 1)
+    for level in range(depth):
+        request = field(2, field(4 if level else 3, request))
+    response = h2c.parse(node.call(kv.TXN if depth else kv.DELETE, request))
+    for level in reversed(range(depth)):
+        response = h2c.parse(h2c.parse(response[3][0])[4 if level else 3][0])
+    return response.get(2, [0])[0], [h2c.parse(row)[1][0] for row in response.get(3, [])]
+
+
+@pytest.mark.parametrize("depth", [0, 1, 2])
+def test_no_range_delete_lifts_a_denial(member, ca, depth):
+    servers.wait_version_raised([member], servers.LEVEL)
+    denial, invitation, machine, rotation = DENIED + key_id("web"), b"\0cert:invitation/d", MACHINE + b"d", b"\0cert:rotation"
+    low, high = [b"\0a", b"\0cert"], [b"\0cert;", b"/file"]
+    everything = [*low, denial, invitation, machine, rotation, *high]
+    for key, end, deleted in (
+        (b"\0", b"\0", low + high),  # etcdctl del "" --prefix
+        (b"\0", MACHINE + b"z", low),
+        (denial, b"\0", high),
+        (b"\0cert:", b"\0cert;", [invitation, machine, rotation]),
+        (b"\0cert:invitation/", b"\0cert:invitation0", [invitation]),  # raftctl rotate-ca
+        (DENIED, kv.prefix_end(DENIED), []),
+        (denial, denial + b"\0", []),
+        (b"/", b"\0", [b"/file"]),
+        (b"z", b"\0a", []),
+    ):
+        with member.channel() as root:
+            for each in everything:
+                kv.put(root, each, bytes(600_000 if each in (low[0], *high) else 0))  # the response is then built in steps
+        assert delete_range(member, key, end, depth) == (len(deleted), deleted), (key, end)
+        assert keys_in(member) == [each for each in everything if each not in deleted], (key, end)
+    assert "revoked" in refusal(member, ca.client("web"))
+
+
+def test_denials_of_release_0_4_outlast_range_deletes_once_all_members_are_upgraded(raftd, tmp_path, ca):
+    def upgrade(node):
+        node.stop()
+        node.program = raftd
+        node.start()
+
+    def remove(name):
+        add_machine(cluster[0], name, MOUNT_ONLY, [name])
+        pair = ca.issue("root")
+        words = ["user", "remove", f"mount-{name}", f"--endpoints={cluster[0].client_url}"]
+        subprocess.run([released, *words, f"--cacert={ca.cert}", f"--cert={pair.cert}", f"--key={pair.key}"], check=True)
+
+    released = releases.program("raftctl", "cd66bab")
+    with servers.Cluster(releases.program("raftd", "cd66bab"), 3, tmp_path, kind=Member, ca=ca) as cluster:
+        servers.wait_version_raised(cluster, 6)
+        upgrade(cluster[0])
+        remove("mixed")
+        cluster[0].call(kv.DELETE, releases.ALL_KEYS)
+        assert [keys_in(node) for node in cluster] == [[]] * 3  # the new member does what the old ones do
+        remove("before")
+        for node in cluster.nodes[1:]:
+            upgrade(node)
+        servers.wait_version_raised(cluster, servers.LEVEL)
+        remove("after")
+        cluster[0].call(kv.DELETE, releases.ALL_KEYS)
+        assert len(kv.hashes(cluster, servers.PATIENCE_SECONDS)) == 1
+        for node in cluster:
+            assert all("revoked" in refusal(node, ca.client(name)) for name in ("before", "after"))
 
 
 @pytest.mark.full

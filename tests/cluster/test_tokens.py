@@ -154,6 +154,35 @@ def test_a_signed_token_is_invalid_after_a_password_change(raftd, tmp_path):
         assert refusal(node, log_in(node, OTHER_PASSWORD), AUTH + "UserList") is None
 
 
+@pytest.mark.parametrize("is_signed", [False, True], ids=["simple", "signed"])
+def test_a_change_of_users_fails_only_the_writes_that_it_concerns(raftd, tmp_path, is_signed):
+    def put_behind(*changes):
+        """The member admits alice's put before it has applied the changes. Returns the error message, or None."""
+        token = log_in(node, user="alice")
+        assert refusal(node, token, kv.RANGE, kv.get_message(b"a")) is None  # the member now knows the token
+        with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
+            calls = [(root, AUTH + name, message) for name, message in changes] + [(token, kv.PUT, kv.put_message(b"a", b"1"))]
+            node.pause()
+            streams = [raw.open(path, h2c.grpc_frame(body), headers=request_headers(path, extra=[("token", who)])) for who, path, body in calls]
+            node.resume()
+            *changed, put = [raw.answer(stream) for stream in streams]
+        assert not any(answer.code for answer in changed)
+        return put.text if put.code else None
+
+    with servers.Node(raftd, tmp_path, flags=jwt_flags(tmp_path) if is_signed else FLAGS) as node:
+        servers.wait_version_raised([node], servers.LEVEL)
+        alice, role = field(1, "alice"), field(1, "alice") + field(2, "root")
+        node.call(AUTH + "UserAdd", alice + field(2, PASSWORD))
+        node.call(AUTH + "UserGrantRole", role)
+        enable_auth(node)
+        root = log_in(node)
+        assert put_behind(("RoleAdd", field(1, "other")), ("RoleDelete", field(1, "other"))) is None
+        assert put_behind(("UserRevokeRole", role)) == "etcdserver: permission denied"
+        assert refusal(node, root, AUTH + "UserGrantRole", role) is None
+        successor = ("UserDelete", alice), ("UserAdd", alice + field(3, field(1, 1))), ("UserGrantRole", role)
+        assert put_behind(*successor) in ("etcdserver: revision of auth store is old", "etcdserver: invalid auth token")
+
+
 @pytest.fixture
 def signed_cluster(raftd, tmp_path):
     with servers.Cluster(raftd, 3, tmp_path, flags=jwt_flags(tmp_path)) as cluster:

@@ -90,7 +90,7 @@ def test_jwt_tokens_work_on_both_servers(start_node, tmp_path):
         node.wait_ready()
         must_succeed(node, f"--auth-jwt-token {tokens[1]} get a")
         answers.append(etcdctl(node.client_url, f"{ROOT} get a"))
-        must_succeed(node, f"--auth-jwt-token {tokens[0]} user add alice:any")  # this invalidates older tokens
+        must_succeed(node, f"--auth-jwt-token {tokens[0]} auth disable", "auth enable")  # this invalidates older tokens
         answers.append(etcdctl(node.client_url, f"--auth-jwt-token {tokens[0]} get a"))
     assert answers[:2] == answers[2:]
 

@@ -3,7 +3,6 @@
 
 import contextlib
 import fcntl
-import itertools
 import os
 
 import gateway
@@ -40,12 +39,12 @@ def mount(raftfs, users, tmp_path, virtual_clock):
 
 
 @pytest.fixture
-def change_roles(users):
-    numbers = itertools.count()
-    return lambda: users.ctl("role", "add", f"role{next(numbers)}")
+def end_tokens(users):
+    """Ends alice's tokens, as any change of roles does on etcd."""
+    return lambda: users.ctl("user", "passwd", "alice", "--interactive=false", input=PASSWORD + "\n")
 
 
-def test_locks_and_leases_survive_changing_roles(mount, change_roles, virtual_clock):
+def test_locks_and_leases_survive_the_end_of_tokens(mount, end_tokens, virtual_clock):
     with contextlib.ExitStack() as stack:
         stack.callback(os.close, locked(mount.at("lock"), fcntl.LOCK_EX))
         os.mkdir(mount.at(".leases/job"))
@@ -54,7 +53,7 @@ def test_locks_and_leases_survive_changing_roles(mount, change_roles, virtual_cl
         write(mount.at(".leases/job/ttl"), b"2")
         end = virtual_clock.now() + 1.5 * SESSION_SECONDS
         while virtual_clock.now() < end:
-            change_roles()
+            end_tokens()
             virtual_clock.sleep(CHANGE_SECONDS)
         assert is_taken(mount.at("lock"))
         assert read(mount.linearizable("registered")) == b"here"
@@ -62,7 +61,7 @@ def test_locks_and_leases_survive_changing_roles(mount, change_roles, virtual_cl
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="follow() needs root")
-def test_a_watch_reader_of_a_limited_mount_resumes_with_a_new_token(raftfs, users, change_roles, tmp_path, virtual_clock):
+def test_a_watch_reader_of_a_limited_mount_resumes_with_a_new_token(raftfs, users, end_tokens, tmp_path, virtual_clock):
     options = [PATIENT, "user=alice", f"credentials={secret(tmp_path, PASSWORD)}"]
     with (
         gateway.Gateway(users.node.client_port) as proxy,
@@ -74,7 +73,7 @@ def test_a_watch_reader_of_a_limited_mount_resumes_with_a_new_token(raftfs, user
         with timers.paused(limited):
             virtual_clock.paused.add(limited.process.pid)
             proxy.cut()
-            change_roles()
+            end_tokens()
             users.ctl("put", "/app/missed", "v")
         users.ctl("put", "/app/last", "v")
         assert until("app/last") == ["app/missed"]

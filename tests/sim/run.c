@@ -568,7 +568,7 @@ static struct run_result result_of(const struct run *run)
     return r;
 }
 
-/* Half of the fleets mix this release with the previous one, which is the first that has replicas and staged commits. */
+/* Half of the fleets mix this release with 0.3.0, which is the first that has replicas and staged commits. */
 static void draw_fleet(struct run *run)
 {
     struct member_world *s = &run->members;

@@ -148,6 +148,39 @@ static void authorization_checks_user_and_revision(void **state)
     auth_fini(&a);
 }
 
+static void a_kept_login_ends_only_with_its_user_its_password_or_authentication(void **state)
+{
+    struct auth a = {0}, copy = {0};
+    struct buf bytes = {0};
+    uint64_t login;
+
+    (void)state;
+    set_up(&a);
+    login = auth_revision(&a);
+    auth_keep_logins(&a);
+    assert_int_equal(auth_add_user(&a, T("bob"), T("hash")), ST_OK);
+    auth_keep_logins(&a);
+    assert_int_equal(auth_set_password(&a, T("root"), T("other")), ST_OK);
+    auth_keep_logins(&a);
+    assert_int_equal(auth_add_role(&a, T("unrelated")), ST_OK);
+    auth_encode(&a, &bytes);
+    assert_int_equal(auth_decode(&copy, buf_slice(&bytes)), ST_OK);
+    assert_false(auth_login_has_ended(&copy, T("alice"), login));
+    assert_true(auth_login_has_ended(&copy, T("alice"), login - 1)); /* an earlier change has ended it */
+    assert_true(auth_login_has_ended(&copy, T("bob"), login));       /* it was for an earlier user of that name */
+    assert_false(auth_login_has_ended(&copy, T("bob"), login + 1));
+    assert_true(auth_login_has_ended(&copy, T("root"), login + 1));
+    assert_false(auth_login_has_ended(&copy, T("root"), login + 2));
+    assert_true(auth_login_has_ended(&copy, T("nobody"), login));
+    auth_disable(&a);
+    auth_keep_logins(&a);
+    assert_int_equal(auth_enable(&a), ST_OK);
+    assert_true(auth_login_has_ended(&a, T("alice"), auth_revision(&a) - 1));
+    buf_fini(&bytes);
+    auth_fini(&copy);
+    auth_fini(&a);
+}
+
 static void adjacent_permissions_merge(void **state)
 {
     struct auth a = {0};
@@ -445,6 +478,7 @@ int main(void)
         cmocka_unit_test(root_is_protected_while_enabled),
         cmocka_unit_test(rejected_changes_have_no_effect),
         cmocka_unit_test(authorization_checks_user_and_revision),
+        cmocka_unit_test(a_kept_login_ends_only_with_its_user_its_password_or_authentication),
         cmocka_unit_test(adjacent_permissions_merge),
         cmocka_unit_test(nul_range_end_is_unbounded),
         cmocka_unit_test(file_permission_covers_attributes),

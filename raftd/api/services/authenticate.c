@@ -166,7 +166,7 @@ static void on_checked(void *arg, bool is_correct, struct slice token)
     if (!is_correct) {
         api_log_failed_login(l->api, l->call, name_of(l));
         login_fail(l, ST_AUTH_FAILED);
-    } else if (l->revision != auth_revision(node_auth(l->api->node))) {
+    } else if (auth_login_has_ended(node_auth(l->api->node), name_of(l), l->revision)) {
         check(l);
     } else if (!l->api->credentials->jwt) {
         propose_token(l);

@@ -55,6 +55,8 @@ static enum status change_auth(struct state *s, const ProtobufCMessage *request)
 {
     struct auth *a = &s->auth;
 
+    if (s->members.level >= LEVEL_0_5)
+        auth_keep_logins(a);
     switch (s->kind) {
     case COMMAND_AUTH_ENABLE:
         return auth_enable(a);
@@ -104,8 +106,11 @@ enum status tokens_apply(struct state *s, const struct kv_header *h, const Proto
     (void)h;
     if (!auth_is_on(&s->auth))
         return ST_AUTH_NOT_ENABLED;
-    if (r->auth_revision != auth_revision(&s->auth))
+    if (r->auth_revision > auth_revision(&s->auth))
         return ST_AUTH_OLD_REVISION;
+    for (size_t i = 0; i < r->n_tokens; i++)
+        if (auth_login_has_ended(&s->auth, slice_of_text(r->tokens[i]->user), r->auth_revision))
+            return ST_AUTH_OLD_REVISION;
     for (size_t i = 0; i < r->n_tokens; i++)
         if (r->tokens[i]->digest.len == TOKEN_DIGEST_BYTES)
             tokens_add(s->tokens, r->tokens[i]->digest.data, slice_of_text(r->tokens[i]->user), s->now_ns - s->input->token_age_ns);

@@ -5,6 +5,7 @@
 #include "common/limits.h"
 #include "common/planted.h"
 #include "proto/patches.h"
+#include "proto/reserved.h"
 #include "proto/wire.h"
 #include "raftd/state/kv/kv_compare.h"
 #include "raftd/state/kv/kv_deferred.h"
@@ -17,6 +18,11 @@ enum { DELETE_HEADER = 1, DELETE_COUNT = 2, DELETE_PREVS = 3 };
 static struct mvcc_span span_of(const ProtobufCBinaryData *key, const ProtobufCBinaryData *end)
 {
     return mvcc_span_of(bytes_of(key), bytes_of(end));
+}
+
+static ProtobufCBinaryData binary_of(struct slice s)
+{
+    return (ProtobufCBinaryData){s.len, (uint8_t *)(uintptr_t)s.data};
 }
 
 /* ---- what can be refused is refused before anything changes ---- */
@@ -185,11 +191,20 @@ static enum status do_range(struct mvcc *store, const struct kv_header *h, const
 static enum status do_delete(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__DeleteRangeRequest *r,
                              const Etcdserverpb__RequestOp *op, struct buf *out)
 {
-    struct mvcc_span span = span_of(&r->key, &r->range_end);
-    const Etcdserverpb__RangeRequest keys = {.key = r->key, .range_end = r->range_end};
-    enum status st = out && r->prev_kv ? tell_previous(store, h, &keys, DELETE_PREVS, op, out) : ST_OK;
-    int64_t deleted = mvcc_span_is_empty(&span) ? 0 : mvcc_delete(store, &span);
+    struct delete_part parts[DELETE_PARTS_MAX];
+    size_t count = reserved_delete_parts(bytes_of(&r->key), bytes_of(&r->range_end), h->level, parts);
+    enum status st = ST_OK;
+    int64_t deleted = 0;
 
+    /* A deferred read of previous values needs the store as it was before the whole delete. */
+    for (size_t i = 0; st == ST_OK && out && r->prev_kv && i < count; i++) {
+        const Etcdserverpb__RangeRequest keys = {.key = binary_of(parts[i].key), .range_end = binary_of(parts[i].range_end)};
+        st = tell_previous(store, h, &keys, DELETE_PREVS, op, out);
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct mvcc_span span = mvcc_span_of(parts[i].key, parts[i].range_end);
+        deleted += mvcc_span_is_empty(&span) ? 0 : mvcc_delete(store, &span);
+    }
     if (out) {
         kv_encode_header(out, DELETE_HEADER, h, mvcc_pending_revision(store));
         wire_int(out, DELETE_COUNT, deleted);
@@ -389,8 +404,10 @@ static enum status run_txn(struct mvcc *store, const struct kv_header *inner, co
 static enum status answer_txn(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,
                               struct buf *out)
 {
-    const struct kv_header inner = {
-        .answer_bytes_max = h->answer_bytes_max, .slice_keys = h->slice_keys, .deferred = h->deferred && h->deferred->txn ? h->deferred : NULL};
+    const struct kv_header inner = {.answer_bytes_max = h->answer_bytes_max,
+                                    .slice_keys = h->slice_keys,
+                                    .level = h->level,
+                                    .deferred = h->deferred && h->deferred->txn ? h->deferred : NULL};
     enum status st = run_txn(store, &inner, r, path, out);
 
     if (st == ST_OK && path->answer == ST_OK && out)

@@ -28,11 +28,13 @@
  * 5: release 0.3. Lease owners, shared locks that need only read permission, and replicas.
  *    Staged commits, the permissions of their keys, and values of the full 15 MiB.
  * 6: release 0.4. A limit on what one command writes, and the rules for reserved keys.
+ * 7: release 0.5. Range deletes skip the certificate records, and a change of users ends only the logins that it concerns.
  */
 #define LEVEL_0_2 4u
 #define LEVEL_0_3 5u
 #define LEVEL_0_4 6u
-#define LEVEL_NOW LEVEL_0_4
+#define LEVEL_0_5 7u
+#define LEVEL_NOW LEVEL_0_5
 
 /* Returns the store format that every program of this cluster version can read. */
 static inline enum mvcc_format level_store_format(unsigned level)
