@@ -6,7 +6,6 @@ overlays, and the directories in PRIVATE start empty, so its commands change not
 ssh and scp.
 """
 
-import json
 import os
 import pathlib
 import select
@@ -105,7 +104,7 @@ class Machines(dict):
         variables = environment("/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin") | {
             "HOME": str(directory / "home"),
             "GUIDE_MACHINES": str(self._directory),
-            "GUIDE_SERVICE_ENVIRONMENT": json.dumps(self.service_environment),
+            "GUIDE_SERVICE_ENVIRONMENT": "\n".join(f"{key}={value}" for key, value in self.service_environment.items()),
         }
 
         def before_exec():
