@@ -43,6 +43,7 @@ static const struct {
     {&member_remove_command, NULL},
     {&member_replace_command, NULL},
     {&member_move_command, NULL},
+    {&member_rejoin_command, NULL},
     {&member_transfer_command, NULL},
     {&user_add_command, NULL},
     {&user_list_command, NULL},

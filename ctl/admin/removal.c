@@ -39,7 +39,7 @@ static enum status read_keys(struct key_set *keys, struct client *c, struct slic
 }
 
 /* Returns NULL if the record is missing or malformed. */
-static const Raftfs__MachineRecord *record_at(struct key_set *keys, size_t i)
+static Raftfs__MachineRecord *record_at(struct key_set *keys, size_t i)
 {
     return i < keys->count ? raftfs__machine_record__unpack(&keys->arena.allocator, keys->list[i]->value.len, keys->list[i]->value.data)
                            : NULL;
@@ -91,6 +91,42 @@ static enum status revoke_invitation(struct client *c, const char *machine, bool
     return ST_OK;
 }
 
+static bool has_key(const Raftfs__MachineRecord *record, const char *key_id)
+{
+    for (size_t i = 0; i < record->n_key_ids; i++)
+        if (strcmp(record->key_ids[i], key_id) == 0)
+            return true;
+    return false;
+}
+
+/* Takes the keys that another voter uses out of the record. A restore by release 0.4.0 kept the keys from the saved files. */
+static enum status spare_shared_keys(struct client *c, const char *machine, Raftfs__MachineRecord *record, struct error *ret_error)
+{
+    struct member_set m;
+    enum status st = member_set_read(&m, c, true, ret_error);
+
+    for (size_t i = 0; st == ST_OK && i < m.count; i++) {
+        const char *name = m.list[i]->name;
+        const Raftfs__MachineRecord *other;
+        struct key_set keys;
+        size_t kept = 0;
+        if (m.list[i]->islearner || strcmp(name, machine) == 0)
+            continue;
+        st = read_keys(&keys, c, MACHINE_PREFIX, name, ret_error);
+        other = record_at(&keys, 0);
+        for (size_t k = 0; k < record->n_key_ids; k++)
+            if (!other || !has_key(other, record->key_ids[k]))
+                record->key_ids[kept++] = record->key_ids[k];
+        if (kept < record->n_key_ids)
+            fprintf(stderr, "raftctl: warning: member %s uses keys of %s, which stay valid until you remove that member too\n", name,
+                    machine);
+        record->n_key_ids = kept;
+        key_set_fini(&keys);
+    }
+    member_set_fini(&m);
+    return st;
+}
+
 static void build_denial(const char *machine, const Mvccpb__KeyValue *kv, const Raftfs__MachineRecord *record, size_t first,
                          struct buf *txn)
 {
@@ -118,9 +154,11 @@ static enum status deny_keys(struct client *c, const char *machine, enum record_
     struct buf txn = {0};
     struct key_set keys;
     enum status st = read_keys(&keys, c, MACHINE_PREFIX, machine, ret_error);
-    const Raftfs__MachineRecord *record = st == ST_OK ? record_at(&keys, 0) : NULL;
+    Raftfs__MachineRecord *record = st == ST_OK ? record_at(&keys, 0) : NULL;
     bool is_done = !record;
 
+    if (record && record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER)
+        st = spare_shared_keys(c, machine, record, ret_error);
     for (size_t first = 0; st == ST_OK && !is_done; first += DENIALS_PER_TXN) {
         is_done = first + DENIALS_PER_TXN >= record->n_key_ids;
         buf_clear(&txn);
@@ -131,7 +169,7 @@ static enum status deny_keys(struct client *c, const char *machine, enum record_
         if (st == ST_OK && !response->succeeded)
             st = error_set(ret_error, ST_BUSY, "%s has just got new certificates", machine);
     }
-    if (record && st == ST_OK)
+    if (record && record->n_key_ids && st == ST_OK)
         fprintf(stderr, "raftctl: the cluster now refuses the certificates of %s%s\n", machine,
                 record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER
                     ? "; it had the CA's key, so run raftctl rotate-ca unless its disk is erased"
@@ -161,6 +199,35 @@ static enum status withdraw(struct client *c, const char *machine, struct error 
     st = user_remove(c, buf_text(&user), ret_error);
     buf_fini(&user);
     return st == ST_OK || st == ST_USER_NOT_FOUND ? deny_keys(c, machine, RECORD_DELETED, ret_error) : st;
+}
+
+/*
+ * Fails if no other voting member could take over from the machine: a voter has root's key and the CA's, and a tiebreaker only root's.
+ * A member without a record runs release 0.3.0, where every voter has both.
+ */
+static enum status check_successor(struct client *c, const char *machine, struct error *ret_error)
+{
+    Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN, other = role;
+    enum status st = removal_get_role(c, machine, &role, ret_error);
+    bool has_successor = false;
+    struct member_set m;
+
+    if (st != ST_OK || (role != RAFTFS__MACHINE_RECORD__ROLE__VOTER && role != RAFTFS__MACHINE_RECORD__ROLE__TIEBREAKER))
+        return st;
+    st = member_set_read(&m, c, true, ret_error);
+    for (size_t i = 0; st == ST_OK && !has_successor && i < m.count; i++) {
+        if (m.list[i]->islearner || !*m.list[i]->name || strcmp(m.list[i]->name, machine) == 0)
+            continue;
+        st = removal_get_role(c, m.list[i]->name, &other, ret_error);
+        has_successor = other == role || other == RAFTFS__MACHINE_RECORD__ROLE__VOTER || other == RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    }
+    member_set_fini(&m);
+    if (st == ST_OK && !has_successor)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s is the only voter that can administer the cluster and renew its certificates; first add a voter with "
+                         "raftctl invite, or restore a backup on a machine that has the CA's key",
+                         machine);
+    return st;
 }
 
 /* Returns whether raftctl init or raftctl join has configured the client. */
@@ -232,9 +299,11 @@ static enum status remove_member(struct client *c, const struct member_set *m, c
     const char *name = buf_len(&machine) ? buf_text(&machine) : member->name;
     bool is_revoked = false;
 
-    if (lookup == ST_OK && *name && revoke_invitation(c, name, &is_revoked, &why) != ST_OK)
+    st = buf_len(&machine) ? check_successor(c, name, ret_error) : ST_OK;
+    if (st == ST_OK && lookup == ST_OK && *name && revoke_invitation(c, name, &is_revoked, &why) != ST_OK)
         fprintf(stderr, "raftctl: warning: %s may still have an open invitation; see raftctl invitations: %s\n", name, why.text);
-    st = member_remove(m, c, member, ret_error);
+    if (st == ST_OK)
+        st = member_remove(m, c, member, ret_error);
     if (st == ST_OK) {
         admin_print("member %s (%" PRIx64 ") was removed", *member->name ? member->name : "without a name", member->id);
         if (buf_len(&machine))
@@ -261,7 +330,9 @@ static enum status remove_non_member(struct client *c, const char *machine, stru
     if (role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
         return error_set(ret_error, ST_MEMBER_NOT_FOUND,
                          "%s only mounts, and is not a member; run raftctl user remove " CERT_USER_BEGIN "%s", machine, machine);
-    st = revoke_invitation(c, machine, &is_revoked, ret_error);
+    st = check_successor(c, machine, ret_error);
+    if (st == ST_OK)
+        st = revoke_invitation(c, machine, &is_revoked, ret_error);
     if (st != ST_OK)
         return st;
     if (is_member_role(role))
@@ -308,7 +379,7 @@ static enum status deny_unless_member(struct client *c, const char *machine, Raf
     if (st == ST_OK && is_member_role(role) && has_other_member(&m, slice_of_text(machine), NULL))
         fprintf(stderr, "raftctl: warning: %s is still a member, and keeps its certificates; run raftctl member remove %s\n", machine,
                 machine);
-    else if (st == ST_OK)
+    else if (st == ST_OK && (st = check_successor(c, machine, ret_error)) == ST_OK)
         st = deny_keys(c, machine, RECORD_DELETED, ret_error);
     member_set_fini(&m);
     return st;

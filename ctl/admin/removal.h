@@ -4,6 +4,8 @@
  *
  * The first step revokes the name's open invitation. The last one denies the machine's keys, and then deletes its record. So an
  * interrupted removal shows in raftctl status, and can be repeated. A cluster without such records loses only the member or the user.
+ *
+ * An administrator always remains: the last voter with the CA's key is not removed, and keys that another voter uses are not denied.
  */
 #ifndef CTL_ADMIN_REMOVAL_H
 #define CTL_ADMIN_REMOVAL_H

@@ -6,6 +6,7 @@
 
 #include "ctl/certs/bundle.h"
 #include "proto/certificates.h"
+#include "proto/fields.h"
 
 #define CA_LIFETIME_S (36500 * DAY_S) /* a rotation needs every machine, so no expiry forces one */
 
@@ -64,6 +65,23 @@ enum status authority_load_or_create(struct key_pair *ca, struct error *ret_erro
     if (!buf_len(&ca->certificate) && !authority_self_sign(ca))
         return error_set(ret_error, ST_BAD_ARGUMENT, MACHINE_CA_KEY ": cannot sign with this key; move the file away");
     return authority_check_machine(buf_slice(&ca->certificate), ret_error);
+}
+
+char **authority_list_others(struct slice bundle, const char *id, struct arena *arena, size_t *ret_count)
+{
+    struct tls_description d;
+    struct bundle_entry ca;
+    char **list = NULL;
+    size_t count = 0;
+
+    while (bundle_next(&bundle, &ca))
+        if (strcmp(ca.id, id) != 0 && tls_describe(ca.certificate, &d) &&
+            slice_has_prefix(slice_of_text(d.common_name), slice_of_text(CERT_CA_NAME_BEGIN))) {
+            list = field_grow(arena, list, count);
+            list[count++] = memcpy(arena_alloc(arena, sizeof ca.id), ca.id, sizeof ca.id);
+        }
+    *ret_count = count;
+    return list;
 }
 
 enum status authority_check_machine(struct slice certificate, struct error *ret_error)

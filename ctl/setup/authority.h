@@ -21,6 +21,11 @@ enum status authority_load(struct key_pair *ca, struct error *ret_error) MUST_CH
 enum status authority_load_or_create(struct key_pair *ca, struct error *ret_error) MUST_CHECK;
 /* Creates the certificate of a new CA for ca->key. Returns false if the key is invalid. */
 bool authority_self_sign(struct key_pair *ca) MUST_CHECK;
+/*
+ * Lists the key IDs of the bundle's CAs that raftctl has created, apart from `id`. The operator may have added other CAs. The arena owns
+ * the list.
+ */
+char **authority_list_others(struct slice bundle, const char *id, struct arena *arena, size_t *ret_count);
 /* Fails if a CA file of this machine has none of the CAs in `certificate`. */
 enum status authority_check_machine(struct slice certificate, struct error *ret_error) MUST_CHECK;
 /* Writes those files of the CA that are missing. An empty key is not written. */

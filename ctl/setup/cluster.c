@@ -115,6 +115,17 @@ void cluster_append_endpoints(const struct member_set *members, const Etcdserver
     }
 }
 
+/* raftd matches the other members by their URLs, and needs no replicas. Names may be empty, so the list has IDs instead. */
+void cluster_append_peers(const struct member_set *members, const struct host *host, uint64_t id, struct buf *out)
+{
+    buf_printf(out, "%s=%s", host->name, host->peer_url);
+    for (size_t i = 0; i < members->count; i++) {
+        const Etcdserverpb__Member *m = members->list[i];
+        for (size_t k = 0; m->id != id && !m->isreplica && k < m->n_peerurls; k++)
+            buf_printf(out, ",%" PRIx64 "=%s", m->id, m->peerurls[k]);
+    }
+}
+
 enum status cluster_add_learner(struct client *c, const struct host *host, bool is_replica, struct error *ret_error)
 {
     struct buf request = {0};

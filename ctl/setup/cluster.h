@@ -31,6 +31,8 @@ enum status cluster_find_host(const struct member_set *members, const struct hos
                               const Etcdserverpb__Member **ret_member, struct error *ret_error) MUST_CHECK;
 /* Appends one client URL of each started voter but `except`, which may be NULL, separated by commas. Pure. */
 void cluster_append_endpoints(const struct member_set *members, const Etcdserverpb__Member *except, struct buf *out);
+/* Appends the --initial-cluster of the host, whose member has this ID. Pure. */
+void cluster_append_peers(const struct member_set *members, const struct host *host, uint64_t id, struct buf *out);
 /* Succeeds if a member already has the peer URL. */
 enum status cluster_add_learner(struct client *c, const struct host *host, bool is_replica, struct error *ret_error) MUST_CHECK;
 /* Changes the member's peer URL to the host's, unless it has that one. */

@@ -15,6 +15,7 @@ extern const struct command invitations_revoke_command;
 extern const struct command join_command;
 extern const struct command endpoints_command;
 extern const struct command member_move_command;
+extern const struct command member_rejoin_command;
 extern const struct command member_replace_command;
 extern const struct command renew_command;
 extern const struct command certificate_command;

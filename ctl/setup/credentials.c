@@ -62,6 +62,14 @@ struct slice credentials_find_ca_key(const struct credentials *c, const char *id
     return has_id(&c->next_ca.key, id) ? buf_slice(&c->next_ca.key) : slice_of(NULL, 0);
 }
 
+bool credentials_has_key(const struct credentials *c, const char *id)
+{
+    for (size_t i = 0; i < KIND_COUNT; i++)
+        if (has_id(&c->pairs[i].key, id))
+            return true;
+    return false;
+}
+
 enum status credentials_lock(int *ret_fd, struct error *ret_error)
 {
     return machine_wait_for_lock(LOCK_FILE, ret_fd, ret_error);

@@ -27,6 +27,8 @@ void credentials_fini(struct credentials *c);
 void credentials_append_held_cas(const struct credentials *c, struct buf *bundle);
 /* Returns the key of the CA with this ID, or an empty slice. */
 struct slice credentials_find_ca_key(const struct credentials *c, const char *id);
+/* Returns whether one of this machine's own keys has this ID. */
+bool credentials_has_key(const struct credentials *c, const char *id);
 
 /* Waits until no other process changes the files. Closing *ret_fd releases the lock. Hold it for the functions below. */
 enum status credentials_lock(int *ret_fd, struct error *ret_error) MUST_CHECK;

@@ -129,6 +129,34 @@ static enum status check_user(struct grant *g, struct error *ret_error)
     return st;
 }
 
+static enum status commit_record(struct grant *g, bool denies_other_keys, struct error *ret_error);
+
+/*
+ * A replica that a restore has dropped may return with its keys. Any other machine needs an invitation. Its keys may be newer than the
+ * restored backup, so they are recorded for raftctl status and for a removal.
+ */
+static enum status handle_non_member(struct grant *g, const struct member_set *members, struct error *ret_error)
+{
+    const Raftfs__MachineRecord *old = NULL;
+    const Etcdserverpb__Member *ignored;
+    enum status st = registry_get(&g->registry, REGISTRY_MACHINES, g->host.name, &old, ret_error);
+    bool has_role = old && (int)old->role == (int)g->terms.role;
+
+    if (has_role && old->is_missing && g->terms.role == ROLE_REPLICA &&
+        field_has_text(old->key_ids, old->n_key_ids, g->applicant.certificates[KIND_MEMBER].key_id)) {
+        if (!g->applicant.request->rejoins)
+            return error_set(ret_error, ST_PERMISSION_DENIED, "the cluster was restored without %s; run raftctl member rejoin",
+                             g->host.name);
+        st = cluster_find_host(members, &g->host, true, &ignored, ret_error);
+        return st == ST_OK ? cluster_add_learner(g->client, &g->host, true, ret_error) : st;
+    }
+    if (st == ST_OK && (!old || has_role))
+        st = commit_record(g, false, ret_error);
+    if (st != ST_OK)
+        return st;
+    return error_set(ret_error, ST_PERMISSION_DENIED, "%s is not a member any more; join with a new invitation", g->host.name);
+}
+
 /* A member has no name until it has started, and its address may be about to change. */
 static enum status check_membership(struct grant *g, struct error *ret_error)
 {
@@ -143,10 +171,11 @@ static enum status check_membership(struct grant *g, struct error *ret_error)
             strcmp(m->name, g->host.name) == 0)
             st = cluster_move_member(g->client, m, &g->host, ret_error); /* for raftctl member move */
     }
+    if (st == ST_OK && !is_member && g->terms.role != ROLE_MOUNT_ONLY)
+        st = handle_non_member(g, &members, ret_error);
     member_set_fini(&members);
-    if (st == ST_OK && is_member == (g->terms.role == ROLE_MOUNT_ONLY))
-        return error_set(ret_error, ST_PERMISSION_DENIED, "%s is %s; join with a new invitation", g->host.name,
-                         is_member ? "the name of a member" : "not a member any more");
+    if (st == ST_OK && is_member && g->terms.role == ROLE_MOUNT_ONLY)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "%s is the name of a member; join with a new invitation", g->host.name);
     return st;
 }
 
@@ -171,11 +200,14 @@ static void describe_applicant(struct grant *g, Raftfs__MachineRecord *record)
 /* Machines that share a name would otherwise overwrite each other's dates with every report. */
 static bool is_redundant_report(const struct grant *g, const Raftfs__MachineRecord *old, const Raftfs__MachineRecord *record)
 {
-    return old && registry_is_shared_name(old) && old->n_key_ids == record->n_key_ids && record->overdue_s <= old->overdue_s &&
-           g->now_s < record->overdue_s;
+    return old && !old->is_missing && registry_is_shared_name(old) && old->n_key_ids == record->n_key_ids &&
+           record->overdue_s <= old->overdue_s && g->now_s < record->overdue_s;
 }
 
-/* Earlier keys of the name are denied, or else stay in the record, so that a removal denies them. */
+/*
+ * Earlier keys of the name are denied, or else stay in the record, so that a removal denies them. The signer's own keys are not denied:
+ * a restore by release 0.4.0 took them from the saved files of another machine.
+ */
 static enum status commit_record(struct grant *g, bool denies_other_keys, struct error *ret_error)
 {
     const Raftfs__MachineRecord *old = NULL;
@@ -186,8 +218,10 @@ static enum status commit_record(struct grant *g, bool denies_other_keys, struct
     raftfs__machine_record__init(&record);
     record.key_ids = ids;
     describe_applicant(g, &record);
+    /* After a restore with another CA, a machine that only mounts returns with new keys. It does not share the name with its old ones. */
+    denies_other_keys |= old && old->is_missing && g->applicant.request->invitation.len && !registry_is_shared_name(old);
     for (size_t i = 0; old && i < old->n_key_ids; i++) {
-        if (field_has_text(ids, record.n_key_ids, old->key_ids[i]))
+        if (field_has_text(ids, record.n_key_ids, old->key_ids[i]) || (denies_other_keys && credentials_has_key(&g->own, old->key_ids[i])))
             continue;
         if (denies_other_keys)
             registry_put(&g->registry, REGISTRY_DENIED, old->key_ids[i], slice_of_text(g->host.name));

@@ -17,9 +17,12 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "ctl/certs/bundle.h"
+#include "ctl/certs/registry.h"
 #include "ctl/data/restore.h"
 #include "ctl/data/save.h"
 #include "ctl/setup/cluster.h"
+#include "ctl/setup/credentials.h"
 #include "ctl/setup/machine.h"
 #include "fskeys/private_store.h"
 #include "raftd/datadir/data_dir.h"
@@ -29,6 +32,7 @@
 #define WORK_DATA WORK_DIR "/data"
 #define START_NS (3600 * NS_PER_S) /* a large store loads for minutes; the wait ends earlier if raftd exits */
 #define OPEN_DIRS_MAX 8
+#define CHANGES_PER_TXN 64 /* half of the default --max-txn-ops */
 
 /* ---- a private store ---- */
 
@@ -199,5 +203,98 @@ enum status import_data(const char *source, const struct host *host, const char 
     if (st == ST_OK)
         printf("copied the data of %s, which you can delete when you no longer need it\n", buf_text(&shown));
     buf_fini(&shown);
+    return st;
+}
+
+/* ---- the records of the old cluster ---- */
+
+struct update {
+    const struct host *host;
+    struct credentials own;
+    struct registry read, changes;
+    unsigned change_count;
+    enum status status;
+    struct error *error;
+};
+
+static void count_change(struct update *u)
+{
+    if (++u->change_count % CHANGES_PER_TXN == 0 && u->status == ST_OK)
+        u->status = registry_commit(&u->changes, u->error);
+}
+
+static void update_machine(void *arg, const char *name, const void *record)
+{
+    Raftfs__MachineRecord m = *(const Raftfs__MachineRecord *)record;
+    struct update *u = arg;
+
+    if (strcmp(name, u->host->name) != 0) {
+        m.is_missing = true;
+        registry_update(&u->changes, REGISTRY_MACHINES, name, record, &m);
+        count_change(u);
+        return;
+    }
+    for (size_t i = 0; i < m.n_key_ids; i++)
+        if (!credentials_has_key(&u->own, m.key_ids[i]) && !field_has_text(m.key_ids, i, m.key_ids[i])) {
+            registry_put(&u->changes, REGISTRY_DENIED, m.key_ids[i], slice_of_text(name));
+            count_change(u);
+        }
+    registry_delete(&u->changes, REGISTRY_MACHINES, name); /* this machine's first report creates it again */
+    count_change(u);
+}
+
+/* The CA files may have been saved during a rotation that the backup does not know, or the other way round. */
+static enum status update_rotation(struct update *u, struct error *ret_error)
+{
+    bool has_next = buf_len(&u->own.next_ca.certificate) > 0;
+    struct slice bundle = buf_slice(&u->own.ca.certificate), key = buf_slice(&u->own.ca.key);
+    struct slice newest = has_next ? buf_slice(&u->own.next_ca.certificate) : bundle_find_for_key(bundle, key);
+    Raftfs__Rotation *stored = NULL, rotation;
+    struct buf held = {0}, value = {0};
+    char id[TLS_KEY_ID_BYTES];
+    enum status st;
+
+    credentials_append_held_cas(&u->own, &held);
+    st = registry_get_rotation(&u->read, buf_slice(&held), &stored, ret_error);
+    buf_fini(&held);
+    if (st != ST_OK || stored)
+        return st;
+    if (!tls_get_key_id(newest, id))
+        return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    raftfs__rotation__init(&rotation);
+    rotation.phase = has_next ? RAFTFS__ROTATION__PHASE__TRUST : RAFTFS__ROTATION__PHASE__REISSUE;
+    rotation.id = id;
+    rotation.certificate = field_of_slice(newest);
+    rotation.retired_ids = authority_list_others(bundle, id, &u->read.read.arena, &rotation.n_retired_ids);
+    if (!rotation.n_retired_ids)
+        registry_delete(&u->changes, REGISTRY_ROTATION, "");
+    else if (envelope_encode(&rotation.base, &key, 1, &value))
+        registry_put(&u->changes, REGISTRY_ROTATION, "", buf_slice(&value));
+    else
+        st = error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    buf_fini(&value);
+    return st;
+}
+
+enum status import_update_registry(struct client *c, const struct host *host, struct error *ret_error)
+{
+    struct update u = {.host = host, .error = ret_error};
+    enum status st = credentials_load(&u.own, ret_error);
+
+    registry_init(&u.read, c);
+    registry_init(&u.changes, c);
+    if (st == ST_OK)
+        st = registry_list(&u.read, REGISTRY_MACHINES, update_machine, &u, ret_error);
+    if (st == ST_OK)
+        st = u.status;
+    if (st == ST_OK && u.change_count) {
+        registry_delete(&u.changes, REGISTRY_INVITATIONS, NULL); /* they may have been used or revoked since the backup */
+        st = update_rotation(&u, ret_error);
+    }
+    if (st == ST_OK)
+        st = registry_commit(&u.changes, ret_error);
+    registry_fini(&u.read);
+    registry_fini(&u.changes);
+    credentials_fini(&u.own);
     return st;
 }

@@ -8,6 +8,7 @@
 
 #include <stdint.h>
 
+#include "ctl/client/client.h"
 #include "ctl/setup/host.h"
 
 /* Rejects a directory that is not a private store, or whose store is running. */
@@ -15,5 +16,11 @@ enum status import_check(const char *source, struct error *ret_error) MUST_CHECK
 /* Blocks until the data is in place. It appears completely or not at all. `token` is the member's --initial-cluster-token. */
 enum status import_data(const char *source, const struct host *host, const char *token, int64_t bump_revision,
                         struct error *ret_error) MUST_CHECK;
+/*
+ * Adapts what the imported store says about machines to the new cluster, whose only member is `host`: denies the earlier keys of that
+ * name, marks all other machines as missing, revokes the invitations, and makes the rotation match this machine's CA files. It changes
+ * nothing in a store without such records. No signer may run meanwhile. Safe to repeat.
+ */
+enum status import_update_registry(struct client *c, const struct host *host, struct error *ret_error) MUST_CHECK;
 
 #endif

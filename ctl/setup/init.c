@@ -39,6 +39,11 @@ static enum status choose_host(struct init *i, struct error *ret_error)
 {
     const char *name = i->arguments.words[0], *address = i->arguments.words[1];
 
+    if (!address && local_member_has_lost_address(&i->local))
+        return error_set(ret_error, ST_BAD_ARGUMENT, MACHINE_CLUSTER_ENV " is for member %s at %s, but no interface has that address; %s",
+                         i->local.host.name, i->local.host.address,
+                         i->local.has_data && !i->local.is_founding ? "run raftctl member move, which keeps the data"
+                                                                    : "add this machine's NAME and ADDRESS to the command");
     if (i->local.is_configured)
         return host_parse(name ? name : i->local.host.name, address ? address : i->local.host.address, &i->host, ret_error);
     return host_detect(name, address, &i->host, ret_error);
@@ -80,6 +85,19 @@ static enum status write_member_config(const struct init *i, bool is_founding, s
     return member_config_write(&config, ret_error);
 }
 
+/* The files may be copies of another machine's, whose keys the backup denies or a later removal will deny. */
+static enum status discard_keys(struct error *ret_error)
+{
+    enum status st = ST_OK;
+
+    for (size_t kind = 0; st == ST_OK && kind < KIND_COUNT; kind++) {
+        st = machine_remove(credential_files[kind].key, ret_error);
+        if (st == ST_OK)
+            st = machine_remove(credential_files[kind].staged_key, ret_error);
+    }
+    return st;
+}
+
 static enum status write_files(const struct init *i, struct error *ret_error)
 {
     enum status st = authority_install(buf_slice(&i->ca.certificate), buf_slice(&i->ca.key), true, ret_error);
@@ -89,7 +107,10 @@ static enum status write_files(const struct init *i, struct error *ret_error)
         st = credentials_lock(&lock, ret_error);
     if (st != ST_OK)
         return st;
-    st = credentials_certify_voter(&i->host, setup_get_lifetime_s(&i->arguments, LIFETIME_DEFAULT_S), ret_error);
+    if (i->source)
+        st = discard_keys(ret_error);
+    if (st == ST_OK)
+        st = credentials_certify_voter(&i->host, setup_get_lifetime_s(&i->arguments, LIFETIME_DEFAULT_S), ret_error);
     if (st == ST_OK)
         st = client_config_write(HOST_LOCAL_URL, true, ret_error);
     if (st == ST_OK)
@@ -100,11 +121,13 @@ static enum status write_files(const struct init *i, struct error *ret_error)
     return st;
 }
 
-static enum status enable_users(struct client *c, void *arg, struct error *ret_error)
+static enum status prepare_store(struct client *c, void *arg, struct error *ret_error)
 {
     const struct init *i = arg;
     enum status st = user_ensure(c, &(struct user_spec){.name = "root", .is_admin = true}, ret_error);
 
+    if (st == ST_OK)
+        st = import_update_registry(c, &i->host, ret_error);
     if (st == ST_OK)
         st = user_ensure(c, &(struct user_spec){.name = i->host.user, .prefix = slice_of_text("/")}, ret_error);
     return st == ST_OK ? users_enforce(c, ret_error) : st;
@@ -120,10 +143,12 @@ static enum status found_cluster(struct init *i, struct error *ret_error)
         st = write_files(i, ret_error);
     if (st == ST_OK && !i->local.has_data && i->source)
         st = import_data(i->source, &i->host, i->token, i->arguments.bump_revision, ret_error);
+    if (st == ST_OK) /* no machine may report or join before prepare_store has run */
+        st = machine_systemctl("stop", "raftfs-signer.service", ret_error);
     if (st == ST_OK)
         st = machine_systemctl("enable", MACHINE_SERVICE, ret_error);
     if (st == ST_OK)
-        st = cluster_run(&local, i->arguments.timeout_ns, enable_users, i, ret_error);
+        st = cluster_run(&local, i->arguments.timeout_ns, prepare_store, i, ret_error);
     /* From here on, a raftd that has lost its data fails to start. It would otherwise found a second cluster, without users. */
     if (st == ST_OK)
         st = write_member_config(i, false, ret_error);

@@ -5,7 +5,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -98,18 +97,12 @@ static enum status check_membership(const struct join *j, const Etcdserverpb__Me
     return ST_OK;
 }
 
-/* raftd matches the other members by their URLs, and needs no replicas. Names may be empty, so the list has IDs instead. */
 static enum status write_member_config(const struct join *j, const struct member_set *members, struct error *ret_error)
 {
     struct buf list = {0};
     enum status st;
 
-    buf_printf(&list, "%s=%s", j->host.name, j->host.peer_url);
-    for (size_t i = 0; i < members->count; i++) {
-        const Etcdserverpb__Member *m = members->list[i];
-        for (size_t k = 0; m->id != j->goal.member_id && !m->isreplica && k < m->n_peerurls; k++)
-            buf_printf(&list, ",%" PRIx64 "=%s", m->id, m->peerurls[k]);
-    }
+    cluster_append_peers(members, &j->host, j->goal.member_id, &list);
     st = member_config_write(
         &(struct member_config){.host = &j->host, .initial_cluster = buf_text(&list), .is_tiebreaker = j->is_tiebreaker}, ret_error);
     buf_fini(&list);

@@ -36,12 +36,13 @@ enum status member_config_read(struct local_member *ret_member, struct error *re
     struct env_file file;
     enum status st = env_file_read(&file, MACHINE_CLUSTER_ENV, ret_error);
     const char *name = env_file_get(&file, "ETCD_NAME"), *peer_url = env_file_get(&file, "ETCD_INITIAL_ADVERTISE_PEER_URLS"),
-               *state = env_file_get(&file, "ETCD_INITIAL_CLUSTER_STATE");
+               *state = env_file_get(&file, "ETCD_INITIAL_CLUSTER_STATE"), *listen_url = env_file_get(&file, "ETCD_LISTEN_PEER_URLS");
     struct error ignored;
     struct url url;
 
     m.is_configured = buf_len(&file.settings) > 0;
     m.is_tiebreaker = env_file_get(&file, "ETCD_TIEBREAKER") != NULL;
+    m.binds_address = peer_url && listen_url && strcmp(peer_url, listen_url) == 0;
     m.is_founding = state && strcmp(state, "new") == 0;
     if (st == ST_OK && m.is_configured &&
         (!name || !peer_url || url_parse(peer_url, &url, &ignored) != ST_OK || host_parse(name, url.host, &m.host, &ignored) != ST_OK))
@@ -56,6 +57,11 @@ enum status member_config_read(struct local_member *ret_member, struct error *re
 bool local_member_is(const struct local_member *local, const struct host *host)
 {
     return local->is_configured && strcmp(local->host.name, host->name) == 0 && strcmp(local->host.address, host->address) == 0;
+}
+
+bool local_member_has_lost_address(const struct local_member *local)
+{
+    return local->binds_address && host_is_floating(&local->host);
 }
 
 static enum status check_overrides(struct error *ret_error)
@@ -81,6 +87,11 @@ static enum status check_data(const struct host *host, const struct local_member
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          MACHINE_DATA_DIR " holds the data of a member that raftctl did not set up; save a backup if you need the data "
                                           "(raftctl init --from takes one), stop raftd, and move " MACHINE_DATA_DIR "/member away");
+    if (!local->is_founding && strcmp(local->host.name, host->name) == 0 && !local_member_is(local, host))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "this machine is already member %s at %s; to keep its data at the new address, run raftctl member move %s; if "
+                         "it was removed or the cluster was restored, stop raftd, and move " MACHINE_DATA_DIR "/member away",
+                         local->host.name, local->host.address, host->address);
     if (!local_member_is(local, host))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "this machine is already member %s at %s; to set it up again, remove that member, stop raftd, and "

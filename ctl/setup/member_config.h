@@ -10,12 +10,15 @@ struct local_member {
     bool is_configured; /* cluster.env exists, and `host` is from it */
     bool is_founding;   /* raftctl init has not finished: without data, raftd would create a cluster */
     bool has_data, is_tiebreaker;
+    bool binds_address; /* raftd listens on host.address, which was thus no floating address at the setup */
     struct host host;
 };
 
 enum status member_config_read(struct local_member *ret_member, struct error *ret_error) MUST_CHECK;
 /* Returns whether the machine is configured with this name and address. */
 bool local_member_is(const struct local_member *local, const struct host *host);
+/* Returns whether raftd cannot start, because no interface has the configured address any more. */
+bool local_member_has_lost_address(const struct local_member *local);
 /*
  * Checks that this machine can become the member `host`, or already is. It fails if the machine holds the data of another member. Without
  * data, it stops raftd.service, which an interrupted command may have left starting, and updates *local.

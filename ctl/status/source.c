@@ -157,7 +157,8 @@ static Raftfs__ClusterReport *report_failure(const struct report_source *s, stru
     r->health = report_text(a, SEVERITY_CRITICAL);
     if (s->client.channel && !grpc_channel_is_connected(s->client.channel)) {
         report_add_problem(a, r, "unreachable", SEVERITY_CRITICAL, why,
-                           "Check that raftd runs on the members, and that the endpoints and the TLS options are right.");
+                           "Check that raftd runs on the members, and that the endpoints and the TLS options are right. After an address "
+                           "change, run raftctl member move on that member, and raftctl endpoints ADDRESS on the other machines.");
     } else if (strstr(why, NO_QUORUM_PREFIX)) {
         report_add_problem(a, r, "no_quorum", SEVERITY_CRITICAL, why, "Start the missing voters, or repair the network.");
     } else {

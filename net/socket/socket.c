@@ -117,6 +117,11 @@ static enum status bind_and_listen(int fd, const struct url *url, const struct s
     if (!error)
         return ST_OK;
     url_format(url, text, sizeof text);
+    if (error == EADDRNOTAVAIL)
+        return error_set(ret_error, ST_IO,
+                         "%s: cannot listen: no interface of this machine has that address; correct it or, if a member that raftctl has "
+                         "set up has a new address, run raftctl member move",
+                         text);
     return error_set(ret_error, error == EADDRINUSE ? ST_BUSY : ST_IO, "%s: cannot listen: %s", text, strerror(error));
 }
 

@@ -59,6 +59,8 @@ void api_set_reporter(struct api *a, void (*request_fn)(void *arg), void *arg);
 void api_on_report(struct api *a, const struct Raftfs__ClusterReport *report);
 /* Appends a description of the requests that were recently rejected as too many. Returns false if there were none. */
 bool api_describe_errors(const struct api *a, struct buf *out);
+/* Returns whether no signer fetches requests. After the start, a signer has a few seconds to connect. */
+bool api_lacks_signer(const struct api *a);
 
 /* For grpc_server_options; service_arg is the api. */
 const struct grpc_method *api_methods(unsigned *ret_count);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "proto/certificates.h"
 #include "raftd/cluster/machines.h"
 
 #define ID_BASE 16
@@ -161,6 +162,15 @@ static void add_machine(void *arg, const char *name, const Raftfs__MachineRecord
     report_check_machine(&c->arena, c->report, name, record);
 }
 
+static void add_machines(struct collector *c)
+{
+    struct mvcc *store = node_store(c->node);
+    mvcc_rev created, modified;
+
+    machines_for_each(store, add_machine, c);
+    c->report->is_rotating_ca = mvcc_revisions(store, slice_of(CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1), &created, &modified);
+}
+
 void collector_request(struct collector *c)
 {
     const struct members *members = node_members(c->node);
@@ -182,7 +192,7 @@ void collector_request(struct collector *c)
     for (unsigned i = 0; i < members->count; i++)
         poll_member(c, &members->list[i], header.member_id);
     if (!node_refuses_reads(c->node))
-        machines_for_each(node_store(c->node), add_machine, c);
+        add_machines(c);
     loop_timer_set(c->loop, &c->timer, loop_now_ns(c->loop) + (c->awaited_count ? wait_ns : 0));
 }
 

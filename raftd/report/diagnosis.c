@@ -333,7 +333,8 @@ static const struct rule {
     {"certificate_expired", SEVERITY_CRITICAL, check_expired, "a certificate has expired on",
      "Run raftctl renew there, or install a new certificate from your own CA."},
     {"member_down", SEVERITY_WARNING, check_down, "no response from",
-     "Start raftd there, or repair the network. If a machine is lost, run raftctl member replace."},
+     "Start raftd there, or repair the network. After an address change, run raftctl member move there. "
+     "If a machine is lost, run raftctl member replace."},
     {"member_unchecked", SEVERITY_WARNING, check_unknown, "cannot check",
      "Run raftctl status where the client URLs of all members accept your credentials."},
     {"replica_corrupt", SEVERITY_WARNING, check_corrupt_replica, "reads are rejected, because data differs on",
@@ -451,10 +452,12 @@ void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char 
     m.certificate_expiry_time = record->expires_s;
     m.is_overdue = machine_is_overdue(record, r->time);
     m.is_stranded = record->role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY && !has_member_for(r, name, record->address);
+    m.is_missing = record->is_missing;
+    r->machine_count++;
     keep_earliest(&r->certificate_expiry_time, record->expires_s);
     if (!m.is_overdue)
         keep_earliest(&r->renewed_expiry_time, record->expires_s);
-    if (!m.is_overdue && !m.is_stranded)
+    if (!m.is_overdue && !m.is_stranded && !m.is_missing)
         return;
     m.name = report_text(a, name);
     r->machines = field_grow(a, r->machines, r->n_machines);
@@ -464,11 +467,16 @@ void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char 
 static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
 {
     static const struct rule stranded_rule = {"machine_stranded", SEVERITY_WARNING, NULL, "set up as a member, but not in this cluster:",
-                                              "Invite each machine again, or withdraw its certificates with raftctl member remove NAME."};
+                                              "Invite each machine again, or withdraw its certificates with raftctl member remove NAME. "
+                                              "After a restore, a replica needs only raftctl member rejoin."};
+    static const struct rule missing_rule = {
+        "machine_missing", SEVERITY_WARNING, NULL, "no report since the restore from",
+        "Wait a minute. Then run raftctl endpoints ADDRESS there, or give the machine a new invitation if the CA has changed. "
+        "If it is gone, run raftctl user remove mount-NAME."};
     static const struct rule overdue_rule = {
         "renewal_failing", SEVERITY_WARNING, NULL, "certificates are not being renewed on",
         "Read journalctl -u raftfs-renew there. If a machine is gone, run raftctl member remove or raftctl user remove."};
-    struct name_list stranded = {0}, overdue = {0};
+    struct name_list stranded = {0}, missing = {0}, overdue = {0};
     struct buf detail = {0};
 
     for (size_t i = 0; i < r->n_machines; i++) {
@@ -478,10 +486,13 @@ static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
             buf_printf(&detail, "%s left", units_format_seconds(m->certificate_expiry_time - r->time).text);
         if (m->is_stranded)
             name_list_add(&stranded, m->name, "");
+        else if (m->is_missing)
+            name_list_add(&missing, m->name, "");
         else
             name_list_add(&overdue, m->name, buf_len(&detail) ? buf_text(&detail) : "expired");
     }
     name_list_finish(&stranded, a, r, &stranded_rule);
+    name_list_finish(&missing, a, r, &missing_rule);
     name_list_finish(&overdue, a, r, &overdue_rule);
     buf_fini(&detail);
 }
@@ -505,6 +516,27 @@ static void check_quorum(struct arena *a, Raftfs__ClusterReport *r)
                            "An election takes a few seconds. If this lasts, check for stalled disks and one-way firewall rules.");
     }
     buf_fini(&message);
+}
+
+/* A voter that is up and has sent no summary may have a signer. */
+static bool lacks_signer(const Raftfs__ClusterReport *r)
+{
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Raftfs__MemberReport *m = r->members[i];
+        if (is_voter(m) && is_up(m) && !(m->summary && m->summary->lacks_signer))
+            return false;
+    }
+    return r->machine_count && r->has_quorum;
+}
+
+static void check_authority(struct arena *a, Raftfs__ClusterReport *r)
+{
+    if (lacks_signer(r))
+        report_add_problem(a, r, "no_signer", SEVERITY_WARNING, "no voter runs a signer, so machines can neither renew nor join",
+                           "Run systemctl enable --now raftfs-signer on the voters that have the CA's key.");
+    if (r->is_rotating_ca)
+        report_add_problem(a, r, "rotation_unfinished", SEVERITY_WARNING, "the CA is being replaced, and the old one may still be trusted",
+                           "Unless it is still running, run raftctl rotate-ca again. It names the machines that it waits for.");
 }
 
 static void add_cluster_notices(struct arena *a, Raftfs__ClusterReport *r)
@@ -537,6 +569,7 @@ void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
     apply_rules(a, r, SEVERITY_CRITICAL);
     apply_rules(a, r, SEVERITY_WARNING);
     check_machines(a, r);
+    check_authority(a, r);
     apply_rules(a, r, SEVERITY_NOTICE);
     add_cluster_notices(a, r);
     r->health =

@@ -106,6 +106,7 @@ static void summarize(void *arg, struct arena *a, Raftfs__MemberSummary *s)
     s->start_time = m->process.started_ns / NS_PER_S;
     s->is_disk_stalled = o->counters.is_disk_stalled;
     s->forces_new_cluster = o->conf->flags.force_new_cluster;
+    s->lacks_signer = api_lacks_signer(o->api);
     s->has_backups = m->backups->thread != NULL;
     s->last_backup_time = newest_backup_ns(m->backups) / NS_PER_S;
     s->backup_error = report_text(a, m->backups->warning);

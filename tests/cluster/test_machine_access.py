@@ -300,9 +300,9 @@ def notes_of(admin, *words):
     return done.stderr.decode()
 
 
-def warnings(admin):
+def warnings(admin, ignored="no_signer"):
     report = json.loads(admin.attempt("status", "--json").stdout)
-    return {problem["code"]: problem["message"] for problem in report["problems"] if problem["severity"] != "notice"}
+    return {p["code"]: p["message"] for p in report["problems"] if p["severity"] != "notice" and p["code"] != ignored}
 
 
 def test_user_remove_denies_only_a_machine_that_is_no_member(member, ca):
@@ -345,6 +345,17 @@ def test_a_member_can_remove_itself_with_its_own_certificate(raftd, tmp_path, ca
             assert "revoked" in refusal(node, ca.client("root", key="own root"))
             assert not admin_of(node).rows("user", "list")
             assert not notes_of(admin_of(node), "user", "remove", f"mount-{gone.name}")
+
+
+def test_status_warns_if_machines_have_no_signer(member, clock):
+    admin = admin_of(member)
+    clock.advance(10)
+    assert not warnings(admin, ignored=None)
+    add_machine(member, "n0", VOTER)
+    assert list(warnings(admin, ignored=None)) == ["no_signer"]
+    with member.channel() as signer, clock.slowed():
+        signer.send(NEXT, b"")
+        wait_until("the warning ends", lambda: not warnings(admin, ignored=None))
 
 
 def test_status_and_a_metric_show_machines_that_are_overdue_or_stranded(member, ca):

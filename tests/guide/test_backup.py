@@ -1,7 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """doc/guide/backup.md: the runbook recovers from a full disk, corruption, a lost quorum and the loss of all data."""
 
-from walkthrough import init_cluster, install, stored, voters, wait_for
+import json
+import shutil
+
+import programs
+import pytest
+from walkthrough import init_cluster, install, refusal, stored, voters, wait_for
 
 DESTROY = "kill -KILL $(cat /run/raftd.pid)\nsystemctl stop raftd\nrm -r /var/lib/raftd/member"
 CORRUPT_THE_LOG = """
@@ -58,3 +63,146 @@ def test_the_runbook_recovers_from_each_disaster(page, machines):
     backup.run(machines)
     for machine in a, b, c:
         wait_for(machine, "grep -x 10 /mnt/raftfs/app/limit")
+
+
+# ---- a restore and the machines' keys ----
+
+SAVE = "raftctl snapshot save backup\ntar -C / -cf etc.tar etc/raftd etc/raftfs"
+POWER_OFF = "umount /mnt/raftfs\nfor unit in raftfs-members raftfs-renew raftfs-signer raftd; do systemctl stop $unit; done"
+LOSE_DATA = "systemctl stop raftd\nrm -r /var/lib/raftd/member"
+OLD_ROOT = "ETCDCTL_COMMAND_TIMEOUT=1s raftctl get /limit --cert old/etc/raftfs/root.pem --key old/etc/raftfs/root.key"
+MOUNT_CERTIFICATE = "--cacert /etc/raftfs/ca.pem --cert /etc/raftfs/mount.pem --key /etc/raftfs/mount.key"
+UNPACK = "tar -C / -xf etc.tar\nmkdir old\ntar -C old -xf etc.tar"
+
+
+def set_up(machines, **invited):
+    """Creates a cluster on a with the key /limit, and joins each named machine with these arguments."""
+    install(machines, {"a", "d", *invited})
+    machines["a"].run("raftctl init\nraftctl put /limit 10")
+    for name, arguments in invited.items():
+        machines[name].run(f"ssh a raftctl invite {name} {arguments} | raftctl join")
+    return machines["a"]
+
+
+def copy_saved_files(source, target):
+    for name in "backup", "etc.tar":
+        shutil.copy(source.directory / "home" / name, target.directory / "home")
+
+
+def problems(machine):
+    report = json.loads(machine.run("raftctl status --json || true"))
+    return {problem["code"]: problem["message"] for problem in report["problems"] if problem["severity"] != "notice"}
+
+
+def test_a_restore_with_the_files_of_a_lost_machine_outlives_its_removal(machines):
+    a, d = set_up(machines), machines["d"]
+    a.run(f"raftctl invite web --mount-only >/dev/null\n{SAVE}\n{POWER_OFF}")
+    copy_saved_files(a, d)
+    assert "NAME and ADDRESS" in refusal(d, f"{UNPACK}\nraftctl init --from backup")
+    assert "web" not in d.run("raftctl init d 10.0.0.4 --from backup >/dev/null\nraftctl invitations")
+    assert "machine_stranded" in problems(d)
+    d.run("raftctl member remove a\nraftctl status\necho 11 >/mnt/raftfs/limit")
+    assert "revoked" in refusal(d, OLD_ROOT)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("is_removed", [False, True])
+def test_a_restore_under_the_same_name_withdraws_the_saved_keys(machines, is_removed):
+    a, b = set_up(machines, b="10.0.0.2"), machines["b"]
+    a.run(SAVE)
+    if is_removed:
+        wait_for(b, "raftctl member remove a")
+        b.run("raftctl snapshot save backup")
+        a.run("ssh b cat backup >backup")
+    b.run(POWER_OFF)
+    a.run(f"{LOSE_DATA}\n{UNPACK}\nraftctl init --from backup\nraftctl member remove b")
+    wait_for(a, "raftctl status && echo 11 >/mnt/raftfs/limit")
+    assert "revoked" in refusal(a, OLD_ROOT)
+
+
+@pytest.mark.full
+def test_a_removal_spares_the_keys_that_a_restore_by_the_previous_release_has_copied(machines):
+    a, d = set_up(machines), machines["d"]
+    a.run(f"{SAVE}\n{POWER_OFF}")
+    copy_saved_files(a, d)
+    d.run(f"{UNPACK}\n{programs.peer('raftctl-cd66bab')} init d 10.0.0.4 --from backup")
+    assert "member d uses keys of a" in d.run("raftctl member remove a")
+    d.run("raftctl status")
+
+
+@pytest.mark.full
+def test_the_last_voter_with_the_key_of_the_ca_is_not_removed(machines):
+    a = set_up(machines, b="10.0.0.2 --tiebreaker")
+    assert "first add a voter" in refusal(a, "raftctl member remove a")
+    assert voters(a) == ["a", "b"]
+    wait_for(a, "raftctl member remove b")
+
+
+@pytest.mark.full
+def test_a_machine_is_missing_after_a_restore_until_it_reports(machines):
+    a, b = set_up(machines, b="--mount-only"), machines["b"]
+    b.run("systemctl stop raftfs-renew")
+    a.run(f"{SAVE}\n{LOSE_DATA}\nraftctl init --from backup")
+    assert problems(a) == {"machine_missing": "no report since the restore from b"}
+    b.run("systemctl start raftfs-renew")
+    wait_for(a, "raftctl status")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("saved", ["backup", "etc.tar"])
+def test_a_restore_follows_the_ca_files_if_only_they_or_the_backup_are_from_a_rotation(machines, saved):
+    a = set_up(machines)
+    a.run(f"raftctl user add program /app --no-password\n{SAVE}\nmv {saved} before")
+    assert "--programs-ready" in refusal(a, "raftctl rotate-ca")
+    assert "rotation_unfinished" in problems(a)
+    a.run(f"{SAVE}\nraftctl rotate-ca --programs-ready\nraftctl status\n{POWER_OFF}\n{LOSE_DATA}")
+    a.run(f"mv before {saved}\nrm -r /etc/raftd /etc/raftfs\n{UNPACK}\nraftctl init --from backup --timeout 5s")
+    assert "rotation_unfinished" in problems(a)
+    a.run("raftctl rotate-ca --programs-ready\nraftctl status\ntest $(grep -c BEGIN /etc/raftd/ca.pem) = 1")
+
+
+@pytest.mark.full
+def test_raftd_and_init_name_the_command_for_a_new_address(machines):
+    a = set_up(machines)
+    a.run("systemctl stop raftd\nip address flush dev eth0\nip address add 10.0.0.5/24 dev eth0")
+    for command in "systemctl start raftd", "raftctl init", "raftctl init a 10.0.0.5":
+        assert "run raftctl member move" in refusal(a, command).splitlines()[-1]
+    a.run("raftctl member move\nraftctl init\nraftctl get /limit")
+
+
+@pytest.mark.full
+def test_a_machine_that_joins_again_after_a_restore_with_a_new_ca_shares_no_name(machines):
+    a, b = set_up(machines, b="--mount-only"), machines["b"]
+    a.run(f"{SAVE}\n{POWER_OFF}\n{LOSE_DATA}\nrm -r /etc/raftd /etc/raftfs\nraftctl init --from backup")
+    assert "machine_missing" in problems(a)
+    b.run(f"{POWER_OFF}\nrm -r /etc/raftfs\nssh a raftctl invite b --mount-only | raftctl join\nsystemctl stop raftfs-renew")
+    assert "waiting for b;" in refusal(a, "raftctl status\nraftctl rotate-ca --timeout 1s")
+
+
+@pytest.mark.full
+def test_a_replica_rejoins_at_a_new_address_unless_it_is_newer_than_the_backup(machines):
+    a, b, d = set_up(machines, b="10.0.0.2 --replica"), machines["b"], machines["d"]
+    a.run(f"{SAVE}\nraftctl invite d 10.0.0.4 --replica | ssh d raftctl join\n{LOSE_DATA}\nraftctl init --from backup")
+    assert "not a replica" in refusal(a, "raftctl member rejoin")
+    assert "run raftctl member rejoin" in refusal(b, "raftctl renew")
+    assert "move /var/lib/raftd/member away" in refusal(b, "raftctl member rejoin")
+    b.run(f"{LOSE_DATA}\nip address flush dev eth0\nip address add 10.0.0.5/24 dev eth0\nraftctl member rejoin")
+    a.run("raftctl put /limit 11\nraftctl member list | grep '^b .*10.0.0.5:2380'")
+    wait_for(b, "grep -x 11 /mnt/raftfs/limit")
+
+    assert "new invitation" in refusal(d, f"{LOSE_DATA}\nraftctl member rejoin")
+    assert problems(a)["machine_stranded"].endswith(": d")
+    a.run("raftctl member remove d")
+    assert "revoked" in refusal(d, "ETCDCTL_COMMAND_TIMEOUT=1s raftctl get /limit --endpoints 10.0.0.1:2379 " + MOUNT_CERTIFICATE)
+    wait_for(a, "raftctl status")
+
+
+@pytest.mark.full
+def test_a_machine_that_returns_with_new_keys_spares_those_that_the_previous_release_has_copied(machines):
+    a, b, d = set_up(machines), machines["b"], machines["d"]
+    install(machines, "b")
+    a.run(f"{SAVE}\n{POWER_OFF}")
+    copy_saved_files(a, d)
+    d.run(f"{UNPACK}\n{programs.peer('raftctl-cd66bab')} init d 10.0.0.4 --from backup")
+    b.run("ssh d raftctl invite a 10.0.0.2 | raftctl join")
+    assert voters(d) == ["a", "d"]

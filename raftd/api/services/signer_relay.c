@@ -40,7 +40,7 @@ struct relay_call {
 struct signer_relay {
     struct relay_calls requests, polls; /* oldest first */
     uint64_t last_id;
-    int64_t signer_until_ns;
+    int64_t start_ns, signer_until_ns;
 };
 
 /* ---- waiting calls ---- */
@@ -166,9 +166,17 @@ void api_relay_next(struct api *a, struct grpc_call *call, struct slice message)
     arena_reset(&a->arena);
 }
 
+bool api_lacks_signer(const struct api *a)
+{
+    int64_t now_ns = loop_now_ns(a->loop);
+
+    return now_ns >= a->relay->signer_until_ns && now_ns - a->relay->start_ns >= SIGNER_ABSENT_NS;
+}
+
 void api_relay_init(struct api *a)
 {
     a->relay = mem_zero(sizeof *a->relay);
+    a->relay->start_ns = clock_monotonic_ns();
     TAILQ_INIT(&a->relay->requests);
     TAILQ_INIT(&a->relay->polls);
     a->relay->last_id = rng_seed_from_system() / 2; /* a response from before a restart must not match a new request */
