@@ -75,9 +75,12 @@ static void guard_main(const struct guard *g, pid_t parent, const char *unit, co
     setsid();
     dup2(g->abort_fd, STDIN_FILENO);
     closefrom(STDIN_FILENO + 1);
-    if (chdir("/") == 0 && getppid() == parent)
+    if (chdir("/") == 0 && getppid() == parent) {
+        if (*unit)
+            mount_unit_leave(unit);
         while (sigwaitinfo(&death, &info) != SIGUSR1 || info.si_pid != parent)
             continue;
+    }
     has_aborted = g->abort_fd >= 0 && write(STDIN_FILENO, "1", 1) == 1;
     if (*unit)
         mount_unit_restart(unit, dir);

@@ -3,7 +3,7 @@
  * The guard is a small child process that aborts the FUSE connection when raftfs dies, so that callers get ENOTCONN. An invalidation
  * (notify.h) can block on a directory lock held by a caller that waits for raftfs. That thread cannot be killed, so without the guard
  * a killed raftfs, its connection and the caller would hang. After a crash, raftfs aborts the connection itself.
- * If systemd has started the mount, the guard then restarts its unit.
+ * If systemd has started the mount, the guard runs outside the mount's unit, and then restarts it.
  */
 #ifndef FSD_GUARD_H
 #define FSD_GUARD_H
