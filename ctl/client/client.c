@@ -22,6 +22,7 @@
 
 #define PROBE_NS (1 * NS_PER_S)
 #define IDLE_PROBE_NS (10 * NS_PER_S)
+#define LOCAL_HANDSHAKE_NS (250 * NS_PER_MS)
 #define LOOKUP_POLL_MS 20 /* a channel has no callback for the end of a lookup */
 
 extern char **environ;
@@ -362,6 +363,7 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
 {
     struct grpc_channel_options options = {.message_bytes_max = RESPONSE_BYTES_MAX,
                                            .connect_timeout_ns = conf->connect_timeout_ns,
+                                           .local_timeout_ns = conf->uses_defaults ? LOCAL_HANDSHAKE_NS : 0,
                                            .probe_path = PATH_RANGE,
                                            .probe = slice_of_text(LIVENESS_PROBE),
                                            .patience_ns = PROBE_NS,
@@ -411,6 +413,19 @@ void client_append_next_endpoints(const struct client *c, struct buf *out)
         url_format(&next.list[i], url, sizeof url);
         buf_printf(out, "%s,", url);
     }
+}
+
+bool client_is_withdrawn(const struct client *c)
+{
+    struct buf failures = {0};
+    bool is_withdrawn;
+
+    if (!c->conf->uses_defaults || !c->channel || grpc_channel_is_connected(c->channel))
+        return false;
+    grpc_channel_list_failures(c->channel, &failures);
+    is_withdrawn = strstr(buf_text(&failures), TLS_REVOKED_TEXT);
+    buf_fini(&failures);
+    return is_withdrawn;
 }
 
 void client_close(struct client *c)

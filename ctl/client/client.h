@@ -59,6 +59,8 @@ void client_close(struct client *c);
 void client_follow_members(struct client *c);
 /* Appends the endpoints for the client that replaces this one. A connected member comes last, because it may have no leader. */
 void client_append_next_endpoints(const struct client *c, struct buf *out);
+/* Returns whether the client has no connection, and a member has refused this machine's own certificate as that of a removed machine. */
+bool client_is_withdrawn(const struct client *c);
 
 /* Sends a unary request and waits. The response replaces the contents of ret_response. */
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response,

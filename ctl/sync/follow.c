@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "common/escape.h"
@@ -512,6 +513,27 @@ static void pause_before_reconnect(struct follower *f)
         nanosleep(&(struct timespec){.tv_sec = pause_ns / NS_PER_S, .tv_nsec = pause_ns % NS_PER_S}, NULL);
 }
 
+/* Returns when the certificate was last replaced, or 0 if it is missing. */
+static int64_t certificate_time_ns(const struct follower *f)
+{
+    struct stat st;
+
+    return stat(f->conf.cert_file, &st) < 0 ? 0 : st.st_ctim.tv_sec * NS_PER_S + st.st_ctim.tv_nsec;
+}
+
+/* An exit would leave the directory stale after the machine has joined again, because join does not know the syncs. */
+static void wait_for_certificate(struct follower *f, int64_t refused_ns)
+{
+    int64_t time_ns;
+
+    log_error("sync.removed", "this machine was removed from the cluster, so sync makes no more attempts until it joins again; "
+                              "disable this sync, or run raftctl join with a new invitation");
+    while (!is_update_requested && (!(time_ns = certificate_time_ns(f)) || time_ns == refused_ns)) {
+        return_if_due(f);
+        nanosleep(&(struct timespec){.tv_sec = WAIT_MAX_NS / NS_PER_S}, NULL);
+    }
+}
+
 static void render_offline(struct follower *f)
 {
     int64_t old_rev = f->updater->mirror->current.rev;
@@ -534,6 +556,8 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
     if (install_resume(f.updater->mirror, &f.updater->reload, ret_error) != ST_OK) /* after a crash, and without waiting for the store */
         log_warning("sync.reload_failed", "cannot finish the last switch; sync will retry why=\"%s\"", ret_error->text);
     for (bool is_first = true;; is_first = false) {
+        int64_t certificate_ns = certificate_time_ns(&f);
+        bool is_withdrawn;
         enum status st;
         limit_timeouts(&f);
         st = client_open(f.client, &f.conf, ret_error);
@@ -545,7 +569,8 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
         f.client->scope = update_prefix(f.updater);
         if (st == ST_OK)
             st = follow_connection(&f, ret_error);
-        if (st != f.store_status)
+        is_withdrawn = client_is_withdrawn(f.client);
+        if (st != f.store_status && !is_withdrawn)
             log_warning("sync.store_failed", "cannot follow the store; keeping the directory and retrying why=\"%s\"", ret_error->text);
         f.store_status = st;
         prepare_next_connection(&f);
@@ -553,6 +578,8 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
         return_if_due(&f);
         if (take_update_request(&f) || (is_first && !f.update.version.read_rev))
             render_offline(&f);
+        if (is_withdrawn)
+            wait_for_certificate(&f, certificate_ns);
         pause_before_reconnect(&f);
     }
 }

@@ -10,6 +10,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "net/grpc/grpc_client_internal.h"
+#include "net/socket/socket.h"
 
 #define STREAM_WINDOW_BYTES (4 << 20)
 #define CONN_WINDOW_BYTES (32 << 20)
@@ -227,7 +228,12 @@ static void on_found(void *arg, int fd, unsigned endpoint)
                                                       {NGHTTP2_SETTINGS_ENABLE_PUSH, 0}};
     struct grpc_channel *c = arg;
     const struct url *url = &c->endpoints[endpoint];
+    int64_t timeout_ns = c->options.connect_timeout_ns;
 
+    /* The kernel accepts connections for a frozen server too. One that is only slow gets the full time after the other endpoints. */
+    if (c->options.local_timeout_ns && !endpoint && c->options.endpoint_count > 1 && socket_is_local(fd))
+        timeout_ns = c->options.local_timeout_ns < timeout_ns ? c->options.local_timeout_ns : timeout_ns;
+    c->options.local_timeout_ns = 0;
     c->at = endpoint;
     set_authority(c, url);
     INVARIANT(nghttp2_session_client_new2(&c->session, c->callbacks, c, c->option) == 0);
@@ -240,7 +246,7 @@ static void on_found(void *arg, int fd, unsigned endpoint)
                             .closed_fn = on_conn_closed,
                             .arg = c};
     conn_start(&c->conn, c->options.loop, fd, true);
-    loop_timer_set(c->options.loop, &c->timer, loop_now_ns(c->options.loop) + c->options.connect_timeout_ns);
+    loop_timer_set(c->options.loop, &c->timer, loop_now_ns(c->options.loop) + timeout_ns);
 }
 
 static void on_unsettled(void *arg)

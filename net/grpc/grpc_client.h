@@ -35,6 +35,7 @@ struct grpc_channel_options {
     struct tls_context *tls;     /* for those with https; NULL: there are none. Stays the caller's, as long as the channel lives */
     size_t message_bytes_max;    /* of an answer; larger ends the call with ST_MESSAGE_TOO_LARGE */
     int64_t connect_timeout_ns;  /* for a server that took the connection, until it serves */
+    int64_t local_timeout_ns;    /* replaces it once, if the first of several endpoints is on this host; 0: it does not */
     const char *probe_path;      /* a unary call that every server answers at once; NULL: nobody is probed */
     struct slice probe;          /* its message; copied */
     int64_t patience_ns;         /* silence while a unary call waits, until the probe; and again until the connection is given up */

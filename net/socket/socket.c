@@ -282,3 +282,19 @@ void socket_get_principal(int fd, struct principal *ret_principal)
         *ret_principal = (struct principal){.place = PLACE_UNIX, .uid = who.uid};
     }
 }
+
+bool socket_is_local(int fd)
+{
+    union {
+        struct sockaddr any;
+        struct sockaddr_in v4;
+        struct sockaddr_in6 v6;
+    } own = {0}, peer = {0};
+    socklen_t own_len = sizeof own, peer_len = sizeof peer;
+
+    if (getsockname(fd, &own.any, &own_len) < 0 || getpeername(fd, &peer.any, &peer_len) < 0)
+        return false;
+    if (own.any.sa_family == AF_INET)
+        return own.v4.sin_addr.s_addr == peer.v4.sin_addr.s_addr;
+    return own.any.sa_family == AF_INET6 && IN6_ARE_ADDR_EQUAL(&own.v6.sin6_addr, &peer.v6.sin6_addr);
+}

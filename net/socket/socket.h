@@ -27,6 +27,9 @@ void listener_move(struct listener *l, struct loop *to);
 enum status socket_connect_start(const struct sockaddr_storage *address, socklen_t len, int *ret_fd, struct error *ret_error) MUST_CHECK;
 int socket_connect_result(int fd); /* 0 or an errno */
 
+/* Returns whether both ends of a TCP connection have the same IP address. */
+bool socket_is_local(int fd);
+
 /* Who is at the other end. */
 void socket_get_principal(int fd, struct principal *ret_principal);
 
