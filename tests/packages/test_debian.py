@@ -255,6 +255,35 @@ def test_the_sync_unit_needs_only_two_settings_and_is_not_restarted_without_them
     machine.wait_for("grep -x 1 /etc/app/limit")
 
 
+def test_an_upgrade_names_the_sync_units_that_it_stops(machine):
+    machine.run(f"{install_command()}\nsystemctl start raftd\nraftctl put /app/limit 1")
+    for name in "good", "bad":
+        machine.run(f"printf 'SYNC_PATH=/app\\nSYNC_DIR=/etc/{name}\\n' >/etc/raftfs/sync/{name}.env\nsystemctl start raftfs-sync@{name}")
+        machine.wait_for(f"grep -x 1 /etc/{name}/limit")
+    said = machine.run(f"echo SYNC_OPTIONS=--unknown >>/etc/raftfs/sync/bad.env\n{install_command('upgrade')}")
+    assert "raftfs-sync@bad.service has stopped" in said and "raftfs-sync@good" not in said
+
+
+def test_a_mount_returns_after_its_whole_unit_is_killed(machine):
+    guards = "systemctl list-units --plain --no-legend 'raftfs-guard-*'"
+    machine.run(f"{install_command()}\nsystemctl start raftd mnt-raftfs.mount\necho kept >/mnt/raftfs/file")
+    for _ in range(2):
+        machine.wait_for("grep raftfs-guard /proc/$(pgrep -x guard)/cgroup")
+        pid = machine.run("pgrep -x raftfs").strip()
+        machine.run("systemctl kill -s KILL mnt-raftfs.mount")
+        machine.wait_for(f"test ! -e /proc/{pid} && systemctl is-active mnt-raftfs.mount && grep kept /mnt/raftfs/.linearizable/file")
+    machine.run("systemctl stop mnt-raftfs.mount")
+    machine.wait_for(f'! pgrep -x guard && test -z "$({guards})"')
+
+
+def test_the_guide_leaves_no_unit_on_a_removed_machine(machine):
+    section = (SOURCE / "doc/guide/members.md").read_text().partition("## Remove a member")[2]
+    machine.run(f"{install_command()}\nraftctl init\nraftctl put /app/limit 1")
+    start_sync(machine)
+    machine.run(re.search(r"# On d\n(.*?)```", section, re.DOTALL)[1])
+    machine.wait_for("! pgrep raft && ! systemctl is-enabled raftfs-sync@app")
+
+
 @pytest.fixture
 def machines(shared, tmp_path):
     """The members a, b and c, set up by init and join, and a spare machine d."""

@@ -1,0 +1,55 @@
+# SPDX-License-Identifier: Apache-2.0
+"""What joins, removals and a frozen member mean for the programs on machines that raftctl has set up."""
+
+import pytest
+import tiers
+from test_certificates import MOUNT_ONLY, set_up
+from walkthrough import wait_for
+
+# Each loop writes without a pause, and leaves its count in a file.
+WRITERS = """
+write_through_mount() { echo $1 >/mnt/raftfs/$(uname -n); }
+write_with_raftctl() { raftctl put /$(uname -n).put $1 >/dev/null; }
+writers=
+for write in write_through_mount write_with_raftctl; do
+    for ((n = 1; ; n++)); do
+        $write $n 2>>failures || echo "$write $n" >>failures
+        [ ! -e stop ] || { echo $n >$write.count; break; }
+    done &
+    writers+=" $!"
+done
+"""
+
+
+def test_joins_and_removals_fail_no_write(machines):
+    shells = set_up(machines, **tiers.size({}, {"b": "10.0.0.2", "c": "10.0.0.3"}))
+    for machine in shells:
+        machine.run(WRITERS)
+    for number in range(tiers.size(3, 100)):
+        machines["admin"].run(f"ssh a raftctl invite web{number} {MOUNT_ONLY} | raftctl join\nraftctl get /app/limit")
+        machines["a"].run(f"raftctl user remove mount-web{number}")
+    for machine in shells:
+        assert machine.run("touch stop\nwait $writers\ncat failures") == ""
+        machine.run("cd /mnt/raftfs/.linearizable\ncmp ~-/write_through_mount.count $(uname -n)")
+        machine.run('test "$(cat ~-/write_with_raftctl.count)" = "$(cat $(uname -n).put)"')
+
+
+@pytest.mark.full
+def test_a_sync_waits_for_a_join_once_its_machine_is_removed(machines):
+    (a,), b = set_up(machines), machines["b"]
+    join = f"ssh a raftctl invite web {MOUNT_ONLY} | raftctl join"
+    b.run(f"{join}\nETCDCTL_COMMAND_TIMEOUT=1s raftctl sync /app /srv/app 2>sync.log &")
+    wait_for(b, "grep -x 10 /srv/app/limit")
+    a.run("raftctl user remove mount-web\necho 20 >/mnt/raftfs/app/limit")
+    wait_for(b, "grep event=sync.removed sync.log")
+    b.run(f"grep -x 10 /srv/app/limit\n{join}")
+    wait_for(b, "grep -x 20 /srv/app/limit")
+    assert b.run("grep -c event=sync.removed sync.log") == "1\n"
+
+
+@pytest.mark.full
+def test_raftctl_does_not_wait_for_a_frozen_local_member(machines):
+    _, b = set_up(machines, b="10.0.0.2 --replica")
+    wait_for(b, "grep 10.0.0.1 /etc/raftfs/raftctl.env")
+    get = "ETCDCTL_DIAL_TIMEOUT=1h raftctl get /app/limit 2>&1 || true"
+    assert b.run(f"pid=$(cat /run/raftd.pid)\nkill -STOP $pid\n{get}\nkill -CONT $pid") == "10\n"
