@@ -122,7 +122,8 @@ libctl_a_SOURCES = \
 	ctl/certs/envelope.c ctl/certs/envelope.h \
 	ctl/certs/identity.c ctl/certs/identity.h \
 	ctl/certs/registry.c ctl/certs/registry.h \
-	ctl/setup/arguments.h \
+	ctl/setup/agent.c ctl/setup/agent.h \
+	ctl/setup/arguments.c ctl/setup/arguments.h \
 	ctl/setup/authority.c ctl/setup/authority.h \
 	ctl/setup/catch_up.c ctl/setup/catch_up.h \
 	ctl/setup/client_config.c ctl/setup/client_config.h \
@@ -131,7 +132,7 @@ libctl_a_SOURCES = \
 	ctl/setup/credentials.c ctl/setup/credentials.h \
 	ctl/setup/enroll.c ctl/setup/enroll.h \
 	ctl/setup/grant.c ctl/setup/grant.h \
-	ctl/setup/endpoints.c \
+	ctl/setup/endpoints.c ctl/setup/endpoints.h \
 	ctl/setup/host.c ctl/setup/host.h \
 	ctl/setup/import.c ctl/setup/import.h \
 	ctl/setup/init.c \
@@ -142,7 +143,9 @@ libctl_a_SOURCES = \
 	ctl/setup/machine.c ctl/setup/machine.h \
 	ctl/setup/member_move.c \
 	ctl/setup/member_config.c ctl/setup/member_config.h \
+	ctl/setup/prune.c \
 	ctl/setup/renew.c \
+	ctl/setup/renew_program.c \
 	ctl/setup/renewal.c ctl/setup/renewal.h \
 	ctl/setup/replace.c \
 	ctl/setup/rotate.c \

@@ -137,7 +137,7 @@ static void on_tick(void *arg)
 {
     struct endpoint_tracker *t = arg;
     struct machine_endpoints now = {0};
-    struct error ignored; /* raftfs-members.service logs it */
+    struct error ignored; /* the agent logs it */
     bool is_valid = machine_endpoints_read(&now, &ignored) == ST_OK;
     bool has_changed = is_valid && !machine_endpoints_equal(&now, &t->endpoints);
 

@@ -13,6 +13,7 @@
 
 #define CERT_REQUEST_PATH "/raftfs.Certificates/Request"
 #define CERT_NEXT_PATH "/raftfs.Certificates/Next"
+#define CERT_WATCH_PATH "/raftfs.Certificates/Watch"
 #define CERT_BODY_BYTES_MAX (64u << 10)
 
 #define CERT_INVITATION_NAME "raftfs-invitation" /* the common name of an invitation's certificate */

@@ -111,6 +111,11 @@ enum status user_ensure(struct client *c, const struct user_spec *spec, struct e
         st = add_user(c, spec, buf_text(&role), ret_error);
     if (st == ST_OK && spec->is_admin)
         st = grant_role(c, spec->name, USER_ADMIN_ROLE, ret_error);
+    if (spec->shares_role) {
+        buf_clear(&role);
+        buf_printf(&role, "group:%s:", spec->is_read_only ? "r" : "rw");
+        buf_append_slice(&role, spec->prefix);
+    }
     if (st == ST_OK && spec->prefix.len)
         st = grant_rights(c, spec, buf_text(&role), ret_error);
     buf_fini(&role);

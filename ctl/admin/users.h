@@ -17,6 +17,7 @@ struct user_spec {
     struct slice prefix;  /* a key prefix that ends with '/' (path_to_prefix); empty: grant none */
     bool is_read_only;    /* on the prefix */
     bool is_admin;        /* grant the root role */
+    bool shares_role;     /* use the role "group:r:PREFIX" or "group:rw:PREFIX" instead of an own one, which takes more of AUTH_BYTES_MAX */
 };
 
 /*

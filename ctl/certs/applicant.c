@@ -4,51 +4,116 @@
 #include "proto/certificates.h"
 
 #define PEM_BYTES_MAX 8192u /* bounds the time to decode a certificate */
+#define PEM_BEGIN "-----BEGIN"
+#define NOT_ISSUED "the cluster's CA has not issued these certificates to one machine; join with a new invitation"
 
-static bool is_proven(const struct envelope *e, size_t index, ProtobufCBinaryData certificate, struct identity *ret_identity)
+/* Any other block, such as a private key, could take long to decode. */
+static bool is_one_certificate(struct slice pem)
 {
-    return certificate.len <= PEM_BYTES_MAX && identity_read(slice_of_field(certificate), ret_identity) &&
-           envelope_is_signed_by(e, index, slice_of_field(certificate));
+    const uint8_t *begin = pem.len && pem.len <= PEM_BYTES_MAX ? memmem(pem.data, pem.len, PEM_BEGIN, strlen(PEM_BEGIN)) : NULL;
+    struct slice rest = begin ? slice_behind(pem, (size_t)(begin - pem.data)) : slice_of_text("");
+
+    return slice_strip_prefix(&rest, slice_of_text(PEM_BEGIN " CERTIFICATE-----")) &&
+           !memmem(rest.data, rest.len, "BEGIN ", strlen("BEGIN "));
 }
 
-static bool identify_by_invitation(struct applicant *a, const struct envelope *e, struct slice bundle)
+static bool is_issued(ProtobufCBinaryData certificate, struct slice bundle)
 {
-    return is_proven(e, a->count, a->request->invitation, &a->identity) && strcmp(a->identity.common_name, CERT_INVITATION_NAME) == 0 &&
-           tls_has_issuer(slice_of_field(a->request->invitation), bundle);
+    return is_one_certificate(slice_of_field(certificate)) && tls_has_issuer(slice_of_field(certificate), bundle);
 }
 
-static bool identify_by_certificates(struct applicant *a, struct slice bundle)
+/* The sender has chosen the key, so the key is checked before anything is computed with it. */
+static enum status prove(const struct applicant *a, size_t index, ProtobufCBinaryData certificate, struct identity *ret_identity,
+                         struct error *ret_error)
 {
+    struct slice pem = slice_of_field(certificate);
+
+    if (!is_one_certificate(pem) || !tls_has_usual_key(pem))
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "a key is neither on the curve P-256, P-384 or P-521, nor RSA with 2048 to 4096 bits; move it away, and join "
+                         "with a new invitation");
+    if (!identity_read(pem, ret_identity) || !envelope_is_signed_by(&a->envelope, index, pem))
+        return error_set(ret_error, ST_PERMISSION_DENIED, "a certificate does not match its key; join with a new invitation");
+    return ST_OK;
+}
+
+enum status applicant_prove_keys(struct applicant *a, struct error *ret_error)
+{
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < a->count; i++)
+        st = prove(a, i, a->request->certificates[i], &a->certificates[i], ret_error);
+    return st;
+}
+
+static enum status identify_by_invitation(struct applicant *a, struct slice bundle, struct error *ret_error)
+{
+    struct error ignored;
+
+    if (!is_issued(a->request->invitation, bundle) || prove(a, a->count, a->request->invitation, &a->identity, &ignored) != ST_OK ||
+        strcmp(a->identity.common_name, CERT_INVITATION_NAME) != 0 || a->count != role_certificate_count(a->identity.role))
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation is not from the cluster's current CA; get a new invitation");
+    return ST_OK;
+}
+
+static enum status identify_machine(struct applicant *a, struct slice bundle, struct error *ret_error)
+{
+    bool is_valid = true;
+    enum status st;
+
+    for (size_t i = 0; i < a->count; i++)
+        if (!is_issued(a->request->certificates[i], bundle))
+            return error_set(ret_error, ST_PERMISSION_DENIED, NOT_ISSUED);
+    st = applicant_prove_keys(a, ret_error);
+    if (st != ST_OK)
+        return st;
     a->identity = a->certificates[KIND_MOUNT];
     if (a->identity.role == ROLE_UNKNOWN) /* from raftctl 0.3.0; a voter replaces such certificates by itself */
         a->identity.role = a->count > KIND_MEMBER ? ROLE_REPLICA : ROLE_MOUNT_ONLY;
     for (size_t i = 0; i < a->count; i++) {
         const struct identity *id = &a->certificates[i];
-        if (!identity_is_kind(id, (enum certificate_kind)i) || (*id->machine && strcmp(id->machine, a->identity.machine) != 0) ||
-            !tls_has_issuer(slice_of_field(a->request->certificates[i]), bundle))
-            return false;
+        is_valid &= identity_is_kind(id, (enum certificate_kind)i) && (!*id->machine || strcmp(id->machine, a->identity.machine) == 0);
     }
-    return true;
+    return is_valid && a->count == role_certificate_count(a->identity.role) ? ST_OK
+                                                                            : error_set(ret_error, ST_PERMISSION_DENIED, NOT_ISSUED);
+}
+
+/* The certificates of a machine of 0.3.0 have no role either, so their names are refused. They must pass the checks for machines. */
+static enum status identify_program(struct applicant *a, struct slice bundle, struct error *ret_error)
+{
+    const struct identity *id = &a->identity;
+    enum status st;
+
+    if (a->count != 1 || a->request->invitation.len || !is_issued(a->request->certificates[0], bundle))
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "the certificate is not from the cluster's current CA; issue another with raftctl certificate");
+    st = applicant_prove_keys(a, ret_error);
+    a->identity = a->certificates[0];
+    if (st == ST_OK && (id->role != ROLE_UNKNOWN || *id->machine || identity_is_kind(id, KIND_MEMBER) || identity_is_kind(id, KIND_ROOT)))
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "certificates for root and for machines are not renewed in this way; use raftctl certificate or raftctl renew");
+    return st;
 }
 
 enum status applicant_authenticate(struct slice bytes, struct slice bundle, struct arena *arena, struct applicant *ret_applicant,
                                    struct error *ret_error)
 {
-    struct envelope e = {0};
-    const Raftfs__SignerRequest *r = envelope_decode(bytes, &raftfs__signer_request__descriptor, arena, &e);
-    struct applicant a = {.request = r, .count = r ? r->n_certificates : 0};
+    struct applicant a = {0};
+    const Raftfs__SignerRequest *r = envelope_decode(bytes, &raftfs__signer_request__descriptor, arena, &a.envelope);
+    enum status st;
 
-    if (!r || !a.count || a.count > KIND_COUNT || (r->lifetime_s && (r->lifetime_s < LIFETIME_MIN_S || r->lifetime_s > LIFETIME_MAX_S)))
+    if (!r || !r->n_certificates || r->n_certificates > KIND_COUNT || !identity_are_valid_sans(r->sans) ||
+        (r->lifetime_s && (r->lifetime_s < LIFETIME_MIN_S || r->lifetime_s > LIFETIME_MAX_S)))
         return error_set(ret_error, ST_PERMISSION_DENIED, "the request is not valid; install the members' release of raftfs");
-    for (size_t i = 0; i < a.count; i++)
-        if (!is_proven(&e, i, r->certificates[i], &a.certificates[i]))
-            return error_set(ret_error, ST_PERMISSION_DENIED, "a certificate does not match its key; join with a new invitation");
-    if (!(r->invitation.len ? identify_by_invitation(&a, &e, bundle) : identify_by_certificates(&a, bundle)) ||
-        a.count != role_certificate_count(a.identity.role))
-        return error_set(ret_error, ST_PERMISSION_DENIED,
-                         "the cluster's CA has not issued these certificates to one machine; join with a new invitation");
-    *ret_applicant = a;
-    return ST_OK;
+    a.request = r;
+    a.count = r->n_certificates;
+    if (r->is_program)
+        st = identify_program(&a, bundle, ret_error);
+    else
+        st = r->invitation.len ? identify_by_invitation(&a, bundle, ret_error) : identify_machine(&a, bundle, ret_error);
+    if (st == ST_OK)
+        *ret_applicant = a;
+    return st;
 }
 
 Raftfs__Rotation__Phase applicant_get_phase(const struct applicant *a, const Raftfs__Rotation *rotation)

@@ -367,7 +367,7 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
                                            .probe_path = PATH_RANGE,
                                            .probe = slice_of_text(LIVENESS_PROBE),
                                            .patience_ns = PROBE_NS,
-                                           .idle_patience_ns = IDLE_PROBE_NS,
+                                           .idle_patience_ns = conf->idle_probe_ns ? conf->idle_probe_ns : IDLE_PROBE_NS,
                                            .on_state = on_state,
                                            .arg = c};
     enum status st;

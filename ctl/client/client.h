@@ -21,6 +21,7 @@ struct client_conf {
     bool awaits_lookups;                 /* client_open waits for host name lookups for as long as the resolver takes */
     bool uses_defaults;                  /* the endpoints came from CLIENT_DEFAULTS_FILE */
     int64_t connect_timeout_ns, timeout_ns;
+    int64_t idle_probe_ns; /* how long a member may be silent while only streams wait; 0: 10 s */
 };
 
 #define CLIENT_ENVIRONMENT "ETCDCTL"

@@ -26,7 +26,7 @@ enum status client_config_write(const char *endpoints, bool is_root, struct erro
         return st;
     buf_printf(&text,
                DEFAULTS_MARK ", which uses this file if no endpoints are given. For etcdctl: set -a; . " CLIENT_DEFAULTS_FILE "\n"
-                             "# raftfs-members.service updates the endpoints. To choose them yourself, delete these two lines.\n"
+                             "# raftfs-renew.service updates the endpoints. To choose them yourself, delete these two lines.\n"
                              "ETCDCTL_ENDPOINTS=%s\nETCDCTL_CACERT=" MACHINE_CLIENT_CA "\nETCDCTL_CERT=%s\nETCDCTL_KEY=%s\n",
                endpoints, is_root ? MACHINE_ROOT_CERT : MACHINE_MOUNT_CERT, is_root ? MACHINE_ROOT_KEY : MACHINE_MOUNT_KEY);
     st = machine_write(CLIENT_DEFAULTS_FILE, buf_slice(&text), MACHINE_PUBLIC, ret_error);

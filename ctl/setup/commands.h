@@ -19,6 +19,8 @@ extern const struct command member_rejoin_command;
 extern const struct command member_replace_command;
 extern const struct command renew_command;
 extern const struct command certificate_command;
+extern const struct command renew_certificate_command;
+extern const struct command user_prune_command;
 extern const struct command rotate_ca_command;
 extern const struct command signer_command;
 

@@ -42,6 +42,29 @@ void credentials_fini(struct credentials *c)
     key_pair_fini(&c->next_ca);
 }
 
+bool credentials_read_identity(struct identity *ret_identity)
+{
+    struct buf pem = {0};
+    struct error ignored;
+    bool is_read = machine_read(MACHINE_MOUNT_CERT, &pem, &ignored) == ST_OK && identity_read(buf_slice(&pem), ret_identity);
+
+    buf_fini(&pem);
+    return is_read;
+}
+
+enum status credentials_choose_sans(const struct host *host, struct buf *out, struct error *ret_error)
+{
+    struct buf pem = {0};
+    enum status st = host->sans ? ST_OK : machine_read(MACHINE_MEMBER_CERT, &pem, ret_error);
+
+    if (host->sans)
+        buf_append_text(out, host->sans);
+    else
+        identity_list_sans(buf_slice(&pem), out);
+    buf_fini(&pem);
+    return st;
+}
+
 void credentials_append_held_cas(const struct credentials *c, struct buf *bundle)
 {
     bundle_add(bundle, bundle_find_for_key(buf_slice(&c->ca.certificate), buf_slice(&c->ca.key)));
@@ -158,12 +181,17 @@ static enum status certify(const struct key_pair *ca, const struct machine_terms
 
 enum status credentials_certify_voter(const struct host *host, int64_t lifetime_s, struct error *ret_error)
 {
-    const struct machine_terms terms = {host->name, host->address, ROLE_VOTER, lifetime_s};
+    struct machine_terms terms = {host->name, host->address, ROLE_VOTER, lifetime_s, NULL};
     struct key_pair ca = {0};
+    struct buf sans = {0};
     enum status st = authority_load(&ca, ret_error);
 
+    if (st == ST_OK)
+        st = credentials_choose_sans(host, &sans, ret_error);
+    terms.sans = buf_text(&sans);
     for (size_t i = KIND_COUNT; st == ST_OK && i--;)
         st = certify(&ca, &terms, (enum certificate_kind)i, ret_error);
+    buf_fini(&sans);
     key_pair_fini(&ca);
     return st;
 }

@@ -23,6 +23,10 @@ struct credentials {
 
 enum status credentials_load(struct credentials *c, struct error *ret_error) MUST_CHECK;
 void credentials_fini(struct credentials *c);
+/* Reads the mount's certificate. Returns false if that is missing or damaged. */
+bool credentials_read_identity(struct identity *ret_identity) MUST_CHECK;
+/* Appends the extra names for the member's next certificate: host->sans, or else those of the installed one. */
+enum status credentials_choose_sans(const struct host *host, struct buf *out, struct error *ret_error) MUST_CHECK;
 /* Appends the certificates of the CAs whose keys this machine holds. */
 void credentials_append_held_cas(const struct credentials *c, struct buf *bundle);
 /* Returns the key of the CA with this ID, or an empty slice. */

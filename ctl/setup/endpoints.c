@@ -3,18 +3,21 @@
  * raftctl endpoints: stores the current members in raftctl.env, where raftctl, mounts and syncs find them. The member list is read
  * linearizably, so a member that was removed or cut off cannot bring back an old one.
  */
-#include <poll.h>
+#include "ctl/setup/endpoints.h"
+
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "common/clock.h"
+#include "ctl/client/rpc.h"
+#include "ctl/setup/agent.h"
 #include "ctl/setup/client_config.h"
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/commands.h"
-#include "ctl/setup/member_config.h"
+#include "ctl/setup/credentials.h"
+#include "proto/wire.h"
 
-#define PAUSE_MIN_MS 1000
-#define PAUSE_PER_MEMBER_MS 500 /* a cluster with many replicas has many machines that poll, and a long list */
-#define PAUSE_MAX_MS 30000
+#define REMOTE_PROBE_NS (60 * NS_PER_S) /* the keep-alive of a machine without a member; a cluster may have thousands */
 #define POLL_MS 50
 #define URL_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:/[]" /* root's shell may source the file */
 
@@ -24,47 +27,38 @@ struct arguments {
 };
 
 static const struct option_row rows[] = {
-    {"watch", OPTION_BOOL, offsetof(struct arguments, watches), "false", 0, 0, "Keep running, as raftfs-members.service does."},
-};
-
-struct refresh {
-    const char *hint; /* the URL of the member to use instead of the stored ones, or NULL */
-    struct local_member local;
-    bool is_local_stalled; /* the local member accepts connections, but has not returned the list */
-    size_t member_count;
-
-    /* The connection stays open from one round to the next. */
-    struct client client;
-    struct client_conf conf;
-    char url[MEMBER_URL_BYTES_MAX];
+    {"watch", OPTION_BOOL, offsetof(struct arguments, watches), "false", 0, 0,
+     "Keep running, and follow the members. raftfs-renew.service does that too."},
 };
 
 /* ---- reading the members ---- */
 
-static void disconnect(struct refresh *r)
+void member_link_close(struct member_link *r)
 {
     client_close(&r->client);
     r->client = (struct client){0};
 }
 
-static bool is_connected(const struct refresh *r)
+bool member_link_is_connected(const struct member_link *r)
 {
     return r->client.channel && grpc_channel_is_connected(r->client.channel);
 }
 
 /* Fails at once if the member refuses the connection, whereas a request would wait until its timeout. */
-static enum status connect_to(struct refresh *r, const char *url, struct error *ret_error)
+static enum status connect_to(struct member_link *r, const char *url, struct error *ret_error)
 {
     int64_t start_ns = clock_monotonic_ns();
     enum status st;
 
-    if (is_connected(r) && strcmp(url, r->url) == 0)
+    if (member_link_is_connected(r) && strcmp(url, r->url) == 0)
         return ST_OK;
-    disconnect(r);
+    member_link_close(r);
     snprintf(r->url, sizeof r->url, "%s", url);
     r->conf = cluster_client_conf(r->url, false);
+    r->conf.allows_expired = true;
+    r->conf.idle_probe_ns = r->local.is_configured ? 0 : REMOTE_PROBE_NS;
     st = client_open(&r->client, &r->conf, ret_error);
-    while (st == ST_OK && !is_connected(r)) {
+    while (st == ST_OK && !member_link_is_connected(r)) {
         if (grpc_channel_is_refused(r->client.channel) || clock_monotonic_ns() - start_ns > r->conf.timeout_ns)
             return client_explain(&r->client, ST_UNREACHABLE, slice_of(NULL, 0), ret_error);
         loop_run_once(r->client.loop, POLL_MS);
@@ -72,24 +66,49 @@ static enum status connect_to(struct refresh *r, const char *url, struct error *
     return st;
 }
 
-/* Call member_set_fini only after a success. */
-static enum status read_members(struct refresh *r, const struct url *endpoint, struct member_set *members, struct error *ret_error)
+static int compare_names(const void *a, const void *b)
 {
+    return strcmp((*(Etcdserverpb__Member *const *)a)->name, (*(Etcdserverpb__Member *const *)b)->name);
+}
+
+/* Unlike member_set_read, it sends only a request that an expired certificate allows. The caller has initialized the arena. */
+static enum status read_members(struct member_link *r, const struct url *endpoint, struct member_set *members, struct error *ret_error)
+{
+    const Etcdserverpb__MemberListResponse *response = NULL;
+    struct buf request = {0};
     char url[sizeof r->url];
     enum status st;
 
     url_format(endpoint, url, sizeof url);
+    wire_bool(&request, 1, true);
     st = connect_to(r, url, ret_error);
-    if (st == ST_OK) {
-        st = member_set_read(members, &r->client, true, ret_error);
-        if (st != ST_OK)
-            member_set_fini(members);
-    }
+    if (st == ST_OK)
+        st = rpc_call(&r->client, RPC_MEMBERS, buf_slice(&request), &members->arena, &response, ret_error);
+    buf_fini(&request);
     if (strcmp(url, HOST_LOCAL_URL) == 0)
-        r->is_local_stalled = st != ST_OK && is_connected(r);
-    if (st != ST_OK)
-        disconnect(r);
-    return st;
+        r->is_local_stalled = st != ST_OK && member_link_is_connected(r);
+    if (st != ST_OK) {
+        member_link_close(r);
+        return st;
+    }
+    members->list = response->members;
+    members->count = response->n_members;
+    members->connected_id = response->header ? response->header->member_id : 0;
+    if (members->count)
+        qsort(members->list, members->count, sizeof(Etcdserverpb__Member *), compare_names);
+    return ST_OK;
+}
+
+/* The agent of a voter cannot read MACHINE_SERVER_DIR, and takes the member's name from the mount's certificate. */
+static enum status read_local_member(struct member_link *r, struct error *ret_error)
+{
+    enum status st = member_config_read(&r->local, ret_error);
+    struct identity id;
+
+    if (st != ST_OK || r->local.is_configured || !credentials_read_identity(&id) || id.role != ROLE_VOTER)
+        return st;
+    r->local.is_configured = true;
+    return host_parse(id.machine, NULL, &r->local.host, ret_error);
 }
 
 /* ---- choosing the endpoints ---- */
@@ -103,10 +122,12 @@ static void add_url(struct machine_endpoints *e, const char *text)
         machine_endpoints_add(e, &url);
 }
 
-static bool is_local(const struct refresh *r, const struct member_set *members, const Etcdserverpb__Member *m)
+static bool is_local(const struct member_link *r, const struct member_set *members, const Etcdserverpb__Member *m)
 {
     if (strcmp(r->url, HOST_LOCAL_URL) == 0) /* while it moves, its configuration and the list have different addresses */
         return m->id == members->connected_id;
+    if (*m->name)
+        return r->local.is_configured && strcmp(m->name, r->local.host.name) == 0;
     return r->local.is_configured && m->n_peerurls && strcmp(m->peerurls[0], r->local.host.peer_url) == 0;
 }
 
@@ -116,7 +137,7 @@ static bool is_local(const struct refresh *r, const struct member_set *members, 
  */
 enum rank { RANK_LOCAL, RANK_RESPONDER, RANK_VOTER, RANK_LEARNER, RANK_STALLED, RANK_UNUSED };
 
-static enum rank rank_member(const struct refresh *r, const struct member_set *members, const Etcdserverpb__Member *m)
+static enum rank rank_member(const struct member_link *r, const struct member_set *members, const Etcdserverpb__Member *m)
 {
     if (is_local(r, members, m))
         return r->is_local_stalled ? RANK_STALLED : RANK_LOCAL;
@@ -127,7 +148,7 @@ static enum rank rank_member(const struct refresh *r, const struct member_set *m
     return m->id == members->connected_id ? RANK_RESPONDER : RANK_VOTER;
 }
 
-static void choose_endpoints(const struct refresh *r, const struct member_set *members, struct machine_endpoints *chosen)
+static void choose_endpoints(const struct member_link *r, const struct member_set *members, struct machine_endpoints *chosen)
 {
     for (enum rank rank = RANK_LOCAL; rank < RANK_UNUSED; rank++)
         for (size_t i = 0; i < members->count; i++) {
@@ -139,48 +160,66 @@ static void choose_endpoints(const struct refresh *r, const struct member_set *m
         add_url(chosen, r->url);
 }
 
-static enum status find_endpoints(struct refresh *r, const struct machine_endpoints *stored, struct machine_endpoints *chosen,
+/* A request to that member would only wait for its timeout. */
+static void postpone_current(struct member_link *r, struct machine_endpoints *candidates)
+{
+    struct machine_endpoints all = *candidates;
+
+    candidates->count = 0;
+    for (unsigned i = 0; i < all.count; i++) {
+        char url[sizeof r->url];
+        url_format(&all.list[i], url, sizeof url);
+        if (strcmp(url, r->url) != 0)
+            machine_endpoints_add(candidates, &all.list[i]);
+    }
+    add_url(candidates, r->url);
+    r->is_local_stalled |= strcmp(r->url, HOST_LOCAL_URL) == 0;
+    r->has_lost_leader = false;
+}
+
+static enum status find_endpoints(struct member_link *r, const struct machine_endpoints *stored, struct machine_endpoints *chosen,
                                   struct error *ret_error)
 {
     struct machine_endpoints candidates = {0};
-    struct member_set members;
+    struct member_set members = {0};
     enum status st = ST_UNREACHABLE;
 
-    if (r->hint || r->local.is_configured)
+    arena_init(&members.arena);
+    if (r->hint || (r->local.is_configured && client_config_is_managed()))
         add_url(&candidates, r->hint ? r->hint : HOST_LOCAL_URL);
     for (unsigned i = 0; !r->hint && i < stored->count; i++)
         machine_endpoints_add(&candidates, &stored->list[i]);
+    if (r->has_lost_leader)
+        postpone_current(r, &candidates);
     for (unsigned i = 0; st != ST_OK && i < candidates.count; i++)
         st = read_members(r, &candidates.list[i], &members, ret_error);
-    if (st != ST_OK) {
-        struct error cause = *ret_error;
-        return r->hint ? st
-                       : error_set(ret_error, st, "cannot list the members (if all have new addresses, run raftctl endpoints ADDRESS): %s",
-                                   cause.text);
-    }
-    choose_endpoints(r, &members, chosen);
-    r->member_count = members.count;
+    if (st == ST_OK)
+        choose_endpoints(r, &members, chosen);
     member_set_fini(&members);
-    return ST_OK;
+    if (st != ST_OK && !r->hint) {
+        struct error cause = *ret_error;
+        error_set(ret_error, st, "cannot list the members (if all have new addresses, run raftctl endpoints ADDRESS): %s", cause.text);
+    }
+    return st;
 }
 
 /* ---- the command ---- */
 
-static enum status refresh(struct refresh *r, bool prints_unchanged, struct error *ret_error)
+enum status member_link_refresh(struct member_link *r, enum endpoints_mode mode, struct error *ret_error)
 {
     struct machine_endpoints stored, chosen = {0};
     struct buf text = {0};
     enum status st = machine_endpoints_read(&stored, ret_error);
-    bool has_changed;
+    bool is_managed = client_config_is_managed(), prints_unchanged = mode == ENDPOINTS_COMMAND, has_changed;
 
-    if (st == ST_OK && !client_config_is_managed())
+    if (st == ST_OK && !is_managed && mode == ENDPOINTS_COMMAND)
         st = error_set(ret_error, ST_BAD_ARGUMENT,
                        CLIENT_DEFAULTS_FILE " is maintained by hand; to have it updated, add the line \"# Written by raftctl\"");
     if (st == ST_OK)
-        st = member_config_read(&r->local, ret_error);
+        st = read_local_member(r, ret_error);
     if (st == ST_OK)
         st = find_endpoints(r, &stored, &chosen, ret_error);
-    if (st != ST_OK)
+    if (st != ST_OK || !is_managed || mode == ENDPOINTS_CONNECT)
         return st;
     for (unsigned i = 0; i < chosen.count; i++) {
         char url[sizeof r->url];
@@ -197,36 +236,16 @@ static enum status refresh(struct refresh *r, bool prints_unchanged, struct erro
     return st;
 }
 
-/* Serves the connection meanwhile, so that a member that shuts down does not wait for it. */
-static void pause_between_rounds(struct refresh *r)
+bool member_link_uses_fallback(const struct member_link *r)
 {
-    int64_t pause_ms = PAUSE_MIN_MS + (int64_t)r->member_count * PAUSE_PER_MEMBER_MS;
-    int64_t end_ns = clock_monotonic_ns() + (pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS) * NS_PER_MS;
-
-    for (int left_ms; (left_ms = (int)((end_ns - clock_monotonic_ns()) / NS_PER_MS)) > 0;)
-        if (is_connected(r))
-            loop_run_once(r->client.loop, left_ms);
-        else
-            poll(NULL, 0, left_ms);
-}
-
-static _Noreturn void watch(struct refresh *r)
-{
-    for (enum status last = ST_OK;; pause_between_rounds(r)) {
-        struct error error = {0};
-        enum status st = refresh(r, false, &error);
-        if (st == last || st == ST_STALE)
-            continue;
-        fprintf(stderr, "raftctl: %s\n", st == ST_OK ? "the endpoints are up to date again" : error.text);
-        last = st;
-    }
+    return r->local.is_configured && strcmp(r->url, HOST_LOCAL_URL) != 0 && client_config_is_managed();
 }
 
 static enum status run_endpoints(struct command_call *call, struct error *ret_error)
 {
     const struct arguments *a = call->conf;
     struct host host = {0};
-    struct refresh r = {.hint = a->words[0] ? host.client_url : NULL};
+    struct member_link r = {.hint = a->words[0] ? host.client_url : NULL};
     enum status st = r.hint ? host_parse("member", a->words[0], &host, ret_error) : ST_OK;
 
     if (st != ST_OK)
@@ -234,11 +253,11 @@ static enum status run_endpoints(struct command_call *call, struct error *ret_er
     if (a->watches && r.hint)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--watch takes no ADDRESS; run raftctl endpoints ADDRESS first");
     if (a->watches)
-        watch(&r);
-    st = refresh(&r, true, ret_error);
+        agent_run(AGENT_ENDPOINTS);
+    st = member_link_refresh(&r, ENDPOINTS_COMMAND, ret_error);
     if (st == ST_STALE) /* the service has made the same update */
-        st = refresh(&r, true, ret_error);
-    disconnect(&r);
+        st = member_link_refresh(&r, ENDPOINTS_COMMAND, ret_error);
+    member_link_close(&r);
     return st;
 }
 
@@ -246,7 +265,7 @@ const struct command endpoints_command = {
     .name = "endpoints",
     .arguments = "[ADDRESS]",
     .summary = "Update and print the members that this machine uses.",
-    .details = "raftfs-members.service does this by itself. Give the ADDRESS of a member if all known addresses are outdated.",
+    .details = "raftfs-renew.service does this by itself. Give the ADDRESS of a member if all known addresses are outdated.",
     .example = "raftctl endpoints 10.0.0.5",
     .kind = COMMAND_SETUP,
     COMMAND_CONF(struct arguments),

@@ -110,8 +110,10 @@ static enum status request_certificates(struct enrollment *e, enum key_choice ch
                                .credentials = &e->own,
                                .certificate_count = role_certificate_count(e->role),
                                .invitation_key = slice_of_text(v->key)};
-    enum status st = ST_OK;
+    struct buf sans = {0};
+    enum status st = e->role == ROLE_MOUNT_ONLY ? ST_OK : credentials_choose_sans(e->host, &sans, ret_error);
 
+    call.sans = buf_text(&sans);
     for (size_t i = 0; st == ST_OK && i < call.certificate_count; i++)
         st = choose_key(&credential_files[i], choice, &e->own.pairs[i], ret_error);
     for (size_t i = 0; st == ST_OK && i < sizeof files / sizeof *files; i++)
@@ -126,6 +128,7 @@ static enum status request_certificates(struct enrollment *e, enum key_choice ch
     for (size_t i = 0; i < sizeof files / sizeof *files; i++)
         if (files[i].fd >= 0)
             close(files[i].fd);
+    buf_fini(&sans);
     return st;
 }
 
@@ -147,14 +150,21 @@ static enum status install_response(const struct enrollment *e, struct error *re
     return st;
 }
 
+static bool has_invited_name(const struct enrollment *e, const struct identity *id)
+{
+    char name[TLS_NAME_BYTES];
+
+    identity_name_in_group(e->host->name, id->key_id, name);
+    return strcmp(id->machine, e->invitation->is_for_group ? name : e->host->name) == 0;
+}
+
 /* A machine that joins again as itself keeps its keys, so that its connections continue. A copy of another machine does not. */
 static enum status redeem(struct enrollment *e, struct error *ret_error)
 {
     struct buf *installed = &e->own.pairs[KIND_MOUNT].certificate;
     enum status st = machine_read(MACHINE_MOUNT_CERT, installed, ret_error);
     struct identity id;
-    bool is_same = identity_read(buf_slice(installed), &id) && strcmp(id.machine, e->host->name) == 0 &&
-                   (id.role == e->role || id.role == ROLE_UNKNOWN);
+    bool is_same = identity_read(buf_slice(installed), &id) && has_invited_name(e, &id) && (id.role == e->role || id.role == ROLE_UNKNOWN);
 
     buf_append_text(&e->own.ca.certificate, e->invitation->ca_certificate);
     if (st == ST_OK)

@@ -4,6 +4,8 @@
 #include <stdio.h>
 
 #include "common/clock.h"
+#include "common/units.h"
+#include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/applicant.h"
 #include "ctl/certs/bundle.h"
@@ -21,6 +23,7 @@ struct grant {
     struct client *client;
     struct arena arena;
     struct registry registry;
+    struct registry claim; /* of an invitation; it is committed first */
     struct credentials own;
     struct buf issuers;  /* the CAs whose certificates prove an identity */
     struct slice ca_key; /* that signs now */
@@ -28,6 +31,9 @@ struct grant {
     struct applicant applicant;
     struct host host;
     struct machine_terms terms;
+    struct buf sans;
+    int64_t lifetime_max_s;
+    bool is_in_group;
     Raftfs__SignerResponse response;
     ProtobufCBinaryData issued[KIND_COUNT];
 };
@@ -52,9 +58,13 @@ static enum status read_rotation(struct grant *g, struct error *ret_error)
 
 static enum status set_terms(struct grant *g, const char *address, int64_t lifetime_s, struct error *ret_error)
 {
+    const Raftfs__SignerRequest *r = g->applicant.request;
     const struct identity *id = &g->applicant.identity;
 
-    g->terms = (struct machine_terms){g->host.name, g->host.address, id->role, lifetime_s};
+    buf_clear(&g->sans);
+    if (!r->sets_sans && !r->invitation.len && g->applicant.count > KIND_MEMBER)
+        identity_list_sans(slice_of_field(r->certificates[KIND_MEMBER]), &g->sans);
+    g->terms = (struct machine_terms){g->host.name, g->host.address, id->role, lifetime_s, r->sets_sans ? r->sans : buf_text(&g->sans)};
     if (lifetime_s < LIFETIME_MIN_S || lifetime_s > LIFETIME_MAX_S)
         return error_set(ret_error, ST_BAD_ARGUMENT, "the invitation has an invalid lifetime" NEW_INVITATION);
     return host_parse(id->machine, id->role == ROLE_MOUNT_ONLY ? NULL : address, &g->host, ret_error);
@@ -232,6 +242,10 @@ static enum status commit_record(struct grant *g, bool denies_other_keys, struct
                              "more than %d keys (RECORD_KEYS_MAX) use the name %s; invite each machine under its own name", RECORD_KEYS_MAX,
                              g->host.name);
     }
+    record.seen_s = old && old->seen_s <= g->now_s && old->seen_s > g->now_s - SEEN_STEP_S ? old->seen_s : g->now_s;
+    record.lifetime_max_s = g->lifetime_max_s;
+    if (old && registry_is_shared_name(&record) && old->lifetime_max_s > record.lifetime_max_s)
+        record.lifetime_max_s = old->lifetime_max_s;
     if (denies_other_keys || !is_redundant_report(g, old, &record))
         registry_update(&g->registry, REGISTRY_MACHINES, g->host.name, old, &record);
     return st == ST_OK ? registry_commit(&g->registry, ret_error) : st;
@@ -251,41 +265,46 @@ static bool needs_certificates(const struct grant *g)
     return is_due || (is_reissuing(g) && applicant_get_phase(&g->applicant, g->response.rotation) < RAFTFS__ROTATION__PHASE__REISSUE);
 }
 
-static enum status keep_terms(struct grant *g, struct error *ret_error)
+/* A machine may shorten its lifetime, and restore that of its invitation. A voter signs for itself, so no limit applies to it. */
+static enum status keep_terms(struct grant *g, const Raftfs__MachineRecord *record, struct error *ret_error)
 {
     const Raftfs__SignerRequest *r = g->applicant.request;
+    const struct identity *id = &g->applicant.identity;
+    int64_t max_s = record && record->lifetime_max_s && id->role != ROLE_VOTER ? record->lifetime_max_s : id->lifetime_s;
 
-    return set_terms(g, r->address, r->lifetime_s ? r->lifetime_s : g->applicant.identity.lifetime_s, ret_error);
+    if (r->lifetime_s > max_s)
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "the lifetime of this machine is limited to %s; for a longer one, join again with raftctl invite --lifetime",
+                         units_format_seconds(max_s).text);
+    g->lifetime_max_s = max_s;
+    return set_terms(g, r->address, r->lifetime_s ? r->lifetime_s : id->lifetime_s < max_s ? id->lifetime_s : max_s, ret_error);
 }
 
 /* Release 0.3.0 had no deny list. It relied on expiry to end an old invitation, and the access of a machine whose name was used again. */
-static enum status check_superseded(struct grant *g, struct error *ret_error)
+static enum status check_superseded(const struct grant *g, const Raftfs__MachineRecord *record, struct error *ret_error)
 {
-    const Raftfs__MachineRecord *record = NULL;
-    enum status st = ST_OK;
-
-    for (size_t i = 0; st == ST_OK && i < g->applicant.count; i++) {
+    for (size_t i = 0; record && i < g->applicant.count; i++) {
         const struct identity *id = &g->applicant.certificates[i];
-        if (id->role != ROLE_UNKNOWN || g->now_s <= id->expires_s)
-            continue;
-        st = registry_get(&g->registry, REGISTRY_MACHINES, g->host.name, &record, ret_error);
-        if (st == ST_OK && record && !field_has_text(record->key_ids, record->n_key_ids, id->key_id))
-            st = error_set(ret_error, ST_PERMISSION_DENIED,
-                           "the certificate has expired, and another machine has the name %s; join with an invitation for another name",
-                           g->host.name);
+        if (id->role == ROLE_UNKNOWN && g->now_s > id->expires_s && !field_has_text(record->key_ids, record->n_key_ids, id->key_id))
+            return error_set(ret_error, ST_PERMISSION_DENIED,
+                             "the certificate has expired, and another machine has the name %s; join with an invitation for another name",
+                             g->host.name);
     }
-    return st;
+    return ST_OK;
 }
 
 /* The record has the certificates that the machine has presented, so a machine that cannot store new ones becomes overdue. */
 static enum status grant_renewal(struct grant *g, struct error *ret_error)
 {
-    enum status st = keep_terms(g, ret_error);
+    const Raftfs__MachineRecord *record = NULL;
+    enum status st = registry_get(&g->registry, REGISTRY_MACHINES, g->applicant.identity.machine, &record, ret_error);
 
+    if (st == ST_OK)
+        st = keep_terms(g, record, ret_error);
     if (st == ST_OK)
         st = check_deny_list(g, ret_error);
     if (st == ST_OK)
-        st = check_superseded(g, ret_error);
+        st = check_superseded(g, record, ret_error);
     if (st == ST_OK && g->terms.role == ROLE_MOUNT_ONLY) /* a member needs its certificates even if its mount has no user */
         st = check_user(g, ret_error);
     if (st == ST_OK)
@@ -309,47 +328,116 @@ static enum status grant_without_store(struct grant *g, const struct error *caus
         return error_set(ret_error, ST_UNREACHABLE, "the signer cannot read the store: %s", cause->text);
     if (tls_has_issuer(slice_of_field(r->certificates[KIND_MOUNT]), buf_slice(&g->own.next_ca.certificate)))
         g->ca_key = buf_slice(&g->own.next_ca.key);
-    st = keep_terms(g, ret_error);
+    st = keep_terms(g, NULL, ret_error);
     return st == ST_OK && needs_certificates(g) ? issue_certificates(g, ret_error) : st;
 }
 
 /* ---- a join ---- */
 
-/* Binds the invitation to the applicant's keys. The commit is separate, so that only one machine gets any further. */
-static enum status claim_invitation(struct grant *g, const char *key_ids, Raftfs__InvitationRecord **ret_record, struct error *ret_error)
+static enum status find_invitation(struct grant *g, struct registry *registry, Raftfs__InvitationRecord **ret_record,
+                                   struct error *ret_error)
 {
     const struct identity *id = &g->applicant.identity;
+    struct slice presented = slice_of_field(g->applicant.request->invitation);
     Raftfs__InvitationRecord *v = NULL;
-    struct registry registry;
     enum status st;
 
     if (g->now_s > id->expires_s)
         return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation for %s has expired" NEW_INVITATION, id->machine);
-    registry_init(&registry, g->client);
-    st = registry_get(&registry, REGISTRY_INVITATIONS, id->machine, &v, ret_error);
-    if (st == ST_OK && v && !*v->used_by && slice_equal(slice_of_field(v->certificate), slice_of_field(g->applicant.request->invitation))) {
-        v->used_by = field_of_text(key_ids);
-        registry_update(&registry, REGISTRY_INVITATIONS, id->machine, NULL, v);
-        st = registry_commit(&registry, ret_error);
-    }
-    registry_fini(&registry);
-    if (st == ST_OK)
-        st = registry_get(&g->registry, REGISTRY_INVITATIONS, id->machine, &v, ret_error);
+    if (is_reissuing(g) && !tls_has_issuer(presented, slice_of_field(g->response.rotation->certificate)))
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation is from the CA that is being replaced" NEW_INVITATION);
+    st = registry_get(registry, REGISTRY_INVITATIONS, id->machine, &v, ret_error);
     if (st != ST_OK)
         return st;
-    if (!v || !slice_equal(slice_of_field(v->certificate), slice_of_field(g->applicant.request->invitation)))
+    if (!v || !slice_equal(slice_of_field(v->certificate), presented))
         return error_set(ret_error, ST_PERMISSION_DENIED,
                          "the invitation for %s was revoked, or a later one has replaced it" NEW_INVITATION, id->machine);
-    if (strcmp(v->used_by, key_ids) != 0)
-        return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation for %s has already been used" NEW_INVITATION, id->machine);
     *ret_record = v;
     return ST_OK;
+}
+
+/* Binds the invitation to the applicant's keys. The commit is separate, so that only one machine gets any further. */
+static enum status claim_invitation(struct grant *g, Raftfs__InvitationRecord *v, const char *key_ids, struct error *ret_error)
+{
+    const char *name = g->applicant.identity.machine;
+
+    if (*v->used_by && strcmp(v->used_by, key_ids) != 0)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation for %s has already been used" NEW_INVITATION, name);
+    if (*v->used_by)
+        return ST_OK;
+    v->used_by = field_of_text(key_ids);
+    registry_update(&g->claim, REGISTRY_INVITATIONS, name, NULL, v);
+    return registry_commit(&g->claim, ret_error);
+}
+
+/*
+ * Names the applicant, and turns one use of a group's invitation into an invitation for that name, which lasts until the machine has its
+ * record. Sets v->is_granted if it has that already. Fails with ST_STALE if the name is taken, so that the machine makes another key.
+ */
+static enum status claim_share(struct grant *g, Raftfs__InvitationRecord *v, const char *key_id, struct error *ret_error)
+{
+    Raftfs__InvitationRecord share = *v, *earlier = NULL;
+    char group[TLS_NAME_BYTES], *name = g->applicant.identity.machine;
+    const Raftfs__MachineRecord *machine = NULL;
+    bool has_user = false;
+    enum status st;
+
+    memcpy(group, name, sizeof group);
+    identity_name_in_group(group, key_id, name);
+    st = host_parse(name, NULL, &g->host, ret_error);
+    if (st == ST_OK)
+        st = registry_get(&g->claim, REGISTRY_MACHINES, name, &machine, ret_error);
+    if (st == ST_OK)
+        st = registry_get(&g->claim, REGISTRY_INVITATIONS, name, &earlier, ret_error);
+    if (st == ST_OK)
+        st = user_exists(g->client, g->host.user, &has_user, ret_error);
+    if (st != ST_OK)
+        return st;
+    v->is_granted = machine && field_has_text(machine->key_ids, machine->n_key_ids, key_id);
+    if (v->is_granted || (earlier && strcmp(earlier->used_by, key_id) == 0 &&
+                          slice_equal(slice_of_field(earlier->certificate), slice_of_field(v->certificate))))
+        return ST_OK;
+    if (machine || earlier || has_user)
+        return error_set(ret_error, ST_STALE, "the name %s is in use; run raftctl join again", name);
+    if (v->use_count >= v->uses_max)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "all %u uses of the invitation for %s have been used" NEW_INVITATION, v->uses_max,
+                         group);
+    v->use_count++;
+    share.uses_max = share.use_count = 0;
+    share.used_by = field_of_text(key_id);
+    registry_update(&g->claim, REGISTRY_INVITATIONS, group, NULL, v);
+    registry_update(&g->claim, REGISTRY_INVITATIONS, name, NULL, &share);
+    return registry_commit(&g->claim, ret_error);
+}
+
+/* The offered keys are examined only for the holder of an invitation that is in the store. The final commit depends on the claim. */
+static enum status redeem(struct grant *g, Raftfs__InvitationRecord **ret_record, struct error *ret_error)
+{
+    Raftfs__InvitationRecord *v = NULL;
+    struct buf key_ids = {0};
+    enum status st = find_invitation(g, &g->claim, &v, ret_error);
+
+    if (!v)
+        return st;
+    st = applicant_prove_keys(&g->applicant, ret_error);
+    if (st == ST_OK)
+        st = check_deny_list(g, ret_error);
+    for (size_t i = 0; i < g->applicant.count; i++)
+        buf_append_text(&key_ids, g->applicant.certificates[i].key_id);
+    g->is_in_group = v->uses_max && g->applicant.identity.role == ROLE_MOUNT_ONLY;
+    if (st == ST_OK)
+        st = (g->is_in_group ? claim_share : claim_invitation)(g, v, buf_text(&key_ids), ret_error);
+    buf_fini(&key_ids);
+    if (st == ST_OK && v->is_granted)
+        *ret_record = v;
+    return st == ST_OK && !v->is_granted ? find_invitation(g, &g->registry, ret_record, ret_error) : st;
 }
 
 /* Creates the machine's user, and adds a replica, which has no right to add itself. */
 static enum status admit(struct grant *g, Raftfs__InvitationRecord *v, struct error *ret_error)
 {
-    const struct user_spec user = {.name = g->host.user, .prefix = slice_of_text(v->prefix), .is_read_only = v->read_only};
+    const struct user_spec user = {
+        .name = g->host.user, .prefix = slice_of_text(v->prefix), .is_read_only = v->read_only, .shares_role = g->is_in_group};
     const Etcdserverpb__Member *member = NULL;
     struct member_set members;
     enum status st = member_set_read(&members, g->client, false, ret_error);
@@ -361,7 +449,10 @@ static enum status admit(struct grant *g, Raftfs__InvitationRecord *v, struct er
     if (st == ST_OK)
         st = user_ensure(g->client, &user, ret_error);
     v->is_granted = true;
-    registry_update(&g->registry, REGISTRY_INVITATIONS, g->host.name, NULL, v);
+    if (g->is_in_group)
+        registry_delete(&g->registry, REGISTRY_INVITATIONS, g->host.name);
+    else
+        registry_update(&g->registry, REGISTRY_INVITATIONS, g->host.name, NULL, v);
     if (st == ST_OK) /* only a removal takes the keys from a member that has run, or from machines that only mount */
         st = commit_record(g, g->terms.role != ROLE_MOUNT_ONLY && (!member || !*member->name), ret_error);
     member_set_fini(&members);
@@ -371,19 +462,11 @@ static enum status admit(struct grant *g, Raftfs__InvitationRecord *v, struct er
 static enum status grant_join(struct grant *g, struct error *ret_error)
 {
     Raftfs__InvitationRecord *v = NULL;
-    struct buf key_ids = {0};
-    enum status st = check_deny_list(g, ret_error);
+    enum status st = redeem(g, &v, ret_error);
 
-    for (size_t i = 0; i < g->applicant.count; i++)
-        buf_append_text(&key_ids, g->applicant.certificates[i].key_id);
-    if (st == ST_OK && is_reissuing(g) &&
-        !tls_has_issuer(slice_of_field(g->applicant.request->invitation), slice_of_field(g->response.rotation->certificate)))
-        st = error_set(ret_error, ST_PERMISSION_DENIED, "the invitation is from the CA that is being replaced" NEW_INVITATION);
-    if (st == ST_OK)
-        st = claim_invitation(g, buf_text(&key_ids), &v, ret_error);
-    buf_fini(&key_ids);
     if (!v)
         return st;
+    g->lifetime_max_s = v->lifetime_s;
     st = set_terms(g, v->address, v->lifetime_s, ret_error);
     if (st == ST_OK)
         st = issue_certificates(g, ret_error);
@@ -394,6 +477,72 @@ static enum status grant_join(struct grant *g, struct error *ret_error)
     if (st == ST_OK && g->terms.role == ROLE_VOTER)
         st = encrypt_key(g, g->ca_key, &g->response.ca_key, ret_error);
     return st == ST_OK ? share_next_key(g, ret_error) : st;
+}
+
+/* ---- a program ---- */
+
+/* A program that has a certificate of the new CA can only connect to members that trust it. */
+static enum status members_trust_next_ca(struct grant *g, bool *ret_trust, struct error *ret_error)
+{
+    struct member_set members;
+    enum status st = member_set_read(&members, g->client, false, ret_error);
+    bool trust = true;
+
+    for (size_t i = 0; st == ST_OK && trust && i < members.count; i++) {
+        const Raftfs__MachineRecord *m = NULL;
+        st = registry_get(&g->registry, REGISTRY_MACHINES, members.list[i]->name, &m, ret_error);
+        trust = !*members.list[i]->name ||
+                (m && strcmp(m->rotation_id, g->response.rotation->id) == 0 && m->rotation_phase >= RAFTFS__ROTATION__PHASE__TRUST);
+    }
+    member_set_fini(&members);
+    if (st == ST_OK)
+        *ret_trust = trust;
+    return st;
+}
+
+static enum status choose_program_ca(struct grant *g, struct slice *ret_key, struct error *ret_error)
+{
+    bool uses_next = false;
+    enum status st = g->response.rotation && !is_reissuing(g) ? members_trust_next_ca(g, &uses_next, ret_error) : ST_OK;
+
+    *ret_key = uses_next ? credentials_find_ca_key(&g->own, g->response.rotation->id) : g->ca_key;
+    return st;
+}
+
+/* A program has no record, and only the removal of its user ends its access. Expiry is therefore final, so that the name can be reused. */
+static enum status grant_program(struct grant *g, struct error *ret_error)
+{
+    const struct identity *id = &g->applicant.identity;
+    const struct tls_subject subject = {
+        .common_name = id->common_name, .key = slice_of_field(g->applicant.request->certificates[0]), .lifetime_s = id->lifetime_s};
+    struct slice bundle = buf_slice(&g->own.ca.certificate), key = {0};
+    struct buf text = {0};
+    struct bundle_entry ca;
+    bool exists = false;
+    enum status st = check_deny_list(g, ret_error);
+
+    if (st == ST_OK)
+        st = user_exists(g->client, id->common_name, &exists, ret_error);
+    if (st == ST_OK && !exists)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the certificate's user does not exist; see raftctl user list");
+    if (st == ST_OK && g->now_s > id->expires_s)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the certificate has expired; issue another with raftctl certificate on a voter");
+    if (st == ST_OK)
+        st = choose_program_ca(g, &key, ret_error);
+    if (st != ST_OK)
+        return st;
+    for (struct slice rest = bundle; bundle_next(&rest, &ca);)
+        bundle_add(&text, ca.certificate);
+    g->response.ca_bundle = move_to_arena(g, &text);
+    if (!g->applicant.request->is_forced && g->now_s < id->due_s && tls_has_issuer(subject.key, bundle_find_for_key(bundle, key)))
+        return ST_OK;
+    buf_init(&text);
+    if (!tls_issue(&subject, bundle, key, &text))
+        return error_set(ret_error, ST_UNREACHABLE, AUTHORITY_CANNOT_SIGN);
+    g->issued[0] = move_to_arena(g, &text);
+    g->response.certificates = g->issued;
+    g->response.n_certificates = 1;
+    return ST_OK;
 }
 
 /* ---- one request ---- */
@@ -414,6 +563,10 @@ static enum status decide(struct grant *g, struct grantor *grantor, struct slice
         return has_store ? st : ST_UNREACHABLE;
     if (!has_store)
         return grant_without_store(g, &grantor->store_error, ret_error);
+    if (g->applicant.request->is_program) {
+        identity_date_program(&g->applicant.identity, g->now_s);
+        return grant_program(g, ret_error);
+    }
     return g->applicant.request->invitation.len ? grant_join(g, ret_error) : grant_renewal(g, ret_error);
 }
 
@@ -435,6 +588,7 @@ enum status grant_request(struct grantor *grantor, struct slice request, struct 
 
     arena_init(&g.arena);
     registry_init(&g.registry, g.client);
+    registry_init(&g.claim, g.client);
     raftfs__signer_response__init(&g.response);
     if (st == ST_OK)
         st = decide(&g, grantor, request, ret_error);
@@ -449,7 +603,9 @@ enum status grant_request(struct grantor *grantor, struct slice request, struct 
         buf_clear(out);
         st = error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
     }
-    if (st == ST_OK && g.response.n_certificates)
+    if (st == ST_OK && g.response.n_certificates && g.applicant.request->is_program)
+        admin_print("issued a certificate: user=%s key=%s", g.applicant.identity.common_name, g.applicant.identity.key_id);
+    else if (st == ST_OK && g.response.n_certificates)
         printf("issued certificates: machine=%s role=%s key=%s\n", g.host.name, role_name(g.terms.role),
                g.applicant.certificates[0].key_id);
     if (st == ST_OK && (g.response.ca_key.len || g.response.next_key.len))
@@ -457,6 +613,8 @@ enum status grant_request(struct grantor *grantor, struct slice request, struct 
     buf_fini(&g.issuers);
     credentials_fini(&g.own);
     registry_fini(&g.registry);
+    registry_fini(&g.claim);
+    buf_fini(&g.sans);
     arena_fini(&g.arena);
     return st;
 }

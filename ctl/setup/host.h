@@ -20,6 +20,7 @@ struct host {
     char address[HOST_ADDRESS_BYTES_MAX + 1];         /* in canonical form; this and the URLs are empty if it only mounts */
     char client_url[HOST_URL_BYTES], peer_url[HOST_URL_BYTES];
     bool has_host_name; /* the address is not an IP address */
+    const char *sans;   /* the extra names for its certificate, separated by commas; NULL: keep the current ones */
 };
 
 /* Validates both texts. `address` is NULL for a machine that only mounts. Fails with ST_NOT_UNDERSTOOD. Pure. */

@@ -22,6 +22,7 @@ static const struct option_row rows[] = {
      "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot."},
     {"bump-revision", OPTION_NUMBER, SETUP_FIELD(bump_revision), "0", 0, RESTORE_BUMP_MAX,
      "With --from: skip this many revisions, and discard the history."},
+    SETUP_SAN_ROW,
     SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
 };
@@ -29,6 +30,7 @@ static const struct option_row rows[] = {
 struct init {
     struct setup_arguments arguments;
     char *source; /* the absolute path of --from, or NULL */
+    const char *sans;
     struct host host;
     struct local_member local;
     struct key_pair ca;
@@ -165,12 +167,15 @@ static enum status init(struct init *i, struct error *ret_error)
         st = check_machine(i, ret_error);
     if (st != ST_OK)
         return st;
+    i->host.sans = i->sans;
     if (!i->local.has_data || i->local.is_founding) {
         st = found_cluster(i, ret_error);
     } else {
         printf("this machine is already member %s at %s\n", i->host.name, i->host.address);
         st = machine_systemctl("enable", MACHINE_SERVICE, ret_error);
     }
+    if (st == ST_OK && i->sans && i->local.has_data)
+        st = renewal_run(&(struct renewal_options){.is_forced = true, .sans = i->sans}, ret_error);
     if (st == ST_OK)
         st = renewal_enable(ret_error);
     /* The first report shows that the signer works, which every join needs. */
@@ -186,8 +191,10 @@ static enum status init(struct init *i, struct error *ret_error)
 static enum status run_init(struct command_call *call, struct error *ret_error)
 {
     struct init i = {.arguments = *(const struct setup_arguments *)call->conf};
-    enum status st;
+    enum status st = setup_get_sans(call, &i.sans, ret_error);
 
+    if (st != ST_OK)
+        return st;
     if (i.arguments.bump_revision && !*i.arguments.from)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--bump-revision needs --from BACKUP");
     if (*i.arguments.from) {

@@ -11,13 +11,14 @@
 
 static const struct table_column columns[] = {
     {"NAME", "name", false},       {"ROLE", "role", false},   {"ADDRESS", "address", false}, {"PREFIX", "prefix", false},
-    {"WRITE", "may_write", false}, {"STATE", "state", false}, {"EXPIRES", "expires", false},
+    {"WRITE", "may_write", false}, {"STATE", "state", false}, {"EXPIRES", "expires", false}, {"LEFT", "uses_left", true},
 };
 
 static void add_row(void *arg, const char *name, const void *record)
 {
     const Raftfs__InvitationRecord *v = record;
     struct table *t = arg;
+    uint32_t left = v->uses_max ? v->uses_max - v->use_count : !*v->used_by;
     struct identity id;
 
     if (!identity_read(slice_of_field(v->certificate), &id))
@@ -30,8 +31,9 @@ static void add_row(void *arg, const char *name, const void *record)
         table_add_unknown(t);
     table_add_text(t, slice_of_text(v->prefix));
     table_add_bool(t, !v->read_only);
-    table_add_text(t, slice_of_text(*v->used_by ? "used" : clock_wall_ns() / NS_PER_S > id.expires_s ? "expired" : "open"));
+    table_add_text(t, slice_of_text(!left ? "used" : clock_wall_ns() / NS_PER_S > id.expires_s ? "expired" : "open"));
     table_add_time(t, id.expires_s);
+    table_add_number(t, left);
 }
 
 static enum status run_list(struct command_call *call, struct error *ret_error)
@@ -66,7 +68,9 @@ static enum status run_revoke(struct command_call *call, struct error *ret_error
         st = registry_commit(&registry, ret_error);
         if (st == ST_OK)
             printf("revoked the invitation for %s%s\n", name,
-                   *v->used_by ? "; the machine that has used it keeps its access until you remove it" : "");
+                   v->uses_max   ? "; machines that have joined keep their access until you remove them"
+                   : *v->used_by ? "; the machine that has used it keeps its access until you remove it"
+                                 : "");
     } else if (st == ST_OK) {
         st = error_set(ret_error, ST_NOT_FOUND, "there is no invitation for \"%s\"; see raftctl invitations", name);
     }

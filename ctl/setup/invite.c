@@ -20,6 +20,8 @@
 #include "proto/wire.h"
 
 #define VALID_DEFAULT_S (3 * 3600LL)
+#define GROUP_USES_MAX 1000000
+#define GROUP_NAME_BYTES_MAX (HOST_NAME_BYTES_MAX - 1 - GROUP_KEY_DIGITS)
 #define EXPIRED_DELETES_MAX 16 /* per invitation, to stay far below --max-txn-ops */
 
 static const struct option_row invite_rows[] = {
@@ -30,6 +32,8 @@ static const struct option_row invite_rows[] = {
     {"prefix", OPTION_TEXT, SETUP_FIELD(prefix), "/", 0, 0, "PATH\tKey prefix that a machine other than a voter mounts and has rights on."},
     {"read-write", OPTION_BOOL, SETUP_FIELD(is_read_write), "false", 0, 0, "Allow that machine to write. Voters always may."},
     {"valid", OPTION_SECONDS, SETUP_FIELD(valid_s), "3h", 1, 365 * DAY_S, "DURATION\tHow long the invitation can be used."},
+    {"uses", OPTION_NUMBER, SETUP_FIELD(uses), NULL, 1, GROUP_USES_MAX,
+     "With --mount-only: let this many machines join. NAME is their group, and each gets a name of its own."},
     SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
 };
@@ -175,6 +179,8 @@ static enum status store_invitation(struct invite *v, struct client *c, struct e
     record.prefix = field_of_text(buf_text(&v->prefix));
     record.read_only = is_read_only(v);
     record.lifetime_s = setup_get_lifetime_s(&v->arguments, LIFETIME_DEFAULT_S);
+    record.uses_max = (uint32_t)v->arguments.uses;
+    record.used_by = field_of_text(record.uses_max ? "a group" : "");
     registry_init(&registry, c);
     registry_update(&registry, REGISTRY_INVITATIONS, v->host.name, NULL, &record);
     st = check_records(v, &registry, ret_error);
@@ -199,7 +205,7 @@ static enum status prepare_cluster(struct client *c, void *arg, struct error *re
         st = cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error);
     if (st == ST_OK)
         st = finish_removal(v, c, ret_error);
-    if (st == ST_OK)
+    if (st == ST_OK && !v->arguments.uses)
         st = check_user(v, c, &has_user, ret_error);
     if (st == ST_OK)
         st = store_invitation(v, c, ret_error);
@@ -225,6 +231,7 @@ static enum status print_invitation(struct invite *v, int64_t valid_s, struct er
     invitation.endpoints = field_of_text(buf_text(&v->endpoints));
     invitation.prefix = field_of_text(buf_text(&v->prefix));
     invitation.read_only = is_read_only(v);
+    invitation.is_for_group = v->arguments.uses > 0;
     invitation.ca_certificate = field_of_text(buf_text(&v->ca.certificate));
     invitation.certificate = field_of_text(buf_text(&v->credential.certificate));
     invitation.key = field_of_text(buf_text(&v->credential.key));
@@ -267,6 +274,11 @@ static enum status check_arguments(struct invite *v, struct error *ret_error)
         return st;
     if (a->is_mount_only + a->is_replica + a->is_tiebreaker > 1)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mount-only, --replica and --tiebreaker exclude each other; keep one");
+    if (a->uses && !a->is_mount_only)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--uses needs --mount-only; invite each member by itself");
+    if (a->uses && strlen(a->words[0]) > GROUP_NAME_BYTES_MAX)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\": the NAME of a group has at most %d characters; choose a shorter one",
+                         a->words[0], GROUP_NAME_BYTES_MAX);
     if (!a->is_mount_only && !a->words[1])
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "a member needs an ADDRESS: raftctl invite NAME (ADDRESS [--replica | --tiebreaker] | --mount-only)");
@@ -296,7 +308,8 @@ const struct command invite_command = {
     .name = "invite",
     .arguments = "NAME [ADDRESS]",
     .summary = "Print an invitation for another machine.",
-    .details = "ADDRESS is required without --mount-only. The invitation works once, and is secret until then: pass it through ssh.",
+    .details = "ADDRESS is required without --mount-only. The invitation works once, or as often as --uses says.\n"
+               "It is secret until then: pass it through ssh.",
     .example = "raftctl invite b 10.0.0.2 | ssh b raftctl join",
     .kind = COMMAND_SETUP,
     COMMAND_CONF(struct setup_arguments),

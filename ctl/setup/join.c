@@ -14,6 +14,7 @@
 #include "ctl/setup/catch_up.h"
 #include "ctl/setup/client_config.h"
 #include "ctl/setup/commands.h"
+#include "ctl/setup/credentials.h"
 #include "ctl/setup/enroll.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/member_config.h"
@@ -23,7 +24,7 @@
 
 #define READ_BYTES 16384
 
-static const struct option_row rows[] = {SETUP_TIMEOUT_ROW};
+static const struct option_row rows[] = {SETUP_SAN_ROW, SETUP_TIMEOUT_ROW};
 
 struct join {
     const Raftfs__Invitation *invitation;
@@ -222,6 +223,7 @@ static enum status join(struct join *j, struct error *ret_error)
 {
     struct client_conf cluster = cluster_client_conf(j->invitation->endpoints, j->is_voter);
     enum status st = machine_lock(ret_error);
+    struct identity id;
 
     if (st == ST_OK)
         st = check_machine(j, ret_error);
@@ -229,7 +231,8 @@ static enum status join(struct join *j, struct error *ret_error)
         st = enroll(j->invitation, &j->host, &j->local, j->timeout_ns, ret_error);
     if (st != ST_OK)
         return st;
-    printf("installed the certificates of %s\n", j->host.name);
+    printf("installed the certificates of %s\n",
+           credentials_read_identity(&id) ? id.machine : j->host.name); /* a signer names the machines of a group */
     return j->is_member ? join_as_member(j, &cluster, ret_error) : join_to_mount(j, &cluster, ret_error);
 }
 
@@ -238,12 +241,15 @@ static enum status run_join(struct command_call *call, struct error *ret_error)
     const struct setup_arguments *a = call->conf;
     Raftfs__Invitation *invitation = NULL;
     struct join j = {0};
+    const char *sans = NULL;
     struct buf text = {0};
     struct arena arena;
     enum status st;
 
     arena_init(&arena);
-    st = read_text(a->words[0], &text, ret_error);
+    st = setup_get_sans(call, &sans, ret_error);
+    if (st == ST_OK)
+        st = read_text(a->words[0], &text, ret_error);
     if (st == ST_OK)
         st = invitation_decode(buf_slice(&text), &arena, &invitation, &j.host, ret_error);
     if (st == ST_OK) {
@@ -252,7 +258,8 @@ static enum status run_join(struct command_call *call, struct error *ret_error)
         j.is_voter = j.is_tiebreaker || invitation->role == RAFTFS__INVITATION__ROLE__VOTER;
         j.is_member = invitation->role != RAFTFS__INVITATION__ROLE__MOUNT_ONLY;
         j.timeout_ns = a->timeout_ns;
-        st = join(&j, ret_error);
+        j.host.sans = sans;
+        st = sans && !j.is_member ? error_set(ret_error, ST_NOT_UNDERSTOOD, SETUP_SAN_NEEDS_MEMBER) : join(&j, ret_error);
     }
     buf_fini(&j.endpoints);
     buf_fini(&text);

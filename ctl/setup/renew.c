@@ -5,6 +5,7 @@
 
 #include "common/escape.h"
 #include "ctl/certs/bundle.h"
+#include "ctl/setup/agent.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/commands.h"
 #include "ctl/setup/credentials.h"
@@ -13,8 +14,9 @@
 
 static const struct option_row renew_rows[] = {
     SETUP_LIFETIME_ROWS,
+    SETUP_SAN_ROW,
     {"watch", OPTION_BOOL, SETUP_FIELD(is_watching), "false", 0, 0,
-     "Keep running: renew at half of the lifetime, and follow raftctl rotate-ca."},
+     "Keep running: renew at half of the lifetime, and follow the members and raftctl rotate-ca."},
     SETUP_TIMEOUT_ROW,
 };
 
@@ -23,14 +25,19 @@ static const struct option_row certificate_rows[] = {SETUP_LIFETIME_ROWS};
 static enum status run_renew(struct command_call *call, struct error *ret_error)
 {
     const struct setup_arguments *a = call->conf;
-    const struct renewal_options options = {.is_forced = true, .lifetime_s = setup_get_lifetime_s(a, 0), .timeout_ns = a->timeout_ns};
+    struct renewal_options options = {.is_forced = true, .lifetime_s = setup_get_lifetime_s(a, 0), .timeout_ns = a->timeout_ns};
+    enum status st = setup_get_sans(call, &options.sans, ret_error);
 
+    if (st != ST_OK)
+        return st;
+    if (a->is_watching && options.sans)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--watch keeps the extra names; to change them, run raftctl renew without --watch");
     if (a->is_watching && options.lifetime_s)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--watch keeps the lifetime; to change it, run raftctl renew without --watch");
     if (access(MACHINE_CLIENT_CA, F_OK) < 0)
         return error_set(ret_error, ST_NOT_FOUND, MACHINE_CLIENT_CA " is missing; set up this machine with raftctl init or raftctl join");
     if (a->is_watching)
-        renewal_watch();
+        agent_run(AGENT_ENDPOINTS | AGENT_CERTIFICATES);
     return renewal_run(&options, ret_error);
 }
 

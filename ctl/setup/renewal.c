@@ -1,14 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/setup/renewal.h"
 
-#include <poll.h>
 #include <stdio.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/units.h"
 #include "ctl/certs/bundle.h"
+#include "ctl/setup/arguments.h"
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/member_config.h"
 #include "ctl/setup/signer_call.h"
@@ -16,9 +15,6 @@
 #define RENEW_SERVICE "raftfs-renew.service"
 #define SIGNER_SERVICE "raftfs-signer.service"
 #define ROUNDS_MAX 4 /* a change is reported by the next round, which may bring another change */
-#define PAUSE_MIN_MS 1000
-#define PAUSE_MAX_MS 60000
-#define CHECKS_PER_LIFETIME 20
 
 struct renewal {
     struct renewal_options options;
@@ -27,7 +23,6 @@ struct renewal {
     struct identity mount;
     struct machine_terms terms; /* points into `local` and `mount` */
     bool has_changed;           /* in this round */
-    Raftfs__Rotation__Phase phase;
 };
 
 /* The certificates of release 0.3.0 have no role. As in that release, raftctl renew on a voter does not need the member's data. */
@@ -52,11 +47,14 @@ static enum status read_machine(struct renewal *r, struct error *ret_error)
     if (!identity_read(buf_slice(&r->own.pairs[KIND_MOUNT].certificate), &r->mount))
         r->mount = (struct identity){.lifetime_s = LIFETIME_DEFAULT_S};
     *t = (struct machine_terms){r->mount.machine, r->local.host.address, r->mount.role,
-                                r->options.lifetime_s ? r->options.lifetime_s : r->mount.lifetime_s};
+                                r->options.lifetime_s ? r->options.lifetime_s : r->mount.lifetime_s, NULL};
+    r->local.host.sans = r->options.sans;
     if (t->role == ROLE_UNKNOWN)
         t->role = infer_role(r);
     if (t->role != ROLE_MOUNT_ONLY && !r->local.is_configured)
         return error_set(ret_error, ST_NOT_FOUND, MACHINE_CLUSTER_ENV " is missing; finish raftctl init or raftctl join first");
+    if (t->role == ROLE_MOUNT_ONLY && r->options.sans)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, SETUP_SAN_NEEDS_MEMBER);
     if (t->role == ROLE_VOTER)
         t->name = r->local.host.name;
     if (!*t->name)
@@ -91,10 +89,12 @@ static enum status renew_locally(struct renewal *r, struct error *ret_error)
 
 static enum status call_signer(struct renewal *r, struct error *ret_error)
 {
-    struct signer_call call = {
-        .timeout_ns = r->options.timeout_ns, .credentials = &r->own, .certificate_count = role_certificate_count(r->terms.role)};
+    struct signer_call call = {.client = r->options.client,
+                               .timeout_ns = r->options.timeout_ns,
+                               .credentials = &r->own,
+                               .certificate_count = role_certificate_count(r->terms.role)};
     const Raftfs__SignerResponse *response = NULL;
-    struct buf endpoints = {0};
+    struct buf endpoints = {0}, sans = {0};
     struct arena arena;
     enum status st = cluster_read_endpoints(&endpoints, ret_error);
 
@@ -104,18 +104,20 @@ static enum status call_signer(struct renewal *r, struct error *ret_error)
     call.request.address = field_of_text(r->terms.address);
     call.request.is_forced = r->options.is_forced;
     call.request.lifetime_s = r->options.lifetime_s;
+    if (st == ST_OK && r->terms.role != ROLE_MOUNT_ONLY)
+        st = credentials_choose_sans(&r->local.host, &sans, ret_error);
+    call.sans = buf_text(&sans);
     if (st == ST_OK)
         st = signer_call(&call, &arena, &response, ret_error);
-    if (st == ST_OK) {
-        r->phase = response->rotation ? response->rotation->phase : RAFTFS__ROTATION__PHASE__NONE;
+    if (st == ST_OK)
         st = credentials_install(&r->own, response, &r->has_changed, ret_error);
-    }
     if (st == ST_OK && response->n_certificates)
         print_renewed(r);
     else if (st == ST_OK && r->has_changed)
         printf("updated the CA files of %s\n", r->terms.name);
     arena_fini(&arena);
     buf_fini(&endpoints);
+    buf_fini(&sans);
     return st;
 }
 
@@ -130,6 +132,8 @@ static enum status run_round(struct renewal *r, struct error *ret_error)
     if (st == ST_OK && !(is_voter && r->options.is_forced))
         st = call_signer(r, ret_error);
     r->options.is_forced = false;
+    r->options.lifetime_s = 0;
+    r->options.sans = NULL;
     return st;
 }
 
@@ -150,48 +154,6 @@ static enum status renew(struct renewal *r, struct error *ret_error)
 enum status renewal_run(const struct renewal_options *options, struct error *ret_error)
 {
     return renew(&(struct renewal){.options = *options}, ret_error);
-}
-
-static int64_t certificate_change_ns(void)
-{
-    struct stat file;
-
-    return stat(MACHINE_MOUNT_CERT, &file) == 0 ? file.st_ctim.tv_sec * NS_PER_S + file.st_ctim.tv_nsec : 0;
-}
-
-/* Ends early if the certificate has been replaced, because the new one must be reported and may have a shorter lifetime. */
-static void pause_for(int64_t pause_ms, int64_t change_ns)
-{
-    do {
-        poll(NULL, 0, PAUSE_MIN_MS);
-        pause_ms -= PAUSE_MIN_MS;
-    } while (pause_ms >= PAUSE_MIN_MS && certificate_change_ns() == change_ns);
-}
-
-/* The pause is short after a start, a new failure or a new phase of a rotation, and doubles while nothing changes. */
-_Noreturn void renewal_watch(void)
-{
-    Raftfs__Rotation__Phase phase = RAFTFS__ROTATION__PHASE__NONE;
-    struct error last = {0};
-
-    for (int64_t pause_ms = PAUSE_MIN_MS;; pause_ms *= 2) {
-        int64_t change_ns = certificate_change_ns(), limit_ms;
-        struct renewal r = {.phase = phase, .terms.lifetime_s = LIFETIME_DEFAULT_S};
-        struct error error = {0};
-        if (renew(&r, &error) == ST_OK)
-            error = (struct error){0};
-        if (strcmp(error.text, last.text) != 0)
-            fprintf(stderr, "raftctl: %s%s\n", *error.text ? "cannot renew or report the certificates: " : "the renewal works again",
-                    error.text);
-        if (r.phase != phase || (*error.text && !*last.text))
-            pause_ms = PAUSE_MIN_MS;
-        limit_ms = r.terms.lifetime_s * 1000 / CHECKS_PER_LIFETIME;
-        pause_ms = pause_ms < limit_ms ? pause_ms : limit_ms;
-        pause_ms = pause_ms < PAUSE_MAX_MS ? pause_ms : PAUSE_MAX_MS;
-        phase = r.phase;
-        last = error;
-        pause_for(pause_ms, change_ns);
-    }
 }
 
 enum status renewal_enable(struct error *ret_error)

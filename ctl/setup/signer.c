@@ -1,9 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl signer. It fetches requests from the raftd on this machine, so it needs no port, and raftd needs no access to the CA's key. */
+/*
+ * raftctl signer. It fetches requests from the raftd on this machine, so it needs no port, and raftd needs no access to the CA's key.
+ * A second thread keeps this voter's own certificates and CA keys up to date, so that raftfs-renew.service needs no access either.
+ */
 #include <poll.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
 
 #include "common/clock.h"
+#include "ctl/setup/agent.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/authority.h"
 #include "ctl/setup/cluster.h"
@@ -50,30 +57,51 @@ static void serve(struct client *client, struct error *last, struct error *ret_e
     buf_fini(&response);
 }
 
+static void *renew_own_certificates(void *arg)
+{
+    (void)arg;
+    agent_run(AGENT_CERTIFICATES);
+}
+
+static enum status check_ca(struct error *ret_error)
+{
+    struct key_pair ca = {0};
+    enum status st = authority_load(&ca, ret_error);
+
+    key_pair_fini(&ca);
+    return st;
+}
+
 static enum status run_signer(struct command_call *call, struct error *ret_error)
 {
     struct client_conf conf = cluster_client_conf(HOST_LOCAL_URL, true);
+    enum status st = check_ca(ret_error);
     struct error last = {0};
+    pthread_t thread;
+    int error;
 
     (void)call;
+    if (st != ST_OK)
+        return st;
+    error = pthread_create(&thread, NULL, renew_own_certificates, NULL);
+    if (error)
+        return error_set(ret_error, ST_IO, "cannot start a thread: %s", strerror(error));
     conf.timeout_ns = TIMEOUT_NS;
-    for (;; poll(NULL, 0, RECONNECT_PAUSE_MS)) {
-        struct key_pair ca = {0};
+    do {
         struct client client;
-        enum status st = authority_load(&ca, ret_error);
-        key_pair_fini(&ca);
-        if (st != ST_OK)
-            return st;
         if (client_open(&client, &conf, ret_error) == ST_OK)
             serve(&client, &last, ret_error);
         client_close(&client);
         report("waiting for raftd", ret_error, &last);
-    }
+        poll(NULL, 0, RECONNECT_PAUSE_MS);
+    } while (check_ca(ret_error) == ST_OK);
+    fprintf(stderr, "raftctl: %s\n", ret_error->text);
+    _exit(EXIT_FAILURE); /* exit would free OpenSSL's state while the other thread uses it */
 }
 
 const struct command signer_command = {
     .name = "signer",
-    .summary = "Issue certificates to other machines.",
+    .summary = "Issue certificates to this and other machines.",
     .details = "raftfs-signer.service runs this command on each voter that has the CA's key.",
     .example = "raftctl signer",
     .kind = COMMAND_SETUP,

@@ -2,6 +2,7 @@
 #include "ctl/setup/signer_call.h"
 
 #include <poll.h>
+#include <stdio.h>
 #include <sys/random.h>
 
 #include "common/clock.h"
@@ -48,6 +49,8 @@ static enum status encode_request(struct exchange *x, struct error *ret_error)
     struct buf held = {0}, body = {0};
     bool ok;
 
+    r.sets_sans = x->call->sans != NULL;
+    r.sans = field_of_text(r.sets_sans ? x->call->sans : "");
     r.certificates = certificates;
     r.n_certificates = x->call->certificate_count;
     for (size_t i = 0; i < r.n_certificates; i++) {
@@ -91,32 +94,61 @@ static enum status decode_response(struct exchange *x, struct slice bytes, struc
                      r->reason);
 }
 
-/* Calls the first endpoint that accepts a connection, and advances *endpoints past it. ST_UNREACHABLE: another signer may succeed. */
+/* ST_UNREACHABLE: another signer may succeed. */
+static enum status call_member(struct exchange *x, struct client *client, struct error *ret_error)
+{
+    const struct client_conf *own = client->conf;
+    struct client_conf patient = *own;
+    struct buf bytes = {0};
+    struct error error;
+    enum status st;
+
+    patient.timeout_ns = CALL_TIMEOUT_NS;
+    client->conf = &patient;
+    st = client_call(client, CERT_REQUEST_PATH, buf_slice(&x->request), &bytes, &error);
+    client->conf = own;
+    if (st == ST_OK)
+        st = decode_response(x, buf_slice(&bytes), ret_error);
+    else if (x->response) /* what a signer has said is the better explanation */
+        st = error_set(ret_error, ST_UNREACHABLE, "%s", x->response->reason);
+    else
+        st = error_set(ret_error, ST_UNREACHABLE, "cannot reach raftfs-signer.service on any voter: %s", error.text);
+    buf_fini(&bytes);
+    return st;
+}
+
+/* Calls the first endpoint that accepts a connection, and advances *endpoints past it. */
 static enum status call_next(struct exchange *x, struct slice *endpoints, struct error *ret_error)
 {
     struct client_conf conf = x->call->cluster;
-    struct buf bytes = {0};
     struct client client;
-    struct error error;
     enum status st;
 
     conf.endpoints = (const char *)endpoints->data;
     conf.allows_expired = true;
-    conf.timeout_ns = CALL_TIMEOUT_NS;
     st = client_open(&client, &conf, ret_error);
-    if (st == ST_OK && client_call(&client, CERT_REQUEST_PATH, buf_slice(&x->request), &bytes, &error) == ST_OK)
-        st = decode_response(x, buf_slice(&bytes), ret_error);
-    else if (st == ST_OK && x->response) /* what a signer has said is the better explanation */
-        st = error_set(ret_error, ST_UNREACHABLE, "%s", x->response->reason);
-    else if (st == ST_OK)
-        st = error_set(ret_error, ST_UNREACHABLE, "cannot reach raftfs-signer.service on any voter: %s", error.text);
+    if (st == ST_OK)
+        st = call_member(x, &client, ret_error);
     if (st == ST_UNREACHABLE && !grpc_channel_is_connected(client.channel))
         endpoints->len = 0;
     for (unsigned i = 0; i <= client.connected; i++)
         slice_cut_at(endpoints, ',');
     client_close(&client);
-    buf_fini(&bytes);
     return st;
+}
+
+/* A certificate without the extra names is still better than an expired one. */
+static void warn_of_lost_sans(const struct exchange *x)
+{
+    struct buf found = {0};
+
+    if (!x->call->sans || !*x->call->sans || x->response->n_certificates <= KIND_MEMBER)
+        return;
+    identity_list_sans(slice_of_field(x->response->certificates[KIND_MEMBER]), &found);
+    if (!buf_len(&found))
+        fprintf(stderr, "raftctl: warning: the signer has left out the extra names; upgrade all voters, and run raftctl renew --san %s\n",
+                x->call->sans);
+    buf_fini(&found);
 }
 
 enum status signer_call(const struct signer_call *call, struct arena *arena, const Raftfs__SignerResponse **ret_response,
@@ -128,7 +160,7 @@ enum status signer_call(const struct signer_call *call, struct arena *arena, con
     enum status st = encode_request(&x, ret_error);
 
     if (st == ST_OK)
-        st = call_next(&x, &endpoints, ret_error);
+        st = call->client ? call_member(&x, call->client, ret_error) : call_next(&x, &endpoints, ret_error);
     while (st == ST_UNREACHABLE && (endpoints.len || clock_monotonic_ns() < deadline_ns)) {
         if (!endpoints.len) {
             poll(NULL, 0, RETRY_PAUSE_MS);
@@ -136,8 +168,10 @@ enum status signer_call(const struct signer_call *call, struct arena *arena, con
         }
         st = call_next(&x, &endpoints, ret_error);
     }
-    if (st == ST_OK)
+    if (st == ST_OK) {
+        warn_of_lost_sans(&x);
         *ret_response = x.response;
+    }
     buf_fini(&x.request);
     return st;
 }

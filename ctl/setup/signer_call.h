@@ -7,11 +7,13 @@
 
 struct signer_call {
     struct client_conf cluster;
-    int64_t timeout_ns; /* 0: try each endpoint once */
+    struct client *client; /* an open connection to try before the endpoints; may be NULL */
+    int64_t timeout_ns;    /* 0: try each endpoint once */
     const struct credentials *credentials;
     size_t certificate_count;
     Raftfs__SignerRequest request; /* signer_call fills the fields that follow from the credentials */
     struct slice invitation_key;
+    const char *sans; /* the extra names for a member's certificate; may be NULL */
 };
 
 /* Blocks until a signer has granted the request. Fails with ST_STALE if the keys are denied. The arena owns the response. */

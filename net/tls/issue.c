@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "net/tls/issue.h"
 
+#include <arpa/inet.h>
 #include <inttypes.h>
+#include <openssl/core_names.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
@@ -16,6 +18,8 @@
 
 #define SECONDS_PER_DAY 86400LL
 #define SERIAL_BITS 127 /* random, so that serial numbers are unique */
+#define RSA_BITS_MIN 2048
+#define RSA_BITS_MAX 4096
 
 static void set_serial(X509 *x)
 {
@@ -256,6 +260,66 @@ bool tls_describe(struct slice pem, struct tls_description *ret_description)
     tls_file_fini(&file);
     ERR_clear_error();
     return ok;
+}
+
+static bool is_usual_key(const EVP_PKEY *key)
+{
+    char curve[TLS_NAME_BYTES];
+    size_t exponent = 0;
+
+    if (EVP_PKEY_is_a(key, "RSA"))
+        return EVP_PKEY_get_bits(key) >= RSA_BITS_MIN && EVP_PKEY_get_bits(key) <= RSA_BITS_MAX &&
+               EVP_PKEY_get_size_t_param(key, OSSL_PKEY_PARAM_RSA_E, &exponent) == 1 && exponent <= UINT32_MAX;
+    return EVP_PKEY_is_a(key, "EC") && EVP_PKEY_get_group_name(key, curve, sizeof curve, NULL) == 1 &&
+           (strcmp(curve, SN_X9_62_prime256v1) == 0 || strcmp(curve, SN_secp384r1) == 0 || strcmp(curve, SN_secp521r1) == 0);
+}
+
+bool tls_has_usual_key(struct slice pem)
+{
+    struct tls_file file = {0};
+    const EVP_PKEY *key;
+    bool is_usual;
+
+    tls_file_parse(pem, &file);
+    key = X509_get0_pubkey(sk_X509_value(file.certificates, 0));
+    is_usual = key && is_usual_key(key);
+    tls_file_fini(&file);
+    ERR_clear_error();
+    return is_usual;
+}
+
+static void append_host(const GENERAL_NAME *name, struct buf *out)
+{
+    int type = 0;
+    const ASN1_STRING *value = GENERAL_NAME_get0_value(name, &type);
+    struct slice bytes = {0};
+    char text[INET6_ADDRSTRLEN];
+
+    if (type == GEN_DNS || type == GEN_IPADD)
+        bytes = slice_of(ASN1_STRING_get0_data(value), (size_t)ASN1_STRING_length(value));
+    if (type == GEN_IPADD && bytes.len != sizeof(struct in_addr) && bytes.len != sizeof(struct in6_addr))
+        return;
+    if (type == GEN_IPADD)
+        bytes = slice_of_text(inet_ntop(bytes.len == sizeof(struct in_addr) ? AF_INET : AF_INET6, bytes.data, text, sizeof text));
+    if (bytes.len && !memchr(bytes.data, 0, bytes.len)) {
+        buf_append_slice(out, bytes);
+        buf_append_byte(out, 0);
+    }
+}
+
+void tls_list_hosts(struct slice pem, struct buf *out)
+{
+    struct tls_file file = {0};
+    GENERAL_NAMES *names = NULL;
+
+    tls_file_parse(pem, &file);
+    if (sk_X509_num(file.certificates) > 0)
+        names = X509_get_ext_d2i(sk_X509_value(file.certificates, 0), NID_subject_alt_name, NULL, NULL);
+    for (int i = 0; i < sk_GENERAL_NAME_num(names); i++)
+        append_host(sk_GENERAL_NAME_value(names, i), out);
+    GENERAL_NAMES_free(names);
+    tls_file_fini(&file);
+    ERR_clear_error();
 }
 
 bool tls_covers_host(struct slice pem, const char *host)

@@ -38,6 +38,10 @@ struct tls_description {
     int64_t begin_s, end_s;                                                        /* Unix times */
 };
 bool tls_describe(struct slice pem, struct tls_description *ret_description) MUST_CHECK;
+/* Returns whether the key is cheap to use: on the curve P-256, P-384 or P-521, or RSA with 2,048 to 4,096 bits and a 32-bit exponent. */
+bool tls_has_usual_key(struct slice pem);
+/* Appends the DNS names and IP addresses among the subject alternative names, each followed by a NUL. */
+void tls_list_hosts(struct slice pem, struct buf *out);
 bool tls_covers_host(struct slice pem, const char *host);
 /* Returns whether one of `cas` has signed it. Ignores the dates. */
 bool tls_has_issuer(struct slice pem, struct slice cas);

@@ -40,7 +40,8 @@ static const struct api_method rows[] = {
      .on_cancel = api_watch_on_cancel,
      .on_writable = api_watch_on_writable,
      .on_half_close = api_watch_on_half_close},
-    {.path = "/etcdserverpb.Cluster/MemberList", .may = api_may_user, .handle = api_member_list, .flags = METHOD_PRIORITY},
+    {.path = "/etcdserverpb.Cluster/MemberList", .may = api_may_user, .handle = api_member_list,
+     .flags = METHOD_PRIORITY | METHOD_RESTRICTED},
     {.path = "/etcdserverpb.Cluster/MemberAdd", .may = api_may_root, .handle = api_member_add, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/etcdserverpb.Cluster/MemberRemove", .may = api_may_root, .handle = api_member_remove, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/etcdserverpb.Cluster/MemberUpdate", .may = api_may_root, .handle = api_member_update, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
@@ -119,6 +120,8 @@ static const struct api_method rows[] = {
     {.path = "/raftfs.Cluster/Report", .may = api_may_report, .handle = api_report, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_SECRET},
     {.path = "/raftfs.Certificates/Request", .may = api_may_anyone,
      .handle = api_relay_request, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_RESTRICTED},
+    {.path = "/raftfs.Certificates/Watch", .may = api_may_user,
+     .handle = api_watch_marks, .flags = METHOD_SERVER_STREAMS | METHOD_ENDLESS | METHOD_RESTRICTED},
     {.path = "/raftfs.Certificates/Next", .may = api_may_root,
      .handle = api_relay_next, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_UNLIMITED},
 };

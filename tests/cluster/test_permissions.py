@@ -259,11 +259,11 @@ class Generator:
                 "KV/Compact",
             ),
         }
-        simple[user] += ("/raftfs.Page/Viewer", "/raftfs.Page/Load")
+        simple[user] += ("/raftfs.Page/Viewer", "/raftfs.Page/Load", "/raftfs.Certificates/Watch")
         simple[anybody] += ("/raftfs.Certificates/Request",)
         simple[root] += ("/raftfs.Certificates/Next",)
         there = {"Auth/UserAdd": field(1, b"root")}  # an empty name gets the same error as an unauthenticated caller
-        there["/raftfs.Certificates/Next"] = b"\xff"  # a valid poll would wait
+        there["/raftfs.Certificates/Next"] = there["/raftfs.Certificates/Watch"] = b"\xff"  # a valid call would wait
         for needs, names in simple.items():
             table |= {
                 name if name[0] == "/" else ETCD + name: lambda name=name, needs=needs: (there.get(name, b""), needs, None)

@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes requests to a signer and CA files. The input is an envelope, the fields of a correctly signed request, and text in a CA file. */
+/*
+ * Fuzzes requests to a signer and CA files. The input is an envelope, the fields of a correctly signed request, a list of extra names, and
+ * text in a CA file.
+ */
 #include "ctl/certs/applicant.h"
 #include "ctl/certs/bundle.h"
 #include "ctl/setup/authority.h"
@@ -10,7 +13,7 @@ static char ca_id[TLS_KEY_ID_BYTES];
 
 static void make_pairs(void)
 {
-    const struct machine_terms terms = {"web", "", ROLE_MOUNT_ONLY, LIFETIME_DEFAULT_S};
+    const struct machine_terms terms = {"web", "", ROLE_MOUNT_ONLY, LIFETIME_DEFAULT_S, NULL};
 
     tls_make_key(&ca.key);
     tls_make_key(&web.key);
@@ -34,6 +37,26 @@ static void try_signed(Raftfs__SignerRequest *r, struct arena *arena)
     buf_fini(&bytes);
 }
 
+/* Valid names must survive renewals. */
+static void try_sans(const char *sans)
+{
+    struct machine_terms terms = {"web", "10.0.0.1", ROLE_REPLICA, LIFETIME_DEFAULT_S, sans};
+    struct buf lists[2] = {0};
+
+    if (!identity_are_valid_sans(sans))
+        return;
+    for (size_t i = 0; i < 2; i++) {
+        struct buf certificate = {0};
+        INVARIANT(identity_issue(&terms, KIND_MEMBER, buf_slice(&web.key), buf_slice(&ca.certificate), buf_slice(&ca.key), &certificate));
+        identity_list_sans(buf_slice(&certificate), &lists[i]);
+        terms.sans = buf_text(&lists[i]);
+        buf_fini(&certificate);
+    }
+    INVARIANT(slice_equal(buf_slice(&lists[0]), buf_slice(&lists[1])));
+    buf_fini(&lists[0]);
+    buf_fini(&lists[1]);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     Raftfs__SignerRequest *r;
@@ -50,6 +73,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (r)
         try_signed(r, &arena);
     buf_append(&bundle, data, size);
+    try_sans(buf_text(&bundle));
     INVARIANT(bundle_add(&bundle, buf_slice(&ca.certificate)) && bundle_remove(&bundle, ca_id));
     INVARIANT(slice_has_prefix(buf_slice(&bundle), slice_of(data, size)));
     buf_fini(&bundle);

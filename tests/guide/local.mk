@@ -2,7 +2,7 @@
 # test_NAME.py runs the commands of doc/guide/NAME.md.
 pytest_files += tests/guide/test_links.py tests/guide/test_pages.py
 pytest_files += tests/guide/test_backup.py tests/guide/test_members.py tests/guide/test_production.py tests/guide/test_security.py
-pytest_files += tests/guide/test_manual_setup.py tests/guide/test_access.py
+pytest_files += tests/guide/test_manual_setup.py tests/guide/test_access.py tests/guide/test_agent.py
 EXTRA_DIST += tests/guide/kill_preload.c tests/guide/walkthrough.py
 pytest_files += tests/guide/test_concepts.py tests/guide/test_distributing.py tests/guide/test_sync.py tests/guide/test_etcd_differences.py \
 	tests/guide/test_leases_and_locks.py tests/guide/test_posix_differences.py tests/guide/test_readme.py

@@ -14,7 +14,7 @@ from walkthrough import install, refusal, stored, voters, wait_for
 
 DAY = 86400
 MOUNT_ONLY = "--mount-only --prefix /app"
-WAKE = "touch /etc/raftfs/mount.pem"  # ends the pause of raftfs-renew
+WAKE = "touch /etc/raftfs/mount.pem"  # ends the agent's pause after a failure
 POWER_OFF = "umount /mnt/raftfs\nfor unit in raftfs-renew raftfs-signer raftd; do systemctl stop $unit; done"
 # The mount keeps its connection, and each raftctl makes a new one.
 WRITER = """
@@ -73,16 +73,6 @@ def renew_all(shells, trigger):
     wait_until("every machine has a new certificate", lambda: all(certificate(machine) not in before for machine in shells))
 
 
-def rotate(shells, command="raftctl rotate-ca"):
-    """Runs the command on the first machine, and spares the others their pauses."""
-    for machine in shells[1:]:
-        machine.run(f"while sleep 1; do {WAKE}; done &\nwaker=$!")
-    output = shells[0].run(command)
-    for machine in shells[1:]:
-        machine.run("kill $waker")
-    return output
-
-
 def check_one_new_ca(shells, old):
     (bundle,) = {read(machine, "/etc/raftfs/ca.pem") for machine in shells}
     assert bundle.count("BEGIN") == 1
@@ -123,7 +113,7 @@ def test_ten_renewals_and_a_rotation_fail_no_request(calendar, machines, lifetim
     for machine in shells:
         machine.run(f"raftctl renew --lifetime {lifetime}s\n{WRITER}")
     pass_half_lifetimes(5, shells)
-    rotate(shells, f"{calendar.raftctl} rotate-ca")
+    a.run(f"{calendar.raftctl} rotate-ca")
     check_one_new_ca(shells, old_ca)
 
     stop_writer(d)
@@ -247,18 +237,19 @@ def test_a_rotation_names_what_it_waits_for_and_survives_the_loss_of_its_voter(m
     a, b, c, admin = set_up(machines, b="10.0.0.2", c="10.0.0.3", admin=MOUNT_ONLY)
     d, old = machines["d"], read(a, "/etc/raftd/ca.pem")
     for machine in a, b, admin:
-        machine.run("systemctl stop raftfs-renew")
+        machine.run("systemctl stop raftfs-renew\nsystemctl stop raftfs-signer")
     assert "waiting for a, b, admin;" in refusal(c, "raftctl rotate-ca --timeout 1s")
     admin.run("raftctl renew")  # it now trusts a CA whose only key is about to be lost
     c.run(POWER_OFF)
     wait_for(a, "raftctl member remove c")
+    a.run("systemctl start raftfs-signer")
     assert "in place of" in refusal(a, "raftctl rotate-ca --timeout 1s")
 
     install(machines, "d")
     d.run("ssh a raftctl invite d 10.0.0.4 | raftctl join")
     for machine in a, b, admin:
         machine.run("systemctl start raftfs-renew")
-    assert "created" not in rotate([d, a, b, admin])
+    assert "created" not in d.run("raftctl rotate-ca")
     check_one_new_ca([a, b, d, admin], old)
     admin.run("raftctl get /app/limit")
 
@@ -302,7 +293,7 @@ def test_the_machines_and_invitations_of_the_previous_release_keep_working(machi
     for machine in shells:
         machine.run("systemctl start raftfs-renew")
     everyone = [*shells, machines["c"], machines["d"]]
-    rotate(everyone)
+    a.run("raftctl rotate-ca")
     check_one_new_ca(everyone, old)
     for machine in b, admin:
         machine.run(f"test ! -e /etc/raftd/ca.key\nopenssl x509 -in /etc/raftfs/mount.pem -checkend {364 * DAY}\nraftctl get /app/limit")
@@ -332,7 +323,7 @@ def test_a_rotation_stops_for_machines_of_the_previous_release_that_share_a_name
     for machine, name in (c, "web2"), (b, "web1"):
         machine.run(f"ssh a raftctl invite {name} {MOUNT_ONLY} | raftctl join")
     a.run("raftctl user remove mount-web")
-    rotate([a, b, c])
+    a.run("raftctl rotate-ca")
     check_one_new_ca([a, b, c], old)
 
 

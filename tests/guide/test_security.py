@@ -13,8 +13,6 @@ def test_users_and_renewal(page, machines):
     init_cluster(machines)
     a.run("cp /etc/raftd/member.pem old.pem")
     security.run(machines, until="Replace the CA")
-    for name in "bc":
-        machines[name].run("systemctl restart raftfs-renew")  # its pauses start short
     assert "the programs of these users: report;" in security.run(machines)
     a.run("openssl verify -CAfile /etc/raftd/ca.pem old.pem  # fails")
     a.run("cmp old.pem /etc/raftd/member.pem  # fails\nopenssl verify -x509_strict -CAfile /etc/raftd/ca.pem /etc/raftd/member.pem")

@@ -13,8 +13,8 @@ for unit in raftfs-members raftfs-renew raftfs-signer raftd; do systemctl stop $
 rm -rf /var/lib/raftd /etc/raftd /etc/raftfs /etc/systemd/system/mnt-raftfs.mount.d
 """
 EXPIRE = """
-systemctl stop raftfs-members
 systemctl stop raftfs-renew
+systemctl stop raftfs-signer
 for file in /etc/raftd/member.pem /etc/raftfs/{mount,root}.pem; do
     openssl x509 -in $file -x509toreq -key ${file%.pem}.key -copy_extensions copy -out request.pem
     openssl x509 -req -in request.pem -copy_extensions copy -CA /etc/raftd/ca.pem -CAkey /etc/raftd/ca.key -set_serial 1 -days -1 -out $file
@@ -116,7 +116,7 @@ def test_expired_certificates_are_renewed_and_the_first_machine_is_replaced(mach
         machine.run("systemctl start raftd &")
     wait_for(b, "ETCDCTL_COMMAND_TIMEOUT=1s raftctl log / 2>&1 | grep expired")
     for machine in b, c:
-        machine.run("raftctl renew")
+        machine.run("raftctl renew\nsystemctl start raftfs-signer")
     wait_for(c, "echo 11 >/mnt/raftfs/app/limit")
 
     a.run(f"{WIPE}\nssh b raftctl member replace a >/dev/null\nssh b raftctl member replace a 10.0.0.1 | raftctl join")

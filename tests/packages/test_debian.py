@@ -492,3 +492,7 @@ def test_machines_of_release_0_3_follow_the_members_after_an_upgrade(shared, tmp
         b.wait_for("raftctl put /app/limit 2")
         wait_for_limit([c], 2)
         c.run("systemctl is-active raftfs-members\nsystemctl is-active raftfs-renew\nraftctl renew")
+        as_agent = "nsenter --mount --target $(systemctl show --value -p MainPID raftfs-renew)"
+        b.run("systemctl stop raftfs-signer\nsystemctl restart raftfs-renew\nsystemctl is-active raftfs-signer\nraftctl rotate-ca")
+        b.run(f"test -s /etc/raftd/ca.key\n{as_agent} test -s /etc/raftfs/mount.key\n{as_agent} test ! -e /etc/raftd/ca.key")
+        c.run("raftctl get /app/limit")

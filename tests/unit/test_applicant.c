@@ -23,7 +23,7 @@ static struct slice key(int i)
 
 static void issue(int i, int ca, const char *name, enum machine_role role, enum certificate_kind kind)
 {
-    const struct machine_terms terms = {name, "10.0.0.2", role, 100};
+    const struct machine_terms terms = {name, "10.0.0.2", role, 100, NULL};
 
     assert_true(identity_issue(&terms, kind, key(i), certificate(ca), key(ca), &pairs[i].certificate));
 }
@@ -74,6 +74,8 @@ static const char *authenticate(int first, int second, int invitation, int last_
     assert_true(envelope_encode(&r.base, keys, count, &bytes));
     arena_init(&arena);
     st = applicant_authenticate(buf_slice(&bytes), certificate(CA), &arena, &applicant, &error);
+    if (st == ST_OK && invitation != NONE)
+        st = applicant_prove_keys(&applicant, &error);
     arena_fini(&arena);
     buf_fini(&bytes);
     return st == ST_OK ? applicant.identity.machine : "";
@@ -102,9 +104,41 @@ static void a_join_gets_the_name_and_role_of_its_invitation(void **state)
     assert_string_equal(authenticate(FOREIGN_WEB, NONE, WEB, WEB), "");
 }
 
+static void a_certificate_comes_without_other_blocks(void **state)
+{
+    struct buf own = pairs[WEB].certificate, padded = {0};
+
+    (void)state;
+    buf_printf(&padded, "%s%s", buf_text(&own), buf_text(&pairs[B_MOUNT].key));
+    pairs[WEB].certificate = padded;
+    assert_string_equal(authenticate(WEB, NONE, NONE, WEB), "");
+    assert_string_equal(authenticate(WEB, NONE, INVITATION, INVITATION), "");
+    pairs[WEB].certificate = own;
+    buf_fini(&padded);
+}
+
+static void extra_names_are_validated_and_read_back(void **state)
+{
+    static const char *const invalid[] = {",",          "a,", ",a", "a,,b", "a b", "a:2379", "https://a",
+                                          "10.0.0.300", "*",  "*.", "a..b", "a.",  "-a"};
+    const struct machine_terms terms = {"b", "10.0.0.2", ROLE_REPLICA, 100, "lb.example,*.example,10.0.0.9,fd00::1"};
+    struct buf issued = {0}, sans = {0};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof invalid / sizeof *invalid; i++)
+        assert_false(identity_are_valid_sans(invalid[i]));
+    assert_true(identity_are_valid_sans("") && identity_are_valid_sans(terms.sans));
+    identity_list_sans(certificate(B_MEMBER), &sans);
+    assert_true(identity_issue(&terms, KIND_MEMBER, key(B_MEMBER), certificate(CA), key(CA), &issued));
+    identity_list_sans(buf_slice(&issued), &sans);
+    assert_string_equal(buf_text(&sans), terms.sans);
+    buf_fini(&issued);
+    buf_fini(&sans);
+}
+
 static void a_certificate_is_due_at_half_of_its_lifetime_or_at_a_new_address(void **state)
 {
-    struct machine_terms terms = {"b", "10.0.0.2", ROLE_REPLICA, 100};
+    struct machine_terms terms = {"b", "10.0.0.2", ROLE_REPLICA, 100, NULL};
     struct identity id;
 
     (void)state;
@@ -153,6 +187,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_renewal_needs_all_keys_of_one_machine),
         cmocka_unit_test(a_join_gets_the_name_and_role_of_its_invitation),
+        cmocka_unit_test(a_certificate_comes_without_other_blocks),
+        cmocka_unit_test(extra_names_are_validated_and_read_back),
         cmocka_unit_test(a_certificate_is_due_at_half_of_its_lifetime_or_at_a_new_address),
         cmocka_unit_test(only_the_recipient_decrypts),
         cmocka_unit_test(an_edited_ca_file_keeps_its_other_text),

@@ -43,7 +43,7 @@ api_handler api_report;
 api_authorizer api_may_report;
 
 /* signer_relay.c */
-api_handler api_relay_request, api_relay_next;
+api_handler api_relay_request, api_relay_next, api_watch_marks;
 void api_relay_init(struct api *a);
 void api_relay_fini(struct api *a);
 

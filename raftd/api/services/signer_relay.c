@@ -2,11 +2,13 @@
 /*
  * raftfs.Certificates (proto/certificates.proto): passes requests for certificates to the signer on this machine, which polls for them.
  * The bodies are opaque and stay in memory, so a renewal needs no quorum. The signer authenticates each request itself.
+ * A watch notifies the agent of a machine when the members or the CA rotation change.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/crc32c.h"
 #include "common/mem.h"
 #include "common/rng.h"
 #include "proto/certificates.h"
@@ -22,6 +24,15 @@
 #define POLL_NS NS_PER_S
 #define RESPONSE_NS (10 * NS_PER_S)
 #define SIGNER_ABSENT_NS (5 * NS_PER_S) /* after the end of its last poll */
+#define MARKS_CHECK_NS (100 * NS_PER_MS)
+#define NOTIFICATIONS_PER_CHECK 50u /* each agent reacts with a request, so a large fleet is notified gradually */
+
+struct marks_watch {
+    struct api_pending pending;
+    struct grpc_call *call;
+    uint64_t generation; /* of the marks that were last sent */
+    TAILQ_ENTRY(marks_watch) link;
+};
 
 TAILQ_HEAD(relay_calls, relay_call);
 
@@ -41,6 +52,10 @@ struct signer_relay {
     struct relay_calls requests, polls; /* oldest first */
     uint64_t last_id;
     int64_t start_ns, signer_until_ns;
+    TAILQ_HEAD(, marks_watch) watches; /* oldest generation first */
+    Raftfs__ClusterMarks marks;
+    uint64_t generation;
+    struct loop_timer marks_timer; /* runs while there are watches */
 };
 
 /* ---- waiting calls ---- */
@@ -173,17 +188,106 @@ bool api_lacks_signer(const struct api *a)
     return now_ns >= a->relay->signer_until_ns && now_ns - a->relay->start_ns >= SIGNER_ABSENT_NS;
 }
 
+/* ---- watches ---- */
+
+static uint32_t digest_texts(uint32_t digest, char *const *list, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        digest = crc32c(digest, list[i], strlen(list[i]) + 1);
+    return digest;
+}
+
+static void update_marks(struct api *a)
+{
+    const struct members *members = node_members(a->node);
+    struct signer_relay *r = a->relay;
+    struct mvcc_kv kv = {0};
+    enum status st = mvcc_get(node_store(a->node), slice_of(CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1), 0, false, &kv);
+    int64_t revision = st == ST_OK ? kv.mod_rev : 0; /* the node reports a corrupt record itself */
+    uint32_t digest = 0;
+
+    for (unsigned i = 0; i < members->count; i++) {
+        const struct member *m = &members->list[i];
+        const uint64_t numbers[] = {m->id, members_is_learner(members, m->id)};
+        digest = crc32c(digest, numbers, sizeof numbers);
+        digest = digest_texts(digest_texts(digest, m->peer_urls, m->peer_url_count), m->client_urls, m->client_url_count);
+    }
+    r->generation += digest != r->marks.members_digest || revision != r->marks.rotation_revision;
+    r->marks.members_digest = digest;
+    r->marks.rotation_revision = revision;
+}
+
+static void marks_watch_free(struct api *a, struct api_pending *p)
+{
+    struct marks_watch *w = (struct marks_watch *)p;
+
+    grpc_call_set_data(w->call, NULL);
+    TAILQ_REMOVE(&a->relay->watches, w, link);
+    free(w);
+}
+
+/* Sends the marks, and appends the watch to the list. */
+static void send_marks(struct signer_relay *r, struct marks_watch *w)
+{
+    raftfs__cluster_marks__pack(&r->marks, grpc_call_message(w->call, raftfs__cluster_marks__get_packed_size(&r->marks)));
+    w->generation = r->generation;
+    TAILQ_INSERT_TAIL(&r->watches, w, link);
+}
+
+static void on_marks_timer(void *arg)
+{
+    struct api *a = arg;
+    struct signer_relay *r = a->relay;
+    struct marks_watch *w;
+
+    update_marks(a);
+    for (unsigned i = 0; i < NOTIFICATIONS_PER_CHECK && (w = TAILQ_FIRST(&r->watches)) && w->generation != r->generation; i++) {
+        struct grpc_call *call = w->call;
+        if (grpc_call_is_full(call)) {
+            marks_watch_free(a, &w->pending);
+            api_fail(call, ST_TOO_MANY_REQUESTS);
+        } else {
+            TAILQ_REMOVE(&r->watches, w, link);
+            send_marks(r, w);
+        }
+    }
+    if (!TAILQ_EMPTY(&r->watches))
+        loop_timer_set(a->loop, &r->marks_timer, loop_now_ns(a->loop) + MARKS_CHECK_NS);
+}
+
+void api_watch_marks(struct api *a, struct grpc_call *call, struct slice message)
+{
+    struct marks_watch *w;
+
+    if (!decode(a, call, message)) {
+        arena_reset(&a->arena);
+        return;
+    }
+    arena_reset(&a->arena);
+    if (TAILQ_EMPTY(&a->relay->watches))
+        loop_timer_set(a->loop, &a->relay->marks_timer, loop_now_ns(a->loop) + MARKS_CHECK_NS);
+    w = mem_alloc(sizeof *w);
+    *w = (struct marks_watch){.pending = {marks_watch_free}, .call = call};
+    grpc_call_set_data(call, w);
+    update_marks(a);
+    send_marks(a->relay, w);
+}
+
 void api_relay_init(struct api *a)
 {
     a->relay = mem_zero(sizeof *a->relay);
     a->relay->start_ns = clock_monotonic_ns();
     TAILQ_INIT(&a->relay->requests);
     TAILQ_INIT(&a->relay->polls);
+    TAILQ_INIT(&a->relay->watches);
+    raftfs__cluster_marks__init(&a->relay->marks);
+    loop_timer_init(&a->relay->marks_timer, on_marks_timer, a);
     a->relay->last_id = rng_seed_from_system() / 2; /* a response from before a restart must not match a new request */
 }
 
 /* The grpc_server has canceled all calls by now. */
 void api_relay_fini(struct api *a)
 {
+    loop_timer_cancel(a->loop, &a->relay->marks_timer);
     free(a->relay);
 }

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl user prune. Silence is measured against the latest report of any machine, so time in which no signer runs does not count yet. */
+#include <stdio.h>
+
+#include "ctl/admin/removal.h"
+#include "ctl/admin/runner.h"
+#include "ctl/certs/identity.h"
+#include "ctl/certs/registry.h"
+#include "ctl/setup/commands.h"
+#include "proto/certificates.h"
+
+struct arguments {
+    struct client_conf client;
+    const char *words[1];
+    int64_t silent_s;
+    bool is_dry_run;
+};
+
+static const struct option_row rows[] = {
+    {"silent", OPTION_SECONDS, offsetof(struct arguments, silent_s), "7d", REPORT_INTERVAL_S, LIFETIME_MAX_S,
+     "DURATION\tRemove the machines that have not reported for at least this long."},
+    {"dry-run", OPTION_BOOL, offsetof(struct arguments, is_dry_run), "false", 0, 0, "Only print the machines."},
+};
+
+struct survey {
+    const struct arguments *arguments;
+    int64_t latest_s;
+    size_t group_size;
+    struct buf users; /* of the silent machines, each followed by a NUL */
+};
+
+static void note_report(void *arg, const char *name, const void *record)
+{
+    const Raftfs__MachineRecord *m = record;
+    struct survey *s = arg;
+
+    (void)name;
+    s->latest_s = m->seen_s > s->latest_s ? m->seen_s : s->latest_s;
+}
+
+static void note_if_silent(void *arg, const char *name, const void *record)
+{
+    const Raftfs__MachineRecord *m = record;
+    char expected[TLS_NAME_BYTES];
+    struct survey *s = arg;
+
+    if (m->role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY || m->n_key_ids != 1)
+        return;
+    identity_name_in_group(s->arguments->words[0], m->key_ids[0], expected);
+    if (strcmp(name, expected) != 0)
+        return;
+    s->group_size++;
+    if (m->seen_s > 0 && s->latest_s - m->seen_s >= s->arguments->silent_s + SEEN_LAG_S) {
+        buf_printf(&s->users, CERT_USER_BEGIN "%s", name);
+        buf_append_byte(&s->users, 0);
+    }
+}
+
+static enum status run_prune(struct command_call *call, struct error *ret_error)
+{
+    const struct arguments *a = call->conf;
+    struct survey s = {.arguments = a};
+    struct registry registry;
+    enum status st;
+
+    registry_init(&registry, call->client);
+    st = registry_list(&registry, REGISTRY_MACHINES, note_report, &s, ret_error);
+    if (st == ST_OK)
+        st = registry_list(&registry, REGISTRY_MACHINES, note_if_silent, &s, ret_error);
+    registry_fini(&registry);
+    if (st == ST_OK && !s.group_size)
+        fprintf(stderr, "raftctl: warning: that group has no machines; give the NAME of raftctl invite --uses\n");
+    for (struct slice rest = buf_slice(&s.users); st == ST_OK && rest.len;) {
+        const char *user = (const char *)slice_cut_at(&rest, 0).data;
+        st = a->is_dry_run ? ST_OK : removal_remove_user(call->client, user, ret_error);
+        if (st == ST_OK)
+            admin_print("%s %s", a->is_dry_run ? "would remove" : "removed", user + strlen(CERT_USER_BEGIN));
+    }
+    buf_fini(&s.users);
+    return st;
+}
+
+const struct command user_prune_command = {
+    .name = "user prune",
+    .arguments = "GROUP",
+    .summary = "Remove the silent machines of a group.",
+    .details = "GROUP is the NAME of raftctl invite --uses. The cluster refuses the keys of a removed machine.",
+    .example = "raftctl user prune web --silent 3d",
+    COMMAND_CONF(struct arguments),
+    COMMAND_ROWS(rows),
+    .run_fn = run_prune,
+};
