@@ -156,11 +156,14 @@ enum status renewal_run(const struct renewal_options *options, struct error *ret
     return renew(&(struct renewal){.options = *options}, ret_error);
 }
 
+/* Both are stopped first, because a running service cannot write to directories that were created after its start. */
 enum status renewal_enable(struct error *ret_error)
 {
-    enum status st = machine_systemctl(access(MACHINE_CA_KEY, F_OK) == 0 ? "enable" : "stop", SIGNER_SERVICE, ret_error);
+    enum status st = machine_systemctl("stop", RENEW_SERVICE, ret_error);
 
-    if (st == ST_OK) /* a running service cannot write to directories that were created after its start */
-        st = machine_systemctl("stop", RENEW_SERVICE, ret_error);
+    if (st == ST_OK)
+        st = machine_systemctl("stop", SIGNER_SERVICE, ret_error);
+    if (st == ST_OK && access(MACHINE_CA_KEY, F_OK) == 0)
+        st = machine_systemctl("enable", SIGNER_SERVICE, ret_error);
     return st == ST_OK ? machine_systemctl("enable", RENEW_SERVICE, ret_error) : st;
 }

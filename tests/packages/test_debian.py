@@ -67,14 +67,16 @@ for file in packages/raft*_*.deb; do
     rm -r /tmp/package
 done
 """
-# The programs of release 0.3.0, without the services that came later.
-MAKE_RELEASE_0_3 = """
+# The programs of a release, with its own units for renewal and members from units/.
+MAKE_RELEASE = """
 mkdir old
 for file in packages/raftd_*.deb packages/raftfs_*.deb; do
     dpkg-deb --raw-extract "$file" /tmp/package
-    sed -i "s/$(dpkg-deb --field "$file" Version)/0.3.0/" /tmp/package/DEBIAN/control
-    for program in /tmp/package/usr/bin/*; do cp "${program##*/}-0.3.0" "$program"; done
-    find /tmp/package -regex '.*/raftfs-[a-z]*.service' -delete
+    sed -i "s/$(dpkg-deb --field "$file" Version)/$release/" /tmp/package/DEBIAN/control
+    for program in /tmp/package/usr/bin/*; do cp "${program##*/}-$release" "$program"; done
+    for unit in $(find /tmp/package -regex '.*/raftfs-[a-z]*.service'); do
+        if [ -d units ]; then cp "units/${unit##*/}" "$unit"; else rm "$unit"; fi
+    done
     dpkg-deb -Znone --build /tmp/package old
     rm -r /tmp/package
 done
@@ -472,11 +474,18 @@ def test_the_recovery_guide_brings_every_kind_of_machine_back(shared, tmp_path):
             a.wait_for("raftctl status --json >report || true\ngrep health report && ! grep machine_stranded report")
 
 
-def test_machines_of_release_0_3_follow_the_members_after_an_upgrade(shared, tmp_path):
+@pytest.mark.parametrize(("release", "commit", "units"), [("0.3.0", "d41f0b5", ()), ("0.4.0", "cd66bab", ("members", "renew", "signer"))])
+def test_machines_of_a_release_follow_the_members_after_an_upgrade(shared, tmp_path, release, commit, units):
     for name in ("raftd", "raftfs", "raftctl"):
-        shutil.copy(programs.peer(f"{name}-d41f0b5"), shared / f"{name}-0.3.0")
+        shutil.copy(programs.peer(f"{name}-{commit}"), shared / f"{name}-{release}")
+    for directory in "old", "units":
+        shutil.rmtree(shared / directory, ignore_errors=True)
+    for unit in units:
+        text = subprocess.check_output(["git", "show", f"{commit}:etc/raftfs-{unit}.service.in"], cwd=SOURCE, text=True)
+        (shared / "units").mkdir(exist_ok=True)
+        (shared / f"units/raftfs-{unit}.service").write_text(text.replace("@bindir@", "/usr/bin"))
     with containers.machines("abc", tmp_path, shared) as (a, b, c):
-        a.run(f"cd {SHARED}\n{MAKE_RELEASE_0_3}")
+        a.run(f"cd {SHARED}\nrelease={release}\n{MAKE_RELEASE}")
         for machine in (a, c):
             machine.run(install_command("old"))
         a.run("raftctl init\nraftctl put /app/limit 1")
@@ -492,6 +501,7 @@ def test_machines_of_release_0_3_follow_the_members_after_an_upgrade(shared, tmp
         b.wait_for("raftctl put /app/limit 2")
         wait_for_limit([c], 2)
         c.run("systemctl is-active raftfs-members\nsystemctl is-active raftfs-renew\nraftctl renew")
+        assert c.run("systemctl show --value -p MainPID raftfs-members") == "0\n"
         as_agent = "nsenter --mount --target $(systemctl show --value -p MainPID raftfs-renew)"
         b.run("systemctl stop raftfs-signer\nsystemctl restart raftfs-renew\nsystemctl is-active raftfs-signer\nraftctl rotate-ca")
         b.run(f"test -s /etc/raftd/ca.key\n{as_agent} test -s /etc/raftfs/mount.key\n{as_agent} test ! -e /etc/raftd/ca.key")
