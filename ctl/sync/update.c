@@ -140,7 +140,7 @@ static enum status render_and_deploy(struct updater *u, struct build *b, const c
 
 /*
  * After a failed reload, sync goes back only to a version that is worth it: not to one that the service was failing on, and not to one
- * that is being taken back. A retry does not count the harm of its own first attempt.
+ * that is being rolled back. A retry does not count the harm of its own first attempt.
  */
 static enum deploy_mode choose_mode(struct updater *u, const struct listing *l, int64_t rev)
 {

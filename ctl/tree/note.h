@@ -17,7 +17,7 @@
 /* Any part may be empty. */
 struct note {
     struct slice message, commit;
-    int64_t rollback_of; /* the revision that publish --wait has taken back with this one */
+    int64_t rollback_of; /* the revision that publish --wait has rolled back with this one */
 };
 
 /* Checks the value of --message, which may be NULL. Fails with ST_NOT_UNDERSTOOD. */
