@@ -4,6 +4,7 @@
 import json
 import shutil
 
+import pages
 import programs
 import pytest
 from walkthrough import init_cluster, install, refusal, stored, voters, wait_for
@@ -206,3 +207,15 @@ def test_a_machine_that_returns_with_new_keys_spares_those_that_the_previous_rel
     d.run(f"{UNPACK}\n{programs.peer('raftctl-cd66bab')} init d 10.0.0.4 --from backup")
     b.run("ssh d raftctl invite a 10.0.0.2 | raftctl join")
     assert voters(d) == ["a", "d"]
+
+
+def test_installing_over_kept_settings_starts_the_renewal(machines):
+    a = machines["a"]
+    a.run("mkdir -p /run/systemd/system recorders\nprintf '#!/bin/sh\\necho \"$*\" >>~/calls\\n' >recorders/systemctl")
+    a.run("chmod +x recorders/systemctl\ncp recorders/{systemctl,deb-systemd-invoke}")
+    configure = f"PATH=~/recorders:$PATH sh {pages.SOURCE}/debian/raftfs.postinst configure\ncat calls"
+    assert "raftfs-" not in a.run(configure)
+    calls = a.run(f"install -D /dev/null /etc/systemd/system/mnt-raftfs.mount.d/cluster.conf\n{configure}")
+    for unit in "raftfs-renew", "raftfs-signer":
+        assert f"enable {unit}.service" in calls
+        assert f"\nstart {unit}.service" in calls
