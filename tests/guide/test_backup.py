@@ -5,7 +5,6 @@ import json
 import shutil
 
 import pages
-import programs
 import pytest
 from walkthrough import init_cluster, install, refusal, stored, voters, wait_for
 
@@ -74,6 +73,14 @@ LOSE_DATA = "systemctl stop raftd\nrm -r /var/lib/raftd/member"
 OLD_ROOT = "ETCDCTL_COMMAND_TIMEOUT=1s raftctl get /limit --cert old/etc/raftfs/root.pem --key old/etc/raftfs/root.key"
 MOUNT_CERTIFICATE = "--cacert /etc/raftfs/ca.pem --cert /etc/raftfs/mount.pem --key /etc/raftfs/mount.key"
 UNPACK = "tar -C / -xf etc.tar\nmkdir old\ntar -C old -xf etc.tar"
+# The result of a restore by release 0.4.0, which cannot read today's backups. The second init reports the keys.
+RESTORE_WITH_SAVED_KEYS = f"""{UNPACK}
+raftctl init d 10.0.0.4 --from backup
+for unit in raftfs-renew raftfs-signer; do systemctl stop $unit; done
+for key in etc/raftd/member.key etc/raftfs/{{mount,root}}.key; do cat old/$key >/$key; done
+raftctl renew
+raftctl init
+"""
 
 
 def set_up(machines, **invited):
@@ -126,7 +133,7 @@ def test_a_removal_spares_the_keys_that_a_restore_by_the_previous_release_has_co
     a, d = set_up(machines), machines["d"]
     a.run(f"{SAVE}\n{POWER_OFF}")
     copy_saved_files(a, d)
-    d.run(f"{UNPACK}\n{programs.peer('raftctl-cd66bab')} init d 10.0.0.4 --from backup")
+    d.run(RESTORE_WITH_SAVED_KEYS)
     assert "member d uses keys of a" in d.run("raftctl member remove a")
     d.run("raftctl status")
 
@@ -204,7 +211,7 @@ def test_a_machine_that_returns_with_new_keys_spares_those_that_the_previous_rel
     install(machines, "b")
     a.run(f"{SAVE}\n{POWER_OFF}")
     copy_saved_files(a, d)
-    d.run(f"{UNPACK}\n{programs.peer('raftctl-cd66bab')} init d 10.0.0.4 --from backup")
+    d.run(RESTORE_WITH_SAVED_KEYS)
     b.run("ssh d raftctl invite a 10.0.0.2 | raftctl join")
     assert voters(d) == ["a", "d"]
 
