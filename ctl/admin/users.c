@@ -78,7 +78,8 @@ static enum status grant_role(struct client *c, const char *name, const char *ro
 static enum status grant_rights(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
 {
     struct buf reports = {0};
-    enum status st = grant_role(c, spec->name, role, ret_error);
+    enum status st =
+        spec->group ? send_names(c, RPC_ROLE_ADD, role, "", ST_ROLE_EXISTS, ret_error) : grant_role(c, spec->name, role, ret_error);
 
     buf_append_text(&reports, ROLLOUT_KEY_BEGIN); /* raftctl sync reports there, even for a prefix that it only reads */
     buf_append_slice(&reports, spec->prefix);
@@ -87,6 +88,46 @@ static enum status grant_rights(struct client *c, const struct user_spec *spec, 
     if (st == ST_OK)
         st = grant_prefix(c, role, buf_slice(&reports), false, ret_error);
     buf_fini(&reports);
+    return st;
+}
+
+static void name_group_role(const struct user_spec *spec, struct buf *role)
+{
+    buf_clear(role);
+    buf_printf(role, "group:%s:%s:", spec->group, spec->is_read_only ? "r" : "rw");
+    buf_append_slice(role, spec->prefix);
+}
+
+enum status user_ensure_group(struct client *c, const struct user_spec *spec, struct error *ret_error)
+{
+    struct buf role = {0};
+    enum status st;
+
+    name_group_role(spec, &role);
+    st = grant_rights(c, spec, buf_text(&role), ret_error);
+    buf_fini(&role);
+    return st;
+}
+
+enum status user_is_in_group(struct client *c, const struct user_spec *spec, bool *ret_is, struct error *ret_error)
+{
+    const Etcdserverpb__AuthUserGetResponse *r = NULL;
+    struct buf role = {0}, request = {0};
+    struct arena arena;
+    bool is_found = false;
+    enum status st;
+
+    arena_init(&arena);
+    name_group_role(spec, &role);
+    wire_text(&request, 1, spec->name);
+    st = rpc_call(c, RPC_USER_GET, buf_slice(&request), &arena, &r, ret_error);
+    for (size_t i = 0; st == ST_OK && i < r->n_roles; i++)
+        is_found |= slice_is(buf_slice(&role), r->roles[i]);
+    if (st == ST_OK)
+        *ret_is = is_found;
+    arena_fini(&arena);
+    buf_fini(&role);
+    buf_fini(&request);
     return st;
 }
 
@@ -111,13 +152,12 @@ enum status user_ensure(struct client *c, const struct user_spec *spec, struct e
         st = add_user(c, spec, buf_text(&role), ret_error);
     if (st == ST_OK && spec->is_admin)
         st = grant_role(c, spec->name, USER_ADMIN_ROLE, ret_error);
-    if (spec->shares_role) {
-        buf_clear(&role);
-        buf_printf(&role, "group:%s:", spec->is_read_only ? "r" : "rw");
-        buf_append_slice(&role, spec->prefix);
-    }
-    if (st == ST_OK && spec->prefix.len)
+    if (st == ST_OK && spec->group) {
+        name_group_role(spec, &role);
+        st = send_names(c, RPC_USER_GRANT_ROLE, spec->name, buf_text(&role), ST_OK, ret_error);
+    } else if (st == ST_OK && spec->prefix.len) {
         st = grant_rights(c, spec, buf_text(&role), ret_error);
+    }
     buf_fini(&role);
     return st;
 }

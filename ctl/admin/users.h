@@ -17,7 +17,7 @@ struct user_spec {
     struct slice prefix;  /* a key prefix that ends with '/' (path_to_prefix); empty: grant none */
     bool is_read_only;    /* on the prefix */
     bool is_admin;        /* grant the root role */
-    bool shares_role;     /* use the role "group:r:PREFIX" or "group:rw:PREFIX" instead of an own one, which takes more of AUTH_BYTES_MAX */
+    const char *group;    /* not NULL: the rights are those of the role "group:GROUP:r:PREFIX" or "group:GROUP:rw:PREFIX" */
 };
 
 /*
@@ -25,6 +25,9 @@ struct user_spec {
  * prefixes. They include the rollout reports of the prefix. Safe to repeat after an interruption.
  */
 enum status user_ensure(struct client *c, const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
+/* Creates the role of a group, and grants it the rights. user_ensure does not change that role. Ignores spec->name. */
+enum status user_ensure_group(struct client *c, const struct user_spec *spec, struct error *ret_error) MUST_CHECK;
+enum status user_is_in_group(struct client *c, const struct user_spec *spec, bool *ret_is, struct error *ret_error) MUST_CHECK;
 enum status user_exists(struct client *c, const char *name, bool *ret_exists, struct error *ret_error) MUST_CHECK;
 enum status user_set_password(struct client *c, const char *name, const char *password, struct error *ret_error) MUST_CHECK;
 /* Deletes the user and its own role. Fails with ST_USER_NOT_FOUND. */

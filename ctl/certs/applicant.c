@@ -78,7 +78,6 @@ static enum status identify_machine(struct applicant *a, struct slice bundle, st
                                                                             : error_set(ret_error, ST_PERMISSION_DENIED, NOT_ISSUED);
 }
 
-/* The certificates of a machine of 0.3.0 have no role either, so their names are refused. They must pass the checks for machines. */
 static enum status identify_program(struct applicant *a, struct slice bundle, struct error *ret_error)
 {
     const struct identity *id = &a->identity;
@@ -89,9 +88,10 @@ static enum status identify_program(struct applicant *a, struct slice bundle, st
                          "the certificate is not from the cluster's current CA; issue another with raftctl certificate");
     st = applicant_prove_keys(a, ret_error);
     a->identity = a->certificates[0];
-    if (st == ST_OK && (id->role != ROLE_UNKNOWN || *id->machine || identity_is_kind(id, KIND_MEMBER) || identity_is_kind(id, KIND_ROOT)))
-        return error_set(ret_error, ST_PERMISSION_DENIED,
-                         "certificates for root and for machines are not renewed in this way; use raftctl certificate or raftctl renew");
+    if (st == ST_OK && (!id->is_renewable || *id->machine || identity_is_kind(id, KIND_MEMBER) || identity_is_kind(id, KIND_ROOT)))
+        return error_set(
+            ret_error, ST_PERMISSION_DENIED,
+            "this certificate is not renewed; issue one with raftctl certificate --renewable, for a user other than root and mount-NAME");
     return st;
 }
 

@@ -9,7 +9,6 @@
 #include "proto/certificates.h"
 
 #define OLD_BACKDATE_S DAY_S /* TLS_BACKDATE_S of raftctl 0.3.0 */
-#define CLOCK_SKEW_S 3600
 #define DUE_PERCENT 50
 #define OVERDUE_PERCENT 60
 #define LOCAL_ADDRESS "127.0.0.1"
@@ -44,13 +43,6 @@ static void set_lifetime(struct identity *id, int64_t backdate_s)
     id->overdue_s = id->expires_s - id->lifetime_s * (100 - OVERDUE_PERCENT) / 100;
 }
 
-/* Only the age shows which release has issued it. A certificate of 0.3.0 that is a year old is taken for one with a shorter lifetime. */
-void identity_date_program(struct identity *id, int64_t now_s)
-{
-    if (id->begins_s + TLS_BACKDATE_S <= now_s + CLOCK_SKEW_S)
-        set_lifetime(id, TLS_BACKDATE_S);
-}
-
 bool identity_read(struct slice certificate, struct identity *ret_identity)
 {
     struct tls_description d;
@@ -69,7 +61,8 @@ bool identity_read(struct slice certificate, struct identity *ret_identity)
         memcpy(id.machine, d.common_name + strlen(CERT_USER_BEGIN), sizeof d.common_name - strlen(CERT_USER_BEGIN));
     id.begins_s = d.begin_s;
     id.expires_s = d.end_s;
-    set_lifetime(&id, id.role == ROLE_UNKNOWN ? OLD_BACKDATE_S : TLS_BACKDATE_S);
+    id.is_renewable = strcmp(d.title, CERT_RENEWABLE_TITLE) == 0;
+    set_lifetime(&id, id.role == ROLE_UNKNOWN && !id.is_renewable ? OLD_BACKDATE_S : TLS_BACKDATE_S);
     *ret_identity = id;
     return true;
 }

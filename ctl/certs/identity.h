@@ -5,7 +5,8 @@
 
 #include "net/tls/issue.h"
 
-#define CERT_MEMBER_NAME "raftd-member" /* the common name that members require of their peers */
+#define CERT_MEMBER_NAME "raftd-member"  /* the common name that members require of their peers */
+#define CERT_RENEWABLE_TITLE "renewable" /* marks a program's certificate that a signer may renew */
 #define DAY_S 86400LL
 #define LIFETIME_DEFAULT_S (365 * DAY_S)
 #define LIFETIME_MIN_S 5
@@ -28,13 +29,12 @@ struct identity {
     char common_name[TLS_NAME_BYTES];
     char machine[TLS_NAME_BYTES]; /* may be empty if the role is unknown */
     enum machine_role role;       /* unknown in the certificates of programs, and in those that raftctl 0.3.0 issued */
+    bool is_renewable;
     char key_id[TLS_KEY_ID_BYTES];
     int64_t lifetime_s, begins_s, due_s, overdue_s, expires_s;
 };
 /* Does not verify the certificate. Returns false if it cannot be decoded. */
 bool identity_read(struct slice certificate, struct identity *ret_identity) MUST_CHECK;
-/* Corrects the lifetime and the due dates of a program's certificate, which identity_read takes for one of raftctl 0.3.0. */
-void identity_date_program(struct identity *id, int64_t now_s);
 /* Returns whether the common name is the one for this kind of certificate. */
 bool identity_is_kind(const struct identity *identity, enum certificate_kind kind);
 

@@ -156,10 +156,12 @@ static void read_certificate(struct agent *a)
 
 static void report(struct agent *a)
 {
-    const struct renewal_options options = {.client = member_link_is_connected(&a->link) ? &a->link.client : NULL};
+    struct renewal_options options = {0};
     struct error error = {0};
     int64_t pause_max_ns;
 
+    if (member_link_is_connected(&a->link)) /* endpoints that the administrator has chosen may all be replicas */
+        options = (struct renewal_options){.client = &a->link.client, .endpoints = buf_text(&a->link.listed)};
     a->report.is_wanted = false;
     a->reported_s = clock_wall_ns() / NS_PER_S;
     if (renewal_run(&options, &error) == ST_OK)

@@ -208,7 +208,6 @@ static enum status find_endpoints(struct member_link *r, const struct machine_en
 enum status member_link_refresh(struct member_link *r, enum endpoints_mode mode, struct error *ret_error)
 {
     struct machine_endpoints stored, chosen = {0};
-    struct buf text = {0};
     enum status st = machine_endpoints_read(&stored, ret_error);
     bool is_managed = client_config_is_managed(), prints_unchanged = mode == ENDPOINTS_COMMAND, has_changed;
 
@@ -219,20 +218,22 @@ enum status member_link_refresh(struct member_link *r, enum endpoints_mode mode,
         st = read_local_member(r, ret_error);
     if (st == ST_OK)
         st = find_endpoints(r, &stored, &chosen, ret_error);
-    if (st != ST_OK || !is_managed || mode == ENDPOINTS_CONNECT)
+    if (st != ST_OK)
         return st;
+    buf_clear(&r->listed);
     for (unsigned i = 0; i < chosen.count; i++) {
         char url[sizeof r->url];
         url_format(&chosen.list[i], url, sizeof url);
-        buf_printf(&text, "%s%s", i ? "," : "", url);
+        buf_printf(&r->listed, "%s%s", i ? "," : "", url);
     }
+    if (!is_managed || mode == ENDPOINTS_CONNECT)
+        return ST_OK;
     has_changed = !machine_endpoints_equal(&stored, &chosen);
     if (has_changed)
-        st = client_config_set_endpoints(&stored, buf_text(&text), ret_error);
+        st = client_config_set_endpoints(&stored, buf_text(&r->listed), ret_error);
     if (st == ST_OK && (has_changed || prints_unchanged))
-        printf("%s%s\n", prints_unchanged ? "" : "updated the endpoints: ", buf_text(&text));
+        printf("%s%s\n", prints_unchanged ? "" : "updated the endpoints: ", buf_text(&r->listed));
     fflush(stdout);
-    buf_fini(&text);
     return st;
 }
 
@@ -258,6 +259,7 @@ static enum status run_endpoints(struct command_call *call, struct error *ret_er
     if (st == ST_STALE) /* the service has made the same update */
         st = member_link_refresh(&r, ENDPOINTS_COMMAND, ret_error);
     member_link_close(&r);
+    buf_fini(&r.listed);
     return st;
 }
 

@@ -12,6 +12,7 @@ struct member_link {
     struct local_member local;
     bool is_local_stalled; /* the local member accepts connections, but has not returned the list */
     bool has_lost_leader;  /* the member at `url` has said so, and the next refresh tries it last */
+    struct buf listed;     /* the endpoints that the last member list gave, separated by commas; the caller frees it */
     struct client client;
     struct client_conf conf;
     char url[MEMBER_URL_BYTES_MAX];

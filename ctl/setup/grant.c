@@ -34,6 +34,7 @@ struct grant {
     struct buf sans;
     int64_t lifetime_max_s;
     bool is_in_group;
+    char group[TLS_NAME_BYTES];
     Raftfs__SignerResponse response;
     ProtobufCBinaryData issued[KIND_COUNT];
 };
@@ -377,13 +378,13 @@ static enum status claim_invitation(struct grant *g, Raftfs__InvitationRecord *v
 static enum status claim_share(struct grant *g, Raftfs__InvitationRecord *v, const char *key_id, struct error *ret_error)
 {
     Raftfs__InvitationRecord share = *v, *earlier = NULL;
-    char group[TLS_NAME_BYTES], *name = g->applicant.identity.machine;
+    char *name = g->applicant.identity.machine;
     const Raftfs__MachineRecord *machine = NULL;
     bool has_user = false;
     enum status st;
 
-    memcpy(group, name, sizeof group);
-    identity_name_in_group(group, key_id, name);
+    memcpy(g->group, name, sizeof g->group);
+    identity_name_in_group(g->group, key_id, name);
     st = host_parse(name, NULL, &g->host, ret_error);
     if (st == ST_OK)
         st = registry_get(&g->claim, REGISTRY_MACHINES, name, &machine, ret_error);
@@ -401,11 +402,11 @@ static enum status claim_share(struct grant *g, Raftfs__InvitationRecord *v, con
         return error_set(ret_error, ST_STALE, "the name %s is in use; run raftctl join again", name);
     if (v->use_count >= v->uses_max)
         return error_set(ret_error, ST_PERMISSION_DENIED, "all %u uses of the invitation for %s have been used" NEW_INVITATION, v->uses_max,
-                         group);
+                         g->group);
     v->use_count++;
     share.uses_max = share.use_count = 0;
     share.used_by = field_of_text(key_id);
-    registry_update(&g->claim, REGISTRY_INVITATIONS, group, NULL, v);
+    registry_update(&g->claim, REGISTRY_INVITATIONS, g->group, NULL, v);
     registry_update(&g->claim, REGISTRY_INVITATIONS, name, NULL, &share);
     return registry_commit(&g->claim, ret_error);
 }
@@ -433,11 +434,33 @@ static enum status redeem(struct grant *g, Raftfs__InvitationRecord **ret_record
     return st == ST_OK && !v->is_granted ? find_invitation(g, &g->registry, ret_record, ret_error) : st;
 }
 
+static struct user_spec describe_user(const struct grant *g, const Raftfs__InvitationRecord *v)
+{
+    return (struct user_spec){
+        .name = g->host.user, .prefix = slice_of_text(v->prefix), .is_read_only = v->read_only, .group = g->is_in_group ? g->group : NULL};
+}
+
+/* A machine of a group may present a later invitation than the one that admitted it. */
+static enum status readmit(struct grant *g, const Raftfs__InvitationRecord *v, struct error *ret_error)
+{
+    const struct user_spec user = describe_user(g, v);
+    enum status st = check_user(g, ret_error);
+    bool has_rights = false;
+
+    if (st != ST_OK || !g->is_in_group)
+        return st;
+    st = user_is_in_group(g->client, &user, &has_rights, ret_error);
+    if (st == ST_OK && !has_rights)
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "%s has other rights than the invitation; first run raftctl user remove %s on a voter", g->host.name,
+                         g->host.user);
+    return st == ST_OK ? commit_record(g, false, ret_error) : st;
+}
+
 /* Creates the machine's user, and adds a replica, which has no right to add itself. */
 static enum status admit(struct grant *g, Raftfs__InvitationRecord *v, struct error *ret_error)
 {
-    const struct user_spec user = {
-        .name = g->host.user, .prefix = slice_of_text(v->prefix), .is_read_only = v->read_only, .shares_role = g->is_in_group};
+    const struct user_spec user = describe_user(g, v);
     const Etcdserverpb__Member *member = NULL;
     struct member_set members;
     enum status st = member_set_read(&members, g->client, false, ret_error);
@@ -473,7 +496,7 @@ static enum status grant_join(struct grant *g, struct error *ret_error)
     for (size_t i = 0; st == ST_OK && i < g->applicant.count; i++)
         INVARIANT(identity_read(slice_of_field(g->issued[i]), &g->applicant.certificates[i]));
     if (st == ST_OK) /* a repeated join does not bring back rights that were taken away since */
-        st = v->is_granted ? check_user(g, ret_error) : admit(g, v, ret_error);
+        st = v->is_granted ? readmit(g, v, ret_error) : admit(g, v, ret_error);
     if (st == ST_OK && g->terms.role == ROLE_VOTER)
         st = encrypt_key(g, g->ca_key, &g->response.ca_key, ret_error);
     return st == ST_OK ? share_next_key(g, ret_error) : st;
@@ -513,8 +536,10 @@ static enum status choose_program_ca(struct grant *g, struct slice *ret_key, str
 static enum status grant_program(struct grant *g, struct error *ret_error)
 {
     const struct identity *id = &g->applicant.identity;
-    const struct tls_subject subject = {
-        .common_name = id->common_name, .key = slice_of_field(g->applicant.request->certificates[0]), .lifetime_s = id->lifetime_s};
+    const struct tls_subject subject = {.common_name = id->common_name,
+                                        .title = CERT_RENEWABLE_TITLE,
+                                        .key = slice_of_field(g->applicant.request->certificates[0]),
+                                        .lifetime_s = id->lifetime_s};
     struct slice bundle = buf_slice(&g->own.ca.certificate), key = {0};
     struct buf text = {0};
     struct bundle_entry ca;
@@ -563,10 +588,8 @@ static enum status decide(struct grant *g, struct grantor *grantor, struct slice
         return has_store ? st : ST_UNREACHABLE;
     if (!has_store)
         return grant_without_store(g, &grantor->store_error, ret_error);
-    if (g->applicant.request->is_program) {
-        identity_date_program(&g->applicant.identity, g->now_s);
+    if (g->applicant.request->is_program)
         return grant_program(g, ret_error);
-    }
     return g->applicant.request->invitation.len ? grant_join(g, ret_error) : grant_renewal(g, ret_error);
 }
 

@@ -230,6 +230,7 @@ static void update_machine(void *arg, const char *name, const void *record)
 
     if (strcmp(name, u->host->name) != 0) {
         m.is_missing = true;
+        m.seen_s = clock_wall_ns() / NS_PER_S; /* for raftctl user prune, the age of the backup is no silence */
         registry_update(&u->changes, REGISTRY_MACHINES, name, record, &m);
         count_change(u);
         return;

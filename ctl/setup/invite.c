@@ -209,6 +209,9 @@ static enum status prepare_cluster(struct client *c, void *arg, struct error *re
         st = check_user(v, c, &has_user, ret_error);
     if (st == ST_OK)
         st = store_invitation(v, c, ret_error);
+    if (st == ST_OK && v->arguments.uses)
+        st = user_ensure_group(
+            c, &(struct user_spec){.group = v->host.name, .prefix = buf_slice(&v->prefix), .is_read_only = is_read_only(v)}, ret_error);
     if (st == ST_OK && has_user && !is_voter(v))
         fprintf(stderr, "raftctl: the user %s already exists, and keeps any rights that it has on other prefixes%s\n", v->host.user,
                 v->arguments.is_mount_only ? "; earlier machines with this name keep their access until you remove that user" : "");

@@ -2,6 +2,7 @@
 /* raftctl user prune. Silence is measured against the latest report of any machine, so time in which no signer runs does not count yet. */
 #include <stdio.h>
 
+#include "common/clock.h"
 #include "ctl/admin/removal.h"
 #include "ctl/admin/runner.h"
 #include "ctl/certs/identity.h"
@@ -60,11 +61,13 @@ static enum status run_prune(struct command_call *call, struct error *ret_error)
 {
     const struct arguments *a = call->conf;
     struct survey s = {.arguments = a};
+    int64_t now_s = clock_wall_ns() / NS_PER_S;
     struct registry registry;
     enum status st;
 
     registry_init(&registry, call->client);
     st = registry_list(&registry, REGISTRY_MACHINES, note_report, &s, ret_error);
+    s.latest_s = s.latest_s < now_s ? s.latest_s : now_s; /* a signer's clock may have been ahead */
     if (st == ST_OK)
         st = registry_list(&registry, REGISTRY_MACHINES, note_if_silent, &s, ret_error);
     registry_fini(&registry);

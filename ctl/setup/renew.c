@@ -20,7 +20,10 @@ static const struct option_row renew_rows[] = {
     SETUP_TIMEOUT_ROW,
 };
 
-static const struct option_row certificate_rows[] = {SETUP_LIFETIME_ROWS};
+static const struct option_row certificate_rows[] = {
+    SETUP_LIFETIME_ROWS,
+    {"renewable", OPTION_BOOL, SETUP_FIELD(is_renewable), "false", 0, 0, "Let the holder of the key run raftctl renew-certificate."},
+};
 
 static enum status run_renew(struct command_call *call, struct error *ret_error)
 {
@@ -82,9 +85,12 @@ static enum status read_existing(const char *dir, const char *user, const struct
 }
 
 /* During a rotation the new CA signs, so that the certificate outlasts it. */
-static enum status issue(const char *user, int64_t lifetime_s, struct key_pair *pair, struct error *ret_error)
+static enum status issue(const char *user, const struct setup_arguments *a, struct key_pair *pair, struct error *ret_error)
 {
-    const struct tls_subject subject = {.common_name = user, .key = buf_slice(&pair->key), .lifetime_s = lifetime_s};
+    const struct tls_subject subject = {.common_name = user,
+                                        .title = a->is_renewable ? CERT_RENEWABLE_TITLE : NULL,
+                                        .key = buf_slice(&pair->key),
+                                        .lifetime_s = setup_get_lifetime_s(a, LIFETIME_DEFAULT_S)};
     struct credentials own = {0};
     enum status st = credentials_load(&own, ret_error);
     const struct key_pair *ca = buf_len(&own.next_ca.certificate) ? &own.next_ca : &own.ca;
@@ -116,7 +122,7 @@ static enum status run_certificate(struct command_call *call, struct error *ret_
     if (!has_key)
         tls_make_key(&pair.key);
     if (st == ST_OK)
-        st = issue(user, setup_get_lifetime_s(a, LIFETIME_DEFAULT_S), &pair, ret_error);
+        st = issue(user, a, &pair, ret_error);
     if (st == ST_OK)
         st = write_file(dir, "ca", "pem", &ca.certificate, MACHINE_PUBLIC, ret_error);
     if (st == ST_OK && !has_key)

@@ -105,7 +105,7 @@ const struct command renew_certificate_command = {
     .name = "renew-certificate",
     .arguments = "USER DIR",
     .summary = "Renew the certificate of a program.",
-    .details = "Run it from a timer where the files of raftctl certificate are. It prints each file that it replaces.",
+    .details = "Run it from a timer where the files of raftctl certificate --renewable are. It prints the files that it replaces.",
     .example = "raftctl renew-certificate deploy ./deploy-tls --endpoints 10.0.0.1:2379",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct arguments),

@@ -99,7 +99,7 @@ static enum status call_signer(struct renewal *r, struct error *ret_error)
     enum status st = cluster_read_endpoints(&endpoints, ret_error);
 
     arena_init(&arena);
-    call.cluster = cluster_client_conf(buf_text(&endpoints), false);
+    call.cluster = cluster_client_conf(r->options.endpoints ? r->options.endpoints : buf_text(&endpoints), false);
     raftfs__signer_request__init(&call.request);
     call.request.address = field_of_text(r->terms.address);
     call.request.is_forced = r->options.is_forced;

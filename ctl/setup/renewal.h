@@ -10,6 +10,7 @@ struct renewal_options {
     int64_t lifetime_s;    /* 0: unchanged */
     int64_t timeout_ns;    /* how long to wait for a signer; 0: try each endpoint once */
     const char *sans;      /* with is_forced: the member's extra names; NULL: unchanged */
+    const char *endpoints; /* NULL: those of raftctl.env */
     struct client *client; /* an open connection to try before the endpoints; may be NULL */
 };
 

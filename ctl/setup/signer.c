@@ -7,6 +7,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -83,6 +84,7 @@ static enum status run_signer(struct command_call *call, struct error *ret_error
     (void)call;
     if (st != ST_OK)
         return st;
+    INVARIANT(prctl(PR_SET_DUMPABLE, 0) == 0); /* the agent has the same user, and could otherwise reach the key through /proc */
     error = pthread_create(&thread, NULL, renew_own_certificates, NULL);
     if (error)
         return error_set(ret_error, ST_IO, "cannot start a thread: %s", strerror(error));

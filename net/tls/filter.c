@@ -5,6 +5,7 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -78,18 +79,23 @@ static long bio_control(BIO *bio, int command, long number, void *arg)
     return command == BIO_CTRL_FLUSH;
 }
 
+static BIO_METHOD *method; /* shared by all filters and never freed */
+
+static void make_method(void)
+{
+    method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "wire");
+    INVARIANT(method != NULL);
+    BIO_meth_set_read(method, bio_read);
+    BIO_meth_set_write(method, bio_write);
+    BIO_meth_set_ctrl(method, bio_control);
+}
+
 static BIO *bio_new(struct tls *t)
 {
-    static BIO_METHOD *method; /* shared by all filters and never freed */
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
     BIO *bio;
 
-    if (!method) {
-        method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "wire");
-        INVARIANT(method != NULL);
-        BIO_meth_set_read(method, bio_read);
-        BIO_meth_set_write(method, bio_write);
-        BIO_meth_set_ctrl(method, bio_control);
-    }
+    INVARIANT(pthread_once(&once, make_method) == 0);
     bio = BIO_new(method);
     INVARIANT(bio != NULL);
     BIO_set_data(bio, t);

@@ -39,7 +39,7 @@ from report import machine
 CURL = ["cacert=/etc/raftfs/ca.pem", "cert=/etc/raftfs/root.pem", "key=/etc/raftfs/root.key"]
 CURL_OPTIONS = " ".join("--" + option.replace("=", " ") for option in CURL)
 LOCAL = "https://127.0.0.1:2379"
-ROLE = "group:r:/app/"
+ROLE = "group:web:r:/app/"
 BATCH = 500  # hosts; a shell command must end within the patience of the tests
 HOST = """#!/bin/sh -e
 mkdir -p hosts/$1

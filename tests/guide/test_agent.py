@@ -49,7 +49,7 @@ def test_an_expired_machine_finds_a_signer_through_a_member_without_one(calendar
     calendar.skip(2 * DAY)
     forget = f"sed -i '/^RAFTFS_ALL/d; s|^ETCDCTL_ENDPOINTS=.*|ETCDCTL_ENDPOINTS=https://10.0.0.2:2379|' {DEFAULTS}"
     assert "10.0.0.1" in admin.run(f"{forget}\nraftctl endpoints 10.0.0.2")
-    renew_all([admin], lambda: admin.run(f"{forget}\nsystemctl start raftfs-renew"))
+    renew_all([admin], lambda: admin.run(f"{forget}\nsed -i '/^#/d' {DEFAULTS}\nsystemctl start raftfs-renew"))
 
 
 def test_the_agent_follows_members_that_have_no_watch(machines):
@@ -100,8 +100,10 @@ def test_extra_names_survive_renewals_and_a_move(calendar, machines):  # noqa: F
 
 def test_a_program_renews_through_a_rotation_until_its_user_is_removed(calendar, machines):  # noqa: F811
     (a,), admin = set_up(machines), machines["admin"]
-    a.run("raftctl user add app /app --no-password\nfor user in app root mount-a; do raftctl certificate $user tls --days 10; done")
-    a.run("raftctl user add old /app --no-password\nraftctl certificate old tls --days 1")
+    a.run(
+        "raftctl user add app /app --no-password\nfor user in app root mount-a; do raftctl certificate $user tls --days 10 --renewable; done"
+    )
+    a.run("raftctl user add old /app --no-password\nraftctl certificate old tls --days 1 --renewable\nraftctl certificate plain tls")
     admin.run("scp -r a:tls /srv/tls\nchown -R 65534 /srv/tls\ncd /srv")
     renew = f"{AS_NOBODY} raftctl renew-certificate {{}} tls --endpoints 10.0.0.1:2379".format
     get = "raftctl get /app/limit --endpoints 10.0.0.1:2379 --cacert tls/ca.pem --cert tls/app.pem --key tls/app.key"
@@ -109,6 +111,7 @@ def test_a_program_renews_through_a_rotation_until_its_user_is_removed(calendar,
     calendar.skip(6 * DAY)
     assert admin.run(renew("app")) == "wrote tls/app.pem\n"
     admin.run(f"openssl x509 -in tls/app.pem -checkend {15 * DAY}\nopenssl x509 -in tls/app.pem -checkend {17 * DAY}  # fails")
+    assert "--renewable" in refusal(admin, renew("plain"))
     for user, reason in ("root", "not renewed"), ("mount-a", "not renewed"), ("old", "has expired"), ("none", "is missing"):
         assert reason in refusal(admin, renew(user))
 
@@ -140,12 +143,15 @@ def test_the_hosts_of_a_group_join_alone_and_are_removed_when_silent(calendar, m
     assert a.run("raftctl user prune web --silent 1h") == ""
     calendar.skip(3 * DAY)
     b.run("raftctl renew")
-    assert a.run("raftctl user prune web") == ""
-    assert a.run("raftctl user prune web --silent 2d --dry-run") == f"would remove {host_name(c)}\n"
+    assert a.run("raftctl user prune web --silent 2d") == ""  # by this clock, the last report is in the future
+    assert a.run(f"{calendar.raftctl} user prune web") == ""
+    assert a.run(f"{calendar.raftctl} user prune web --silent 2d --dry-run") == f"would remove {host_name(c)}\n"
     c.run(get)
-    assert f"removed {host_name(c)}" in a.run("raftctl user prune web --silent 2d")
+    assert f"removed {host_name(c)}" in a.run(f"{calendar.raftctl} user prune web --silent 2d")
     assert "revoked" in refusal(c, get)
     for machine in b, admin:
         machine.run(get)
-    a.run(f"raftctl invite web {MOUNT_ONLY} --uses 5 --valid 30d >group\nraftctl invitations revoke web")
+    a.run(f"raftctl invite web {MOUNT_ONLY} --read-write --uses 5 --valid 30d >group")
+    assert "other rights" in refusal(b, join)
+    a.run("raftctl invitations revoke web")
     assert "was revoked" in refusal(d, join)
