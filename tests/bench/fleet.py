@@ -163,7 +163,8 @@ def measure(made: machines.Machines, options: argparse.Namespace) -> None:
     base = idle(voters, options.idle / 4) | {"raftd's anonymous MiB": base_mib}
     print(f"\n| all voters, idle | no agent | {options.hosts} agents | {options.fleet} agents, scaled |\n" + "|---" * 4 + "|")
     for name, value in loaded.items():
-        print(f"| {name} | {base[name]:.1f} | {value:.1f} | {base[name] + (value - base[name]) * options.fleet / options.hosts:.0f} |")
+        scaled = f"{base[name] + (value - base[name]) * options.fleet / options.hosts:.0f}" if value >= base[name] else "lost in noise"
+        print(f"| {name} | {base[name]:.1f} | {value:.1f} | {scaled} |")
 
 
 def main() -> None:
