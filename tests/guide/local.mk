@@ -14,3 +14,7 @@ pytest_files += tests/guide/test_migrating.py
 pytest_files += tests/guide/test_http.py
 pytest_files += tests/guide/test_monitoring.py tests/guide/test_status.py
 pytest_files += tests/guide/test_endpoints.py
+
+pytest_files += tests/guide/test_trial_1.py tests/guide/test_trial_2.py tests/guide/test_trial_3.py tests/guide/test_trial_4.py
+EXTRA_DIST += tests/guide/trial/__init__.py tests/guide/trial/checks.py tests/guide/trial/inventory.py tests/guide/trial/lab.py \
+	tests/guide/trial/pause_preload.c tests/guide/trial/procedures.py tests/guide/trial/seeds.py
