@@ -248,7 +248,7 @@ def test_members_with_different_quotas_decide_alike_through_an_upgrade(raftd, tm
         check_members()
         upgrade(cluster[1], 1024)
         upgrade(cluster[2], 2)
-        servers.wait_version_raised(cluster, 6)
+        servers.wait_version_raised(cluster, servers.LEVEL)
         assert "1/16 of the quota" in first_failure(add, 300)[1]
         assert len(written) == (2 << 20) // 16 // (len(min(written)) + 256)
         use(cluster[1])
