@@ -335,7 +335,7 @@ class Session:
         """Returns the response; for an open stream, the immediate messages or the error. message may be several messages."""
         token, raw = self.tokens.get(user.name), self.connection_of(user)
         headers = h2raw.request_headers(path, extra=[("token", token)] if token else [])
-        stays_open = path.endswith(("/Watch", "/Observe"))
+        stays_open = path.endswith(("Watch/Watch", "Health/Watch", "/Observe"))
         body = b"".join(map(h2c.grpc_frame, message if isinstance(message, tuple) else (message,)))
         stream = raw.open(path, body, end=not stays_open or path.endswith("/Observe"), headers=headers)
         raw.send(h2raw.frame(h2raw.WINDOW_UPDATE, 0, stream, WIDE_OPEN))  # a backup exceeds the initial window
