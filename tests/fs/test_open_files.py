@@ -57,13 +57,11 @@ class Handle:
 
     def may_read(self, offset):
         """
-        Returns the revisions that a read may show. The first read, or one at offset 0, may move to any newer revision. Other reads may
-        only move to a revision that extends the current one.
+        Returns the revisions that a read may show. The first read, or one at offset 0, may move to any newer revision. Other reads, and
+        all after a removal, may only move to a revision that extends the current one.
         """
         values = self.file.values
-        if self.stale:
-            return self.revisions
-        if not self.begun or offset == 0:
+        if not self.stale and (not self.begun or offset == 0):
             return set(range(min(self.revisions), len(values)))
         return {new for new in range(len(values)) for old in self.revisions if new >= old and values[new].startswith(values[old])}
 
