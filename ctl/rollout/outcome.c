@@ -63,15 +63,18 @@ bool outcome_is_interrupted(struct rollout *r, struct poll *p)
 
 void outcome_blame(struct rollout *r, const char *change)
 {
+    const struct participant *first = NULL;
     size_t count = 0;
 
     for (const struct participant *p = r->roster.hosts; p < r->roster.hosts + r->roster.count; p++)
         if (p->role == ROLE_FAILED && !p->is_named && !count++)
-            narrate_fault(&r->narrator, p, change, &r->reason);
+            first = p;
+    if (count > 1)
+        buf_printf(&r->reason, "%zu hosts have failed: ", count);
+    if (first)
+        narrate_fault(&r->narrator, first, change, &r->reason);
     if (buf_len(&r->reason) > REASON_BYTES_MAX)
         r->reason.end = r->reason.start + REASON_BYTES_MAX;
-    if (count > 1)
-        buf_printf(&r->reason, " (%zu other host%s failed too)", count - 1, count == 2 ? "" : "s");
 }
 
 /* The message has the reason, the present state, and the next step. */
