@@ -16,6 +16,7 @@ pytest_files = \
 	tests/cluster/test_membership.py \
 	tests/cluster/test_replicas.py \
 	tests/cluster/test_shared_lock_space.py \
+	tests/cluster/test_slow_resolver.py \
 	tests/cluster/test_snapshot.py \
 	tests/cluster/test_interrupted_snapshot.py \
 	tests/cluster/test_heavy_requests.py \
