@@ -54,6 +54,7 @@ class Publication:
         self.users = [host for host in fleet.hosts if any(map(host.plan.uses, self.changed))]
         self.healthy_before = [host for host in fleet.hosts if host.is_reachable and host.service.is_healthy()]
         self.first_load = {host: len(host.service.loads) for host in fleet.hosts}
+        self.disks_before = {host: host.disk() for host in fleet.hosts}
         self.fault = self.victim = None  # once it has struck
         self.written = {}  # by other writers
         self.status, self.out, self.err = None, "", ""
@@ -81,7 +82,9 @@ class Publication:
         return all(files.get(name) == self.wanted.get(name) for name in self.own(host))
 
     def has_any(self, files, host=None):
-        return any(files.get(name) != self.before.get(name) for name in self.own(host))
+        """A missing host can still have the files from before an earlier publication."""
+        own = self.disks_before.get(host, self.before)
+        return any(files.get(name) not in (self.before.get(name), own.get(name)) for name in self.own(host))
 
     def loads(self, host):
         return host.service.loads[self.first_load[host] :]
