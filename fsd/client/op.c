@@ -283,13 +283,18 @@ void op_set_file(struct op *op, struct file *f)
 
 /* ---- calls ---- */
 
+static int64_t next_pause_ns(const struct op *op)
+{
+    int64_t pause_ns = op->call.pause_ns ? op->call.pause_ns * 2 : PAUSE_FIRST_NS;
+
+    return pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS;
+}
+
 static void repeat_later(struct op *op)
 {
     struct loop *l = op->fs->loop;
 
-    op->call.pause_ns = op->call.pause_ns ? op->call.pause_ns * 2 : PAUSE_FIRST_NS;
-    if (op->call.pause_ns > PAUSE_MAX_NS)
-        op->call.pause_ns = PAUSE_MAX_NS;
+    op->call.pause_ns = next_pause_ns(op);
     loop_timer_set(l, &op->call.timer, loop_now_ns(l) + op->call.pause_ns);
 }
 
@@ -332,9 +337,8 @@ static bool is_refusal(enum status st)
 /* Would the same question a little later get an answer, and may it be asked twice? */
 static bool is_worth_repeating(struct op *op, enum status st)
 {
-    int64_t now = loop_now_ns(op->fs->loop), pause = op->call.pause_ns ? op->call.pause_ns * 2 : PAUSE_FIRST_NS;
-
-    if (now + pause >= op->deadline_ns)
+    /* The response gets as much time as the pause. Otherwise the last retry would turn a rejection into an unknown outcome. */
+    if (loop_now_ns(op->fs->loop) + 2 * next_pause_ns(op) >= op->deadline_ns)
         return false;
     switch (st) {
     case ST_NOT_FOR_LEARNER:

@@ -136,7 +136,7 @@ class VirtualClock(clocks.Clock):
         pause = self.NOTICE_SECONDS
         while not stop.wait(pause):
             pause = self.POLL_SECONDS
-            if self._all_wait():
+            if self._all_wait() and self._all_wait():  # one scan misses a request that moves to a thread that it has already passed
                 self.advance(self.step_seconds)
                 pause = self.NOTICE_SECONDS
 

@@ -85,6 +85,14 @@ def test_an_overloaded_store(proxied, mount_on):
     assert read(patient.linearizable("f")) == b"new\n"
 
 
+def test_a_rejection_is_not_retried_when_no_time_is_left_for_the_response(proxied, virtual_clock):
+    """ETIMEDOUT would tell the caller that the write may have been committed."""
+    proxy, mount = proxied
+    virtual_clock.step_seconds = TIMEOUT / 7 + 0.005  # each retry is late, and the seventh would be sent after the deadline
+    with proxy.refusing("KV/Txn", 2, "etcdserver: too many requests"):
+        assert_fails(mount, "echo new > f", errno.EAGAIN)
+
+
 def test_a_client_rate_limit(raftd, tmp_path, mount_on, virtual_clock):
     """A call waits for the operator's limit until its timeout. The limit can be lifted without a restart."""
     limits = tmp_path / "limits"
