@@ -592,6 +592,55 @@ static void a_member_whose_quota_is_used_up_installs_a_snapshot(void **state)
     node_cluster_fini(&c);
 }
 
+static void assert_applied(void *arg, enum status st, struct slice response)
+{
+    (void)arg;
+    (void)response;
+    assert_int_equal(st, ST_OK);
+}
+
+/* The receiver applies the overwrite itself, after the snapshot. It needs the earlier value for the key's version and create revision. */
+static void a_compaction_after_the_offer_drops_nothing_from_the_snapshot(void **state)
+{
+    uint8_t request[] = {0x08, 0}; /* a CompactionRequest with a revision of one byte */
+    unsigned leader, behind;
+
+    (void)state;
+    node_cluster_init(&c, 4);
+    c.in_order = true;
+    c.election_ticks = 100; /* the sender waits long for the response to its offer */
+    for (unsigned i = 0; i < NODES; i++) {
+        node_cluster_kill(&c, i);
+        c.nodes[i].level = LEVEL_NOW;
+        node_cluster_start(&c, i);
+    }
+    leader = node_cluster_elect(&c);
+    for (unsigned i = 0; i < NODES; i++)
+        node_cluster_publish(&c, i);
+    node_cluster_steps(&c, 100);
+    node_cluster_write_through(&c, leader, "k");
+    behind = make_one_fall_behind(80);
+    c.nodes[behind].no_jobs = true;
+    node_cluster_steps(&c, 50);
+    assert_true(c.nodes[behind].work_count > 0);
+
+    node_cluster_write_through(&c, leader, "k");
+    node_cluster_write_through(&c, leader, "other");
+    assert_in_range(mvcc_revision(c.nodes[leader].store), 2, 127);
+    request[1] = (uint8_t)mvcc_revision(c.nodes[leader].store);
+    assert_int_equal(
+        node_propose(c.nodes[leader].node, NULL, COMMAND_COMPACT, slice_of(request, sizeof request), INT64_MAX, assert_applied, NULL, NULL),
+        ST_OK);
+    node_cluster_steps(&c, 150);
+    assert_int_equal(mvcc_compact_revision(c.nodes[leader].store), request[1]);
+
+    c.nodes[behind].no_jobs = false;
+    node_cluster_converge(&c);
+    assert_int_equal(c.nodes[behind].installed, 1);
+    assert_int_equal(c.nodes[behind].refused, 0);
+    node_cluster_fini(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -615,6 +664,7 @@ int main(void)
         cmocka_unit_test(whatever_happens_it_ends_well),
         cmocka_unit_test(garbage_about_snapshots_is_ignored),
         cmocka_unit_test(a_member_whose_quota_is_used_up_installs_a_snapshot),
+        cmocka_unit_test(a_compaction_after_the_offer_drops_nothing_from_the_snapshot),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
