@@ -285,9 +285,7 @@ void op_set_file(struct op *op, struct file *f)
 
 static int64_t next_pause_ns(const struct op *op)
 {
-    int64_t pause_ns = op->call.pause_ns ? op->call.pause_ns * 2 : PAUSE_FIRST_NS;
-
-    return pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS;
+    return !op->call.pause_ns ? PAUSE_FIRST_NS : op->call.pause_ns < PAUSE_MAX_NS / 2 ? op->call.pause_ns * 2 : PAUSE_MAX_NS;
 }
 
 static void repeat_later(struct op *op)
