@@ -67,7 +67,8 @@ static enum status execute(struct state *s, const struct command *c)
         header.budget = budget_of(s, c);
     if (st == ST_OK)
         st = row->apply_fn(s, &header, request, s->input->response);
-    if (st == ST_OK && !state_is_applying(s))
+    /* A write can fail only in its response, which just one member makes. */
+    if (!state_is_applying(s) && (st == ST_OK || mvcc_has_changes(s->store)))
         count_growth(s);
     if (st == ST_OK && row->describe_fn) {
         s->result->audit.act = row->name;

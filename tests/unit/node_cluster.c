@@ -531,6 +531,7 @@ void node_cluster_converge(struct node_cluster *c)
     for (unsigned i = 0; i < NODES; i++) {
         assert_int_equal(mvcc_hash(c->nodes[i].store, 0, &hash[i]), ST_OK);
         assert_int_equal(hash[i], hash[0]);
+        assert_int_equal(node_members(c->nodes[i].node)->index_growth, node_members(c->nodes[0].node)->index_growth);
     }
     for (unsigned i = 0; i < c->written; i++) {
         char key[16];

@@ -7,6 +7,7 @@
 
 #include "proto/tree.pb-c.h"
 #include "proto/wire.h"
+#include "raftd/node/internal.h"
 #include "tests/unit/check.h"
 #include "tests/unit/memory_disk.h"
 #include "tests/unit/node_cluster.h"
@@ -37,17 +38,17 @@ static struct node *leader(void)
     return c.nodes[node_cluster_elect(&c)].node;
 }
 
-static void begin(void)
+static void begin(unsigned level)
 {
     node_cluster_init(&c, 11);
     for (unsigned i = 0; i < NODES; i++) {
         node_cluster_kill(&c, i);
-        c.nodes[i].level = LEVEL_0_2;
+        c.nodes[i].level = level;
         node_cluster_start(&c, i);
     }
     for (unsigned i = 0; i < NODES; i++)
         node_cluster_publish(&c, i);
-    for (unsigned i = 0; i < ENOUGH && node_members(c.nodes[0].node)->level < LEVEL_0_2; i++)
+    for (unsigned i = 0; i < ENOUGH && node_members(c.nodes[0].node)->level < level; i++)
         node_cluster_step(&c);
 }
 
@@ -106,7 +107,7 @@ static void the_leader_keeps_leadership_during_a_move(void **state)
     unsigned first;
 
     (void)state;
-    begin();
+    begin(LEVEL_0_2);
     write_tree();
     first = node_cluster_elect(&c);
     node_get_raft_status(c.nodes[first].node, &before);
@@ -127,7 +128,7 @@ static void members_killed_during_a_move_converge(void **state)
     enum status moved;
 
     (void)state;
-    begin();
+    begin(LEVEL_0_2);
     write_tree();
     propose_move(leader(), &moved);
     for (unsigned i = 0; i < NODES; i++) {
@@ -136,6 +137,39 @@ static void members_killed_during_a_move_converge(void **state)
         node_cluster_start(&c, i);
     }
     check_moved();
+    node_cluster_fini(&c);
+}
+
+/* Only the member that responds sees the failure. node_cluster_converge compares the counters. */
+static void a_write_whose_response_is_too_large_counts_as_growth(void **state)
+{
+    enum status st = ST_COUNT;
+    struct buf request = {0};
+    size_t txn, op, range;
+    struct node *n;
+
+    (void)state;
+    begin(LEVEL_NOW);
+    write_tree();
+    n = leader();
+    wire_text(&request, 1, "a");
+    wire_text(&request, 2, "b");
+    txn = wire_open(&request, 4);
+    op = wire_open(&request, 2);
+    range = wire_open(&request, 1);
+    wire_text(&request, 1, "b/");
+    wire_text(&request, 2, "b0");
+    wire_close(&request, range);
+    wire_close(&request, op);
+    wire_close(&request, txn);
+    assert_int_equal(node_propose(n, NULL, COMMAND_MOVE, buf_slice(&request), INT64_MAX, on_done, &st, NULL), ST_OK);
+    buf_fini(&request);
+    n->memory = (struct memory_plan){.clients_bytes = 1000, .keys_bytes = n->memory.keys_bytes};
+    for (unsigned i = 0; i < ENOUGH && st == ST_COUNT; i++)
+        node_cluster_step(&c);
+    assert_int_equal(st, ST_ANSWER_TOO_LARGE);
+    check_moved();
+    assert_true(node_members(n)->index_growth > 0);
     node_cluster_fini(&c);
 }
 
@@ -155,6 +189,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_leader_keeps_leadership_during_a_move),
         cmocka_unit_test(members_killed_during_a_move_converge),
+        cmocka_unit_test(a_write_whose_response_is_too_large_counts_as_growth),
         cmocka_unit_test(an_older_cluster_does_not_support_moves),
     };
 
