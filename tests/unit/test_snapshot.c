@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "mvcc/transfer.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "tests/unit/check.h"
@@ -599,6 +600,28 @@ static void assert_applied(void *arg, enum status st, struct slice response)
     assert_int_equal(st, ST_OK);
 }
 
+/* Starts a cluster of the current version, and returns its leader. */
+static unsigned begin_with_compactions(unsigned election_ticks)
+{
+    node_cluster_init(&c, 4);
+    c.in_order = true;
+    c.election_ticks = election_ticks;
+    for (unsigned i = 0; i < NODES; i++) {
+        node_cluster_kill(&c, i);
+        c.nodes[i].level = LEVEL_NOW;
+        node_cluster_start(&c, i);
+    }
+    for (unsigned i = 0; i < NODES; i++)
+        node_cluster_publish(&c, i);
+    node_cluster_steps(&c, 100);
+    return node_cluster_elect(&c);
+}
+
+static void propose(unsigned member, enum command_kind kind, struct slice request)
+{
+    assert_int_equal(node_propose(c.nodes[member].node, NULL, kind, request, INT64_MAX, assert_applied, NULL, NULL), ST_OK);
+}
+
 /* The receiver applies the overwrite itself, after the snapshot. It needs the earlier value for the key's version and create revision. */
 static void a_compaction_after_the_offer_drops_nothing_from_the_snapshot(void **state)
 {
@@ -606,18 +629,7 @@ static void a_compaction_after_the_offer_drops_nothing_from_the_snapshot(void **
     unsigned leader, behind;
 
     (void)state;
-    node_cluster_init(&c, 4);
-    c.in_order = true;
-    c.election_ticks = 100; /* the sender waits long for the response to its offer */
-    for (unsigned i = 0; i < NODES; i++) {
-        node_cluster_kill(&c, i);
-        c.nodes[i].level = LEVEL_NOW;
-        node_cluster_start(&c, i);
-    }
-    leader = node_cluster_elect(&c);
-    for (unsigned i = 0; i < NODES; i++)
-        node_cluster_publish(&c, i);
-    node_cluster_steps(&c, 100);
+    leader = begin_with_compactions(100); /* the sender waits long for the response to its offer */
     node_cluster_write_through(&c, leader, "k");
     behind = make_one_fall_behind(80);
     c.nodes[behind].no_jobs = true;
@@ -628,9 +640,7 @@ static void a_compaction_after_the_offer_drops_nothing_from_the_snapshot(void **
     node_cluster_write_through(&c, leader, "other");
     assert_in_range(mvcc_revision(c.nodes[leader].store), 2, 127);
     request[1] = (uint8_t)mvcc_revision(c.nodes[leader].store);
-    assert_int_equal(
-        node_propose(c.nodes[leader].node, NULL, COMMAND_COMPACT, slice_of(request, sizeof request), INT64_MAX, assert_applied, NULL, NULL),
-        ST_OK);
+    propose(leader, COMMAND_COMPACT, slice_of(request, sizeof request));
     node_cluster_steps(&c, 150);
     assert_int_equal(mvcc_compact_revision(c.nodes[leader].store), request[1]);
 
@@ -638,6 +648,52 @@ static void a_compaction_after_the_offer_drops_nothing_from_the_snapshot(void **
     node_cluster_converge(&c);
     assert_int_equal(c.nodes[behind].installed, 1);
     assert_int_equal(c.nodes[behind].refused, 0);
+    node_cluster_fini(&c);
+}
+
+/*
+ * The second leader has not applied a move and a compaction, and the first one has sent what that compaction left. The move's growth of
+ * the index depends on the history of its target, and node_cluster_converge compares it.
+ */
+static void a_transfer_does_not_resume_on_history_that_was_compacted_later(void **state)
+{
+    uint8_t request[] = {0x08, 0}; /* a CompactionRequest with a revision of one byte */
+    unsigned first = begin_with_compactions(0), behind = (first + 1) % NODES, second = (first + 2) % NODES;
+
+    (void)state;
+    node_cluster_kill(&c, behind);
+    node_cluster_write_through(&c, first, "a");
+    node_cluster_write_through(&c, first, "b");
+    propose(first, COMMAND_DELETE_RANGE, slice_of_text("\n\1b"));
+    node_cluster_write_through(&c, first, "k");
+    node_cluster_write_through(&c, first, "k");
+    request[1] = (uint8_t)mvcc_revision(c.nodes[first].store);
+    node_cluster_write(&c, 300);
+    node_cluster_steps(&c, 50);
+
+    propose(first, COMMAND_MOVE, slice_of_text("\n\1a\22\1b"));
+    propose(first, COMMAND_COMPACT, slice_of(request, sizeof request));
+    for (unsigned i = 0; i < 100 && mvcc_compact_revision(c.nodes[first].store) < 0; i++)
+        node_cluster_step(&c);
+    c.cut[second] = true;
+    for (unsigned i = 0; i < 100 && !mvcc_is_trimmed(c.nodes[first].store); i++)
+        node_cluster_step(&c);
+    assert_int_equal(mvcc_base(c.nodes[first].store), request[1] - 1);
+    node_cluster_start(&c, behind);
+    c.tamper_fn = listen;
+    begun_count = 0;
+    records_sent = 0;
+    let_it_come_to(behind, 10000);
+
+    node_cluster_kill(&c, first);
+    c.cut[second] = false;
+    assert_int_equal(mvcc_compact_revision(c.nodes[second].store), -1);
+    for (unsigned i = 0; i < 20000 && !c.nodes[behind].installed; i++)
+        node_cluster_step(&c);
+    assert_true(begun_at[1] > request[1]);
+    assert_int_equal(begun_at[2], 1);
+    node_cluster_start(&c, first);
+    node_cluster_converge(&c);
     node_cluster_fini(&c);
 }
 
@@ -665,6 +721,7 @@ int main(void)
         cmocka_unit_test(garbage_about_snapshots_is_ignored),
         cmocka_unit_test(a_member_whose_quota_is_used_up_installs_a_snapshot),
         cmocka_unit_test(a_compaction_after_the_offer_drops_nothing_from_the_snapshot),
+        cmocka_unit_test(a_transfer_does_not_resume_on_history_that_was_compacted_later),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

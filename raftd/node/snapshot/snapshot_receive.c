@@ -443,6 +443,18 @@ void receiver_on_voters_kept(struct node *n)
         install(n, n->snapshots->receiver);
 }
 
+/* An earlier sender may have applied a compaction that follows this snapshot. The entries in between can depend on what it dropped. */
+static bool lacks_history(const struct snapshot_receiver *r)
+{
+    struct members members;
+    mvcc_rev compact_rev;
+
+    INVARIANT(state_decode_members(buf_slice(&r->state), &members) == ST_OK); /* state_import has validated it */
+    compact_rev = members.compacted - 1;
+    members_fini(&members);
+    return r->begin > 1 && mvcc_base(r->store) && mvcc_base(r->store) >= compact_rev;
+}
+
 static void done_finish(struct node *n, struct node_job *job)
 {
     struct snapshot_job *j = (struct snapshot_job *)job;
@@ -452,6 +464,8 @@ static void done_finish(struct node *n, struct node_job *job)
         return;
     if (j->status != ST_OK)
         receiver_fail(n, r, j);
+    else if (lacks_history(r))
+        receiver_refuse(n, r, true, "the leader has not applied the compaction that an earlier transfer included");
     else
         install(n, r);
 }
