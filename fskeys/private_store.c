@@ -56,5 +56,5 @@ bool private_store_is_locked(const struct private_store *s)
 
 bool private_store_is_listening(const struct private_store *s, pid_t *ret_pid)
 {
-    return unix_probe(s->client_url + sizeof "unix://" - 1, ret_pid);
+    return unix_probe(s->client_url + sizeof "unix://" - 1, SOCK_STREAM, ret_pid);
 }

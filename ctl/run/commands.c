@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/signalfd.h>
 #include <sys/statfs.h>
@@ -17,8 +16,8 @@
 #include "ctl/setup/manager.h"
 #include "net/socket/unix_packet.h"
 
-#define LOCK_FILE MANAGER_DIR "/lock" /* only root can open it, so no other user can hold it */
-#define REQUESTS_MAX 64               /* further connections wait in the backlog */
+#define REQUESTS_MAX 64 /* further connections wait in the backlog */
+#define EXIT_INACTIVE 3 /* as for systemctl status */
 
 struct arguments {
     const char *words[2];
@@ -37,14 +36,11 @@ static enum status open_supervisor(struct supervisor *s, struct error *ret_error
 {
     enum status st = machine_make_dirs(MANAGER_DIR, ret_error);
     sigset_t handled;
-    int lock;
 
+    if (st == ST_OK)
+        st = machine_try_lock(MANAGER_DIR "/lock", "another raftctl run is running on this machine; see raftctl service", ret_error);
     if (st != ST_OK)
         return st;
-    lock = open(LOCK_FILE, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (lock < 0 || flock(lock, LOCK_EX | LOCK_NB) < 0)
-        return errno == EWOULDBLOCK ? error_set(ret_error, ST_BUSY, "another raftctl run is running on this machine; see raftctl service")
-                                    : error_set(ret_error, ST_IO, LOCK_FILE ": cannot lock the file: %s", strerror(errno));
     signal(SIGPIPE, SIG_IGN);
     signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would discard the exit statuses */
     sigemptyset(&handled);
@@ -177,8 +173,10 @@ static enum status control_service(struct command_call *call, struct error *ret_
     const struct arguments *a = call->conf;
     const char *verb = a->words[0] ? a->words[0] : "status";
     struct buf output = {0};
-    enum status st = manager_call(verb, a->words[1], &output, ret_error);
+    bool is_inactive = false;
+    enum status st = manager_call(verb, a->words[1], &output, &is_inactive, ret_error);
 
+    call->exit_status = is_inactive ? EXIT_INACTIVE : 0;
     fputs(buf_text(&output), stdout);
     buf_fini(&output);
     return st == ST_OK && (strcmp(verb, "stop") == 0 || strcmp(verb, "disable") == 0) ? remove_dead_mount(a->words[1], ret_error) : st;
@@ -188,7 +186,8 @@ const struct command service_command = {
     .name = "service",
     .arguments = "[VERB] [NAME]",
     .summary = "List or control the services of raftctl run.",
-    .details = "VERB is status, start, stop, restart, reload, enable or disable. enable also starts the service, and disable stops it.",
+    .details = "VERB is status, start, stop, restart, reload, enable or disable. enable also starts the service, and disable stops it.\n"
+               "status NAME exits with 3 unless the service is active.",
     .example = "raftctl service enable raftfs-sync@app",
     .kind = COMMAND_SETUP,
     COMMAND_CONF(struct arguments),

@@ -59,7 +59,7 @@ static enum status change_service(struct request *r, const char *verb, struct se
 }
 
 static enum status perform(struct request *r, struct services *all, const char *verb, const char *name, struct buf *output,
-                           struct error *ret_error)
+                           enum manager_result *ret_result, struct error *ret_error)
 {
     struct service *named = NULL;
     enum status st = *name ? services_get(all, name, &named, ret_error) : ST_OK;
@@ -70,6 +70,8 @@ static enum status perform(struct request *r, struct services *all, const char *
         for (const struct service *s = all->list; s < all->list + all->count; s++)
             if (!named || s == named)
                 service_describe(s, output);
+        if (named && named->life.phase != PHASE_RUNNING)
+            *ret_result = MANAGER_INACTIVE;
         return ST_OK;
     }
     if (!named)
@@ -82,6 +84,7 @@ static enum status perform(struct request *r, struct services *all, const char *
 void request_receive(struct request *r, struct services *all)
 {
     char text[PACKET_BYTES_MAX + 1] = "", *name = text;
+    enum manager_result result = MANAGER_DONE;
     struct buf output = {0};
     struct error error;
     const char *verb;
@@ -91,10 +94,10 @@ void request_receive(struct request *r, struct services *all)
         return;
     }
     verb = strsep(&name, " ");
-    if (perform(r, all, verb, name ? name : "", &output, &error) != ST_OK)
+    if (perform(r, all, verb, name ? name : "", &output, &result, &error) != ST_OK)
         respond(r, MANAGER_FAILED, error.text);
     else if (!r->awaited)
-        respond(r, MANAGER_DONE, buf_text(&output));
+        respond(r, result, buf_text(&output));
     buf_fini(&output);
 }
 

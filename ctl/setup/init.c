@@ -162,7 +162,7 @@ static enum status found_cluster(struct init *i, struct error *ret_error)
 
 static enum status init(struct init *i, struct error *ret_error)
 {
-    enum status st = machine_lock(ret_error);
+    enum status st = machine_lock(MACHINE_SERVICE, ret_error);
 
     if (st == ST_OK)
         st = check_machine(i, ret_error);

@@ -222,7 +222,7 @@ static enum status join_to_mount(struct join *j, const struct client_conf *clust
 static enum status join(struct join *j, struct error *ret_error)
 {
     struct client_conf cluster = cluster_client_conf(j->invitation->endpoints, j->is_voter);
-    enum status st = machine_lock(ret_error);
+    enum status st = machine_lock(j->is_member ? MACHINE_SERVICE : MACHINE_RENEW_SERVICE, ret_error);
     struct identity id;
 
     if (st == ST_OK)

@@ -57,23 +57,44 @@ enum status machine_make_dirs(const char *path, struct error *ret_error)
     return st == ST_OK ? make_dir(path, ret_error) : st;
 }
 
-enum status machine_lock(struct error *ret_error)
+/* Only root can open the file, so no other user can hold the lock. */
+static enum status lock_file(const char *path, int how, int *ret_fd, struct error *ret_error)
 {
-    static const char path[] = CLIENT_DIR "/.lock"; /* only root can open it, so no other user can hold it */
-    enum status st = manager_check(ret_error);
+    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+
+    if (fd >= 0 && flock(fd, how) == 0) {
+        *ret_fd = fd;
+        return ST_OK;
+    }
+    error_set(ret_error, errno == EWOULDBLOCK ? ST_BUSY : ST_IO, "%s: cannot lock the file: %s", path, strerror(errno));
+    if (fd >= 0)
+        close(fd);
+    return ret_error->status;
+}
+
+enum status machine_wait_for_lock(const char *path, int *ret_fd, struct error *ret_error)
+{
+    return lock_file(path, LOCK_EX, ret_fd, ret_error);
+}
+
+enum status machine_try_lock(const char *path, const char *busy_text, struct error *ret_error)
+{
     int fd;
+    enum status st = lock_file(path, LOCK_EX | LOCK_NB, &fd, ret_error);
+
+    return st == ST_BUSY ? error_set(ret_error, st, "%s", busy_text) : st;
+}
+
+enum status machine_lock(const char *unit, struct error *ret_error)
+{
+    enum status st = manager_check(unit, ret_error);
 
     if (st == ST_OK)
         st = make_dir(CLIENT_DIR, ret_error);
-    if (st != ST_OK)
-        return st;
-    fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (fd < 0)
-        return error_set(ret_error, ST_IO, "%s: cannot open the file: %s", path, strerror(errno));
-    if (flock(fd, LOCK_EX | LOCK_NB) == 0)
-        return ST_OK;
-    close(fd);
-    return error_set(ret_error, ST_BUSY, "another raftctl init or join is running on this machine; wait until it ends");
+    if (st == ST_OK)
+        st =
+            machine_try_lock(CLIENT_DIR "/.lock", "another raftctl init or join is running on this machine; wait until it ends", ret_error);
+    return st;
 }
 
 enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *ret_error)
@@ -87,20 +108,6 @@ enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *r
     *ret_uid = account->pw_uid;
     *ret_gid = account->pw_gid;
     return ST_OK;
-}
-
-enum status machine_wait_for_lock(const char *path, int *ret_fd, struct error *ret_error)
-{
-    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-
-    if (fd >= 0 && flock(fd, LOCK_EX) == 0) {
-        *ret_fd = fd;
-        return ST_OK;
-    }
-    error_set(ret_error, ST_IO, "%s: cannot lock the file: %s", path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    return ST_IO;
 }
 
 enum status machine_read(const char *path, struct buf *content, struct error *ret_error)

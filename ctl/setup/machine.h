@@ -21,6 +21,7 @@
 #define MACHINE_MOUNT_KEY CLIENT_DIR "/mount.key"
 #define MACHINE_DATA_DIR "/var/lib/raftd"
 #define MACHINE_SERVICE "raftd.service"
+#define MACHINE_RENEW_SERVICE "raftfs-renew.service"
 #define MACHINE_FILE_BYTES_MAX (1u << 20)
 
 enum machine_access {
@@ -29,8 +30,10 @@ enum machine_access {
     MACHINE_RAFTD,  /* 0640, with the group of the user raftd */
 };
 
-/* Excludes other setup commands until the process ends. Fails if one is running, or if the machine has no service manager. */
-enum status machine_lock(struct error *ret_error) MUST_CHECK;
+/* Excludes other setup commands until the process ends. Fails if one is running, or if no service manager can start `unit`. */
+enum status machine_lock(const char *unit, struct error *ret_error) MUST_CHECK;
+/* Locks a file until the process ends, and creates it if necessary. Fails with busy_text if another process has the lock. */
+enum status machine_try_lock(const char *path, const char *busy_text, struct error *ret_error) MUST_CHECK;
 /* Locks a file, and creates it if necessary. Closing *ret_fd releases the lock. */
 enum status machine_wait_for_lock(const char *path, int *ret_fd, struct error *ret_error) MUST_CHECK;
 /* Looks up the system user raftd. */

@@ -2,22 +2,31 @@
 #include "ctl/setup/manager.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdio.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/text_file.h"
 #include "net/socket/unix_packet.h"
+#include "net/socket/unix_probe.h"
+
+#define SHOW_BYTES_MAX 4096 /* of the output of systemctl show */
 
 /* ---- raftctl run ---- */
 
+/* Returns whether raftctl run listens. *ret_pid is its process, or 0 if that is in another PID namespace. */
+static bool find_run(pid_t *ret_pid)
+{
+    return unix_probe(MANAGER_SOCKET, SOCK_SEQPACKET, ret_pid);
+}
+
 static bool has_run(void)
 {
-    int fd = unix_packet_connect(MANAGER_SOCKET);
-
-    if (fd >= 0)
-        close(fd);
-    return fd >= 0;
+    return find_run(&(pid_t){0});
 }
 
 /* Returns false if raftctl run does not listen. A failure to send shows as a missing response. */
@@ -46,20 +55,25 @@ static enum status receive_response(struct manager_job *job, bool may_block, str
     if (n <= 0)
         return error_set(ret_error, ST_IO, "raftctl run has ended; start it, then run the same command again");
     response[n] = 0;
-    if (*response != MANAGER_DONE)
-        return error_set(ret_error, *response == MANAGER_SKIPPED ? ST_NOT_FOUND : ST_IO, "%s", response + 1);
+    job->result = (enum manager_result)response[0];
+    if (job->result != MANAGER_DONE && job->result != MANAGER_INACTIVE)
+        return error_set(ret_error, job->result == MANAGER_SKIPPED ? ST_NOT_FOUND : ST_IO, "%s", response + 1);
     if (output)
         buf_append_text(output, response + 1);
     return ST_OK;
 }
 
-enum status manager_call(const char *verb, const char *unit, struct buf *output, struct error *ret_error)
+enum status manager_call(const char *verb, const char *unit, struct buf *output, bool *ret_is_inactive, struct error *ret_error)
 {
     struct manager_job job;
+    enum status st;
 
     if (!send_request(&job, verb, unit))
         return error_set(ret_error, ST_UNREACHABLE, "raftctl run is not running; %s", manager_has_systemd() ? "use systemctl" : "start it");
-    return receive_response(&job, true, output, ret_error);
+    st = receive_response(&job, true, output, ret_error);
+    if (st == ST_OK)
+        *ret_is_inactive = job.result == MANAGER_INACTIVE;
+    return st;
 }
 
 /* ---- systemd ---- */
@@ -101,12 +115,65 @@ static enum status wait_for_systemctl(struct manager_job *job, bool may_block, s
                      strcmp(job->verb, "enable") == 0 ? "start" : job->verb, job->unit, job->unit);
 }
 
+/* The exit status proves nothing: in a chroot or with SYSTEMD_OFFLINE, systemctl ignores the command and succeeds. */
+static enum status check_systemd_unit(const char *unit, struct error *ret_error)
+{
+    const char *argv[] = {"systemctl", "show", "--property=LoadState", unit, NULL};
+    posix_spawn_file_actions_t actions;
+    struct buf output = {0};
+    struct slice state;
+    enum status st = ST_OK;
+    int ends[2];
+    pid_t pid;
+    bool is_spawned;
+
+    if (pipe2(ends, O_CLOEXEC) < 0)
+        return error_set(ret_error, ST_IO, "cannot create a pipe: %s", strerror(errno));
+    INVARIANT(posix_spawn_file_actions_init(&actions) == 0 && posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO) == 0);
+    is_spawned = posix_spawnp(&pid, argv[0], &actions, NULL, (char **)(uintptr_t)argv, environ) == 0;
+    posix_spawn_file_actions_destroy(&actions);
+    close(ends[1]);
+    state = text_file_read(ends[0], SHOW_BYTES_MAX, &output) ? slice_trim(buf_slice(&output)) : slice_of(NULL, 0);
+    close(ends[0]);
+    if (is_spawned)
+        waitpid(pid, NULL, 0);
+    state = slice_cut_at(&state, '\n');
+    if (!slice_strip_prefix(&state, slice_of_text("LoadState=")))
+        st = manager_has_systemd() ? error_set(ret_error, ST_IO, "systemctl cannot reach systemd; check systemctl status %s", unit)
+                                   : fail_without_manager(ret_error);
+    else if (!slice_is(state, "loaded"))
+        st = error_set(ret_error, ST_NOT_FOUND,
+                       "systemd cannot start %s, which is %.*s; install or unmask it (on Debian, a member needs the package raftd)", unit,
+                       (int)state.len, (const char *)state.data);
+    buf_fini(&output);
+    return st;
+}
+
 /* ---- either ---- */
 
-/* Without systemd, a systemctl that succeeds is accepted: an image build replaces it in order to skip the services. */
-enum status manager_check(struct error *ret_error)
+/* A chroot that shares /run reaches the manager outside, whose services would not see the files written here. */
+static enum status check_root(const char *manager, pid_t pid, struct error *ret_error)
 {
-    return manager_has_systemd() || manager_do("daemon-reload", NULL, ret_error) == ST_OK ? ST_OK : fail_without_manager(ret_error);
+    char path[sizeof "/proc/-2147483648/root"];
+    struct stat own, other;
+
+    snprintf(path, sizeof path, "/proc/%d/root", (int)pid);
+    if (stat(path, &other) < 0 ? errno != ENOENT /* a container may deny the access */
+                               : stat("/", &own) == 0 && own.st_dev == other.st_dev && own.st_ino == other.st_ino)
+        return ST_OK;
+    return error_set(ret_error, ST_IO,
+                     "%s runs outside this chroot or container, or /proc is not mounted; run the command where the services run", manager);
+}
+
+enum status manager_check(const char *unit, struct error *ret_error)
+{
+    enum status st;
+    pid_t pid;
+
+    if (find_run(&pid))
+        return check_root("raftctl run", pid, ret_error);
+    st = manager_has_systemd() ? check_root("systemd", 1, ret_error) : ST_OK;
+    return st == ST_OK ? check_systemd_unit(unit, ret_error) : st;
 }
 
 const char *manager_get_command(void)

@@ -20,12 +20,13 @@
 enum manager_result {
     MANAGER_DONE = '0',
     MANAGER_FAILED,
-    MANAGER_SKIPPED, /* a file that the service needs does not exist */
+    MANAGER_SKIPPED,  /* a file that the service needs does not exist */
+    MANAGER_INACTIVE, /* as MANAGER_DONE, for the status of one service that is not active */
 };
 
 bool manager_has_systemd(void); /* whether systemd has booted this machine */
-/* Fails if the machine has no service manager. Call it before the first change. */
-enum status manager_check(struct error *ret_error) MUST_CHECK;
+/* Fails unless a service manager runs with this process's root directory, and knows the unit. Call it before the first change. */
+enum status manager_check(const char *unit, struct error *ret_error) MUST_CHECK;
 /* Returns "systemctl" or "raftctl service", for advice that continues with a verb and a name. */
 const char *manager_get_command(void);
 /* Returns where raftd's log is, for advice that starts with "see". */
@@ -34,7 +35,7 @@ const char *manager_get_raftd_log(void);
 /* Runs VERB [UNIT], and waits. "enable" also starts the unit. Fails with ST_NOT_FOUND if raftctl run has skipped it. */
 enum status manager_do(const char *verb, const char *unit, struct error *ret_error) MUST_CHECK;
 /* Sends the request only to raftctl run, waits, and appends the response's text to `output`. */
-enum status manager_call(const char *verb, const char *unit, struct buf *output, struct error *ret_error) MUST_CHECK;
+enum status manager_call(const char *verb, const char *unit, struct buf *output, bool *ret_is_inactive, struct error *ret_error) MUST_CHECK;
 
 /* A zeroed job has ended. */
 struct manager_job {
@@ -42,6 +43,7 @@ struct manager_job {
     bool is_pending;
     pid_t pid; /* of systemctl; 0: the job uses fd */
     int fd;
+    enum manager_result result; /* of raftctl run */
 };
 /* Starts manager_do in the background. Call manager_job_stop even after a failure. */
 enum status manager_job_start(struct manager_job *job, const char *verb, const char *unit, struct error *ret_error) MUST_CHECK;

@@ -83,7 +83,7 @@ static enum status run_move(struct command_call *call, struct error *ret_error)
 {
     struct move m = {.arguments = call->conf};
     struct client_conf local = cluster_client_conf(HOST_LOCAL_URL, access(MACHINE_ROOT_CERT, F_OK) == 0);
-    enum status st = machine_lock(ret_error);
+    enum status st = machine_lock(MACHINE_SERVICE, ret_error);
 
     if (st == ST_OK)
         st = choose_address(&m, ret_error);
@@ -206,7 +206,7 @@ static enum status run_rejoin(struct command_call *call, struct error *ret_error
     const struct setup_arguments *a = call->conf;
     struct client_conf local = cluster_client_conf(HOST_LOCAL_URL, false), cluster;
     struct rejoin r = {.timeout_ns = a->timeout_ns};
-    enum status st = machine_lock(ret_error);
+    enum status st = machine_lock(MACHINE_SERVICE, ret_error);
 
     if (st == ST_OK)
         st = check_replica(&r, a->words[0], ret_error);

@@ -13,7 +13,6 @@
 #include "ctl/setup/member_config.h"
 #include "ctl/setup/signer_call.h"
 
-#define RENEW_SERVICE "raftfs-renew.service"
 #define SIGNER_SERVICE "raftfs-signer.service"
 #define ROUNDS_MAX 4 /* a change is reported by the next round, which may bring another change */
 
@@ -160,11 +159,11 @@ enum status renewal_run(const struct renewal_options *options, struct error *ret
 /* Both are stopped first, because a running service cannot write to directories that were created after its start. */
 enum status renewal_enable(struct error *ret_error)
 {
-    enum status st = manager_do("stop", RENEW_SERVICE, ret_error);
+    enum status st = manager_do("stop", MACHINE_RENEW_SERVICE, ret_error);
 
     if (st == ST_OK)
         st = manager_do("stop", SIGNER_SERVICE, ret_error);
     if (st == ST_OK && access(MACHINE_CA_KEY, F_OK) == 0)
         st = manager_do("enable", SIGNER_SERVICE, ret_error);
-    return st == ST_OK ? manager_do("enable", RENEW_SERVICE, ret_error) : st;
+    return st == ST_OK ? manager_do("enable", MACHINE_RENEW_SERVICE, ret_error) : st;
 }

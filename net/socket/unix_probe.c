@@ -2,16 +2,15 @@
 #include "net/socket/unix_probe.h"
 
 #include <stdio.h>
-#include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
 
-bool unix_probe(const char *path, pid_t *ret_pid)
+bool unix_probe(const char *path, int type, pid_t *ret_pid)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     struct ucred peer = {0};
     socklen_t len = sizeof peer;
-    int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = socket(AF_UNIX, type | SOCK_CLOEXEC, 0);
     bool is_listening;
 
     if (fd < 0)

@@ -133,7 +133,8 @@ def idle(voters: list[pages.Shell], seconds: float) -> dict[str, float]:
 
 def join_hosts(voters: list[pages.Shell], admin: pages.Shell, options: argparse.Namespace) -> None:
     (admin.directory / "home/host").write_text(HOST)
-    admin.run("mkdir stand-ins /etc/raftfs\nln -s /bin/true stand-ins/systemctl")
+    admin.run("mkdir stand-ins /etc/raftfs")
+    admin.run("printf '#!/bin/sh\\necho LoadState=loaded\\n' >stand-ins/systemctl\nchmod +x stand-ins/systemctl")
     admin.run(f"ssh a raftctl invite web --mount-only --prefix /app --uses {options.hosts} >invitation")
     before = Sample.take(voters)
     for first in range(0, options.hosts, 20):

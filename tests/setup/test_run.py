@@ -16,6 +16,10 @@ printf 'SYNC_PATH=/app\\nSYNC_DIR=/srv/app\\n' >/etc/raftfs/sync/app.env
 raftctl service enable raftfs-sync@app"""
 FILES = "find /etc/raftd /etc/raftfs /etc/systemd/system/mnt-raftfs.mount.d /var/lib/raftd -maxdepth 0 2>/dev/null || true"
 NO_MANAGER = "neither systemd nor raftctl run is running"
+CHROOT = """mount -t tmpfs none /media
+for path in /bin /dev /etc /lib* /proc /run /usr /var; do mkdir /media$path && mount --rbind $path /media$path; done
+exec chroot /media "$@"
+"""
 
 
 def remove_systemd(machines, names):
@@ -76,6 +80,38 @@ def test_the_readme_sets_up_a_cluster_and_nothing_changes_without_a_service_mana
     assert voters(first) == ["a", "b", "c"]
     assert c.run("cat /mnt/raftfs/.linearizable/app/limit") == "0\n"
     wait_for(c, "raftctl service status raftd | grep '3 of 3 voters connected'")
+
+
+def test_nothing_changes_where_the_service_manager_would_not_start_the_services(machines, first):
+    install(machines, "b")
+    b = machines["b"]
+    b.run("ssh a raftctl invite b 10.0.0.2 >member\nssh a raftctl invite web --mount-only >mount")
+    b.run(f"printf %s {shlex.quote(CHROOT)} >in-chroot\nmkdir ignoring\nln -s /bin/true ignoring/systemctl")
+
+    def assert_refused(prefix, message, commands=("init", "join <member", "join <mount")):
+        for command in commands:
+            assert message in refusal(b, f"{prefix} raftctl {command}")
+        assert b.run(FILES) == "" and "10.0.0.2" not in first.run("raftctl member list")
+
+    assert_refused("PATH=~/ignoring:$PATH", NO_MANAGER)
+    b.run("mkdir -p /run/systemd/system")
+    assert_refused("PATH=~/ignoring:$PATH", "systemctl cannot reach systemd")
+    assert_refused("unshare --mount sh -e in-chroot", "systemd runs outside this chroot")
+    b.run("rm /usr/local/lib/systemd/system/raftd.service")
+    assert_refused("", "cannot start raftd.service, which is not-found", ("init", "join <member"))
+    b.run("rmdir /run/systemd/system")
+    start(b)
+    assert_refused("unshare --mount sh -e in-chroot", "raftctl run runs outside this chroot")
+    b.run("kill $run\nwait $run\nraftctl join <mount")
+
+
+def test_the_status_of_a_service_fails_unless_it_is_active(first):
+    first.run("raftctl service status raftd\nraftctl service stop raftd\nraftctl service status")
+    for name in "raftd", "raftfs-sync@none":
+        assert refusal(first, f"raftctl service status {name}", status=3).split()[:2] == [name, "inactive"]
+    assert "raftd is not running" in first.run(f"sh {shlex.quote(str(pages.SOURCE / 'etc/raftd-restart'))}")
+    first.run("echo broken >/etc/default/raftd\nraftctl service start raftd  # fails")
+    assert " activating " in refusal(first, "raftctl service status raftd", status=3)
 
 
 def test_services_have_their_users_return_after_a_kill_and_stop_in_order(first):
@@ -155,7 +191,7 @@ def test_the_enabled_services_return_after_a_power_failure(machines, first):
 @pytest.mark.full
 def test_failures_are_reported_and_final_ones_are_not_retried(first):
     first.run("echo SYNC_PATH=/app >/etc/raftfs/sync/app.env\nraftctl service restart raftfs-sync@app")
-    wait_for(first, "raftctl service status raftfs-sync@app | grep 'inactive.*status 2'")
+    wait_for(first, "raftctl service | grep '^raftfs-sync@app .*inactive.*status 2'")
     first.run("echo 'ETCD_LOG_LEVEL info' >/etc/default/raftd")
     assert "/etc/default/raftd:1:" in refusal(first, "raftctl service restart raftd")
     first.run("printf '\\357\\273\\277ETCD_LOG_LEVEL=loud\\r\\n' >/etc/default/raftd")
@@ -197,10 +233,3 @@ def test_a_member_moves_and_restarts_in_turn(first):
     assert "raftd is ready" in first.run(f"sh {shlex.quote(str(pages.SOURCE / 'etc/raftd-restart'))}")
     await_active(first, unlike=[before["raftd"]])
     assert_works(first, 1)
-
-
-@pytest.mark.full
-def test_a_systemctl_that_does_nothing_still_skips_the_services(machines, first):
-    install(machines, "b")
-    machines["b"].run("mount --bind /bin/true /usr/local/bin/systemctl")
-    machines["b"].run("ssh a raftctl invite b --mount-only | raftctl join\nraftctl get /app/limit")
