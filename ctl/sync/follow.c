@@ -591,9 +591,12 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
         bool is_withdrawn;
         enum status st;
         limit_timeouts(&f);
-        st = client_open(f.client, &f.conf, ret_error);
+        st = is_first ? trust_check_setup(&f.updater->trust, ret_error) : ST_OK;
+        if (st == ST_OK)
+            st = client_open(f.client, &f.conf, ret_error);
         if (is_first && (!f.client->channel || st == ST_NOT_UNDERSTOOD || st == ST_BAD_ARGUMENT || st == ST_AUTH_FAILED)) {
             client_close(f.client);
+            return_if_due(&f); /* a wrong setup must not keep the host on an unproven version */
             return st;
         }
         client_follow_members(f.client);

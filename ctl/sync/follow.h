@@ -17,7 +17,7 @@ struct follow_options {
     struct health_check *health;
 };
 
-/* Runs until the process is terminated. Returns only if the connection options are invalid. */
+/* Runs until the process is terminated. Returns only if the connection options or the allowed signers are unusable at the start. */
 enum status follow(const struct follow_options *o, struct error *ret_error) MUST_CHECK;
 /* Makes follow update the target now, and render it again. Safe in a signal handler. */
 void follow_request_update(void);

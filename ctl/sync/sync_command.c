@@ -159,10 +159,8 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
                         .render = {"render", conf->render, conf->exec_timeout_ns},
                         .check = {"check", conf->check, conf->exec_timeout_ns},
                         .reload = {"reload", conf->reload, conf->exec_timeout_ns}};
-    enum status st = conf->is_once ? ST_OK : trust_check_setup(&u.trust, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
     exit_status_at_signal = conf->is_once;
     sigaction(SIGTERM, &stop, NULL);
     sigaction(SIGINT, &stop, NULL);

@@ -73,7 +73,8 @@ enum status trial_extend(struct trial *t, struct mirror *m, const struct unprove
 
     if (st != ST_OK || !has_copy)
         return st;
-    set_signer(&next, t->id ? slice_of_text(t->proven_signer) : m->current.signer);
+    if (t->id || m->is_intact) /* the copy includes local changes, which have no signer */
+        set_signer(&next, t->id ? slice_of_text(t->proven_signer) : m->current.signer);
     if (t->id == next.id && !u->is_candidate)
         next.deadline_ns = t->deadline_ns > u->asked_ns + GRACE_NS ? t->deadline_ns : u->asked_ns + GRACE_NS;
     if (t->id != next.id || t->deadline_ns != next.deadline_ns)
