@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl verify: checks the signature that covers a path. It hashes the values itself, so it need not trust the member. */
+/* raftctl verify: checks the signatures that cover a path and its parts. It hashes the values itself, and does not trust the member. */
 #include "ctl/config/commands.h"
 
 #include <inttypes.h>
@@ -37,26 +37,53 @@ static enum status read_directory(struct listing *l, struct client *c, const cha
     return st == ST_OK ? listing_read_marker_sizes(l, c, ret_error) : st;
 }
 
-static enum status verify(const struct verify_conf *conf, struct client *c, struct error *ret_error)
+static enum status verify_listing(const struct verify_conf *conf, struct client *c, struct slice prefix, const struct listing *l,
+                                  struct error *ret_error)
 {
-    struct listing l;
-    struct signed_query q = {
-        .client = c, .allowed_signers = conf->allowed_signers, .prefix = c->scope, .listing = &l, .reads_values = true};
+    struct signed_query q = {.client = c, .allowed_signers = conf->allowed_signers, .prefix = prefix, .listing = l, .reads_values = true};
     struct signed_tree t;
     struct buf path = {0};
-    enum status st = read_directory(&l, c, conf->words[0], &q.prefix, ret_error);
+    enum status st = signed_tree_read(&t, &q, ret_error);
 
     if (st == ST_OK) {
-        st = signed_tree_read(&t, &q, ret_error);
-        if (st == ST_OK) {
-            key_to_path(t.files.prefix, &path);
-            printf("revision %" PRId64 ": %s is signed by %.*s\n", l.version.read_rev, buf_text(&path), (int)t.files.signer.len,
-                   (const char *)t.files.signer.data);
-        }
-        signed_tree_fini(&t);
+        key_to_path(t.files.prefix, &path);
+        printf("revision %" PRId64 ": %s is signed by %.*s\n", l->version.read_rev, buf_text(&path), (int)t.files.signer.len,
+               (const char *)t.files.signer.data);
+    }
+    signed_tree_fini(&t);
+    buf_fini(&path);
+    return st;
+}
+
+static enum status verify_nested(const struct verify_conf *conf, struct client *c, struct slice prefix, int64_t rev,
+                                 struct error *ret_error)
+{
+    struct listing l;
+    enum status st = listing_read(&l, c, prefix, rev, ret_error);
+
+    if (st == ST_OK)
+        st = listing_read_marker_sizes(&l, c, ret_error);
+    if (st == ST_OK)
+        st = verify_listing(conf, c, prefix, &l, ret_error);
+    listing_fini(&l);
+    return st;
+}
+
+/* A signature does not cover the signature files below it, but the hosts of those subdirectories go by them. */
+static enum status verify(const struct verify_conf *conf, struct client *c, struct error *ret_error)
+{
+    struct slice prefix = c->scope;
+    struct listing l;
+    enum status st = read_directory(&l, c, conf->words[0], &prefix, ret_error);
+
+    if (st == ST_OK)
+        st = verify_listing(conf, c, prefix, &l, ret_error);
+    for (size_t i = l.first_file; st == ST_OK && i < l.keys.count; i++) {
+        struct slice key = key_of(l.keys.list[i]), dir = parent_prefix(key);
+        if (signature_is_key(key) && dir.len > c->scope.len && slice_has_prefix(dir, c->scope))
+            st = verify_nested(conf, c, dir, l.version.read_rev, ret_error);
     }
     listing_fini(&l);
-    buf_fini(&path);
     return st;
 }
 
@@ -82,6 +109,7 @@ const struct command verify_command = {
     .name = "verify",
     .arguments = "PATH",
     .summary = "Check that PATH is as an allowed signer published it.",
+    .details = "It also checks each subdirectory that has a signature of its own.",
     .example = "raftctl verify /app --allowed-signers /etc/raftfs/allowed_signers",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct verify_conf),

@@ -186,14 +186,16 @@ enum status signing_warn(const struct changes *ch, bool is_signed, struct client
 
     key_set_init(&found);
     found.is_keys_only = true;
-    st = is_signed ? ST_OK : tolerate(read_inner_signatures(ch, c, &found, ret_error));
+    st = tolerate(read_inner_signatures(ch, c, &found, ret_error));
     if (st == ST_OK)
         st = tolerate(read_outer_signatures(ch->directory, c, &found, ret_error));
     for (size_t i = 0; st == ST_OK && i < found.count; i++) {
         struct slice key = key_of(found.list[i]);
+        bool is_covered = is_signed && slice_has_prefix(key, ch->directory);
+        bool is_replaced = is_covered && parent_prefix(key).len == ch->directory.len;
         const char *verdict = NULL;
-        if (!i || !slice_equal(key, key_of(found.list[i - 1])))
-            st = predict(ch, c, key, has_signed_parent(&found, key), &verdict, ret_error);
+        if (!is_replaced && (!i || !slice_equal(key, key_of(found.list[i - 1]))))
+            st = predict(ch, c, key, is_covered || has_signed_parent(&found, key), &verdict, ret_error);
         buf_clear(&path);
         key_to_path(parent_prefix(key), &path);
         if (st == ST_OK && verdict)

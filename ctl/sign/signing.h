@@ -16,7 +16,7 @@ enum status signing_sign(struct tree *t, const char *key, struct error *ret_erro
 enum status signing_keep_stored(struct tree *t, struct listing *current, struct client *c, struct error *ret_error) MUST_CHECK;
 /*
  * Prints a warning for each signed directory whose files would not be those of its signature file after the changes. is_signed: they sign
- * ch->directory, so only its parents matter. It checks no keys, and skips the directories that the user may not read.
+ * ch->directory. It checks no keys, and skips the directories that the user may not read.
  */
 enum status signing_warn(const struct changes *ch, bool is_signed, struct client *c, struct error *ret_error) MUST_CHECK;
 

@@ -64,6 +64,59 @@ def test_a_host_says_why_it_rejects_a_tree_and_who_signed_what_it_runs(node, pub
     raftctl.run(node, "revert", "--to", good, "/app", "--wait")
 
 
+def test_verify_checks_the_signatures_below_path(node, publish, key, tmp_path):
+    team = Key(tmp_path, "team")
+    publish({"sub/deep/limit": "1", "top": "1"}, key.sign)
+    publish({"limit": "1"}, team.sign, path="/app/sub/deep")
+    for path in "/app", "/app/sub":
+        done = attempt(node, "verify", path, key.verify)
+        assert done.returncode == 1 and "/app/sub/deep/ is untrusted" in done.stderr, done
+    key.allowed.write_text(key.line + team.line)
+    assert re.findall(r"(\S+) is signed by (\w+)", raftctl.run(node, "verify", "/app", key.verify)) == [
+        ("/app/", "ci"),
+        ("/app/sub/deep/", "team"),
+    ]
+    put(node, f"/app/sub/{SIGNATURE}".encode(), b"stray")
+    done = attempt(node, "verify", "/app", key.verify)
+    assert done.returncode == 1 and "/app/sub/ is altered" in done.stderr, done
+    raftctl.run(node, "verify", "/app/top", key.verify)
+
+
+@pytest.mark.parametrize("fault", ["--allowed-signers=/nonexistent", "--endpoints=ftp://127.0.0.1"])
+def test_a_wrong_setup_ends_sync_only_after_it_has_finished_the_switch_and_left_an_unproven_version(node, publish, start, key, clock, fault):
+    publish({"limit": "1"}, key.sign)
+    reload = '--reload=if rm crash; then kill -KILL $PPID; else cat "$RAFTFS_DIR/limit" >> loaded; fi'
+    host = start(node, "a", key.verify, reload, clock=clock)
+    host.wait_logged("sync.applied")
+    (host.home / "crash").touch()
+    publish({"limit": "2"}, key.sign, "--confirm=1h")
+    assert host.process.wait() == -signal.SIGKILL
+    host.command.append(fault)
+    for loaded in "12", "121":
+        host.start()
+        assert host.process.wait() > 0 and (host.home / "loaded").read_text() == loaded, host.log()
+        clock.advance(3601)
+
+
+@pytest.mark.parametrize(("text", "signer"), [("1", "ci"), ("edited", None)])
+def test_a_host_that_returns_to_its_copy_reports_a_signer_only_for_unchanged_files(node, publish, start, key, tmp_path, clock, text, signer):
+    other = Key(tmp_path, "other")
+    key.allowed.write_text(key.line + other.line)
+    publish({"limit": "1"}, key.sign)
+    host = start(node, "a", key.verify, clock=clock)
+    wait_row(node, "a", "applied", "ci")
+    (host.dir / "limit").write_text(text)
+    publish({"limit": "2"}, other.sign, "--confirm=1h")
+    wait_row(node, "a", "applied", "other")
+    node.kill9()
+    key.allowed.write_text("")
+    clock.advance(3601)
+    host.wait_logged("sync.returned")
+    node.start()
+    wait_row(node, "a", "rejected", signer, "is untrusted")
+    assert texts(host.dir) == {"limit": text}
+
+
 def test_a_changed_file_of_signers_takes_effect_on_sighup(node, publish, start, key, tmp_path):
     publish({"limit": "1"}, key.sign)
     host = start(node, "a", key.verify)
@@ -285,6 +338,14 @@ def test_publish_and_revert_warn_before_they_break_a_signature(node, publish, ke
     raftctl.run(node, "revert", "--to", first, "/app")
     assert not attempt(node, "revert", "--to", second, "/app").stderr
     raftctl.run(node, "verify", "/app", key.verify)
+
+
+def test_a_signed_publication_warns_of_a_signature_below_it_that_its_source_has_outdated(node, publish, key, tmp_path):
+    publish({"limit": "1"}, key.sign, path="/app/sub")
+    kept = {f"sub/{SIGNATURE}": raftctl.run(node, "get", f"/app/sub/{SIGNATURE}")}
+    for files, warns in ({"sub/limit": "2"}, False), (kept | {"sub/limit": "1"}, False), (kept | {"sub/limit": "2"}, True):
+        done = attempt(node, "publish", fill(tmp_path / "source", files), "/app", key.sign, "--dry-run")
+        assert done.returncode == 0 and ("/app/sub/ is signed, and" in done.stderr if warns else not done.stderr), done
 
 
 @pytest.mark.full
