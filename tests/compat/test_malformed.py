@@ -32,6 +32,7 @@ SERVED = [
 ]  # fmt: skip
 OK, UNKNOWN, INVALID_ARGUMENT, DEADLINE_EXCEEDED, OUT_OF_RANGE, UNIMPLEMENTED, INTERNAL, RESOURCE_EXHAUSTED = 0, 2, 3, 4, 11, 12, 13, 8
 MESSAGE_BYTES_MAX = 1572864 + 524288
+NO_RFC7540_PRIORITIES = 9  # a setting of RFC 9218
 RANGE_OF_K = field(1, "k")
 
 
@@ -101,7 +102,7 @@ def test_a_connection_that_begins_wrong_is_closed(node, data):
         frame(HEADERS, END_HEADERS, 1, b"\0\x7f\xff\xff\xff\xff\x0f"),  # a name of 4 GB
         frame(HEADERS, 0, 1, b"") + frame(PING, 0, 0, b"12345678"),  # no continuation
         frame(CONTINUATION, END_HEADERS, 1, b""),
-        frame(HEADERS, 0, 1, b"") + frame(CONTINUATION, 0, 1, b"") * 20,
+        frame(HEADERS, 0, 1, b"") + frame(CONTINUATION, 0, 1, b"") * 100_000,  # raftd's own limit; only newer nghttp2 stops at 8
         frame(PRIORITY, 0, 0, b"\0\0\0\0\0"),
         frame(PUSH_PROMISE, END_HEADERS, 1, b"\0\0\0\2"),
         frame(PING, 0, 0, b"1"),
@@ -131,7 +132,6 @@ def test_a_broken_frame_ends_its_connection(connection, data):
         frame(77, 255, 99),
         frame(PRIORITY, 0, 5, struct.pack(">IB", 3, 255)),
         frame(SETTINGS, 0, 0, struct.pack(">HI", 0x7777, 1)),
-        frame(PRIORITY, 0, 5, struct.pack(">IB", 5, 255)),  # priorities are a thing of the past
     ],
     ids=lambda data: repr(data[:40]),
 )
@@ -139,6 +139,17 @@ def test_what_http2_allows_is_no_offence(connection, data):
     connection.send(data)
     assert connection.ping()
     assert connection.call(KV + "Range", RANGE_OF_K).code in (OK, None)
+
+
+def test_a_stream_may_depend_on_itself_only_if_the_server_ignores_priorities(connection):
+    """RFC 7540 5.3.1 makes it an error. raftd opts out of those priorities with nghttp2 1.49 or later."""
+    assert connection.ping()
+    connection.send(frame(PRIORITY, 0, 5, struct.pack(">IB", 5, 255)))
+    if connection.settings.get(NO_RFC7540_PRIORITIES):
+        assert connection.ping()
+    else:
+        connection.read_until(lambda: connection.goaway)
+        assert connection.goaway[0] == PROTOCOL_ERROR
 
 
 @pytest.mark.parametrize(
