@@ -6,6 +6,7 @@ import shlex
 
 import pages
 import pytest
+from waiting import wait_until
 from walkthrough import install, refusal, wait_for
 
 pytestmark = pytest.mark.full
@@ -50,7 +51,9 @@ def test_the_commands_form_a_cluster_that_survives_new_containers(machines):
     output = a.run(re.sub(r"docker compose exec (?:-T )?(\w)", r"ssh \1 inside", commands))
     assert "c is one of 3 voting members" in output and "is not mounted: " in output
     a.run("inside raftctl put /limit 10")
-    assert "certificate" in refusal(a, "raftctl get /limit --endpoints https://a:2379 --cacert a-client/ca.pem")
+    # raftctl reconnects until its timeout, which is long on these machines.
+    stranger = "ETCDCTL_COMMAND_TIMEOUT=200ms raftctl get /limit --endpoints https://a:2379 --cacert a-client/ca.pem"
+    wait_until("the member requires a certificate", lambda: "--cert FILE" in refusal(a, stranger))
 
     a.run("inside sh -c 'sleep infinity &'")
     wait_for(a, "orphan=$(pgrep -x sleep) && kill $orphan")
