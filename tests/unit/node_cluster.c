@@ -201,6 +201,7 @@ void node_cluster_start(struct node_cluster *c, unsigned number)
                              .learners_max = 1,
                              .level = m->level,
                              .level_min = m->closed_to,
+                             .memory_bytes = m->memory_bytes,
                              .level_fn = on_level,
                              .snapshot_count = 20,
                              .snapshot_catchup = 10,

@@ -49,6 +49,7 @@ struct member_node {
     unsigned level;        /* that its program knows, when it is started next; 0: the first release */
     bool stays_open;       /* its directory: it takes long until older programs are refused there */
     unsigned closed_to;    /* its directory: programs below that level cannot be started there */
+    uint64_t memory_bytes;   /* that it publishes after its next start */
     unsigned installed, sent, given_up, refused;
     struct node_event act; /* an operator's, the last that it told, but for the principal: */
     struct principal principal;

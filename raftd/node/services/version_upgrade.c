@@ -16,7 +16,10 @@
 /* A member that is not ready, or misses the hold, may have run an older program when this member last published. */
 void version_upgrade_on_published(struct node *n, const struct member *member, bool has_old_hold)
 {
-    n->upgrade->needs_republish |= member->id != n->options.member_id && (member->level_min < n->level_min || has_old_hold);
+    if (member->id == n->options.member_id)
+        n->upgrade->published_level = n->state.members.level;
+    else
+        n->upgrade->needs_republish |= member->level_min < n->level_min || has_old_hold;
 }
 
 /* Ends the process: applying or skipping an unknown command would make this member diverge. */
@@ -137,15 +140,27 @@ static void on_republished(void *arg, enum status st, struct slice answer)
         n->upgrade->published_term = 0;
 }
 
-/* Publishes again if needed, and in each new term: the leader's table may lack this member's version. */
+/*
+ * Returns whether another member may lack this member's attributes, because an older program dropped them. Only a record that was applied
+ * at the member's highest version is certain to be kept. Until then, each new leader may lack it.
+ */
+static bool may_be_unknown(const struct node *n)
+{
+    const struct version_upgrade *own = n->upgrade;
+    const struct member *me = members_look_up(&n->state.members, n->options.member_id);
+
+    if (own->published_level < n->state.members.level)
+        return true;
+    return advertised_version(n) > n->state.members.level &&
+           (!me || me->level != advertised_version(n) || me->level_min != n->level_min || own->needs_republish ||
+            own->published_term != n->last_status.hard.term);
+}
+
 static void republish(struct node *n)
 {
     struct version_upgrade *own = n->upgrade;
-    const struct member *me = members_look_up(&n->state.members, n->options.member_id);
-    bool is_known = me && me->level == advertised_version(n) && me->level_min == n->level_min;
 
-    if (own->is_republishing || !n->last_status.leader ||
-        (is_known && own->published_term == n->last_status.hard.term && !own->needs_republish))
+    if (own->is_republishing || !n->last_status.leader || !may_be_unknown(n))
         return;
     if (propose_again(n, NULL, &n->state.members.hold, INT64_MAX, on_republished, n, NULL) != ST_OK)
         return;
@@ -215,7 +230,7 @@ void version_upgrade_step(struct node *n)
     /* The file that locks out older programs was replaced by an older copy. */
     if (n->level_min < n->state.members.level && version_is_persisted(n, n->state.members.level))
         n->level_min = n->state.members.level;
-    if (!own->is_published || advertised_version(n) <= n->state.members.level)
+    if (!own->is_published)
         return;
     next = next_version(n);
     if (next > n->level_min && version_is_persisted(n, next))

@@ -10,6 +10,7 @@ struct version_upgrade {
     bool is_republishing;     /* a proposal that publishes them again is in progress */
     bool needs_republish;     /* they have to be published again */
     raft_term published_term; /* in which they were last published */
+    unsigned published_level; /* the cluster version at which they were last applied */
     bool is_raising;          /* a COMMAND_LEVEL is in progress */
     bool is_held;             /* as last reported to the owner */
     node_done_fn done_fn;     /* of node_publish */

@@ -12,6 +12,7 @@
  *      or published that it is not ready, or an operator enabled a downgrade.
  * So no program ever meets a cluster version that it does not support, whenever members are replaced, stopped or killed. The member
  * tables may differ, but all replicas decide alike on the entry, because all of them run newer programs by then.
+ * Each member then publishes its attributes once more, which makes the tables equal.
  */
 #ifndef RAFTD_STATE_MEMBERS_CLUSTER_VERSION_H
 #define RAFTD_STATE_MEMBERS_CLUSTER_VERSION_H

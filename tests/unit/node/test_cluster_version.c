@@ -193,6 +193,62 @@ static void a_raise_waits_until_the_directory_rejects_old_versions(void **state)
     node_cluster_fini(&c);
 }
 
+/* Member 2 is ready, and is cut off while member 1 runs release 0.3.0 again, which drops the memory sizes of all members. */
+static void raise_without_a_ready_member(unsigned missed_writes)
+{
+    unsigned installed;
+
+    begin(LEVEL_0_3, LEVEL_0_3, LEVEL_0_3);
+    for (unsigned i = 0; i < NODES; i++)
+        c.nodes[i].memory_bytes = (uint64_t)(NODES - i) << 30;
+    replace(2, LEVEL_NOW);
+    replace(0, LEVEL_NOW);
+    c.nodes[1].stays_open = true;
+    node_cluster_kill(&c, 1);
+    node_cluster_steps(&c, ENOUGH); /* another member leads, and becomes ready first */
+    start(1, LEVEL_NOW);
+    node_cluster_steps(&c, ENOUGH);
+    assert_int_equal(c.nodes[2].closed_to, LEVEL_NOW);
+    node_cluster_write(&c, 200); /* forces checkpoints, so that the log does not replay the announcements */
+    replace(1, LEVEL_0_3);
+    node_cluster_write(&c, 200);
+    node_cluster_steps(&c, ENOUGH);
+    c.cut[2] = true;
+    installed = c.nodes[2].installed;
+    c.nodes[1].stays_open = false;
+    replace(1, LEVEL_NOW);
+    assert_true(table(1)->level == LEVEL_NOW && !table(1)->list[2].memory_bytes);
+    node_cluster_write(&c, missed_writes);
+    c.cut[2] = false;
+    node_cluster_steps(&c, 2 * ENOUGH);
+    assert_int_equal(c.nodes[2].installed > installed, missed_writes > 0);
+    for (unsigned i = 0; i < NODES; i++)
+        for (unsigned k = 0; k < NODES; k++)
+            assert_int_equal(table(i)->list[k].memory_bytes, c.nodes[k].memory_bytes);
+    node_cluster_fini(&c);
+}
+
+static void a_member_that_missed_the_raise_announces_what_an_old_version_dropped(void **state)
+{
+    (void)state;
+    raise_without_a_ready_member(0);
+    raise_without_a_ready_member(300); /* the raise arrives in a snapshot */
+}
+
+static void a_restart_after_the_raise_costs_one_announcement(void **state)
+{
+    unsigned leader;
+    raft_index before;
+
+    (void)state;
+    begin(LEVEL_NOW, LEVEL_NOW, LEVEL_NOW);
+    leader = node_cluster_elect(&c);
+    before = mvcc_applied_index(c.nodes[leader].store);
+    replace((leader + 1) % NODES, LEVEL_NOW); /* it replays the whole upgrade */
+    assert_int_equal(mvcc_applied_index(c.nodes[leader].store), before + 1);
+    node_cluster_fini(&c);
+}
+
 static void timestamps_increase_across_keys_while_a_member_is_old(void **state)
 {
     int64_t ahead;
@@ -217,6 +273,8 @@ int main(void)
         cmocka_unit_test(version_can_be_held_and_released_through_any_member),
         cmocka_unit_test(a_raise_waits_until_the_directory_rejects_old_versions),
         cmocka_unit_test(a_later_announcement_invalidates_a_raise),
+        cmocka_unit_test(a_member_that_missed_the_raise_announces_what_an_old_version_dropped),
+        cmocka_unit_test(a_restart_after_the_raise_costs_one_announcement),
         cmocka_unit_test(timestamps_increase_across_keys_while_a_member_is_old),
     };
 
