@@ -85,6 +85,7 @@ struct mvcc_options {
     uint64_t spill_bytes;    /* the records of one revision beyond this size wait for the flush in a file; 0: in memory */
     uint64_t index_bytes_max; /* mvcc_open fails with ST_OVER_MEMORY if the index needs more; 0: no limit */
     uint64_t step_bytes;     /* a value in parts: reading one more costs as much as so many bytes; 0: PATCH_STEP_BYTES */
+    unsigned cache_bits;     /* the caches of keys and of their times have 2^cache_bits slots; 0: the default */
     enum mvcc_format format; /* see mvcc_raise_format */
     bool no_sync;          /* tests only: sealed files are not synced */
     bool only_looks;       /* opening changes nothing on the disk, and nothing may be written: for who looks at the files of others */

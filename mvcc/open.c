@@ -195,10 +195,12 @@ static enum status open_dir(struct mvcc *s, const char *dir, struct error *ret_e
 
 enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
 {
-    struct mvcc *s = mem_zero(sizeof *s);
+    unsigned cache_bits = options->cache_bits ? options->cache_bits : CACHE_BITS;
+    struct mvcc *s = mem_zero(sizeof *s + (sizeof *s->times << cache_bits));
     enum status st;
 
-    s->index = index_new();
+    s->times_mask = ((size_t)1 << cache_bits) - 1;
+    s->index = index_new(cache_bits);
     index_on_forget(s->index, store_forget_version, s);
     s->revision = FIRST_REVISION;
     s->compact_revision = NEVER_COMPACTED;

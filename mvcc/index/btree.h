@@ -10,7 +10,6 @@
 
 #define SLOTS 62 /* a leaf then takes 1 KiB and an inner node 2 KiB; malloc would round a larger node up by a quarter */
 #define DEPTH_MAX 16
-#define RECENT_BITS 16
 
 /*
  * All keys of a node share their first `skip` bytes. A head is the next 8 bytes of a key, big-endian. Most comparisons need only the
@@ -42,6 +41,7 @@ struct index {
     unsigned depth; /* inner layers above the leaves */
     struct leaf *first, *last;
     struct recent *recent; /* a write looks up its key several times */
+    unsigned recent_bits;
     int64_t alive, versions;
     struct key_pool keys;
     uint64_t bytes; /* memory apart from the keys */

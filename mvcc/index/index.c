@@ -51,12 +51,13 @@ static void make_inner_heads(struct inner *n)
     n->skip = n->count > 1 ? make_heads(n->heads + 1, n->least + 1, n->count - 1) : 0;
 }
 
-struct index *index_new(void)
+struct index *index_new(unsigned cache_bits)
 {
     struct index *x = mem_zero(sizeof *x);
 
     x->root = x->first = x->last = mem_zero(sizeof(struct leaf));
-    x->recent = mem_zero(sizeof *x->recent << RECENT_BITS);
+    x->recent = mem_zero(sizeof *x->recent << cache_bits);
+    x->recent_bits = cache_bits;
     x->bytes = sizeof(struct leaf);
     return x;
 }

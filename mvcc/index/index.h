@@ -25,7 +25,8 @@ struct keyindex {
 
 struct index;
 
-struct index *index_new(void);
+/* The cache of recently used keys has 2^cache_bits slots; cache_bits is at least 1. */
+struct index *index_new(unsigned cache_bits);
 void index_free(struct index *x);
 
 static inline struct slice keyindex_key(const struct keyindex *k)

@@ -158,7 +158,7 @@ static uint64_t hash_of(struct slice key)
 
 static struct recent *recent_slot(const struct index *x, uint64_t hash)
 {
-    return &x->recent[hash >> (64 - RECENT_BITS)];
+    return &x->recent[hash >> (64 - x->recent_bits)];
 }
 
 /* Returns the cached key with this hash. The caller must still compare the key. */

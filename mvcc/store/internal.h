@@ -14,7 +14,7 @@
 #include "mvcc/record/memtable.h"
 #include "mvcc/segment/segment_set.h"
 
-#define KNOWN_TIMES 65536u
+#define CACHE_BITS 16u
 
 /* The log entry that is being applied (write.c, staged_write.c). */
 struct store_txn {
@@ -78,10 +78,11 @@ struct mvcc {
     struct mvcc_counters counters;
     mvcc_change_fn change_fn;
     void *change_arg;
+    size_t times_mask;
     struct known_times {
         mvcc_rev main;
         int64_t sub, create_ns, mod_ns;
-    } times[KNOWN_TIMES]; /* of records (write.c): who overwrites one asks for them several times */
+    } times[]; /* of records (write.c): who overwrites one asks for them several times */
 };
 
 /* May a new delta build on a record in another segment? Only packed segments let a restart rebuild such chains. */

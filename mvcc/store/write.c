@@ -92,9 +92,9 @@ static const struct keyindex *find_alive(const struct mvcc *s, struct slice key)
 }
 
 /* Those of one revision lie side by side, and those of the next somewhere else: a transaction may have changed thousands. */
-static size_t times_slot(const struct keyindex *k)
+static size_t times_slot(const struct mvcc *s, const struct keyindex *k)
 {
-    return ((uint64_t)k->main * 0x9e3779b97f4a7c15u + k->sub) % KNOWN_TIMES;
+    return ((uint64_t)k->main * 0x9e3779b97f4a7c15u + k->sub) & s->times_mask;
 }
 
 static void expect_in_memory(const struct mvcc *s, const struct keyindex *k)
@@ -112,7 +112,7 @@ static void expect_in_memory(const struct mvcc *s, const struct keyindex *k)
 static void expect_records(const struct mvcc *s, const struct keyindex *const *found, size_t count, bool values)
 {
     for (size_t i = 0; i < count; i++)
-        if (found[i] && (values || s->times[times_slot(found[i])].main != found[i]->main))
+        if (found[i] && (values || s->times[times_slot(s, found[i])].main != found[i]->main))
             expect_in_memory(s, found[i]);
 }
 
@@ -125,7 +125,7 @@ void mvcc_expect(const struct mvcc *s, const struct slice *keys, size_t count, b
         index_expect(s->index, keys, (unsigned)n, found);
         for (size_t i = 0; i < n; i++)
             if (found[i]) {
-                mem_expect_line(&s->times[times_slot(found[i])]);
+                mem_expect_line(&s->times[times_slot(s, found[i])]);
                 mem_expect_line(found[i]->older);
             }
         expect_records(s, found, n, values);
@@ -146,7 +146,7 @@ static enum status read_times(struct mvcc *s, const struct keyindex *k, struct k
 /* When its key was made, and when it was written itself. ST_CORRUPT, ST_IO: without its record this replica would differ from the others. */
 static enum status get_times(struct mvcc *s, const struct keyindex *k, struct known_times *ret_times)
 {
-    struct known_times *known = &s->times[times_slot(k)];
+    struct known_times *known = &s->times[times_slot(s, k)];
     enum status st = known->main == k->main && known->sub == k->sub ? ST_OK : read_times(s, k, known);
 
     if (st == ST_OK)

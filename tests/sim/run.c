@@ -113,7 +113,7 @@ static void draw_options(struct run *run)
                                .limits = KV_LIMITS,
                                .learners_max = 2,
                                .space_floor_bytes = 1024,
-                               .store_options = {.step_bytes = 1}};
+                               .store_options = {.step_bytes = 1, .cache_bits = 5}};
     o->store_options.memtable_bytes = (uint64_t)(has_tiny_segments ? world_between(w, 500, 4000) : world_between(w, 4000, 40000));
     o->store_options.seal_entries = (uint64_t)(has_tiny_segments ? world_between(w, 5, 100) : world_between(w, 50, 500));
     o->message_bytes_max = o->apply_turn_bytes = (size_t)world_between(w, 50, 4000);

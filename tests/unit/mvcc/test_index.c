@@ -7,6 +7,7 @@
 #include "mvcc/index/index.h"
 #include "tests/unit/check.h"
 
+#define CACHE_BITS 8
 #define KEYS 3000
 #define REVISIONS 12000
 
@@ -106,7 +107,7 @@ static void trimming_changes_no_valid_lookup(void **state)
     (void)state;
     for (uint64_t seed = 1; seed <= 6; seed++) {
         struct rng rng = {.state = seed};
-        struct index *x = index_new();
+        struct index *x = index_new(CACHE_BITS);
         int64_t base = 1, trimmed = 0, added = 0;
         index_on_forget(x, count_one, &trimmed);
         for (unsigned i = 0; i < KEYS; i++)
@@ -135,7 +136,7 @@ static void trimming_changes_no_valid_lookup(void **state)
 
 static void an_emptied_index_equals_a_new_one(void **state)
 {
-    struct index *x = index_new(), *fresh = index_new();
+    struct index *x = index_new(CACHE_BITS), *fresh = index_new(CACHE_BITS);
     struct buf next = {0};
     int64_t trimmed = 0;
     char room[16];
@@ -160,7 +161,7 @@ static void an_emptied_index_equals_a_new_one(void **state)
 
 static void a_key_can_be_set_to_its_remaining_versions(void **state)
 {
-    struct index *x = index_new();
+    struct index *x = index_new(CACHE_BITS);
     struct slice key = slice_of_text("k");
     struct generation g;
     struct version v;
@@ -212,7 +213,7 @@ static void overhead_is_46_bytes_per_key_in_any_order(void **state)
 
     (void)state;
     for (size_t order = 0; order < sizeof orders / sizeof *orders; order++) {
-        struct index *x = index_new();
+        struct index *x = index_new(CACHE_BITS);
         char key[31];
         for (unsigned i = 0; i < MANY; i++)
             index_add(x, slice_of(key, (size_t)snprintf(key, sizeof key, "/registry/pods/%015u", orders[order](i))), 2 + i, 0, false);
@@ -225,7 +226,7 @@ static void overhead_is_46_bytes_per_key_in_any_order(void **state)
 /* Covers every key length, including keys too long to be stored in pages. */
 static void memory_of_removed_keys_is_reused(void **state)
 {
-    struct index *x = index_new();
+    struct index *x = index_new(CACHE_BITS);
     char key[2 * POOL_SLOT_BYTES_MAX] = {0};
     uint64_t bytes = 0;
 
@@ -329,7 +330,7 @@ static void keys_with_a_common_prefix_are_distinguished(void **state)
 {
     struct name *names = calloc(NAMES, sizeof *names);
     struct rng rng = {.state = 3};
-    struct index *x = index_new();
+    struct index *x = index_new(CACHE_BITS);
     unsigned count = draw_names(names, &rng);
     int64_t main = 2;
 
