@@ -103,11 +103,17 @@ void call_also(struct grpc_call *call, struct call_list *list)
         TAILQ_INSERT_TAIL(list, call, also_link);
 }
 
+static bool answers_stream(const struct grpc_call *call)
+{
+    return call->method && (call->method->client_streams || call->method->server_streams);
+}
+
 void call_output_charge(struct grpc_call *call, size_t len)
 {
     if (!call->sc->output_bytes)
         call->sc->paced_at_ns = loop_now_ns(call->server->options.loop);
     call->sc->output_bytes += len;
+    call->sc->unary_bytes += answers_stream(call) ? 0 : len;
     call->server->output_bytes += len;
     call_account(call);
 }
@@ -127,9 +133,10 @@ void call_output_refund(struct grpc_call *call, size_t len)
     struct server_conn *sc = call->sc;
 
     sc->output_bytes -= len;
+    sc->unary_bytes -= answers_stream(call) ? 0 : len;
     sc->server->output_bytes -= len;
     call_account(call);
-    if (!TAILQ_EMPTY(&sc->held) && sc->output_bytes < CONN_OUTPUT_BYTES_MAX / 2)
+    if (!TAILQ_EMPTY(&sc->held) && sc->unary_bytes < CONN_OUTPUT_BYTES_MAX / 2)
         loop_task_queue(sc->server->options.loop, &sc->resume);
 }
 
@@ -232,11 +239,6 @@ static size_t status_headers(const struct grpc_call *call, nghttp2_nv *nv, struc
     return 2;
 }
 
-static bool answers_stream(const struct grpc_call *call)
-{
-    return call->method->client_streams || call->method->server_streams;
-}
-
 /* How much data may the next frame carry? The bytes themselves are copied once, by call_send_data. */
 static ssize_t read_data(nghttp2_session *session, int32_t stream, uint8_t *bytes, size_t len, uint32_t *flags,
                          nghttp2_data_source *source, void *arg)
@@ -279,7 +281,7 @@ static bool is_full(const struct grpc_call *call)
     if (call->sc->is_evicted)
         return true;
     if (!answers_stream(call))
-        return call->sc->output_bytes >= CONN_OUTPUT_BYTES_MAX;
+        return call->sc->unary_bytes >= CONN_OUTPUT_BYTES_MAX;
     /* A thousand that are not read would take a gigabyte, and the others would wait while the kernel finds it. */
     if (call->is_frugal && unsent > STREAM_BLOCKED_BYTES && call->server->output_bytes > STREAMS_UNSENT_BYTES && is_blocked(call))
         return true;
@@ -369,7 +371,7 @@ static void call_end(struct grpc_call *call, enum status st, const char *text)
     call->text = text ? mem_text(text) : NULL;
     call_also(call, NULL);
     loop_timer_cancel(call->server->options.loop, &call->timer);
-    if (st != ST_OK && !(call->method && answers_stream(call)))
+    if (st != ST_OK && !answers_stream(call))
         output_drop(call, buf_len(&call->out));
     call_wake(call);
 }

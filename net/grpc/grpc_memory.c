@@ -121,16 +121,32 @@ void grpc_call_evict(struct grpc_call *call, const char *why)
         evict(call->sc, why);
 }
 
-void grpc_server_evict_stalled(struct grpc_server *s)
+/* Returns the unsent bytes of the stalled connections that remain. */
+static size_t evict_stalled_above(struct grpc_server *s, size_t bytes_max)
 {
     struct server_conn *sc;
+    size_t kept_bytes = 0;
+
+    TAILQ_FOREACH (sc, &s->conns, link) {
+        if (sc->is_evicted || now_ns(s) - sc->paced_at_ns <= STALL_NS)
+            continue;
+        if (sc->output_bytes > bytes_max)
+            evict(sc, "the client gets its responses too slowly or is rate limited, and others wait for their memory (--memory-bytes)");
+        else
+            kept_bytes += sc->output_bytes;
+    }
+    return kept_bytes;
+}
+
+void grpc_server_evict_stalled(struct grpc_server *s, size_t kept_bytes)
+{
+    size_t bytes_max = kept_bytes;
 
     if (now_ns(s) - s->stall_checked_ns < STALL_CHECK_NS)
         return;
     s->stall_checked_ns = now_ns(s);
-    TAILQ_FOREACH (sc, &s->conns, link)
-        if (sc->output_bytes > STREAM_BLOCKED_BYTES && now_ns(s) - sc->paced_at_ns > STALL_NS)
-            evict(sc, "the client gets its responses too slowly, and others wait for their memory (--memory-bytes)");
+    while (evict_stalled_above(s, bytes_max) > kept_bytes)
+        bytes_max /= 2;
 }
 
 size_t grpc_server_memory_bytes(const struct grpc_server *s)

@@ -185,7 +185,7 @@ static void take_unary(struct grpc_call *call)
 static void take_later(struct grpc_call *call)
 {
     requests_hold(call);
-    if (call->sc->output_bytes < CONN_OUTPUT_BYTES_MAX)
+    if (call->sc->unary_bytes < CONN_OUTPUT_BYTES_MAX)
         loop_task_queue(call->server->options.loop, &call->sc->resume);
 }
 
@@ -257,7 +257,7 @@ void requests_resume(void *arg)
         tell_writable(call);
         requests_continue_stream(call);
     }
-    while (sc->output_bytes < CONN_OUTPUT_BYTES_MAX && !sc->is_evicted && (call = TAILQ_FIRST(&sc->held))) {
+    while (sc->unary_bytes < CONN_OUTPUT_BYTES_MAX && !sc->is_evicted && (call = TAILQ_FIRST(&sc->held))) {
         if (given++ % GRPC_NEXT_MAX == 0 && sc->server->options.expect_fn)
             expect_held(sc);
         call_also(call, NULL);

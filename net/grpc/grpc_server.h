@@ -114,8 +114,11 @@ size_t grpc_server_unsent_bytes(const struct grpc_server *s);
 size_t grpc_server_memory_bytes(const struct grpc_server *s);
 /* Closes connections until the rest fit. The server does that whenever one grows; call it if memory_max_fn may have fallen. */
 void grpc_server_limit_memory(struct grpc_server *s);
-/* Closes the connections whose clients have hardly read their responses for seconds. Call it while others wait for that memory. */
-void grpc_server_evict_stalled(struct grpc_server *s);
+/*
+ * Of the connections that have hardly made progress with their responses for seconds, closes the largest until the others have at most
+ * kept_bytes unsent. Call it while other calls wait for that memory.
+ */
+void grpc_server_evict_stalled(struct grpc_server *s, size_t kept_bytes);
 
 /* ---- a call, for its handler ---- */
 
@@ -162,7 +165,7 @@ void grpc_call_take_message(struct grpc_call *call, struct buf *message);
 /*
  * The stream's unsent output is over WATCH_QUEUE_BYTES_MAX, or its connection's over CONN_OUTPUT_BYTES_MAX: a streaming handler
  * should stop until on_writable; no message of the stream is given to it before. A unary handler that waited before its
- * answer should hold it.
+ * answer should hold it. For a unary call only the output of unary calls counts, because a stream may have a backlog for a long time.
  */
 bool grpc_call_is_full(struct grpc_call *call);
 /* Of a stream that loses nothing by waiting: while the server has STREAMS_UNSENT_BYTES unsent and the client does not read, it is full much sooner. */

@@ -41,6 +41,7 @@ struct server_conn {
     struct buf *fill;          /* where frames go while nghttp2 is asked for them */
     size_t input_bytes;        /* of requests that no handler has yet */
     size_t output_bytes;       /* of answers that are not in frames yet */
+    size_t unary_bytes;        /* the part of them that belongs to unary calls */
     size_t memory_bytes;       /* own_bytes, and the charged_bytes of its calls */
     size_t own_bytes;
     int64_t light_at_ns;       /* when memory_bytes was last small */
@@ -67,7 +68,7 @@ struct server_conn {
     bool is_asked;             /* whether it is there, and it has not said anything since */
     struct call_list calls;    /* all, in the order they came */
     unsigned call_count;
-    struct call_list held;     /* unary, waiting for the end of the turn, or for output_bytes to fall: with their request, or their handlers to answer */
+    struct call_list held;     /* unary, waiting for the end of the turn, or for unary_bytes to fall: with their request, or their handlers to answer */
     int64_t taken_at_ns;       /* the last part of an answer, if those have not begun to wait for it since */
     struct call_list writable; /* their handlers are to be told */
     struct loop_task resume;   /* for the two lists above */

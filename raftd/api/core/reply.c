@@ -110,7 +110,7 @@ bool api_has_response_budget(const struct api *a)
 
 bool api_take_budget_exemption(struct api *a)
 {
-    grpc_server_evict_stalled(a->server);
+    grpc_server_evict_stalled(a->server, api_response_budget(a) / 2);
     if (loop_now_ns(a->loop) - a->budget.exempted_ns < EXEMPTION_INTERVAL_NS ||
         grpc_server_unsent_bytes(a->server) > node_client_bytes(a->node) / 4)
         return false;

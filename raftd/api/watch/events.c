@@ -101,6 +101,17 @@ size_t event_queue_bytes(const struct event_queue *c)
     return c->older_bytes + (c->newest.to - c->newest.from);
 }
 
+size_t event_queue_memory(const struct event_queue *c)
+{
+    size_t bytes = c->newest.in ? buf_len(&c->newest.in->bytes) / c->newest.in->refs : 0;
+
+    for (size_t at = 0; at < buf_len(&c->older); at += sizeof c->newest) {
+        const struct shared_events *in = ((const struct events_part *)(c->older.data + at))->in;
+        bytes += sizeof c->newest + buf_len(&in->bytes) / in->refs;
+    }
+    return bytes;
+}
+
 static void count(struct event_queue *c, size_t *sum)
 {
     size_t bytes = event_queue_bytes(c), counted = (bytes + COUNTED_BYTES - 1) / COUNTED_BYTES * COUNTED_BYTES;

@@ -73,6 +73,8 @@ static inline bool event_queue_extend(struct event_queue *c, const struct encode
 /* Adds the event. *sum is the total of several queues, each rounded up to 512 bytes. */
 void event_queue_add(struct event_queue *c, const struct encoded_event *event, size_t *sum);
 size_t event_queue_bytes(const struct event_queue *c);
+/* Returns the queue's part of event_encoder.bytes. A shared buffer is divided among the ranges that refer to it. */
+size_t event_queue_memory(const struct event_queue *c);
 /* Empties the queue. Unless `out` is NULL, it gets the event_queue_bytes of the events. */
 void event_queue_take(struct event_queue *c, size_t *sum, uint8_t *out);
 

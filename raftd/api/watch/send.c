@@ -3,11 +3,8 @@
  * Sends events to watches. Events are collected while the store publishes them, and go out as one response per watch at the end of the
  * loop iteration. If a client does not read, its watches are paused, and later catch up from history.
  */
-#include <stdlib.h>
-
 #include "common/clock.h"
 #include "common/limits.h"
-#include "common/mem.h"
 #include "proto/attributes.h"
 #include "proto/wire.h"
 #include "raftd/api/core/reply.h"
@@ -155,8 +152,8 @@ void watch_send_now(struct watch *w)
 static void send_dirty(void *arg)
 {
     struct api *a = arg;
-    struct watch *w, *next, **large = NULL;
-    size_t left = SEND_BYTES, count = 0, cap = 0, bytes;
+    struct watch *w, *next;
+    size_t left = SEND_BYTES, held_max = node_response_bytes_max(a->node) / 2, bytes;
     bool waits = false;
 
     for (w = TAILQ_FIRST(&a->watches->dirty); w && left; w = next) {
@@ -168,16 +165,14 @@ static void send_dirty(void *arg)
             left -= bytes < left ? bytes : left;
         } else if (w->fragment) {
             resume(w); /* a fragment is sent only when the next event is known, because an empty response would report progress */
-        } else if (event_queue_bytes(&w->unsent) > FRAGMENT_BYTES_MAX) {
-            large = mem_grow(large, &cap, count + 1, sizeof(struct watch *));
-            large[count++] = w;
+        } else if (event_queue_bytes(&w->unsent) > held_max / 2) {
+            watch_end_oversized(w);
         }
     }
-    if (count)
-        watch_limit_incomplete(large, count, node_response_bytes_max(a->node) / 2);
-    free(large);
-    if (waits || a->budget.event_bytes > api_response_budget(a))
-        grpc_server_evict_stalled(a->server);
+    if (a->budget.event_bytes > held_max)
+        watch_limit_incomplete(a, held_max);
+    if (waits)
+        grpc_server_evict_stalled(a->server, api_response_budget(a) / 2);
     if (!left || waits)
         task_queue_at(&a->watches->send_rest, loop_now_ns(a->loop) + (a->watches->has_new_events || left ? SEND_PAUSE_NS : 1));
     a->watches->has_new_events = false;

@@ -104,11 +104,8 @@ static inline enum status watch_authorize(struct watch *w)
 
 /* ---- oversized.c ---- */
 
-/*
- * Cancels each of these watches that holds more than half of bytes_max. While all encoded events exceed bytes_max, it also cancels
- * those beyond their client's equal share. The array must not be empty, and is invalid afterwards.
- */
-void watch_limit_incomplete(struct watch **watches, size_t count, size_t bytes_max);
+/* Ends watches with an incomplete revision until the encoded events fit into bytes_max, but only those of clients above their share. */
+void watch_limit_incomplete(struct api *a, size_t bytes_max);
 
 /* ---- send.c ---- */
 

@@ -504,3 +504,43 @@ def test_long_polls_are_rejected_above_the_request_rate_and_delayed_to_the_byte_
         sockets = [poll.sock for poll in polls]
         assert_paced(clock, lambda: len(select.select(sockets, [], [], 0)[0]), STREAMS, BYTES_PER_SECOND / VALUE_BYTES)
         assert [web.read_response(poll).body for poll in polls] == [bytes(VALUE_BYTES)] * STREAMS
+
+
+LARGE_EVENT = 1_400_000
+
+
+def open_watches(raw, count):
+    """Returns a stream with that many watches of the key `big`. Only the rate limit holds back its events."""
+    stream, window = raw.open(kv.WATCH, h2c.grpc_frame(h2c.field(1, h2c.field(1, b"big"))) * count, end=False), struct.pack(">I", 1 << 30)
+    assert raw.ping(frame(WINDOW_UPDATE, 0, 0, window) + frame(WINDOW_UPDATE, 0, stream, window))
+    return stream
+
+
+def test_the_backlog_of_a_watch_does_not_block_the_other_calls_of_its_connection(raftd, tmp_path, clock):
+    flags = ["--max-client-bytes-per-second=10000"]
+    with limited_node(raftd, tmp_path, clock, flags) as node, RawConnection(node.client_port, source=OTHER) as raw:
+        stream = open_watches(raw, 8)
+        kv.put(node, b"big", bytes(LARGE_EVENT))
+        wait_until("the events wait", lambda: scrape(node.client_port).all("raftd_client_unsent_bytes")[0] > 7 * LARGE_EVENT)
+        assert raw.call(kv.RANGE, kv.get_message(b"small")).code == 0
+        assert len(raw.answers[stream].body) < LARGE_EVENT
+
+
+def test_a_rate_limited_client_is_not_closed_for_the_backlog_of_another(raftd, tmp_path, clock):
+    """Both hardly make progress. The budget for unsent events is 12 MiB."""
+    with (
+        limited_node(raftd, tmp_path, clock, ["--max-client-bytes-per-second=1000", "--memory-bytes=64MiB"]) as node,
+        RawConnection(node.client_port, source=OTHER) as modest,
+        RawConnection(node.client_port, source="127.0.0.3") as greedy,
+    ):
+        stream = open_watches(modest, 1)
+        open_watches(greedy, 12)
+        kv.put(node, b"big", bytes(LARGE_EVENT))
+
+        def is_greedy_closed():
+            clock.advance(4)
+            return not greedy.ping()
+
+        wait_until("the greedy connection is closed", is_greedy_closed)
+        assert "gets its responses too slowly" in node.log_path.read_text()
+        assert modest.ping() and not modest.answers[stream].ended

@@ -12,6 +12,7 @@ import raftctl
 import servers
 from api.test_large_effects import MIB, SMALL, gauge
 from h2c import field
+from h2raw import RawConnection
 from waiting import wait_until
 
 LIMIT = 16 * MIB  # of the index, with SMALL
@@ -216,6 +217,22 @@ def test_a_large_revision_reaches_more_watches_than_it_has_space_for(node, fragm
             response = stream.message()
             events, complete = events + len(response[11]), complete + (7 not in response)
         assert events == 60 * 15
+
+
+def test_the_unsent_events_of_one_client_do_not_cost_another_its_watch(raftd, tmp_path, clock):
+    """The first watch fills the stream. Each further one stops in the middle of a revision, until they hold half of the pool."""
+    value, directories = bytes(1400000), [b"/%d/" % i for i in range(15)]
+    with servers.Node(raftd, tmp_path, flags=[SMALL], clock=clock) as node, watch(node, field(1, "key")) as modest:
+        assert modest.message()[3]
+        for directory in directories:
+            puts = kv.put_message(directory + b"a", value), kv.put_message(directory + b"b", b"")
+            node.call(kv.TXN, b"".join(field(2, field(2, put)) for put in puts))
+        with clock.slowed(), RawConnection(node.client_port, source="127.0.0.2") as greedy:
+            creates = (field(1, heavy.span(directory) + field(3, 1) + field(8, 1)) for directory in directories)
+            greedy.open(kv.WATCH, b"".join(map(h2c.grpc_frame, creates)), end=False)
+            wait_until("the events are held or dropped", lambda: gauge(node, CLIENTS) > 20 * MIB or not greedy.ping())
+            kv.put(node, b"key", value)
+            assert modest.message()[11]
 
 
 def test_a_flood_of_unknown_fields_is_not_decoded(node):
