@@ -8,8 +8,12 @@
 #include <sys/queue.h>
 #include <uthash.h>
 
+#include "common/invariant.h"
 #include "common/limits.h"
 #include "common/mem.h"
+
+#define TOKEN_MEMORY_BYTES 200u /* a struct token as it is allocated, and its part of the hash table */
+#define USER_PARTS 4u           /* a user gets at most one of these parts of the table */
 
 /* ---- text form ---- */
 
@@ -66,16 +70,25 @@ struct token_user {
 
 struct tokens {
     int64_t ttl_ns;
+    unsigned count_max, user_count_max;
     struct token *by_digest;
     struct token_user *users;
     struct token_list lru, refresh_queue; /* least recently used first */
 };
+
+void tokens_set_memory(struct tokens *t, uint64_t bytes)
+{
+    t->count_max = bytes / TOKEN_MEMORY_BYTES < TOKENS_MAX ? (unsigned)(bytes / TOKEN_MEMORY_BYTES) : TOKENS_MAX;
+    t->user_count_max = t->count_max / USER_PARTS < TOKENS_OF_USER_MAX ? t->count_max / USER_PARTS : TOKENS_OF_USER_MAX;
+    INVARIANT(t->user_count_max);
+}
 
 struct tokens *tokens_new(int64_t ttl_ns)
 {
     struct tokens *t = mem_zero(sizeof *t);
 
     t->ttl_ns = ttl_ns;
+    tokens_set_memory(t, UINT64_MAX);
     TAILQ_INIT(&t->lru);
     TAILQ_INIT(&t->refresh_queue);
     return t;
@@ -169,9 +182,9 @@ static struct token *add(struct tokens *t, const uint8_t digest[TOKEN_DIGEST_BYT
     TAILQ_INSERT_TAIL(&u->tokens, token, user_link);
     TAILQ_INSERT_TAIL(&t->lru, token, link);
     HASH_ADD(hh, t->by_digest, digest, TOKEN_DIGEST_BYTES, token);
-    if (u->count > TOKENS_OF_USER_MAX)
+    if (u->count > t->user_count_max)
         drop(t, TAILQ_FIRST(&u->tokens));
-    else if (HASH_COUNT(t->by_digest) > TOKENS_MAX)
+    else if (HASH_COUNT(t->by_digest) > t->count_max)
         drop(t, TAILQ_FIRST(&t->lru));
     return token;
 }

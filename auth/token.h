@@ -40,6 +40,8 @@ struct tokens;
 
 struct tokens *tokens_new(int64_t ttl_ns);
 void tokens_free(struct tokens *t);
+/* Lowers both limits of an empty table, so that it fits into `bytes`. */
+void tokens_set_memory(struct tokens *t, uint64_t bytes);
 
 /* Adds or refreshes a token when its log entry is applied. */
 void tokens_add(struct tokens *t, const uint8_t digest[TOKEN_DIGEST_BYTES], struct slice user, int64_t now_ns);

@@ -8,7 +8,7 @@ static uint64_t clamp(uint64_t bytes, uint64_t min, uint64_t max)
     return bytes < min ? min : bytes > max ? max : bytes;
 }
 
-/* Of 32 parts, the keys get 16, the clients 6, the log 4 and the memtables 3. The rest is for the program and its allocator. */
+/* Of 32 parts, the keys get 16, the clients 6, the log 4, the memtables 3 and the tokens 1. The program gets the rest. */
 struct memory_plan memory_plan_compute(uint64_t memory_bytes, uint64_t request_bytes)
 {
     uint64_t part = clamp(memory_bytes, MEMORY_BYTES_MIN, UINT64_MAX) / 32;
@@ -22,6 +22,7 @@ struct memory_plan memory_plan_compute(uint64_t memory_bytes, uint64_t request_b
         .spill_bytes = clamp(part / 2, 0, MEMTABLE_BYTES / 2),
         .window_bytes = clamp(2 * part, 4 * request_bytes, RAFT_WINDOW_BYTES_MAX),
         .queue_bytes = clamp(part, 2 * request_bytes, UINT64_MAX),
+        .token_bytes = part,
         .decoded_parts = clamp(part / 256, 8ull * TXN_OPS_CEILING, JSON_VALUES_MAX),
     };
 }

@@ -18,6 +18,7 @@ struct memory_plan {
     uint64_t memtable_bytes, spill_bytes; /* each of the two memtables can have the sum of these */
     uint64_t window_bytes;                /* of the log in memory */
     uint64_t queue_bytes;                 /* of entries that wait for the disk, and again of messages that wait for peers */
+    uint64_t token_bytes;                 /* of the table of simple tokens */
     uint64_t decoded_parts;               /* the fields or JSON values of one request, which is decoded outside the pools */
 };
 

@@ -149,6 +149,26 @@ static void token_count_is_limited(void **state)
     tokens_free(t);
 }
 
+static void tokens_fit_into_the_memory_of_a_small_member(void **state)
+{
+    struct tokens *t = tokens_new(TTL);
+    char name[20];
+
+    (void)state;
+    tokens_set_memory(t, 200000);
+    add(t, 0, "bob", 0);
+    for (uint32_t i = 1; i <= 2000; i++)
+        add(t, i, "alice", 0);
+    assert_int_equal(tokens_count(t), 1 + 250);
+    assert_non_null(use(t, 0, 0));
+    for (uint32_t i = 0; i < 2000; i++) {
+        snprintf(name, sizeof name, "user%u", i % 10);
+        add(t, 1000000 + i, name, 1);
+    }
+    assert_int_equal(tokens_count(t), 1000);
+    tokens_free(t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -157,6 +177,7 @@ int main(void)
         cmocka_unit_test(dropping_a_user_keeps_other_tokens),
         cmocka_unit_test(refresh_is_due_after_a_third_of_the_ttl),
         cmocka_unit_test(token_count_is_limited),
+        cmocka_unit_test(tokens_fit_into_the_memory_of_a_small_member),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -73,7 +73,7 @@ static void the_pools_leave_a_part_of_any_memory_to_the_program(void **state)
         uint64_t memtables = 2 * (p.memtable_bytes + p.spill_bytes), log = p.window_bytes + 2 * p.queue_bytes;
 
         assert_true(index + p.command_bytes / 2 <= p.keys_bytes);
-        assert_true(p.keys_bytes + clients + memtables + log <= bytes - bytes / 11);
+        assert_true(p.keys_bytes + clients + memtables + log + p.token_bytes <= bytes - bytes / 17);
     }
 }
 
