@@ -4,6 +4,7 @@
 
 #include "common/planted.h"
 #include "proto/certificates.h"
+#include "proto/pending.h"
 #include "raftd/state/auth/lease_permissions.h"
 #include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/lease_commands.h"
@@ -19,6 +20,7 @@ static void on_key_changed(void *arg, const struct mvcc_kv *kv, bool is_delete)
     key_usage_on_change(&s->usage, kv, is_delete);
     if (!is_delete && kv->lease)
         lease_checks_on_put(s->lease_checks, kv->lease, kv->key);
+    s->pending_changes += slice_has_prefix(kv->key, slice_of(PENDING_BEGIN, PENDING_BEGIN_BYTES));
     if (slice_has_prefix(kv->key, slice_of(CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1))) {
         s->cluster_changed = true;
         s->deny_list_changes++;
@@ -62,6 +64,7 @@ void state_replace_store(struct state *s, struct mvcc *store, const struct lease
     key_usage_fini(&s->usage);
     lease_checks_clear(s->lease_checks);
     s->deny_list_changes++;
+    s->pending_changes++;
     s->store = store;
     mvcc_on_change(store, on_key_changed, s);
     *ret_old_leases = s->leases;

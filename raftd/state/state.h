@@ -26,6 +26,7 @@ struct state {
     unsigned program_level;        /* the highest cluster version that this program supports */
     bool cluster_changed;          /* members, alarms, users, permissions or denied keys changed; the owner clears this flag */
     uint64_t deny_list_changes;    /* counts from 1 */
+    uint64_t pending_changes;      /* counts the changes of pending keys */
     raft_index lease_expiry_index; /* of the last COMMAND_LEASE_END that was applied */
     uint64_t leases_expired;       /* since the start, for the metrics */
 

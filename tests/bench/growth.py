@@ -32,7 +32,7 @@ READ, READ_WRITE = 0, 2
 SHARED, EXCLUSIVE, NAMES, CHUNKS, REPORTS, FILES, EMPTY = range(1, 8)  # leases
 FACTOR_MAX = 5
 BATCH, REPEATS, SECONDS = 1000, 100, 1
-WHOLE_FAMILY = "cluster report", "idle, for each second"
+WHOLE_FAMILY = "cluster report"
 
 
 def put(key: bytes, value: bytes = b"", lease: int = 0) -> bytes:
@@ -180,7 +180,7 @@ def main() -> None:
     print(f"| request | µs with 1000 keys | µs with {options.keys} keys |\n|---|---:|---:|")
     for name in few:
         print(f"| {name} | {few[name]:.0f} | {many[name]:.0f} |")
-    if grown := [name for name in few if many[name] >= FACTOR_MAX * few[name] and name not in WHOLE_FAMILY]:
+    if grown := [name for name in few if many[name] >= FACTOR_MAX * few[name] and name != WHOLE_FAMILY]:
         sys.exit(f"these requests take {FACTOR_MAX} times as long in the large store: {', '.join(grown)}")
 
 

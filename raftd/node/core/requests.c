@@ -12,7 +12,8 @@
 #include "raftd/node/internal.h"
 #include "raftd/state/commands/command_table.h"
 
-void requests_get_lists(struct requests *q, struct request_list *ret_lists[REQUEST_LISTS])
+#define REQUEST_LISTS 11 /* whose requests expire in requests_expire; leadership transfers expire separately */
+static void requests_get_lists(struct requests *q, struct request_list *ret_lists[REQUEST_LISTS])
 {
     struct request_list *lists[] = {&q->untimed, &q->early, &q->proposing, &q->offered,       &q->undecided,   &q->changing,
                                     &q->reading, &q->asked, &q->reached,   &q->asking_leases, &q->asked_leases};

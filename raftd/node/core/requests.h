@@ -88,10 +88,6 @@ struct requests {
     int64_t change_retry_ns; /* no membership change is proposed before this time */
 };
 
-/* Returns the lists whose requests expire in requests_expire. Leadership transfers expire separately. */
-#define REQUEST_LISTS 11
-void requests_get_lists(struct requests *q, struct request_list *ret_lists[REQUEST_LISTS]);
-
 /* ---- all requests ---- */
 
 void requests_init(struct node *n);

@@ -18,7 +18,7 @@
 #include "raftd/state/kv/author.h"
 #include "raftd/state/kv/kv_txn.h"
 
-#define SCAN_INTERVAL_NS NS_PER_S /* cheap, because there is usually no pending key */
+#define SCAN_INTERVAL_NS NS_PER_S /* at most; a scan is skipped if no pending key has changed or expired */
 #define POLL_NS (5 * NS_PER_MS)   /* between ticks while a proposal is in flight */
 
 /* ---- the transaction ---- */
@@ -214,24 +214,20 @@ static void roll_back(struct node *n, struct due_rollback *d)
 
 /* ---- scanning ---- */
 
-struct scan {
-    struct rollback *rollback;
-    int64_t now_ns;  /* the corrected wall time */
-    int64_t wait_ns; /* until the next key is due */
-};
-
 /* Users take turns in the circular order of their IDs. */
 static void scan_key(void *arg, const struct mvcc_kv *kv, struct slice directory, int64_t seconds)
 {
-    struct scan *scan = arg;
-    struct due_rollback *d = &scan->rollback->due;
-    uint64_t user = author_user_id(kv->author), next_user = scan->rollback->last_user + 1;
+    struct node *n = arg;
+    struct due_rollback *d = &n->rollback->due;
+    uint64_t user = author_user_id(kv->author), next_user = n->rollback->last_user + 1;
     int64_t deadline_ns = kv->mod_time_ns + seconds * NS_PER_S;
 
     (void)directory;
-    if (deadline_ns > scan->now_ns) {
-        scan->wait_ns = deadline_ns - scan->now_ns < scan->wait_ns ? deadline_ns - scan->now_ns : scan->wait_ns;
-    } else if (!buf_len(&d->key) || (user == d->user ? deadline_ns < d->deadline_ns : user - next_user < d->user - next_user)) {
+    if (deadline_ns < n->rollback->first_deadline_ns)
+        n->rollback->first_deadline_ns = deadline_ns;
+    if (deadline_ns > clocks_now(n))
+        return;
+    if (!buf_len(&d->key) || (user == d->user ? deadline_ns < d->deadline_ns : user - next_user < d->user - next_user)) {
         *d = (struct due_rollback){.key = d->key, .rev = kv->mod_rev, .user = user, .deadline_ns = deadline_ns};
         buf_clear(&d->key);
         buf_append_slice(&d->key, kv->key);
@@ -241,11 +237,17 @@ static void scan_key(void *arg, const struct mvcc_kv *kv, struct slice directory
 static void find_due(struct node *n)
 {
     struct rollback *r = n->rollback;
-    struct scan scan = {.rollback = r, .now_ns = clocks_now(n), .wait_ns = SCAN_INTERVAL_NS};
+    int64_t now_ns = clocks_now(n), wait_ns;
 
-    rollback_for_each(n->state.store, scan_key, &scan);
+    if (r->scanned_changes != n->state.pending_changes || r->first_deadline_ns <= now_ns) {
+        r->scanned_changes = n->state.pending_changes;
+        r->first_deadline_ns = INT64_MAX;
+        if (rollback_for_each(n->state.store, scan_key, n) != ST_OK || state_is_applying(&n->state))
+            r->first_deadline_ns = 0; /* keys may be missing, so scan again */
+    }
+    wait_ns = r->first_deadline_ns - now_ns;
     r->last_user = r->due.user;
-    r->next_ns = n->now_ns + scan.wait_ns;
+    r->next_ns = n->now_ns + (wait_ns > 0 && wait_ns < SCAN_INTERVAL_NS ? wait_ns : SCAN_INTERVAL_NS);
 }
 
 static int64_t stopwatch_ns(const struct node *n)

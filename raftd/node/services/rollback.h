@@ -36,8 +36,10 @@ struct rollback {
     int64_t next_ns;   /* the time of the next scan */
     bool is_in_flight; /* a proposal for `due` */
     struct due_rollback due;
-    uint64_t last_user; /* whose turn was last */
-    int64_t work_ns;    /* spent on finding, checking and applying `due`; the applier adds its part */
+    uint64_t scanned_changes;  /* state.pending_changes at the last scan */
+    int64_t first_deadline_ns; /* the earliest one that it found, by the wall clock */
+    uint64_t last_user;        /* whose turn was last */
+    int64_t work_ns;           /* spent on finding, checking and applying `due`; the applier adds its part */
 };
 
 /* Returns when to call it again. */

@@ -282,6 +282,40 @@ static void a_staged_rollback_gets_a_budget(void **state)
     close_node();
 }
 
+static void a_key_that_a_scan_missed_during_its_commit_is_rolled_back(void **state)
+{
+    enum { CHUNKS = 2, HEAD = 3 };
+    struct buf key = {0}, request = {0};
+    size_t opened, write;
+
+    (void)state;
+    begin_at(LEVEL_0_4);
+    stage_undo();
+    node->options.slice_keys = 1;
+    wire_text(&request, 1, "/app/");
+    opened = wire_open(&request, CHUNKS);
+    wire_int(&request, 1, LEASE);
+    wire_uint(&request, 3, 1);
+    wire_close(&request, opened);
+    opened = wire_open(&request, HEAD);
+    write = wire_open(&request, SUCCESS);
+    pending_key(slice_of_text("/app/"), SECONDS, &key);
+    wire_bytes(&request, 1, buf_slice(&key));
+    wire_close(&request, write);
+    wire_close(&request, opened);
+    answer_status = ST_BUSY;
+    assert_int_equal(node_propose(node, NULL, COMMAND_COMMIT, buf_slice(&request), INT64_MAX, on_done, NULL, NULL), ST_OK);
+    while (answer_status == ST_BUSY)
+        pass(1);
+    assert_int_equal(answer_status, ST_OK);
+    assert_int_equal(count_pending(), 1);
+    pass(SECONDS + 10);
+    assert_int_equal(count_pending(), 0);
+    buf_fini(&key);
+    buf_fini(&request);
+    close_node();
+}
+
 /* Everything that is timed takes a second. */
 static int64_t slow_stopwatch_ns(void)
 {
@@ -359,6 +393,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_invalid_rollback_does_not_block_others, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rejected_staged_rollback_does_not_drop_another_of_its_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_staged_rollback_gets_a_budget, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_key_that_a_scan_missed_during_its_commit_is_rolled_back, set_up, tear_down),
         cmocka_unit_test_setup_teardown(users_take_turns_and_a_costly_rollback_causes_a_pause, set_up, tear_down),
         cmocka_unit_test(the_key_encodes_directory_and_deadline),
     };
