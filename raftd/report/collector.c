@@ -171,14 +171,23 @@ static void add_machines(struct collector *c)
     c->report->is_rotating_ca = mvcc_revisions(store, slice_of(CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1), &created, &modified);
 }
 
+static void end_round_after(struct collector *c, int64_t wait_ns)
+{
+    int64_t at_ns = loop_now_ns(c->loop) + wait_ns;
+
+    loop_timer_set(c->loop, &c->timer, at_ns > c->paused_until_ns ? at_ns : c->paused_until_ns);
+}
+
 void collector_request(struct collector *c)
 {
     const struct members *members = node_members(c->node);
     int64_t wait_ns = node_election_timeout_ns(c->node) < REPORT_WAIT_NS_MAX ? node_election_timeout_ns(c->node) : REPORT_WAIT_NS_MAX;
     struct kv_header header;
+    int64_t start_ns;
 
     if (c->report)
         return;
+    start_ns = clock_thread_ns();
     node_get_header(c->node, &header);
     c->round++;
     c->awaited_count = 0;
@@ -193,17 +202,21 @@ void collector_request(struct collector *c)
         poll_member(c, &members->list[i], header.member_id);
     if (!node_refuses_reads(c->node))
         add_machines(c);
-    loop_timer_set(c->loop, &c->timer, loop_now_ns(c->loop) + (c->awaited_count ? wait_ns : 0));
+    c->work_ns = clock_thread_ns() - start_ns;
+    end_round_after(c, c->awaited_count ? wait_ns : 0);
 }
 
 static void end_round(void *arg)
 {
     struct collector *c = arg;
+    int64_t start_ns = clock_thread_ns(), pause_ns;
 
     report_diagnose(&c->arena, c->report);
     c->done_fn(c->arg, c->report);
     c->report = NULL;
     arena_reset(&c->arena);
+    pause_ns = node_pause_ns(c->work_ns + clock_thread_ns() - start_ns);
+    c->paused_until_ns = loop_now_ns(c->loop) + (pause_ns < REPORT_WAIT_NS_MAX ? pause_ns : REPORT_WAIT_NS_MAX);
 }
 
 static void receive_summary(struct collector *c, const struct raft_message *m)
@@ -217,7 +230,7 @@ static void receive_summary(struct collector *c, const struct raft_message *m)
         row->summary = raftfs__member_summary__unpack(&c->arena.allocator, m->entries[0]->len, m->entries[0]->data);
         row->state = report_text(&c->arena, STATE_UP);
         if (--c->awaited_count == 0)
-            loop_timer_set(c->loop, &c->timer, loop_now_ns(c->loop));
+            end_round_after(c, 0);
     }
 }
 

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Collects the cluster report. A round asks each connected peer for its summary, and ends when all have responded or the wait is over.
- * Rounds run only on request, one at a time, so an idle cluster sends nothing.
+ * Rounds run only on request, one at a time, so an idle cluster sends nothing. A round reads all machine records and pending keys, so
+ * the next one is delayed like a heavy write (node_pause_ns), but by at most REPORT_WAIT_NS_MAX.
  *
  * Older releases do not know the messages. Below LEVEL_0_3 a round sends none, and the report is limited to this member's connections.
  */
@@ -39,6 +40,8 @@ struct collector {
     Raftfs__ClusterReport *report; /* NULL: no round is in progress */
     uint64_t round;
     unsigned awaited_count;
+    int64_t work_ns;         /* the CPU time that starting the round took */
+    int64_t paused_until_ns; /* no round ends earlier */
     struct stray_peer strays[STRAYS_MAX];
 };
 

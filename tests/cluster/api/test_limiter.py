@@ -544,3 +544,19 @@ def test_a_rate_limited_client_is_not_closed_for_the_backlog_of_another(raftd, t
         wait_until("the greedy connection is closed", is_greedy_closed)
         assert "gets its responses too slowly" in node.log_path.read_text()
         assert modest.ping() and not modest.answers[stream].ended
+
+
+@pytest.mark.full
+def test_a_costly_cluster_report_delays_the_next_one_but_no_other_request(raftd, tmp_path, clock):
+    report = "/raftfs.Cluster/Report"
+    with servers.Node(raftd, tmp_path, flags=["--max-txn-ops=1000"], clock=clock) as node, RawConnection(node.client_port) as raw:
+        servers.wait_version_raised([node])
+        for first in range(0, 200_000, 1000):
+            keys = (b"\0pending:/%d/\0%d" % (i, 3600) for i in range(first, first + 1000))
+            node.call(TXN, b"".join(h2c.field(2, h2c.field(2, h2c.field(1, key))) for key in keys))
+        with clock.slowed():
+            assert raw.call(report).code == 0
+            stream = raw.open(report, h2c.grpc_frame(b""))
+            assert all(raw.call(kv.RANGE, kv.get_message(b"key", serializable=True)).code == 0 for _ in range(10))
+            assert stream not in raw.answers
+        assert raw.answer(stream).code == 0
