@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A set of positions of dead records, which the next rewrite of their segment leaves out. It can hold millions, and adding one must
- * not copy them all. They are therefore collected in chunks and sorted into one array before lookups. A zeroed set is empty.
+ * A set of positions of dead records, which the next rewrite of their segment leaves out. A compaction can move most of the index here, so
+ * a position takes about as little memory as it did there, also during the sort. A zeroed set is empty.
  */
 #ifndef MVCC_SEGMENT_DEAD_SET_H
 #define MVCC_SEGMENT_DEAD_SET_H
@@ -12,8 +12,9 @@ struct dead_chunk;
 
 struct dead_set {
     size_t count;
-    struct dead_chunk *first, *last; /* only the first chunk has free space */
-    struct mvcc_position *sorted;    /* NULL until dead_set_sort */
+    struct dead_chunk *first, *last;
+    struct dead_chunk **sorted; /* the same chunks as an array; NULL until dead_set_sort */
+    size_t sorted_count;
 };
 
 void dead_set_add(struct dead_set *d, int64_t main, int64_t sub);

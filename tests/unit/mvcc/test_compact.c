@@ -567,6 +567,33 @@ static void a_sample_has_no_duplicates_and_covers_all_parts(void **state)
     free(out);
 }
 
+/* Position i is in the set unless i is a multiple of 3. The last ones share one revision. */
+static struct mvcc_position dead_position(int64_t i)
+{
+    return i < 50000 ? (struct mvcc_position){2 + i / 7 * (i / 7), i % 7} : (struct mvcc_position){INT64_MAX - 1, i};
+}
+
+static void a_large_dead_set_survives_splitting_joining_and_sorting(void **state)
+{
+    enum { ALL = 90000, STRIDE = 7919 };
+    struct dead_set d = {0}, lower = {0};
+
+    (void)state;
+    for (int64_t k = 0; k < ALL; k++) {
+        int64_t i = k * STRIDE % ALL;
+        if (i % 3)
+            dead_set_add(&d, dead_position(i).main, dead_position(i).sub);
+    }
+    dead_set_split(&d, dead_position(21000).main, &lower);
+    assert_int_equal(lower.count, 14000);
+    dead_set_move(&lower, &d);
+    dead_set_sort(&d);
+    assert_int_equal(d.count, ALL / 3 * 2);
+    for (int64_t i = 0; i < ALL + 3; i++)
+        assert_int_equal(dead_set_has(&d, dead_position(i).main, dead_position(i).sub), i < ALL && i % 3);
+    dead_set_fini(&d);
+}
+
 static bool count_event(const struct mvcc_event *e, void *arg)
 {
     (void)e;
@@ -642,6 +669,7 @@ int main(void)
         cmocka_unit_test(flushes_proceed_during_a_rewrite),
         cmocka_unit_test(dead_records_are_weighed_by_size),
         cmocka_unit_test(a_sample_has_no_duplicates_and_covers_all_parts),
+        cmocka_unit_test(a_large_dead_set_survives_splitting_joining_and_sorting),
         cmocka_unit_test(an_oversized_rewrite_produces_several_segments),
     };
 
