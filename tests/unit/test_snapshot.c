@@ -686,12 +686,13 @@ static void a_transfer_does_not_resume_on_history_that_was_compacted_later(void 
     let_it_come_to(behind, 10000);
 
     node_cluster_kill(&c, first);
+    node_cluster_steps(&c, 10); /* a message in flight would bring the commit index */
     c.cut[second] = false;
     assert_int_equal(mvcc_compact_revision(c.nodes[second].store), -1);
     for (unsigned i = 0; i < 20000 && !c.nodes[behind].installed; i++)
         node_cluster_step(&c);
     assert_true(begun_at[1] > request[1]);
-    assert_int_equal(begun_at[2], 1);
+    assert_int_equal(begun_at[begun_count - 1], 1);
     node_cluster_start(&c, first);
     node_cluster_converge(&c);
     node_cluster_fini(&c);
