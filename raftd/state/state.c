@@ -16,6 +16,9 @@ static void on_key_changed(void *arg, const struct mvcc_kv *kv, bool is_delete)
 {
     struct state *s = arg;
 
+    /* A backup or snapshot between two steps needs the leases that match the committed keys. */
+    if ((s->move || s->commit) && (kv->lease || leases_owner(&s->leases, kv->key)))
+        lease_view_freeze(s);
     leases_attach(&s->leases, kv->key, is_delete ? 0 : kv->lease);
     key_usage_on_change(&s->usage, kv, is_delete);
     if (!is_delete && kv->lease)
@@ -43,6 +46,7 @@ static void abandon_command(struct state *s)
     kv_commit_free(s->commit);
     s->commit = NULL;
     lease_revocation_drop(s);
+    lease_view_release(s);
 }
 
 void state_fini(struct state *s)

@@ -50,7 +50,7 @@ struct state {
     struct kv_commit *commit;
     struct lease_revocation *revocation;
     bool has_leases_before;
-    struct leases leases_before; /* what readers see until the revocation is complete */
+    struct leases leases_before; /* what readers see until that command is complete */
 };
 
 /* Initializes an empty state on top of `store`. `seed` keys the hash table of leased keys. */
@@ -63,7 +63,7 @@ static inline bool state_is_applying(const struct state *s)
     return s->move || s->commit || s->revocation;
 }
 
-/* Returns the leases as readers see them: a revocation that is in progress is not visible. */
+/* Returns the leases as readers see them: a command that is in progress is not visible. */
 static inline const struct leases *state_leases(const struct state *s)
 {
     return s->has_leases_before ? &s->leases_before : &s->leases;

@@ -6,6 +6,7 @@
 #include "raftd/state/auth/index_growth.h"
 #include "raftd/state/auth/reserved_writes.h"
 #include "raftd/state/commands/auth_commands.h"
+#include "raftd/state/commands/lease_commands.h"
 #include "raftd/state/kv/author.h"
 
 void state_begin_entry(struct state *s, const struct raft_entry *e, int64_t now_ns)
@@ -109,6 +110,7 @@ enum apply_progress state_apply_command(struct state *s, const struct raft_entry
         mvcc_rest(s->store);
         return APPLY_CONTINUES;
     }
+    lease_view_release(s);
     if ((st != ST_CORRUPT && st != ST_IO) || PLANTED(unreadable_skipped)) {
         mvcc_end(s->store);
         return APPLY_DONE;

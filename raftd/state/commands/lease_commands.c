@@ -52,6 +52,24 @@ enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, c
     return ST_OK;
 }
 
+/* ---- the readers' view ---- */
+
+void lease_view_freeze(struct state *s)
+{
+    if (s->has_leases_before)
+        return;
+    s->leases_before = leases_copy(&s->leases);
+    s->leases_before.dues = leases_copy_order(&s->leases);
+    s->has_leases_before = true;
+}
+
+void lease_view_release(struct state *s)
+{
+    if (s->has_leases_before)
+        leases_fini(&s->leases_before);
+    s->has_leases_before = false;
+}
+
 /* ---- revocation ---- */
 
 /* Staging its delete, deleting it, and deleting its attributes. */
@@ -86,19 +104,13 @@ static void revocation_begin(struct state *s, const struct kv_header *h, struct 
         keys += leases_find(l, e->ids[i])->key_count;
     if (e->count)
         e->place = lease_keys(l, e->ids[0]);
-    if (CHANGES_OF_A_KEY * keys >= h->slice_keys) {
-        s->leases_before = leases_copy(l);
-        s->leases_before.dues = leases_copy_order(l);
-        s->has_leases_before = true;
-    }
+    if (CHANGES_OF_A_KEY * keys >= h->slice_keys)
+        lease_view_freeze(s);
     s->revocation = e;
 }
 
 void lease_revocation_drop(struct state *s)
 {
-    if (s->has_leases_before)
-        leases_fini(&s->leases_before);
-    s->has_leases_before = false;
     free(s->revocation);
     s->revocation = NULL;
 }

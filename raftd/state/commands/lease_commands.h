@@ -21,4 +21,8 @@ void lease_revocation_drop(struct state *s);
 /* Revokes expired leases, except those renewed since the proposal, and applies lease checkpoints. */
 enum status lease_apply_end(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 
+/* Makes state_leases return the leases as they are now, until lease_view_release. Both may be called repeatedly. */
+void lease_view_freeze(struct state *s);
+void lease_view_release(struct state *s);
+
 #endif

@@ -4,10 +4,12 @@
  * move converge.
  */
 #include <stdio.h>
+#include <string.h>
 
 #include "proto/tree.pb-c.h"
 #include "proto/wire.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/snapshot/backup.h"
 #include "tests/unit/check.h"
 #include "tests/unit/memory_disk.h"
 #include "tests/unit/node_cluster.h"
@@ -52,7 +54,7 @@ static void begin(unsigned level)
         node_cluster_step(&c);
 }
 
-static void write_tree(void)
+static void write_tree(int64_t lease)
 {
     for (unsigned t = 0; t < TXNS; t++) {
         enum status st = ST_COUNT;
@@ -62,6 +64,7 @@ static void write_tree(void)
             char key[32];
             snprintf(key, sizeof key, "a/%u/%u", t, i);
             wire_text(&txn, 1, key);
+            wire_int(&txn, 3, lease);
             wire_close(&txn, put);
             wire_close(&txn, op);
         }
@@ -108,7 +111,7 @@ static void the_leader_keeps_leadership_during_a_move(void **state)
 
     (void)state;
     begin(LEVEL_0_2);
-    write_tree();
+    write_tree(0);
     first = node_cluster_elect(&c);
     node_get_raft_status(c.nodes[first].node, &before);
     propose_move(c.nodes[first].node, &moved);
@@ -129,7 +132,7 @@ static void members_killed_during_a_move_converge(void **state)
 
     (void)state;
     begin(LEVEL_0_2);
-    write_tree();
+    write_tree(0);
     propose_move(leader(), &moved);
     for (unsigned i = 0; i < NODES; i++) {
         await_middle(i);
@@ -137,6 +140,53 @@ static void members_killed_during_a_move_converge(void **state)
         node_cluster_start(&c, i);
     }
     check_moved();
+    node_cluster_fini(&c);
+}
+
+static void ignore(void *arg)
+{
+    (void)arg;
+}
+
+static bool contains(const struct buf *b, const char *text)
+{
+    return buf_len(b) && memmem(buf_slice(b).data, buf_len(b), text, strlen(text));
+}
+
+/* A snapshot takes the leases in the same way. */
+static void a_backup_during_a_move_has_the_leases_from_before_it(void **state)
+{
+    enum status granted = ST_COUNT, moved;
+    struct buf records = {0}, rest = {0};
+    struct backup *backup;
+    bool is_last = false;
+    struct node *n;
+
+    (void)state;
+    begin(LEVEL_0_2);
+    n = leader();
+    /* a LeaseGrantRequest for 100 seconds, with the ID 1 */
+    assert_int_equal(node_propose(n, NULL, COMMAND_LEASE_GRANT, slice_of_text("\10\144\20\1"), INT64_MAX, on_done, &granted, NULL), ST_OK);
+    await(&granted);
+    write_tree(1);
+    backup = backup_begin(n, ignore, NULL);
+    for (unsigned i = 0; i < ENOUGH && !contains(&records, "a/4/99"); i++) {
+        assert_int_equal(backup_step(backup, &records, &is_last), ST_OK);
+        node_cluster_step(&c);
+    }
+    propose_move(n, &moved);
+    for (unsigned i = 0; i < ENOUGH && !mvcc_has_changes(node_store(n)); i++)
+        node_cluster_step(&c);
+    assert_true(mvcc_has_changes(node_store(n)));
+    assert_int_equal(backup_step(backup, &rest, &is_last), ST_OK);
+    assert_true(is_last);
+    assert_true(contains(&rest, "a/0/0"));
+    backup_end(backup);
+    buf_fini(&records);
+    buf_fini(&rest);
+
+    check_moved();
+    assert_ptr_equal(node_leases(n), &n->state.leases);
     node_cluster_fini(&c);
 }
 
@@ -150,7 +200,7 @@ static void a_write_whose_response_is_too_large_counts_as_growth(void **state)
 
     (void)state;
     begin(LEVEL_NOW);
-    write_tree();
+    write_tree(0);
     n = leader();
     wire_text(&request, 1, "a");
     wire_text(&request, 2, "b");
@@ -189,6 +239,7 @@ int main(void)
     static const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_leader_keeps_leadership_during_a_move),
         cmocka_unit_test(members_killed_during_a_move_converge),
+        cmocka_unit_test(a_backup_during_a_move_has_the_leases_from_before_it),
         cmocka_unit_test(a_write_whose_response_is_too_large_counts_as_growth),
         cmocka_unit_test(an_older_cluster_does_not_support_moves),
     };
