@@ -461,7 +461,7 @@ tests_fuzz_fuzz_source_SOURCES = tests/fuzz/fuzz_source.c tests/fuzz/fuzz.h $(fu
 tests_fuzz_fuzz_source_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_source_LDADD = $(ctl_libs)
 tests_fuzz_fuzz_stored_SOURCES = tests/fuzz/fuzz_stored.c tests/fuzz/fuzz.h $(fuzz_main)
-tests_fuzz_fuzz_stored_LDFLAGS = $(fuzz_ldflags)
+tests_fuzz_fuzz_stored_LDFLAGS = $(fuzz_ldflags) -Wl,--wrap=key_set_read_each
 tests_fuzz_fuzz_stored_LDADD = $(ctl_libs)
 tests_fuzz_fuzz_sync_SOURCES = tests/fuzz/fuzz_sync.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_sync_LDFLAGS = $(fuzz_ldflags)

@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Fuzzes what raftctl and raftfs read from keys that a less trusted party can write: a host's report, the plan, ticket, candidate and
- * roster of a rollout, attributes, notes, signatures, and the names of reserved keys. The input is used as each of them. fuzz_server.c covers the
- * values that raftd reads.
+ * roster of a rollout, rollbacks, attributes, notes, signatures, and the names of reserved keys. The input is used as each of them.
+ * fuzz_server.c covers the values that raftd reads, and fuzz_text.c those of locks and lease names.
  */
+#include "ctl/config/pending_state.h"
 #include "ctl/rollout/candidate.h"
 #include "ctl/rollout/overview.h"
 #include "ctl/rollout/roster.h"
@@ -140,6 +141,37 @@ static void try_signature(struct slice bytes)
     buf_fini(&file);
 }
 
+static Mvccpb__KeyValue stored = MVCCPB__KEY_VALUE__INIT;
+
+/* Replaces the store. Only the next key that is read exists, so that a rollback of many chunks ends. */
+enum status __wrap_key_set_read_each(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error);
+enum status __wrap_key_set_read_each(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error)
+{
+    (void)c;
+    (void)ret_error;
+    if (count && !stored.key.len) {
+        stored.key = field_of_slice(list[0]);
+        key_set_append(k, &stored);
+    }
+    return ST_OK;
+}
+
+/* The input is both the value of a pending key and its first chunk. No value makes raftctl fail. */
+static void try_rollback(struct slice bytes)
+{
+    Mvccpb__KeyValue pending = MVCCPB__KEY_VALUE__INIT;
+    enum pending_state state;
+    struct buf key = {0};
+
+    pending_key(slice_of_text("/app/"), 1, &key);
+    pending.key = field_of_slice(buf_slice(&key));
+    pending.value = stored.value = field_of_slice(bytes);
+    pending.mod_revision = stored.mod_revision = 3;
+    stored.key.len = 0;
+    INVARIANT(pending_state_read(NULL, &pending, &state, NULL) == ST_OK);
+    buf_fini(&key);
+}
+
 static void try_key(struct slice key)
 {
     const struct key_family *family = family_of(key);
@@ -166,6 +198,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     try_attributes(input, &arena);
     try_note(input);
     try_signature(input);
+    try_rollback(input);
     try_key(input);
     arena_fini(&arena);
     return 0;

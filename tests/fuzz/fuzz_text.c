@@ -6,11 +6,13 @@
 #include "common/mem.h"
 #include "common/text_file.h"
 #include "fsd/client/credentials.h"
+#include "fsd/views/lease_owner.h"
 #include "fskeys/holder.h"
 #include "fskeys/ns.h"
 #include "fskeys/ranges.h"
 #include "net/grpc/grpc_text.h"
 #include "net/socket/url.h"
+#include "proto/fields.h"
 #include "proto/lock_keys.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -103,6 +105,19 @@ static void try_holder(struct slice in)
     buf_fini(&text);
 }
 
+static void try_lease_owner(struct slice in)
+{
+    static struct fs fs;
+    Mvccpb__KeyValue name_key = MVCCPB__KEY_VALUE__INIT;
+    struct lease_owner owner;
+
+    arena_init(&fs.arena);
+    name_key.value = field_of_slice(in);
+    lease_owner_decode(&fs, &name_key, &owner);
+    INVARIANT(owner.store_user_len <= sizeof owner.store_user);
+    arena_fini(&fs.arena);
+}
+
 /* Decoded text has no NUL and fits its one allocation, and every part that is parsed out of a line lies within it. */
 static void try_text_file(struct slice in)
 {
@@ -159,6 +174,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     try_name(slice_of(data, size), true);
     try_ranges(slice_of(data, size));
     try_holder(slice_of(data, size));
+    try_lease_owner(slice_of(data, size));
     try_text_file(slice_of(data, size));
     lock_key_parse(slice_of(data, size), &session);
     return 0;

@@ -28,6 +28,7 @@ def chunk(*writes, conditions=()):
 
 ATTRIBUTES = encode("Attributes", create_rev=2, mode=0o100600, uid={"id": 1}, mtime={"seconds": 9}, extended={"name": b"user.a", "value": b"b"})
 NOTE = encode("Note", directory=b"/app/", message=b"why", commit=b"0a1b", rollback_of=2)
+LEASE_OWNER = encode("LeaseOwner", uid={"id": 1}, gid={"id": 1}, store_user=b"a" * 300)
 CHUNK_KEY = b"\0stage:/app/\0%016x%08x" % (LEASE, 0)
 PENDING_KEY = b"\0pending:/app/\x00300"
 ROLLBACK = encode("TxnRequest", compare={"key": KEY, "target": 2, "mod_revision": -1}, success={"request_put": {"key": KEY, "value": b"old"}})
@@ -103,6 +104,8 @@ def stored_seeds():
         "plan": plan,
         "progress": {"wave": 1, "waves": 2, "admitted": 1, "hosts": 3, "soak_end": 9},
     }
+    unchanged = {"key": KEY, "max_rev": -1}
+    restore = {"compare": [{"key": KEY, "target": 2, "mod_revision": -1}] * 2, "success": {"request_put": {"key": KEY}}}
     return {name: json.dumps(value).encode() for name, value in texts.items()} | {
         "ticket": b"5 admitted",
         "waves": b"1,10%,50%",
@@ -110,6 +113,8 @@ def stored_seeds():
         "roster": chunk((b"rollout:/app//a", b"h"), (b"rollout:/app/db//b", b"ufile"), (b"rollout://c", b"m")),
         "attributes": ATTRIBUTES,
         "note": NOTE,
+        "rollback": encode("TxnRequest", success={"request_txn": restore}),
+        "staged-rollback": encode("StagedRollback", chunks={"lease": LEASE, "count": 2}) + chunk((KEY, b"old"), conditions=[unchanged] * 2),
         "report-key": b"rollout:/app//a/alive",
         "pending-key": PENDING_KEY,
         "chunk-key": CHUNK_KEY,
