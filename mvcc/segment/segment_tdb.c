@@ -15,6 +15,7 @@
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
+#include "common/planted.h"
 #include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
 #include "mvcc/segment/key_file.h"
@@ -353,7 +354,7 @@ static enum status next(struct segment *s, struct mvcc_position *at, bool value,
 {
     enum status st;
 
-    if (at->main >= s->meta.next_rev) /* the list of positions may be damaged where no reader looks */
+    if (at->main >= s->meta.next_rev && !PLANTED(rewrite_reads_past_end)) /* the list of positions may be damaged where no reader looks */
         return ST_NOT_FOUND;
     pthread_mutex_lock(&s->lock);
     st = seek(s, at);

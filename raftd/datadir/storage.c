@@ -55,7 +55,7 @@ static enum status open_store(struct storage *s, struct error *ret_error)
         st = mvcc_open(&options, &s->store, ret_error);
     if (st == ST_OK)
         st = learn_voters(s, path, ret_error);
-    if (st == ST_OK)
+    if (st == ST_OK && !PLANTED(lease_file_blames_log))
         st = leases_verify(s->store, ret_error);
     if (st != ST_OK) {
         mvcc_close(s->store);

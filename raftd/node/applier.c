@@ -185,6 +185,8 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
         c.time_ns = n->options.wall_ns_fn(n->options.arg);
     if (PLANTED(budget_of_applier))
         c.memory_kib = (uint32_t)(node_command_memory(n) >> 10);
+    if (PLANTED(index_limit_of_applier) && node_index_bytes(n) < node_voter_plan(n).index_bytes)
+        c.ceilings = (struct index_bytes){UINT64_MAX, UINT64_MAX};
     do {
         clear_answer(n);
         progress = apply_step(n, e, &c, &input, &result);

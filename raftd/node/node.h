@@ -116,6 +116,7 @@ struct node_options {
     bool force_new_cluster;          /* go on as the only member, with what is known to be committed */
     uint64_t memory_bytes;           /* --memory-bytes, which this member publishes; 0: unknown */
     uint64_t command_memory_bytes;   /* tests only: the memory budget of its commands; 0: by the smallest voter */
+    uint64_t index_bytes_max;        /* tests only: the index limit; 0: by the smallest voter */
     uint64_t quota_bytes;            /* --quota-backend-bytes: the store's size limit; 0: only the disk limits it */
     bool compacts_under_pressure;          /* compact history before space runs out */
     struct retention retention;      /* --auto-compaction-retention: its first two fields */

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Faults that are aimed: at the moment in which a member becomes leader or ceases to be, installs a snapshot, has other members, or begins
- * to apply a staged commit.
+ * Faults that are aimed at critical moments: a member gains or loses leadership, offers or installs a snapshot, changes its configuration,
+ * or begins to apply a staged commit.
  */
 #include <string.h>
 
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/internal.h"
+#include "raftd/node/snapshot/snapshot.h"
 #include "tests/sim/run.h"
 #include "tests/sim/tree_model.h"
 #include "tests/sim/work.h"
@@ -16,6 +17,7 @@
 #define LAG_AIM 80       /* and so many make a learner fall behind; fewer a voter, which costs the quorum */
 #define LAG_TICKS 60     /* for that long */
 #define INSTALL_TICKS 60 /* an installation that is disturbed takes that, at most */
+#define OFFER_TICKS 20   /* the delay of the response to an offer; the sender waits longer */
 
 /* It hits the member itself, or the leader. */
 static void on_strike(void *arg, uint64_t number)
@@ -47,6 +49,24 @@ static void fall_behind(struct run *run, struct sim_member *m)
     work_delay_applying(m, mvcc_applied_index(m->store) + 1, world_between(&run->world, lag_ns, 4 * lag_ns));
 }
 
+static void on_compaction(void *arg, uint64_t unused)
+{
+    (void)unused;
+    if (member_is_awake(arg))
+        operator_compact(arg, 0);
+}
+
+/* Clients overwrite keys of a snapshot, and the operator compacts them, before the receiver responds to the offer. */
+static void compact_during_offer(struct run *run, struct sim_member *sender)
+{
+    struct world *w = &run->world;
+
+    for (struct sim_member *m = run->cluster.members; m < run->cluster.members + run->cluster.count; m++)
+        if (node_snapshots_to(sender->node, m->number + 1))
+            m->process.storage_stalled_until_ns = w->now_ns + OFFER_TICKS * w->tick_ns;
+    world_within(w, OFFER_TICKS * w->tick_ns, &w->phase, on_compaction, sender, 0);
+}
+
 /* Counts what has happened between two batches of a commit, and to replicas. */
 static void count_events(const struct sim_member *m, const struct moment *was, const struct moment *is)
 {
@@ -66,6 +86,7 @@ void aim_on_run(struct run *run, struct sim_member *m)
     struct moment *was = &run->moments[m->number];
     struct moment is = {.life = m->life,
                         .leads = core->role == RAFT_LEADER,
+                        .sends = snapshot_pin(m->node) != UINT64_MAX,
                         .installs = m->node->is_installing,
                         .commits = m->node->state.commit != NULL,
                         .rewrites = m->node->compaction->is_writing,
@@ -79,6 +100,8 @@ void aim_on_run(struct run *run, struct sim_member *m)
         if (!is.leads && world_chance(w, node_is_learner(m->node) ? LAG_AIM : LAG_AIM / 4))
             fall_behind(run, m);
     }
+    if (is.sends && !was->sends && !run->deadline_ns && world_chance(w, run->aim))
+        compact_during_offer(run, m);
     if (is.commits && !damage_is_open(m) && world_audits(w, 200)) /* a read that met corruption would change the run */
         tree_check_read(m);
     count_events(m, was, &is);

@@ -47,7 +47,7 @@ void ask_take_kvs(const struct history *h, struct op *op, size_t count, Mvccpb__
     for (size_t i = 0; i < count; i++) {
         const Mvccpb__KeyValue *kv = kvs[i];
         unsigned key = kv->key.len == 2 ? (unsigned)(kv->key.data[1] - '0') : SIM_KEYS;
-        SIM_ASSERT(key < SIM_KEYS, "a key that nobody wrote");
+        SIM_ASSERT(key < SIM_KEYS, "responses: a response has a key that no client wrote");
         op->seen[key] = sim_value_id(h, slice_of(kv->value.data, kv->value.len));
         op->seen_rev[key] = kv->mod_revision;
     }
@@ -55,7 +55,7 @@ void ask_take_kvs(const struct history *h, struct op *op, size_t count, Mvccpb__
 
 static void take_header(struct op *op, const Etcdserverpb__ResponseHeader *header)
 {
-    SIM_ASSERT(header, "an answer that cannot be read");
+    SIM_ASSERT(header, "responses: a response cannot be decoded");
     op->rev = header->revision;
 }
 
@@ -106,7 +106,7 @@ static void take_delete(const struct history *h, struct op *op, struct slice ans
 
     take_header(op, del ? del->header : NULL);
     op->deleted = del->deleted;
-    SIM_CHECK(del->n_prev_kvs == (size_t)del->deleted, "responses: a delete says that it deleted %lld and shows %zu", (long long)del->deleted,
+    SIM_CHECK(del->n_prev_kvs == (size_t)del->deleted, "responses: a delete counts %lld keys and returns %zu", (long long)del->deleted,
               del->n_prev_kvs);
     ask_take_kvs(h, op, del->n_prev_kvs, del->prev_kvs);
     etcdserverpb__delete_range_response__free_unpacked(del, NULL);

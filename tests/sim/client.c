@@ -54,6 +54,7 @@ enum op_state client_state_of(const struct run *run, const struct sim_member *m,
 
     SIM_COUNT(DENIED, is_denied);
     SIM_COUNT(NO_SPACE, st == ST_NO_SPACE);
+    SIM_COUNT(INDEX_FULL, st == ST_INDEX_FULL);
     if (st == ST_CORRUPT || st == ST_ANSWER_UNREADABLE)
         rules_on_corruption(m, status_text(st));
     if (st == ST_OK)
@@ -61,7 +62,7 @@ enum op_state client_state_of(const struct run *run, const struct sim_member *m,
     if (st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL || st == ST_STOPPED || st == ST_ANSWER_UNREADABLE)
         return OP_UNKNOWN;
     SIM_CHECK(st == ST_TOO_MANY_REQUESTS || st == ST_NO_SPACE || st == ST_CORRUPT || st == ST_COMPACTED || (is_denied && run->has_users) ||
-                  (st == ST_CORRUPT_CLUSTER && run->cluster.rules.diverged),
+                  (st == ST_INDEX_FULL && m->process.had_small_index) || (st == ST_CORRUPT_CLUSTER && run->cluster.rules.diverged),
               "unprovoked error: member %u responds: %s", m->number, status_text(st));
     return OP_REFUSED;
 }
@@ -97,7 +98,7 @@ static enum status read_here(struct client *c, struct op *op)
         return st;
     }
     r = etcdserverpb__range_response__unpack(NULL, buf_len(&out), out.data + out.start);
-    SIM_ASSERT(r && r->header && (size_t)r->count == r->n_kvs, "a range's answer");
+    SIM_ASSERT(r && r->header && (size_t)r->count == r->n_kvs, "responses: a range response is invalid");
     op->rev = r->header->revision;
     ask_take_kvs(&c->run->cluster.history, op, r->n_kvs, r->kvs);
     if (op->kind == OP_READ_PAST)

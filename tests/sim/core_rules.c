@@ -141,7 +141,7 @@ static void check_terms(const struct core_watch *w)
     for (raft_index i = l->snapshot_index + 1; i <= raft_log_last(l); i++) {
         raft_term next = raft_log_term(l, i);
         SIM_CHECK(next >= term && next <= w->core->term,
-                  "log matching: member %u has entry %llu of term %llu behind one of term %llu, in term %llu", w->number, NUMBER(i),
+                  "log matching: member %u has entry %llu of term %llu after one of term %llu, in term %llu", w->number, NUMBER(i),
                   NUMBER(next), NUMBER(term), NUMBER(w->core->term));
         term = next;
     }
@@ -205,9 +205,9 @@ static void check_conf_entries(const struct core_watch *w)
             continue;
         own++;
         SIM_CHECK(raft_log_term(l, l->commit) == core->term,
-                  "membership: member %u changes it in term %llu before it committed in that term", w->number, NUMBER(core->term));
+                  "membership: member %u proposes a change in term %llu before it committed in that term", w->number, NUMBER(core->term));
     }
-    SIM_CHECK(own <= 1, "membership: member %u has %u changes under way", w->number, own);
+    SIM_CHECK(own <= 1, "membership: member %u has %u pending changes", w->number, own);
 }
 
 /* Two entries of one index and term are the same, and so is all before them. */
@@ -222,7 +222,7 @@ static void compare_logs(const struct core_watch *a, const struct core_watch *b)
     for (; i > first; i--) {
         const struct raft_entry *ea = *raft_log_slot(la, i), *eb = *raft_log_slot(lb, i);
         SIM_CHECK(ea->term == eb->term && (ea == eb || crc_of(ea) == crc_of(eb)),
-                  "log matching: members %u and %u differ at entry %llu and agree behind it", a->number, b->number, NUMBER(i));
+                  "log matching: members %u and %u differ at entry %llu and agree on a later one", a->number, b->number, NUMBER(i));
     }
 }
 
@@ -244,10 +244,10 @@ static void check_promises(const struct core_watch *w)
     SIM_CHECK(core->term >= w->acked_in && core->term >= w->voted_in, "persistent state: member %u is in term %llu, and was in %llu",
               w->number, NUMBER(core->term), NUMBER(w->acked_in > w->voted_in ? w->acked_in : w->voted_in));
     SIM_CHECK(core->term > w->voted_in || core->vote == w->vote,
-              "persistent state: member %u voted for %llu in term %llu, and now it is %llu", w->number, NUMBER(w->vote),
+              "persistent state: member %u voted for %llu in term %llu, and its vote is now %llu", w->number, NUMBER(w->vote),
               NUMBER(core->term), NUMBER(core->vote));
     SIM_CHECK(core->term > w->acked_in || holds(&core->log, w->acked, w->acked_term),
-              "persistent state: member %u said in term %llu that it holds entry %llu of term %llu, and does not", w->number,
+              "persistent state: member %u, in term %llu, acknowledged entry %llu of term %llu, and now lacks it", w->number,
               NUMBER(core->term), NUMBER(w->acked), NUMBER(w->acked_term));
 }
 
@@ -257,7 +257,7 @@ static void note_ack(struct core_watch *w, const struct raft_message *m)
 
     if (m->term != core->term)
         return;
-    SIM_CHECK(m->index <= raft_log_last(&core->log), "persistent state: member %u says in term %llu that it holds entry %llu, and does not",
+    SIM_CHECK(m->index <= raft_log_last(&core->log), "persistent state: member %u, in term %llu, acknowledges entry %llu, which it lacks",
               w->number, NUMBER(m->term), NUMBER(m->index));
     if ((m->term == w->acked_in && m->index <= w->acked) || m->index < core->log.snapshot_index)
         return;
@@ -268,7 +268,7 @@ static void note_ack(struct core_watch *w, const struct raft_message *m)
 
 static void note_vote(struct core_watch *w, raft_term term, raft_id vote)
 {
-    SIM_CHECK(term != w->voted_in || vote == w->vote, "election safety: member %u votes for %llu in term %llu, and did for %llu",
+    SIM_CHECK(term != w->voted_in || vote == w->vote, "election safety: member %u votes for %llu in term %llu, after a vote for %llu",
               w->number, NUMBER(vote), NUMBER(term), NUMBER(w->vote));
     if (term <= w->voted_in)
         return;
@@ -276,14 +276,14 @@ static void note_vote(struct core_watch *w, raft_term term, raft_id vote)
     w->vote = vote;
 }
 
-/* Who forgot what it promised gives no vote, and asks for none (raft/election.c, raft_is_recovering). */
+/* A member that has lost its hard state neither grants nor requests votes (raft/election.c, raft_is_recovering). */
 static void check_memory(const struct core_watch *w, const struct raft_message *m)
 {
     bool asks = m->type == RAFT_MSG_VOTE || m->type == RAFT_MSG_PRE_VOTE;
     bool gives = (m->type == RAFT_MSG_VOTE_RESPONSE || m->type == RAFT_MSG_PRE_VOTE_RESPONSE) && !m->reject;
 
-    SIM_CHECK(!has_forgotten(w) || w->is_wiped || (!asks && !gives), "lost log: member %u forgot what it promised up to term %llu, and votes in term %llu",
-              w->number, NUMBER(w->forgot), NUMBER(m->term));
+    SIM_CHECK(!has_forgotten(w) || w->is_wiped || (!asks && !gives),
+              "lost log: member %u lost its WAL up to term %llu, and votes in term %llu", w->number, NUMBER(w->forgot), NUMBER(m->term));
 }
 
 /* ---- reads: thesis 6.4 ---- */
@@ -298,7 +298,7 @@ static void note_read(struct core_watch *w, raft_id from, uint64_t context)
 static void note_attempt(struct core_watch *w, uint64_t context)
 {
     for (size_t i = w->context_count; i-- > 0;)
-        SIM_CHECK(w->contexts[i] != context, "read index: member %u asks a second time for a read point of the same context", w->number);
+        SIM_CHECK(w->contexts[i] != context, "read index: member %u sends two requests with the same context", w->number);
     w->contexts = mem_grow(w->contexts, &w->context_cap, w->context_count + 1, sizeof *w->contexts);
     w->contexts[w->context_count++] = context;
 }
@@ -313,14 +313,14 @@ static struct rule_read take_read(struct core_watch *w, raft_id from, uint64_t c
         memmove(w->reads + i, w->reads + i + 1, (--w->read_count - i) * sizeof *w->reads);
         return read;
     }
-    sim_alarm("read index: member %u gives out a read point in term %llu that it was not asked for in that term", w->number,
+    sim_alarm("read index: member %u responds in term %llu to a request that it did not get in that term", w->number,
               NUMBER(w->core->term));
     return (struct rule_read){0};
 }
 
 /*
- * A leader gives out a read point at an entry of its term, and after a majority answered a heartbeat that it sent when it had been
- * asked. Counted here: by what it sent and what came.
+ * A read index is an entry of the leader's term. The leader returns it only after a quorum has responded to a heartbeat that was sent
+ * after the request. This check counts the messages itself.
  */
 static void check_read_point(struct core_watch *w, raft_id from, uint64_t context, raft_index index)
 {
@@ -331,10 +331,10 @@ static void check_read_point(struct core_watch *w, raft_id from, uint64_t contex
     for (unsigned i = 0; i < WORLD_NODES_MAX; i++)
         answered[i] = i == w->number || w->answered[i] > read.round;
     SIM_CHECK(core_rules_is_quorum(&core->conf, answered),
-              "read index: member %u gives out a read point in term %llu, and no majority answered what it sent since it was asked", w->number,
+              "read index: member %u responds in term %llu, and no quorum has confirmed its leadership since the request", w->number,
               NUMBER(core->term));
     SIM_CHECK(index <= core->log.snapshot_index || raft_log_term(&core->log, index) == core->term,
-              "read index: member %u gives out entry %llu of term %llu as a read point in term %llu", w->number, NUMBER(index),
+              "read index: member %u returns entry %llu of term %llu as the read index in term %llu", w->number, NUMBER(index),
               NUMBER(raft_log_term(&core->log, index)), NUMBER(core->term));
 }
 
@@ -363,7 +363,7 @@ void core_rules_on_heard(struct core_rules *r, unsigned number, raft_id from)
     r->watches[number].silent_ticks[from - 1] = 0;
 }
 
-/* A leader that hears no majority gives up: within an election timeout, and here after two and a bit. */
+/* A leader without messages from a quorum steps down within an election timeout. The check allows a little more than two. */
 static void check_hearing(struct core_watch *w)
 {
     const struct raft *core = w->core;
@@ -378,7 +378,8 @@ static void check_hearing(struct core_watch *w)
     for (unsigned i = 0; i < WORLD_NODES_MAX; i++)
         heard[i] = i == w->number || w->silent_ticks[i] < patience;
     SIM_CHECK(core_rules_is_quorum(&core->conf, heard),
-              "check quorum: member %u leads term %llu and has heard no majority for %u ticks", w->number, NUMBER(core->term), patience);
+              "check quorum: member %u leads term %llu without messages from a quorum for %u ticks", w->number,
+              NUMBER(core->term), patience);
 }
 
 /* ---- no election without a cause: thesis 4.2.3 ---- */
@@ -401,12 +402,12 @@ static void note_heard_leader(struct core_watch *w, const struct raft_message *m
     w->leader_silent_ticks = 0;
 }
 
-/* Who heard its leader a moment ago neither asks for another nor agrees to one. A moment: half of what it has to wait, for its owner may tick twice at once. */
+/* After a heartbeat, a member supports no election for an election timeout. The check requires half, because ticks can come in bursts. */
 static void check_loyalty(const struct core_watch *w)
 {
     SIM_CHECK(!w->leader || w->leader_heard_in != w->core->term || 2 * w->leader_silent_ticks >= w->core->options.election_ticks,
-              "stable leader: member %u wants another leader than %llu in term %llu, which it heard %u ticks ago", w->number, NUMBER(w->leader),
-              NUMBER(w->core->term), w->leader_silent_ticks);
+              "stable leader: member %u supports an election against leader %llu of term %llu, %u ticks after a heartbeat", w->number,
+              NUMBER(w->leader), NUMBER(w->core->term), w->leader_silent_ticks);
 }
 
 void core_rules_on_tick(struct core_rules *r, unsigned number)
@@ -583,10 +584,10 @@ void core_rules_before_run(struct core_rules *r, unsigned number)
     if (!begins)
         return;
     check_loyalty(w);
-    SIM_CHECK(raft_conf_is_voter(&core->conf, core->options.id), "membership: member %u asks for votes and has none", number);
+    SIM_CHECK(raft_conf_is_voter(&core->conf, core->options.id), "membership: member %u campaigns and is not a voter", number);
     for (raft_index i = core->log.applied + 1; i <= core->log.commit; i++)
         SIM_CHECK((*raft_log_slot(&core->log, i))->type != RAFT_ENTRY_CONF,
-                  "membership: member %u asks for votes before it applied the committed change %llu", number, NUMBER(i));
+                  "membership: member %u campaigns before it has applied the committed change %llu", number, NUMBER(i));
 }
 
 void core_rules_on_run(struct core_rules *r, unsigned number)
@@ -613,7 +614,7 @@ void core_rules_on_send(struct core_rules *r, unsigned number, const struct raft
     check_memory(w, m);
     if (m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_HEARTBEAT)
         SIM_CHECK(m->term < r->leaders_cap && r->leaders[m->term] == m->from,
-                  "election safety: member %u speaks as the leader of term %llu, and may not yet", number, NUMBER(m->term));
+                  "election safety: member %u replicates in term %llu before its election is durable", number, NUMBER(m->term));
     /* The leader itself campaigns when a learner has lost its log. */
     if (m->type == RAFT_MSG_PRE_VOTE_RESPONSE && !m->reject && m->term > w->core->term && m->to != w->leader)
         check_loyalty(w);

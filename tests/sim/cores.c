@@ -75,7 +75,7 @@ static void disk_write(struct sim_core *m, const struct core_batch *b)
         disk_begin(d, b->begin, b->begin_term);
     for (size_t i = 0; i < b->count; i++) {
         struct raft_entry *e = b->entries[i];
-        SIM_ASSERT(e->index > d->begin && e->index <= disk_last(d) + 1, "member %u is to store entry %llu behind %llu..%llu",
+        SIM_ASSERT(e->index > d->begin && e->index <= disk_last(d) + 1, "member %u must store entry %llu after %llu..%llu",
                   m->number, NUMBER(e->index), NUMBER(d->begin), NUMBER(disk_last(d)));
         disk_truncate(d, (size_t)(e->index - d->begin - 1));
         d->entries = mem_grow(d->entries, &d->cap, d->count + 1, sizeof *d->entries);
@@ -108,11 +108,11 @@ static void check_promise(const struct sim_core *m, const struct raft_message *m
 
     if (votes)
         SIM_CHECK(hard->term > message->term || (hard->term == message->term && hard->vote == vote),
-                  "stored: member %u votes for %llu in term %llu, and its disk does not know", m->number,
+                  "stored: member %u votes for %llu in term %llu, and its disk lacks the vote", m->number,
                   NUMBER(vote), NUMBER(message->term));
     if (message->type == RAFT_MSG_APPEND_RESPONSE && !message->reject && message->term == m->raft->term)
         SIM_CHECK(disk_has(&m->disk, message->index, raft_log_term(&m->raft->log, message->index)),
-                  "stored: member %u says that it holds entry %llu, and its disk does not", m->number,
+                  "stored: member %u acknowledges entry %llu, and its disk lacks it", m->number,
                   NUMBER(message->index));
     if (message->type == RAFT_MSG_APPEND || (message->type == RAFT_MSG_APPEND_RESPONSE && !message->reject))
         SIM_CHECK(hard->term >= message->term, "stored: member %u replicates in term %llu, and its disk lacks that term", m->number,
@@ -125,7 +125,7 @@ static void check_stored(const struct sim_core *m)
     const struct raft_log *l = &m->raft->log;
 
     SIM_CHECK(disk_has(&m->disk, l->stored, raft_log_term(l, l->stored)) || l->stored == l->snapshot_index,
-              "stored: member %u takes entry %llu for stored, and its disk does not have it", m->number,
+              "stored: member %u relies on entry %llu, and its disk lacks it", m->number,
               NUMBER(l->stored));
     SIM_CHECK(l->handed <= l->stored, "stored: member %u applies entry %llu, and has stored up to %llu", m->number,
               NUMBER(l->handed), NUMBER(l->stored));
@@ -157,7 +157,7 @@ static void send_message(struct sim_core *m, const struct raft_message *message)
     unsigned to = (unsigned)message->to - 1;
     struct buf frame = {0};
 
-    SIM_ASSERT(message->from == m->number + 1 && to < s->count, "a message of nobody, or to nobody");
+    SIM_ASSERT(message->from == m->number + 1 && to < s->count, "a message has a wrong sender or receiver");
     if (to == m->number) { /* as a node does */
         if (raft_step(m->raft, message) != ST_OK)
             world_trace(&s->world, "%u: a message to itself is not taken", m->number);
@@ -257,7 +257,7 @@ static void note_conf(struct sim_core *m, raft_index index)
         s->confs = mem_grow(s->confs, &s->conf_cap, s->conf_count + 1, sizeof *s->confs);
         s->confs[s->conf_count++] = (struct core_conf_point){index, *conf};
     }
-    SIM_CHECK(memcmp(conf_at(s, index), conf, sizeof *conf) == 0, "equal state: member %u, after entry %llu, has others than another",
+    SIM_CHECK(memcmp(conf_at(s, index), conf, sizeof *conf) == 0, "equal state: member %u has other voters after entry %llu",
               m->number, NUMBER(index));
 }
 
@@ -294,7 +294,7 @@ static void apply_proposal(struct sim_core *m, const struct raft_entry *e)
     struct cores *s = m->shared;
     uint64_t number = get_le64(e->data);
 
-    SIM_ASSERT(e->len >= 8 && number && number <= s->proposals, "an entry that nobody proposed");
+    SIM_ASSERT(e->len >= 8 && number && number <= s->proposals, "state machine safety: an entry was never proposed");
     if (number > m->applied_proposal)
         m->applied_proposal = number;
     SIM_COUNT(ACKNOWLEDGED, !s->applied_at[number]);
@@ -329,7 +329,7 @@ static void answer_read(struct sim_core *m, const struct raft_read_state *state)
         struct core_read read = m->reads[i];
         if (read.context != state->context)
             continue;
-        SIM_CHECK(state->index >= read.floor, "linearizability: member %u is told to read at entry %llu, and %llu was committed when it asked",
+        SIM_CHECK(state->index >= read.floor, "linearizability: member %u gets read index %llu, and %llu was committed before its request",
                   m->number, NUMBER(state->index), NUMBER(read.floor));
         m->reads[i] = m->reads[--m->read_count];
         m->answered_context = read.context;
@@ -459,7 +459,7 @@ static void on_installed(void *arg, uint64_t unused)
 
     (void)unused;
     SIM_ASSERT(raft_restore(m->raft, m->install_index, m->install_term, conf_at(m->shared, m->install_index)) == ST_OK,
-              "member %u cannot begin behind entry %llu, which it installed", m->number, NUMBER(m->install_index));
+              "member %u cannot start its log after the snapshot of entry %llu", m->number, NUMBER(m->install_index));
     world_trace(&m->shared->world, "%u installs a snapshot of %llu", m->number, NUMBER(m->install_index));
     m->disk.checkpoint = m->install_index;
     m->disk.checkpoint_term = m->install_term;

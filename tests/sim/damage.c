@@ -79,7 +79,8 @@ static uint32_t read_log(struct sim_member *m, struct disk *d, char *ret_last, u
         snprintf(ret_last, SEGMENT_NAME_BYTES, "%s", seg->name);
         *ret_from = *ret_to = seg->end;
         for (uint64_t at = SEGMENT_HEADER_BYTES; at < seg->end; at += rec.size) {
-            SIM_ASSERT(wal_record_at(slice_of(bytes, len), seg->header.identity, at, &rec) == ST_OK, "a record of a whole log");
+            SIM_ASSERT(wal_record_at(slice_of(bytes, len), seg->header.identity, at, &rec) == ST_OK,
+                       "a record of an intact WAL cannot be read");
             *ret_from = rec.group;
         }
     }
@@ -112,7 +113,7 @@ static void check_found(struct sim_member *m, const struct damage_patch *p, uint
     uint64_t from, to;
     uint32_t now = read_log(m, m->disk, last, &from, &to);
 
-    SIM_CHECK(!now || !before || now == before, "corruption: member %u takes its log for whole, and %zu bytes at %llu of %s are not",
+    SIM_CHECK(!now || !before || now == before, "corruption: member %u accepts its WAL, although %zu bytes at %llu of %s are corrupt",
               m->number, p->len, (unsigned long long)p->offset, p->name);
     m->damage.log_is_broken = !now;
 }
@@ -357,8 +358,8 @@ void damage_on_refusal(struct sim_member *m, raft_term lost_before)
 
 void damage_judge_log(struct sim_member *m)
 {
-    SIM_CHECK(!m->damage.promise_is_lost, "corruption: member %u starts without what it promised", m->number);
-    SIM_CHECK(!m->damage.log_is_broken || m->process.log_is_new, "corruption: member %u goes on with a log that is broken", m->number);
+    SIM_CHECK(!m->damage.promise_is_lost, "corruption: member %u starts without its hard state", m->number);
+    SIM_CHECK(!m->damage.log_is_broken || m->process.log_is_new, "corruption: member %u continues with a corrupt WAL", m->number);
     forget_log(m);
     if (!m->process.log_is_new)
         return;

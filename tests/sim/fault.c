@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What goes wrong, a row a kind. */
 #include "raft/internal.h"
+#include "raftd/node/internal.h"
 #include "tests/sim/run.h"
 #include "tests/sim/work.h"
+
+#define INDEX_LEFT_BYTES_MAX 200 /* a few keys */
 
 /* ---- crashes ---- */
 
@@ -184,6 +187,36 @@ static void break_store(struct run *run, struct sim_member *m)
     m->process.store_fails = m->process.had_disk_fault = true;
 }
 
+/* ---- full indexes ---- */
+
+static void restore_index_limits(void *arg, uint64_t unused)
+{
+    struct cluster *c = arg;
+
+    (void)unused;
+    for (struct sim_member *m = c->members; m < c->members + c->count; m++)
+        if (m->node)
+            m->node->options.index_bytes_max = 0;
+}
+
+/* Most members are about to reach their limit, or also the end of its reserve. They disagree, like members with different compactions. */
+static void lower_index_limits(struct run *run, struct sim_member *m)
+{
+    struct world *w = &run->world;
+    struct cluster *c = &run->cluster;
+
+    for (m = c->members; m < c->members + c->count; m++) {
+        if (!m->node || world_chance(w, 200))
+            continue;
+        m->node->options.index_bytes_max = node_index_bytes(m->node) + rng_below(&w->rng, INDEX_LEFT_BYTES_MAX);
+        if (world_chance(w, 500))
+            m->node->options.index_bytes_max -= m->node->options.index_bytes_max / 3;
+        m->process.had_small_index = true;
+    }
+    world_trace(w, "the index limits are lowered");
+    world_within(w, c->outage_ns, &w->phase, restore_index_limits, c, 0);
+}
+
 /* ---- time and the network ---- */
 
 static int64_t outage_end(struct run *run)
@@ -240,7 +273,7 @@ static const struct fault {
 } faults[] = {
     {30, crash},      {10, crash_all},     {15, cut_writing},  {20, separate},  {20, join},          {20, pause_member},
     {15, stall_disk}, {10, stall_storage}, {20, damage},       {15, fill_disk}, {3, fill_all_disks}, {5, break_store},
-    {5, wipe},        {2, leave_alone},    {30, hurt_replica}, {60, meddle},
+    {5, wipe},        {2, leave_alone},    {30, hurt_replica}, {60, meddle},    {15, lower_index_limits},
 };
 
 void faults_strike(struct run *run, struct sim_member *victim)
@@ -283,6 +316,7 @@ void faults_end(struct run *run)
 
     world_end_faults(&run->world);
     c->slow_disk = c->late_news = 0;
+    restore_index_limits(c, 0);
     for (struct sim_member *m = c->members; m < c->members + c->count; m++) {
         m->process.cuts_writing = m->process.store_fails = false;
         work_set_full(m, false);

@@ -121,7 +121,8 @@ bool greeting_is_heard(struct sim_member *m, struct sim_member *from)
         return true;
     switch (roster_judge(m->roster, from->data.member_id, from->data.incarnation)) {
     case PEER_WELCOME:
-        SIM_CHECK(!from->wiped_in || from->life == from->wiped_in, "identity: member %u hears %u, which has lost all that it promised", m->number, from->number);
+        SIM_CHECK(!from->wiped_in || from->life == from->wiped_in,
+                  "identity: member %u accepts member %u, whose data directory was emptied", m->number, from->number);
         m->process.heard_life[from->number] = from->life;
         from->met_by[m->number] = true;
         return true;

@@ -55,8 +55,9 @@ void history_end(struct history *h, size_t number, enum op_state state)
         return;
     /* Time: a change is newer than all that was heard of when it began, a read at least as new. */
     if (op->kind <= OP_READ)
-        SIM_CHECK(op->rev >= op->floor + changes, "linearizability: operation %zu (kind %d) is of revision %lld, but %lld was known when it began",
-                  number, op->kind, (long long)op->rev, (long long)op->floor);
+        SIM_CHECK(op->rev >= op->floor + changes,
+                  "linearizability: operation %zu (kind %d) has revision %lld, but %lld was known when it began", number, op->kind,
+                  (long long)op->rev, (long long)op->floor);
     if (op->rev > h->heard)
         h->heard = op->rev;
 }
@@ -96,7 +97,7 @@ uint64_t sim_value_id(const struct history *h, struct slice value)
     uint8_t expected[SIM_VALUE_BYTES_MAX];
     uint64_t id = value.len >= 8 ? get_le64(value.data) : 0;
 
-    SIM_ASSERT(id && slice_equal(value, sim_value(h, id, expected)), "a value that nobody wrote");
+    SIM_ASSERT(id && slice_equal(value, sim_value(h, id, expected)), "responses: no client wrote this value");
     return id;
 }
 
@@ -125,14 +126,14 @@ static void add_note(struct timeline *t, const struct note *n)
 
     SIM_ASSERT(key < SIM_KEYS, "a change of key %u at %lld", key, (long long)n->rev);
     SIM_CHECK(!n->id || !m->id[key] || m->rev[key] == n->rev || n->time_ns > t->when_ns[key],
-              "times: key %u was changed at revision %lld, and is no later than before", key, (long long)n->rev);
+              "times: key %u changes at revision %lld, and its time does not advance", key, (long long)n->rev);
     t->when_ns[key] = n->time_ns;
     m->rev[key] = n->id ? n->rev : 0;
-    SIM_CHECK(n->id || m->id[key], "responses: a delete of what was not there at %lld", (long long)n->rev);
+    SIM_CHECK(n->id || m->id[key], "responses: revision %lld deletes a key that does not exist", (long long)n->rev);
     m->id[key] = n->id;
     if (!n->id)
         return;
-    SIM_ASSERT(n->id <= t->history->count, "a value of operation %llu that never was", (unsigned long long)n->id);
+    SIM_ASSERT(n->id <= t->history->count, "responses: a value is from operation %llu, which does not exist", (unsigned long long)n->id);
     SIM_CHECK(!t->times[(n->id - 1) * SIM_KEYS + key]++, "exactly once: operation %llu was applied twice", (unsigned long long)n->id - 1);
 }
 
@@ -161,16 +162,16 @@ static void timeline_fini(struct timeline *t)
 
 static void check_put(const struct op *op, size_t number, const struct moment *at, unsigned key)
 {
-    SIM_CHECK(at->id[key] == op->id && at->rev[key] == op->rev, "responses: acknowledged operation %zu is not what stands at revision %lld in key %u",
-              number, (long long)op->rev, key);
+    SIM_CHECK(at->id[key] == op->id && at->rev[key] == op->rev,
+              "responses: acknowledged operation %zu is missing at revision %lld in key %u", number, (long long)op->rev, key);
 }
 
 /* What it says was there before. */
 static void check_seen(const struct op *op, size_t number, const struct moment *at, unsigned key)
 {
     SIM_CHECK(at->id[key] == op->seen[key] && at->rev[key] == op->seen_rev[key],
-              "responses: operation %zu of revision %lld saw the value of %llu in key %u, there stands that of %llu", number, (long long)op->rev,
-              (unsigned long long)op->seen[key], key, (unsigned long long)at->id[key]);
+              "responses: operation %zu of revision %lld saw the value of %llu in key %u instead of that of %llu", number,
+              (long long)op->rev, (unsigned long long)op->seen[key], key, (unsigned long long)at->id[key]);
 }
 
 static void check_delete(const struct op *op, size_t number, const struct moment *at, const struct moment *before)
@@ -179,13 +180,13 @@ static void check_delete(const struct op *op, size_t number, const struct moment
     int64_t there = 0;
 
     for (unsigned k = op->key; k < end; k++) {
-        SIM_CHECK(!at->id[k], "responses: delete %zu left something at revision %lld", number, (long long)op->rev);
+        SIM_CHECK(!at->id[k], "responses: delete %zu left a key at revision %lld", number, (long long)op->rev);
         if (op->deleted)
             check_seen(op, number, before, k);
         there += before->id[k] != 0;
     }
-    SIM_CHECK(!op->deleted || op->deleted == there, "responses: delete %zu says it deleted %lld, there were %lld", number, (long long)op->deleted,
-              (long long)there);
+    SIM_CHECK(!op->deleted || op->deleted == there, "responses: delete %zu counts %lld keys instead of %lld", number,
+              (long long)op->deleted, (long long)there);
 }
 
 static void check_nested(const struct op *op, size_t number, const struct moment *at, const struct moment *before)
@@ -194,7 +195,8 @@ static void check_nested(const struct op *op, size_t number, const struct moment
         check_seen(op, number, at, k);
     if (!op->succeeded)
         return;
-    SIM_CHECK(op->other_put == (before->rev[op->other] == op->expected_other), "responses: operation %zu compared wrongly within", number);
+    SIM_CHECK(op->other_put == (before->rev[op->other] == op->expected_other),
+              "responses: operation %zu took the wrong nested branch", number);
     if (op->other_put)
         check_put(op, number, at, op->other);
     else
@@ -206,14 +208,14 @@ static void check_write(const struct timeline *t, const struct op *op, size_t nu
     const struct moment *at = &t->at[op->rev], *before = &t->at[op->rev - 1];
     bool compares = op->kind == OP_COMPARE_PUT || op->kind == OP_NESTED;
 
-    SIM_ASSERT(op->rev <= t->last, "acknowledged operation %zu at revision %lld is lost: the store ends at %lld", number,
+    SIM_ASSERT(op->rev <= t->last, "responses: acknowledged operation %zu at revision %lld is lost; the store ends at %lld", number,
               (long long)op->rev, (long long)t->last);
     if (!is_delete(op) && op->succeeded)
         check_put(op, number, at, op->key);
     if (compares && op->succeeded)
-        SIM_CHECK(before->rev[op->key] == op->expected, "responses: operation %zu compared equal to what was not so", number);
+        SIM_CHECK(before->rev[op->key] == op->expected, "responses: operation %zu succeeded although its compare was false", number);
     if (compares && !op->succeeded)
-        SIM_CHECK(at->rev[op->key] != op->expected, "responses: operation %zu compared unequal to what was so", number);
+        SIM_CHECK(at->rev[op->key] != op->expected, "responses: operation %zu failed although its compare was true", number);
     if (op->kind == OP_PUT)
         check_seen(op, number, before, op->key);
     if (op->kind == OP_PUT_PAIR)
@@ -226,18 +228,18 @@ static void check_write(const struct timeline *t, const struct op *op, size_t nu
 
 static void check_read(const struct timeline *t, const struct op *op, size_t number)
 {
-    SIM_ASSERT(op->rev <= t->last, "read %zu saw revision %lld, the store ends at %lld", number, (long long)op->rev,
+    SIM_ASSERT(op->rev <= t->last, "responses: read %zu saw revision %lld; the store ends at %lld", number, (long long)op->rev,
               (long long)t->last);
     for (unsigned k = 0; k < SIM_KEYS; k++)
         SIM_CHECK(t->at[op->rev].id[k] == op->seen[k] && t->at[op->rev].rev[k] == op->seen_rev[k],
-                  "responses: read %zu of key %u at revision %lld saw the value of %llu, there stands that of %llu", number, k,
+                  "responses: read %zu of key %u at revision %lld saw the value of %llu instead of that of %llu", number, k,
                   (long long)op->rev, (unsigned long long)op->seen[k], (unsigned long long)t->at[op->rev].id[k]);
 }
 
 static void check_watch(const struct timeline *t, const struct op *op, size_t number)
 {
     SIM_CHECK(op->rev <= t->last && notes_changes(&t->history->notes, op->expected, op->rev) == op->changes,
-              "responses: watch %zu of revisions %lld to %lld saw other changes than there were", number, (long long)op->expected, (long long)op->rev);
+              "responses: watch %zu of revisions %lld to %lld saw wrong events", number, (long long)op->expected, (long long)op->rev);
 }
 
 void history_check(const struct history *h)
@@ -250,11 +252,11 @@ void history_check(const struct history *h)
         for (unsigned k = 0; k < SIM_KEYS; k++)
             written = written || t.times[i * SIM_KEYS + k];
         if (op->state == OP_REFUSED || op->state == OP_LOST)
-            SIM_CHECK(!written, "rejected writes: operation %zu was refused or dropped, and is there", i);
+            SIM_CHECK(!written, "rejected writes: operation %zu was rejected or dropped, but its value is in the store", i);
         if (op->state != OP_DONE)
             continue;
         if ((op->kind == OP_COMPARE_PUT || op->kind == OP_NESTED) && !op->succeeded)
-            SIM_CHECK(!written, "responses: operation %zu compared unequal, and was done", i);
+            SIM_CHECK(!written, "responses: operation %zu failed its compare, but wrote its value", i);
         if (op->kind == OP_WATCH)
             check_watch(&t, op, i);
         else if (op->kind == OP_READ || op->kind == OP_READ_LOCAL || op->kind == OP_READ_PAST)
@@ -285,10 +287,10 @@ void history_check_store(const struct history *h, struct mvcc *store)
     uint32_t changes;
     enum status st = sim_changes(store, first, t.last, &changes);
 
-    SIM_CHECK(mvcc_revision(store) == t.last, "equal state: a store ends at revision %lld, and there were %lld", (long long)mvcc_revision(store),
+    SIM_CHECK(mvcc_revision(store) == t.last, "equal state: a store ends at revision %lld instead of %lld", (long long)mvcc_revision(store),
               (long long)t.last);
     SIM_CHECK(st == ST_OK, "unprovoked error: history: %s", status_text(st));
-    SIM_CHECK(changes == notes_changes(&h->notes, first, t.last), "equal state: a store has other changes behind revision %lld than there were",
+    SIM_CHECK(changes == notes_changes(&h->notes, first, t.last), "equal state: a store has wrong changes after revision %lld",
               (long long)first);
     check_keys(&t, store, first);
     check_keys(&t, store, t.last);

@@ -15,6 +15,8 @@
 #include "tests/sim/work.h"
 #include "tests/unit/temp_dir.h"
 
+#define CLIENT_NAMES_MAX 8 /* more than the users and addresses of all clients */
+
 int64_t member_now(const struct sim_member *m)
 {
     return m->process.clock_base_ns + m->world->now_ns / 100 * m->process.clock_percent;
@@ -287,13 +289,28 @@ static int64_t connected_fn(void *arg, uint64_t id)
     return i < m->cluster->count && m->cluster->members[i].node && world_connects(m->world, m->number, i) ? 0 : INT64_MAX;
 }
 
-/* The API decides by measured times, so while the network is faulty, any forwarded commit may be dropped. */
+/* The node uses only the difference of two readings, so each batch of a command takes 1 ms, and a long one makes its client pause. */
+static int64_t stopwatch_ns_fn(void)
+{
+    static int64_t now_ns;
+
+    return now_ns += NS_PER_MS;
+}
+
+static void apply_step_fn(void *arg, const struct node_apply_step *step)
+{
+    struct sim_member *m = arg;
+
+    rate_limit_on_apply_step(m->limiter, &m->applied_work, step, member_now(m));
+}
+
 static bool admit_commit_fn(void *arg, const struct command *c)
 {
-    const struct sim_member *m = arg;
+    struct sim_member *m = arg;
+    bool is_admitted = rate_limit_admit_commit(m->limiter, c, member_now(m));
 
-    (void)c;
-    return !m->world->loss || world_chance(m->world, 500);
+    SIM_COUNT(DROPPED_COMMITS, !is_admitted);
+    return is_admitted;
 }
 
 static void damaged_fn(void *arg)
@@ -416,6 +433,8 @@ static enum status open_node(struct sim_member *m, struct error *ret_error)
     o.restored_fn = restored_fn;
     o.members_fn = members_fn;
     o.connected_fn = connected_fn;
+    o.stopwatch_ns_fn = stopwatch_ns_fn;
+    o.apply_step_fn = apply_step_fn;
     o.admit_commit_fn = admit_commit_fn;
     o.damaged_fn = damaged_fn;
     o.event_fn = event_fn;
@@ -494,6 +513,8 @@ void member_start(struct sim_member *m)
     m->process.clock_percent = (unsigned)world_between(w, 90, 110);
     m->process.program = !m->needs_upgrade && world_chance(w, 500) ? m->cluster->old_program : LEVEL_NOW;
     m->process.read_error_at = world_chance(w, 30) ? (unsigned)world_between(w, 1, 20) : 0;
+    m->limiter = limiter_new(0, CLIENT_NAMES_MAX);
+    m->applied_work = (struct applied_work){0};
     m->needs_upgrade = false;
     m->actor->epoch++; /* the start itself may queue events */
     while (!try_start(m))
@@ -541,6 +562,7 @@ void member_crash(struct sim_member *m, enum member_end how)
     memory_disk_fail_at(m->disk, 0, 0);
     work_end(m, how != MEMBER_KILLED);
     greeting_close(m);
+    limiter_free(m->limiter);
     (void)setjmp(m->on_log_failure); /* if the last sync fails, the WAL is closed without it */
     close_files(m);
     unsynced_settle(m->unsynced);

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A simulated member: raftd's node, WAL, store and peer admission, and how they start and crash. The WAL is on a disk in memory; all other
- * files are real. A power failure takes what was not synced from both. A process that is only killed loses nothing.
+ * A simulated member: raftd's node, WAL, store, limiter and peer admission, and how they start and crash. The WAL is on a disk in memory;
+ * all other files are real. A power failure takes what was not synced from both. A process that is only killed loses nothing.
  */
 #ifndef TESTS_SIM_MEMBER_H
 #define TESTS_SIM_MEMBER_H
 
 #include <setjmp.h>
 
+#include "raftd/api/core/rate_limit.h"
 #include "raftd/datadir/storage.h"
 #include "raftd/node/node.h"
 #include "raftd/worker/version_keeper.h"
@@ -42,6 +43,7 @@ struct member_process {
     bool cuts_writing;                    /* the power fails during the next write of its WAL */
     bool store_fails;                     /* the writes of its storage thread fail */
     bool had_disk_fault;                  /* since the start, its disk was full or failing */
+    bool had_small_index;                 /* since the start, its index limit was lowered */
     bool log_is_new;                      /* the start has replaced a corrupt WAL */
     unsigned read_error_at;               /* during the start, the n-th call to the WAL's disk and all later ones fail; 0: none */
     unsigned installed;                   /* snapshots */
@@ -66,6 +68,8 @@ struct sim_member {
     struct mvcc *store;
     struct node *node; /* NULL while it is down */
     struct roster *roster;
+    struct limiter *limiter; /* admits the commits that other members forward */
+    struct applied_work applied_work;
     struct voters_keeper voters;
     struct version_keeper level;
     struct commit_mark commit_mark, next_commit_mark; /* in its file; being written */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Changes, revision by revision. */
+/* Records and compares the changes of each revision. */
 #include "tests/sim/notes.h"
 
 #include <stdlib.h>
@@ -36,7 +36,7 @@ static uint32_t add_revision(uint32_t digest, uint32_t revision)
     return crc32c(digest, &revision, sizeof revision);
 }
 
-/* ---- of members ---- */
+/* ---- recording ---- */
 
 struct taker {
     const struct sim_member *member;
@@ -52,13 +52,13 @@ static void add_note(struct taker *t, const struct mvcc_event *e)
 
     if (e->sub == 0)
         while (n->count && n->changes[n->count - 1].rev >= e->kv.mod_rev)
-            n->count--; /* of one that could not be read to its end */
+            n->count--; /* left by a member that could not read the whole revision */
     if (e->kv.key.data[0] == SIM_ODD_KEY)
         return;
     if (!plan_parse(t->history, &e->kv, e->is_delete, &note)) {
         note.id = e->is_delete ? 0 : sim_value_id(t->history, e->kv.value);
         note.key = (unsigned)(e->kv.key.data[1] - '0');
-        SIM_ASSERT(note.key < SIM_KEYS, "revision %lld changes a key that no client wrote", (long long)note.rev);
+        SIM_ASSERT(note.key < SIM_KEYS, "responses: revision %lld changes a key that no client wrote", (long long)note.rev);
     }
     n->changes = mem_grow(n->changes, &n->cap, n->count + 1, sizeof *n->changes);
     n->changes[n->count++] = note;
@@ -81,8 +81,8 @@ static bool take(const struct mvcc_event *e, void *arg)
         n->last = rev;
         tree_check_revision(t->history);
     }
-    SIM_CHECK(n->digests[rev] == t->digest, "equal state: member %u made other changes at revision %lld than another", t->member->number,
-              (long long)rev);
+    SIM_CHECK(n->digests[rev] == t->digest, "equal state: member %u differs from another in the changes of revision %lld",
+              t->member->number, (long long)rev);
     t->digest = 0;
     return true;
 }
@@ -100,7 +100,7 @@ void notes_take(struct sim_member *m)
     mvcc_rev revision = mvcc_revision(m->store);
     enum status st = revision > m->watch.noted ? mvcc_history(m->store, m->watch.noted + 1, revision, take, &t) : ST_OK;
 
-    SIM_CHECK(st == ST_OK || (st == ST_CORRUPT && damage_is_open(m)), "unprovoked error: member %u cannot tell what it applied: %s",
+    SIM_CHECK(st == ST_OK || (st == ST_CORRUPT && damage_is_open(m)), "unprovoked error: member %u cannot read its new revisions: %s",
               m->number, status_text(st));
     if (st == ST_OK)
         m->watch.noted = revision;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Every change of a run, as the first member that applied it held it then: stores let go of what was compacted. Who applies it later must hold
- * the same.
+ * The notes record every change of a run, because the stores drop compacted history. The first member that applies a revision supplies
+ * its notes, and every other member must make the same changes.
  */
 #ifndef TESTS_SIM_NOTES_H
 #define TESTS_SIM_NOTES_H
@@ -19,7 +19,7 @@ struct note {
 };
 
 struct notes {
-    struct note *changes; /* in order; not those of odd keys */
+    struct note *changes; /* in order, without those of SIM_ODD_KEY */
     size_t count, cap;
     uint32_t *digests; /* by revision: of all its changes */
     size_t digests_cap;
@@ -27,13 +27,13 @@ struct notes {
 };
 
 void notes_fini(struct notes *n);
-/* That member starts, or has another store: what it applies from now on is looked at. */
+/* Call it when the member has started or installed a snapshot. Only its later revisions are checked. */
 void notes_begin(struct sim_member *m);
-/* It ran. */
+/* Records or checks the member's new revisions. */
 void notes_take(struct sim_member *m);
 void notes_drop_after(struct notes *n, mvcc_rev rev);
 
-/* A digest of all changes from..to: as they were noted, as a store has them. */
+/* These compute a digest of the changes of revisions from..to: from the notes, and from a store. */
 uint32_t notes_changes(const struct notes *n, mvcc_rev from, mvcc_rev to);
 enum status sim_changes(struct mvcc *store, mvcc_rev from, mvcc_rev to, uint32_t *ret_digest);
 

@@ -42,6 +42,15 @@ void operator_propose(struct sim_member *m, enum command_kind kind, struct slice
         member_run(m);
 }
 
+void operator_compact(struct sim_member *m, int64_t kept)
+{
+    struct buf request = {0};
+
+    wire_int(&request, 1, mvcc_revision(m->store) - kept);
+    operator_propose(m, COMMAND_COMPACT, buf_slice(&request));
+    buf_fini(&request);
+}
+
 void operator_change_members(struct run *run, struct sim_member *m, enum member_change_kind kind, unsigned number)
 {
     char url[40], *urls[] = {url};
@@ -153,13 +162,9 @@ static void compact(void *arg, uint64_t unused)
 {
     struct run *run = arg;
     struct sim_member *m = cluster_draw(&run->cluster);
-    struct buf request = {0};
 
-    if (member_is_awake(m)) {
-        wire_int(&request, 1, mvcc_revision(m->store) - world_between(m->world, -1, REVISIONS_KEPT));
-        operator_propose(m, COMMAND_COMPACT, buf_slice(&request));
-        buf_fini(&request);
-    }
+    if (member_is_awake(m))
+        operator_compact(m, world_between(m->world, -1, REVISIONS_KEPT));
     world_within(m->world, COMPACTION_PAUSE_TICKS * m->world->tick_ns, &m->world->phase, compact, run, unused);
 }
 

@@ -153,6 +153,18 @@ static bool has_no_leases(struct run *run, struct sim_member *m)
     return false;
 }
 
+/* The leader has to admit a forwarded commit. The leases have ended, so applying it finds no chunks. */
+static void commit_through(struct run *run, struct sim_member *m)
+{
+    struct publisher *p = &run->publishers[0];
+
+    for (p->status = ST_TIMEOUT; p->plan && member_is_in(m) && p->status != ST_LEASE_NOT_FOUND;) {
+        if (!p->waiting && member_is_awake(m))
+            publisher_discard(p, m);
+        wait_a_tick(run, m, "get a commit applied");
+    }
+}
+
 /* Only voters and learners compact for their own space. */
 static bool has_space(struct run *run, struct sim_member *m)
 {
@@ -299,6 +311,7 @@ void progress_check(struct run *run)
     await(run, is_upgraded, "reach the newest cluster version");
     await(run, has_responded, "respond to all requests");
     await(run, has_no_leases, "end all leases");
+    commit_through(run, cluster_draw(c));
     await(run, has_space, "fit into its quota and clear the NOSPACE alarm");
     await(run, budget_follows_voters, "size its commands by the smallest voter");
     await(run, has_converged, "converge with the others");

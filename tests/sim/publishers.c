@@ -111,6 +111,7 @@ static void on_committed(void *arg, enum status st, struct slice answer)
     enum op_state state = state_of_commit(p, op, st, answer);
     bool publishes = p->purpose == COMMIT_PUBLISHES;
 
+    p->status = st;
     history_end(&run->cluster.history, p->op, state);
     world_trace(&run->world, "  publisher %u on %u: op %zu plan %llu purpose %d: %s, rev %lld", p->number, p->member->number, p->op,
                 (unsigned long long)op->plan, (int)op->purpose, status_text(st), (long long)op->rev);
@@ -171,6 +172,13 @@ static void commit(struct publisher *p)
     op->has_small_budget = p->member->command_memory_bytes != 0;
     op->expected = p->published_rev;
     propose(p, client_principal(run, p->member, p->number), COMMAND_COMMIT, plan_commit(&run->cluster.history, op), on_committed);
+}
+
+void publisher_discard(struct publisher *p, struct sim_member *m)
+{
+    p->member = m;
+    p->purpose = COMMIT_DISCARDS;
+    commit(p);
 }
 
 static void next_request(void *arg, uint64_t unused)

@@ -27,6 +27,7 @@ void sim_fail(const char *format, ...) PRINTF_LIKE(1, 2) __attribute__((noreturn
     X(UNKNOWN, "operations with an unknown outcome")                                                                                       \
     X(DENIED, "writes without permission")                                                                                                 \
     X(NO_SPACE, "writes rejected for lack of space")                                                                                       \
+    X(INDEX_FULL, "writes rejected for the index limit")                                                                                   \
     X(CRASHES, "crashes")                                                                                                                  \
     X(ELECTIONS, "elections")                                                                                                              \
     X(CHANGE_COMMITS, "commits during a membership change")                                                                                \
@@ -52,6 +53,7 @@ void sim_fail(const char *format, ...) PRINTF_LIKE(1, 2) __attribute__((noreturn
     X(MISSING_CHUNKS, "commits rejected for a missing chunk")                                                                              \
     X(INVALID_COMMITS, "commits rejected for an invalid step")                                                                             \
     X(LARGE_COMMITS, "commits rejected for their memory budget")                                                                           \
+    X(DROPPED_COMMITS, "forwarded commits that a leader did not admit")                                                                    \
     X(BATCH_CRASHES, "crashes between two batches of a commit")                                                                            \
     X(BATCH_SNAPSHOTS, "snapshots installed between two batches")                                                                          \
     X(BATCH_REWRITES, "segment rewrites begun or ended between two batches")                                                               \

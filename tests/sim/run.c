@@ -10,6 +10,7 @@
 #define ELECTION_TICKS 8
 #define WAL_SEGMENT_BYTES_USUAL 8192
 #define QUOTA_BYTES 30000 /* besides a memtable: more than the live data of the clients, and twice that for a fleet */
+#define LONG_CATCHUP 1000 /* entries: as in raftd, a snapshot then ends where it was offered, and the log supplies the rest */
 #define FOUNDING_TICKS 60 /* at most, for a fleet to get its replicas */
 
 /* ---- phases ---- */
@@ -141,6 +142,7 @@ static void draw_members(struct run *run)
     static const unsigned for_fleets[] = {LEVEL_0_3, LEVEL_0_4, LEVEL_NOW, LEVEL_NOW};
     struct world *w = &run->world;
     struct cluster *c = &run->cluster;
+    bool has_long_catchup = world_chance(w, 200);
 
     c->old_program = run->is_fleet ? world_pick(w, for_fleets) : world_chance(w, 300) ? 0 : LEVEL_NOW;
     c->has_slow_reads = world_chance(w, 200);
@@ -150,7 +152,7 @@ static void draw_members(struct run *run)
         cluster_draw(c)->is_tiebreaker = true;
     for (struct sim_member *m = c->members; m < c->members + c->count; m++) {
         m->snapshot_count = (uint64_t)world_between(w, 1, world_chance(w, 200) ? 200 : 40);
-        m->snapshot_catchup = (uint64_t)world_between(w, 0, 10);
+        m->snapshot_catchup = has_long_catchup ? LONG_CATCHUP : (uint64_t)world_between(w, 0, 10);
         m->memory_bytes = run->is_fleet ? UINT64_C(1) << (world_between(w, 27, 33) + (m->number < c->founders ? 2 : 0)) : 0;
         m->command_memory_bytes = run->is_fleet && world_chance(w, 400) ? 1024u << rng_below(&w->rng, 3) : 0;
     }

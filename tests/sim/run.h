@@ -65,12 +65,13 @@ struct publisher {
     enum commit_purpose purpose; /* of the next commit */
     size_t op;
     mvcc_rev published_rev;
+    enum status status; /* of its last commit */
 };
 
 /* The state of a member after its last run (aim.c). */
 struct moment {
     uint64_t life;
-    bool leads, installs, commits, rewrites;
+    bool leads, sends, installs, commits, rewrites;
     unsigned installed;
     struct raft_conf conf;
 };
@@ -114,12 +115,16 @@ void holders_forget(struct run *run);
 
 /* publishers.c */
 void publishers_start(struct run *run);
+/* Sends a commit that discards the publisher's last plan to a member that is awake. */
+void publisher_discard(struct publisher *p, struct sim_member *m);
 
 /* operator.c; the member that gets a request must be awake */
 void operator_start(struct run *run);
 struct principal operator_principal(const struct sim_member *m);
 /* Proposes a command as root, and ignores the result. */
 void operator_propose(struct sim_member *m, enum command_kind kind, struct slice payload);
+/* Compacts all but the last `kept` revisions. */
+void operator_compact(struct sim_member *m, int64_t kept);
 void operator_change_members(struct run *run, struct sim_member *m, enum member_change_kind kind, unsigned number);
 void operator_hold_version(struct sim_member *m, bool is_on);
 /* Makes a random administrative request. */

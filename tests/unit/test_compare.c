@@ -337,6 +337,29 @@ static void who_is_wrong_stays_open_without_a_quorum(void **state)
     close_node();
 }
 
+/* The next comparison can name the diverged member. An alarm without a name would stop the reads of all members. */
+static void a_compaction_between_two_hashes_defers_the_alarm(void **state)
+{
+    struct alarm list[ALARMS_MAX];
+    struct raft_message asked;
+
+    (void)state;
+    asked = begin_comparison();
+    tell_hash(2, &asked, own_hash((mvcc_rev)asked.index) + 1);
+    tell_hash_of(3, &asked, 1, mvcc_compact_revision(store) + 1);
+    pass_heard(30);
+    assert_int_equal(alarms(list), 0);
+    wait_for_question();
+    asked = *question(2);
+    tell_hash(2, &asked, own_hash((mvcc_rev)asked.index) + 1);
+    tell_hash(3, &asked, own_hash((mvcc_rev)asked.index));
+    pass_heard(30);
+    assert_int_equal(alarms(list), 1);
+    assert_int_equal(list[0].id, 2);
+    assert_false(node_refuses_reads(node));
+    close_node();
+}
+
 /* Who is not there cannot say who is right: the alarm is not put off for it. */
 static void a_member_that_is_down_is_not_waited_for(void **state)
 {
@@ -684,6 +707,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_leader_finds_one_that_differs_and_writes_end, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_leader_may_be_the_one_that_is_wrong, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_is_wrong_stays_open_without_a_quorum, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_compaction_between_two_hashes_defers_the_alarm, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_is_slower_than_the_period_is_compared, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_member_that_is_down_is_not_waited_for, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_replica_that_stays_diverged_does_not_hide_a_slower_voter, set_up, tear_down),

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/mem.h"
+#include "mvcc/segment/segment.h"
 #include "mvcc/transfer.h"
 #include "tests/unit/mvcc_fixture.h"
 #include "tests/unit/mvcc_model.h"
@@ -353,6 +354,32 @@ static void no_record_is_missing_where_some_may_be(void **state)
     mvcc_close(s);
 }
 
+/* Only a rewrite reads past the last revision. If that failed, no read would find the cause, and no repair would follow. */
+static void the_end_of_a_segment_is_found_without_its_list_of_positions(void **state)
+{
+    struct mvcc_position first, end;
+    struct segment *segment;
+    struct buf record = {0};
+    size_t len;
+    uint8_t *data;
+    int fd;
+
+    (void)state;
+    mvcc_close(open_sparse());
+    assert_int_equal(segment_open(dir, 1, &segment, NULL), ST_OK);
+    first = (struct mvcc_position){.main = segment_meta(segment)->first_rev};
+    end = (struct mvcc_position){.main = segment_meta(segment)->next_rev};
+    data = file_read(name_of(dir, 1, ".tdb"), &len);
+    fd = open(name_of(dir, 1, ".tdb"), O_WRONLY);
+    assert_int_equal(pwrite(fd, memset(data, 0, len), len, 0), len);
+    assert_int_equal(segment_next(segment, &first, &record), ST_CORRUPT);
+    assert_int_equal(segment_next(segment, &end, &record), ST_NOT_FOUND);
+    close(fd);
+    free(data);
+    buf_fini(&record);
+    segment_close(segment);
+}
+
 /* Nobody else can tell a member that is alone which keys there are: so it starts, whatever sector is damaged, but for what the file says of itself. */
 static void a_damaged_sector_costs_no_key(void **state)
 {
@@ -473,6 +500,7 @@ int main(void)
         cmocka_unit_test(a_missing_or_foreign_segment_is_refused),
         cmocka_unit_test(who_wants_no_value_reads_none),
         cmocka_unit_test(no_record_is_missing_where_some_may_be),
+        cmocka_unit_test(the_end_of_a_segment_is_found_without_its_list_of_positions),
         cmocka_unit_test(a_damaged_sector_costs_no_key),
         cmocka_unit_test(what_cannot_be_read_is_tried_once),
         cmocka_unit_test(a_record_is_unreadable_while_no_file_can_be_opened),

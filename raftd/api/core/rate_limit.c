@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/planted.h"
 #include "raftd/api/core/reply.h"
 
 #define WORK_REQUEST_NS NS_PER_MS       /* of applying a write, which counts as one more request */
@@ -58,9 +59,8 @@ void api_charge_work(struct api *a, const struct grpc_call *call, unsigned reque
  * Every member charges every entry, so a client gains nothing by canceling its call or by using several members. A login is not
  * counted, because its client is the address and not yet the user.
  */
-void api_on_apply_step(struct api *a, const struct node_apply_step *step)
+void rate_limit_on_apply_step(struct limiter *l, struct applied_work *w, const struct node_apply_step *step, int64_t now_ns)
 {
-    struct applied_work *w = &a->applied_work;
     struct principal who;
 
     if (w->index != step->index)
@@ -70,19 +70,30 @@ void api_on_apply_step(struct api *a, const struct node_apply_step *step)
     if (!step->is_last || !step->command->principal.len || step->command->kind == COMMAND_TOKENS ||
         !principal_decode(step->command->principal, &who))
         return;
-    limiter_charge_work(a->limiter, &who, w->work_ns / WORK_REQUEST_NS, loop_now_ns(a->loop));
-    limiter_on_write(a->limiter, &who, node_pause_ns(w->work_ns), loop_now_ns(a->loop));
+    limiter_charge_work(l, &who, w->work_ns / WORK_REQUEST_NS, now_ns);
+    limiter_on_write(l, &who, node_pause_ns(w->work_ns), now_ns);
     if (step->command->kind == COMMAND_COMMIT)
-        limiter_end_forwarded(a->limiter, &who, step->command->request);
+        limiter_end_forwarded(l, &who, step->command->request);
+}
+
+bool rate_limit_admit_commit(struct limiter *l, const struct command *c, int64_t now_ns)
+{
+    struct principal who;
+
+    if (PLANTED(admitted_commit_blocks) && principal_decode(c->principal, &who))
+        return limiter_start_forwarded(l, &who, 0, INT64_MAX, now_ns);
+    return !c->principal.len || !principal_decode(c->principal, &who) || who.rollback_rev ||
+           limiter_start_forwarded(l, &who, c->request, now_ns + PAUSE_NS_MAX, now_ns);
+}
+
+void api_on_apply_step(struct api *a, const struct node_apply_step *step)
+{
+    rate_limit_on_apply_step(a->limiter, &a->applied_work, step, loop_now_ns(a->loop));
 }
 
 bool api_admit_commit(struct api *a, const struct command *c)
 {
-    int64_t now_ns = loop_now_ns(a->loop);
-    struct principal who;
-
-    return !c->principal.len || !principal_decode(c->principal, &who) || who.rollback_rev ||
-           limiter_start_forwarded(a->limiter, &who, c->request, now_ns + PAUSE_NS_MAX, now_ns);
+    return rate_limit_admit_commit(a->limiter, c, loop_now_ns(a->loop));
 }
 
 /* ---- rejections ---- */

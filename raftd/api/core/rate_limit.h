@@ -13,6 +13,10 @@ bool api_limit_request(struct api *a, const struct grpc_call *call, struct slice
 /* Charges work that a response does not show: further batches as requests, or bytes that were only read. */
 void api_charge_work(struct api *a, const struct grpc_call *call, unsigned requests, size_t bytes);
 
+/* The pure parts of api_on_apply_step and api_admit_commit, which the simulator runs too. */
+void rate_limit_on_apply_step(struct limiter *l, struct applied_work *w, const struct node_apply_step *step, int64_t now_ns);
+bool rate_limit_admit_commit(struct limiter *l, const struct command *c, int64_t now_ns);
+
 /* `limit` names the limit in the log. The client gets only etcd's error text, because client libraries compare it. */
 void api_count_rejection(struct api *a, const struct grpc_call *call, const char *limit);
 /* Counts the rejection and fails the call with ST_TOO_MANY_REQUESTS. */

@@ -136,7 +136,11 @@ static uint64_t smallest_voter_memory(const struct node *n)
 
 struct memory_plan node_voter_plan(const struct node *n)
 {
-    return memory_plan_compute(smallest_voter_memory(n), 0);
+    struct memory_plan plan = memory_plan_compute(smallest_voter_memory(n), 0);
+
+    if (n->options.index_bytes_max)
+        plan.index_bytes = n->options.index_bytes_max;
+    return plan;
 }
 
 bool node_is_undersized(const struct node *n)

@@ -66,7 +66,8 @@ static void propose(struct node *n, const struct lease *lease, next_lease_fn nex
         keys += row->left_ms ? 0 : lease->key_count;
         /* Retry soon, because the proposal may be rejected under load. A duplicate expiry is harmless. */
         if (!row->left_ms)
-            leases_mark_ending(l, lease->id, now_ns + node_election_timeout_ns(n));
+            leases_mark_ending(l, lease->id,
+                               now_ns + (PLANTED(expiry_retried_late) ? node_request_timeout_ns(n) : node_election_timeout_ns(n)));
     } while (message.n_leases < ENDS_MAX && keys < END_KEYS_MAX && (lease = next_fn(l, leads, now_ns, left)));
     buf_commit(&payload,
                raftfs__state__lease_end__pack(&message, buf_reserve(&payload, raftfs__state__lease_end__get_packed_size(&message))));

@@ -74,7 +74,7 @@ static bool may_reach_limit(const struct node *n, const struct proposal *p)
 
     if (p->kind != COMMAND_PUT && p->kind != COMMAND_TXN)
         return p->kind == COMMAND_MOVE || p->kind == COMMAND_COMMIT;
-    return bytes > MEMORY_BYTES_MIN / 8 && bytes > node_voter_plan(n).index_bytes / 2;
+    return (bytes > MEMORY_BYTES_MIN / 8 || n->options.index_bytes_max) && bytes > node_voter_plan(n).index_bytes / 2;
 }
 
 enum status index_limit_check(struct node *n, const struct principal *who, const struct proposal *p)

@@ -145,7 +145,7 @@ static void end_as_leader(struct node *n, const struct divergence *d)
     n->comparing->comparison.kind = COMPARISON_NONE;
     for (unsigned i = 0; i < d->wrong_count; i++)
         raise_alarm(n, d->wrong[i]);
-    if (d->doubtful && !may_be_decided(&n->comparing->comparison, d))
+    if (d->doubtful && (PLANTED(alarm_despite_compaction) || !may_be_decided(&n->comparing->comparison, d)))
         raise_alarm(n, 0);
 }
 

@@ -213,7 +213,8 @@ static void sender_start(struct node *n, struct snapshot_sender *s)
     s->transfer = rng_next(&n->rng) | 1;
     sender_aim(n, s);
     /* A compaction after the snapshot's position would drop versions that the receiver needs to apply the entries in between. */
-    mvcc_hold(n->state.store, &s->hold, mvcc_base(n->state.store));
+    if (!PLANTED(hold_after_offer))
+        mvcc_hold(n->state.store, &s->hold, mvcc_base(n->state.store));
     s->applied_begin = s->applied = apply_bytes(n);
     s->quiet_ticks = n->options.election_ticks;
     tell(n, NODE_SNAPSHOT_SENDING, s, NULL);
@@ -231,6 +232,8 @@ static void sender_begin(struct node *n, struct snapshot_sender *s, mvcc_rev hel
     }
     s->begun = true;
     s->at = mvcc_export_begin(n->state.store, held);
+    if (PLANTED(hold_after_offer))
+        mvcc_hold(n->state.store, &s->hold, mvcc_base(n->state.store));
 }
 
 /* ---- the stream ---- */

@@ -9,6 +9,8 @@
 #include "common/clock.h"
 #include "proto/attributes.h"
 #include "proto/rpc.pb-c.h"
+#include "raft/internal.h"
+#include "raftd/node/internal.h"
 #include "raftd/state/lease/leases.h"
 #include "tests/unit/memory_disk.h"
 #include "tests/unit/node_cluster.h"
@@ -195,6 +197,37 @@ static void a_read_survives_a_leader_change_during_expiry(void **state)
     node_cluster_fini(&c);
 }
 
+/* The lease expires while the leader's limit on uncommitted entries is reached. A request timeout is far longer than ENOUGH steps. */
+static void a_rejected_expiry_is_soon_proposed_again(void **state)
+{
+    Etcdserverpb__LeaseRevokeRequest nothing = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
+    enum status st;
+    unsigned leader;
+    struct raft *core;
+    raft_index last;
+
+    (void)state;
+    begin(2);
+    leader = node_cluster_elect(&c);
+    lease_a_key(leader, 1);
+    core = c.nodes[leader].node->raft;
+    core->options.uncommitted_bytes_max = 1;
+    last = raft_log_last(&core->log) + 1;
+    offer(leader, COMMAND_LEASE_REVOKE, &nothing.base, &st);
+    for (unsigned steps = 0; steps < 10; steps += is_expired(leader, 1)) {
+        node_cluster_step(&c);
+        lose_entries();
+    }
+    assert_int_equal(raft_log_last(&core->log), last);
+    node_cluster_kill(&c, (leader + 1) % NODES); /* a follower that has restarted does not propose the expiry */
+    node_cluster_start(&c, (leader + 1) % NODES);
+    node_cluster_kill(&c, (leader + 2) % NODES);
+    node_cluster_steps(&c, ENOUGH / 2);
+    assert_int_equal(node_cluster_leader(&c), leader);
+    assert_null(leases_find(node_leases(c.nodes[leader].node), 1));
+    node_cluster_fini(&c);
+}
+
 /* The leader is paused and another is elected. The old leader resumes and gets a renewal before it learns of the election. */
 static void a_deposed_leader_cannot_renew_a_lease(void **state)
 {
@@ -363,6 +396,7 @@ int main(void)
         cmocka_unit_test(no_read_returns_a_key_whose_lease_had_expired),
         cmocka_unit_test(no_write_attaches_to_an_expired_lease),
         cmocka_unit_test(a_read_survives_a_leader_change_during_expiry),
+        cmocka_unit_test(a_rejected_expiry_is_soon_proposed_again),
         cmocka_unit_test(many_keys_are_deleted_in_one_revision_and_several_batches),
         cmocka_unit_test(a_deposed_leader_cannot_renew_a_lease),
         cmocka_unit_test(a_long_lease_expires_despite_cluster_restarts),

@@ -376,6 +376,24 @@ static void client_has_one_heavy_write_at_a_time(void **state)
     limiter_free(l);
 }
 
+static void forwarded_write_blocks_its_client_until_it_ends_or_is_lost(void **state)
+{
+    struct limiter *l = limiter_new(1000, IDLE_MAX);
+    struct principal a = user("a"), b = user("b");
+    int64_t lost_ns = NOW + NS_PER_S;
+
+    (void)state;
+    assert_true(limiter_start_forwarded(l, &a, 1, lost_ns, NOW));
+    assert_true(limiter_start_forwarded(l, &b, 2, lost_ns, NOW));
+    limiter_end_forwarded(l, &a, 2);
+    assert_false(limiter_start_forwarded(l, &a, 3, lost_ns, NOW));
+    limiter_end_forwarded(l, &a, 1);
+    assert_true(limiter_start_forwarded(l, &a, 3, lost_ns, NOW));
+    assert_false(limiter_start_forwarded(l, &a, 4, INT64_MAX, lost_ns - 1));
+    assert_true(limiter_start_forwarded(l, &a, 4, INT64_MAX, lost_ns));
+    limiter_free(l);
+}
+
 static void costly_write_causes_a_pause_only_while_others_write(void **state)
 {
     struct limiter *l = limiter_new(1000, IDLE_MAX);
@@ -471,6 +489,7 @@ int main(void)
         cmocka_unit_test(buckets_are_independent),
         cmocka_unit_test(request_above_burst_passes_and_leaves_debt),
         cmocka_unit_test(client_has_one_heavy_write_at_a_time),
+        cmocka_unit_test(forwarded_write_blocks_its_client_until_it_ends_or_is_lost),
         cmocka_unit_test(costly_write_causes_a_pause_only_while_others_write),
         cmocka_unit_test(work_of_a_write_takes_request_tokens),
         cmocka_unit_test(client_is_identified_by_strongest_credential),
