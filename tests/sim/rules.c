@@ -29,6 +29,7 @@ struct rule_state {
     mvcc_rev revision, compacted; /* revision 0: no member was seen at this entry */
     size_t leases;
     uint32_t conf_crc;
+    uint64_t lease_bytes, index_growth; /* later commands are accepted or rejected by these */
 };
 
 static const struct raft_log *log_of(const struct sim_member *m)
@@ -62,14 +63,19 @@ static void check_table(struct sim_member *m, raft_index index)
 static void check_state(struct sim_member *m)
 {
     struct rules *r = &m->cluster->rules;
+    const struct members *table = node_members(m->node);
     raft_index index = mvcc_applied_index(m->store);
     struct rule_state *known, now;
 
     if (index == m->watch.checked_index)
         return;
     m->watch.checked_index = index;
-    now = (struct rule_state){mvcc_revision(m->store), mvcc_compact_revision(m->store), leases_count(node_leases(m->node)),
-                              crc32c(0, node_members(m->node)->conf.voters, node_members(m->node)->conf.voter_count * sizeof(raft_id))};
+    now = (struct rule_state){.revision = mvcc_revision(m->store),
+                              .compacted = mvcc_compact_revision(m->store),
+                              .leases = leases_count(node_leases(m->node)),
+                              .conf_crc = crc32c(0, table->conf.voters, table->conf.voter_count * sizeof(raft_id)),
+                              .lease_bytes = node_leases(m->node)->bytes,
+                              .index_growth = table->index_growth};
     r->states = sim_grow(r->states, &r->states_cap, index, sizeof *r->states);
     known = &r->states[index];
     if (!known->revision)
@@ -79,6 +85,10 @@ static void check_state(struct sim_member *m)
               NUMBER(index), m->number, (long long)now.revision, (long long)now.compacted, now.leases, (long long)known->revision,
               (long long)known->compacted, known->leases);
     SIM_CHECK(known->conf_crc == now.conf_crc, "equal state: after entry %llu, member %u has other voters", NUMBER(index), m->number);
+    SIM_CHECK(known->lease_bytes == now.lease_bytes && known->index_growth == now.index_growth,
+              "equal state: after entry %llu, member %u counts %llu bytes of leases and %llu of index growth; another had %llu and %llu",
+              NUMBER(index), m->number, NUMBER(now.lease_bytes), NUMBER(now.index_growth), NUMBER(known->lease_bytes),
+              NUMBER(known->index_growth));
     SIM_CHECK(now.revision >= m->watch.revision, "equal state: the revision of member %u goes back to %lld", m->number,
               (long long)now.revision);
     m->watch.revision = now.revision;
