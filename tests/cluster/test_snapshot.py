@@ -8,6 +8,7 @@ import threading
 import time
 
 import h2c
+import h2raw
 import kv
 import members
 import network
@@ -29,6 +30,10 @@ DEADLINE = servers.PATIENCE_SECONDS
 PUT = "/etcdserverpb.KV/Put"
 WATCH = "/etcdserverpb.Watch/Watch"
 MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
+GRANT = "/etcdserverpb.Lease/LeaseGrant"
+REVOKE = "/etcdserverpb.Lease/LeaseRevoke"
+CAMPAIGN = "/v3electionpb.Election/Campaign"
+OBSERVE = "/v3electionpb.Election/Observe"
 
 
 @pytest.fixture
@@ -263,3 +268,41 @@ def test_a_watch_on_the_member_misses_nothing_and_never_goes_back(cluster):
     assert {(revision, key) for key, (_, revision) in writers.acknowledged.items()} <= set(seen)
     watcher.close()
     writers.check(cluster)
+
+
+def test_an_election_continues_on_a_member_whose_snapshot_lacks_the_history(cluster):
+    def campaign(lease):
+        return h2c.field(1, b"election") + h2c.field(2, lease) + h2c.field(3, b"candidate %d" % lease)
+
+    def is_observed(lease):
+        connection.read_until(lambda: observed.ended or b"candidate %d" % lease in observed.body)
+        return not observed.ended and not connection.closed
+
+    other, _, behind = cluster
+    lead_with(cluster, other)
+    with other.channel(DEADLINE) as channel, h2raw.RawConnection(behind.client_port) as connection:
+        for lease in (1, 2, 3):
+            channel.call(GRANT, h2c.field(1, 100000) + h2c.field(2, lease))
+        channel.call(CAMPAIGN, campaign(1))
+        waiters = []
+        for lease in (2, 3):
+            waiters.append(connection.open(CAMPAIGN, h2c.grpc_frame(campaign(lease))))
+            wait_for(lambda lease=lease: kv.get(channel, b"election/%x" % lease), "the candidate's key", cluster)
+        assert connection.call(kv.RANGE, kv.get_message(b"key")).code == 0  # the member has applied the keys
+        observed = connection.answers.setdefault(connection.open(OBSERVE, h2c.grpc_frame(h2c.field(1, b"election"))), h2raw.Answer())
+        assert is_observed(1)
+
+        behind.pause()
+        behind.disconnect()
+        installed = count_in_log(behind, "snapshot installed")
+        for i in range(2 * PAST_THE_LOG):
+            revision = kv.put(channel, b"key", b"%d" % i)
+            if i == PAST_THE_LOG:
+                channel.call(REVOKE, h2c.field(1, 1))
+        channel.call(kv.COMPACT, h2c.field(1, revision) + h2c.field(2, 1))
+        behind.resume()
+        wait_for(lambda: count_in_log(behind, "snapshot installed") > installed, "an installation", cluster)
+        assert connection.answer(waiters[0]).code == 0 and is_observed(2)
+
+        channel.call(REVOKE, h2c.field(1, 2))
+        assert connection.answer(waiters[1]).code == 0 and is_observed(3)

@@ -219,7 +219,6 @@ void api_observe(struct api *a, struct grpc_call *call, struct slice message)
     struct buf keys = {0};
     struct mvcc_span span;
     struct observer *o;
-    enum status st;
 
     if (!r) {
         api_fail(call, ST_BAD_MESSAGE);
@@ -232,13 +231,10 @@ void api_observe(struct api *a, struct grpc_call *call, struct slice message)
     arena_reset(&a->arena);
     o->watch.changed_fn = send_leader;
     span = wait_queue_span(buf_slice(&o->name), &keys);
-    st = key_watch_start(a, &o->watch, &span);
+    key_watch_start(a, &o->watch, &span);
     buf_fini(&keys);
     grpc_call_set_data(call, o);
-    if (st == ST_OK)
-        send_leader(a, &o->watch);
-    else
-        observer_end(a, o, st);
+    send_leader(a, &o->watch);
 }
 
 void api_observe_on_writable(struct grpc_call *call, void *service_arg)

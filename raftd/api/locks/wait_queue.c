@@ -334,7 +334,7 @@ static void await_predecessor(struct waiter *l)
     } else if (st == ST_OK) {
         span = mvcc_span_of(buf_slice(&s.key), slice_of(NULL, 0));
         l->predecessor.changed_fn = on_predecessor_changed;
-        st = key_watch_start(a, &l->predecessor, &span);
+        key_watch_start(a, &l->predecessor, &span);
     }
     buf_fini(&s.key);
     if (st != ST_OK)
@@ -363,16 +363,13 @@ static bool on_event(void *watcher_arg, const struct mvcc_event *event)
     return true;
 }
 
-enum status key_watch_start(struct api *a, struct key_watch *w, const struct mvcc_span *span)
+void key_watch_start(struct api *a, struct key_watch *w, const struct mvcc_span *span)
 {
-    enum status st;
-
     if (!a->wait_queues->hub)
         a->wait_queues->hub = watch_hub_new(node_store(a->node), on_event);
-    st = watch_add(a->wait_queues->hub, span, mvcc_revision(node_store(a->node)) + 1, w, &w->watcher);
+    INVARIANT(watch_add(a->wait_queues->hub, span, 0, w, &w->watcher) == ST_OK);
     w->queues = a->wait_queues;
-    a->wait_queues->watch_count += st == ST_OK;
-    return st;
+    a->wait_queues->watch_count++;
 }
 
 void key_watch_stop(struct api *a, struct key_watch *w)
@@ -396,6 +393,12 @@ static void on_applied(void *arg)
 
     if (st == ST_OK && !more)
         st = watch_catch_up(a->wait_queues->hub, PUBLISH_EVENTS, &more);
+    while ((w = watch_gone(a->wait_queues->hub))) { /* a snapshot lacked its history, so any of its keys may have changed */
+        struct watcher *gone = w->watcher;
+        INVARIANT(watch_add(a->wait_queues->hub, watch_span(gone), 0, w, &w->watcher) == ST_OK);
+        watch_remove(a->wait_queues->hub, gone);
+        on_event(w, NULL);
+    }
     while ((w = TAILQ_FIRST(&a->wait_queues->changed))) {
         TAILQ_REMOVE(&a->wait_queues->changed, w, link);
         w->has_changed = false;

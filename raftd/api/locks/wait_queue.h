@@ -18,8 +18,8 @@ struct key_watch {
     struct wait_queues *queues;
     TAILQ_ENTRY(key_watch) link;
 };
-/* Starts watching at the next revision. */
-enum status key_watch_start(struct api *a, struct key_watch *w, const struct mvcc_span *span) MUST_CHECK;
+/* Starts watching at the next revision. The span must not be empty. After a snapshot, changed_fn may be called without a change. */
+void key_watch_start(struct api *a, struct key_watch *w, const struct mvcc_span *span);
 void key_watch_stop(struct api *a, struct key_watch *w);
 
 /* The call data of a lock or election call, which takes several steps. */
