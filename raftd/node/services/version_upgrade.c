@@ -151,9 +151,8 @@ static bool may_be_unknown(const struct node *n)
 
     if (own->published_level < n->state.members.level)
         return true;
-    return advertised_version(n) > n->state.members.level &&
-           (!me || me->level != advertised_version(n) || me->level_min != n->level_min || own->needs_republish ||
-            own->published_term != n->last_status.hard.term);
+    return advertised_version(n) > n->state.members.level && (!me || me->level != advertised_version(n) || me->level_min != n->level_min ||
+                                                              own->needs_republish || own->published_term != n->last_status.hard.term);
 }
 
 static void republish(struct node *n)
