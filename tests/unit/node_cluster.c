@@ -516,6 +516,17 @@ static bool are_equal(const struct node_cluster *c)
     return true;
 }
 
+void node_cluster_upgrade(struct node_cluster *c, unsigned level)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        node_cluster_kill(c, i);
+        c->nodes[i].level = level;
+        node_cluster_start(c, i);
+    }
+    for (unsigned i = 0; i < NODES; i++)
+        node_cluster_publish(c, i);
+}
+
 void node_cluster_converge(struct node_cluster *c)
 {
     uint32_t hash[NODES];

@@ -87,6 +87,8 @@ void node_cluster_fini(struct node_cluster *c);
 void node_cluster_start(struct node_cluster *c, unsigned node);
 /* It tells the others of itself, and of what it knows, as raftd does when it starts: again until that is applied. */
 void node_cluster_publish(struct node_cluster *c, unsigned node);
+/* Restarts all members with a program of this cluster version, and lets them publish it. */
+void node_cluster_upgrade(struct node_cluster *c, unsigned level);
 /* As kill -9: what was written to files stays, what the storage thread had not begun is not done. */
 void node_cluster_kill(struct node_cluster *c, unsigned node);
 /* Some time passes: messages, jobs, ticks. */

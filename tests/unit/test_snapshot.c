@@ -606,13 +606,7 @@ static unsigned begin_with_compactions(unsigned election_ticks)
     node_cluster_init(&c, 4);
     c.in_order = true;
     c.election_ticks = election_ticks;
-    for (unsigned i = 0; i < NODES; i++) {
-        node_cluster_kill(&c, i);
-        c.nodes[i].level = LEVEL_NOW;
-        node_cluster_start(&c, i);
-    }
-    for (unsigned i = 0; i < NODES; i++)
-        node_cluster_publish(&c, i);
+    node_cluster_upgrade(&c, LEVEL_NOW);
     node_cluster_steps(&c, 100);
     return node_cluster_elect(&c);
 }

@@ -104,13 +104,7 @@ static struct node_cluster c; /* too large for the stack */
 static void begin(void)
 {
     node_cluster_init(&c, 5);
-    for (unsigned i = 0; i < NODES; i++) {
-        node_cluster_kill(&c, i);
-        c.nodes[i].level = LEVEL_NOW;
-        node_cluster_start(&c, i);
-    }
-    for (unsigned i = 0; i < NODES; i++)
-        node_cluster_publish(&c, i);
+    node_cluster_upgrade(&c, LEVEL_NOW);
     while (node_members(c.nodes[0].node)->level < LEVEL_NOW)
         node_cluster_step(&c);
 }

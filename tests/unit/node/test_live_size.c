@@ -13,13 +13,7 @@ static struct node_cluster cluster; /* too large for the stack */
 static void start_cluster(void)
 {
     node_cluster_init(&cluster, 1);
-    for (unsigned i = 0; i < NODES; i++) {
-        node_cluster_kill(&cluster, i);
-        cluster.nodes[i].level = LEVEL_NOW;
-        node_cluster_start(&cluster, i);
-    }
-    for (unsigned i = 0; i < NODES; i++)
-        node_cluster_publish(&cluster, i);
+    node_cluster_upgrade(&cluster, LEVEL_NOW);
     node_cluster_steps(&cluster, SETTLE_STEPS);
 }
 

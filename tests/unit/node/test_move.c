@@ -43,13 +43,7 @@ static struct node *leader(void)
 static void begin(unsigned level)
 {
     node_cluster_init(&c, 11);
-    for (unsigned i = 0; i < NODES; i++) {
-        node_cluster_kill(&c, i);
-        c.nodes[i].level = level;
-        node_cluster_start(&c, i);
-    }
-    for (unsigned i = 0; i < NODES; i++)
-        node_cluster_publish(&c, i);
+    node_cluster_upgrade(&c, level);
     for (unsigned i = 0; i < ENOUGH && node_members(c.nodes[0].node)->level < level; i++)
         node_cluster_step(&c);
 }
