@@ -199,7 +199,7 @@ def test_who_takes_no_refusal_is_not_heard(node, memory):
     """Else each would be kept for him: a kilobyte and a half."""
     block, before = header_block(request_headers("/none")), node.rss_bytes()
     with RawConnection(node.client_port, receive_buffer=4096, timeout_seconds=1) as raw, pytest.raises(TimeoutError):
-        for _ in range(400):
+        for _ in range(2000):  # the socket buffers take 300 rounds, or 600 if the kernel enlarges them
             raw.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, raw.next_stream(), block) for _ in range(1000)))
     node.call(KV + "Range", RANGE_OF_K)
     memory.at_most("growth in bytes", node.rss_bytes() - before, 50 << 20)
