@@ -246,11 +246,12 @@ def test_a_long_range_of_a_move_sees_what_was_moved_whatever_was_written_before(
     assert keys_of(h2c.parse(h2c.parse(answer)[3][0])[1][0]) == [b"new/%08d" % i for i in range(KEYS)]
 
 
-def test_the_long_answer_of_a_write_waits_for_no_client_who_takes_nothing(node):
+def test_the_long_answer_of_a_write_waits_for_no_client_who_takes_nothing(raftd, tmp_path):
     """What he leaves fills the room for answers. His own then go on one a second, which takes minutes."""
-    value, count = b"v" * 900_000, 400
+    value, count = b"v" * 500_000, 180  # one read takes all requests; later ones would wait for their responses
     txn = h2c.field(2, h2c.field(1, h2c.field(1, b"key/") + h2c.field(2, b"key0"))) + h2c.field(2, h2c.field(2, h2c.field(1, b"other")))
-    with node.channel(servers.PATIENCE_SECONDS) as channel, h2raw.RawConnection(node.client_port) as deaf:
+    node = servers.Node(raftd, tmp_path, flags=[*PATIENT, f"--memory-bytes={1 << 30}"])  # a larger budget takes long to fill
+    with node, node.channel(servers.PATIENCE_SECONDS) as channel, h2raw.RawConnection(node.client_port) as deaf:
         revision = max(kv.put(channel, key(i), value) for i in range(4))
         head, body = h2raw.header_block(h2raw.request_headers(TXN)), h2c.grpc_frame(txn)
         streams = [deaf.next_stream() for _ in range(count)]
