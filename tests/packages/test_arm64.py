@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import pathlib
 import re
 import shutil
 import socket
@@ -27,7 +28,7 @@ MODULES = ("virtio", "virtio_ring", "virtio_mmio", "failover", "net_failover", "
 INIT = f"""#!/bin/busybox sh
 /bin/busybox --install -s /bin
 export PATH={roots.PATH} HOME=/root
-mkdir -p /dev /etc /mnt /proc /root /run /sys
+mkdir -p /dev /etc /mnt /proc /root /run /sys /usr/share
 mount -t proc none /proc
 mount -t sysfs none /sys
 mount -t devtmpfs none /dev
@@ -71,6 +72,7 @@ def make_initramfs(kernel, directory):
         shutil.copy(library, tree / "lib", follow_symlinks=False)
     for program in unit_tests():
         shutil.copy(program, tree / "tests")
+    shutil.copytree(pathlib.Path(__file__).parents[2] / "etc", tree / "tmp/etc")  # test_run reads the units
     shutil.copy(roots.release_file("raftfs-*-linux-arm64.tar.gz"), tree / "tmp/raftfs.tar.gz")
     (tree / "init").write_text(INIT)
     (tree / "init").chmod(0o755)
