@@ -41,12 +41,13 @@ struct tree tree_at(const struct history *h, mvcc_rev rev)
     return t;
 }
 
-static bool has_chunk(const struct history *h, unsigned key, mvcc_rev rev)
+/* Returns the mod revision that the chunk has at `rev`, or 0 if it does not exist. */
+static mvcc_rev chunk_rev(const struct history *h, unsigned key, mvcc_rev rev)
 {
     for (size_t i = h->notes.count; i-- > 0;)
         if (h->notes.changes[i].key == key && h->notes.changes[i].rev <= rev)
-            return h->notes.changes[i].id != 0;
-    return false;
+            return h->notes.changes[i].id ? h->notes.changes[i].rev : 0;
+    return 0;
 }
 
 static unsigned count_chunks(const struct history *h, const struct plan *p, mvcc_rev rev)
@@ -54,7 +55,7 @@ static unsigned count_chunks(const struct history *h, const struct plan *p, mvcc
     unsigned count = 0;
 
     for (unsigned i = p->first; i < p->first + p->count; i++)
-        count += has_chunk(h, plan_chunk_note(p, i), rev);
+        count += chunk_rev(h, plan_chunk_note(p, i), rev) != 0;
     return count;
 }
 
@@ -91,6 +92,9 @@ static struct outcome evaluate(const struct history *h, const struct commit *c, 
     o.lacks_chunk = count_chunks(h, c->plan, before) < c->plan->count;
     if (c->pending_rev) {
         o.is_stale = o.tree.revs[TREE_PENDING] != c->pending_rev;
+        /* A rollback runs only the chunks that were written before its key. An upload that timed out may arrive later. */
+        for (unsigned i = 0; !c->discards && i < c->plan->count; i++)
+            o.is_stale |= chunk_rev(h, plan_chunk_note(c->plan, c->plan->first + i), before) > c->pending_rev;
         change_key(&o, TREE_PENDING, 0, before + 1);
     }
     if (!c->discards)
@@ -136,14 +140,15 @@ static void check_other_change(const struct history *h, const struct note *n)
     SIM_CHECK(n->key >= NOTE_CHUNKS, "commits: revision %lld changes the directory, but is not a commit", (long long)n->rev);
     first = n->key - (n->key - NOTE_CHUNKS) % NOTE_CHUNKS_PER_LEASE;
     for (unsigned i = 0; !n->id && i < NOTE_CHUNKS_PER_LEASE; i++)
-        SIM_CHECK(!has_chunk(h, first + i, n->rev), "commits: revision %lld deletes only some chunks of a lease", (long long)n->rev);
+        SIM_CHECK(!chunk_rev(h, first + i, n->rev), "commits: revision %lld deletes only some chunks of a lease", (long long)n->rev);
 }
 
 /* A rollback that cannot run is dropped: with its chunks if they are complete, and otherwise only its key. */
 static void check_rollback(struct history *h, mvcc_rev rev, size_t changes)
 {
     struct commit c = rollback_at(h, rev - 1);
-    bool may_drop = h->drops_pending || evaluate(h, &c, rev - 1).lacks_chunk || h->rejected_rollback == c.pending_rev;
+    struct outcome o = evaluate(h, &c, rev - 1);
+    bool may_drop = h->drops_pending || o.lacks_chunk || o.is_stale || h->rejected_rollback == c.pending_rev;
 
     SIM_CHECK(changes > 1 || may_drop, "commits: revision %lld drops a rollback that could run", (long long)rev);
     if (changes == 1)
