@@ -219,7 +219,10 @@ static bool is_durable(void *arg, unsigned number, raft_index index, raft_term t
     return has;
 }
 
-/* The disk has what the core takes for stored, and what a message promises. `message` may be NULL. */
+/*
+ * The disk has what the core takes for stored, and what a message promises. The entries of --force-new-cluster count at once, as in
+ * is_durable. `message` may be NULL.
+ */
 static void check_stored(struct sim_member *m, const struct raft_message *message)
 {
     const struct raft_log *l = log_of(m);
@@ -230,8 +233,8 @@ static void check_stored(struct sim_member *m, const struct raft_message *messag
     note_stored(m);
     if (!read_durable_log(m, &w))
         return;
-    SIM_CHECK(disk_has(m, &w, index, raft_log_term(l, index)), "stored: member %u relies on entry %llu, and its disk lacks it", m->number,
-              NUMBER(index));
+    SIM_CHECK(m->is_alone || disk_has(m, &w, index, raft_log_term(l, index)),
+              "stored: member %u relies on entry %llu, and its disk lacks it", m->number, NUMBER(index));
     if (message && !acks)
         SIM_CHECK(w.hard.term > message->term ||
                       (w.hard.term == message->term && w.hard.vote == (message->type == RAFT_MSG_VOTE ? message->from : message->to)),
