@@ -198,9 +198,10 @@ def test_who_goes_on_opening_streams_and_takes_no_refusal_costs_no_memory(node, 
 def test_who_takes_no_refusal_is_not_heard(node, memory):
     """Else each would be kept for him: a kilobyte and a half."""
     block, before = header_block(request_headers("/none")), node.rss_bytes()
-    with RawConnection(node.client_port, receive_buffer=4096, timeout_seconds=1) as raw, pytest.raises(TimeoutError):
+    # On a slow machine, the server's TCP_USER_TIMEOUT ends the connection before the socket buffers are full.
+    with RawConnection(node.client_port, receive_buffer=4096, timeout_seconds=1) as raw, pytest.raises((TimeoutError, ConnectionError)):
         for _ in range(2000):  # the socket buffers take 300 rounds, or 600 if the kernel enlarges them
-            raw.send(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, raw.next_stream(), block) for _ in range(1000)))
+            raw.sock.sendall(b"".join(frame(HEADERS, END_HEADERS | END_STREAM, raw.next_stream(), block) for _ in range(1000)))
     node.call(KV + "Range", RANGE_OF_K)
     memory.at_most("growth in bytes", node.rss_bytes() - before, 50 << 20)
 
