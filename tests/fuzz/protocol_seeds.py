@@ -113,6 +113,7 @@ def stored_seeds():
         "roster": chunk((b"rollout:/app//a", b"h"), (b"rollout:/app/db//b", b"ufile"), (b"rollout://c", b"m")),
         "attributes": ATTRIBUTES,
         "note": NOTE,
+        "signature": b"raftfs tree 1\npath /app/\nlisting 00\n-----BEGIN SSH SIGNATURE-----\n",
         "rollback": encode("TxnRequest", success={"request_txn": restore}),
         "staged-rollback": encode("StagedRollback", chunks={"lease": LEASE, "count": 2}) + chunk((KEY, b"old"), conditions=[unchanged] * 2),
         "report-key": b"rollout:/app//a/alive",
