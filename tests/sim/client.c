@@ -15,12 +15,13 @@ int64_t client_deadline_ns(const struct sim_member *m)
     return member_now(m) + REQUEST_TICKS * m->world->tick_ns;
 }
 
-struct principal client_principal(struct run *run, const struct sim_member *m, unsigned number)
+struct principal client_principal(struct run *run, const struct sim_member *m, unsigned number, struct op *op)
 {
     struct principal who = {.place = PLACE_IPV4, .address = {10}, .port = (uint16_t)number};
 
     if (run->has_users) {
-        who.user = slice_of_text(run->deadline_ns || world_chance(&run->world, 667) ? AUTH_ROOT : "u");
+        op->is_unprivileged = !run->deadline_ns && !world_chance(&run->world, 667);
+        who.user = slice_of_text(op->is_unprivileged ? "u" : AUTH_ROOT);
         who.auth_revision = auth_revision(node_auth(m->node));
     }
     return who;
@@ -32,7 +33,7 @@ static void finish(struct client *c, enum status st)
 {
     struct run *run = c->run;
     const struct op *op = &run->cluster.history.ops[c->op];
-    enum op_state state = client_state_of(run, c->member, st);
+    enum op_state state = client_state_of(run, c->member, op, st);
 
     world_trace(&run->world, "  client %u on %u: op %zu kind %d key %u rev %lld: %s", c->number, c->member->number, c->op, (int)op->kind,
                 op->key, (long long)op->rev, status_text(st));
@@ -48,11 +49,31 @@ static void finish(struct client *c, enum status st)
         world_within(&run->world, run->think_ns, &run->world.phase, next_op, c, 0);
 }
 
-enum op_state client_state_of(const struct run *run, const struct sim_member *m, enum status st)
+/* Returns whether the run has given the member a reason for that rejection. */
+static bool has_cause(const struct run *run, const struct sim_member *m, const struct op *op, enum status st)
 {
-    bool is_denied = st == ST_USER_EMPTY || st == ST_AUTH_OLD_REVISION || st == ST_PERMISSION_DENIED;
+    switch (st) {
+    case ST_TOO_MANY_REQUESTS: /* every run has tiny queues */
+    case ST_CORRUPT:           /* rules_on_corruption */
+    case ST_COMPACTED:         /* check_compacted */
+        return true;
+    case ST_USER_EMPTY: /* the member has yet to learn that authentication is on */
+    case ST_AUTH_OLD_REVISION:
+        return run->has_users;
+    case ST_PERMISSION_DENIED:
+        return op->is_unprivileged;
+    case ST_NO_SPACE:
+        return run->cluster.options.quota_bytes || run->cluster.had_full_disk;
+    case ST_INDEX_FULL:
+        return m->process.had_small_index;
+    default:
+        return st == ST_CORRUPT_CLUSTER && run->cluster.rules.diverged;
+    }
+}
 
-    SIM_COUNT(DENIED, is_denied);
+enum op_state client_state_of(const struct run *run, const struct sim_member *m, const struct op *op, enum status st)
+{
+    SIM_COUNT(DENIED, st == ST_PERMISSION_DENIED);
     SIM_COUNT(NO_SPACE, st == ST_NO_SPACE);
     SIM_COUNT(INDEX_FULL, st == ST_INDEX_FULL);
     if (st == ST_CORRUPT || st == ST_ANSWER_UNREADABLE)
@@ -61,9 +82,7 @@ enum op_state client_state_of(const struct run *run, const struct sim_member *m,
         return OP_DONE;
     if (st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL || st == ST_STOPPED || st == ST_ANSWER_UNREADABLE)
         return OP_UNKNOWN;
-    SIM_CHECK(st == ST_TOO_MANY_REQUESTS || st == ST_NO_SPACE || st == ST_CORRUPT || st == ST_COMPACTED || (is_denied && run->has_users) ||
-                  (st == ST_INDEX_FULL && m->process.had_small_index) || (st == ST_CORRUPT_CLUSTER && run->cluster.rules.diverged),
-              "unprovoked error: member %u responds: %s", m->number, status_text(st));
+    SIM_CHECK(has_cause(run, m, op, st), "unprovoked error: member %u responds: %s", m->number, status_text(st));
     return OP_REFUSED;
 }
 
@@ -170,9 +189,9 @@ static void check_admission(const struct client *c)
 }
 
 /* Like raftd's API, it often passes the decoded request too. The proposer then applies that, and the other members the log's bytes. */
-static enum status propose(struct client *c, const struct op *op, int64_t deadline_ns)
+static enum status propose(struct client *c, struct op *op, int64_t deadline_ns)
 {
-    struct principal who = client_principal(c->run, c->member, c->number);
+    struct principal who = client_principal(c->run, c->member, c->number, op);
     struct proposal p = {.lasts = world_chance(&c->run->world, 500)};
     struct buf b = ask_request(&c->run->cluster.history, op, &p.kind);
     enum status st;

@@ -32,13 +32,14 @@ static bool disk_has(const struct core_disk *d, raft_index index, raft_term term
     return index <= d->begin || index <= d->checkpoint || disk_term(d, index) == term;
 }
 
-/* A lost log counts until it ends in a later term: until then the member does not vote, so no leader can lack its entries. */
+/* The entries of a lost log count until the new log ends in a later term: until then the member does not vote, so no leader lacks them. */
 static bool is_durable(void *arg, unsigned number, raft_index index, raft_term term, bool reads_disk)
 {
-    const struct core_disk *d = &((struct cores *)arg)->members[number].disk;
+    const struct sim_core *m = &((struct cores *)arg)->members[number];
+    const struct core_disk *d = &m->disk;
 
     (void)reads_disk;
-    return disk_has(d, index, term) || (d->lost_term && disk_term(d, disk_last(d)) <= d->lost_term);
+    return disk_has(d, index, term) || (disk_has(&m->lost, index, term) && disk_term(d, disk_last(d)) <= d->lost_term);
 }
 
 static void disk_truncate(struct core_disk *d, size_t count)
@@ -599,7 +600,9 @@ void core_lose_log(struct sim_core *m)
     struct core_disk *d = &m->disk;
 
     world_trace(&m->shared->world, "%u loses its log", m->number);
-    disk_truncate(d, 0);
+    m->lost = *d;
+    d->entries = NULL;
+    d->count = d->cap = 0;
     d->begin = d->checkpoint;
     d->begin_term = d->checkpoint_term;
     d->lost_term = d->hard.term;
@@ -635,6 +638,8 @@ void cores_fini(struct cores *s)
         struct sim_core *m = &s->members[i];
         disk_truncate(&m->disk, 0);
         free(m->disk.entries);
+        disk_truncate(&m->lost, 0);
+        free(m->lost.entries);
         free(m->batches);
         free(m->reads);
     }

@@ -48,6 +48,7 @@ struct sim_core {
     struct raft *raft; /* NULL: down */
     struct actor *actor;
     struct core_disk disk;
+    struct core_disk lost; /* as it was before the member lost its log */
     struct core_batch *batches;
     size_t batch_count, batch_cap;
     bool store_due, led;

@@ -142,6 +142,7 @@ static void leave_alone(struct run *run, struct sim_member *m)
     if (!may_go_on_alone(run, m))
         return;
     run->was_alone = true;
+    history_check(&run->cluster.history); /* before its end is dropped */
     for (unsigned i = 0; i < run->cluster.count; i++) {
         struct sim_member *other = &run->cluster.members[i];
         if (other != m && (other->has_heard || members_look_up(&run->cluster.initial, i + 1)))

@@ -58,6 +58,7 @@ struct op {
     mvcc_rev floor;    /* the newest revision that anybody had heard of when it began */
     uint64_t plan;     /* OP_COMMIT */
     enum commit_purpose purpose;
+    bool is_unprivileged;  /* its user is not root */
     bool has_small_budget; /* its proposer may give it too little memory */
     enum op_state state;
     /* the answer */

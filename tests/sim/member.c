@@ -624,7 +624,7 @@ void cluster_init(struct cluster *c, struct world *w, unsigned founders, unsigne
 {
     char url[40], *urls[] = {url};
 
-    *c = (struct cluster){.world = w, .count = founders + spares, .founders = founders};
+    *c = (struct cluster){.world = w, .count = founders + spares, .founders = founders, .history.notes.last = 1};
     rules_init(c);
     w->deliver_fn = on_message;
     w->deliver_arg = c;

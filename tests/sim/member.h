@@ -102,6 +102,7 @@ struct cluster {
     uint64_t segment_bytes;      /* of the WAL */
     unsigned old_program;        /* half of the starts use this version, if the data directory allows it */
     bool clocks_jump;            /* all wall clocks jump at random; otherwise one is wrong */
+    bool had_full_disk;          /* on any member */
     bool has_slow_reads;         /* applying may have to wait for the disk */
     unsigned slow_disk;          /* of a thousand WAL syncs, so many take long... */
     unsigned late_news;          /* ...and so many are reported late to the node */

@@ -90,7 +90,7 @@ static enum op_state state_of_commit(struct publisher *p, struct op *op, enum st
         return OP_REFUSED;
     }
     if (st != ST_OK)
-        return client_state_of(run, m, st);
+        return client_state_of(run, m, op, st);
     r = raftfs__commit_response__unpack(NULL, answer.len, answer.data);
     SIM_ASSERT(r && r->header, "commits: the response cannot be decoded");
     op->rev = r->header->revision;
@@ -171,7 +171,7 @@ static void commit(struct publisher *p)
     op->plan = p->plan + (p->purpose == COMMIT_CONFIRMS);
     op->has_small_budget = p->member->command_memory_bytes != 0;
     op->expected = p->published_rev;
-    propose(p, client_principal(run, p->member, p->number), COMMAND_COMMIT, plan_commit(&run->cluster.history, op), on_committed);
+    propose(p, client_principal(run, p->member, p->number, op), COMMAND_COMMIT, plan_commit(&run->cluster.history, op), on_committed);
 }
 
 void publisher_discard(struct publisher *p, struct sim_member *m)

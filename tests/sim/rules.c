@@ -323,6 +323,9 @@ void rules_on_alone(struct sim_member *m, raft_index keep)
     forget_commands(r, keep);
     for (size_t i = keep + 1; i < r->states_cap; i++)
         r->states[i] = (struct rule_state){0};
+    for (struct sim_member *other = m->cluster->members; other < m->cluster->members + m->cluster->count; other++)
+        if (other->watch.replica_since > keep)
+            other->watch.replica_since = 0;
     m->watch.replica_since = UINT64_MAX; /* a replica becomes the only voter */
 }
 
@@ -379,9 +382,16 @@ void rules_on_corruption(const struct sim_member *m, const char *why)
 }
 
 /* The rollback of a plan restores no old value, so only root may run it. */
-static bool is_valid_rejection(const struct sim_member *m, const char *why)
+static bool is_valid_rejection(const struct sim_member *m, const struct node_event *e)
 {
-    return strcmp(why, status_text(ST_NOT_A_RESTORE)) == 0 || (m->command_memory_bytes && strcmp(why, status_text(ST_OVER_MEMORY)) == 0);
+    const struct history *h = &m->cluster->history;
+
+    for (unsigned key = 0; key < SIM_KEYS; key++) {
+        uint64_t id = history_id_at(h, key, e->rev);
+        if (id && h->ops[id - 1].is_unprivileged && strcmp(e->why, status_text(ST_NOT_A_RESTORE)) == 0)
+            return true;
+    }
+    return m->command_memory_bytes && strcmp(e->why, status_text(ST_OVER_MEMORY)) == 0;
 }
 
 void rules_on_event(struct sim_member *m, const struct node_event *e)
@@ -394,6 +404,6 @@ void rules_on_event(struct sim_member *m, const struct node_event *e)
         sim_alarm("quota: member %u rejects writes although the live data fits", m->number);
     else if (e->kind == NODE_RECORD_UNREADABLE || (e->kind == NODE_REWRITE_FAILED && !m->process.had_disk_fault))
         rules_on_corruption(m, e->why);
-    else if (e->kind == NODE_ROLLBACK_FAILED && e->rev > h->rejected_rollback && is_valid_rejection(m, e->why))
+    else if (e->kind == NODE_ROLLBACK_FAILED && e->rev > h->rejected_rollback && is_valid_rejection(m, e))
         h->rejected_rollback = e->rev;
 }

@@ -102,9 +102,9 @@ void client_begin(struct client *c, struct sim_member *m, enum op_kind kind);
 /* Returns the deadline of a request to that member. */
 int64_t client_deadline_ns(const struct sim_member *m);
 /* Returns what a status says about an operation. */
-enum op_state client_state_of(const struct run *run, const struct sim_member *m, enum status st);
-/* Returns the user of a client's next request: root, or one with changing permissions. */
-struct principal client_principal(struct run *run, const struct sim_member *m, unsigned number);
+enum op_state client_state_of(const struct run *run, const struct sim_member *m, const struct op *op, enum status st);
+/* Draws the user of an operation: root, or one with changing permissions. */
+struct principal client_principal(struct run *run, const struct sim_member *m, unsigned number, struct op *op);
 
 /* leases.c */
 void holders_start(struct run *run);

@@ -113,7 +113,7 @@ void work_set_full(struct sim_member *m, bool is_full)
     if (m->is_full == is_full)
         return;
     m->is_full = is_full;
-    m->process.had_disk_fault = true;
+    m->process.had_disk_fault = m->cluster->had_full_disk = true;
     memory_disk_set_size(m->disk,
                          is_full ? memory_disk_used(m->disk) + rng_below(&m->world->rng, 3 * m->cluster->segment_bytes) : UINT64_MAX);
     world_trace(m->world, "%u: %s", m->number, is_full ? "the disk is full" : "the disk has space again");
