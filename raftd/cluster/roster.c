@@ -117,7 +117,7 @@ enum peer_verdict roster_judge(struct roster *r, uint64_t member_id, uint64_t in
     if (m && m->incarnation)
         return PEER_WELCOME;
     if (!met)
-        return PEER_LATER;
+        return PLANTED(unknown_is_wiped) ? PEER_OTHER_INCARNATION : PEER_LATER;
     if (met != incarnation)
         return PEER_OTHER_INCARNATION;
     return met_find(&r->durable, member_id) ? PEER_WELCOME : PEER_LATER;

@@ -45,7 +45,7 @@ static enum status remove_others(struct decree *d)
     if (members_is_learner(&d->members, d->o->id))
         st = change(d, MEMBER_PROMOTE, d->o->id);
     while (st == ST_OK && at < d->members.count)
-        if (d->members.list[at].id == d->o->id)
+        if (d->members.list[at].id == d->o->id || (PLANTED(alone_keeps_member) && at == 0))
             at++;
         else
             st = change(d, MEMBER_REMOVE, d->members.list[at].id);

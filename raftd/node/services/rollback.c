@@ -3,6 +3,7 @@
 #include "raftd/node/services/rollback.h"
 
 #include "common/clock.h"
+#include "common/planted.h"
 #include "proto/fields.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
@@ -106,7 +107,7 @@ static void write_commit(const struct due_rollback *d, struct slice directory, R
     removal.remove = head.required = true;
     r.discard = d->attempt != ROLLBACK_RUN;
     head.conditions = conditions;
-    head.n_conditions = r.discard ? 1 : 2;
+    head.n_conditions = r.discard || PLANTED(rollback_runs_new_chunk) ? 1 : 2;
     head.success = writes;
     head.n_success = 1;
     r.directory = field_of_slice(directory);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/rollback_rules.h"
 
+#include "common/planted.h"
 #include "proto/attributes.h"
 #include "proto/nesting.h"
 #include "proto/pending.h"
@@ -121,6 +122,8 @@ enum status rollback_check_write(const struct state *s, const struct kv_write *w
 
     if (!key_is_in_tree(w->span.from))
         return deletes_own_key(s, w) ? ST_OK : ST_RESERVED_KEY;
+    if (PLANTED(rollback_ignores_author))
+        return check_restore(s, w);
     return auth_authorize_at(&s->auth, &author, AUTH_WRITE, &w->span, s->members.level) == ST_OK ? ST_OK : check_restore(s, w);
 }
 

@@ -207,7 +207,7 @@ static enum status do_delete(struct mvcc *store, const struct kv_header *h, cons
     }
     if (out) {
         kv_encode_header(out, DELETE_HEADER, h, mvcc_pending_revision(store));
-        wire_int(out, DELETE_COUNT, deleted);
+        wire_int(out, DELETE_COUNT, PLANTED(delete_counts_one) ? deleted > 0 : deleted);
     }
     return st == ST_OK && out && buf_len(out) > h->answer_bytes_max ? ST_ANSWER_TOO_LARGE : st;
 }

@@ -343,7 +343,7 @@ static enum status stage_write(struct batch *b, struct slice key, const struct s
 
     chunk_table_put(&b->commit->written, key, &is_new);
     if (!is_new)
-        return ST_DUPLICATE_KEY;
+        return PLANTED(commit_skips_duplicate) ? ST_OK : ST_DUPLICATE_KEY;
     if (value)
         st = mvcc_stage_update(b->store, key, *value);
     else

@@ -183,7 +183,7 @@ static void account(struct leases *l, uint64_t user, int64_t leases, int64_t key
     bool is_new;
     struct lease_usage *usage = (void *)chunk_table_put(&l->by_user, slice_of(&user, sizeof user), &is_new);
 
-    l->bytes += (uint64_t)(leases * LEASE_BYTES + key_bytes);
+    l->bytes += PLANTED(lease_bytes_not_returned) && leases < 0 ? 0 : (uint64_t)(leases * LEASE_BYTES + key_bytes);
     usage->leases += (uint64_t)leases;
     usage->key_bytes += (uint64_t)key_bytes;
     if (!usage->leases)

@@ -453,7 +453,7 @@ enum status members_decode(struct members *m, struct slice bytes)
         m->level = state->level;
         m->level_opposed = state->level_opposed;
         m->compacted = state->compacted;
-        m->index_growth = state->index_growth;
+        m->index_growth = PLANTED(index_growth_not_stored) ? 0 : state->index_growth;
         if (state->hold)
             m->hold = (struct level_hold){state->hold->number, state->hold->is_on, state->hold->level};
     }

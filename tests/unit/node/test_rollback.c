@@ -208,7 +208,7 @@ static void an_invalid_rollback_does_not_block_others(void **state)
 }
 
 /* Stores one chunk for /app/, which puts "old" to /app/a. */
-static void stage_undo(void)
+static void put_chunk(void)
 {
     enum { STEPS = 1 };
     struct buf key = {0}, chunk = {0}, request = {0};
@@ -218,10 +218,6 @@ static void stage_undo(void)
     wire_text(&chunk, 2, "old");
     wire_close(&chunk, write);
     wire_close(&chunk, step);
-    wire_int(&request, 1, 2 * (int64_t)SECONDS);
-    wire_int(&request, 2, LEASE);
-    propose(COMMAND_LEASE_GRANT, buf_slice(&request));
-    buf_clear(&request);
     staging_key(slice_of_text("/app/"), LEASE, 0, &key);
     wire_bytes(&request, 1, buf_slice(&key));
     wire_bytes(&request, 2, buf_slice(&chunk));
@@ -229,6 +225,17 @@ static void stage_undo(void)
     propose(COMMAND_PUT, buf_slice(&request));
     buf_fini(&key);
     buf_fini(&chunk);
+    buf_fini(&request);
+}
+
+static void stage_undo(void)
+{
+    struct buf request = {0};
+
+    wire_int(&request, 1, 2 * (int64_t)SECONDS);
+    wire_int(&request, 2, LEASE);
+    propose(COMMAND_LEASE_GRANT, buf_slice(&request));
+    put_chunk();
     buf_fini(&request);
 }
 
@@ -278,6 +285,24 @@ static void a_staged_rollback_gets_a_budget(void **state)
     propose(COMMAND_TXN, buf_slice(&txn));
     pass(SECONDS + 10);
     assert_true(has("/app/a", "old") && !count_pending());
+    buf_fini(&txn);
+    close_node();
+}
+
+static void a_chunk_that_was_written_after_the_pending_key_does_not_run(void **state)
+{
+    struct buf txn = {0};
+
+    (void)state;
+    begin_at(LEVEL_0_4);
+    stage_undo();
+    add_put(&txn, slice_of_text("/app/a"), slice_of_text("new"));
+    add_staged_pending(&txn, "/app/");
+    propose(COMMAND_TXN, buf_slice(&txn));
+    put_chunk();
+    pass(SECONDS + 10);
+    assert_true(has("/app/a", "new") && !count_pending());
+    assert_non_null(event_of(NODE_ROLLBACK_FAILED));
     buf_fini(&txn);
     close_node();
 }
@@ -393,6 +418,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(an_invalid_rollback_does_not_block_others, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_rejected_staged_rollback_does_not_drop_another_of_its_revision, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_staged_rollback_gets_a_budget, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_chunk_that_was_written_after_the_pending_key_does_not_run, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_key_that_a_scan_missed_during_its_commit_is_rolled_back, set_up, tear_down),
         cmocka_unit_test_setup_teardown(users_take_turns_and_a_costly_rollback_causes_a_pause, set_up, tear_down),
         cmocka_unit_test(the_key_encodes_directory_and_deadline),
