@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The Debian packages, built from a fresh clone and installed on machines with a real systemd."""
 
+import gzip
 import os
 import pathlib
 import re
@@ -144,6 +145,24 @@ def test_lintian_finds_no_error_or_warning(machine):
     for name in ("raftd", "raftfs"):
         fields = machine.run(f"dpkg-deb --field {SHARED}/packages/{name}_*.deb Depends Built-Using")
         assert "libllhttp" in fields or "Built-Using: node-undici (= " in fields
+
+
+def uncompressed(file):
+    content = file.read_bytes()
+    if content.startswith(b"\x7fELF"):
+        subprocess.run(["objcopy", "--decompress-debug-sections", file], check=True)
+        return file.read_bytes()
+    return gzip.decompress(content) if file.suffix == ".gz" else content
+
+
+def test_no_package_contains_the_build_directory(shared, tmp_path):
+    """Each build has another directory, so such a package would not be reproducible."""
+    directory = re.search(rb"-ffile-prefix-map=(/[^=]+)=", (shared / "packages/build.log").read_bytes())[1]
+    for package in shared.glob("packages/*.deb"):
+        subprocess.run(["dpkg-deb", "--raw-extract", package, tmp_path / package.name], check=True)
+    files = [file for file in tmp_path.rglob("*") if file.is_file() and not file.is_symlink()]
+    assert any(file.suffix == ".debug" for file in files)
+    assert [file for file in files if directory in uncompressed(file)] == []
 
 
 def test_the_demonstration_works_from_a_git_url(machine):
