@@ -244,12 +244,13 @@ static size_t choose(const struct mvcc *s, size_t *ret_at)
 /* ---- rewriting ---- */
 
 /*
- * Returns whether the versions that replaced the dead records are in segments and the checkpoint includes the compaction. Otherwise a
- * restart after the rewrite could miss a key or treat compacted revisions as readable.
+ * Returns whether the versions that replaced the dead records are in segments and the checkpoint's compact revision is after the
+ * base. Otherwise a restart after the rewrite could miss a key, or changes that a watch may still ask for.
  */
-static bool is_sealed(const struct mvcc *s, mvcc_rev rev)
+static bool is_sealed(const struct mvcc *s)
 {
-    return s->checkpoint && ((rev < segment_meta(s->checkpoint)->next_rev && rev <= s->gc.sealed_compact) || PLANTED(successor_not_sealed));
+    return s->checkpoint &&
+           ((s->gc.seen_from < segment_meta(s->checkpoint)->next_rev && s->base < s->gc.sealed_compact) || PLANTED(successor_not_sealed));
 }
 
 struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
@@ -257,7 +258,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
     struct mvcc_rewrite *r;
     size_t at, count;
 
-    if (s->gc.rewrite || s->gc.is_trimming || (s->base && !is_sealed(s, s->gc.seen_from)))
+    if (s->gc.rewrite || s->gc.is_trimming || (s->base && !is_sealed(s)))
         return NULL;
     count = s->base ? choose(s, &at) : choose_outdated(s, &at);
     if (!count)
@@ -291,7 +292,7 @@ bool mvcc_rewrite_awaits_seal(const struct mvcc *s)
 {
     size_t at;
 
-    if (s->gc.is_trimming || !s->base || is_sealed(s, s->gc.seen_from))
+    if (s->gc.is_trimming || !s->base || is_sealed(s))
         return false;
     return is_worth_rewriting(s, s->gc.dead.count, memtable_count(s->memtable)) || choose(s, &at) ||
            (s->segments.count && is_mostly_dead(s, s->segments.count - 1));

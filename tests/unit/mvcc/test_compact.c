@@ -167,6 +167,13 @@ static void on_read(void *arg, uint64_t done, uint64_t whole)
     assert_true(done <= whole);
 }
 
+static void compact_all(struct mvcc *s)
+{
+    mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
+    assert_int_equal(mvcc_compact(s, mvcc_revision(s)), ST_OK);
+    mvcc_end(s);
+}
+
 /* Checks that all compacted data is eventually removed, and that intermediate states do not count as corruption. */
 static void check_all_reclaimed(struct pair *p)
 {
@@ -184,9 +191,7 @@ static void check_all_reclaimed(struct pair *p)
     assert_int_equal(mvcc_put(s, slice_of_text("one"), slice_of_text("more"), 0), ST_OK);
     mvcc_delete(s, &(struct mvcc_span){.open = true});
     mvcc_end(s);
-    mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
-    assert_int_equal(mvcc_compact(s, mvcc_revision(s)), ST_OK);
-    mvcc_end(s);
+    compact_all(s);
     while (mvcc_trim(s, 2) || mvcc_has_to_trim(s))
         continue;
     assert_null(LIST_FIRST(&s->chains.keys));
@@ -507,9 +512,7 @@ static void dead_records_are_weighed_by_size(void **state)
         mvcc_end(s);
     }
     seal_all(s, "");
-    mvcc_begin(s, TIMES + 1, 1, 1);
-    assert_int_equal(mvcc_compact(s, mvcc_revision(s)), ST_OK);
-    mvcc_end(s);
+    compact_all(s);
     while (mvcc_trim(s, UINT32_MAX))
         continue;
     for (unsigned i = 2; i < 4; i++) { /* until a checkpoint contains the compaction and none contains the first segment */
@@ -626,9 +629,7 @@ static void all_changes_of_the_compact_revision_stay(void **state)
         mvcc_end(s);
     }
     last = mvcc_revision(s);
-    mvcc_begin(s, TIMES + 1, 1, 1);
-    assert_int_equal(mvcc_compact(s, last), ST_OK);
-    mvcc_end(s);
+    compact_all(s);
     seal_all(s, "");
     for (uint64_t i = TIMES + 2; i < TIMES + 4; i++) {
         while (mvcc_trim(s, UINT32_MAX))
@@ -657,10 +658,61 @@ static void all_changes_of_the_compact_revision_stay(void **state)
     mvcc_close(s);
 }
 
+static void put_one(struct mvcc *s)
+{
+    mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
+    assert_int_equal(mvcc_put(s, slice_of_text("k"), slice_of_text("v"), 0), ST_OK);
+    mvcc_end(s);
+}
+
+/* A reader holds the checkpoint's compact revision, so a second compaction trims up to it. A crash then undoes only the second one. */
+static void a_crash_keeps_the_changes_of_the_checkpointed_compact_revision(void **state)
+{
+    struct mvcc_hold hold = {0};
+    struct mvcc_rewrite *r;
+    uint32_t hash, expected;
+    unsigned events = 0;
+    char text[32];
+    struct mvcc *s;
+    mvcc_rev first;
+
+    (void)state;
+    empty_dir(dir);
+    s = open_store(dir);
+    for (unsigned i = 0; i < 20; i++)
+        put_one(s);
+    seal_all(s, "");
+    compact_all(s);
+    first = mvcc_compact_revision(s);
+    put_one(s);
+    write_state(s, text);
+    seal_all(s, text);
+    assert_int_equal(mvcc_hash(s, 0, &expected), ST_OK);
+
+    mvcc_hold(s, &hold, first);
+    compact_all(s);
+    while (mvcc_trim(s, UINT32_MAX))
+        continue;
+    while ((r = mvcc_rewrite_begin(s))) {
+        for (bool is_whole = false; !is_whole;)
+            assert_int_equal(mvcc_rewrite_write(r, &is_whole, NULL), ST_OK);
+        mvcc_rewrite_end(s, r);
+        mvcc_rewrite_free(r);
+    }
+    s = reopen(s);
+    assert_int_equal(mvcc_compact_revision(s), first);
+    assert_int_equal(mvcc_history_from(s, first, 0, first, count_event, &events), ST_OK);
+    assert_int_equal(events, 1);
+    assert_int_equal(mvcc_hash(s, 0, &hash), ST_OK);
+    assert_int_equal(hash, expected);
+    mvcc_close(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(all_changes_of_the_compact_revision_stay),
+        cmocka_unit_test(a_crash_keeps_the_changes_of_the_checkpointed_compact_revision),
         cmocka_unit_test(compaction_changes_no_valid_read),
         cmocka_unit_test(a_copy_of_a_compacted_store_is_the_same),
         cmocka_unit_test(an_incomplete_copy_is_not_resumed),
