@@ -84,7 +84,8 @@ void state_encode(const struct state *s, struct buf *out)
     auth_encode(&s->auth, out);
 }
 
-enum status state_decode_members(struct slice metadata, struct members *ret_members)
+/* The caller frees the table. Fails with ST_CORRUPT if it is empty. */
+static enum status decode_members(struct slice metadata, struct members *ret_members)
 {
     struct members members = {0};
     enum status st = members_decode(&members, metadata);
@@ -108,7 +109,7 @@ enum status state_decode(struct state *s, struct slice metadata)
 {
     struct members members = {0};
     struct auth auth = {0};
-    enum status st = state_decode_members(metadata, &members);
+    enum status st = decode_members(metadata, &members);
 
     if (st == ST_OK)
         st = auth_decode(&auth, metadata);
@@ -130,11 +131,11 @@ enum status state_decode(struct state *s, struct slice metadata)
     return ST_OK;
 }
 
-enum status state_import(const struct state *s, struct slice metadata, struct buf *out)
+enum status state_import(const struct state *s, struct slice metadata, struct buf *out, struct members *ret_members)
 {
     struct members members;
     struct auth auth = {0};
-    enum status st = state_decode_members(metadata, &members);
+    enum status st = decode_members(metadata, &members);
 
     if (st != ST_OK)
         return st;
@@ -146,8 +147,10 @@ enum status state_import(const struct state *s, struct slice metadata, struct bu
         members_encode(&members, out);
         leases_copy_summary(metadata, out);
         auth_encode(&auth, out);
+        *ret_members = members;
+    } else {
+        members_fini(&members);
     }
-    members_fini(&members);
     auth_fini(&auth);
     return st;
 }

@@ -75,10 +75,11 @@ static inline const struct leases *state_leases(const struct state *s)
 void state_encode(const struct state *s, struct buf *out);
 /* Replaces members and users with those in `metadata`, and drops all tokens. Changes nothing on ST_CORRUPT. */
 enum status state_decode(struct state *s, struct slice metadata) MUST_CHECK;
-/* Decodes only the members. The caller frees them with members_fini. Returns ST_CORRUPT if there are none. */
-enum status state_decode_members(struct slice metadata, struct members *ret_members) MUST_CHECK;
-/* Validates metadata from another member and appends it as it is stored here. ST_CORRUPT: malformed, or too new for this program. */
-enum status state_import(const struct state *s, struct slice metadata, struct buf *out) MUST_CHECK;
+/*
+ * Validates metadata from another member, and appends it as it is stored here. The caller frees the member table. Fails with ST_CORRUPT
+ * if the metadata is malformed, or too new for this program.
+ */
+enum status state_import(const struct state *s, struct slice metadata, struct buf *out, struct members *ret_members) MUST_CHECK;
 /* Switches to the store and leases of a snapshot, and abandons a command in progress. The caller gets the old leases to free. */
 void state_replace_store(struct state *s, struct mvcc *store, const struct leases *leases, struct leases *ret_old_leases);
 

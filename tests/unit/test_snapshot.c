@@ -616,19 +616,23 @@ static void propose(unsigned member, enum command_kind kind, struct slice reques
     assert_int_equal(node_propose(c.nodes[member].node, NULL, kind, request, INT64_MAX, assert_applied, NULL, NULL), ST_OK);
 }
 
-/* The receiver applies the overwrite itself, after the snapshot. It needs the earlier value for the key's version and create revision. */
-static void a_compaction_after_the_offer_drops_nothing_from_the_snapshot(void **state)
+/*
+ * The receiver applies the overwrite itself, after the snapshot. It needs the earlier value for the key's version and create revision.
+ * Returns how many transfers it gave up.
+ */
+static unsigned compact_after_the_offer(bool leader_holds_history)
 {
     uint8_t request[] = {0x08, 0}; /* a CompactionRequest with a revision of one byte */
-    unsigned leader, behind;
+    unsigned leader, behind, given_up;
 
-    (void)state;
     leader = begin_with_compactions(100); /* the sender waits long for the response to its offer */
     node_cluster_write_through(&c, leader, "k");
     behind = make_one_fall_behind(80);
     c.nodes[behind].no_jobs = true;
     node_cluster_steps(&c, 50);
     assert_true(c.nodes[behind].work_count > 0);
+    if (!leader_holds_history)
+        mvcc_release_all(c.nodes[leader].store);
 
     node_cluster_write_through(&c, leader, "k");
     node_cluster_write_through(&c, leader, "other");
@@ -642,7 +646,22 @@ static void a_compaction_after_the_offer_drops_nothing_from_the_snapshot(void **
     node_cluster_converge(&c);
     assert_int_equal(c.nodes[behind].installed, 1);
     assert_int_equal(c.nodes[behind].refused, 0);
+    given_up = c.nodes[behind].given_up;
     node_cluster_fini(&c);
+    return given_up;
+}
+
+static void a_compaction_after_the_offer_drops_nothing_from_the_snapshot(void **state)
+{
+    (void)state;
+    assert_int_equal(compact_after_the_offer(true), 0);
+}
+
+/* A leader of release 0.4.0 holds no history until the receiver has responded to its offer. */
+static void a_snapshot_that_an_older_leader_compacted_is_sent_again(void **state)
+{
+    (void)state;
+    assert_int_equal(compact_after_the_offer(false), 1);
 }
 
 /*
@@ -716,6 +735,7 @@ int main(void)
         cmocka_unit_test(garbage_about_snapshots_is_ignored),
         cmocka_unit_test(a_member_whose_quota_is_used_up_installs_a_snapshot),
         cmocka_unit_test(a_compaction_after_the_offer_drops_nothing_from_the_snapshot),
+        cmocka_unit_test(a_snapshot_that_an_older_leader_compacted_is_sent_again),
         cmocka_unit_test(a_transfer_does_not_resume_on_history_that_was_compacted_later),
     };
 

@@ -64,6 +64,7 @@ struct snapshot_receiver {
     raft_term log_term;
     mvcc_rev revision; /* until then: of the offer */
     struct buf state;
+    struct members members; /* decoded from the state */
     struct store_dir dir; /* as it will be */
     struct mvcc *store;   /* the new one, open; the storage thread's while jobs are under way */
     struct leases leases; /* likewise */
@@ -97,6 +98,7 @@ static void receiver_free(struct node *n, struct snapshot_receiver *r)
     mvcc_close(r->store);
     leases_fini(&r->leases);
     buf_fini(&r->state);
+    members_fini(&r->members);
     free(r);
 }
 
@@ -410,16 +412,11 @@ static void run_finish(struct node_job *job)
         j->status = leases_restore(&r->leases, r->store, r->now_ns, &j->error);
 }
 
-static bool keep_voters_and_level(const struct node *n, raft_index index, struct slice state)
+static bool keep_voters_and_level(const struct node *n, const struct snapshot_receiver *r)
 {
-    struct members members;
-    bool kept;
+    bool kept = node_tell_voters(n, r->index, &r->members.conf);
 
-    INVARIANT(state_decode_members(state, &members) == ST_OK); /* it was tried before */
-    kept = node_tell_voters(n, index, &members.conf);
-    kept = version_is_persisted(n, members.level) && kept;
-    members_fini(&members);
-    return kept;
+    return version_is_persisted(n, r->members.level) && kept;
 }
 
 /* What it says of the voters is kept before it is in force. Meanwhile the log may have come as far. */
@@ -429,7 +426,7 @@ static void install(struct node *n, struct snapshot_receiver *r)
         receiver_refuse(n, r, true, "the log has caught up");
         return;
     }
-    r->awaits_voters = !keep_voters_and_level(n, r->index, buf_slice(&r->state));
+    r->awaits_voters = !keep_voters_and_level(n, r);
     if (r->awaits_voters)
         return;
     r->stage = RECEIVER_INSTALLS;
@@ -443,16 +440,15 @@ void receiver_on_voters_kept(struct node *n)
         install(n, n->snapshots->receiver);
 }
 
-/* An earlier sender may have applied a compaction that follows this snapshot. The entries in between can depend on what it dropped. */
+/*
+ * Returns whether the records reflect a compaction that follows the snapshot. The entries in between can depend on what it dropped. Such
+ * records come from an earlier sender that had applied more, or from a leader up to release 0.4.0 that compacted after its offer.
+ */
 static bool lacks_history(const struct snapshot_receiver *r)
 {
-    struct members members;
-    mvcc_rev compact_rev;
+    mvcc_rev base = mvcc_base(r->store), compact_rev = r->members.compacted - 1;
 
-    INVARIANT(state_decode_members(buf_slice(&r->state), &members) == ST_OK); /* state_import has validated it */
-    compact_rev = members.compacted - 1;
-    members_fini(&members);
-    return r->begin > 1 && mvcc_base(r->store) && mvcc_base(r->store) >= compact_rev;
+    return base && base >= compact_rev && !PLANTED(hold_after_offer);
 }
 
 static void done_finish(struct node *n, struct node_job *job)
@@ -465,7 +461,7 @@ static void done_finish(struct node *n, struct node_job *job)
     if (j->status != ST_OK)
         receiver_fail(n, r, j);
     else if (lacks_history(r))
-        receiver_refuse(n, r, true, "the leader has not applied the compaction that an earlier transfer included");
+        receiver_refuse(n, r, true, "it lacks history that a later compaction has removed");
     else
         install(n, r);
 }
@@ -539,7 +535,8 @@ static void take_end(struct node *n, struct snapshot_receiver *r, const struct s
     r->index = m->index;
     r->log_term = m->log_term;
     r->revision = m->revision;
-    if (!m->log_term || m->log_term > m->term || m->index > RAFT_NUMBER_MAX || state_import(&n->state, m->data, &r->state) != ST_OK) {
+    if (!m->log_term || m->log_term > m->term || m->index > RAFT_NUMBER_MAX ||
+        state_import(&n->state, m->data, &r->state, &r->members) != ST_OK) {
         receiver_refuse(n, r, false, "invalid final message");
         return;
     }
