@@ -1,9 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Members with a hard memory limit, each in a cgroup of its own below the one of this process. Needs root."""
 
+import contextlib
 import os
 import pathlib
 
+import pytest
 import servers
 
 ROOT = pathlib.Path("/sys/fs/cgroup")
@@ -61,3 +63,15 @@ def limited_node(memory_bytes):
                 self.cgroup = None
 
     return LimitedNode
+
+
+@contextlib.contextmanager
+def limited_cluster(program, count, directory, memory_bytes, flags=()):
+    """Yields a running cluster whose members have that much memory each. Skips the test if this machine cannot limit memory."""
+    with contextlib.closing(servers.Cluster(program, count, directory, flags, kind=limited_node(memory_bytes))) as cluster:
+        try:
+            cluster.start()
+        except NoCgroup as why:
+            pytest.skip(str(why))
+        servers.wait_version_raised(cluster)
+        yield cluster

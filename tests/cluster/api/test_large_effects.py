@@ -274,21 +274,10 @@ def test_the_replay_on_a_full_disk_waits_for_space(on_disk, write):
         assert kv.revision(channel) == last and kv.get(channel, b"/b/15" if write is move else b"/a/15") == VALUE
 
 
-@contextlib.contextmanager
-def small_machines(program, count, directory, mib=512):
-    with contextlib.closing(servers.Cluster(program, count, directory, kind=cgroups.limited_node(mib * MIB))) as cluster:
-        try:
-            cluster.start()
-        except cgroups.NoCgroup as why:
-            pytest.skip(str(why))
-        servers.wait_version_raised(cluster)
-        yield cluster
-
-
 @pytest.mark.real_clock  # a disk that other tests keep busy stalls the members beyond the timeouts of raftctl
 def test_members_publish_more_than_their_memory(raftd, tmp_path, disk_path):
     tree = write_tree(tmp_path / "tree", 600)
-    with small_machines(raftd, 3, disk_path) as cluster:
+    with cgroups.limited_cluster(raftd, 3, disk_path, 512 * MIB) as cluster:
         raftctl.run(cluster, "publish", tree, "/app")
         assert all(node.is_running() for node in cluster)
         for node in cluster:
@@ -308,7 +297,7 @@ def test_ranges_that_sort_share_the_memory(raftd, disk_path, method):
         with node.channel() as channel:
             return channel.call(method, by_value_without_values).count(b"/a/")
 
-    with small_machines(raftd, 1, disk_path) as (node,), concurrent.futures.ThreadPoolExecutor(12) as clients:
+    with cgroups.limited_cluster(raftd, 1, disk_path, 512 * MIB) as (node,), concurrent.futures.ThreadPoolExecutor(12) as clients:
         with node.channel() as channel:
             fill(channel, 100)
         assert list(clients.map(count_keys, [node] * 12)) == [100] * 12
@@ -330,7 +319,7 @@ def test_a_client_that_does_not_read_gives_way_to_large_reads(raftd, tmp_path):
 @pytest.mark.full
 @pytest.mark.parametrize("name", [b"", os.urandom(2000).hex().encode()], ids=["short", "long"])
 def test_a_member_with_a_full_index_can_delete_all_keys(raftd, disk_path, name):
-    with small_machines(raftd, 1, disk_path, 128) as (node,):
+    with cgroups.limited_cluster(raftd, 1, disk_path, 128 * MIB) as (node,):
         with node.channel() as channel:
             with pytest.raises(h2c.CallFailed, match="the index of keys and leases"):
                 for i in itertools.count(step=128):
@@ -347,7 +336,7 @@ def test_a_member_with_a_full_index_can_delete_all_keys(raftd, disk_path, name):
 @pytest.mark.full
 def test_a_member_that_release_0_3_left_without_memory_starts(raftd, tmp_path, disk_path):
     tree = write_tree(tmp_path / "tree", 600)
-    with small_machines(programs.peer("raftd-d41f0b5"), 1, disk_path) as (node,):
+    with cgroups.limited_cluster(programs.peer("raftd-d41f0b5"), 1, disk_path, 512 * MIB) as (node,):
         assert "outcome is unknown" in raftctl.refusal(node, "publish", tree, "/app", "--command-timeout=20s")
         wait_until("the kernel has killed the member", lambda: not node.is_running())
         node.program = raftd

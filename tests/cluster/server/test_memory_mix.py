@@ -226,17 +226,6 @@ def administer(node, token, stop):
                 channel.call(kv.HASH_KV)
 
 
-@contextlib.contextmanager
-def limited_cluster(raftd, count, path, flags, mib):
-    with contextlib.closing(servers.Cluster(raftd, count, path, flags, kind=cgroups.limited_node(mib * MIB))) as cluster:
-        try:
-            cluster.start()
-        except cgroups.NoCgroup as why:
-            pytest.skip(str(why))
-        servers.wait_version_raised(cluster)
-        yield cluster
-
-
 @pytest.mark.parametrize(("mib", "count"), [(128, 3), (512, 3), (2048, 1)])
 def test_no_load_kills_a_member_or_stops_a_modest_client(raftd, disk_path, mib, count):
     seed, rounds, stop = tiers.seed(), int(os.environ.get("RAFTFS_ROUNDS", "2")), threading.Event()
@@ -244,7 +233,7 @@ def test_no_load_kills_a_member_or_stops_a_modest_client(raftd, disk_path, mib, 
     random.Random(seed).shuffle(actions)
     flags = ["--bcrypt-cost=4", "--election-timeout=5000"]
     with contextlib.ExitStack() as stack:
-        cluster = stack.enter_context(limited_cluster(raftd, count, disk_path, flags, mib))
+        cluster = stack.enter_context(cgroups.limited_cluster(raftd, count, disk_path, mib * MIB, flags))
         leader = cluster.leader()
         with leader.channel() as channel:
             for user, i in itertools.product(USERS, range(24)):
@@ -265,7 +254,7 @@ def test_no_load_kills_a_member_or_stops_a_modest_client(raftd, disk_path, mib, 
 def test_compacting_a_long_history_does_not_kill_a_member(raftd, disk_path):
     """Six million old versions take a few bytes each in the index, and must not take much more once they are dead."""
     puts = b"".join(field(2, field(2, field(1, b"%d" % i))) for i in range(1000))
-    with limited_cluster(raftd, 1, disk_path, ["--max-txn-ops=1000"], 128) as cluster, cluster[0].channel() as channel:
+    with cgroups.limited_cluster(raftd, 1, disk_path, 128 * MIB, ["--max-txn-ops=1000"]) as cluster, cluster[0].channel() as channel:
         for _ in range(6000):
             channel.call(kv.TXN, puts)
         channel.call(kv.COMPACT, field(1, kv.revision(channel)) + field(2, 1))
@@ -275,7 +264,7 @@ def test_compacting_a_long_history_does_not_kill_a_member(raftd, disk_path):
 
 def test_a_member_with_a_full_index_can_install_a_snapshot(raftd, disk_path):
     """It holds the old index and the new one for a moment."""
-    with limited_cluster(raftd, 3, disk_path, ["--snapshot-count=1", "--snapshot-catchup-entries=1"], 128) as cluster:
+    with cgroups.limited_cluster(raftd, 3, disk_path, 128 * MIB, ["--snapshot-count=1", "--snapshot-catchup-entries=1"]) as cluster:
         leader, follower = cluster.leader(), cluster.followers()[0]
         with leader.channel() as channel:
             heavy.fill_index(channel)
