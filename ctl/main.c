@@ -2,6 +2,7 @@
 /* raftctl: finds the command in the arguments and runs it. */
 #include <errno.h>
 #include <poll.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -270,8 +271,10 @@ int main(int argc, char **argv)
 {
     struct error error = {0};
     int exit_status = EXIT_SUCCESS;
-    enum status st = run(argc, argv, &exit_status, &error);
+    enum status st;
 
+    signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would discard the exit status of every child */
+    st = run(argc, argv, &exit_status, &error);
     if (st == ST_OK)
         st = check_output(&error);
     if (st == ST_OK)

@@ -42,7 +42,6 @@ static enum status open_supervisor(struct supervisor *s, struct error *ret_error
     if (st != ST_OK)
         return st;
     signal(SIGPIPE, SIG_IGN);
-    signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would discard the exit statuses */
     sigemptyset(&handled);
     sigaddset(&handled, SIGCHLD);
     sigaddset(&handled, SIGHUP);

@@ -7,6 +7,7 @@ import pty
 import random
 import re
 import shutil
+import signal
 import subprocess
 
 import kv
@@ -73,6 +74,14 @@ def test_git_publishes_the_committed_bytes_and_modes(node, app, tmp_path):
     assert "nothing to change" in raftctl.run(node, "publish", tmp_path, app, "--git=HEAD")
     assert raftctl.run(node, "diff", tmp_path, app, "--git=HEAD") == ""
     assert stored(node, app) == files | {"link": "kept"}
+
+
+def test_git_and_diff_work_for_a_caller_that_ignores_sigchld(node, app, tmp_path):
+    caller = {"preexec_fn": lambda: signal.signal(signal.SIGCHLD, signal.SIG_IGN)}
+    commit(tmp_path, {"a": "old\n"})
+    assert attempt(node, "publish", tmp_path, app, "--git=HEAD", **caller).returncode == 0
+    commit(tmp_path, {"a": "new\n"})
+    assert "-old\n+new\n" in attempt(node, "diff", tmp_path, app, "--git=HEAD", **caller).stdout
 
 
 def test_git_finds_a_subdirectory_from_anywhere(node, app, tmp_path):
