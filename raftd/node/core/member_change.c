@@ -43,7 +43,7 @@ enum status node_change_members(struct node *n, const struct principal *who, con
     struct membership_entry e = {.change = *change,
                                  .learners_max = n->options.learners_max,
                                  .origin = n->options.member_id,
-                                 .principal = request_encode_principal(n, who, principal)};
+                                 .principal = slice_of(principal, n->state.members.level < LEVEL_0_2 ? 0 : principal_encode(who, principal))};
     enum status st = requests_admit(n);
     struct node_request *r;
 

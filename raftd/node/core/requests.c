@@ -157,12 +157,10 @@ enum status requests_admit(const struct node *n)
     return n->requests->waiting >= n->options.bounds.pending_max ? ST_TOO_MANY_REQUESTS : ST_OK;
 }
 
-struct slice request_encode_principal(const struct node *n, const struct principal *who, uint8_t ret_bytes[PRINCIPAL_BYTES_MAX])
-{
-    return slice_of(ret_bytes, n->state.members.level < LEVEL_0_2 ? 0 : principal_encode(who, ret_bytes));
-}
-
-/* From LEVEL_0_2 on every command has a principal field: an empty one marks the command as the member's own. */
+/*
+ * Above level 0 a header has a principal field, and an empty one marks the command as the member's own, which is not authorized. So a
+ * client's command that waits for a cluster version must name its client too: this member may merely lag behind.
+ */
 static unsigned header_level(const struct node *n, const struct command_row *row)
 {
     if (row->has_budget && n->state.members.level >= LEVEL_0_4)
@@ -182,13 +180,14 @@ struct node_request *request_new_write(struct node *n, const struct principal *w
                                        int64_t deadline_ns, node_done_fn done_fn, void *arg)
 {
     uint8_t principal[PRINCIPAL_BYTES_MAX];
+    unsigned level = header_level(n, command_row_of(kind));
     struct command header = {.kind = kind,
-                             .level = header_level(n, command_row_of(kind)),
+                             .level = level,
                              .quota_log2 = quota_log2(n),
                              .origin = n->options.member_id,
                              .request = requests_next_id(n),
                              .time_ns = clocks_now(n),
-                             .principal = request_encode_principal(n, who, principal)};
+                             .principal = slice_of(principal, level ? principal_encode(who, principal) : 0)};
     struct node_request *r = request_new(n, deadline_ns, done_fn, arg, &n->requests->proposing);
 
     set_id(n, r, header.request);

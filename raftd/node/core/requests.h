@@ -105,8 +105,6 @@ struct node_request *request_new(struct node *n, int64_t deadline_ns, node_done_
 /* Queues a write like node_propose, but without admission checks. */
 struct node_request *request_new_write(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload,
                                        int64_t deadline_ns, node_done_fn done_fn, void *arg);
-/* Encodes the principal for the log. The result is empty while the cluster version does not support principals. */
-struct slice request_encode_principal(const struct node *n, const struct principal *who, uint8_t ret_bytes[PRINCIPAL_BYTES_MAX]);
 /* Gives the request a new ID for its next entry. This member never reuses an ID. */
 uint64_t request_renumber(struct node *n, struct node_request *r);
 /* Return the pending request with that ID or command, or NULL. */
