@@ -39,7 +39,6 @@ static void ignore(void *arg, enum status st, struct slice result)
     (void)result;
 }
 
-/* Proposes as `who`, or as this member if that is NULL. */
 static enum status propose_message(struct api *a, const struct principal *who, enum command_kind kind, const ProtobufCMessage *request,
                                    node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
@@ -54,15 +53,16 @@ static enum status propose_message(struct api *a, const struct principal *who, e
 
 /*
  * ---- leaving ----
- * The removal is retried until it succeeds or the lease has expired. A client that cancels its call may keep its lease alive, and
- * its key would then block all other waiters.
+ * The removal is retried until it succeeds, is denied or the lease has expired. A client that cancels its call may keep its lease alive,
+ * and its key would then block all other waiters. The client has chosen the key, so the removal has only the client's permissions.
  */
 
 struct removal {
     TAILQ_ENTRY(removal) link;
     struct api *api;
     int64_t lease;
-    struct buf key; /* empty: revoke the lease instead */
+    struct buf key;       /* empty: revoke the lease instead */
+    struct buf principal; /* encoded */
     struct node_request *request;
     struct loop_timer retry;
 };
@@ -74,6 +74,7 @@ static void removal_free(struct removal *l)
     loop_timer_cancel(l->api->loop, &l->retry);
     TAILQ_REMOVE(&l->api->wait_queues->removals, l, link);
     buf_fini(&l->key);
+    buf_fini(&l->principal);
     free(l);
 }
 
@@ -84,7 +85,7 @@ static void on_removed(void *arg, enum status st, struct slice result)
 
     (void)result;
     l->request = NULL;
-    if (st == ST_OK || !leases_find(node_leases(a->node), l->lease))
+    if (st == ST_OK || st == ST_PERMISSION_DENIED || st == ST_USER_EMPTY || !leases_find(node_leases(a->node), l->lease))
         removal_free(l);
     else
         loop_timer_set(a->loop, &l->retry, loop_now_ns(a->loop) + NS_PER_S);
@@ -96,23 +97,27 @@ static void propose_removal(void *arg)
     Etcdserverpb__LeaseRevokeRequest revoke = ETCDSERVERPB__LEASE_REVOKE_REQUEST__INIT;
     Etcdserverpb__DeleteRangeRequest delete = ETCDSERVERPB__DELETE_RANGE_REQUEST__INIT;
     bool is_key = buf_len(&l->key);
+    struct principal who;
     enum status st;
 
+    INVARIANT(principal_decode(buf_slice(&l->principal), &who));
+    who.auth_revision = auth_revision(node_auth(l->api->node));
     revoke.id = l->lease;
     delete.key = proto_bytes_of_buf(&l->key);
-    st = propose_message(l->api, NULL, is_key ? COMMAND_DELETE_RANGE : COMMAND_LEASE_REVOKE, is_key ? &delete.base : &revoke.base,
+    st = propose_message(l->api, &who, is_key ? COMMAND_DELETE_RANGE : COMMAND_LEASE_REVOKE, is_key ? &delete.base : &revoke.base,
                          on_removed, l, &l->request);
     if (st != ST_OK)
         on_removed(l, st, slice_of(NULL, 0));
 }
 
-static void start_removal(struct api *a, int64_t lease, struct slice key)
+static void start_removal(struct api *a, struct slice principal, int64_t lease, struct slice key)
 {
     struct removal *l = mem_zero(sizeof *l);
 
     l->api = a;
     l->lease = lease;
     buf_append_slice(&l->key, key);
+    buf_append_slice(&l->principal, principal);
     loop_timer_init(&l->retry, propose_removal, l);
     TAILQ_INSERT_TAIL(&a->wait_queues->removals, l, link);
     propose_removal(l);
@@ -129,14 +134,15 @@ static void waiter_free(struct waiter *l)
     buf_fini(&l->name);
     buf_fini(&l->key);
     buf_fini(&l->value);
+    buf_fini(&l->principal);
     free(l);
 }
 
 /* Deletes the waiter's key, or revokes the lease if it was granted for this call. */
 static void leave(struct waiter *l)
 {
-    if (l->is_joined && buf_len(&l->key))
-        start_removal(l->api, l->lease, l->is_own_lease ? slice_of(NULL, 0) : buf_slice(&l->key));
+    if (l->is_joined && buf_len(&l->key) && buf_len(&l->principal))
+        start_removal(l->api, buf_slice(&l->principal), l->lease, l->is_own_lease ? slice_of(NULL, 0) : buf_slice(&l->key));
 }
 
 static void on_client_gone(struct api *a, struct api_pending *p)
@@ -207,13 +213,17 @@ static void on_done(void *arg, enum status st, struct slice result)
 void waiter_propose(struct waiter *l, enum command_kind kind, const ProtobufCMessage *request,
                     void (*then_fn)(struct waiter *l, enum status st, struct slice result))
 {
+    uint8_t principal[PRINCIPAL_BYTES_MAX];
     enum status st = ST_OK;
 
     l->then_fn = then_fn;
     if (auth_is_on(node_auth(l->api->node))) /* each step is a request, and users may have changed meanwhile */
         st = api_identify(l->api, l->call, false);
-    if (st == ST_OK)
+    if (st == ST_OK) {
+        buf_clear(&l->principal);
+        buf_append(&l->principal, principal, principal_encode(grpc_call_principal(l->call), principal));
         st = propose_message(l->api, grpc_call_principal(l->call), kind, request, on_done, l, &l->request);
+    }
     if (st != ST_OK)
         waiter_fail(l, st, NULL);
 }

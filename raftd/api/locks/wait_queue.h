@@ -30,6 +30,7 @@ struct waiter {
     struct node_request *request; /* the step in progress, or NULL */
     void (*then_fn)(struct waiter *l, enum status st, struct slice result);
     struct buf name, key, value;
+    struct buf principal; /* encoded, of its last proposal; a canceled call no longer has one */
     int64_t lease;
     bool is_joined;    /* the key is deleted if the call fails or is canceled */
     bool is_own_lease; /* the lease was granted for this call, and is renewed while it waits */
