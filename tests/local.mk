@@ -103,7 +103,7 @@ pytest_files = \
 	tests/cluster/tls/test_tls_refusals.py \
 	tests/cluster/tls/test_tls_renewal.py \
 	tests/cluster/tls/test_tls_revocation.py \
-	tests/cluster/auth/test_new_member.py \
+	tests/cluster/auth/test_late_effects.py \
 	tests/cluster/auth/test_tokens.py \
 	tests/cluster/auth/test_users.py \
 	tests/cluster/auth/test_who_asked.py \

@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "auth/auth.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -152,8 +153,11 @@ static bool awaits_disk(struct long_range *l)
 static enum status send_part(struct long_range *l)
 {
     size_t opened;
-    enum status st;
+    /* The first slice fixes the revision. The member may have learned since the admission that authentication is on. */
+    enum status st = l->range.begun ? ST_OK : auth_require_identity(node_auth(l->api->node), grpc_call_principal(l->call));
 
+    if (st != ST_OK)
+        return st;
     (void)buf_reserve(&l->answer, GRPC_FRAME_BYTES);
     buf_commit(&l->answer, GRPC_FRAME_BYTES);
     opened = wire_open(&l->answer, STREAM_RANGE_RESPONSE);

@@ -2,6 +2,7 @@
 /* etcdserverpb.Maintenance: Snapshot, which streams a backup file (raftd/node/snapshot/backup.h) or an etcd snapshot, and Defragment. */
 #include <stdlib.h>
 
+#include "auth/auth.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -101,6 +102,14 @@ static enum status step_backup(struct backup_stream *s, struct buf *out, uint64_
     return ST_OK;
 }
 
+/* A backup follows the store up to its current revision, so the client must stay an administrator until the end. */
+static enum status reauthorize(const struct backup_stream *s, struct error *ret_error)
+{
+    enum status st = auth_authorize_admin(node_auth(s->api->node), grpc_call_principal(s->call));
+
+    return st == ST_OK ? st : error_set(ret_error, st, "%s", status_text(st));
+}
+
 static void step(void *arg)
 {
     struct backup_stream *s = arg;
@@ -108,8 +117,10 @@ static void step(void *arg)
     struct buf bytes = {0};
     struct error error;
     uint64_t remaining = 0;
-    enum status st = s->spool ? etcd_spool_step(s->spool, &bytes, &remaining, &error) : step_backup(s, &bytes, &remaining, &error);
+    enum status st = reauthorize(s, &error);
 
+    if (st == ST_OK)
+        st = s->spool ? etcd_spool_step(s->spool, &bytes, &remaining, &error) : step_backup(s, &bytes, &remaining, &error);
     if (st == ST_OK && buf_len(&bytes)) {
         loop_timer_cancel(s->api->loop, &s->keepalive);
         send_blob(s, buf_slice(&bytes), remaining);

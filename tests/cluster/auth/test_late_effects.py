@@ -1,17 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A member that has yet to apply the log does not know that authentication is on. Its clients gain nothing from that."""
+"""What a call does after its admission has no more authority than its client.
+
+A member that lags behind admits any call, because it does not know yet that authentication is on.
+"""
 
 import contextlib
 
 import h2c
 import kv
 import members
+import pytest
 import servers
 from auth.test_tokens import AUTH, FLAGS, LEASE, MAINTENANCE, enable_auth, log_in
+from families import Store, failure_of
 from h2c import field
 from waiting import wait_until
 
 LEASE_ID = 7
+LOCK, CAMPAIGN = "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"
+SECRET = b"written after authentication was enabled"
 REQUESTS = {
     kv.PUT: kv.put_message(b"/secret", b"2"),
     "/etcdserverpb.KV/Range": field(1, b"/secret"),
@@ -22,7 +29,7 @@ REQUESTS = {
     LEASE + "LeaseGrant": field(1, 600),
     LEASE + "LeaseTimeToLive": field(1, LEASE_ID) + field(2, 1),
     LEASE + "LeaseRevoke": field(1, LEASE_ID),
-    "/v3lockpb.Lock/Lock": field(1, b"/lock") + field(2, LEASE_ID),
+    LOCK: field(1, b"/lock") + field(2, LEASE_ID),
     "/v3electionpb.Election/Leader": field(1, b"/secret"),
     members.SERVICE + "MemberList": field(1, 1),
     MAINTENANCE + "Alarm": field(1, 1) + field(2, 1) + field(3, 1),
@@ -65,3 +72,71 @@ def test_requests_that_wait_for_a_new_member_are_authorized(raftd, tmp_path):
         assert [path for path, channel in channels.items() if is_served(channel)] == []
         assert h2c.parse(root.call(AUTH + "AuthStatus"))[2] == [1]
         assert h2c.parse(h2c.parse(root.call("/etcdserverpb.KV/Range", field(1, b"/secret")))[2][0])[5] == [b"1"]
+
+
+@pytest.fixture
+def store(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=FLAGS) as node, Store(node) as store:
+        yield store
+
+
+@pytest.mark.parametrize("path", [LOCK, CAMPAIGN])
+def test_a_denied_waiter_does_not_delete_the_key_that_it_names(store, path):
+    kv.put(store["root"], b"/app/db", b"1")
+    assert "permission denied" in failure_of(lambda: store["reader"].call(path, field(1, b"/app") + field(2, 0xDB)))
+    store.node.wait_idle()
+    assert store.has(b"/app/db")
+
+
+def test_a_waiter_that_disconnects_leaves_the_queue_as_its_user(store):
+    store["root"].call(LOCK, field(1, b"/app/lock") + field(2, store.grant()))
+    lease = store.grant("owner")
+    store["owner"].send(LOCK, field(1, b"/app/lock") + field(2, lease))
+    wait_until("the waiter has its key", lambda: store.has(b"/app/lock/%x" % lease))
+    store["root"].call(AUTH + "RoleAdd", field(1, "unrelated"))
+    store["owner"].close()
+    wait_until("its key is deleted", lambda: not store.has(b"/app/lock/%x" % lease))
+
+
+def read_stream(channel):
+    """Returns the bytes in all messages of a stream, however it ends."""
+    received = b""
+    with contextlib.suppress(h2c.CallFailed):
+        while True:
+            received += b"".join(value for values in channel.message().values() for value in values if isinstance(value, bytes))
+    return received
+
+
+def enable_and_write_secret(node):
+    enable_auth(node)
+    node.metadata = {"token": log_in(node)}
+    node.call(kv.PUT, kv.put_message(b"/secret", SECRET))
+
+
+def test_a_stalled_backup_without_a_user_gets_no_later_data(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=FLAGS) as node:
+        servers.wait_version_raised([node])
+        for number in range(8):
+            node.call(kv.PUT, kv.put_message(b"/%d" % number, bytes(1 << 20)))
+        with h2c.Channel("127.0.0.1", node.client_port, window_bytes=h2c.WINDOW_BYTES) as stalled:
+            stalled.send(MAINTENANCE + "Snapshot")
+            stalled.message()
+            enable_and_write_secret(node)
+            assert read_stream(stalled).count(SECRET) == 0
+
+
+def test_queued_range_streams_without_a_user_get_no_later_data(raftd, tmp_path, clock):
+    with servers.Cluster(raftd, 3, tmp_path, flags=FLAGS, clock=clock) as cluster, contextlib.ExitStack() as stack:
+        servers.wait_version_raised(cluster)
+        clock.set_slowdown(10)  # the leader stays while a member is paused
+        leader, late = cluster.leader(), cluster.followers()[0]
+        leader.call(kv.PUT, kv.put_message(b"/large", bytes(1 << 18)))
+        channels = [stack.enter_context(late.channel()) for _ in range(100)]
+        for channel in channels:
+            kv.get(channel, b"/secret")
+        late.pause()
+        enable_and_write_secret(leader)
+        for channel in channels:
+            channel.send("/etcdserverpb.KV/RangeStream", kv.get_message(b"/", serializable=True) + field(2, b"0"))
+        late.resume()
+        assert sum(SECRET in read_stream(channel) for channel in channels) == 0
