@@ -7,6 +7,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "proto/wire.h"
+#include "raftd/api/access/authorize.h"
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/services/backup_sum.h"
@@ -23,6 +24,7 @@ struct backup_stream {
     struct api *api;
     struct grpc_call *call;
     int64_t begun_ns;
+    uint64_t password; /* see api_reauthorize_read */
     char version[API_VERSION_BYTES];
     struct backup *backup; /* for raftd's format */
     struct backup_sum sum;
@@ -102,11 +104,13 @@ static enum status step_backup(struct backup_stream *s, struct buf *out, uint64_
     return ST_OK;
 }
 
-/* A backup follows the store up to its current revision, so the client must stay an administrator until the end. */
-static enum status reauthorize(const struct backup_stream *s, struct error *ret_error)
+/* A backup follows the store up to its current revision, so the client must keep its password and the role root until the end. */
+static enum status reauthorize(struct backup_stream *s, struct error *ret_error)
 {
     enum status st = auth_authorize_admin(node_auth(s->api->node), grpc_call_principal(s->call));
 
+    if (st == ST_OK)
+        st = api_reauthorize_read(s->api, s->call, &s->password, &(struct mvcc_span){.open = true});
     return st == ST_OK ? st : error_set(ret_error, st, "%s", status_text(st));
 }
 

@@ -11,14 +11,14 @@ import kv
 import members
 import pytest
 import servers
-from auth.test_tokens import AUTH, FLAGS, LEASE, MAINTENANCE, enable_auth, log_in
+from auth.test_tokens import AUTH, FLAGS, LEASE, MAINTENANCE, OTHER_PASSWORD, enable_auth, log_in
 from families import Store, failure_of
 from h2c import field
 from waiting import wait_until
 
 LEASE_ID = 7
 LOCK, CAMPAIGN = "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"
-SECRET = b"written after authentication was enabled"
+SECRET = b"only for a valid login"
 REQUESTS = {
     kv.PUT: kv.put_message(b"/secret", b"2"),
     "/etcdserverpb.KV/Range": field(1, b"/secret"),
@@ -113,15 +113,24 @@ def enable_and_write_secret(node):
     node.call(kv.PUT, kv.put_message(b"/secret", SECRET))
 
 
-def test_a_stalled_backup_without_a_user_gets_no_later_data(raftd, tmp_path):
+@pytest.mark.parametrize("has_login", [False, True])
+def test_a_stalled_backup_without_valid_credentials_gets_no_later_data(raftd, tmp_path, has_login):
     with servers.Node(raftd, tmp_path, flags=FLAGS) as node:
         servers.wait_version_raised([node])
         for number in range(8):
             node.call(kv.PUT, kv.put_message(b"/%d" % number, bytes(1 << 20)))
         with h2c.Channel("127.0.0.1", node.client_port, window_bytes=h2c.WINDOW_BYTES) as stalled:
+            if has_login:
+                enable_auth(node)
+                node.metadata = stalled.metadata = {"token": log_in(node)}
             stalled.send(MAINTENANCE + "Snapshot")
             stalled.message()
-            enable_and_write_secret(node)
+            if has_login:
+                node.call(AUTH + "UserChangePassword", field(1, "root") + field(2, OTHER_PASSWORD))
+                node.metadata = {"token": log_in(node, OTHER_PASSWORD)}
+                node.call(kv.PUT, kv.put_message(b"/secret", SECRET))
+            else:
+                enable_and_write_secret(node)
             assert read_stream(stalled).count(SECRET) == 0
 
 
