@@ -522,7 +522,9 @@ def test_machines_of_a_release_follow_the_members_after_an_upgrade(shared, tmp_p
         c.run("systemctl is-active raftfs-members\nsystemctl is-active raftfs-renew\nraftctl renew")
         assert c.run("systemctl show --value -p MainPID raftfs-members") == "0\n"
         as_agent = "nsenter --mount --target $(systemctl show --value -p MainPID raftfs-renew)"
-        b.run("systemctl stop raftfs-signer\nsystemctl restart raftfs-renew\nsystemctl is-active raftfs-signer\nraftctl rotate-ca")
+        b.run("systemctl stop raftfs-signer\nsystemctl restart raftfs-renew")
+        b.wait_for("systemctl is-active raftfs-signer")  # the agent wants the signer, and does not wait for it
+        b.run("raftctl rotate-ca")
         b.run(f"test -s /etc/raftd/ca.key\n{as_agent} test -s /etc/raftfs/mount.key\n{as_agent} test ! -e /etc/raftd/ca.key")
         through_signer = "env -C /proc/$(systemctl show --value -p MainPID raftfs-signer) cat root/etc/raftd/ca.key 2>&1"
         b.run(f"{{ {as_agent} setpriv --bounding-set=-all,+chown,+dac_read_search {through_signer} || true; }} | grep denied")
