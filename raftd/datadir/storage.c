@@ -239,7 +239,8 @@ static enum status keep_alone(struct storage *s, const struct node *node, struct
     struct raft_status st;
 
     node_get_raft_status(node, &st);
-    voters_note(&s->dir->voters, st.last, 1);
+    /* Not voters_note: the index must be saved even if the count stays, and may be lower than that of a dropped entry. */
+    s->dir->voters = (struct voters){.index = st.last, .count = 1, .is_unsaved = true};
     return voters_save(&s->dir->voters, s->dir->member_fd, ret_error);
 }
 

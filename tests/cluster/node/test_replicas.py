@@ -175,6 +175,11 @@ def test_a_replica_can_be_forced_to_continue_alone(single):
     assert kv.get(survivor, b"a") == b"1" and accepts(survivor, b"b")
     assert [member.is_learner or member.is_replica for member in members.members(survivor).values()] == [False]
     assert not survivor.files("member/replica")
+    survivor.kill9()  # its checkpoint is still that of a replica
+    survivor.flags.remove("--force-new-cluster")
+    survivor.start(wait=False)
+    single.wait_ready([survivor])
+    assert not survivor.files("member/replica")
 
 
 def test_a_replica_that_is_forced_to_continue_alone_does_not_end_the_voters(single):
