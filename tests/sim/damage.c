@@ -397,6 +397,15 @@ static bool has_readable_heads(struct mvcc *store)
     return mvcc_range(store, &(struct mvcc_query){.span = {.from = slice_of("", 1), .open = true}}, ignore_kv, NULL, &result) == ST_OK;
 }
 
+/* The running members may all be behind the entry that added it. */
+static bool is_member(const struct sim_member *m)
+{
+    struct raft_members members;
+
+    raft_conf_members(&m->cluster->rules.core.newest_conf, &members);
+    return raft_members_slot(&members, m->number + 1) >= 0;
+}
+
 void damage_look(struct sim_member *m)
 {
     const struct damage *d = &m->damage;
@@ -404,7 +413,7 @@ void damage_look(struct sim_member *m)
 
     if (!d->is_open || !m->node || m->life == d->life || mvcc_is_damaged(m->store))
         return;
-    if (member_is_in(m) && (is_recovering(m) || mvcc_applied_index(m->store) < d->committed))
+    if (is_member(m) && (is_recovering(m) || mvcc_applied_index(m->store) < d->committed))
         return;
     if (mvcc_hash(m->store, 0, &hash) != ST_OK || !has_readable_heads(m->store))
         return; /* it knows now, and acts on it with its next tick */
