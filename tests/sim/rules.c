@@ -186,14 +186,24 @@ static bool disk_has(const struct sim_member *m, const struct wal_state *w, raft
             (!term || w->entries[index - w->begin_index - 1]->term == term));
 }
 
+/* A log contains a committed entry exactly if it is at least as up-to-date as that entry (Raft paper, 5.4.1). */
+static bool has_ever_stored(const struct member_watch *w, raft_index index, raft_term term)
+{
+    return term < w->stored_term || (term == w->stored_term && index <= w->stored_index);
+}
+
 static void note_stored(struct sim_member *m)
 {
+    raft_index index = log_of(m)->stored;
+    raft_term term = raft_log_term(log_of(m), index);
     struct mvcc_checkpoint checkpoint;
 
     mvcc_get_checkpoint(m->store, &checkpoint);
     m->watch.checkpoint = checkpoint.applied_index;
-    if (log_of(m)->stored > m->watch.stored_max)
-        m->watch.stored_max = log_of(m)->stored;
+    if (!has_ever_stored(&m->watch, index, term)) {
+        m->watch.stored_term = term;
+        m->watch.stored_index = index;
+    }
 }
 
 /*
@@ -208,11 +218,11 @@ static bool is_durable(void *arg, unsigned number, raft_index index, raft_term t
 
     if (m->actor->is_up)
         note_stored(m);
-    if (m->is_alone || ((damage_is_open(m) || m->wiped_in) && index <= m->watch.stored_max))
+    if (m->is_alone || ((damage_is_open(m) || m->wiped_in) && has_ever_stored(&m->watch, index, term)))
         return true;
     if (!reads_disk && m->actor->is_up)
         return index <= log_of(m)->snapshot_index || (index <= log_of(m)->stored && raft_log_term(log_of(m), index) == term);
-    if (!reads_disk && index > m->watch.stored_max)
+    if (!reads_disk && !has_ever_stored(&m->watch, index, term))
         return false;
     has = read_durable_log(m, &w) && disk_has(m, &w, index, term);
     wal_state_fini(&w);

@@ -15,7 +15,8 @@ struct sim_member;
 /* What the checks remember of a member. */
 struct member_watch {
     raft_index checkpoint;    /* the applied index of its durable store */
-    raft_index stored_max;    /* the highest entry that it has ever stored */
+    raft_term stored_term;    /* of the most up-to-date log that it has ever stored... */
+    raft_index stored_index;  /* ...and its last entry */
     raft_index replica_since; /* the first entry after which a member table had it as a replica, or 0 */
     raft_index checked_index; /* its state was last compared after this entry */
     mvcc_rev revision;        /* of its store, in this life */
