@@ -62,6 +62,14 @@ bool core_rules_is_quorum(const struct raft_conf *c, const bool there[WORLD_NODE
     return is_majority(c->voters, c->voter_count, there) && is_majority(c->outgoing, c->outgoing_count, there);
 }
 
+bool core_rules_is_member(const struct raft_conf *c, raft_id id)
+{
+    struct raft_members members;
+
+    raft_conf_members(c, &members);
+    return raft_members_slot(&members, id) >= 0;
+}
+
 void core_rules_check_durable(const struct core_rules *r, bool reads_disks)
 {
     bool there[WORLD_NODES_MAX];

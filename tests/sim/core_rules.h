@@ -103,6 +103,8 @@ void core_rules_on_own_read(struct core_rules *r, unsigned number, uint64_t cont
 void core_rules_on_own_read_point(struct core_rules *r, unsigned number, uint64_t context, raft_index index);
 /* A majority of each half; there: by number of the member. */
 bool core_rules_is_quorum(const struct raft_conf *c, const bool there[WORLD_NODES_MAX]);
+/* Returns whether the configuration has this voter or learner. */
+bool core_rules_is_member(const struct raft_conf *c, raft_id id);
 /* All logs, entry by entry. */
 void core_rules_compare_logs(struct core_rules *r);
 /* Returns the payload bytes of the entries after `after`, up to `last`. */

@@ -262,14 +262,6 @@ static void note_conf(struct sim_core *m, raft_index index)
               m->number, NUMBER(index));
 }
 
-static bool is_member(const struct raft_conf *conf, raft_id id)
-{
-    struct raft_members members;
-
-    raft_conf_members(conf, &members);
-    return raft_members_slot(&members, id) >= 0;
-}
-
 /* Who was removed never comes back under that id (a leader has forgotten which of its proposals it took). */
 static enum status judge_change(void *arg, const struct raft_entry *e)
 {
@@ -279,9 +271,9 @@ static enum status judge_change(void *arg, const struct raft_entry *e)
 
     SIM_ASSERT(raft_conf_change_decode(e, &change) == ST_OK, "a change that cannot be read");
     for (unsigned i = 0; i < change.count; i++) {
-        bool was = false, is = is_member(raft_get_conf(m->raft), change.changes[i].id);
+        bool was = false, is = core_rules_is_member(raft_get_conf(m->raft), change.changes[i].id);
         for (size_t k = 0; k < s->conf_count; k++)
-            was = was || is_member(&s->confs[k].conf, change.changes[i].id);
+            was = was || core_rules_is_member(&s->confs[k].conf, change.changes[i].id);
         if (was && !is && change.changes[i].type != RAFT_CHANGE_REMOVE)
             return ST_NOT_FOUND;
     }

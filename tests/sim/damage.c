@@ -397,15 +397,6 @@ static bool has_readable_heads(struct mvcc *store)
     return mvcc_range(store, &(struct mvcc_query){.span = {.from = slice_of("", 1), .open = true}}, ignore_kv, NULL, &result) == ST_OK;
 }
 
-/* The running members may all be behind the entry that added it. */
-static bool is_member(const struct sim_member *m)
-{
-    struct raft_members members;
-
-    raft_conf_members(&m->cluster->rules.core.newest_conf, &members);
-    return raft_members_slot(&members, m->number + 1) >= 0;
-}
-
 void damage_look(struct sim_member *m)
 {
     const struct damage *d = &m->damage;
@@ -413,7 +404,9 @@ void damage_look(struct sim_member *m)
 
     if (!d->is_open || !m->node || m->life == d->life || mvcc_is_damaged(m->store))
         return;
-    if (is_member(m) && (is_recovering(m) || mvcc_applied_index(m->store) < d->committed))
+    /* Unlike member_is_in, this holds even if all running members are behind the entry that added m. */
+    if (core_rules_is_member(&m->cluster->rules.core.newest_conf, m->number + 1) &&
+        (is_recovering(m) || mvcc_applied_index(m->store) < d->committed))
         return;
     if (mvcc_hash(m->store, 0, &hash) != ST_OK || !has_readable_heads(m->store))
         return; /* it knows now, and acts on it with its next tick */
