@@ -235,6 +235,19 @@ def test_the_unsent_events_of_one_client_do_not_cost_another_its_watch(raftd, tm
             assert modest.message()[11]
 
 
+def test_a_connection_can_be_closed_for_its_memory_while_its_range_streams_wait(node):
+    kv.put(node, b"large", bytes(MIB))
+    for _ in range(10):
+        with RawConnection(node.client_port) as raw:
+            assert raw.ping()
+            node.pause()  # one read index then completes all of them
+            for _ in range(200):
+                raw.open("/etcdserverpb.KV/RangeStream", h2c.grpc_frame(kv.get_message(b"large")))
+            node.resume()
+            raw.read_until_closed()
+    assert len(kv.get(node, b"large")) == MIB
+
+
 def test_a_flood_of_unknown_fields_is_not_decoded(node):
     flood = b"\x78\x00" * 40000
     for method, request in (kv.RANGE, field(1, "k") + flood), (kv.WATCH, field(1, field(1, "k") + flood)):
