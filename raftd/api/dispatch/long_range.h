@@ -17,7 +17,10 @@ unsigned long_ranges_txn_count(const struct api *a);
 void api_range_continue(struct api *a, struct grpc_call *call, struct kv_range *x);
 /* Completes and sends a write's response that has gaps (kv_deferred.h); false if it has none. Call it from a node_done_fn. */
 bool api_range_fill_gaps(struct api *a, struct grpc_call *call, struct slice response);
-/* Takes x and sends one message per batch, as fast as the client reads them. */
+/*
+ * Takes x and sends one message per batch, as fast as the client reads them. It reads the first batch at once, which fixes the revision
+ * at the state that authorized the call.
+ */
 void api_range_stream(struct api *a, struct grpc_call *call, struct kv_range *x);
 api_call_event api_range_stream_on_writable;
 

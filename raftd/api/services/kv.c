@@ -88,8 +88,11 @@ static void answer_range_stream(struct api *a, struct grpc_call *call, struct sl
     INVARIANT(r != NULL); /* it was decoded before */
     node_get_header(a->node, &h);
     kv_range_init(&x, node_store(a->node), &h, r);
-    a->counters.ranges++;
-    api_range_stream(a, call, &x);
+    if (!api_should_prefetch(a) ||
+        !api_defer_for_prefetch(a, call, message, kv_range_prefetch(&x, KV_RANGE_SLICE_KEYS, NULL), answer_range_stream)) {
+        a->counters.ranges++;
+        api_range_stream(a, call, &x);
+    }
     arena_reset(&a->arena);
 }
 

@@ -445,32 +445,45 @@ def assert_paced(clock, count_fn, total, per_second):
     wait_until("everything has arrived", is_complete)
 
 
-@pytest.mark.parametrize("kind", ["watch", "observe", "range stream"])
+@pytest.mark.parametrize("kind", ["watch", "observe"])
 def test_streams_are_delayed_to_the_byte_rate_and_lose_nothing(raftd, tmp_path, clock, kind):
     path, message = {
         "watch": (kv.WATCH, h2c.field(1, h2c.field(1, b"big/1"))),
         "observe": ("/v3electionpb.Election/Observe", h2c.field(1, b"big")),
-        "range stream": ("/etcdserverpb.KV/RangeStream", kv.get_message(b"big/1")),
     }[kind]
     flags = [f"--max-client-bytes-per-second={BYTES_PER_SECOND}"]
     with limited_node(raftd, tmp_path, clock, flags) as node, RawConnection(node.client_port, source=OTHER) as raw:
         raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
-        if kind == "range stream":
-            kv.put(node, b"big/1", bytes(VALUE_BYTES))
         assert raw.ping()
         node.pause()  # all are admitted before the first response is charged
         streams = [raw.open(path, h2c.grpc_frame(message), end=kind != "watch") for _ in range(STREAMS)]
         node.resume()
         assert raw.ping()
-        if kind != "range stream":
-            kv.put(node, b"big/1", bytes(VALUE_BYTES))
-            assert raw.call(kv.RANGE, kv.get_message(b"small")).code == 0, "events do not use up the tokens of requests"
+        kv.put(node, b"big/1", bytes(VALUE_BYTES))
+        assert raw.call(kv.RANGE, kv.get_message(b"small")).code == 0, "events do not use up the tokens of requests"
 
         def count_values():
             assert raw.ping()
             return sum(len(raw.answers[stream].body) > VALUE_BYTES for stream in streams if stream in raw.answers)
 
         assert_paced(clock, count_values, STREAMS, BYTES_PER_SECOND / VALUE_BYTES)
+
+
+def test_a_range_stream_is_delayed_to_the_byte_rate_and_loses_nothing(raftd, tmp_path, clock):
+    keys, flags = 30, [f"--max-client-bytes-per-second={BYTES_PER_SECOND}"]  # more than one message
+    with limited_node(raftd, tmp_path, clock, flags) as node, RawConnection(node.client_port, source=OTHER) as raw:
+        for number in range(keys):
+            kv.put(node, b"big/%d" % number, bytes(VALUE_BYTES))
+            clock.advance(1)
+        stream = raw.open("/etcdserverpb.KV/RangeStream", h2c.grpc_frame(kv.get_message(b"big/") + h2c.field(2, b"big0")))
+        raw.send(b"".join(frame(WINDOW_UPDATE, 0, each, struct.pack(">I", 1 << 30)) for each in (0, stream)))
+
+        def count_values():
+            assert raw.ping()
+            return len(raw.answers[stream].body) // VALUE_BYTES if stream in raw.answers else 0
+
+        assert_paced(clock, count_values, keys, BYTES_PER_SECOND / VALUE_BYTES)
+        assert raw.answer(stream).code == 0
 
 
 @pytest.mark.parametrize("streams", [1, STREAMS])

@@ -134,17 +134,28 @@ def test_a_stalled_backup_without_valid_credentials_gets_no_later_data(raftd, tm
             assert read_stream(stalled).count(SECRET) == 0
 
 
-def test_queued_range_streams_without_a_user_get_no_later_data(raftd, tmp_path, clock):
+@pytest.mark.parametrize("has_login", [False, True])
+def test_queued_range_streams_without_permission_get_no_later_data(raftd, tmp_path, clock, has_login):
     with servers.Cluster(raftd, 3, tmp_path, flags=FLAGS, clock=clock) as cluster, contextlib.ExitStack() as stack:
         servers.wait_version_raised(cluster)
         clock.set_slowdown(10)  # the leader stays while a member is paused
         leader, late = cluster.leader(), cluster.followers()[0]
         leader.call(kv.PUT, kv.put_message(b"/large", bytes(1 << 18)))
+        if has_login:
+            leader.call(AUTH + "UserAdd", field(1, "former") + field(2, OTHER_PASSWORD))
+            leader.call(AUTH + "UserGrantRole", field(1, "former") + field(2, "root"))
+            enable_auth(leader)
+            leader.metadata = {"token": log_in(leader)}
+            late.metadata = {"token": log_in(late, OTHER_PASSWORD, "former")}
         channels = [stack.enter_context(late.channel()) for _ in range(100)]
         for channel in channels:
             kv.get(channel, b"/secret")
         late.pause()
-        enable_and_write_secret(leader)
+        if has_login:
+            leader.call(AUTH + "UserRevokeRole", field(1, "former") + field(2, "root"))
+            leader.call(kv.PUT, kv.put_message(b"/secret", SECRET))
+        else:
+            enable_and_write_secret(leader)
         for channel in channels:
             channel.send("/etcdserverpb.KV/RangeStream", kv.get_message(b"/", serializable=True) + field(2, b"0"))
         late.resume()
