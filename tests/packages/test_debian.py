@@ -203,7 +203,7 @@ def test_a_single_member_is_upgraded_and_its_data_outlives_a_purge(machine):
 
 
 def test_an_upgrade_from_0_3_0_enables_the_renewal_and_the_signer(shared, tmp_path):
-    shutil.copy(programs.peer("raftctl-d41f0b5"), shared / "raftctl-0.3.0")
+    programs.copy_for_all(programs.peer("raftctl-d41f0b5"), shared / "raftctl-0.3.0")
     released = f"{SHARED}/raftctl-0.3.0"
     with containers.machines(["a", "b"], tmp_path, shared) as (a, b):
         a.run(f"{install_command()}\n{released} init a {a.address}")
@@ -496,7 +496,7 @@ def test_the_recovery_guide_brings_every_kind_of_machine_back(shared, tmp_path):
 @pytest.mark.parametrize(("release", "commit", "units"), [("0.3.0", "d41f0b5", ()), ("0.4.0", "cd66bab", ("members", "renew", "signer"))])
 def test_machines_of_a_release_follow_the_members_after_an_upgrade(shared, tmp_path, release, commit, units):
     for name in ("raftd", "raftfs", "raftctl"):
-        shutil.copy(programs.peer(f"{name}-{commit}"), shared / f"{name}-{release}")
+        programs.copy_for_all(programs.peer(f"{name}-{commit}"), shared / f"{name}-{release}")
     for directory in "old", "units":
         shutil.rmtree(shared / directory, ignore_errors=True)
     for unit in units:

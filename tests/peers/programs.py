@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Finds the third-party programs that tests run. A missing one skips the test."""
 
+import os
 import shutil
 
 import pytest
@@ -18,3 +19,10 @@ def peer(name):
 def any_etcdctl():
     """Returns the path of an etcdctl, for a test that works with every version from 3.4 on."""
     return shutil.which("etcdctl") or servers.find_peer("etcdctl-3.7.1") or pytest.skip("no etcdctl (Debian: etcd-client)")
+
+
+def copy_for_all(program, target):
+    """Copies a program so that every user can run it, whatever the umask of its build. Returns the path of the copy."""
+    copy = shutil.copy(program, target)
+    os.chmod(copy, 0o755)
+    return copy

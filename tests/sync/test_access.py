@@ -9,6 +9,7 @@ import stat
 import subprocess
 import tempfile
 
+import programs
 import pytest
 import raftctl
 from conftest import NOBODY, mounted, needs_mounts, needs_root, once, refusal
@@ -151,7 +152,7 @@ def test_a_user_outside_the_group_of_a_directory_passes_it_on_or_says_so(node, p
     with tempfile.TemporaryDirectory() as name:
         top = pathlib.Path(name)
         shell(f"chmod 755 .; mkdir etc; chgrp {GROUP} etc; chmod 2750 etc; setfacl -m u:{NOBODY}:rwx,d:u:{NOBODY}:rwx etc", top)
-        command = [shutil.copy(raftctl.find(), top), *raftctl.command(node, "sync", "/app", top / "etc/app", "--once", *mode)[1:]]
+        command = [programs.copy_for_all(raftctl.find(), top), *raftctl.command(node, "sync", "/app", top / "etc/app", "--once", *mode)[1:]]
 
         def run(files):
             publish(files)

@@ -36,7 +36,7 @@ def volume(node):
     with tempfile.TemporaryDirectory() as name:
         top = pathlib.Path(name)
         top.chmod(0o755)
-        program, home = shutil.copy(raftctl.find(), top), fill(top / "volume", {})
+        program, home = programs.copy_for_all(raftctl.find(), top), fill(top / "volume", {})
         os.chown(home, 0, GROUP)
         home.chmod(0o2775)
 

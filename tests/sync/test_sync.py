@@ -150,7 +150,7 @@ def test_an_unprivileged_user_syncs_a_read_only_tree(node, tmp_path):
     with tempfile.TemporaryDirectory() as name:
         home = pathlib.Path(name)
         os.chown(home, 65534, 65534)
-        command = [shutil.copy(raftctl.find(), home), *raftctl.command(node, "sync", "/app", home / "app", "--once")[1:]]
+        command = [programs.copy_for_all(raftctl.find(), home), *raftctl.command(node, "sync", "/app", home / "app", "--once")[1:]]
         for text in "123":
             (source / "locked/key").write_text(text)
             (source / "locked/key").chmod(0o400)
