@@ -116,6 +116,7 @@ int main(int argc, char **argv)
         printf("raftfs %s\n", PACKAGE_VERSION);
         return 0;
     }
+    signal(SIGCHLD, SIG_DFL); /* an inherited SIG_IGN would discard the exit status of every child */
     log_init("raftfs");
     if (!conf.foreground)
         log_set_level(LOG_WARNING); /* the terminal is somebody else's */

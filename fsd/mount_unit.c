@@ -50,7 +50,6 @@ static bool run_quietly(const char *const argv[])
     pid_t pid;
 
     sigemptyset(&none);
-    signal(SIGCHLD, SIG_DFL);
     posix_spawnattr_init(&attributes);
     posix_spawnattr_setsigmask(&attributes, &none);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import tempfile
 
+import programs
 import pytest
 from conftest import PATIENT, SHELL_SECONDS, read, sh
 
@@ -60,7 +61,7 @@ def as_user(raftfs):
     """
     top = pathlib.Path(tempfile.mkdtemp(prefix="raftfs-user."))
     top.chmod(0o755)
-    shutil.copy(raftfs, top / "raftfs")
+    programs.copy_for_all(raftfs, top / "raftfs")
     (top / "home" / "mnt").mkdir(parents=True)
     os.chown(top / "home", NOBODY, NOBODY)
     os.chown(top / "home" / "mnt", NOBODY, NOBODY)
@@ -94,6 +95,23 @@ def test_an_unprivileged_user_can_mount(store, prefix, as_user):
         cmp /etc/passwd d/passwd"""
     )
     assert (done.stdout, done.returncode) == ("f -rw-r----- nobody nogroup\nd drwx------ nobody nogroup\n", 0), done
+
+
+@needs_root
+def test_an_unprivileged_caller_that_ignores_sigchld_replaces_a_dead_mount(store, prefix, as_user):
+    mount = f"../raftfs -o prefix={prefix},{PATIENT} {store.leader().client_url} mnt"
+    done = as_user(
+        f"""set -e
+        {mount} -f &
+        until mountpoint -q mnt; do kill -0 $!; sleep 0.01; done
+        echo v > mnt/f
+        kill -KILL $!
+        wait
+        env --ignore-signal=CHLD {mount}
+        trap 'fusermount3 -u mnt' EXIT
+        cat mnt/f"""
+    )
+    assert (done.stdout, done.returncode) == ("v\n", 0), done
 
 
 @needs_root
