@@ -13,6 +13,8 @@ import servers
 import syncing
 from waiting import wait_until
 
+pytest.register_assert_rewrite("injection")
+
 CHECK = "--check=! grep broken limit"
 COUNT_RELOADS = "--reload=echo $RAFTFS_REVISION >> reloads"
 NOBODY = 65534

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""sync is killed before each call that changes a file, and each such call fails once with ENOSPC."""
+"""Injects a fault into each call of sync that changes a file. Each kind of fault has its own test program, because it is slow."""
 
 import contextlib
 import itertools
@@ -102,16 +102,7 @@ def assert_reports(store, host, state):
         assert syncing.states(store)[name] == state
 
 
-@pytest.mark.parametrize(
-    ("is_bad", "fault"),
-    [
-        pytest.param(False, "kill", id="good-kill", marks=pytest.mark.full),
-        pytest.param(False, "enospc", id="good-enospc"),
-        pytest.param(True, "kill", id="failing-reload-kill"),
-        pytest.param(True, "enospc", id="failing-reload-enospc", marks=pytest.mark.full),
-    ],
-)
-@pytest.mark.parametrize(
+each_mode = pytest.mark.parametrize(
     ("mode", "is_first"),
     [
         *itertools.product(["exchange", "in-place", "file"], [True, False]),
@@ -121,7 +112,10 @@ def assert_reports(store, host, state):
     ],
     ids=str,
 )
-def test_the_last_good_version_runs_after_a_fault_at_any_step(stores, library, tmp_path, mounts, request, mode, is_first, is_bad, fault):
+
+
+def check_each_step(stores, library, tmp_path, mounts, request, mode, is_first, is_bad, fault):
+    """Injects the fault at each step in turn. The last good version must run afterwards."""
     old_store, new_store = stores
     stride = STRIDE * (3 if mode in ("render", "apart", "image") else 1)  # most of their steps are those of another mode
     for number in itertools.count(1 + sum(request.node.name.encode()) % STRIDE, stride):
