@@ -10,6 +10,7 @@
 #include "fskeys/holder.h"
 #include "fskeys/ns.h"
 #include "fskeys/ranges.h"
+#include "fskeys/wait_queue.h"
 #include "net/grpc/grpc_text.h"
 #include "net/socket/url.h"
 #include "proto/fields.h"
@@ -93,6 +94,45 @@ static void try_ranges(struct slice in)
     buf_fini(&second);
 }
 
+/* Each line is an entry: one byte for its owner and create revision, then its value. A queue that is not empty has a holder. */
+static void try_wait_queue(struct slice in)
+{
+    enum { ENTRIES_MAX = 8, OWNERS = 4 };
+    Etcdserverpb__RangeResponse response = ETCDSERVERPB__RANGE_RESPONSE__INIT;
+    Mvccpb__KeyValue kvs[ENTRIES_MAX], *list[ENTRIES_MAX];
+    struct buf prefix = {0}, keys[ENTRIES_MAX] = {0};
+    const struct wait_queue_entry *holder;
+    struct wait_queue queue;
+    size_t count = 0;
+
+    wait_queue_prefix(slice_of_text("/file"), true, &prefix);
+    for (; in.len && count < ENTRIES_MAX; count++) {
+        const uint8_t *end = memchr(in.data + 1, '\n', in.len - 1);
+        size_t len = end ? (size_t)(end - in.data) : in.len;
+        wait_queue_entry_key(buf_slice(&prefix), 1, in.data[0] % OWNERS, count, &keys[count]);
+        mvccpb__key_value__init(&kvs[count]);
+        kvs[count].key = field_of_slice(buf_slice(&keys[count]));
+        kvs[count].value = field_of_slice(slice_of(in.data + 1, len - 1));
+        kvs[count].create_revision = in.data[0] / OWNERS;
+        list[count] = &kvs[count];
+        in = end ? slice_of(end + 1, in.len - len - 1) : slice_of(NULL, 0);
+    }
+    response.kvs = list;
+    response.n_kvs = count;
+    wait_queue_read(&queue, &response, buf_slice(&prefix));
+    INVARIANT(queue.count == count);
+    for (size_t i = 0; i < count; i++) {
+        const struct wait_queue_entry *blocker = wait_queue_blocker(&queue, &queue.list[i]);
+        INVARIANT(!blocker || blocker->is_held || blocker->create_rev <= queue.list[i].create_rev);
+    }
+    holder = wait_queue_find_holder(&queue, slice_of(NULL, 0), &ALL_BYTES(RANGE_EXCLUSIVE));
+    INVARIANT((holder != NULL) == (count > 0));
+    wait_queue_fini(&queue);
+    for (size_t i = 0; i < count; i++)
+        buf_fini(&keys[i]);
+    buf_fini(&prefix);
+}
+
 /* A holder that was decoded has the same process after it is encoded again. */
 static void try_holder(struct slice in)
 {
@@ -173,6 +213,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     try_name(slice_of(data, size), false);
     try_name(slice_of(data, size), true);
     try_ranges(slice_of(data, size));
+    try_wait_queue(slice_of(data, size));
     try_holder(slice_of(data, size));
     try_lease_owner(slice_of(data, size));
     try_text_file(slice_of(data, size));
