@@ -273,37 +273,35 @@ static void a_rejected_staged_rollback_does_not_drop_another_of_its_revision(voi
     close_node();
 }
 
-static void a_staged_rollback_gets_a_budget(void **state)
+static void publish_with_staged_undo(void)
 {
     struct buf txn = {0};
 
-    (void)state;
     begin_at(LEVEL_0_4);
     stage_undo();
     add_put(&txn, slice_of_text("/app/a"), slice_of_text("new"));
     add_staged_pending(&txn, "/app/");
     propose(COMMAND_TXN, buf_slice(&txn));
+    buf_fini(&txn);
+}
+
+static void a_staged_rollback_gets_a_budget(void **state)
+{
+    (void)state;
+    publish_with_staged_undo();
     pass(SECONDS + 10);
     assert_true(has("/app/a", "old") && !count_pending());
-    buf_fini(&txn);
     close_node();
 }
 
 static void a_chunk_that_was_written_after_the_pending_key_does_not_run(void **state)
 {
-    struct buf txn = {0};
-
     (void)state;
-    begin_at(LEVEL_0_4);
-    stage_undo();
-    add_put(&txn, slice_of_text("/app/a"), slice_of_text("new"));
-    add_staged_pending(&txn, "/app/");
-    propose(COMMAND_TXN, buf_slice(&txn));
+    publish_with_staged_undo();
     put_chunk();
     pass(SECONDS + 10);
     assert_true(has("/app/a", "new") && !count_pending());
     assert_non_null(event_of(NODE_ROLLBACK_FAILED));
-    buf_fini(&txn);
     close_node();
 }
 
