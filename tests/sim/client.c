@@ -53,7 +53,7 @@ static void finish(struct client *c, enum status st)
 static bool has_cause(const struct run *run, const struct sim_member *m, const struct op *op, enum status st)
 {
     switch (st) {
-    case ST_TOO_MANY_REQUESTS: /* every run has tiny queues */
+    case ST_TOO_MANY_REQUESTS: /* any queue can be full; the check of progress needs it to drain */
     case ST_CORRUPT:           /* rules_on_corruption */
     case ST_COMPACTED:         /* check_compacted */
         return true;

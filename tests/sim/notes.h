@@ -2,6 +2,7 @@
 /*
  * The notes record every change of a run, because the stores drop compacted history. The first member that applies a revision supplies
  * its notes, and every other member must make the same changes.
+ * Taking notes is part of the workload: like a watch, it can find corruption in a store, and clients build their deltas from the notes.
  */
 #ifndef TESTS_SIM_NOTES_H
 #define TESTS_SIM_NOTES_H
