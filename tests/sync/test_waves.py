@@ -233,7 +233,7 @@ MODES = [pytest.param("--in-place", marks=pytest.mark.full), pytest.param(RENDER
 
 @pytest.mark.parametrize("mode", MODES)
 def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking, host_clock, mode):
-    (host,) = fleet("a", mode, clock=host_clock)
+    (host,) = fleet("a", mode, "--exec-timeout=1d", clock=host_clock)  # a health check may be running when the clock jumps
     publisher = soaking()
     node.kill9()
     host_clock.advance(3601)
