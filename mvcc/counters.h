@@ -16,5 +16,7 @@ struct mvcc_counters {
 struct mvcc_counters *mvcc_counters(struct mvcc *s);
 /* Estimates the bytes of the segments that hold compacted records, and that a rewrite would free. */
 uint64_t mvcc_dead_bytes(const struct mvcc *s);
+/* Estimates the part of them that is in segments which are worth a rewrite, whether or not the disk has room for one. */
+uint64_t mvcc_reclaimable_bytes(const struct mvcc *s);
 
 #endif

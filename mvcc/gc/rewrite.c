@@ -169,6 +169,16 @@ static bool is_mostly_dead(const struct mvcc *s, size_t at)
            is_worth_rewriting(s, segment_get_garbage(seg)->bytes, segment_file_bytes(seg));
 }
 
+uint64_t mvcc_reclaimable_bytes(const struct mvcc *s)
+{
+    uint64_t bytes = 0;
+
+    for (size_t i = 0; i < s->segments.count; i++)
+        if (!must_stay(s, i) && is_mostly_dead(s, i))
+            bytes += segment_file_bytes(s->segments.list[i]) - alive_bytes(s->segments.list[i]);
+    return bytes;
+}
+
 /*
  * Returns how many adjacent segments from index `at` on fit into one. The first only has to fit into the free space. The size is
  * limited because sources and result exist side by side: a segment that is made now must still be rewritable when space is scarce.

@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
+#include "mvcc/counters.h"
 #include "raftd/node/compaction/kept_hashes.h"
 #include "raftd/node/compaction/space_monitor.h"
 #include "raftd/node/compaction/space_pressure.h"
@@ -265,13 +266,14 @@ static bool can_measure_live_size(const struct node *n)
            (mvcc_is_trimmed(n->state.store) || PLANTED(held_counts_as_alive));
 }
 
+/* Reclaiming also ends when the disk has no room for a rewrite. The history that then remains is not live data. */
 static void measure_live_size(struct node *n)
 {
     struct compaction *c = n->compaction;
-    uint64_t used, quota, since = apply_bytes(n) - c->bytes_at_compaction;
+    uint64_t used, quota, excluded = apply_bytes(n) - c->bytes_at_compaction + mvcc_reclaimable_bytes(n->state.store);
 
     node_get_sizes(n, &used, &quota);
-    c->alive_bytes = used > since ? used - since : 0;
+    c->alive_bytes = used > excluded ? used - excluded : 0;
     c->is_unsettled = false;
 }
 
