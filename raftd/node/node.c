@@ -412,7 +412,7 @@ void node_get_activity(const struct node *n, struct node_activity *ret_activity)
     wal_get_stats(n->options.wal, &wal);
     *ret_activity = (struct node_activity){
         .writes_log = wal_durable(n->options.wal) < n->disk->log.last_ticket,
-        .applies = raft.applied < raft.last || node_has_pending_work(n) || n->upgrade->is_republishing,
+        .applies = raft.applied < raft.last || node_has_pending_work(n) || version_upgrade_is_pending(n),
         .writes_checkpoint = storage_has_to_seal(n),
         .compacts = node_is_reclaiming(n, mvcc_revision(n->state.store)),
         .transfers_snapshot = !TAILQ_EMPTY(&n->snapshots->senders) || !TAILQ_EMPTY(&n->snapshots->receivers),

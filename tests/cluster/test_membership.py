@@ -188,10 +188,10 @@ def test_members_come_and_go_while_clients_write(cluster):
             assert wait_removed(cluster, old) == 0
             writers.wait_for_more(50)
         writers.__exit__()
-        cluster.wait_idle()
-        writers.check(joined)
         names = {"new0", "new1", "new2"}
         cluster.tick_until("all publish themselves", lambda: {member.name for member in members.members(joined[0]).values()} == names)
+        cluster.wait_idle()
+        writers.check(joined)
 
 
 @pytest.mark.parametrize("state", ["new", "existing"])

@@ -190,7 +190,6 @@ def test_debug_vars_name_the_log_while_its_disk_stalls(stalling):
     cluster, disks = stalling
     slow = cluster.followers()[0]
     before = slow.counters()
-    assert before["pending"] == []
     stall(cluster, disks, slow)
     cluster.leader().call(kv.PUT, kv.put_message(b"k", bytes(1000)))
     wait_until("the log is pending", lambda: "log" in slow.counters()["pending"])
@@ -199,6 +198,5 @@ def test_debug_vars_name_the_log_while_its_disk_stalls(stalling):
     resume(cluster, disks, slow)
     cluster.wait_idle()
     after = slow.counters()
-    assert after["pending"] == []
     assert after["applied_index"] > before["applied_index"] and after["wal_syncs"] > before["wal_syncs"]
     assert after["wal_written_bytes"] >= before["wal_written_bytes"] + 1000

@@ -238,3 +238,10 @@ void version_upgrade_step(struct node *n)
     if (next)
         raise_version(n, next);
 }
+
+bool version_upgrade_is_pending(const struct node *n)
+{
+    const struct version_upgrade *own = n->upgrade;
+
+    return own->is_republishing || (n->last_status.leader && (!own->is_published || may_be_unknown(n) || next_version(n) > n->level_min));
+}

@@ -19,6 +19,8 @@ struct version_upgrade {
 
 /* Takes the next step of an upgrade. Called on every tick, and after a change of the members. */
 void version_upgrade_step(struct node *n);
+/* Returns whether this member is publishing its attributes, or locking older programs out so that the version can be raised. */
+bool version_upgrade_is_pending(const struct node *n);
 /* Ends the process if this program is too old to apply the entry. Returns false if the entry has to wait for version_is_persisted. */
 bool version_upgrade_admits(struct node *n, const struct raft_entry *e) MUST_CHECK;
 /* Notes that a member has published its attributes. has_old_hold: it does not know the newest hold. */

@@ -265,6 +265,40 @@ static void timestamps_increase_across_keys_while_a_member_is_old(void **state)
     node_cluster_fini(&c);
 }
 
+static bool is_any_member_busy(void)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        struct node_activity now;
+
+        node_get_activity(c.nodes[i].node, &now);
+        if (now.applies)
+            return true;
+    }
+    return false;
+}
+
+/* Between the entries of an upgrade, the logs are applied and only a proposal or the write of a file is in progress. */
+static void members_are_not_idle_before_the_upgrade_is_complete(void **state)
+{
+    (void)state;
+    begin(LEVEL_0_2, LEVEL_0_2, 0);
+    assert_false(is_any_member_busy());
+    node_cluster_kill(&c, 2);
+    c.nodes[2].level = LEVEL_0_2;
+    c.nodes[2].stays_open = true;
+    node_cluster_start(&c, 2);
+    node_cluster_steps(&c, ENOUGH);
+    assert_true(is_any_member_busy());
+    node_cluster_publish(&c, 2);
+    node_cluster_steps(&c, ENOUGH);
+    assert_true(is_any_member_busy());
+    c.nodes[2].stays_open = false;
+    node_cluster_steps(&c, ENOUGH);
+    check_all_at(LEVEL_0_2);
+    assert_false(is_any_member_busy());
+    node_cluster_fini(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -276,6 +310,7 @@ int main(void)
         cmocka_unit_test(a_member_that_missed_the_raise_announces_what_an_old_version_dropped),
         cmocka_unit_test(a_restart_after_the_raise_costs_one_announcement),
         cmocka_unit_test(timestamps_increase_across_keys_while_a_member_is_old),
+        cmocka_unit_test(members_are_not_idle_before_the_upgrade_is_complete),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
