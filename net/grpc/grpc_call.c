@@ -542,11 +542,14 @@ bool grpc_call_is_started(const struct grpc_call *call)
     return call->started;
 }
 
-void grpc_call_hold(struct grpc_call *call)
+bool grpc_call_hold_if_full(struct grpc_call *call)
 {
-    INVARIANT(call->method->on_writable && !answers_stream(call));
+    if (answers_stream(call) || !is_full(call))
+        return false;
+    INVARIANT(call->method->on_writable);
     if (call->sc && !call->finished)
         requests_hold(call);
+    return true;
 }
 
 /* A unary response waits for its status, and goes out with it. A stream is charged as it is sent. */

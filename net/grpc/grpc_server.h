@@ -170,8 +170,8 @@ void grpc_call_take_message(struct grpc_call *call, struct buf *message);
 bool grpc_call_is_full(struct grpc_call *call);
 /* Of a stream that loses nothing by waiting: while the server has STREAMS_UNSENT_BYTES unsent and the client does not read, it is full much sooner. */
 void grpc_call_be_frugal(struct grpc_call *call);
-/* on_writable is called when the connection has room. Only for unary methods that have one. */
-void grpc_call_hold(struct grpc_call *call);
+/* Holds a full unary call and returns true; on_writable is called when the connection has room. A stream paces itself instead. */
+bool grpc_call_hold_if_full(struct grpc_call *call) MUST_CHECK;
 
 /*
  * Within on_message, for who cannot judge the message yet: it, and what comes behind it, is given anew by grpc_server_go_on with that number, which is not 0.

@@ -249,13 +249,11 @@ static void resume(struct deferred_call *w)
 
 /*
  * Holds the read while its client is not reading: one read index completes many reads at once, and all their responses may be large. A
- * later read is still linearizable. A stream paces itself, and cannot be held.
+ * later read is still linearizable.
  */
 static void resume_or_hold(struct deferred_call *w)
 {
-    if (!(api_method_of(w->call)->flags & METHOD_SERVER_STREAMS) && grpc_call_is_full(w->call))
-        grpc_call_hold(w->call);
-    else
+    if (!grpc_call_hold_if_full(w->call))
         resume(w);
 }
 

@@ -14,13 +14,19 @@ static const Etcdserverpb__RangeRequest *see_range(struct api *a, struct slice m
     return (const Etcdserverpb__RangeRequest *)proto_view(&etcdserverpb__range_request__descriptor, message, 0, &a->arena);
 }
 
+/* Returns true if the call waits until the records of the first batch are in memory. */
+static bool defer_for_first_batch(struct api *a, struct grpc_call *call, struct slice message, struct kv_range *x, api_handler *then_fn)
+{
+    return api_should_prefetch(a) && api_defer_for_prefetch(a, call, message, kv_range_prefetch(x, KV_RANGE_SLICE_KEYS, NULL), then_fn);
+}
+
 /* Most reads are one slice, and answered at once. Takes x; then_fn gets the message when it is to be read again. */
 static void read_in_slices(struct api *a, struct grpc_call *call, struct slice message, struct kv_range *x, api_handler *then_fn)
 {
     enum status st;
     bool is_long, is_txn = x->txn != NULL;
 
-    if (api_should_prefetch(a) && api_defer_for_prefetch(a, call, message, kv_range_prefetch(x, KV_RANGE_SLICE_KEYS, NULL), then_fn))
+    if (defer_for_first_batch(a, call, message, x, then_fn))
         return;
     st = kv_range_step(x, KV_RANGE_SLICE_KEYS, api_response_buffer(a));
     is_long = st == ST_OK && !kv_range_is_done(x);
@@ -88,8 +94,7 @@ static void answer_range_stream(struct api *a, struct grpc_call *call, struct sl
     INVARIANT(r != NULL); /* it was decoded before */
     node_get_header(a->node, &h);
     kv_range_init(&x, node_store(a->node), &h, r);
-    if (!api_should_prefetch(a) ||
-        !api_defer_for_prefetch(a, call, message, kv_range_prefetch(&x, KV_RANGE_SLICE_KEYS, NULL), answer_range_stream)) {
+    if (!defer_for_first_batch(a, call, message, &x, answer_range_stream)) {
         a->counters.ranges++;
         api_range_stream(a, call, &x);
     }
