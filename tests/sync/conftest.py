@@ -3,10 +3,12 @@
 
 import contextlib
 import os
+import pathlib
 import subprocess
 
 import kv
 import network
+import preload
 import pytest
 import raftctl
 import servers
@@ -18,6 +20,9 @@ pytest.register_assert_rewrite("injection")
 CHECK = "--check=! grep broken limit"
 COUNT_RELOADS = "--reload=echo $RAFTFS_REVISION >> reloads"
 NOBODY = 65534
+# Between them, a file is kept, replaced, removed and added, and a directory becomes a file.
+OLD = {"limit": "old", "same.conf": "same", "kind/gone": "old"}
+NEW = {"limit": "new", "same.conf": "same", "kind": "new", "new/added.conf": "new"}
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 needs_mounts = pytest.mark.skipif(
@@ -67,6 +72,29 @@ def start(tmp_path):
         yield lambda store, name, *options, **how: stack.enter_context(
             contextlib.closing(syncing.Sync(store, tmp_path, name, *options, **how))
         )
+
+
+@pytest.fixture(scope="module")
+def stores(raftd, tmp_path_factory):
+    """A store with OLD and one with NEW, so that no round has to publish."""
+    with contextlib.ExitStack() as stack:
+        nodes = [stack.enter_context(servers.Node(raftd, tmp_path_factory.mktemp("store"))) for _ in range(2)]
+        put(nodes[1], b"/later", b"")
+        for node, files in zip(nodes, (OLD, NEW), strict=True):
+            raftctl.run(node, "publish", syncing.fill(tmp_path_factory.mktemp("source"), files), "/app")
+        yield nodes
+
+
+@pytest.fixture(scope="module")
+def library(tmp_path_factory):
+    """The preloaded library that injects faults."""
+    return preload.build(pathlib.Path(__file__).with_name("failing_writes.c"), tmp_path_factory.mktemp("preload"))
+
+
+@pytest.fixture
+def mounts():
+    with contextlib.ExitStack() as stack:
+        yield stack
 
 
 def visible(directory):

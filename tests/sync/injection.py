@@ -4,23 +4,18 @@
 import contextlib
 import itertools
 import os
-import pathlib
 import signal
 import subprocess
 
 import preload
 import pytest
 import raftctl
-import servers
 import syncing
 import tiers
-from conftest import mounted, needs_mounts, once, put, visible
+from conftest import NEW, OLD, mounted, needs_mounts, once, visible
 from syncing import describe, fill
 from waiting import wait_until
 
-# Between them, a file is kept, replaced, removed and added, and a directory becomes a file.
-OLD = {"limit": "old", "same.conf": "same", "kind/gone": "old"}
-NEW = {"limit": "new", "same.conf": "same", "kind": "new", "new/added.conf": "new"}
 PACKAGE = {"limit": "package's limit", "other": "package's other"}
 MODES = {"exchange": [], "in-place": ["--in-place"], "file": [], "render": ['--render=cp -R . "$RAFTFS_OUTPUT"']}
 MODES["reuse"] = []  # an exchange that takes the unchanged file from previous/
@@ -29,28 +24,6 @@ MODES["image"] = []  # an exchange of a directory that overlayfs cannot rename
 STRIDE = tiers.size(23, 1)
 REPORT_STRIDE = 8
 HOST_NUMBERS = itertools.count()
-
-
-@pytest.fixture(scope="module")
-def stores(raftd, tmp_path_factory):
-    """A store with OLD and one with NEW, so that no round has to publish."""
-    with contextlib.ExitStack() as stack:
-        nodes = [stack.enter_context(servers.Node(raftd, tmp_path_factory.mktemp("store"))) for _ in range(2)]
-        put(nodes[1], b"/later", b"")
-        for node, files in zip(nodes, (OLD, NEW), strict=True):
-            raftctl.run(node, "publish", fill(tmp_path_factory.mktemp("source"), files), "/app")
-        yield nodes
-
-
-@pytest.fixture(scope="module")
-def library(tmp_path_factory):
-    return preload.build(pathlib.Path(__file__).with_name("failing_writes.c"), tmp_path_factory.mktemp("preload"))
-
-
-@pytest.fixture
-def mounts():
-    with contextlib.ExitStack() as stack:
-        yield stack
 
 
 class Host:

@@ -3,7 +3,6 @@
 
 import itertools
 import os
-import pathlib
 import signal
 import subprocess
 
@@ -183,11 +182,6 @@ def children(pid):
 
 
 # ---- earlier releases ----
-
-
-@pytest.fixture(scope="module")
-def library(tmp_path_factory):
-    return preload.build(pathlib.Path(__file__).with_name("failing_writes.c"), tmp_path_factory.mktemp("preload"))
 
 
 @pytest.mark.parametrize(
