@@ -186,7 +186,10 @@ static bool disk_has(const struct sim_member *m, const struct wal_state *w, raft
             (!term || w->entries[index - w->begin_index - 1]->term == term));
 }
 
-/* A log contains a committed entry exactly if it is at least as up-to-date as that entry (Raft paper, 5.4.1). */
+/*
+ * A log that contains an entry is at least as up-to-date as that entry (Raft paper, 5.4.1). The converse holds if the entry was committed
+ * in its own term. For any other entry, the result can be a false yes.
+ */
 static bool has_ever_stored(const struct member_watch *w, raft_index index, raft_term term)
 {
     return term < w->stored_term || (term == w->stored_term && index <= w->stored_index);
