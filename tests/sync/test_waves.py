@@ -133,6 +133,18 @@ def test_unfit_hosts_neither_block_nor_prove_and_some_may_fail(node, fleet, star
     assert all(error.count(line) == 1 for line in lines), error
 
 
+def test_a_failing_service_that_cannot_reload_fails_publish_without_a_rollback(node, fleet, start, tmp_path):
+    fleet("a")
+    b = start(node, "b", HEALTH, "--health-interval=50ms", "--reload=test ! -e ill")
+    wait_states(node, dict.fromkeys("ab", "applied"))
+    (b.home / "ill").touch()
+    wait_until("b is unhealthy", lambda: syncing.hosts(node)["b"]["health"] == "failing")
+    command = raftctl.command(node, "publish", fill(tmp_path / "next", TWO), "/app", "--wait")
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.returncode == 1 and "not covered: host b has the files, but has not loaded them" in done.stderr, done
+    assert "only 1 of 2 hosts" in done.stderr and (stored(node), visible(b.dir)) == ("2", TWO)
+
+
 def test_a_missing_host_does_not_fail_waves_that_have_nothing_to_change(node, fleet, roll):
     fleet("a")
     put(node, b"rollout:/app//gone", b"{}")

@@ -231,12 +231,18 @@ def judge_check_only(p):
         yield f"Truth: --check-only exited with {p.status}, and the store has {p.stored}"
 
 
+def may_be_uncovered(p, host):
+    is_outside = p.change.mode == CHECK_ONLY and (host.plan.release != CURRENT or not is_below(host.plan.path, APP))
+    is_struck = host is p.victim and p.fault != CRASH
+    is_hurried = p.change.max_failed and p.change.fault == FREEZE  # the short --wait-timeout can hit any host
+    fails_again = host not in p.healthy_before and any(has_flaw(files, INVALID, FATAL, HANG) for files in p.loads(host))
+    return host.plan.condition in (MISSING, PICKY) or is_outside or is_struck or is_hurried or fails_again
+
+
 def judge_excuses(p):
     for host in p.named("not covered"):
-        is_outside = p.change.mode == CHECK_ONLY and (host.plan.release != CURRENT or not is_below(host.plan.path, APP))
-        if host.plan.condition not in (MISSING, PICKY) and not (host is p.victim and p.fault != CRASH) and not is_outside:
-            if not (p.change.max_failed and p.change.fault == FREEZE):  # the short --wait-timeout can hit any host
-                yield f"Success: {host} is not covered, without a reason"
+        if not may_be_uncovered(p, host):
+            yield f"Success: {host} is not covered, without a reason"
     for host in p.named("not in the waves"):
         if is_below(host.plan.path, APP) and host.plan.release != RELEASE_3 and host.plan.condition != MISSING:
             if p.change.mode != CHECK_ONLY or host.plan.release == CURRENT:
