@@ -15,6 +15,9 @@ from conftest import WAIT_SECONDS, rounds, wait_until, write
 
 KILLS = tiers.size(3, 10)
 PAUSE_SECONDS = 0.002
+# The virtual clock stands still while any writer works. So a writer that is this far ahead rests, and the timers of the others can fire.
+WRITES_AHEAD_MAX = 50
+REST_SECONDS = 0.1
 ELECTION_SECONDS = 1  # raftd's default, which failover must beat. A split vote delays some writes, so the median is checked.
 
 
@@ -25,10 +28,14 @@ class Writer(threading.Thread):
         super().__init__(daemon=True)
         self.key, self.times, self.failure = key, [], None
         self._put, self._stopping, self._clock = put, threading.Event(), clock
+        self._target = 0
 
     def run(self):
         try:
             while not self._stopping.is_set():
+                if len(self.times) >= self._target + WRITES_AHEAD_MAX:
+                    self._stopping.wait(REST_SECONDS)
+                    continue
                 begin = self._clock.now()
                 self._put(b"%d" % (len(self.times) + 1))
                 self.times.append((begin, self._clock.now()))
@@ -37,8 +44,8 @@ class Writer(threading.Thread):
             self.failure = f"write {len(self.times) + 1} of {self.key} after {self._clock.now() - begin:.2f} s: {error!r}"
 
     def wait_for_more(self, more=3):
-        target = len(self.times) + more
-        wait_until(f"{more} writes more of {self.key}", lambda: self.failure or len(self.times) >= target)
+        self._target = len(self.times) + more
+        wait_until(f"{more} writes more of {self.key}", lambda: self.failure or len(self.times) >= self._target)
         assert not self.failure, self.failure
 
     def longest_since(self, moment):
