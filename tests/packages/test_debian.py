@@ -24,6 +24,7 @@ WRITER = f"""
 cat >/usr/local/bin/writer <<'END'
 #!/bin/bash
 while sleep 0.1; do
+    [ ! -e {SHARED}/paused ] || continue
     read -r name </proc/sys/kernel/random/uuid
     echo "$name" >"/mnt/raftfs/load/$name" && echo "$name" >>{SHARED}/acknowledged-$HOSTNAME
 done
@@ -333,9 +334,11 @@ def check_no_write_is_lost(shared, members):
     for member in members:
         goal = len(acknowledged(shared, member.name)) + WRITES_PER_STEP
         wait_until(member.journal, lambda member=member, goal=goal: len(acknowledged(shared, member.name)) >= goal)
+    (shared / "paused").touch()  # on a busy machine, the writers would add files faster than the members can read them
     names = acknowledged(shared)
     for member in members:
         assert member.run("cd /mnt/raftfs/.linearizable/load\nxargs cat", stdin="\n".join(names)).split() == names
+    (shared / "paused").unlink()
 
 
 def served_certificate(member):
