@@ -17,7 +17,7 @@ QUOTA_FLAG = f"--quota-backend-bytes={QUOTA_BYTES}"
 VALUE = b"v" * (100 << 10)
 USED_UP = "event=storage.quota_exceeded"
 LEASE = 7
-NEARLY_STOPPED = 1000
+NEARLY_STOPPED = 100_000  # raftd measures its space every 10 ms, which then takes longer than any wait of a test
 
 
 def accepts(node, key, value=b"1"):
@@ -64,6 +64,7 @@ def test_data_that_is_deleted_while_a_member_measures_it_raises_no_alarm(raftd, 
         servers.wait_version_raised([node])
         channel.call(GRANT, field(1, 100000) + field(2, LEASE))
         with clock.slowed(NEARLY_STOPPED):
+            clock.advance(0.02)  # the next measurement happens now: among the last puts, it would make them wait for timers
             for i in range(QUOTA_BYTES * 5 // 4 // len(VALUE)):
                 channel.call(kv.PUT, kv.put_message(b"data/%d" % i, VALUE) + field(3, LEASE))
             clock.advance(0.2)
