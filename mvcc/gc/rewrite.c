@@ -125,13 +125,18 @@ static uint64_t alive_bytes(struct segment *seg)
     return (uint64_t)((double)segment_file_bytes(seg) * (double)(m->record_count - dead) / (double)m->record_count);
 }
 
+static uint64_t dead_bytes(struct segment *seg)
+{
+    return segment_file_bytes(seg) - alive_bytes(seg);
+}
+
 uint64_t mvcc_dead_bytes(const struct mvcc *s)
 {
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < s->segments.count; i++)
         if (segment_get_garbage(s->segments.list[i])->dead.count)
-            bytes += segment_file_bytes(s->segments.list[i]) - alive_bytes(s->segments.list[i]);
+            bytes += dead_bytes(s->segments.list[i]);
     return bytes;
 }
 
@@ -175,7 +180,7 @@ uint64_t mvcc_reclaimable_bytes(const struct mvcc *s)
 
     for (size_t i = 0; i < s->segments.count; i++)
         if (!must_stay(s, i) && is_mostly_dead(s, i))
-            bytes += segment_file_bytes(s->segments.list[i]) - alive_bytes(s->segments.list[i]);
+            bytes += dead_bytes(s->segments.list[i]);
     return bytes;
 }
 
