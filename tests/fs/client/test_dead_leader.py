@@ -17,7 +17,6 @@ KILLS = tiers.size(3, 10)
 PAUSE_SECONDS = 0.002
 # The virtual clock stands still while any writer works. So a writer that is this far ahead rests, and the timers of the others can fire.
 WRITES_AHEAD_MAX = 50
-REST_SECONDS = 0.1
 ELECTION_SECONDS = 1  # raftd's default, which failover must beat. A split vote delays some writes, so the median is checked.
 
 
@@ -27,14 +26,15 @@ class Writer(threading.Thread):
     def __init__(self, key, put, clock):
         super().__init__(daemon=True)
         self.key, self.times, self.failure = key, [], None
-        self._put, self._stopping, self._clock = put, threading.Event(), clock
-        self._target = 0
+        self._put, self._wakeup, self._clock = put, threading.Event(), clock
+        self._target, self._is_stopped = 0, False
 
     def run(self):
         try:
-            while not self._stopping.is_set():
+            while not self._is_stopped:
                 if len(self.times) >= self._target + WRITES_AHEAD_MAX:
-                    self._stopping.wait(REST_SECONDS)
+                    self._wakeup.wait()
+                    self._wakeup.clear()
                     continue
                 begin = self._clock.now()
                 self._put(b"%d" % (len(self.times) + 1))
@@ -45,6 +45,7 @@ class Writer(threading.Thread):
 
     def wait_for_more(self, more=3):
         self._target = len(self.times) + more
+        self._wakeup.set()
         wait_until(f"{more} writes more of {self.key}", lambda: self.failure or len(self.times) >= self._target)
         assert not self.failure, self.failure
 
@@ -53,7 +54,8 @@ class Writer(threading.Thread):
         return max(end - max(begin, moment) for begin, end in self.times if end > moment)
 
     def stop(self):
-        self._stopping.set()
+        self._is_stopped = True
+        self._wakeup.set()
 
     def end(self):
         self.stop()
