@@ -346,7 +346,9 @@ def replace_parent(host):
 
 
 def wait_with(clock, what, claim):
-    wait_until(what, lambda: claim() or clock.advance(1))
+    """Makes the next scan due. One advance only: a second one could make a liveness probe overdue, and sync would reconnect."""
+    clock.advance(2)
+    wait_until(what, claim)
 
 
 @MODES

@@ -255,12 +255,13 @@ def test_watch_reads_the_reports_again_only_after_a_change(node, clock):
                 return host_problems(json.loads(watcher.stdout.readline()))
 
             try:
-                assert next_problems() == []
-                pages = calls("KV/Range") - calls("Viewer")  # each check for changes is one call of both methods
-                clock.advance(count / 1000)
-                kv.put(node, b"/other", b"")
-                wait_until("three more checks", lambda: next_problems() == [] and calls("Viewer") > 3)
-                assert calls("KV/Range") - calls("Viewer") <= pages + 1
+                with clock.slowed(10):  # a slow response would cause a liveness probe, which is a Range call too
+                    assert next_problems() == []
+                    pages = calls("KV/Range") - calls("Viewer")  # each check for changes is one call of both methods
+                    clock.advance(count / 1000)
+                    kv.put(node, b"/other", b"")
+                    wait_until("three more checks", lambda: next_problems() == [] and calls("Viewer") > 3)
+                    assert calls("KV/Range") - calls("Viewer") <= pages + 1
                 kv.put(node, *host_keys("/app/", "web7", health="failing")[0])
                 wait_until("the failure is shown", lambda: next_problems() == [("hosts_unhealthy", "/app")])
                 kv.delete(node, b"rollout:/app//web7/alive")

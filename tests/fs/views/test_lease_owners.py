@@ -184,7 +184,7 @@ def test_a_holder_that_did_not_create_the_lease_ends_it_but_no_lock_session(shar
         session = f"{timers.session_of_holder(store, prefix, 'lock'):016x}"
         with open(holder.at(".leases/long/hold"), "rb"), open(holder.at(".leases", session, "hold"), "rb"):
             clock.advance(2)
-            holder.counters()
+            holder.pending()  # it waits for the store, so a new loop iteration, with the new time, serves the closes
         assert not exists(holder, "long")
         assert exists(holder, session)
 
