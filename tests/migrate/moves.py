@@ -68,7 +68,7 @@ def sample(version, directory):
     """Unpacks a snapshot that make-samples saved. Returns its path, and what contents.describe() found in that etcd."""
     path = directory / f"etcd-{version}.db"
     path.write_bytes(lzma.decompress((SAMPLES / f"{path.name}.xz").read_bytes()))
-    return path, ast.literal_eval(lzma.decompress((SAMPLES / f"etcd-{version}.expected.xz").read_bytes()).decode())
+    return path, ast.literal_eval(lzma.decompress((SAMPLES / "expected.xz").read_bytes()).decode())
 
 
 def client_options(node):
