@@ -343,7 +343,7 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
         st = segment_sync_names(w->dir, ret_error);
     if (st == ST_OK && rename(tmp, path) < 0)
         st = fail_to_write(ret_error, path, "cannot rename the file");
-    if (st == ST_NO_SPACE)
+    if (st != ST_OK)
         remove_unfinished(w);
     if (st == ST_OK && !w->no_sync && !PLANTED(segment_name_not_synced))
         st = segment_sync_names(w->dir, ret_error);

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compaction removes old revisions from the index, from flushes and from rewritten segments, without changing any valid read. */
+#include <glob.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "common/mem.h"
@@ -416,6 +419,34 @@ static void dead_records_are_removed_from_disk(void **state)
     verify_and_close(&p);
 }
 
+/* The owner retries a failed rewrite, so the files of its attempts would add up. */
+static void a_failed_rewrite_leaves_no_file(void **state)
+{
+    char pattern[sizeof dir + 8];
+    struct mvcc_rewrite *r;
+    bool is_whole = false;
+    enum status st = ST_OK;
+    struct rlimit usual;
+    struct pair p;
+    glob_t found;
+
+    (void)state;
+    open_with_waste(&p, 3);
+    r = mvcc_rewrite_begin(p.store);
+    signal(SIGXFSZ, SIG_IGN);
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){1, usual.rlim_max}), 0);
+    while (st == ST_OK && !is_whole)
+        st = mvcc_rewrite_write(r, &is_whole, NULL);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
+    assert_int_equal(st, ST_IO);
+    mvcc_rewrite_end(p.store, r);
+    mvcc_rewrite_free(r);
+    snprintf(pattern, sizeof pattern, "%s/*.tmp", dir);
+    assert_int_equal(glob(pattern, 0, NULL, &found), GLOB_NOMATCH);
+    verify_and_close(&p);
+}
+
 /* However large a rewrite is, a flush or a prefetch waits for only one batch of it. */
 static void flushes_proceed_during_a_rewrite(void **state)
 {
@@ -718,6 +749,7 @@ int main(void)
         cmocka_unit_test(an_incomplete_copy_is_not_resumed),
         cmocka_unit_test(compacted_revisions_are_rejected_before_the_log_entry_arrives),
         cmocka_unit_test(dead_records_are_removed_from_disk),
+        cmocka_unit_test(a_failed_rewrite_leaves_no_file),
         cmocka_unit_test(flushes_proceed_during_a_rewrite),
         cmocka_unit_test(dead_records_are_weighed_by_size),
         cmocka_unit_test(a_sample_has_no_duplicates_and_covers_all_parts),
