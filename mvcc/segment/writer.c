@@ -332,7 +332,7 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
     segment_file(keys_tmp, w->dir, w->sequence, ".keys.tmp");
     segment_file(path, w->dir, w->sequence, ".tdb");
     segment_file(keys, w->dir, w->sequence, ".keys");
-    if (!end_records(w, meta, state))
+    if (!end_records(w, meta, state) && !PLANTED(flush_ignores_error))
         st = fail_to_write(ret_error, tmp, "cannot write the file");
     else if (has_keys && !key_file_write(&w->keys, keys_tmp, w->sequence, w->no_sync))
         st = fail_to_write(ret_error, keys_tmp, "cannot write the file");

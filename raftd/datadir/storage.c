@@ -284,7 +284,7 @@ void storage_note_role(struct storage *s, const struct node *node)
     struct error error;
     enum status ignored;
 
-    if (s->dir->is_replica || !node_is_replica(node) || node_members(node)->level < LEVEL_0_4)
+    if (s->dir->is_replica || !node_is_replica(node) || node_members(node)->level < LEVEL_0_4 || PLANTED(replica_role_forgotten))
         return;
     node_get_raft_status(node, &st);
     ignored = st.applied >= s->dir->voters.index && !s->alone ? data_dir_set_replica(s->dir, true, &error) : ST_OK;

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "auth/auth.h"
+#include "raftd/node/internal.h"
 #include "raftd/state/commands/command_table.h"
 #include "raftd/state/kv/kv.h"
 #include "tests/sim/ask.h"
@@ -15,16 +16,27 @@ int64_t client_deadline_ns(const struct sim_member *m)
     return member_now(m) + REQUEST_TICKS * m->world->tick_ns;
 }
 
-struct principal client_principal(struct run *run, const struct sim_member *m, unsigned number, struct op *op)
+struct principal client_prepare(const struct sim_member *m, unsigned number, struct op *op)
 {
+    static const char *const names[] = {[USER_ROOT] = AUTH_ROOT, [USER_CHANGING] = "u", [USER_UNKNOWN] = "x"};
     struct principal who = {.place = PLACE_IPV4, .address = {10}, .port = (uint16_t)number};
 
-    if (run->has_users) {
-        op->is_unprivileged = !run->deadline_ns && !world_chance(&run->world, 667);
-        who.user = slice_of_text(op->is_unprivileged ? "u" : AUTH_ROOT);
-        who.auth_revision = auth_revision(node_auth(m->node));
+    op->had_auth = auth_is_on(node_auth(m->node));
+    op->auth_revision = auth_revision(node_auth(m->node));
+    op->had_small_index = m->node->options.index_bytes_max != 0;
+    op->memory_bytes = m->command_memory_bytes;
+    if (op->auth_revision > 1) {
+        who.user = slice_of_text(names[op->user]);
+        who.auth_revision = op->auth_revision;
     }
     return who;
+}
+
+enum op_user client_draw_user(struct run *run)
+{
+    static const enum op_user users[] = {USER_ROOT, USER_ROOT, USER_ROOT, USER_ROOT, USER_ROOT, USER_CHANGING, USER_CHANGING, USER_UNKNOWN};
+
+    return run->has_users && !run->deadline_ns ? world_pick(&run->world, users) : USER_ROOT;
 }
 
 static void next_op(void *arg, uint64_t unused);
@@ -33,7 +45,7 @@ static void finish(struct client *c, enum status st)
 {
     struct run *run = c->run;
     const struct op *op = &run->cluster.history.ops[c->op];
-    enum op_state state = client_state_of(run, c->member, op, st);
+    enum op_state state = client_state_of(c->member, op, st);
 
     world_trace(&run->world, "  client %u on %u: op %zu kind %d key %u rev %lld: %s", c->number, c->member->number, c->op, (int)op->kind,
                 op->key, (long long)op->rev, status_text(st));
@@ -49,30 +61,55 @@ static void finish(struct client *c, enum status st)
         world_within(&run->world, run->think_ns, &run->world.phase, next_op, c, 0);
 }
 
-/* Returns whether the run has given the member a reason for that rejection. */
-static bool has_cause(const struct run *run, const struct sim_member *m, const struct op *op, enum status st)
+/* A member knows of its own disk and of alarms. A leader that rejects a renewal may not have raised its alarm yet. */
+static bool may_lack_space(const struct sim_member *m, const struct op *op)
 {
+    bool may = m->process.had_full_disk;
+
+    for (const struct sim_member *other = m->cluster->members; other < m->cluster->members + m->cluster->count; other++) {
+        const struct member *row = members_look_up(node_members(m->node), other->number + 1);
+        may |= (row && row->no_space) || (op->is_renewal && other->had_full_disk);
+    }
+    return may;
+}
+
+/* Returns whether the run has given the member a reason for that rejection. */
+static bool has_cause(const struct sim_member *m, const struct op *op, enum status st)
+{
+    const struct auth *auth = node_auth(m->node);
+
     switch (st) {
     case ST_TOO_MANY_REQUESTS: /* any queue can be full; the check of progress needs it to drain */
     case ST_CORRUPT:           /* rules_on_corruption */
-    case ST_COMPACTED:         /* check_compacted */
         return true;
-    case ST_USER_EMPTY: /* the member has yet to learn that authentication is on */
+    case ST_COMPACTED: /* check_compacted */
+        return op->kind == OP_READ_PAST;
+    case ST_UNKNOWN_METHOD:
+        return node_members(m->node)->level < op->version;
+    case ST_USER_EMPTY:
+        return auth_is_on(auth) && !op->had_auth;
     case ST_AUTH_OLD_REVISION:
-        return run->has_users;
+        return auth_is_on(auth) && auth_revision(auth) > op->auth_revision;
     case ST_PERMISSION_DENIED:
-        return op->is_unprivileged;
+        return auth_is_on(auth) && op->user != USER_ROOT;
     case ST_NO_SPACE:
-        return run->cluster.options.quota_bytes || run->cluster.had_full_disk;
+        return may_lack_space(m, op);
     case ST_INDEX_FULL:
-        return m->process.had_small_index;
+        return op->had_small_index || m->node->options.index_bytes_max;
     default:
-        return st == ST_CORRUPT_CLUSTER && run->cluster.rules.diverged;
+        return st == ST_CORRUPT_CLUSTER && m->cluster->rules.diverged;
     }
 }
 
-enum op_state client_state_of(const struct run *run, const struct sim_member *m, const struct op *op, enum status st)
+/* No role has a right to the directory of the commits. */
+static bool may_be_permitted(const struct sim_member *m, const struct op *op)
 {
+    return op->user == USER_ROOT || (op->user == USER_CHANGING && op->kind != OP_COMMIT) || !auth_is_on(node_auth(m->node));
+}
+
+enum op_state client_state_of(const struct sim_member *m, const struct op *op, enum status st)
+{
+    SIM_CHECK(st != ST_OK || may_be_permitted(m, op), "permissions: member %u accepts a write of a user without the right", m->number);
     SIM_COUNT(DENIED, st == ST_PERMISSION_DENIED);
     SIM_COUNT(NO_SPACE, st == ST_NO_SPACE);
     SIM_COUNT(INDEX_FULL, st == ST_INDEX_FULL);
@@ -82,7 +119,7 @@ enum op_state client_state_of(const struct run *run, const struct sim_member *m,
         return OP_DONE;
     if (st == ST_TIMEOUT || st == ST_TIMEOUT_LEADER_FAIL || st == ST_STOPPED || st == ST_ANSWER_UNREADABLE)
         return OP_UNKNOWN;
-    SIM_CHECK(has_cause(run, m, op, st), "unprovoked error: member %u responds: %s", m->number, status_text(st));
+    SIM_CHECK(has_cause(m, op, st), "unprovoked error: member %u responds: %s", m->number, status_text(st));
     return OP_REFUSED;
 }
 
@@ -129,16 +166,15 @@ static enum status read_here(struct client *c, struct op *op)
     return ST_OK;
 }
 
-/* All changes from some revision to the newest one there. */
+/* Reads the changes from some revision that is not compacted to the newest one. */
 static enum status watch_here(struct client *c, struct op *op)
 {
-    enum status st;
+    struct mvcc *store = c->member->store;
 
-    op->rev = mvcc_revision(c->member->store);
-    st = op->expected < mvcc_compact_revision(c->member->store) ? ST_COMPACTED /* as for who begins to watch */
-                                                                : sim_changes(c->member->store, op->expected, op->rev, &op->changes);
-    check_compacted(c, op->expected, st);
-    return st;
+    op->rev = mvcc_revision(store);
+    if (op->expected < mvcc_compact_revision(store))
+        op->expected = mvcc_compact_revision(store);
+    return sim_changes(store, op->expected, op->rev, &op->changes);
 }
 
 /* What needs nobody else. */
@@ -166,6 +202,7 @@ static void on_written(void *arg, enum status st, struct slice answer)
     struct op *op = &c->run->cluster.history.ops[c->op];
 
     if (st == ST_OK) {
+        rules_on_acknowledged(c->member);
         op->succeeded = true;
         ask_take_answer(&c->run->cluster.history, op, answer);
         c->last_rev[op->key] = op->deleted ? 0 : op->rev;
@@ -191,11 +228,13 @@ static void check_admission(const struct client *c)
 /* Like raftd's API, it often passes the decoded request too. The proposer then applies that, and the other members the log's bytes. */
 static enum status propose(struct client *c, struct op *op, int64_t deadline_ns)
 {
-    struct principal who = client_principal(c->run, c->member, c->number, op);
     struct proposal p = {.lasts = world_chance(&c->run->world, 500)};
     struct buf b = ask_request(&c->run->cluster.history, op, &p.kind);
+    struct principal who;
     enum status st;
 
+    op->user = client_draw_user(c->run);
+    who = client_prepare(c->member, c->number, op);
     p.payload = buf_slice(&b);
     c->write_bytes = p.payload.len;
     if (p.lasts)

@@ -166,7 +166,7 @@ static void check_one_leader(struct core_rules *r, const struct raft *core)
     r->leaders = sim_grow(r->leaders, &r->leaders_cap, core->term, sizeof *r->leaders);
     SIM_COUNT(ELECTIONS, !r->leaders[core->term]);
     SIM_CHECK(!r->leaders[core->term] || r->leaders[core->term] == core->options.id,
-              "election safety: two leaders of term %llu", NUMBER(core->term));
+              "one leader: term %llu has two leaders", NUMBER(core->term));
     r->leaders[core->term] = core->options.id;
 }
 
@@ -184,6 +184,7 @@ static void note_leader(struct core_rules *r, struct core_watch *w)
     w->read_count = 0;
     w->round = 0;
     memset(w->answered, 0, sizeof w->answered);
+    memset(w->streams, 0, sizeof w->streams);
     check_completeness(r, w);
 }
 
@@ -425,6 +426,7 @@ void core_rules_on_tick(struct core_rules *r, unsigned number)
     w->leader_silent_ticks++;
     for (unsigned i = 0; i < WORLD_NODES_MAX; i++)
         w->silent_ticks[i]++;
+    memset(w->has_responded, 0, sizeof w->has_responded);
     check_hearing(w);
 }
 
@@ -439,16 +441,51 @@ size_t core_rules_log_bytes(const struct raft_log *l, raft_index after, raft_ind
     return sum;
 }
 
-static void check_inflight(const struct raft *core, raft_id to, const struct progress *p)
+static void drop_oldest_append(struct rule_stream *s)
 {
-    const struct raft_options *o = &core->options;
-    size_t sum = 0, last = 0;
+    memmove(s->appends, s->appends + 1, --s->count * sizeof *s->appends);
+}
 
-    for (unsigned i = 0; i < p->inflight_count; i++)
-        sum += last = p->inflight[(p->inflight_from + i) % o->inflight_messages_max].bytes;
-    SIM_CHECK(p->inflight_count <= o->inflight_messages_max && sum - last <= o->inflight_bytes_max && sum == p->inflight_bytes,
-              "in-flight limit: %u appends of %zu bytes to member %llu have no response, and %zu bytes are counted", p->inflight_count, sum,
-              NUMBER(to - 1), p->inflight_bytes);
+/* Returns the appends that are in flight to a member. A leader that probes has given them up. */
+static struct rule_stream *unacknowledged(struct core_watch *w, raft_id to)
+{
+    struct rule_stream *s = &w->streams[to - 1];
+    struct raft_progress p;
+
+    if (raft_get_progress(w->core, to, &p) != ST_OK || p.state != RAFT_REPLICATE)
+        s->count = 0;
+    while (s->count && s->appends[0].last <= p.match)
+        drop_oldest_append(s);
+    return s;
+}
+
+static void check_inflight(struct core_watch *w, const struct raft_message *m)
+{
+    struct rule_stream *s = unacknowledged(w, m->to);
+    size_t waiting = 0, bytes = 0;
+
+    if (s->count && s->appends[s->count - 1].last != m->index) /* the leader has started again */
+        s->count = 0;
+    for (unsigned i = 0; i < s->count; i++)
+        waiting += s->appends[i].bytes;
+    SIM_CHECK(s->count < w->core->options.inflight_messages_max && waiting <= w->core->options.inflight_bytes_max,
+              "in-flight limit: member %u sends entries while %u appends of %zu bytes have no response", w->number, s->count, waiting);
+    for (size_t i = 0; i < m->entry_count; i++)
+        bytes += m->entries[i]->len;
+    if (s->count < STREAM_APPENDS_MAX)
+        s->appends[s->count++] = (struct rule_append){m->index + m->entry_count, bytes};
+}
+
+/* A response to a heartbeat lets one more append through, because the response to an append may be lost. */
+static void note_heartbeat_response(struct core_watch *w, const struct raft_message *m)
+{
+    struct rule_stream *s = unacknowledged(w, m->from);
+
+    if (s->count)
+        drop_oldest_append(s);
+    w->has_responded[m->from - 1] = true;
+    if (m->context > w->answered[m->from - 1])
+        w->answered[m->from - 1] = m->context;
 }
 
 static void check_queues(struct core_watch *w)
@@ -466,9 +503,6 @@ static void check_queues(struct core_watch *w)
         SIM_CHECK(core_rules_log_bytes(l, l->commit, w->last) <= limit,
                   "uncommitted limit: member %u appends although more than %zu bytes are uncommitted", w->number, limit);
     w->last = raft_log_last(l);
-    for (unsigned i = 0; i < core->members.count; i++)
-        if (core->members.ids[i] != core->options.id)
-            check_inflight(core, core->members.ids[i], &core->progress[i]);
 }
 
 /* ---- occasions ---- */
@@ -516,20 +550,29 @@ void core_rules_on_wiped(struct core_rules *r, unsigned number)
     w->vote = 0;
 }
 
-void core_rules_on_alone(struct core_rules *r, unsigned number, raft_index keep, raft_term term)
+static bool is_committed(const struct core_rules *r, const struct raft_entry *e)
+{
+    return e->index <= r->last && r->entries[e->index].term == e->term && r->entries[e->index].crc == crc_of(e);
+}
+
+raft_index core_rules_on_alone(struct core_rules *r, unsigned number, const struct raft *core)
 {
     struct core_watch *w = &r->watches[number];
+    raft_index keep = core->log.snapshot_index;
 
+    while (keep < raft_log_last(&core->log) && is_committed(r, *raft_log_slot(&core->log, keep + 1)))
+        keep++;
     for (raft_index i = keep + 1; i <= r->last; i++)
         r->entries[i] = (struct rule_entry){0};
     if (r->last > keep)
         r->last = keep;
     r->commit_conf = r->newest_conf = (struct raft_conf){.voters = {number + 1}, .voter_count = 1};
     r->newest_applied = keep;
-    for (size_t i = term + 1; i < r->leaders_cap; i++)
+    for (size_t i = core->term + 1; i < r->leaders_cap; i++)
         r->leaders[i] = 0;
     w->acked_in = w->acked_term = 0;
     w->acked = 0;
+    return keep;
 }
 
 void core_rules_on_end(struct core_rules *r, unsigned number)
@@ -552,8 +595,8 @@ void core_rules_on_receive(struct core_rules *r, unsigned number, const struct r
         return;
     if (m->type == RAFT_MSG_READ_INDEX)
         note_read(w, m->from, m->context);
-    if (m->type == RAFT_MSG_HEARTBEAT_RESPONSE && m->term == w->core->term && m->context > w->answered[m->from - 1])
-        w->answered[m->from - 1] = m->context;
+    if (m->type == RAFT_MSG_HEARTBEAT_RESPONSE && m->term == w->core->term)
+        note_heartbeat_response(w, m);
 }
 
 void core_rules_on_stepped(struct core_rules *r, unsigned number, const struct raft_message *m)
@@ -623,6 +666,8 @@ void core_rules_on_send(struct core_rules *r, unsigned number, const struct raft
     if (m->type == RAFT_MSG_APPEND || m->type == RAFT_MSG_HEARTBEAT)
         SIM_CHECK(m->term < r->leaders_cap && r->leaders[m->term] == m->from,
                   "election safety: member %u replicates in term %llu before its election is durable", number, NUMBER(m->term));
+    if (m->type == RAFT_MSG_APPEND && m->entry_count)
+        check_inflight(w, m);
     /* The leader itself campaigns when a learner has lost its log. */
     if (m->type == RAFT_MSG_PRE_VOTE_RESPONSE && !m->reject && m->term > w->core->term && m->to != w->leader)
         check_loyalty(w);

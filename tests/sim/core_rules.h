@@ -23,6 +23,17 @@ struct rule_read {
     uint64_t context, round;
 };
 
+#define STREAM_APPENDS_MAX 16 /* more than any run allows in flight */
+
+/* The consecutive appends that a leader has sent to one member, and that have no response. */
+struct rule_stream {
+    struct rule_append {
+        raft_index last;
+        size_t bytes;
+    } appends[STREAM_APPENDS_MAX];
+    unsigned count;
+};
+
 /* What is known of one member. Its core is there while it is up. */
 struct core_watch {
     const struct raft *core;
@@ -46,6 +57,8 @@ struct core_watch {
     struct rule_read *reads;
     size_t read_count, read_cap;
     uint64_t round, answered[WORLD_NODES_MAX];
+    struct rule_stream streams[WORLD_NODES_MAX];
+    bool has_responded[WORLD_NODES_MAX]; /* to a heartbeat, since the last tick */
     /* of all its lives: what it promised to others */
     raft_term acked_in, acked_term; /* the term it said so in; that entry's */
     raft_index acked;
@@ -79,8 +92,8 @@ void core_rules_on_lost_log(struct core_rules *r, unsigned number);
 /* A replica stays in its term. Its acknowledgements never counted, so it need not honour them. */
 void core_rules_on_replica_lost_log(struct core_rules *r, unsigned number);
 void core_rules_on_wiped(struct core_rules *r, unsigned number);
-/* The operator has it go on alone: what came after `keep` and was not of this member counts for nothing any more. */
-void core_rules_on_alone(struct core_rules *r, unsigned number, raft_index keep, raft_term term);
+/* Call it before core_rules_on_start after --force-new-cluster. Returns the last committed entry that it has kept, and forgets the rest. */
+raft_index core_rules_on_alone(struct core_rules *r, unsigned number, const struct raft *core);
 void core_rules_on_end(struct core_rules *r, unsigned number);
 /* A message is about to be stepped; it was. */
 void core_rules_on_receive(struct core_rules *r, unsigned number, const struct raft_message *m);

@@ -125,7 +125,7 @@ static void check_stored(const struct sim_core *m)
 {
     const struct raft_log *l = &m->raft->log;
 
-    SIM_CHECK(disk_has(&m->disk, l->stored, raft_log_term(l, l->stored)) || l->stored == l->snapshot_index,
+    SIM_CHECK(disk_has(&m->disk, l->stored, raft_log_term(l, l->stored)),
               "stored: member %u relies on entry %llu, and its disk lacks it", m->number,
               NUMBER(l->stored));
     SIM_CHECK(l->handed <= l->stored, "stored: member %u applies entry %llu, and has stored up to %llu", m->number,
@@ -282,6 +282,8 @@ static enum status judge_change(void *arg, const struct raft_entry *e)
 
 /* ---- applying ---- */
 
+#define REJECTED UINT64_MAX /* in place of the index of a proposal */
+
 static void apply_proposal(struct sim_core *m, const struct raft_entry *e)
 {
     struct cores *s = m->shared;
@@ -293,6 +295,7 @@ static void apply_proposal(struct sim_core *m, const struct raft_entry *e)
     SIM_COUNT(ACKNOWLEDGED, !s->applied_at[number]);
     if (!s->applied_at[number])
         s->applied_at[number] = e->index;
+    SIM_CHECK(s->applied_at[number] != REJECTED, "rejected writes: proposal %llu is entry %llu", NUMBER(number), NUMBER(e->index));
     SIM_CHECK(s->applied_at[number] == e->index, "exactly once: proposal %llu is both entry %llu and %llu", NUMBER(number),
               NUMBER(s->applied_at[number]), NUMBER(e->index));
 }
@@ -501,7 +504,8 @@ void core_propose(struct sim_core *m, unsigned count)
         s->applied_at = sim_grow(s->applied_at, &s->applied_cap, number, sizeof *s->applied_at);
     }
     if (raft_propose(m->raft, entries, count) != ST_OK) /* for want of a leader, or of room */
-        world_trace(&s->world, "%u takes no proposal", m->number);
+        for (unsigned i = 0; i < count; i++)
+            s->applied_at[s->proposals - i] = REJECTED;
     for (unsigned i = 0; i < count; i++)
         raft_entry_unref(entries[i]);
     core_run(m);

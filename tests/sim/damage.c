@@ -270,7 +270,9 @@ static bool damage_file(struct sim_member *m, struct damage_patch *p)
     }
     spoil(m->world, p);
     SIM_ASSERT(transfer(p, true, p->after), "%s cannot be written", p->name);
-    if (!is_of_store(p->name))
+    if (is_of_store(p->name))
+        m->damage.store = true;
+    else
         m->damage.needs_operator = true;
     return true;
 }
@@ -350,6 +352,8 @@ static void forget_log(struct sim_member *m)
 
 void damage_on_refusal(struct sim_member *m, raft_term lost_before)
 {
+    if (damage_is_open(m))
+        m->watch.acknowledged = 0;
     if (damage_lost_term(m) > lost_before)
         core_rules_on_lost_log(&m->cluster->rules.core, m->number);
     if (m->process.log_is_new && m->data.is_replica)

@@ -35,6 +35,7 @@ struct damage {
     unsigned count;
     bool is_open;         /* not known to be healed */
     bool needs_operator;  /* something without which no member starts: who it is, what it promised */
+    bool store;           /* a file of its stores was corrupted */
     bool log;             /* the log may be damaged, and nobody has read it since */
     bool log_is_broken;   /* and is: the next start must find it */
     bool promise_is_lost; /* the file is: no start may go without it */
@@ -50,7 +51,7 @@ void damage_undo(struct sim_member *m);
 raft_term damage_lost_term(const struct sim_member *m);
 /* A start that then failed may have given up the log. `lost_before` is damage_lost_term before that start. */
 void damage_on_refusal(struct sim_member *m, raft_term lost_before);
-/* A start has read all of the log: one that is broken is never gone on with, and one that is whole never given up. */
+/* Checks that a start has not continued with a corrupt WAL. */
 void damage_judge_log(struct sim_member *m);
 /* Something was damaged, and it is not known to be healed. */
 bool damage_is_open(const struct sim_member *m);

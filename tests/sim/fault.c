@@ -145,6 +145,7 @@ static void leave_alone(struct run *run, struct sim_member *m)
     history_check(&run->cluster.history); /* before its end is dropped */
     for (unsigned i = 0; i < run->cluster.count; i++) {
         struct sim_member *other = &run->cluster.members[i];
+        other->requested |= 1u << (other == m ? MEMBER_PROMOTE : MEMBER_REMOVE);
         if (other != m && (other->has_heard || members_look_up(&run->cluster.initial, i + 1)))
             lose(run, other);
     }
@@ -185,7 +186,7 @@ static void fill_all_disks(struct run *run, struct sim_member *m)
 static void break_store(struct run *run, struct sim_member *m)
 {
     (void)run;
-    m->process.store_fails = m->process.had_disk_fault = true;
+    m->process.store_fails = true;
 }
 
 /* ---- full indexes ---- */
@@ -212,7 +213,6 @@ static void lower_index_limits(struct run *run, struct sim_member *m)
         m->node->options.index_bytes_max = node_index_bytes(m->node) + rng_below(&w->rng, INDEX_LEFT_BYTES_MAX);
         if (world_chance(w, 500))
             m->node->options.index_bytes_max -= m->node->options.index_bytes_max / 3;
-        m->process.had_small_index = true;
     }
     world_trace(w, "the index limits are lowered");
     world_within(w, c->outage_ns, &w->phase, restore_index_limits, c, 0);

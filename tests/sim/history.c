@@ -19,7 +19,9 @@ struct timeline {
     struct moment *at; /* by revision */
     mvcc_rev last;
     const struct history *history;
-    uint8_t *times; /* how often an op's value was written, by op and key */
+    uint64_t *writers;         /* by revision: the ID of the operation that made it; 0: it changes no key of the clients */
+    mvcc_rev *applied_at;      /* by operation; 0: never */
+    mvcc_rev *tried_for;       /* by operation: the last revision for which find_delete has tried it */
     int64_t when_ns[SIM_KEYS]; /* of its last change */
 };
 
@@ -42,10 +44,15 @@ static bool is_delete(const struct op *op)
     return op->kind == OP_DELETE || op->kind == OP_DELETE_RANGE;
 }
 
+/* Returns whether the response reports a change. */
+static bool has_changed(const struct op *op)
+{
+    return is_delete(op) ? op->deleted > 0 : op->kind < OP_READ && op->succeeded;
+}
+
 void history_end(struct history *h, size_t number, enum op_state state)
 {
     struct op *op = &h->ops[number];
-    bool changes = is_delete(op) ? op->deleted > 0 : op->kind < OP_READ && op->succeeded;
 
     SIM_ASSERT(op->state == OP_OPEN, "operation %zu ended twice", number);
     op->state = state;
@@ -55,7 +62,7 @@ void history_end(struct history *h, size_t number, enum op_state state)
         return;
     /* Time: a change is newer than all that was heard of when it began, a read at least as new. */
     if (op->kind <= OP_READ)
-        SIM_CHECK(op->rev >= op->floor + changes,
+        SIM_CHECK(op->rev >= op->floor + has_changed(op),
                   "linearizability: operation %zu (kind %d) has revision %lld, but %lld was known when it began", number, op->kind,
                   (long long)op->rev, (long long)op->floor);
     if (op->rev > h->heard)
@@ -131,10 +138,9 @@ static void add_note(struct timeline *t, const struct note *n)
     m->rev[key] = n->id ? n->rev : 0;
     SIM_CHECK(n->id || m->id[key], "responses: revision %lld deletes a key that does not exist", (long long)n->rev);
     m->id[key] = n->id;
-    if (!n->id)
-        return;
     SIM_ASSERT(n->id <= t->history->count, "responses: a value is from operation %llu, which does not exist", (unsigned long long)n->id);
-    SIM_CHECK(!t->times[(n->id - 1) * SIM_KEYS + key]++, "exactly once: operation %llu was applied twice", (unsigned long long)n->id - 1);
+    if (n->id)
+        t->writers[n->rev] = n->id;
 }
 
 static struct timeline timeline_of(const struct history *h)
@@ -144,27 +150,102 @@ static struct timeline timeline_of(const struct history *h)
     size_t next = 0;
 
     t.at = mem_zero((size_t)(t.last + 1) * sizeof *t.at);
-    t.times = mem_zero(h->count * SIM_KEYS + 1);
+    t.writers = mem_zero((size_t)(t.last + 1) * sizeof *t.writers);
+    t.applied_at = mem_zero((h->count + 1) * sizeof *t.applied_at);
+    t.tried_for = mem_zero((h->count + 1) * sizeof *t.tried_for);
     for (mvcc_rev rev = 2; rev <= t.last; rev++) {
         t.at[rev] = t.at[rev - 1];
         while (next < n->count && n->changes[next].rev == rev)
             if (n->changes[next++].key < NOTE_FILES)
                 add_note(&t, &n->changes[next - 1]);
     }
+    for (const struct op *op = h->ops; op < h->ops + h->count; op++)
+        if (op->state == OP_DONE && op->deleted && op->rev <= t.last && !t.writers[op->rev])
+            t.writers[op->rev] = op->id;
     return t;
 }
 
 static void timeline_fini(struct timeline *t)
 {
     free(t->at);
-    free(t->times);
+    free(t->writers);
+    free(t->applied_at);
+    free(t->tried_for);
 }
 
-static void check_put(const struct op *op, size_t number, const struct moment *at, unsigned key)
+/* ---- every revision is the effect of one write, with or without a response ---- */
+
+static void set_key(struct moment *m, unsigned key, uint64_t id, mvcc_rev rev)
 {
-    SIM_CHECK(at->id[key] == op->id && at->rev[key] == op->rev,
-              "responses: acknowledged operation %zu is missing at revision %lld in key %u", number, (long long)op->rev, key);
+    m->id[key] = id;
+    m->rev[key] = id ? rev : 0;
 }
+
+static unsigned delete_end(const struct op *op)
+{
+    return op->kind == OP_DELETE ? op->key + 1 : op->other;
+}
+
+static bool compares(const struct op *op)
+{
+    return op->kind == OP_COMPARE_PUT || op->kind == OP_NESTED;
+}
+
+/* Returns whether the write turns the keys of the previous revision into those of `rev`. */
+static bool explains(const struct timeline *t, const struct op *op, mvcc_rev rev)
+{
+    struct moment m = t->at[rev - 1];
+
+    if (compares(op) && m.rev[op->key] != op->expected)
+        return false;
+    for (unsigned k = op->key; k < (is_delete(op) ? delete_end(op) : op->key + 1); k++)
+        set_key(&m, k, is_delete(op) ? 0 : op->id, rev);
+    if (op->kind == OP_PUT_PAIR || op->kind == OP_NESTED)
+        set_key(&m, op->other, op->kind == OP_PUT_PAIR || m.rev[op->other] == op->expected_other ? op->id : 0, rev);
+    return memcmp(&m, &t->at[rev], sizeof m) == 0;
+}
+
+/*
+ * A delete leaves no value that names it, and several without a response may explain the same revisions. So this assigns one to `rev`,
+ * and moves earlier assignments if it has to (an augmenting path of a bipartite matching). `goal` is the revision that started the search.
+ */
+static bool find_delete(struct timeline *t, mvcc_rev rev, mvcc_rev goal)
+{
+    for (size_t i = 0; i < t->history->count; i++) {
+        const struct op *op = &t->history->ops[i];
+
+        if (!is_delete(op) || (op->state != OP_UNKNOWN && op->state != OP_OPEN))
+            continue;
+        if (op->floor >= rev || t->tried_for[i] == goal || !explains(t, op, rev))
+            continue;
+        t->tried_for[i] = goal;
+        if (t->applied_at[i] && !find_delete(t, t->applied_at[i], goal))
+            continue;
+        t->applied_at[i] = rev;
+        return true;
+    }
+    return false;
+}
+
+static void check_revision(struct timeline *t, mvcc_rev rev)
+{
+    size_t number = t->writers[rev] - 1;
+    const struct op *op;
+
+    if (!t->writers[rev]) {
+        SIM_CHECK(memcmp(&t->at[rev], &t->at[rev - 1], sizeof *t->at) == 0 || find_delete(t, rev, rev),
+                  "deletes: revision %lld has a delete that was rejected, never requested or applied before", (long long)rev);
+        return;
+    }
+    op = &t->history->ops[number];
+    SIM_CHECK(!t->applied_at[number], "exactly once: operation %zu was applied twice", number);
+    SIM_CHECK(op->state != OP_REFUSED && op->state != OP_LOST,
+              "rejected writes: operation %zu was rejected or dropped, but its value is in the store", number);
+    SIM_CHECK(explains(t, op, rev), "effects: revision %lld does not have exactly the changes of operation %zu", (long long)rev, number);
+    t->applied_at[number] = rev;
+}
+
+/* ---- responses ---- */
 
 /* What it says was there before. */
 static void check_seen(const struct op *op, size_t number, const struct moment *at, unsigned key)
@@ -174,89 +255,69 @@ static void check_seen(const struct op *op, size_t number, const struct moment *
               (long long)op->rev, (unsigned long long)op->seen[key], key, (unsigned long long)at->id[key]);
 }
 
-static void check_delete(const struct op *op, size_t number, const struct moment *at, const struct moment *before)
+static void check_delete(const struct op *op, size_t number, const struct moment *before)
 {
-    unsigned end = op->kind == OP_DELETE ? op->key + 1 : op->other;
     int64_t there = 0;
 
-    for (unsigned k = op->key; k < end; k++) {
-        SIM_CHECK(!at->id[k], "responses: delete %zu left a key at revision %lld", number, (long long)op->rev);
-        if (op->deleted)
-            check_seen(op, number, before, k);
+    for (unsigned k = op->key; k < delete_end(op); k++) {
+        check_seen(op, number, before, k);
         there += before->id[k] != 0;
     }
-    SIM_CHECK(!op->deleted || op->deleted == there, "responses: delete %zu counts %lld keys instead of %lld", number,
-              (long long)op->deleted, (long long)there);
-}
-
-static void check_nested(const struct op *op, size_t number, const struct moment *at, const struct moment *before)
-{
-    for (unsigned k = 0; k < SIM_KEYS; k++)
-        check_seen(op, number, at, k);
-    if (!op->succeeded)
-        return;
-    SIM_CHECK(op->other_put == (before->rev[op->other] == op->expected_other),
-              "responses: operation %zu took the wrong nested branch", number);
-    if (op->other_put)
-        check_put(op, number, at, op->other);
-    else
-        SIM_CHECK(!at->id[op->other], "responses: operation %zu did not delete its other key", number);
+    SIM_CHECK(op->deleted == there, "responses: delete %zu counts %lld keys instead of %lld", number, (long long)op->deleted,
+              (long long)there);
 }
 
 static void check_write(const struct timeline *t, const struct op *op, size_t number)
 {
-    const struct moment *at = &t->at[op->rev], *before = &t->at[op->rev - 1];
-    bool compares = op->kind == OP_COMPARE_PUT || op->kind == OP_NESTED;
+    bool changes = has_changed(op);
+    bool is_there = op->rev <= t->last && (!changes || t->applied_at[number] == op->rev);
+    const struct moment *before;
 
-    SIM_ASSERT(op->rev <= t->last, "responses: acknowledged operation %zu at revision %lld is lost; the store ends at %lld", number,
-              (long long)op->rev, (long long)t->last);
-    if (!is_delete(op) && op->succeeded)
-        check_put(op, number, at, op->key);
-    if (compares && op->succeeded)
-        SIM_CHECK(before->rev[op->key] == op->expected, "responses: operation %zu succeeded although its compare was false", number);
-    if (compares && !op->succeeded)
-        SIM_CHECK(at->rev[op->key] != op->expected, "responses: operation %zu failed although its compare was true", number);
+    SIM_CHECK(is_there, "lost write: operation %zu was acknowledged at revision %lld, and the history lacks it", number, (long long)op->rev);
+    if (!is_there)
+        return;
+    before = &t->at[op->rev - changes];
+    if (compares(op) && !changes)
+        SIM_CHECK(before->rev[op->key] != op->expected && !t->applied_at[number],
+                  "responses: operation %zu failed although its compare was true", number);
     if (op->kind == OP_PUT)
         check_seen(op, number, before, op->key);
-    if (op->kind == OP_PUT_PAIR)
-        check_put(op, number, at, op->other);
-    if (op->kind == OP_NESTED)
-        check_nested(op, number, at, before);
     if (is_delete(op))
-        check_delete(op, number, at, before);
+        check_delete(op, number, before);
+    if (op->kind != OP_NESTED)
+        return;
+    for (unsigned k = 0; k < SIM_KEYS; k++)
+        check_seen(op, number, &t->at[op->rev], k);
+    SIM_CHECK(!changes || op->other_put == (before->rev[op->other] == op->expected_other),
+              "responses: operation %zu reports the wrong nested branch", number);
 }
 
 static void check_read(const struct timeline *t, const struct op *op, size_t number)
 {
-    SIM_ASSERT(op->rev <= t->last, "responses: read %zu saw revision %lld; the store ends at %lld", number, (long long)op->rev,
+    SIM_ASSERT(op->rev <= t->last, "reads: read %zu saw revision %lld; the store ends at %lld", number, (long long)op->rev,
               (long long)t->last);
     for (unsigned k = 0; k < SIM_KEYS; k++)
         SIM_CHECK(t->at[op->rev].id[k] == op->seen[k] && t->at[op->rev].rev[k] == op->seen_rev[k],
-                  "responses: read %zu of key %u at revision %lld saw the value of %llu instead of that of %llu", number, k,
-                  (long long)op->rev, (unsigned long long)op->seen[k], (unsigned long long)t->at[op->rev].id[k]);
+                  "reads: read %zu of key %u at revision %lld saw the value of revision %lld instead of %lld", number, k,
+                  (long long)op->rev, (long long)op->seen_rev[k], (long long)t->at[op->rev].rev[k]);
 }
 
 static void check_watch(const struct timeline *t, const struct op *op, size_t number)
 {
     SIM_CHECK(op->rev <= t->last && notes_changes(&t->history->notes, op->expected, op->rev) == op->changes,
-              "responses: watch %zu of revisions %lld to %lld saw wrong events", number, (long long)op->expected, (long long)op->rev);
+              "watches: watch %zu of revisions %lld to %lld saw wrong events", number, (long long)op->expected, (long long)op->rev);
 }
 
 void history_check(const struct history *h)
 {
     struct timeline t = timeline_of(h);
 
+    for (mvcc_rev rev = 2; rev <= t.last; rev++)
+        check_revision(&t, rev);
     for (size_t i = 0; i < h->count; i++) {
         const struct op *op = &h->ops[i];
-        bool written = false;
-        for (unsigned k = 0; k < SIM_KEYS; k++)
-            written = written || t.times[i * SIM_KEYS + k];
-        if (op->state == OP_REFUSED || op->state == OP_LOST)
-            SIM_CHECK(!written, "rejected writes: operation %zu was rejected or dropped, but its value is in the store", i);
         if (op->state != OP_DONE)
             continue;
-        if ((op->kind == OP_COMPARE_PUT || op->kind == OP_NESTED) && !op->succeeded)
-            SIM_CHECK(!written, "responses: operation %zu failed its compare, but wrote its value", i);
         if (op->kind == OP_WATCH)
             check_watch(&t, op, i);
         else if (op->kind == OP_READ || op->kind == OP_READ_LOCAL || op->kind == OP_READ_PAST)

@@ -39,6 +39,12 @@ enum commit_purpose {
     COMMIT_CONFIRMS, /* discards a rollback and deletes the pending key, if that was written at `expected` */
 };
 
+enum op_user {
+    USER_ROOT,
+    USER_CHANGING, /* the operator grants and revokes its right to the clients' keys */
+    USER_UNKNOWN,  /* it is never added */
+};
+
 enum op_state {
     OP_OPEN,
     OP_DONE,
@@ -58,8 +64,14 @@ struct op {
     mvcc_rev floor;    /* the newest revision that anybody had heard of when it began */
     uint64_t plan;     /* OP_COMMIT */
     enum commit_purpose purpose;
-    bool is_unprivileged;  /* its user is not root */
-    bool has_small_budget; /* its proposer may give it too little memory */
+    /* the request, and the member when it got it */
+    enum op_user user;
+    unsigned version; /* the cluster version that it needs */
+    bool is_renewal; /* the leader may reject it */
+    bool had_auth, had_small_index;
+    uint64_t auth_revision;
+    uint64_t memory_bytes; /* its budget; 0: far above any plan */
+    int64_t lease_end_ns;  /* OP_COMMIT: if it sets the TTL of the lease, that does not expire before */
     enum op_state state;
     /* the answer */
     mvcc_rev rev;
@@ -80,7 +92,6 @@ struct history {
     struct plan *plans;
     size_t plan_count, plan_cap;
     mvcc_rev rejected_rollback; /* the last pending key whose rollback a leader has reported as rejected */
-    bool drops_pending; /* the operator may delete the pending key */
 };
 
 void history_fini(struct history *h);

@@ -42,12 +42,13 @@ void holders_forget(struct run *run)
 {
     for (unsigned i = 0; i < HOLDERS; i++)
         run->holders[i].current = run->holders[i].abandoned = (struct lease_promise){0};
+    for (size_t i = 0; i < run->cluster.history.plan_count; i++)
+        run->cluster.history.plans[i].lease_end_ns = 0;
 }
 
-/* The TTL counts from the request. */
-static void extend_promise(struct holder *h)
+int64_t lease_earliest_end_ns(const struct world *w, int64_t ttl_s)
 {
-    h->current.until_ns = h->asked_ns + h->ttl_s * NS_PER_S / FASTEST_CLOCK_PERCENT * 100;
+    return w->now_ns + ttl_s * NS_PER_S / FASTEST_CLOCK_PERCENT * 100;
 }
 
 static void on_granted(void *arg, enum status st, struct slice answer)
@@ -55,11 +56,11 @@ static void on_granted(void *arg, enum status st, struct slice answer)
     struct holder *h = arg;
 
     (void)answer;
-    h->has_lease = st == ST_OK;
+    h->has_lease = client_state_of(h->member, &h->request, st) == OP_DONE;
     if (h->has_lease) {
         h->abandoned = h->current;
-        h->current = (struct lease_promise){.id = h->id, .index = mvcc_applied_index(h->member->store)};
-        extend_promise(h);
+        h->current =
+            (struct lease_promise){.id = h->id, .until_ns = h->request.lease_end_ns, .index = mvcc_applied_index(h->member->store)};
     }
     step_later(h);
 }
@@ -67,29 +68,29 @@ static void on_granted(void *arg, enum status st, struct slice answer)
 static void on_renewed(void *arg, enum status st, struct slice answer)
 {
     struct holder *h = arg;
+    bool is_done = client_state_of(h->member, &h->request, st) == OP_DONE;
 
     if (h->current.id != h->id) { /* holders_forget */
         h->has_lease = false;
-    } else if (st == ST_OK && get_le64(answer.data)) {
-        extend_promise(h);
+    } else if (is_done && get_le64(answer.data)) {
+        h->current.until_ns = h->request.lease_end_ns;
         h->has_lease = !world_chance(&h->run->world, 200);
-    } else if (st == ST_OK) {
+    } else if (is_done) {
         check_promise(&h->current, h->run->world.now_ns);
         h->has_lease = false;
     }
     step_later(h);
 }
 
-static enum status grant(struct holder *h)
+static enum status grant(struct holder *h, const struct principal *who)
 {
     struct buf request = {0};
     enum status st;
 
     h->id = (h->id ? h->id : h->number + 1) + HOLDERS;
-    h->ttl_s = world_between(&h->run->world, 1, LEASE_TTL_MAX_S);
     wire_int(&request, GRANT_TTL, h->ttl_s);
     wire_int(&request, GRANT_ID, h->id);
-    st = node_propose(h->member->node, NULL, COMMAND_LEASE_GRANT, buf_slice(&request), INT64_MAX, on_granted, h, NULL);
+    st = node_propose(h->member->node, who, COMMAND_LEASE_GRANT, buf_slice(&request), INT64_MAX, on_granted, h, NULL);
     buf_fini(&request);
     return st;
 }
@@ -98,6 +99,8 @@ static void next_step(void *arg, uint64_t unused)
 {
     struct holder *h = arg;
     struct sim_member *m = cluster_draw(&h->run->cluster);
+    struct principal who;
+    enum status st;
 
     (void)unused;
     if (h->waiting)
@@ -108,9 +111,14 @@ static void next_step(void *arg, uint64_t unused)
     }
     h->member = m;
     h->waiting = true;
-    h->asked_ns = m->world->now_ns;
-    if ((h->has_lease ? node_request_lease(m->node, LEASE_RENEW, h->id, INT64_MAX, on_renewed, h, NULL) : grant(h)) != ST_OK)
-        step_later(h);
+    if (!h->has_lease)
+        h->ttl_s = world_between(m->world, 1, LEASE_TTL_MAX_S);
+    h->request.lease_end_ns = lease_earliest_end_ns(m->world, h->ttl_s);
+    h->request.is_renewal = h->has_lease;
+    who = client_prepare(m, h->number, &h->request);
+    st = h->has_lease ? node_request_lease(m->node, LEASE_RENEW, h->id, INT64_MAX, on_renewed, h, NULL) : grant(h, &who);
+    if (st != ST_OK)
+        (h->has_lease ? on_renewed : on_granted)(h, st, slice_of(NULL, 0));
     member_run(m);
 }
 
@@ -119,7 +127,7 @@ void holders_start(struct run *run)
     for (unsigned i = 0; i < HOLDERS; i++) {
         struct holder *h = &run->holders[i];
         if (!h->run)
-            *h = (struct holder){.run = run, .number = i, .ttl_s = LEASE_TTL_MAX_S};
+            *h = (struct holder){.run = run, .number = i, .request.version = LEVEL_0_2, .ttl_s = LEASE_TTL_MAX_S};
         world_after(&run->world, 0, &run->world.phase, next_step, h, 0);
     }
 }

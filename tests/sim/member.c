@@ -10,9 +10,9 @@
 #include "raftd/cluster/roster.h"
 #include "raftd/node/internal.h"
 #include "raftd/peer/frame.h"
-#include "raftd/wal/reader.h"
 #include "tests/sim/greeting.h"
 #include "tests/sim/work.h"
+#include "tests/sim/write_errors.h"
 #include "tests/unit/temp_dir.h"
 
 #define CLIENT_NAMES_MAX 8 /* more than the users and addresses of all clients */
@@ -107,13 +107,15 @@ static void on_tick(void *arg, uint64_t timer)
 
     if (timer != m->process.tick)
         return;
+    if (m->cluster->clocks_jump && world_chance(m->world, 20))
+        m->wall_offset_ns = world_between(m->world, -WALL_OFFSET_MAX_NS, WALL_OFFSET_MAX_NS);
     work_on_tick(m);
     member_call(m, tick, NULL);
 }
 
 static void run_node(struct sim_member *m)
 {
-    core_rules_before_run(&m->cluster->rules.core, m->number);
+    rules_before_run(m);
     node_run(m->node);
     rules_on_run(m);
     /* As in raftd, the next batch of entries follows at once. A long command waits for the tick, so that other events interleave with it. */
@@ -274,8 +276,8 @@ static void node_fail_fn(void *arg, const char *text)
 
     snprintf(raise, sizeof raise, "has command %u of cluster version", (unsigned)COMMAND_LEVEL);
     m->needs_upgrade = m->number >= m->cluster->founders && m->process.program < LEVEL_NOW && strstr(text, raise);
-    SIM_CHECK(m->needs_upgrade || m->process.store_fails, "unprovoked error: member %u exits: %s", m->number, text);
-    SIM_COUNT(EXITS, m->process.store_fails);
+    SIM_CHECK(m->needs_upgrade || write_errors_caused(text, EIO), "unprovoked error: member %u exits: %s", m->number, text);
+    SIM_COUNT(EXITS, !m->needs_upgrade);
     world_trace(m->world, "%u exits: %s", m->number, text);
     longjmp(m->on_exit, 1);
 }
@@ -344,10 +346,10 @@ static void members_fn(void *arg)
 static void tell_fn(void *arg, enum log_level level, const char *what, const char *why)
 {
     struct sim_member *m = arg;
+    bool is_of_log = strstr(what, "the log is corrupt") != NULL;
 
     (void)level;
-    if (!m->process.read_error_at)
-        rules_on_corruption(m, why);
+    SIM_CHECK(is_of_log ? m->damage.log : m->damage.store, "quarantine: member %u had no such corruption: %s: %s", m->number, what, why);
     SIM_COUNT(LOST_STORES, strstr(what, "the store is corrupt") != NULL);
     m->process.log_is_new |= strstr(what, "does not vote until") != NULL;
     world_trace(m->world, "%u: %s", m->number, what);
@@ -370,8 +372,6 @@ static int64_t wall_ns_fn(void *arg)
 {
     struct sim_member *m = arg;
 
-    if (m->cluster->clocks_jump && world_chance(m->world, 5))
-        m->wall_offset_ns = world_between(m->world, -3600 * NS_PER_S, 3600 * NS_PER_S);
     return SIM_WALL_NS + m->world->now_ns + m->wall_offset_ns;
 }
 
@@ -386,6 +386,8 @@ static enum status open_files(struct sim_member *m, struct error *ret_error)
         st = data_dir_begin(&m->data, SIM_CLUSTER_ID, m->number + 1, &c->initial, ret_error);
     if (st != ST_OK)
         return st;
+    SIM_CHECK(m->data.initial.level >= m->closed_to, "cluster version: the directory of member %u is open to older programs again",
+              m->number);
     m->files = (struct storage){.dir = &m->data,
                                 .alone = m->is_alone,
                                 .store_options = c->options.store_options,
@@ -452,7 +454,8 @@ static void close_files(struct sim_member *m)
     m->node = NULL;
     wal_close(m->files.wal);
     mvcc_close(m->store);
-    m->closed_to = m->data.initial.level;
+    if (m->data.initial.level > m->closed_to)
+        m->closed_to = m->data.initial.level;
     data_dir_close(&m->data);
     m->files = (struct storage){0};
     m->store = NULL;
@@ -486,33 +489,18 @@ static bool try_start(struct sim_member *m)
     return false;
 }
 
-/* Returns the commit index on its disk. --force-new-cluster drops the entries after it. */
-static raft_index known_commit(struct sim_member *m)
-{
-    struct wal_state w = {0};
-    struct error error;
-    raft_index last, commit;
-
-    SIM_ASSERT(wal_read(m->disk, SIM_CLUSTER_ID, m->number + 1, &w, &error) == ST_OK, "member %u: %s", m->number, error.text);
-    last = w.begin_index + w.entry_count;
-    commit = w.hard.commit < last ? w.hard.commit : last;
-    wal_state_fini(&w);
-    return commit;
-}
-
 void member_start(struct sim_member *m)
 {
     struct world *w = m->world;
-    raft_index commit = m->is_alone ? known_commit(m) : 0;
 
     if (damage_is_open(m) || m->wiped_in)
         work_set_full(m, false); /* a new WAL needs space */
     m->life++;
-    m->process = (struct member_process){.had_disk_fault = m->is_full};
+    m->process = (struct member_process){.had_full_disk = m->is_full, .mark_fails = m->life % 3 == 0};
     m->process.clock_base_ns = world_between(w, 0, 1000 * NS_PER_S);
     m->process.clock_percent = (unsigned)world_between(w, 90, 110);
     m->process.program = !m->needs_upgrade && world_chance(w, 500) ? m->cluster->old_program : LEVEL_NOW;
-    m->process.read_error_at = world_chance(w, 30) ? (unsigned)world_between(w, 1, 20) : 0;
+    m->process.read_error_at = !m->cluster->is_faultless && world_chance(w, 30) ? (unsigned)world_between(w, 1, 20) : 0;
     m->limiter = limiter_new(0, CLIENT_NAMES_MAX);
     m->applied_work = (struct applied_work){0};
     m->needs_upgrade = false;
@@ -522,8 +510,6 @@ void member_start(struct sim_member *m)
     m->actor->is_up = true;
     world_trace(w, "%u starts with version %u, applied %llu", m->number, m->process.program, NUMBER(mvcc_applied_index(m->store)));
     damage_judge_log(m);
-    if (m->is_alone)
-        rules_on_alone(m, commit > mvcc_applied_index(m->store) ? commit : mvcc_applied_index(m->store));
     rules_on_start(m);
     world_after(w, 0, m->actor, on_tick, m, m->process.tick);
     world_after(w, 0, m->actor, on_publishing_time, m, 0);
@@ -580,6 +566,7 @@ void member_wipe(struct sim_member *m)
     temp_dir_remove(m->dir);
     unsynced_forget(m->unsynced);
     m->commit_mark = (struct commit_mark){0};
+    m->watch.acknowledged = m->closed_to = 0;
     m->wiped_in = m->life;
     for (unsigned i = 0; i < m->cluster->count; i++)
         m->cluster->members[i].met_by[m->number] = false;

@@ -8,6 +8,7 @@
 
 #include <setjmp.h>
 
+#include "common/clock.h"
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/datadir/storage.h"
 #include "raftd/node/node.h"
@@ -22,6 +23,7 @@
 #define MEMBER_WORK_MAX 32
 #define SIM_CLUSTER_ID 0xc1
 #define SIM_WALL_NS 1000000000000000000 /* the correct wall time at the start of a run */
+#define WALL_OFFSET_MAX_NS (3600 * NS_PER_S)
 
 /* A job of the storage thread: one of the three. */
 struct member_work {
@@ -42,8 +44,8 @@ struct member_process {
     bool log_step_due;
     bool cuts_writing;                    /* the power fails during the next write of its WAL */
     bool store_fails;                     /* the writes of its storage thread fail */
-    bool had_disk_fault;                  /* since the start, its disk was full or failing */
-    bool had_small_index;                 /* since the start, its index limit was lowered */
+    bool mark_fails;                      /* the writes of its commit mark fail, so an old one stays */
+    bool had_full_disk;                   /* since the start */
     bool log_is_new;                      /* the start has replaced a corrupt WAL */
     unsigned read_error_at;               /* during the start, the n-th call to the WAL's disk and all later ones fail; 0: none */
     unsigned installed;                   /* snapshots */
@@ -83,6 +85,7 @@ struct sim_member {
     int64_t wall_offset_ns;
 
     bool met_by[WORLD_NODES_MAX]; /* the peers that know its data directory */
+    unsigned requested;           /* a bit for each kind of membership change that was requested for it */
     bool has_heard;               /* from a peer, in any life */
     uint64_t wiped_in;            /* its data directory was emptied after this life; 0: never */
     unsigned closed_to;           /* while it is down: the lowest version that may start on its directory */
@@ -90,6 +93,7 @@ struct sim_member {
     bool is_alone;                /* it starts with --force-new-cluster, until that is durable */
     bool is_gone;                 /* it never starts again */
     bool is_full;                 /* its disk */
+    bool had_full_disk;           /* in any life */
     bool is_dying;                /* it is crashing, so its WAL may fail */
 };
 
@@ -102,7 +106,7 @@ struct cluster {
     uint64_t segment_bytes;      /* of the WAL */
     unsigned old_program;        /* half of the starts use this version, if the data directory allows it */
     bool clocks_jump;            /* all wall clocks jump at random; otherwise one is wrong */
-    bool had_full_disk;          /* on any member */
+    bool is_faultless;           /* the faults have ended for good */
     bool has_slow_reads;         /* applying may have to wait for the disk */
     unsigned slow_disk;          /* of a thousand WAL syncs, so many take long... */
     unsigned late_news;          /* ...and so many are reported late to the node */

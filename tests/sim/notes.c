@@ -79,7 +79,7 @@ static bool take(const struct mvcc_event *e, void *arg)
         n->digests = mem_grow(n->digests, &n->digests_cap, (size_t)rev + 1, sizeof *n->digests);
         n->digests[rev] = t->digest;
         n->last = rev;
-        tree_check_revision(t->history);
+        tree_check_revision(t->history, t->member->world->now_ns);
     }
     SIM_CHECK(n->digests[rev] == t->digest, "equal state: member %u differs from another in the changes of revision %lld",
               t->member->number, (long long)rev);

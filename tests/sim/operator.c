@@ -29,12 +29,12 @@ static void ignore(void *arg, enum status st, struct slice answer)
     (void)answer;
 }
 
-struct principal operator_principal(const struct sim_member *m)
+static struct principal operator_principal(const struct sim_member *m)
 {
     return (struct principal){.user = slice_of_text(AUTH_ROOT), .auth_revision = auth_revision(node_auth(m->node))};
 }
 
-void operator_propose(struct sim_member *m, enum command_kind kind, struct slice payload)
+static void operator_propose(struct sim_member *m, enum command_kind kind, struct slice payload)
 {
     struct principal root = operator_principal(m);
 
@@ -45,8 +45,11 @@ void operator_propose(struct sim_member *m, enum command_kind kind, struct slice
 void operator_compact(struct sim_member *m, int64_t kept)
 {
     struct buf request = {0};
+    mvcc_rev rev = mvcc_revision(m->store) - kept;
 
-    wire_int(&request, 1, mvcc_revision(m->store) - kept);
+    if (rev > m->cluster->rules.compactable)
+        m->cluster->rules.compactable = rev;
+    wire_int(&request, 1, rev);
     operator_propose(m, COMMAND_COMPACT, buf_slice(&request));
     buf_fini(&request);
 }
@@ -59,6 +62,7 @@ void operator_change_members(struct run *run, struct sim_member *m, enum member_
     struct principal root = operator_principal(m);
 
     snprintf(url, sizeof url, "http://a.member:%u", (unsigned)world_between(m->world, 1000, 1999));
+    run->cluster.members[number].requested |= 1u << kind;
     if (kind != MEMBER_ADD_REPLICA)
         run->changed_ns = m->world->now_ns;
     world_trace(m->world, "%u is asked for change %d of member %u", m->number, (int)kind, number);

@@ -17,9 +17,9 @@
 #define DIRECTORY_END slice_of_text("/d0")
 #define LEASE_BASE 1000000000 /* above the IDs of the lease holders (leases.c) */
 #define VALUE_BYTES_MAX 160
-#define PENDING_SECONDS 1
-#define ROLLBACK_TTL_S 3
-#define CHUNK_SUFFIX_DIGITS 24 /* proto/staging.h: the lease and the number */
+#define KEY_MEMORY_BYTES_MAX 256 /* what a short key may cost in the budget of a commit; its value costs nothing */
+#define HEAD_KEYS 2              /* a client's key and the pending key */
+#define CHUNK_SUFFIX_DIGITS 24   /* proto/staging.h: the lease and the number */
 #define CHUNK_NUMBER_DIGITS 8
 
 /* Field numbers of proto/tree.proto and proto/rpc.proto. */
@@ -29,7 +29,7 @@ enum { CHUNK_STEPS = 1, ROLLBACK_CHUNKS = 1000 };
 enum { STEP_CONDITIONS = 1, STEP_SUCCESS, STEP_FAILURE, STEP_REQUIRED };
 enum { CONDITION_KEY = 1, CONDITION_END, CONDITION_MIN_REV, CONDITION_MAX_REV };
 enum { WRITE_KEY = 1, WRITE_VALUE, WRITE_REMOVE };
-enum { PUT_KEY = 1, PUT_VALUE, PUT_LEASE, DELETE_KEY = 1 };
+enum { PUT_KEY = 1, PUT_VALUE, PUT_LEASE };
 
 /* ---- drawing ---- */
 
@@ -87,6 +87,15 @@ uint64_t plan_draw(struct history *h, struct world *w, mvcc_rev rev, const mvcc_
     if (p->has_rollback)
         add_rollback(h, w, *p);
     return id;
+}
+
+bool plan_fits(const struct plan *p, uint64_t memory_bytes)
+{
+    uint64_t keys = HEAD_KEYS + p->count;
+
+    for (unsigned i = 0; i < PLAN_FILES; i++)
+        keys += p->files[i].success != FILE_KEEP || p->files[i].failure != FILE_KEEP;
+    return !memory_bytes || keys * KEY_MEMORY_BYTES_MAX <= memory_bytes;
 }
 
 /* ---- encoding ---- */
@@ -222,16 +231,6 @@ struct buf plan_commit(const struct history *h, const struct op *op)
     return b;
 }
 
-struct buf plan_delete_pending(void)
-{
-    struct buf key = {0}, b = {0};
-
-    pending_key(DIRECTORY, PENDING_SECONDS, &key);
-    wire_bytes(&b, DELETE_KEY, buf_slice(&key));
-    buf_fini(&key);
-    return b;
-}
-
 /* ---- parsing ---- */
 
 static unsigned chunk_note(int64_t lease, unsigned number)
@@ -242,6 +241,11 @@ static unsigned chunk_note(int64_t lease, unsigned number)
 unsigned plan_chunk_note(const struct plan *p, unsigned number)
 {
     return chunk_note(p->lease, number);
+}
+
+const struct plan *plan_of_chunk(const struct history *h, unsigned note)
+{
+    return plan_of(h, (note - NOTE_CHUNKS) / NOTE_CHUNKS_PER_LEASE);
 }
 
 static unsigned parse_chunk_key(struct slice key)

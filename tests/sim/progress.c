@@ -3,9 +3,10 @@
  * The progress check. All faults end, and the cluster has to reach a list of goals before one deadline. A client retries its requests, and
  * the operator keeps repairing (operator.c). No single request has to succeed, and no goal has a time limit of its own.
  */
+#include <dirent.h>
 #include <stdlib.h>
+#include <string.h>
 
-#include "auth/auth.h"
 #include "common/clock.h"
 #include "raftd/node/compaction/kept_hashes.h"
 #include "raftd/node/internal.h"
@@ -14,6 +15,7 @@
 #include "tests/sim/work.h"
 
 #define PROGRESS_TICKS 4000 /* enough for long snapshots in tiny chunks */
+#define FILLING_WRITES 200  /* more than fit on a full disk, if the member stores them */
 #define CLOCK_ERROR_NS (10 * NS_PER_S)
 #define DIVERGENCE_TICKS 20 /* after which a checkpoint in progress can no longer undo it */
 
@@ -98,7 +100,7 @@ static bool has_right_time(const struct sim_member *m)
 {
     const struct members *table = m->node ? node_members(m->node) : NULL;
 
-    return !table || m->cluster->clocks_jump || table->level < LEVEL_0_2 || table->count - members_replica_count(table) < 3 ||
+    return !table || table->level < LEVEL_0_2 || table->count - members_replica_count(table) < 3 ||
            llabs(m->watch.time_error_ns) < CLOCK_ERROR_NS;
 }
 
@@ -110,17 +112,25 @@ static void write_and_read(struct run *run, struct sim_member *m)
     request(run, m, OP_READ, ST_OK, "read");
 }
 
-/* The disk of a replica stays full, or its process paused, until a voter has accepted a write. */
+/* The disk of a replica stays full until the replica has run out of space, and a voter has accepted a write after that. */
 static void write_without_replica(struct run *run)
 {
     struct cluster *c = &run->cluster;
-    struct sim_member *replica = cluster_draw(c), *voter = cluster_draw(c);
+    struct sim_member *replica = NULL, *voter = NULL;
+    bool is_short = false;
 
-    if (!member_is_awake(replica) || !node_is_replica(replica->node) || !voter->node || node_is_learner(voter->node))
+    for (struct sim_member *m = c->members; m < c->members + c->count; m++)
+        if (member_is_in(m) && node_is_replica(m->node))
+            replica = m;
+        else if (member_is_in(m) && !node_is_learner(m->node))
+            voter = m;
+    if (!replica || !voter || world_chance(&run->world, 700)) /* it takes many writes */
         return;
     work_set_full(replica, true);
-    world_run(&run->world, run->world.tick_ns);
-    request(run, voter, OP_PUT, ST_OK, "write while the disk of a replica is full");
+    for (unsigned i = 0; i < FILLING_WRITES && !is_short; i++) {
+        is_short = replica->watch.is_short;
+        request(run, voter, OP_PUT, ST_OK, "write while the disk of a replica is full");
+    }
     work_set_full(replica, false);
 }
 
@@ -136,21 +146,19 @@ static bool is_upgraded(struct run *run, struct sim_member *m)
     return m->node && node_members(m->node)->level == LEVEL_NOW;
 }
 
-/* With a wrong clock, a pending rollback may become due at any later time, so the operator deletes it. */
 static bool has_no_leases(struct run *run, struct sim_member *m)
 {
-    struct history *h = &run->cluster.history;
-    struct buf deletion;
+    const struct history *h = &run->cluster.history;
 
-    if (leases_count(node_leases(m->node)))
-        return false;
-    if (!tree_at(h, h->notes.last).revs[TREE_PENDING])
-        return true;
-    h->drops_pending = true;
-    deletion = plan_delete_pending();
-    operator_propose(m, COMMAND_DELETE_RANGE, buf_slice(&deletion));
-    buf_fini(&deletion);
-    return false;
+    return !leases_count(node_leases(m->node)) && !tree_at(h, h->notes.last).revs[TREE_PENDING];
+}
+
+/* Sets all wall clocks, and leaves that of one member wrong by `error_ns`. */
+static void set_clocks(struct cluster *c, int64_t offset_ns, int64_t error_ns)
+{
+    for (struct sim_member *m = c->members; m < c->members + c->count; m++)
+        m->wall_offset_ns = offset_ns;
+    cluster_draw(c)->wall_offset_ns += error_ns;
 }
 
 /* The leader has to admit a forwarded commit. The leases have ended, so applying it finds no chunks. */
@@ -165,15 +173,33 @@ static void commit_through(struct run *run, struct sim_member *m)
     }
 }
 
-/* Only voters and learners compact for their own space. */
-static bool has_space(struct run *run, struct sim_member *m)
+static unsigned count_segment_files(const struct sim_member *m)
 {
-    uint64_t used, quota;
+    char path[STORE_PATH_BYTES];
+    unsigned count = 0;
+    DIR *dir;
 
-    node_get_sizes(m->node, &used, &quota);
-    return !node_has_alarm(m->node, ALARM_NO_SPACE) && (!run->cluster.options.quota_bytes || node_is_replica(m->node) || used <= quota);
+    store_dir_name(&m->files.store_dir, m->files.store_dir.generation, path);
+    dir = opendir(path);
+    INVARIANT(dir);
+    for (const struct dirent *e; (e = readdir(dir));)
+        count += strstr(e->d_name, ".tdb") != NULL;
+    closedir(dir);
+    return count;
 }
 
+/* Only voters and learners compact for their own space. The quota counts the segments in use, so no others may be left. */
+static bool has_space(struct run *run, struct sim_member *m)
+{
+    struct mvcc_stats stats;
+
+    mvcc_get_stats(m->store, &stats);
+    return !node_has_alarm(m->node, ALARM_NO_SPACE) && count_segment_files(m) <= stats.segments &&
+           (!run->cluster.options.quota_bytes || node_is_replica(m->node) ||
+            stats.disk_bytes + stats.memtable_bytes <= run->cluster.options.quota_bytes);
+}
+
+/* The manual promises a quarter of the smallest voter's memory. */
 static bool budget_follows_voters(struct run *run, struct sim_member *m)
 {
     uint64_t smallest = UINT64_MAX;
@@ -181,7 +207,7 @@ static bool budget_follows_voters(struct run *run, struct sim_member *m)
     for (const struct sim_member *other = run->cluster.members; other < run->cluster.members + run->cluster.count; other++)
         if (other->memory_bytes < smallest && member_is_in(other) && !members_is_learner(node_members(m->node), other->number + 1))
             smallest = other->memory_bytes;
-    return !m->memory_bytes || m->command_memory_bytes || node_command_memory(m->node) == memory_plan_compute(smallest, 0).command_bytes;
+    return !m->memory_bytes || m->command_memory_bytes || node_command_memory(m->node) == smallest / 4;
 }
 
 /* An old program drops the fields of the member table that it does not know, until their members publish them again. */
@@ -193,14 +219,20 @@ static bool has_converged(struct run *run, struct sim_member *m)
 
     if (mvcc_applied_index(m->store) != run->cluster.rules.core.last || raft_log_last(&m->node->raft->log) != run->cluster.rules.core.last)
         return false;
-    for (unsigned i = 0; i < 2; i++) {
+    for (unsigned i = 0; i < 2; i++)
         members_encode(node_members(both[i]->node), &tables[i]);
-        auth_encode(node_auth(both[i]->node), &tables[i]);
-    }
     is_equal = slice_equal(buf_slice(&tables[0]), buf_slice(&tables[1]));
     buf_fini(&tables[0]);
     buf_fini(&tables[1]);
     return is_equal && is_repaired(run, m);
+}
+
+/* A start decides by these two files whether the member can repair itself, and whether that needs a new term. */
+static bool has_recorded_role(struct run *run, struct sim_member *m)
+{
+    (void)run;
+    return m->data.is_replica == node_is_replica(m->node) && !m->data.voters.is_unsaved &&
+           m->data.voters.count == node_members(m->node)->conf.voter_count;
 }
 
 /* ---- what only a converged cluster shows ---- */
@@ -284,12 +316,15 @@ static void check_divergence(struct run *run)
     if (!c->options.corrupt_check_ns || !member_is_in(m))
         return;
     is_replica = node_is_replica(m->node);
-    if ((!is_replica && (node_is_learner(m->node) || node_members(m->node)->conf.voter_count < 3)) || !diverge(run, m))
+    if (!is_replica && (node_is_learner(m->node) || node_members(m->node)->conf.voter_count < 3))
         return;
+    while (!diverge(run, m))
+        ;
     SIM_COUNT(DIVERGENCES, 1);
     await(run, has_isolated_diverged, "isolate the diverged member");
     for (struct sim_member *other = c->members; other < c->members + c->count; other++)
         request(run, other, OP_PUT, is_replica && other != m ? ST_OK : ST_CORRUPT_CLUSTER, "heed the CORRUPT alarm");
+    history_check(&c->history);
 }
 
 void progress_check(struct run *run)
@@ -301,20 +336,26 @@ void progress_check(struct run *run)
     run->world.phase.epoch++;
     run->repairs = 1000;
     run->replicas = run->to_add = 0;
+    c->is_faultless = true;
+    c->clocks_jump = false;
+    set_clocks(c, 0, world_between(c->world, -WALL_OFFSET_MAX_NS, WALL_OFFSET_MAX_NS));
     faults_end(run);
     operator_start(run);
     await(run, is_repaired, "get repaired or replaced");
     write_without_replica(run);
     for (struct sim_member *m = c->members; m < c->members + c->count; m++)
         write_and_read(run, m);
+    await(run, has_responded, "respond to all requests");
     c->old_program = LEVEL_NOW;
     await(run, is_upgraded, "reach the newest cluster version");
-    await(run, has_responded, "respond to all requests");
-    await(run, has_no_leases, "end all leases");
-    commit_through(run, cluster_draw(c));
+    set_clocks(c, 2 * WALL_OFFSET_MAX_NS, 0); /* after every deadline that a wrong clock has set */
+    await(run, has_no_leases, "end all leases and rollbacks");
+    for (struct sim_member *m = c->members; m < c->members + c->count; m++)
+        commit_through(run, m);
     await(run, has_space, "fit into its quota and clear the NOSPACE alarm");
     await(run, budget_follows_voters, "size its commands by the smallest voter");
     await(run, has_converged, "converge with the others");
     check_final_state(c);
+    await(run, has_recorded_role, "record its role and the number of voters");
     check_divergence(run);
 }

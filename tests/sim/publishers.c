@@ -35,7 +35,7 @@ static void on_granted(void *arg, enum status st, struct slice answer)
     struct publisher *p = arg;
 
     (void)answer;
-    if (st == ST_OK)
+    if (client_state_of(p->member, &p->request, st) == OP_DONE)
         go_on(p, PUBLISHER_UPLOADS, 0);
     else
         go_on(p, PUBLISHER_GRANTS, p->run->think_ns);
@@ -56,6 +56,10 @@ static void on_uploaded(void *arg, enum status st, struct slice answer)
     const struct plan *plan;
 
     (void)answer;
+    if (st == ST_LEASE_NOT_FOUND)
+        tree_check_expiry(plan_of(&p->run->cluster.history, p->plan), w->now_ns);
+    else
+        client_state_of(p->member, &p->request, st);
     if (st == ST_LEASE_NOT_FOUND || world_chance(w, 10)) {
         start_over(p);
         return;
@@ -76,9 +80,8 @@ static enum op_state state_of_commit(struct publisher *p, struct op *op, enum st
     struct sim_member *m = p->member;
     struct run *run = p->run;
     Raftfs__CommitResponse *r;
+    enum op_state state;
 
-    if (st == ST_UNKNOWN_METHOD && (!m->actor->is_up || node_members(m->node)->level < LEVEL_0_3))
-        return OP_REFUSED;
     if (st == ST_STOPPED)
         return OP_UNKNOWN;
     notes_take(m); /* this member may be the first that has applied the entries before the commit */
@@ -89,8 +92,10 @@ static enum op_state state_of_commit(struct publisher *p, struct op *op, enum st
         SIM_COUNT(INVALID_COMMITS, st == ST_DUPLICATE_KEY || st == ST_BAD_ARGUMENT);
         return OP_REFUSED;
     }
-    if (st != ST_OK)
-        return client_state_of(run, m, op, st);
+    state = client_state_of(m, op, st);
+    if (state != OP_DONE)
+        return state;
+    rules_on_acknowledged(m);
     r = raftfs__commit_response__unpack(NULL, answer.len, answer.data);
     SIM_ASSERT(r && r->header, "commits: the response cannot be decoded");
     op->rev = r->header->revision;
@@ -131,9 +136,10 @@ static void on_committed(void *arg, enum status st, struct slice answer)
 /* ---- requests ---- */
 
 /* Frees `request`. */
-static void propose(struct publisher *p, struct principal who, enum command_kind kind, struct buf request, node_done_fn done_fn)
+static void propose(struct publisher *p, struct op *op, enum command_kind kind, struct buf request, node_done_fn done_fn)
 {
     struct sim_member *m = p->member;
+    struct principal who = client_prepare(m, p->number, op);
     enum status st;
 
     p->waiting = true;
@@ -156,7 +162,8 @@ static void grant(struct publisher *p)
     p->chunk = 0;
     request.id = plan_of(&run->cluster.history, p->plan)->lease;
     request.ttl = p->ttl_s = world_between(&run->world, 1, LEASE_TTL_MAX_S);
-    propose(p, operator_principal(p->member), COMMAND_LEASE_GRANT, ask_packed(&request.base), on_granted);
+    run->cluster.history.plans[p->plan - 1].lease_end_ns = lease_earliest_end_ns(&run->world, p->ttl_s);
+    propose(p, &p->request, COMMAND_LEASE_GRANT, ask_packed(&request.base), on_granted);
 }
 
 static void commit(struct publisher *p)
@@ -169,9 +176,11 @@ static void commit(struct publisher *p)
     op->key = (unsigned)rng_below(&run->world.rng, SIM_KEYS);
     op->purpose = p->purpose;
     op->plan = p->plan + (p->purpose == COMMIT_CONFIRMS);
-    op->has_small_budget = p->member->command_memory_bytes != 0;
+    op->version = LEVEL_0_3;
+    op->user = client_draw_user(run);
+    op->lease_end_ns = lease_earliest_end_ns(&run->world, ROLLBACK_TTL_S);
     op->expected = p->published_rev;
-    propose(p, client_principal(run, p->member, p->number, op), COMMAND_COMMIT, plan_commit(&run->cluster.history, op), on_committed);
+    propose(p, op, COMMAND_COMMIT, plan_commit(&run->cluster.history, op), on_committed);
 }
 
 void publisher_discard(struct publisher *p, struct sim_member *m)
@@ -198,7 +207,7 @@ static void next_request(void *arg, uint64_t unused)
     if (p->step == PUBLISHER_GRANTS)
         grant(p);
     else if (p->step == PUBLISHER_UPLOADS)
-        propose(p, operator_principal(m), COMMAND_PUT, plan_put_chunk(uploading_plan(p), p->chunk), on_uploaded);
+        propose(p, &p->request, COMMAND_PUT, plan_put_chunk(uploading_plan(p), p->chunk), on_uploaded);
     else
         commit(p);
 }
@@ -208,6 +217,7 @@ void publishers_start(struct run *run)
     for (unsigned i = 0; run->is_fleet && i < PUBLISHERS; i++) {
         run->publishers[i].run = run;
         run->publishers[i].number = i;
+        run->publishers[i].request.version = LEVEL_0_2;
         world_after(&run->world, 0, &run->world.phase, next_request, &run->publishers[i], 0);
     }
 }

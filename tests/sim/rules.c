@@ -1,21 +1,27 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/sim/rules.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <uthash.h>
 
+#include "auth/auth.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/wal/reader.h"
 #include "tests/sim/member.h"
+#include "tests/sim/tree_model.h"
+#include "tests/sim/write_errors.h"
 
 /* Reading a whole WAL is costly. Of a thousand occasions, so many do: */
 #define AUDITS_OF_VOTES 200
 #define AUDITS_OF_ACKS 15
 #define AUDITS_OF_TICKS 5
+
+#define STALL_TIMEOUTS 3 /* election timeouts: a leader may wait one for an earlier write, and then takes less than two to step down */
 
 /* A committed command, by its proposer and its request ID. */
 struct rule_command {
@@ -28,7 +34,7 @@ struct rule_command {
 struct rule_state {
     mvcc_rev revision, compacted; /* revision 0: no member was seen at this entry */
     size_t leases;
-    uint32_t conf_crc;
+    uint32_t conf_crc, auth_crc;
     uint64_t lease_bytes, index_growth; /* later commands are accepted or rejected by these */
 };
 
@@ -39,6 +45,23 @@ static const struct raft_log *log_of(const struct sim_member *m)
 
 /* ---- the replicated state ---- */
 
+static bool was_requested(const struct sim_member *m, enum member_change_kind kind)
+{
+    return m->requested >> kind & 1;
+}
+
+/* The table has only the changes that the operator has requested. `row` is NULL for a member that it lacks. */
+static bool is_as_requested(const struct sim_member *m, const struct members *table, const struct member *row)
+{
+    bool is_founder = m->number < m->cluster->founders;
+
+    if (!row)
+        return was_requested(m, MEMBER_REMOVE) || !(is_founder || members_is_removed(table, m->number + 1));
+    if (members_is_learner(table, row->id))
+        return !is_founder && was_requested(m, row->is_replica ? MEMBER_ADD_REPLICA : MEMBER_ADD_LEARNER);
+    return is_founder || was_requested(m, MEMBER_ADD) || was_requested(m, MEMBER_PROMOTE);
+}
+
 /* A member keeps the role of replica, never votes, and cannot raise the alarm that stops the writes of the others. */
 static void check_table(struct sim_member *m, raft_index index)
 {
@@ -46,6 +69,9 @@ static void check_table(struct sim_member *m, raft_index index)
     const struct sim_member *diverged = m->cluster->rules.diverged;
 
     SIM_CHECK(!table->corrupt || diverged, "divergence: member %u has a CORRUPT alarm, and all data is equal", m->number);
+    for (const struct sim_member *other = m->cluster->members; other < m->cluster->members + m->cluster->count; other++)
+        SIM_CHECK(is_as_requested(other, table, members_look_up(table, other->number + 1)),
+                  "member table: after entry %llu, member %u has a role that was not requested", NUMBER(index), other->number);
     for (const struct member *row = table->list; row < table->list + table->count; row++) {
         struct sim_member *other = &m->cluster->members[row->id - 1];
         raft_index *since = &other->watch.replica_since;
@@ -56,8 +82,27 @@ static void check_table(struct sim_member *m, raft_index index)
                                   : !*since || index < *since,
                   "replicas: after entry %llu on member %u, replica %u votes, has a NOSPACE alarm or is no replica", NUMBER(index),
                   m->number, other->number);
+        SIM_CHECK(!row->no_space || other->had_full_disk, "unprovoked error: member %u has a NOSPACE alarm", other->number);
         SIM_CHECK(!row->corrupt || other == diverged, "divergence: member %u has a CORRUPT alarm, and its data is right", other->number);
     }
+}
+
+static uint32_t crc_of_conf(const struct raft_conf *c)
+{
+    uint32_t crc = crc32c(c->voter_count, c->voters, c->voter_count * sizeof(raft_id));
+
+    return crc32c(crc32c(crc, c->outgoing, c->outgoing_count * sizeof(raft_id)), c->learners, c->learner_count * sizeof(raft_id));
+}
+
+static uint32_t crc_of_auth(const struct auth *a)
+{
+    struct buf table = {0};
+    uint32_t crc;
+
+    auth_encode(a, &table);
+    crc = crc32c(0, buf_slice(&table).data, buf_len(&table));
+    buf_fini(&table);
+    return crc;
 }
 
 static void check_state(struct sim_member *m)
@@ -73,7 +118,8 @@ static void check_state(struct sim_member *m)
     now = (struct rule_state){.revision = mvcc_revision(m->store),
                               .compacted = mvcc_compact_revision(m->store),
                               .leases = leases_count(node_leases(m->node)),
-                              .conf_crc = crc32c(0, table->conf.voters, table->conf.voter_count * sizeof(raft_id)),
+                              .conf_crc = crc_of_conf(&table->conf),
+                              .auth_crc = crc_of_auth(node_auth(m->node)),
                               .lease_bytes = node_leases(m->node)->bytes,
                               .index_growth = table->index_growth};
     r->states = sim_grow(r->states, &r->states_cap, index, sizeof *r->states);
@@ -84,7 +130,9 @@ static void check_state(struct sim_member *m)
               "equal state: after entry %llu, member %u has revision %lld, compaction %lld and %zu leases; another had %lld, %lld and %zu",
               NUMBER(index), m->number, (long long)now.revision, (long long)now.compacted, now.leases, (long long)known->revision,
               (long long)known->compacted, known->leases);
-    SIM_CHECK(known->conf_crc == now.conf_crc, "equal state: after entry %llu, member %u has other voters", NUMBER(index), m->number);
+    SIM_CHECK(known->conf_crc == now.conf_crc && known->conf_crc == crc_of_conf(&m->node->raft->conf),
+              "equal state: after entry %llu, the table or the core of member %u has other voters", NUMBER(index), m->number);
+    SIM_CHECK(known->auth_crc == now.auth_crc, "equal state: after entry %llu, member %u has other users", NUMBER(index), m->number);
     SIM_CHECK(known->lease_bytes == now.lease_bytes && known->index_growth == now.index_growth,
               "equal state: after entry %llu, member %u counts %llu bytes of leases and %llu of index growth; another had %llu and %llu",
               NUMBER(index), m->number, NUMBER(now.lease_bytes), NUMBER(now.index_growth), NUMBER(known->lease_bytes),
@@ -92,6 +140,8 @@ static void check_state(struct sim_member *m)
     SIM_CHECK(now.revision >= m->watch.revision, "equal state: the revision of member %u goes back to %lld", m->number,
               (long long)now.revision);
     m->watch.revision = now.revision;
+    SIM_CHECK(now.compacted <= r->compactable, "compaction: member %u has compacted revision %lld, which was not requested", m->number,
+              (long long)now.compacted);
     SIM_COUNT(COMPACTIONS, now.compacted > r->compacted);
     if (now.compacted > r->compacted)
         r->compacted = now.compacted;
@@ -111,6 +161,8 @@ static void check_commands(struct sim_member *m)
 
         if (i <= l->snapshot_index || !command_parse(*raft_log_slot(l, i), &c))
             continue;
+        if (c.kind == COMMAND_AUTH_DISABLE)
+            r->auth_disabled = m->cluster->history.notes.last;
         if (c.kind == COMMAND_PUT)
             m->cluster->members[c.origin - 1].watch.time_error_ns = SIM_WALL_NS + m->world->now_ns - c.time_ns;
         fresh = mem_zero(sizeof *fresh);
@@ -209,9 +261,15 @@ static void note_stored(struct sim_member *m)
     }
 }
 
+/* The entries of --force-new-cluster count at once, because each start repeats them until they are durable. */
+static bool is_forced(const struct sim_member *m, raft_index index)
+{
+    return m->is_alone && index <= m->watch.forced;
+}
+
 /*
  * Without `reads_disk`, a running member is believed, and check_stored audits it. A disk that the simulator has corrupted or emptied
- * counts with what it had. The entries of --force-new-cluster count at once, because each start repeats them until they are durable.
+ * counts with what it had.
  */
 static bool is_durable(void *arg, unsigned number, raft_index index, raft_term term, bool reads_disk)
 {
@@ -221,7 +279,7 @@ static bool is_durable(void *arg, unsigned number, raft_index index, raft_term t
 
     if (m->actor->is_up)
         note_stored(m);
-    if (m->is_alone || ((damage_is_open(m) || m->wiped_in) && has_ever_stored(&m->watch, index, term)))
+    if (is_forced(m, index) || ((damage_is_open(m) || m->wiped_in) && has_ever_stored(&m->watch, index, term)))
         return true;
     if (!reads_disk && m->actor->is_up)
         return index <= log_of(m)->snapshot_index || (index <= log_of(m)->stored && raft_log_term(log_of(m), index) == term);
@@ -232,10 +290,7 @@ static bool is_durable(void *arg, unsigned number, raft_index index, raft_term t
     return has;
 }
 
-/*
- * The disk has what the core takes for stored, and what a message promises. The entries of --force-new-cluster count at once, as in
- * is_durable. `message` may be NULL.
- */
+/* The disk has what the core takes for stored, and what a message promises. `message` may be NULL. */
 static void check_stored(struct sim_member *m, const struct raft_message *message)
 {
     const struct raft_log *l = log_of(m);
@@ -246,7 +301,7 @@ static void check_stored(struct sim_member *m, const struct raft_message *messag
     note_stored(m);
     if (!read_durable_log(m, &w))
         return;
-    SIM_CHECK(m->is_alone || disk_has(m, &w, index, raft_log_term(l, index)),
+    SIM_CHECK(is_forced(m, index) || disk_has(m, &w, index, raft_log_term(l, index)),
               "stored: member %u relies on entry %llu, and its disk lacks it", m->number, NUMBER(index));
     if (message && !acks)
         SIM_CHECK(w.hard.term > message->term ||
@@ -255,22 +310,19 @@ static void check_stored(struct sim_member *m, const struct raft_message *messag
     wal_state_fini(&w);
 }
 
-/* A leader whose disk stalls steps down within two election timeouts, if the others that respond to it are a quorum. */
+/* A leader that cannot store its entries steps down, if the others that respond to it are a quorum. A tick may miss their responses. */
 static void check_stall(struct sim_member *m)
 {
     const struct raft *core = m->node->raft;
     struct member_watch *w = &m->watch;
-    uint64_t durable = wal_durable(m->files.wal);
-    bool there[WORLD_NODES_MAX] = {false};
+    bool could_yield;
 
-    w->stalled_ticks = durable == w->stalled_at && durable < m->node->disk->log.last_ticket ? w->stalled_ticks + 1 : 0;
-    w->stalled_at = durable;
-    if (w->stalled_ticks <= 2 * core->options.election_ticks || core->role != RAFT_LEADER)
-        return;
-    for (unsigned i = 0; i < core->members.count; i++)
-        there[core->members.ids[i] - 1] = core->members.ids[i] != core->options.id && core->progress[i].active;
-    SIM_CHECK(!core_rules_is_quorum(&core->conf, there), "stalled leader: member %u leads after a stall of %u ticks", m->number,
-              w->stalled_ticks);
+    w->stalled_ticks = core->log.stored == w->stalled_at && core->log.stored < raft_log_last(&core->log) ? w->stalled_ticks + 1 : 0;
+    w->stalled_at = core->log.stored;
+    could_yield = w->stalled_ticks > STALL_TIMEOUTS * core->options.election_ticks && core->role == RAFT_LEADER &&
+                  core_rules_is_quorum(&core->conf, m->cluster->rules.core.watches[m->number].has_responded);
+    SIM_CHECK(!could_yield || !w->could_yield, "stalled leader: member %u leads after a stall of %u ticks", m->number, w->stalled_ticks);
+    w->could_yield = could_yield;
 }
 
 /* ---- queues: as in core_rules.c, one that is over its limit accepts nothing more ---- */
@@ -300,7 +352,7 @@ static void check_window(const struct sim_member *m)
     const struct raft_log *l = log_of(m);
     size_t limit = m->cluster->options.window_bytes_max;
 
-    SIM_CHECK(l->bytes <= limit || core_rules_log_bytes(l, l->snapshot_index, l->applied) <= limit,
+    SIM_CHECK(core_rules_log_bytes(l, l->snapshot_index, l->applied) <= limit,
               "log window limit: member %u keeps more than %zu bytes of applied entries", m->number, limit);
 }
 
@@ -318,21 +370,12 @@ void rules_fini(struct rules *r)
     free(r->states);
 }
 
-void rules_on_start(struct sim_member *m)
-{
-    m->watch.revision = 0;
-    m->watch.checked_index = 0;
-    m->watch.stalled_ticks = 0;
-    notes_begin(m);
-    core_rules_on_start(&m->cluster->rules.core, m->number, m->node->raft);
-    check_term(m); /* before the member can mark its directory as a replica's */
-}
-
-void rules_on_alone(struct sim_member *m, raft_index keep)
+/* Forgets what --force-new-cluster has dropped, and returns the last entry that it has kept. */
+static raft_index note_forced_start(struct sim_member *m)
 {
     struct rules *r = &m->cluster->rules;
+    raft_index keep = core_rules_on_alone(&r->core, m->number, m->node->raft);
 
-    core_rules_on_alone(&r->core, m->number, keep, m->node->raft->term);
     forget_commands(r, keep);
     for (size_t i = keep + 1; i < r->states_cap; i++)
         r->states[i] = (struct rule_state){0};
@@ -340,12 +383,37 @@ void rules_on_alone(struct sim_member *m, raft_index keep)
         if (other->watch.replica_since > keep)
             other->watch.replica_since = 0;
     m->watch.replica_since = UINT64_MAX; /* a replica becomes the only voter */
+    m->watch.forced = raft_log_last(log_of(m));
+    return keep;
+}
+
+void rules_on_start(struct sim_member *m)
+{
+    raft_index commit = m->is_alone ? note_forced_start(m) : log_of(m)->commit;
+
+    if (m->process.log_is_new)
+        m->watch.acknowledged = 0;
+    SIM_CHECK(commit >= m->watch.acknowledged, "commit mark: member %u restarts at entry %llu, and had acknowledged entry %llu", m->number,
+              NUMBER(commit), NUMBER(m->watch.acknowledged));
+    m->watch.revision = 0;
+    m->watch.checked_index = 0;
+    m->watch.stalled_ticks = 0;
+    m->watch.is_short = false;
+    notes_begin(m);
+    core_rules_on_start(&m->cluster->rules.core, m->number, m->node->raft);
+    check_term(m); /* before the member can mark its directory as a replica's */
 }
 
 void rules_on_end(struct sim_member *m)
 {
     note_stored(m);
     core_rules_on_end(&m->cluster->rules.core, m->number);
+}
+
+void rules_before_run(struct sim_member *m)
+{
+    core_rules_before_run(&m->cluster->rules.core, m->number);
+    check_commands(m); /* the run may drop them from the log */
 }
 
 void rules_on_run(struct sim_member *m)
@@ -359,9 +427,9 @@ void rules_on_run(struct sim_member *m)
 
 void rules_on_tick(struct sim_member *m)
 {
-    core_rules_on_tick(&m->cluster->rules.core, m->number);
     check_window(m);
     check_stall(m);
+    core_rules_on_tick(&m->cluster->rules.core, m->number);
     if (!world_audits(m->world, AUDITS_OF_TICKS))
         return;
     check_stored(m, NULL);
@@ -388,35 +456,64 @@ void rules_on_stepped(struct sim_member *m, const struct raft_message *message)
                        core->watches[m->number].last_before < log_of(m)->given ? core->watches[m->number].last_before : log_of(m)->given);
 }
 
+void rules_on_acknowledged(struct sim_member *m)
+{
+    if (!m->process.mark_fails)
+        m->watch.acknowledged = mvcc_applied_index(m->store);
+}
+
 void rules_on_corruption(const struct sim_member *m, const char *why)
 {
     world_trace(m->world, "%u finds corruption: %s", m->number, why);
     SIM_CHECK(damage_is_open(m), "unprovoked error: member %u reports corruption: %s", m->number, why);
 }
 
-/* The rollback of a plan restores no old value, so only root may run it. */
+/* A plan's rollback restores no old value, so with authentication only root may run it. It has the memory budget of the leader. */
 static bool is_valid_rejection(const struct sim_member *m, const struct node_event *e)
 {
     const struct history *h = &m->cluster->history;
+    bool had_auth = auth_is_on(node_auth(m->node)) || m->cluster->rules.auth_disabled >= e->rev;
 
     for (unsigned key = 0; key < SIM_KEYS; key++) {
         uint64_t id = history_id_at(h, key, e->rev);
-        if (id && h->ops[id - 1].is_unprivileged && strcmp(e->why, status_text(ST_NOT_A_RESTORE)) == 0)
+        if (id && h->ops[id - 1].user != USER_ROOT && had_auth && strcmp(e->why, status_text(ST_NOT_A_RESTORE)) == 0)
             return true;
     }
-    return m->command_memory_bytes && strcmp(e->why, status_text(ST_OVER_MEMORY)) == 0;
+    return strcmp(e->why, status_text(ST_OVER_MEMORY)) == 0 &&
+           !plan_fits(plan_of(h, tree_at(h, e->rev).plans[TREE_PENDING]), m->command_memory_bytes);
 }
 
 void rules_on_event(struct sim_member *m, const struct node_event *e)
 {
-    struct history *h = &m->cluster->history;
+    const struct sim_member *diverged = m->cluster->rules.diverged;
 
-    if (e->kind == NODE_LEVEL_RAISED)
+    switch (e->kind) {
+    case NODE_LEVEL_RAISED:
         check_version(m, e->level);
-    else if (e->kind == NODE_QUOTA_IS_USED_UP)
+        break;
+    case NODE_QUOTA_IS_USED_UP:
         sim_alarm("quota: member %u rejects writes although the live data fits", m->number);
-    else if (e->kind == NODE_RECORD_UNREADABLE || (e->kind == NODE_REWRITE_FAILED && !m->process.had_disk_fault))
-        rules_on_corruption(m, e->why);
-    else if (e->kind == NODE_ROLLBACK_FAILED && e->rev > h->rejected_rollback && is_valid_rejection(m, e))
-        h->rejected_rollback = e->rev;
+        break;
+    case NODE_SPACE_IS_SHORT:
+    case NODE_SPACE_RECOVERED:
+        m->watch.is_short = e->kind == NODE_SPACE_IS_SHORT;
+        SIM_CHECK(m->process.had_full_disk, "unprovoked error: member %u is short of space", m->number);
+        break;
+    case NODE_RECORD_UNREADABLE:
+    case NODE_REWRITE_FAILED:
+    case NODE_SPILL_FAILED:
+        if (!write_errors_caused(e->why, EIO) && !write_errors_caused(e->why, ENOSPC))
+            rules_on_corruption(m, e->why);
+        break;
+    case NODE_COMPARE_DIFFERS:
+    case NODE_COMPARE_IN_DOUBT:
+        SIM_CHECK(diverged, "divergence: member %u finds different hashes, and all data is equal", m->number);
+        break;
+    case NODE_ROLLBACK_FAILED:
+        if (e->rev > m->cluster->history.rejected_rollback && is_valid_rejection(m, e))
+            m->cluster->history.rejected_rollback = e->rev;
+        break;
+    default:
+        break;
+    }
 }

@@ -18,12 +18,16 @@ struct member_watch {
     raft_term stored_term;    /* of the most up-to-date log that it has ever stored... */
     raft_index stored_index;  /* ...and its last entry */
     raft_index replica_since; /* the first entry after which a member table had it as a replica, or 0 */
+    raft_index acknowledged;  /* the last write that it has acknowledged, and has to know after a restart */
+    raft_index forced;        /* the last entry that --force-new-cluster has appended */
+    bool is_short;            /* it has reported a lack of space, and no recovery */
     raft_index checked_index; /* its state was last compared after this entry */
     mvcc_rev revision;        /* of its store, in this life */
     mvcc_rev noted;           /* notes.h: its changes are recorded up to here */
     int64_t time_error_ns;    /* how far the time of its last committed write was behind */
-    uint64_t stalled_at;      /* the durable ticket of its WAL at the last tick... */
+    raft_index stalled_at;    /* the last entry that it had stored at the last tick... */
     unsigned stalled_ticks;   /* ...and for how many ticks before that */
+    bool could_yield;         /* at the last tick, it could have left its leadership to the others */
 };
 
 struct rules {
@@ -33,6 +37,8 @@ struct rules {
     struct rule_state *states; /* by applied index */
     size_t states_cap;
     mvcc_rev compacted;          /* the newest compaction of any member */
+    mvcc_rev compactable;        /* the newest that was requested, or that may be automatic */
+    mvcc_rev auth_disabled;      /* the newest revision when the last request to disable authentication was committed */
     raft_term term;              /* the highest of any member that is not a replica */
     struct sim_member *diverged; /* the simulator has changed its data; or NULL */
 };
@@ -42,14 +48,15 @@ void rules_fini(struct rules *r);
 
 void rules_on_start(struct sim_member *m);
 void rules_on_end(struct sim_member *m);
-/* Call it before rules_on_start: --force-new-cluster has kept the entries up to `keep`. */
-void rules_on_alone(struct sim_member *m, raft_index keep);
+void rules_before_run(struct sim_member *m);
 void rules_on_run(struct sim_member *m);
 /* Call it after a tick of its core. */
 void rules_on_tick(struct sim_member *m);
 void rules_on_send(struct sim_member *m, const struct raft_message *message);
 void rules_on_stepped(struct sim_member *m, const struct raft_message *message);
 void rules_on_event(struct sim_member *m, const struct node_event *e);
+/* The member has acknowledged the write that it applies. */
+void rules_on_acknowledged(struct sim_member *m);
 /* The member reports corruption. */
 void rules_on_corruption(const struct sim_member *m, const char *why);
 /* The member has accepted a write, while so many requests of clients, with so many bytes of writes, had no response. */

@@ -130,6 +130,8 @@ static void draw_options(struct run *run)
     if (compaction == 2 || compaction == 3)
         o->retention.time_ns = world_between(w, 10, 200) * w->tick_ns;
     o->compacts_under_pressure = compaction == 4;
+    if (o->compacts_under_pressure || o->retention.time_ns)
+        c->rules.compactable = INT64_MAX;
     if (o->compacts_under_pressure)
         o->quota_bytes = (run->is_fleet ? 2 * QUOTA_BYTES : QUOTA_BYTES) + o->store_options.memtable_bytes;
     if (run->is_fleet && world_chance(w, 300))
@@ -147,7 +149,7 @@ static void draw_members(struct run *run)
     c->old_program = run->is_fleet ? world_pick(w, for_fleets) : world_chance(w, 300) ? 0 : LEVEL_NOW;
     c->has_slow_reads = world_chance(w, 200);
     c->clocks_jump = world_chance(w, 300);
-    cluster_draw(c)->wall_offset_ns = world_between(w, -3600 * NS_PER_S, 3600 * NS_PER_S);
+    cluster_draw(c)->wall_offset_ns = world_between(w, -WALL_OFFSET_MAX_NS, WALL_OFFSET_MAX_NS);
     if (c->old_program == LEVEL_NOW && world_chance(w, 150))
         cluster_draw(c)->is_tiebreaker = true;
     for (struct sim_member *m = c->members; m < c->members + c->count; m++) {

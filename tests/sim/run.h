@@ -45,7 +45,8 @@ struct holder {
     struct run *run;
     unsigned number;
     struct sim_member *member; /* of its last request */
-    int64_t id, ttl_s, asked_ns;
+    struct op request;
+    int64_t id, ttl_s;
     bool has_lease, waiting;
     struct lease_promise current, abandoned;
 };
@@ -59,6 +60,7 @@ struct publisher {
     bool waiting;
     enum publisher_step step;
     struct sim_member *member; /* of its last request */
+    struct op request;         /* if that is a grant or an upload */
     uint64_t plan;
     int64_t ttl_s;
     unsigned chunk;              /* the next one to upload */
@@ -101,16 +103,19 @@ void clients_start(struct run *run);
 void client_begin(struct client *c, struct sim_member *m, enum op_kind kind);
 /* Returns the deadline of a request to that member. */
 int64_t client_deadline_ns(const struct sim_member *m);
-/* Returns what a status says about an operation. */
-enum op_state client_state_of(const struct run *run, const struct sim_member *m, const struct op *op, enum status st);
-/* Draws the user of an operation: root, or one with changing permissions. */
-struct principal client_principal(struct run *run, const struct sim_member *m, unsigned number, struct op *op);
+/* Returns what a status says about an operation, and checks that it had a cause. */
+enum op_state client_state_of(const struct sim_member *m, const struct op *op, enum status st);
+enum op_user client_draw_user(struct run *run);
+/* Records in `op` what client_state_of needs to know of the member that gets it now, and returns the principal of op->user. */
+struct principal client_prepare(const struct sim_member *m, unsigned number, struct op *op);
 
 /* leases.c */
 void holders_start(struct run *run);
 /* Checks that no lease has ended early on this member. */
 void holders_check(const struct run *run, const struct sim_member *m);
-/* Voids what the holders were promised. */
+/* Returns the time before which a TTL that is requested now cannot end. */
+int64_t lease_earliest_end_ns(const struct world *w, int64_t ttl_s);
+/* Voids what was promised of all leases. */
 void holders_forget(struct run *run);
 
 /* publishers.c */
@@ -120,9 +125,6 @@ void publisher_discard(struct publisher *p, struct sim_member *m);
 
 /* operator.c; the member that gets a request must be awake */
 void operator_start(struct run *run);
-struct principal operator_principal(const struct sim_member *m);
-/* Proposes a command as root, and ignores the result. */
-void operator_propose(struct sim_member *m, enum command_kind kind, struct slice payload);
 /* Compacts all but the last `kept` revisions. */
 void operator_compact(struct sim_member *m, int64_t kept);
 void operator_change_members(struct run *run, struct sim_member *m, enum member_change_kind kind, unsigned number);

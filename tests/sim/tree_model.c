@@ -50,6 +50,16 @@ static mvcc_rev chunk_rev(const struct history *h, unsigned key, mvcc_rev rev)
     return 0;
 }
 
+/* Returns the time at which that revision has written or deleted the pending key. */
+static int64_t pending_time_ns(const struct history *h, mvcc_rev rev)
+{
+    size_t i = h->notes.count - 1;
+
+    while (h->notes.changes[i].rev > rev || h->notes.changes[i].key != NOTE_PENDING)
+        i--;
+    return h->notes.changes[i].time_ns;
+}
+
 static unsigned count_chunks(const struct history *h, const struct plan *p, mvcc_rev rev)
 {
     unsigned count = 0;
@@ -130,14 +140,30 @@ static void check_commit(const struct history *h, struct commit c, mvcc_rev rev,
               "commits: revision %lld does not have exactly the changes of plan %llu", (long long)rev, (unsigned long long)c.plan->id);
 }
 
+void tree_check_expiry(const struct plan *p, int64_t now_ns)
+{
+    SIM_CHECK(now_ns >= p->lease_end_ns, "leases: the lease of plan %llu ends %lld ms early", NUMBER(p->id),
+              (long long)((p->lease_end_ns - now_ns) / NS_PER_MS));
+}
+
+/* A commit that leaves the chunks of a rollback gives their lease a new TTL. */
+static void check_client_commit(struct history *h, const struct op *op, size_t changes)
+{
+    check_commit(h, commit_of(h, op), h->notes.last, changes);
+    if (plan_of(h, op->plan)->has_rollback)
+        h->plans[op->plan - 1].lease_end_ns = op->lease_end_ns;
+}
+
 /* Outside a commit, a chunk is deleted only with its lease, and so with all other chunks of that lease. */
-static void check_other_change(const struct history *h, const struct note *n)
+static void check_other_change(const struct history *h, const struct note *n, int64_t now_ns)
 {
     unsigned first;
 
     if (n->key < NOTE_FILES)
         return;
     SIM_CHECK(n->key >= NOTE_CHUNKS, "commits: revision %lld changes the directory, but is not a commit", (long long)n->rev);
+    if (!n->id)
+        tree_check_expiry(plan_of_chunk(h, n->key), now_ns);
     first = n->key - (n->key - NOTE_CHUNKS) % NOTE_CHUNKS_PER_LEASE;
     for (unsigned i = 0; !n->id && i < NOTE_CHUNKS_PER_LEASE; i++)
         SIM_CHECK(!chunk_rev(h, first + i, n->rev), "commits: revision %lld deletes only some chunks of a lease", (long long)n->rev);
@@ -148,17 +174,19 @@ static void check_rollback(struct history *h, mvcc_rev rev, size_t changes)
 {
     struct commit c = rollback_at(h, rev - 1);
     struct outcome o = evaluate(h, &c, rev - 1);
-    bool may_drop = h->drops_pending || o.lacks_chunk || o.is_stale || h->rejected_rollback == c.pending_rev;
+    bool may_drop = o.lacks_chunk || o.is_stale || h->rejected_rollback == c.pending_rev;
 
-    SIM_CHECK(changes > 1 || may_drop, "commits: revision %lld drops a rollback that could run", (long long)rev);
+    SIM_CHECK(changes > 1 || may_drop, "rollbacks: revision %lld drops a rollback that could run", (long long)rev);
     if (changes == 1)
         return;
     c.discards = may_drop && changes == 1 + c.plan->count;
     check_commit(h, c, rev, changes);
+    SIM_CHECK(c.discards || pending_time_ns(h, rev) >= pending_time_ns(h, c.pending_rev) + PENDING_SECONDS * NS_PER_S,
+              "rollbacks: revision %lld is a rollback before its deadline", (long long)rev);
     SIM_COUNT(ROLLBACKS, !c.discards);
 }
 
-void tree_check_revision(struct history *h)
+void tree_check_revision(struct history *h, int64_t now_ns)
 {
     const struct notes *n = &h->notes;
     const struct note *first;
@@ -170,12 +198,12 @@ void tree_check_revision(struct history *h)
         return;
     first = &n->changes[n->count - count];
     if (first->key < SIM_KEYS && first->id && first->id <= h->count && h->ops[first->id - 1].kind == OP_COMMIT)
-        check_commit(h, commit_of(h, &h->ops[first->id - 1]), n->last, count - 1);
+        check_client_commit(h, &h->ops[first->id - 1], count - 1);
     else if (first->key == NOTE_PENDING && !first->id)
         check_rollback(h, n->last, count);
     else
         for (size_t i = 0; i < count; i++)
-            check_other_change(h, &first[i]);
+            check_other_change(h, &first[i], now_ns);
 }
 
 bool tree_check_rejection(const struct history *h, const struct op *op, mvcc_rev rev, enum status st)
@@ -189,7 +217,7 @@ bool tree_check_rejection(const struct history *h, const struct op *op, mvcc_rev
     else if (st == ST_LEASE_NOT_FOUND)
         has_reason = o.lacks_chunk;
     else if (st == ST_OVER_MEMORY)
-        has_reason = op->has_small_budget && !c.discards;
+        has_reason = !c.discards && !plan_fits(c.plan, op->memory_bytes);
     else if (st == ST_DUPLICATE_KEY)
         has_reason = o.flaw == FLAW_DUPLICATE_KEY;
     else if (st == ST_BAD_ARGUMENT)
@@ -197,7 +225,7 @@ bool tree_check_rejection(const struct history *h, const struct op *op, mvcc_rev
     else
         return false;
     /* A member with a corrupt store may not have recorded its newest revisions. */
-    SIM_CHECK(has_reason || rev > h->notes.last, "commits: plan %llu is rejected at revision %lld without a reason: %s",
+    SIM_CHECK(has_reason || rev > h->notes.last, "rejected commits: plan %llu is rejected at revision %lld without a reason: %s",
               (unsigned long long)op->plan, (long long)rev, status_text(st));
     return true;
 }

@@ -15,6 +15,11 @@
 
 /* ---- the storage thread ---- */
 
+static enum status status_of(int error)
+{
+    return error == ENOSPC ? ST_NO_SPACE : error ? ST_IO : ST_OK;
+}
+
 static void run_job(struct sim_member *m, struct member_work *work)
 {
     int error = m->is_full ? ENOSPC : m->process.store_fails && !work->io ? EIO : 0;
@@ -27,11 +32,11 @@ static void run_job(struct sim_member *m, struct member_work *work)
         work->io->run_fn(work->io);
     else
         work->status = mvcc_seal_write(work->seal, &work->error);
-    write_errors_end();
-    SIM_CHECK(work->status == ST_OK || work->status == (error == ENOSPC ? ST_NO_SPACE
-                                                        : error         ? ST_IO
-                                                                        : ST_OK),
-              "unprovoked error: a checkpoint of member %u fails: %s", m->number, work->error.text);
+    if (error && !write_errors_end())
+        error = 0;
+    SIM_CHECK(!work->seal || work->status == status_of(error),
+              "write errors: a checkpoint of member %u ends with \"%s\", and its writes with \"%s\"", m->number, status_text(work->status),
+              strerror(error));
 }
 
 static void report_job(struct sim_member *m, void *arg)
@@ -113,7 +118,7 @@ void work_set_full(struct sim_member *m, bool is_full)
     if (m->is_full == is_full)
         return;
     m->is_full = is_full;
-    m->process.had_disk_fault = m->cluster->had_full_disk = true;
+    m->process.had_full_disk = m->had_full_disk = true;
     memory_disk_set_size(m->disk,
                          is_full ? memory_disk_used(m->disk) + rng_below(&m->world->rng, 3 * m->cluster->segment_bytes) : UINT64_MAX);
     world_trace(m->world, "%u: %s", m->number, is_full ? "the disk is full" : "the disk has space again");
@@ -150,7 +155,7 @@ static void on_commit_mark_written(void *arg, uint64_t unused)
     struct sim_member *m = arg;
 
     (void)unused;
-    if (m->life % 3) /* in the other lives the writes fail, and an old mark stays */
+    if (!m->process.mark_fails)
         m->commit_mark = m->next_commit_mark;
     node_on_commit_mark_written(m->node);
     member_run(m);
@@ -201,7 +206,7 @@ void work_begin(struct sim_member *m, struct node_options *o)
     m->voters = (struct voters_keeper){
         .storage = thread, .voters = &m->data.voters, .dir_fd = m->data.member_fd, .kept_fn = on_kept, .fail_fn = on_failure, .arg = m};
     m->level = (struct version_keeper){.storage = thread, .dir = &m->data, .kept_fn = on_kept, .fail_fn = on_failure, .arg = m};
-    o->commit_mark = m->is_alone ? (struct commit_mark){0} : m->commit_mark;
+    o->commit_mark = m->commit_mark;
     o->commit_mark_fn = commit_mark_fn;
     o->voters_fn = voters_fn;
     o->level_fn = level_fn;

@@ -4,7 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdbool.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -19,9 +19,15 @@ void write_errors_begin(unsigned n, int error)
     has_failed = false;
 }
 
-void write_errors_end(void)
+bool write_errors_end(void)
 {
     fail_in = 0;
+    return has_failed;
+}
+
+bool write_errors_caused(const char *message, int error)
+{
+    return strstr(message, strerror(error)) != NULL;
 }
 
 /* How much of it is written; 0: it fails. */

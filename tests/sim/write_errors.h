@@ -6,8 +6,13 @@
 #ifndef TESTS_SIM_WRITE_ERRORS_H
 #define TESTS_SIM_WRITE_ERRORS_H
 
+#include <stdbool.h>
+
 /* Of this process's writes, and what makes a file longer, the n-th (1: the next) and all after it fail with that errno. */
 void write_errors_begin(unsigned n, int error);
-void write_errors_end(void);
+/* Returns whether a call has failed since write_errors_begin. */
+bool write_errors_end(void);
+/* Returns whether the message names that errno. The real files of a run give EIO and ENOSPC only through this module. */
+bool write_errors_caused(const char *message, int error);
 
 #endif

@@ -126,12 +126,43 @@ static void what_is_on_its_way_to_a_silent_follower_is_bounded(void **state)
     cluster_fini(&c);
 }
 
+/* Returns how many messages the leader sends for a burst of proposals before it gets a response. */
+static size_t send_burst(unsigned leader)
+{
+    size_t sent;
+
+    for (unsigned i = 0; i < 10; i++) {
+        assert_true(cluster_propose(&c, leader, "some thirty bytes of a proposal"));
+        cluster_run(&c, leader, true);
+    }
+    sent = c.pool_count;
+    cluster_settle(&c);
+    return sent;
+}
+
+static void acknowledged_appends_free_their_bytes(void **state)
+{
+    unsigned leader;
+    size_t first;
+
+    (void)state;
+    cluster_init(&c, 3, 50);
+    cluster_elect(&c);
+    cluster_tick_all(&c, 2);
+    leader = (unsigned)cluster_leader(&c);
+    first = send_burst(leader);
+    assert_true(first > 2);
+    assert_int_equal(send_burst(leader), first);
+    cluster_fini(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_is_not_committed_is_bounded),
         cmocka_unit_test(what_is_not_committed_is_bounded_over_terms),
         cmocka_unit_test(what_is_on_its_way_to_a_silent_follower_is_bounded),
+        cmocka_unit_test(acknowledged_appends_free_their_bytes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/disk/commit_mark.h"
 
+#include "common/planted.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
@@ -47,7 +48,7 @@ void commit_mark_restore(struct node *n, struct raft_options *o, raft_index appl
 
     /* Every event has a mark of its own, so the entries that is_only_voter adds have not been reported. */
     n->replay_end = proven && marked > o->hard.commit ? marked : o->hard.commit;
-    if (proven > o->hard.commit)
+    if (proven > o->hard.commit && !PLANTED(commit_mark_ignored))
         o->hard.commit = proven;
 }
 

@@ -226,10 +226,12 @@ static void scan_key(void *arg, const struct mvcc_kv *kv, struct slice directory
     (void)directory;
     if (deadline_ns < n->rollback->first_deadline_ns)
         n->rollback->first_deadline_ns = deadline_ns;
-    if (deadline_ns > clocks_now(n))
+    if (deadline_ns > clocks_now(n) && !PLANTED(rollback_runs_early))
         return;
     if (!buf_len(&d->key) || (user == d->user ? deadline_ns < d->deadline_ns : user - next_user < d->user - next_user)) {
         *d = (struct due_rollback){.key = d->key, .rev = kv->mod_rev, .user = user, .deadline_ns = deadline_ns};
+        if (PLANTED(rollback_dropped))
+            d->attempt = ROLLBACK_DELETE_KEY;
         buf_clear(&d->key);
         buf_append_slice(&d->key, kv->key);
     }

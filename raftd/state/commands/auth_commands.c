@@ -4,6 +4,7 @@
 
 #include "auth/token.h"
 #include "common/codec.h"
+#include "common/planted.h"
 #include "proto/auth.pb-c.h"
 #include "proto/state.pb-c.h"
 #include "raftd/state/auth/lease_access.h"
@@ -171,7 +172,7 @@ enum status state_authorize_command(const struct state *s, const struct command_
     if (row->needs == NEEDS_ROOT)
         return auth_authorize_admin(&s->auth, who);
     j.st = auth_require_identity(&s->auth, who);
-    if (row->spans_fn)
+    if (row->spans_fn && !PLANTED(keys_not_authorized))
         row->spans_fn(request, authorize_use, &j);
     return j.st;
 }

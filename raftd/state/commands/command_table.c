@@ -128,7 +128,7 @@ static enum status apply_commit(struct state *s, const struct kv_header *h, cons
 
     if (lease && (!lease->key_count || PLANTED(commit_ends_lease)))
         leases_remove(&s->leases, r->chunks->lease);
-    else if (lease && r->lease_ttl)
+    else if (lease && r->lease_ttl && !PLANTED(commit_keeps_ttl))
         leases_set_ttl(&s->leases, r->chunks->lease, r->lease_ttl, s->index, s->now_ns);
     return st;
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/kv/kv_budget.h"
 
+#include "common/planted.h"
+
 #define TOMBSTONE_BYTES 72u /* without its key */
 
 static bool take(uint64_t *left, uint64_t amount)
@@ -48,7 +50,7 @@ enum status kv_budget_stage(struct kv_budget *b, const struct mvcc *store, size_
 {
     if (!b->is_limited)
         return ST_OK;
-    if (!take(&b->memory_bytes, kv_key_memory(key_len)))
+    if (!take(&b->memory_bytes, kv_key_memory(key_len) << PLANTED(budget_charged_twice)))
         return ST_OVER_MEMORY;
     return mvcc_staged_bytes(store) > b->disk_bytes ? ST_NO_SPACE : ST_OK;
 }
