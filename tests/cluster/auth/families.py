@@ -57,7 +57,7 @@ class Family:
 
 
 def read_table():
-    program = pathlib.Path(os.environ.get("top_builddir", "."), "tests", "cluster", "print_families")
+    program = pathlib.Path(os.environ.get("top_builddir", "."), "tests", "cluster", "auth", "print_families")
     rows = map(json.loads, subprocess.run([program], check=True, capture_output=True).stdout.splitlines())
     return [Family(**row | {name: bytes.fromhex(row[name]) for name in ("prefix", "example")}) for row in rows]
 

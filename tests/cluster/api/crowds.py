@@ -15,7 +15,7 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "peers"))
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "peers"))
 
 import h2c  # noqa: E402
 import kv  # noqa: E402
