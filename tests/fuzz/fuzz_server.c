@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A client that sends anything: complete calls of any method with any message, misplaced HTTP/2 frames, and garbage. The server must
- * respond, reject or disconnect, and keep serving.
+ * respond, reject or disconnect, and keep serving. The leader then runs the rollbacks that the client has stored.
  */
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "common/buf.h"
+#include "common/clock.h"
+#include "proto/pending.h"
 #include "raftd/api/api.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/member.h"
@@ -18,6 +20,7 @@
 #define CLIENTS_MAX 2
 #define FLOOD_MAX 25000
 #define TURNS_MAX 100 /* until a response has arrived */
+#define TICKS 4       /* a rollback takes up to three attempts */
 enum { DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION };
 enum { END_STREAM = 1, END_HEADERS = 4 };
 
@@ -234,6 +237,17 @@ static void run_client(struct grpc_server *server, struct loop *loop, struct fuz
     iterate(loop, m);
 }
 
+/* Moves the wall clock past the deadline of every stored rollback. Leases use the clock of the ticks, so staged chunks remain. */
+static void run_rollbacks(struct loop *loop, struct fuzz_member *m)
+{
+    m->clock += (int64_t)PENDING_SECONDS_MAX * NS_PER_S;
+    for (int64_t i = 1; i <= TICKS; i++) {
+        m->clock += NS_PER_S;
+        node_tick(m->node, i * NS_PER_S);
+        iterate(loop, m);
+    }
+}
+
 /* Checks that the next client gets a response, whatever the previous client sent. */
 static void check_next_client(struct grpc_server *server, struct loop *loop, struct fuzz_member *m)
 {
@@ -270,6 +284,7 @@ static void serve(struct loop *loop, struct fuzz_member *m, struct api *api, str
     server = grpc_server_new(&o);
     api_set_server(api, server);
     run_client(server, loop, m, in);
+    run_rollbacks(loop, m);
     check_next_client(server, loop, m);
     grpc_server_free(server);
 }

@@ -32,6 +32,8 @@ LEASE_OWNER = encode("LeaseOwner", uid={"id": 1}, gid={"id": 1}, store_user=b"a"
 CHUNK_KEY = b"\0stage:/app/\0%016x%08x" % (LEASE, 0)
 PENDING_KEY = b"\0pending:/app/\x00300"
 ROLLBACK = encode("TxnRequest", compare={"key": KEY, "target": 2, "mod_revision": -1}, success={"request_put": {"key": KEY, "value": b"old"}})
+# ROLLBACK restores KEY only if it was written in the same revision as the pending key.
+PUBLICATION = "KV/Txn", {"success": [{"request_put": values} for _, values in (put(KEY, b"new"), put(PENDING_KEY, ROLLBACK))]}
 STAGED = put(CHUNK_KEY, chunk((b"/app/b", b"new"), conditions=[{"key": b"/app/b", "max_rev": 9}]), LEASE)
 REPORT = {
     "format": 2, "dir": "/etc/app", "file": "a", "revision": 3, "seen": 4, "keys": 1, "time": 9, "cluster": 7, "rejected": 4, "error": "a\\012b",
@@ -46,7 +48,8 @@ SEQUENCES = {
         ("Tree/Move", {"from": b"/app", "to": b"/new", "exchange": 1, "txn": {}}),
     ],
     "commit": [STAGED, ("Tree/Commit", {"directory": b"/app/", "chunks": {"lease": LEASE, "count": 1}, "head": {}})],
-    "rollback": [put(PENDING_KEY, ROLLBACK), put(b"\0attr:/\0app/\1", NOTE), ("KV/DeleteRange", {"key": PENDING_KEY})],
+    "rollback": [PUBLICATION],
+    "confirmation": [PUBLICATION, put(b"\0attr:/\0app/\1", NOTE), ("KV/DeleteRange", {"key": PENDING_KEY})],
     "staged-rollback": [STAGED, put(PENDING_KEY, encode("StagedRollback", chunks={"lease": LEASE, "count": 1}))],
     "leased": [
         put(b"\0lease:a", encode("LeaseOwner", uid={"id": 1}, store_user=b"a"), LEASE),
