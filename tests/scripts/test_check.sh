@@ -51,7 +51,7 @@ mkdir "$dir/unbuilt"
 printf 'all list-tests:\nselected-test-programs:\n\t@echo cannot compile t.c; exit 2\n' >"$dir/unbuilt/Makefile"
 
 # shellcheck disable=SC2016 # the inner shell expands them
-started=$(umask 077 && LC_ALL=POSIX env --ignore-signal=HUP,INT --block-signal=TERM "$src/tests/isolate" sh -c 'echo "$(umask) $LC_ALL"')
+started=$(umask 077 && LC_ALL=POSIX LANGUAGE=de "$src/tests/isolate" sh -c 'echo "$(umask) $LC_ALL${LANGUAGE-}"')
 signals=$(env --ignore-signal=HUP,INT --block-signal=TERM "$src/tests/isolate" env --list-signal-handling true 2>&1)
 if [ "$started$signals" != "0022 C.UTF-8" ]; then
     echo "a test inherits from its caller: $started $signals"
