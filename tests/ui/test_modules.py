@@ -4,6 +4,7 @@
 import json
 import pathlib
 import random
+import re
 import unicodedata
 
 import pytest
@@ -90,6 +91,68 @@ def test_a_note_names_the_revision_that_it_rolls_back(apply):
     function = "value => String(m.noteOf({key: m.stampKeyOf('/app/'), value})?.rollbackOf)"
     notes = [field(1, "/app/") + field(4, 7), field(1, "/other/") + field(4, 7), field(1, "/app/") + field(4, "7")]
     assert apply("records", function, [note.decode("latin-1") for note in notes]) == ["7", "undefined", "undefined"]
+
+
+def mutated(value):
+    """Returns the bytes as a byte string, with up to two short runs replaced by random bytes or by a part of the value."""
+    for _ in range(random.randrange(3)):
+        at, source = random.randint(0, len(value)), random.choice((random.randbytes(3), value[random.randint(0, len(value)) :]))
+        value = value[:at] + source[: random.randrange(9)] + value[at + random.randrange(3) :]
+    return value.decode("latin-1")
+
+
+def retyped(fields):
+    """Returns the fields as JSON, some with a value of another type."""
+    others = [None, True, -1, 0.5, 2**64, 1e308, "", "7", [], [1], {}, {"toString": 1}]
+    return json.dumps({name: random.choice(others) if random.randrange(4) == 0 else value for name, value in fields.items()})
+
+
+def test_parsers_of_stored_values_return_the_expected_types_for_any_input(apply):
+    def check(module, function, valid, **expected):
+        """`function` returns an object or null. `expected` has the names of the fields for each type, and every type must occur."""
+        inputs = [*random_bytes(), "null", "[]", '"a"', "[" * 100_000]
+        for _ in range(CASES):
+            inputs += [retyped(valid), mutated(retyped(valid).encode())] if isinstance(valid, dict) else [mutated(valid)]
+        types = f"text => Object.entries(({function})(text) ?? {{}}).map(([name, value]) => [name, value === null ? 'null' : typeof value])"
+        found = {tuple(pair) for pairs in apply(module, types, inputs) for pair in pairs}
+        assert found == {(name, kind) for kind, names in expected.items() for name in names.split()}, function
+
+    report = dict.fromkeys(("revision", "seen", "keys", "rejected", "cluster", "modified", "candidate", "prepared"), 3)
+    report |= {"error": "a", "answer": "ready", "answer_error": "b", "health": "ok", "health_error": "c"}
+    check("host_state", "m.parseReport", report, bigint="revision seen keys rejected prepared", number="cluster", null="answer health",
+          boolean="isModified isCandidate", string="error answer answerError health healthError")  # fmt: skip
+
+    rollout = dict.fromkeys(("chunks", "changed", "keys", "check_only", "wave", "waves", "admitted", "hosts", "soak_end"), 3)
+    check("host_state", "text => m.rolloutOf(text, text, {changed: 3n, keys: 3n})", rollout | {"by": "a", "what": "b"},
+          string="by what", boolean="isCheckOnly", number="wave waves admitted hosts soakEnd")  # fmt: skip
+
+    for kind in "user", "address":
+        check("records", f"text => m.recordOf({{author: {{{kind}: btoa(text), acts_for: btoa(text)}}}}).author", b"alice@web:12:vi",
+              string="kind name account host pid command", undefined="host pid command")  # fmt: skip
+
+    note = field(1, "/app/") + field(2, "why") + field(3, "0a1b") + field(4, 7)
+    check("records", "value => m.noteOf({key: m.stampKeyOf('/app/'), value})", note,
+          string="text commit", bigint="rollbackOf", null="rollbackOf")  # fmt: skip
+    check("records", "key => ({owner: m.ownerOf(key)})", b"\0attr:/app/\0a", string="owner", null="owner")
+
+    lock = f"\0lock:/a\0p{1:048x}"
+    check("records", "key => m.locksOf([{key, value: ''}]).map(({key, value, ...lock}) => lock)[0]", lock.encode(),
+          string="queue file owner call", object="ranges", boolean="isHeld isWaiting")  # fmt: skip
+    check("records", f"value => m.locksOf([{{key: {json.dumps(lock)}, value}}])[0].ranges.at(-1)", b"held s0-9 x20-29",
+          boolean="isExclusive", bigint="first last")  # fmt: skip
+
+
+def test_a_lock_waits_if_a_byte_conflicts_even_with_the_largest_values(apply):
+    def value(modes):
+        """Encodes one character per byte of the file: shared, exclusive or free."""
+        return " ".join(f"{run[1]}{run.start()}-{run.end() - 1}" for run in re.finditer(r"([sx])\1*", modes))
+
+    pairs = [[mix("..sx", 12) + random.choice("sx") for _ in range(2)] for _ in range(CASES)]
+    cases = [([*map(value, pair)], any(a + b in ("sx", "xs", "xx") for a, b in zip(*pair, strict=False))) for pair in pairs]
+    cases += [([value("s." * 19_000)] * 2, False), (["s0-0" * 65536] * 2, True), (["s5-9 s0-1", "s3-3"], True), (["s1-0", "s3-3"], True)]
+    record = "(value, i) => ({key: `\\0lock:/a\\0p${String(i).repeat(48)}`, value, createRevision: BigInt(i)})"
+    values, expected = map(list, zip(*cases, strict=True))
+    assert apply("records", f"pair => m.locksOf(pair.map({record}))[1].isWaiting", values) == expected
 
 
 def test_markdown_yields_only_harmless_elements(apply):

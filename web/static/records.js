@@ -98,23 +98,39 @@ export function noteOf({ key, value }) {
 
 // ---- locks: fskeys/wait_queue.h has the format and the rules ----
 
-function lockOf(record) {
-  const [, queue, file, type, owner] = record.key.slice(LOCKS.length).match(/^(([^]*)\0([fp]))([0-9a-f]{32})[0-9a-f]{16}$/) ?? [];
-  const ranges = Array.from(record.value.matchAll(/([sx])(\d{1,19})-(\d{1,19})/g), ([, mode, first, last]) => ({
+// Returns sorted ranges that do not overlap. Other values count as an exclusive lock on all bytes, as in fskeys/ranges.h.
+function rangesOf(value) {
+  const ranges = Array.from(value.matchAll(/([sx])(\d{1,19})-(\d{1,19})/g), ([, mode, first, last]) => ({
     isExclusive: mode === "x",
     first: BigInt(first),
     last: BigInt(last),
   }));
-  if (!ranges.length) ranges.push({ isExclusive: true, first: 0n, last: 1n << 63n });
+  const isSorted = ranges.every(({ first, last }, i) => first <= last && (i === 0 || ranges[i - 1].last < first));
+  return ranges.length && isSorted ? ranges : [{ isExclusive: true, first: 0n, last: 1n << 63n }];
+}
+
+function lockOf(record) {
+  const [, queue, file, type, owner] = record.key.slice(LOCKS.length).match(/^(([^]*)\0([fp]))([0-9a-f]{32})[0-9a-f]{16}$/) ?? [];
+  const ranges = rangesOf(record.value);
   return queue
     ? { ...record, queue, file, owner, ranges, call: type === "f" ? "flock" : "fcntl", isHeld: record.value.startsWith("held ") }
     : [];
 }
 
+// Walks both lists once, because a value can hold about 20,000 ranges.
+function rangesConflict(some, others) {
+  for (let i = 0, j = 0; i < some.length && j < others.length; ) {
+    const [a, b] = [some[i], others[j]];
+    if ((a.isExclusive || b.isExclusive) && a.first <= b.last && b.first <= a.last) return true;
+    if (a.last < b.last) i++;
+    else j++;
+  }
+  return false;
+}
+
 function blocks(other, lock) {
-  const conflict = (a) => lock.ranges.some((b) => (a.isExclusive || b.isExclusive) && a.first <= b.last && b.first <= a.last);
   const isAhead = other.isHeld || other.createRevision < lock.createRevision;
-  return other.queue === lock.queue && other.owner !== lock.owner && isAhead && other.ranges.some(conflict);
+  return other.queue === lock.queue && other.owner !== lock.owner && isAhead && rangesConflict(other.ranges, lock.ranges);
 }
 
 // Returns the locks in these records, by file and age, each with `isWaiting`.
