@@ -61,7 +61,7 @@ static void finish(struct client *c, enum status st)
         world_within(&run->world, run->think_ns, &run->world.phase, next_op, c, 0);
 }
 
-/* A member knows of its own disk and of alarms. A leader that rejects a renewal may not have raised its alarm yet. */
+/* Returns whether the member had a full disk, or knows an alarm. A leader can reject a renewal before it has raised its alarm. */
 static bool may_lack_space(const struct sim_member *m, const struct op *op)
 {
     bool may = m->process.had_full_disk;
@@ -83,7 +83,7 @@ static bool has_cause(const struct sim_member *m, const struct op *op, enum stat
     case ST_CORRUPT:           /* rules_on_corruption */
         return true;
     case ST_COMPACTED: /* check_compacted */
-        return op->kind == OP_READ_PAST;
+        return op->kind == OP_READ_PAST || op->kind == OP_WATCH;
     case ST_UNKNOWN_METHOD:
         return node_members(m->node)->level < op->version;
     case ST_USER_EMPTY:
@@ -170,11 +170,14 @@ static enum status read_here(struct client *c, struct op *op)
 static enum status watch_here(struct client *c, struct op *op)
 {
     struct mvcc *store = c->member->store;
+    enum status st;
 
     op->rev = mvcc_revision(store);
     if (op->expected < mvcc_compact_revision(store))
         op->expected = mvcc_compact_revision(store);
-    return sim_changes(store, op->expected, op->rev, &op->changes);
+    st = sim_changes(store, op->expected, op->rev, &op->changes);
+    check_compacted(c, op->expected, st);
+    return st;
 }
 
 /* What needs nobody else. */

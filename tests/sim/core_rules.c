@@ -558,10 +558,10 @@ static bool is_committed(const struct core_rules *r, const struct raft_entry *e)
 raft_index core_rules_on_alone(struct core_rules *r, unsigned number, const struct raft *core)
 {
     struct core_watch *w = &r->watches[number];
-    raft_index keep = core->log.snapshot_index;
+    raft_index keep = raft_log_last(&core->log);
 
-    while (keep < raft_log_last(&core->log) && is_committed(r, *raft_log_slot(&core->log, keep + 1)))
-        keep++;
+    while (keep > core->log.snapshot_index && !is_committed(r, *raft_log_slot(&core->log, keep)))
+        keep--;
     for (raft_index i = keep + 1; i <= r->last; i++)
         r->entries[i] = (struct rule_entry){0};
     if (r->last > keep)

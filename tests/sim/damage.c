@@ -352,7 +352,7 @@ static void forget_log(struct sim_member *m)
 
 void damage_on_refusal(struct sim_member *m, raft_term lost_before)
 {
-    if (damage_is_open(m))
+    if (m->process.log_is_new || damage_lost_term(m) > lost_before)
         m->watch.acknowledged = 0;
     if (damage_lost_term(m) > lost_before)
         core_rules_on_lost_log(&m->cluster->rules.core, m->number);

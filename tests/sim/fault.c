@@ -145,7 +145,8 @@ static void leave_alone(struct run *run, struct sim_member *m)
     history_check(&run->cluster.history); /* before its end is dropped */
     for (unsigned i = 0; i < run->cluster.count; i++) {
         struct sim_member *other = &run->cluster.members[i];
-        other->requested |= 1u << (other == m ? MEMBER_PROMOTE : MEMBER_REMOVE);
+        if (other->requested || i < run->cluster.founders) /* it may be in the table */
+            other->requested |= 1u << (other == m ? MEMBER_PROMOTE : MEMBER_REMOVE);
         if (other != m && (other->has_heard || members_look_up(&run->cluster.initial, i + 1)))
             lose(run, other);
     }

@@ -47,7 +47,7 @@ static void end_fn(void *arg, int exit_status, int64_t delay_ns, const char *why
 {
     struct sim_member *m = arg;
 
-    SIM_CHECK(exit_status || m->requested >> MEMBER_REMOVE & 1, "member table: member %u exits: %s", m->number, why);
+    SIM_CHECK(exit_status || member_was_requested(m, MEMBER_REMOVE), "member table: member %u exits: %s", m->number, why);
     if (exit_status)
         world_after(m->world, delay_ns, m->actor, on_gone, m, 0);
 }

@@ -19,7 +19,7 @@ struct timeline {
     struct moment *at; /* by revision */
     mvcc_rev last;
     const struct history *history;
-    uint64_t *writers;         /* by revision: the ID of the operation that made it; 0: it changes no key of the clients */
+    uint64_t *writers;         /* by revision: the ID of the operation that its value or a response names, or 0 */
     mvcc_rev *applied_at;      /* by operation; 0: never */
     mvcc_rev *tried_for;       /* by operation: the last revision for which find_delete has tried it */
     int64_t when_ns[SIM_KEYS]; /* of its last change */
@@ -273,7 +273,7 @@ static void check_write(const struct timeline *t, const struct op *op, size_t nu
     bool is_there = op->rev <= t->last && (!changes || t->applied_at[number] == op->rev);
     const struct moment *before;
 
-    SIM_CHECK(is_there, "lost write: operation %zu was acknowledged at revision %lld, and the history lacks it", number, (long long)op->rev);
+    SIM_CHECK(is_there, "lost write: the history lacks operation %zu, acknowledged at revision %lld", number, (long long)op->rev);
     if (!is_there)
         return;
     before = &t->at[op->rev - changes];

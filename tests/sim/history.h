@@ -64,7 +64,7 @@ struct op {
     mvcc_rev floor;    /* the newest revision that anybody had heard of when it began */
     uint64_t plan;     /* OP_COMMIT */
     enum commit_purpose purpose;
-    /* the request, and the member when it got it */
+    /* what justifies a rejection, recorded when the request is sent */
     enum op_user user;
     unsigned version; /* the cluster version that it needs */
     bool is_renewal; /* the leader may reject it */

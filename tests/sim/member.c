@@ -12,7 +12,6 @@
 #include "raftd/peer/frame.h"
 #include "tests/sim/greeting.h"
 #include "tests/sim/work.h"
-#include "tests/sim/write_errors.h"
 #include "tests/unit/temp_dir.h"
 
 #define CLIENT_NAMES_MAX 8 /* more than the users and addresses of all clients */
@@ -20,6 +19,11 @@
 int64_t member_now(const struct sim_member *m)
 {
     return m->process.clock_base_ns + m->world->now_ns / 100 * m->process.clock_percent;
+}
+
+bool member_was_requested(const struct sim_member *m, enum member_change_kind kind)
+{
+    return m->requested >> kind & 1;
 }
 
 bool member_is_awake(const struct sim_member *m)
@@ -276,7 +280,8 @@ static void node_fail_fn(void *arg, const char *text)
 
     snprintf(raise, sizeof raise, "has command %u of cluster version", (unsigned)COMMAND_LEVEL);
     m->needs_upgrade = m->number >= m->cluster->founders && m->process.program < LEVEL_NOW && strstr(text, raise);
-    SIM_CHECK(m->needs_upgrade || write_errors_caused(text, EIO), "unprovoked error: member %u exits: %s", m->number, text);
+    SIM_CHECK(m->needs_upgrade || (m->process.had_write_error && strstr(text, strerror(EIO))),
+              "unprovoked error: member %u exits: %s", m->number, text);
     SIM_COUNT(EXITS, !m->needs_upgrade);
     world_trace(m->world, "%u exits: %s", m->number, text);
     longjmp(m->on_exit, 1);

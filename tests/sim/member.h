@@ -45,7 +45,7 @@ struct member_process {
     bool cuts_writing;                    /* the power fails during the next write of its WAL */
     bool store_fails;                     /* the writes of its storage thread fail */
     bool mark_fails;                      /* the writes of its commit mark fail, so an old one stays */
-    bool had_full_disk;                   /* since the start */
+    bool had_full_disk, had_write_error;  /* since the start */
     bool log_is_new;                      /* the start has replaced a corrupt WAL */
     unsigned read_error_at;               /* during the start, the n-th call to the WAL's disk and all later ones fail; 0: none */
     unsigned installed;                   /* snapshots */
@@ -142,6 +142,8 @@ void member_call(struct sim_member *m, void (*fn)(struct sim_member *m, void *ar
 void member_publish(struct sim_member *m);
 /* Returns whether the newest member table has this member. */
 bool member_is_in(const struct sim_member *m);
+/* Returns whether the operator has requested that change for this member. */
+bool member_was_requested(const struct sim_member *m, enum member_change_kind kind);
 bool member_is_awake(const struct sim_member *m);
 /* Returns its monotonic time. */
 int64_t member_now(const struct sim_member *m);

@@ -112,18 +112,19 @@ static void write_and_read(struct run *run, struct sim_member *m)
     request(run, m, OP_READ, ST_OK, "read");
 }
 
-/* The disk of a replica stays full until the replica has run out of space, and a voter has accepted a write after that. */
+/* A voter accepts writes while the disk of a replica is full, up to one after the replica has reported that. */
 static void write_without_replica(struct run *run)
 {
     struct cluster *c = &run->cluster;
+    const struct members *table = node_members(cluster_newest(c)->node);
     struct sim_member *replica = NULL, *voter = NULL;
     bool is_short = false;
 
-    for (struct sim_member *m = c->members; m < c->members + c->count; m++)
-        if (member_is_in(m) && node_is_replica(m->node))
-            replica = m;
-        else if (member_is_in(m) && !node_is_learner(m->node))
-            voter = m;
+    for (const struct member *row = table->list; row < table->list + table->count; row++)
+        if (row->is_replica)
+            replica = &c->members[row->id - 1];
+        else if (!members_is_learner(table, row->id))
+            voter = &c->members[row->id - 1];
     if (!replica || !voter || world_chance(&run->world, 700)) /* it takes many writes */
         return;
     work_set_full(replica, true);
@@ -316,10 +317,8 @@ static void check_divergence(struct run *run)
     if (!c->options.corrupt_check_ns || !member_is_in(m))
         return;
     is_replica = node_is_replica(m->node);
-    if (!is_replica && (node_is_learner(m->node) || node_members(m->node)->conf.voter_count < 3))
+    if ((!is_replica && (node_is_learner(m->node) || node_members(m->node)->conf.voter_count < 3)) || !diverge(run, m))
         return;
-    while (!diverge(run, m))
-        ;
     SIM_COUNT(DIVERGENCES, 1);
     await(run, has_isolated_diverged, "isolate the diverged member");
     for (struct sim_member *other = c->members; other < c->members + c->count; other++)
@@ -342,9 +341,9 @@ void progress_check(struct run *run)
     faults_end(run);
     operator_start(run);
     await(run, is_repaired, "get repaired or replaced");
-    write_without_replica(run);
     for (struct sim_member *m = c->members; m < c->members + c->count; m++)
         write_and_read(run, m);
+    write_without_replica(run);
     await(run, has_responded, "respond to all requests");
     c->old_program = LEVEL_NOW;
     await(run, is_upgraded, "reach the newest cluster version");

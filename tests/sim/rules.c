@@ -14,7 +14,6 @@
 #include "raftd/wal/reader.h"
 #include "tests/sim/member.h"
 #include "tests/sim/tree_model.h"
-#include "tests/sim/write_errors.h"
 
 /* Reading a whole WAL is costly. Of a thousand occasions, so many do: */
 #define AUDITS_OF_VOTES 200
@@ -45,21 +44,16 @@ static const struct raft_log *log_of(const struct sim_member *m)
 
 /* ---- the replicated state ---- */
 
-static bool was_requested(const struct sim_member *m, enum member_change_kind kind)
-{
-    return m->requested >> kind & 1;
-}
-
 /* The table has only the changes that the operator has requested. `row` is NULL for a member that it lacks. */
 static bool is_as_requested(const struct sim_member *m, const struct members *table, const struct member *row)
 {
     bool is_founder = m->number < m->cluster->founders;
 
     if (!row)
-        return was_requested(m, MEMBER_REMOVE) || !(is_founder || members_is_removed(table, m->number + 1));
+        return member_was_requested(m, MEMBER_REMOVE) || !(is_founder || members_is_removed(table, m->number + 1));
     if (members_is_learner(table, row->id))
-        return !is_founder && was_requested(m, row->is_replica ? MEMBER_ADD_REPLICA : MEMBER_ADD_LEARNER);
-    return is_founder || was_requested(m, MEMBER_ADD) || was_requested(m, MEMBER_PROMOTE);
+        return !is_founder && member_was_requested(m, row->is_replica ? MEMBER_ADD_REPLICA : MEMBER_ADD_LEARNER);
+    return is_founder || member_was_requested(m, MEMBER_ADD) || member_was_requested(m, MEMBER_PROMOTE);
 }
 
 /* A member keeps the role of replica, never votes, and cannot raise the alarm that stops the writes of the others. */
@@ -310,7 +304,10 @@ static void check_stored(struct sim_member *m, const struct raft_message *messag
     wal_state_fini(&w);
 }
 
-/* A leader that cannot store its entries steps down, if the others that respond to it are a quorum. A tick may miss their responses. */
+/*
+ * A leader that cannot store its entries steps down, if the others that respond to it are a quorum. It gets two ticks for that, because it
+ * forgets the responses once in each election timeout.
+ */
 static void check_stall(struct sim_member *m)
 {
     const struct raft *core = m->node->raft;
@@ -458,6 +455,7 @@ void rules_on_stepped(struct sim_member *m, const struct raft_message *message)
 
 void rules_on_acknowledged(struct sim_member *m)
 {
+    core_rules_check_commit(&m->cluster->rules.core, m->number);
     if (!m->process.mark_fails)
         m->watch.acknowledged = mvcc_applied_index(m->store);
 }
@@ -500,9 +498,11 @@ void rules_on_event(struct sim_member *m, const struct node_event *e)
         SIM_CHECK(m->process.had_full_disk, "unprovoked error: member %u is short of space", m->number);
         break;
     case NODE_RECORD_UNREADABLE:
-    case NODE_REWRITE_FAILED:
     case NODE_SPILL_FAILED:
-        if (!write_errors_caused(e->why, EIO) && !write_errors_caused(e->why, ENOSPC))
+        rules_on_corruption(m, e->why);
+        break;
+    case NODE_REWRITE_FAILED:
+        if (!m->process.had_write_error || !(strstr(e->why, strerror(EIO)) || strstr(e->why, strerror(ENOSPC))))
             rules_on_corruption(m, e->why);
         break;
     case NODE_COMPARE_DIFFERS:

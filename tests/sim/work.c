@@ -34,6 +34,7 @@ static void run_job(struct sim_member *m, struct member_work *work)
         work->status = mvcc_seal_write(work->seal, &work->error);
     if (error && !write_errors_end())
         error = 0;
+    m->process.had_write_error |= error != 0;
     SIM_CHECK(!work->seal || work->status == status_of(error),
               "write errors: a checkpoint of member %u ends with \"%s\", and its writes with \"%s\"", m->number, status_text(work->status),
               strerror(error));

@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -23,11 +22,6 @@ bool write_errors_end(void)
 {
     fail_in = 0;
     return has_failed;
-}
-
-bool write_errors_caused(const char *message, int error)
-{
-    return strstr(message, strerror(error)) != NULL;
 }
 
 /* How much of it is written; 0: it fails. */

@@ -12,7 +12,5 @@
 void write_errors_begin(unsigned n, int error);
 /* Returns whether a call has failed since write_errors_begin. */
 bool write_errors_end(void);
-/* Returns whether the message names that errno. The real files of a run give EIO and ENOSPC only through this module. */
-bool write_errors_caused(const char *message, int error);
 
 #endif
