@@ -21,11 +21,11 @@ struct principal client_prepare(const struct sim_member *m, unsigned number, str
     static const char *const names[] = {[USER_ROOT] = AUTH_ROOT, [USER_CHANGING] = "u", [USER_UNKNOWN] = "x"};
     struct principal who = {.place = PLACE_IPV4, .address = {10}, .port = (uint16_t)number};
 
-    op->had_auth = auth_is_on(node_auth(m->node));
     op->auth_revision = auth_revision(node_auth(m->node));
     op->had_small_index = m->node->options.index_bytes_max != 0;
     op->memory_bytes = m->command_memory_bytes;
-    if (op->auth_revision > 1) {
+    op->is_anonymous = op->auth_revision == 1; /* the member knows no user yet */
+    if (!op->is_anonymous) {
         who.user = slice_of_text(names[op->user]);
         who.auth_revision = op->auth_revision;
     }
@@ -87,7 +87,7 @@ static bool has_cause(const struct sim_member *m, const struct op *op, enum stat
     case ST_UNKNOWN_METHOD:
         return node_members(m->node)->level < op->version;
     case ST_USER_EMPTY:
-        return auth_is_on(auth) && !op->had_auth;
+        return auth_is_on(auth) && op->is_anonymous;
     case ST_AUTH_OLD_REVISION:
         return auth_is_on(auth) && auth_revision(auth) > op->auth_revision;
     case ST_PERMISSION_DENIED:

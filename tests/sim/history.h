@@ -68,7 +68,8 @@ struct op {
     enum op_user user;
     unsigned version; /* the cluster version that it needs */
     bool is_renewal; /* the leader may reject it */
-    bool had_auth, had_small_index;
+    bool is_anonymous; /* it does not name its user */
+    bool had_small_index;
     uint64_t auth_revision;
     uint64_t memory_bytes; /* its budget; 0: far above any plan */
     int64_t lease_end_ns;  /* OP_COMMIT: if it sets the TTL of the lease, that does not expire before */

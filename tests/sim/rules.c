@@ -474,7 +474,8 @@ static bool is_valid_rejection(const struct sim_member *m, const struct node_eve
 
     for (unsigned key = 0; key < SIM_KEYS; key++) {
         uint64_t id = history_id_at(h, key, e->rev);
-        if (id && h->ops[id - 1].user != USER_ROOT && had_auth && strcmp(e->why, status_text(ST_NOT_A_RESTORE)) == 0)
+        if (id && (h->ops[id - 1].user != USER_ROOT || h->ops[id - 1].is_anonymous) && had_auth &&
+            strcmp(e->why, status_text(ST_NOT_A_RESTORE)) == 0)
             return true;
     }
     return strcmp(e->why, status_text(ST_OVER_MEMORY)) == 0 &&
@@ -510,6 +511,7 @@ void rules_on_event(struct sim_member *m, const struct node_event *e)
         SIM_CHECK(diverged, "divergence: member %u finds different hashes, and all data is equal", m->number);
         break;
     case NODE_ROLLBACK_FAILED:
+        world_trace(m->world, "%u fails to roll back revision %lld: %s", m->number, (long long)e->rev, e->why);
         if (e->rev > m->cluster->history.rejected_rollback && is_valid_rejection(m, e))
             m->cluster->history.rejected_rollback = e->rev;
         break;
