@@ -186,7 +186,7 @@ DAMAGES = {
 }
 
 
-@pytest.mark.parametrize("name", DAMAGES)
+@pytest.mark.parametrize("name", tiers.variants(DAMAGES, ["a byte of the log", "no log", "a segment is missing"]))
 def test_it_comes_back_from_the_others(trio, name):
     victim = trio.followers()[0]
     victim.kill9()

@@ -160,7 +160,7 @@ def test_no_write_is_refused_for_history(raftd, tmp_path, disk_of):
     assert "writes are rejected" not in node.log_path.read_text()
 
 
-@pytest.mark.parametrize("count", [1, 3])
+@pytest.mark.parametrize("count", tiers.variants([1, 3], [1]))
 def test_many_who_write_at_once_wait_for_history(raftd, tmp_path, disk_of, count):
     """What all of them have under way is more than a disk keeps free, and comes faster than checkpoints are written."""
     cluster = servers.Cluster(raftd, count, tmp_path, flags=PATIENT)

@@ -17,6 +17,14 @@ def size(quick, full):
     return quick if TIER == QUICK else full
 
 
+def variants(values, quick):
+    """Returns the values as parameters of a test. Those that are not in `quick` run only in the full tier."""
+    values = list(values)
+    assert all(value in values for value in quick)
+    rows = [(value if isinstance(value, tuple) else (value,), value in quick) for value in values]
+    return [pytest.param(*row, marks=() if is_quick else pytest.mark.full) for row, is_quick in rows]
+
+
 def seed(fixed=1):
     """Returns RAFTFS_SEED, or else the fixed seed in the quick tier and a fresh one in the others. A failed test shows it."""
     chosen = int(os.environ.get("RAFTFS_SEED") or size(fixed, random.SystemRandom().randrange(1, 1 << 31)))

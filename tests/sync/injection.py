@@ -75,16 +75,11 @@ def assert_reports(store, host, state):
         assert syncing.states(store)[name] == state
 
 
-each_mode = pytest.mark.parametrize(
-    ("mode", "is_first"),
-    [
-        *itertools.product(["exchange", "in-place", "file"], [True, False]),
-        ("render", True),
-        ("reuse", False),
-        *(pytest.param(*case, marks=[needs_mounts, pytest.mark.full]) for case in [("apart", True), ("apart", False), ("image", True)]),
-    ],
-    ids=str,
-)
+def each_mode(*quick):
+    """Gives a test each mode, with and without an earlier version. The quick tier runs each mode with one kind of fault only."""
+    cases = [*itertools.product(["exchange", "in-place", "file"], [True, False]), ("render", True), ("reuse", False)]
+    mounted = [pytest.param(*case, marks=[needs_mounts, pytest.mark.full]) for case in [("apart", True), ("apart", False), ("image", True)]]
+    return pytest.mark.parametrize(("mode", "is_first"), tiers.variants(cases, quick) + mounted, ids=str)
 
 
 def check_each_step(stores, library, tmp_path, mounts, request, mode, is_first, is_bad, fault):

@@ -12,6 +12,7 @@ import tempfile
 import programs
 import pytest
 import raftctl
+import tiers
 from conftest import NOBODY, mounted, needs_mounts, needs_root, once, refusal
 from syncing import describe, fill
 
@@ -77,7 +78,7 @@ def prepare_etc(root):
 @needs_mounts
 @needs_acls
 @pytest.mark.parametrize("mode", MODES)
-@pytest.mark.parametrize("kind", ["ext4", "tmpfs", "overlay"])
+@pytest.mark.parametrize("kind", tiers.variants(["ext4", "tmpfs", "overlay"], ["ext4"]))
 def test_each_file_has_the_access_that_cp_gives_it(node, tmp_path, kind, mode):
     source = fill(tmp_path / "source", {"own.conf": "", "plain.conf": "", "new.conf": "", "sub/same.conf": "", "sub/new": "", "dir/run.sh": ""})
     shell("chmod 644 *.conf sub/*; chmod 600 own.conf; chmod 755 sub dir dir/run.sh", source)

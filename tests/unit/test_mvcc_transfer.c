@@ -677,7 +677,7 @@ static void records_that_do_not_follow_are_refused(void **state)
     assert_int_equal(mvcc_import_add(m, buf_slice(&first), &failure), ST_CORRUPT);
     assert_int_equal(mvcc_import_finish(m, &end, &failure), ST_CORRUPT);
     /* any flipped bit, any cut */
-    for (size_t i = 0; i < buf_len(&first) * 8; i++) {
+    for (size_t i = 0; i < buf_len(&first) * 8; i += tier_size(7, 1)) {
         struct mvcc_import *fresh = import_begin();
         first.data[i / 8] ^= (uint8_t)(1u << i % 8);
         assert_int_equal(mvcc_import_add(fresh, buf_slice(&first), &failure), ST_CORRUPT);

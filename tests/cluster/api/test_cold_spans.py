@@ -7,6 +7,7 @@ import disks
 import kv
 import pytest
 import servers
+import tiers
 from h2c import field, parse
 from pacing import paced
 
@@ -85,12 +86,10 @@ def ask(cluster, path, message):
 
 @pytest.mark.parametrize(
     ("kind", "count", "is_warm"),
-    [
-        *[pytest.param(kind, 1, False, marks=pytest.mark.full) for kind in WRITES],
-        *[(kind, 3, False) for kind in WRITES],
-        ("range", 1, True),
-        ("compare", 3, True),
-    ],
+    tiers.variants(
+        [*((kind, count, False) for kind in WRITES for count in (1, 3)), ("range", 1, True), ("compare", 3, True)],
+        [("compare", 3, False), ("delete", 3, False), ("range", 1, True)],
+    ),
 )
 def test_the_loop_reads_no_span_of_a_write(raftd, tmp_path, disk_path, kind, count, is_warm):
     with paced(servers.Cluster(raftd, count, tmp_path, flags=FLAGS)) as cluster:

@@ -8,6 +8,7 @@ import pki
 import programs
 import pytest
 import servers
+import tiers
 import tls_setups
 from tls_setups import SETUPS, Files, Member
 
@@ -34,7 +35,7 @@ def run_raftctl(raftctl, node, files):
     run_client(raftctl, node.tls_url, files, "snapshot", "save", files.directory / "backup")
 
 
-@pytest.mark.parametrize("name", SETUPS)
+@pytest.mark.parametrize("name", tiers.variants(SETUPS, list(SETUPS)[::2]))
 def test_raftd_and_raftctl(raftd, raftctl, tmp_path, name):
     setup = SETUPS[name]()
     files = Files(setup, tmp_path)

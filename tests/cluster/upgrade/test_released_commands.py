@@ -15,6 +15,7 @@ import mounts
 import pytest
 import releases
 import servers
+import tiers
 from h2c import field
 
 ROOT = releases.DIRECTORY.parent.parent
@@ -44,6 +45,7 @@ DEPENDENT_OPTIONS = {"wait-timeout", "interval", "soak", "canary", "max-failed",
 PARSED_VALUES = {"lifetime": "24h", "days": "1", "exclude-from": "/dev/null", "git": "HEAD", "max-delete": "20%", "waves": "1,100%"}
 
 each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
+CONNECTIONS = [("flags", "password"), ("flags", "token"), ("environment", "password")]
 each_with_raftctl = pytest.mark.parametrize("release", releases.with_file("raftctl.help"))
 
 
@@ -266,7 +268,7 @@ def use_offline_commands(ctl, node, directory):
 
 
 @each_with_raftctl
-@pytest.mark.parametrize(("way", "login"), [("flags", "password"), ("flags", "token"), ("environment", "password")])
+@pytest.mark.parametrize(("way", "login"), tiers.variants(CONNECTIONS, CONNECTIONS[1:]))
 def test_raftctl_accepts_every_command_and_option(raftd, raftctl, tmp_path, release, way, login):
     with secured(raftd, tmp_path) as (node, tls):
         ctl = Raftctl(raftctl, release, connection_to(node, tls, login), way)

@@ -15,7 +15,7 @@ from .inventory import MOUNT, REPLICA, VOTER, Inventory, draw_steps
 from .lab import Clocks, Lab
 from .procedures import Operator
 
-QUICK_SEEDS = (1, 2, 3)
+QUICK_SEEDS = (1, 3)
 FULL_SEED_COUNT = 200
 PROGRAM_COUNT = 4  # test_trial_1.py and so on, which run in parallel
 # The machines that join a, after which the first backup is made.
