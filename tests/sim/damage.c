@@ -299,6 +299,17 @@ bool damage_member(struct sim_member *m)
     return true;
 }
 
+/* The member may have replaced the file by another of the same name, which has a corrupt byte only by chance. */
+static bool is_mostly_left(const struct damage_patch *p, const uint8_t *now)
+{
+    int balance = 0;
+
+    for (size_t i = 0; i < p->len; i++)
+        if (p->before[i] != p->after[i])
+            balance += now[i] == p->after[i] ? 1 : -1;
+    return balance >= 0;
+}
+
 static void undo(struct sim_member *m, struct damage_patch *p)
 {
     uint8_t now[DAMAGE_BYTES_MAX];
@@ -311,7 +322,7 @@ static void undo(struct sim_member *m, struct damage_patch *p)
         bytes = memory_disk_bytes(m->disk, p->name, &size);
         if (bytes && size >= p->offset + p->len && memcmp(bytes + p->offset, p->after, p->len) == 0)
             memory_disk_damage(m->disk, p->name, p->offset, p->before, p->len);
-    } else if (transfer(p, false, now)) {
+    } else if (transfer(p, false, now) && is_mostly_left(p, now)) {
         for (size_t i = 0; i < p->len; i++)
             if (now[i] == p->after[i]) /* else it was written since */
                 now[i] = p->before[i];
