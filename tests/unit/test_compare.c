@@ -397,19 +397,48 @@ static void who_is_slower_than_the_period_is_compared(void **state)
     close_node();
 }
 
-static void a_replica_that_stays_diverged_does_not_hide_a_slower_voter(void **state)
+static void lead_with_replica(void)
 {
     char url[] = "http://replica:2380", *urls[] = {url};
     const struct member_change add = {MEMBER_ADD_REPLICA, REPLICA, urls, 1};
-    struct alarm list[ALARMS_MAX];
-    struct raft_message asked;
 
-    (void)state;
     level = LEVEL_0_3;
     lead(3);
     assert_int_equal(node_propose(node, NULL, COMMAND_LEVEL, slice_of("\x08\x05\x10\x7f", 4), INT64_MAX, on_done, NULL, NULL), ST_OK);
     pass_heard(30);
     assert_int_equal(node_change_members(node, NULL, &add, INT64_MAX, on_done, NULL, NULL), ST_OK);
+}
+
+static void a_replica_that_is_slower_than_the_period_is_compared(void **state)
+{
+    struct alarm list[ALARMS_MAX];
+    struct raft_message asked;
+
+    (void)state;
+    lead_with_replica();
+    wait_for_question();
+    asked = *question(2);
+    tell_hash(2, &asked, own_hash((mvcc_rev)asked.index));
+    tell_hash(3, &asked, own_hash((mvcc_rev)asked.index));
+    for (int i = 0; i < 300; i++) {
+        sent_count = 0;
+        answer(RAFT_MSG_HEARTBEAT_RESPONSE, REPLICA, 0);
+        pass_heard(10);
+    }
+    tell_hash(REPLICA, &asked, own_hash((mvcc_rev)asked.index) + 1);
+    pass_heard(30);
+    assert_int_equal(alarms(list), 1);
+    assert_int_equal(list[0].id, REPLICA);
+    close_node();
+}
+
+static void a_replica_that_stays_diverged_does_not_hide_a_slower_voter(void **state)
+{
+    struct alarm list[ALARMS_MAX];
+    struct raft_message asked;
+
+    (void)state;
+    lead_with_replica();
     for (int round = 0; round < 2; round++) {
         wait_for_question();
         asked = *question(2);
@@ -710,6 +739,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_compaction_between_two_hashes_defers_the_alarm, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_is_slower_than_the_period_is_compared, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_member_that_is_down_is_not_waited_for, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_replica_that_is_slower_than_the_period_is_compared, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_replica_that_stays_diverged_does_not_hide_a_slower_voter, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_cannot_be_compared_is_told, set_up, tear_down),
         cmocka_unit_test_setup_teardown(equal_members_raise_nothing_and_neither_do_old_or_strange_answers, set_up, tear_down),

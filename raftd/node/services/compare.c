@@ -149,13 +149,13 @@ static void end_as_leader(struct node *n, const struct divergence *d)
         raise_alarm(n, 0);
 }
 
-/* Somebody who is there has not said what could decide it. */
-static bool is_worth_waiting(const struct node *n)
+/* Returns whether a reachable member has yet to respond. While no quorum agrees, only a voter can decide. */
+static bool is_worth_waiting(const struct node *n, const struct divergence *d)
 {
     for (unsigned i = 0; i < n->state.members.count; i++) {
         uint64_t id = n->state.members.list[i].id;
         struct raft_progress p;
-        if (!members_is_learner(&n->state.members, id) && !has_answered(&n->comparing->comparison, id) &&
+        if ((d->agreed || !members_is_learner(&n->state.members, id)) && !has_answered(&n->comparing->comparison, id) &&
             raft_get_progress(n->raft, id, &p) == ST_OK && p.active)
             return true;
     }
@@ -170,7 +170,7 @@ static void judge_as_leader(struct node *n, const struct divergence *d, bool is_
 {
     const struct comparison *c = &n->comparing->comparison;
 
-    if (is_over || d->wrong_count || (c->is_due_again && (d->agreed || d->doubtful) && !is_worth_waiting(n)))
+    if (is_over || d->wrong_count || (c->is_due_again && (d->agreed || d->doubtful) && !is_worth_waiting(n, d)))
         end_as_leader(n, d);
 }
 
