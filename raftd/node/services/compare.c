@@ -149,6 +149,14 @@ static void end_as_leader(struct node *n, const struct divergence *d)
         raise_alarm(n, 0);
 }
 
+/* A wrong hash ends the leader's comparison. A replica can stay diverged for long, and slower members would then never be compared. */
+static bool is_excluded(const struct node *n, uint64_t id)
+{
+    const struct member *m = members_look_up(&n->state.members, id);
+
+    return n->comparing->comparison.kind == COMPARISON_AS_LEADER && m && m->is_replica && m->corrupt;
+}
+
 /* Returns whether a reachable member has yet to respond. While no quorum agrees, only a voter can decide. */
 static bool is_worth_waiting(const struct node *n, const struct divergence *d)
 {
@@ -156,7 +164,7 @@ static bool is_worth_waiting(const struct node *n, const struct divergence *d)
         uint64_t id = n->state.members.list[i].id;
         struct raft_progress p;
         if ((d->agreed || !members_is_learner(&n->state.members, id)) && !has_answered(&n->comparing->comparison, id) &&
-            raft_get_progress(n->raft, id, &p) == ST_OK && p.active)
+            !is_excluded(n, id) && raft_get_progress(n->raft, id, &p) == ST_OK && p.active)
             return true;
     }
     return false;
@@ -236,14 +244,6 @@ static void judge(struct node *n)
         judge_at_start(n, &d, is_over);
     else
         judge_as_leader(n, &d, is_over);
-}
-
-/* A wrong hash ends the leader's comparison. A replica can stay diverged for long, and slower members would then never be compared. */
-static bool is_excluded(const struct node *n, uint64_t id)
-{
-    const struct member *m = members_look_up(&n->state.members, id);
-
-    return n->comparing->comparison.kind == COMPARISON_AS_LEADER && m && m->is_replica && m->corrupt;
 }
 
 static void on_answer(struct node *n, const struct raft_message *m)
