@@ -73,6 +73,17 @@ static bool may_lack_space(const struct sim_member *m, const struct op *op)
     return may;
 }
 
+/* The only permission of the only role covers the clients' keys, and not the directory of the commits (operator.c). */
+static bool is_permitted(const struct sim_member *m, const struct op *op)
+{
+    const struct auth *auth = node_auth(m->node);
+    const struct auth_user *user = auth_find_user(auth, slice_of_text("u"));
+    const struct auth_role *role = auth_find_role(auth, slice_of_text("r"));
+
+    return !auth_is_on(auth) || op->user == USER_ROOT ||
+           (op->user == USER_CHANGING && op->kind != OP_COMMIT && user && user->role_count && role && role->count);
+}
+
 /* Returns whether the run has given the member a reason for that rejection. */
 static bool has_cause(const struct sim_member *m, const struct op *op, enum status st)
 {
@@ -91,7 +102,7 @@ static bool has_cause(const struct sim_member *m, const struct op *op, enum stat
     case ST_AUTH_OLD_REVISION:
         return auth_is_on(auth) && auth_revision(auth) > op->auth_revision;
     case ST_PERMISSION_DENIED:
-        return auth_is_on(auth) && op->user != USER_ROOT;
+        return !is_permitted(m, op);
     case ST_NO_SPACE:
         return may_lack_space(m, op);
     case ST_INDEX_FULL:
@@ -101,15 +112,9 @@ static bool has_cause(const struct sim_member *m, const struct op *op, enum stat
     }
 }
 
-/* No role has a right to the directory of the commits. */
-static bool may_be_permitted(const struct sim_member *m, const struct op *op)
-{
-    return op->user == USER_ROOT || (op->user == USER_CHANGING && op->kind != OP_COMMIT) || !auth_is_on(node_auth(m->node));
-}
-
 enum op_state client_state_of(const struct sim_member *m, const struct op *op, enum status st)
 {
-    SIM_CHECK(st != ST_OK || may_be_permitted(m, op), "permissions: member %u accepts a write of a user without the right", m->number);
+    SIM_CHECK(st != ST_OK || is_permitted(m, op), "permissions: member %u accepts a write of a user without the right", m->number);
     SIM_COUNT(DENIED, st == ST_PERMISSION_DENIED);
     SIM_COUNT(NO_SPACE, st == ST_NO_SPACE);
     SIM_COUNT(INDEX_FULL, st == ST_INDEX_FULL);

@@ -5,8 +5,6 @@
 #include "proto/wire.h"
 #include "tests/sim/run.h"
 
-#define FASTEST_CLOCK_PERCENT 110
-
 enum { GRANT_TTL = 1, GRANT_ID }; /* proto/rpc.proto */
 
 static void next_step(void *arg, uint64_t unused);

@@ -503,7 +503,7 @@ void member_start(struct sim_member *m)
     m->life++;
     m->process = (struct member_process){.had_full_disk = m->is_full, .mark_fails = m->life % 3 == 0};
     m->process.clock_base_ns = world_between(w, 0, 1000 * NS_PER_S);
-    m->process.clock_percent = (unsigned)world_between(w, 90, 110);
+    m->process.clock_percent = (unsigned)world_between(w, 90, FASTEST_CLOCK_PERCENT);
     m->process.program = !m->needs_upgrade && world_chance(w, 500) ? m->cluster->old_program : LEVEL_NOW;
     m->process.read_error_at = !m->cluster->is_faultless && world_chance(w, 30) ? (unsigned)world_between(w, 1, 20) : 0;
     m->limiter = limiter_new(0, CLIENT_NAMES_MAX);

@@ -23,6 +23,7 @@
 #define MEMBER_WORK_MAX 32
 #define SIM_CLUSTER_ID 0xc1
 #define SIM_WALL_NS 1000000000000000000 /* the correct wall time at the start of a run */
+#define FASTEST_CLOCK_PERCENT 110
 #define WALL_OFFSET_MAX_NS (3600 * NS_PER_S)
 
 /* A job of the storage thread: one of the three. */

@@ -81,6 +81,24 @@ static void check_table(struct sim_member *m, raft_index index)
     }
 }
 
+/* A revision is compacted only on request, or after the retention time by the fastest clock. */
+static void check_compaction(const struct sim_member *m)
+{
+    struct rules *r = &m->cluster->rules;
+    mvcc_rev compacted = mvcc_compact_revision(m->store);
+    int64_t retention_ns = m->cluster->options.retention.time_ns / (FASTEST_CLOCK_PERCENT + 1) * 100;
+
+    r->revision_ns = sim_grow(r->revision_ns, &r->revisions_cap, (uint64_t)mvcc_revision(m->store), sizeof *r->revision_ns);
+    while (r->newest < mvcc_revision(m->store))
+        r->revision_ns[++r->newest] = m->world->now_ns;
+    if (compacted <= r->compacted)
+        return;
+    SIM_CHECK(compacted <= r->compactable || (retention_ns && r->revision_ns[compacted] + retention_ns <= m->world->now_ns),
+              "retention: member %u has compacted revision %lld too early", m->number, (long long)compacted);
+    SIM_COUNT(COMPACTIONS, 1);
+    r->compacted = compacted;
+}
+
 static uint32_t crc_of_conf(const struct raft_conf *c)
 {
     uint32_t crc = crc32c(c->voter_count, c->voters, c->voter_count * sizeof(raft_id));
@@ -134,11 +152,7 @@ static void check_state(struct sim_member *m)
     SIM_CHECK(now.revision >= m->watch.revision, "equal state: the revision of member %u goes back to %lld", m->number,
               (long long)now.revision);
     m->watch.revision = now.revision;
-    SIM_CHECK(now.compacted <= r->compactable, "compaction: member %u has compacted revision %lld, which was not requested", m->number,
-              (long long)now.compacted);
-    SIM_COUNT(COMPACTIONS, now.compacted > r->compacted);
-    if (now.compacted > r->compacted)
-        r->compacted = now.compacted;
+    check_compaction(m);
     check_table(m, index);
 }
 
@@ -357,7 +371,7 @@ static void check_window(const struct sim_member *m)
 
 void rules_init(struct cluster *c)
 {
-    c->rules = (struct rules){.core = {.is_durable_fn = is_durable, .arg = c}};
+    c->rules = (struct rules){.core = {.is_durable_fn = is_durable, .arg = c}, .newest = 1};
 }
 
 void rules_fini(struct rules *r)
@@ -365,6 +379,7 @@ void rules_fini(struct rules *r)
     core_rules_fini(&r->core);
     forget_commands(r, 0);
     free(r->states);
+    free(r->revision_ns);
 }
 
 /* Forgets what --force-new-cluster has dropped, and returns the last entry that it has kept. */

@@ -36,8 +36,11 @@ struct rules {
     raft_index commands_upto;
     struct rule_state *states; /* by applied index */
     size_t states_cap;
-    mvcc_rev compacted;          /* the newest compaction of any member */
-    mvcc_rev compactable;        /* the newest that was requested, or that may be automatic */
+    mvcc_rev compacted;   /* the newest compaction of any member */
+    mvcc_rev compactable; /* the newest that was requested; under space pressure, any */
+    int64_t *revision_ns; /* by revision: when the first member had it... */
+    size_t revisions_cap;
+    mvcc_rev newest;             /* ...up to this one */
     mvcc_rev auth_disabled;      /* the newest revision when the last request to disable authentication was committed */
     raft_term term;              /* the highest of any member that is not a replica */
     struct sim_member *diverged; /* the simulator has changed its data; or NULL */

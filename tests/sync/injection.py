@@ -76,7 +76,7 @@ def assert_reports(store, host, state):
 
 
 def each_mode(*quick):
-    """Gives a test each mode, with and without an earlier version. The quick tier runs each mode with one kind of fault only."""
+    """Gives a test each mode, with and without an earlier version. The quick tier runs only the cases in `quick`."""
     cases = [*itertools.product(["exchange", "in-place", "file"], [True, False]), ("render", True), ("reuse", False)]
     mounted = [pytest.param(*case, marks=[needs_mounts, pytest.mark.full]) for case in [("apart", True), ("apart", False), ("image", True)]]
     return pytest.mark.parametrize(("mode", "is_first"), tiers.variants(cases, quick) + mounted, ids=str)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/planted.h"
 
 #define REVISION_INTERVAL_NS (300 * NS_PER_S) /* revision mode: the same interval as etcd */
 #define PERIOD_MAX_NS (3600 * NS_PER_S)       /* periodic mode: compact once per period, but at least hourly */
@@ -27,7 +28,7 @@ static mvcc_rev due_by_time(struct retention *r, int64_t now_ns, mvcc_rev revisi
     if (r->count <= RETENTION_SAMPLES || (r->since < RETENTION_SAMPLES && r->since * between_ns < PERIOD_MAX_NS))
         return 0;
     r->since = 0;
-    return r->samples[0];
+    return r->samples[PLANTED(retention_halved) ? RETENTION_SAMPLES / 2 : 0];
 }
 
 mvcc_rev retention_due(struct retention *r, int64_t now_ns, mvcc_rev revision, int64_t *ret_next_ns)
