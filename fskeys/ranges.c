@@ -69,9 +69,15 @@ const struct range *ranges_find_conflict(const struct ranges *r, const struct ra
 
 bool ranges_are_compatible(const struct ranges *a, const struct ranges *b)
 {
-    for (size_t i = 0; i < b->count; i++)
-        if (ranges_find_conflict(a, &b->list[i]))
+    /* Both lists are sorted, so the range that ends first overlaps no later range of the other list. */
+    for (size_t i = 0, j = 0; i < a->count && j < b->count;) {
+        if (!range_is_compatible(&a->list[i], &b->list[j]))
             return false;
+        if (a->list[i].to < b->list[j].to)
+            i++;
+        else
+            j++;
+    }
     return true;
 }
 

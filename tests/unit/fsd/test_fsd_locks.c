@@ -80,6 +80,31 @@ static void ranges_split_and_merge_like_bytes(void **state)
     buf_fini(&text);
 }
 
+static void two_owners_conflict_exactly_if_a_byte_does(void **state)
+{
+    struct rng rng = {.state = 1};
+    unsigned compatible = 0;
+
+    (void)state;
+    for (int round = 0; round < 20000; round++) {
+        static const enum range_kind kinds[] = {RANGE_FREE, RANGE_FREE, RANGE_FREE, RANGE_SHARED, RANGE_SHARED, RANGE_EXCLUSIVE};
+        struct ranges a = {0}, b = {0};
+        bool conflicts = false;
+
+        for (uint64_t i = 0; i < BYTES / 2; i++) {
+            enum range_kind of_a = kinds[rng_below(&rng, 6)], of_b = kinds[rng_below(&rng, 6)];
+            set(&a, i, i, of_a);
+            set(&b, i, i, of_b);
+            conflicts |= of_a != RANGE_FREE && of_b != RANGE_FREE && (of_a == RANGE_EXCLUSIVE || of_b == RANGE_EXCLUSIVE);
+        }
+        assert_int_equal(ranges_are_compatible(&a, &b), !conflicts);
+        compatible += !conflicts;
+        ranges_fini(&a);
+        ranges_fini(&b);
+    }
+    assert_in_range(compatible, 1000, 19000);
+}
+
 static void invalid_text_locks_all_bytes(void **state)
 {
     static const char *const texts[] = {"",          "x",          "x1",
@@ -353,9 +378,8 @@ static void conflicting_locks_are_never_both_held(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_new_lock_replaces_overlapped_ones),
-        cmocka_unit_test(ranges_split_and_merge_like_bytes),
-        cmocka_unit_test(invalid_text_locks_all_bytes),
+        cmocka_unit_test(a_new_lock_replaces_overlapped_ones),        cmocka_unit_test(ranges_split_and_merge_like_bytes),
+        cmocka_unit_test(two_owners_conflict_exactly_if_a_byte_does), cmocka_unit_test(invalid_text_locks_all_bytes),
         cmocka_unit_test(conflicting_locks_are_never_both_held),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
