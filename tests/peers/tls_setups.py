@@ -10,8 +10,8 @@ import typing
 import h2c
 import kv
 import pki
-import pytest
 import servers
+import tiers
 from pki import DAY, ca, certificate, key, leaf, pem, revocation_list
 
 BOM = b"\xef\xbb\xbf"
@@ -255,9 +255,7 @@ SETUPS = CHAINS | FILES | LISTS
 
 def good_setups(*quick):
     """Returns the names of the setups that differ in their good chain, as parameters. All but the quick ones are in the full tier."""
-    assert set(quick) <= set(SETUPS)
-    names = [name for name in CHAINS | FILES if not name.startswith("refused")]
-    return [pytest.param(name, marks=() if name in quick else pytest.mark.full) for name in names]
+    return tiers.variants((name for name in CHAINS | FILES if not name.startswith("refused")), quick)
 
 
 def replace(path, content):
