@@ -476,13 +476,24 @@ static void check_inflight(struct core_watch *w, const struct raft_message *m)
         s->appends[s->count++] = (struct rule_append){m->index + m->entry_count, bytes};
 }
 
-/* A response to a heartbeat lets one more append through, because the response to an append may be lost. */
+static unsigned count_inflight(const struct core_watch *w, raft_id to)
+{
+    struct raft_progress p;
+
+    return raft_get_progress(w->core, to, &p) == ST_OK ? p.inflight : 0;
+}
+
+/* The response to an append may be lost, so the leader may give up one append for each response to a heartbeat. */
+static void note_given_up_append(struct core_watch *w, raft_id to)
+{
+    struct rule_stream *s = unacknowledged(w, to);
+
+    if (s->count && count_inflight(w, to) < w->inflight_before)
+        drop_oldest_append(s);
+}
+
 static void note_heartbeat_response(struct core_watch *w, const struct raft_message *m)
 {
-    struct rule_stream *s = unacknowledged(w, m->from);
-
-    if (s->count)
-        drop_oldest_append(s);
     w->has_responded[m->from - 1] = true;
     if (m->context > w->answered[m->from - 1])
         w->answered[m->from - 1] = m->context;
@@ -591,6 +602,7 @@ void core_rules_on_receive(struct core_rules *r, unsigned number, const struct r
     w->term_before = w->core->term;
     w->last_before = raft_log_last(&w->core->log);
     w->last_term_before = raft_log_last_term(&w->core->log);
+    w->inflight_before = count_inflight(w, m->from);
     if (w->core->role != RAFT_LEADER)
         return;
     if (m->type == RAFT_MSG_READ_INDEX)
@@ -606,6 +618,8 @@ void core_rules_on_stepped(struct core_rules *r, unsigned number, const struct r
     raft_index compared = m->index + m->entry_count, commit = l->commit;
 
     note_heard_leader(w, m);
+    if (m->type == RAFT_MSG_HEARTBEAT_RESPONSE)
+        note_given_up_append(w, m->from);
     SIM_CHECK(m->type != RAFT_MSG_PRE_VOTE || w->core->term == w->term_before, "stable leader: a pre-vote moves member %u to term %llu", number,
               NUMBER(w->core->term));
     /* Figure 2, AppendEntries rule 5. */

@@ -43,6 +43,7 @@ struct core_watch {
     raft_index last;       /* of its log, after its last run */
     raft_index commit_before, last_before; /* a message was stepped */
     raft_term term_before, last_term_before;
+    unsigned inflight_before; /* appends to its sender */
     raft_term leader_term; /* the last that it was seen to lead */
     enum raft_role role;
     raft_term term;

@@ -361,14 +361,20 @@ static void forget_log(struct sim_member *m)
     d->log = d->log_is_broken = false;
 }
 
-void damage_on_refusal(struct sim_member *m, raft_term lost_before)
+/* `has_given_up`: the start has recorded that the member's promises are lost, which precedes the replacement of its WAL. */
+static void note_lost_log(struct sim_member *m, bool has_given_up)
 {
-    if (m->process.log_is_new || damage_lost_term(m) > lost_before)
+    if (m->process.log_is_new || has_given_up)
         m->watch.acknowledged = 0;
-    if (damage_lost_term(m) > lost_before)
-        core_rules_on_lost_log(&m->cluster->rules.core, m->number);
     if (m->process.log_is_new && m->data.is_replica)
         core_rules_on_replica_lost_log(&m->cluster->rules.core, m->number);
+    if (has_given_up)
+        core_rules_on_lost_log(&m->cluster->rules.core, m->number);
+}
+
+void damage_on_refusal(struct sim_member *m, raft_term lost_before)
+{
+    note_lost_log(m, damage_lost_term(m) > lost_before);
 }
 
 void damage_judge_log(struct sim_member *m)
@@ -376,12 +382,8 @@ void damage_judge_log(struct sim_member *m)
     SIM_CHECK(!m->damage.promise_is_lost, "corruption: member %u starts without its hard state", m->number);
     SIM_CHECK(!m->damage.log_is_broken || m->process.log_is_new, "corruption: member %u continues with a corrupt WAL", m->number);
     forget_log(m);
-    if (!m->process.log_is_new)
-        return;
-    if (m->data.is_replica)
-        core_rules_on_replica_lost_log(&m->cluster->rules.core, m->number);
-    core_rules_on_lost_log(&m->cluster->rules.core, m->number);
-    SIM_COUNT(LOST_LOGS, 1);
+    note_lost_log(m, m->process.log_is_new);
+    SIM_COUNT(LOST_LOGS, m->process.log_is_new);
 }
 
 bool damage_is_open(const struct sim_member *m)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/codec.h"
 #include "common/mem.h"
 
@@ -356,4 +357,9 @@ void history_check_store(const struct history *h, struct mvcc *store)
     check_keys(&t, store, first);
     check_keys(&t, store, t.last);
     timeline_fini(&t);
+}
+
+void history_check_expiry(int64_t lease, int64_t until_ns, int64_t now_ns)
+{
+    SIM_CHECK(now_ns >= until_ns, "leases: lease %lld ends %lld ms early", (long long)lease, (long long)((until_ns - now_ns) / NS_PER_MS));
 }

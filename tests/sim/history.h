@@ -105,6 +105,8 @@ void history_drop_after(struct history *h, mvcc_rev rev);
 void history_check(const struct history *h);
 /* A store has all of it that is not compacted. */
 void history_check_store(const struct history *h, struct mvcc *store);
+/* Checks that a lease which is gone now was not promised for longer. */
+void history_check_expiry(int64_t lease, int64_t until_ns, int64_t now_ns);
 
 /* Keys and values as bytes. */
 size_t sim_key(unsigned key, char ret_key[8]);

@@ -21,18 +21,12 @@ static void step_later(struct holder *h)
                     next_step, h, 0);
 }
 
-static void check_promise(const struct lease_promise *p, int64_t now_ns)
-{
-    SIM_CHECK(now_ns >= p->until_ns, "leases: lease %lld ends %lld ms early", (long long)p->id,
-              (long long)((p->until_ns - now_ns) / NS_PER_MS));
-}
-
 void holders_check(const struct run *run, const struct sim_member *m)
 {
     for (unsigned i = 0; i < 2 * HOLDERS; i++) {
         const struct lease_promise *p = i % 2 ? &run->holders[i / 2].current : &run->holders[i / 2].abandoned;
         if (run->world.now_ns < p->until_ns && mvcc_applied_index(m->store) >= p->index && !leases_find(node_leases(m->node), p->id))
-            check_promise(p, run->world.now_ns);
+            history_check_expiry(p->id, p->until_ns, run->world.now_ns);
     }
 }
 
@@ -74,7 +68,7 @@ static void on_renewed(void *arg, enum status st, struct slice answer)
         h->current.until_ns = h->request.lease_end_ns;
         h->has_lease = !world_chance(&h->run->world, 200);
     } else if (is_done) {
-        check_promise(&h->current, h->run->world.now_ns);
+        history_check_expiry(h->current.id, h->current.until_ns, h->run->world.now_ns);
         h->has_lease = false;
     }
     step_later(h);

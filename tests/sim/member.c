@@ -510,6 +510,7 @@ void member_start(struct sim_member *m)
     m->applied_work = (struct applied_work){0};
     m->needs_upgrade = false;
     m->actor->epoch++; /* the start itself may queue events */
+    rules_before_start(m);
     while (!try_start(m))
         ;
     m->actor->is_up = true;

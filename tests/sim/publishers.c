@@ -53,11 +53,11 @@ static void on_uploaded(void *arg, enum status st, struct slice answer)
 {
     struct publisher *p = arg;
     struct world *w = &p->run->world;
-    const struct plan *plan;
+    const struct plan *plan = plan_of(&p->run->cluster.history, p->plan);
 
     (void)answer;
     if (st == ST_LEASE_NOT_FOUND)
-        tree_check_expiry(plan_of(&p->run->cluster.history, p->plan), w->now_ns);
+        history_check_expiry(plan->lease, plan->lease_end_ns, w->now_ns);
     else
         client_state_of(p->member, &p->request, st);
     if (st == ST_LEASE_NOT_FOUND || world_chance(w, 10)) {

@@ -20,7 +20,7 @@
 #define AUDITS_OF_ACKS 15
 #define AUDITS_OF_TICKS 5
 
-#define STALL_TIMEOUTS 3 /* election timeouts: a leader may wait one for an earlier write, and then takes less than two to step down */
+#define STALL_TIMEOUTS 2 /* election timeouts in which a leader with a stalled disk steps down */
 
 /* A committed command, by its proposer and its request ID. */
 struct rule_command {
@@ -319,17 +319,18 @@ static void check_stored(struct sim_member *m, const struct raft_message *messag
 }
 
 /*
- * A leader that cannot store its entries steps down, if the others that respond to it are a quorum. It gets two ticks for that, because it
+ * A leader whose WAL completes no write steps down, if the others that respond to it are a quorum. It gets two ticks for that, because it
  * forgets the responses once in each election timeout.
  */
 static void check_stall(struct sim_member *m)
 {
     const struct raft *core = m->node->raft;
     struct member_watch *w = &m->watch;
+    uint64_t durable = wal_durable(m->files.wal);
     bool could_yield;
 
-    w->stalled_ticks = core->log.stored == w->stalled_at && core->log.stored < raft_log_last(&core->log) ? w->stalled_ticks + 1 : 0;
-    w->stalled_at = core->log.stored;
+    w->stalled_ticks = durable == w->stalled_at && durable < m->node->disk->log.last_ticket ? w->stalled_ticks + 1 : 0;
+    w->stalled_at = durable;
     could_yield = w->stalled_ticks > STALL_TIMEOUTS * core->options.election_ticks && core->role == RAFT_LEADER &&
                   core_rules_is_quorum(&core->conf, m->cluster->rules.core.watches[m->number].has_responded);
     SIM_CHECK(!could_yield || !w->could_yield, "stalled leader: member %u leads after a stall of %u ticks", m->number, w->stalled_ticks);
@@ -388,6 +389,8 @@ static raft_index note_forced_start(struct sim_member *m)
     struct rules *r = &m->cluster->rules;
     raft_index keep = core_rules_on_alone(&r->core, m->number, m->node->raft);
 
+    SIM_CHECK(keep >= m->watch.wal_commit, "lost write: --force-new-cluster keeps %llu entries of member %u, which had committed %llu",
+              NUMBER(keep), m->number, NUMBER(m->watch.wal_commit));
     forget_commands(r, keep);
     for (size_t i = keep + 1; i < r->states_cap; i++)
         r->states[i] = (struct rule_state){0};
@@ -399,12 +402,21 @@ static raft_index note_forced_start(struct sim_member *m)
     return keep;
 }
 
+void rules_before_start(struct sim_member *m)
+{
+    struct wal_state w;
+
+    m->watch.wal_commit = 0;
+    if (!m->is_alone || !read_durable_log(m, &w))
+        return;
+    m->watch.wal_commit = w.hard.commit < w.begin_index + w.entry_count ? w.hard.commit : w.begin_index + w.entry_count;
+    wal_state_fini(&w);
+}
+
 void rules_on_start(struct sim_member *m)
 {
     raft_index commit = m->is_alone ? note_forced_start(m) : log_of(m)->commit;
 
-    if (m->process.log_is_new)
-        m->watch.acknowledged = 0;
     SIM_CHECK(commit >= m->watch.acknowledged, "commit mark: member %u restarts at entry %llu, and had acknowledged entry %llu", m->number,
               NUMBER(commit), NUMBER(m->watch.acknowledged));
     m->watch.revision = 0;

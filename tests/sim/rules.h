@@ -19,13 +19,14 @@ struct member_watch {
     raft_index stored_index;  /* ...and its last entry */
     raft_index replica_since; /* the first entry after which a member table had it as a replica, or 0 */
     raft_index acknowledged;  /* the last write that it has acknowledged, and has to know after a restart */
+    raft_index wal_commit;    /* the commit index in its WAL before --force-new-cluster */
     raft_index forced;        /* the last entry that --force-new-cluster has appended */
     bool is_short;            /* it has reported a lack of space, and no recovery */
     raft_index checked_index; /* its state was last compared after this entry */
     mvcc_rev revision;        /* of its store, in this life */
     mvcc_rev noted;           /* notes.h: its changes are recorded up to here */
     int64_t time_error_ns;    /* how far the time of its last committed write was behind */
-    raft_index stalled_at;    /* the last entry that it had stored at the last tick... */
+    uint64_t stalled_at;      /* the last durable batch of its WAL at the last tick... */
     unsigned stalled_ticks;   /* ...and for how many ticks before that */
     bool could_yield;         /* at the last tick, it could have left its leadership to the others */
 };
@@ -49,6 +50,7 @@ struct rules {
 void rules_init(struct cluster *c);
 void rules_fini(struct rules *r);
 
+void rules_before_start(struct sim_member *m);
 void rules_on_start(struct sim_member *m);
 void rules_on_end(struct sim_member *m);
 void rules_before_run(struct sim_member *m);

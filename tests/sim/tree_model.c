@@ -140,12 +140,6 @@ static void check_commit(const struct history *h, struct commit c, mvcc_rev rev,
               "commits: revision %lld does not have exactly the changes of plan %llu", (long long)rev, (unsigned long long)c.plan->id);
 }
 
-void tree_check_expiry(const struct plan *p, int64_t now_ns)
-{
-    SIM_CHECK(now_ns >= p->lease_end_ns, "leases: the lease of plan %llu ends %lld ms early", NUMBER(p->id),
-              (long long)((p->lease_end_ns - now_ns) / NS_PER_MS));
-}
-
 /* A commit that leaves the chunks of a rollback gives their lease a new TTL. */
 static void check_client_commit(struct history *h, const struct op *op, size_t changes)
 {
@@ -163,7 +157,7 @@ static void check_other_change(const struct history *h, const struct note *n, in
         return;
     SIM_CHECK(n->key >= NOTE_CHUNKS, "commits: revision %lld changes the directory, but is not a commit", (long long)n->rev);
     if (!n->id)
-        tree_check_expiry(plan_of_chunk(h, n->key), now_ns);
+        history_check_expiry(plan_of_chunk(h, n->key)->lease, plan_of_chunk(h, n->key)->lease_end_ns, now_ns);
     first = n->key - (n->key - NOTE_CHUNKS) % NOTE_CHUNKS_PER_LEASE;
     for (unsigned i = 0; !n->id && i < NOTE_CHUNKS_PER_LEASE; i++)
         SIM_CHECK(!chunk_rev(h, first + i, n->rev), "commits: revision %lld deletes only some chunks of a lease", (long long)n->rev);

@@ -20,8 +20,6 @@ struct tree tree_at(const struct history *h, mvcc_rev rev);
 
 /* Checks the newest recorded revision: it holds all changes of one commit and no others, or it changes no file. */
 void tree_check_revision(struct history *h, int64_t now_ns);
-/* Checks that the lease of a plan may have expired by now. */
-void tree_check_expiry(const struct plan *p, int64_t now_ns);
 /* Checks that a commit had this reason to be rejected at `rev`. Returns false if `st` is not a rejection by the state machine. */
 bool tree_check_rejection(const struct history *h, const struct op *op, mvcc_rev rev, enum status st);
 /* Checks that a read of the directory shows exactly the member's current revision. */
