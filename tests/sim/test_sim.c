@@ -140,5 +140,9 @@ int main(int argc, char **argv)
     if (argc - optind > 2 || !parse_number(argv[optind], &o.first) || (argc - optind == 2 && !parse_number(argv[optind + 1], &o.count)))
         return usage();
     sim_traces = argc - optind == 1;
-    return (sim_traces ? workers_run(&o) : run_and_print(&o)).alarms != 0;
+    if ((sim_traces ? workers_run(&o) : run_and_print(&o)).alarms)
+        return 1;
+    if (o.check)
+        printf("no check named '%s' failed, and all others were off; tests/sim/hunt lists the names\n", o.check);
+    return 0;
 }
