@@ -21,6 +21,7 @@
 #define AUDITS_OF_TICKS 5
 
 #define STALL_TIMEOUTS 2 /* election timeouts in which a leader with a stalled disk steps down */
+#define PRESSURE_TICKS 3 /* a member acts on its last measurement of the space, which it repeats with each tick */
 
 /* A committed command, by its proposer and its request ID. */
 struct rule_command {
@@ -81,7 +82,22 @@ static void check_table(struct sim_member *m, raft_index index)
     }
 }
 
-/* A revision is compacted only on request, or after the retention time by the fastest clock. */
+/* A member may compact what it has once its disk has been full, or while its store takes over half of the quota. */
+static void note_pressure(struct sim_member *m)
+{
+    struct rules *r = &m->cluster->rules;
+    struct mvcc_stats stats;
+
+    if (!m->cluster->options.compacts_under_pressure)
+        return;
+    mvcc_get_stats(m->store, &stats);
+    if (m->process.had_full_disk || stats.disk_bytes + stats.memtable_bytes > m->cluster->options.quota_bytes / 2)
+        m->watch.pressure_ticks = PRESSURE_TICKS;
+    if (m->watch.pressure_ticks && mvcc_revision(m->store) > r->compactable)
+        r->compactable = mvcc_revision(m->store);
+}
+
+/* A revision is compacted only on request, under space pressure, or after the retention time by the fastest clock. */
 static void check_compaction(const struct sim_member *m)
 {
     struct rules *r = &m->cluster->rules;
@@ -327,9 +343,9 @@ static void check_stall(struct sim_member *m)
     const struct raft *core = m->node->raft;
     struct member_watch *w = &m->watch;
     uint64_t durable = wal_durable(m->files.wal);
-    bool could_yield;
+    bool waits = core->log.stored < raft_log_last(&core->log) || durable < m->node->disk->log.last_ticket, could_yield;
 
-    w->stalled_ticks = durable == w->stalled_at && durable < m->node->disk->log.last_ticket ? w->stalled_ticks + 1 : 0;
+    w->stalled_ticks = waits && durable == w->stalled_at ? w->stalled_ticks + 1 : 0;
     w->stalled_at = durable;
     could_yield = w->stalled_ticks > STALL_TIMEOUTS * core->options.election_ticks && core->role == RAFT_LEADER &&
                   core_rules_is_quorum(&core->conf, m->cluster->rules.core.watches[m->number].has_responded);
@@ -389,8 +405,8 @@ static raft_index note_forced_start(struct sim_member *m)
     struct rules *r = &m->cluster->rules;
     raft_index keep = core_rules_on_alone(&r->core, m->number, m->node->raft);
 
-    SIM_CHECK(keep >= m->watch.wal_commit, "lost write: --force-new-cluster keeps %llu entries of member %u, which had committed %llu",
-              NUMBER(keep), m->number, NUMBER(m->watch.wal_commit));
+    SIM_CHECK(keep >= m->watch.wal_commit, "forced start: member %u keeps %llu entries, and had committed %llu", m->number,
+              NUMBER(keep), NUMBER(m->watch.wal_commit));
     forget_commands(r, keep);
     for (size_t i = keep + 1; i < r->states_cap; i++)
         r->states[i] = (struct rule_state){0};
@@ -444,6 +460,7 @@ void rules_on_run(struct sim_member *m)
 {
     core_rules_on_run(&m->cluster->rules.core, m->number);
     check_term(m);
+    note_pressure(m);
     check_state(m);
     notes_take(m);
     check_commands(m);
@@ -451,6 +468,7 @@ void rules_on_run(struct sim_member *m)
 
 void rules_on_tick(struct sim_member *m)
 {
+    m->watch.pressure_ticks -= m->watch.pressure_ticks > 0;
     check_window(m);
     check_stall(m);
     core_rules_on_tick(&m->cluster->rules.core, m->number);

@@ -21,6 +21,7 @@ struct member_watch {
     raft_index acknowledged;  /* the last write that it has acknowledged, and has to know after a restart */
     raft_index wal_commit;    /* the commit index in its WAL before --force-new-cluster */
     raft_index forced;        /* the last entry that --force-new-cluster has appended */
+    unsigned pressure_ticks;  /* for so many more ticks, it may compact for lack of space */
     bool is_short;            /* it has reported a lack of space, and no recovery */
     raft_index checked_index; /* its state was last compared after this entry */
     mvcc_rev revision;        /* of its store, in this life */
@@ -38,7 +39,7 @@ struct rules {
     struct rule_state *states; /* by applied index */
     size_t states_cap;
     mvcc_rev compacted;   /* the newest compaction of any member */
-    mvcc_rev compactable; /* the newest that was requested; under space pressure, any */
+    mvcc_rev compactable; /* the newest that was requested, or that a member had under space pressure */
     int64_t *revision_ns; /* by revision: when the first member had it... */
     size_t revisions_cap;
     mvcc_rev newest;             /* ...up to this one */

@@ -130,7 +130,6 @@ static void draw_options(struct run *run)
     if (compaction == 2 || compaction == 3)
         o->retention.time_ns = world_between(w, 10, 200) * w->tick_ns;
     o->compacts_under_pressure = compaction == 4;
-    c->rules.compactable = o->compacts_under_pressure ? INT64_MAX : 0;
     if (o->compacts_under_pressure)
         o->quota_bytes = (run->is_fleet ? 2 * QUOTA_BYTES : QUOTA_BYTES) + o->store_options.memtable_bytes;
     if (run->is_fleet && world_chance(w, 300))

@@ -226,7 +226,7 @@ static unsigned current_pressure(const struct node *n)
     node_get_sizes(n, &used, &quota);
     if (!history_may_help(n, used))
         return 0;
-    if (n->disk->space.is_short || n->disk->checkpoint.starved)
+    if (n->disk->space.is_short || n->disk->checkpoint.starved || PLANTED(pressure_without_need))
         return SPACE_PRESSURE_MAX;
     by_disk = space_pressure_percent(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
     by_quota = n->options.quota_bytes ? space_pressure_percent(quota > used ? quota - used : 0, quota) : 0;

@@ -86,7 +86,7 @@ static enum status decree_all(struct decree *d, size_t kept, struct error *ret_e
 enum status alone_decree(struct node *n, struct raft_options *o, struct raft_entry ***entries, size_t *count, size_t *ret_from,
                          struct error *ret_error)
 {
-    size_t committed = (size_t)(o->hard.commit - o->snapshot_index);
+    size_t committed = (size_t)((PLANTED(alone_drops_unflushed) ? o->applied : o->hard.commit) - o->snapshot_index);
     size_t kept = committed < *count && !PLANTED(alone_keeps_tail) ? committed : *count;
     struct decree d = {.o = o, .entries = *entries, .count = *count, .cap = *count, .term = o->hard.term};
     enum status st;
