@@ -18,8 +18,8 @@ import servers
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
-PREVIOUS = "cd66bab"
-LOWER_VERSION = "cd66bab"  # the newest release whose cluster version is lower than today's
+PREVIOUS = "f649e04"
+LOWER_VERSION = "f649e04"  # the newest release whose cluster version is lower than today's
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 # The cluster token and the ports of the members in those fixtures.
 TOKEN = "released"

@@ -29,4 +29,13 @@ EXTRA_DIST += tests/released/README.md tests/released/make \
 	tests/released/d41f0b5/raftfs.help \
 	tests/released/d41f0b5/single.tar.xz \
 	tests/released/d41f0b5/three.tar.xz \
-	tests/released/d41f0b5/workshop
+	tests/released/d41f0b5/workshop \
+	tests/released/f649e04/full.expected \
+	tests/released/f649e04/full.tar.xz \
+	tests/released/f649e04/raftctl.help \
+	tests/released/f649e04/raftd.help \
+	tests/released/f649e04/raftfs.help \
+	tests/released/f649e04/single.tar.xz \
+	tests/released/f649e04/stopped.tar.xz \
+	tests/released/f649e04/three.tar.xz \
+	tests/released/f649e04/workshop

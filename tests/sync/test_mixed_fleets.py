@@ -398,6 +398,7 @@ def test_a_user_of_one_prefix_is_told_that_parents_are_not_covered(raftd, start,
         assert json.loads(raftctl.run(node, "log", "/app/web", "--json", "--user=reader:secret"))[0]["rollback"]
 
 
+@pytest.mark.full
 def test_release_0_4_0_takes_part_on_both_sides(node, publish, fleet, begin, tmp_path):
     def released(*words):
         return [programs.peer("raftctl-cd66bab"), *raftctl.command(node, *words)[1:]]

@@ -389,6 +389,7 @@ def run_released(node, *words):
     return subprocess.run([programs.peer("raftctl-d41f0b5"), *raftctl.command(node, *words)[1:]], capture_output=True, text=True, check=False)
 
 
+@pytest.mark.full
 @MODES
 def test_a_state_directory_of_0_3_0_is_taken_over_without_a_reload(node, publish, tmp_path, mode):
     copy = tmp_path / "copy"
@@ -401,6 +402,7 @@ def test_a_state_directory_of_0_3_0_is_taken_over_without_a_reload(node, publish
     assert (copy / "same").stat().st_nlink == 1
 
 
+@pytest.mark.full
 def test_the_originals_survive_a_crash_of_0_3_0_in_its_first_reload(node, publish, tmp_path):
     copy, state = fill(tmp_path / "copy", {"mine": "precious"}), tmp_path / ".copy.sync"
     publish({"limit": "1"})
@@ -410,6 +412,7 @@ def test_the_originals_survive_a_crash_of_0_3_0_in_its_first_reload(node, publis
     assert texts(state / "original") == {"mine": "precious"} and (tmp_path / "reloaded").exists()
 
 
+@pytest.mark.full
 def test_raftctl_0_3_0_does_not_count_a_modified_host_as_applied(node, start, clock):
     put(node, b"/app/limit", b"1")
     host = start(node, "host", clock=clock)

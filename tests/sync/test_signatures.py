@@ -445,7 +445,8 @@ def test_a_staged_commit_is_signed_too(node, publish, key, tmp_path):
         assert texts(tmp_path / "app") == files | change
 
 
-@pytest.mark.parametrize("release", [pytest.param("d41f0b5", marks=pytest.mark.full), "cd66bab"])
+@pytest.mark.full
+@pytest.mark.parametrize("release", ["d41f0b5", "cd66bab"])
 def test_released_syncs_work_on_a_signed_directory_and_read_the_reports(node, publish, start, key, tmp_path, release):
     program = programs.peer(f"raftctl-{release}")
     publish({"limit": "1"}, key.sign)

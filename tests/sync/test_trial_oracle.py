@@ -20,6 +20,7 @@ def is_fair(scenario, flaw):
     return has_plain_hosts and change.mode != draw.CHECK_ONLY and change.flaw == flaw and not change.fault
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("mode", "flaw", "finding"),
     [

@@ -330,6 +330,7 @@ def test_users_of_one_prefix_roll_out_in_waves(raftd, start, tmp_path):
         assert loaded(host) == ["1", "2"] and (host.state / "trial").exists() and "store_failed" not in host.log()
 
 
+@pytest.mark.full
 def test_release_0_3_0_never_sees_a_candidate_and_reads_the_new_reports(node, fleet, soaking, roll, tmp_path):
     def released(*words):
         return [programs.peer("raftctl-d41f0b5"), *raftctl.command(node, *words)[1:]]

@@ -217,6 +217,7 @@ def test_no_range_delete_lifts_a_denial(member, ca, depth):
     assert "revoked" in refusal(member, ca.client("web"))
 
 
+@pytest.mark.full
 def test_denials_of_release_0_4_outlast_range_deletes_once_all_members_are_upgraded(raftd, tmp_path, ca):
     def upgrade(node):
         node.stop()

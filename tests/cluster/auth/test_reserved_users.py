@@ -263,7 +263,12 @@ def test_members_with_different_quotas_decide_alike_through_an_upgrade(raftd, tm
 
 @pytest.mark.parametrize(
     "release, store",
-    [pytest.param("7d33b9f", [], marks=pytest.mark.full), ("d41f0b5", []), ("d41f0b5", ["--max-request-bytes=10000"])],
+    [
+        *(pytest.param(release, [], marks=pytest.mark.full) for release in ("7d33b9f", "d41f0b5")),
+        pytest.param("d41f0b5", ["--max-request-bytes=10000"], marks=pytest.mark.full),
+        (releases.PREVIOUS, []),
+        (releases.PREVIOUS, ["--max-request-bytes=10000"]),
+    ],
     indirect=["store"],
 )
 def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path, pass_deadline, release):  # noqa: F811
@@ -281,7 +286,7 @@ def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path,
     wait_none_pending(store)
     assert values(store["root"]) == OLD
     newest = run("log", "/app", "--limit=1")
-    assert "  taken back  " in newest and "--force" in run("revert", newest.split()[0], "/app", status=1)
+    assert "  taken back " in newest and "--force" in run("revert", newest.split()[0], "/app", status=1)
     run("publish", CONFIRM, new, "/app")
     run("confirm", "/app")
     assert values(store["root"]) == NEW and not kv.scan(store["root"], b"\0stage:")
@@ -295,7 +300,7 @@ def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path,
                 sync.kill()
 
 
-@pytest.mark.parametrize("release", [pytest.param("7d33b9f", marks=pytest.mark.full), "d41f0b5"])
+@pytest.mark.parametrize("release", releases.by_tier(["7d33b9f", "d41f0b5", releases.PREVIOUS]))
 def test_an_earlier_raftfs_keeps_attributes_locks_and_lease_names(store, tmp_path, release):
     releases.todays_raftfs()  # skips the test if mounting is impossible
     (tmp_path / "password").write_text("owner")

@@ -207,6 +207,7 @@ def test_previews_show_modes_and_types(node, tmp_path):
     assert raftctl.run(node, "revert", "--dry-run", undone).splitlines() == forward
 
 
+@pytest.mark.full
 def test_previews_keep_the_lines_of_release_0_3(node, tmp_path):
     old, new = fill(tmp_path / "old", {"both": "1", "mode": "1", "link": "1"}), fill(tmp_path / "new", {"both": "2", "mode": "1", "new": "1"})
     (new / "link").symlink_to("both")

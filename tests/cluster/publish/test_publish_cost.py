@@ -67,7 +67,7 @@ def test_the_commands_transfer_at_most_three_percent_of_the_tree(raftd, disk_pat
         assert ": 1 change, " in run("publish", CONFIRM, made, "/app")
 
 
-@pytest.mark.parametrize("store", ["raftd", "raftd-d41f0b5", pytest.param("etcd-3.7.1", marks=pytest.mark.full)])
+@pytest.mark.parametrize("store", ["raftd", *(pytest.param(name, marks=pytest.mark.full) for name in ("raftd-d41f0b5", "etcd-3.7.1"))])
 def test_the_writes_of_other_clients_are_found(raftd, tmp_path, store):
     """They keep the size, or write the file's own digest. 32 bytes is the longest value that is sent as it is."""
     files = {"32": "a" * 32, "33": "a" * 33, "digest": "d" * 100, "empty": "", "same": "s" * 100}

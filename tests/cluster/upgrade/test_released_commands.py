@@ -38,11 +38,12 @@ GENERIC_MOUNT_OPTIONS = ["noexec", "nodev", "nosuid", "noatime", "nofail", "_net
 # Commands that need a machine, a terminal or further members. Their own tests run them.
 PARSED_ONLY = {"init", "invite", "join", "renew", "certificate", "ui", "user passwd", "locks break"}
 PARSED_ONLY |= {"member remove", "member replace", "member transfer", "embedded status", "embedded stop"}
-PARSED_ONLY |= {"invitations", "signer", "endpoints", "member move"}
+PARSED_ONLY |= {"invitations", "signer", "endpoints", "member move", "member rejoin", "run", "service", "user prune", "verify"}
 # Rejected without --wait, --watch, --waves or --health.
 DEPENDENT_OPTIONS = {"wait-timeout", "interval", "soak", "canary", "max-failed", "hold", "health-interval"}
 # Values for the options of raftctl that have no default and reject an empty value. They change what a command does, so they are only parsed.
 PARSED_VALUES = {"lifetime": "24h", "days": "1", "exclude-from": "/dev/null", "git": "HEAD", "max-delete": "20%", "waves": "1,100%"}
+PARSED_VALUES |= {"uses": "2", "sign": "/dev/null", "allowed-signers": "/dev/null", "to": "2", "chmod": "go-w", "state-dir": "/state"}
 
 each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
 CONNECTIONS = [("flags", "password"), ("flags", "token"), ("environment", "password")]
@@ -298,7 +299,7 @@ def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, re
         use_offline_commands(Raftctl(raftctl, release, {}), node, tmp_path)
 
 
-@pytest.mark.parametrize("release", ["d41f0b5", "cd66bab"])
+@pytest.mark.parametrize("release", releases.by_tier(["d41f0b5", "cd66bab", "f649e04"]))
 def test_a_directory_that_a_release_synced_is_taken_over(raftd, raftctl, tmp_path, release):
     with servers.Node(raftd, tmp_path) as node:
         for value, program in enumerate([releases.program("raftctl", release), raftctl]):
