@@ -7,14 +7,12 @@
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
-#include "mvcc/transfer.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/space_pressure.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/read_ahead.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
-#include "raftd/state/lease/lease_image.h"
 
 #define STEP_BYTES (1u << 20)
 #define STEP_RECORDS 1024u
@@ -30,11 +28,8 @@ struct backup {
     bool is_begun, is_aborted;
     int64_t step_ns;        /* the time of the last step */
     uint64_t applied_bytes; /* apply_bytes at the start */
-    /* Captured after the last record was exported. */
-    bool has_end;
-    struct buf end;
-    struct lease_image leases;
-    size_t pieces; /* lease pieces already exported */
+    bool has_tail;          /* it is captured after the last record was exported */
+    struct backup_tail tail;
 };
 
 struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *arg)
@@ -60,9 +55,8 @@ void backup_end(struct backup *b)
     LIST_REMOVE(b, link);
     mvcc_release(&b->hold);
     read_ahead_fini(&b->ahead);
-    if (b->has_end)
-        lease_image_fini(&b->leases);
-    buf_fini(&b->end);
+    if (b->has_tail)
+        backup_tail_fini(&b->tail);
     free(b);
 }
 
@@ -127,29 +121,54 @@ static size_t open_frame(struct buf *out)
     return from;
 }
 
-static void capture_end(struct backup *b)
+enum status backup_append_records(struct mvcc *store, struct mvcc_position *at, mvcc_rev upto, struct buf *out)
 {
-    struct node *n = b->node;
+    size_t from = open_frame(out);
+    enum status st = mvcc_export(store, at, upto, STEP_BYTES, STEP_RECORDS, out);
 
-    put_le64(put_le64(buf_reserve(&b->end, BACKUP_END_BYTES), (uint64_t)mvcc_revision(b->store)), n->options.cluster_id);
-    buf_commit(&b->end, BACKUP_END_BYTES);
-    state_encode(&n->state, &b->end);
-    lease_image_take(&b->leases, node_leases(n), node_lease_clock(n));
-    b->has_end = true;
-    mvcc_release(&b->hold);
+    close_frame(out, from, BACKUP_RECORDS);
+    return st;
+}
+
+void backup_tail_init(struct backup_tail *t, const struct state *s, uint64_t cluster_id, int64_t lease_clock_ns)
+{
+    *t = (struct backup_tail){0};
+    put_le64(put_le64(buf_reserve(&t->end, BACKUP_END_BYTES), (uint64_t)mvcc_revision(s->store)), cluster_id);
+    buf_commit(&t->end, BACKUP_END_BYTES);
+    state_encode(s, &t->end);
+    lease_image_take(&t->leases, state_leases(s), lease_clock_ns);
+}
+
+void backup_tail_fini(struct backup_tail *t)
+{
+    lease_image_fini(&t->leases);
+    buf_fini(&t->end);
+}
+
+bool backup_tail_append(struct backup_tail *t, struct buf *out)
+{
+    size_t from = open_frame(out);
+
+    while (t->pieces < lease_image_pieces(&t->leases) && buf_len(out) - from < STEP_BYTES)
+        lease_image_append(&t->leases, t->pieces++, out);
+    close_frame(out, from, BACKUP_LEASES);
+    if (t->pieces < lease_image_pieces(&t->leases))
+        return false;
+    from = open_frame(out);
+    buf_append_slice(out, buf_slice(&t->end));
+    close_frame(out, from, BACKUP_END);
+    return true;
 }
 
 static enum status export_records(struct backup *b, struct buf *out)
 {
     mvcc_rev upto, now = mvcc_revision(b->store);
-    size_t from;
+    size_t from = buf_len(out);
     enum status st;
 
     if (!read_ahead_is_there(b->node, &b->ahead, b->at.main, &upto))
         return ST_OK;
-    from = open_frame(out);
-    st = mvcc_export(b->store, &b->at, upto < now ? upto : now, STEP_BYTES, STEP_RECORDS, out);
-    close_frame(out, from, BACKUP_RECORDS);
+    st = backup_append_records(b->store, &b->at, upto < now ? upto : now, out);
     if (buf_len(out) == from) /* all records of this step were compacted */
         b->ahead.done_fn(b->ahead.arg);
     return st;
@@ -157,8 +176,6 @@ static enum status export_records(struct backup *b, struct buf *out)
 
 enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
 {
-    size_t from;
-
     *ret_is_last = false;
     if (b->store != b->node->state.store)
         return ST_STOPPED;
@@ -168,19 +185,13 @@ enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
     if (!b->is_begun)
         buf_append(out, BACKUP_MAGIC, BACKUP_MAGIC_BYTES);
     b->is_begun = true;
-    if (!b->has_end && b->at.main <= mvcc_revision(b->store))
+    if (!b->has_tail && b->at.main <= mvcc_revision(b->store))
         return export_records(b, out);
-    if (!b->has_end)
-        capture_end(b);
-    from = open_frame(out);
-    while (b->pieces < lease_image_pieces(&b->leases) && buf_len(out) - from < STEP_BYTES)
-        lease_image_append(&b->leases, b->pieces++, out);
-    close_frame(out, from, BACKUP_LEASES);
-    if (b->pieces < lease_image_pieces(&b->leases))
-        return ST_OK;
-    from = open_frame(out);
-    buf_append_slice(out, buf_slice(&b->end));
-    close_frame(out, from, BACKUP_END);
-    *ret_is_last = true;
+    if (!b->has_tail) {
+        backup_tail_init(&b->tail, &b->node->state, b->node->options.cluster_id, node_lease_clock(b->node));
+        b->has_tail = true;
+        mvcc_release(&b->hold);
+    }
+    *ret_is_last = backup_tail_append(&b->tail, out);
     return ST_OK;
 }

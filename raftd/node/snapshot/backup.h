@@ -17,6 +17,8 @@
 
 #include "common/buf.h"
 #include "common/status.h"
+#include "mvcc/transfer.h"
+#include "raftd/state/lease/lease_image.h"
 
 #define BACKUP_MAGIC "RFTBACK1"
 #define BACKUP_MAGIC_BYTES 8
@@ -28,6 +30,7 @@
 enum backup_frame { BACKUP_RECORDS = 1, BACKUP_LEASES = 2, BACKUP_END = 3 };
 
 struct node;
+struct state;
 struct backup;
 
 /*
@@ -45,6 +48,23 @@ const char *backup_explain(enum status st);
 void backup_end(struct backup *b); /* call it before node_free; accepts NULL */
 /* Aborts the backups that hold history whose space is needed. Call it regularly. */
 void backups_abort_for_space(struct node *n);
+
+/* ---- the frames, also for a state without a node ---- */
+
+/* Appends a frame with about 1 MiB of records, or nothing if they were all compacted. The arguments are those of mvcc_export. */
+enum status backup_append_records(struct mvcc *store, struct mvcc_position *at, mvcc_rev upto, struct buf *out) MUST_CHECK;
+
+/* What follows the records: a copy of the leases and of the metadata. */
+struct backup_tail {
+    struct buf end;
+    struct lease_image leases;
+    size_t pieces; /* lease pieces already appended */
+};
+
+void backup_tail_init(struct backup_tail *t, const struct state *s, uint64_t cluster_id, int64_t lease_clock_ns);
+/* Appends about 1 MiB. Returns whether that included the last frame. */
+bool backup_tail_append(struct backup_tail *t, struct buf *out);
+void backup_tail_fini(struct backup_tail *t);
 
 /* Returns a frame's checksum. */
 uint32_t backup_crc(uint32_t kind, struct slice payload);
