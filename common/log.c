@@ -17,6 +17,7 @@
 #define RING_LINES 1000
 #define LINE_BYTES_MAX 1024
 #define EVENT_FIELD_BYTES_MAX 80
+#define LAST_LINE_WAIT_MS 1000
 
 static const char *const level_names[] = {"error", "warning", "notice", "info", "debug"};
 
@@ -32,6 +33,13 @@ static struct {
     unsigned next; /* ring slot of the next line */
     char ring[RING_LINES][LINE_BYTES_MAX];
 } sink = {.lock = PTHREAD_MUTEX_INITIALIZER, .level = LOG_INFO};
+
+static _Thread_local bool is_last_line;
+
+void log_prepare_last_line(void)
+{
+    is_last_line = true;
+}
 
 void log_set_level(enum log_level level)
 {
@@ -83,7 +91,7 @@ static bool write_now(int fd, const char *line, size_t len)
 {
     struct pollfd p = {.fd = fd, .events = POLLOUT};
 
-    return poll(&p, 1, 0) == 1 && p.revents & POLLOUT && write(fd, line, len) >= 0;
+    return poll(&p, 1, is_last_line ? LAST_LINE_WAIT_MS : 0) == 1 && p.revents & POLLOUT && write(fd, line, len) >= 0;
 }
 
 static void log_out(const char *line, size_t len)
@@ -200,6 +208,10 @@ void log_write(enum log_level level, const char *event, const char *format, ...)
     vsnprintf(message, sizeof message, format, args);
     va_end(args);
     len = format_line(level, event, message, line);
+    if (is_last_line) {
+        log_out(line, len);
+        return;
+    }
 
     pthread_mutex_lock(&sink.lock);
     memcpy(sink.ring[sink.next], line, len + 1);

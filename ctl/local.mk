@@ -119,7 +119,9 @@ libctl_a_SOURCES = \
 	ctl/data/local_commands.c ctl/data/local_commands.h \
 	ctl/data/output_file.c ctl/data/output_file.h \
 	ctl/data/restore.c ctl/data/restore.h \
+	ctl/data/salvage.c ctl/data/salvage.h \
 	ctl/data/save.c ctl/data/save.h \
+	ctl/data/stopped_member.c ctl/data/stopped_member.h \
 	ctl/status/limited.c ctl/status/limited.h \
 	ctl/status/screen.c ctl/status/screen.h \
 	ctl/status/source.c ctl/status/source.h \

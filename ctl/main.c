@@ -77,6 +77,7 @@ static const struct {
     {&describe_command, NULL},
     {&restore_command, NULL},
     {&export_command, NULL},
+    {&salvage_command, NULL},
     {&check_command, NULL},
     {&embedded_status_command, "Manage the private store"},
     {&embedded_stop_command, NULL},

@@ -88,7 +88,7 @@ struct mvcc_options {
     unsigned cache_bits;     /* the caches of keys and of their times have 2^cache_bits slots; 0: the default */
     enum mvcc_format format; /* see mvcc_raise_format */
     bool no_sync;          /* tests only: sealed files are not synced */
-    bool only_looks;       /* opening changes nothing on the disk, and nothing may be written: for who looks at the files of others */
+    bool only_looks;       /* opening changes nothing on the disk, and nothing may be flushed: for reading a stopped member's files */
     /* How much of the store opening has read: told after each segment; may be NULL. */
     void (*progress_fn)(void *arg, uint64_t records, uint64_t whole);
     void *progress_arg;

@@ -22,6 +22,7 @@ libraftd_datadir_a_SOURCES = \
 	raftd/datadir/data_dir.c raftd/datadir/data_dir.h \
 	raftd/datadir/disk_reserve.c raftd/datadir/disk_reserve.h \
 	raftd/datadir/incarnations.c raftd/datadir/incarnations.h \
+	raftd/datadir/replay.c raftd/datadir/replay.h \
 	raftd/datadir/small_file.c raftd/datadir/small_file.h \
 	raftd/datadir/storage.c raftd/datadir/storage.h \
 	raftd/datadir/wal_dir.c raftd/datadir/wal_dir.h \
@@ -70,6 +71,7 @@ libraftd_a_SOURCES = \
 	raftd/server/certificates.c raftd/server/certificates.h \
 	raftd/server/client_listeners.c raftd/server/client_listeners.h \
 	raftd/server/client_transport.c raftd/server/client_transport.h \
+	raftd/server/crash_report.c raftd/server/crash_report.h \
 	raftd/server/events.c raftd/server/events.h \
 	raftd/server/graceful_shutdown.c raftd/server/graceful_shutdown.h \
 	raftd/server/loop_latency.c raftd/server/loop_latency.h \

@@ -2,15 +2,12 @@
 /* Finds the corruption that raftd would find at startup, and also that which it would find only on reading a record. */
 #include "ctl/data/check.h"
 
-#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/limits.h"
 #include "common/progress.h"
+#include "ctl/data/stopped_member.h"
 #include "mvcc/segment/inspect.h"
 #include "raftd/datadir/incarnations.h"
 #include "raftd/datadir/storage.h"
@@ -45,19 +42,6 @@ static void report_error(struct checker *c, const char *part, enum status st, co
     }
     report(c, part, "not read", why->text);
     c->read_status = st;
-}
-
-/* Switches from root to the owner of the directory, because raftd's files are accessible only to their owner. */
-static enum status become_owner(const char *path, struct error *ret_error)
-{
-    struct stat st;
-
-    if (geteuid() != 0 || stat(path, &st) < 0 || st.st_uid == 0)
-        return ST_OK;
-    if (setegid(st.st_gid) < 0 || seteuid(st.st_uid) < 0)
-        return error_set(ret_error, ST_IO, "%s: cannot switch to the directory's owner (uid %u): %s; run raftctl check as that user", path,
-                         st.st_uid, strerror(errno));
-    return ST_OK;
 }
 
 /* ---- small files ---- */
@@ -95,14 +79,6 @@ static void on_read(void *arg, uint64_t done, uint64_t total)
 
     c->progress.in_percent = false;
     progress_update(&c->progress, "checking", done, total);
-}
-
-static void on_keys_read(void *arg, uint64_t records, uint64_t total)
-{
-    struct checker *c = arg;
-
-    c->progress.in_percent = true;
-    progress_update(&c->progress, "reading keys", records, total);
 }
 
 /* Summarizes the store and the log entries that it lacks. Then closes the store, because a process cannot open a segment twice. */
@@ -151,16 +127,12 @@ static void check_store(struct checker *c, struct storage *s, const struct stora
 
 static void check_files(struct checker *c)
 {
-    struct storage s = {.dir = &c->dir,
-                        .store_options = {.memtable_bytes = MEMTABLE_BYTES,
-                                          .seal_entries = SEAL_ENTRIES_MAX,
-                                          .progress_fn = on_keys_read,
-                                          .progress_arg = c},
-                        .wal_options = {.cluster_id = c->dir.cluster_id, .member_id = c->dir.member_id}};
+    struct storage s;
     struct storage_findings found;
     char what[80] = "";
 
-    storage_look(&s, &found);
+    stopped_member_look(&c->dir, &c->progress, &s, &found);
+    storage_findings_fini(&found);
     check_store(c, &s, &found);
     if (found.first && found.last >= found.first)
         snprintf(what, sizeof what, "entries %" PRIu64 " to %" PRIu64, found.first, found.last);
@@ -187,7 +159,8 @@ enum status check_data(const char *path, struct error *ret_error)
 {
     static struct checker c;
     struct error why;
-    enum status st = become_owner(path, ret_error);
+    struct user_ids before;
+    enum status st = stopped_member_become_owner(path, &before, ret_error);
 
     if (st != ST_OK)
         return st;

@@ -8,6 +8,7 @@
 #include "common/mem.h"
 #include "ctl/data/check.h"
 #include "ctl/data/restore.h"
+#include "ctl/data/salvage.h"
 
 struct path_conf {
     const char *words[1];
@@ -27,6 +28,17 @@ static const struct option_row restore_rows[] = {
      "Mark all earlier revisions as compacted."},
     {"skip-hash-check", OPTION_BOOL, offsetof(struct restore_conf, skip_hash_check), "false", 0, 0,
      "Accept an etcd snapshot whose SHA-256 checksum is missing or wrong."},
+};
+
+struct salvage_conf {
+    const char *words[2];
+    int64_t index, term;
+};
+
+static const struct option_row salvage_rows[] = {
+    {"index", OPTION_NUMBER, offsetof(struct salvage_conf, index), NULL, 1, INT64_MAX,
+     "The index of the entry on which the member crashed. Required."},
+    {"term", OPTION_NUMBER, offsetof(struct salvage_conf, term), NULL, 1, INT64_MAX, "The term of that entry. Required."},
 };
 
 static enum status run_check(struct command_call *call, struct error *ret_error)
@@ -89,6 +101,16 @@ static enum status run_restore(struct command_call *call, struct error *ret_erro
     return st;
 }
 
+static enum status run_salvage(struct command_call *call, struct error *ret_error)
+{
+    const struct salvage_conf *a = call->conf;
+
+    if (!a->index || !a->term)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "give --index and --term; the member's log has them in the line with event=server.apply_crashed");
+    return backup_salvage(a->words[0], (uint64_t)a->index, (uint64_t)a->term, a->words[1], ret_error);
+}
+
 const struct command check_command = {
     .name = "check",
     .arguments = "DIR",
@@ -119,4 +141,16 @@ const struct command restore_command = {
     COMMAND_ROWS(restore_rows),
     .raftd_options = &conf_options,
     .run_fn = run_restore,
+};
+
+const struct command salvage_command = {
+    .name = "snapshot salvage",
+    .arguments = "DIR FILE",
+    .summary = "Make a backup from a member that crashes on a log entry.",
+    .details = "It has every write before the entry that the member's last log line names. Stop raftd first. DIR is not changed.",
+    .example = "raftctl snapshot salvage --index 1042 --term 3 /var/lib/raftd backup.db",
+    .kind = COMMAND_LOCAL,
+    COMMAND_CONF(struct salvage_conf),
+    COMMAND_ROWS(salvage_rows),
+    .run_fn = run_salvage,
 };

@@ -5,6 +5,6 @@
 
 #include "ctl/cli/command.h"
 
-extern const struct command check_command, describe_command, restore_command;
+extern const struct command check_command, describe_command, restore_command, salvage_command;
 
 #endif

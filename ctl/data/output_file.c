@@ -12,6 +12,7 @@
 
 #include "common/buf.h"
 #include "common/mem.h"
+#include "raftd/convert/backup_info.h"
 
 /* The message names the requested file, unless an old FILE.part could not be opened. */
 enum status output_file_fail(const struct output_file *f, int error, struct error *ret_error)
@@ -43,6 +44,25 @@ enum status output_file_open(struct output_file *f, const char *path, struct err
     buf_fini(&part);
     f->fd = open(f->part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     return f->fd < 0 ? output_file_fail(f, errno, ret_error) : ST_OK;
+}
+
+enum status output_file_verify_backup(const struct output_file *f, struct error *ret_error)
+{
+    struct backup_file backup;
+    struct backup_info info = {0};
+    struct error why;
+    enum status st = backup_file_open(&backup, f->part, false, &why);
+
+    if (st == ST_OK)
+        st = backup_verify(&backup, "checking", &info, &why);
+    backup_info_fini(&info);
+    backup_file_close(&backup);
+    if (st == ST_CORRUPT)
+        return error_set(ret_error, st,
+                         "%s: not saved, because the backup cannot be read back; look for oversized keys with raftctl check, and check "
+                         "this disk",
+                         f->path);
+    return st == ST_IO ? error_set(ret_error, st, "%s", why.text) : ST_OK;
 }
 
 enum status output_file_commit(struct output_file *f, struct error *ret_error)

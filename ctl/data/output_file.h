@@ -22,6 +22,11 @@ enum status output_file_validate(const char *path, struct error *ret_error) MUST
 enum status output_file_open(struct output_file *f, const char *path, struct error *ret_error) MUST_CHECK;
 /* Turns the errno of a failed write into ST_IO with a message. */
 enum status output_file_fail(const struct output_file *f, int error, struct error *ret_error);
+/*
+ * Reads FILE.part as a restore would. Fails with ST_CORRUPT or ST_IO. A format that this program does not know passes, so that a newer
+ * cluster can still be saved.
+ */
+enum status output_file_verify_backup(const struct output_file *f, struct error *ret_error) MUST_CHECK;
 enum status output_file_commit(struct output_file *f, struct error *ret_error) MUST_CHECK;
 /* Removes FILE.part unless it was committed. */
 void output_file_close(struct output_file *f);

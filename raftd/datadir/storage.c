@@ -197,10 +197,18 @@ static enum status judge_log(struct storage *s, struct storage_findings *f)
         return st;
     f->first = core.snapshot_index + 1;
     f->last = core.snapshot_index + count;
-    while (count)
-        raft_entry_unref(entries[--count]);
-    free(entries);
+    f->entries = entries;
+    if (!s->keeps_entries)
+        storage_findings_fini(f);
     return ST_OK;
+}
+
+void storage_findings_fini(struct storage_findings *f)
+{
+    for (raft_index index = f->first; f->entries && index <= f->last; index++)
+        raft_entry_unref(f->entries[index - f->first]);
+    free(f->entries);
+    f->entries = NULL;
 }
 
 /* It would be made where there is none. */

@@ -21,6 +21,7 @@ struct storage {
     struct data_dir *dir;             /* the caller's, as are: */
     bool alone;                        /* there are no others, whatever the store says: --force-new-cluster */
     bool only_looks;                   /* storage_look */
+    bool keeps_entries;                /* storage_look returns the entries of the log */
     struct mvcc_options store_options; /* dir: not looked at */
     struct wal_options wal_options;
     /* Reports corruption for the log. LOG_ERROR: files were quarantined. LOG_WARNING: a corrupt record stays in the store. */
@@ -41,8 +42,11 @@ struct storage_findings {
     enum status store, log;
     struct error of_store, of_log; /* why not, where they are not ST_OK */
     raft_index first, last; /* of the log's entries, if store and log are whole; last < first: there is none */
+    struct raft_entry **entries; /* those entries, with keeps_entries */
 };
 void storage_look(struct storage *s, struct storage_findings *ret_findings);
+/* Frees the entries. The other fields stay valid. */
+void storage_findings_fini(struct storage_findings *f);
 /*
  * The member on what storage_open opened, which goes into the options: store, dir and log. If log and store do not belong together, with
  * a new log, or ST_CORRUPT and the node's words. From here on the log's absence is damage.

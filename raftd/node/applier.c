@@ -26,12 +26,12 @@ static void report_audit(const struct node *n, const struct audit_record *audit,
     if (!audit->act || !principal.len || !principal_decode(principal, &who))
         return;
     node_report_event(n, &(struct node_event){.kind = NODE_OPERATOR_ACTED,
-                                      .act = audit->act,
-                                      .whom = audit->whom,
-                                      .member = audit->member,
-                                      .index = n->state.index,
-                                      .principal = &who,
-                                      .asked = origin});
+                                              .act = audit->act,
+                                              .whom = audit->whom,
+                                              .member = audit->member,
+                                              .index = n->state.index,
+                                              .principal = &who,
+                                              .asked = origin});
 }
 
 /* Leaves room for a head before the response, in case node_take_response hands the buffer over. */
@@ -159,11 +159,10 @@ static enum apply_progress apply_step(struct node *n, const struct raft_entry *e
     if (n->rollback->is_in_flight && n->state.who.rollback_rev)
         n->rollback->work_ns += took_ns;
     if (is_timed)
-        n->options.apply_step_fn(n->options.arg, &(struct node_apply_step){.index = e->index,
-                                                                           .command = c,
-                                                                           .took_ns = took_ns,
-                                                                           .is_last = progress != APPLY_CONTINUES,
-                                                                           .status = ret_result->status});
+        n->options.apply_step_fn(
+            n->options.arg,
+            &(struct node_apply_step){
+                .index = e->index, .command = c, .took_ns = took_ns, .is_last = progress != APPLY_CONTINUES, .status = ret_result->status});
     return progress;
 }
 
@@ -240,8 +239,10 @@ bool apply_entry(struct node *n, const struct raft_entry *e)
     int64_t start_ns = n->options.slow_apply_ns ? n->options.stopwatch_ns_fn() : 0;
     uint64_t work = store_work(n);
     bool is_conf = e->type == RAFT_ENTRY_CONF;
-    bool is_kept = is_conf || version_upgrade_admits(n, e), is_applied = false;
+    bool is_kept, is_applied = false;
 
+    n->applying->entry = e;
+    is_kept = is_conf || version_upgrade_admits(n, e);
     state_begin_entry(&n->state, e, node_lease_clock(n));
     if (is_kept)
         is_applied = is_conf ? apply_conf(n, e) : apply_command(n, e);
@@ -253,5 +254,11 @@ bool apply_entry(struct node *n, const struct raft_entry *e)
     n->applying->turn_bytes += e->len + RAFT_ENTRY_OVERHEAD_BYTES + bytes_beside(n, e, work);
     if (n->options.slow_apply_ns)
         report_if_slow(n, e, n->options.stopwatch_ns_fn() - start_ns);
+    n->applying->entry = NULL;
     return is_applied;
+}
+
+const struct raft_entry *node_entry_in_progress(const struct node *n)
+{
+    return n->applying->entry;
 }

@@ -383,6 +383,8 @@ const struct members *node_members(const struct node *n);
 /* Does this member not vote (yet)? */
 bool node_is_learner(const struct node *n); /* true of a replica too */
 bool node_is_replica(const struct node *n);
+/* Returns the entry that is being applied at this moment, or NULL. It is for a signal handler on the node's thread. */
+const struct raft_entry *node_entry_in_progress(const struct node *n);
 /* Returns whether this member is a learner as in etcd, which rejects most requests. */
 bool node_is_plain_learner(const struct node *n);
 /* Like members_alarms. A replica adds its own NOSPACE alarm, which is not in the log. */

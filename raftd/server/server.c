@@ -16,6 +16,7 @@
 #include "raftd/server/bootstrap.h"
 #include "raftd/server/client_listeners.h"
 #include "raftd/server/client_transport.h"
+#include "raftd/server/crash_report.h"
 #include "raftd/server/graceful_shutdown.h"
 #include "raftd/server/loop_latency.h"
 #include "raftd/server/monitoring.h"
@@ -118,7 +119,8 @@ static enum status listen_at(struct server *s, const struct conf_urls *urls, acc
     enum status st = ST_OK;
 
     for (unsigned i = 0; st == ST_OK && i < urls->count; i++) {
-        st = listener_open(s->loop, &urls->list[i], urls->list[i].tls ? accept_tls : accept, arg, &s->listeners[s->listener_count], ret_error);
+        st = listener_open(s->loop, &urls->list[i], urls->list[i].tls ? accept_tls : accept, arg, &s->listeners[s->listener_count],
+                           ret_error);
         if (st == ST_OK)
             s->listener_count++;
     }
@@ -261,10 +263,11 @@ int server_run(struct server *s)
     struct raft_status status;
 
     await_signals(s);
+    crash_report_start(s->owner.node, s->conf->data_dir);
     node_get_raft_status(s->owner.node, &status);
     log_info("server.started", "started node=%" PRIx64 " cluster=%" PRIx64 " name=%s rev=%" PRId64 " index=%" PRIu64 " log_index=%" PRIu64,
-             s->dir.member_id, s->dir.cluster_id, s->conf->flags.name, mvcc_revision(s->owner.store),
-             mvcc_applied_index(s->owner.store), status.last);
+             s->dir.member_id, s->dir.cluster_id, s->conf->flags.name, mvcc_revision(s->owner.store), mvcc_applied_index(s->owner.store),
+             status.last);
     node_owner_start(&s->owner);
     publish(s);
     start_backups(s);
@@ -304,6 +307,7 @@ void server_close(struct server *s)
     node_owner_stop(&s->owner);
     monitoring_fini(&s->monitoring);
     client_transport_close(&s->clients);
+    crash_report_stop();
     node_owner_close(&s->owner);
     peer_transport_close(&s->peers);
     data_dir_close(&s->dir);

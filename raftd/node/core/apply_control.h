@@ -10,6 +10,8 @@
 #include "raftd/state/kv/kv_deferred.h"
 
 struct applying {
+    /* Set during apply_entry. A signal handler reads it. */
+    const struct raft_entry *volatile entry;
     uint64_t bytes;                   /* of all entries applied since startup */
     uint64_t measured_bytes;          /* `bytes` when the free space was last measured */
     size_t turn_bytes;                /* of the entries applied in this run */
