@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "common/planted.h"
 #include "proto/attributes.h"
 #include "raftd/state/kv/kv_txn.h"
 #include "raftd/state/lease/chunk_table.h"
@@ -22,10 +23,18 @@ static const Etcdserverpb__TxnRequest *txn_of(const Raftfs__MoveRequest *r)
 
 /* ---- the key spans of a tree ---- */
 
-enum { OWN, BELOW, OWN_ATTRIBUTES, DIRECTORY_ATTRIBUTES, STAMP, ATTRIBUTES_BELOW, SPANS };
+/*
+ * The attribute keys below NAME start with one prefix (attributes_below). Two keys with that prefix are not below NAME: the prefix itself,
+ * and the prefix followed by 0x01. If the last component of NAME is NUL x, they are the attribute key and the stamp of the directory x.
+ * An exact tree leaves these two foreign keys out. Below cluster version 8, a move includes them.
+ */
+enum { OWN, BELOW, OWN_ATTRIBUTES, DIRECTORY_ATTRIBUTES, STAMP, CHILD_ATTRIBUTES, DEEPER_ATTRIBUTES, SPANS };
+
+#define WHOLE_SPANS DEEPER_ATTRIBUTES /* whole_span_of joins the last two */
 
 struct tree {
     struct buf from[SPANS], to[SPANS]; /* to is empty for a single key */
+    struct buf attributes;             /* the prefix of the last two spans */
 };
 
 static void prefix_end(const struct buf *prefix, struct buf *ret_end)
@@ -34,7 +43,13 @@ static void prefix_end(const struct buf *prefix, struct buf *ret_end)
     ret_end->data[ret_end->end - 1]++; /* the last byte is '/' */
 }
 
-static void tree_init(struct tree *t, struct slice name)
+static void join(const struct buf *prefix, struct slice suffix, struct buf *ret_key)
+{
+    buf_append_slice(ret_key, buf_slice(prefix));
+    buf_append_slice(ret_key, suffix);
+}
+
+static void tree_init(struct tree *t, struct slice name, bool is_exact)
 {
     *t = (struct tree){0};
     buf_append_slice(&t->from[OWN], name);
@@ -44,8 +59,11 @@ static void tree_init(struct tree *t, struct slice name)
     attributes_key(false, name, &t->from[OWN_ATTRIBUTES]);
     attributes_key(true, buf_slice(&t->from[BELOW]), &t->from[DIRECTORY_ATTRIBUTES]);
     attributes_stamp_key(buf_slice(&t->from[BELOW]), &t->from[STAMP]);
-    attributes_below(buf_slice(&t->from[BELOW]), &t->from[ATTRIBUTES_BELOW]);
-    prefix_end(&t->from[ATTRIBUTES_BELOW], &t->to[ATTRIBUTES_BELOW]);
+    attributes_below(buf_slice(&t->from[BELOW]), &t->attributes);
+    join(&t->attributes, slice_of("\0", is_exact ? 1 : 0), &t->from[CHILD_ATTRIBUTES]);
+    join(&t->attributes, slice_of("\1\0", is_exact ? 1 : 2), &t->to[CHILD_ATTRIBUTES]);
+    join(&t->attributes, slice_of("\1\0", 2), &t->from[DEEPER_ATTRIBUTES]);
+    prefix_end(&t->attributes, &t->to[DEEPER_ATTRIBUTES]);
 }
 
 static void tree_fini(struct tree *t)
@@ -54,11 +72,32 @@ static void tree_fini(struct tree *t)
         buf_fini(&t->from[i]);
         buf_fini(&t->to[i]);
     }
+    buf_fini(&t->attributes);
 }
 
 static struct mvcc_span span_of(const struct tree *t, unsigned which)
 {
     return mvcc_span_of(buf_slice(&t->from[which]), buf_slice(&t->to[which]));
+}
+
+/* Returns one of WHOLE_SPANS spans that cover the tree at every cluster version. Permissions are checked for these. */
+static struct mvcc_span whole_span_of(const struct tree *t, unsigned which)
+{
+    return which == CHILD_ATTRIBUTES ? mvcc_span_of(buf_slice(&t->attributes), buf_slice(&t->to[DEEPER_ATTRIBUTES])) : span_of(t, which);
+}
+
+/* Returns the part of a span's keys that depends on the tree's name. */
+static struct slice prefix_of(const struct tree *t, unsigned which)
+{
+    return buf_slice(which >= CHILD_ATTRIBUTES ? &t->attributes : &t->from[which]);
+}
+
+/* Returns whether the attribute key or the stamp of one tree exists and is a foreign key of the other. Releases up to 0.5.0 abort then. */
+static bool overlaps(const struct mvcc *store, const struct tree *t, const struct tree *other)
+{
+    struct mvcc_span attributes = span_of(t, DIRECTORY_ATTRIBUTES), stamp = span_of(t, STAMP);
+
+    return slice_equal(attributes.from, buf_slice(&other->attributes)) && (mvcc_count(store, &attributes) || mvcc_count(store, &stamp));
 }
 
 /* ---- before the apply ---- */
@@ -88,9 +127,9 @@ void kv_move_spans(const Raftfs__MoveRequest *r, kv_span_fn fn, void *arg)
 
     for (int i = 0; i < 2; i++) {
         struct tree t;
-        tree_init(&t, names[i]);
-        for (unsigned k = 0; k < SPANS; k++) {
-            struct mvcc_span span = span_of(&t, k);
+        tree_init(&t, names[i], true);
+        for (unsigned k = 0; k < WHOLE_SPANS; k++) {
+            struct mvcc_span span = whole_span_of(&t, k);
             fn(arg, KEYS_READ, &span, 0);
             fn(arg, KEYS_DELETED, &span, 0);
             if (i || r->exchange)
@@ -120,9 +159,9 @@ enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r)
 
     for (int i = 0; st == ST_OK && i < 1 + r->exchange; i++) {
         struct tree t;
-        tree_init(&t, names[i]);
-        for (unsigned k = 0; st == ST_OK && k < SPANS; k++) {
-            struct mvcc_query q = {.span = span_of(&t, k), .values = true, .limit = PRECHECK_KEYS, .no_count = true};
+        tree_init(&t, names[i], true);
+        for (unsigned k = 0; st == ST_OK && k < WHOLE_SPANS; k++) {
+            struct mvcc_query q = {.span = whole_span_of(&t, k), .values = true, .limit = PRECHECK_KEYS, .no_count = true};
             struct mvcc_range_result result;
             st = mvcc_range(store, &q, ignore_kv, NULL, &result);
         }
@@ -138,9 +177,9 @@ void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r)
     kv_prefetch_txn(f, txn_of(r));
     for (int i = 0; f->for_change && i < (r->exchange ? 2 : 1); i++) {
         struct tree t;
-        tree_init(&t, names[i]);
-        for (unsigned k = 0; k < SPANS; k++)
-            kv_prefetch_query(f, (struct mvcc_query){.span = span_of(&t, k), .values = true});
+        tree_init(&t, names[i], true);
+        for (unsigned k = 0; k < WHOLE_SPANS; k++)
+            kv_prefetch_query(f, (struct mvcc_query){.span = whole_span_of(&t, k), .values = true});
         tree_fini(&t);
     }
 }
@@ -237,12 +276,12 @@ static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
 static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
 {
     struct put_batch *p = arg;
-    size_t begin = buf_len(&p->from->from[p->which]);
+    size_t begin = prefix_of(p->from, p->which).len;
     struct kv_write w = {.lease = kv->lease, .moved_key_len = kv->key.len};
     struct slice value = kv->value;
 
     buf_clear(&p->key);
-    buf_append_slice(&p->key, buf_slice(&p->to->from[p->which]));
+    buf_append_slice(&p->key, prefix_of(p->to, p->which));
     buf_append(&p->key, kv->key.data + begin, kv->key.len - begin);
     if (p->which >= OWN_ATTRIBUTES) {
         buf_clear(&p->value);
@@ -355,6 +394,7 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
 {
     struct kv_limits limits = {.txn_ops_max = TXN_OPS_CEILING, .request_bytes_max = REQUEST_BYTES_CEILING, .level = h->level};
     struct kv_header of_txn = *h;
+    bool is_exact = h->level >= LEVEL_0_6 && !PLANTED(move_ranges_overlap);
     enum status st = kv_check_move(r, &limits);
 
     of_txn.budget.delete_bytes /= TXN_DELETE_PART;
@@ -363,10 +403,12 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     if (st != ST_OK)
         return st;
     kv_txn_spans(txn_of(r), note_put, &m->txn_puts);
-    tree_init(&m->from, bytes_of(&r->from));
-    tree_init(&m->to, bytes_of(&r->to));
+    tree_init(&m->from, bytes_of(&r->from), is_exact);
+    tree_init(&m->to, bytes_of(&r->to), is_exact);
     if (!kv_path_succeeds(&m->path))
         m->step = DONE;
+    else if (h->level < LEVEL_0_6 && (overlaps(store, &m->from, &m->to) || overlaps(store, &m->to, &m->from)))
+        st = ST_MOVE_OVERLAPS;
     else if (count_keys(store, &m->from) + count_keys(store, &m->to) > MOVE_KEYS_MAX)
         st = ST_MOVE_TOO_LARGE;
     return st;

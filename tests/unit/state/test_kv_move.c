@@ -16,8 +16,7 @@
 
 static char dir[120], other_dir[120];
 static struct mvcc *s;
-static const struct kv_header header = {
-    .cluster_id = 1, .member_id = 2, .answer_bytes_max = RESPONSE_BYTES_MAX, .slice_keys = 100, .level = LEVEL_0_2};
+static struct kv_header header = {.cluster_id = 1, .member_id = 2, .answer_bytes_max = RESPONSE_BYTES_MAX, .slice_keys = 100};
 static struct buf out;
 static struct arena arena;
 static unsigned rests; /* pauses between the batches of the last move */
@@ -28,6 +27,7 @@ static int set_up(void **state)
     struct error error = {0};
 
     (void)state;
+    header.level = LEVEL_0_2;
     assert_true(temp_dir_make(dir, sizeof dir, "move"));
     assert_true(temp_dir_make(other_dir, sizeof other_dir, "move"));
     arena_init(&arena);
@@ -523,6 +523,72 @@ static void directory_keeps_explicit_mtime(void **state)
     assert_int_equal(stamp_of("b/changed/"), mvcc_revision(s));
 }
 
+/* ---- names with a leading NUL ---- */
+
+#define NUL_X ((ProtobufCBinaryData){4, (uint8_t *)(uintptr_t) "d/\0x"})
+
+static void put_directory(const char *prefix)
+{
+    put(prefix, "");
+    put_attributes(prefix, mvcc_revision(s), 0);
+    put_stamp(prefix);
+}
+
+static enum status move_bytes(ProtobufCBinaryData from, ProtobufCBinaryData to)
+{
+    Raftfs__MoveRequest r = RAFTFS__MOVE_REQUEST__INIT;
+
+    r.from = from;
+    r.to = to;
+    return move_by(s, &r, NULL);
+}
+
+static void a_directory_moves_to_its_name_after_a_nul_and_back(void **state)
+{
+    (void)state;
+    header.level = LEVEL_0_6;
+    put_directory("d/x/");
+    put_directory("d/x/\1/");
+    assert_int_equal(move_bytes(bytes("d/x"), NUL_X), ST_OK);
+    assert_null(attributes_of("d/x/"));
+    assert_int_equal(move_bytes(NUL_X, bytes("d/x")), ST_OK);
+    assert_int_equal(attributes_of("d/x/")->mode, 0100600);
+    assert_int_equal(attributes_of("d/x/\1/")->mode, 0100600);
+    assert_int_equal(stamp_of("d/x/"), mvcc_revision(s));
+}
+
+static void a_move_leaves_the_name_without_the_nul_alone(void **state)
+{
+    mvcc_rev stamped;
+
+    (void)state;
+    header.level = LEVEL_0_6;
+    put_directory("d/x/");
+    stamped = stamp_of("d/x/");
+    put_directory("d/y/");
+    assert_int_equal(move_bytes(bytes("d/y"), NUL_X), ST_OK);
+    assert_int_equal(move_bytes(NUL_X, bytes("d/z")), ST_OK);
+    assert_non_null(attributes_of("d/x/"));
+    assert_int_equal(stamp_of("d/x/"), stamped);
+}
+
+static void an_old_entry_replays_as_it_did_unless_it_aborted(void **state)
+{
+    mvcc_rev before;
+
+    (void)state;
+    header.level = LEVEL_0_5;
+    put_directory("d/x/");
+    put_directory("d/y/");
+    before = mvcc_revision(s);
+    assert_int_equal(move_bytes(bytes("d/x"), NUL_X), ST_MOVE_OVERLAPS);
+    assert_int_equal(move_bytes(NUL_X, bytes("d/x")), ST_MOVE_OVERLAPS);
+    assert_int_equal(mvcc_revision(s), before);
+    assert_int_equal(move_bytes(bytes("d/y"), NUL_X), ST_OK);
+    assert_null(attributes_of("d/x/")); /* as on a member of release 0.5.0 */
+    assert_int_equal(move_bytes(bytes("d/x"), NUL_X), ST_OK);
+}
+
 int main(void)
 {
     static const struct CMUnitTest tests[] = {
@@ -534,6 +600,9 @@ int main(void)
         cmocka_unit_test_setup_teardown(nothing_is_moved_unless_the_compares_hold, set_up, tear_down),
         cmocka_unit_test_setup_teardown(invalid_names_are_rejected, set_up, tear_down),
         cmocka_unit_test_setup_teardown(attributes_go_with_their_files, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_directory_moves_to_its_name_after_a_nul_and_back, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_move_leaves_the_name_without_the_nul_alone, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_old_entry_replays_as_it_did_unless_it_aborted, set_up, tear_down),
         cmocka_unit_test_setup_teardown(directory_keeps_explicit_mtime, set_up, tear_down),
     };
 
