@@ -9,6 +9,8 @@
 /* Client requests (raftd/api): the defaults of --max-request-bytes and --max-txn-ops, and how far they go. */
 #define REQUEST_BYTES_MAX (1572864u)
 #define REQUEST_BYTES_CEILING (15u * 1024u * 1024u)   /* what a record of the log and a frame to a peer hold beside their headers */
+#define RECORD_BYTES_MAX (REQUEST_BYTES_CEILING + 128u * 1024u)  /* of a stored key and its value: the largest put (raftd/state/auth/write_gate.h) */
+#define COMMAND_BYTES_MAX (REQUEST_BYTES_CEILING + 512u * 1024u) /* of a log entry's data, whether a client or raftd made the command */
 #define TXN_OPS_CEILING 4096u                         /* each is compared with each other: milliseconds */
 #define REQUEST_OVERHEAD_BYTES_MAX (524288u) /* gRPC refuses a message beyond the sum */
 #define RESPONSE_BYTES_MAX (1024u * 1024u * 1024u)  /* of one answer; a reader who wants more asks in pages */

@@ -153,7 +153,8 @@ enum grpc_code {
     X(OVER_MEMORY,          GRPC_INVALID_ARGUMENT,    EFBIG,        "the change needs more than a quarter of the smallest member's memory (--memory-bytes); split it, or give that member more memory") \
     X(INDEX_FULL,           GRPC_RESOURCE_EXHAUSTED,  ENOSPC,       "the index of keys and leases takes a quarter of the smallest voter's memory (--memory-bytes); add memory, or delete keys and compact a later revision") \
     X(MEMBER_TOO_SMALL,     GRPC_UNAVAILABLE,         EHOSTUNREACH, "this member has too little memory for the cluster's keys (--memory-bytes) and has fallen behind; give it more, or use another member") \
-    X(MOVE_OVERLAPS,        GRPC_FAILED_PRECONDITION, EXDEV,        "the move would change the attributes of a directory whose name differs only by a leading NUL; use another name, or upgrade to cluster version 8")
+    X(MOVE_OVERLAPS,        GRPC_FAILED_PRECONDITION, EXDEV,        "the move would change the attributes of a directory whose name differs only by a leading NUL; use another name, or upgrade to cluster version 8") \
+    X(RECORD_TOO_LARGE,     GRPC_INVALID_ARGUMENT,    EFBIG,        "the key and its value would exceed 15 MiB and 128 KiB (RECORD_BYTES_MAX), where a pending key counts five times; shorten one of them")
 /* clang-format on */
 
 enum status {

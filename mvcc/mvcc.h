@@ -183,6 +183,8 @@ bool mvcc_revisions(const struct mvcc *s, struct slice key, mvcc_rev *ret_create
 
 /* Returns whether the key exists, or was deleted after the compact revision. Every replica then has it in its index. */
 bool mvcc_has_history(const struct mvcc *s, struct slice key);
+/* Returns whether the key was written or deleted after rev. All replicas agree if rev is not compacted. */
+bool mvcc_changed_after(const struct mvcc *s, struct slice key, mvcc_rev rev);
 
 /* Was it there at rev, and not written by that revision? rev is of a change that is held (mvcc_hold), or not compacted. */
 bool mvcc_was_left(const struct mvcc *s, struct slice key, mvcc_rev rev);
@@ -252,6 +254,8 @@ mvcc_rev mvcc_end(struct mvcc *s);
  */
 /* What is there in the span, after so many keys of the index at most. False: there is more, from *ret_next on. */
 bool mvcc_stage_deletes(struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct buf *ret_next);
+/* Stages the delete of one key, if it exists. */
+void mvcc_stage_delete(struct mvcc *s, struct slice key);
 /* Also from an emit_fn, with what that was given. */
 void mvcc_stage_put(struct mvcc *s, struct slice key, struct slice value, int64_t lease);
 /* Stages what mvcc_put would write without a lease. No other change of the key may be staged. Fails like mvcc_put. */

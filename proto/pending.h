@@ -22,6 +22,7 @@
 #define PENDING_BEGIN "\0pending:"
 #define PENDING_BEGIN_BYTES (sizeof PENDING_BEGIN - 1)
 #define PENDING_SECONDS_MAX (365 * 24 * 3600)
+#define PENDING_KEY_COPIES 5u /* of the key or its directory, at most, in the command that runs the rollback */
 /* As a mod revision in a comparison, stands for the revision that wrote the pending key. */
 #define PENDING_REV (-1)
 

@@ -81,6 +81,13 @@ bool mvcc_has_history(const struct mvcc *s, struct slice key)
     return k && (keyindex_is_alive(k) || k->main > s->compact_revision);
 }
 
+bool mvcc_changed_after(const struct mvcc *s, struct slice key, mvcc_rev rev)
+{
+    const struct keyindex *k = index_find(s->index, key);
+
+    return k && k->main > rev;
+}
+
 /* What was there before a change that is held may be forgotten, and is no other key then: the next version tells since when it is there. */
 bool mvcc_was_left(const struct mvcc *s, struct slice key, mvcc_rev rev)
 {

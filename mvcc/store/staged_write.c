@@ -13,22 +13,36 @@ static void stage(struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
     s->txn.staged_bytes += len;
 }
 
+static void stage_tombstone(struct mvcc *s, const struct keyindex *k)
+{
+    struct mvcc_kv kv = {
+        .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->txn.write_time_ns, .author = buf_slice(&s->txn.author)};
+
+    if (keyindex_is_alive(k))
+        stage(s, &kv, true);
+}
+
+void mvcc_stage_delete(struct mvcc *s, struct slice key)
+{
+    const struct keyindex *k = index_find(s->index, key);
+
+    if (k)
+        stage_tombstone(s, k);
+}
+
 bool mvcc_stage_deletes(struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct buf *ret_next)
 {
     struct cursor c = index_seek(s->index, span->from);
     const struct keyindex *k;
 
     for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next(&c)) {
-        struct mvcc_kv kv = {
-            .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->txn.write_time_ns, .author = buf_slice(&s->txn.author)};
         if (!*keys_left) {
             buf_clear(ret_next);
-            buf_append_slice(ret_next, kv.key);
+            buf_append_slice(ret_next, keyindex_key(k));
             return false;
         }
         (*keys_left)--;
-        if (keyindex_is_alive(k))
-            stage(s, &kv, true);
+        stage_tombstone(s, k);
     }
     return true;
 }

@@ -73,6 +73,7 @@ enum status node_new(const struct node_options *options, struct node **ret_node,
     TAILQ_INIT(&n->jobs);
     state_init(&n->state, options->store, options->level, options->token_ttl_ns ? options->token_ttl_ns : TOKEN_TTL_NS,
                options->random_seed);
+    n->state.record_bytes_max = options->bounds.record_bytes_max;
     tokens_set_memory(n->state.tokens, n->memory.token_bytes);
     allocate_subjects(n);
     requests_init(n);

@@ -63,12 +63,14 @@ struct node_bounds {
     unsigned pending_max;         /* requests */
     uint64_t hashed_bytes_max;    /* a larger store is not hashed when it is compacted */
     uint64_t memtable_bytes_max;  /* no further entry is applied until a memtable of this size is being flushed */
+    size_t record_bytes_max;      /* of a key and its value; it must be the same on all members */
+    size_t command_bytes_max;     /* of the data of an entry that this member proposes */
 };
 
 /* As raftd has it (common/limits.h). */
 #define NODE_BOUNDS \
     ((struct node_bounds){RAFT_INFLIGHT_BYTES_MAX, RAFT_UNCOMMITTED_BYTES_MAX, RAFT_UNSTORED_BYTES_MAX, RAFT_APPLY_LAG_MAX, PENDING_REQUESTS_MAX, \
-                          KEPT_HASH_STORE_BYTES_MAX, NODE_MEMTABLE_BYTES_MAX})
+                          KEPT_HASH_STORE_BYTES_MAX, NODE_MEMTABLE_BYTES_MAX, RECORD_BYTES_MAX, COMMAND_BYTES_MAX})
 
 /* Proof that the log is committed up to an entry. The owner keeps the newest one for the next start (disk/commit_mark.h). */
 struct commit_mark {

@@ -12,6 +12,7 @@ libstate_a_SOURCES = \
 	raftd/state/auth/lease_access.c raftd/state/auth/lease_access.h \
 	raftd/state/auth/lease_permissions.c raftd/state/auth/lease_permissions.h \
 	raftd/state/auth/shared_locks.c raftd/state/auth/shared_locks.h \
+	raftd/state/auth/write_gate.c raftd/state/auth/write_gate.h \
 	raftd/state/commands/auth_commands.c raftd/state/commands/auth_commands.h \
 	raftd/state/commands/cluster_commands.c raftd/state/commands/cluster_commands.h \
 	raftd/state/commands/command.c raftd/state/commands/command.h \

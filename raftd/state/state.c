@@ -34,6 +34,7 @@ void state_init(struct state *s, struct mvcc *store, unsigned program_level, int
 {
     *s = (struct state){.store = store, .program_level = program_level, .tokens = tokens_new(token_ttl_ns)};
     s->lease_checks = lease_checks_new();
+    s->record_bytes_max = RECORD_BYTES_MAX;
     s->deny_list_changes = 1;
     leases_init(&s->leases, seed);
     mvcc_on_change(store, on_key_changed, s);
@@ -53,6 +54,7 @@ void state_fini(struct state *s)
 {
     abandon_command(s);
     buf_fini(&s->author);
+    chunk_table_fini(&s->passed_leases);
     members_fini(&s->members);
     leases_fini(&s->leases);
     key_usage_fini(&s->usage);

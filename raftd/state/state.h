@@ -24,6 +24,7 @@ struct state {
     struct auth auth;
     struct tokens *tokens;
     unsigned program_level;        /* the highest cluster version that this program supports */
+    size_t record_bytes_max;       /* RECORD_BYTES_MAX; only tests lower it, alike on all members */
     bool cluster_changed;          /* members, alarms, users, permissions or denied keys changed; the owner clears this flag */
     uint64_t deny_list_changes;    /* counts from 1 */
     uint64_t pending_changes;      /* counts the changes of pending keys */
@@ -37,6 +38,7 @@ struct state {
     struct buf author;
     struct key_amount added[FAMILY_COUNT]; /* to its user's reserved keys, by the writes that were checked so far */
     uint64_t added_leased_bytes;           /* to the names of leased keys, by those writes */
+    struct chunk_table passed_leases;      /* the set of the leases to which those writes may attach keys */
     struct index_bytes growth;             /* to the index, by those writes, if the command has ceilings */
     uint64_t command_bytes;                /* kv_key_memory of those writes */
     const struct index_bytes *ceilings;    /* NULL: it has none; valid only during state_apply_command */

@@ -4,7 +4,7 @@
 
 #include "common/planted.h"
 #include "raftd/state/auth/index_growth.h"
-#include "raftd/state/auth/reserved_writes.h"
+#include "raftd/state/auth/write_gate.h"
 #include "raftd/state/commands/auth_commands.h"
 #include "raftd/state/commands/lease_commands.h"
 #include "raftd/state/kv/author.h"
@@ -59,7 +59,7 @@ static enum status execute(struct state *s, const struct command *c)
     if (s->input->header.level < LEVEL_0_2)
         mvcc_outlast_all(s->store);
     if (s->members.level >= LEVEL_0_4) {
-        header.write_fn = reserved_check_write;
+        header.write_fn = write_gate_check;
         header.write_arg = s;
     }
     request = decode(row, c->payload, s->input);
@@ -92,6 +92,8 @@ enum apply_progress state_apply_command(struct state *s, const struct raft_entry
         mvcc_set_author(s->store, buf_slice(&s->author));
         memset(s->added, 0, sizeof s->added);
         s->added_leased_bytes = s->command_bytes = 0;
+        if (s->passed_leases.count)
+            chunk_table_fini(&s->passed_leases);
         s->growth = (struct index_bytes){0};
         s->quota_log2 = c->quota_log2;
     }

@@ -25,7 +25,7 @@ enum status index_growth_charge(struct state *s, const struct kv_write *w)
     bool is_known, is_attached, is_new;
     uint64_t bytes;
 
-    s->command_bytes += kv_key_memory(key.len);
+    s->command_bytes += s->revocation ? 0 : kv_key_memory(key.len); /* a revocation frees memory */
     if (!s->ceilings || w->is_delete)
         return ST_OK;
     is_known = mvcc_has_history(s->store, key);

@@ -2,6 +2,7 @@
 #include "raftd/state/auth/lease_access.h"
 
 #include "proto/reserved.h"
+#include "raftd/state/auth/lease_permissions.h"
 #include "raftd/state/kv/author.h"
 #include "raftd/state/state.h"
 
@@ -39,7 +40,7 @@ static enum status check_authors(const struct state *s, const struct principal *
     return st == ST_OK && search.found_other_owner ? ST_PERMISSION_DENIED : st;
 }
 
-enum status lease_access_check(const struct state *s, const struct principal *who, int64_t id)
+static enum status check_owner(const struct state *s, const struct principal *who, int64_t id)
 {
     const struct leases *leases = &s->leases;
 
@@ -55,6 +56,13 @@ enum status lease_access_check(const struct state *s, const struct principal *wh
             return check_authors(s, who, &(struct mvcc_span){.from = key, .point = true});
     }
     return ST_OK;
+}
+
+enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t id)
+{
+    enum status st = lease_permissions_check(s, who, right, id);
+
+    return st == ST_OK && right == AUTH_WRITE ? check_owner(s, who, id) : st;
 }
 
 /* Returns false if the span has no key in the range. */

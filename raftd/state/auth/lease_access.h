@@ -12,14 +12,18 @@
 #ifndef RAFTD_STATE_AUTH_LEASE_ACCESS_H
 #define RAFTD_STATE_AUTH_LEASE_ACCESS_H
 
+#include "auth/auth.h"
 #include "common/principal.h"
 #include "common/status.h"
 #include "mvcc/mvcc.h"
 
 struct state;
 
-/* Checks that the user may renew, change or revoke the lease, or attach a key to it. Passes if the lease does not exist. */
-enum status lease_access_check(const struct state *s, const struct principal *who, int64_t id) MUST_CHECK;
+/*
+ * Checks the user's permission on all keys of a lease (lease_permissions.h). AUTH_WRITE is the right to renew, change or revoke it, or to
+ * attach a key, and also needs ownership. Passes if the lease does not exist.
+ */
+enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t id) MUST_CHECK;
 /* Checks that a span that the user writes or deletes contains no owner key of another user. */
 enum status lease_access_check_keys(const struct state *s, const struct principal *who, const struct mvcc_span *span) MUST_CHECK;
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/reserved_writes.h"
 
-#include "raftd/state/auth/index_growth.h"
 #include "raftd/state/auth/rollback_rules.h"
 #include "raftd/state/kv/author.h"
 #include "raftd/state/kv/kv_commit.h"
@@ -41,15 +40,20 @@ static size_t leased_bytes_added(struct state *s, const struct kv_write *w)
 }
 
 /* A key counts for the user who granted its lease. etcd lets other users attach keys too, so they can use only a part of that limit. */
-static enum status charge_lease(struct state *s, const struct kv_write *w)
+enum status reserved_charge_lease(struct state *s, const struct kv_write *w)
 {
-    uint64_t user = w->lease ? state_limited_user(s) : 0, total;
-    const struct lease *lease = user ? leases_find(&s->leases, w->lease) : NULL;
+    const struct lease *lease = w->lease ? leases_find(&s->leases, w->lease) : NULL;
     size_t added = lease ? leased_bytes_added(s, w) : 0;
+    uint64_t user, total;
 
     if (!added)
         return ST_OK;
     s->added_leased_bytes += added;
+    if (s->members.level >= LEVEL_0_6 && s->leases.bytes + s->added_leased_bytes > LEASES_BYTES_MAX)
+        return ST_LIMIT;
+    user = state_limited_user(s);
+    if (!user)
+        return ST_OK;
     total = leases_usage(&s->leases, lease->user).key_bytes + s->added_leased_bytes;
     return total > (lease->user == user ? USER_LEASED_BYTES_MAX : FOREIGN_LEASED_BYTES_MAX) ? ST_LEASE_LIMIT : ST_OK;
 }
@@ -74,19 +78,19 @@ static bool is_valid_rollback(const struct state *s, struct slice directory, str
 }
 
 /* A permission on the pending key alone must not give its author the directory. */
-static enum status authorize_directory(const struct state *s, struct slice directory)
+static enum status authorize_directory(const struct state *s, const struct principal *who, struct slice directory)
 {
     struct buf end = {0};
     struct mvcc_span span = kv_directory_span(directory, &end);
-    enum status st = auth_authorize_at(&s->auth, &s->who, AUTH_READ, &span, s->members.level);
+    enum status st = auth_authorize_at(&s->auth, who, AUTH_READ, &span, s->members.level);
 
     if (st == ST_OK)
-        st = auth_authorize_at(&s->auth, &s->who, AUTH_WRITE, &span, s->members.level);
+        st = auth_authorize_at(&s->auth, who, AUTH_WRITE, &span, s->members.level);
     buf_fini(&end);
     return st;
 }
 
-static enum status check_form(const struct state *s, const struct key_family *f, const struct kv_write *w)
+enum status reserved_check_form(const struct state *s, const struct principal *who, const struct key_family *f, const struct kv_write *w)
 {
     struct buf subject = {0};
     enum status st = ST_OK;
@@ -96,8 +100,8 @@ static enum status check_form(const struct state *s, const struct key_family *f,
         st = ST_RESERVED_KEY;
     else if (f->value_bytes_max && w->value.len > f->value_bytes_max)
         st = f->over_limit;
-    else if (f->holds_rollback && s->who.user.len)
-        st = authorize_directory(s, buf_slice(&subject));
+    else if (f->holds_rollback && who->user.len)
+        st = authorize_directory(s, who, buf_slice(&subject));
     buf_fini(&subject);
     return st;
 }
@@ -148,32 +152,21 @@ static bool touches_family(const struct state *s, const struct key_family *f, co
 }
 
 /* A permission on all keys must not let a user invite a voter, or readmit a removed machine. */
-static bool lacks_root_role(const struct state *s, const struct kv_write *w)
+bool reserved_needs_root(const struct state *s, const struct mvcc_span *span)
 {
-    for (const struct key_family *f = key_families; s->who.user.len && f < key_families + FAMILY_COUNT; f++)
-        if (f->access == ACCESS_ADMIN && touches_family(s, f, &w->span))
-            return auth_authorize_admin(&s->auth, &s->who) != ST_OK;
+    for (const struct key_family *f = key_families; f < key_families + FAMILY_COUNT; f++)
+        if (f->access == ACCESS_ADMIN && touches_family(s, f, span))
+            return true;
     return false;
 }
 
-enum status reserved_check_write(void *state, const struct kv_write *w)
+enum status reserved_charge_key(struct state *s, const struct key_family *f, const struct kv_write *w)
 {
-    struct state *s = state;
-    const struct key_family *f = w->is_delete || w->moved_key_len ? NULL : family_of(w->span.from);
-    enum status st = s->who.rollback_rev ? rollback_check_write(s, w) : charge_lease(s, w);
+    uint64_t user = f->user_keys_max ? state_limited_user(s) : 0;
     const struct auth_user *account;
-    uint64_t user;
 
-    if (lacks_root_role(s, w))
-        return ST_PERMISSION_DENIED;
-    if (st == ST_OK)
-        st = index_growth_charge(s, w);
-    if (st != ST_OK || !f)
-        return st;
-    st = check_form(s, f, w);
-    user = st == ST_OK && f->user_keys_max ? state_limited_user(s) : 0;
     if (!user)
-        return st;
+        return ST_OK;
     account = auth_find_user(&s->auth, s->who.user);
     return account && auth_has_permissions(&s->auth, account) ? charge_user(s, f, w, user) : ST_PERMISSION_DENIED;
 }

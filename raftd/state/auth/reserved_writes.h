@@ -1,10 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Enforces the table of reserved keys (proto/reserved.h), from LEVEL_0_4 on. Permissions are checked first, for all branches of a
- * request (commands/auth_commands.h). These checks then see each write that the command really makes, before anything changes.
+ * Enforces the table of reserved keys (proto/reserved.h), from LEVEL_0_4 on. The write gate (write_gate.h) calls these checks.
  *
  * The rules for the shape, the value and the lease apply to every client. The limits per user apply while authentication is enabled, and
- * not to the root role. Deletes are never refused, so keys from earlier versions can always be removed.
+ * not to the root role.
  *
  * The limits on a user's leases and leased keys are checked here too.
  */
@@ -16,11 +15,15 @@
 /* Returns the ID of the user whose limits apply to the current command, or 0 if none do. */
 uint64_t state_limited_user(const struct state *s);
 
-/*
- * Checks a write of the current command. This is its kv_header.write_fn, and `state` is the struct state. Fails with ST_RESERVED_KEY,
- * the family's over_limit, ST_LEASE_LIMIT or ST_PERMISSION_DENIED, or like rollback_check_write or index_growth_charge.
- */
-enum status reserved_check_write(void *state, const struct kv_write *w) MUST_CHECK;
+/* Returns whether a write or delete of the span can change a key that only the root role may change. */
+bool reserved_needs_root(const struct state *s, const struct mvcc_span *span);
+/* Checks the shape, value and lease of a key of the family. Fails with ST_RESERVED_KEY, its over_limit or ST_PERMISSION_DENIED. */
+enum status reserved_check_form(const struct state *s, const struct principal *who, const struct key_family *f,
+                                const struct kv_write *w) MUST_CHECK;
+/* Charges a key of the family to the current command's user. Fails with the family's over_limit or ST_PERMISSION_DENIED. */
+enum status reserved_charge_key(struct state *s, const struct key_family *f, const struct kv_write *w) MUST_CHECK;
+/* Charges a write of the current command to its lease, if it has one. Fails with ST_LEASE_LIMIT or ST_LIMIT. */
+enum status reserved_charge_lease(struct state *s, const struct kv_write *w) MUST_CHECK;
 /* Checks that one more lease fits into its user's part of the quota. Fails with ST_LEASE_LIMIT. */
 enum status reserved_check_grant(const struct state *s) MUST_CHECK;
 /* Checks that a tree move from or to this name covers no reserved keys but attributes. Fails with ST_RESERVED_KEY. */

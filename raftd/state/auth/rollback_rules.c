@@ -45,20 +45,36 @@ bool rollback_parse(const struct state *s, struct slice directory, struct slice 
 
 /* ---- restoring without permission ---- */
 
+struct publication {
+    struct mvcc *store;
+    mvcc_rev rev;
+    unsigned level; /* the cluster version whose rules apply */
+};
+
 /* Reads a key as it was before the publication. ret_kv->mod_rev is 0 if it did not exist. */
-static enum status read_old(const struct state *s, struct slice key, bool with_value, struct mvcc_kv *ret_kv)
+static enum status read_old(const struct publication *p, struct slice key, bool with_value, struct mvcc_kv *ret_kv)
 {
-    enum status st = mvcc_get(s->store, key, s->who.rollback_rev - 1, with_value, ret_kv);
+    enum status st = mvcc_get(p->store, key, p->rev - 1, with_value, ret_kv);
 
     if (st == ST_NOT_FOUND)
         *ret_kv = (struct mvcc_kv){0};
     return st == ST_NOT_FOUND ? ST_OK : st;
 }
 
-static enum status check_old_value(const struct state *s, const struct kv_write *w)
+/* Below cluster version 8, a deletion does not count as a change. */
+static bool has_changed_since(const struct publication *p, struct slice key)
+{
+    mvcc_rev created, modified;
+
+    if (p->level >= LEVEL_0_6 && !PLANTED(rollback_revives_deleted))
+        return mvcc_changed_after(p->store, key, p->rev);
+    return mvcc_revisions(p->store, key, &created, &modified) && modified > p->rev;
+}
+
+static enum status check_old_value(const struct publication *p, const struct kv_write *w)
 {
     struct mvcc_kv old;
-    enum status st = read_old(s, w->span.from, !w->is_delete, &old);
+    enum status st = read_old(p, w->span.from, !w->is_delete, &old);
 
     if (st != ST_OK)
         return st;
@@ -66,16 +82,19 @@ static enum status check_old_value(const struct state *s, const struct kv_write 
 }
 
 /* Attributes refer to the revisions of their file, so a restored value is not the old one byte for byte. */
-static enum status check_old_attributes(const struct state *s, const struct kv_write *w, struct slice file_key)
+static enum status check_old_attributes(const struct publication *p, const struct kv_write *w, struct slice file_key)
 {
     struct mvcc_kv file, old;
     struct buf message = {0};
     struct arena arena;
     bool existed, is_restored;
-    enum status st = read_old(s, file_key, false, &file);
+    enum status st;
 
+    if (p->level >= LEVEL_0_6 && has_changed_since(p, file_key))
+        return ST_NOT_A_RESTORE; /* the old mode could expose the new content */
+    st = read_old(p, file_key, false, &file);
     if (st == ST_OK)
-        st = read_old(s, w->span.from, true, &old);
+        st = read_old(p, w->span.from, true, &old);
     if (st != ST_OK)
         return st;
     arena_init(&arena);
@@ -88,43 +107,47 @@ static enum status check_old_attributes(const struct state *s, const struct kv_w
     return is_restored ? ST_OK : ST_NOT_A_RESTORE;
 }
 
-static enum status check_restore(const struct state *s, const struct kv_write *w)
+static enum status check_restore(const struct publication *p, const struct kv_write *w)
 {
     struct slice directory, component;
     struct buf file_key = {0};
-    mvcc_rev created, modified;
     enum status st;
 
-    if (!w->span.point || w->is_partial || mvcc_check_rev(s->store, s->who.rollback_rev - 1) != ST_OK)
+    if (!w->span.point || w->is_partial || mvcc_check_rev(p->store, p->rev - 1) != ST_OK)
         return ST_NOT_A_RESTORE;
     if (attributes_stamp_owner(w->span.from, &directory, &component)) /* it only dates its directory */
         return w->value.len ? ST_NOT_A_RESTORE : ST_OK;
-    if (mvcc_revisions(s->store, w->span.from, &created, &modified) && modified > s->who.rollback_rev)
+    if (has_changed_since(p, w->span.from))
         return ST_NOT_A_RESTORE;
-    st = attributes_owner_key(w->span.from, &file_key) ? check_old_attributes(s, w, buf_slice(&file_key)) : check_old_value(s, w);
+    st = attributes_owner_key(w->span.from, &file_key) ? check_old_attributes(p, w, buf_slice(&file_key)) : check_old_value(p, w);
     buf_fini(&file_key);
     return st;
 }
 
 /* ---- each write ---- */
 
-static bool deletes_own_key(const struct state *s, const struct kv_write *w)
+/* A stored rollback cannot name a chunk, so the delete of one comes from the commit that has run it. */
+static bool deletes_own_key(const struct publication *p, const struct kv_write *w)
 {
+    const struct key_family *f = family_of(w->span.from);
     mvcc_rev created, modified;
 
-    return w->is_delete && w->span.point && family_of(w->span.from)->holds_rollback &&
-           mvcc_revisions(s->store, w->span.from, &created, &modified) && modified == s->who.rollback_rev;
+    if (!w->is_delete || !w->span.point)
+        return false;
+    return f == &key_families[FAMILY_CHUNKS] ||
+           (f->holds_rollback && mvcc_revisions(p->store, w->span.from, &created, &modified) && modified == p->rev);
 }
 
-enum status rollback_check_write(const struct state *s, const struct kv_write *w)
+enum status rollback_check_write(const struct state *s, const struct principal *who, unsigned level, const struct kv_write *w)
 {
-    struct principal author = {.user = author_user(s->who.rollback_author), .auth_revision = auth_revision(&s->auth)};
+    const struct publication p = {s->store, who->rollback_rev, level};
+    struct principal author = {.user = author_user(who->rollback_author), .auth_revision = auth_revision(&s->auth)};
 
     if (!key_is_in_tree(w->span.from))
-        return deletes_own_key(s, w) ? ST_OK : ST_RESERVED_KEY;
+        return deletes_own_key(&p, w) ? ST_OK : ST_RESERVED_KEY;
     if (PLANTED(rollback_ignores_author))
-        return check_restore(s, w);
-    return auth_authorize_at(&s->auth, &author, AUTH_WRITE, &w->span, s->members.level) == ST_OK ? ST_OK : check_restore(s, w);
+        return check_restore(&p, w);
+    return auth_authorize_at(&s->auth, &author, AUTH_WRITE, &w->span, s->members.level) == ST_OK ? ST_OK : check_restore(&p, w);
 }
 
 /* ---- listing ---- */

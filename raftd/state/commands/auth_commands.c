@@ -7,8 +7,6 @@
 #include "common/planted.h"
 #include "proto/auth.pb-c.h"
 #include "proto/state.pb-c.h"
-#include "raftd/state/auth/lease_access.h"
-#include "raftd/state/auth/lease_permissions.h"
 #include "raftd/state/auth/shared_locks.h"
 #include "raftd/state/members/membership.h"
 #include "raftd/state/state.h"
@@ -131,13 +129,6 @@ struct authorization {
     const ProtobufCMessage *request;
     int64_t lease; /* the last one that passed: that check walks over its keys, and many puts may name it */
 };
-
-enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t id)
-{
-    enum status st = lease_permissions_check(s, who, right, id);
-
-    return st == ST_OK && right == AUTH_WRITE ? lease_access_check(s, who, id) : st;
-}
 
 static void authorize_use(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)
 {

@@ -3,7 +3,7 @@
 #ifndef RAFTD_STATE_COMMANDS_AUTH_COMMANDS_H
 #define RAFTD_STATE_COMMANDS_AUTH_COMMANDS_H
 
-#include "auth/auth.h"
+#include "raftd/state/auth/lease_access.h"
 #include "raftd/state/commands/command_table.h"
 
 struct membership_entry;
@@ -30,7 +30,5 @@ enum status state_authorize_entry(const struct state *s, const struct command_ro
                                   const struct command *c) MUST_CHECK;
 /* Authorizes a membership change, which needs the root role. */
 enum status state_authorize_membership(const struct state *s, const struct membership_entry *e) MUST_CHECK;
-/* Authorizes access to all keys of a lease. Passes if the lease does not exist. */
-enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t lease) MUST_CHECK;
 
 #endif

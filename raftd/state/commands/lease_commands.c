@@ -115,52 +115,65 @@ void lease_revocation_drop(struct state *s)
     s->revocation = NULL;
 }
 
-static void stage_key(struct state *s, struct slice key)
+/* An expiry has no user, so the gate never rejects it. */
+static enum status stage_delete(struct state *s, const struct kv_header *h, struct slice key)
 {
-    struct mvcc_span span = mvcc_span_of(key, slice_of(NULL, 0));
-    unsigned one = 1;
+    enum status st = ST_OK;
 
-    INVARIANT(mvcc_stage_deletes(s->store, &span, &one, NULL));
+    if (h->level >= LEVEL_0_6)
+        st = kv_check_write(h, &(struct kv_write){.span = {.from = key, .point = true}, .is_delete = true});
+    if (st == ST_OK)
+        mvcc_stage_delete(s->store, key);
+    return st;
 }
 
 /* Deletes a file's attributes key with the file, unless that key has its own lease. */
-static void stage_attributes(struct state *s, struct slice key, struct buf *name)
+static enum status stage_key(struct state *s, const struct kv_header *h, struct slice key, struct buf *attributes)
 {
-    attributes_key(key.len && key.data[key.len - 1] == '/', key, name);
-    if (buf_len(name) && !leases_owner(&s->leases, buf_slice(name)))
-        stage_key(s, buf_slice(name));
+    enum status st = stage_delete(s, h, key);
+    struct mvcc_span span;
+
+    attributes_key(key.len && key.data[key.len - 1] == '/', key, attributes);
+    span = (struct mvcc_span){.from = buf_slice(attributes), .point = true};
+    if (st == ST_OK && span.from.len && mvcc_count(s->store, &span) && !leases_owner(&s->leases, span.from))
+        st = stage_delete(s, h, span.from);
+    return st;
 }
 
-static bool stage_keys(struct state *s, struct lease_revocation *e, unsigned *keys_left)
+static enum status stage_keys(struct state *s, const struct kv_header *h, struct lease_revocation *e, unsigned *keys_left)
 {
     struct leases *l = &s->leases;
-    struct buf name = {0};
+    struct buf attributes = {0};
     struct slice key;
+    enum status st = ST_OK;
 
-    while (e->staged < e->count && *keys_left) {
-        for (; *keys_left && lease_next_key(l, e->ids[e->staged], &e->place, &key); --*keys_left) {
-            stage_key(s, key);
-            stage_attributes(s, key, &name);
-        }
-        if (*keys_left && ++e->staged < e->count)
+    while (st == ST_OK && e->staged < e->count && *keys_left) {
+        if (lease_next_key(l, e->ids[e->staged], &e->place, &key)) {
+            st = stage_key(s, h, key, &attributes);
+            --*keys_left;
+        } else if (++e->staged < e->count) {
             e->place = lease_keys(l, e->ids[e->staged]);
+        }
     }
-    buf_fini(&name);
-    return e->staged == e->count;
+    buf_fini(&attributes);
+    return st;
 }
 
-/* Runs one batch. Returns false if more remain. The store reports each delete, which detaches the key from its lease. */
-static bool revocation_step(struct state *s, const struct kv_header *h)
+/* Runs one batch, and leaves state.revocation set if more remain. The store reports each delete, which detaches the key from its lease. */
+static enum status revocation_step(struct state *s, const struct kv_header *h)
 {
     struct lease_revocation *e = s->revocation;
     unsigned keys_left = h->slice_keys;
+    enum status st = stage_keys(s, h, e, &keys_left);
 
-    if (!stage_keys(s, e, &keys_left) || !mvcc_make(s->store, &keys_left))
-        return false;
-    for (size_t i = 0; i < e->count; i++)
+    if (st != ST_OK)
+        mvcc_unstage(s->store);
+    else if (e->staged < e->count || !mvcc_make(s->store, &keys_left))
+        return ST_OK;
+    for (size_t i = 0; st == ST_OK && i < e->count; i++)
         leases_remove(&s->leases, e->ids[i]); /* even if one of its keys was missing from the store */
     lease_revocation_drop(s);
-    return true;
+    return st;
 }
 
 void lease_grant_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -179,6 +192,7 @@ void lease_revoke_spans(const ProtobufCMessage *request, kv_span_fn fn, void *ar
 enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__LeaseRevokeRequest *r = (const Etcdserverpb__LeaseRevokeRequest *)request;
+    enum status st;
 
     if (!s->revocation) {
         struct lease_revocation *e;
@@ -188,9 +202,10 @@ enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const
         revocation_add(e, r->id);
         revocation_begin(s, h, e);
     }
-    if (revocation_step(s, h))
+    st = revocation_step(s, h);
+    if (st == ST_OK && !s->revocation)
         encode_response(s, h, 0, 0, out);
-    return ST_OK;
+    return st;
 }
 
 /* Collects the expired leases, and records the remaining TTL of the others. */
@@ -211,12 +226,15 @@ static struct lease_revocation *revocation_of(struct leases *l, const Raftfs__St
 
 enum status lease_apply_end(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
+    enum status st;
+
     (void)out;
     if (!s->revocation) {
         revocation_begin(s, h, revocation_of(&s->leases, (const Raftfs__State__LeaseEnd *)request, s->now_ns));
         s->leases_expired += s->revocation->count;
     }
-    if (revocation_step(s, h))
+    st = revocation_step(s, h);
+    if (!s->revocation)
         s->lease_expiry_index = s->index;
-    return ST_OK;
+    return st;
 }

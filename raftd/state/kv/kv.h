@@ -24,8 +24,9 @@
 struct kv_write {
     struct mvcc_span span; /* a single key, except for a delete */
     struct slice value;
+    uint64_t kept_bytes; /* of the old value; the new one has these and `value` */
     int64_t lease;
-    size_t moved_key_len; /* in a tree move, the length of the old key; otherwise 0. A move does not check its deletes */
+    size_t moved_key_len; /* in a tree move, the length of the old key; otherwise 0 */
     bool is_delete;
     bool is_partial; /* the new value or lease depends on the old one */
 };

@@ -35,15 +35,16 @@ static enum status check_lease(const struct kv_header *h, const Etcdserverpb__Pu
     return h->leases ? leases_check_attach(h->leases, r->lease, bytes_of(&r->key)) : ST_LEASE_NOT_FOUND;
 }
 
-static enum status check_put(const struct kv_header *h, const Etcdserverpb__PutRequest *r, bool is_patch)
+static enum status check_put(const struct kv_header *h, const Etcdserverpb__PutRequest *r, bool is_patch, uint64_t kept_bytes)
 {
     return kv_check_write(h, &(struct kv_write){.span = {.from = bytes_of(&r->key), .point = true},
                                                 .value = bytes_of(&r->value),
+                                                .kept_bytes = kept_bytes,
                                                 .lease = r->lease,
                                                 .is_partial = is_patch || r->ignore_value || r->ignore_lease});
 }
 
-static enum status judge_old(struct mvcc *store, const Etcdserverpb__PutRequest *r, struct kv_budget *budget)
+static enum status judge_old(struct mvcc *store, const Etcdserverpb__PutRequest *r, struct kv_budget *budget, uint64_t *ret_len)
 {
     struct mvcc_kv old;
     enum status st = mvcc_get(store, bytes_of(&r->key), 0, r->ignore_value || r->prev_kv, &old); /* a value may be made of several records */
@@ -52,6 +53,7 @@ static enum status judge_old(struct mvcc *store, const Etcdserverpb__PutRequest 
         return r->ignore_value || r->ignore_lease ? ST_KEY_NOT_FOUND : ST_OK;
     if (st != ST_OK)
         return st;
+    *ret_len = old.value_len;
     return r->ignore_value ? kv_budget_copy(budget, old.value_len) : kv_budget_scan(budget, 1, r->prev_kv ? old.value_len : 0);
 }
 
@@ -64,10 +66,11 @@ static enum status judge_put(struct mvcc *store, const struct kv_header *h, cons
 {
     bool needs_old = r->ignore_value || r->ignore_lease;
     enum status st = check_lease(h, r);
+    uint64_t old_len = 0;
 
     if (st == ST_OK && (needs_old || is_inner))
-        st = needs_old || r->prev_kv ? judge_old(store, r, budget) : mvcc_foresee_put(store, bytes_of(&r->key));
-    return st == ST_OK ? check_put(h, r, false) : st;
+        st = needs_old || r->prev_kv ? judge_old(store, r, budget, &old_len) : mvcc_foresee_put(store, bytes_of(&r->key));
+    return st == ST_OK ? check_put(h, r, false, r->ignore_value ? old_len : 0) : st;
 }
 
 static enum status judge_patch(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__PatchRequest *r, struct kv_budget *budget)
@@ -80,12 +83,12 @@ static enum status judge_patch(struct mvcc *store, const struct kv_header *h, co
     if (st == ST_OK) /* each member decides by itself whether it stores a delta or the whole value */
         st = kv_budget_copy(budget, size);
     if (st == ST_OK && r->put->prev_kv) /* the change itself may need nothing of the value */
-        st = judge_old(store, r->put, budget);
+        st = judge_old(store, r->put, budget, &size);
     if (st == ST_NOT_FOUND)
         return ST_KEY_NOT_FOUND;
     if (st == ST_OK && size != r->size)
         return ST_STALE;
-    return st == ST_OK ? check_put(h, r->put, true) : st;
+    return st == ST_OK ? check_put(h, r->put, true, size - r->replaced) : st;
 }
 
 static enum status judge_delete(const struct mvcc *store, const struct kv_header *h, const Etcdserverpb__DeleteRangeRequest *r,

@@ -336,19 +336,20 @@ static enum status run_condition(struct batch *b, const Raftfs__Condition *condi
 /* `value` is NULL for a delete. A staged write builds on the key's state before the commit, so there can be only one per key. */
 static enum status stage_write(struct batch *b, struct slice key, const struct slice *value)
 {
-    struct mvcc_span span = mvcc_span_of(key, slice_of(NULL, 0));
-    unsigned one = 1;
+    struct kv_write w = {.span = {.from = key, .point = true}, .value = value ? *value : slice_of(NULL, 0), .is_delete = !value};
+    enum status st = kv_check_write(b->header, &w);
     bool is_new;
-    enum status st = ST_OK;
 
+    if (st != ST_OK)
+        return st;
     chunk_table_put(&b->commit->written, key, &is_new);
     if (!is_new)
         return PLANTED(commit_skips_duplicate) ? ST_OK : ST_DUPLICATE_KEY;
     if (value)
         st = mvcc_stage_update(b->store, key, *value);
     else
-        INVARIANT(mvcc_stage_deletes(b->store, &span, &one, NULL));
-    charge(b, WRITE_COST, key.len + (value ? value->len : 0));
+        mvcc_stage_delete(b->store, key);
+    charge(b, WRITE_COST, key.len + w.value.len);
     if (st == ST_OK && (mvcc_staged_bytes(b->store) > COMMIT_BYTES_MAX || b->commit->written.count > COMMIT_KEYS_MAX))
         st = ST_REQUEST_TOO_LARGE;
     return st == ST_OK && !b->request->discard ? kv_budget_stage(&b->commit->budget, b->store, key.len) : st;
@@ -358,11 +359,8 @@ static enum status run_write(struct batch *b, const Raftfs__Write *w)
 {
     struct mvcc_span span = write_span(w);
     struct slice value = bytes_of(&w->value);
-    enum status st = ST_BAD_ARGUMENT;
 
-    if (is_allowed(b, &span))
-        st = kv_check_write(b->header, &(struct kv_write){.span = span, .value = value, .is_delete = w->remove});
-    return st == ST_OK ? stage_write(b, span.from, w->remove ? NULL : &value) : st;
+    return is_allowed(b, &span) ? stage_write(b, span.from, w->remove ? NULL : &value) : ST_BAD_ARGUMENT;
 }
 
 /* Runs the next condition or write of a step, or moves on to the next step. */

@@ -277,8 +277,7 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
 {
     struct put_batch *p = arg;
     size_t begin = prefix_of(p->from, p->which).len;
-    struct kv_write w = {.lease = kv->lease, .moved_key_len = kv->key.len};
-    struct slice value = kv->value;
+    struct kv_write w = {.value = kv->value, .lease = kv->lease, .moved_key_len = kv->key.len};
 
     buf_clear(&p->key);
     buf_append_slice(&p->key, prefix_of(p->to, p->which));
@@ -287,20 +286,19 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
         buf_clear(&p->value);
         if (!move_attributes(p, kv))
             return true;
-        value = buf_slice(&p->value);
+        w.value = buf_slice(&p->value);
     }
     w.span = (struct mvcc_span){.from = buf_slice(&p->key), .point = true};
     p->status = kv_check_write(p->header, &w);
     if (p->status != ST_OK)
         return false;
-    mvcc_stage_put(p->store, buf_slice(&p->key), value, kv->lease);
+    mvcc_stage_put(p->store, buf_slice(&p->key), w.value, kv->lease);
     /* The transaction was charged for the values before the move, but it finds the moved ones. */
     if (chunk_table_get(p->txn_puts, buf_slice(&p->key)))
-        p->status = kv_budget_copy(p->budget, value.len);
+        p->status = kv_budget_copy(p->budget, w.value.len);
     if (p->status == ST_OK)
         p->status = kv_budget_stage(p->budget, p->store, buf_len(&p->key));
-    /* A long new name makes even one batch large. Mounts know ST_MOVE_TOO_LARGE, and let mv(1) copy the files instead. */
-    if (p->status == ST_OVER_MEMORY || mvcc_staged_bytes(p->store) > MOVE_BYTES_MAX)
+    if (mvcc_staged_bytes(p->store) > MOVE_BYTES_MAX) /* a long new name makes even one batch large */
         p->status = ST_MOVE_TOO_LARGE;
     return p->status == ST_OK;
 }
@@ -327,6 +325,9 @@ static enum status stage_puts(struct mvcc *store, const struct kv_header *h, str
 
     buf_fini(&p.key);
     buf_fini(&p.value);
+    /* Mounts know ST_MOVE_TOO_LARGE, and let mv(1) copy the files instead. */
+    if (p.status == ST_OVER_MEMORY || p.status == ST_RECORD_TOO_LARGE)
+        p.status = ST_MOVE_TOO_LARGE;
     if (st != ST_OK || p.status != ST_OK)
         return st != ST_OK ? st : p.status;
     *ret_done = !result.unfinished;
@@ -390,6 +391,28 @@ static void note_put(void *keys, enum key_use use, const struct mvcc_span *span,
         chunk_table_put(keys, span->from, &is_new);
 }
 
+static enum status check_deletes(const struct kv_header *h, const struct tree *t)
+{
+    enum status st = ST_OK;
+
+    for (unsigned k = 0; st == ST_OK && k < WHOLE_SPANS; k++)
+        st = kv_check_write(h, &(struct kv_write){.span = whole_span_of(t, k), .is_delete = true});
+    return st;
+}
+
+/* Checks what does not depend on the moved keys themselves. */
+static enum status check_trees(struct mvcc *store, const struct kv_header *h, const struct kv_move *m)
+{
+    enum status st;
+
+    if (h->level < LEVEL_0_6 && (overlaps(store, &m->from, &m->to) || overlaps(store, &m->to, &m->from)))
+        return ST_MOVE_OVERLAPS;
+    if (count_keys(store, &m->from) + count_keys(store, &m->to) > MOVE_KEYS_MAX)
+        return ST_MOVE_TOO_LARGE;
+    st = check_deletes(h, &m->from);
+    return st == ST_OK ? check_deletes(h, &m->to) : st;
+}
+
 static enum status begin(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move *m)
 {
     struct kv_limits limits = {.txn_ops_max = TXN_OPS_CEILING, .request_bytes_max = REQUEST_BYTES_CEILING, .level = h->level};
@@ -405,13 +428,10 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     kv_txn_spans(txn_of(r), note_put, &m->txn_puts);
     tree_init(&m->from, bytes_of(&r->from), is_exact);
     tree_init(&m->to, bytes_of(&r->to), is_exact);
-    if (!kv_path_succeeds(&m->path))
-        m->step = DONE;
-    else if (h->level < LEVEL_0_6 && (overlaps(store, &m->from, &m->to) || overlaps(store, &m->to, &m->from)))
-        st = ST_MOVE_OVERLAPS;
-    else if (count_keys(store, &m->from) + count_keys(store, &m->to) > MOVE_KEYS_MAX)
-        st = ST_MOVE_TOO_LARGE;
-    return st;
+    if (kv_path_succeeds(&m->path))
+        return check_trees(store, h, m);
+    m->step = DONE;
+    return ST_OK;
 }
 
 enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,

@@ -30,8 +30,8 @@ void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r);
 
 /*
  * Applies one batch. *move must be NULL on the first call, and is NULL again after completion or failure. Otherwise call again with
- * the same request, after mvcc_rest. Fails like kv_apply_txn, or with ST_MOVE_TOO_LARGE beyond MOVE_KEYS_MAX, MOVE_BYTES_MAX or the
- * memory of its budget (kv_budget.h), or below cluster version 8 with ST_MOVE_OVERLAPS. A failure changes nothing.
+ * the same request, after mvcc_rest. Fails like kv_apply_txn, or with ST_MOVE_TOO_LARGE beyond MOVE_KEYS_MAX, MOVE_BYTES_MAX,
+ * RECORD_BYTES_MAX or the memory of its budget (kv_budget.h), or below cluster version 8 with ST_MOVE_OVERLAPS. A failure changes nothing.
  */
 enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
                           struct kv_move **move, struct buf *out) MUST_CHECK;

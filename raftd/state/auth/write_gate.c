@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "raftd/state/auth/write_gate.h"
+
+#include "common/planted.h"
+#include "proto/pending.h"
+#include "raftd/state/auth/index_growth.h"
+#include "raftd/state/auth/lease_access.h"
+#include "raftd/state/auth/reserved_writes.h"
+#include "raftd/state/auth/rollback_rules.h"
+
+struct writer {
+    const struct state *state;
+    const struct principal *who;
+    unsigned level;                    /* the cluster version whose rules apply */
+    struct chunk_table *passed_leases; /* checking a lease walks over its keys, and a move may keep all of them on it */
+};
+
+/* A pending key must leave space for the command that runs its rollback. */
+static enum status check_size(const struct writer *x, const struct key_family *f, const struct kv_write *w)
+{
+    uint64_t key_copies = f && f->holds_rollback && !PLANTED(own_command_unbounded) ? PENDING_KEY_COPIES : 1;
+
+    if (x->level < LEVEL_0_6 || w->is_delete || (w->moved_key_len && PLANTED(moved_size_unchecked)))
+        return ST_OK;
+    return key_copies * w->span.from.len + w->value.len + w->kept_bytes > x->state->record_bytes_max ? ST_RECORD_TOO_LARGE : ST_OK;
+}
+
+static enum status authorize_lease(const struct writer *x, int64_t lease)
+{
+    bool is_new;
+
+    chunk_table_put(x->passed_leases, slice_of(&lease, sizeof lease), &is_new); /* a failure ends the command */
+    return is_new ? state_authorize_lease(x->state, x->who, AUTH_WRITE, lease) : ST_OK;
+}
+
+/* A command without a user comes from a member, or was admitted while authentication was off. */
+static enum status check_authority(const struct writer *x, const struct key_family *f, const struct kv_write *w)
+{
+    const struct state *s = x->state;
+    enum status st = ST_OK;
+
+    if (x->who->rollback_rev)
+        return rollback_check_write(s, x->who, x->level, w);
+    if (!x->who->user.len || auth_authorize_admin(&s->auth, x->who) == ST_OK)
+        return ST_OK;
+    if (reserved_needs_root(s, &w->span))
+        return ST_PERMISSION_DENIED;
+    if (x->level < LEVEL_0_6)
+        return ST_OK;
+    if (!f || f->is_in_tree)
+        st = auth_authorize_at(&s->auth, x->who, AUTH_WRITE, &w->span, s->members.level);
+    return st == ST_OK && w->lease && !PLANTED(moved_lease_unchecked) ? authorize_lease(x, w->lease) : st;
+}
+
+static enum status check_rules(const struct writer *x, const struct key_family *f, const struct kv_write *w)
+{
+    bool has_form = f && !w->is_delete && (!w->moved_key_len || x->level >= LEVEL_0_6);
+    enum status st = check_authority(x, f, w);
+
+    if (st == ST_OK && has_form)
+        st = reserved_check_form(x->state, x->who, f, w);
+    return st == ST_OK ? check_size(x, f, w) : st;
+}
+
+enum status write_gate_check(void *state, const struct kv_write *w)
+{
+    struct state *s = state;
+    const struct key_family *f = family_of(w->span.from);
+    enum status st = check_rules(&(struct writer){s, &s->who, s->members.level, &s->passed_leases}, f, w);
+
+    if (st == ST_OK)
+        st = reserved_charge_lease(s, w);
+    if (st == ST_OK)
+        st = index_growth_charge(s, w);
+    return st == ST_OK && f && !w->is_delete ? reserved_charge_key(s, f, w) : st;
+}
+
+enum status write_gate_preview(void *preview, const struct kv_write *w)
+{
+    struct write_preview *p = preview;
+
+    return check_rules(&(struct writer){p->state, p->who, LEVEL_NOW, &p->passed_leases}, family_of(w->span.from), w);
+}
