@@ -11,6 +11,7 @@
 #include "raftd/state/kv/kv_deferred.h"
 #include "raftd/state/kv/kv_range.h"
 #include "raftd/state/kv/kv_txn.h"
+#include "raftd/state/kv/kv_writes.h"
 
 enum { PUT_HEADER = 1, PUT_PREV = 2 };
 enum { DELETE_HEADER = 1, DELETE_COUNT = 2, DELETE_PREVS = 3 };
@@ -330,6 +331,7 @@ static enum status judge_op(struct mvcc *store, const struct kv_header *h, const
         return judge_put(store, h, op->request_put, true, &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
+        path->has_patch = true;
         return judge_patch(store, h, patch_request_of(op), &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         return judge_delete(store, h, op->request_delete_range, &path->budget);
@@ -424,7 +426,9 @@ enum status kv_txn_evaluate(struct mvcc *store, const struct kv_header *h, const
     enum status st = kv_check_txn(r, &limits);
 
     *ret_path = (struct kv_path){.budget = h->budget};
-    return st == ST_OK ? judge_txn(store, h, r, ret_path) : st;
+    if (st == ST_OK)
+        st = judge_txn(store, h, r, ret_path);
+    return st == ST_OK && h->level >= LEVEL_0_6 ? kv_check_patches(r, ret_path, NULL, 0) : st;
 }
 
 enum status kv_txn_execute(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,

@@ -8,6 +8,7 @@
 #include "common/planted.h"
 #include "proto/attributes.h"
 #include "raftd/state/kv/kv_txn.h"
+#include "raftd/state/kv/kv_writes.h"
 #include "raftd/state/lease/chunk_table.h"
 
 #define BATCH_BYTES (1024u * 1024u) /* value bytes per batch */
@@ -391,17 +392,23 @@ static void note_put(void *keys, enum key_use use, const struct mvcc_span *span,
         chunk_table_put(keys, span->from, &is_new);
 }
 
-static enum status check_deletes(const struct kv_header *h, const struct tree *t)
+/* Checks that the tree may be deleted, and that the transaction does not patch it. */
+static enum status check_replaced(const struct kv_header *h, const Raftfs__MoveRequest *r, const struct kv_move *m, const struct tree *t)
 {
+    struct mvcc_span spans[SPANS];
     enum status st = ST_OK;
 
+    for (unsigned k = 0; k < SPANS; k++)
+        spans[k] = span_of(t, k);
+    if (h->level >= LEVEL_0_6 && !PLANTED(patch_meets_moved_value))
+        st = kv_check_patches(txn_of(r), &m->path, spans, SPANS);
     for (unsigned k = 0; st == ST_OK && k < WHOLE_SPANS; k++)
         st = kv_check_write(h, &(struct kv_write){.span = whole_span_of(t, k), .is_delete = true});
     return st;
 }
 
 /* Checks what does not depend on the moved keys themselves. */
-static enum status check_trees(struct mvcc *store, const struct kv_header *h, const struct kv_move *m)
+static enum status check_trees(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, const struct kv_move *m)
 {
     enum status st;
 
@@ -409,8 +416,8 @@ static enum status check_trees(struct mvcc *store, const struct kv_header *h, co
         return ST_MOVE_OVERLAPS;
     if (count_keys(store, &m->from) + count_keys(store, &m->to) > MOVE_KEYS_MAX)
         return ST_MOVE_TOO_LARGE;
-    st = check_deletes(h, &m->from);
-    return st == ST_OK ? check_deletes(h, &m->to) : st;
+    st = check_replaced(h, r, m, &m->from);
+    return st == ST_OK ? check_replaced(h, r, m, &m->to) : st;
 }
 
 static enum status begin(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move *m)
@@ -429,7 +436,7 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     tree_init(&m->from, bytes_of(&r->from), is_exact);
     tree_init(&m->to, bytes_of(&r->to), is_exact);
     if (kv_path_succeeds(&m->path))
-        return check_trees(store, h, m);
+        return check_trees(store, h, r, m);
     m->step = DONE;
     return ST_OK;
 }

@@ -185,6 +185,42 @@ enum status kv_check_writes(const Etcdserverpb__TxnRequest *r)
     return st;
 }
 
+/* ---- patches ---- */
+
+static enum status follow_path(const Etcdserverpb__TxnRequest *r, struct kv_path *path, struct write_set *w)
+{
+    bool succeeds = kv_path_next(path);
+    Etcdserverpb__RequestOp *const *ops = succeeds ? r->success : r->failure;
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < (succeeds ? r->n_success : r->n_failure); i++) {
+        const Etcdserverpb__RequestOp *op = ops[i];
+        if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
+            st = follow_path(op->request_txn, path, w);
+        else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
+            append_delete(w, mvcc_span_of(bytes_of(&op->request_delete_range->key), bytes_of(&op->request_delete_range->range_end)));
+        else if (patch_request_of(op) && has_delete(w, bytes_of(put_key(op))))
+            st = ST_DUPLICATE_KEY;
+    }
+    return st;
+}
+
+enum status kv_check_patches(const Etcdserverpb__TxnRequest *r, const struct kv_path *path, const struct mvcc_span *replaced, size_t count)
+{
+    struct write_set w = {0};
+    struct kv_path copy;
+    enum status st;
+
+    if (!path->has_patch)
+        return ST_OK;
+    copy = *path;
+    for (size_t i = 0; i < count; i++)
+        append_delete(&w, replaced[i]);
+    st = follow_path(r, &copy, &w);
+    write_set_fini(&w);
+    return st;
+}
+
 /* ---- the stricter rules of release 0.1.0, in request order ---- */
 
 static enum status legacy_add_op(struct write_set *w, const Etcdserverpb__RequestOp *op)
