@@ -127,6 +127,7 @@
 
 /* Snapshots between members (raftd/node/snapshot/snapshot_send.c). */
 #define SNAPSHOT_CHUNK_BYTES (256u * 1024u)           /* of records in a message, about; at least one record */
+#define SNAPSHOT_MESSAGE_BYTES_MAX (SNAPSHOT_CHUNK_BYTES + RECORD_BYTES_MAX + 128u * 1024u) /* with the last record's header and author */
 #define SNAPSHOT_CHUNK_RECORDS 1024u                  /* likewise: what is read in one turn of the loop */
 #define SNAPSHOT_STATE_BYTES_MAX (2048u * 1024u)      /* what is stored beside the keys; members.c proves it */
 #define SNAPSHOT_WINDOW 4u                            /* unanswered messages of a transfer */

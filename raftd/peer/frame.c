@@ -16,6 +16,9 @@
 #define ENTRY_HEADER_BYTES 16
 #define SNAPSHOT_HEADER_BYTES 72
 
+_Static_assert(MESSAGE_HEADER_BYTES + ENTRY_HEADER_BYTES + COMMAND_BYTES_MAX <= PEER_FRAME_BYTES_MAX, "every command must fit into a frame");
+_Static_assert(SNAPSHOT_HEADER_BYTES + SNAPSHOT_MESSAGE_BYTES_MAX <= PEER_FRAME_BYTES_MAX, "every record must fit into a frame");
+
 enum { FLAG_REJECT = 1, FLAG_TRANSFER = 2 };
 
 /* Room for a payload of len bytes; frame_close fills the header once it is written. */

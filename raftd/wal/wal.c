@@ -489,6 +489,7 @@ static void check_entries(const struct wal *w, struct raft_entry *const *entries
 {
     for (size_t i = 0; i < count; i++) {
         INVARIANT(entries[i]->index == entries[0]->index + i);
+        _Static_assert(COMMAND_BYTES_MAX <= WAL_RECORD_BYTES_MAX - 24, "every command must fit into a record");
         INVARIANT(entries[i]->len <= WAL_RECORD_BYTES_MAX - 24);
     }
     INVARIANT(!count ||

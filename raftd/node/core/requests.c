@@ -188,8 +188,11 @@ struct node_request *request_new_write(struct node *n, const struct principal *w
                              .request = requests_next_id(n),
                              .time_ns = clocks_now(n),
                              .principal = slice_of(principal, level ? principal_encode(who, principal) : 0)};
-    struct node_request *r = request_new(n, deadline_ns, done_fn, arg, &n->requests->proposing);
+    struct node_request *r;
 
+    if (command_bytes(&header, payload.len) > n->options.bounds.command_bytes_max && !PLANTED(own_command_unbounded))
+        return NULL;
+    r = request_new(n, deadline_ns, done_fn, arg, &n->requests->proposing);
     set_id(n, r, header.request);
     r->is_proposal = true;
     n->requests->proposals_pending++;

@@ -102,7 +102,7 @@ int64_t requests_deadline_ns(const struct node *n);
 /* Returns ST_STOPPED or ST_TOO_MANY_REQUESTS if no request can be added. */
 enum status requests_admit(const struct node *n) MUST_CHECK;
 struct node_request *request_new(struct node *n, int64_t deadline_ns, node_done_fn done_fn, void *arg, struct request_list *list);
-/* Queues a write like node_propose, but without admission checks. */
+/* Queues a write like node_propose, but without admission checks. Returns NULL if it exceeds node_bounds.command_bytes_max. */
 struct node_request *request_new_write(struct node *n, const struct principal *who, enum command_kind kind, struct slice payload,
                                        int64_t deadline_ns, node_done_fn done_fn, void *arg);
 /* Gives the request a new ID for its next entry. This member never reuses an ID. */

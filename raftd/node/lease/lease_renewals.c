@@ -192,9 +192,8 @@ static bool log_renewals(struct lease_batch *q)
     }
     buf_commit(&payload, raftfs__state__lease_renewals__pack(
                              &message, buf_reserve(&payload, raftfs__state__lease_renewals__get_packed_size(&message))));
-    fits = space_admit(q->node, command_row_of(COMMAND_LEASE_KEEP_ALIVE), buf_slice(&payload)) == ST_OK;
-    if (fits)
-        request_new_write(q->node, NULL, COMMAND_LEASE_KEEP_ALIVE, buf_slice(&payload), INT64_MAX, on_logged, q);
+    fits = space_admit(q->node, command_row_of(COMMAND_LEASE_KEEP_ALIVE), buf_slice(&payload)) == ST_OK &&
+           request_new_write(q->node, NULL, COMMAND_LEASE_KEEP_ALIVE, buf_slice(&payload), INT64_MAX, on_logged, q);
     buf_fini(&payload);
     free(message.leases);
     return fits;

@@ -71,8 +71,7 @@ static void propose(struct node *n, const struct lease *lease, next_lease_fn nex
     } while (message.n_leases < ENDS_MAX && keys < END_KEYS_MAX && (lease = next_fn(l, leads, now_ns, left)));
     buf_commit(&payload,
                raftfs__state__lease_end__pack(&message, buf_reserve(&payload, raftfs__state__lease_end__get_packed_size(&message))));
-    n->lessor->ending++;
-    request_new_write(n, NULL, COMMAND_LEASE_END, buf_slice(&payload), INT64_MAX, on_ended, n);
+    n->lessor->ending += request_new_write(n, NULL, COMMAND_LEASE_END, buf_slice(&payload), INT64_MAX, on_ended, n) != NULL;
     buf_fini(&payload);
 }
 

@@ -18,6 +18,12 @@
 
 #define READ_RETRY_NS (500 * NS_PER_MS) /* as in etcd */
 
+#define PUT_BYTES_MAX (REQUEST_BYTES_CEILING + KV_CEILING_EXTRA_BYTES + STAGING_EXTRA_BYTES)
+_Static_assert(PUT_BYTES_MAX <= RECORD_BYTES_MAX, "the write gate must accept the largest put");
+_Static_assert(PUT_BYTES_MAX + COMMAND_HEADER_BYTES + COMMAND_BUDGET_BYTES + COMMAND_CEILING_BYTES + PRINCIPAL_BYTES_MAX <=
+                   COMMAND_BYTES_MAX,
+               "the largest put must fit into a command");
+
 static uint64_t apply_lag(const struct node *n)
 {
     struct raft_status st;
@@ -91,6 +97,8 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
     if (st != ST_OK)
         return st;
     r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);
+    if (!r)
+        return ST_REQUEST_TOO_LARGE;
     r->decoded = p->lasts ? p->request : NULL;
     r->operations = p->operations;
     n->requests->queued_operations += r->operations;

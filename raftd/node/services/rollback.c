@@ -7,6 +7,7 @@
 #include "proto/fields.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
+#include "proto/wire.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/clocks.h"
 #include "raftd/node/core/requests.h"
@@ -21,6 +22,7 @@
 
 #define SCAN_INTERVAL_NS NS_PER_S /* at most; a scan is skipped if no pending key has changed or expired */
 #define POLL_NS (5 * NS_PER_MS)   /* between ticks while a proposal is in flight */
+#define DELETE_KEY_FIELD 1        /* of a DeleteRangeRequest */
 
 /* ---- the transaction ---- */
 
@@ -128,6 +130,19 @@ static bool is_rejection(enum status st)
     return is_invalid || st == ST_STALE || st == ST_LEASE_NOT_FOUND || st == ST_NOT_A_RESTORE;
 }
 
+/* Moves on to the next attempt if the current one has failed for good. The next attempt reports why, unless the key was confirmed. */
+static bool next_attempt(struct due_rollback *d, enum status st)
+{
+    enum rollback_attempt last = st == ST_REQUEST_TOO_LARGE ? ROLLBACK_DELETE_LONG_KEY : ROLLBACK_DELETE_KEY;
+
+    if (!is_rejection(st) || d->attempt >= last)
+        return false;
+    if (d->attempt == ROLLBACK_RUN)
+        d->why = status_text(st);
+    d->attempt++;
+    return true;
+}
+
 static void on_done(void *arg, enum status st, struct slice answer)
 {
     struct node *n = arg;
@@ -136,11 +151,8 @@ static void on_done(void *arg, enum status st, struct slice answer)
 
     (void)answer;
     r->is_in_flight = false;
-    if (is_rejection(st) && d->attempt != ROLLBACK_DELETE_KEY) { /* reported by the next attempt, unless the key was confirmed */
-        d->why = d->attempt == ROLLBACK_RUN ? status_text(st) : NULL;
-        d->attempt = d->attempt == ROLLBACK_RUN ? ROLLBACK_DISCARD_CHUNKS : ROLLBACK_DELETE_KEY;
+    if (next_attempt(d, st))
         return;
-    }
     if (st == ST_OK)
         r->next_ns = n->now_ns;
     else if (!n->requests->stopping)
@@ -148,24 +160,31 @@ static void on_done(void *arg, enum status st, struct slice answer)
     buf_clear(&d->key);
 }
 
-static void propose(struct node *n, const struct due_rollback *d, enum command_kind kind, struct slice payload, struct slice author)
+/* Also fails if the disk is full, an alarm is on or a record is corrupt. A later scan then finds the key again. */
+static enum status propose(struct node *n, struct due_rollback *d, const struct proposal *p, struct slice author)
 {
-    const struct command_row *row = command_row_of(kind);
+    const struct command_row *row = command_row_of(p->kind);
     struct principal who = {.rollback_rev = d->rev, .rollback_author = author};
     bool runs = d->attempt == ROLLBACK_RUN;
+    const struct principal *as = runs && n->state.members.level >= LEVEL_0_4 ? &who : NULL;
+    enum status st = command_is_blocked(&n->state, row) ? ST_CORRUPT_CLUSTER : space_admit(n, row, p->payload);
     struct node_request *request;
 
-    /* Retry later if the disk is full, an alarm is on or a record is corrupt. */
-    if (space_admit(n, row, payload) != ST_OK || command_is_blocked(&n->state, row) ||
-        apply_foresee(n, &(struct proposal){.kind = kind, .payload = payload}) != ST_OK)
-        return;
+    if (st == ST_OK)
+        st = apply_foresee(n, p);
+    if (st != ST_OK)
+        return st;
+    request = request_new_write(n, as, p->kind, p->payload, INT64_MAX, on_done, n);
+    if (!request)
+        return ST_REQUEST_TOO_LARGE;
     if (runs || d->why)
         node_report_event(n,
                           &(struct node_event){.kind = runs ? NODE_ROLLBACK_STARTED : NODE_ROLLBACK_FAILED, .rev = d->rev, .why = d->why});
+    d->why = NULL;
     n->rollback->is_in_flight = true;
-    request = request_new_write(n, runs && n->state.members.level >= LEVEL_0_4 ? &who : NULL, kind, payload, INT64_MAX, on_done, n);
     if (runs)
-        index_limit_set_ceilings(n, &who, &(struct proposal){.kind = kind, .payload = payload}, request);
+        index_limit_set_ceilings(n, &who, p, request);
+    return ST_OK;
 }
 
 /* Encodes the current attempt. If the rollback cannot run, this moves on to deleting its key. */
@@ -175,6 +194,10 @@ static enum command_kind write_attempt(struct node *n, struct due_rollback *d, s
     struct stored_rollback stored = {0};
     enum status st;
 
+    if (d->attempt == ROLLBACK_DELETE_LONG_KEY) {
+        wire_bytes(ret_payload, DELETE_KEY_FIELD, buf_slice(&d->key));
+        return COMMAND_DELETE_RANGE;
+    }
     if (!rollback_parse(&n->state, directory, value, &n->arena, &stored)) {
         d->why = "the stored rollback transaction is invalid or was not written by raftctl";
     } else if (stored.chunks && d->attempt != ROLLBACK_DELETE_KEY) {
@@ -194,23 +217,32 @@ static enum command_kind write_attempt(struct node *n, struct due_rollback *d, s
     return COMMAND_TXN;
 }
 
-static void roll_back(struct node *n, struct due_rollback *d)
+/* Proposes the current attempt, unless the key has changed. */
+static enum status try_attempt(struct node *n, struct due_rollback *d)
 {
     struct buf payload = {0}, author = {0};
     struct slice directory;
     struct mvcc_kv kv;
     enum command_kind kind;
+    enum status st;
     int64_t seconds;
 
     if (!pending_parse(buf_slice(&d->key), &directory, &seconds) || mvcc_get(n->state.store, buf_slice(&d->key), 0, true, &kv) != ST_OK ||
         kv.mod_rev != d->rev)
-        return;
+        return ST_NOT_FOUND;
     buf_append_slice(&author, kv.author);
     kind = write_attempt(n, d, directory, kv.value, &payload);
     arena_reset(&n->arena);
-    propose(n, d, kind, buf_slice(&payload), buf_slice(&author));
+    st = propose(n, d, &(struct proposal){.kind = kind, .payload = buf_slice(&payload)}, buf_slice(&author));
     buf_fini(&payload);
     buf_fini(&author);
+    return st;
+}
+
+static void roll_back(struct node *n, struct due_rollback *d)
+{
+    while (next_attempt(d, try_attempt(n, d)))
+        ;
 }
 
 /* ---- scanning ---- */

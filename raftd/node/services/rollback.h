@@ -21,7 +21,12 @@
 struct node;
 
 /* What to propose for a key. A rejection leads to the next one. */
-enum rollback_attempt { ROLLBACK_RUN, ROLLBACK_DISCARD_CHUNKS, ROLLBACK_DELETE_KEY };
+enum rollback_attempt {
+    ROLLBACK_RUN,
+    ROLLBACK_DISCARD_CHUNKS,
+    ROLLBACK_DELETE_KEY,
+    ROLLBACK_DELETE_LONG_KEY, /* without a guard, if a command cannot hold the key twice; no rollback can run under such a key */
+};
 
 struct due_rollback {
     struct buf key;      /* empty: none is due */

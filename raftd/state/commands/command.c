@@ -10,6 +10,11 @@ static size_t header_bytes(unsigned level)
            (level >= COMMAND_CEILING_LEVEL ? COMMAND_CEILING_BYTES : 0);
 }
 
+size_t command_bytes(const struct command *header, size_t payload_len)
+{
+    return header_bytes(COMMAND_CEILING_LEVEL) + header->principal.len + payload_len;
+}
+
 struct raft_entry *command_new(const struct command *header, size_t payload_len)
 {
     struct raft_entry *e = raft_entry_new(RAFT_ENTRY_NORMAL, (uint32_t)(header_bytes(header->level) + header->principal.len + payload_len));

@@ -89,6 +89,8 @@ struct proposal {
     bool lasts;                             /* request stays valid until its client is answered: this member need not decode it again */
 };
 
+/* Returns the length of a command's entry, with space for the ceilings that it may still get. */
+size_t command_bytes(const struct command *header, size_t payload_len);
 /* A new entry, one reference, with room for the payload: the caller fills command_payload_room(e). The header's payload is not looked at. */
 struct raft_entry *command_new(const struct command *header, size_t payload_len);
 uint8_t *command_payload_room(struct raft_entry *e);
