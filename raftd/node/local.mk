@@ -51,7 +51,7 @@ libnode_a_SOURCES = \
 if HAVE_CMOCKA
 node_tests = test_live_size test_alone test_clocks test_compare test_fitness test_space_pressure test_kept_hashes test_lease_expiry test_cluster_version \
 	test_membership test_move test_node test_node_leader test_lost_writes test_read_ahead test_retention test_snapshot test_snapshot_trust \
-	test_rollback test_unreadable
+	test_rollback test_unreadable test_write_gate
 check_PROGRAMS += $(node_tests)
 TESTS += $(node_tests)
 one_node = tests/unit/one_node.c tests/unit/one_node.h tests/unit/check.h tests/unit/memory_disk.c tests/unit/memory_disk.h
@@ -95,6 +95,8 @@ test_snapshot_trust_SOURCES = tests/unit/test_snapshot_trust.c $(node_cluster)
 test_snapshot_trust_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_rollback_SOURCES = tests/unit/node/test_rollback.c $(one_node)
 test_rollback_LDADD = $(node_libs) $(CMOCKA_LIBS)
+test_write_gate_SOURCES = tests/unit/node/test_write_gate.c $(one_node)
+test_write_gate_LDADD = $(node_libs) $(CMOCKA_LIBS)
 test_unreadable_SOURCES = tests/unit/test_unreadable.c $(one_node)
 test_unreadable_LDADD = $(node_libs) $(CMOCKA_LIBS)
 endif

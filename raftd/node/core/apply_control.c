@@ -93,13 +93,18 @@ static bool checks_readability(const struct node *n)
     return n->state.members.conf.voter_count < HEALING_MEMBERS_MIN || mvcc_is_damaged(n->state.store);
 }
 
-/* Below cluster version 6 the apply has no budget, so this check is the only one of a command's effect. */
-bool apply_checks_proposal(const struct node *n, const struct command_row *row)
+/* The apply has a budget from cluster version 6 on, and the whole write gate from version 8 on. Until then, only the proposer checks. */
+static bool previews(const struct node *n, const struct command_row *row)
 {
-    return checks_readability(n) || (row && row->effect_fn && n->state.members.level < LEVEL_0_4);
+    return row && row->preview_fn && n->state.members.level < LEVEL_0_6;
 }
 
-enum status apply_foresee(struct node *n, const struct proposal *p)
+bool apply_checks_proposal(const struct node *n, const struct command_row *row)
+{
+    return checks_readability(n) || previews(n, row);
+}
+
+enum status apply_foresee(struct node *n, const struct principal *who, const struct proposal *p)
 {
     const struct command_row *row = command_row_of(p->kind);
     const ProtobufCMessage *request;
@@ -110,8 +115,10 @@ enum status apply_foresee(struct node *n, const struct proposal *p)
     if (!row->foresee_fn || !apply_checks_proposal(n, row))
         return ST_OK;
     request = proposal_decode(p, &n->arena);
-    if (request)
-        st = checks_readability(n) ? command_foresee(&n->state, row, request) : row->effect_fn(n->state.store, request);
+    if (request && checks_readability(n))
+        st = command_foresee(&n->state, row, request);
+    if (request && st == ST_OK && previews(n, row))
+        st = command_preview(&n->state, row, request, who, &n->arena);
     arena_reset(&n->arena);
     return st;
 }

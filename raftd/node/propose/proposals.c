@@ -93,7 +93,7 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
         return ST_TOO_MANY_REQUESTS;
     st = index_limit_check(n, who, p);
     if (st == ST_OK)
-        st = apply_foresee(n, p);
+        st = apply_foresee(n, who, p);
     if (st != ST_OK)
         return st;
     r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);

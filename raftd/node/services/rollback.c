@@ -171,7 +171,7 @@ static enum status propose(struct node *n, struct due_rollback *d, const struct 
     struct node_request *request;
 
     if (st == ST_OK)
-        st = apply_foresee(n, p);
+        st = apply_foresee(n, as, p);
     if (st != ST_OK)
         return st;
     request = request_new_write(n, as, p->kind, p->payload, INT64_MAX, on_done, n);

@@ -43,7 +43,7 @@ static enum status check_authority(const struct writer *x, const struct key_fami
         return rollback_check_write(s, x->who, x->level, w);
     if (!x->who->user.len || auth_authorize_admin(&s->auth, x->who) == ST_OK)
         return ST_OK;
-    if (reserved_needs_root(s, &w->span))
+    if (s->members.level >= LEVEL_0_4 && reserved_needs_root(s, &w->span))
         return ST_PERMISSION_DENIED;
     if (x->level < LEVEL_0_6)
         return ST_OK;
@@ -54,7 +54,7 @@ static enum status check_authority(const struct writer *x, const struct key_fami
 
 static enum status check_rules(const struct writer *x, const struct key_family *f, const struct kv_write *w)
 {
-    bool has_form = f && !w->is_delete && (!w->moved_key_len || x->level >= LEVEL_0_6);
+    bool has_form = f && !w->is_delete && (w->moved_key_len ? x->level >= LEVEL_0_6 : x->state->members.level >= LEVEL_0_4);
     enum status st = check_authority(x, f, w);
 
     if (st == ST_OK && has_form)

@@ -32,7 +32,7 @@ struct write_preview {
     struct chunk_table passed_leases; /* the caller frees it */
 };
 
-/* Checks size, authority and form by the rules of the newest cluster version, and charges nothing. `preview` is a struct write_preview. */
+/* Checks size, authority and form as if the rules of version 8 applied, and charges nothing. `preview` is a struct write_preview. */
 enum status write_gate_preview(void *preview, const struct kv_write *w) MUST_CHECK;
 
 #endif

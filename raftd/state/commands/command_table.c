@@ -8,11 +8,13 @@
 #include "proto/state.pb-c.h"
 #include "proto/view.h"
 #include "raftd/state/auth/reserved_writes.h"
+#include "raftd/state/auth/write_gate.h"
 #include "raftd/state/commands/auth_commands.h"
 #include "raftd/state/commands/cluster_commands.h"
 #include "raftd/state/commands/lease_commands.h"
 #include "raftd/state/kv/kv_commit.h"
 #include "raftd/state/kv/kv_move.h"
+#include "raftd/state/kv/kv_txn.h"
 #include "raftd/state/state.h"
 
 /* ---- keys ---- */
@@ -52,6 +54,13 @@ static enum status foresee_delete(struct mvcc *store, const ProtobufCMessage *re
     return kv_foresee_delete(store, (const Etcdserverpb__DeleteRangeRequest *)request);
 }
 
+static enum status preview_delete(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena)
+{
+    (void)h;
+    (void)arena;
+    return foresee_delete(store, request);
+}
+
 static void fetch_delete(struct kv_prefetch *f, const ProtobufCMessage *request)
 {
     kv_prefetch_delete(f, (const Etcdserverpb__DeleteRangeRequest *)request);
@@ -70,6 +79,14 @@ static void txn_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
 static enum status foresee_txn(struct mvcc *store, const ProtobufCMessage *request)
 {
     return kv_foresee_txn(store, (const Etcdserverpb__TxnRequest *)request);
+}
+
+static enum status preview_txn(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena)
+{
+    struct kv_path path;
+
+    (void)arena;
+    return kv_txn_evaluate(store, h, (const Etcdserverpb__TxnRequest *)request, &path);
 }
 
 static void fetch_txn(struct kv_prefetch *f, const ProtobufCMessage *request)
@@ -102,9 +119,9 @@ static enum status foresee_move(struct mvcc *store, const ProtobufCMessage *requ
     return kv_foresee_move(store, (const Raftfs__MoveRequest *)request);
 }
 
-static enum status foresee_move_txn(struct mvcc *store, const ProtobufCMessage *request)
+static enum status preview_move(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena)
 {
-    return kv_foresee_move_txn(store, (const Raftfs__MoveRequest *)request);
+    return kv_preview_move(store, h, (const Raftfs__MoveRequest *)request, arena);
 }
 
 static void fetch_move(struct kv_prefetch *f, const ProtobufCMessage *request)
@@ -141,6 +158,12 @@ static void commit_spans(const ProtobufCMessage *request, kv_span_fn fn, void *a
 static enum status foresee_commit(struct mvcc *store, const ProtobufCMessage *request)
 {
     return kv_foresee_commit(store, (const Raftfs__CommitRequest *)request);
+}
+
+static enum status preview_commit(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena)
+{
+    (void)arena;
+    return kv_preview_commit(store, h, (const Raftfs__CommitRequest *)request);
 }
 
 static void fetch_commit(struct kv_prefetch *f, const ProtobufCMessage *request)
@@ -201,7 +224,7 @@ static const struct command_row rows[] = {
                               .apply_fn = apply_delete,
                               .spans_fn = delete_spans,
                               .fetch_fn = fetch_delete,
-                              .effect_fn = foresee_delete,
+                              .preview_fn = preview_delete,
                               .foresee_fn = foresee_delete},
     [COMMAND_TXN] = {.name = "transaction",
                      .request = &etcdserverpb__txn_request__descriptor,
@@ -212,7 +235,7 @@ static const struct command_row rows[] = {
                      .spans_fn = txn_spans,
                      .fetch_fn = fetch_txn,
                      .operations_fn = txn_operations,
-                     .effect_fn = foresee_txn,
+                     .preview_fn = preview_txn,
                      .foresee_fn = foresee_txn},
     [COMMAND_MEMBER_PUBLISH] = {.name = "publish",
                                 .request = &raftfs__state__member__descriptor,
@@ -234,7 +257,7 @@ static const struct command_row rows[] = {
                       .spans_fn = move_spans,
                       .fetch_fn = fetch_move,
                       .operations_fn = move_operations,
-                      .effect_fn = foresee_move_txn,
+                      .preview_fn = preview_move,
                       .foresee_fn = foresee_move},
     [COMMAND_COMMIT] = {.name = "commit",
                         .since = LEVEL_0_3,
@@ -244,6 +267,7 @@ static const struct command_row rows[] = {
                         .apply_fn = apply_commit,
                         .spans_fn = commit_spans,
                         .fetch_fn = fetch_commit,
+                        .preview_fn = preview_commit,
                         .foresee_fn = foresee_commit},
     [COMMAND_LEASE_GRANT] = {.name = "lease grant",
                              .since = LEVEL_0_2,
@@ -359,6 +383,31 @@ enum status command_foresee(struct state *s, const struct command_row *row, cons
 
     row->spans_fn(request, foresee_counts, &f);
     return f.st;
+}
+
+/* Any other rejection, such as that of a missing lease, is left to the apply, because this member may lag behind. */
+static bool ends_proposal(enum status st)
+{
+    return st == ST_RECORD_TOO_LARGE || st == ST_MOVE_TOO_LARGE || st == ST_MOVE_OVERLAPS || st == ST_DUPLICATE_KEY ||
+           st == ST_RESERVED_KEY || st == ST_PERMISSION_DENIED || st == ST_NOT_A_RESTORE || kv_budget_is_exceeded(st) || st == ST_CORRUPT ||
+           st == ST_IO;
+}
+
+enum status command_preview(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
+                            const struct principal *who, struct arena *arena)
+{
+    struct write_preview preview = {.state = s, .who = who ? who : &(struct principal){0}};
+    const struct kv_header h = {.slice_keys = MOVE_SLICE_KEYS,
+                                .level = LEVEL_NOW,
+                                .is_preview = true,
+                                .budget = KV_BUDGET_FIXED,
+                                .leases = &s->leases,
+                                .write_fn = write_gate_preview,
+                                .write_arg = &preview};
+    enum status st = row->preview_fn(s->store, &h, request, arena);
+
+    chunk_table_fini(&preview.passed_leases);
+    return ends_proposal(st) ? st : ST_OK;
 }
 
 static void note_put(void *arg, enum key_use use, const struct mvcc_span *span, int64_t lease)

@@ -10,6 +10,7 @@
 #include "raftd/state/commands/command.h"
 #include "raftd/state/kv/kv_prefetch.h"
 
+struct principal;
 struct state;
 
 /* What an operator did, for the log of every member. The strings are valid until the arena is reset. */
@@ -72,8 +73,8 @@ struct command_row {
     unsigned (*operations_fn)(const ProtobufCMessage *request);
     /* Fills in the audit record. NULL: the command is not audited. */
     void (*describe_fn)(const ProtobufCMessage *request, struct audit_record *ret_record);
-    /* Checks the fixed limits of kv_budget.h, which foresee_fn does too. NULL: it has none. */
-    enum status (*effect_fn)(struct mvcc *store, const ProtobufCMessage *request);
+    /* Runs the checks of apply_fn, and changes nothing. NULL: the request is its whole effect. */
+    enum status (*preview_fn)(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena);
     /* Checks that the records it depends on are readable; fails with ST_CORRUPT or ST_IO. NULL: it depends on none. */
     enum status (*foresee_fn)(struct mvcc *store, const ProtobufCMessage *request);
 };
@@ -94,6 +95,13 @@ void command_fetch(struct kv_prefetch *f, struct arena *arena, const struct prop
 
 /* Checks that the records which applying depends on are readable. The row must have a foresee_fn. Fails with ST_CORRUPT or ST_IO. */
 enum status command_foresee(struct state *s, const struct command_row *row, const ProtobufCMessage *request) MUST_CHECK;
+
+/*
+ * Checks a command against the current store by the rules of the newest cluster version, for a cluster that does not apply them yet.
+ * Fails only by those rules, by a fixed limit of kv_budget.h, or with ST_CORRUPT or ST_IO. The row must have a preview_fn. `who` may be NULL.
+ */
+enum status command_preview(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
+                            const struct principal *who, struct arena *arena) MUST_CHECK;
 
 /* Returns whether the command grows the store. A malformed one counts as growing. */
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload);

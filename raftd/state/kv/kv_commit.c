@@ -340,7 +340,8 @@ static enum status stage_write(struct batch *b, struct slice key, const struct s
     enum status st = kv_check_write(b->header, &w);
     bool is_new;
 
-    if (st != ST_OK)
+    charge(b, WRITE_COST, key.len + w.value.len);
+    if (st != ST_OK || b->header->is_preview)
         return st;
     chunk_table_put(&b->commit->written, key, &is_new);
     if (!is_new)
@@ -349,7 +350,6 @@ static enum status stage_write(struct batch *b, struct slice key, const struct s
         st = mvcc_stage_update(b->store, key, *value);
     else
         mvcc_stage_delete(b->store, key);
-    charge(b, WRITE_COST, key.len + w.value.len);
     if (st == ST_OK && (mvcc_staged_bytes(b->store) > COMMIT_BYTES_MAX || b->commit->written.count > COMMIT_KEYS_MAX))
         st = ST_REQUEST_TOO_LARGE;
     return st == ST_OK && !b->request->discard ? kv_budget_stage(&b->commit->budget, b->store, key.len) : st;
@@ -435,6 +435,26 @@ static enum status stage_batch(struct batch *b)
     return st;
 }
 
+static struct kv_commit *commit_new(const struct kv_header *h)
+{
+    struct kv_commit *c = mem_zero(sizeof *c);
+
+    arena_init(&c->arena);
+    c->budget = h->budget;
+    return c;
+}
+
+enum status kv_preview_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r)
+{
+    struct kv_commit *c = commit_new(h);
+    enum status st = kv_check_commit(r);
+
+    for (unsigned i = 0; st == ST_OK && !c->is_staged && i < KV_PREVIEW_BATCHES; i++)
+        st = stage_batch(&(struct batch){.store = store, .header = h, .request = r, .commit = c, .keys_left = h->slice_keys});
+    kv_commit_free(c);
+    return st;
+}
+
 enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r, struct kv_commit **commit,
                             struct buf *out)
 {
@@ -442,9 +462,7 @@ enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const
     enum status st = ST_OK;
 
     if (!b.commit) {
-        b.commit = *commit = mem_zero(sizeof *b.commit);
-        arena_init(&b.commit->arena);
-        b.commit->budget = h->budget;
+        b.commit = *commit = commit_new(h);
         st = kv_check_commit(r);
     }
     if (st == ST_OK)
