@@ -39,6 +39,7 @@ pytest_files = \
 	tests/cluster/publish/test_publish_cost.py \
 	tests/cluster/publish/test_publish_large.py \
 	tests/cluster/api/test_large_effects.py \
+	tests/cluster/api/test_largest_records.py \
 	tests/cluster/publish/test_publish_message.py \
 	tests/cluster/publish/test_publish_source.py \
 	tests/cluster/auth/test_reserved_keys.py \

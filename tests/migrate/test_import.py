@@ -191,7 +191,7 @@ UNSUPPORTED_FILES = {
     "the snapshot is from etcd 3.8": lambda: bolt.snapshot(meta=[(b"storageVersion", b"3.8.0")]),
     'the name of user "u': lambda: bolt.snapshot(authUsers=[bolt.user(b"u" * 2000)]),
     "the users and roles exceed raftd's limit": lambda: bolt.snapshot(authRoles=[bolt.role(b"r", (0, A * (2 << 20), b""))]),
-    "revision 2 has a key and value of": lambda: bolt.snapshot(key=[put(2, A, bytes(15 << 20))]),
+    "revision 2 has a key and value of": lambda: bolt.snapshot(key=[put(2, A, bytes((15 << 20) + (128 << 10)))]),
 }
 
 

@@ -141,6 +141,12 @@ static enum status convert(struct converter *c, struct mvcc_position at, bool is
         return ST_OK;
     if (!kv.key.len || at.main < FIRST_REVISION || (!is_deletion && !put_is_valid(m, at.main)))
         return reject(at, "has an invalid key, revision or version", ret_error);
+    if (m->key.len + m->value.len > RECORD_BYTES_MAX)
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "revision %" PRId64
+            " has a key and value of %zu bytes, above raftd's limit of %u; delete the key in etcd, compact, and save a new snapshot",
+            at.main, m->key.len + m->value.len, RECORD_BYTES_MAX);
     st = at.main > h->compact_revision ? check_no_gap(c, at, ret_error) : ST_OK;
     if (st != ST_OK)
         return st;
@@ -169,12 +175,6 @@ static enum status on_change(void *arg, struct slice revision, struct slice valu
 
     if (!etcd_revision_decode(revision, &at, &is_deletion))
         return reject(c->last, "is followed by a malformed revision number", ret_error);
-    if (value.len > REQUEST_BYTES_CEILING)
-        return error_set(
-            ret_error, ST_BAD_ARGUMENT,
-            "revision %" PRId64
-            " has a key and value of %zu bytes, above raftd's limit of %u; delete the key in etcd, compact, and save a new snapshot",
-            at.main, value.len, REQUEST_BYTES_CEILING);
     message = mvccpb__key_value__unpack(&c->arena.allocator, value.len, value.data);
     st = message ? convert(c, at, is_deletion, message, ret_error) : reject(at, "is malformed", ret_error);
     arena_reset(&c->arena);
