@@ -202,6 +202,8 @@ int tear_down(void **state)
     unlink(command);
     snprintf(command, sizeof command, "%s/0000000000000001.keys", dir);
     unlink(command);
+    snprintf(command, sizeof command, "%s/0000000000000001.pieces", dir);
+    unlink(command);
     return rmdir(dir);
 }
 

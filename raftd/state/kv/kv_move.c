@@ -281,17 +281,18 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
 {
     struct put_batch *p = arg;
     size_t begin = prefix_of(p->from, p->which).len;
-    struct kv_write w = {.value = kv->value, .lease = kv->lease, .moved_key_len = kv->key.len};
+    struct kv_write w = {.lease = kv->lease, .moved_key_len = kv->key.len};
 
     buf_clear(&p->key);
     buf_append_slice(&p->key, prefix_of(p->to, p->which));
     buf_append(&p->key, kv->key.data + begin, kv->key.len - begin);
-    if (p->which >= OWN_ATTRIBUTES) {
-        buf_clear(&p->value);
-        if (!move_attributes(p, kv))
-            return true;
-        w.value = buf_slice(&p->value);
-    }
+    /* The write gate may read other records, which invalidates the slices of `kv`. */
+    buf_clear(&p->value);
+    if (p->which < OWN_ATTRIBUTES)
+        buf_append_slice(&p->value, kv->value);
+    else if (!move_attributes(p, kv))
+        return true;
+    w.value = buf_slice(&p->value);
     w.span = (struct mvcc_span){.from = buf_slice(&p->key), .point = true};
     p->status = kv_check_write(p->header, &w);
     if (p->status != ST_OK || p->header->is_preview)

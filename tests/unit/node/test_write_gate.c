@@ -4,6 +4,7 @@
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "proto/wire.h"
+#include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "tests/unit/one_node.h"
 
@@ -235,6 +236,23 @@ static void a_move_needs_the_right_to_the_lease_of_each_key(void **state)
     close_node();
 }
 
+/* The check of the lease reads its lock, and both records come from a segment. */
+static void a_moved_key_on_the_lease_of_a_lock_keeps_its_value(void **state)
+{
+    struct mvcc_kv kv;
+
+    begin(state);
+    grant("alice");
+    assert_int_equal(put("alice", TEXT("\0lock:/app/l\0f000000000000000700000000000000000000000000000000"), TEXT("x0-9"), LEASE), ST_OK);
+    assert_int_equal(put("alice", TEXT("/app/a"), TEXT("content"), LEASE), ST_OK);
+    node->disk->checkpoint.is_requested = true;
+    assert_true(storage_seal_now(node));
+    assert_int_equal(move("alice", TEXT("/app/a"), TEXT("/app/c")), ST_OK);
+    assert_int_equal(mvcc_get(store, TEXT("/app/c"), 0, true, &kv), ST_OK);
+    assert_true(slice_is(kv.value, "content"));
+    close_node();
+}
+
 /* ---- rollbacks ---- */
 
 /* Runs `txn` as alice, together with a pending key for /app/. */
@@ -345,6 +363,7 @@ int main(void)
         AT_BOTH_VERSIONS(a_patch_does_not_meet_a_value_that_its_command_replaced),
         AT_BOTH_VERSIONS(a_move_keeps_the_attributes_of_the_name_without_the_nul),
         AT_BOTH_VERSIONS(a_move_needs_the_right_to_the_lease_of_each_key),
+        AT_BOTH_VERSIONS(a_moved_key_on_the_lease_of_a_lock_keeps_its_value),
         AT_BOTH_VERSIONS(a_removed_user_does_not_revive_a_deleted_key),
         AT_BOTH_VERSIONS(a_removed_user_does_not_revive_a_deleted_key_from_a_chunk),
         AT_BOTH_VERSIONS(a_removed_user_does_not_restore_the_mode_of_a_rewritten_file),
