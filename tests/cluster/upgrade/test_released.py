@@ -115,6 +115,28 @@ def test_one_released_member_of_three_recovers_alone(raftd, tmp_path):
             content.check([node])
 
 
+def test_a_cluster_that_release_0_5_has_stopped_recovers_by_upgrading(raftd, tmp_path):
+    """That release aborts on the move of /app/x to a name with a leading NUL, which all three logs contain."""
+    nodes = unpack(releases.DIRECTORY / "f649e04" / "stopped.tar.xz", raftd, tmp_path)
+    with contextlib.ExitStack() as running:
+        for node in nodes:
+            running.callback(node.close)
+        for value in b"11", b"12":
+            for node in nodes:
+                node.start(wait=False)
+            for node in nodes:
+                node.wait_ready()
+            servers.wait_version_raised(nodes, servers.LEVEL)
+            content = releases.Content.of(nodes[0])
+            (file,) = content.keys.keys() & {b"/app/x/file", b"/app/\0x/file"}
+            assert (int(kv.get(nodes[1], b"/app/limit")), int(kv.get(nodes[1], file))) == (int(value) - 1, 1)
+            kv.put(nodes[2], b"/app/limit", value)
+            content.put(b"/app/limit", value)
+            content.check(nodes)
+            for node in nodes:
+                node.kill9()
+
+
 def log_in(node, user, password=None):
     """Returns the metadata for calls as that user."""
     response = node.call(AUTH + "Authenticate", field(1, user) + field(2, password or f"{user}-password"))
