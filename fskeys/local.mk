@@ -15,5 +15,6 @@ libfskeys_a_SOURCES = \
 	fskeys/quorum_check.c fskeys/quorum_check.h \
 	fskeys/ranges.c fskeys/ranges.h \
 	fskeys/request.c fskeys/request.h \
+	fskeys/reserved_ranges.c fskeys/reserved_ranges.h \
 	fskeys/view.c fskeys/view.h \
 	fskeys/wait_queue.c fskeys/wait_queue.h

@@ -42,6 +42,7 @@ pytest_files = \
 	tests/cluster/api/test_largest_records.py \
 	tests/cluster/publish/test_publish_message.py \
 	tests/cluster/publish/test_publish_source.py \
+	tests/cluster/publish/test_twin_names.py \
 	tests/cluster/auth/test_reserved_keys.py \
 	tests/cluster/auth/test_reserved_users.py \
 	tests/cluster/auth/test_large_leases.py \

@@ -45,6 +45,17 @@ static void on_lock_key(void *arg, Mvccpb__KeyValue *kv)
         key_list_add(arg, kv);
 }
 
+/* The prefix of a file's lock keys also covers the files whose keys continue with a NUL. */
+static void drop_other_files(struct key_list *keys, size_t first, struct slice file)
+{
+    size_t kept = first;
+
+    for (size_t i = first; i < keys->count; i++)
+        if (slice_equal(locked_file_of(slice_of_field(keys->list[i]->key)), file))
+            keys->list[kept++] = keys->list[i];
+    keys->count = kept;
+}
+
 /* Builds the prefix of the lock keys of a file, or of all files below a directory. */
 static void lock_prefix(struct slice key, bool is_dir, struct buf *ret_prefix)
 {
@@ -57,6 +68,7 @@ static void lock_prefix(struct slice key, bool is_dir, struct buf *ret_prefix)
 
 static enum status scan_locks(struct lock_reader *l, struct slice key, bool is_dir, struct error *ret_error)
 {
+    size_t first = l->keys.count;
     struct buf prefix = {0};
     enum status st;
 
@@ -64,6 +76,8 @@ static enum status scan_locks(struct lock_reader *l, struct slice key, bool is_d
     st = store_view_scan(&l->view,
                          &(struct store_scan){.prefix = buf_slice(&prefix), .needs_values = true, .key_fn = on_lock_key, .arg = &l->keys},
                          ret_error);
+    if (!is_dir)
+        drop_other_files(&l->keys, first, key);
     buf_fini(&prefix);
     return st;
 }
@@ -81,9 +95,13 @@ static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *fi
                   &(struct range_args){.key = buf_slice(&prefix), .end = buf_slice(&end), .rev = l->view.rev, .authors = true});
     }
     st = rpc_call(l->view.client, RPC_TXN, buf_slice(&request), &l->view.arena, &r, ret_error);
-    for (size_t i = 0; st == ST_OK && i < count; i++)
+    for (size_t i = 0; st == ST_OK && i < count; i++) {
+        size_t first = l->keys.count;
+
         for (size_t k = 0; txn_answer(r, i) && k < txn_answer(r, i)->n_kvs; k++)
             on_lock_key(&l->keys, txn_answer(r, i)->kvs[k]);
+        drop_other_files(&l->keys, first, slice_of_field(files[i]->key));
+    }
     buf_fini(&request);
     buf_fini(&prefix);
     buf_fini(&end);
@@ -108,6 +126,11 @@ static enum status read_each_file(struct lock_reader *l, struct slice prefix, st
 static struct slice queue_of(const Mvccpb__KeyValue *kv)
 {
     return slice_of(kv->key.data, kv->key.len - LOCK_NAME_BYTES);
+}
+
+static int compare_queues(const void *a, const void *b)
+{
+    return slice_compare(queue_of(*(Mvccpb__KeyValue *const *)a), queue_of(*(Mvccpb__KeyValue *const *)b));
 }
 
 static void add_entry(struct lock_reader *l, const Mvccpb__KeyValue *kv, const struct wait_queue *queue, const struct wait_queue_entry *p)
@@ -178,6 +201,8 @@ static enum status read_locks(struct lock_reader *l, const char *path, bool take
         st = scan_locks(l, e.key.len > 1 ? e.key : slice_of(NULL, 0), e.kind == ENTRY_DIR, ret_error);
     if (st == ST_PERMISSION_DENIED && e.kind == ENTRY_DIR)
         st = read_each_file(l, e.key, ret_error);
+    if (l->keys.count) /* in key order, the queue of another file can lie inside a queue */
+        qsort(l->keys.list, l->keys.count, sizeof(Mvccpb__KeyValue *), compare_queues);
     for (size_t first = 0, end = 0; st == ST_OK && first < l->keys.count; first = end) {
         while (end < l->keys.count && slice_equal(queue_of(l->keys.list[end]), queue_of(l->keys.list[first])))
             end++;

@@ -11,6 +11,7 @@
 #include "ctl/admin/runner.h"
 #include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
+#include "fskeys/reserved_ranges.h"
 
 #define READ_BYTES 65536u
 #define NO_END slice_of(NULL, 0)
@@ -197,6 +198,16 @@ static void delete_prefix(struct change *ch, struct slice prefix)
     buf_fini(&end);
 }
 
+static void delete_attributes_below(struct change *ch, struct slice prefix)
+{
+    struct attribute_ranges below;
+
+    attribute_ranges_init(&below, prefix);
+    for (unsigned i = 0; i < below.count; i++)
+        txn_delete(&ch->txn, TXN_THEN, buf_slice(&below.from[i]), buf_slice(&below.end[i]));
+    attribute_ranges_fini(&below);
+}
+
 /* Requires that the directory has no key but its marker. */
 static enum status require_empty(struct change *ch, struct slice prefix, bool has_value, struct error *ret_error)
 {
@@ -231,8 +242,7 @@ static enum status delete_directory(struct change *ch, struct slice prefix, stru
     if (value)
         delete_file(ch, name);
     delete_prefix(ch, prefix);
-    attributes_below(prefix, &key);
-    delete_prefix(ch, buf_slice(&key));
+    delete_attributes_below(ch, prefix);
     attributes_key(true, prefix, &key);
     txn_delete(&ch->txn, TXN_THEN, buf_slice(&key), NO_END);
     attributes_stamp_key(prefix, &key);

@@ -65,7 +65,7 @@ struct publisher {
     const struct publish_conf *conf;
     struct client *client;
     struct buf prefix; /* of the directory in the store */
-    struct slice top;  /* highest parent that is checked for unconfirmed publications */
+    struct pending_check pending;
     struct source source;
     struct delete_guard guard;
     struct tree tree;
@@ -109,7 +109,7 @@ static enum status prepare_rollback(struct publisher *p, struct key_set *current
 {
     enum status st = p->conf->confirm_ns ? rollback_check_supported(p->client, current, ret_error) : ST_OK;
 
-    rollback_add_conditions(ch, p->top);
+    rollback_add_conditions(ch, &p->pending);
     ch->confirm_seconds = confirm_seconds(p->conf);
     return st == ST_OK && ch->confirm_seconds ? undo_build_rollback(d, current, p->client, ch, ret_error) : st;
 }
@@ -121,7 +121,7 @@ static enum status conclude(struct publisher *p, struct error *ret_error)
     enum status st = p->conf->waits && !p->conf->is_dry_run ? rollout_conclude(&p->rollout, ret_error) : ST_OK;
 
     if (p->rollout.rollback_rev && p->conf->confirm_ns)
-        (void)!rollback_check_none_pending(p->client, buf_slice(&p->prefix), false, &p->top, &ignored);
+        (void)!rollback_check_none_pending(p->client, buf_slice(&p->prefix), false, &p->pending, &ignored);
     return st;
 }
 
@@ -149,7 +149,7 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
     const struct rollout_change change = {d->summary.count ? ch : NULL, current, d->summary.count, note_of(p).message};
     bool is_ready = true;
     /* Even if there is no difference: the files may be about to be rolled back. */
-    enum status st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), ch->is_dry_run, &p->top, ret_error);
+    enum status st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), ch->is_dry_run, &p->pending, ret_error);
 
     if (st == ST_OK && change.count && !p->has_checked_signatures) {
         st = signing_warn(ch, conf->key != NULL, p->client, ret_error);

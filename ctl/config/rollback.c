@@ -6,6 +6,7 @@
 #include "ctl/client/staged_commit.h"
 #include "ctl/config/pending_state.h"
 #include "ctl/tree/path.h"
+#include "fskeys/reserved_ranges.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "raftd/state/members/cluster_version.h"
@@ -137,7 +138,7 @@ static enum status check_pending(struct client *c, Mvccpb__KeyValue *pending, bo
     return reject_pending(prefix, pending->mod_revision, state, ret_error);
 }
 
-enum status rollback_check_none_pending(struct client *c, struct slice prefix, bool is_dry_run, struct slice *ret_top,
+enum status rollback_check_none_pending(struct client *c, struct slice prefix, bool is_dry_run, struct pending_check *ret_check,
                                         struct error *ret_error)
 {
     struct key_set k;
@@ -146,23 +147,26 @@ enum status rollback_check_none_pending(struct client *c, struct slice prefix, b
     key_set_init(&k);
     st = rollback_read_pending(c, prefix, &k, ret_error);
     if (st == ST_OK)
-        st = read_parents(c, prefix, &k, ret_top, ret_error);
+        st = read_parents(c, prefix, &k, &ret_check->top, ret_error);
     for (size_t i = 0; st == ST_OK && i < k.count; i++)
-        st = check_pending(c, k.list[i], is_dry_run, ret_error);
+        if (pending_key_concerns(key_of(k.list[i]), prefix))
+            st = check_pending(c, k.list[i], is_dry_run, ret_error);
+    ret_check->rev = k.rev;
     key_set_fini(&k);
     return st;
 }
 
-void rollback_add_conditions(struct changes *ch, struct slice top)
+/* The range of a parent can hold keys that do not concern the directory, so the condition only excludes new keys there. */
+void rollback_add_conditions(struct changes *ch, const struct pending_check *check)
 {
     struct buf from = {0}, end = {0};
 
     pending_range(ch->directory, &from, &end);
     step_list_if_rev(&ch->head, buf_slice(&from), buf_slice(&end), 0);
-    for (struct slice prefix = ch->directory; prefix.len > top.len;) {
+    for (struct slice prefix = ch->directory; prefix.len > check->top.len;) {
         prefix = parent_prefix(prefix);
         pending_range_of_one(prefix, &from, &end);
-        step_list_if_rev(&ch->head, buf_slice(&from), buf_slice(&end), 0);
+        step_list_if_unchanged(&ch->head, buf_slice(&from), buf_slice(&end), check->rev, 0);
     }
     buf_fini(&from);
     buf_fini(&end);

@@ -12,16 +12,21 @@
 enum status rollback_check_supported(struct client *c, const struct key_set *current, struct error *ret_error) MUST_CHECK;
 /* Reads the rollback keys of this directory and those below it. */
 enum status rollback_read_pending(struct client *c, struct slice prefix, struct key_set *k, struct error *ret_error) MUST_CHECK;
+
+struct pending_check {
+    struct slice top; /* the highest directory that the user may read; it points into the prefix */
+    int64_t rev;      /* at which the rollback keys were read */
+};
+
 /*
- * Fails with ST_BUSY if a publication is unconfirmed in this directory, below it or above it. *ret_top points into prefix and is the
- * highest directory that the user may read. A publication that was completely reverted or overwritten does not count: its rollback is
- * deleted, unless is_dry_run.
+ * Fails with ST_BUSY if a publication is unconfirmed in this directory, below it or above it. A publication that was completely reverted
+ * or overwritten does not count: its rollback is deleted, unless is_dry_run.
  */
-enum status rollback_check_none_pending(struct client *c, struct slice prefix, bool is_dry_run, struct slice *ret_top,
+enum status rollback_check_none_pending(struct client *c, struct slice prefix, bool is_dry_run, struct pending_check *ret_check,
                                         struct error *ret_error) MUST_CHECK;
 
-/* Adds conditions that repeat that check at commit time: one for the directory, and one for each parent up to top. */
-void rollback_add_conditions(struct changes *ch, struct slice top);
+/* Adds conditions that repeat that check at commit time: one for the directory, and one for each parent up to check->top. */
+void rollback_add_conditions(struct changes *ch, const struct pending_check *check);
 /* Deletes rollback keys, unless one has changed; then *ret_rev is 0. `prefix` is at or above their directories. */
 enum status rollback_cancel(struct client *c, struct slice prefix, Mvccpb__KeyValue *const *pending, size_t count, bool is_dry_run,
                             int64_t *ret_rev, struct error *ret_error) MUST_CHECK;

@@ -9,13 +9,20 @@
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/path_history.h"
+#include "fskeys/reserved_ranges.h"
 #include "proto/pending.h"
+
+struct history_reader {
+    struct rollback_history *history;
+    struct slice prefix;
+};
 
 static void on_event(void *arg, const Mvccpb__Event *e)
 {
-    struct rollback_history *t = arg;
+    const struct history_reader *r = arg;
+    struct rollback_history *t = r->history;
 
-    if (e->type != MVCCPB__EVENT__EVENT_TYPE__DELETE || e->kv->author)
+    if (e->type != MVCCPB__EVENT__EVENT_TYPE__DELETE || e->kv->author || !pending_key_concerns(slice_of_field(e->kv->key), r->prefix))
         return;
     t->revs = mem_grow(t->revs, &t->cap, t->count + 1, sizeof *t->revs);
     t->revs[t->count++] = e->kv->mod_revision;
@@ -47,7 +54,7 @@ enum status rollback_history_read(struct rollback_history *t, struct client *c, 
                                                   .first_rev = first_rev,
                                                   .last_rev = last_rev,
                                                   .event_fn = on_event,
-                                                  .arg = t},
+                                                  .arg = &(struct history_reader){t, buf_slice(&prefix)}},
                           c, ret_error);
         if (st == ST_PERMISSION_DENIED || st == ST_COMPACTED) /* not readable by this user, or no history is left */
             st = ST_OK;

@@ -7,6 +7,7 @@
 #include "ctl/client/rpc.h"
 #include "ctl/tree/path.h"
 #include "fskeys/request.h"
+#include "proto/reserved.h"
 
 static int compare_hosts(const void *a, const void *b)
 {
@@ -50,13 +51,31 @@ static void list_hosts(struct fleet *f)
     }
 }
 
-static enum status read_reports(struct fleet *f, struct client *c, struct slice prefix, bool is_exact, struct error *ret_error)
+/* A report key has two slashes before the host, and so has the prefix of a subdirectory with the empty name. Their ranges overlap. */
+static void drop_other_directories(struct key_set *reports, size_t first, struct slice prefix, bool is_exact)
 {
+    struct buf directory = {0};
+    size_t kept = first;
+
+    for (size_t i = first; i < reports->count; i++)
+        if (!family_parse(&key_families[FAMILY_REPORTS], key_of(reports->list[i]), &directory) ||
+            (is_exact ? slice_equal : slice_has_prefix)(buf_slice(&directory), prefix))
+            reports->list[kept++] = reports->list[i];
+    reports->count = kept;
+    buf_fini(&directory);
+}
+
+static enum status read_reports(struct fleet *f, struct client *c, struct slice prefix, enum fleet_scope scope, struct error *ret_error)
+{
+    bool is_exact = scope == FLEET_EXACT;
+    size_t first = f->reports.count;
     struct buf begin = {0};
     enum status st;
 
     report_key(prefix, slice_of(NULL, 0), &begin);
     st = listing_read_prefix(&f->reports, c, slice_of(buf_text(&begin), buf_len(&begin) - !is_exact), ret_error);
+    if (scope != FLEET_RANGE)
+        drop_other_directories(&f->reports, first, prefix, is_exact);
     buf_fini(&begin);
     return st;
 }
@@ -68,10 +87,10 @@ enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, e
     *f = (struct fleet){0};
     key_set_init(&f->reports);
     f->reports.expects_small_values = true;
-    st = read_reports(f, c, prefix, scope == FLEET_EXACT, ret_error);
+    st = read_reports(f, c, prefix, scope, ret_error);
     while (st == ST_OK && scope == FLEET_ALL && prefix.len > 1) {
         prefix = parent_prefix(prefix);
-        st = read_reports(f, c, prefix, true, ret_error);
+        st = read_reports(f, c, prefix, FLEET_EXACT, ret_error);
         f->has_hidden_parents |= st == ST_PERMISSION_DENIED;
         st = st == ST_PERMISSION_DENIED ? ST_OK : st;
     }

@@ -15,6 +15,7 @@ enum fleet_scope {
     FLEET_EXACT,
     FLEET_BELOW, /* with the hosts of its subdirectories */
     FLEET_ALL,   /* also with those of its parents, as far as the user may read their reports */
+    FLEET_RANGE, /* all whose report keys start with ROLLOUT_KEY_BEGIN and the prefix, as in a permission */
 };
 
 struct fleet {

@@ -134,7 +134,7 @@ static void examine(struct survey *s, const struct host *hosts, size_t count, en
 static enum status read_findings(struct survey *s, struct client *c, struct slice scope, struct error *ret_error)
 {
     struct fleet f;
-    enum status st = fleet_read(&f, c, slice_behind(scope, strlen(ROLLOUT_KEY_BEGIN)), FLEET_BELOW, ret_error);
+    enum status st = fleet_read(&f, c, slice_behind(scope, strlen(ROLLOUT_KEY_BEGIN)), FLEET_RANGE, ret_error);
 
     for (size_t first = 0, end = 0; st == ST_OK && first < f.count; first = end) {
         while (end < f.count && slice_equal(f.hosts[end].prefix, f.hosts[first].prefix))

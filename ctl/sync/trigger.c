@@ -5,9 +5,10 @@
 #include "ctl/tree/path.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
+#include "fskeys/reserved_ranges.h"
 #include "proto/attributes.h"
 
-#define WATCH_COUNT 3 /* the files, their attributes, and the attributes of the directory itself */
+#define WATCH_COUNT 2 /* the files, and the attributes of the directory itself */
 #define WAIT_STEP_MS 100
 
 void trigger_cancel(struct trigger *t)
@@ -83,16 +84,35 @@ static void on_end(void *arg, enum status st, struct slice message, struct slice
     t->status = st == ST_OK ? ST_UNREACHABLE : st;
 }
 
+static void watch_range(struct trigger *t, struct slice from, struct slice end)
+{
+    struct buf request = {0};
+
+    request_watch(&request, from, end, 0, false);
+    grpc_stream_send(t->stream, buf_slice(&request));
+    buf_fini(&request);
+}
+
 static void send_watch(struct trigger *t, struct slice key, bool is_prefix)
 {
-    struct buf request = {0}, end = {0};
+    struct buf end = {0};
 
     if (is_prefix)
         ns_prefix_end(key, &end);
-    request_watch(&request, key, buf_slice(&end), 0, false);
-    grpc_stream_send(t->stream, buf_slice(&request));
-    buf_fini(&request);
+    watch_range(t, key, buf_slice(&end));
     buf_fini(&end);
+}
+
+/* Returns the number of watches. */
+static unsigned watch_attributes_below(struct trigger *t, struct slice prefix)
+{
+    struct attribute_ranges below;
+
+    attribute_ranges_init(&below, prefix);
+    for (unsigned i = 0; i < below.count; i++)
+        watch_range(t, buf_slice(&below.from[i]), buf_slice(&below.end[i]));
+    attribute_ranges_fini(&below);
+    return below.count;
 }
 
 static void await_created(struct trigger *t, struct client *c, unsigned count)
@@ -120,8 +140,7 @@ static void open_watches(struct trigger *t, struct client *c, struct slice prefi
     t->status = ST_OK;
     t->stream = grpc_stream_open(c->channel, PATH_WATCH, true, on_message, on_end, t);
     send_watch(t, prefix, true);
-    attributes_below(prefix, &key);
-    send_watch(t, buf_slice(&key), true);
+    count += watch_attributes_below(t, prefix);
     attributes_key(true, prefix, &key);
     send_watch(t, buf_slice(&key), false);
     if (extra_key.len)

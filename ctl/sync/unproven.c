@@ -4,6 +4,7 @@
 #include "common/clock.h"
 #include "ctl/rollout/plan_store.h"
 #include "ctl/tree/path.h"
+#include "fskeys/reserved_ranges.h"
 #include "proto/attributes.h"
 #include "proto/pending.h"
 
@@ -94,7 +95,7 @@ static enum status read_pending(struct unproven *u, struct client *c, struct sli
         struct slice directory;
         int64_t seconds;
         if (!pending_parse(key_of(kv), &directory, &seconds) || (u->marker.rev && u->marker.rev < kv->mod_revision) ||
-            !has_key_of(l, kv->mod_revision, true))
+            !pending_key_concerns(key_of(kv), prefix) || !has_key_of(l, kv->mod_revision, true))
             continue;
         buf_clear(&u->marker.key);
         buf_append_slice(&u->marker.key, key_of(kv));

@@ -7,7 +7,6 @@
 #include "common/mem.h"
 #include "ctl/client/staged_commit.h"
 #include "ctl/client/txn_batch.h"
-#include "fskeys/ns.h"
 #include "proto/attributes.h"
 #include "proto/pending.h"
 
@@ -31,15 +30,10 @@ void changes_fini(struct changes *ch)
     step_list_fini(&ch->rollback);
 }
 
-void changes_require_unchanged(struct changes *ch, const struct key_set *base, struct slice prefix)
+void changes_require_unchanged(struct changes *ch, const struct key_set *base, struct slice from, struct slice end)
 {
-    struct buf end = {0};
-
     ch->base = base;
-    ns_prefix_end(prefix, &end);
-    step_list_if_unchanged(&ch->head, prefix, buf_slice(&end), base->rev,
-                           key_set_lower_bound(base, buf_slice(&end)) - key_set_lower_bound(base, prefix));
-    buf_fini(&end);
+    step_list_if_unchanged(&ch->head, from, end, base->rev, key_set_lower_bound(base, end) - key_set_lower_bound(base, from));
 }
 
 /* ---- as a transaction ---- */

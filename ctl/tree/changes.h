@@ -24,8 +24,8 @@ struct changes {
 void changes_init(struct changes *ch, struct slice directory, bool is_dry_run);
 void changes_fini(struct changes *ch);
 
-/* Requires that the keys with this prefix are still those in `base`, which is sorted and the same in all calls. */
-void changes_require_unchanged(struct changes *ch, const struct key_set *base, struct slice prefix);
+/* Requires that the keys in [from, end) are still those in `base`, which is sorted and the same in all calls. */
+void changes_require_unchanged(struct changes *ch, const struct key_set *base, struct slice from, struct slice end);
 
 /*
  * Commits the changes; call it once. Blocks. *ret_rev is the new revision, the current one after a dry run, or 0 if a required condition

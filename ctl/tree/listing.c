@@ -5,6 +5,7 @@
 
 #include "common/mem.h"
 #include "fskeys/ns.h"
+#include "fskeys/reserved_ranges.h"
 #include "proto/attributes.h"
 
 enum status listing_read_prefix(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
@@ -20,6 +21,7 @@ enum status listing_read_prefix(struct key_set *k, struct client *c, struct slic
 
 static enum status read_attributes(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
 {
+    struct attribute_ranges below;
     struct buf key = {0};
     enum status st;
 
@@ -28,9 +30,10 @@ static enum status read_attributes(struct key_set *k, struct client *c, struct s
     attributes_stamp_key(prefix, &key);
     if (st == ST_OK)
         st = key_set_read(k, c, buf_slice(&key), slice_of(NULL, 0), ret_error);
-    attributes_below(prefix, &key);
-    if (st == ST_OK)
-        st = listing_read_prefix(k, c, buf_slice(&key), ret_error);
+    attribute_ranges_init(&below, prefix);
+    for (unsigned i = 0; st == ST_OK && i < below.count; i++)
+        st = key_set_read(k, c, buf_slice(&below.from[i]), buf_slice(&below.end[i]), ret_error);
+    attribute_ranges_fini(&below);
     buf_fini(&key);
     return st;
 }

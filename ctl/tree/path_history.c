@@ -2,6 +2,7 @@
 #include "ctl/tree/path_history.h"
 
 #include "fskeys/ns.h"
+#include "fskeys/reserved_ranges.h"
 #include "proto/attributes.h"
 #include "proto/fields.h"
 
@@ -61,15 +62,18 @@ static enum status read_file(struct path_reader *r, struct error *ret_error)
 
 static enum status read_dir(struct path_reader *r, struct slice prefix, struct error *ret_error)
 {
+    struct attribute_ranges below;
     struct buf end = {0}, attributes = {0};
     enum status st;
 
     ns_prefix_end(prefix, &end);
     st = read_part(r, prefix, buf_slice(&end), ret_error);
-    attributes_below(prefix, &attributes);
-    ns_prefix_end(buf_slice(&attributes), &end);
-    if (st == ST_OK)
-        st = read_part(r, buf_slice(&attributes), buf_slice(&end), ret_error);
+    attribute_ranges_init(&below, prefix);
+    for (unsigned i = 0; st == ST_OK && i < below.count; i++) {
+        r->progress.part -= i > 0; /* they count as one part */
+        st = read_part(r, buf_slice(&below.from[i]), buf_slice(&below.end[i]), ret_error);
+    }
+    attribute_ranges_fini(&below);
     attributes_key(true, prefix, &attributes);
     if (st == ST_OK)
         st = read_part(r, buf_slice(&attributes), slice_of(NULL, 0), ret_error);

@@ -7,6 +7,7 @@
 #include "common/mem.h"
 #include "ctl/client/sorted.h"
 #include "fskeys/ns.h"
+#include "fskeys/reserved_ranges.h"
 
 /* ---- target keys ---- */
 
@@ -163,14 +164,18 @@ static void diff_stamps(struct diff_builder *m)
 static void add_conditions(const struct diff_builder *m, struct changes *ch)
 {
     const Mvccpb__KeyValue *own;
+    struct attribute_ranges below;
     struct buf key = {0};
 
     attributes_key(true, m->root, &key);
     own = key_set_find(m->current, buf_slice(&key));
     step_list_if_rev(&ch->head, buf_slice(&key), slice_of(NULL, 0), own ? own->mod_revision : 0);
-    attributes_below(m->root, &key);
-    changes_require_unchanged(ch, m->current, buf_slice(&key));
-    changes_require_unchanged(ch, m->current, m->root);
+    attribute_ranges_init(&below, m->root);
+    for (unsigned i = 0; i < below.count; i++)
+        changes_require_unchanged(ch, m->current, buf_slice(&below.from[i]), buf_slice(&below.end[i]));
+    attribute_ranges_fini(&below);
+    ns_prefix_end(m->root, &key);
+    changes_require_unchanged(ch, m->current, m->root, buf_slice(&key));
     buf_fini(&key);
 }
 

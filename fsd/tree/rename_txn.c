@@ -11,30 +11,38 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
+#include "fskeys/reserved_ranges.h"
 
 #define KEYS_MAX (TXN_OPS_MAX - 13) /* beside one compare a key: those of names, attributes and the directory it leaves */
 #define BYTES_MAX (REQUEST_BYTES_MAX - 65536)
 
 /* What stands at a name: the key, all below it, and their attributes. */
-enum { OWN, BELOW, OWN_ATTRIBUTES, DIRECTORY_ATTRIBUTES, STAMP, ATTRIBUTES_BELOW, SPANS };
+enum { OWN, BELOW, OWN_ATTRIBUTES, DIRECTORY_ATTRIBUTES, STAMP, ATTRIBUTES_BELOW, SPANS = ATTRIBUTES_BELOW + ATTRIBUTE_RANGES_MAX };
 
 struct tree {
     struct slice name, prefix;
+    int span_count;
     struct buf from[SPANS], to[SPANS]; /* to: empty of a single key */
     const Etcdserverpb__RangeResponse *keys[SPANS];
 };
 
 static void tree_init(struct tree *t, struct slice name, struct slice prefix)
 {
-    *t = (struct tree){.name = name, .prefix = prefix};
+    struct attribute_ranges below;
+
+    attribute_ranges_init(&below, prefix);
+    *t = (struct tree){.name = name, .prefix = prefix, .span_count = ATTRIBUTES_BELOW + (int)below.count};
     buf_append_slice(&t->from[OWN], name);
     buf_append_slice(&t->from[BELOW], prefix);
     attributes_key(false, name, &t->from[OWN_ATTRIBUTES]);
     attributes_key(true, prefix, &t->from[DIRECTORY_ATTRIBUTES]);
     attributes_stamp_key(prefix, &t->from[STAMP]);
-    attributes_below(prefix, &t->from[ATTRIBUTES_BELOW]);
     ns_prefix_end(prefix, &t->to[BELOW]);
-    ns_prefix_end(buf_slice(&t->from[ATTRIBUTES_BELOW]), &t->to[ATTRIBUTES_BELOW]);
+    for (unsigned i = 0; i < below.count; i++) {
+        buf_append_slice(&t->from[ATTRIBUTES_BELOW + i], buf_slice(&below.from[i]));
+        buf_append_slice(&t->to[ATTRIBUTES_BELOW + i], buf_slice(&below.end[i]));
+    }
+    attribute_ranges_fini(&below);
 }
 
 static void tree_fini(struct tree *t)
@@ -70,7 +78,7 @@ static const Mvccpb__KeyValue *find_attributes(const struct tree *t, enum ino_ki
     struct buf name = {0};
 
     attributes_key(kind == INO_DIR, key, &name);
-    kv = find(t, OWN_ATTRIBUTES, ATTRIBUTES_BELOW, buf_slice(&name));
+    kv = find(t, OWN_ATTRIBUTES, t->span_count - 1, buf_slice(&name));
     buf_fini(&name);
     return kv;
 }
@@ -81,7 +89,7 @@ static const Mvccpb__KeyValue *find_stamp(const struct tree *t, struct slice pre
     struct buf name = {0};
 
     attributes_stamp_key(prefix, &name);
-    kv = find(t, STAMP, ATTRIBUTES_BELOW, buf_slice(&name));
+    kv = find(t, STAMP, t->span_count - 1, buf_slice(&name));
     buf_fini(&name);
     return kv;
 }
@@ -98,10 +106,10 @@ static void renamed(struct slice key, const struct tree *from, const struct tree
 /* Nobody has changed, removed or added anything since it was read. */
 static void compare_tree(struct op *op, const struct tree *t)
 {
-    for (int span = 0; span < SPANS; span++) {
+    for (int span = 0; span < t->span_count; span++) {
         const Etcdserverpb__RangeResponse *r = t->keys[span];
         bool is_single = !buf_len(&t->to[span]);
-        for (size_t i = 0; i < r->n_kvs && span != ATTRIBUTES_BELOW; i++)
+        for (size_t i = 0; i < r->n_kvs && span < ATTRIBUTES_BELOW; i++)
             txn_if_mod(&op->request, key_of(r->kvs[i]), r->kvs[i]->mod_revision);
         if (is_single && !r->n_kvs)
             txn_if_mod(&op->request, buf_slice(&t->from[span]), 0);
@@ -180,7 +188,7 @@ static void delete_rest(struct op *op, const struct tree *t, const struct tree *
 
 static void delete_all(struct op *op, const struct tree *t)
 {
-    for (int span = 0; span < SPANS; span++)
+    for (int span = 0; span < t->span_count; span++)
         if (t->keys[span]->n_kvs)
             txn_delete(&op->request, TXN_THEN, buf_slice(&t->from[span]), buf_slice(&t->to[span]));
 }
@@ -218,13 +226,20 @@ static void send_transaction(struct op *op, const struct tree *from, const struc
 
 /* ---- what is there ---- */
 
+static bool is_in_span(const struct tree *t, int span, struct slice key)
+{
+    int order = slice_compare(key, buf_slice(&t->from[span]));
+
+    return buf_len(&t->to[span]) ? order >= 0 && slice_compare(key, buf_slice(&t->to[span])) < 0 : !order;
+}
+
 /* A server that answers with other keys than it was asked for is not followed. False: it does. */
 static bool take_tree(struct tree *t, const Etcdserverpb__TxnResponse *r, size_t first)
 {
-    for (int span = 0; span < SPANS; span++) {
+    for (int span = 0; span < t->span_count; span++) {
         t->keys[span] = txn_answer(r, first + (size_t)span);
         for (size_t i = 0; t->keys[span] && i < t->keys[span]->n_kvs; i++)
-            if (!slice_has_prefix(key_of(t->keys[span]->kvs[i]), buf_slice(&t->from[span])))
+            if (!is_in_span(t, span, key_of(t->keys[span]->kvs[i])))
                 return false;
         if (!t->keys[span])
             return false;
@@ -239,7 +254,7 @@ static bool is_there(const struct tree *t)
 
 static bool is_too_large(const struct tree *t)
 {
-    return t->keys[BELOW]->more || t->keys[ATTRIBUTES_BELOW]->more;
+    return t->keys[BELOW]->more || t->keys[ATTRIBUTES_BELOW]->more || t->keys[t->span_count - 1]->more;
 }
 
 static void decide(struct op *op, const struct tree *from, const struct tree *to)
@@ -264,7 +279,7 @@ static void on_read(struct op *op, enum status st, struct slice answer)
         return;
     tree_init(&from, buf_slice(&op->key), buf_slice(&op->end));
     tree_init(&to, buf_slice(&m->to), buf_slice(&m->to_end));
-    if (take_tree(&from, r, 0) && take_tree(&to, r, SPANS))
+    if (take_tree(&from, r, 0) && take_tree(&to, r, (size_t)from.span_count))
         decide(op, &from, &to);
     else
         op_fail(op, EIO);
@@ -277,7 +292,7 @@ static void ask(struct op *op, struct slice name, struct slice prefix)
     struct tree t;
 
     tree_init(&t, name, prefix);
-    for (int span = 0; span < SPANS; span++) {
+    for (int span = 0; span < t.span_count; span++) {
         struct range_args a = {.key = buf_slice(&t.from[span]), .end = buf_slice(&t.to[span]), .limit = KEYS_MAX};
         txn_range(&op->request, TXN_THEN, &a);
     }

@@ -87,6 +87,13 @@ def test_attributes_belong_to_one_key_and_may_be_malformed(apply):
     assert results == {"malformed", None}, "random bytes do not name the key's create revision"
 
 
+def test_the_ranges_of_a_directory_exclude_the_keys_of_its_twin(apply):
+    keys = [f"\0attr:/app/\0x/{end}" for end in ("", "\1", "\0file", "\1/\0file", "sub/\0file")]
+    function = "key => m.attributeRangesBelow('/app/\\0x/').some(({from, end}) => from <= key && key < end)"
+    assert apply("records", function, keys) == [False, False, True, True, True]
+    assert apply("records", "m.pendingDirectoryOf", ["\0pending:/app/\x005/\x0060", "\0pending:/app/"]) == ["/app/\x005/", None]
+
+
 def test_a_note_names_the_revision_that_it_rolls_back(apply):
     function = "value => String(m.noteOf({key: m.stampKeyOf('/app/'), value})?.rollbackOf)"
     notes = [field(1, "/app/") + field(4, 7), field(1, "/other/") + field(4, 7), field(1, "/app/") + field(4, "7")]

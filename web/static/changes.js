@@ -3,7 +3,7 @@
 import { h, update } from "./dom.js";
 import { formatCount } from "./format.js";
 import { commonDirectory, keyRange, pathsTo, prefixRange } from "./ranges.js";
-import { ATTRIBUTES, PENDING, ROLLOUTS, attributesKeyOf, noteOf, ownerOf, stampKeyOf } from "./records.js";
+import { PENDING, ROLLOUTS, attributeRangesBelow, attributesKeyOf, noteOf, ownerOf, stampKeyOf } from "./records.js";
 import { readRevision, readableRanges, readsDirectory } from "./store.js";
 import { coalesce, repeat, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
@@ -26,7 +26,7 @@ function hiddenRanges(range) {
   const ofOne = (path) => [keyRange(stampKeyOf(path)), prefixRange(`${PENDING}${path}\0`)];
   const own = directory ? [keyRange(attributesKeyOf(directory)), keyRange(stampKeyOf(directory))] : [];
   const parents = pathsTo(directory).slice(0, -1).filter(readsDirectory);
-  return [prefixRange(ATTRIBUTES + directory), prefixRange(PENDING + directory), ...own, ...parents.flatMap(ofOne)];
+  return [...attributeRangesBelow(directory), prefixRange(PENDING + directory), ...own, ...parents.flatMap(ofOne)];
 }
 
 // The records of a revision come from several watches, in any order, and again when the list reaches further back.

@@ -4,13 +4,14 @@
 import { h, update } from "./dom.js";
 import { formatSize } from "./format.js";
 import { keyRange, parentOf, pathsTo, prefixRange } from "./ranges.js";
-import { PENDING, noteOf, stampKeyOf } from "./records.js";
+import { PENDING, noteOf, pendingDirectoryOf, stampKeyOf } from "./records.js";
 import { keyLink } from "./route.js";
 import { readKey, readPage, readsDirectory } from "./store.js";
 import { coalesce, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
 import { card, changeBadge, empty, failure, form, none, origin, table, time } from "./widgets.js";
 
+const PENDING_KEYS_MAX = 100; // the range of a directory also has the keys of subdirectories whose names start with a NUL
 const PAGE_VERSIONS = 15;
 const VERSIONS_MAX = 500; // of those that a watch adds
 // For each state of the list's end: the text, and the label of the button.
@@ -31,8 +32,9 @@ async function readRollback({ key, revision, author, isByRollback }, signal) {
   for (const directory of isByRollback ? [] : directories.reverse()) {
     const readStamp = (options) => readKey(stampKeyOf(directory), signal, options);
     const countPending = async (at) => {
-      const page = await readPage([prefixRange(`${PENDING}${directory}\0`)], 1, signal, { keys_only: true, revision: String(at) });
-      return page.records.length;
+      const options = { keys_only: true, revision: String(at) };
+      const page = await readPage([prefixRange(`${PENDING}${directory}\0`)], PENDING_KEYS_MAX, signal, options);
+      return page.records.filter((record) => pendingDirectoryOf(record.key) === directory).length;
     };
     const wasPendingDeleted = async () => (await countPending(revision - 1n)) > (await countPending(revision));
     const { record } = await unlessCompacted(readStamp({ revision }), readStamp);

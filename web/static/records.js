@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decodes what the store returns, and the keys in which raftfs keeps attributes and locks (proto/attributes.h). Pure.
 import { fromBase64, hexOf, toArray } from "./bytes.js";
-import { parentOf } from "./ranges.js";
+import { parentOf, prefixRange } from "./ranges.js";
 
 export const ATTRIBUTES = "\0attr:";
 export const LOCKS = "\0lock:";
@@ -52,6 +52,19 @@ export const stampKeyOf = (directory) => `${attributesKeyOf(directory)}\x01`;
 
 // Returns the key or directory that an attribute key belongs to, or null for any other key.
 export const ownerOf = (key) => key.match(/^\0attr:((?:[^]*\/)?)\0([^/]*\/?)$/)?.slice(1).join("") ?? null;
+
+// Returns the ranges with the attributes and stamps of everything below a directory, and of nothing else (fskeys/reserved_ranges.h).
+export function attributeRangesBelow(directory) {
+  const all = prefixRange(ATTRIBUTES + directory);
+  if (ownerOf(all.from) === null) return [all];
+  return [
+    { from: `${all.from}\0`, end: `${all.from}\x01` },
+    { from: `${all.from}\x01\0`, end: all.end },
+  ];
+}
+
+// Returns the directory of a pending key, or null for any other key.
+export const pendingDirectoryOf = (key) => key.match(/^\0pending:([^]*\/)\0\d+$/)?.[1] ?? null;
 
 // Returns the fields of a protobuf message as lists by number. Throws unless all are varints or have a length.
 function fieldsOf(message) {

@@ -5,7 +5,7 @@ import { h } from "./dom.js";
 import { formatCount, formatRelative } from "./format.js";
 import { parseReport, rolloutOf, stateOf } from "./host_state.js";
 import { keyRange, prefixRange } from "./ranges.js";
-import { ATTRIBUTES, ROLLOUTS, attributesKeyOf } from "./records.js";
+import { ROLLOUTS, attributeRangesBelow, attributesKeyOf } from "./records.js";
 import { directoryLink } from "./route.js";
 import { readKey, readPage, readVersion, readableRanges } from "./store.js";
 import { badge, empty, muted, name, none, note, safeText, table, time } from "./widgets.js";
@@ -42,7 +42,7 @@ async function readTree(directory, signal) {
   const files = readableRanges(directory);
   if (files[0]?.from !== directory || files[0].end !== prefixRange(directory).end) return null;
   const own = attributesKeyOf(directory);
-  return readVersion([...files, prefixRange(ATTRIBUTES + directory), keyRange(own), keyRange(`${own}\x01`)], signal);
+  return readVersion([...files, ...attributeRangesBelow(directory), keyRange(own), keyRange(`${own}\x01`)], signal);
 }
 
 async function readRollout(directory, tree, signal) {

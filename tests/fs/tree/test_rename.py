@@ -42,6 +42,22 @@ def output_of(mount, command):
 # ---- on any store ----
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "flags"), [("x", "%00x", 0), ("%00x", "y", 0), ("y", "%00x", 0), ("%00x", "x", 0), ("x", "%00x", RENAME_EXCHANGE)]
+)
+def test_a_name_with_a_leading_nul_shares_no_attributes_with_its_twin(mount, old, new, flags):
+    """The attribute key of x/ is the prefix of the attribute keys below %00x/."""
+    modes = {name: mode for name, mode in (("x", 0o700), ("%00x", 0o710), ("y", 0o750)) if name != new or flags}
+    for name, mode in modes.items():
+        for path in name, f"{name}/\1", f"{name}/\1/sub":
+            os.mkdir(mount.at(path), mode)
+    renameat2(mount.at(old), mount.at(new), flags)
+    modes[old], modes[new] = modes.get(new), modes[old]
+    for name in filter(modes.get, modes):
+        for path in name, f"{name}/\1", f"{name}/\1/sub":
+            assert os.stat(mount.linearizable(path)).st_mode & 0o777 == modes[name], path
+
+
 def test_a_tree_is_published_by_an_exchange_and_rolled_back_by_another(keys, two):
     here, there = two
     sh("mkdir -p live next/sub; echo 1 > live/version; echo old > live/gone; echo 2 > next/version; echo new > next/sub/f", cwd=here.path)
