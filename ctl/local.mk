@@ -115,6 +115,7 @@ libctl_a_SOURCES = \
 	ctl/sync/walk.c ctl/sync/walk.h \
 	ctl/sync/commands.h ctl/sync/pulse.h ctl/sync/rollout_command.c ctl/sync/sync_command.c \
 	ctl/data/check.c ctl/data/check.h \
+	ctl/data/check_keys.c ctl/data/check_keys.h \
 	ctl/data/export.c ctl/data/export.h \
 	ctl/data/local_commands.c ctl/data/local_commands.h \
 	ctl/data/output_file.c ctl/data/output_file.h \

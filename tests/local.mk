@@ -55,6 +55,7 @@ pytest_files = \
 	tests/cluster/test_back_pressure.py \
 	tests/cluster/ctl/test_backup.py \
 	tests/cluster/ctl/test_check.py \
+	tests/cluster/ctl/test_odd_keys.py \
 	tests/cluster/ctl/test_salvage.py \
 	tests/cluster/test_crash.py \
 	tests/cluster/api/test_crowds.py \

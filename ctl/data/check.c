@@ -7,6 +7,7 @@
 
 #include "common/limits.h"
 #include "common/progress.h"
+#include "ctl/data/check_keys.h"
 #include "ctl/data/stopped_member.h"
 #include "mvcc/segment/inspect.h"
 #include "raftd/datadir/incarnations.h"
@@ -132,6 +133,9 @@ static void check_files(struct checker *c)
     char what[80] = "";
 
     stopped_member_look(&c->dir, &c->progress, &s, &found);
+    progress_end(&c->progress);
+    if (found.store == ST_OK && found.log == ST_OK)
+        check_keys(&s, &found);
     storage_findings_fini(&found);
     check_store(c, &s, &found);
     if (found.first && found.last >= found.first)

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The stream is written to FILE.part, which is renamed to FILE once its trailing digest is verified and it is synced. */
+/* The stream is written to FILE.part, which is renamed to FILE once it has been read back and synced. */
 #include "ctl/data/save.h"
 
 #include <errno.h>
@@ -153,6 +153,8 @@ enum status backup_save(struct client *client, const char *path, bool is_quiet, 
 
     if (st == ST_OK)
         st = download_file(&s, ret_error);
+    if (st == ST_OK && !bolt_has_magic(s.file.fd))
+        st = output_file_verify_backup(&s.file, ret_error);
     if (st == ST_OK)
         st = output_file_commit(&s.file, ret_error);
     escape_name(slice_of_text(path), &shown);

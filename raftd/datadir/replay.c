@@ -2,6 +2,7 @@
 #include "raftd/datadir/replay.h"
 
 #include <inttypes.h>
+#include <limits.h>
 
 #include "common/limits.h"
 #include "common/rng.h"
@@ -75,6 +76,8 @@ enum status replay_log(const struct storage *s, const struct storage_findings *l
         else
             st = apply_command(ret_state, e, &arena, ret_error);
     }
+    while (st == ST_OK && mvcc_trim(s->store, UINT_MAX)) /* otherwise an export would include compacted history */
+        continue;
     arena_fini(&arena);
     return st;
 }

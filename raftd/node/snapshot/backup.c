@@ -89,6 +89,8 @@ const char *backup_explain(enum status st)
 {
     if (st == ST_NO_SPACE)
         return "the backup was too slow and writes needed its space; use a faster destination or give the member more space";
+    if (st == ST_RECORD_TOO_LARGE)
+        return "a stored key is too large for a backup; find it with raftctl check on a stopped member, delete it, and compact";
     return st == ST_STOPPED ? "a snapshot from the leader replaced the store; retry the backup" : status_text(st);
 }
 
@@ -126,6 +128,10 @@ enum status backup_append_records(struct mvcc *store, struct mvcc_position *at, 
     size_t from = open_frame(out);
     enum status st = mvcc_export(store, at, upto, STEP_BYTES, STEP_RECORDS, out);
 
+    if (buf_len(out) - from - BACKUP_FRAME_HEADER_BYTES > BACKUP_FRAME_BYTES_MAX) { /* releases before 0.6 could store such a record */
+        out->end = out->start + from;
+        return ST_RECORD_TOO_LARGE;
+    }
     close_frame(out, from, BACKUP_RECORDS);
     return st;
 }

@@ -40,7 +40,7 @@ struct backup;
 struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *arg);
 /*
  * Appends about 1 MiB, or nothing if the caller has to wait for ready_fn. Fails with ST_CORRUPT, ST_IO, ST_STOPPED (a snapshot
- * replaced the store; start again) or ST_NO_SPACE (aborted in favor of writes).
+ * replaced the store; start again), ST_NO_SPACE (aborted in favor of writes) or ST_RECORD_TOO_LARGE.
  */
 enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last) MUST_CHECK;
 /* Returns the error message for a failed step. */
@@ -51,7 +51,10 @@ void backups_abort_for_space(struct node *n);
 
 /* ---- the frames, also for a state without a node ---- */
 
-/* Appends a frame with about 1 MiB of records, or nothing if they were all compacted. The arguments are those of mvcc_export. */
+/*
+ * Appends a frame with about 1 MiB of records, or nothing if they were all compacted. Fails like mvcc_export, or with ST_RECORD_TOO_LARGE
+ * if the frame would be too large to be read.
+ */
 enum status backup_append_records(struct mvcc *store, struct mvcc_position *at, mvcc_rev upto, struct buf *out) MUST_CHECK;
 
 /* What follows the records: a copy of the leases and of the metadata. */
