@@ -236,7 +236,7 @@ static void a_move_needs_the_right_to_the_lease_of_each_key(void **state)
     close_node();
 }
 
-/* The check of the lease reads its lock, and both records come from a segment. */
+/* The check of the lease reads its lock, and both records come from a segment. The longer value makes them share a buffer. */
 static void a_moved_key_on_the_lease_of_a_lock_keeps_its_value(void **state)
 {
     struct mvcc_kv kv;
@@ -244,12 +244,12 @@ static void a_moved_key_on_the_lease_of_a_lock_keeps_its_value(void **state)
     begin(state);
     grant("alice");
     assert_int_equal(put("alice", TEXT("\0lock:/app/l\0f000000000000000700000000000000000000000000000000"), TEXT("x0-9"), LEASE), ST_OK);
-    assert_int_equal(put("alice", TEXT("/app/a"), TEXT("content"), LEASE), ST_OK);
+    assert_int_equal(put("alice", TEXT("/app/a"), slice_of(zeros, RECORD_BYTES - 10), LEASE), ST_OK);
     node->disk->checkpoint.is_requested = true;
     assert_true(storage_seal_now(node));
     assert_int_equal(move("alice", TEXT("/app/a"), TEXT("/app/c")), ST_OK);
     assert_int_equal(mvcc_get(store, TEXT("/app/c"), 0, true, &kv), ST_OK);
-    assert_true(slice_is(kv.value, "content"));
+    assert_true(slice_equal(kv.value, slice_of(zeros, RECORD_BYTES - 10)));
     close_node();
 }
 
