@@ -277,6 +277,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/isolate tests/run-pytest tests/unit/temp_dir.h
 
 include tests/bench/local.mk
+include tests/generator/local.mk
 include tests/guide/local.mk
 include tests/migrate/local.mk
 include tests/packages/local.mk
@@ -412,17 +413,17 @@ misuse: raftd/raftd
 
 # In a build with --enable-planted-bugs: how long each of them lives.
 HUNT_SECONDS = 600
-planted-bugs: tests/sim/test_sim test_alone test_cluster_version test_compact test_compare test_lease_expiry test_live_size \
+planted-bugs: tests/sim/test_sim test_alone test_cluster_version test_compact test_compare test_generator test_lease_expiry test_live_size \
 	test_membership test_mvcc_damage test_mvcc_transfer test_raft_flow test_raft_lost_log test_raft_partition test_raft_snapshot \
 	test_rollback test_snapshot test_snapshot_trust
 	$(srcdir)/tests/sim/hunt tests/sim/test_sim $(HUNT_SECONDS)
 .PHONY: planted-bugs
 dist_noinst_SCRIPTS += tests/sim/hunt
 
-.PHONY: fuzz
+.PHONY: fuzz fuzz-requests
 # Fuzz targets: with --enable-fuzzers for a fuzzer, else as tests over their corpus.
-fuzz_programs = tests/fuzz/fuzz_frame tests/fuzz/fuzz_text tests/fuzz/fuzz_raft tests/fuzz/fuzz_wal tests/fuzz/fuzz_segment \
-	tests/fuzz/fuzz_apply tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_commit tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
+fuzz_programs = tests/fuzz/fuzz_requests tests/fuzz/fuzz_frame tests/fuzz/fuzz_text tests/fuzz/fuzz_raft tests/fuzz/fuzz_wal tests/fuzz/fuzz_segment \
+	tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
 	tests/fuzz/fuzz_etcd tests/fuzz/fuzz_json tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options tests/fuzz/fuzz_config \
 	tests/fuzz/fuzz_applicant tests/fuzz/fuzz_invitation tests/fuzz/fuzz_server tests/fuzz/fuzz_source tests/fuzz/fuzz_stored tests/fuzz/fuzz_sync tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
 EXTRA_DIST += tests/fuzz/corpus tests/fuzz/make-corpus tests/fuzz/protocol.py tests/fuzz/protocol_seeds.py tests/fuzz/run
@@ -437,6 +438,8 @@ FUZZ_SECONDS = 0
 FUZZ_SEED = 1
 fuzz: $(fuzz_programs)
 	FUZZ_SEED=$(FUZZ_SEED) $(srcdir)/tests/fuzz/run $(FUZZ_SECONDS) $(addprefix ./,$(fuzz_programs))
+fuzz-requests: tests/fuzz/fuzz_requests
+	FUZZ_SEED=$(FUZZ_SEED) $(srcdir)/tests/fuzz/run $(FUZZ_SECONDS) ./tests/fuzz/fuzz_requests
 else
 check_PROGRAMS += $(fuzz_programs)
 TESTS += $(fuzz_programs)
@@ -461,9 +464,6 @@ tests_fuzz_fuzz_wal_LDADD = $(wal_libs)
 tests_fuzz_fuzz_segment_SOURCES = tests/fuzz/fuzz_segment.c $(drawn_store) $(fuzz_main)
 tests_fuzz_fuzz_segment_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_segment_LDADD = $(mvcc_libs)
-tests_fuzz_fuzz_commit_SOURCES = tests/fuzz/fuzz_commit.c tests/fuzz/fuzz.h $(fuzz_main)
-tests_fuzz_fuzz_commit_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_commit_LDADD = $(state_libs)
 tests_fuzz_fuzz_source_SOURCES = tests/fuzz/fuzz_source.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_source_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_source_LDADD = $(ctl_libs)
@@ -484,9 +484,9 @@ tests_fuzz_fuzz_jwt_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_jwt_LDADD = $(auth_crypto_libs)
 fuzz_member = tests/fuzz/member.c tests/fuzz/member.h tests/unit/memory_disk.c tests/unit/memory_disk.h
 fuzz_outside = tests/fuzz/outside.c tests/fuzz/outside.h tests/fuzz/store.c tests/fuzz/store.h
-tests_fuzz_fuzz_apply_SOURCES = tests/fuzz/fuzz_apply.c tests/fuzz/fuzz.h $(fuzz_main) $(fuzz_member)
-tests_fuzz_fuzz_apply_LDFLAGS = $(fuzz_ldflags)
-tests_fuzz_fuzz_apply_LDADD = $(node_libs)
+tests_fuzz_fuzz_requests_SOURCES = tests/fuzz/fuzz_requests.c tests/fuzz/fuzz.h $(fuzz_main) $(session_sources)
+tests_fuzz_fuzz_requests_LDFLAGS = $(fuzz_ldflags) $(session_ldflags)
+tests_fuzz_fuzz_requests_LDADD = $(api_libs)
 tests_fuzz_fuzz_auth_SOURCES = tests/fuzz/fuzz_auth.c tests/fuzz/fuzz.h $(fuzz_main)
 tests_fuzz_fuzz_auth_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_auth_LDADD = $(auth_libs)

@@ -114,7 +114,9 @@ void fuzz_member_open(struct fuzz_member *m, struct disk *disk, const char *dir)
     bool is_new;
 
     INVARIANT(members_add(&m->initial, 1, "one", NULL, 0) == ST_OK);
-    INVARIANT(mvcc_open(&store, &m->store, &error) == ST_OK);
+    if (m->events.configure_fn)
+        m->events.configure_fn(m->events.arg, &o);
+    INVARIANT(mvcc_open(&o.store_options, &m->store, &error) == ST_OK);
     INVARIANT(wal_open(&log, &m->wal, &is_new, &error) == ST_OK);
     o.store = m->store;
     o.dir = &m->dir;

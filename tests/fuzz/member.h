@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A single-member cluster for fuzz targets. Its log is on an in-memory disk, and its store is in a directory and is never flushed. */
+/* A single-member cluster for fuzz targets. Its log is on an in-memory disk, and its store is in a directory and is not flushed by default. */
 #ifndef TESTS_FUZZ_MEMBER_H
 #define TESTS_FUZZ_MEMBER_H
 
@@ -9,6 +9,7 @@
 struct member_events {
     void (*applied_fn)(void *arg); /* as in node_options; set both or neither */
     void (*members_fn)(void *arg);
+    void (*configure_fn)(void *arg, struct node_options *o); /* changes the options before the start; may be NULL */
     void *arg;
 };
 
