@@ -301,7 +301,7 @@ tests_cluster_auth_print_families_SOURCES = tests/cluster/auth/print_families.c
 tests_cluster_auth_print_families_LDADD = $(proto_libs)
 
 check_PROGRAMS += tests/sim/test_sim
-tests_sim_test_sim_SOURCES = \
+tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/aim.c \
 	tests/sim/ask.c tests/sim/ask.h \
 	tests/sim/client.c \
@@ -310,6 +310,7 @@ tests_sim_test_sim_SOURCES = \
 	tests/sim/cores_run.c \
 	tests/sim/damage.c tests/sim/damage.h \
 	tests/sim/fault.c \
+	tests/sim/generated.c \
 	tests/sim/greeting.c tests/sim/greeting.h \
 	tests/sim/history.c tests/sim/history.h \
 	tests/sim/leases.c \

@@ -6,6 +6,7 @@
 
 #include "common/crc32c.h"
 #include "common/mem.h"
+#include "tests/generator/generator.h"
 #include "tests/sim/history.h"
 #include "tests/sim/member.h"
 #include "tests/sim/tree_model.h"
@@ -53,7 +54,7 @@ static void add_note(struct taker *t, const struct mvcc_event *e)
     if (e->sub == 0)
         while (n->count && n->changes[n->count - 1].rev >= e->kv.mod_rev)
             n->count--; /* left by a member that could not read the whole revision */
-    if (e->kv.key.data[0] == SIM_ODD_KEY)
+    if (e->kv.key.data[0] == SIM_ODD_KEY || bytes_contain(e->kv.key, BYTES(CONFINED_MARK)))
         return;
     if (!plan_parse(t->history, &e->kv, e->is_delete, &note)) {
         note.id = e->is_delete ? 0 : sim_value_id(t->history, e->kv.value);

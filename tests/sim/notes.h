@@ -20,7 +20,7 @@ struct note {
 };
 
 struct notes {
-    struct note *changes; /* in order, without those of SIM_ODD_KEY */
+    struct note *changes; /* in order, without those of SIM_ODD_KEY and of generated keys */
     size_t count, cap;
     uint32_t *digests; /* by revision: of all its changes */
     size_t digests_cap;

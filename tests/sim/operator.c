@@ -13,6 +13,7 @@
 #define ROUND_TICKS 10
 #define USER_PAUSE_NS (300 * NS_PER_MS)
 #define COMPACTION_PAUSE_TICKS 100
+#define GENERATOR_PAUSE_TICKS 40
 #define REVISIONS_KEPT 20 /* at most, by a compaction */
 
 #define BYTES(text)                                                                                                                        \
@@ -97,22 +98,6 @@ static void change_at_random(struct run *run, struct sim_member *m)
         operator_change_members(run, m, kind, target->number);
 }
 
-/* Writes keys that belong to no client below two names, and exchanges the two trees. Each member does that in batches of its own size. */
-static void exchange_trees(struct sim_member *m)
-{
-    static const uint8_t exchange[] = {0x0a, 2, SIM_ODD_KEY, 'a', 0x12, 2, SIM_ODD_KEY, 'b', 0x18, 1};
-    struct buf txn = {0};
-
-    for (uint64_t i = 0, count = rng_below(&m->world->rng, 26); i < count; i++) {
-        const uint8_t put[] = {0x12, 8, 0x12, 6, 0x0a, 4, SIM_ODD_KEY, i % 2 ? 'a' : 'b', '/', (uint8_t)('a' + i)};
-        buf_append(&txn, put, sizeof put);
-    }
-    operator_propose(m, COMMAND_TXN, buf_slice(&txn));
-    if (m->node)
-        operator_propose(m, COMMAND_MOVE, slice_of(exchange, sizeof exchange));
-    buf_fini(&txn);
-}
-
 void operator_meddle(struct run *run, struct sim_member *m)
 {
     /* A put and a delete of one key in sibling transactions. Release 0.1 rejects it, and later ones do not. */
@@ -127,7 +112,7 @@ void operator_meddle(struct run *run, struct sim_member *m)
     else if (choice < 8)
         operator_propose(m, COMMAND_TXN, slice_of(odd_txn, sizeof odd_txn));
     else if (choice < 10)
-        exchange_trees(m);
+        generated_send(run, m);
     else if (choice < 11)
         operator_hold_version(m, world_chance(m->world, 500));
     else if (node_transfer_leader(m->node, cluster_draw(m->cluster)->number + 1, client_deadline_ns(m), ignore, NULL, NULL) == ST_OK)
@@ -170,6 +155,16 @@ static void compact(void *arg, uint64_t unused)
     if (member_is_awake(m))
         operator_compact(m, world_between(m->world, -1, REVISIONS_KEPT));
     world_within(m->world, COMPACTION_PAUSE_TICKS * m->world->tick_ns, &m->world->phase, compact, run, unused);
+}
+
+static void generate(void *arg, uint64_t unused)
+{
+    struct run *run = arg;
+    struct sim_member *m = cluster_draw(&run->cluster);
+
+    if (member_is_awake(m))
+        generated_send(run, m);
+    world_within(m->world, GENERATOR_PAUSE_TICKS * m->world->tick_ns + 4 * run->think_ns, &m->world->phase, generate, run, unused);
 }
 
 /* ---- repairs ---- */
@@ -236,4 +231,6 @@ void operator_start(struct run *run)
         world_after(w, 0, &w->phase, change_users, run, 0);
     if (run->has_compactions && !run->deadline_ns)
         world_after(w, 0, &w->phase, compact, run, 0);
+    if (run->has_generator && !run->deadline_ns)
+        world_after(w, 0, &w->phase, generate, run, 0);
 }

@@ -557,6 +557,8 @@ void rules_on_event(struct sim_member *m, const struct node_event *e)
         break;
     case NODE_ROLLBACK_FAILED:
         world_trace(m->world, "%u fails to roll back revision %lld: %s", m->number, (long long)e->rev, e->why);
+        if (tree_at(&m->cluster->history, e->rev).revs[TREE_PENDING] != e->rev)
+            break; /* a generated rollback */
         if (e->rev > m->cluster->history.rejected_rollback && is_valid_rejection(m, e))
             m->cluster->history.rejected_rollback = e->rev;
         break;

@@ -195,6 +195,7 @@ void run_seed(uint64_t seed, bool is_fleet, const char *dir)
     c->history.lengths = world_chance(w, 300) ? (unsigned)world_between(w, 1, 4) : SIM_VALUE_BYTES_MAX - 8;
     run->is_fleet = is_fleet;
     run->has_users = world_chance(w, 250);
+    run->has_generator = world_chance(w, 250);
     draw_options(run);
     draw_members(run);
     faults_end(run);

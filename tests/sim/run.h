@@ -86,6 +86,7 @@ struct run {
     struct publisher publishers[PUBLISHERS];
     struct moment moments[WORLD_NODES_MAX];
     bool is_fleet, has_users, has_compactions;
+    bool has_generator;  /* generated requests come all the time, and not only as a fault */
     int64_t think_ns;    /* the longest pause of a client */
     int64_t fault_ns;    /* the longest time between two faults */
     unsigned aim;        /* of a thousand critical moments, so many draw a fault */
@@ -131,6 +132,9 @@ void operator_change_members(struct run *run, struct sim_member *m, enum member_
 void operator_hold_version(struct sim_member *m, bool is_on);
 /* Makes a random administrative request. */
 void operator_meddle(struct run *run, struct sim_member *m);
+
+/* generated.c: proposes a few generated commands on a member that is awake */
+void generated_send(struct run *run, struct sim_member *m);
 
 /* fault.c */
 void faults_start(struct run *run);
