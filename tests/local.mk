@@ -73,6 +73,7 @@ pytest_files = \
 	tests/cluster/test_long_ranges.py \
 	tests/cluster/node/test_many_leases.py \
 	tests/cluster/server/test_memory.py \
+	tests/cluster/server/test_memory_count.py \
 	tests/cluster/server/test_memory_mix.py \
 	tests/cluster/server/test_metrics.py \
 	tests/cluster/test_names.py \

@@ -9,6 +9,7 @@
 #include "proto/proto_json.h"
 
 #define JSON_TYPE "application/json"
+#define ENCODER_BYTES 512u /* of the open messages in a proto_json_encoder */
 
 struct gateway_call {
     const struct gateway_route *route;
@@ -126,7 +127,8 @@ static void forward(struct http_call *call, const struct http_request *request, 
     struct gateway_call *g = mem_zero(sizeof *g);
     struct http_forward to = {.method = route->method,
                               .codec = route->flags & GATEWAY_STREAMS_IN ? &stream_codec : &single_codec,
-                              .may_block = route->flags & GATEWAY_MAY_BLOCK};
+                              .may_block = route->flags & GATEWAY_MAY_BLOCK,
+                              .data_bytes = sizeof *g + ENCODER_BYTES};
 
     g->route = route;
     g->encoder.has_extensions = route->flags & GATEWAY_EXTENSIONS;

@@ -161,6 +161,13 @@ const struct mvcc_span *watch_span(const struct watcher *w)
     return &w->span;
 }
 
+size_t watch_memory_bytes(const struct mvcc_span *span)
+{
+    size_t first_seats = 8; /* mem_grow */
+
+    return sizeof(struct watcher) + sizeof(struct place) + first_seats * sizeof(struct seat) + 2 * (span->from.len + span->to.len);
+}
+
 void watch_split(struct watcher *w)
 {
     w->splits = true;

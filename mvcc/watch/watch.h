@@ -38,6 +38,8 @@ enum status watch_add(struct watch_hub *hub, const struct mvcc_span *span, mvcc_
                       struct watcher **ret_watcher) MUST_CHECK;
 void watch_remove(struct watch_hub *hub, struct watcher *w);
 const struct mvcc_span *watch_span(const struct watcher *w);
+/* Returns the memory of a watcher that shares its span with no other. The hub then stores the span twice. */
+size_t watch_memory_bytes(const struct mvcc_span *span);
 /* It may be paused in the middle of a revision. */
 void watch_split(struct watcher *w);
 /* What it is told beside the changes of its keys. Whoever delivers them reads the values (watch_foresee_values). */

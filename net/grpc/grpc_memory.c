@@ -99,7 +99,7 @@ void call_account(struct grpc_call *call)
 
     bytes += call_returns_pages(call) ? buf_len(&call->out) : call->out.end;
     if (call->http)
-        bytes += call->http->piece.cap + call->http->ready.cap;
+        bytes += sizeof *call->http + call->http->request_bytes + call->http->headers.cap + call->http->piece.cap + call->http->ready.cap;
     if (call->sc)
         server_conn_charge(call->sc, &call->charged_bytes, bytes);
 }

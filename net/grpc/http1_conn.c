@@ -136,6 +136,7 @@ static bool start_request(struct http1_conn *c)
     c->awaits_continue = r.has_body && !r.is_http10 && http_equals_nocase(r.headers[HTTP_HEADER_EXPECT], "100-continue");
     c->call = call_new(c->sc, 0);
     http_call_start(c->call, &r);
+    http1_parser_drop_head(c->parser);
     if (c->awaits_continue && c->call->method && !c->call->finished) {
         buf_append_text(&c->sc->conn.out, "HTTP/1.1 100 Continue\r\n\r\n");
         c->awaits_continue = false;

@@ -29,6 +29,7 @@ void http_call_start(struct grpc_call *call, struct http_request *request)
     } else if (!headers_reject_excess_stream(call)) {
         h->with_service = true;
         o->http->request_fn(h, request, o->service_arg);
+        call_account(call);
     }
 }
 
@@ -69,14 +70,12 @@ void http_call_add_header(struct http_call *h, const char *name, struct slice va
 
 /* ---- forwarding ---- */
 
-static char *copy_header(struct slice value)
+static void copy_header(struct http_call *h, int which, struct slice value)
 {
-    char *text;
-
     if (!value.data)
-        return NULL;
-    text = mem_zero(value.len + 1);
-    return memcpy(text, value.data, value.len);
+        return;
+    h->meta[which] = memcpy(mem_zero(value.len + 1), value.data, value.len);
+    h->request_bytes += value.len + 1;
 }
 
 static void on_waited(void *arg)
@@ -96,9 +95,10 @@ void http_call_forward(struct http_call *h, const struct http_request *request, 
     h->with_service = false;
     h->codec = to->codec;
     h->may_block = to->may_block;
-    h->meta[META_AUTHORIZATION] = copy_header(request->headers[HTTP_HEADER_AUTHORIZATION]);
-    h->meta[META_TOKEN] = copy_header(request->headers[HTTP_HEADER_TOKEN]);
-    h->meta[META_HASLEADER] = copy_header(request->headers[HTTP_HEADER_HASLEADER]);
+    h->request_bytes = to->data_bytes;
+    copy_header(h, META_AUTHORIZATION, request->headers[HTTP_HEADER_AUTHORIZATION]);
+    copy_header(h, META_TOKEN, request->headers[HTTP_HEADER_TOKEN]);
+    copy_header(h, META_HASLEADER, request->headers[HTTP_HEADER_HASLEADER]);
     if (timeout.data && timeout_ns >= 0)
         call->deadline_ns = call->begun_ns + timeout_ns;
     headers_start_call(call);

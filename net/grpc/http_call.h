@@ -59,8 +59,9 @@ struct http_codec {
 struct http_forward {
     const char *method; /* the path of one of the server's gRPC methods */
     const struct http_codec *codec;
-    bool may_block;  /* the call can wait without limit, so the end of the client's input cancels it; otherwise that is a half-close */
-    int64_t wait_ns; /* end the call with ST_OK after this time; 0: never */
+    bool may_block;    /* the call can wait without limit, so the end of the client's input cancels it; otherwise that is a half-close */
+    int64_t wait_ns;   /* end the call with ST_OK after this time; 0: never */
+    size_t data_bytes; /* the memory of the call's data, which is charged to its connection */
 };
 
 /*

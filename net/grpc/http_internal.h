@@ -14,7 +14,8 @@ struct http_call {
     const struct http_codec *codec; /* NULL: the request is not forwarded */
     void *data;
     char *meta[META_COUNT];
-    bool with_service; /* the http_service owes a response */
+    size_t request_bytes; /* the memory of `data` and `meta` */
+    bool with_service;    /* the http_service owes a response */
     bool is_head;
     bool may_block;
 

@@ -159,7 +159,7 @@ static bool parse_target(struct slice target, struct http_request *r)
     return r->path.len && (r->path.data[0] == '/' || slice_is(r->path, "*"));
 }
 
-static void clear_head(struct http1_parser *p)
+void http1_parser_drop_head(struct http1_parser *p)
 {
     if (p->head.cap > HEAD_KEEP_BYTES)
         buf_fini(&p->head);
@@ -172,7 +172,7 @@ enum http_status http1_parse_head(struct http1_parser *p, struct slice bytes, st
     struct slice text;
     llhttp_errno_t result;
 
-    clear_head(p);
+    http1_parser_drop_head(p);
     if (!len)
         return bytes.len < CONN_HEADER_BYTES_MAX ? HTTP_UNFINISHED : HTTP_HEAD_TOO_LARGE;
     p->request = (struct http_request){0};
@@ -200,7 +200,7 @@ enum http_status http1_parse_body(struct http1_parser *p, struct slice bytes, si
 {
     llhttp_errno_t result;
 
-    clear_head(p);
+    http1_parser_drop_head(p);
     result = bytes.len ? llhttp_execute(&p->llhttp, (const char *)bytes.data, bytes.len) : HPE_OK;
     *ret_len = result == HPE_PAUSED ? (size_t)(llhttp_get_error_pos(&p->llhttp) - (const char *)bytes.data) : bytes.len;
     return result == HPE_PAUSED ? HTTP_OK : result == HPE_OK ? HTTP_UNFINISHED : HTTP_BAD_REQUEST;

@@ -17,6 +17,8 @@ void http1_parser_free(struct http1_parser *p);
  * input cannot be parsed then. The request points into the parser, and is valid until the next call.
  */
 enum http_status http1_parse_head(struct http1_parser *p, struct slice bytes, struct http_request *ret_request, size_t *ret_len);
+/* Frees the memory of a large head. The request is invalid afterwards. */
+void http1_parser_drop_head(struct http1_parser *p);
 
 /*
  * Parses the next bytes of a request that has a body. Returns HTTP_OK at the end of the body, HTTP_UNFINISHED before it, or

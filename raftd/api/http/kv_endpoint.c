@@ -290,6 +290,7 @@ void kv_endpoint_serve(struct http_call *call, const struct http_request *reques
     to.method = kv_request_method(r);
     to.may_block = r->action == KV_ACTION_WAIT;
     to.wait_ns = r->timeout_s * NS_PER_S;
+    to.data_bytes = sizeof *r + r->key.cap;
     http_call_set_data(call, r);
     http_call_forward(call, request, &to);
 }

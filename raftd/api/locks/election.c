@@ -232,6 +232,7 @@ void api_observe(struct api *a, struct grpc_call *call, struct slice message)
     o->watch.changed_fn = send_leader;
     span = wait_queue_span(buf_slice(&o->name), &keys);
     key_watch_start(a, &o->watch, &span);
+    grpc_call_charge(call, sizeof *o + buf_len(&o->name) + watch_memory_bytes(&span));
     buf_fini(&keys);
     grpc_call_set_data(call, o);
     send_leader(a, &o->watch);

@@ -11,11 +11,14 @@
 #include "common/mem.h"
 #include "raftd/api/access/authorize.h"
 #include "raftd/api/access/identity.h"
+#include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
 
 #define OWN_LEASE_SECONDS 60 /* etcd's TTL for a request without a lease */
 #define RENEW_NS (OWN_LEASE_SECONDS / 3 * NS_PER_S)
 #define PUBLISH_EVENTS 1000
+#define WAITER_BYTES 256u /* of the buffers of a waiter with a short name */
+#define REMOVAL_PARTS 16u /* pending removals may take one of these parts of the clients' memory */
 
 struct wait_queues {
     struct watch_hub *hub; /* NULL while there is no watch */
@@ -23,6 +26,7 @@ struct wait_queues {
     TAILQ_HEAD(, key_watch) changed;
     struct loop_task publish;
     TAILQ_HEAD(, removal) removals;
+    size_t removal_bytes;
 };
 
 ProtobufCBinaryData proto_bytes_of_buf(const struct buf *b)
@@ -53,8 +57,10 @@ static enum status propose_message(struct api *a, const struct principal *who, e
 
 /*
  * ---- leaving ----
- * The removal is retried until it succeeds, is denied or the lease has expired. A client that cancels its call may keep its lease alive,
- * and its key would then block all other waiters. The client has chosen the key, so the removal has only the client's permissions.
+ * The removal is retried until it succeeds, can never succeed, or the lease has expired. A client that cancels its call may keep its lease
+ * alive, and its key would then block all other waiters. The client has chosen the key, so the removal has only the client's permissions.
+ *
+ * Removals outlive their connections, so closing one does not free them. Instead, no waiter joins while too many are pending.
  */
 
 struct removal {
@@ -67,8 +73,14 @@ struct removal {
     struct loop_timer retry;
 };
 
+static size_t removal_bytes(const struct removal *l)
+{
+    return sizeof *l + l->key.cap + l->principal.cap;
+}
+
 static void removal_free(struct removal *l)
 {
+    l->api->wait_queues->removal_bytes -= removal_bytes(l);
     if (l->request)
         node_cancel(l->api->node, l->request);
     loop_timer_cancel(l->api->loop, &l->retry);
@@ -78,6 +90,12 @@ static void removal_free(struct removal *l)
     free(l);
 }
 
+/* An invalid request, such as one with too long a key, stays invalid. Only the auth revision is new in each attempt. */
+static bool is_final(enum status st)
+{
+    return st == ST_OK || st == ST_PERMISSION_DENIED || (status_grpc_code(st) == GRPC_INVALID_ARGUMENT && st != ST_AUTH_OLD_REVISION);
+}
+
 static void on_removed(void *arg, enum status st, struct slice result)
 {
     struct removal *l = arg;
@@ -85,7 +103,7 @@ static void on_removed(void *arg, enum status st, struct slice result)
 
     (void)result;
     l->request = NULL;
-    if (st == ST_OK || st == ST_PERMISSION_DENIED || st == ST_USER_EMPTY || !leases_find(node_leases(a->node), l->lease))
+    if (is_final(st) || !leases_find(node_leases(a->node), l->lease))
         removal_free(l);
     else
         loop_timer_set(a->loop, &l->retry, loop_now_ns(a->loop) + NS_PER_S);
@@ -120,6 +138,7 @@ static void start_removal(struct api *a, struct slice principal, int64_t lease, 
     buf_append_slice(&l->principal, principal);
     loop_timer_init(&l->retry, propose_removal, l);
     TAILQ_INSERT_TAIL(&a->wait_queues->removals, l, link);
+    a->wait_queues->removal_bytes += removal_bytes(l);
     propose_removal(l);
 }
 
@@ -514,10 +533,24 @@ static void on_granted(struct waiter *l, enum status st, struct slice result)
     join(l);
 }
 
+/* The key and the predecessor's key are as long as the name, and a lease ID. */
+static size_t waiter_bytes(const struct waiter *l)
+{
+    struct mvcc_span predecessor = mvcc_span_of(buf_slice(&l->name), slice_of(NULL, 0));
+
+    return sizeof *l + WAITER_BYTES + 2 * buf_len(&l->name) + buf_len(&l->value) + watch_memory_bytes(&predecessor);
+}
+
 void waiter_join(struct waiter *l, void (*first_fn)(struct waiter *l), const char *expired_text)
 {
     Etcdserverpb__LeaseGrantRequest r = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
 
+    if (l->api->wait_queues->removal_bytes > node_client_bytes(l->api->node) / REMOVAL_PARTS) {
+        api_count_rejection(l->api, l->call, "canceled locks and campaigns");
+        waiter_fail(l, ST_TOO_MANY_REQUESTS, NULL);
+        return;
+    }
+    grpc_call_charge(l->call, waiter_bytes(l));
     l->first_fn = first_fn;
     l->expired_text = expired_text;
     l->is_joined = true;

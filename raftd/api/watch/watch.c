@@ -19,7 +19,7 @@
 #define PROGRESS_NS (600 * NS_PER_S) /* as etcd, if nothing else is said */
 #define PROGRESS_NS_MIN (100 * NS_PER_MS)
 
-#define WATCH_BYTES 512u   /* of a watch here and in the store, without its keys */
+#define TABLE_BYTES 640u   /* of a stream's hash table with few entries */
 #define HELD_IDS_MAX 1024u /* per stream; some clients never cancel, so the oldest is then released */
 
 /* As in etcd, a watch that compaction has canceled keeps its ID until the client cancels it too. */
@@ -92,11 +92,19 @@ static bool is_id_used(struct watch_stream *s, int64_t id)
     return find_watch(s, id) || find_held_id(s, id);
 }
 
+static void charge_stream(struct watch_stream *s)
+{
+    size_t held_bytes = s->held_ids ? TABLE_BYTES + HASH_COUNT(s->held_ids) * sizeof(struct held_id) : 0;
+
+    grpc_call_charge(s->call, sizeof *s + TABLE_BYTES + s->watch_bytes + held_bytes);
+}
+
 static void release_id(struct watch_stream *s, struct held_id *h)
 {
     HASH_DEL(s->held_ids, h);
     limiter_remove(s->api->limiter, SHARE_WATCHES, h->client, loop_now_ns(s->api->loop));
     free(h);
+    charge_stream(s);
 }
 
 /* Reports a freed watch as compacted, and holds its ID unless the client has used up its share of the watches. */
@@ -109,6 +117,7 @@ static void report_compacted(struct watch_stream *s, const struct reply *r)
 
         *h = (struct held_id){.id = r->id, .client = client};
         HASH_ADD(hh, s->held_ids, id, sizeof h->id, h);
+        charge_stream(s);
     }
     if (HASH_COUNT(s->held_ids) > HELD_IDS_MAX)
         release_id(s, s->held_ids);
@@ -117,7 +126,7 @@ static void report_compacted(struct watch_stream *s, const struct reply *r)
 
 static size_t watch_bytes(const struct mvcc_span *span)
 {
-    return WATCH_BYTES + span->from.len + span->to.len;
+    return sizeof(struct watch) + watch_memory_bytes(span);
 }
 
 static void watch_free(struct watch *w)
@@ -125,7 +134,7 @@ static void watch_free(struct watch *w)
     struct watch_stream *s = w->stream;
 
     s->watch_bytes -= watch_bytes(watch_span(w->watcher));
-    grpc_call_charge(s->call, s->watch_bytes);
+    charge_stream(s);
     if (w->dirty)
         TAILQ_REMOVE(&s->api->watches->dirty, w, dirty_link);
     watch_remove(s->api->watches->hub, w->watcher);
@@ -227,7 +236,7 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
         return;
     }
     s->watch_bytes += watch_bytes(watch_span(w->watcher));
-    grpc_call_charge(s->call, s->watch_bytes);
+    charge_stream(s);
     TAILQ_INSERT_TAIL(&s->watches, w, link);
     HASH_ADD(hh, s->by_id, id, sizeof w->id, w);
     watch_send_reply(s, &reply);

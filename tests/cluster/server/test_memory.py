@@ -164,6 +164,7 @@ def test_a_small_replica_falls_behind_alone(raftd, tmp_path, joins_late):
             if not joins_late:
                 members.start_replica(cluster, replica)
                 replica.wait_ready()
+            lease = heavy.grant(channel)
             channel.call(*stage(channel, b"/app/", [b"%d" % i + b"n" * 1000000 for i in range(36)]))
             if joins_late:
                 cluster.wait_idle()
@@ -173,6 +174,9 @@ def test_a_small_replica_falls_behind_alone(raftd, tmp_path, joins_late):
             if not joins_late:
                 with replica.channel() as local, pytest.raises(h2c.CallFailed, match="code 14: this member has too little memory"):
                     kv.get(local, b"later")
+                for error in ["too little memory"] * 5 + ["too many requests"]:  # it cannot delete their keys, which get 2.25 MiB
+                    with pytest.raises(h2c.CallFailed, match=error):
+                        replica.call("/v3lockpb.Lock/Lock", field(1, b"l" * 450000) + field(2, lease))
             replica.stop()
             replica.flags = []
             replica.start()
