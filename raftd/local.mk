@@ -67,6 +67,7 @@ libraftd_a_SOURCES = \
 	raftd/metrics/process_metrics.c raftd/metrics/process_metrics.h \
 	raftd/metrics/transfer_metrics.c raftd/metrics/transfer_metrics.h \
 	raftd/report/collector.c raftd/report/collector.h \
+	raftd/server/allocator.c raftd/server/allocator.h \
 	raftd/server/bootstrap.c raftd/server/bootstrap.h \
 	raftd/server/certificates.c raftd/server/certificates.h \
 	raftd/server/client_listeners.c raftd/server/client_listeners.h \
@@ -75,6 +76,7 @@ libraftd_a_SOURCES = \
 	raftd/server/events.c raftd/server/events.h \
 	raftd/server/graceful_shutdown.c raftd/server/graceful_shutdown.h \
 	raftd/server/loop_latency.c raftd/server/loop_latency.h \
+	raftd/server/memory_guard.c raftd/server/memory_guard.h \
 	raftd/server/monitoring.c raftd/server/monitoring.h \
 	raftd/server/node_owner.c raftd/server/node_owner.h \
 	raftd/server/peer_transport.c raftd/server/peer_transport.h \

@@ -199,6 +199,7 @@ void call_orphan(struct grpc_call *call)
     call_input_drop(call, buf_len(&call->in));
     output_drop(call, buf_len(&call->out));
     loop_timer_cancel(call->server->options.loop, &call->timer);
+    call_unmeasure(call);
     server_conn_charge(call->sc, &call->charged_bytes, 0);
     TAILQ_REMOVE(&call->sc->calls, call, link);
     call->sc->call_count--;
@@ -614,6 +615,7 @@ void grpc_call_finish(struct grpc_call *call, enum status st, const char *text)
         call_free(call);
         return;
     }
+    call_unmeasure(call);
     grpc_call_charge(call, 0);
     if (!call->finished)
         call_end(call, st, text);

@@ -28,6 +28,7 @@ static bool is_postponed(const struct grpc_call *call)
 static bool give_message(struct grpc_call *call, struct slice message)
 {
     bool is_first = !call->started;
+    uint64_t mark = call_heap_mark(call);
 
     call_count_start(call);
     call->with_handler |= is_first;
@@ -37,6 +38,7 @@ static bool give_message(struct grpc_call *call, struct slice message)
     if (!is_postponed(call)) {
         call_count_received(call, message.len);
         call->started = true;
+        call_measure(call, mark);
         return true;
     }
     if (is_first)

@@ -52,6 +52,11 @@ struct grpc_next {
 #define GRPC_NEXT_MAX 16u
 #define CONN_MEMORY_BYTES (32u << 10) /* of an idle connection, and as much again for TLS */
 
+/* The allocator's running totals for the thread of the loop. They change with every malloc(3) and free(3). */
+struct heap_counters {
+    const volatile uint64_t *allocated_bytes, *freed_bytes;
+};
+
 struct grpc_server_options {
     struct loop *loop;
     const struct grpc_method *methods;
@@ -68,6 +73,9 @@ struct grpc_server_options {
     size_t message_bytes_max; /* REQUEST_BYTES_MAX + REQUEST_OVERHEAD_BYTES_MAX */
     /* Returns the memory for all connections, which may change. Above it, the one that holds the most is closed. NULL: no limit. */
     size_t (*memory_max_fn)(void *service_arg);
+    /* Measures what handlers keep without charging it, to find the connections that hold the most. Zeros: only charges count. */
+    struct heap_counters heap;
+    void (*grown_fn)(void *arg); /* A connection may hold more memory than before. It may call grpc_server_shed. May be NULL. */
     unsigned conns_max;       /* others are told that there are too many */
     /* Of a connection: 0 is CONN_STREAMS_MAX, and one more is refused in words; or fewer, and clients are told to wait for a place. */
     uint32_t streams_max;
@@ -114,6 +122,16 @@ size_t grpc_server_unsent_bytes(const struct grpc_server *s);
 size_t grpc_server_memory_bytes(const struct grpc_server *s);
 /* Closes connections until the rest fit. The server does that whenever one grows; call it if memory_max_fn may have fallen. */
 void grpc_server_limit_memory(struct grpc_server *s);
+
+/* What connections hold, whether charged or measured. */
+struct grpc_holdings {
+    size_t open_bytes;    /* without the first CONN_MEMORY_BYTES that each open connection has in addition to an idle one */
+    size_t closing_bytes; /* is freed at the end of this loop iteration */
+};
+/* Visits every connection. */
+struct grpc_holdings grpc_server_holdings(const struct grpc_server *s);
+/* Closes the connections that hold the most until open_bytes is at most kept_bytes. Returns how many. */
+unsigned grpc_server_shed(struct grpc_server *s, size_t kept_bytes);
 /*
  * Of the connections that have hardly made progress with their responses for seconds, closes the largest until the others have at most
  * kept_bytes unsent. Call it while other calls wait for that memory.

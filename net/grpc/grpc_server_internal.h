@@ -44,6 +44,7 @@ struct server_conn {
     size_t unary_bytes;        /* the part of them that belongs to unary calls */
     size_t memory_bytes;       /* own_bytes, and the charged_bytes of its calls */
     size_t own_bytes;
+    size_t uncharged_bytes;    /* the sum of the positive measured_bytes of its calls */
     int64_t light_at_ns;       /* when memory_bytes was last small */
     int64_t paced_at_ns;       /* when the client last kept up with output_bytes */
     uint64_t paced_bytes;      /* conn.sent at that time */
@@ -110,6 +111,7 @@ struct grpc_call {
     bool was_full;     /* streaming: nothing is taken in until on_writable */
     uint8_t throttled; /* enum throttled; while it is not 0, the call is in server->throttled */
     size_t header_bytes, handler_bytes, charged_bytes;
+    int64_t measured_bytes; /* what its handler keeps, less what it has charged for that; negative if it charges too much */
     struct http_fields fields;
     uint64_t body_bytes; /* that have come */
     struct buf in, out;
@@ -218,6 +220,12 @@ void server_conn_charge(struct server_conn *sc, size_t *charged, size_t bytes);
 /* Charge what the connection itself, or the call, holds now. input_bytes: received, and not yet part of a call. */
 void server_conn_account(struct server_conn *sc, size_t input_bytes);
 void call_account(struct grpc_call *call);
+/* Returns the net allocations of the thread less the call's charges. Only the difference of two results has a meaning. */
+uint64_t call_heap_mark(const struct grpc_call *call);
+/* Attributes to the call what its handler has allocated or freed since the mark, and not charged. */
+void call_measure(struct grpc_call *call, uint64_t mark);
+/* Forgets those measurements, when the handler or the connection lets go of the call. */
+void call_unmeasure(struct grpc_call *call);
 /* Returns whether the pages of the call's output go back to the kernel as they are sent. */
 bool call_returns_pages(const struct grpc_call *call);
 

@@ -8,15 +8,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "common/invariant.h"
-
-#define LAZY_BYTES_MIN (1ull << 30) /* with less memory, freed pages go back at once */
-#define DECAY_BYTES_PER_MS (4u << 20)
-#define DECAY_MS_MAX 10000u /* jemalloc's default */
-
-/* jemalloc's. Builds with a sanitizer have another allocator. */
-int mallctl(const char *name, void *old_value, size_t *old_size, void *value, size_t size) __attribute__((weak));
-
 static uint64_t lower(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -88,15 +79,4 @@ uint64_t memory_limit_detect(void)
 
     return lower(pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) : UINT64_MAX,
                  memory_limit_of_cgroups(OWN_CGROUPS_FILE, CGROUP_ROOT));
-}
-
-/* jemalloc keeps freed pages for reuse. After a burst of large requests, they can take as much memory as the live data. */
-void memory_limit_tune_allocator(uint64_t memory_bytes)
-{
-    ssize_t decay_ms = memory_bytes < LAZY_BYTES_MIN ? 0 : (ssize_t)lower(memory_bytes / DECAY_BYTES_PER_MS, DECAY_MS_MAX);
-
-    if (mallctl) {
-        INVARIANT(mallctl("arena.0.dirty_decay_ms", NULL, NULL, &decay_ms, sizeof decay_ms) == 0);
-        INVARIANT(mallctl("arenas.dirty_decay_ms", NULL, NULL, &decay_ms, sizeof decay_ms) == 0); /* those of later threads */
-    }
 }

@@ -12,7 +12,5 @@
 uint64_t memory_limit_of_cgroups(const char *list_path, const char *root);
 /* Returns the machine's memory, or the limit of this process's cgroup if that is lower. */
 uint64_t memory_limit_detect(void);
-/* Makes the allocator return freed memory to the kernel soon enough for a process with this limit. Call it before starting threads. */
-void memory_limit_tune_allocator(uint64_t memory_bytes);
 
 #endif

@@ -27,18 +27,41 @@ void process_metrics_close(struct process_metrics *p)
         close(p->fds_fd);
 }
 
-static void write_memory(const struct process_metrics *p, struct metrics *m)
+/* The first fields of proc_pid_statm(5). */
+struct statm {
+    uint64_t virtual_bytes, resident_bytes, file_bytes;
+};
+
+static bool read_statm(const struct process_metrics *p, struct statm *ret_statm)
 {
-    char text[128], *rest;
+    char text[128], *rest = text;
     ssize_t len = pread(p->statm_fd, text, sizeof text - 1, 0);
-    double page_bytes = (double)sysconf(_SC_PAGESIZE);
+    uint64_t page_bytes = (uint64_t)sysconf(_SC_PAGESIZE);
 
     if (len <= 0)
-        return;
+        return false;
     text[len] = 0;
-    metrics_gauge(m, "process_virtual_memory_bytes", (double)strtoull(text, &rest, 10) * page_bytes, "Virtual memory.");
-    metrics_gauge(m, "process_resident_memory_bytes", (double)strtoull(rest, NULL, 10) * page_bytes,
-                  "Resident memory, including the pages of mapped segments.");
+    ret_statm->virtual_bytes = strtoull(rest, &rest, 10) * page_bytes;
+    ret_statm->resident_bytes = strtoull(rest, &rest, 10) * page_bytes;
+    ret_statm->file_bytes = strtoull(rest, &rest, 10) * page_bytes;
+    return true;
+}
+
+uint64_t process_metrics_anonymous_bytes(const struct process_metrics *p)
+{
+    struct statm s;
+
+    return read_statm(p, &s) && s.resident_bytes > s.file_bytes ? s.resident_bytes - s.file_bytes : UINT64_MAX;
+}
+
+static void write_memory(const struct process_metrics *p, struct metrics *m)
+{
+    struct statm s;
+
+    if (!read_statm(p, &s))
+        return;
+    metrics_gauge(m, "process_virtual_memory_bytes", (double)s.virtual_bytes, "Virtual memory.");
+    metrics_gauge(m, "process_resident_memory_bytes", (double)s.resident_bytes, "Resident memory, including the pages of mapped segments.");
 }
 
 /* Returns the number of open descriptors, or 0 if it is unknown. */

@@ -14,5 +14,7 @@ struct process_metrics {
 void process_metrics_open(struct process_metrics *p);
 void process_metrics_close(struct process_metrics *p);
 void process_metrics_write(const struct process_metrics *p, struct metrics *m);
+/* Returns the resident memory without the pages of mapped files, or UINT64_MAX if it is unknown. */
+uint64_t process_metrics_anonymous_bytes(const struct process_metrics *p);
 
 #endif

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/log.h"
+#include "raftd/server/allocator.h"
 
 #define FULL_LOG_INTERVAL_NS (60 * NS_PER_S)
 #define FIELDS_BYTES 640
@@ -105,6 +106,30 @@ static void on_drained(void *arg)
     loop_stop(c->owner->loop);
 }
 
+static void on_grown(void *arg)
+{
+    struct client_transport *c = arg;
+
+    memory_guard_poll(&c->guard);
+}
+
+/* Opens the gRPC server together with the guard that limits its memory. */
+static void open_server(struct client_transport *c, struct grpc_server_options *options)
+{
+    struct memory_guard *g = &c->guard;
+
+    if (allocator_get_counters(&g->heap))
+        options->heap = g->heap;
+    else
+        log_info("server.memory_unmeasured", "the allocator has no statistics, so memory is only counted");
+    options->grown_fn = on_grown;
+    g->loop = options->loop;
+    g->server = c->grpc = grpc_server_new(options);
+    g->limits.memory_bytes = c->owner->memory_bytes < MEMORY_BYTES_MIN ? MEMORY_BYTES_MIN : c->owner->memory_bytes;
+    g->limits.message_bytes = options->message_bytes_max;
+    memory_guard_start(g);
+}
+
 enum status client_transport_load_keys(struct client_transport *c, struct error *ret_error)
 {
     const char *flag = c->owner->conf->flags.auth_token;
@@ -162,12 +187,13 @@ void client_transport_open(struct client_transport *c)
     options.service_arg = c->api;
     options.expect_fn = api_expect;
     options.charge_fn = api_charge_output;
-    c->grpc = grpc_server_new(&options);
+    open_server(c, &options);
     api_set_server(c->api, c->grpc);
 }
 
 void client_transport_close(struct client_transport *c)
 {
+    memory_guard_stop(&c->guard);
     grpc_server_free(c->grpc);
     api_free(c->api);
     jwt_free(c->jwt);

@@ -4,12 +4,14 @@
 #define RAFTD_SERVER_CLIENT_TRANSPORT_H
 
 #include "common/log_limit.h"
+#include "raftd/server/memory_guard.h"
 #include "raftd/server/node_owner.h"
 
 struct client_transport {
     struct node_owner *owner; /* must be open before client_transport_open */
     unsigned conns_max;
-    struct grpc_server *grpc; /* once open; stops the loop when a drain has closed the last connection */
+    struct memory_guard guard; /* the caller sets its `process` */
+    struct grpc_server *grpc;  /* once open; stops the loop when a drain has closed the last connection */
     /* private */
     struct api *api;
     struct jwt *jwt; /* passed to the API by client_transport_open */

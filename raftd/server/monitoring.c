@@ -80,6 +80,7 @@ static void write_all(void *arg, struct metrics *out)
     write_certificates(m->certificates, out);
     write_renewals(o->node, out);
     api_write_watch_metrics(o->api, out);
+    memory_guard_write_metrics(&m->clients->guard, out);
     metrics_gauge(out, "raftd_client_connections_max", m->clients->conns_max, "The limit on client connections.");
 }
 

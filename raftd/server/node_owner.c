@@ -13,6 +13,7 @@
 #include "mvcc/counters.h"
 #include "raftd/cluster/machines.h"
 #include "raftd/config/memory_limit.h"
+#include "raftd/server/allocator.h"
 #include "raftd/server/events.h"
 #include "raftd/server/signals.h"
 #include "raftd/state/state.h"
@@ -305,7 +306,7 @@ static void plan_memory(struct node_owner *o)
     o->memory_bytes = o->conf->flags.memory_bytes ? (uint64_t)o->conf->flags.memory_bytes : memory_limit_detect();
     o->memory = memory_plan_compute(o->memory_bytes, (uint64_t)o->conf->flags.request_bytes_max);
     strict_json_set_values_max(o->memory.decoded_parts);
-    memory_limit_tune_allocator(o->memory_bytes);
+    allocator_tune(o->memory_bytes);
     log_info("server.memory", "sizing buffers by the available memory memory_mib=%" PRIu64, o->memory_bytes >> 20);
 }
 

@@ -177,6 +177,7 @@ enum status server_open(const struct conf *conf, struct server **ret_server, str
     s->latency = (struct loop_latency){.loop = s->loop};
     s->monitoring = (struct monitoring){.clients = &s->clients, .certificates = &s->certificates, .backups = &s->backups};
     monitoring_init(&s->monitoring);
+    s->clients.guard.process = &s->monitoring.process;
     s->peers.collector = &s->monitoring.collector;
     loop_timer_init(&s->end, on_end, s);
     st = open_all(s, ret_error);

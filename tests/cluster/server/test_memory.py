@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The pools of a member's memory: what happens when the index or the clients' pool is full, and when a replica is too small."""
+"""A member's memory: what happens when the index or the clients' pool is full, a replica is too small, or the memory runs out."""
 
 import contextlib
 
@@ -250,6 +250,35 @@ def test_a_connection_can_be_closed_for_its_memory_while_its_range_streams_wait(
             node.resume()
             raw.read_until_closed()
     assert len(kv.get(node, b"large")) == MIB
+
+
+def test_a_member_whose_keys_exceed_its_memory_sheds_only_large_clients(raftd, tmp_path):
+    """The pool allows 12 MiB, but the guard only 8 MiB. Each of the ten large watches takes 1 MB."""
+    if servers.is_sanitized(raftd):
+        pytest.skip("a sanitizer replaces the allocator that measures the memory")
+    with servers.Node(raftd, tmp_path, flags=["--memory-bytes=1GiB"]) as node, contextlib.ExitStack() as stack:
+        kv.put(node, b"last", b"")
+        for i in range(60):
+            kv.put(node, b"/full/%d" % i + b"n" * MIB, b"")
+        node.stop()
+        node.flags = [SMALL]
+        node.start()
+        modest = stack.enter_context(watch(node, field(1, "key")))
+        assert modest.message()[3]
+        for i in range(10):
+            with contextlib.suppress(h2c.CallFailed, OSError):
+                stack.enter_context(watch(node, field(1, b"%d" % i + b"k" * 500000))).message()
+        wait_until("connections are shed", lambda: gauge(node, "raftd_memory_shed_connections_total") >= 2)
+        assert gauge(node, "raftd_memory_used_bytes") > gauge(node, "raftd_memory_limit_bytes") / 8 * 7
+        log = node.log_path.read_text()
+        assert "server.memory_pressure" in log and "the memory for clients is used up" not in log
+        with node.channel() as operator:
+            operator.call(*heavy.range_delete(b"/full/"))
+            operator.call(kv.DELETE, field(1, "last"))  # a compaction keeps the changes of its own revision
+            operator.call(kv.COMPACT, field(1, kv.revision(operator)) + field(2, 1))
+        wait_until("the index is small again", lambda: gauge(node, INDEX) < LIMIT)
+        kv.put(node, b"key", b"1")
+        assert modest.message()[11]
 
 
 def test_a_flood_of_unknown_fields_is_not_decoded(node):

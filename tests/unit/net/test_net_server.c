@@ -303,6 +303,93 @@ static void misuse_is_reported_once_per_connection(void **state)
     buf_fini(&body);
 }
 
+static uint64_t allocated_bytes, freed_bytes;
+static unsigned growths;
+
+/* Keeps as many KiB as the message says, and charges nothing for them. */
+static void keep_uncharged(struct grpc_call *call, struct slice message, void *arg)
+{
+    (void)call;
+    (void)arg;
+    allocated_bytes += (uint64_t)get_be32(message.data) << 10;
+}
+
+static void finish_canceled(struct grpc_call *call, void *arg)
+{
+    (void)arg;
+    grpc_call_finish(call, ST_CANCELED, NULL);
+}
+
+static void count_growth(void *arg)
+{
+    (void)arg;
+    growths += allocated_bytes > 0;
+}
+
+/* Returns the client's end of a connection with one waiting call. */
+static int connect_and_keep(struct grpc_server *s, uint32_t kib)
+{
+    struct buf out = {0}, head = {0}, body = {0}, nothing = {0};
+    int fds[2];
+
+    append_request_head(&head);
+    put_be32(put_be32(put_u8(buf_reserve(&body, 9), 0), 4), kib);
+    buf_commit(&body, 9);
+    buf_append_text(&out, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
+    append_frame(&out, 4, 0, 0, &nothing);
+    append_frame(&out, 1, 4, 1, &head);
+    append_frame(&out, 0, 1, 1, &body);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, fds), 0);
+    assert_int_equal(send(fds[0], out.data, buf_len(&out), MSG_NOSIGNAL), buf_len(&out));
+    grpc_server_accept(s, fds[1], NULL);
+    buf_fini(&out);
+    buf_fini(&head);
+    buf_fini(&body);
+    return fds[0];
+}
+
+static bool is_closed(int fd)
+{
+    char bytes[1000];
+    ssize_t n;
+
+    while ((n = read(fd, bytes, sizeof bytes)) > 0)
+        continue;
+    return n == 0;
+}
+
+static void shedding_closes_the_connections_whose_handlers_keep_the_most(void **state)
+{
+    static const struct grpc_method method = {.path = "/a/b", .on_message = keep_uncharged, .on_cancel = finish_canceled};
+    struct loop *l = loop_new();
+    struct grpc_server *s = grpc_server_new(&(struct grpc_server_options){.loop = l,
+                                                                          .methods = &method,
+                                                                          .method_count = 1,
+                                                                          .message_bytes_max = 1000,
+                                                                          .conns_max = 100,
+                                                                          .heap = {&allocated_bytes, &freed_bytes},
+                                                                          .grown_fn = count_growth});
+    int modest = connect_and_keep(s, 10), large = connect_and_keep(s, 1024), largest = connect_and_keep(s, 8192);
+
+    (void)state;
+    loop_run_once(l, 0);
+    assert_true(growths > 0 && grpc_server_memory_bytes(s) < 200 << 10);
+    assert_in_range(grpc_server_holdings(s).open_bytes, (9216 - 64) << 10, 9216 << 10);
+    assert_int_equal(grpc_server_shed(s, 2 << 20), 1);
+    assert_true(grpc_server_holdings(s).closing_bytes > 8 << 20);
+    loop_run_once(l, 0);
+    assert_true(is_closed(largest) && !is_closed(large));
+    assert_int_equal(grpc_server_holdings(s).closing_bytes, 0);
+    assert_int_equal(grpc_server_shed(s, 0), 1);
+    loop_run_once(l, 0);
+    assert_true(is_closed(large) && !is_closed(modest));
+    grpc_server_free(s);
+    close(modest);
+    close(large);
+    close(largest);
+    loop_free(l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -310,6 +397,7 @@ int main(void)
         cmocka_unit_test(requests_are_prefetched_in_order),
         cmocka_unit_test(a_large_response_is_sent_in_parts),
         cmocka_unit_test(misuse_is_reported_once_per_connection),
+        cmocka_unit_test(shedding_closes_the_connections_whose_handlers_keep_the_most),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -10,6 +10,7 @@
 #include "raftd/datadir/disk_reserve.h"
 #include "raftd/node/core/memory_plan.h"
 #include "raftd/server/client_transport.h"
+#include "raftd/server/memory_guard.h"
 #include "tests/unit/temp_dir.h"
 
 #define MIB ((uint64_t)1 << 20)
@@ -87,6 +88,45 @@ static void the_smallest_member_has_space_for_the_largest_request(void **state)
     assert_true(p.clients_bytes - p.index_bytes / 2 * 3 > 4 * REQUEST_BYTES_CEILING);
 }
 
+/* ---- the memory guard ---- */
+
+static struct memory_verdict verdict_at(uint64_t used_mib, uint64_t open_mib, uint64_t closing_mib)
+{
+    return memory_guard_decide(&(struct memory_guard_limits){.memory_bytes = 256 << 20, .message_bytes = 2 << 20}, used_mib << 20,
+                               (struct grpc_holdings){.open_bytes = open_mib << 20, .closing_bytes = closing_mib << 20});
+}
+
+static void clients_are_shed_only_near_the_limit_and_only_as_needed(void **state)
+{
+    (void)state;
+    assert_false(verdict_at(224, 200, 0).is_near_limit);
+    assert_int_equal(verdict_at(224, 200, 0).kept_bytes, 200 << 20);
+    assert_true(verdict_at(225, 200, 0).is_near_limit);
+    assert_int_equal(verdict_at(225, 200, 0).kept_bytes, 183 << 20);
+    assert_int_equal(verdict_at(230, 183, 17).kept_bytes, 183 << 20); /* the closed connections are not freed yet */
+}
+
+static void clients_keep_a_part_if_the_memory_is_not_theirs(void **state)
+{
+    struct memory_guard_limits large_requests = {.memory_bytes = 256 << 20, .message_bytes = 32 << 20};
+
+    (void)state;
+    assert_int_equal(verdict_at(1000, 100, 0).kept_bytes, 16 << 20);
+    assert_int_equal(verdict_at(1000, 3, 0).kept_bytes, 3 << 20);
+    assert_int_equal(memory_guard_decide(&large_requests, 250 << 20, (struct grpc_holdings){.open_bytes = 96 << 20}).kept_bytes, 96 << 20);
+}
+
+static void a_burst_cannot_pass_the_threshold_unmeasured(void **state)
+{
+    (void)state;
+    for (uint64_t used_mib = 0; used_mib < 224; used_mib++)
+        assert_in_range(verdict_at(used_mib, 0, 0).wait_bytes, 1 << 20, (224 - used_mib) << 20);
+    assert_int_equal(verdict_at(300, 0, 0).wait_bytes, 1 << 20);
+    assert_true(verdict_at(10, 0, 0).wait_bytes > 100 << 20 && verdict_at(10, 0, 0).wait_ns > verdict_at(200, 0, 0).wait_ns);
+}
+
+/* ---- cgroups ---- */
+
 /* Creates a directory if `text` is NULL. */
 static void create(const char *dir, const char *name, const char *text)
 {
@@ -138,6 +178,9 @@ int main(void)
         cmocka_unit_test(a_new_member_accepts_writes_on_the_smallest_disk),
         cmocka_unit_test(the_pools_leave_a_part_of_any_memory_to_the_program),
         cmocka_unit_test(the_smallest_member_has_space_for_the_largest_request),
+        cmocka_unit_test(clients_are_shed_only_near_the_limit_and_only_as_needed),
+        cmocka_unit_test(clients_keep_a_part_if_the_memory_is_not_theirs),
+        cmocka_unit_test(a_burst_cannot_pass_the_threshold_unmeasured),
         cmocka_unit_test(the_lowest_limit_of_a_cgroup_and_its_ancestors_counts),
         cmocka_unit_test(most_of_a_disk_can_be_written),
         cmocka_unit_test(a_large_or_unknown_disk_keeps_the_default_sizes),
