@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/slice.h"
+
 static uint64_t lower(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
@@ -28,40 +30,130 @@ static uint64_t read_limit(const char *path, const char *label)
     return bytes;
 }
 
-/* Walks from `cgroup` up to the root. A container may see its own cgroup there, while the longer paths do not exist. */
-static uint64_t lowest_limit(const char *root, const char *hierarchy, const char *cgroup, const char *name, const char *label)
+/* The memory cgroup of this process in one hierarchy. */
+struct cgroup {
+    const char *root; /* of the file system */
+    const char *path;
+    bool is_v1;
+};
+
+/* Walks from `path` up to the mount point. */
+static uint64_t lowest_limit(const char *root, const char *mount_point, const char *path, const char *name, const char *label)
 {
     uint64_t bytes = UINT64_MAX;
 
-    for (const char *end = cgroup + strlen(cgroup); end; end = memrchr(cgroup, '/', (size_t)(end - cgroup))) {
-        char path[2 * PATH_MAX];
-        snprintf(path, sizeof path, "%s%s%.*s/%s", root, hierarchy, (int)(end - cgroup), cgroup, name);
-        bytes = lower(bytes, read_limit(path, label));
+    for (const char *end = path + strlen(path); end; end = memrchr(path, '/', (size_t)(end - path))) {
+        char file[2 * PATH_MAX];
+        snprintf(file, sizeof file, "%s%s%.*s/%s", root, mount_point, (int)(end - path), path, name);
+        bytes = lower(bytes, read_limit(file, label));
     }
     return bytes;
+}
+
+/* `path` is relative to the mount point. memory.stat includes the ancestors above it; cgroup v2 has nothing like that. */
+static uint64_t limit_below(const struct cgroup *c, const char *mount_point, const char *path)
+{
+    if (!c->is_v1)
+        return lowest_limit(c->root, mount_point, path, "memory.max", "");
+    return lower(lowest_limit(c->root, mount_point, path, "memory.limit_in_bytes", ""),
+                 lowest_limit(c->root, mount_point, path, "memory.stat", "hierarchical_memory_limit "));
+}
+
+static FILE *open_below(const char *root, const char *path)
+{
+    char file[2 * PATH_MAX];
+
+    snprintf(file, sizeof file, "%s%s", root, path);
+    return fopen(file, "re");
+}
+
+/* Returns whether a comma-separated list has the memory controller. */
+static bool lists_memory(const char *list)
+{
+    for (struct slice rest = slice_of_text(list); rest.len;)
+        if (slice_is(slice_cut_at(&rest, ','), "memory"))
+            return true;
+    return false;
+}
+
+/* Decodes escapes such as \040 in place. Names of systemd's units often have a backslash. */
+static const char *unescape(char *text)
+{
+    char *out = text;
+
+    for (const char *in = text; *in; out++) {
+        bool is_escape = in[0] == '\\' && strspn(in + 1, "01234567") >= 3;
+        *out = (char)(is_escape ? (in[1] - '0') << 6 | (in[2] - '0') << 3 | (in[3] - '0') : in[0]);
+        in += is_escape ? 4 : 1;
+    }
+    *out = '\0';
+    return text;
+}
+
+/*
+ * If a line of proc_pid_mountinfo(5) is a mount that shows the cgroup, returns the cgroup's path below the mount point; otherwise NULL.
+ * A line is ID PARENT DEVICE ROOT MOUNT_POINT OPTIONS [TAG...] - TYPE SOURCE SUPER_OPTIONS. In a container without a cgroup namespace,
+ * ROOT is the container's cgroup, while the path in /proc/self/cgroup starts at the host's root.
+ */
+static const char *path_in_mount(const struct cgroup *c, char *line, const char **ret_mount_point)
+{
+    const char *type = strstr(line, c->is_v1 ? " - cgroup " : " - cgroup2 "), *top;
+    char *fields[5];
+    size_t len;
+
+    line[strcspn(line, "\n")] = '\0';
+    if (!type || (c->is_v1 && !lists_memory(strrchr(type, ' ') + 1)))
+        return NULL;
+    for (size_t i = 0; i < 5; i++)
+        if (!(fields[i] = strsep(&line, " ")))
+            return NULL;
+    top = unescape(fields[3]);
+    len = strcmp(top, "/") == 0 ? 0 : strlen(top);
+    if (strncmp(c->path, top, len) != 0 || (c->path[len] && c->path[len] != '/'))
+        return NULL;
+    *ret_mount_point = unescape(fields[4]);
+    return c->path + len;
+}
+
+/* A hierarchy can be mounted several times, and the sandbox allows only CGROUP_ROOT. That is also tried if no mount is known. */
+static uint64_t limit_of_cgroup(const struct cgroup *c)
+{
+    FILE *mounts = open_below(c->root, OWN_MOUNTS_FILE);
+    uint64_t bytes = UINT64_MAX;
+    bool is_mounted = false;
+    char *line = NULL;
+    size_t cap = 0;
+
+    while (mounts && getline(&line, &cap, mounts) > 0) {
+        const char *mount_point = NULL, *path = path_in_mount(c, line, &mount_point);
+        if (!path)
+            continue;
+        is_mounted = true;
+        bytes = lower(bytes, limit_below(c, mount_point, path));
+    }
+    free(line);
+    if (mounts)
+        (void)fclose(mounts);
+    return is_mounted ? bytes : limit_below(c, c->is_v1 ? CGROUP_ROOT "/memory" : CGROUP_ROOT, c->path);
 }
 
 /* A line is ID:CONTROLLERS:PATH, with no controllers in cgroup v2 (cgroups(7)). */
 static uint64_t limit_of_line(char *line, const char *root)
 {
-    char *controllers = strchr(line, ':'), *cgroup = controllers ? strchr(++controllers, ':') : NULL;
+    char *controllers = strchr(line, ':'), *path = controllers ? strchr(++controllers, ':') : NULL;
 
-    if (!cgroup)
+    if (!path)
         return UINT64_MAX;
-    *cgroup++ = '\0';
-    cgroup[strcspn(cgroup, "\n")] = '\0';
-    if (!*controllers)
-        return lowest_limit(root, "", cgroup, "memory.max", "");
-    if (!strstr(controllers, "memory"))
+    *path++ = '\0';
+    path[strcspn(path, "\n")] = '\0';
+    if (*controllers && !lists_memory(controllers))
         return UINT64_MAX;
-    /* memory.stat includes the ancestors that a container cannot see. Cgroup v2 has nothing like it. */
-    return lower(lowest_limit(root, "/memory", cgroup, "memory.limit_in_bytes", ""),
-                 lowest_limit(root, "/memory", cgroup, "memory.stat", "hierarchical_memory_limit "));
+    return limit_of_cgroup(&(struct cgroup){.root = root, .path = path, .is_v1 = *controllers != '\0'});
 }
 
-uint64_t memory_limit_of_cgroups(const char *list_path, const char *root)
+uint64_t memory_limit_of_cgroups(const char *root)
 {
-    FILE *list = fopen(list_path, "re");
+    FILE *list = open_below(root, OWN_CGROUPS_FILE);
     uint64_t bytes = UINT64_MAX;
     char line[PATH_MAX];
 
@@ -77,6 +169,5 @@ uint64_t memory_limit_detect(void)
 {
     long pages = sysconf(_SC_PHYS_PAGES);
 
-    return lower(pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) : UINT64_MAX,
-                 memory_limit_of_cgroups(OWN_CGROUPS_FILE, CGROUP_ROOT));
+    return lower(pages > 0 ? (uint64_t)pages * (uint64_t)sysconf(_SC_PAGESIZE) : UINT64_MAX, memory_limit_of_cgroups(""));
 }

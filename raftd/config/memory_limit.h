@@ -6,10 +6,14 @@
 #include <stdint.h>
 
 #define OWN_CGROUPS_FILE "/proc/self/cgroup"
+#define OWN_MOUNTS_FILE "/proc/self/mountinfo"
 #define CGROUP_ROOT "/sys/fs/cgroup"
 
-/* Returns the lowest hard limit of the cgroups in `list_path` and of their ancestors, in cgroup v1 or v2. UINT64_MAX: there is none. */
-uint64_t memory_limit_of_cgroups(const char *list_path, const char *root);
+/*
+ * Returns the lowest hard limit of this process's cgroups and of their ancestors, in cgroup v1 or v2. UINT64_MAX: there is none. `root`
+ * precedes every path that is read; only tests pass another than "".
+ */
+uint64_t memory_limit_of_cgroups(const char *root);
 /* Returns the machine's memory, or the limit of this process's cgroup if that is lower. */
 uint64_t memory_limit_detect(void);
 

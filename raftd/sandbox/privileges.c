@@ -268,6 +268,7 @@ void privileges_drop(const struct conf *conf, const char *wal_dir)
         sandbox_paths_add(&paths, SANDBOX_READ, SANDBOX_PROC_STATM);
         sandbox_paths_add(&paths, SANDBOX_READ, SANDBOX_PROC_FDS);
         sandbox_paths_add(&paths, SANDBOX_READ, OWN_CGROUPS_FILE);
+        sandbox_paths_add(&paths, SANDBOX_READ, OWN_MOUNTS_FILE);
         sandbox_paths_add(&paths, SANDBOX_READ, CGROUP_ROOT);
         warn_on_error(broker_start(&configured, &error), &error,
                       "the broker did not start, so files in replaced directories will need a restart");

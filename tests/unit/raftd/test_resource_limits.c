@@ -127,48 +127,110 @@ static void a_burst_cannot_pass_the_threshold_unmeasured(void **state)
 
 /* ---- cgroups ---- */
 
-/* Creates a directory if `text` is NULL. */
+#define V1 "/sys/fs/cgroup/memory"
+#define V2 "/sys/fs/cgroup"
+#define UNIT "/system.slice/raftd.service"
+#define V1_UNLIMITED "9223372036854771712\n"
+#define OTHER_MOUNTS "25 1 8:1 / / rw shared:1 - ext4 /dev/sda1 rw\n37 36 0:33 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n"
+#define V1_MOUNT(root) "40 36 0:36 " root " " V1 " rw,nosuid master:17 - cgroup cgroup rw,memory\n"
+#define V2_MOUNT(root, point) "46 36 0:42 " root " " point " rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate,memory_recursiveprot\n"
+
+static const struct layout {
+    const char *name, *cgroups, *mounts;
+    uint64_t limit;
+    const char *files[2][2];
+} layouts[] = {
+    {"v2 host",
+     "0::" UNIT "\n",
+     OTHER_MOUNTS V2_MOUNT("/", V2),
+     700,
+     {{V2 "/system.slice/memory.max", "700\n"}, {V2 UNIT "/memory.max", "max\n"}}},
+    {"v2 with a namespace", "0::/\n", V2_MOUNT("/", V2), 700, {{V2 "/memory.max", "700\n"}}},
+    {"v2 without a namespace",
+     "0::/docker/1f" UNIT "\n",
+     V2_MOUNT("/docker/1f", V2),
+     300,
+     {{V2 "/memory.max", "700\n"}, {V2 UNIT "/memory.max", "300\n"}}},
+    {"v2 mounted twice", "0::" UNIT "\n", V2_MOUNT("/", V2) V2_MOUNT("/", "/run/calico/cgroup"), 300, {{V2 UNIT "/memory.max", "300\n"}}},
+    {"hybrid host",
+     "5:cpu:/other\n4:memory:" UNIT "\n1:name=memory:/other\n0::/other\n",
+     V1_MOUNT("/") V2_MOUNT("/", V2 "/unified"),
+     500,
+     {{V1 UNIT "/memory.limit_in_bytes", "500\n"}, {V1 "/other/memory.limit_in_bytes", "100\n"}}},
+    {"v1 with a namespace",
+     "4:memory:" UNIT "\n",
+     V1_MOUNT("/"),
+     300,
+     {{V1 "/memory.limit_in_bytes", "500\n"}, {V1 UNIT "/memory.limit_in_bytes", "300\n"}}},
+    {"v1 container",
+     "4:memory:/docker/1f\n",
+     OTHER_MOUNTS V1_MOUNT("/docker/1f"),
+     500,
+     {{V1 "/memory.limit_in_bytes", "500\n"}, {V1 "/docker/memory.limit_in_bytes", "100\n"}}},
+    {"v1 unit in a container",
+     "4:memory:/docker/1f" UNIT "\n",
+     OTHER_MOUNTS V1_MOUNT("/docker/1f"),
+     300,
+     {{V1 "/memory.limit_in_bytes", V1_UNLIMITED}, {V1 UNIT "/memory.limit_in_bytes", "300\n"}}},
+    {"v1 with escapes",
+     "4:memory:/machine-a\\x2db c.scope" UNIT "\n",
+     V1_MOUNT("/machine-a\\134x2db\\040c.scope"),
+     300,
+     {{V1 UNIT "/memory.limit_in_bytes", "300\n"}}},
+    {"v1 with a hidden parent",
+     "4:memory:/pod/1f\n",
+     V1_MOUNT("/pod/1f"),
+     400,
+     {{V1 "/memory.limit_in_bytes", V1_UNLIMITED},
+      {V1 "/memory.stat", "rss 3\nhierarchical_memory_limit 400\nhierarchical_memsw_limit 9\n"}}},
+    {"v1 with joint controllers",
+     "4:cpu,memory:/a\n",
+     "40 36 0:36 / " V2 "/cpu,memory rw - cgroup none rw,cpu,memory\n",
+     300,
+     {{V2 "/cpu,memory/a/memory.limit_in_bytes", "300\n"}}},
+    {"v1 beside a similar name",
+     "4:memory:/docker/1f2\n",
+     V1_MOUNT("/") "41 36 0:36 /docker/1f /mnt rw - cgroup cgroup rw,memory\n",
+     500,
+     {{V1 "/docker/1f2/memory.limit_in_bytes", "500\n"}, {"/mnt2/memory.limit_in_bytes", "100\n"}}},
+    {"v1 without mountinfo", "4:memory:/as/the/host/sees/it\n", NULL, 500, {{V1 "/memory.limit_in_bytes", "500\n"}}},
+    {"nonsense", "0::/\n\nnonsense\n1:\n4:memory:\n", "\n - cgroup2 \n - cgroup memory\n1 2 3 \\1 \\ - cgroup2 a b", UINT64_MAX, {{0}}},
+};
+
+/* Creates a file and its directories, unless `text` is NULL. */
 static void create(const char *dir, const char *name, const char *text)
 {
     char path[300];
     FILE *file;
 
-    snprintf(path, sizeof path, "%s/%s", dir, name);
-    if (!text) {
-        assert_int_equal(mkdir(path, 0700), 0);
+    if (!text)
         return;
+    snprintf(path, sizeof path, "%s%s", dir, name);
+    for (char *slash = path + strlen(dir); (slash = strchr(slash + 1, '/')); *slash = '/') {
+        *slash = '\0';
+        (void)mkdir(path, 0700);
     }
     file = fopen(path, "we");
     assert_true(file && fputs(text, file) >= 0 && fclose(file) == 0);
 }
 
-static uint64_t limit_with(const char *dir, const char *cgroups)
-{
-    char path[300];
-
-    create(dir, "list", cgroups);
-    snprintf(path, sizeof path, "%s/list", dir);
-    return memory_limit_of_cgroups(path, dir);
-}
-
 static void the_lowest_limit_of_a_cgroup_and_its_ancestors_counts(void **state)
 {
-    char dir[120];
-
     (void)state;
-    assert_true(temp_dir_make(dir, sizeof dir, "cgroups"));
-    create(dir, "slice", NULL);
-    create(dir, "slice/unit", NULL);
-    create(dir, "slice/memory.max", "700\n");
-    create(dir, "slice/unit/memory.max", "max\n");
-    create(dir, "memory", NULL);
-    create(dir, "memory/memory.limit_in_bytes", "500\n");
-    assert_int_equal(limit_with(dir, "0::/slice/unit\n"), 700);
-    assert_int_equal(limit_with(dir, "5:cpu:/slice\n4:memory:/as/the/host/sees/it\n0::/\n"), 500);
-    create(dir, "memory/memory.stat", "rss 3\nhierarchical_memory_limit 400\nhierarchical_memsw_limit 900\n");
-    assert_int_equal(limit_with(dir, "4:memory:/\n"), 400);
-    assert_int_equal(limit_with(dir, "0::/\n\nnonsense\n1:\n"), UINT64_MAX);
-    temp_dir_remove(dir);
+    for (const struct layout *l = layouts; l < layouts + sizeof layouts / sizeof *layouts; l++) {
+        uint64_t limit;
+        char dir[120];
+
+        assert_true(temp_dir_make(dir, sizeof dir, "cgroups"));
+        create(dir, OWN_CGROUPS_FILE, l->cgroups);
+        create(dir, OWN_MOUNTS_FILE, l->mounts);
+        for (size_t i = 0; i < sizeof l->files / sizeof *l->files; i++)
+            create(dir, l->files[i][0], l->files[i][1]);
+        limit = memory_limit_of_cgroups(dir);
+        temp_dir_remove(dir);
+        if (limit != l->limit)
+            fail_msg("%s: found the limit %llu", l->name, (unsigned long long)limit);
+    }
 }
 
 int main(void)
