@@ -23,9 +23,11 @@ import kv
 import pytest
 import servers
 import tiers
+from api.test_large_effects import gauge
 from h2c import field
-from h2raw import frame, header_block, request_headers
+from h2raw import RawConnection, frame, header_block, request_headers
 from server.test_memory import AUTH, enable_auth
+from server.test_memory_count import CAMPAIGN, OBSERVE, Client, watch_json
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -36,6 +38,7 @@ BLOB = random.Random(0).randbytes(LARGEST)
 USERS = ["u0", "u1", "u2"]
 THREADS = 6
 HELD_MAX = 60  # connections that each thread leaves open
+SHED = "raftd_memory_shed_connections_total"
 FRAGMENT, PREV_KV = field(8, 1), field(6, 1)
 
 
@@ -48,11 +51,17 @@ class Pipe:
         self.token, self.streams = token, itertools.count(1, 2)
 
     def send(self, path, *messages, ends=True, cut=0, packed=False):
-        stream = next(self.streams)
         metadata = {"token": self.token} | ({"grpc-encoding": "gzip"} if packed else {})
         body = b"".join(bytes([packed]) + h2c.grpc_frame(message)[1:] for message in messages)
-        frames = [frame(h2c.HEADERS, h2c.END_HEADERS, stream, header_block(request_headers(path, metadata.items())))]
-        body = body[: len(body) - cut]
+        self._send(request_headers(path, metadata.items()), body[: len(body) - cut], ends)
+
+    def send_http(self, method, path, body=b"", ends=True):
+        headers = {":method": method, ":scheme": "http", ":path": path, ":authority": "127.0.0.1", "authorization": self.token}
+        self._send(headers.items(), body, ends)
+
+    def _send(self, headers, body, ends):
+        stream = next(self.streams)
+        frames = [frame(h2c.HEADERS, h2c.END_HEADERS, stream, header_block(headers))]
         frames += [frame(h2c.DATA, 0, stream, body[at : at + h2c.FRAME_BYTES_MAX]) for at in range(0, len(body), h2c.FRAME_BYTES_MAX)]
         self.socket.sendall(b"".join(frames) + (frame(h2c.DATA, h2c.END_STREAM, stream) if ends else b""))
 
@@ -100,6 +109,20 @@ class Abuser:
         channel = self.random.choice(self.nodes).channel(5)
         channel.metadata["token"] = self.token
         return channel
+
+    def http(self, requests, ends=True):
+        """Sends (method, path, body) to one member, each on its own HTTP/1.1 connection or all on one of HTTP/2, and reads nothing."""
+        node, pipe = self.random.choice(self.nodes), self.pipe() if self.random.random() < 0.5 else None
+        for method, path, body in requests:
+            if pipe:
+                pipe.send_http(method, path, body, ends)
+                continue
+            connection = socket.create_connection(("127.0.0.1", node.client_port), 5)
+            self.held.append(connection)
+            length = len(body) + (not ends)
+            head = f"{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: {self.token}\r\nContent-Length: {length}\r\n\r\n"
+            with contextlib.suppress(ConnectionError):
+                connection.sendall(head.encode() + body)
 
     def do_puts(self):
         pipe, size = self.pipe(), self.size()
@@ -167,7 +190,8 @@ class Abuser:
             pipe.send("/etcdserverpb.Lease/LeaseKeepAlive", field(1, 1), ends=False)
 
     def do_watches_of_long_keys(self):
-        self.pipe().send(kv.WATCH, *[field(1, field(1, self.home + BLOB[:1_400_000]))] * self.count(LARGEST, 63), ends=False)
+        creates = (field(1, field(1, self.name() + BLOB[:1_400_000])) for _ in range(self.count(LARGEST, 63)))
+        self.pipe().send(kv.WATCH, *creates, ends=False)
 
     def do_unread_watches(self):
         for _ in range(8):
@@ -180,6 +204,14 @@ class Abuser:
         pipe = self.pipe()
         for _ in range(50):
             pipe.send("/v3lockpb.Lock/Lock", request)
+
+    def do_elections(self):
+        with self.channel() as channel:
+            name, lease = self.name(), heavy.grant(channel, 10)
+        pipe = self.pipe()
+        for _ in range(self.count(LARGEST, 40)):
+            pipe.send(CAMPAIGN, field(1, name) + field(2, lease) + field(3, BLOB))
+            pipe.send(OBSERVE, field(1, self.random.choice([name, self.name() + BLOB[:1_400_000]])))
 
     def do_leases(self):
         pipe = self.pipe()
@@ -195,12 +227,31 @@ class Abuser:
         put = {"key": b64encode(self.big()).decode(), "value": b64encode(BLOB).decode()}
         txn = {"success": [{}] * self.random.choice([6_000, 39_000])}
         path, body = self.random.choice([("put", put), ("range", {"key": put["key"]}), ("txn", txn)])
-        text = json.dumps(body)
-        for _ in range(8):
-            connection = socket.create_connection(("127.0.0.1", self.random.choice(self.nodes).client_port), 5)
-            self.held.append(connection)
-            head = f"POST /v3/kv/{path} HTTP/1.1\r\nHost: 127.0.0.1\r\nAuthorization: {self.token}\r\nContent-Length: {len(text)}\r\n\r\n"
-            connection.sendall((head + text).encode())
+        self.http([("POST", f"/v3/kv/{path}", json.dumps(body).encode())] * 8)
+
+    def do_gateway_watches(self):
+        keys = [self.name() + BLOB[:1_000_000] for _ in range(min(128, self.memory // 2 // MIB))]
+        self.http((("POST", "/v3/watch", watch_json(key)) for key in keys), ends=self.random.random() < 0.5)
+
+    def do_gateway_unread_streams(self):
+        span = {"key": b64encode(self.home).decode(), "range_end": b64encode(kv.prefix_end(self.home)).decode()}
+        watch = {"create_request": span | {"start_revision": 1, "prev_kv": True}}
+        self.http([("POST", "/v3/watch", json.dumps(watch).encode()), ("POST", "/v3/kv/rangestream", json.dumps(span).encode())] * 10)
+        self.http([("POST", "/ui/api/range", json.dumps(span).encode()), ("GET", "/ui/", b""), ("GET", "/metrics", b"")] * 10)
+
+    def do_gateway_observers(self):
+        bodies = (json.dumps({"name": b64encode(self.name() + BLOB[:1_000_000]).decode()}) for _ in range(self.count(MIB, 60)))
+        self.http(("POST", "/v3/election/observe", body.encode()) for body in bodies)
+
+    def do_kv_puts(self):
+        self.http([("PUT", "/kv" + self.big().decode(), BLOB)] * self.count(LARGEST, 60), ends=self.random.random() < 0.5)
+
+    def do_kv_unread_gets(self):
+        home = "/kv" + self.home.decode()
+        self.http([("GET", path, b"") for path in ("/kv" + self.big().decode(), home + "?recursive", home + "?wait=1")] * 20)
+
+    def do_kv_long_polls(self):
+        self.http(("GET", f"/kv{self.name().decode()}{'k' * 15_000}?wait", b"") for _ in range(self.count(60_000, 200)))
 
 
 def behave(node, token, stop):
@@ -226,8 +277,16 @@ def administer(node, token, stop):
                 channel.call(kv.HASH_KV)
 
 
+def sample_peak(nodes, stop):
+    """Returns the most memory that a member has had, without mapped files."""
+    peak = 0
+    while not stop.wait(0.005):
+        peak = max(peak, *(node.own_bytes() for node in nodes))
+    return peak
+
+
 @pytest.mark.parametrize(("mib", "count"), [(128, 3), (512, 3), (2048, 1)])
-def test_no_load_kills_a_member_or_stops_a_modest_client(raftd, disk_path, mib, count):
+def test_no_load_kills_a_member_or_stops_a_modest_client(raftd, disk_path, memory, mib, count):
     seed, rounds, stop = tiers.seed(), int(os.environ.get("RAFTFS_ROUNDS", "2")), threading.Event()
     actions = [name for name in dir(Abuser) if name.startswith("do_")] * rounds
     random.Random(seed).shuffle(actions)
@@ -240,15 +299,27 @@ def test_no_load_kills_a_member_or_stops_a_modest_client(raftd, disk_path, mib, 
                 kv.put(channel, b"/%s/big/%d" % (user.encode(), i), BLOB[: LARGEST if i < 8 else 100])
         tokens = enable_auth(leader, "good", *USERS)
         abusers = [stack.enter_context(contextlib.closing(Abuser(list(cluster), tokens, mib * MIB, f"{seed}/{i}"))) for i in range(THREADS)]
-        threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor(THREADS + 2))
+        threads = stack.enter_context(concurrent.futures.ThreadPoolExecutor(THREADS + 3))
         stack.callback(stop.set)
         modest, admin = threads.submit(behave, leader, tokens["good"], stop), threads.submit(administer, leader, tokens["root"], stop)
+        peak = threads.submit(sample_peak, list(cluster), stop)
         list(threads.map(lambda i: abusers[i].run(actions[i::THREADS]), range(THREADS)))
         stop.set()
         assert [node.is_running() for node in cluster] == [True] * count, f"seed {seed}"
         assert modest.result() > 0
         admin.result()
         assert len(set().union(*(abuser.done for abuser in abusers))) > 10
+        print("connections that the guard closed:", [gauge(node, SHED) for node in cluster])
+        memory.at_most("MiB of the largest member", peak.result() / MIB, mib)
+
+
+def test_watches_of_long_keys_through_the_gateway_do_not_kill_a_member(raftd, disk_path):
+    with cgroups.limited_cluster(raftd, 1, disk_path, 256 * MIB) as cluster, contextlib.ExitStack() as stack:
+        client = Client(cluster[0], stack)
+        for i in range(128):
+            with contextlib.suppress(ConnectionError):
+                client.gateway_watch(i, 1_000_000).recv(1)
+        assert gauge(cluster[0], SHED) == 0, "the pool has missed memory"
 
 
 def test_compacting_a_long_history_does_not_kill_a_member(raftd, disk_path):
@@ -277,3 +348,19 @@ def test_a_member_with_a_full_index_can_install_a_snapshot(raftd, disk_path):
         follower.start()
         wait_until("the snapshot is installed", lambda: "snapshot.installed" in follower.log_path.read_text())
         assert len(kv.hashes(list(cluster), servers.PATIENCE_SECONDS)) == 1
+
+
+@pytest.mark.parametrize("connections", [120, 4])
+def test_requests_that_all_complete_at_once_do_not_kill_a_member(raftd, disk_path, connections):
+    """120 incomplete requests fit into the pool, and then each takes six times its size, in one iteration of the event loop."""
+    with cgroups.limited_cluster(raftd, 1, disk_path, 256 * MIB) as cluster, contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(RawConnection(cluster[0].client_port)) for _ in range(connections)]
+        streams = [(clients[i % connections], h2c.grpc_frame(field(1, b"%03d" % i + BLOB[:1_000_000]))) for i in range(120)]
+        streams = [(client, client.open(OBSERVE, body, end=False)) for client, body in streams]
+        assert all(client.ping() for client in clients)
+        cluster[0].pause()
+        for client, stream in streams:
+            client.send(frame(h2c.DATA, h2c.END_STREAM, stream))
+        cluster[0].resume()
+        assert not all([client.ping() for client in clients])  # noqa: C419
+        kv.put(cluster[0], b"alive", b"")
