@@ -25,7 +25,7 @@ static int64_t now_ns(const struct grpc_server *s)
     return loop_now_ns(s->options.loop);
 }
 
-/* The connection is freed at the end of this loop iteration. Until then its responses are discarded. */
+/* The connection is freed before the next request is handled, or at the end of this loop iteration. Until then its responses are discarded. */
 static void evict(struct server_conn *sc, const char *why)
 {
     const struct grpc_server_options *o = &sc->server->options;
@@ -33,6 +33,7 @@ static void evict(struct server_conn *sc, const char *why)
     if (sc->is_evicted)
         return;
     sc->is_evicted = sc->conn.mute = true;
+    LIST_INSERT_HEAD(&sc->server->evicted, sc, evicted_link);
     sc->server->memory_bytes -= sc->memory_bytes;
     if (o->misuse_fn)
         o->misuse_fn(o->arg, &sc->principal, why);

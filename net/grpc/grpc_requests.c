@@ -27,14 +27,21 @@ static bool is_postponed(const struct grpc_call *call)
 /* False: it was put off or paused, as if it had not come. */
 static bool give_message(struct grpc_call *call, struct slice message)
 {
+    struct grpc_server *s = call->server;
     bool is_first = !call->started;
-    uint64_t mark = call_heap_mark(call);
+    uint64_t mark;
 
+    /* Many requests can complete in one loop iteration. Each one needs the memory of the connections that were evicted for the last. */
+    if (!LIST_EMPTY(&s->evicted) && !s->handlers_running)
+        server_free_evicted(s, call->sc);
+    mark = call_heap_mark(call);
     call_count_start(call);
     call->with_handler |= is_first;
     if (!call->method->client_streams)
         grpc_call_charge(call, message.len); /* a handler that waits keeps a copy */
-    call->method->on_message(call, message, call->server->options.service_arg);
+    s->handlers_running++;
+    call->method->on_message(call, message, s->options.service_arg);
+    s->handlers_running--;
     if (!is_postponed(call)) {
         call_count_received(call, message.len);
         call->started = true;

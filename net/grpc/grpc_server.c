@@ -475,12 +475,25 @@ static void server_conn_free(struct server_conn *sc)
     nghttp2_session_del(sc->session);
     conn_fini(&sc->conn);
     TAILQ_REMOVE(&s->conns, sc, link);
+    if (sc->is_evicted)
+        LIST_REMOVE(sc, evicted_link);
     conn_limit_remove(sc->place);
     s->conn_count--;
     s->refused_count -= sc->refused;
     free(sc);
     if (s->draining && !s->conn_count && s->options.drained_fn)
         s->options.drained_fn(s->options.arg);
+}
+
+void server_free_evicted(struct grpc_server *s, const struct server_conn *current)
+{
+    struct server_conn *sc, *next;
+
+    for (sc = LIST_FIRST(&s->evicted); sc; sc = next) {
+        next = LIST_NEXT(sc, evicted_link);
+        if (sc != current)
+            server_conn_free(sc);
+    }
 }
 
 static void on_conn_closed(void *arg, const char *why)

@@ -126,7 +126,7 @@ void grpc_server_limit_memory(struct grpc_server *s);
 /* What connections hold, whether charged or measured. */
 struct grpc_holdings {
     size_t open_bytes;    /* without the first CONN_MEMORY_BYTES that each open connection has in addition to an idle one */
-    size_t closing_bytes; /* is freed at the end of this loop iteration */
+    size_t closing_bytes; /* is freed before the next request is handled */
 };
 /* Visits every connection. */
 struct grpc_holdings grpc_server_holdings(const struct grpc_server *s);
@@ -156,7 +156,7 @@ void grpc_call_wipe(struct grpc_call *call, struct slice message);
 void grpc_call_charge(struct grpc_call *call, size_t bytes);
 /* Returns whether the connection would still hold at most half of the memory for all. */
 bool grpc_call_can_hold(const struct grpc_call *call, size_t more_bytes);
-/* Closes the call's connection at the end of this loop iteration, and sends nothing more on it. `why` is a static text for the log. */
+/* Closes the call's connection by the end of this loop iteration, and sends nothing more on it. `why` is a static text for the log. */
 void grpc_call_evict(struct grpc_call *call, const char *why);
 
 /* The handler's own pointer. */

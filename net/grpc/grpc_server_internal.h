@@ -80,6 +80,7 @@ struct server_conn {
     struct tls_context *optional_tls; /* used if the client starts a handshake */
     bool shaking;              /* TLS is not agreed on yet */
     TAILQ_ENTRY(server_conn) shaking_link;
+    LIST_ENTRY(server_conn) evicted_link;
 };
 
 /* Of a call whose user is known: most have none, and there may be a million calls. */
@@ -144,6 +145,8 @@ struct grpc_server {
     size_t input_bytes;        /* of all connections, as the next */
     size_t output_bytes;
     size_t memory_bytes;
+    LIST_HEAD(, server_conn) evicted; /* not freed yet */
+    unsigned handlers_running; /* on_message can be nested, through grpc_server_go_on */
     int64_t stall_checked_ns;
     unsigned talkers;          /* connections with input_bytes */
     unsigned call_count;
@@ -260,6 +263,8 @@ void requests_unpack_more(void *arg);
 
 /* ---- grpc_server.c ---- */
 
+/* Frees the evicted connections except `current`, before the loop iteration ends. No callback of those connections may be running. */
+void server_free_evicted(struct grpc_server *s, const struct server_conn *current);
 /* Who does this has lost count of its own streams, or never had it: the connection ends, with this word. */
 void server_conn_broken(struct server_conn *sc, const char *what);
 

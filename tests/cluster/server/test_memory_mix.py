@@ -362,5 +362,5 @@ def test_requests_that_all_complete_at_once_do_not_kill_a_member(raftd, disk_pat
         for client, stream in streams:
             client.send(frame(h2c.DATA, h2c.END_STREAM, stream))
         cluster[0].resume()
-        assert not all([client.ping() for client in clients])  # noqa: C419
+        assert sum(client.ping() for client in clients) < connections
         kv.put(cluster[0], b"alive", b"")

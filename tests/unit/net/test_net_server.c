@@ -390,6 +390,48 @@ static void shedding_closes_the_connections_whose_handlers_keep_the_most(void **
     loop_free(l);
 }
 
+static unsigned kept_count, kept_most;
+
+static void keep_a_mib(struct grpc_call *call, struct slice message, void *arg)
+{
+    (void)message;
+    (void)arg;
+    kept_count++;
+    kept_most = kept_count > kept_most ? kept_count : kept_most;
+    grpc_call_charge(call, 1 << 20);
+}
+
+static void release_a_mib(struct grpc_call *call, void *arg)
+{
+    kept_count--;
+    finish_canceled(call, arg);
+}
+
+static size_t four_mib(void *arg)
+{
+    (void)arg;
+    return 4 << 20;
+}
+
+static void evicted_connections_are_freed_within_a_burst(void **state)
+{
+    static const struct grpc_method method = {.path = "/a/b", .on_message = keep_a_mib, .on_cancel = release_a_mib};
+    struct loop *l = loop_new();
+    struct grpc_server *s = grpc_server_new(&(struct grpc_server_options){
+        .loop = l, .methods = &method, .method_count = 1, .message_bytes_max = 1000, .conns_max = 100, .memory_max_fn = four_mib});
+    int fds[CONNS];
+
+    (void)state;
+    for (unsigned i = 0; i < CONNS; i++)
+        fds[i] = connect_and_keep(s, 0);
+    loop_run_once(l, 0);
+    assert_in_range(kept_most, 3, 4);
+    grpc_server_free(s);
+    for (unsigned i = 0; i < CONNS; i++)
+        close(fds[i]);
+    loop_free(l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -398,6 +440,7 @@ int main(void)
         cmocka_unit_test(a_large_response_is_sent_in_parts),
         cmocka_unit_test(misuse_is_reported_once_per_connection),
         cmocka_unit_test(shedding_closes_the_connections_whose_handlers_keep_the_most),
+        cmocka_unit_test(evicted_connections_are_freed_within_a_burst),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
