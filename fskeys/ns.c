@@ -173,3 +173,20 @@ struct slice ns_parent(struct slice key, struct slice root)
         len--;
     return slice_of(key.data, len > root.len ? len : root.len);
 }
+
+struct slice ns_find_heavy(struct slice key, uint64_t weight_max)
+{
+    uint64_t slashes = 0;
+
+    if ((uint64_t)key.len * key.len <= weight_max)
+        return slice_of(NULL, 0);
+    for (size_t len = 1; len <= key.len; len++)
+        if (key.data[len - 1] == '/' && ++slashes * len > weight_max)
+            return slice_of(key.data, len);
+    return slice_of(NULL, 0);
+}
+
+bool ns_is_too_deep(struct slice prefix)
+{
+    return ns_find_heavy(prefix, NS_WEIGHT_MAX).len != 0;
+}

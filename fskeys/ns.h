@@ -42,4 +42,15 @@ void ns_prefix_end(struct slice prefix, struct buf *ret_end);
 /* The prefix of the directory a key stands in: up to and including the last '/' before its last byte. Never shorter than root. */
 struct slice ns_parent(struct slice key, struct slice root);
 
+/*
+ * The weight of a directory is the length of its prefix times the number of slashes in it. It bounds the total size of the prefixes of the
+ * directory and its ancestors, which is quadratic in the size of one key. Code that visits each ancestor of a key must limit the weight.
+ */
+#define NS_WEIGHT_MAX (UINT64_C(4096) * 4096) /* of a directory that can be entered; no prefix of up to PATH_MAX bytes exceeds it */
+
+/* Returns the prefix of the key's outermost directory that weighs more than weight_max, or an empty slice if it has none. */
+struct slice ns_find_heavy(struct slice key, uint64_t weight_max);
+/* Returns whether the directory with this prefix weighs more than NS_WEIGHT_MAX. */
+bool ns_is_too_deep(struct slice prefix);
+
 #endif

@@ -130,6 +130,8 @@ static void directories_changed(struct fs *fs, struct slice key, bool came)
 {
     struct slice root = buf_slice(&fs->root), dir = ns_parent(key, root);
 
+    while (dir.len > root.len && ns_parent(dir, root).len > fs->table.dir_key_bytes_max)
+        dir = ns_parent(dir, root); /* neither it nor its parent has an inode, and hashing each level would take quadratic time */
     while (dir.len > root.len) {
         struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, dir);
         if (i && i->known && (came || i->marked))
@@ -143,13 +145,7 @@ static void directories_changed(struct fs *fs, struct slice key, bool came)
 
 static void note_names(struct fs *fs, struct slice key, int64_t rev)
 {
-    struct slice root = buf_slice(&fs->root), dir = key;
-
-    heard_note(&fs->store->heard, key, rev);
-    do {
-        dir = ns_parent(dir, root);
-        heard_note(&fs->store->heard, dir, rev);
-    } while (dir.len > root.len);
+    heard_note_path(&fs->store->heard, key, buf_len(&fs->root), rev);
 }
 
 /* A key came or went: its name, and those of the directories above that it may bring or take with it. */

@@ -22,6 +22,8 @@ struct heard {
 /* Everything after rev will be heard. */
 void heard_reset(struct heard *h, int64_t rev);
 void heard_note(struct heard *h, struct slice name, int64_t rev);
+/* Notes a key and each directory above it, up to the root, which is its first root_len bytes. */
+void heard_note_path(struct heard *h, struct slice key, size_t root_len, int64_t rev);
 /* Of any name. */
 void heard_note_all(struct heard *h, int64_t rev);
 /* May an answer about this name, as of rev, be kept? Every change after rev is yet to be heard. */

@@ -69,6 +69,8 @@ void ino_set_key(struct ino_table *t, struct ino *i, struct slice key)
     i->tag_len = write_tag(tag, i->view, i->kind, key);
     free(i->tag);
     i->tag = tag;
+    if (i->kind == INO_DIR && key.len > t->dir_key_bytes_max)
+        t->dir_key_bytes_max = key.len;
     HASH_ADD_KEYPTR(by_key, t->keys, i->tag, i->tag_len, i);
     i->linked = true;
 }

@@ -97,6 +97,7 @@ struct ino_table {
     struct past_view *past; /* by revision */
     struct ino *ids, *keys;
     uint64_t next_id;
+    size_t dir_key_bytes_max; /* no directory has had a longer key */
     TAILQ_HEAD(, ino) lru; /* least recently used first */
     uint64_t value_bytes, value_bytes_max;
     struct listing_cache kept;

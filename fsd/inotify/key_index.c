@@ -11,7 +11,10 @@
 /* What a scan has found out about an entry, and has not reported yet. */
 enum difference { SAME, WRITTEN, CREATED, RECREATED };
 
-/* A key, a directory, or the attribute key of either. */
+/*
+ * A key, a directory, or the attribute key of either. A directory does not store its prefix, because the prefixes of a key's ancestors
+ * take quadratic space. Its hash key is a struct parent_ref, followed by its last component with the '/'.
+ */
 struct entry {
     UT_hash_handle hh;
     struct key_version version; /* of a directory: only create_rev, which is 0 if a scan found it */
@@ -21,6 +24,10 @@ struct entry {
     bool is_deleted; /* it is kept until the scan ends, because a page that is older than the event may still list it */
     size_t key_len;
     uint8_t key[];
+};
+
+struct parent_ref {
+    struct entry *dir; /* NULL: the root */
 };
 
 struct key_index {
@@ -104,34 +111,102 @@ static bool is_marker(struct slice key)
     return key.data[key.len - 1] == '/';
 }
 
+/* Returns the part of a key whose directories are indexed, without the root. A mount shows no names in a directory that is too deep. */
+static struct slice indexed_path(const struct key_index *x, struct slice key)
+{
+    struct slice too_deep = ns_find_heavy(key, NS_WEIGHT_MAX), visible = too_deep.len ? too_deep : key;
+
+    return slice_behind(visible, visible.len < x->root.len ? visible.len : x->root.len);
+}
+
+/* Takes the first component and its '/' from *path, and builds the hash key of that child of parent. Returns false if there is no '/'. */
+static bool take_directory(struct entry *parent, struct slice *path, struct buf *ret_name)
+{
+    const uint8_t *slash = path->len ? memchr(path->data, '/', path->len) : NULL;
+    size_t len;
+
+    if (!slash)
+        return false;
+    len = (size_t)(slash + 1 - path->data);
+    buf_clear(ret_name);
+    buf_append(ret_name, &(struct parent_ref){parent}, sizeof(struct parent_ref));
+    buf_append(ret_name, path->data, len);
+    *path = slice_behind(*path, len);
+    return true;
+}
+
+static struct entry *parent_of(const struct entry *dir)
+{
+    struct parent_ref parent;
+
+    memcpy(&parent, dir->key, sizeof parent);
+    return parent.dir;
+}
+
+static struct slice component_of(const struct entry *dir)
+{
+    return slice_behind(key_of(dir), sizeof(struct parent_ref));
+}
+
+/* Returns the last directory of a path below the root. Returns NULL if the path has none, or if that directory is not in the index. */
+static struct entry *find_directory(const struct key_index *x, struct slice path)
+{
+    struct entry *dir = NULL;
+    struct buf name = {0};
+
+    while (take_directory(dir, &path, &name) && (dir = find(x->directories, buf_slice(&name))))
+        continue;
+    buf_fini(&name);
+    return dir;
+}
+
+static void report_directory(const struct key_index *x, const struct entry *dir, enum file_action_kind kind, report_fn report, void *arg)
+{
+    size_t len = x->root.len, at;
+    uint8_t *prefix;
+
+    for (const struct entry *e = dir; e; e = parent_of(e))
+        len += component_of(e).len;
+    prefix = mem_alloc(len);
+    at = len;
+    for (const struct entry *e = dir; e; e = parent_of(e)) {
+        at -= component_of(e).len;
+        memcpy(prefix + at, component_of(e).data, component_of(e).len);
+    }
+    if (x->root.len)
+        memcpy(prefix, x->root.data, x->root.len);
+    report(arg, &(struct file_action){.kind = kind, .is_dir = true, .key = slice_of(prefix, len)});
+    free(prefix);
+}
+
 /* Counts key in each directory on its path. Directories are inserted parents first, and the table iterates in that order. */
 static void count_key(struct key_index *x, struct slice key, enum difference of_new_directory, int64_t rev)
 {
-    for (size_t i = x->root.len; i < key.len; i++) {
-        struct entry *dir;
-        if (key.data[i] != '/')
-            continue;
-        dir = find(x->directories, slice_of(key.data, i + 1));
+    struct slice path = indexed_path(x, key);
+    struct entry *dir = NULL;
+    struct buf name = {0};
+
+    while (take_directory(dir, &path, &name)) {
+        dir = find(x->directories, buf_slice(&name));
         if (!dir) {
-            dir = insert(&x->directories, slice_of(key.data, i + 1));
+            dir = insert(&x->directories, buf_slice(&name));
             dir->difference = of_new_directory;
             dir->version.create_rev = rev;
         }
         dir->keys_below++;
     }
+    buf_fini(&name);
 }
 
 /* Removes the directories that key leaves empty, and reports them unless report is NULL. */
 static void uncount_key(struct key_index *x, struct slice key, report_fn report, void *arg)
 {
-    struct slice path = is_marker(key) ? key : ns_parent(key, x->root);
-
-    for (; path.len > x->root.len; path = ns_parent(path, x->root)) {
-        struct entry *dir = find(x->directories, path);
+    for (struct entry *dir = find_directory(x, indexed_path(x, key)), *parent; dir; dir = parent) {
+        parent = parent_of(dir);
         if (--dir->keys_below)
             continue;
         if (report && x->is_complete && dir->difference == SAME)
-            report(arg, &(struct file_action){.kind = ACTION_REMOVE, .is_dir = true, .key = path});
+            report_directory(x, dir, ACTION_REMOVE, report, arg);
         erase(&x->directories, dir);
     }
 }
@@ -142,9 +217,10 @@ static void uncount_key(struct key_index *x, struct slice key, report_fn report,
 static struct entry *insert_key(struct key_index *x, struct entry **table, struct slice key)
 {
     size_t count = HASH_COUNT(x->keys) + HASH_COUNT(x->directories) + HASH_COUNT(x->attributes);
+    struct slice path = indexed_path(x, key);
 
-    for (size_t i = x->root.len; i < key.len; i++)
-        count += key.data[i] == '/';
+    for (size_t i = 0; i < path.len; i++)
+        count += path.data[i] == '/';
     if (count < x->keys_max)
         return insert(table, key);
     x->has_overflowed = true;
@@ -211,7 +287,7 @@ void key_index_delete(struct key_index *x, struct slice key)
 
 static const struct entry *find_owner(const struct key_index *x, struct slice owner)
 {
-    const struct entry *e = find(is_marker(owner) ? x->directories : x->keys, owner);
+    const struct entry *e = is_marker(owner) ? find_directory(x, slice_behind(owner, x->root.len)) : find(x->keys, owner);
 
     return e && !e->is_deleted ? e : NULL;
 }
@@ -345,7 +421,7 @@ void key_index_end_scan(struct key_index *x, report_fn report, void *arg)
     report_attributes(x, report, arg);
     for (e = x->directories; e; e = e->hh.next) {
         if (e->difference != SAME)
-            report(arg, &(struct file_action){.kind = ACTION_CREATE, .is_dir = true, .key = key_of(e)});
+            report_directory(x, e, ACTION_CREATE, report, arg);
         e->difference = SAME;
     }
     for (e = x->keys; e; e = e->hh.next) {

@@ -116,9 +116,14 @@ void tree_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
 void tree_open_listing(fuse_req_t req, struct ino *i, struct fuse_file_info *fi, void (*escape)(struct slice name, struct buf *out))
 {
     struct fs *fs = fs_of(req);
-    struct dir *d = mem_zero(sizeof *d);
+    struct dir *d;
     struct listing *kept;
 
+    if (ns_is_too_deep(ino_key(i))) {
+        fuse_reply_err(req, ENAMETOOLONG);
+        return;
+    }
+    d = mem_zero(sizeof *d);
     d->escape = escape;
     d->open.read = read_dir;
     d->open.close = dir_close;

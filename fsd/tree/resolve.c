@@ -158,6 +158,8 @@ void op_resolve(struct op *op, struct ino *parent, const char *name, op_go_fn go
 
     op_set_parent(op, parent);
     op->wait.go = go;
+    if (ns_is_too_deep(prefix))
+        st = ST_NAME_TOO_LONG;
     if (st != ST_OK) {
         op_fail_status(op, st);
         return;

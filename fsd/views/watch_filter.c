@@ -10,6 +10,7 @@
 #include "common/mem.h"
 #include "fsd/access/caller.h"
 #include "fsd/access/mode_history.h"
+#include "fskeys/ns.h"
 
 #define RETRY_NS (200 * NS_PER_MS)
 
@@ -17,6 +18,7 @@
 struct event {
     int64_t rev;
     bool is_delete;
+    bool is_too_deep; /* the directory cannot be entered (fskeys/ns.h), so the line is hidden without a check of each level */
     size_t directory_len;
 };
 
@@ -169,7 +171,8 @@ int watch_filter_run(struct watch_filter *w)
 {
     while (!w->op && !w->is_waiting && w->conf.input->readable && buf_len(&w->output.lines) < WATCH_BUFFER_BYTES_MAX) {
         struct mode_query q = next_query(w);
-        if (w->error || w->verdict != VERDICT_OPEN)
+        struct slice directory;
+        if (w->error || w->verdict != VERDICT_OPEN || first_event(w, &directory).is_too_deep)
             finish_line(w);
         else if (mode_query_try(w->fs, &q))
             take_modes(w, &q.search);
@@ -181,7 +184,7 @@ int watch_filter_run(struct watch_filter *w)
 
 void watch_filter_note(struct watch_filter *w, int64_t rev, bool is_delete, struct slice directory)
 {
-    struct event e = {.rev = rev, .is_delete = is_delete, .directory_len = directory.len};
+    struct event e = {.rev = rev, .is_delete = is_delete, .is_too_deep = ns_is_too_deep(directory), .directory_len = directory.len};
 
     buf_append(&w->events, &e, sizeof e);
     buf_append_slice(&w->events, directory);

@@ -53,6 +53,7 @@ struct watch_reader {
 struct watch_readers {
     TAILQ_HEAD(, watch_reader) all;
     struct topic *topics;
+    size_t key_bytes_max; /* no topic has had a longer key */
     unsigned count;
     uint64_t invalidation; /* the last kernel invalidation that unreadable lines wait for */
     struct loop_timer timer;
@@ -86,6 +87,8 @@ static struct topic *topic_get(struct watch_readers *all, enum watch_path_kind k
     TAILQ_INIT(&t->readers);
     t->tag_len = 1 + key.len;
     t->tag[0] = (uint8_t)kind;
+    if (key.len > all->key_bytes_max)
+        all->key_bytes_max = key.len;
     if (key.len)
         memcpy(t->tag + 1, key.data, key.len);
     HASH_ADD_KEYPTR(hh, all->topics, t->tag, t->tag_len, t);
@@ -307,7 +310,7 @@ static void on_events(struct fs *fs, const struct watch_batch *b)
         if (!c.of_dir)
             deliver(fs, WATCH_PATH_NAME, c.key, &c, rev);
         for (size_t len = c.key.len; len > root_len; len--) /* each ancestor directory */
-            if (c.key.data[len - 1] == '/')
+            if (c.key.data[len - 1] == '/' && len <= fs->watch_readers->key_bytes_max)
                 deliver(fs, WATCH_PATH_EVENTS, slice_of(c.key.data, len), &c, rev);
         deliver(fs, WATCH_PATH_EVENTS, buf_slice(&fs->root), &c, rev);
     }

@@ -124,6 +124,19 @@ static void an_answer_from_before_what_was_heard_is_not_kept(void **state)
     assert_true(heard_allows(&h, key("/k"), 20));
 }
 
+static void a_path_is_noted_with_its_directories_up_to_the_root(void **state)
+{
+    static const char *const noted[] = {"/r/", "/r/a/", "/r/a//", "/r/a//f"}, *const others[] = {"/", "/r/a", "/r/a//f/"};
+    static struct heard h;
+
+    (void)state;
+    heard_note_path(&h, key("/r/a//f"), strlen("/r/"), 15);
+    for (size_t i = 0; i < sizeof noted / sizeof *noted; i++)
+        assert_false(heard_allows(&h, key(noted[i]), 14));
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        assert_true(heard_allows(&h, key(others[i]), 14));
+}
+
 static void names_that_share_a_slot_never_hide_an_event(void **state)
 {
     static struct heard h;
@@ -322,6 +335,7 @@ int main(void)
         cmocka_unit_test(values_beyond_the_bound_are_let_go_least_recently_used_first),
         cmocka_unit_test(a_number_is_the_same_on_every_mount_and_another_for_what_is_made_anew),
         cmocka_unit_test(an_answer_from_before_what_was_heard_is_not_kept),
+        cmocka_unit_test(a_path_is_noted_with_its_directories_up_to_the_root),
         cmocka_unit_test(names_that_share_a_slot_never_hide_an_event),
         cmocka_unit_test(a_revision_was_when_it_or_a_later_one_was_first_heard_of),
         cmocka_unit_test(times_never_go_back_however_many_revisions_there_were),
