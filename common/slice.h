@@ -69,6 +69,16 @@ static inline bool slice_has_prefix(struct slice s, struct slice prefix)
     return s.len >= prefix.len && (prefix.len == 0 || memcmp(s.data, prefix.data, prefix.len) == 0);
 }
 
+/* Returns the number of leading bytes that are equal in both. */
+static inline size_t slice_common_prefix_len(struct slice a, struct slice b)
+{
+    size_t len = 0;
+
+    while (len < a.len && len < b.len && a.data[len] == b.data[len])
+        len++;
+    return len;
+}
+
 /* Removes the prefix, and returns whether it was there. */
 static inline bool slice_strip_prefix(struct slice *s, struct slice prefix)
 {

@@ -9,6 +9,7 @@
 #include "common/escape.h"
 #include "common/units.h"
 
+#define COLUMN_WIDTH_MAX 512 /* a wider cell shifts only its own row, so that one long key does not pad all others */
 #define COLUMN_GAP 2
 #define REPLACEMENT_CHARACTER 0xfffdu
 
@@ -41,7 +42,7 @@ static void end_cell(struct table *t, size_t start)
     size_t *widest = &t->widths[t->cell_count++ % t->column_count];
     size_t width = width_of(buf_text(&t->cells) + start);
 
-    if (width > *widest)
+    if (width > *widest && width <= COLUMN_WIDTH_MAX)
         *widest = width;
     buf_append_byte(&t->cells, 0);
 }
@@ -167,11 +168,12 @@ static void format_aligned_row(const struct table *t, const char *const *cells, 
 
     for (size_t i = 0; i < t->column_count; i++) {
         const struct table_column *c = &t->columns[i];
-        size_t padding;
+        size_t width, padding;
 
         if (!c->heading)
             continue;
-        padding = t->widths[i] - width_of(cells[i]);
+        width = width_of(cells[i]);
+        padding = width < t->widths[i] ? t->widths[i] - width : 0;
         spaces += c->is_right_aligned ? padding : 0;
         if (*cells[i]) {
             buf_printf(out, "%*s%s", (int)spaces, "", cells[i]);

@@ -32,7 +32,8 @@ static void note_written(struct txn_batch *c, struct slice key)
         buf_append_slice(&c->written, key);
     if (slice_equal(key, buf_slice(&c->written)))
         return;
-    while (c->written.data[c->written.end - 1] != '/' || !slice_has_prefix(key, buf_slice(&c->written)))
+    c->written.end = c->written.start + slice_common_prefix_len(key, buf_slice(&c->written));
+    while (c->written.data[c->written.end - 1] != '/')
         c->written.end--;
 }
 

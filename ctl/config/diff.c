@@ -14,6 +14,8 @@
 #include "ctl/tree/summary.h"
 #include "ctl/tree/tree.h"
 
+#define LABEL_BYTES_MAX 65536u /* a label is an argument of diff(1), and Linux limits each to 128 KiB */
+
 #define REVISION_DIGITS_MAX 18
 
 struct diff_conf {
@@ -125,6 +127,10 @@ static void append_label(const struct side *s, const struct entry *e, struct buf
         return;
     }
     key_to_path(e->key, ret_label);
+    if (buf_len(ret_label) > LABEL_BYTES_MAX) {
+        ret_label->end = ret_label->start + LABEL_BYTES_MAX;
+        buf_append_text(ret_label, "...");
+    }
     if (s->dir)
         buf_append_text(ret_label, "\t(local)");
     else

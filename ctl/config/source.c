@@ -8,6 +8,7 @@
 #include "common/escape.h"
 #include "ctl/tree/git_filters.h"
 #include "ctl/tree/links.h"
+#include "ctl/tree/path.h"
 #include "fskeys/ns.h"
 
 #define WARNING_PATHS_MAX 10
@@ -354,7 +355,7 @@ bool source_excludes_key(const struct source *s, struct slice prefix, struct sli
     struct buf path = {0};
     bool is_found = false;
 
-    for (; (s->patterns.count || s->file_patterns.count) && key.len > prefix.len && !is_found; key = ns_parent(key, prefix)) {
+    for (; (s->patterns.count || s->file_patterns.count) && key.len > prefix.len && !is_found; key = limit_depth(parent_prefix(key))) {
         bool is_dir = key.data[key.len - 1] == '/';
 
         buf_clear(&path);

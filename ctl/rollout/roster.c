@@ -69,7 +69,7 @@ static bool follows_parent(const struct roster *r, const struct host *h, struct 
     struct slice dir = h->prefix;
 
     for (int64_t i = 0; i < h->report.signed_parents && dir.len > 1; i++) {
-        dir = parent_prefix(dir);
+        dir = limit_depth(parent_prefix(dir));
         if (!r->publication || publication_touches(r->publication, signature_key(dir, key)))
             return true;
     }
@@ -139,7 +139,7 @@ static enum status read_signature_rev(const struct participant *p, struct client
     key_set_init(&k);
     k.is_keys_only = true;
     for (int64_t i = 0; st == ST_OK && !k.count && i < p->seen->report.signed_parents && dir.len > 1; i++) {
-        dir = parent_prefix(dir);
+        dir = limit_depth(parent_prefix(dir));
         st = key_set_read(&k, c, signature_key(dir, &key), slice_of(NULL, 0), ret_error);
     }
     if (st == ST_PERMISSION_DENIED)

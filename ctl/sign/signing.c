@@ -97,14 +97,16 @@ static enum status read_inner_signatures(const struct changes *ch, struct client
 
     for (size_t i = 0; i < ch->steps.count; i++)
         for (size_t k = 0; k < ch->steps.list[i]->n_success; k++) {
-            struct slice written = slice_of_field(ch->steps.list[i]->success[k]->key), seen = last;
+            struct slice written = slice_of_field(ch->steps.list[i]->success[k]->key), seen = last, dir;
+            size_t seen_len;
             if (attributes_owner_key(written, &owner))
                 written = arena_copy(&found->arena, buf_slice(&owner));
             if (!slice_has_prefix(written, ch->directory))
                 continue;
             last = written;
-            for (struct slice dir = written; dir.len >= ch->directory.len && !(dir.data[dir.len - 1] == '/' && slice_has_prefix(seen, dir));
-                 dir.len--)
+            dir = limit_depth(written.data[written.len - 1] == '/' ? written : parent_prefix(written));
+            seen_len = slice_common_prefix_len(seen, dir);
+            for (; dir.len >= ch->directory.len && dir.len > seen_len; dir.len--)
                 if (dir.data[dir.len - 1] == '/') {
                     list = mem_grow(list, &cap, count + 1, sizeof *list);
                     list[count++] = arena_copy(&found->arena, signature_key(dir, &key));

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/tree/file_tree.h"
 
+#include <limits.h>
 #include <stdlib.h>
 
 #include "common/mem.h"
@@ -202,6 +203,8 @@ static enum status look_up(struct walk *w, struct slice prefix, struct slice nam
     *e = (struct entry){.name = name, .parent = prefix};
     if (st != ST_OK)
         st = error_set(ret_error, st, "%s: a name has more than %u bytes", w->path, NAME_BYTES_MAX);
+    else if (ns_is_too_deep(prefix))
+        st = error_set(ret_error, ST_NAME_TOO_LONG, "%.100s: the path has too many levels; use etcdctl for the keys below it", w->path);
     else if (kind == NS_VIEW || (kind == NS_VALUE && prefix.len == 1))
         st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: this name is reserved; views such as .leases exist only in a mount", w->path);
     else if (kind == NS_LONG)
@@ -228,6 +231,8 @@ static enum status follow_link(struct walk *w, struct error *ret_error)
 
     if (++w->link_count > LINKS_MAX)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: too many levels of symbolic links", w->path);
+    if (target.len >= PATH_MAX)
+        return error_set(ret_error, ST_NAME_TOO_LONG, "%s: the target of a symbolic link has %d bytes or more", w->path, PATH_MAX);
     if (!target.len || target.data[0] == '/')
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: a symbolic link leads out of the store, to %.*s", w->path, (int)target.len,
                          (const char *)target.data);

@@ -48,6 +48,20 @@ struct slice parent_prefix(struct slice key)
     return ns_parent(key, slice_of_text("/"));
 }
 
+struct slice common_directory(struct slice directory, struct slice key)
+{
+    size_t len = slice_common_prefix_len(directory, key);
+
+    return len == directory.len ? directory : parent_prefix(slice_of(directory.data, len + 1));
+}
+
+struct slice limit_depth(struct slice directory)
+{
+    struct slice heavy = ns_find_heavy(directory, ANCESTORS_WEIGHT_MAX);
+
+    return heavy.len ? parent_prefix(heavy) : directory;
+}
+
 static void append_path(struct slice key, void (*escape_fn)(struct slice text, struct buf *out), struct buf *out)
 {
     struct buf path = {0};

@@ -12,6 +12,14 @@ enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret
 enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct error *ret_error) MUST_CHECK;
 /* Returns the prefix of the directory that contains a key. The root is its own parent. */
 struct slice parent_prefix(struct slice key);
+/* Returns the prefix of the deepest directory that contains both. Both start with '/', and `directory` ends with one. */
+struct slice common_directory(struct slice directory, struct slice key);
+/*
+ * Returns the directory itself, or its deepest ancestor that weighs at most ANCESTORS_WEIGHT_MAX (fskeys/ns.h). Work for each ancestor of a
+ * key from the store starts there. Every path that sync can install has that weight or less, below a PATH of ordinary length.
+ */
+#define ANCESTORS_WEIGHT_MAX (UINT64_C(1) << 20)
+struct slice limit_depth(struct slice directory);
 /* Appends the path of a key for display, escaped by escape_name. */
 void key_to_path(struct slice key, struct buf *ret_path);
 /* Appends the path of a key as a quoted word of a shell command. */

@@ -107,6 +107,16 @@ static bool will_exist(const struct diff_builder *m, size_t count, struct slice 
     return at < count && slice_has_prefix(m->d->targets[at].key, prefix);
 }
 
+/* Returns the length of the longest prefix of key that a target key also has. */
+static size_t shared_len(const struct tree_diff *d, size_t count, struct slice key)
+{
+    size_t at = target_lower_bound(d, count, key);
+    size_t before = at ? slice_common_prefix_len(d->targets[at - 1].key, key) : 0;
+    size_t after = at < count ? slice_common_prefix_len(d->targets[at].key, key) : 0;
+
+    return before > after ? before : after;
+}
+
 /*
  * Stamps the parent of a created or deleted key, and goes on upward while directories appear or vanish with it. The first `count`
  * target keys are sorted.
@@ -115,7 +125,10 @@ static void stamp_parents(struct diff_builder *m, size_t count, struct slice key
 {
     struct slice root = m->root;
     struct buf stamp = {0};
+    size_t shared = shared_len(m->d, count, key);
 
+    if (shared < key.len) /* skips the directories that vanish: a search for each would take quadratic time */
+        key.len = shared + 1;
     while (key.len > root.len) {
         bool existed, exists;
         key = ns_parent(key, root);

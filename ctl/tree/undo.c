@@ -303,6 +303,7 @@ static void add_stamps(struct undo *u, struct stamps *s, struct slice key)
 {
     bool is_entry = key.data[key.len - 1] != '/', continues = true;
     struct slice directory = is_entry ? parent_prefix(key) : key;
+    size_t limit_len = limit_depth(directory).len, shallow_len = limit_len > u->top.len ? limit_len : u->top.len;
 
     if (directory.len < u->top.len) { /* the path is a single file, and this is its parent */
         add_stamp(u, s, directory, !u->is_confined, false);
@@ -314,6 +315,8 @@ static void add_stamps(struct undo *u, struct stamps *s, struct slice key)
         is_entry = directory.len == key.len; /* a marker is an entry of the parent directory */
         continues = directory.len > u->top.len && (is_entry || may_vanish);
         directory = parent_prefix(directory);
+        if (!is_entry && directory.len > shallow_len) /* a deeper stamp stays, as after a delete by an etcd client */
+            directory.len = shallow_len;
     }
 }
 
@@ -374,16 +377,9 @@ static void stage_stamp(const struct undo *u, const struct undo_stamp *s, struct
     buf_fini(&end);
 }
 
-static struct slice widen(struct slice directory, struct slice key)
-{
-    while (directory.len > 1 && !slice_has_prefix(key, directory))
-        directory = parent_prefix(directory);
-    return directory;
-}
-
 /*
- * Appends the steps, and returns the lowest directory that holds all that they touch. If is_required, a file that differs from u->now
- * fails the commit; otherwise it is skipped.
+ * Appends the steps, and returns the lowest directory that holds all that they touch, within limit_depth(). If is_required, a file that
+ * differs from u->now fails the commit; otherwise it is skipped.
  */
 static struct slice build_steps(struct undo *u, bool is_required, struct step_list *steps)
 {
@@ -402,10 +398,10 @@ static struct slice build_steps(struct undo *u, bool is_required, struct step_li
     }
     for (size_t i = 0; i < count; i++) {
         stage_stamp(u, &stamps[i], steps);
-        directory = widen(directory, stamps[i].directory);
+        directory = common_directory(directory, stamps[i].directory);
     }
     free(stamps);
-    return widen(directory, u->list[u->count - 1].key);
+    return limit_depth(common_directory(directory, u->list[u->count - 1].key));
 }
 
 void undo_build(struct undo *u, bool is_dry_run, struct changes *ret_changes)
