@@ -79,6 +79,12 @@ def test_ranges_merge_and_intersect_like_sets(apply):
     assert apply("ranges", "prefix => m.prefixRange(prefix).end", ["/a/", "a\xff", "\xff"]) == ["/a0", "b", None]
 
 
+def test_a_huge_key_has_a_limited_number_of_directories(apply):
+    assert apply("ranges", "m.pathsTo", ["", "/a//b", "a/b/"]) == [[], ["/", "/a/", "/a//", "/a//b"], ["a/", "a/b/"]]
+    assert apply("ranges", "part => m.pathsTo(part.repeat(1e6)).length", ["/", "a/", "a"]) == [129, 129, 1]
+    assert apply("ranges", "part => m.prefixRange(part.repeat(4e6) + 'a').end.at(-1)", ["\xff"]) == ["b"]
+
+
 def test_attributes_belong_to_one_key_and_may_be_malformed(apply):
     function = "value => { try { return m.attributesOf({value, revision: 9n}, {createRevision: 7n})?.mode } catch { return 'malformed' } }"
     valid = [(field(1, revision) + field(2, 0o100640)).decode("latin-1") for revision in (7, 6)]

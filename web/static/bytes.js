@@ -24,6 +24,13 @@ export const fromText = (text) => Array.from(new TextEncoder().encode(text), (co
 export const toText = (bytes) => decoder.decode(toArray(bytes));
 export const hexOf = (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0");
 
+// Removes these characters from the end. A pattern such as /x+$/ would take quadratic time on a long run that is not at the end.
+export function trimEnd(bytes, characters) {
+  let end = bytes.length;
+  while (end && characters.includes(bytes[end - 1])) end--;
+  return bytes.slice(0, end);
+}
+
 function escapeOf(character) {
   const code = character.codePointAt(0);
   return NAMED_ESCAPES[character] ?? (code < 0x80 ? `\\x${hexOf(character)}` : `\\u{${code.toString(16)}}`);

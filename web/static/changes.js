@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 // The list of recent changes, by revision. It has the same changes, rollbacks and messages as raftctl log.
+import { trimEnd } from "./bytes.js";
 import { h, update } from "./dom.js";
 import { formatCount } from "./format.js";
 import { commonDirectory, keyRange, pathsTo, prefixRange } from "./ranges.js";
@@ -55,7 +56,7 @@ function row({ revision, keys, shown, message, ...rollback }) {
   const others = keys.size - records.length;
   const rest = others > 0 && muted(`and ${keys.size > KEYS_COUNTED ? "at least " : ""}${formatCount(others, "other key")}`);
   const commit = message?.commit && [muted(name(message.commit.slice(0, COMMIT_DIGITS))), " "];
-  const reason = message && h("div", { class: "message" }, commit, h("bdi", {}, bytesText(message.text.replace(/[\r\n]+$/, ""), "\n")));
+  const reason = message && h("div", { class: "message" }, commit, h("bdi", {}, bytesText(trimEnd(message.text, "\r\n"), "\n")));
   return [[reason, records.map(change), rest], origin(records[0].author, rollback), time(records[0].time), String(revision)];
 }
 

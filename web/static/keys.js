@@ -4,7 +4,7 @@ import { fromText, printable, toText } from "./bytes.js";
 import { directoryPane } from "./directory.js";
 import { h, replace } from "./dom.js";
 import { keyPane } from "./key.js";
-import { commonDirectory, parentOf, pathsTo } from "./ranges.js";
+import { commonDirectory, pathsTo } from "./ranges.js";
 import { directoryLink, linkTo } from "./route.js";
 import { searchPane } from "./search.js";
 import { readableRanges, viewer } from "./store.js";
@@ -20,8 +20,10 @@ function startDirectory() {
 }
 
 function breadcrumbs(path) {
-  const part = (each) => name(each.slice(parentOf(each).length));
-  const parts = pathsTo(path).map((each) => (each === path ? part(each) : h("a", { href: directoryLink(each) }, part(each))));
+  const parts = pathsTo(path).map((each, i, all) => {
+    const part = name(each.slice(all[i - 1]?.length ?? 0));
+    return each === path ? part : h("a", { href: directoryLink(each) }, part);
+  });
   return path ? [h("a", { href: directoryLink(""), class: "top" }, "All keys"), h("span", { class: "path" }, parts)] : "All keys";
 }
 
