@@ -85,6 +85,7 @@ libfsd_a_SOURCES = \
 	fsd/locks/locks.h \
 	fsd/locks/offline.c \
 	fsd/locks/session.c \
+	fsd/locks/sweep.c \
 	fsd/locks/unlock.c \
 	fsd/inotify/replay.c fsd/inotify/replay.h \
 	fsd/inotify/replay_thread.c fsd/inotify/replay_thread.h \

@@ -340,13 +340,20 @@ void lock_read_queue(void *arg)
 
 /* ---- requests: common start and end ---- */
 
+/* A blocking request outlasts an unavailable store: it stays LOCK_REQUESTING, and on_request_end() repeats it. */
 static void fail_request(struct op *op, int error)
 {
     struct lock *l = lock_of(op);
+    bool is_unavailable = error == ETIMEDOUT || error == EHOSTUNREACH;
 
-    if (l->state == LOCK_REQUESTING)
+    if (l->state == LOCK_REQUESTING && !(l->is_blocking && is_unavailable))
         lock_release(l, error);
     op_end(op);
+}
+
+static void repeat_request(void *lock)
+{
+    lock_request(lock);
 }
 
 /* Ends a request's op. If the request was canceled or the mount is stopping, the key may exist all the same. */
@@ -360,7 +367,9 @@ static void on_request_end(struct op *op)
         base->is_busy = false;
         lock_resume(base);
     }
-    if (l->state == LOCK_REQUESTING)
+    if (l->state == LOCK_REQUESTING && l->is_blocking)
+        lock_schedule(l, repeat_request, RETRY_NS);
+    else if (l->state == LOCK_REQUESTING)
         lock_release(l, ETIMEDOUT);
     else
         lock_resume(l);
@@ -403,6 +412,9 @@ static bool handle_failure(struct op *op, enum status st, bool has_response)
         if (l->base) { /* the value of its key is unknown */
             l->base->mod_rev = 0;
             l->base->is_stale = true;
+        } else {
+            l->may_be_queued = true;
+            sweep_add(l);
         }
         fail_request(op, lease_error(st));
     } else if (l->state == LOCK_RELEASED) {
@@ -507,6 +519,19 @@ static void on_extended(struct op *op, enum status st, struct slice response)
 
 /* ---- joining the queue ---- */
 
+/* Continues with the queue that the transaction has read. This request or an earlier copy of it has created the entry. */
+static void take_entry(struct lock *l, const Etcdserverpb__TxnResponse *r)
+{
+    Etcdserverpb__RangeResponse *queue = (Etcdserverpb__RangeResponse *)(uintptr_t)txn_answer(r, r->succeeded ? 1 : 0);
+
+    for (size_t i = 0; i < queue->n_kvs; i++)
+        if (slice_equal(slice_of(queue->kvs[i]->key.data, queue->kvs[i]->key.len), buf_slice(&l->fence.key)))
+            l->fence.create_rev = l->mod_rev = queue->kvs[i]->create_revision;
+    l->may_be_queued = false;
+    queue->header = r->header;
+    grant_or_wait(l, queue);
+}
+
 static void on_enqueued(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
@@ -514,14 +539,12 @@ static void on_enqueued(struct op *op, enum status st, struct slice response)
     struct wait_queue queue;
     bool is_free;
 
-    if (r && !r->succeeded)
+    if (r && !r->succeeded && !l->is_blocking)
         l->lease = 0; /* no key was made */
     if (handle_failure(op, st, r && txn_answer(r, r->succeeded ? 1 : 0)))
         return;
-    if (r->succeeded) {
-        l->fence.create_rev = l->mod_rev = r->header->revision;
-        ((Etcdserverpb__RangeResponse *)(uintptr_t)txn_answer(r, 1))->header = r->header;
-        grant_or_wait(l, txn_answer(r, 1));
+    if (r->succeeded || l->is_blocking) {
+        take_entry(l, r);
         op_end(op);
         return;
     }
@@ -535,18 +558,27 @@ static void on_enqueued(struct op *op, enum status st, struct slice response)
         fail_request(op, EWOULDBLOCK);
 }
 
+/* Returns whether an earlier request may have created the lock's key in the current session. */
+static bool is_repeated(const struct lock *l)
+{
+    return l->may_be_queued && l->lease && l->lease == l->all->lease;
+}
+
 static void enqueue(struct op *op)
 {
     struct lock *l = lock_of(op);
     struct slice prefix = buf_slice(&l->queue_prefix);
     struct buf value = {0};
 
+    if (!is_repeated(l))
+        wait_queue_entry_key(prefix, (uint64_t)l->all->lease, l->owner, ++l->all->last_number, &l->fence.key);
     l->lease = l->all->lease;
-    wait_queue_entry_key(prefix, (uint64_t)l->lease, l->owner, ++l->all->last_number, &l->fence.key);
     wait_queue_entry_value(&l->ranges, false, &value);
     ns_prefix_end(prefix, &op->end);
     buf_clear(&op->request);
-    if (!l->is_blocking) /* no entry conflicted at alone_rev, and none may have been added since */
+    if (l->is_blocking) /* a later copy of this request must not overwrite the entry */
+        txn_if_create(&op->request, buf_slice(&l->fence.key), slice_of(NULL, 0), 0);
+    else /* no entry conflicted at alone_rev, and none may have been added since */
         txn_if_all_older(&op->request, prefix, buf_slice(&op->end), l->alone_rev + 1);
     txn_put(&op->request, TXN_THEN, buf_slice(&l->fence.key), buf_slice(&value), l->lease);
     add_queue_read(op, l, TXN_THEN);
@@ -581,6 +613,12 @@ static void start_request(struct op *op)
         op_end(op);
         return;
     }
+    if (is_repeated(l)) {
+        enqueue(op);
+        return;
+    }
+    l->may_be_queued = false;
+    l->lease = 0;
     if (!base && l->is_fcntl)
         while ((base = lock_next_of(l->all, base, l->fence.fh, l->owner)) && base->is_offline)
             continue; /* it has no key to extend */
@@ -609,7 +647,8 @@ void lock_request(struct lock *l)
     lock_cancel_wait(l);
     l->state = LOCK_REQUESTING;
     l->is_extension = false;
-    l->lease = 0;
+    if (!l->may_be_queued)
+        l->lease = 0;
     if (offline_take_request(l))
         return;
     l->is_busy = true;

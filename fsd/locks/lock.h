@@ -36,6 +36,7 @@ struct lock {
     int64_t mod_rev;         /* of the key; 0: uncertain */
     int64_t alone_rev;       /* a revision at which the queue had no other entry; 0: it had one */
     bool is_busy;            /* an op is working on the key */
+    bool may_be_queued;      /* the outcome of the request that creates the key is unknown, so it is repeated with the same key */
     bool is_stale;           /* the key covers more than is held */
     bool is_offline;         /* LOCK_HELD without a confirmed key: granted from the offline cache (offline.c) */
     int64_t requested_ns;    /* start of a shared request that the offline cache may grant */
@@ -51,13 +52,23 @@ struct lock {
     void (*then)(struct op *op); /* continuation of lock_commit_writes() */
 };
 
+/* The key of a request that got no response. A delayed copy of the request may create it after its lock was released. */
+struct suspect {
+    TAILQ_ENTRY(suspect) link;
+    int64_t lease;
+    struct buf key;
+};
+
 struct locks {
     struct fs *fs;
     TAILQ_HEAD(, lock) list;
     int64_t lease;        /* the session; 0: none */
     uint64_t last_number; /* the last number used for an owner or a key */
     struct loop_timer renew;
-    unsigned renewals; /* in flight */
+    unsigned renewals;              /* in flight */
+    TAILQ_HEAD(, suspect) suspects; /* oldest first */
+    unsigned suspect_count;
+    unsigned sweeps; /* ops in flight for the suspects */
     struct loop_timer register_offline;
     bool has_explained_denial; /* a denied shared lock has been logged */
 };
@@ -117,6 +128,13 @@ const struct lock *offline_find_conflict(const struct locks *all, struct slice q
                                          bool only_offline);
 /* The callback of the timer register_offline. */
 void offline_register_all(void *locks);
+
+/* ---- sweep.c ---- */
+/* Adds the lock's key to the suspects. */
+void sweep_add(struct lock *l);
+/* Deletes the suspects that exist in the store without a lock, and forgets those of earlier sessions. */
+void sweep_run(struct locks *all);
+void sweep_clear(struct locks *all);
 
 /* ---- session.c ---- */
 /* Creates a session if the mount has none. Calls then(op), or failed(op, errno). */

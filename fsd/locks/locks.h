@@ -9,6 +9,8 @@
  * A shared lock needs only read permission on raftd (raftd/state/auth/shared_locks.h). offline.c grants it while the mount serves from
  * the offline cache.
  *
+ * A blocking request does not fail while the store is unavailable. It is repeated with the same key, so it never has two queue entries.
+ *
  * A lock outlives its file handle until its key is known to be deleted. The session continues, so a leftover key would block all other
  * waiters.
  */

@@ -62,6 +62,7 @@ static void on_renewal(void *arg)
 
     if (TAILQ_EMPTY(&all->list))
         all->lease = 0;
+    sweep_run(all);
     if (!all->lease)
         return;
     r.id = all->lease;
@@ -112,6 +113,7 @@ void locks_start(struct fs *fs)
     fs->locks = mem_zero(sizeof *fs->locks);
     fs->locks->fs = fs;
     TAILQ_INIT(&fs->locks->list);
+    TAILQ_INIT(&fs->locks->suspects);
     TAILQ_INIT(&fs->fences->list);
     loop_timer_init(&fs->locks->renew, on_renewal, fs->locks);
     loop_timer_init(&fs->locks->register_offline, offline_register_all, fs->locks);
@@ -132,5 +134,6 @@ void locks_stop(struct fs *fs)
 {
     loop_timer_cancel(fs->loop, &fs->locks->renew);
     loop_timer_cancel(fs->loop, &fs->locks->register_offline);
+    sweep_clear(fs->locks);
     free(fs->locks);
 }
