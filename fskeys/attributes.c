@@ -6,6 +6,7 @@
 #include <sys/xattr.h>
 
 #include "common/clock.h"
+#include "common/rng.h"
 #include "proto/attributes.pb-c.h"
 #include "proto/fields.h"
 
@@ -39,6 +40,7 @@ void attributes_read(struct attributes *a, const Mvccpb__KeyValue *kv, int64_t t
     }
     a->create_rev = m->create_rev ? m->create_rev : a->rev;
     a->mtime_rev = m->mtime_rev ? m->mtime_rev : a->rev;
+    a->file_id = attributes_file_id(slice_of(kv->value.data, kv->value.len));
     a->mode = m->mode;
     a->set = (m->mode ? ATTRIBUTE_MODE : 0u) | (m->uid ? ATTRIBUTE_UID : 0u) | (m->gid ? ATTRIBUTE_GID : 0u) |
              (m->mtime ? ATTRIBUTE_MTIME : 0u) | (m->atime ? ATTRIBUTE_ATIME : 0u);
@@ -193,6 +195,19 @@ bool attributes_move(const struct attributes *old, const struct attributes_file 
 {
     return old->bytes &&
            attributes_moved(&(struct attributes_stored){blob_slice(old->bytes), old->rev, old->time_ns}, from, to, arena, ret_message);
+}
+
+uint64_t attributes_new_id(void)
+{
+    return rng_seed_from_system() | (FILE_ID_UNCHANGED + 1);
+}
+
+void attributes_rename(const struct attributes *old, const struct attributes_file *from, const struct attributes_file *to, uint64_t id,
+                       struct arena *arena, struct buf *ret_message)
+{
+    if (!attributes_move(old, from, to, arena, ret_message))
+        INVARIANT(attributes_change(NULL, &(struct attributes_change){0}, to, arena, ret_message) == 0);
+    attributes_set_file_id(ret_message, to->create_rev ? id : 0);
 }
 
 /* ---- extended attributes ---- */

@@ -34,6 +34,7 @@ struct attributes {
     int64_t time_ns;    /* its commit time; 0: unknown */
     int64_t create_rev; /* of the file that they belong to; 0: not committed yet, or no attributes */
     int64_t mtime_rev;  /* newest revision of the file for which mtime is valid */
+    uint64_t file_id;   /* set by a rename over an earlier file of that name (attributes.proto); otherwise 0 */
     unsigned set;       /* ATTRIBUTE_*, except ATTRIBUTE_EXTENDED */
     mode_t mode;        /* including the file type */
     uid_t uid;
@@ -55,6 +56,11 @@ void attributes_fini(struct attributes *a);
 static inline bool attributes_belong(const struct attributes *a, const struct attributes_file *f)
 {
     return attributes_belong_to(a->create_rev, a->mode, a->rev, f);
+}
+/* Returns the ID of the file with that create revision. The two together identify it among all files that its key has held. */
+static inline uint64_t attributes_id_of(const struct attributes *a, int64_t create_rev)
+{
+    return a->create_rev == create_rev ? a->file_id : 0;
 }
 static inline bool attributes_are_of_link(const struct attributes *a, const struct attributes_file *f)
 {
@@ -83,6 +89,15 @@ int attributes_change(const struct attributes *old, const struct attributes_chan
 /* Encodes the attributes for a file that is renamed to another key. Returns false if `from` has none. */
 bool attributes_move(const struct attributes *old, const struct attributes_file *from, const struct attributes_file *to,
                      struct arena *arena, struct buf *ret_message);
+
+/* Returns a new file ID. */
+uint64_t attributes_new_id(void);
+/*
+ * Encodes the attributes for a file that is renamed to another key, which may be empty. If it replaces a file there (to->create_rev), they
+ * get the ID `id`.
+ */
+void attributes_rename(const struct attributes *old, const struct attributes_file *from, const struct attributes_file *to, uint64_t id,
+                       struct arena *arena, struct buf *ret_message);
 
 /* Finds an extended attribute, or returns false. The value points into the arena or the message. */
 bool attributes_extended(struct slice message, struct slice name, struct arena *arena, struct slice *ret_value);

@@ -2,12 +2,14 @@
 #include "proto/attributes.h"
 
 #include "common/clock.h"
+#include "common/codec.h"
 #include "proto/attributes.pb-c.h"
 #include "proto/pending.h"
 
 static const char key_prefix[] = ATTRIBUTE_KEY_BEGIN;
 #define KEY_PREFIX_BYTES (sizeof key_prefix - 1)
 #define STAMP_END 1
+#define FILE_ID_TAG (ATTRIBUTES_FILE_ID_FIELD << 3 | PROTOBUF_C_WIRE_TYPE_64BIT)
 
 /* Returns the offset of the last path component. The trailing '/' of a directory belongs to that component. */
 static size_t component_at(bool dir, struct slice key)
@@ -217,6 +219,49 @@ bool attributes_moved(const struct attributes_stored *stored, const struct attri
     buf_clear(ret_message);
     buf_commit(ret_message, raftfs__attributes__pack(m, buf_reserve(ret_message, raftfs__attributes__get_packed_size(m))));
     return true;
+}
+
+/* Reads one field, and returns its tag. */
+static uint64_t skip_field(struct reader *r)
+{
+    uint64_t tag = read_varint(r);
+
+    if ((tag & 7) == PROTOBUF_C_WIRE_TYPE_VARINT)
+        read_varint(r);
+    else if ((tag & 7) == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED)
+        read_slice(r, read_varint(r));
+    else
+        read_slice(r, (tag & 7) == PROTOBUF_C_WIRE_TYPE_64BIT ? 8 : 4);
+    return tag;
+}
+
+uint64_t attributes_file_id(struct slice message)
+{
+    struct reader r = reader_of(message);
+    uint64_t id = 0;
+
+    while (!r.bad && reader_left(&r))
+        if (skip_field(&r) == FILE_ID_TAG && !r.bad)
+            id = get_le64(r.next - sizeof id);
+    return id;
+}
+
+void attributes_set_file_id(struct buf *message, uint64_t id)
+{
+    struct reader r = reader_of(buf_slice(message));
+    struct buf kept = {0};
+
+    while (!r.bad && reader_left(&r)) {
+        const uint8_t *field = r.next;
+        if (skip_field(&r) != FILE_ID_TAG && !r.bad)
+            buf_append(&kept, field, (size_t)(r.next - field));
+    }
+    if (id) {
+        put_le64(put_u8(buf_reserve(&kept, 1 + sizeof id), FILE_ID_TAG), id);
+        buf_commit(&kept, 1 + sizeof id);
+    }
+    buf_fini(message);
+    *message = kept;
 }
 
 /* Returns false if the message is corrupt. */

@@ -88,6 +88,14 @@ struct attributes_stored {
 /* Rewrites the attributes for a file that moves to another key. Returns false if they do not belong to `from`. */
 bool attributes_moved(const struct attributes_stored *stored, const struct attributes_file *from, const struct attributes_file *to,
                       struct arena *arena, struct buf *ret_message);
+
+#define ATTRIBUTES_FILE_ID_FIELD 9u
+#define FILE_ID_UNCHANGED 1u /* in a watch event (kv.proto); no file has this ID */
+/* Returns the file ID in a message (attributes.proto), or 0 if it has none. */
+uint64_t attributes_file_id(struct slice message);
+/* Replaces the file ID in a valid message. 0 removes it. */
+void attributes_set_file_id(struct buf *message, uint64_t id);
+
 /* Returns whether two valid messages differ only in their times and revisions. */
 bool attributes_equal_but_for_times(struct slice a, struct slice b, struct arena *arena);
 

@@ -5,11 +5,12 @@
 
 #include "common/codec.h"
 #include "common/mem.h"
+#include "proto/attributes.h"
 #include "proto/wire.h"
 #include "raftd/node/node.h"
 
 /* Field numbers of WatchResponse and Event. */
-enum { WATCH_EVENTS = 11, EVENT_TYPE = 1, EVENT_KV = 2, EVENT_PREV = 3 };
+enum { WATCH_EVENTS = 11, EVENT_TYPE = 1, EVENT_KV = 2, EVENT_PREV = 3, EVENT_FILE_ID = 1000 };
 
 #define SHARED_BYTES 65536u /* a new shared buffer starts beyond this size, because one unsent event keeps its whole buffer alive */
 #define COUNTED_BYTES 512u
@@ -21,6 +22,23 @@ static bool can_send_delta(const struct mvcc_kv *kv, unsigned extras)
     if (kv->part_of == kv->mod_rev)
         return false; /* the delta's base was written in the same transaction, so no revision shows it */
     return extras & KV_PARTS && (extras & KV_PIECES || !kv->part.overwrites.len);
+}
+
+/* The attribute key's own event comes on another watch, which is too late: a mount would show the new file through the old inode. */
+static uint64_t written_file_id(struct event_encoder *encoder, const struct mvcc_kv *file)
+{
+    struct mvcc *store = node_store(encoder->node);
+    struct buf key = {0};
+    struct mvcc_kv kv;
+    enum status st;
+    uint64_t id;
+
+    attributes_key(false, file->key, &key);
+    st = mvcc_was_left(store, buf_slice(&key), file->mod_rev) ? ST_NOT_FOUND : mvcc_get(store, buf_slice(&key), file->mod_rev, true, &kv);
+    id = st == ST_OK ? attributes_file_id(kv.value) : 0;
+    encoder->is_unreadable |= st == ST_CORRUPT || st == ST_IO;
+    buf_fini(&key);
+    return id ? id : FILE_ID_UNCHANGED;
 }
 
 static void encode_event(struct event_encoder *encoder, struct buf *out, unsigned format, const struct mvcc_event *e)
@@ -50,6 +68,8 @@ static void encode_event(struct event_encoder *encoder, struct buf *out, unsigne
             kv_encode(out, EVENT_PREV, &prev, extras);
         encoder->is_unreadable |= st == ST_CORRUPT || st == ST_IO;
     }
+    if (extras & KV_ATTRIBUTES && !e->is_delete && kv.create_rev != kv.mod_rev && kv.key.len && kv.key.data[0])
+        wire_uint(out, EVENT_FILE_ID, written_file_id(encoder, &kv));
     wire_close(out, opened);
 }
 
