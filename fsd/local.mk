@@ -6,6 +6,7 @@ fsd_pure_libs = libfsd-pure.a $(fskeys_libs)
 fsd_libs = libfsd.a $(fsd_pure_libs) $(FUSE_LIBS)
 libfsd_pure_a_SOURCES = \
 	fsd/inode/commit.c fsd/inode/commit.h \
+	fsd/inode/dir_identity.c fsd/inode/dir_identity.h \
 	fsd/inode/estale.c fsd/inode/estale.h \
 	fsd/inode/fh.c fsd/inode/fh.h \
 	fsd/inode/heard_changes.c fsd/inode/heard_changes.h \
@@ -33,6 +34,7 @@ libfsd_a_SOURCES = \
 	fsd/inode/tell.c fsd/inode/tell.h \
 	fsd/client/blocked_calls.c fsd/client/blocked_calls.h \
 	fsd/client/credentials.c fsd/client/credentials.h \
+	fsd/client/dir_guard.c fsd/client/dir_guard.h \
 	fsd/client/failures.c fsd/client/failures.h \
 	fsd/client/fence.c fsd/client/fence.h \
 	fsd/client/identity.c fsd/client/identity.h \
@@ -95,7 +97,6 @@ libfsd_a_SOURCES = \
 	fsd/views/lease_modes.c fsd/views/lease_modes.h \
 	fsd/views/lease_owner.c fsd/views/lease_owner.h \
 	fsd/views/leases.c fsd/views/leases.h \
-	fsd/views/revisions.c \
 	fsd/views/status.c \
 	fsd/views/status_health.c fsd/views/status_health.h \
 	fsd/views/status_metrics.c fsd/views/status_metrics.h \

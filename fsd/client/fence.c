@@ -9,7 +9,6 @@
 #include "fsd/client/op.h"
 #include "fsd/client/process.h"
 #include "fskeys/holder.h"
-#include "proto/wire.h"
 
 #define LOOKUP_CACHE_NS (100 * NS_PER_MS) /* how long the fence of a process is cached */
 #define LOCKLESS_CACHE_NS NS_PER_S        /* how long a process is assumed to have no lock file open */
@@ -282,25 +281,19 @@ static void add_condition(const struct fence *f, struct buf *txn)
     txn_range(txn, TXN_ELSE, &a);
 }
 
-unsigned fence_add(struct op *op, const struct fence *f, bool is_move)
+unsigned fence_add(struct op *op, const struct fence *f, struct buf *txn)
 {
     struct fs *fs = op->fs;
     uint64_t epoch = epoch_of_op(op);
     const struct fence *other;
-    struct buf part = {0};
     unsigned count = 1;
 
-    add_condition(f, &part);
+    add_condition(f, txn);
     TAILQ_FOREACH (other, &fs->fences->list, link)
         if (other != f && count < HOLDER_FENCES_MAX && applies(other, epoch) && is_under(fs, f->process, other)) {
-            add_condition(other, &part);
+            add_condition(other, txn);
             count++;
         }
-    if (is_move) /* protobuf merges repeated occurrences of a message field */
-        wire_bytes(&op->request, MOVE_TXN_FIELD, buf_slice(&part));
-    else
-        buf_append_slice(&op->request, buf_slice(&part));
-    buf_fini(&part);
     return count;
 }
 

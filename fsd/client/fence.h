@@ -69,10 +69,10 @@ int32_t fence_holder(const struct op *op);
 struct file *fence_find_unwritten(struct fs *fs, const struct fence *f);
 
 /*
- * Adds to op's transaction or move the conditions that the keys of f and of its holder's other locks still exist. An administrator can
+ * Appends to a transaction the conditions that the keys of f and of its holder's other locks still exist. An administrator can
  * break any one of them without the mount knowing. Returns their number, at most HOLDER_FENCES_MAX.
  */
-unsigned fence_add(struct op *op, const struct fence *f, bool is_move);
+unsigned fence_add(struct op *op, const struct fence *f, struct buf *txn);
 /* Returns whether a failed transaction failed on one of its `count` fences. Removes the results of their ranges from the response. */
 bool fence_check_failed(Etcdserverpb__TxnResponse *r, unsigned count);
 

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "fsd/client/dir_guard.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/process.h"
@@ -157,6 +158,7 @@ static void op_free(struct op *op)
         ino_release(&fs->table, op->ino);
     if (op->parent)
         ino_release(&fs->table, op->parent);
+    op_set_directory(op, NULL);
     buf_fini(&op->request);
     buf_fini(&op->call.offline_response);
     buf_fini(&op->resolving.name);
@@ -524,14 +526,6 @@ static void on_interrupt(fuse_req_t req, void *arg)
         loop_timer_set(op->fs->loop, &op->call.grace, loop_now_ns(op->fs->loop) + GRACE_NS);
 }
 
-/* What is asked twice changes nothing, or makes a lease. */
-static void fence(struct op *op)
-{
-    const struct fence *f = op->call.repeatable ? NULL : fence_of_op(op);
-
-    op->call.fences = f && (is_move(op) || strcmp(op->call.path, PATH_TXN) == 0) ? fence_add(op, f, is_move(op)) : 0;
-}
-
 void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
 {
     op->call.path = path;
@@ -539,7 +533,7 @@ void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
     op->reason.is_write |= !repeatable;
     op->call.resent = false;
     op->call.then = then;
-    fence(op);
+    op_add_conditions(op);
     if (!repeatable)
         op->change = ++op->fs->ops->writes;
     send_request(op);
@@ -749,7 +743,9 @@ Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struc
         log_failure(op, *st, slice_of_text("the request was resent, and its first copy may have been committed"));
         r = NULL;
     }
-    return r;
+    if (r && op->call.guard.count)
+        *st = dir_guard_check(op, r);
+    return *st == ST_OK ? r : NULL;
 }
 
 bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h)

@@ -20,6 +20,15 @@ typedef void (*op_go_fn)(struct op *op);
 
 /* ---- state of the shared steps ---- */
 
+/* The directories that a request checks (dir_guard.h). */
+struct op_guard {
+    unsigned count;
+    struct ino *dirs[2];
+    struct dir_keys compared[2];
+    size_t request_len; /* without the guard and the fences */
+    op_then_fn then;    /* the caller's, for a write */
+};
+
 /* A request to the store. */
 struct op_call {
     struct grpc_request *rpc; /* in flight, or NULL */
@@ -27,8 +36,10 @@ struct op_call {
     bool repeatable;     /* a read, which is resent if the connection breaks */
     bool resent;         /* a write of which an earlier copy may have been applied, or may still be */
     bool uses_extension; /* uses a raftd extension, and has a fallback */
+    bool reads_past;     /* reads a revision at which its directory had its name, so it needs no guard; for the next request only */
     bool expects_denial; /* the caller has a fallback for ST_PERMISSION_DENIED, so that is not logged */
     unsigned fences;     /* the number of its caller's locks that a write depends on (fence.h) */
+    struct op_guard guard;
     op_then_fn then;
     int64_t pause_ns;            /* before the retry */
     struct loop_timer timer;     /* for the retry, or for the deadline while waiting for a turn */
@@ -61,6 +72,7 @@ struct op_resolving {
 struct op_listing {
     struct listing *list;
     bool is_owned;
+    int64_t rev; /* to list at; 0: that of the view */
     void (*done)(struct op *op, int error);
 };
 
@@ -83,6 +95,7 @@ struct op {
     unsigned attempts;
     struct buf request;       /* the next one */
     struct ino *ino, *parent; /* held; may be NULL */
+    struct ino *directory;    /* another directory besides the parent that must not have been replaced; held; may be NULL */
     struct file *file;        /* counted; may be NULL */
     struct fh *fh;
     struct buf key, end, key2;
@@ -139,6 +152,8 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what); /* NULL: too
 void *op_own(struct op *op, size_t size);
 /* Sends op->request and passes the response to then. */
 void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then);
+/* Adds the directory guard and the caller's fences to op->request. op_call does that. */
+void op_add_conditions(struct op *op);
 /* Packs the message into op->request and sends it as a repeatable request. */
 void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then);
 void op_call_range(struct op *op, const struct range_args *range, op_then_fn then);
@@ -153,6 +168,7 @@ void op_abort_all(struct fs *fs);  /* at unmount: ends the ops that the kernel w
 void op_force_abort_all(void *fs); /* also ends background ops */
 void op_set_ino(struct op *op, struct ino *i);
 void op_set_parent(struct op *op, struct ino *i);
+void op_set_directory(struct op *op, struct ino *i); /* accepts NULL */
 void op_set_file(struct op *op, struct file *f);
 /* Calls go(op) once no other op works on the file. The turn ends with the op. At most two files, always in the same order. */
 void op_take_turn(struct op *op, struct file *f, op_go_fn go);

@@ -1,6 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The common forms of an op's requests and responses. */
+#include "fsd/client/dir_guard.h"
+#include "fsd/client/fence.h"
 #include "fsd/client/op.h"
+#include "proto/wire.h"
+
+#define MOVE_TXN_FIELD 4 /* of a MoveRequest */
 
 void op_call_message(struct op *op, const char *path, const ProtobufCMessage *message, op_then_fn then)
 {
@@ -39,4 +44,50 @@ Etcdserverpb__TxnResponse *op_linearizable_txn_or_fail(struct op *op, enum statu
     else
         op_fail_status(op, st);
     return r;
+}
+
+/* ---- conditions that every transaction and move gets ---- */
+
+void op_set_directory(struct op *op, struct ino *i)
+{
+    if (i)
+        ino_hold(i);
+    if (op->directory)
+        ino_release(&op->fs->table, op->directory);
+    op->directory = i;
+}
+
+static void on_guarded_write(struct op *op, enum status st, struct slice response)
+{
+    op_then_fn then = op->call.guard.then;
+
+    if (st != ST_OK || op->call.resent || !dir_guard_was_outdated(op, response)) {
+        then(op, st, response);
+        return;
+    }
+    op->request.end = op->request.start + op->call.guard.request_len;
+    op_call(op, op->call.path, false, then);
+}
+
+/* A repeatable request changes nothing, or makes a lease, so it needs no fence. */
+void op_add_conditions(struct op *op)
+{
+    bool is_move = strcmp(op->call.path, PATH_MOVE) == 0;
+    struct buf txn = {0};
+    const struct fence *f;
+
+    op->call.guard = (struct op_guard){.request_len = buf_len(&op->request), .then = op->call.then};
+    op->call.fences = 0;
+    if (!is_move && strcmp(op->call.path, PATH_TXN) != 0)
+        return;
+    if (!op->call.reads_past)
+        dir_guard_add(op, is_move ? &txn : &op->request);
+    op->call.reads_past = false;
+    f = op->call.repeatable ? NULL : fence_of_op(op);
+    if (f)
+        op->call.fences = fence_add(op, f, is_move ? &txn : &op->request);
+    wire_bytes(&op->request, MOVE_TXN_FIELD, buf_slice(&txn)); /* protobuf merges repeated occurrences of a message field */
+    buf_fini(&txn);
+    if (op->call.guard.count && !op->call.repeatable)
+        op->call.then = on_guarded_write;
 }

@@ -15,6 +15,7 @@
 #include <uthash.h>
 
 #include "common/slice.h"
+#include "fsd/inode/dir_identity.h"
 #include "fsd/inode/fh.h"
 #include "fsd/inode/listing_cache.h"
 #include "fsd/inode/read_reuse.h"
@@ -61,6 +62,7 @@ struct ino {
     uint64_t size_before;     /* it has grown under them: the size until the kernel has dropped the last page of before */
     uint64_t grown;           /* the notice about that */
     bool met;                 /* the kernel has opened it: notices about it arrive */
+    struct dir_identity identity;
     bool marked;              /* a directory: it has a marker, so it does not go with its last key */
     int64_t awaited_ns;       /* a directory: when a file was made in it that may not be in the store yet; 0: none */
     int64_t empty_rev;        /* a directory that this mount has created for a copy: it was empty at that revision; 0: any other */
