@@ -52,6 +52,7 @@ libfsd_a_SOURCES = \
 	fsd/cache/events.c \
 	fsd/cache/listed_inodes.c fsd/cache/listed_inodes.h \
 	fsd/cache/readahead.c fsd/cache/readahead.h \
+	fsd/cache/revisions.c \
 	fsd/cache/state.c fsd/cache/state.h \
 	fsd/offline/offline_cache.c fsd/offline/offline_cache.h \
 	fsd/offline/offline_file.c fsd/offline/offline_file.h \
@@ -61,6 +62,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/closing.c fsd/tree/closing.h \
 	fsd/tree/commit_timer.c \
 	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
+	fsd/tree/late_open.c fsd/tree/late_open.h \
 	fsd/tree/list.c \
 	fsd/tree/list_ahead.c \
 	fsd/tree/list_ahead.h \
@@ -97,6 +99,7 @@ libfsd_a_SOURCES = \
 	fsd/views/lease_modes.c fsd/views/lease_modes.h \
 	fsd/views/lease_owner.c fsd/views/lease_owner.h \
 	fsd/views/leases.c fsd/views/leases.h \
+	fsd/views/revisions.c \
 	fsd/views/status.c \
 	fsd/views/status_health.c fsd/views/status_health.h \
 	fsd/views/status_metrics.c fsd/views/status_metrics.h \

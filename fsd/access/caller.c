@@ -34,13 +34,27 @@ void caller_read_user(fuse_req_t req, struct local_user *ret_user)
                                     .are_groups_unknown = count < 0};
 }
 
+bool caller_may_open(struct op *op, struct ino *file, int flags)
+{
+    int access = flags & O_ACCMODE;
+    unsigned rights = (access != O_RDONLY || flags & O_TRUNC ? W_OK : 0u) | (access != O_WRONLY ? R_OK : 0u);
+    struct local_user user;
+    struct stat attr;
+    bool is_allowed;
+
+    if (!caller_needs_checks(op->req))
+        return true;
+    state_fill_attr(op->fs, file, &attr);
+    caller_read_user(op->req, &user);
+    is_allowed = modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
+    local_user_fini(&user);
+    return is_allowed;
+}
+
 bool caller_may_attach(struct op *op, struct ino *file, int flags)
 {
     uid_t uid = fuse_req_ctx(op->req)->uid;
-    unsigned rights = W_OK | ((flags & O_ACCMODE) == O_WRONLY ? 0 : R_OK);
-    struct local_user user;
     struct stat dir, attr;
-    bool is_allowed;
 
     if (!caller_needs_checks(op->req))
         return true;
@@ -48,8 +62,5 @@ bool caller_may_attach(struct op *op, struct ino *file, int flags)
     state_fill_attr(op->fs, file, &attr);
     if (dir.st_mode & S_ISVTX && uid != dir.st_uid && uid != attr.st_uid)
         return false;
-    caller_read_user(op->req, &user);
-    is_allowed = modes_allow(&(struct modes){.bits = attr.st_mode, .uid = attr.st_uid, .gid = attr.st_gid}, &user, rights);
-    local_user_fini(&user);
-    return is_allowed;
+    return caller_may_open(op, file, (flags & O_ACCMODE) == O_WRONLY ? O_WRONLY : O_RDWR);
 }

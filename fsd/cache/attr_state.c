@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
+#include "fsd/client/store.h"
 #include "fsd/view_ops.h"
 
 #define DIR_MODE 0777 /* less the umask */
@@ -26,6 +27,7 @@ int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv)
 static void retain(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
     attributes_read_retained(&i->attributes, kv, kv ? attr_commit_ns(fs, kv) : 0, &fs->arena);
+    i->file_id = i->kind == INO_FILE ? attributes_id_of(&i->attributes, i->create_rev) : 0;
 }
 
 void attr_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, int64_t rev)
@@ -70,7 +72,11 @@ struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue 
     struct attributes a;
 
     attributes_read(&a, kv, 0, &fs->arena);
-    if (i->lookups && i->linked && rev >= i->attributes_rev && attributes_are_of_link(&a, &f) != attr_is_link(i))
+    if (!i->view->rev)
+        state_identify(fs, ino_key(i), f.create_rev, attributes_id_of(&a, f.create_rev), rev);
+    if (i->removed)
+        i = ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
+    else if (i->lookups && i->linked && rev >= i->attributes_rev && attributes_are_of_link(&a, &f) != attr_is_link(i))
         i = state_replace(fs, i);
     i = state_take(fs, i, file, true, rev);
     attr_take(fs, i, kv, rev);
@@ -110,9 +116,31 @@ static bool is_marker_of(const Mvccpb__KeyValue *first, const struct ino *dir)
     return first->group ? first->group_is_key : slice_equal(slice_of(first->key.data, first->key.len), ino_key(dir));
 }
 
+static struct dir_keys keys_of(const struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *stamp, int64_t rev)
+{
+    return (struct dir_keys){.rev = rev,
+                             .marker_rev = first && is_marker_of(first, dir) ? first->create_revision : 0,
+                             .stamp_rev = stamp ? stamp->create_revision : 0,
+                             .oldest_rev = first ? first->create_revision : 0};
+}
+
+bool attr_is_other_directory(const struct fs *fs, const struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *stamp,
+                             int64_t rev)
+{
+    struct dir_keys now = keys_of(dir, first, stamp, rev);
+
+    return view_is_writable(dir->view) && !fs_is_top(fs, dir) && dir_identity_differs(&dir->identity, &now);
+}
+
 void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *kv,
                          const Mvccpb__KeyValue *stamp, int64_t rev)
 {
+    struct dir_keys now = keys_of(dir, first, stamp, rev);
+
+    if (attr_is_other_directory(fs, dir, first, stamp, rev))
+        return;
+    if (first)
+        dir_identity_update(&dir->identity, &now, state_is_fresh(fs, dir->view, ino_key(dir), rev));
     if (stamp)
         set_dir_time(dir, stamp->mod_revision, attr_commit_ns(fs, stamp));
     else if (first)
@@ -131,6 +159,12 @@ static void take_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slic
 
     for (const struct view *view = NULL; (view = view_next(view));) {
         struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
+        if (dir && !fs_is_top(fs, dir) && dir_identity_excludes_stamp(&dir->identity, stamp->create_revision)) {
+            state_directory_replaced(fs, dir);
+            continue;
+        }
+        if (dir && dir->identity.keeps_all_keys && dir_identity_is_weak(&dir->identity) && stamp->create_revision > dir->identity.seen.rev)
+            dir->identity.seen.stamp_rev = dir->identity.seen.rev = stamp->create_revision;
         if (!dir || dir->mod_rev > stamp->mod_revision || (dir->mod_rev == stamp->mod_revision && dir->mod_time_ns == ns))
             continue;
         set_dir_time(dir, stamp->mod_revision, ns);
@@ -222,6 +256,7 @@ void attr_on_marker(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *mark
 void attr_inherit(struct ino *heir, const struct ino *i)
 {
     attributes_copy(&heir->attributes, &i->attributes);
+    heir->file_id = i->file_id;
     heir->attributes_rev = i->attributes_rev;
     heir->attributes_known = i->attributes_known;
 }
@@ -286,6 +321,10 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
         attributes_read(&a, e->kv, 0, &fs->arena);
     if (i->kind == INO_FILE && ((a.mode & S_IFMT) == S_IFLNK) != attr_is_link(i))
         state_name_changed(fs, ino_key(i)); /* listings include the file type */
+    if (i->kind == INO_FILE && a.rev && a.create_rev == i->create_rev && ino_is_other_file(i, a.create_rev, a.file_id)) {
+        state_identify(fs, ino_key(i), a.create_rev, a.file_id, a.rev);
+        return;
+    }
     i->attributes_known = a.rev && attributes_belong(&a, &f) && attributes_are_of_link(&a, &f) == attr_is_link(i);
     if (i->attributes_known) {
         retain(fs, i, e->kv);
@@ -311,8 +350,11 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
         buf_append_slice(&key, component);
         heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);
         i = ino_find(&fs->table, VIEW_PLAIN, dir ? INO_DIR : INO_FILE, buf_slice(&key));
-        if (i)
+        if (i) {
+            ino_hold(i);
             apply_event(fs, i, e);
+            ino_release(&fs->table, i);
+        }
     }
     buf_fini(&key);
 }
@@ -416,21 +458,30 @@ static void fill_held_change(const struct attributes_change *c, mode_t denied, s
         a->st_atim = c->atime;
 }
 
+static const struct attributes no_attributes;
+
+void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr)
+{
+    const struct fs_options *o = &fs->options;
+
+    stored = stored ? stored : &no_attributes;
+    ret_attr->st_mode = mode_of(o, i, stored);
+    ret_attr->st_uid = stored->set & ATTRIBUTE_UID && !o->one_uid ? stored->uid : o->uid;
+    ret_attr->st_gid = stored->set & ATTRIBUTE_GID && !o->one_gid ? stored->gid : o->gid;
+}
+
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
-    static const struct attributes none;
-    const struct attributes *stored = attr_belong(i) ? &i->attributes : &none;
-    const struct fs_options *o = &fs->options;
+    const struct attributes *stored = attr_belong(i) ? &i->attributes : &no_attributes;
     const struct file *f = state_file(fs, i);
     bool dir = i->kind == INO_DIR;
     int64_t ns = i->mod_time_ns ? i->mod_time_ns : fs->mounted_ns, awaited_ns = dir ? attr_awaited_ns(fs, i) : 0;
     struct stat a = {0};
 
     a.st_ino = ino_stable_number(i);
-    a.st_mode = mode_of(o, i, stored) & ~permitted_denied_modes(fs, i);
+    attr_fill_owner(fs, i, stored, &a);
+    a.st_mode &= ~permitted_denied_modes(fs, i);
     a.st_nlink = i->removed ? 0 : 1; /* subdirectories are not counted */
-    a.st_uid = stored->set & ATTRIBUTE_UID && !o->one_uid ? stored->uid : o->uid;
-    a.st_gid = stored->set & ATTRIBUTE_GID && !o->one_gid ? stored->gid : o->gid;
     a.st_size = dir ? 0 : (off_t)state_size(fs, i);
     a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     a.st_blksize = IO_BYTES;

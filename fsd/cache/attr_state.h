@@ -20,7 +20,10 @@ bool attr_was_link(const struct ino *i, const Mvccpb__KeyValue *kv);
 bool attr_belong(const struct ino *i);
 /* Sets the attributes of a new file that is not committed yet. An empty message means the defaults. */
 void attr_take_pending(struct fs *fs, struct ino *i, struct slice message);
-/* Caches a directory's attributes. first is its first key, which is the marker if it has one. first, kv and stamp may be NULL. */
+/* Returns whether a directory's first key and stamp at revision rev, either of which may be NULL, are those of another one than dir. */
+bool attr_is_other_directory(const struct fs *fs, const struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *stamp,
+                             int64_t rev);
+/* Caches a directory's attributes, unless they are another directory's. first is its first key, which is the marker if it has one. first, kv and stamp may be NULL. */
 void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *kv,
                          const Mvccpb__KeyValue *stamp, int64_t rev);
 /* Applies all stamps in a response. */
@@ -48,6 +51,8 @@ void attr_inherit(struct ino *heir, const struct ino *i);
 int64_t attr_commit_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 
+/* Sets only the mode, the owner and the group that i would show with these attributes. NULL stands for the defaults. */
+void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr);
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr);
 
 /* ---- transaction builders. key is a file's key or a directory's prefix. Nothing is added if it has no attribute key. ---- */

@@ -65,15 +65,36 @@ mode_t listed_type(struct fs *fs, const struct ino *dir, const struct listing *l
     return attributes_are_of_link(&a, &f) ? S_IFLNK : S_IFREG;
 }
 
+uint64_t listed_file_id(struct fs *fs, const struct listing *l, const struct child *c)
+{
+    struct attributes a;
+    Mvccpb__KeyValue kv;
+
+    attributes_read(&a, c->dir ? NULL : attributes_of(l, c, &kv), 0, &fs->arena);
+    return attributes_id_of(&a, c->create_rev);
+}
+
 /* Returns whether the existing inode or the listing is at least as new as every change seen for the key. */
 static bool is_current(const struct fs *fs, const struct view *view, const struct ino *i, struct slice key, const struct listing *l)
 {
     return view->rev || (i && i->known && i->attributes_known) || heard_allows(&fs->store->heard, key, l->rev);
 }
 
-static bool has_other_type(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c, const struct ino *i)
+/* Returns whether the name belongs to another file or directory than the inode's. A lookup then replaces the inode. */
+static bool is_other_file(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c, const struct ino *i)
 {
-    return i && i->lookups && !c->dir && attr_is_link(i) != S_ISLNK(listed_type(fs, dir, l, c));
+    const Mvccpb__KeyValue first = child_kv(c);
+    Mvccpb__KeyValue stamp;
+
+    if (!i)
+        return false;
+    if (c->dir)
+        return c->create_rev &&
+               attr_is_other_directory(fs, i, &first, listing_stamp(l, child_component(l, c), &stamp) ? &stamp : NULL, l->rev);
+    if (!c->value && i->create_rev == c->create_rev && i->attributes_rev < l->rev &&
+        ino_is_other_file(i, c->create_rev, listed_file_id(fs, l, c)))
+        return true;
+    return i->lookups && attr_is_link(i) != S_ISLNK(listed_type(fs, dir, l, c));
 }
 
 struct ino *listed_take(struct fs *fs, const struct view *view, const Mvccpb__KeyValue *kv, struct slice key, bool with_value, int64_t rev)
@@ -104,7 +125,7 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
     listed_key(dir, l, c, &name);
     key = buf_slice(&name);
     i = ino_find(&fs->table, dir->view, listed_kind(c), key);
-    if (!listed_is_enough(l, c, i) || has_other_type(fs, dir, l, c, i) || !is_current(fs, dir->view, i, key, l)) {
+    if (!listed_is_enough(l, c, i) || is_other_file(fs, dir, l, c, i) || !is_current(fs, dir->view, i, key, l)) {
         buf_fini(&name);
         return NULL;
     }

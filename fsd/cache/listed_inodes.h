@@ -9,6 +9,8 @@ enum ino_kind listed_kind(const struct child *c);
 void listed_key(const struct ino *dir, const struct listing *l, const struct child *c, struct buf *ret_key);
 /* Returns the file type for readdir(3), without permission bits. */
 mode_t listed_type(struct fs *fs, const struct ino *dir, const struct listing *l, const struct child *c);
+/* Returns the ID of a file (attributes.h), or 0. */
+uint64_t listed_file_id(struct fs *fs, const struct listing *l, const struct child *c);
 /* Returns whether the child gets an inode only on lookup, because it is uncommitted or is not a key of the store. */
 bool listed_is_looked_up_later(const struct ino *dir, const struct child *c);
 /*

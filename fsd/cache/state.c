@@ -134,6 +134,8 @@ static void directories_changed(struct fs *fs, struct slice key, bool came)
         dir = ns_parent(dir, root); /* neither it nor its parent has an inode, and hashing each level would take quadratic time */
     while (dir.len > root.len) {
         struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, dir);
+        if (i && !came)
+            i->identity.keeps_all_keys = false;
         if (i && i->known && (came || i->marked))
             return;
         if (i)
@@ -193,7 +195,6 @@ static void fill(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, uint6
     else if (i->mod_rev != kv->mod_revision)
         i->mod_time_ns = revclock_when(&fs->store->revclock, kv->mod_revision);
     i->create_rev = kv->create_revision;
-    i->birth_rev = ino_birth(&fs->table, ino_key(i), kv->create_revision);
     i->mod_rev = kv->mod_revision;
     i->version = kv->version;
     i->lease = kv->lease;
@@ -346,6 +347,19 @@ static void no_longer_pending(struct fs *fs, struct slice key, int64_t create_re
     f->create_rev = create_rev;
 }
 
+/* Another client has created the key of a pending file, whose inodes must not become that client's file. The caller holds its inode. */
+static void note_creation(struct fs *fs, struct slice key)
+{
+    struct file *f = file_find(&fs->table.files, key);
+
+    if (!f || !f->pending || f->coming) /* the key may come from the commit in flight */
+        return;
+    f->pending = false;
+    f->create_rev = FILE_NEVER_STORED;
+    state_removed(fs, key);
+    expire_name(fs, key, true);
+}
+
 /* Also those who follow it from an inode of before. */
 static bool has_readers(const struct ino *i)
 {
@@ -357,14 +371,21 @@ static bool has_readers(const struct ino *i)
     return !TAILQ_EMPTY(&i->readers);
 }
 
+static bool is_empty_marker(const Mvccpb__KeyValue *kv)
+{
+    return kv->key.len && kv->key.data[kv->key.len - 1] == '/' && !kv_size(kv);
+}
+
 /*
  * The inode that is to take this revision. What the watch has not told yet may have replaced the file as well as changed it: those who
  * have it open keep what they have, and follow if it only grew.
  */
 static struct ino *successor(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
-    if (i->create_rev && (i->create_rev != kv->create_revision || i->birth_rev != ino_birth(&fs->table, ino_key(i), kv->create_revision)))
-        take_off(fs, i); /* removed and made again, or replaced: another file */
+    if (!is_empty_marker(kv))
+        note_creation(fs, ino_key(i));
+    if (i->create_rev && i->create_rev != kv->create_revision)
+        take_off(fs, i); /* removed and made again: another file */
     else if (i->linked && kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers))
         retire(fs, i, true);
     return i->linked ? i : ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
@@ -457,6 +478,20 @@ struct ino *state_replace(struct fs *fs, struct ino *i)
 {
     take_off(fs, i);
     return ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
+}
+
+void state_identify(struct fs *fs, struct slice key, int64_t create_rev, uint64_t file_id, int64_t rev)
+{
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        struct ino *i = ino_find(&fs->table, view, INO_FILE, key);
+        if (!i || i->mod_rev > rev || i->attributes_rev > rev || !ino_is_other_file(i, create_rev, file_id))
+            continue;
+        ino_hold(i);
+        take_off(fs, i);
+        if (view == VIEW_PLAIN)
+            expire_name(fs, key, true);
+        ino_release(&fs->table, i);
+    }
 }
 
 void state_moved_elsewhere(struct fs *fs, struct ino *i)
@@ -552,6 +587,19 @@ void state_directory_removed(struct fs *fs, struct slice prefix)
         directory_gone(fs, view, prefix);
 }
 
+void state_directory_replaced(struct fs *fs, struct ino *dir)
+{
+    struct slice prefix = ino_key(dir);
+
+    if (!dir->linked)
+        return;
+    dir->identity.is_replaced = true;
+    dir->known = false;
+    if (dir->view == VIEW_PLAIN)
+        expire_name(fs, slice_of(prefix.data, prefix.len - 1), true);
+    directory_gone(fs, dir->view, prefix);
+}
+
 static void file_gone(struct fs *fs, const struct view *view, struct slice key, int64_t rev)
 {
     struct ino *i = ino_find(&fs->table, view, INO_FILE, key);
@@ -616,14 +664,11 @@ static struct ino *learn_part(struct fs *fs, struct ino *i, const Mvccpb__KeyVal
 
 static void on_put(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, bool replaced)
 {
-    if (replaced && i->birth_rev && i->birth_rev < kv->mod_revision) {
-        take_off(fs, i); /* the one that was moved here is another file */
-        expire_name(fs, ino_key(i), true);
-    } else if (i->mod_rev >= kv->mod_revision) {
+    if (i->mod_rev >= kv->mod_revision) {
         return; /* ours, or read already */
     } else if (i->create_rev && i->create_rev != kv->create_revision) {
         take_off(fs, i);
-    } else if (attr_was_link(i, kv)) {
+    } else if (replaced || attr_was_link(i, kv)) {
         take_off(fs, i);
         expire_name(fs, ino_key(i), true);
     } else {
@@ -644,12 +689,20 @@ static void note_marker(struct fs *fs, const Mvccpb__KeyValue *kv, bool there)
     }
 }
 
-/* replaced: it was put over another file, which a rename(2) does. */
-static void on_event(struct fs *fs, const Mvccpb__Event *e, bool replaced)
+/* etcd and raftd before 0.6.0 report no file ID. A put over a key is then taken for a rename if its revision also removes a key. */
+static bool replaces(const Mvccpb__Event *e, const struct ino *i, bool removes)
+{
+    if (e->file_id)
+        return e->file_id != FILE_ID_UNCHANGED && (!i || i->file_id != e->file_id);
+    return removes && e->kv->create_revision && e->kv->create_revision < e->kv->mod_revision;
+}
+
+void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
 {
     const Mvccpb__KeyValue *kv = e->kv;
     struct slice key = slice_of(kv->key.data, kv->key.len);
     struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key);
+    bool replaced = replaces(e, i, removes);
     bool gone = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
     bool came = !gone && kv->create_revision == kv->mod_revision;
     bool marker = key.len && key.data[key.len - 1] == '/';
@@ -667,8 +720,8 @@ static void on_event(struct fs *fs, const Mvccpb__Event *e, bool replaced)
         state_key_changed(fs, key, kv->mod_revision);
     } else {
         note_names(fs, key, kv->mod_revision);
-        if (marker && !came)
-            state_name_changed(fs, key); /* it got a value, or lost it: %empty came or went */
+        if ((marker && !came) || (replaced && !i))
+            state_name_changed(fs, key); /* %empty came or went, or a listing has the inode number of the old file */
     }
     if (!marker && (gone || came))
         attr_on_entry(fs, kv);
@@ -682,72 +735,10 @@ static void on_event(struct fs *fs, const Mvccpb__Event *e, bool replaced)
     ino_release(&fs->table, i);
 }
 
-static bool is_delete(const Mvccpb__Event *e)
-{
-    return e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
-}
-
-/* ---- revisions of thousands of changes ---- */
-
-/*
- * A large tree was moved or removed. Telling the kernel name by name would take seconds, in which it shows some of what was before and some of what
- * came. So all that is cached is dropped when the first of it is heard.
- */
-static bool is_of_large(struct fs *fs, int64_t rev, bool is_cut)
-{
-    if (is_cut && rev > fs->cache->large_rev) {
-        fs->cache->large_rev = rev;
-        heard_note_all(&fs->store->heard, rev);
-        state_drop_all(fs);
-    }
-    return rev == fs->cache->large_rev;
-}
-
-/*
- * What is left to tell of is what somebody has open, and names that the kernel believes to be free: in directories that it knows, and those of
- * the directories above, which the first key in each of them brings. last: the directory of the key before.
- */
-static bool may_be_passed_over(struct fs *fs, const Mvccpb__Event *e, struct slice *last)
-{
-    struct slice key = slice_of(e->kv->key.data, e->kv->key.len), before = *last;
-
-    if (ino_find(&fs->table, VIEW_PLAIN, INO_FILE, key))
-        return false;
-    if (is_delete(e))
-        return true;
-    *last = ns_parent(key, buf_slice(&fs->root));
-    return slice_equal(before, *last) && !ino_find(&fs->table, VIEW_PLAIN, INO_DIR, *last);
-}
-
-/*
- * A file that was moved over another one keeps the creating revision of that one. What tells of it is that the same revision removes
- * a key: the name that it had. Whoever does both for other reasons has made a new file, too.
- */
-void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut)
-{
-    for (size_t first = 0, end; first < count; first = end) {
-        int64_t rev = events[first]->kv->mod_revision;
-        struct slice dir = {0};
-        bool removes = false, is_large;
-
-        for (end = first; end < count && events[end]->kv->mod_revision == rev; end++)
-            removes = removes || is_delete(events[end]);
-        is_large = is_of_large(fs, rev, is_cut && end == count);
-        for (size_t n = first; n < end; n++) {
-            const Mvccpb__KeyValue *kv = events[n]->kv;
-            bool replaced = removes && !is_delete(events[n]) && kv->create_revision < rev;
-            if (replaced)
-                ino_note_replaced(&fs->table, slice_of(kv->key.data, kv->key.len), rev);
-            if (!is_large || !may_be_passed_over(fs, events[n], &dir))
-                on_event(fs, events[n], replaced);
-        }
-    }
-}
-
 /* An inotify watch on a file is attached to its inode. The inode therefore keeps its name, and loses only what was known of its key. */
 static void reset_file(struct fs *fs, struct ino *i)
 {
-    i->create_rev = i->mod_rev = i->birth_rev = i->attributes_rev = i->page_rev = 0;
+    i->create_rev = i->mod_rev = i->attributes_rev = i->page_rev = 0;
     ino_set_value(&fs->table, i, NULL);
 }
 
@@ -758,7 +749,7 @@ void state_forget_all(struct fs *fs)
     state_drop_all(fs);
     HASH_ITER (by_id, fs->table.ids, i, next) {
         if (i->kind == INO_DIR)
-            i->attributes_rev = i->mod_rev = i->mod_time_ns = 0;
+            i->attributes_rev = i->mod_rev = i->mod_time_ns = i->identity.seen.rev = 0;
         if (i->kind != INO_FILE || !i->linked)
             continue;
         ino_hold(i);
@@ -779,7 +770,7 @@ void state_drop_all(struct fs *fs)
         if (!(i->view->local || i->view->rev) || i->retired)
             continue;
         i->known = i->marked = i->attributes_known = false;
-        i->empty_rev = 0;
+        i->empty_rev = i->identity.keeps_all_keys = 0;
         if (i->kind == INO_DIR)
             tell_listing(&fs->teller, i);
         else

@@ -22,6 +22,8 @@ bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice n
 struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, bool with_value, int64_t rev);
 /* Retires i, which the caller holds, because its name now belongs to another file. Returns the new inode. */
 struct ino *state_replace(struct fs *fs, struct ino *i);
+/* Records which file has the key at revision rev, and detaches the inodes of any earlier file from the name. The caller holds its own. */
+void state_identify(struct fs *fs, struct slice key, int64_t create_rev, uint64_t file_id, int64_t rev);
 /* Forces a new lookup of i's name, because the key was renamed through another view. */
 void state_moved_elsewhere(struct fs *fs, struct ino *i);
 /* Applies this mount's own commit. from is the inode that it went through, which needs no invalidation, or NULL. */
@@ -33,6 +35,8 @@ uint64_t state_size(const struct fs *fs, const struct ino *i);
 /* Apply this mount's own removal of a key or a directory. */
 void state_removed(struct fs *fs, struct slice key);
 void state_directory_removed(struct fs *fs, struct slice prefix);
+/* Detaches a directory from its name, which another directory has taken. */
+void state_directory_replaced(struct fs *fs, struct ino *dir);
 /* Records that neither the key nor the directory, if given, exists at revision rev. */
 void state_absent(struct fs *fs, const struct view *view, struct slice key, struct slice prefix, int64_t rev);
 /* Invalidates the size that the kernel derived from a handle's writes. */
@@ -51,6 +55,8 @@ void state_drop_all(struct fs *fs);
 void state_forget_all(struct fs *fs);
 /* Applies watch events of files. is_cut: more events follow for the last revision. */
 void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut);
+/* Applies one event. removes: its revision deletes a key. */
+void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes);
 /*
  * Moves a handle that has acquired a lock to the current revision, along with the file's writers and the handles that share its pages.
  * Returns false if that revision has to be read first.

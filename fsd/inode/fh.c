@@ -146,6 +146,8 @@ void file_truncate(struct fh *fh)
     TAILQ_FOREACH(other, &fh->file->handles, link)
         other->wrote &= ~(unsigned)FH_HELD;
     fh->file->truncate = true;
+    fh->file->truncated_rev = fh->rev;
+    fh->file->truncated_ns = fh->opened_ns;
     fh->truncates = true;
 }
 
@@ -158,23 +160,38 @@ void file_truncated(struct file *f)
         fh->truncates = false;
 }
 
-static bool fh_is_fresh(const struct fh *fh, int64_t now_ns)
+bool fh_is_fresh(const struct fh *fh, int64_t now_ns)
 {
     return fh->blind && !fh->committed && !fh->lost && now_ns - fh->opened_ns < FRESH_NS;
 }
 
-bool file_is_fresh(const struct file *f, int64_t now_ns)
+void file_lose_handles(struct file *f)
 {
-    const struct fh *fh;
-    bool any = false;
+    struct fh *fh;
 
     TAILQ_FOREACH(fh, &f->handles, link)
     {
-        if (!fh->lost && !fh_is_fresh(fh, now_ns))
-            return false;
-        any = any || !fh->lost;
+        if (fh->wrote)
+            fh->error = ESTALE;
+        fh->wrote = 0;
+        fh->lost = true;
     }
-    return any;
+    buf_clear(&f->held);
+    file_truncated(f);
+}
+
+bool file_drop_truncation(struct file *f)
+{
+    struct fh *fh;
+    bool has_writes = false;
+
+    TAILQ_FOREACH(fh, &f->handles, link)
+    {
+        has_writes = has_writes || (fh->truncates && fh->wrote);
+        fh->lost = fh->lost || fh->truncates;
+    }
+    file_truncated(f);
+    return has_writes;
 }
 
 bool file_goes_on(struct file *f, int64_t now_ns)

@@ -36,6 +36,8 @@ struct lock;
 TAILQ_HEAD(op_list, op);
 TAILQ_HEAD(fh_list, fh);
 
+#define FILE_NEVER_STORED (-1) /* no key has this create revision, so a commit finds out what has the name */
+
 struct file {
     uint32_t refs;
     bool linked;            /* its key leads here */
@@ -45,7 +47,10 @@ struct file {
     bool truncate;          /* opened with O_TRUNC, not committed yet */
     bool is_staged;         /* attribute changes may wait for its next commit (fsd/tree/staging.h) */
     bool is_exclusive;      /* created with O_EXCL, and this mount has yet to win the name in the store */
-    int64_t create_rev;     /* of the file that the handles opened; 0: pending */
+    int64_t create_rev;     /* of the file that the handles opened; 0: pending; or FILE_NEVER_STORED */
+    uint64_t file_id;       /* of that file (attributes.h) */
+    int64_t attributes_rev; /* the mod revision of its attribute key, when that was last known to have this ID */
+    int64_t truncated_rev, truncated_ns; /* the revision that the last open with O_TRUNC saw, and the time of that open */
     int64_t lease;          /* until its next commit: that it is to go with; 0: the one it has */
     struct buf attributes; /* pending: those that it is to be made with (attributes.h); empty: the defaults */
     struct buf held;        /* writes that wait: 8 offset, 8 length, data, ... */
@@ -101,6 +106,14 @@ struct fh {
     int64_t rev;        /* of value */
     bool writable, append, sync;
     bool blind;         /* opened to replace the content or to append to it, not to read it */
+    bool creates;       /* opened by a create request, for which the kernel has checked the directory */
+    bool is_displaced;  /* its file stands for a newer one by now, so it is lost once it is no longer fresh */
+    struct ino *directory; /* of those that write: where it was opened; held; may be NULL */
+    struct {
+        mode_t mode;
+        uid_t uid;
+        gid_t gid;
+    } opened; /* the file at the open (fsd/tree/late_open.h) */
     int64_t opened_ns;
     bool committed;     /* something that it wrote is in the store */
     bool lost;          /* the file went elsewhere, and others go on with the one that has its name by now */
@@ -108,7 +121,7 @@ struct fh {
     bool seen, begun;   /* its opener asked for the size; somebody has read: from then on its revision stays */
     bool told_newer;    /* ... and its opener heard of another size since: whoever starts over reads what he heard of */
     int32_t pid;        /* its opener */
-    uint32_t uid;       /* likewise */
+    uint32_t uid, gid;  /* likewise */
     int32_t holder;     /* the process under whose lock that one acted (fence.h); 0: none */
     bool truncates;     /* opened with O_TRUNC: sees to it that file->truncate is committed */
     bool made;          /* its opener made the file */
@@ -146,8 +159,16 @@ void file_truncated(struct file *f);
  * first write goes to whatever has the name by then, and no shell fails because another node moves or removes the file just now.
  */
 #define FRESH_NS 1000000000LL
-/* All of its handles are. */
-bool file_is_fresh(const struct file *f, int64_t now_ns);
+bool fh_is_fresh(const struct fh *fh, int64_t now_ns);
+/* Returns whether the handle may no longer change its file, because that stands for another one. */
+static inline bool fh_is_lost(const struct fh *fh, int64_t now_ns)
+{
+    return fh->lost || (fh->is_displaced && !fh->wrote && !fh_is_fresh(fh, now_ns));
+}
+/* Makes all handles lose the file. Their uncommitted writes fail with ESTALE. */
+void file_lose_handles(struct file *f);
+/* Drops a truncation that another client's write has overtaken. Its handles are lost. Returns whether the commit has writes of theirs. */
+bool file_drop_truncation(struct file *f);
 /*
  * It was removed or replaced elsewhere. True: it stands for the name all the same, for its fresh handles; the others have lost it. False: nobody
  * goes on, for none is fresh, or what one of the others wrote cannot be told from what they did.

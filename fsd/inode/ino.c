@@ -255,32 +255,11 @@ void ino_set_heir(struct ino_table *t, struct ino *i, struct ino *heir)
     TAILQ_INSERT_TAIL(&heir->retirees, i, retiree);
 }
 
-static unsigned replaced_slot(uint64_t hash)
-{
-    return (unsigned)((hash ^ hash >> 32) % REPLACED_SLOTS);
-}
-
-void ino_note_replaced(struct ino_table *t, struct slice key, int64_t rev)
-{
-    uint64_t hash = hash_bytes(HASH_BASIS, key.data, key.len);
-    unsigned n = replaced_slot(hash);
-
-    t->replaced[n].key = hash;
-    t->replaced[n].rev = rev;
-}
-
-int64_t ino_birth(const struct ino_table *t, struct slice key, int64_t create_rev)
-{
-    uint64_t hash = hash_bytes(HASH_BASIS, key.data, key.len);
-    unsigned n = replaced_slot(hash);
-
-    return t->replaced[n].key == hash && t->replaced[n].rev > create_rev ? t->replaced[n].rev : create_rev;
-}
-
-uint64_t ino_number(const struct view *view, enum ino_kind kind, struct slice key, int64_t birth_rev)
+uint64_t ino_number(const struct view *view, enum ino_kind kind, struct slice key, int64_t create_rev, uint64_t file_id)
 {
     /* Several keys can be created by one revision: the key belongs to it. A directory has no creating revision of its own. */
     uint64_t h = hash_bytes(HASH_BASIS, key.data, key.len);
+    int64_t birth_rev = create_rev ^ (int64_t)file_id;
 
     if (!view->shows_tree)
         birth_rev = views - view; /* its files are no store's: what tells them from those is the view. No revision is negative */
@@ -296,10 +275,10 @@ uint64_t ino_stable_number(const struct ino *i)
 {
     if (i->id == INO_ROOT)
         return INO_ROOT;
-    return ino_number(i->view, i->kind, ino_key(i), i->kind == INO_FILE ? i->birth_rev : 0);
+    return ino_number(i->view, i->kind, ino_key(i), i->kind == INO_FILE ? i->create_rev : 0, i->file_id);
 }
 
 bool ino_is_numbered(const struct ino *i, uint64_t number)
 {
-    return number == ino_stable_number(i) || number == ino_number(i->view, i->kind, ino_key(i), 0);
+    return number == ino_stable_number(i) || number == ino_number(i->view, i->kind, ino_key(i), 0, 0);
 }

@@ -24,8 +24,7 @@
 
 enum ino_kind { INO_FILE, INO_DIR };
 
-#define INO_ROOT 1           /* FUSE_ROOT_ID */
-#define REPLACED_SLOTS 4096u /* keys share them by their hash: then a file shows the number of the one that it replaced */
+#define INO_ROOT 1 /* FUSE_ROOT_ID */
 
 TAILQ_HEAD(ino_list, ino);
 
@@ -46,7 +45,7 @@ struct ino {
     /* a file's state; of a directory mod_rev and mod_time_ns: when an entry last came or went */
     bool known; /* the fields below are what the watch keeps true; a directory: it is there */
     int64_t create_rev, mod_rev, version, lease;
-    int64_t birth_rev; /* its number comes from it: create_rev, or when it was moved over an older file */
+    uint64_t file_id; /* with create_rev, it identifies the file (attributes.h); valid once attributes_rev is set */
     int64_t create_time_ns, mod_time_ns;
     uint64_t size;
     struct blob *value; /* of mod_rev, or NULL: not here */
@@ -62,7 +61,7 @@ struct ino {
     uint64_t size_before;     /* it has grown under them: the size until the kernel has dropped the last page of before */
     uint64_t grown;           /* the notice about that */
     bool met;                 /* the kernel has opened it: notices about it arrive */
-    struct dir_identity identity;
+    struct dir_identity identity; /* a directory: tells it from later ones of its name */
     bool marked;              /* a directory: it has a marker, so it does not go with its last key */
     int64_t awaited_ns;       /* a directory: when a file was made in it that may not be in the store yet; 0: none */
     int64_t empty_rev;        /* a directory that this mount has created for a copy: it was empty at that revision; 0: any other */
@@ -103,10 +102,6 @@ struct ino_table {
     TAILQ_HEAD(, ino) lru; /* least recently used first */
     uint64_t value_bytes, value_bytes_max;
     struct listing_cache kept;
-    struct {
-        uint64_t key; /* its hash */
-        int64_t rev;
-    } replaced[REPLACED_SLOTS];
 };
 
 /* root_key: the mount's prefix. The root is there for good. */
@@ -139,15 +134,14 @@ void ino_touch(struct ino_table *t, struct ino *i);
 void ino_leave_heir(struct ino_table *t, struct ino *i);
 void ino_set_heir(struct ino_table *t, struct ino *i, struct ino *heir);
 
-/*
- * A file that is moved over another one is a new file, but its key keeps the creating revision of the old one: the store's rule. So
- * what this mount has heard of counts.
- */
-void ino_note_replaced(struct ino_table *t, struct slice key, int64_t rev);
-int64_t ino_birth(const struct ino_table *t, struct slice key, int64_t create_rev);
+/* Returns whether the inode is known to stand for another file than the one with this create revision and ID. */
+static inline bool ino_is_other_file(const struct ino *i, int64_t create_rev, uint64_t file_id)
+{
+    return i->create_rev && (i->create_rev != create_rev || (i->attributes_rev && i->file_id != file_id));
+}
 
-/* st_ino: the same on every mount, another one for the linearizable twin. birth_rev: 0 for directories. */
-uint64_t ino_number(const struct view *view, enum ino_kind kind, struct slice key, int64_t birth_rev);
+/* st_ino: the same on every mount, another one for the linearizable twin. create_rev and file_id are 0 for directories. */
+uint64_t ino_number(const struct view *view, enum ino_kind kind, struct slice key, int64_t create_rev, uint64_t file_id);
 uint64_t ino_stable_number(const struct ino *i);
 /* May the kernel know it by that one? It learns another one late: a file has none of its own until it is in the store. */
 bool ino_is_numbered(const struct ino *i, uint64_t number);

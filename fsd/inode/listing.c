@@ -214,7 +214,8 @@ static void add_attributes(struct listing *l, struct slice component, const char
 
     l->attributes = mem_grow(l->attributes, &l->attributes_cap, l->attributes_count + 1, sizeof *a);
     a = &l->attributes[l->attributes_count++];
-    *a = (struct listed_attributes){.component_at = buf_len(&l->bytes), .rev = kv->mod_revision, .time_ns = kv->mod_time};
+    *a = (struct listed_attributes){.component_at = buf_len(&l->bytes), .create_rev = kv->create_revision, .rev = kv->mod_revision,
+                                    .time_ns = kv->mod_time};
     buf_append_slice(&l->bytes, component);
     buf_append_text(&l->bytes, end);
     a->message_at = buf_len(&l->bytes);
@@ -261,6 +262,7 @@ static bool find_attributes(const struct listing *l, struct slice component, con
     if (!a)
         return false;
     mvccpb__key_value__init(ret_kv);
+    ret_kv->create_revision = a->create_rev;
     ret_kv->mod_revision = a->rev;
     ret_kv->mod_time = a->time_ns;
     ret_kv->value = (ProtobufCBinaryData){.data = l->bytes.data + l->bytes.start + a->message_at, .len = a->message_len};

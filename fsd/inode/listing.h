@@ -30,7 +30,7 @@ struct child {
 struct listed_attributes {
     size_t component_at, component_len; /* in listing->bytes; followed by "/" for a directory, "/\1" for its stamp */
     size_t message_at, message_len;     /* in listing->bytes */
-    int64_t rev, time_ns;
+    int64_t create_rev, rev, time_ns;
 };
 
 struct listing {

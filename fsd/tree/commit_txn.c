@@ -4,6 +4,9 @@
  * changes nothing any more. One that somebody was faster than brings back what stands there now; of a long file only the revision, for the
  * watch tells what has changed. Merging by offset, appending and resizing are tried again on that until nobody was faster; replacing (a
  * truncation came before) needs only that the file is still the one that was opened.
+ *
+ * The transaction also compares the attribute key, whose file ID changes when a rename replaces the file. A truncation that has waited
+ * for more than FRESH_NS compares the revision that its open saw, so that it erases no later write.
  */
 #include "fsd/tree/commit_txn.h"
 
@@ -17,6 +20,7 @@
 #include "fsd/cache/cached_value.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/watch.h"
+#include "fsd/tree/late_open.h"
 #include "fsd/tree/tree.h"
 
 #define ATTEMPTS_MAX 1000u               /* every failed one means that somebody else's write went through */
@@ -29,7 +33,11 @@ struct publication {
     void (*done)(struct op *op, int error);
     struct commit_change change;
     int64_t create_rev; /* of the file that was opened; 0: to be made */
+    uint64_t file_id;   /* of that file */
+    int64_t attributes_rev; /* of its attribute key */
+    int64_t began_ns;
     int64_t base_rev;   /* the value below was of that revision */
+    bool was_pending;   /* at the start, so the file's inode may have taken another client's key for its own */
     bool overtaken;     /* somebody was faster */
     bool makes_empty;   /* the file is a new %empty, whose key may already exist as the empty marker of its directory */
     bool spares_value;  /* if somebody is, what he wrote is left to the watch */
@@ -170,7 +178,7 @@ static bool keeps_value(const struct publication *p)
     return p->held_change.set && p->create_rev && !buf_len(&p->writes) && !p->change.replace && !p->change.resize;
 }
 
-/* Adds the buffered attribute changes of a staged file. Unless the file is new, the first result of a conflict is its attribute key. */
+/* Adds the buffered attribute changes of a staged file. */
 static int put_held_change(struct op *op)
 {
     struct publication *p = op->publication;
@@ -186,7 +194,6 @@ static int put_held_change(struct op *op)
         return error;
     attributes_key(false, file_key(op->file), &name);
     txn_if_mod(&op->request, buf_slice(&name), p->attributes.rev);
-    txn_range(&op->request, TXN_ELSE, &(struct range_args){.key = buf_slice(&name)});
     attr_put(&op->request, INO_FILE, file_key(op->file), buf_slice(&op->file->attributes));
     buf_fini(&name);
     return 0;
@@ -210,7 +217,7 @@ static void require_no_directory(struct op *op)
 }
 
 /* Another client has won the name. The handle keeps a file without a name, so that it can never change that client's file. */
-static void lose_name(struct op *op)
+static void lose_name(struct op *op, int error)
 {
     struct file *f = op->file;
 
@@ -220,7 +227,34 @@ static void lose_name(struct op *op)
         state_name_changed(op->fs, file_key(f));
         file_unlink(&op->fs->table.files, f);
     }
-    finish(op, EEXIST);
+    finish(op, error);
+}
+
+static bool is_late_truncation(const struct op *op)
+{
+    return op->publication->change.replace && op->publication->began_ns - op->file->truncated_ns >= FRESH_NS;
+}
+
+/* Requires the file to be the one that was opened, in the state that the change is based on. A conflict first returns its attribute key. */
+static void add_conditions(struct op *op)
+{
+    const struct publication *p = op->publication;
+    const struct fh *fh = op->fh ? op->fh : TAILQ_FIRST(&op->file->handles);
+    struct slice key = file_key(op->file);
+    struct buf name = {0};
+
+    if (p->create_rev > 0 && is_late_truncation(op))
+        txn_if_mod(&op->request, key, op->file->truncated_rev);
+    else if (p->create_rev > 0 && !(p->change.replace && (p->overtaken || p->base_rev == BASE_UNKNOWN)))
+        txn_if_mod(&op->request, key, p->base_rev);
+    txn_if_create(&op->request, key, slice_of(NULL, 0), p->create_rev);
+    attributes_key(false, key, &name);
+    if (p->create_rev)
+        txn_if_mod(&op->request, buf_slice(&name), p->attributes_rev);
+    txn_range(&op->request, TXN_ELSE, &(struct range_args){.key = buf_slice(&name)});
+    if (fh && fh->directory && !op->directory && (!p->create_rev || p->create_rev != op->file->create_rev || p->file_id != op->file->file_id))
+        op_set_directory(op, fh->directory); /* it goes by the name, which must still be in the same directory */
+    buf_fini(&name);
 }
 
 static void send_transaction(struct op *op)
@@ -237,10 +271,7 @@ static void send_transaction(struct op *op)
     blob_unref(op->file->coming);
     op->file->coming = blob_new(buf_slice(&p->value));
     buf_clear(&op->request);
-    if (!p->create_rev || (p->change.replace && (p->overtaken || p->base_rev == BASE_UNKNOWN)))
-        txn_if_create(&op->request, key, slice_of(NULL, 0), p->create_rev);
-    else
-        txn_if_mod(&op->request, key, p->base_rev);
+    add_conditions(op);
     if (op->file->is_exclusive)
         require_no_directory(op);
     if (p->held_change.set && (error = put_held_change(op))) {
@@ -268,13 +299,12 @@ static void send_transaction(struct op *op)
     op_call(op, PATH_TXN, false, on_published);
 }
 
-/* What was there may have been replaced rather than changed, which shows when the watch has told of it. */
 static void go_on(struct op *op)
 {
-    if (!op->file->linked)
-        finish(op, ESTALE);
-    else if (file_is_fresh(op->file, loop_now_ns(op->fs->loop)) || !op_awaits_rev(op, op->publication->base_rev, go_on))
+    if (op->file->linked)
         send_transaction(op);
+    else
+        finish(op, ESTALE);
 }
 
 static void set_base(struct publication *p, int64_t rev, struct slice value)
@@ -301,11 +331,13 @@ static void await_base(struct op *op)
 /* The file that was opened is gone, and is made anew in its place: nobody is to read it who could not read that one. */
 static void take_over_attributes(struct op *op)
 {
-    const struct ino *i = op->ino;
+    const struct fh *any = TAILQ_FIRST(&op->file->handles);
+    const struct ino *i = op->ino ? op->ino : any ? any->ino : NULL;
     struct attributes_file then = {.create_rev = i ? i->create_rev : 0, .mod_rev = BASE_UNKNOWN}, now = {0};
 
     if (!i || !attributes_move(&i->attributes, &then, &now, &op->fs->arena, &op->file->attributes))
         buf_clear(&op->file->attributes);
+    attributes_set_file_id(&op->file->attributes, 0);
 }
 
 /* What has expired must not come back as a file that stays. */
@@ -317,18 +349,62 @@ static bool expires(const struct op *op)
     return i && i->lease;
 }
 
-/* Somebody else was there. kv: what stands there now, or NULL. */
-static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv)
+/* Returns whether the commit may go to what has the name now: kv, or nothing, with the attribute key `a`. */
+static bool may_go_on(struct op *op, const Mvccpb__KeyValue *kv, const struct attributes *a)
+{
+    const struct publication *p = op->publication;
+
+    if (p->makes_empty && !(kv && kv_size(kv)))
+        return true; /* an empty marker is no file */
+    if (!kv)
+        return !expires(op) && late_open_creates_file(op->fs, op->file, p->began_ns);
+    if (kv->create_revision == p->create_rev && attributes_id_of(a, p->create_rev) == p->file_id && !p->makes_empty)
+        return true;
+    return late_open_takes_file(op->fs, op->file, attributes_belong(a, &(struct attributes_file){kv->create_revision, kv->mod_revision}) ? a : NULL,
+                                p->began_ns);
+}
+
+/* Another client has written the file since the open that truncates it. The writes of other handles go on without the truncation. */
+static void drop_truncation(struct op *op)
 {
     struct publication *p = op->publication;
-    bool is_other = !kv || (p->create_rev && kv->create_revision != p->create_rev);
+    bool is_own = op->fh && op->fh->truncates;
 
+    p->change.replace = false;
+    state_content_changed(op->fs, file_key(op->file));
+    if (file_drop_truncation(op->file) || is_own) {
+        finish(op, ESTALE);
+    } else if (buf_len(&p->writes) || p->change.resize || p->held_change.set) {
+        set_base(p, BASE_UNKNOWN, slice_of(NULL, 0));
+        go_on(op);
+    } else {
+        finish(op, 0);
+    }
+}
+
+/* Somebody else was there. kv: what stands there now, or NULL; attributes: its attribute key, or NULL. */
+static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes)
+{
+    struct publication *p = op->publication;
+    struct attributes a;
+
+    attributes_read(&a, attributes, 0, &op->fs->arena);
     if (op->file->is_exclusive) {
-        lose_name(op);
+        lose_name(op, EEXIST);
         return;
     }
-    if ((!kv && expires(op)) || (is_other && !file_goes_on(op->file, loop_now_ns(op->fs->loop)))) {
-        finish(op, ESTALE); /* removed, perhaps made anew: not the file that was opened */
+    if (!may_go_on(op, kv, &a)) {
+        if (p->was_pending)
+            lose_name(op, ESTALE);
+        else
+            finish(op, ESTALE); /* removed, perhaps made anew: not the file that was opened */
+        return;
+    }
+    p->file_id = kv ? attributes_id_of(&a, kv->create_revision) : 0;
+    p->attributes_rev = a.rev;
+    if (kv && !p->makes_empty && is_late_truncation(op) && kv->mod_revision != op->file->truncated_rev) {
+        p->create_rev = kv->create_revision;
+        drop_truncation(op);
         return;
     }
     if (op->attempts++ > ATTEMPTS_MAX) {
@@ -337,7 +413,6 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv)
     }
     if (!kv && p->create_rev)
         take_over_attributes(op);
-    /* One that was to be made here was made by somebody else meanwhile: that is what open(2) without O_EXCL opens. */
     p->create_rev = kv ? kv->create_revision : 0;
     p->makes_empty = p->makes_empty && !(kv && kv_size(kv));
     p->overtaken = true;
@@ -398,7 +473,7 @@ static void on_published(struct op *op, enum status st, struct slice answer)
         return;
     }
     if (!r || !r->n_responses) {
-        finish(op, r ? EIO : status_errno(st));
+        finish(op, r ? EIO : st == ST_NOT_FOUND ? ESTALE : status_errno(st)); /* that one: its directory is gone */
         return;
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
@@ -406,7 +481,7 @@ static void on_published(struct op *op, enum status st, struct slice answer)
     if (!r->succeeded) {
         if (p->held_change.set && p->create_rev)
             rebase_held_change(op, txn_kv(r, 0));
-        on_conflict(op, kv);
+        on_conflict(op, kv, txn_kv(r, 0));
         return;
     }
     if (!kv) {
@@ -427,25 +502,32 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
 {
     struct fs *fs = op->fs;
     struct publication *p = op->publication;
+    bool writes_attributes = p->makes_empty || p->held_change.set || (!p->create_rev && kv->version == 1);
     struct blob *value;
     struct fh *fh;
+    bool has_moved_on;
 
     op_note_write_result(op, kv->mod_revision);
     value = blob_new(buf_slice(&p->value));
+    has_moved_on = op->file->create_rev && (op->file->create_rev != kv->create_revision || op->file->file_id != p->file_id);
     op->file->create_rev = kv->create_revision;
+    op->file->file_id = p->file_id;
+    op->file->attributes_rev = writes_attributes ? kv->mod_revision : p->attributes_rev;
     op->file->lease = 0;
     op->file->is_exclusive = false;
     TAILQ_FOREACH (fh, &op->file->handles, link) {
         if (fh->lost)
             continue;
         fh->committed = fh->committed || fh == op->fh || fh->wrote & FH_FLYING;
+        fh->is_displaced = !fh->committed && (fh->is_displaced || has_moved_on);
         blob_unref(fh->value);
         fh->value = blob_ref(value);
         fh->rev = kv->mod_revision;
     }
+    state_identify(fs, file_key(op->file), kv->create_revision, p->file_id, kv->mod_revision);
     state_committed(fs, file_key(op->file), kv, value, op->req && op->ino && op->ino->linked ? op->ino : NULL);
     blob_unref(value);
-    if (p->makes_empty || p->held_change.set || (!p->create_rev && kv->version == 1))
+    if (writes_attributes)
         attr_written(fs, INO_FILE, file_key(op->file), buf_slice(&op->file->attributes), kv, kv->mod_revision, op->ino);
     finish(op, 0);
 }
@@ -471,6 +553,22 @@ static void guess_base(struct op *op)
     }
     if (!p->change.replace)
         buf_append_slice(&p->base, blob_slice(value));
+}
+
+/* The inode's attribute key is newer than the file's after a chmod, and saves a conflict. */
+static void take_identity(struct op *op)
+{
+    struct publication *p = op->publication;
+    const struct file *f = op->file;
+    const struct ino *opened = TAILQ_EMPTY(&f->handles) ? op->ino : NULL;
+    const struct ino *i = op->ino && op->ino->linked ? op->ino : ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, file_key(f));
+
+    p->was_pending = f->pending;
+    p->create_rev = f->pending ? 0 : opened ? opened->create_rev : f->create_rev;
+    p->file_id = f->pending ? 0 : opened ? opened->file_id : f->file_id;
+    p->attributes_rev = opened ? opened->attributes.rev : f->attributes_rev;
+    if (i && i->create_rev == p->create_rev && i->file_id == p->file_id && i->attributes_rev >= p->attributes_rev)
+        p->attributes_rev = i->attributes.rev;
 }
 
 static void take_held_change(struct op *op)
@@ -504,9 +602,9 @@ static void begin(struct op *op)
     take_held_change(op);
     p->change.replace = f->truncate;
     p->makes_empty = f->pending && f->key_len && f->key[f->key_len - 1] == '/';
-    p->create_rev = f->pending ? 0 : !TAILQ_EMPTY(&f->handles) ? f->create_rev : op->ino ? op->ino->create_rev : f->create_rev;
+    take_identity(op);
     if (f->is_exclusive && !f->pending) {
-        lose_name(op); /* the watch has reported another client's file */
+        lose_name(op, EEXIST); /* the watch has reported another client's file */
     } else if (!buf_len(&p->writes) && !f->truncate && !f->pending && !p->change.resize && !p->held_change.set) {
         error = op->fh ? fh_tell_error(op->fh) : 0; /* somebody else's commit took it along */
         if (error)
@@ -525,12 +623,17 @@ static void begin(struct op *op)
 
 static void begin_in_turn(struct op *op, void (*done)(struct op *op, int error), const struct commit_change *change)
 {
+    if (change->resize && op->fh && fh_is_lost(op->fh, loop_now_ns(op->fs->loop))) {
+        done(op, ESTALE);
+        return;
+    }
     op->publication = mem_zero(sizeof *op->publication);
     op->abort_commit = publish_end;
     op->reason.is_write = true;
     op->publication->done = done;
     op->publication->change = *change;
     op->publication->error = ETIMEDOUT;
+    op->publication->began_ns = loop_now_ns(op->fs->loop);
     op->attempts = 0;
     op_take_turn(op, op->file, begin);
 }

@@ -29,6 +29,7 @@ struct dir {
     struct open_dir open; /* first */
     struct ino *ino;
     bool cached;              /* reads through the kernel's cache */
+    int64_t opened_rev;       /* at which the directory had its name; 0: unknown, or used up by the first listing */
     struct listing *listing;  /* that it reads, counted; NULL: none yet */
     size_t inodes_until, run; /* the names before it come with their inodes; how many at once */
     struct ino **seen;        /* held until the answer that needs them is out */
@@ -107,7 +108,7 @@ static void read_dir(fuse_req_t req, size_t size, off_t off, struct fuse_file_in
 
 void tree_opendir(fuse_req_t req, struct ino *dir, struct fuse_file_info *fi)
 {
-    if (read_reuse_was_unchecked(&dir->read_reuse, (int32_t)fuse_req_ctx(req)->pid))
+    if (read_reuse_was_unchecked(&dir->read_reuse, (int32_t)fuse_req_ctx(req)->pid) || dir->identity.is_replaced)
         fuse_reply_err(req, ESTALE);
     else
         tree_open_listing(req, dir, fi, NULL);
@@ -130,6 +131,9 @@ void tree_open_listing(fuse_req_t req, struct ino *i, struct fuse_file_info *fi,
     LIST_INSERT_HEAD(&fs->tree->open_dirs, &d->open, link);
     d->ino = i;
     ino_hold(i);
+    d->opened_rev = i->linked ? i->identity.seen.rev : 0;
+    if (d->opened_rev && i->identity.seen.stamp_rev && i->known && fs_watch_rev(fs) > d->opened_rev)
+        d->opened_rev = fs_watch_rev(fs); /* the watch would have reported another stamp */
     fi->fh = (uintptr_t)d;
     kept = listing_cache_find(&fs->table.kept, i);
     /*
@@ -176,8 +180,7 @@ static size_t add_entry(struct op *op, char *out, size_t room, const struct chil
     size_t need;
 
     listed_key(d->ino, d->listing, c, &key);
-    e.attr.st_ino =
-        ino_number(d->ino->view, listed_kind(c), buf_slice(&key), c->dir ? 0 : ino_birth(&fs->table, buf_slice(&key), c->create_rev));
+    e.attr.st_ino = ino_number(d->ino->view, listed_kind(c), buf_slice(&key), c->dir ? 0 : c->create_rev, listed_file_id(fs, d->listing, c));
     i = with_inode ? listed_inode(fs, d->ino, d->listing, c) : NULL;
     buf_fini(&key);
     if (!reading_of(op)->plus)
@@ -211,7 +214,7 @@ static size_t add_fixed(struct op *op, char *out, size_t room, size_t at, off_t 
     struct fuse_entry_param e = {.attr = {.st_mode = S_IFDIR}};
     char name[32];
 
-    e.attr.st_ino = view ? ino_number(view, INO_DIR, ino_key(dir), 0) : ino_stable_number(dir);
+    e.attr.st_ino = view ? ino_number(view, INO_DIR, ino_key(dir), 0, 0) : ino_stable_number(dir);
     snprintf(name, sizeof name, ".%s", view ? view->name : at ? "." : "");
     return reading_of(op)->plus ? fuse_add_direntry_plus(op->req, out, room, name, &e, next)
                                 : fuse_add_direntry(op->req, out, room, name, &e.attr, next);
@@ -362,7 +365,7 @@ static bool wants_inodes(const struct reading *r)
         d->run *= 2;
     }
     d->ino->looked_up = false;
-    return r->plus && at < d->inodes_until;
+    return r->plus && at < d->inodes_until && d->ino->linked;
 }
 
 static void show(struct op *op)
@@ -398,7 +401,15 @@ static void on_listed(struct op *op, int error)
 {
     struct dir *d = reading_of(op)->dir;
     struct listing *l = d->listing;
+    int64_t opened_rev = d->opened_rev;
 
+    d->opened_rev = 0;
+    if (error == ESTALE && opened_rev) { /* the kernel does not retry a readdir, so it gets the directory as it was at the open */
+        state_directory_replaced(op->fs, d->ino);
+        op->listing.rev = opened_rev;
+        listing_fetch(op, l, on_listed);
+        return;
+    }
     if (error) {
         op_fail(op, error);
         return;

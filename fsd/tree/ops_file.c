@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/cached_value.h"
 #include "fsd/cache/readahead.h"
@@ -15,6 +16,7 @@
 #include "fsd/inode/estale.h"
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
+#include "fsd/tree/late_open.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
@@ -42,6 +44,27 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
     return sharing_open(&c);
 }
 
+static void take_identity(struct file *f, const struct ino *i)
+{
+    f->create_rev = f->pending ? 0 : i->create_rev ? i->create_rev : FILE_NEVER_STORED;
+    f->file_id = i->file_id;
+    f->attributes_rev = i->attributes.rev;
+}
+
+/* Handles of a file that was removed or replaced elsewhere share nothing with those of the new one, unless they may go on to it. */
+static void displace_handles(struct fs *fs, struct file *f, const struct ino *i)
+{
+    struct fh *fh;
+
+    if (!late_open_takes_file(fs, f, attr_belong(i) ? &i->attributes : NULL, loop_now_ns(fs->loop))) {
+        file_unlink(&fs->table.files, f);
+        return;
+    }
+    TAILQ_FOREACH (fh, &f->handles, link)
+        fh->is_displaced = true;
+    take_identity(f, i);
+}
+
 /* The file that a handle on this inode writes to. */
 static struct file *file_to_join(struct fs *fs, struct ino *i)
 {
@@ -51,9 +74,8 @@ static struct file *file_to_join(struct fs *fs, struct ino *i)
     if (f)
         return f;
     f = file_find(t, ino_key(i));
-    /* Handles of one that was removed elsewhere, and made anew, share nothing with the new one. */
-    if (f && !TAILQ_EMPTY(&f->handles) && !f->pending && f->create_rev != i->create_rev && !file_goes_on(f, loop_now_ns(fs->loop)))
-        file_unlink(t, f);
+    if (f && !TAILQ_EMPTY(&f->handles) && !f->pending && (f->create_rev != i->create_rev || f->file_id != i->file_id))
+        displace_handles(fs, f, i);
     i->file = file_get(t, ino_key(i));
     return i->file;
 }
@@ -66,8 +88,13 @@ static void join_file(struct fs *fs, struct fh *fh, bool truncate)
     fh->file = f;
     file_ref(f);
     if (TAILQ_EMPTY(&f->handles))
-        f->create_rev = f->pending ? 0 : i->create_rev;
+        take_identity(f, i);
     TAILQ_INSERT_TAIL(&f->handles, fh, link);
+    fh->directory = ino_find(&fs->table, i->view, INO_DIR, ns_parent(ino_key(i), buf_slice(&fs->root)));
+    if (fh->directory)
+        ino_hold(fh->directory);
+    fh->blind = fh->blind || f->pending; /* it has no content to read */
+    late_open_begin(fs, fh);
     if (truncate)
         file_truncate(fh);
 }
@@ -156,6 +183,8 @@ static void leave_file(struct fs *fs, struct fh *fh)
     if (TAILQ_EMPTY(&f->handles) && !f->gone)
         state_leave_file(fs, f);
     file_unref(&fs->table.files, f);
+    if (fh->directory)
+        ino_release(&fs->table, fh->directory);
 }
 
 void fh_close(struct fs *fs, struct fh *fh)
@@ -195,10 +224,17 @@ static void reply_open(struct op *op)
     struct ino *i = op->ino;
     struct fuse_entry_param e = {.ino = i->id};
     struct opening *o = op->own;
-    struct fh *fh = fh_open(fs, i, o->seat, &o->fi, op_pid(op));
+    struct fh *fh;
     int failed;
 
     open_retries_remove(&fs->tree->sent_back, ino_key(i), op_pid(op));
+    /* The kernel has checked only the inode that it named, and takes the file of a create request for a new one. */
+    if ((o->wants_handle ? !o->made && !o->is_creator : i->id != o->checked_ino) && !caller_may_open(op, i, o->fi.flags)) {
+        op_fail(op, EACCES);
+        return;
+    }
+    fh = fh_open(fs, i, o->seat, &o->fi, op_pid(op));
+    fh->creates = o->wants_handle;
     fh->made = o->made;
     if (o->is_staged)
         staging_begin(fh, &fs->options);
@@ -206,6 +242,7 @@ static void reply_open(struct op *op)
     if (fh->truncates && fh->is_aside)
         state_content_changed(fs, ino_key(i)); /* else the kernel answers a stat of the plain path from its cache after close(2) */
     fh->uid = fuse_req_ctx(op->req)->uid;
+    fh->gid = fuse_req_ctx(op->req)->gid;
     fh->holder = fh->writable ? fence_holder(op) : 0;
     fh->fence_epoch = op->fence_epoch;
     if (o->wants_handle) {
@@ -274,6 +311,21 @@ static bool is_sent_back(struct op *op)
     return false;
 }
 
+/* Opens an inode without a key, with the attributes of the deleted file. Its first write creates the file again (late_open.h). */
+static void open_blank(struct op *op)
+{
+    const struct ino *old = ((struct opening *)op->own)->seat ? ((struct opening *)op->own)->seat : op->ino;
+    struct ino *blank = ino_get(&op->fs->table, op->ino->view, INO_FILE, ino_key(op->ino));
+    struct attributes_file then = {.create_rev = old->create_rev, .mod_rev = old->mod_rev}, now = {0};
+    struct buf message = {0};
+
+    if (!blank->create_rev && !blank->file && attributes_move(&old->attributes, &then, &now, &op->fs->arena, &message))
+        attr_take_pending(op->fs, blank, buf_slice(&message));
+    buf_fini(&message);
+    op_set_ino(op, blank);
+    reply_open(op);
+}
+
 /* Handles an open whose key was deleted. */
 static void open_what_went(struct op *op)
 {
@@ -281,8 +333,7 @@ static void open_what_went(struct op *op)
     enum stale_action action = decide_stale(op, true);
 
     if (action == STALE_OPEN_BY_NAME) {
-        op_set_ino(op, ino_get(&op->fs->table, op->ino->view, INO_FILE, ino_key(op->ino)));
-        reply_open(op);
+        open_blank(op);
     } else if (action == STALE_OPEN_INODE) {
         op_set_ino(op, o->seat ? o->seat : op->ino);
         reply_open(op);
@@ -301,6 +352,7 @@ static void fetch_value(struct op *op)
     a.keys_only = cached_value_can_omit(op, op->ino->view, a.key);
     buf_clear(&op->request);
     txn_range(&op->request, TXN_THEN, &a);
+    attr_request(&op->request, INO_FILE, a.key, a.rev, local);
     if (local && op->ino->view == VIEW_PLAIN)
         readahead_request(op, a.key);
     op_call(op, PATH_TXN, true, on_value);
@@ -327,14 +379,14 @@ static void on_value(struct op *op, enum status st, struct slice answer)
         fetch_value(op);
         return;
     }
-    readahead_apply(op, ino_key(op->ino), r, 1);
+    readahead_apply(op, ino_key(op->ino), r, 2);
     kv = txn_kv(r, 0);
     if (!kv) {
         state_absent(fs, op->ino->view, ino_key(op->ino), slice_of(NULL, 0), op->rev);
         open_what_went(op);
         return;
     }
-    now = state_take(fs, op->ino, kv, true, op->rev);
+    now = attr_take_file(fs, op->ino, kv, txn_kv(r, 1), op->rev);
     ino_hold(now);
     goes_back = now != op->ino && !((struct opening *)op->own)->wants_handle && is_sent_back(op);
     if (!goes_back) {
@@ -375,6 +427,7 @@ void op_open(struct op *op, bool just_read)
     bool writes = opening_changes(o->fi.flags);
     struct ino *i;
     struct file *f;
+    bool is_known;
 
     if (waits_for_staged(op, writes) || (!writes && closing_delays(op, open_in_turn)))
         return;
@@ -395,7 +448,8 @@ void op_open(struct op *op, bool just_read)
     }
     /* What is here needs no question: a file not in the store yet, one that the watch keeps true, and one that has no name but lives on
      * in handles. */
-    if ((f && f->pending) || !i->linked || (i->known && (o->fi.flags & O_TRUNC)) || (i->value && (i->known || just_read)))
+    is_known = i->known && (i->attributes_known || (i->id == o->checked_ino && !writes));
+    if ((f && f->pending) || !i->linked || (is_known && (o->fi.flags & O_TRUNC)) || (i->value && (is_known || just_read)))
         reply_open(op);
     else
         fetch_value(op);
@@ -421,7 +475,7 @@ static void open_if_permitted(struct op *op)
 void tree_open(struct op *op, const struct fuse_file_info *fi)
 {
     meet(op->fs, op->ino);
-    ((struct opening *)op_own(op, sizeof(struct opening)))->fi = *fi;
+    *(struct opening *)op_own(op, sizeof(struct opening)) = (struct opening){.fi = *fi, .checked_ino = op->ino->id};
     open_if_permitted(op);
 }
 
@@ -506,7 +560,7 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
         reply_for_handle(req, "write", fh, fh->error);
         return;
     }
-    if (fh->lost) {
+    if (fh_is_lost(fh, loop_now_ns(fs->loop))) {
         reply_for_handle(req, "write", fh, ESTALE);
         return;
     }

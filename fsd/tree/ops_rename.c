@@ -33,10 +33,12 @@ static void move_inode(struct fs *fs, struct ino *i, struct slice key, int64_t c
     i->create_rev = create_rev;
 }
 
-static void move_file(struct fs *fs, struct file *f, struct slice key, int64_t create_rev)
+static void move_file(struct fs *fs, struct file *f, const Mvccpb__KeyValue *kv, struct slice attributes)
 {
-    file_set_key(&fs->table.files, f, key);
-    f->create_rev = create_rev;
+    file_set_key(&fs->table.files, f, slice_of(kv->key.data, kv->key.len));
+    f->create_rev = kv->create_revision;
+    f->file_id = attributes_file_id(attributes);
+    f->truncated_rev = kv->mod_revision;
 }
 
 /* kv: what stands at the new name; other: at the old one, after an exchange. */
@@ -64,16 +66,16 @@ static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__
             ino_unlink(&fs->table, target);
         if (from)
             move_inode(fs, from, to, kv->create_revision);
+        else
+            state_name_changed(fs, to); /* the kernel moves the inode of a file that was replaced */
         if (target)
             move_inode(fs, target, key, other->create_revision);
+        else if (other)
+            state_name_changed(fs, key);
     }
-    move_file(fs, op->file, to, kv->create_revision);
+    move_file(fs, op->file, kv, buf_slice(&m->attributes));
     if (other)
-        move_file(fs, m->to_file, key, other->create_revision);
-    if (kv->version > 1)
-        ino_note_replaced(&fs->table, to, kv->mod_revision);
-    if (other)
-        ino_note_replaced(&fs->table, key, other->mod_revision);
+        move_file(fs, m->to_file, other, buf_slice(&m->other_attributes));
     /* Attributes first: a value without those of a link would say that it is none any more. */
     attr_written(fs, INO_FILE, to, buf_slice(&m->attributes), kv, kv->mod_revision, NULL);
     if (other)
@@ -170,10 +172,9 @@ static void move_attributes(struct op *op, const Mvccpb__KeyValue *from, const M
     struct attributes a = {0};
     struct buf name = {0};
 
-    buf_clear(ret_message);
     attributes_read_retained(&a, kept, kept ? attr_commit_ns(op->fs, kept) : 0, arena);
-    if (attributes_move(&a, &then, &now, arena, ret_message))
-        txn_if_create(&op->request, key, slice_of(NULL, 0), now.create_rev);
+    attributes_rename(&a, &then, &now, rename_of(op)->file_id, arena, ret_message);
+    txn_if_create(&op->request, key, slice_of(NULL, 0), now.create_rev);
     attributes_key(false, slice_of(from->key.data, from->key.len), &name);
     txn_if_mod(&op->request, buf_slice(&name), a.rev);
     attributes_fini(&a);
@@ -243,6 +244,30 @@ static const Mvccpb__KeyValue *file_kv(const Mvccpb__KeyValue *kv)
     return marker ? NULL : kv;
 }
 
+/* The end of the lease would delete the directory's marker, and with it the directory's mode. */
+static bool leases_marker(const Mvccpb__KeyValue *file, struct slice new_key)
+{
+    return file->lease && new_key.data[new_key.len - 1] == '/';
+}
+
+/*
+ * Detaches the handles and inodes of a file that another client has replaced, because the rename would carry them over to the file that
+ * has the key now.
+ */
+static void identify(struct op *op, struct file *f, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes)
+{
+    struct attributes a;
+    uint64_t id;
+
+    if (!kv)
+        return;
+    attributes_read(&a, attributes, 0, &op->fs->arena);
+    id = attributes_id_of(&a, kv->create_revision);
+    if (!f->pending && !TAILQ_EMPTY(&f->handles) && (f->create_rev != kv->create_revision || f->file_id != id))
+        file_lose_handles(f);
+    state_identify(op->fs, file_key(f), kv->create_revision, id, op->rev);
+}
+
 static void on_names_read(struct op *op, enum status st, struct slice answer)
 {
     struct rename *m = rename_of(op);
@@ -260,6 +285,8 @@ static void on_names_read(struct op *op, enum status st, struct slice answer)
         return;
     }
     parent_marker_parse_reads(op, r, dirs + 2);
+    identify(op, op->file, txn_kv(r, 0), txn_kv(r, dirs));
+    identify(op, m->to_file, txn_kv(r, 1), txn_kv(r, dirs + 1));
     from = file_kv(txn_kv(r, 0));
     to = file_kv(txn_kv(r, 1));
     from_dir = has_end ? txn_kv(r, 2) : NULL;
@@ -282,6 +309,8 @@ static void on_names_read(struct op *op, enum status st, struct slice answer)
         rename_tree(op, from_dir, to_dir);
     else if (to_dir)
         op_fail(op, EISDIR);
+    else if (leases_marker(from, buf_slice(&m->to)) || (rename_exchanges(op) && leases_marker(to, buf_slice(&op->key))))
+        op_fail(op, EPERM);
     else
         move_file_key(op, &(struct names_read){from, txn_kv(r, 1), txn_kv(r, dirs), txn_kv(r, dirs + 1)});
 }
@@ -429,7 +458,9 @@ void fs_rename(fuse_req_t req, fuse_ino_t parent_id, const char *name, fuse_ino_
     }
     m = op_own(op, sizeof *m);
     m->flags = flags;
+    m->file_id = attributes_new_id();
     m->from_parent = parent;
+    op_set_directory(op, parent);
     m->from_name = mem_text(name);
     ino_hold(parent);
     op->on_end = rename_end;

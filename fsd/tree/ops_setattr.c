@@ -211,7 +211,8 @@ static bool take_file(struct op *op, const Mvccpb__KeyValue *kv)
 {
     struct setattr_state *s = state_of(op);
 
-    if (!kv || (s->target_create_rev && kv->create_revision != s->target_create_rev))
+    if (!kv || (s->target_create_rev && kv->create_revision != s->target_create_rev) ||
+        ino_is_other_file(op->ino, kv->create_revision, attributes_id_of(&s->old, kv->create_revision)))
         return false;
     s->file = (struct attributes_file){kv->create_revision, kv->mod_revision};
     return true;
@@ -230,9 +231,9 @@ static void on_state_read(struct op *op, enum status st, struct slice response)
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     attr_take_stamps(op->fs, r);
-    exists = op->ino->kind == INO_DIR ? take_directory(op, txn_kv(r, 0)) : take_file(op, txn_kv(r, 0));
     kv = txn_kv(r, 1);
     attributes_read_retained(&s->old, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
+    exists = op->ino->kind == INO_DIR ? take_directory(op, txn_kv(r, 0)) : take_file(op, txn_kv(r, 0));
     if (!exists || attributes_are_of_link(&s->old, &s->file) != attr_is_link(op->ino))
         finish(op, ESTALE); /* the kernel looks up the name again and retries */
     else if (op->attempts++ > ATTEMPTS_MAX)
@@ -346,7 +347,11 @@ static void set_on_file(struct op *op)
     struct ino *i = op->ino;
     struct file *f = state_file(op->fs, i);
     bool has_name = i->linked || i->heir, pending = f && f->pending, is_redundant = is_redundant_touch(op, f);
+    struct fh *fh;
 
+    if (f && s->change.set & (ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID))
+        TAILQ_FOREACH (fh, &f->handles, link)
+            fh->blind = false; /* what it writes from now on is meant for a file with this mode and owner (late_open.h) */
     if (!has_name && !ino_is_open(i)) {
         finish(op, ESTALE); /* the kernel looks up the name again */
         return;
@@ -403,6 +408,8 @@ static bool changes_nothing(struct op *op)
 void setattr_commit(struct op *op, void (*done)(struct op *op, int error))
 {
     state_of(op)->done = done;
+    if (op->ino->kind == INO_DIR)
+        op_set_directory(op, op->ino);
     if (!state_of(op)->change.set || changes_nothing(op))
         done(op, 0);
     else if (op->ino->kind == INO_FILE)

@@ -18,6 +18,7 @@ struct rename {
     bool from_first;                         /* turns are taken in the order of keys */
     struct blob *value, *other;              /* what is moved; in exchange for what */
     struct buf attributes, other_attributes; /* as they are kept from then on; empty: the defaults */
+    uint64_t file_id;                        /* of each file that takes the key of another one */
     bool holds;                              /* events wait */
     struct buf created;                      /* rename_inodes.c */
     struct file **below;                     /* whose turns it has taken; counted */

@@ -55,18 +55,6 @@ static int64_t create_rev_of(const struct op *op, struct slice key)
     return op->rev;
 }
 
-static void note_replaced(const struct op *op)
-{
-    struct reader r = reader_of(buf_slice(&rename_of(op)->created));
-
-    while (reader_left(&r)) {
-        uint64_t len;
-        read_le64(&r);
-        len = read_le64(&r);
-        ino_note_replaced(&op->fs->table, read_slice(&r, len), op->rev);
-    }
-}
-
 /* ---- moving inodes ---- */
 
 /* Detaches the inodes of other views, because the kernel moves the dentries of only one view. */
@@ -149,17 +137,32 @@ static void remove_target(struct fs *fs, struct slice name)
             file_mark_gone(&fs->table.files, f);
 }
 
+/* A transaction does not move stamps. */
+static void refresh_identity(struct op *op, struct ino *dir)
+{
+    const struct rename *m = rename_of(op);
+    struct dir_keys *seen = &dir->identity.seen;
+    bool is_top = slice_equal(ino_key(dir), buf_slice(&m->to_end)) || slice_equal(ino_key(dir), buf_slice(&op->end));
+
+    if (!seen->rev)
+        return;
+    seen->rev = op->rev;
+    seen->marker_rev = seen->marker_rev ? create_rev_of(op, ino_key(dir)) : 0;
+    seen->stamp_rev = strcmp(op->call.path, PATH_MOVE) == 0 && (seen->stamp_rev || is_top) ? op->rev : 0;
+}
+
 static void refresh_ino(struct op *op, struct ino *i)
 {
     struct fs *fs = op->fs;
 
     i->attributes_known = false;
     if (i->kind == INO_DIR) {
+        refresh_identity(op, i);
         tell_listing(&fs->teller, i);
         return;
     }
     i->create_rev = create_rev_of(op, ino_key(i));
-    i->birth_rev = ino_birth(&fs->table, ino_key(i), i->create_rev);
+    i->file_id = i->create_rev == op->rev ? i->file_id : rename_of(op)->file_id;
     i->mod_rev = op->rev;
     i->page_rev = 0;
     i->known = false;
@@ -181,6 +184,8 @@ static void refresh(struct op *op, struct slice name)
         if (!is_at(file_key(f), name))
             continue;
         f->create_rev = create_rev_of(op, file_key(f));
+        f->file_id = f->create_rev == op->rev ? f->file_id : rename_of(op)->file_id;
+        f->truncated_rev = op->rev;
         TAILQ_FOREACH (fh, &f->handles, link)
             fh->rev = 0; /* the handle's content is no base for the next write */
     }
@@ -193,7 +198,6 @@ void rename_moved(struct op *op)
     const struct view *view = op->parent->view;
     struct slice from = buf_slice(&op->key), to = buf_slice(&m->to), temporary = slice_of(exchange_key, sizeof exchange_key - 1);
 
-    note_replaced(op);
     op_name_changed(op, buf_slice(&op->end), op->rev);
     op_name_changed(op, buf_slice(&m->to_end), op->rev);
     retire_readers(fs, from);

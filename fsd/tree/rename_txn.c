@@ -118,6 +118,11 @@ static void compare_tree(struct op *op, const struct tree *t)
     }
 }
 
+static bool is_marker(const Mvccpb__KeyValue *kv)
+{
+    return kv->key.data[kv->key.len - 1] == '/';
+}
+
 /* key: the new one of kv. old: what stands there, or NULL. */
 static void put_attributes(struct op *op, const struct tree *from, const struct tree *to, enum ino_kind kind, const Mvccpb__KeyValue *kv,
                            struct slice key, const Mvccpb__KeyValue *old)
@@ -130,17 +135,16 @@ static void put_attributes(struct op *op, const struct tree *from, const struct 
 
     if (kept)
         attributes_read_retained(&a, kept, attr_commit_ns(op->fs, kept), arena);
-    if (kept && attributes_move(&a, &then, &now, arena, &message))
+    if (kind == INO_FILE && old && (!is_marker(kv) || kv_size(kv)))
+        attributes_rename(&a, &then, &now, rename_of(op)->file_id, arena, &message);
+    else if (kept)
+        (void)attributes_move(&a, &then, &now, arena, &message);
+    if (buf_len(&message))
         attr_put(&op->request, kind, key, buf_slice(&message));
     else if (find_attributes(to, kind, key))
         attr_delete(&op->request, kind, key);
     attributes_fini(&a);
     buf_fini(&message);
-}
-
-static bool is_marker(const Mvccpb__KeyValue *kv)
-{
-    return kv->key.data[kv->key.len - 1] == '/';
 }
 
 static void put_tree(struct op *op, const struct tree *from, const struct tree *to)

@@ -200,12 +200,12 @@ static void what_was_opened_blindly_a_moment_ago_might_have_been_opened_later(vo
     (void)state;
     begin(&x, "old");
     x.a.opened_ns = x.b.opened_ns = 5;
-    assert_false(file_is_fresh(x.file, 6));
+    assert_false(fh_is_fresh(&x.a, 6));
     x.a.blind = x.b.blind = true;
-    assert_true(file_is_fresh(x.file, 6));
-    assert_false(file_is_fresh(x.file, 5 + FRESH_NS));
+    assert_true(fh_is_fresh(&x.a, 6));
+    assert_false(fh_is_fresh(&x.a, 5 + FRESH_NS));
     x.a.committed = true;
-    assert_false(file_is_fresh(x.file, 6));
+    assert_false(fh_is_fresh(&x.a, 6));
     end(&x);
 }
 
@@ -226,7 +226,7 @@ static void who_opened_a_file_a_moment_before_it_went_writes_the_next_one(void *
     assert_true(file_goes_on(x.file, 6));
     assert_true(x.a.lost && !x.b.lost);
     assert_false(x.file->truncate);
-    assert_true(file_is_fresh(x.file, 6));
+    assert_true(fh_is_fresh(&x.b, 6));
     x.b.committed = true;
     assert_false(file_goes_on(x.file, 6));
     end(&x);

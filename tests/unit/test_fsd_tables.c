@@ -93,16 +93,17 @@ static void values_beyond_the_bound_are_let_go_least_recently_used_first(void **
 
 static void a_number_is_the_same_on_every_mount_and_another_for_what_is_made_anew(void **state)
 {
-    uint64_t n = ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 7);
+    uint64_t n = ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 7, 0);
 
     (void)state;
-    assert_int_equal(n, ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 7));
-    assert_int_not_equal(n, ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 8));
-    assert_int_not_equal(n, ino_number(VIEW_PLAIN, INO_FILE, key("/l"), 7));
-    assert_int_not_equal(n, ino_number(VIEW_LINEARIZABLE, INO_FILE, key("/k"), 7));
-    assert_int_not_equal(ino_number(VIEW_LINEARIZABLE, INO_DIR, key("/k"), 0), ino_number(VIEW_WATCH, INO_DIR, key("/k"), 0));
-    assert_int_equal(ino_number(VIEW_WATCH, INO_FILE, key("/k"), 0), ino_number(VIEW_WATCH, INO_FILE, key("/k"), 7));
-    assert_int_not_equal(ino_number(VIEW_PLAIN, INO_DIR, key("/k"), 0), ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 0));
+    assert_int_equal(n, ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 7, 0));
+    assert_int_not_equal(n, ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 8, 0));
+    assert_int_not_equal(n, ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 7, 2));
+    assert_int_not_equal(n, ino_number(VIEW_PLAIN, INO_FILE, key("/l"), 7, 0));
+    assert_int_not_equal(n, ino_number(VIEW_LINEARIZABLE, INO_FILE, key("/k"), 7, 0));
+    assert_int_not_equal(ino_number(VIEW_LINEARIZABLE, INO_DIR, key("/k"), 0, 0), ino_number(VIEW_WATCH, INO_DIR, key("/k"), 0, 0));
+    assert_int_equal(ino_number(VIEW_WATCH, INO_FILE, key("/k"), 0, 0), ino_number(VIEW_WATCH, INO_FILE, key("/k"), 7, 0));
+    assert_int_not_equal(ino_number(VIEW_PLAIN, INO_DIR, key("/k"), 0, 0), ino_number(VIEW_PLAIN, INO_FILE, key("/k"), 0, 0));
 }
 
 /* ---- what was heard ---- */
