@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/local_holder.h"
 #include "fsd/client/watch.h"
@@ -129,12 +130,12 @@ static void finish_grant(void *arg);
 static void on_value(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
-    const Etcdserverpb__RangeResponse *r = op_range_response(op, &st, response);
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     struct ino *i = l->fence.fh ? ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, ino_key(l->fence.fh->ino)) : NULL;
 
-    if (i && r && r->n_kvs) {
+    if (i && r && txn_kv(r, 0)) {
         ino_hold(i);
-        state_take(op->fs, i, r->kvs[0], true, r->header->revision);
+        attr_take_file(op->fs, i, txn_kv(r, 0), txn_kv(r, 1), r->header->revision);
         ino_release(&op->fs->table, i);
     }
     op_end(op);
@@ -158,7 +159,9 @@ static void read_file(struct lock *l)
     struct op *op = lock_op_new(l, "read after lock", on_read);
 
     l->is_busy = true;
-    op_call_range(op, &a, on_value);
+    txn_range(&op->request, TXN_THEN, &a);
+    attr_request(&op->request, INO_FILE, a.key, 0, false);
+    op_call(op, PATH_TXN, true, on_value);
 }
 
 static void finish_grant(void *arg)

@@ -54,6 +54,7 @@ static void fail(struct op *op, enum status st)
 {
     /* The revision of the first page was compacted meanwhile, or another endpoint does not have it yet: begin again. */
     if ((st == ST_COMPACTED || st == ST_FUTURE_REV) && op->attempts++ < RESTARTS_MAX) {
+        op->listing.rev = 0;
         op->linearizable = true;
         first_page(op);
     } else {
@@ -237,6 +238,7 @@ static void ask_page(struct op *op)
     request_own_keys(op);
     buf_fini(&first);
     buf_fini(&end);
+    op->call.reads_past = a.rev != 0;
     op_call(op, PATH_TXN, true, on_page);
 }
 
@@ -248,7 +250,7 @@ static void first_page(struct op *op)
     op->listing.list->has_children = false;
     attributes_of_children(prefix, &op->listing.list->more_attributes, &op->end);
     add_pending(op);
-    op->listing.list->rev = op->parent->view->rev;
+    op->listing.list->rev = op->listing.rev ? op->listing.rev : op->parent->view->rev;
     op->listing.list->requested_ns = loop_now_ns(op->fs->loop);
     op->listing.list->page = PAGE_FIRST;
     buf_clear(&op->key);

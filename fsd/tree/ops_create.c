@@ -87,6 +87,7 @@ static void on_dir_made(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
     Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
+    struct dir_keys made;
     struct ino *dir;
 
     if (!r)
@@ -100,8 +101,13 @@ static void on_dir_made(struct op *op, enum status st, struct slice answer)
         return;
     }
     op_name_changed(op, buf_slice(&op->end), op->rev);
+    dir = ino_find(&fs->table, op->parent->view, INO_DIR, buf_slice(&op->end));
+    if (dir && dir->identity.seen.rev && dir->identity.seen.rev < op->rev)
+        state_directory_replaced(fs, dir);
     dir = ino_get(&fs->table, op->parent->view, INO_DIR, buf_slice(&op->end));
     op_set_ino(op, dir);
+    made = (struct dir_keys){.rev = op->rev, .marker_rev = op->rev, .stamp_rev = txn_kv(r, 2) ? txn_kv(r, 2)->create_revision : 0};
+    dir_identity_update(&dir->identity, &made, false);
     dir->known = dir->marked = state_is_fresh(fs, dir->view, buf_slice(&op->end), op->rev);
     dir->create_rev = op->rev;
     dir->empty_rev = opening_of(op)->mode & (S_IRWXG | S_IRWXO) ? 0 : op->rev; /* cp -a sets the final mode last */
@@ -282,6 +288,7 @@ static void attach(struct op *op, const struct ino *i)
 
 static void make_pending(struct op *op)
 {
+    opening_of(op)->is_creator = true;
     op->file->pending = true;
     op->file->lease = opening_of(op)->lease;
     op->file->asked = false;
@@ -360,6 +367,8 @@ static void on_file_resolved(struct op *op)
 {
     if (!buf_len(&op->key))
         op_fail(op, EINVAL); /* the one name that no key can stand for */
+    else if (opening_of(op)->lease && op_is_marker(op))
+        op_fail(op, EPERM); /* the end of the lease would delete the directory's marker, and with it the directory's mode */
     else if (!opening_of(op)->wants_handle || !opening_changes(opening_of(op)->fi.flags) ||
              permitted_to_write(op, buf_slice(&op->key), on_file_resolved))
         op_enter(op, make_in_turn);

@@ -121,6 +121,15 @@ static bool is_within(struct slice name, struct slice prefix)
     return prefix.len && slice_has_prefix(name, prefix);
 }
 
+/* A moved directory must have a stamp, by which other mounts tell it from the earlier one of its new name (dir_identity.h). */
+static void keep_stamp(struct op *op, struct slice prefix, struct slice new_prefix, const Mvccpb__KeyValue *first)
+{
+    const struct ino *dir = ino_find(&op->fs->table, op->parent->view, INO_DIR, prefix);
+
+    if (slice_has_prefix(slice_of(first->key.data, first->key.len), prefix) && !(dir && dir->identity.seen.stamp_rev))
+        attr_put_stamp(&op->request, new_prefix);
+}
+
 void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to)
 {
     struct rename *m = rename_of(op);
@@ -149,6 +158,9 @@ void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyV
     if (rename_leaves(op))
         parent_marker_add_write(op);
     rename_stamp(op);
+    keep_stamp(op, buf_slice(&op->end), buf_slice(&m->to_end), from);
+    if (rename_exchanges(op))
+        keep_stamp(op, buf_slice(&m->to_end), buf_slice(&op->end), to);
     request_move_tree(&op->request, key, target, rename_exchanges(op));
     rename_send(op, PATH_MOVE, on_moved);
 }

@@ -314,10 +314,13 @@ static bool is_file(const struct op *op, const Mvccpb__KeyValue *kv)
     return kv && (kv_size(kv) || !op_is_marker(op));
 }
 
-static struct ino *found_directory(struct op *op, const Mvccpb__KeyValue *first)
+static struct ino *found_directory(struct op *op, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *stamp)
 {
-    struct ino *dir = ino_get(&op->fs->table, op->parent->view, INO_DIR, buf_slice(&op->end));
+    struct ino *dir = ino_find(&op->fs->table, op->parent->view, INO_DIR, buf_slice(&op->end));
 
+    if (dir && attr_is_other_directory(op->fs, dir, first, stamp, op->rev))
+        state_directory_replaced(op->fs, dir);
+    dir = ino_get(&op->fs->table, op->parent->view, INO_DIR, buf_slice(&op->end));
     note_directory(dir, first, op_is_fresh(op));
     return dir;
 }
@@ -366,7 +369,7 @@ static void on_found(struct op *op, enum status st, struct slice answer)
     file = files ? txn_kv(r, 0) : NULL;
     dir = dirs ? txn_kv(r, files) : NULL;
     if (dir) {
-        op_set_ino(op, found_directory(op, dir));
+        op_set_ino(op, found_directory(op, dir, txn_kv(r, all + files + 1)));
         attr_take_directory(fs, op->ino, dir, txn_kv(r, all + files), txn_kv(r, all + files + 1), op->rev);
     } else if (is_file(op, file)) {
         op_set_ino(op, ino_get(&fs->table, op->parent->view, INO_FILE, buf_slice(&op->key)));
