@@ -7,6 +7,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/store.h"
+#include "fsd/client/watch.h"
 #include "fsd/view_ops.h"
 
 #define DIR_MODE 0777 /* less the umask */
@@ -129,7 +130,7 @@ bool attr_is_other_directory(const struct fs *fs, const struct ino *dir, const M
 {
     struct dir_keys now = keys_of(dir, first, stamp, rev);
 
-    return view_is_writable(dir->view) && !fs_is_top(fs, dir) && dir_identity_differs(&dir->identity, &now);
+    return view_is_writable(dir->view) && !fs_is_top(fs, dir) && dir_identity_differs(&dir->identity, &now, fs_watch_rev(fs));
 }
 
 void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *kv,
@@ -140,7 +141,7 @@ void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue 
     if (attr_is_other_directory(fs, dir, first, stamp, rev))
         return;
     if (first)
-        dir_identity_update(&dir->identity, &now, state_is_fresh(fs, dir->view, ino_key(dir), rev));
+        dir_identity_update(&dir->identity, &now, state_is_fresh(fs, VIEW_PLAIN, ino_key(dir), rev));
     if (stamp)
         set_dir_time(dir, stamp->mod_revision, attr_commit_ns(fs, stamp));
     else if (first)
@@ -163,8 +164,6 @@ static void take_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slic
             state_directory_replaced(fs, dir);
             continue;
         }
-        if (dir && dir->identity.keeps_all_keys && dir_identity_is_weak(&dir->identity) && stamp->create_revision > dir->identity.seen.rev)
-            dir->identity.seen.stamp_rev = dir->identity.seen.rev = stamp->create_revision;
         if (!dir || dir->mod_rev > stamp->mod_revision || (dir->mod_rev == stamp->mod_revision && dir->mod_time_ns == ns))
             continue;
         set_dir_time(dir, stamp->mod_revision, ns);

@@ -122,20 +122,30 @@ void state_name_changed(struct fs *fs, struct slice key)
     expire_name(fs, key, true);
 }
 
+static void note_deletion(struct fs *fs, struct slice prefix, int64_t rev)
+{
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
+        if (dir)
+            dir_identity_lose_key(&dir->identity, rev);
+    }
+}
+
 /*
  * The directories above a key that came or went, which it may have brought or taken with it. A directory that is known to be there
  * was not brought; one that has a marker does not go without it.
  */
-static void directories_changed(struct fs *fs, struct slice key, bool came)
+static void directories_changed(struct fs *fs, struct slice key, int64_t deleted_rev)
 {
     struct slice root = buf_slice(&fs->root), dir = ns_parent(key, root);
+    bool came = !deleted_rev;
 
     while (dir.len > root.len && ns_parent(dir, root).len > fs->table.dir_key_bytes_max)
         dir = ns_parent(dir, root); /* neither it nor its parent has an inode, and hashing each level would take quadratic time */
     while (dir.len > root.len) {
         struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, dir);
-        if (i && !came)
-            i->identity.keeps_all_keys = false;
+        if (deleted_rev)
+            note_deletion(fs, dir, deleted_rev);
         if (i && i->known && (came || i->marked))
             return;
         if (i)
@@ -155,7 +165,7 @@ static void state_key_changed(struct fs *fs, struct slice key, int64_t rev)
 {
     note_names(fs, key, rev);
     state_name_changed(fs, key);
-    directories_changed(fs, key, true);
+    directories_changed(fs, key, 0);
 }
 
 /* ---- files ---- */
@@ -715,7 +725,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     if (gone) {
         note_names(fs, key, kv->mod_revision);
         state_name_changed(fs, key);
-        directories_changed(fs, key, false);
+        directories_changed(fs, key, kv->mod_revision);
     } else if (came && !ours) {
         state_key_changed(fs, key, kv->mod_revision);
     } else {
@@ -767,10 +777,11 @@ void state_drop_all(struct fs *fs)
     struct ino *i, *next;
 
     HASH_ITER (by_id, fs->table.ids, i, next) {
+        i->identity.kept_rev = 0;
         if (!(i->view->local || i->view->rev) || i->retired)
             continue;
         i->known = i->marked = i->attributes_known = false;
-        i->empty_rev = i->identity.keeps_all_keys = 0;
+        i->empty_rev = 0;
         if (i->kind == INO_DIR)
             tell_listing(&fs->teller, i);
         else

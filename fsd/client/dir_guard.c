@@ -85,7 +85,7 @@ enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r)
         return ST_BAD_MESSAGE;
     for (unsigned n = 0; n < g->count; n++) {
         struct dir_keys now = keys_in(g, n, r, r->n_responses);
-        if (!has_written && dir_identity_differs(&g->dirs[n]->identity, &now))
+        if (!has_written && dir_identity_differs(&g->dirs[n]->identity, &now, fs_watch_rev(op->fs)))
             return now.marker_rev || now.stamp_rev ? ST_STALE : ST_NOT_FOUND;
         update(op->fs, g->dirs[n], &now);
     }
@@ -104,7 +104,7 @@ bool dir_guard_was_outdated(struct op *op, struct slice response)
     for (unsigned n = 0; n < g->count; n++) {
         struct dir_keys now = keys_in(g, n, r, r->n_responses - op->call.fences);
         const struct dir_keys *compared = &g->compared[n];
-        if (dir_identity_differs(&g->dirs[n]->identity, &now))
+        if (dir_identity_differs(&g->dirs[n]->identity, &now, fs_watch_rev(op->fs)))
             return false;
         is_outdated |=
             compared->marker_rev && !compared->stamp_rev ? now.marker_rev != compared->marker_rev : now.stamp_rev != compared->stamp_rev;

@@ -4,7 +4,7 @@
  *
  * A directory is the same while its marker or its stamp (proto/attributes.h) keeps its create revision, because a rename or a removal
  * deletes both. A directory that only etcd clients have written has neither. When it gets its first stamp, it is the same if a key in it is
- * older than the stamp, or if it has lost no key since it was last read. A rename always leaves a stamp, and no older key.
+ * older than the stamp, or if it lost no key until then. A rename always leaves a stamp, and no older key.
  */
 #ifndef FSD_INODE_DIR_IDENTITY_H
 #define FSD_INODE_DIR_IDENTITY_H
@@ -21,7 +21,7 @@ struct dir_keys {
 
 struct dir_identity {
     struct dir_keys seen; /* seen.rev is 0 while nothing is known */
-    bool keeps_all_keys;  /* the watch has reported every change since, and no deletion */
+    int64_t kept_rev;     /* it has lost no key from then up to this revision, as far as the watch has come */
     bool is_replaced;     /* another directory is known to have its name */
 };
 
@@ -37,7 +37,9 @@ static inline bool dir_identity_excludes_stamp(const struct dir_identity *d, int
 }
 
 /* Returns whether `now` shows another directory, or none. Keys from before d->seen show nothing. */
-bool dir_identity_differs(const struct dir_identity *d, const struct dir_keys *now);
+bool dir_identity_differs(const struct dir_identity *d, const struct dir_keys *now, int64_t watch_rev);
+/* Records that the watch has reported a deletion below the directory. */
+void dir_identity_lose_key(struct dir_identity *d, int64_t rev);
 /* Records newer keys of the same directory. */
 void dir_identity_update(struct dir_identity *d, const struct dir_keys *now, bool is_watched);
 

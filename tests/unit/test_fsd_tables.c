@@ -328,6 +328,52 @@ static void a_marker_with_a_value_is_a_file_and_views_are_escaped_at_the_top(voi
     listing_fini(&l);
 }
 
+/* ---- identity of a directory ---- */
+
+static bool is_other_directory(struct dir_keys seen, struct dir_keys now)
+{
+    struct dir_identity identity = {0};
+
+    dir_identity_update(&identity, &seen, false);
+    return dir_identity_differs(&identity, &now, now.rev);
+}
+
+static void a_directory_is_the_same_while_its_marker_or_its_stamp_remains(void **state)
+{
+    const struct dir_keys seen = {.rev = 10, .marker_rev = 3, .stamp_rev = 5};
+
+    (void)state;
+    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20, .marker_rev = 3}));
+    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20, .marker_rev = 15, .stamp_rev = 5}));
+    assert_true(is_other_directory(seen, (struct dir_keys){.rev = 20, .marker_rev = 15, .stamp_rev = 15}));
+    assert_true(is_other_directory(seen, (struct dir_keys){.rev = 20}));
+    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 2})); /* from a lagging member */
+}
+
+static void an_implicit_directory_is_the_same_if_a_key_precedes_its_first_stamp(void **state)
+{
+    const struct dir_keys seen = {.rev = 10, .oldest_rev = 4};
+
+    (void)state;
+    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20, .oldest_rev = 18}));
+    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20, .stamp_rev = 15, .oldest_rev = 4}));
+    assert_true(is_other_directory(seen, (struct dir_keys){.rev = 20, .stamp_rev = 15, .oldest_rev = 15}));
+}
+
+static void an_implicit_directory_is_the_same_if_it_lost_no_key_before_its_first_stamp(void **state)
+{
+    const struct dir_keys now = {.rev = 20, .stamp_rev = 15, .oldest_rev = 15};
+    struct dir_identity identity = {0};
+
+    (void)state;
+    dir_identity_update(&identity, &(struct dir_keys){.rev = 10, .oldest_rev = 4}, true);
+    assert_true(dir_identity_differs(&identity, &now, 14)); /* the watch may yet report a deletion */
+    dir_identity_lose_key(&identity, 16);
+    assert_false(dir_identity_differs(&identity, &now, 20));
+    dir_identity_lose_key(&identity, 15);
+    assert_true(dir_identity_differs(&identity, &now, 20));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -346,6 +392,9 @@ int main(void)
         cmocka_unit_test(a_directory_lists_each_name_once_in_order),
         cmocka_unit_test(a_directory_stands_before_the_names_that_begin_with_its_own),
         cmocka_unit_test(a_marker_with_a_value_is_a_file_and_views_are_escaped_at_the_top),
+        cmocka_unit_test(a_directory_is_the_same_while_its_marker_or_its_stamp_remains),
+        cmocka_unit_test(an_implicit_directory_is_the_same_if_a_key_precedes_its_first_stamp),
+        cmocka_unit_test(an_implicit_directory_is_the_same_if_it_lost_no_key_before_its_first_stamp),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
