@@ -181,6 +181,7 @@ pytest_files = \
 	tests/fs/inotify/test_reactions.py \
 	tests/fs/views/test_recipes.py \
 	tests/fs/tree/test_rename.py \
+	tests/fs/tree/test_replaced.py \
 	tests/fs/client/test_restored.py \
 	tests/fs/views/test_revisions.py \
 	tests/fs/locks/test_shared_locks.py \

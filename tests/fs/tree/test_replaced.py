@@ -1,0 +1,167 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Descriptors and working directories that stay idle while another machine replaces, creates or writes their file."""
+
+import contextlib
+import errno
+import os
+import subprocess
+
+import pytest
+from access.test_users import PASSWORD, secret, users  # noqa: F401
+from conftest import WAIT_SECONDS, read, refusal, sh, write
+from tree.test_rename import exchange
+
+IDLE_SECONDS = 2  # a descriptor counts as just opened for one second
+REPLACE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+OTHER_USER = 4001
+
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root to act as another local user")
+
+
+@contextlib.contextmanager
+def opened(path, flags, mode=0o644):
+    fd = os.open(path, flags, mode)
+    try:
+        yield fd
+    finally:
+        refusal(lambda: os.close(fd))
+
+
+@contextlib.contextmanager
+def waiting_shell(script, cwd, user=None):
+    """Runs the script up to `pause`, and the rest when the block ends. Afterwards the process has its exit status and `errors`."""
+    command = ["bash", "-ec", "pause() { echo; read -r; }; " + script]
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(command, cwd=cwd, user=user, group=user, text=True, env={**os.environ, "LC_ALL": "C"}, **pipes) as shell:
+        assert shell.stdout.readline() == "\n", shell.stderr.read()
+        try:
+            yield shell
+        finally:
+            shell.errors = shell.communicate("\n", timeout=WAIT_SECONDS)[1]
+
+
+@pytest.fixture
+def pair(store, mount_on, clock):
+    """The first mount holds the descriptors, and has the test's clock."""
+    return mount_on(store.followers()[0], "allow_other" if os.geteuid() == 0 else "rw", clock=clock), mount_on(store.followers()[1])
+
+
+def assert_replacement_is_safe(path, stored, replace):
+    with opened(path, REPLACE) as fd:
+        os.write(fd, b"aaaa\n")
+        replace()
+        assert refusal(lambda: os.write(fd, b"bbbb\n")) == errno.ESTALE
+        assert refusal(lambda: os.ftruncate(fd, 1)) == errno.ESTALE
+    assert read(stored) == b"limit=100 port=80"
+
+
+def test_an_exchange_makes_a_descriptor_stale(pair):
+    here, there = pair
+    write(there.at("new"), b"limit=100 port=80")
+    assert_replacement_is_safe(here.at("f"), there.linearizable("f"), lambda: exchange(there, ".linearizable/new", ".linearizable/f"))
+    assert read(there.linearizable("new")) == b"aaaa\n"
+
+
+def test_a_file_from_outside_the_prefix_makes_a_descriptor_stale(store, mount_on, prefix):
+    there = mount_on(store.followers()[1])
+    os.mkdir(there.at("app"))
+    write(there.at("new"), b"limit=100 port=80")
+    here, target = mount_on(store.followers()[0], f"prefix={prefix}app/"), there.linearizable("app", "f")
+    assert_replacement_is_safe(here.at("f"), target, lambda: os.rename(there.linearizable("new"), target))
+
+
+def test_a_restricted_mount_notices_a_replacement(users, mount_on, tmp_path):  # noqa: F811
+    here, there = (mount_on(users.node, "prefix=/", "user=alice", f"credentials={secret(tmp_path, PASSWORD)}") for _ in range(2))
+    write(there.at("app", "new"), b"limit=100 port=80")
+    target = there.linearizable("app", "f")
+    assert_replacement_is_safe(here.at("app", "f"), target, lambda: os.rename(there.linearizable("app", "new"), target))
+
+
+def test_a_put_overwrites_the_open_file(pair, keys):
+    with opened(pair[0].at("f"), REPLACE | os.O_APPEND) as fd:
+        os.write(fd, b"first\n")
+        keys.put(b"f", b"second\n")
+        os.write(fd, b"third\n")
+    assert keys.get(b"f") == b"second\nthird\n"
+
+
+@pytest.mark.parametrize("view,creator", [("", "mkdir"), ("", "put"), (".linearizable", "put")])
+@pytest.mark.parametrize("command", ["rm ./conf", "echo x > ./conf", "echo x > ./other", "mkdir ./sub", "mv ./conf ./moved", "chmod 700 ."])
+def test_a_working_directory_does_not_lead_into_its_successor(pair, keys, view, creator, command):
+    here, there = pair
+    if creator == "mkdir":
+        sh("mkdir app app.new", cwd=there.path)
+    keys.put(b"app/conf", b"old")
+    keys.put(b"app.new/conf", b"new")
+    here.wait_idle()
+    with waiting_shell(f"cat conf >/dev/null; pause; {command}", here.at(view, "app")) as shell:
+        sh("mv app app.old; mv app.new app", cwd=there.linearizable())
+    assert shell.returncode != 0, shell.errors
+    assert {name: value for name, value in keys.all().items() if value} == {b"app/conf": b"new", b"app.old/conf": b"old"}
+    assert sh("stat -c %a app; ls app", cwd=there.linearizable()).stdout == "755\nconf\n"
+
+
+@pytest.mark.parametrize("view", ["", ".linearizable"])
+def test_an_implicit_working_directory_survives_a_new_file(pair, keys, view):
+    here, there = pair
+    keys.put(b"app/z", b"old")
+    here.wait_idle()
+    with waiting_shell("pause; ls $PWD; echo b > b", here.at(view, "app")) as shell:
+        write(there.linearizable("app", "a"), b"a")
+        here.wait_idle()
+    assert shell.returncode == 0, shell.errors
+    assert keys.get(b"app/b") == b"b\n"
+
+
+def test_a_directory_that_is_replaced_after_its_open_is_listed_as_it_was(pair):
+    here, there = pair
+    sh("mkdir app app.new; echo > app/old; echo > app.new/new", cwd=there.path)
+    with opened(here.linearizable("app"), os.O_RDONLY | os.O_DIRECTORY) as fd:
+        sh("mv app app.old; mv app.new app", cwd=there.linearizable())
+        assert os.listdir(fd) == ["old"]
+    assert os.listdir(here.linearizable("app")) == ["new"]
+
+
+@pytest.mark.parametrize("existed", [True, False], ids=["truncation", "creation"])
+def test_an_idle_redirection_erases_no_later_write(pair, keys, clock, existed):
+    here, there = pair
+    if existed:
+        write(here.at("log"), b"old\n")
+    with opened(here.at("log"), REPLACE):
+        clock.advance(IDLE_SECONDS)
+        sh("echo later >> log", cwd=there.linearizable())
+    here.wait_idle(ignore=["delayed-invalidations"])
+    assert keys.get(b"log").endswith(b"later\n")
+
+
+@pytest.mark.parametrize("seconds", [0, IDLE_SECONDS])
+def test_a_private_creation_does_not_write_a_public_file(pair, keys, clock, seconds):
+    here, there = pair
+    with clock.slowed(), opened(here.at("token"), REPLACE, 0o600) as fd:
+        clock.advance(seconds)
+        write(there.at("token"), b"public")
+        assert refusal(lambda: os.write(fd, b"secret")) == errno.ESTALE
+    here.wait_idle(ignore=["delayed-invalidations"])
+    assert keys.get(b"token") == b"public"
+
+
+@needs_root
+def test_a_deferred_creation_does_not_overwrite_the_file_of_another_user(pair, keys, clock):
+    here, there = pair
+    sh("mkdir -m 1777 drop", cwd=here.path)
+    with clock.slowed(), waiting_shell("exec 3> drop/f; pause; echo mine >&3", here.path, OTHER_USER) as shell:
+        with opened(there.linearizable("drop", "f"), REPLACE | os.O_EXCL, 0o600) as fd:
+            os.write(fd, b"root's")
+    assert "Stale file handle" in shell.errors
+    here.wait_idle(ignore=["delayed-invalidations"])
+    assert keys.get(b"drop/f") == b"root's"
+
+
+@pytest.mark.parametrize(
+    "command", ["echo x > .leases/mine/keys/drop/%empty", "echo x > .leases/mine/keys/drop/f; mv -T drop/f drop/%empty"]
+)
+def test_a_lease_cannot_take_the_mode_of_a_directory(mount, command):
+    sh("mkdir -m 1733 drop; mkdir .leases/mine", cwd=mount.path)
+    assert "not permitted" in sh(command, cwd=mount.path, check=False).stderr
+    os.rmdir(mount.at(".leases", "mine"))
+    assert sh("stat -c %a .linearizable/drop", cwd=mount.path).stdout == "1733\n"
