@@ -27,6 +27,7 @@ struct fact {
 
 struct model_state {
     int64_t revision, compacted; /* compacted is -1 before the first compaction */
+    int64_t transient_rev;       /* the last revision that may have both created and deleted a key, which no set of keys shows */
     struct records keys;
     const struct model_lease *leases;
     size_t lease_count;

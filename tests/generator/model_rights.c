@@ -269,7 +269,7 @@ void check_rollback_change(struct trial *t, struct slice key, const struct recor
         return;
     if (!is_restore(t, key, &k, written))
         must_reject(t, "the author of a rollback has no permission, and it does not only restore");
-    if (!is_whole || k.kind != KEY_ORDINARY || rev - 1 < t->before->compacted)
+    if (!is_whole || k.kind != KEY_ORDINARY || rev - 1 < t->before->compacted || rev < t->before->transient_rev)
         may_reject(t, ST_NOT_A_RESTORE);
 }
 

@@ -59,10 +59,17 @@ static bool is_at_or_below(struct slice path, struct slice name)
     return slice_strip_prefix(&path, name) && (!path.len || path.data[0] == '/');
 }
 
+/*
+ * A malformed attribute key from an older cluster version has no owner, and belongs to the tree by its prefix. The prefix itself and its
+ * stamp never do: they are the keys of another directory if the name starts with a NUL.
+ */
 static bool is_in_tree(const struct trial *t, struct slice key, struct slice name)
 {
     struct parsed_key k = parse_key(key, t->arena);
 
+    if (k.kind == KEY_ATTRIBUTES && !k.has_shape)
+        return slice_strip_prefix(&key, BYTES("\0attr:")) && slice_strip_prefix(&key, name) && slice_strip_prefix(&key, BYTES("/")) &&
+               key.len && !slice_equal(key, BYTES("\1"));
     return is_tree_key(&k) && is_at_or_below(k.subject, name);
 }
 
@@ -86,6 +93,10 @@ static void put_tree(struct trial *t, struct slice from, struct slice to)
 
         if (!is_in_tree(t, old->key, from))
             continue;
+        if (!k.has_shape) {
+            must_reject(t, "a move would write a malformed attribute key");
+            return;
+        }
         r.match = k.kind == KEY_ATTRIBUTES && !k.is_stamp ? MATCH_ATTRIBUTES : MATCH_BYTES;
         if (r.match == MATCH_ATTRIBUTES && !has_live_attributes(t->before->keys, old->key, t->arena))
             continue;

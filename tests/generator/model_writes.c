@@ -16,6 +16,8 @@ void store_key(struct trial *t, struct slice key, const struct record *r)
 
     if (r || old)
         t->after->revision = t->before->revision + 1;
+    if (!r && old && old->create_rev > t->before->revision)
+        t->after->transient_rev = t->after->revision;
     if (!r) {
         t->after->keys = records_without(t->after->keys, key, t->arena);
         return;
@@ -117,6 +119,8 @@ static struct record base_of(struct trial *t, struct slice key)
 
     if (!now && !old)
         must_reject(t, "a partial write has no key to build on");
+    if (old && old->key.len + old->value.len > t->model->record_bytes_max) /* from an older cluster version */
+        may_reject(t, ST_RECORD_TOO_LARGE);
     if (!now || !old)
         may_reject(t, ST_KEY_NOT_FOUND);
     return now ? *now : (struct record){0};

@@ -188,10 +188,10 @@ static void check_acceptance(struct oracle *o, const struct verdict *v, const st
             oracle_fail("limits: the record of %s has %zu bytes", oracle_quote(r->key), r->key.len + r->value.len);
 }
 
-void oracle_check_entry(struct oracle *o, const struct state *s, const struct command *c, enum status st)
+void oracle_check_entry(struct oracle *o, const struct state *s, const struct command *c, bool was_previewed, enum status st)
 {
     struct model_command command = {.kind = c->kind, .payload = c->payload, .index = s->index, .is_from_member = !c->principal.len};
-    bool is_modelled = s->members.level == LEVEL_NOW;
+    bool is_modelled = s->members.level >= (was_previewed ? LEVEL_0_5 : LEVEL_0_6);
     struct model_state seen;
     struct principal who = {0};
     struct verdict v;
@@ -211,6 +211,7 @@ void oracle_check_entry(struct oracle *o, const struct state *s, const struct co
     seen = observe(s, &o->lasting);
     if (is_modelled)
         check_acceptance(o, &v, &seen);
+    seen.transient_rev = is_modelled ? v.after.transient_rev : seen.revision;
     advance(o, &v.after, seen);
     arena_reset(&o->scratch);
 }
@@ -230,7 +231,8 @@ void oracle_check_refusal(struct oracle *o, const struct state *s, const struct 
     v.may_fail[ST_REQUEST_TOO_LARGE] |= c->payload.len > o->limits.request_bytes_max || v.patched_bytes > o->limits.request_bytes_max;
     v.may_fail[ST_TOO_MANY_OPS] |= v.parts > o->limits.txn_ops_max;
     v.may_fail[ST_NO_SPACE] |= has_space_alarm(&s->members);
-    if (s->members.level == LEVEL_NOW)
+    v.may_fail[ST_MOVE_OVERLAPS] |= s->members.level < LEVEL_0_6 && c->kind == COMMAND_MOVE && bytes_contain(c->payload, BYTES("/\0"));
+    if (s->members.level >= LEVEL_0_5)
         check_rejection(o, s, &v, st);
     arena_reset(&o->scratch);
 }

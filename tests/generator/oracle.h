@@ -2,8 +2,9 @@
 /*
  * Compares a state machine with the model (model.h), entry by entry. A difference prints the reason and aborts.
  *
- * Below the newest cluster version, entries apply as in earlier releases, which the model does not describe. There a rejected command must
- * still change nothing, and the leases must agree with the keys. After an accepted one, the model adopts the state.
+ * Below cluster version 8, entries apply as in earlier releases, which the model does not describe. At version 7 it still judges the
+ * entries that their proposer has checked. For all others, a rejected command must change nothing, and the leases must agree with the keys.
+ * After an accepted one, the model adopts the state.
  */
 #ifndef TESTS_GENERATOR_ORACLE_H
 #define TESTS_GENERATOR_ORACLE_H
@@ -27,8 +28,8 @@ struct oracle {
 
 void oracle_init(struct oracle *o, const struct oracle_limits *limits);
 void oracle_fini(struct oracle *o);
-/* Checks the result of an entry, and advances the model. */
-void oracle_check_entry(struct oracle *o, const struct state *s, const struct command *c, enum status st);
+/* Checks the result of an entry, and advances the model. `was_previewed`: its proposer has checked it against the state before it. */
+void oracle_check_entry(struct oracle *o, const struct state *s, const struct command *c, bool was_previewed, enum status st);
 /* Checks that a request which never reached the log had a reason for that. */
 void oracle_check_refusal(struct oracle *o, const struct state *s, const struct model_command *c, enum status st);
 /* Checks that readers see exactly the model's keys and leases. */

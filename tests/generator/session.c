@@ -39,7 +39,8 @@ struct session {
     struct api *api;
     struct grpc_server *server;
     struct caller caller;
-    raft_index checked; /* the last entry that the oracle has seen */
+    raft_index checked;   /* the last entry that the oracle has seen */
+    raft_index previewed; /* the last entry that this member proposed while it had applied all earlier ones */
     bool traces;
 };
 
@@ -88,12 +89,17 @@ static void on_members(void *arg)
 static void on_logged(void *arg, struct raft_entry *const *entries, size_t count)
 {
     struct session *s = arg;
+    struct command c;
 
     for (size_t i = 0; i < count; i++) {
         if (entries[i]->type != RAFT_ENTRY_CONF && entries[i]->len > s->options.bounds.command_bytes_max)
             oracle_fail("limits: entry %llu has %u bytes", (unsigned long long)entries[i]->index, entries[i]->len);
         replica_append(&s->replica, entries[i]);
     }
+    /* The proposer does not check a plain put, because only the small limits of a session let a request exceed a record. */
+    if (command_parse(entries[0], &c) && c.origin == 1 && c.kind != COMMAND_PUT &&
+        entries[0]->index == mvcc_applied_index(s->member.store) + 1)
+        s->previewed = entries[0]->index;
     if (s->api)
         api_on_logged(s->api, entries, count);
 }
@@ -117,7 +123,7 @@ static void on_apply_step(void *arg, const struct node_apply_step *step)
                 (long long)mvcc_revision(s->member.store), c->kind, who.rollback_rev ? " (rollback)" : "", status_name(step->status),
                 oracle_quote(c->payload));
     s->checked = step->index;
-    oracle_check_entry(&s->oracle, state_of(s), c, step->status);
+    oracle_check_entry(&s->oracle, state_of(s), c, step->index == s->previewed, step->status);
     if (replica_apply(&s->replica, step->index) != step->status)
         oracle_fail("replicas: entry %llu has another result on the second replica", (unsigned long long)step->index);
     if (step->status == ST_OK && state_of(s)->members.level == LEVEL_NOW) {
@@ -140,6 +146,7 @@ static void configure(void *arg, struct node_options *o)
     o->command_memory_bytes = drawn->command_memory_bytes;
     o->store_options.cache_bits = 4;
     o->learners_max = 2;
+    o->strict_reconfig_check = drawn->strict_reconfig_check;
     o->holds_level = true; /* only generated commands raise the cluster version */
     o->tick_ns = TICK_NS;
     o->now_ns = now_ns;
@@ -530,6 +537,7 @@ static struct oracle_limits draw_options(struct session *s)
     o->bounds.command_bytes_max = o->limits.request_bytes_max + COMMAND_EXTRA_BYTES;
     o->limits.txn_ops_max = CHOOSE(s->choices, txn_ops);
     o->slice_keys = CHOOSE(s->choices, slice_keys);
+    o->strict_reconfig_check = choose_chance(s->choices, 50);
     if (has_budgets) {
         o->command_memory_bytes = 1024 * choose_below(s->choices, 3);
         o->index_bytes_max = 8192 * choose_below(s->choices, 4);
