@@ -32,6 +32,12 @@ def test_a_failure_names_the_page_and_the_line(shell, tmp_path, command):
         page.run(shell)
 
 
+def test_a_failure_in_a_list_names_its_block(shell, tmp_path):
+    page = write_page(tmp_path, "# Title\n\n```sh\ntrue &&\nfalse &&\ntrue\n```\n")
+    with pytest.raises(pytest.fail.Exception, match=r"^page\.md:4: failed"):
+        page.run(shell)
+
+
 def test_a_machine_has_its_own_files(mounted, machines):
     assert mounted.run("echo 1 >/mnt/raftfs/x\ntouch /etc/raftd\netcdctl get --print-value-only /x").split() == ["1"]
     assert machines["b"].run("test ! -e /etc/raftd\nls /mnt /var/lib").split() == ["/mnt:", "/var/lib:"]

@@ -465,7 +465,7 @@ def follow_guide(heading, machines):
     for names, script in blocks:
         if names == "admin":
             for line in script.splitlines():
-                source, first, target, second = re.fullmatch(r"ssh (\w) (.*) \| ssh (\w) (.*)", line).groups()
+                source, first, target, second = re.fullmatch(r"ssh (\w) (.*) \| ssh (\w) (.*)", line.removesuffix(" &&")).groups()
                 named[target].run(second, stdin=named[source].run(first))
         else:
             for name in re.split(", | and ", names):

@@ -5,7 +5,8 @@
         output = page("concepts.md").run(mounted)
 
 Every block that is fenced as ```sh runs in page order, in a bash that keeps its variables from block to block. A command that fails ends
-the test, which names the page and the line. Blocks with another fence do not run: ```text is output or the content of a file, and
+the test, which names the page and the line, or the block's first line if its commands are joined with &&. Such a list must end its block,
+because bash ignores its failure elsewhere. Blocks with another fence do not run: ```text is output or the content of a file, and
 ```console is for the few commands that a test cannot run, such as apt. Two comments have a meaning:
 
     # On a, b and c          as the first line: the block runs on these machines (machines.py), on all of them at the same time

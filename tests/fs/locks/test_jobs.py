@@ -104,3 +104,17 @@ def test_a_rolling_restart_stops_if_a_node_dies_during_its_step(nodes, tmp_path)
     os.killpg(dies.pid, signal.SIGKILL)
     dies.communicate()
     assert_stopped(nodes[1])
+
+
+def test_a_job_is_skipped_if_its_last_run_cannot_be_read(tmp_path):
+    (tmp_path / "cat").symlink_to("/bin/false")
+    done = sh(f"PATH={tmp_path}:$PATH {JOBS}/once {tmp_path} report echo ran", check=False)
+    assert (done.returncode, done.stdout) == (1, "")
+
+
+def test_a_turn_is_skipped_if_the_check_misses_an_unfinished_one(tmp_path):
+    """test -e is false for a dangling link, as it is after a failed lookup."""
+    (tmp_path / "turns").mkdir()
+    (tmp_path / "turns" / "upgrade.begun").symlink_to("missing")
+    done = sh(f"{JOBS}/in-turn {tmp_path} upgrade echo ran", check=False)
+    assert done.returncode and not done.stdout

@@ -361,12 +361,11 @@ def test_compacting_changes_to_other_prefixes_ends_no_reader(node, mount_on, pre
 HOOK = r"""
 follow() {
     while read -r rev what path; do
-        echo $((rev - 1)) > "$note"
-        handle "$path"
+        echo $((rev - 1)) > "$note" && handle "$path" || exit
     done
 }
 follow < ".watch/%since/$(cat "$note")/app/%events"
-{ for path in app/*; do handle "$path"; done; follow; } < .watch/app/%events
+{ for path in app/*; do handle "$path" || exit; done; follow; } < .watch/app/%events
 """
 
 
@@ -396,3 +395,14 @@ def test_the_recipe_in_the_manual_misses_nothing(keys, mount, tmp_path, shell):
         keys.put(b"app/down", b"%d" % (i + 1))
         if i == 3:
             keys.compact(keys.put(b"app/other", b"x"))
+
+
+def test_the_recipe_stops_at_a_change_that_it_cannot_handle(keys, mount, tmp_path):
+    before = keys.put(b"app/first", b"0")
+    keys.put(b"app/bad", b"0")
+    keys.put(b"app/later", b"0")
+    wait_until("they are there", lambda: os.path.exists(mount.at("app", "later")))
+    (tmp_path / "note").write_text(f"{before}\n")
+    done = sh(f'note={tmp_path}/note; handle() {{ echo "$1"; false; }}\n{HOOK}', cwd=mount.path, check=False)
+    assert (done.returncode, done.stdout) == (1, "app/bad\n")
+    assert int((tmp_path / "note").read_text()) < keys.revision() - 1

@@ -231,3 +231,12 @@ def test_a_service_is_listed_each_time_it_is_started(shell):
             finally:
                 service.kill()
     wait_until("they are gone", lambda: not os.listdir(shell.mount.at("services")))
+
+
+@pytest.mark.parametrize("failing", ["flock", "cat"])
+def test_the_counter_is_not_written_after_a_failed_step(shell, failing):
+    page = (DOC / "guide" / "leases-and-locks.md").read_text()
+    counter = re.search(r"^\(\n +flock 9.*?(?=^```)", page, re.M | re.S)[0]
+    shell.write("/mnt/raftfs/jobs/runs", "7\n")
+    assert shell.run(f"{failing}() {{ false; }}\n{counter}echo $?") == "1\n"
+    assert shell.read("/mnt/raftfs/jobs/runs") == "7\n"
