@@ -5,6 +5,8 @@ bool dir_identity_differs(const struct dir_identity *d, const struct dir_keys *n
 {
     if (!d->seen.rev || now->rev <= d->seen.rev)
         return false;
+    if (dir_identity_is_weak(d) && now->stamp_rev <= d->seen.rev)
+        return false;
     if (dir_identity_is_weak(d))
         return (now->stamp_rev > d->kept_rev || now->stamp_rev > watch_rev) && !(now->oldest_rev && now->oldest_rev < now->stamp_rev);
     return !(now->marker_rev && now->marker_rev == d->seen.marker_rev) && !(now->stamp_rev && now->stamp_rev == d->seen.stamp_rev);

@@ -205,6 +205,13 @@ static void on_moved(struct op *op, enum status st, struct slice answer)
         rename_on_tree_moved(op, st, answer);
 }
 
+/* Without a marker, only a stamp tells the moved directory from an earlier one of its new name (dir_identity.h). */
+static void stamp_unmarked(struct op *op, const struct tree *from, const struct tree *to)
+{
+    if (from->keys[BELOW]->n_kvs && !to->keys[BELOW]->n_kvs && !find_key(from, buf_slice(&op->end)))
+        attr_put_stamp(&op->request, buf_slice(&rename_of(op)->to_end));
+}
+
 static void send_transaction(struct op *op, const struct tree *from, const struct tree *to)
 {
     buf_clear(&rename_of(op)->created);
@@ -217,6 +224,7 @@ static void send_transaction(struct op *op, const struct tree *from, const struc
         delete_rest(op, from, to);
     } else {
         delete_all(op, from);
+        stamp_unmarked(op, from, to);
     }
     delete_rest(op, to, from);
     if (rename_leaves(op))
