@@ -186,6 +186,7 @@ static void retire(struct fs *fs, struct ino *i, bool follows)
     while ((old = TAILQ_FIRST(&i->retirees)))
         ino_set_heir(t, old, heir);
     ino_set_heir(t, i, heir);
+    heir->create_rev = i->create_rev;
     attr_inherit(heir, i);
     expire_name(fs, ino_key(i), false);
 }

@@ -77,6 +77,15 @@ def test_a_restricted_mount_notices_a_replacement(users, mount_on, tmp_path):  #
     assert_replacement_is_safe(here.at("app", "f"), target, lambda: os.rename(there.linearizable("app", "new"), target))
 
 
+def test_a_file_is_truncated_by_name_while_it_is_read(pair, keys):
+    """The reader keeps the inode, so the name gets a new one for the same file."""
+    keys.put(b"f", b"content")
+    pair[0].wait_idle()
+    with opened(pair[0].at("f"), os.O_RDONLY):
+        os.truncate(pair[0].at("f"), 3)
+    assert keys.get(b"f") == b"con"
+
+
 def test_a_put_overwrites_the_open_file(pair, keys):
     with opened(pair[0].at("f"), REPLACE | os.O_APPEND) as fd:
         os.write(fd, b"first\n")
