@@ -191,7 +191,9 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
     else
         state_absent(fs, i->view, ino_key(i), slice_of(NULL, 0), op->rev);
     /* The kernel looks the name up again. But fstat(2) has none: who has it open hears of what he has. */
-    if ((i->removed && !ino_is_open(i)) || (i->kind == INO_DIR && !kv && !i->view->local && !fs_is_top(fs, i)))
+    if (i->identity.is_replaced)
+        op->resolving.found(op, i); /* this may be the fstat(2) in opendir(3) */
+    else if ((i->removed && !ino_is_open(i)) || (i->kind == INO_DIR && !kv && !i->view->local && !fs_is_top(fs, i)))
         op_fail(op, ESTALE);
     else
         op->resolving.found(op, i);
