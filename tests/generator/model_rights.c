@@ -108,14 +108,14 @@ static bool is_foreign(const struct trial *t, const struct record *r)
     return r && r->lease && r->user.len && !slice_equal(r->user, t->command->user) && is_owner_key(parse_key(r->key, t->arena).kind);
 }
 
-/* The documents do not say whose permissions a malformed lock has. Only a cluster version below 6 can have stored one. */
+/* The documents do not say whose permissions a malformed reserved key has. Only a cluster version below 6 can have stored one. */
 static enum grant right_by_permission(const struct trial *t, enum right right, struct slice key)
 {
     struct parsed_key k = parse_key(key, t->arena);
 
     if (is_permitted(t, t->command->user, right, key))
         return RIGHT_GRANTED;
-    return k.kind == KEY_LOCK && !k.has_shape ? RIGHT_UNCLEAR : RIGHT_DENIED;
+    return k.kind != KEY_ORDINARY && !k.has_shape ? RIGHT_UNCLEAR : RIGHT_DENIED;
 }
 
 enum grant right_to_read(const struct trial *t, struct slice key)
@@ -241,7 +241,12 @@ static bool is_restore(const struct trial *t, struct slice key, const struct par
     if (has_changed_since(t, key, rev) || has_changed_since(t, k->subject, rev))
         return false;
     if (k->kind == KEY_ATTRIBUTES && k->has_shape) {
-        old = has_live_attributes(old_keys, key, t->arena) ? old : NULL;
+        bool is_open = old && bytes_end_with(k->subject, BYTES("/")) && has_link_mode(old->value, t->arena);
+
+        /* No rule says when the attributes of a directory that claims to be a symbolic link become stale. */
+        if (is_open && !written)
+            return true;
+        old = is_open || has_live_attributes(old_keys, key, t->arena) ? old : NULL;
         expected.match = MATCH_ATTRIBUTES;
     }
     return written ? old && model_value_matches(&expected, written->value, t->arena) : !old;

@@ -112,6 +112,7 @@ void evaluate_move(struct trial *t, const Raftfs__MoveRequest *r);
 void evaluate_commit(struct trial *t, const Raftfs__CommitRequest *r);
 /* Checks the value of a pending key. */
 void check_stored_rollback(struct trial *t, struct slice directory, struct slice value);
+bool has_link_mode(struct slice attributes, struct arena *arena);
 /* Returns whether the attributes in `keys` under that key belong to an existing file. */
 bool has_live_attributes(struct records keys, struct slice key, struct arena *arena);
 

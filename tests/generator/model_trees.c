@@ -37,6 +37,11 @@ bool model_value_matches(const struct record *expected, struct slice value, stru
     return expected->match == MATCH_NOTHING || slice_equal(expected->value, value);
 }
 
+bool has_link_mode(struct slice attributes, struct arena *arena)
+{
+    return S_ISLNK(decode_attributes(attributes, arena).mode);
+}
+
 /* Attributes name the create revision of their file. A symbolic link whose key was written later is a plain file again. */
 bool has_live_attributes(struct records keys, struct slice key, struct arena *arena)
 {
@@ -118,6 +123,9 @@ static void check_name(struct trial *t, struct slice name, struct slice other)
         must_reject(t, "a name of a move is invalid or reserved, or lies inside the other");
         return;
     }
+    FOR_EACH_RECORD (r, t->before->keys)
+        if (slice_has_prefix(r->key, bytes_join(t->arena, BYTES("\0attr:"), directory)) && !is_in_tree(t, r->key, name))
+            t->verdict->has_foreign_keys = true;
     keys.from = name;
     /* A permission check cannot tell where the NUL of an attribute range is, so it may need all keys that start like the name. */
     if (nul)

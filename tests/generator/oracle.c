@@ -231,7 +231,7 @@ void oracle_check_refusal(struct oracle *o, const struct state *s, const struct 
     v.may_fail[ST_REQUEST_TOO_LARGE] |= c->payload.len > o->limits.request_bytes_max || v.patched_bytes > o->limits.request_bytes_max;
     v.may_fail[ST_TOO_MANY_OPS] |= v.parts > o->limits.txn_ops_max;
     v.may_fail[ST_NO_SPACE] |= has_space_alarm(&s->members);
-    v.may_fail[ST_MOVE_OVERLAPS] |= s->members.level < LEVEL_0_6 && c->kind == COMMAND_MOVE && bytes_contain(c->payload, BYTES("/\0"));
+    v.may_fail[ST_MOVE_OVERLAPS] |= s->members.level < LEVEL_0_6 && v.has_foreign_keys;
     if (s->members.level >= LEVEL_0_5)
         check_rejection(o, s, &v, st);
     arena_reset(&o->scratch);
