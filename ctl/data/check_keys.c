@@ -86,7 +86,8 @@ static void replay_and_check(const struct storage *s, const struct storage_findi
     struct state state;
     struct error ignored;
 
-    if (replay_log(s, log, log->last, &state, &ignored) == ST_OK && check_records(&c) == ST_OK && c.count > LINES_MAX)
+    if (replay_log(s, log, log->last, &(struct replay_position){0}, &state, &ignored) == ST_OK && check_records(&c) == ST_OK &&
+        c.count > LINES_MAX)
         printf("key       %" PRIu64 " more are not shown\n", c.count - LINES_MAX);
     state_fini(&state);
     buf_fini(&c.text);

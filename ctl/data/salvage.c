@@ -4,6 +4,10 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "common/escape.h"
 #include "common/file.h"
@@ -16,6 +20,14 @@
 
 #define USE_ANOTHER "use the directory of another member"
 
+/* What the child process leaves for its parent, in shared memory. */
+struct child_report {
+    struct replay_position position;
+    enum status status;
+    struct error error;
+    mvcc_rev revision;
+};
+
 struct salvage {
     const char *path;
     raft_index index; /* of the first entry that is left out */
@@ -26,6 +38,7 @@ struct salvage {
     struct digest *sum;
     uint64_t bytes; /* written so far */
     mvcc_rev revision;
+    struct child_report *report;
 };
 
 /* ---- writing ---- */
@@ -129,7 +142,7 @@ static enum status replay_and_write(struct salvage *s, const struct storage *sto
 {
     struct state state;
     struct error why;
-    enum status st = replay_log(storage, log, s->index - 1, &state, &why);
+    enum status st = replay_log(storage, log, s->index - 1, &s->report->position, &state, &why);
 
     if (st == ST_OK)
         st = write_backup(s, &state, ret_error);
@@ -176,13 +189,51 @@ static enum status salvage_as_owner(struct salvage *s, struct error *ret_error)
     return st;
 }
 
+/* ---- the child process ---- */
+
+static enum status explain_crash(const struct salvage *s, int wait_status, struct error *ret_error)
+{
+    const struct replay_position *at = &s->report->position;
+    const char *how = WIFSIGNALED(wait_status) ? strsignal(WTERMSIG(wait_status)) : "Exited";
+
+    if (!at->index)
+        return error_set(ret_error, ST_IO, "%s: raftctl crashed or ran out of memory (%s); add memory, or " USE_ANOTHER, s->path, how);
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "%s: applying entry %" PRIu64 " crashed or ran out of memory (%s); if no member got past this entry, run the command "
+                     "again with --index %" PRIu64 " --term %" PRIu64,
+                     s->path, at->index, how, at->index, at->term);
+}
+
+/* An entry that crashes raftd crashes this program too. The parent survives, to name that entry and to remove the partial file. */
+static enum status salvage_in_child(struct salvage *s, struct error *ret_error)
+{
+    int wait_status = 0;
+    pid_t child = fork();
+
+    if (child < 0)
+        return error_set(ret_error, ST_IO, "cannot start a process: %s", strerror(errno));
+    if (!child) {
+        s->report->status = salvage_as_owner(s, &s->report->error);
+        s->report->revision = s->revision;
+        _exit(0);
+    }
+    while (waitpid(child, &wait_status, 0) < 0 && errno == EINTR)
+        continue;
+    if (wait_status)
+        return explain_crash(s, wait_status, ret_error);
+    if (s->report->status != ST_OK)
+        *ret_error = s->report->error;
+    s->revision = s->report->revision;
+    return s->report->status;
+}
+
 static enum status salvage_to(struct salvage *s, const char *path, struct error *ret_error)
 {
     struct buf shown = {0};
     enum status st = output_file_open(&s->file, path, ret_error);
 
     if (st == ST_OK)
-        st = salvage_as_owner(s, ret_error);
+        st = salvage_in_child(s, ret_error);
     if (st == ST_OK)
         st = output_file_verify_backup(&s->file, ret_error);
     if (st == ST_OK)
@@ -200,5 +251,12 @@ enum status backup_salvage(const char *dir, uint64_t index, uint64_t term, const
     struct salvage s = {.path = dir, .index = index, .term = term};
     enum status st = output_file_validate(path, ret_error);
 
-    return st == ST_OK ? salvage_to(&s, path, ret_error) : st;
+    if (st != ST_OK)
+        return st;
+    s.report = mmap(NULL, sizeof *s.report, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (s.report == MAP_FAILED)
+        return error_set(ret_error, ST_IO, "cannot allocate memory: %s", strerror(errno));
+    st = salvage_to(&s, path, ret_error);
+    munmap(s.report, sizeof *s.report);
+    return st;
 }

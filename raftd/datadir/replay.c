@@ -59,8 +59,8 @@ static enum status apply_command(struct state *state, const struct raft_entry *e
     return ST_OK;
 }
 
-enum status replay_log(const struct storage *s, const struct storage_findings *log, raft_index last, struct state *ret_state,
-                       struct error *ret_error)
+enum status replay_log(const struct storage *s, const struct storage_findings *log, raft_index last,
+                       volatile struct replay_position *position, struct state *ret_state, struct error *ret_error)
 {
     struct arena arena;
     enum status st;
@@ -71,11 +71,14 @@ enum status replay_log(const struct storage *s, const struct storage_findings *l
     for (raft_index index = mvcc_applied_index(s->store) + 1; st == ST_OK && index <= last; index++) {
         const struct raft_entry *e = replay_entry(log, index);
 
+        position->term = e->term;
+        position->index = index;
         if (e->type == RAFT_ENTRY_CONF)
             apply_conf(ret_state, e, &arena);
         else
             st = apply_command(ret_state, e, &arena, ret_error);
     }
+    position->index = 0;
     while (st == ST_OK && mvcc_trim(s->store, UINT_MAX)) /* otherwise an export would include compacted history */
         continue;
     arena_fini(&arena);

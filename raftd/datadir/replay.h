@@ -14,13 +14,20 @@
 /* The lease clock during a replay, and afterwards. It stands still, so no lease loses time. */
 #define REPLAY_CLOCK_NS 0
 
+/* The entry that is being applied. The index is 0 outside of an entry. */
+struct replay_position {
+    raft_index index;
+    raft_term term;
+};
+
 /* Returns the entry with this index, or NULL if the log does not have it. */
 const struct raft_entry *replay_entry(const struct storage_findings *log, raft_index index);
 /*
  * Applies the entries up to `last`, committed or not. The store and the log must be intact, and `last` must not exceed log->last.
  * Call state_fini even after a failure. Fails with ST_CORRUPT, ST_IO, or ST_BAD_ARGUMENT if an entry needs a newer program.
+ * `position` is kept up to date, so that another process can name an entry that has crashed this one.
  */
-enum status replay_log(const struct storage *s, const struct storage_findings *log, raft_index last, struct state *ret_state,
-                       struct error *ret_error) MUST_CHECK;
+enum status replay_log(const struct storage *s, const struct storage_findings *log, raft_index last,
+                       volatile struct replay_position *position, struct state *ret_state, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -106,6 +106,19 @@ def last_index(raftctl, node):
     return int(re.search(r"whole: entries \d+ to (\d+)", run(raftctl, "check", node.data_dir))[1])
 
 
+def test_an_index_after_the_fatal_entry_leaves_no_file_and_names_that_entry(raftd, raftctl, tmp_path, crashing):
+    with servers.Node(raftd, tmp_path) as node:
+        kv.put(node, b"/limit", b"10")
+        node.call(AUTH + "RoleAdd", field(1, "crash-in-raftctl"))
+        kv.put(node, b"/limit", b"11")
+        kv.put(node, b"/limit", b"12")
+        node.kill9()
+    backup, environment = tmp_path / "backup", {**os.environ, **crashing}
+    output = salvage(raftctl, node.data_dir, backup, f"--index={last_index(raftctl, node)}", "--term=1", status=REFUSED, env=environment)
+    advice = output.partition("run the command again with")[2].split()
+    assert "saved at revision 2," in salvage(raftctl, node.data_dir, backup, *advice, env=environment)
+
+
 def write_all_kinds(cluster, node):
     """Writes keys, a delta, a lease, a role, a change of the members, a compaction and a move of several steps."""
     bulk.load(node, ((b"/app/%d" % i, b"%d" % i) for i in range(MOVED_KEYS)))
