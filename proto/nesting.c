@@ -71,8 +71,7 @@ size_t proto_count_parts(const ProtobufCMessageDescriptor *type, struct slice by
 {
     size_t parts = 0;
 
-    (void)walk(type, bytes, NESTING_MAX, &(struct hidden){0}, &parts);
-    return parts;
+    return walk(type, bytes, NESTING_MAX, &(struct hidden){0}, &parts) ? parts : bytes.len / 2;
 }
 
 void proto_hide(const ProtobufCMessageDescriptor *type, uint8_t *bytes, size_t len, const ProtobufCMessageDescriptor *in, unsigned number)

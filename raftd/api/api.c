@@ -6,6 +6,8 @@
 
 #include "common/limits.h"
 #include "common/mem.h"
+#include "proto/auth.pb-c.h"
+#include "proto/election.pb-c.h"
 #include "proto/nesting.h"
 #include "proto/tree.pb-c.h"
 #include "raftd/api/access/authorize.h"
@@ -30,7 +32,8 @@ static const struct api_method rows[] = {
      .flags = METHOD_SERVER_STREAMS | METHOD_READS,
      .on_writable = api_range_stream_on_writable},
     {.path = "/etcdserverpb.KV/Put", .may = api_may_put, .handle = api_kv_put, .flags = METHOD_NAMES_KEY},
-    {.path = "/etcdserverpb.KV/Txn", .may = api_may_txn, .handle = api_kv_txn, .flags = METHOD_READS},
+    {.path = "/etcdserverpb.KV/Txn", .may = api_may_txn, .handle = api_kv_txn, .flags = METHOD_READS,
+     .nested_request = &etcdserverpb__txn_request__descriptor},
     {.path = "/etcdserverpb.KV/DeleteRange", .may = api_may_delete, .handle = api_kv_delete},
     {.path = "/etcdserverpb.KV/Compact", .may = api_may_root, .handle = api_compact, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Watch/Watch",
@@ -41,7 +44,8 @@ static const struct api_method rows[] = {
      .end = api_watch_end,
      .on_cancel = api_watch_on_cancel,
      .on_writable = api_watch_on_writable,
-     .on_half_close = api_watch_on_half_close},
+     .on_half_close = api_watch_on_half_close,
+     .nested_request = &etcdserverpb__watch_request__descriptor},
     {.path = "/etcdserverpb.Cluster/MemberList", .may = api_may_user, .handle = api_member_list,
      .flags = METHOD_PRIORITY | METHOD_RESTRICTED},
     {.path = "/etcdserverpb.Cluster/MemberAdd", .may = api_may_root, .handle = api_member_add, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
@@ -78,7 +82,8 @@ static const struct api_method rows[] = {
     {.path = "/etcdserverpb.Auth/AuthDisable", .may = api_may_root,
      .handle = api_auth_change, .command = COMMAND_AUTH_DISABLE, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Auth/AuthStatus", .may = api_may_anyone, .handle = api_auth_status, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Auth/UserAdd", .may = api_may_root, .handle = api_user_add, .flags = METHOD_PRIORITY | METHOD_SECRET},
+    {.path = "/etcdserverpb.Auth/UserAdd", .may = api_may_root, .handle = api_user_add, .flags = METHOD_PRIORITY | METHOD_SECRET,
+     .nested_request = &etcdserverpb__auth_user_add_request__descriptor},
     {.path = "/etcdserverpb.Auth/UserGet", .may = api_may_read_user, .handle = api_user_get, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/etcdserverpb.Auth/UserList", .may = api_may_root, .handle = api_user_list, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Auth/UserDelete", .may = api_may_root,
@@ -94,14 +99,17 @@ static const struct api_method rows[] = {
     {.path = "/etcdserverpb.Auth/RoleDelete", .may = api_may_root,
      .handle = api_auth_change, .command = COMMAND_ROLE_DELETE, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Auth/RoleGrantPermission", .may = api_may_root,
-     .handle = api_auth_change, .command = COMMAND_ROLE_GRANT_PERMISSION, .flags = METHOD_PRIORITY},
+     .handle = api_auth_change, .command = COMMAND_ROLE_GRANT_PERMISSION, .flags = METHOD_PRIORITY,
+     .nested_request = &etcdserverpb__auth_role_grant_permission_request__descriptor},
     {.path = "/etcdserverpb.Auth/RoleRevokePermission", .may = api_may_root,
      .handle = api_auth_change, .command = COMMAND_ROLE_REVOKE_PERMISSION, .flags = METHOD_PRIORITY},
     {.path = "/v3lockpb.Lock/Lock", .may = api_may_lock, .handle = api_lock, .flags = METHOD_USES_NODE},
     {.path = "/v3lockpb.Lock/Unlock", .may = api_may_user, .handle = api_unlock, .flags = METHOD_USES_NODE},
     {.path = "/v3electionpb.Election/Campaign", .may = api_may_campaign, .handle = api_campaign, .flags = METHOD_USES_NODE},
-    {.path = "/v3electionpb.Election/Proclaim", .may = api_may_user, .handle = api_proclaim, .flags = METHOD_USES_NODE},
-    {.path = "/v3electionpb.Election/Resign", .may = api_may_user, .handle = api_resign, .flags = METHOD_USES_NODE},
+    {.path = "/v3electionpb.Election/Proclaim", .may = api_may_user, .handle = api_proclaim, .flags = METHOD_USES_NODE,
+     .nested_request = &v3electionpb__proclaim_request__descriptor},
+    {.path = "/v3electionpb.Election/Resign", .may = api_may_user, .handle = api_resign, .flags = METHOD_USES_NODE,
+     .nested_request = &v3electionpb__resign_request__descriptor},
     {.path = "/v3electionpb.Election/Leader", .may = api_may_read_leader, .handle = api_leader, .flags = METHOD_READS},
     {.path = "/v3electionpb.Election/Observe",
      .may = api_may_read_leader,
@@ -110,8 +118,10 @@ static const struct api_method rows[] = {
      .on_cancel = api_observe_on_cancel,
      .on_writable = api_observe_on_writable},
     {.path = "/etcdserverpb.Auth/Authenticate", .may = api_may_anyone, .handle = api_authenticate, .flags = METHOD_PRIORITY | METHOD_UNLIMITED}, /* has turns of its own */
-    {.path = "/raftfs.Tree/Move", .may = api_may_move, .handle = api_tree_move, .flags = METHOD_READS},
-    {.path = "/raftfs.Tree/Commit", .may = api_may_commit, .handle = api_tree_commit},
+    {.path = "/raftfs.Tree/Move", .may = api_may_move, .handle = api_tree_move, .flags = METHOD_READS,
+     .nested_request = &raftfs__move_request__descriptor},
+    {.path = "/raftfs.Tree/Commit", .may = api_may_commit, .handle = api_tree_commit,
+     .nested_request = &raftfs__commit_request__descriptor},
     {.path = "/raftfs.Tree/Digests", .may = api_may_range, .handle = api_tree_digests, .flags = METHOD_READS | METHOD_NAMES_KEY},
     {.path = "/grpc.health.v1.Health/Check", .may = api_may_anyone, .handle = api_health_check, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/grpc.health.v1.Health/Watch",
@@ -163,15 +173,11 @@ static void fail_request(struct grpc_call *call, enum status st)
         api_fail(call, st);
 }
 
-/* Decoding takes up to 100 times the size of a request. Only these methods let any user send inner messages in bulk. */
+/* Decoding takes up to 100 times the size of a request. A request without inner messages is counted as one with only unknown fields. */
 static bool has_too_many_parts(const struct api *a, const struct api_method *row, struct slice message)
 {
     size_t max = node_memory_plan(a->node)->decoded_parts;
-    const ProtobufCMessageDescriptor *type = row->handle == api_kv_txn          ? &etcdserverpb__txn_request__descriptor
-                                             : row->handle == api_tree_move     ? &raftfs__move_request__descriptor
-                                             : row->handle == api_tree_commit   ? &raftfs__commit_request__descriptor
-                                             : row->handle == api_watch_message ? &etcdserverpb__watch_request__descriptor
-                                                                                : &etcdserverpb__status_request__descriptor;
+    const ProtobufCMessageDescriptor *type = row->nested_request ? row->nested_request : &etcdserverpb__status_request__descriptor;
 
     return message.len / 2 > max && proto_count_parts(type, message) > max;
 }

@@ -42,6 +42,8 @@ struct api_method {
     api_handler *handle;
     enum command_kind command; /* for api_auth_change: the command that the request is proposed as */
     unsigned flags;
+    /* Required if the request can have inner messages. Their parts are counted before it is decoded (proto/nesting.h). */
+    const ProtobufCMessageDescriptor *nested_request;
     /* Reports a denial as a response on the stream. NULL: the call fails. */
     void (*refuse)(struct api *a, struct grpc_call *call, struct slice message, enum status st);
     /* Ends a stream that has call data, because a later message was rejected. */

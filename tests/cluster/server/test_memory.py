@@ -283,6 +283,14 @@ def test_a_member_whose_keys_exceed_its_memory_sheds_only_large_clients(raftd, t
 
 def test_a_flood_of_unknown_fields_is_not_decoded(node):
     flood = b"\x78\x00" * 40000
-    for method, request in (kv.RANGE, field(1, "k") + flood), (kv.WATCH, field(1, field(1, "k") + flood)):
+    for method, request in [
+        (kv.RANGE, field(1, "k") + flood),
+        (kv.WATCH, field(1, field(1, "k") + flood)),
+        (kv.WATCH, field(1, b"\xff") + flood),  # the decoder lists all fields before it finds the malformed one
+        ("/v3electionpb.Election/Proclaim", field(1, flood)),
+        ("/v3electionpb.Election/Resign", field(1, flood)),
+        ("/etcdserverpb.Auth/UserAdd", field(1, "user") + field(3, flood)),
+        ("/etcdserverpb.Auth/RoleGrantPermission", field(1, "role") + field(2, flood)),
+    ]:
         with pytest.raises(h2c.CallFailed, match="too many operations"):
             node.call(method, request)
