@@ -4,6 +4,7 @@
 #include "common/clock.h"
 #include "common/codec.h"
 #include "proto/attributes.pb-c.h"
+#include "proto/nesting.h"
 #include "proto/pending.h"
 
 static const char key_prefix[] = ATTRIBUTE_KEY_BEGIN;
@@ -197,6 +198,11 @@ static void make_absolute(Raftfs__Time *t, int64_t commit_ns)
 static Raftfs__Attributes *decode(struct slice message, struct arena *arena)
 {
     return raftfs__attributes__unpack(&arena->allocator, message.len, message.data);
+}
+
+bool attributes_have_few_parts(struct slice message)
+{
+    return proto_has_few_parts(&raftfs__attributes__descriptor, message);
 }
 
 bool attributes_moved(const struct attributes_stored *stored, const struct attributes_file *from, const struct attributes_file *to,

@@ -118,7 +118,7 @@ enum status apply_foresee(struct node *n, const struct principal *who, const str
     if (request && checks_readability(n))
         st = command_foresee(&n->state, row, request);
     if (request && st == ST_OK && previews(n, row))
-        st = command_preview(&n->state, row, request, who, &n->arena);
+        st = command_preview(&n->state, row, request, who);
     arena_reset(&n->arena);
     return st;
 }

@@ -97,6 +97,8 @@ static enum status check_old_attributes(const struct publication *p, const struc
         st = read_old(p, w->span.from, true, &old);
     if (st != ST_OK)
         return st;
+    if (p->level >= LEVEL_0_6 && !(attributes_have_few_parts(old.value) && attributes_have_few_parts(w->value)))
+        return ST_NOT_A_RESTORE;
     arena_init(&arena);
     existed = file.mod_rev && old.mod_rev &&
               attributes_moved(&(struct attributes_stored){old.value, old.mod_rev, old.mod_time_ns},

@@ -54,10 +54,9 @@ static enum status foresee_delete(struct mvcc *store, const ProtobufCMessage *re
     return kv_foresee_delete(store, (const Etcdserverpb__DeleteRangeRequest *)request);
 }
 
-static enum status preview_delete(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena)
+static enum status preview_delete(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request)
 {
     (void)h;
-    (void)arena;
     return foresee_delete(store, request);
 }
 
@@ -81,11 +80,10 @@ static enum status foresee_txn(struct mvcc *store, const ProtobufCMessage *reque
     return kv_foresee_txn(store, (const Etcdserverpb__TxnRequest *)request);
 }
 
-static enum status preview_txn(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena)
+static enum status preview_txn(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request)
 {
     struct kv_path path;
 
-    (void)arena;
     return kv_txn_evaluate(store, h, (const Etcdserverpb__TxnRequest *)request, &path);
 }
 
@@ -106,7 +104,7 @@ static enum status apply_move(struct state *s, const struct kv_header *h, const 
 
     if (st == ST_OK)
         st = reserved_check_move(s, bytes_of(&r->to));
-    return st == ST_OK ? kv_apply_move(s->store, h, r, s->input->arena, &s->move, out) : st;
+    return st == ST_OK ? kv_apply_move(s->store, h, r, &s->move, out) : st;
 }
 
 static void move_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -119,9 +117,9 @@ static enum status foresee_move(struct mvcc *store, const ProtobufCMessage *requ
     return kv_foresee_move(store, (const Raftfs__MoveRequest *)request);
 }
 
-static enum status preview_move(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena)
+static enum status preview_move(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request)
 {
-    return kv_preview_move(store, h, (const Raftfs__MoveRequest *)request, arena);
+    return kv_preview_move(store, h, (const Raftfs__MoveRequest *)request);
 }
 
 static void fetch_move(struct kv_prefetch *f, const ProtobufCMessage *request)
@@ -160,9 +158,8 @@ static enum status foresee_commit(struct mvcc *store, const ProtobufCMessage *re
     return kv_foresee_commit(store, (const Raftfs__CommitRequest *)request);
 }
 
-static enum status preview_commit(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena)
+static enum status preview_commit(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request)
 {
-    (void)arena;
     return kv_preview_commit(store, h, (const Raftfs__CommitRequest *)request);
 }
 
@@ -394,7 +391,7 @@ static bool ends_proposal(enum status st)
 }
 
 enum status command_preview(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
-                            const struct principal *who, struct arena *arena)
+                            const struct principal *who)
 {
     struct write_preview preview = {.state = s, .who = who ? who : &(struct principal){0}};
     const struct kv_header h = {.slice_keys = MOVE_SLICE_KEYS,
@@ -404,7 +401,7 @@ enum status command_preview(const struct state *s, const struct command_row *row
                                 .leases = &s->leases,
                                 .write_fn = write_gate_preview,
                                 .write_arg = &preview};
-    enum status st = row->preview_fn(s->store, &h, request, arena);
+    enum status st = row->preview_fn(s->store, &h, request);
 
     chunk_table_fini(&preview.passed_leases);
     return ends_proposal(st) ? st : ST_OK;

@@ -74,7 +74,7 @@ struct command_row {
     /* Fills in the audit record. NULL: the command is not audited. */
     void (*describe_fn)(const ProtobufCMessage *request, struct audit_record *ret_record);
     /* Runs the checks of apply_fn, and changes nothing. NULL: the request is its whole effect. */
-    enum status (*preview_fn)(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request, struct arena *arena);
+    enum status (*preview_fn)(struct mvcc *store, const struct kv_header *h, const ProtobufCMessage *request);
     /* Checks that the records it depends on are readable; fails with ST_CORRUPT or ST_IO. NULL: it depends on none. */
     enum status (*foresee_fn)(struct mvcc *store, const ProtobufCMessage *request);
 };
@@ -101,7 +101,7 @@ enum status command_foresee(struct state *s, const struct command_row *row, cons
  * Fails only by those rules, by a fixed limit of kv_budget.h, or with ST_CORRUPT or ST_IO. The row must have a preview_fn. `who` may be NULL.
  */
 enum status command_preview(const struct state *s, const struct command_row *row, const ProtobufCMessage *request,
-                            const struct principal *who, struct arena *arena) MUST_CHECK;
+                            const struct principal *who) MUST_CHECK;
 
 /* Returns whether the command grows the store. A malformed one counts as growing. */
 bool command_grows(const struct command_row *row, struct arena *arena, struct slice payload);

@@ -13,6 +13,7 @@
 
 #define BATCH_BYTES (1024u * 1024u) /* value bytes per batch */
 #define PRECHECK_KEYS 65536         /* keys checked before proposing; the rest of a larger tree is not read twice */
+#define DECODED_BYTES 512u          /* of a usual attribute message */
 #define TXN_DELETE_PART 8u          /* of DELETE_BYTES_MAX for the transaction of a move, so that both fit into one segment */
 
 static const Etcdserverpb__TxnRequest *txn_of(const Raftfs__MoveRequest *r)
@@ -226,7 +227,6 @@ static struct mvcc_span remaining_span(const struct kv_move *m, const struct tre
 struct put_batch {
     struct mvcc *store;
     const struct kv_header *header;
-    struct arena *arena;
     const struct tree *from, *to;
     unsigned which;
     struct buf key, value;
@@ -250,7 +250,7 @@ static int64_t stamp_revision(const struct mvcc *store, struct slice prefix)
 
 /*
  * Writes the moved value of an attribute key to p->value. Attributes refer to the revisions of their file, so they need an update.
- * Returns false for stale attributes of a deleted file, which are not moved.
+ * Returns false for stale attributes of a deleted file, which are not moved, and after setting p->status.
  */
 static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
 {
@@ -258,12 +258,18 @@ static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
     struct attributes_file from, to = {0};
     struct slice directory, component;
     struct buf owner = {0}, message = {0};
+    struct arena arena; /* for this key alone, because a decoded message can be 60 times as large */
     bool is_kept;
 
     if (!attributes_owner(kv->key, &directory, &component)) {
         buf_append_slice(&p->value, kv->value);
         return true;
     }
+    if (p->header->level >= LEVEL_0_6 && !attributes_have_few_parts(kv->value)) {
+        p->status = ST_MOVE_TOO_LARGE;
+        return false;
+    }
+    arena_init_small(&arena, DECODED_BYTES);
     buf_append_slice(&owner, directory);
     buf_append_slice(&owner, component);
     buf_append_slice(&message, kv->value);
@@ -271,7 +277,8 @@ static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
     is_kept = mvcc_revisions(p->store, buf_slice(&owner), &from.create_rev, &from.mod_rev);
     if (component.len && component.data[component.len - 1] == '/')
         from.mod_rev = stamp_revision(p->store, buf_slice(&owner));
-    is_kept = is_kept && attributes_moved(&kept, &from, &to, p->arena, &p->value);
+    is_kept = is_kept && attributes_moved(&kept, &from, &to, &arena, &p->value);
+    arena_fini(&arena);
     buf_fini(&owner);
     buf_fini(&message);
     return is_kept;
@@ -291,7 +298,7 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
     if (p->which < OWN_ATTRIBUTES)
         buf_append_slice(&p->value, kv->value);
     else if (!move_attributes(p, kv))
-        return true;
+        return p->status == ST_OK;
     w.value = buf_slice(&p->value);
     w.span = (struct mvcc_span){.from = buf_slice(&p->key), .point = true};
     p->status = kv_check_write(p->header, &w);
@@ -308,13 +315,11 @@ static bool stage_moved_key(const struct mvcc_kv *kv, void *arg)
     return p->status == ST_OK;
 }
 
-static enum status stage_puts(struct mvcc *store, const struct kv_header *h, struct arena *arena, struct kv_move *m, unsigned *keys_left,
-                              bool *ret_done)
+static enum status stage_puts(struct mvcc *store, const struct kv_header *h, struct kv_move *m, unsigned *keys_left, bool *ret_done)
 {
     bool is_reverse = m->step >= EXCHANGE_PUTS;
     struct put_batch p = {.store = store,
                           .header = h,
-                          .arena = arena,
                           .from = is_reverse ? &m->to : &m->from,
                           .to = is_reverse ? &m->from : &m->to,
                           .which = m->step % SPANS,
@@ -355,8 +360,7 @@ static bool stage_deletes(struct mvcc *store, struct kv_move *m, unsigned *keys_
     return is_done;
 }
 
-static enum status run_batch(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
-                             struct kv_move *m)
+static enum status run_batch(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move *m)
 {
     unsigned keys_left = h->slice_keys;
     enum status st = ST_OK;
@@ -368,7 +372,7 @@ static enum status run_batch(struct mvcc *store, const struct kv_header *h, cons
         else if (m->step == APPLY_STAGED)
             is_done = h->is_preview || mvcc_make(store, &keys_left);
         else if (m->step < EXCHANGE_PUTS || r->exchange)
-            st = stage_puts(store, h, arena, m, &keys_left, &is_done);
+            st = stage_puts(store, h, m, &keys_left, &is_done);
         m->step += is_done;
         if (m->step < PUTS && mvcc_staged_bytes(store) > MOVE_BYTES_MAX)
             st = ST_MOVE_TOO_LARGE;
@@ -447,19 +451,19 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     return ST_OK;
 }
 
-enum status kv_preview_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena)
+enum status kv_preview_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r)
 {
     struct kv_move *m = mem_zero(sizeof *m);
     enum status st = begin(store, h, r, m);
 
     for (unsigned i = 0; st == ST_OK && m->step < DONE && i < KV_PREVIEW_BATCHES; i++)
-        st = run_batch(store, h, r, arena, m);
+        st = run_batch(store, h, r, m);
     kv_move_free(m);
     return st;
 }
 
-enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
-                          struct kv_move **move, struct buf *out)
+enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move **move,
+                          struct buf *out)
 {
     struct kv_move *m = *move;
     enum status st = ST_OK;
@@ -469,7 +473,7 @@ enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const R
         st = begin(store, h, r, m);
     }
     if (st == ST_OK)
-        st = run_batch(store, h, r, arena, m);
+        st = run_batch(store, h, r, m);
     if (st == ST_OK && m->step < DONE)
         return ST_OK;
     if (st == ST_OK)

@@ -24,17 +24,18 @@ enum status kv_check_move(const Raftfs__MoveRequest *r, const struct kv_limits *
 void kv_move_spans(const Raftfs__MoveRequest *r, kv_span_fn fn, void *arg);
 enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r) MUST_CHECK;
 /* Runs the checks of the first KV_PREVIEW_BATCHES batches. h->is_preview must be set. Fails like kv_apply_move. */
-enum status kv_preview_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena) MUST_CHECK;
+enum status kv_preview_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r) MUST_CHECK;
 /* Collects the reads to prefetch (kv_prefetch.h). */
 void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r);
 
 /*
  * Applies one batch. *move must be NULL on the first call, and is NULL again after completion or failure. Otherwise call again with
  * the same request, after mvcc_rest. Fails like kv_apply_txn, or with ST_MOVE_TOO_LARGE beyond MOVE_KEYS_MAX, MOVE_BYTES_MAX,
- * RECORD_BYTES_MAX or the memory of its budget (kv_budget.h), or below cluster version 8 with ST_MOVE_OVERLAPS. A failure changes nothing.
+ * RECORD_BYTES_MAX, PROTO_PARTS_MAX in one attribute key, or the memory of its budget (kv_budget.h). Below cluster version 8, it can
+ * also fail with ST_MOVE_OVERLAPS. A failure changes nothing.
  */
-enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct arena *arena,
-                          struct kv_move **move, struct buf *out) MUST_CHECK;
+enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move **move,
+                          struct buf *out) MUST_CHECK;
 void kv_move_free(struct kv_move *m); /* accepts NULL */
 
 #endif

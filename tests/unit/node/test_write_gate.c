@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The write gate through a whole member. At cluster version 8 the apply rejects a command, and at version 7 its proposer does. */
 #include "proto/attributes.h"
+#include "proto/nesting.h"
 #include "proto/pending.h"
 #include "proto/staging.h"
 #include "proto/wire.h"
@@ -207,6 +208,32 @@ static void a_patch_does_not_meet_a_value_that_its_command_replaced(void **state
     close_node();
 }
 
+/* Returns attributes with so many empty extended attributes. */
+static struct buf attributes_of_parts(unsigned count)
+{
+    struct buf b = {0};
+
+    while (count--)
+        buf_append(&b, "\x42", 2);
+    return b;
+}
+
+static void a_move_does_not_decode_attributes_of_too_many_parts(void **state)
+{
+    struct buf value = attributes_of_parts(PROTO_PARTS_MAX + 1);
+
+    begin(state);
+    node->state.record_bytes_max = RECORD_BYTES_MAX;
+    assert_int_equal(put("root", TEXT("/a/f"), TEXT(""), 0), ST_OK);
+    assert_int_equal(put("root", TEXT("\0attr:/a/\0f"), buf_slice(&value), 0), ST_OK);
+    assert_int_equal(move("root", TEXT("/a"), TEXT("/b")), ST_MOVE_TOO_LARGE);
+    buf_consume(&value, 2);
+    assert_int_equal(put("root", TEXT("\0attr:/a/\0f"), buf_slice(&value), 0), ST_OK);
+    assert_int_equal(move("root", TEXT("/a"), TEXT("/b")), ST_OK);
+    buf_fini(&value);
+    close_node();
+}
+
 /* ---- reserved keys and leases ---- */
 
 static void a_move_keeps_the_attributes_of_the_name_without_the_nul(void **state)
@@ -330,6 +357,23 @@ static void a_removed_user_does_not_restore_the_mode_of_a_rewritten_file(void **
     close_node();
 }
 
+/* The old attributes are older than their file, so deleting their key would count as restoring. */
+static void a_rollback_does_not_decode_attributes_of_too_many_parts(void **state)
+{
+    struct buf rollback = {0}, value = attributes_of_parts(PROTO_PARTS_MAX + 1);
+
+    begin(state);
+    node->state.record_bytes_max = RECORD_BYTES_MAX;
+    assert_int_equal(put("root", TEXT("\0attr:/app/\0f"), buf_slice(&value), 0), ST_OK);
+    assert_int_equal(put("root", TEXT("/app/f"), TEXT(""), 0), ST_OK);
+    add_op(&rollback, OP_DELETE, TEXT("\0attr:/app/\0f"), TEXT(""));
+    publish(&rollback);
+    remove_alice_and_wait();
+    assert_true(exists(TEXT("\0attr:/app/\0f")));
+    buf_fini(&value);
+    close_node();
+}
+
 static void a_rollback_beyond_the_size_of_a_command_is_dropped(void **state)
 {
     struct buf directory = {0}, key = {0};
@@ -361,12 +405,14 @@ int main(void)
         AT_BOTH_VERSIONS(a_patch_cannot_grow_a_record_beyond_the_limit),
         AT_BOTH_VERSIONS(an_oversized_record_can_be_shortened_or_deleted),
         AT_BOTH_VERSIONS(a_patch_does_not_meet_a_value_that_its_command_replaced),
+        AT_BOTH_VERSIONS(a_move_does_not_decode_attributes_of_too_many_parts),
         AT_BOTH_VERSIONS(a_move_keeps_the_attributes_of_the_name_without_the_nul),
         AT_BOTH_VERSIONS(a_move_needs_the_right_to_the_lease_of_each_key),
         AT_BOTH_VERSIONS(a_moved_key_on_the_lease_of_a_lock_keeps_its_value),
         AT_BOTH_VERSIONS(a_removed_user_does_not_revive_a_deleted_key),
         AT_BOTH_VERSIONS(a_removed_user_does_not_revive_a_deleted_key_from_a_chunk),
         AT_BOTH_VERSIONS(a_removed_user_does_not_restore_the_mode_of_a_rewritten_file),
+        AT_BOTH_VERSIONS(a_rollback_does_not_decode_attributes_of_too_many_parts),
         AT_BOTH_VERSIONS(a_rollback_beyond_the_size_of_a_command_is_dropped),
     };
 

@@ -124,14 +124,14 @@ static enum status move_by(struct mvcc *store, const Raftfs__MoveRequest *r, res
 
     begin(store);
     buf_clear(&out);
-    st = kv_apply_move(store, &header, r, &arena, &m, &out);
+    st = kv_apply_move(store, &header, r, &m, &out);
     for (rests = 0; m; rests++) {
         mvcc_rest(store);
         if (at_rest)
             at_rest(store);
         mvcc_resume(store);
         buf_clear(&out);
-        st = kv_apply_move(store, &header, r, &arena, &m, &out);
+        st = kv_apply_move(store, &header, r, &m, &out);
     }
     mvcc_end(store);
     arena_reset(&arena);
@@ -282,7 +282,7 @@ static void interrupted_replica_converges(void **state)
         struct kv_move *m = NULL;
         begin(other);
         for (unsigned i = 0; i < stop; i++) {
-            assert_int_equal(kv_apply_move(other, &header, &r, &arena, &m, NULL), ST_OK);
+            assert_int_equal(kv_apply_move(other, &header, &r, &m, NULL), ST_OK);
             assert_non_null(m);
             mvcc_rest(other);
             if (i + 1 < stop)
@@ -342,7 +342,7 @@ static void unreadable_tree_is_not_moved(void **state)
     before = mvcc_revision(s);
     begin(s);
     for (bool more = true; more; more = m) {
-        st = kv_apply_move(s, &header, &r, &arena, &m, &out);
+        st = kv_apply_move(s, &header, &r, &m, &out);
         if (m) {
             mvcc_rest(s);
             mvcc_resume(s);
