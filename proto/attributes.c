@@ -202,7 +202,7 @@ static Raftfs__Attributes *decode(struct slice message, struct arena *arena)
 
 bool attributes_have_few_parts(struct slice message)
 {
-    return proto_has_few_parts(&raftfs__attributes__descriptor, message);
+    return proto_has_few_fields(&raftfs__attributes__descriptor, message);
 }
 
 bool attributes_moved(const struct attributes_stored *stored, const struct attributes_file *from, const struct attributes_file *to,

@@ -85,7 +85,7 @@ struct attributes_stored {
     struct slice message;
     int64_t rev, time_ns; /* revision and time of the write; 0: unknown */
 };
-/* Returns whether decoding a stored message takes bounded memory (proto_has_few_parts). Any writer of a file can store any bytes. */
+/* Returns whether decoding a stored message takes bounded memory (proto_has_few_fields). Any writer of a file can store any bytes. */
 bool attributes_have_few_parts(struct slice message);
 /* Rewrites the attributes for a file that moves to another key. Returns false if they do not belong to `from`. */
 bool attributes_moved(const struct attributes_stored *stored, const struct attributes_file *from, const struct attributes_file *to,

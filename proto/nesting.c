@@ -12,9 +12,14 @@ struct hidden {
     unsigned number; /* and all behind it: the odd one after each is no field, and takes as many bytes */
 };
 
-static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most, const struct hidden *hidden, size_t *parts)
+struct tally {
+    size_t parts, repeats;
+};
+
+static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most, const struct hidden *hidden, struct tally *t)
 {
     struct reader r = reader_of(bytes);
+    size_t plain_fields = 0;
 
     if (!most)
         return false;
@@ -28,7 +33,10 @@ static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, uns
             tag |= 1u << 3;
         }
         field = protobuf_c_message_descriptor_get_field(type, (unsigned)(uint32_t)(tag >> 3));
-        *parts += !field || field->type == PROTOBUF_C_TYPE_MESSAGE;
+        if (!field || field->type == PROTOBUF_C_TYPE_MESSAGE)
+            t->parts++;
+        else if (++plain_fields > type->n_fields)
+            t->repeats++;
         switch (tag & 7) {
         case TYPE_VARINT:
             read_varint(&r);
@@ -49,7 +57,7 @@ static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, uns
         if (len > reader_left(&r))
             return false;
         inside = read_slice(&r, (size_t)len);
-        if (field && field->type == PROTOBUF_C_TYPE_MESSAGE && !walk(field->descriptor, inside, most - 1, hidden, parts))
+        if (field && field->type == PROTOBUF_C_TYPE_MESSAGE && !walk(field->descriptor, inside, most - 1, hidden, t))
             return false;
     }
     return !r.bad;
@@ -57,24 +65,30 @@ static bool walk(const ProtobufCMessageDescriptor *type, struct slice bytes, uns
 
 bool proto_nests_within(const ProtobufCMessageDescriptor *type, struct slice bytes, unsigned most)
 {
-    return walk(type, bytes, most, &(struct hidden){0}, &(size_t){0});
+    return walk(type, bytes, most, &(struct hidden){0}, &(struct tally){0});
 }
 
 bool proto_has_few_parts(const ProtobufCMessageDescriptor *type, struct slice bytes)
 {
-    size_t parts = 0;
+    struct tally t = {0};
 
-    return bytes.len / 2 <= PROTO_PARTS_MAX || (walk(type, bytes, NESTING_MAX, &(struct hidden){0}, &parts) && parts <= PROTO_PARTS_MAX);
+    return bytes.len / 2 <= PROTO_PARTS_MAX || (walk(type, bytes, NESTING_MAX, &(struct hidden){0}, &t) && t.parts <= PROTO_PARTS_MAX);
 }
 
 size_t proto_count_parts(const ProtobufCMessageDescriptor *type, struct slice bytes)
 {
-    size_t parts = 0;
+    struct tally t = {0};
 
-    return walk(type, bytes, NESTING_MAX, &(struct hidden){0}, &parts) ? parts : bytes.len / 2;
+    return walk(type, bytes, NESTING_MAX, &(struct hidden){0}, &t) ? t.parts + t.repeats : bytes.len / 2;
+}
+
+bool proto_has_few_fields(const ProtobufCMessageDescriptor *type, struct slice bytes)
+{
+    return bytes.len / 2 <= PROTO_PARTS_MAX || proto_count_parts(type, bytes) <= PROTO_PARTS_MAX;
 }
 
 void proto_hide(const ProtobufCMessageDescriptor *type, uint8_t *bytes, size_t len, const ProtobufCMessageDescriptor *in, unsigned number)
 {
-    (void)walk(type, slice_of(bytes, len), NESTING_MAX, &(struct hidden){in, number}, &(size_t){0}); /* what it does not reach is refused */
+    (void)walk(type, slice_of(bytes, len), NESTING_MAX, &(struct hidden){in, number},
+               &(struct tally){0}); /* what it does not reach is refused */
 }

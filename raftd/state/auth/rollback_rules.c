@@ -33,6 +33,8 @@ bool rollback_parse(const struct state *s, struct slice directory, struct slice 
 
     if (s->members.level >= LEVEL_0_4 && !proto_has_few_parts(&etcdserverpb__txn_request__descriptor, value))
         return false;
+    if (s->members.level >= LEVEL_0_6 && !proto_has_few_fields(&etcdserverpb__txn_request__descriptor, value))
+        return false;
     r.chunks = s->members.level >= LEVEL_0_3 ? staging_parse_rollback(value, arena) : NULL;
     r.txn = r.chunks ? NULL : kv_unpack_txn(arena, value);
     if (r.txn)

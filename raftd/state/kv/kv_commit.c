@@ -386,6 +386,8 @@ static enum status decode_chunk(struct batch *b, struct slice value)
 
     if (b->header->level >= LEVEL_0_4 && !proto_has_few_parts(&raftfs__chunk__descriptor, value))
         return ST_TOO_MANY_OPS;
+    if (b->header->level >= LEVEL_0_6 && !proto_has_few_fields(&raftfs__chunk__descriptor, value))
+        return ST_TOO_MANY_OPS;
     arena_reset(&c->arena);
     buf_clear(&c->bytes);
     buf_append_slice(&c->bytes, value);

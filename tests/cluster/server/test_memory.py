@@ -287,6 +287,7 @@ def test_a_flood_of_unknown_fields_is_not_decoded(node):
         (kv.RANGE, field(1, "k") + flood),
         (kv.WATCH, field(1, field(1, "k") + flood)),
         (kv.WATCH, field(1, b"\xff") + flood),  # the decoder lists all fields before it finds the malformed one
+        (kv.TXN, field(2, field(2, field(1, "k") + b"\x18\x00" * 40000))),  # a known field, repeated
         ("/v3electionpb.Election/Proclaim", field(1, flood)),
         ("/v3electionpb.Election/Resign", field(1, flood)),
         ("/etcdserverpb.Auth/UserAdd", field(1, "user") + field(3, flood)),

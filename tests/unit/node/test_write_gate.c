@@ -374,6 +374,45 @@ static void a_rollback_does_not_decode_attributes_of_too_many_parts(void **state
     close_node();
 }
 
+/* Returns a transaction with one compare, or a chunk with one step, in which a known field repeats. */
+static struct buf message_with_repeats(bool is_chunk)
+{
+    struct buf b = {0};
+    size_t opened = wire_open(&b, 1);
+
+    if (!is_chunk)
+        wire_text(&b, 3, "/app/f");
+    for (unsigned i = 0; i < PROTO_PARTS_MAX + 100; i++)
+        buf_append(&b, is_chunk ? "\x20" : "\x08", 2);
+    wire_close(&b, opened);
+    return b;
+}
+
+static void a_stored_request_cannot_repeat_a_field_without_limit(void **state)
+{
+    bool is_old = *(const uint8_t *)*state < LEVEL_0_6;
+    struct buf rollback = message_with_repeats(false), chunk = message_with_repeats(true), key = {0}, commit = {0};
+    size_t chunks;
+
+    begin(state);
+    node->state.record_bytes_max = RECORD_BYTES_MAX;
+    pending_key(TEXT("/app/"), SECONDS, &key);
+    assert_int_equal(put("root", buf_slice(&key), buf_slice(&rollback), 0), is_old ? ST_OK : ST_RESERVED_KEY);
+    grant("root");
+    staging_key(TEXT("/app/"), LEASE, 0, &key);
+    assert_int_equal(put("root", buf_slice(&key), buf_slice(&chunk), LEASE), ST_OK);
+    wire_text(&commit, 1, "/app/");
+    chunks = wire_open(&commit, 2);
+    wire_int(&commit, 1, LEASE);
+    wire_uint(&commit, 3, 1);
+    wire_close(&commit, chunks);
+    assert_int_equal(run("root", COMMAND_COMMIT, &commit), is_old ? ST_OK : ST_TOO_MANY_OPS);
+    buf_fini(&rollback);
+    buf_fini(&chunk);
+    buf_fini(&key);
+    close_node();
+}
+
 static void a_rollback_beyond_the_size_of_a_command_is_dropped(void **state)
 {
     struct buf directory = {0}, key = {0};
@@ -413,6 +452,7 @@ int main(void)
         AT_BOTH_VERSIONS(a_removed_user_does_not_revive_a_deleted_key_from_a_chunk),
         AT_BOTH_VERSIONS(a_removed_user_does_not_restore_the_mode_of_a_rewritten_file),
         AT_BOTH_VERSIONS(a_rollback_does_not_decode_attributes_of_too_many_parts),
+        AT_BOTH_VERSIONS(a_stored_request_cannot_repeat_a_field_without_limit),
         AT_BOTH_VERSIONS(a_rollback_beyond_the_size_of_a_command_is_dropped),
     };
 
