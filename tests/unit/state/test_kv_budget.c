@@ -175,7 +175,7 @@ static void the_preview_of_a_move_reads_only_the_start_of_its_tree(void **state)
     move.from = field_of_slice(slice_of_text("a"));
     move.to = field_of_slice(slice_of_text("b"));
     header = (struct kv_header){.slice_keys = 1, .level = LEVEL_NOW, .is_preview = true, .write_fn = count_put, .write_arg = &count};
-    assert_int_equal(command_row_of(COMMAND_MOVE)->preview_fn(store, &header, &move.base, NULL), ST_OK);
+    assert_int_equal(command_row_of(COMMAND_MOVE)->preview_fn(store, &header, &move.base), ST_OK);
     assert_in_range(count, 1, KV_PREVIEW_BATCHES);
 }
 
