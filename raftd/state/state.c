@@ -199,6 +199,7 @@ enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t n
 
     arena_init(&r.arena);
     mvcc_get_checkpoint(store, &checkpoint);
+    l->loaded_index = checkpoint.applied_index;
     st = mvcc_read_pieces(store, take_piece, &r, ret_error);
     if (st == ST_OK && leases_finish_restore(l, checkpoint.state, checkpoint.applied_term) != ST_OK)
         st = error_set(ret_error, ST_CORRUPT, "store: found fewer leases than the newest segment records");

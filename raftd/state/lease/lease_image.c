@@ -134,7 +134,8 @@ static enum status restore_lease(struct leases *l, const Raftfs__State__Lease *r
                           .user = row->user,
                           .renewed = row->renewed,
                           .ends_ns = lease_expiry_from_remaining(now_ns, row->left_ms),
-                          .is_checkpointed = row->is_told};
+                          .is_checkpointed = row->is_told,
+                          .is_restored = l->loaded_index && row->renewed > l->loaded_index};
 
     return row->id && row->ttl > 0 ? leases_add(l, &lease, now_ns) : ST_CORRUPT;
 }

@@ -234,7 +234,7 @@ bool leases_renew(struct leases *l, int64_t id, raft_index index, int64_t now_ns
         set_due(l, lease, lease->ends_ns);
     if (!lease->checkpoint_ns)
         schedule_checkpoint(l, lease, now_ns);
-    lease->is_ending = lease->is_checkpointed = false;
+    lease->is_ending = lease->is_checkpointed = lease->is_restored = false;
     return true;
 }
 
@@ -259,7 +259,7 @@ bool leases_set_ttl(struct leases *l, int64_t id, int64_t ttl_s, raft_index inde
     lease->ttl_s = ttl_s;
     lease->renewed = index;
     lease->ends_ns = expiry_after(now_ns, ttl_s);
-    lease->is_ending = lease->is_checkpointed = false;
+    lease->is_ending = lease->is_checkpointed = lease->is_restored = false;
     set_due(l, lease, lease->ends_ns); /* the new expiry may be earlier */
     schedule_checkpoint(l, lease, now_ns);
     return true;
@@ -418,9 +418,15 @@ void leases_on_term(struct leases *l, raft_term term, raft_index index, int64_t 
     l->terms[l->term_count++] = (struct lease_term){.index = index, .since_ns = now_ns};
 }
 
+/* A leader before 0.6.0 renews a restored lease in memory in every term. */
+static bool may_be_renewed_in_memory(const struct leases *l, const struct lease *lease)
+{
+    return !lease->is_checkpointed && (lease->is_restored || !l->term_count || lease->renewed >= l->terms[l->term_count - 1].index);
+}
+
 bool lease_can_renew_in_memory(const struct leases *l, const struct lease *lease)
 {
-    return !lease->is_checkpointed && (!l->term_count || lease->renewed >= l->terms[l->term_count - 1].index);
+    return !lease->is_restored && may_be_renewed_in_memory(l, lease);
 }
 
 int64_t lease_end(const struct leases *l, const struct lease *lease)
@@ -430,6 +436,8 @@ int64_t lease_end(const struct leases *l, const struct lease *lease)
 
     while (i && l->terms[i - 1].index > lease->renewed)
         i--;
+    if (lease->is_restored && l->term_count)
+        i = l->term_count - 1; /* each leader extends it, until a renewal is logged */
     if (lease->is_checkpointed || i == l->term_count || PLANTED(lease_time_not_given_anew) || l->terms[i].since_ns == LEASE_TERM_RESTORED)
         return lease->ends_ns;
     end_ns = expiry_after(l->terms[i].since_ns, lease->ttl_s);
@@ -453,7 +461,7 @@ const struct lease *leases_next_expired(struct leases *l, bool is_leader, int64_
         if (!chunk_table_next(&l->dues, &first, &row, NULL) || (int64_t)get_be64(row.data) > now_ns)
             return NULL;
         lease = edit(l, (int64_t)get_be64(row.data + ID_BYTES));
-        end_ns = !is_leader && lease_can_renew_in_memory(l, lease) ? expiry_after(now_ns, lease->ttl_s) : lease_end(l, lease);
+        end_ns = !is_leader && may_be_renewed_in_memory(l, lease) ? expiry_after(now_ns, lease->ttl_s) : lease_end(l, lease);
         if (end_ns <= now_ns)
             return lease;
         set_due(l, lease, end_ns);

@@ -49,6 +49,7 @@ struct lease {
     uint32_t key_count;
     bool is_ending;       /* this member proposed an expiry or checkpoint, and no checkpoint or renewal was applied since */
     bool is_checkpointed; /* a checkpoint was applied since the last logged renewal */
+    bool is_restored;     /* `renewed` is an entry of the cluster that was backed up, so it says nothing about the terms of this one */
 };
 
 /* The start of a term: its first entry, and the local time at which that was applied. */
@@ -72,6 +73,7 @@ struct leases {
     raft_term term;                 /* of the last applied entry */
     struct lease_term terms[LEASE_TERMS_MAX];
     unsigned term_count;
+    raft_index loaded_index; /* the entry up to which the table is being loaded from a checkpoint; 0 if unknown */
 };
 
 void leases_init(struct leases *l, uint64_t secret);

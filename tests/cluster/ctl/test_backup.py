@@ -16,6 +16,7 @@ import servers
 from storage.test_compaction import compact
 
 KEYS = {b"app/%d" % i: b"%d" % i * 500 for i in range(300)}
+LEASE = "/etcdserverpb.Lease/Lease"
 PATIENT = f"--command-timeout={servers.PATIENCE_SECONDS}s"
 
 
@@ -73,6 +74,28 @@ def test_a_restored_cluster_has_the_keys_leases_and_users(raftd, raftctl, backup
         assert "root" in run(*ctl, "user", "list")
         run(*ctl, "lease", "revoke", granted)
         assert not run(*ctl, "get", "leased")
+
+
+def test_a_restored_lease_lasts_its_ttl_after_a_keep_alive_and_a_leader_change(raftd, raftctl, tmp_path, clock):
+    """The lease was granted at a higher log index than the new cluster reaches."""
+    lease, ttl = 7, 1000
+    with servers.Node(raftd, tmp_path, "old") as old, old.channel() as channel:
+        for _ in range(100):
+            kv.put(channel, b"k", b"")
+        channel.call(LEASE + "Grant", h2c.field(1, ttl) + h2c.field(2, lease))
+        run(raftctl, "--endpoints", old.client_url, "snapshot", "save", tmp_path / "saved")
+    with servers.Cluster(raftd, 3, tmp_path, clock=clock) as cluster:
+        cluster.stop()
+        for node in cluster:
+            node.wipe()
+            run(raftctl, "snapshot", "restore", tmp_path / "saved", *node.command()[1:])
+        cluster.start()
+        clock.advance(ttl / 2)
+        with cluster.leader().channel() as channel:
+            channel.open(LEASE + "KeepAlive", h2c.field(1, lease))
+            assert channel.message()[3] == [ttl]
+        cluster.leader().stop()
+        assert h2c.parse(cluster.leader().call(LEASE + "TimeToLive", h2c.field(1, lease)))[3][0] > ttl * 0.75
 
 
 def watch_from(node, revision):
