@@ -322,8 +322,11 @@ void grpc_server_go_on(struct grpc_server *s, uint64_t number)
 void grpc_server_resume(struct grpc_server *s)
 {
     struct grpc_call *call;
+    size_t left = 0;
 
-    while ((call = TAILQ_FIRST(&s->paused))) {
+    TAILQ_FOREACH (call, &s->paused, also_link)
+        left++;
+    while (left-- && (call = TAILQ_FIRST(&s->paused))) {
         call_also(call, NULL);
         if (call->method->client_streams) {
             /* The pause does not count against the time that the client has for an incomplete message. */

@@ -207,7 +207,7 @@ void grpc_server_go_on(struct grpc_server *s, uint64_t number);
  */
 bool grpc_call_pause(struct grpc_call *call) MUST_CHECK;
 bool grpc_call_is_paused(const struct grpc_call *call);
-/* Delivers the messages of all paused calls again, oldest first. The handler must not pause a call until this returns. */
+/* Delivers the messages of all paused calls again, oldest first. The handler may pause them again. */
 void grpc_server_resume(struct grpc_server *s);
 /*
  * From within on_message of a method whose client streams: the message counts as not delivered, and is delivered again a little later.

@@ -52,7 +52,7 @@ static const struct api_method rows[] = {
     {.path = "/etcdserverpb.Cluster/MemberRemove", .may = api_may_root, .handle = api_member_remove, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/etcdserverpb.Cluster/MemberUpdate", .may = api_may_root, .handle = api_member_update, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/etcdserverpb.Cluster/MemberPromote", .may = api_may_root, .handle = api_member_promote, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
-    {.path = "/etcdserverpb.Maintenance/Status", .may = api_may_user, .handle = api_status, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/etcdserverpb.Maintenance/Status", .may = api_may_user, .handle = api_status, .flags = METHOD_WITHOUT_STATE | METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/etcdserverpb.Maintenance/Alarm", .may = api_may_alarm, .handle = api_alarm, .flags = METHOD_PRIORITY},
     {.path = "/etcdserverpb.Maintenance/Hash", .may = api_may_root, .handle = api_hash},
     {.path = "/etcdserverpb.Maintenance/HashKV", .may = api_may_root, .handle = api_hash_kv},
@@ -123,11 +123,11 @@ static const struct api_method rows[] = {
     {.path = "/raftfs.Tree/Commit", .may = api_may_commit, .handle = api_tree_commit,
      .nested_request = &raftfs__commit_request__descriptor},
     {.path = "/raftfs.Tree/Digests", .may = api_may_range, .handle = api_tree_digests, .flags = METHOD_READS | METHOD_NAMES_KEY},
-    {.path = "/grpc.health.v1.Health/Check", .may = api_may_anyone, .handle = api_health_check, .flags = METHOD_PRIORITY | METHOD_UNLIMITED},
+    {.path = "/grpc.health.v1.Health/Check", .may = api_may_anyone, .handle = api_health_check, .flags = METHOD_WITHOUT_STATE | METHOD_PRIORITY | METHOD_UNLIMITED},
     {.path = "/grpc.health.v1.Health/Watch",
      .may = api_may_anyone,
      .handle = api_health_watch,
-     .flags = METHOD_STREAMS | METHOD_PRIORITY | METHOD_UNLIMITED,
+     .flags = METHOD_WITHOUT_STATE | METHOD_STREAMS | METHOD_PRIORITY | METHOD_UNLIMITED,
      .on_cancel = api_health_on_cancel},
     {.path = "/raftfs.Cluster/Report", .may = api_may_report, .handle = api_report, .flags = METHOD_ON_LEARNERS | METHOD_PRIORITY | METHOD_SECRET},
     {.path = "/raftfs.Certificates/Request", .may = api_may_anyone,
@@ -142,13 +142,16 @@ static const struct api_method rows[] = {
 /* What the client's metadata asks for: etcd's interceptor. */
 static enum status admit(struct api *a, const struct api_method *row, struct grpc_call *call)
 {
+    enum status st;
+
     if (!(row->flags & METHOD_ON_LEARNERS) && node_is_plain_learner(a->node))
         return ST_NOT_FOR_LEARNER;
     if (api_refuses_read(a, call)) /* a watch may go on elsewhere */
         return row->flags & METHOD_STREAMS ? ST_DAMAGED_HERE : ST_CORRUPT_CLUSTER;
     if (!slice_is_utf8(grpc_call_metadata(call, "client-api-version")))
         return ST_BAD_CLIENT_VERSION;
-    return require_leader_admit(a, call);
+    st = require_leader_admit(a, call);
+    return st == ST_OK && !grpc_call_is_paused(call) ? catch_up_gate_admit(a, call) : st;
 }
 
 /* Says what its client may not. True: it was said, or is looked at again behind a read point, for this member may not know yet what he may. */
@@ -311,6 +314,7 @@ struct api *api_new(struct loop *l, struct node *n)
     api_watch_init(a);
     wait_queues_init(a);
     require_leader_init(a);
+    catch_up_gate_init(a);
     return a;
 }
 
@@ -344,6 +348,7 @@ void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t coun
 void api_on_applied(struct api *a)
 {
     grpc_server_limit_memory(a->server); /* the index may have grown */
+    catch_up_gate_update(a);
     api_watch_on_applied(a);
     wait_queues_on_applied(a);
 }
@@ -370,6 +375,7 @@ void api_free(struct api *a)
     etcd_spools_fini(a);
     api_hash_fini(a);
     api_relay_fini(a);
+    catch_up_gate_fini(a);
     require_leader_fini(a);
     wait_queues_fini(a);
     api_watch_fini(a);

@@ -189,7 +189,7 @@ static void on_tick(void *arg)
     bool is_due = now_ns - b->newest_ns >= b->interval_ns || now_ns < b->newest_ns;
     bool is_retry_due = now_ns - b->attempt_ns >= min_ns(b->interval_ns, RETRY_NS_MAX) || now_ns < b->attempt_ns;
 
-    if (!b->backup && !b->has_job && is_due && is_retry_due && has_leader(b))
+    if (!b->backup && !b->has_job && is_due && is_retry_due && has_leader(b) && node_has_caught_up(b->node))
         begin(b, now_ns);
     check_age(b, now_ns);
     loop_timer_set(b->loop, &b->tick, loop_now_ns(b->loop) + min_ns(b->interval_ns / TICKS_PER_INTERVAL, TICK_NS_MAX));

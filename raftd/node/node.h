@@ -382,6 +382,8 @@ unsigned node_snapshots_from(const struct node *n, uint64_t member_id);
 struct mvcc *node_store(struct node *n);
 const struct kv_limits *node_limits(const struct node *n);
 const struct members *node_members(const struct node *n);
+/* Returns whether this member has ever applied its own publication, and so everything that was committed before it first started. */
+bool node_has_caught_up(const struct node *n);
 /* Does this member not vote (yet)? */
 bool node_is_learner(const struct node *n); /* true of a replica too */
 bool node_is_replica(const struct node *n);

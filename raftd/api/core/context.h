@@ -15,6 +15,7 @@
 #include "raftd/api/core/decoded.h"
 #include "raftd/api/core/limiter.h"
 #include "raftd/api/core/prefetcher.h"
+#include "raftd/api/core/catch_up_gate.h"
 #include "raftd/api/core/require_leader.h"
 
 struct response_budget {
@@ -55,6 +56,7 @@ struct api {
     struct log_limit denial_log;
     struct prefetcher prefetcher;
     struct require_leader require_leader;
+    struct catch_up_gate catch_up_gate;
 
     struct identity *identity;
     struct api_credentials *credentials;

@@ -8,17 +8,18 @@
 #define API_METHODS_MAX 64
 
 enum method_flags {
-    METHOD_STREAMS = 1,        /* bidirectional streaming */
-    METHOD_ENDLESS = 2,        /* with METHOD_SERVER_STREAMS: responses continue until the client cancels the call */
-    METHOD_SERVER_STREAMS = 4, /* server streaming */
-    METHOD_ON_LEARNERS = 8,    /* also served by plain learners (Range: only if serializable) */
-    METHOD_READS = 16,         /* returns stored data, so it fails while that may be corrupt (node_refuses_reads) */
-    METHOD_PRIORITY = 32,      /* for leases, members and operators: skips the queues, up to the client's SHARE_PRIORITY */
-    METHOD_SECRET = 64,        /* requests contain passwords: every copy is wiped */
-    METHOD_UNLIMITED = 128,    /* exempt from rate limits */
-    METHOD_NAMES_KEY = 256,    /* requests normally start with a key */
-    METHOD_USES_NODE = 512,    /* the handler submits to the node itself, so the request waits for its turn before it */
-    METHOD_RESTRICTED = 1024,  /* also for clients with an invitation or an expired certificate */
+    METHOD_STREAMS = 1,          /* bidirectional streaming */
+    METHOD_ENDLESS = 2,          /* with METHOD_SERVER_STREAMS: responses continue until the client cancels the call */
+    METHOD_SERVER_STREAMS = 4,   /* server streaming */
+    METHOD_ON_LEARNERS = 8,      /* also served by plain learners (Range: only if serializable) */
+    METHOD_READS = 16,           /* returns stored data, so it fails while that may be corrupt (node_refuses_reads) */
+    METHOD_PRIORITY = 32,        /* for leases, members and operators: skips the queues, up to the client's SHARE_PRIORITY */
+    METHOD_SECRET = 64,          /* requests contain passwords: every copy is wiped */
+    METHOD_UNLIMITED = 128,      /* exempt from rate limits */
+    METHOD_NAMES_KEY = 256,      /* requests normally start with a key */
+    METHOD_USES_NODE = 512,      /* the handler submits to the node itself, so the request waits for its turn before it */
+    METHOD_RESTRICTED = 1024,    /* also for clients with an invitation or an expired certificate */
+    METHOD_WITHOUT_STATE = 2048, /* also served by a member that has never caught up, to anyone (catch_up_gate.h) */
 };
 
 /* Handles a request, or continues to. Finishes the call now or later. The message is valid only until the function returns. */

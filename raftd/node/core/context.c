@@ -72,6 +72,13 @@ bool node_is_plain_learner(const struct node *n)
     return node_is_learner(n) && !node_is_replica(n);
 }
 
+bool node_has_caught_up(const struct node *n)
+{
+    const struct member *me = members_look_up(&n->state.members, n->options.member_id);
+
+    return me && (me->name[0] || me->client_url_count); /* a restore also sets the name */
+}
+
 bool node_is_corrupt(const struct node *n)
 {
     const struct member *me = members_look_up(&n->state.members, n->options.member_id);

@@ -1,0 +1,86 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A member that has never caught up serves only health and status. The methods and routes come from raftd's tables."""
+
+import http.client
+import pathlib
+import re
+
+import h2c
+import kv
+import pytest
+import servers
+from waiting import wait_until
+
+API = pathlib.Path(__file__).resolve().parents[3] / "raftd" / "api"
+METHODS = re.findall(r'\{\.path = "([^"]+)"', (API / "api.c").read_text())
+ROUTES = re.findall(r'\{"([^"]+)", "(/[^"]+)"', (API / "http" / "gateway_routes.c").read_text())
+OPEN = {kv.STATUS, "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"}
+UNAVAILABLE = 503
+
+
+def is_refused(node, method):
+    with node.channel() as channel:
+        channel.send(method)
+        try:
+            channel.message()
+        except h2c.CallFailed as error:
+            assert "no leader" in str(error), method
+            return True
+    return False
+
+
+def request(node, verb, path, body=None):
+    connection = http.client.HTTPConnection(node.client_url.removeprefix("http://"), timeout=servers.PATIENCE_SECONDS)
+    try:
+        connection.request(verb, path, body)
+        response = connection.getresponse()
+        return response.status, response.read()
+    finally:
+        connection.close()
+
+
+@pytest.fixture
+def unstarted(raftd, tmp_path, clock):
+    """A cluster of three, of which only the first member has ever run."""
+    cluster = servers.Cluster(raftd, 3, tmp_path, clock=clock)
+    try:
+        cluster[0].start(wait=False)
+        wait_until("it listens", cluster[0].can_connect)
+        yield cluster
+    finally:
+        cluster.close()
+
+
+def test_every_other_method_and_route_is_refused(unstarted, clock):
+    node = unstarted[0]
+    with node.channel() as channel:
+        channel.send(kv.RANGE, kv.get_message(b"a", serializable=True))
+        node.call(kv.STATUS)  # the first call has arrived
+        clock.advance(60)
+        with pytest.raises(h2c.CallFailed, match="no leader"):
+            channel.receive()
+    assert len(METHODS) > 50 and len(ROUTES) > 40
+    assert {method for method in METHODS if not is_refused(node, method)} == OPEN
+    for route, method in ROUTES:
+        assert (b'"message":"etcdserver: no leader"' in request(node, "POST", f"/v3/{route}", "{}")[1]) == (method not in OPEN), route
+    for verb in ("GET", "PUT", "DELETE"):
+        assert request(node, verb, "/kv/a", "")[0] == UNAVAILABLE, verb
+    assert request(node, "GET", "/livez")[0] == 200
+
+
+def test_a_call_waits_until_the_member_has_caught_up(unstarted):
+    with unstarted[0].channel(servers.PATIENCE_SECONDS) as channel:
+        channel.send(kv.PUT, kv.put_message(b"a", b"1"))
+        unstarted[1].start(wait=False)
+        channel.receive()
+        assert kv.get(channel, b"a") == b"1"
+
+
+def test_a_restarted_member_serves_serializable_reads_without_a_quorum(cluster):
+    with cluster[0].channel() as channel:
+        kv.put(channel, b"a", b"1")
+    cluster.stop()
+    cluster[0].start(wait=False)
+    wait_until("it listens", cluster[0].can_connect)
+    with cluster[0].channel() as channel:
+        assert kv.get(channel, b"a", serializable=True) == b"1"
