@@ -46,7 +46,7 @@ enum status output_file_open(struct output_file *f, const char *path, struct err
     return f->fd < 0 ? output_file_fail(f, errno, ret_error) : ST_OK;
 }
 
-enum status output_file_verify_backup(const struct output_file *f, struct error *ret_error)
+enum status output_file_verify_backup(struct output_file *f, struct error *ret_error)
 {
     struct backup_file backup;
     struct backup_info info = {0};
@@ -55,6 +55,7 @@ enum status output_file_verify_backup(const struct output_file *f, struct error 
 
     if (st == ST_OK)
         st = backup_verify(&backup, "checking", &info, &why);
+    f->written_ns = info.written_ns;
     backup_info_fini(&info);
     backup_file_close(&backup);
     if (st == ST_CORRUPT)

@@ -4,6 +4,7 @@
 #define CTL_DATA_OUTPUT_FILE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/error.h"
 
@@ -14,6 +15,7 @@ struct output_file {
     char *part;
     int fd; /* open for reading and writing; -1 if opening failed */
     bool is_committed;
+    int64_t written_ns; /* of a verified backup: the time of its last write, or 0 */
 };
 
 /* Rejects a path that exists and is not a regular file, such as /dev/stdout, because the new file would replace it. */
@@ -26,7 +28,7 @@ enum status output_file_fail(const struct output_file *f, int error, struct erro
  * Reads FILE.part as a restore would. Fails with ST_CORRUPT or ST_IO. A format that this program does not know passes, so that a newer
  * cluster can still be saved.
  */
-enum status output_file_verify_backup(const struct output_file *f, struct error *ret_error) MUST_CHECK;
+enum status output_file_verify_backup(struct output_file *f, struct error *ret_error) MUST_CHECK;
 enum status output_file_commit(struct output_file *f, struct error *ret_error) MUST_CHECK;
 /* Removes FILE.part unless it was committed. */
 void output_file_close(struct output_file *f);

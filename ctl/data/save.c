@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -37,6 +38,7 @@ struct download {
     enum status status;
     struct buf text; /* the server's error message */
     int write_error;
+    bool is_unconfirmed;
 };
 
 /* ---- receiving ---- */
@@ -71,6 +73,7 @@ static void on_message(void *arg, struct slice message)
         return;
     }
     write_chunk(s, slice_of(r->blob.data, r->blob.len));
+    s->is_unconfirmed |= r->unconfirmed;
     s->received_ns = clock_monotonic_ns(); /* a pipe may have blocked the write for long */
     /* remaining_bytes is only an estimate: a packed store is half the size of its backup */
     progress_update(&s->progress, "saving", s->bytes, 0);
@@ -145,6 +148,22 @@ static enum status download_file(struct download *s, struct error *ret_error)
     return st;
 }
 
+static void warn_if_unconfirmed(const struct download *s)
+{
+    time_t written = (time_t)(s->file.written_ns / NS_PER_S);
+    char when[32];
+    struct tm tm;
+
+    if (!s->is_unconfirmed)
+        return;
+    fputs("raftctl: warning: the member could not confirm with a quorum that it is current, so the backup may lack recent writes; ",
+          stderr);
+    if (written && strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&written, &tm)))
+        fprintf(stderr, "its last write is from %s\n", when);
+    else
+        fputs("raftctl snapshot status shows its revision\n", stderr);
+}
+
 enum status backup_save(struct client *client, const char *path, bool is_quiet, struct error *ret_error)
 {
     struct download s = {.client = client};
@@ -157,6 +176,8 @@ enum status backup_save(struct client *client, const char *path, bool is_quiet, 
         st = output_file_verify_backup(&s.file, ret_error);
     if (st == ST_OK)
         st = output_file_commit(&s.file, ret_error);
+    if (st == ST_OK)
+        warn_if_unconfirmed(&s);
     escape_name(slice_of_text(path), &shown);
     if (st == ST_OK && !is_quiet)
         printf("%s: saved%s\n", buf_text(&shown),
@@ -179,7 +200,12 @@ static enum status run_save(struct command_call *call, struct error *ret_error)
         st = client_open(call->client, &conf->client, ret_error);
     if (st != ST_OK)
         return st;
-    return is_stdout ? download_file(&to_stdout, ret_error) : backup_save(call->client, conf->words[0], false, ret_error);
+    if (!is_stdout)
+        return backup_save(call->client, conf->words[0], false, ret_error);
+    st = download_file(&to_stdout, ret_error);
+    if (st == ST_OK)
+        warn_if_unconfirmed(&to_stdout);
+    return st;
 }
 
 const struct command save_command = {

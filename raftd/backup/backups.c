@@ -133,6 +133,10 @@ static void step(void *arg)
 
     if (!b->backup || b->has_job)
         return;
+    if (backup_is_unconfirmed(b->backup)) {
+        abort_backup(b, "this member could not confirm that its data is current; check the quorum with raftctl status");
+        return;
+    }
     buf_clear(&b->bytes);
     st = backup_step(b->backup, &b->bytes, &b->is_last);
     if (st != ST_OK) {

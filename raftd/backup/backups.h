@@ -3,7 +3,7 @@
  * Periodic backups (--backup-dir): writes the stream of Maintenance.Snapshot to files (backup_files.h). A background task produces the
  * stream in batches, and a dedicated thread writes them, so a backup disk that hangs delays only backups.
  *
- * The member's status shows a warning if the last backup failed or is older than two intervals. A member without a leader starts no
+ * The member's status shows a warning if the last backup failed or is older than two intervals. A member without a quorum makes no
  * backup, because its data may be arbitrarily stale.
  */
 #ifndef RAFTD_BACKUP_BACKUPS_H

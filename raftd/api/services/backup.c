@@ -17,7 +17,7 @@
 
 #define KEEPALIVE_NS (10 * NS_PER_S)
 
-enum { SNAPSHOT_HEADER = 1, SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3, SNAPSHOT_VERSION = 4 };
+enum { SNAPSHOT_HEADER = 1, SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3, SNAPSHOT_VERSION = 4, SNAPSHOT_UNCONFIRMED = 1000 };
 
 struct backup_stream {
     struct api_pending pending;
@@ -76,6 +76,7 @@ static void send_blob(struct backup_stream *s, struct slice blob, uint64_t remai
     wire_uint(out, SNAPSHOT_REMAINING, remaining);
     wire_bytes(out, SNAPSHOT_BLOB, blob);
     wire_text(out, SNAPSHOT_VERSION, s->spool ? s->version : ETCD_API_VERSION);
+    wire_bool(out, SNAPSHOT_UNCONFIRMED, s->spool ? etcd_spool_is_unconfirmed(s->spool) : backup_is_unconfirmed(s->backup));
     put_bytes(grpc_call_message(s->call, buf_len(out)), buf_slice(out).data, buf_len(out));
 }
 

@@ -22,6 +22,7 @@ struct etcd_spools {
 };
 
 struct etcd_spool {
+    bool is_unconfirmed; /* backup_is_unconfirmed, once the backup has ended */
     struct etcd_spools *all;
     struct backup *backup; /* NULL once it is complete */
     void (*ready_fn)(void *arg);
@@ -218,9 +219,15 @@ static enum status step_backup(struct etcd_spool *s, struct error *ret_error)
         return error_set(ret_error, st, "%s", backup_explain(st));
     if (!is_last)
         return buf_len(&s->bytes) ? submit(s, run_append, ret_error) : ST_OK;
+    s->is_unconfirmed = backup_is_unconfirmed(s->backup);
     backup_end(s->backup);
     s->backup = NULL;
     return submit(s, run_convert, ret_error);
+}
+
+bool etcd_spool_is_unconfirmed(const struct etcd_spool *s)
+{
+    return s->is_unconfirmed;
 }
 
 enum status etcd_spool_step(struct etcd_spool *s, struct buf *out, uint64_t *ret_remaining, struct error *ret_error)

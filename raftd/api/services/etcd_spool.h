@@ -17,6 +17,8 @@ struct etcd_spool;
 struct etcd_spool *etcd_spool_begin(struct api *a, const char *storage_version, void (*ready_fn)(void *arg), void *arg);
 /* Appends up to 1 MiB, or nothing if the caller has to wait for ready_fn. *ret_remaining is 0 only after the last bytes. */
 enum status etcd_spool_step(struct etcd_spool *s, struct buf *out, uint64_t *ret_remaining, struct error *ret_error) MUST_CHECK;
+/* Works like backup_is_unconfirmed, from the first bytes on. */
+bool etcd_spool_is_unconfirmed(const struct etcd_spool *s);
 void etcd_spool_end(struct etcd_spool *s); /* accepts NULL */
 /* Stops the worker thread, after all spools have ended. */
 void etcd_spools_fini(struct api *a);

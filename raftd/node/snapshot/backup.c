@@ -21,6 +21,8 @@
 struct backup {
     LIST_ENTRY(backup) link;
     struct node *node;
+    struct node_request *read; /* the read index that the export waits for, or NULL */
+    bool is_current;           /* a quorum has confirmed it */
     struct mvcc *store;
     struct mvcc_hold hold;
     struct read_ahead ahead;
@@ -32,20 +34,41 @@ struct backup {
     struct backup_tail tail;
 };
 
+static void begin_export(struct backup *b)
+{
+    b->store = b->node->state.store;
+    b->at = mvcc_export_begin(b->store, 1);
+    b->step_ns = b->node->now_ns;
+    b->applied_bytes = apply_bytes(b->node);
+    mvcc_hold(b->store, &b->hold, mvcc_base(b->store));
+}
+
+static void on_read(void *arg, enum status st, struct slice answer)
+{
+    struct backup *b = arg;
+
+    (void)answer;
+    b->read = NULL;
+    b->is_current = st == ST_OK;
+    b->ahead.done_fn(b->ahead.arg);
+}
+
 struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *arg)
 {
     struct backup *b = mem_zero(sizeof *b);
 
     b->node = n;
-    b->store = n->state.store;
     b->ahead.done_fn = ready_fn;
     b->ahead.arg = arg;
-    b->at = mvcc_export_begin(b->store, 1);
-    b->step_ns = n->now_ns;
-    b->applied_bytes = apply_bytes(n);
     LIST_INSERT_HEAD(&n->backups, b, link);
-    mvcc_hold(b->store, &b->hold, mvcc_base(b->store));
+    if (node_read(n, INT64_MAX, on_read, b, &b->read) != ST_OK)
+        b->read = NULL;
     return b;
+}
+
+bool backup_is_unconfirmed(const struct backup *b)
+{
+    return !b->read && !b->is_current;
 }
 
 void backup_end(struct backup *b)
@@ -53,6 +76,8 @@ void backup_end(struct backup *b)
     if (!b)
         return;
     LIST_REMOVE(b, link);
+    if (b->read)
+        node_cancel(b->node, b->read);
     mvcc_release(&b->hold);
     read_ahead_fini(&b->ahead);
     if (b->has_tail)
@@ -183,6 +208,10 @@ static enum status export_records(struct backup *b, struct buf *out)
 enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
 {
     *ret_is_last = false;
+    if (b->read)
+        return ST_OK;
+    if (!b->store)
+        begin_export(b);
     if (b->store != b->node->state.store)
         return ST_STOPPED;
     if (b->is_aborted)

@@ -35,9 +35,11 @@ struct backup;
 
 /*
  * Starts a backup. ready_fn signals that a step can continue after an empty one. It may run inside backup_step, so it must only take
- * note.
+ * note. The backup first waits for a read index, so that it has every write that was acknowledged before this call.
  */
 struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *arg);
+/* Returns whether that read index has failed, as without a quorum. The backup then goes on with what this member has. */
+bool backup_is_unconfirmed(const struct backup *b);
 /*
  * Appends about 1 MiB, or nothing if the caller has to wait for ready_fn. Fails with ST_CORRUPT, ST_IO, ST_STOPPED (a snapshot
  * replaced the store; start again), ST_NO_SPACE (aborted in favor of writes) or ST_RECORD_TOO_LARGE.

@@ -164,6 +164,43 @@ def test_raftctl_saves_a_backup_and_keeps_the_old_file_on_failure(node, raftctl,
     assert (tmp_path / "saved").read_bytes() == before and not list(tmp_path.glob("*.part"))
 
 
+def test_a_member_without_a_quorum_saves_what_it_has_and_warns(raftd, raftctl, tmp_path, clock):
+    with servers.Cluster(raftd, 3, tmp_path, clock=clock) as cluster:
+        node = cluster.followers()[0]
+        with node.channel() as channel:
+            kv.put(channel, b"a", b"1")
+        command = [raftctl, "--endpoints", node.client_url, "snapshot", "save", tmp_path / "saved"]
+        assert not subprocess.run(command, capture_output=True, timeout=servers.PATIENCE_SECONDS, check=True).stderr
+        for other in set(cluster) - {node}:
+            other.kill9()
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as saving:
+            members.wait_until(lambda: clock.advance(1) or saving.poll() is not None, "the backup ends")
+            output, warning = saving.communicate()
+    assert saving.returncode == 0 and "saved" in output
+    assert re.search(r"may lack recent writes; its last write is from \d{4}-", warning)
+
+
+def test_a_backup_of_a_lagging_member_has_every_acknowledged_write(cluster, raftctl, tmp_path):
+    leader, lagging = cluster.leader(), cluster.followers()[0]
+    lagging.stop()
+    with leader.channel() as channel:
+        last = kv.put(channel, b"a", b"1")
+    for other in cluster.running():
+        other.pause()
+    lagging.start(wait=False)
+    members.wait_until(lagging.can_connect, "it listens")
+    with lagging.channel(servers.PATIENCE_SECONDS) as channel:
+        channel.send("/etcdserverpb.Maintenance/Snapshot")
+        lagging.call(kv.STATUS)  # the first call has arrived
+        for other in set(cluster) - {lagging}:
+            other.resume()
+        responses = [channel.message()]
+        while responses[-1].get(2):
+            responses.append(channel.message())
+    (tmp_path / "saved").write_bytes(b"".join(response.get(3, [b""])[0] for response in responses))
+    assert f"revision   {last}\n" in run(raftctl, "snapshot", "status", tmp_path / "saved")
+
+
 def test_a_backup_skips_thousands_of_consecutive_compacted_records(node, raftctl, tmp_path):
     for count in (10000, 3000):
         bulk.load(node, ((b"key/%d" % i, b"%d" % count) for i in range(count)), connections=1)
