@@ -20,8 +20,8 @@ PATIENT = ["--election-timeout=50000"]
 
 
 def test_reads_that_wait_for_a_quorum_are_bounded_in_bytes(raftd, tmp_path):
-    """One member of three, alone: linearizable reads wait for a leader, each with its request."""
-    node = servers.Cluster(raftd, 3, tmp_path, PATIENT)[0]
+    """One member of two, alone: linearizable reads wait for a leader, each with its request."""
+    node = servers.without_quorum(raftd, tmp_path, PATIENT)
     request = h2c.grpc_frame(h2c.field(1, KEY))
     try:
         node.start(wait=False)

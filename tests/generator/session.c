@@ -6,6 +6,7 @@
 #include "net/tls/digest.h"
 #include "proto/wire.h"
 #include "raftd/api/api.h"
+#include "raftd/api/core/context.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/commands/command_table.h"
@@ -202,6 +203,7 @@ static void start_member(struct session *s)
     INVARIANT(o.method_count == generator_method_count());
     api_set_proof(s->api, &(struct api_proof){.bcrypt_cost = BCRYPT_COST_MIN});
     api_on_leader(s->api, 1);
+    s->api->catch_up_gate.state = GATE_OPEN; /* the member publishes only what the generator draws */
     s->server = grpc_server_new(&o);
     api_set_server(s->api, s->server);
     caller_open(&s->caller, s->server);

@@ -479,3 +479,13 @@ class Cluster:
 
     def rss_bytes(self):
         return [node.rss_bytes() for node in self.running()]
+
+
+def without_quorum(program, directory, flags=(), clock=None):
+    """Returns a stopped member that has caught up once, and whose peer stays down. It gets the flags for its next start."""
+    with Cluster(program, 2, directory, clock=clock) as cluster:
+        node = cluster.followers()[0]
+        node.stop()
+        cluster.running()[0].kill9()
+    node.flags += flags
+    return node

@@ -187,7 +187,7 @@ def test_users_take_turns_with_their_long_reads(raftd, tmp_path, in_transaction)
 
 def test_one_address_cannot_fill_the_node_with_logins(raftd, tmp_path):
     """Without a leader, logins wait for their read index."""
-    node = servers.Cluster(raftd, 3, tmp_path, PATIENT)[0]
+    node = servers.without_quorum(raftd, tmp_path, PATIENT)
     login = (AUTH + "Authenticate", field(1, "root") + field(2, "password"))
     try:
         node.start(wait=False)

@@ -57,8 +57,8 @@ def ended_responses(raw):
 
 
 def test_a_client_that_uses_all_request_memory_leaves_others_their_share(raftd, tmp_path):
-    """One of three members runs, so reads wait for a leader and keep their requests in memory. One client sends until it is rejected."""
-    node = servers.Cluster(raftd, 3, tmp_path, PATIENT)[0]
+    """One of two members runs, so reads wait for a leader and keep their requests in memory. One client sends until it is rejected."""
+    node = servers.without_quorum(raftd, tmp_path, PATIENT)
     request = h2c.grpc_frame(h2c.field(1, b"k" * LARGEST))
     try:
         node.start(wait=False)
@@ -85,7 +85,7 @@ def test_a_client_that_uses_all_request_memory_leaves_others_their_share(raftd, 
 
 def test_keep_alives_of_one_client_leave_others_their_share(raftd, tmp_path):
     """Without a leader, keep-alives stay pending. They bypass the fair scheduling of requests."""
-    node = servers.Cluster(raftd, 3, tmp_path, PATIENT)[0]
+    node = servers.without_quorum(raftd, tmp_path, PATIENT)
     try:
         node.start(wait=False)
         wait_until(node.log_tail, node.can_connect)

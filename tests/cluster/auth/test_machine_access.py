@@ -93,8 +93,7 @@ def refusal(node, context, path=kv.RANGE, message=b"\x0a\x01k"):
 
 
 def test_a_request_reaches_the_signer_without_a_quorum(raftd, tmp_path, clock):
-    cluster = servers.Cluster(raftd, 2, tmp_path, clock=clock)
-    node = cluster[0]
+    node = servers.without_quorum(raftd, tmp_path, clock=clock)
     try:
         node.start(wait=False)
         wait_until("it listens", node.can_connect)
@@ -115,7 +114,7 @@ def test_a_request_reaches_the_signer_without_a_quorum(raftd, tmp_path, clock):
             signer.send(NEXT)
             assert node.stop() == 0
     finally:
-        cluster.close()
+        node.close()
 
 
 # ---- restricted connections ----
