@@ -76,7 +76,7 @@ def test_the_readme_sets_up_a_cluster_and_nothing_changes_without_a_service_mana
     start(c)
     b.run("raftctl join invitation")
     readme = (pages.SOURCE / "README.md").read_text().splitlines()
-    first.run(next(line for line in readme if "raftctl invite c" in line))
+    first.run(next(line for line in readme if "raftctl invite c" in line).removesuffix(" &&"))
     assert voters(first) == ["a", "b", "c"]
     assert c.run("cat /mnt/raftfs/.linearizable/app/limit") == "0\n"
     wait_for(c, "raftctl service status raftd | grep '3 of 3 voters connected'")
