@@ -232,7 +232,9 @@ static void lose_name(struct op *op, int error)
 
 static bool is_late_truncation(const struct op *op)
 {
-    return op->publication->change.replace && op->publication->began_ns - op->file->truncated_ns >= FRESH_NS;
+    const struct publication *p = op->publication;
+
+    return p->change.replace && !p->makes_empty && p->began_ns - op->file->truncated_ns >= FRESH_NS;
 }
 
 /* Requires the file to be the one that was opened, in the state that the change is based on. A conflict first returns its attribute key. */
@@ -402,7 +404,7 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
     }
     p->file_id = kv ? attributes_id_of(&a, kv->create_revision) : 0;
     p->attributes_rev = a.rev;
-    if (kv && !p->makes_empty && is_late_truncation(op) && kv->mod_revision != op->file->truncated_rev) {
+    if (kv && is_late_truncation(op) && kv->mod_revision != op->file->truncated_rev) {
         p->create_rev = kv->create_revision;
         drop_truncation(op);
         return;

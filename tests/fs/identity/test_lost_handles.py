@@ -1,0 +1,59 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Short cases in which a handle could reach another file than its own. The trial of test_identity.py covers them only by chance."""
+
+import os
+
+import identity_tree as calls
+import pytest
+from identity_draw import APPEND, REPLACE
+from identity_site import LEASES, PLAIN, RESTRICTED, TOP, Site
+from identity_tree import At, attempt
+
+pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to act as other users")
+
+
+class Mounts:
+    """`here` has the handles, and `there` changes their files. Both return a path below TOP."""
+
+    def __init__(self, site):
+        self.site = site
+        self.machine, self._other = site.machines
+        self._fds = []
+
+    def here(self, path, *view):
+        return At(self.machine.at(f"{TOP}/{path}", *view))
+
+    def there(self, path):
+        return At(self._other.mount.linearizable(TOP, path))
+
+    def create(self, *paths):
+        """Each file holds its own path."""
+        for path in paths:
+            os.makedirs(os.path.dirname(self.there(path).path), exist_ok=True)
+            calls.echo(self.there(path), REPLACE, 0o644, path.encode())
+        self.machine.wait_idle()
+
+    def open(self, at, flags):
+        self._fds.append(calls.open_at(at, flags, 0o644))
+        return self._fds[-1]
+
+    def close(self):
+        for fd in self._fds:
+            attempt(0, os.close, fd)
+
+
+@pytest.fixture(params=[PLAIN, RESTRICTED])
+def m(request, program, raftfs, tmp_path, clock):
+    """A restricted mount has no watch, so only the store can tell it of a change."""
+    with Site(program, raftfs, (request.param, PLAIN), tmp_path, clock) as site:
+        mounts = Mounts(site)
+        yield mounts
+        mounts.close()
+
+
+def test_a_new_marker_file_can_be_written_long_after_its_open(m):
+    m.create("d/a")
+    fd = m.open(m.here("d/%empty"), REPLACE)
+    m.site.clock.advance(2)
+    os.write(fd, b"late")
+    assert calls.cat(m.there("d/%empty")) == b"late"
