@@ -153,7 +153,10 @@ static bool watch_keeps_value(const struct op *op)
     return fs_watch_is_up(op->fs) && i && i->value;
 }
 
-/* The attributes of a new file name the create revision of its key. That is 0, for "this transaction", unless the key is a marker. */
+/*
+ * The attributes of a new file name the create revision of its key. That is 0, for "this transaction", unless the key is a marker. All
+ * files that a marker holds share its create revision, so each gets an ID.
+ */
 static void bind_attributes(struct op *op)
 {
     struct buf *message = &op->file->attributes, bound = {0};
@@ -163,11 +166,14 @@ static void bind_attributes(struct op *op)
     struct attributes a;
 
     if (!kept.message.len)
-        return;
+        INVARIANT(attributes_change(NULL, &(struct attributes_change){0}, &from, &op->fs->arena, message) == 0);
+    kept.message = buf_slice(message);
     kv.value = (ProtobufCBinaryData){.data = message->data + message->start, .len = kept.message.len};
     attributes_read(&a, &kv, 0, &op->fs->arena);
     from.create_rev = a.create_rev;
     INVARIANT(attributes_moved(&kept, &from, &to, &op->fs->arena, &bound));
+    op->publication->file_id = attributes_new_id();
+    attributes_set_file_id(&bound, op->publication->file_id);
     buf_fini(message);
     *message = bound;
 }

@@ -41,8 +41,10 @@ static void attributes_to_make(const struct op *op, struct buf *ret_message)
     c.set = ((c.mode & 07777) != usual ? ATTRIBUTE_MODE : 0u) | (c.uid != o->uid && !o->one_uid ? ATTRIBUTE_UID : 0u) |
             (c.gid != o->gid && !o->one_gid ? ATTRIBUTE_GID : 0u);
     buf_clear(ret_message);
-    if (c.set)
+    if (c.set || file.create_rev)
         INVARIANT(attributes_change(NULL, &c, &file, &op->fs->arena, ret_message) == 0);
+    if (file.create_rev) /* all files that a marker holds share its create revision */
+        attributes_set_file_id(ret_message, opening_of(op)->marker_id);
 }
 
 /* Adds them to the transaction that makes key. */
@@ -51,7 +53,7 @@ static void put_attributes(struct op *op, enum ino_kind kind, struct slice key)
     struct buf message = {0};
 
     attributes_to_make(op, &message);
-    if (buf_len(&message) || opening_of(op)->marker_rev) /* the marker may still have the attributes of an earlier %empty */
+    if (buf_len(&message))
         attr_put(&op->request, kind, key, buf_slice(&message));
     buf_fini(&message);
 }
@@ -193,6 +195,7 @@ static bool has_other_marker(struct op *op, const Mvccpb__KeyValue *kv)
     if ((kv && kv_size(kv)) || rev == opening_of(op)->marker_rev)
         return false;
     opening_of(op)->marker_rev = rev;
+    opening_of(op)->marker_id = attributes_new_id();
     return true;
 }
 

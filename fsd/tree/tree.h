@@ -71,6 +71,7 @@ struct opening {
     struct blob *target;  /* of a new symbolic link; holds a reference */
     int64_t lease;        /* to attach the new file to, or 0 */
     int64_t marker_rev;   /* when creating %empty: the create revision of the directory marker that becomes the file, or 0 */
+    uint64_t marker_id;   /* the ID that this file gets (attributes.h) */
     struct ino *seat;     /* the kernel's inode if the name leads to another one by now; held; may be NULL */
 };
 

@@ -57,3 +57,13 @@ def test_a_new_marker_file_can_be_written_long_after_its_open(m):
     m.site.clock.advance(2)
     os.write(fd, b"late")
     assert calls.cat(m.there("d/%empty")) == b"late"
+
+
+@pytest.mark.parametrize("flags", [REPLACE, APPEND], ids=["deferred", "immediate"])
+def test_a_marker_file_is_not_the_next_one_of_its_directory(m, flags):
+    m.create("d/%empty")
+    fd = m.open(m.here("d/%empty"), os.O_WRONLY)
+    calls.unlink(m.there("d/%empty"))
+    calls.echo(m.there("d/%empty"), flags, 0o644, b"next")
+    assert attempt(0, os.write, fd, b"old") == "ESTALE"
+    assert calls.cat(m.there("d/%empty")) == b"next"
