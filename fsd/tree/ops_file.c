@@ -247,7 +247,7 @@ static void reply_open(struct op *op)
     fh->fence_epoch = op->fence_epoch;
     if (o->wants_handle) {
         state_fill_attr(fs, i, &e.attr);
-        if (i->known && op_is_fresh(op))
+        if (i->known && op_is_fresh(op) && !o->lease) /* no change invalidates the name below .leases */
             e.entry_timeout = fs_entry_timeout(fs, i);
         fs_count_lookup(fs, i);
         failed = fuse_reply_create(op->req, &e, &o->fi);

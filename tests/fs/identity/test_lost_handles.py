@@ -67,3 +67,12 @@ def test_a_marker_file_is_not_the_next_one_of_its_directory(m, flags):
     calls.echo(m.there("d/%empty"), flags, 0o644, b"next")
     assert attempt(0, os.write, fd, b"old") == "ESTALE"
     assert calls.cat(m.there("d/%empty")) == b"next"
+
+
+def test_a_name_below_a_lease_does_not_follow_a_moved_file(m):
+    m.create("d/a")
+    m.machine.grant_lease(0)
+    calls.echo(m.here("d/b", LEASES), APPEND, 0o644, b"first")
+    calls.rename(m.here("d/b"), m.here("d/c"))
+    calls.echo(m.here("d/b", LEASES), APPEND, 0o644, b"second")
+    assert (calls.cat(m.there("d/c")), attempt(0, calls.cat, m.there("d/b"))) == (b"first", b"second")
