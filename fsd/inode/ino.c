@@ -168,8 +168,13 @@ struct ino *ino_get(struct ino_table *t, const struct view *view, enum ino_kind 
 
 static void maybe_free(struct ino_table *t, struct ino *i)
 {
-    if (!i->lookups && !i->holds)
-        ino_free(t, i);
+    struct ino *tree_dir = i->tree_dir;
+
+    if (i->lookups || i->holds)
+        return;
+    ino_free(t, i);
+    if (tree_dir && !--tree_dir->holds && !tree_dir->lookups)
+        ino_free(t, tree_dir);
 }
 
 void ino_hold(struct ino *i)

@@ -62,6 +62,7 @@ struct ino {
     uint64_t grown;           /* the notice about that */
     bool met;                 /* the kernel has opened it: notices about it arrive */
     struct dir_identity identity; /* a directory: tells it from later ones of its name */
+    struct ino *tree_dir;     /* a directory below .leases/NAME/keys: the one that it shows; held */
     bool marked;              /* a directory: it has a marker, so it does not go with its last key */
     int64_t awaited_ns;       /* a directory: when a file was made in it that may not be in the store yet; 0: none */
     int64_t empty_rev;        /* a directory that this mount has created for a copy: it was empty at that revision; 0: any other */

@@ -56,7 +56,7 @@ static void on_tree_attributes(struct op *op, struct ino *tree_dir)
 
 void lease_modes_getattr(struct op *op)
 {
-    struct ino *tree_dir = lease_tree_dir(op->fs, op->ino);
+    struct ino *tree_dir = op->ino->tree_dir;
 
     if (!tree_dir) {
         op_reply_attributes(op);

@@ -279,8 +279,16 @@ static void reply(struct op *op, struct ino *i)
 static void reply_keys_dir(struct op *op, struct ino *tree_dir)
 {
     struct slice prefix = ino_key(tree_dir);
-    struct ino *i = dir_of(op->fs, lease_path_of(lease_op_of(op)->dir).name, &prefix);
+    struct slice name = lease_path_of(lease_op_of(op)->dir).name;
+    struct ino *i = dir_of(op->fs, name, &prefix);
 
+    if (i->tree_dir && i->tree_dir != tree_dir) { /* processes in the earlier directory of this name stay there */
+        ino_unlink(&op->fs->table, i);
+        i = dir_of(op->fs, name, &prefix);
+    }
+    if (!i->tree_dir)
+        ino_hold(tree_dir);
+    i->tree_dir = tree_dir;
     lease_modes_copy(op->fs, i, tree_dir);
     op_set_ino(op, i);
     op_reply_entry(op, i, false);
@@ -337,7 +345,7 @@ static void find_key(struct op *op)
 
 static void on_keys_lease_found(struct op *op)
 {
-    op_resolve(op, plain_dir(op->fs, lease_path_of(lease_op_of(op)->dir).rest), lease_op_of(op)->name, find_key);
+    op_resolve(op, lease_op_of(op)->dir->tree_dir, lease_op_of(op)->name, find_key);
 }
 
 static void lease_lookup(struct op *op, const char *name)
@@ -531,13 +539,6 @@ static void lease_rmdir(struct op *op, const char *name)
 
 /* ---- attached files ---- */
 
-struct ino *lease_tree_dir(struct fs *fs, const struct ino *dir)
-{
-    struct lease_path path = lease_path_of(dir);
-
-    return path.place == LEASES_KEYS ? plain_dir(fs, path.rest) : NULL;
-}
-
 struct creation {
     struct lease_op step;
     struct fuse_file_info fi;
@@ -578,7 +579,7 @@ static void create_in_tree(struct op *op, struct ino *tree_dir)
 
 static void create_found(struct op *op)
 {
-    op_set_ino(op, lease_tree_dir(op->fs, op->parent));
+    op_set_ino(op, op->parent->tree_dir);
     op_find_attributes(op, create_in_tree); /* for caller_may_attach */
 }
 
@@ -595,7 +596,7 @@ static void unlink_found(struct op *op)
 {
     const struct lease_op s = *lease_op_of(op);
 
-    leave_view(op, lease_tree_dir(op->fs, op->parent));
+    leave_view(op, op->parent->tree_dir);
     tree_unlink(op, s.name);
 }
 

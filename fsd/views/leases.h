@@ -78,8 +78,6 @@ static inline bool lease_is_lock_key(struct slice key)
 /* Returns the inode of a lease's file, or NULL if the kernel has not looked it up. */
 const struct ino *lease_file_inode(struct fs *fs, struct slice name, const char *file);
 
-/* Returns the directory of the tree that a directory below keys/ mirrors. Returns NULL for any other inode. */
-struct ino *lease_tree_dir(struct fs *fs, const struct ino *dir);
 /* Lists a directory of this view (lease_dirs.c). */
 void lease_list(struct op *op, struct virtual_dir *d);
 

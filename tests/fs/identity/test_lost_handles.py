@@ -76,3 +76,14 @@ def test_a_name_below_a_lease_does_not_follow_a_moved_file(m):
     calls.rename(m.here("d/b"), m.here("d/c"))
     calls.echo(m.here("d/b", LEASES), APPEND, 0o644, b"second")
     assert (calls.cat(m.there("d/c")), attempt(0, calls.cat, m.there("d/b"))) == (b"first", b"second")
+
+
+def test_a_directory_below_a_lease_is_not_the_next_one_of_its_name(m):
+    m.create("d/a", "e/a")
+    m.machine.grant_lease(0)
+    fd = m.open(m.here("d", LEASES), os.O_DIRECTORY)
+    calls.rename(m.there("e"), m.there("d"), calls.RENAME_EXCHANGE)
+    assert attempt(0, calls.echo, At("a", fd), REPLACE, 0o644, b"old") == "ESTALE"
+    calls.echo(m.here("d/b", LEASES), REPLACE, 0o644, b"new")
+    assert attempt(0, calls.echo, At("c", fd), APPEND, 0o644, b"old") == "ESTALE"
+    assert sorted(os.listdir(m.there("d").path)) == ["a", "b"] and calls.cat(m.there("d/a")) == b"e/a"
