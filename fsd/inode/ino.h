@@ -40,6 +40,7 @@ struct ino {
     bool follows;             /* ... and its readers see what is appended there */
     struct ino_list retirees; /* whose heir this is */
     TAILQ_ENTRY(ino) retiree;
+    uint64_t parent_id; /* a file: the directory in which the kernel has last got its name */
     bool removed;      /* the name is gone */
     struct file *file; /* what handles have done to it, once one wrote; counted */
     /* a file's state; of a directory mod_rev and mod_time_ns: when an entry last came or went */

@@ -199,6 +199,7 @@ static size_t add_entry(struct op *op, char *out, size_t room, const struct chil
     need = fuse_add_direntry_plus(op->req, out, room, name, &e, next);
     if (i && need <= room) {
         fs_count_lookup(fs, i); /* an entry with an inode is one */
+        i->parent_id = d->ino->id;
         teller_note(&fs->teller, tell_hash(d->ino->id, slice_of_text(name)));
     }
     if (i)

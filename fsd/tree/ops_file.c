@@ -90,9 +90,6 @@ static void join_file(struct fs *fs, struct fh *fh, bool truncate)
     if (TAILQ_EMPTY(&f->handles))
         take_identity(f, i);
     TAILQ_INSERT_TAIL(&f->handles, fh, link);
-    fh->directory = ino_find(&fs->table, i->view, INO_DIR, ns_parent(ino_key(i), buf_slice(&fs->root)));
-    if (fh->directory)
-        ino_hold(fh->directory);
     fh->blind = fh->blind || f->pending; /* it has no content to read */
     late_open_begin(fs, fh);
     if (truncate)
@@ -235,6 +232,11 @@ static void reply_open(struct op *op)
     }
     fh = fh_open(fs, i, o->seat, &o->fi, op_pid(op));
     fh->creates = o->wants_handle;
+    if (o->wants_handle)
+        i->parent_id = op->parent->id;
+    fh->directory = fh->file ? ino_by_id(&fs->table, (o->wants_handle ? i : ino_by_id(&fs->table, o->checked_ino))->parent_id) : NULL;
+    if (fh->directory)
+        ino_hold(fh->directory);
     fh->made = o->made;
     if (o->is_staged)
         staging_begin(fh, &fs->options);

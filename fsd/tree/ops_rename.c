@@ -27,8 +27,9 @@ bool rename_exchanges(const struct op *op)
 /* ---- what was moved, here and in the kernel ---- */
 
 /* The inode and the handles of one key stand for another now. */
-static void move_inode(struct fs *fs, struct ino *i, struct slice key, int64_t create_rev)
+static void move_inode(struct fs *fs, struct ino *i, const struct ino *parent, struct slice key, int64_t create_rev)
 {
+    i->parent_id = parent->id;
     ino_set_key(&fs->table, i, key);
     i->create_rev = create_rev;
 }
@@ -65,11 +66,11 @@ static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__
         if (target)
             ino_unlink(&fs->table, target);
         if (from)
-            move_inode(fs, from, to, kv->create_revision);
+            move_inode(fs, from, op->parent, to, kv->create_revision);
         else
             state_name_changed(fs, to); /* the kernel moves the inode of a file that was replaced */
         if (target)
-            move_inode(fs, target, key, other->create_revision);
+            move_inode(fs, target, m->from_parent, key, other->create_revision);
         else if (other)
             state_name_changed(fs, key);
     }

@@ -430,6 +430,8 @@ void op_reply_entry(struct op *op, struct ino *i, bool keep)
         i->read_reuse.by_lookup = (struct reusable_read){loop_now_ns(op->fs->loop), op_pid(op)};
         e.attr_timeout = i->read_reuse.may_skip_getattr ? TICK_S : 0;
     }
+    if (op->parent)
+        i->parent_id = op->parent->id;
     if (!op->is_counted)
         fs_count_lookup(op->fs, i);
     if (op->resolving.name_hash)

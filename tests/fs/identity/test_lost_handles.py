@@ -87,3 +87,17 @@ def test_a_directory_below_a_lease_is_not_the_next_one_of_its_name(m):
     calls.echo(m.here("d/b", LEASES), REPLACE, 0o644, b"new")
     assert attempt(0, calls.echo, At("c", fd), APPEND, 0o644, b"old") == "ESTALE"
     assert sorted(os.listdir(m.there("d").path)) == ["a", "b"] and calls.cat(m.there("d/a")) == b"e/a"
+
+
+@pytest.mark.parametrize("name", ["a", "%value"])
+def test_a_fresh_descriptor_stays_in_its_directory(m, name):
+    m.create(f"d/{name}", f"e/{name}")
+    with m.site.clock.slowed():
+        directory = m.open(m.here("d"), os.O_DIRECTORY)
+        fd = m.open(At(name, directory), APPEND)
+        calls.rename(m.there("e"), m.there("d"), calls.RENAME_EXCHANGE)
+        assert attempt(0, os.write, fd, b"old") == "ESTALE"
+        m.machine.wait_idle()
+        assert calls.cat(m.here(f"d/{name}")) == f"e/{name}".encode()
+        assert attempt(0, calls.echo, At(name, directory), REPLACE, 0o644, b"old") == "ESTALE"
+    assert calls.cat(m.there(f"d/{name}")) == f"e/{name}".encode()
