@@ -33,6 +33,12 @@ void restore_check_record(struct restore_check *p, const Mvccpb__KeyValue *kv)
 
 void restore_check_record_event(struct restore_check *p, const Mvccpb__Event *e)
 {
+    struct restore_probe *deleted = &p->probes[RESTORE_PROBE_DELETE];
+
+    /* An exchange of directories deletes keys and puts them again in one revision. */
+    if (e->type != MVCCPB__EVENT__EVENT_TYPE__DELETE && e->kv->mod_revision == deleted->rev &&
+        slice_equal(slice_of(e->kv->key.data, e->kv->key.len), buf_slice(&p->keys[RESTORE_PROBE_DELETE])))
+        deleted->rev = 0;
     if (e->kv->part) /* the checksum needs the whole value */
         return;
     record(p, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? RESTORE_PROBE_DELETE : RESTORE_PROBE_PUT, e->kv);

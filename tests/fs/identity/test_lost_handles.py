@@ -101,3 +101,15 @@ def test_a_fresh_descriptor_stays_in_its_directory(m, name):
         assert calls.cat(m.here(f"d/{name}")) == f"e/{name}".encode()
         assert attempt(0, calls.echo, At(name, directory), REPLACE, 0o644, b"old") == "ESTALE"
     assert calls.cat(m.there(f"d/{name}")) == f"e/{name}".encode()
+
+
+def test_a_restart_after_an_exchange_of_directories_is_no_restore(m):
+    m.create("d/a", "e/a", "b")
+    fd = m.open(m.here("b"), os.O_WRONLY)
+    calls.rename(m.there("e"), m.there("d"), calls.RENAME_EXCHANGE)
+    m.machine.wait_idle()
+    m.site.restart(None)
+    m.site.clock.advance(2)
+    m.machine.wait_idle()
+    os.write(fd, b"B")
+    assert "mount.store_replaced" not in m.machine.mount.log()
