@@ -392,6 +392,8 @@ void tree_setattr(struct op *op, const struct stat *attr, int to_set, struct fh 
 
     if (!error && to_set & FUSE_SET_ATTR_SIZE)
         error = judge_size(op->ino, attr->st_size);
+    if (!error)
+        tree_detach_earlier_file(op->fs, op->ino);
     if (error == EFBIG && fh)
         fh->failed = EFBIG;
     if (error)

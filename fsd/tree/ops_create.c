@@ -11,6 +11,7 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
+#include "fsd/tree/late_open.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
@@ -289,6 +290,24 @@ static void attach(struct op *op, const struct ino *i)
     op_call(op, PATH_TXN, false, on_attached);
 }
 
+/* Handles of a removed file share op->file with the new one, and must not write it unless they may go on to it. */
+static void displace_earlier_handles(struct op *op)
+{
+    struct file *f = op->file;
+    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
+    struct attributes a;
+    struct fh *fh;
+
+    if (TAILQ_EMPTY(&f->handles))
+        return;
+    kv.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)buf_slice(&f->attributes).data, .len = buf_len(&f->attributes)};
+    attributes_read(&a, &kv, 0, &op->fs->arena);
+    if (!late_open_takes_file(op->fs, f, &a, loop_now_ns(op->fs->loop)))
+        file_lose_handles(f);
+    TAILQ_FOREACH (fh, &f->handles, link)
+        fh->is_displaced = true;
+}
+
 static void make_pending(struct op *op)
 {
     opening_of(op)->is_creator = true;
@@ -296,6 +315,7 @@ static void make_pending(struct op *op)
     op->file->lease = opening_of(op)->lease;
     op->file->asked = false;
     attributes_to_make(op, &op->file->attributes);
+    displace_earlier_handles(op);
     attr_await_entry(op->fs, ino_key(op->parent));
     op_name_changed(op, buf_slice(&op->key), 0);
     open_pending(op);

@@ -65,18 +65,27 @@ static void displace_handles(struct fs *fs, struct file *f, const struct ino *i)
     take_identity(f, i);
 }
 
+static void displace_if_other(struct fs *fs, const struct ino *i)
+{
+    struct file *f = file_find(&fs->table.files, ino_key(i));
+
+    if (f && !TAILQ_EMPTY(&f->handles) && !f->pending && (f->create_rev != i->create_rev || f->file_id != i->file_id))
+        displace_handles(fs, f, i);
+}
+
+void tree_detach_earlier_file(struct fs *fs, const struct ino *i)
+{
+    if (i && i->kind == INO_FILE && i->linked && !i->file && i->create_rev && i->attributes_rev)
+        displace_if_other(fs, i);
+}
+
 /* The file that a handle on this inode writes to. */
 static struct file *file_to_join(struct fs *fs, struct ino *i)
 {
-    struct file_table *t = &fs->table.files;
-    struct file *f = i->file;
-
-    if (f)
-        return f;
-    f = file_find(t, ino_key(i));
-    if (f && !TAILQ_EMPTY(&f->handles) && !f->pending && (f->create_rev != i->create_rev || f->file_id != i->file_id))
-        displace_handles(fs, f, i);
-    i->file = file_get(t, ino_key(i));
+    if (!i->file) {
+        displace_if_other(fs, i);
+        i->file = file_get(&fs->table.files, ino_key(i));
+    }
     return i->file;
 }
 

@@ -255,6 +255,7 @@ static void unlink_now(struct op *op)
 
 static void unlink_in_turn(struct op *op)
 {
+    tree_detach_earlier_file(op->fs, ino_find(&op->fs->table, op->parent->view, INO_FILE, buf_slice(&op->key)));
     if (buf_len(&op->key))
         op_take_name(op, unlink_now);
     else

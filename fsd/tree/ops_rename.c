@@ -251,22 +251,18 @@ static bool leases_marker(const Mvccpb__KeyValue *file, struct slice new_key)
     return file->lease && new_key.data[new_key.len - 1] == '/';
 }
 
-/*
- * Detaches the handles and inodes of a file that another client has replaced, because the rename would carry them over to the file that
- * has the key now.
- */
-static void identify(struct op *op, struct file *f, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes)
+void rename_identify(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes, int64_t rev)
 {
+    struct file *f = file_find(&fs->table.files, key);
+    int64_t create_rev = kv ? kv->create_revision : 0;
     struct attributes a;
     uint64_t id;
 
-    if (!kv)
-        return;
-    attributes_read(&a, attributes, 0, &op->fs->arena);
-    id = attributes_id_of(&a, kv->create_revision);
-    if (!f->pending && !TAILQ_EMPTY(&f->handles) && (f->create_rev != kv->create_revision || f->file_id != id))
+    attributes_read(&a, attributes, 0, &fs->arena);
+    id = attributes_id_of(&a, create_rev);
+    if (f && !f->pending && !TAILQ_EMPTY(&f->handles) && (f->create_rev != create_rev || f->file_id != id))
         file_lose_handles(f);
-    state_identify(op->fs, file_key(f), kv->create_revision, id, op->rev);
+    state_identify(fs, key, create_rev, id, rev);
 }
 
 static void on_names_read(struct op *op, enum status st, struct slice answer)
@@ -286,8 +282,8 @@ static void on_names_read(struct op *op, enum status st, struct slice answer)
         return;
     }
     parent_marker_parse_reads(op, r, dirs + 2);
-    identify(op, op->file, txn_kv(r, 0), txn_kv(r, dirs));
-    identify(op, m->to_file, txn_kv(r, 1), txn_kv(r, dirs + 1));
+    rename_identify(op->fs, buf_slice(&op->key), txn_kv(r, 0), txn_kv(r, dirs), op->rev);
+    rename_identify(op->fs, buf_slice(&m->to), txn_kv(r, 1), txn_kv(r, dirs + 1), op->rev);
     from = file_kv(txn_kv(r, 0));
     to = file_kv(txn_kv(r, 1));
     from_dir = has_end ? txn_kv(r, 2) : NULL;

@@ -41,6 +41,11 @@ void rename_stamp(struct op *op);
 void rename_send(struct op *op, const char *path, op_then_fn then);
 /* What that says; NULL: it failed, or is tried again, and the op is not to be touched any more. */
 Etcdserverpb__TxnResponse *rename_answer(struct op *op, enum status st, struct slice answer);
+/*
+ * Detaches the handles and inodes of a file that another client has removed or replaced, because a rename would carry them over to another
+ * file. kv and attributes are the key and its attribute key at revision rev, or NULL.
+ */
+void rename_identify(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes, int64_t rev);
 /* Read what stands at both names, and decide. */
 void rename_read(struct op *op);
 /* Something changed meanwhile: read what stands at both names, and decide, again. */

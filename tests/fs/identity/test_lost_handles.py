@@ -113,3 +113,35 @@ def test_a_restart_after_an_exchange_of_directories_is_no_restore(m):
     m.machine.wait_idle()
     os.write(fd, b"B")
     assert "mount.store_replaced" not in m.machine.mount.log()
+
+
+def open_and_move_away(m):
+    """Returns a descriptor of the file a, which was moved to b while the descriptor was fresh."""
+    m.create("a", "c")
+    with m.site.clock.slowed():
+        fd = m.open(m.here("a"), APPEND)
+        calls.rename(m.there("a"), m.there("b"))
+        m.machine.wait_idle()
+        assert not os.path.exists(m.here("a").path)
+    m.site.clock.advance(2)
+    return fd
+
+
+def test_an_earlier_file_does_not_block_the_truncation_of_the_next_one(m):
+    open_and_move_away(m)
+    m.create("a")
+    calls.truncate(m.here("a"), 0)
+    assert calls.cat(m.there("a")) == b""
+
+
+@pytest.mark.parametrize("change", ["unlink", "rename", "create"])
+def test_a_local_change_of_its_old_name_does_not_revive_a_descriptor(m, change):
+    fd = open_and_move_away(m)
+    if change == "unlink":
+        m.create("a")
+        calls.unlink(m.here("a"))
+    elif change == "rename":
+        calls.rename(m.here("c"), m.here("a"))
+    else:
+        m.open(m.here("a"), REPLACE)
+    assert attempt(0, os.write, fd, b"old") == "ESTALE"
