@@ -76,6 +76,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/ops_xattr.c \
 	fsd/tree/parent_marker.c \
 	fsd/tree/rename.h \
+	fsd/tree/rename_check.c \
 	fsd/tree/rename_inodes.c \
 	fsd/tree/rename_tree.c \
 	fsd/tree/rename_txn.c \

@@ -434,6 +434,7 @@ static void rename_end(struct op *op)
     blob_unref(m->value);
     blob_unref(m->other);
     buf_fini(&m->created);
+    buf_fini(&m->unchecked);
     rename_drop_turns_below(op);
 }
 

@@ -21,6 +21,8 @@ struct rename {
     uint64_t file_id;                        /* of each file that takes the key of another one */
     bool holds;                              /* events wait */
     struct buf created;                      /* rename_inodes.c */
+    struct buf unchecked;                    /* rename_check.c */
+    bool has_moved_stamps;                   /* a move request does, and a transaction does not */
     struct file **below;                     /* whose turns it has taken; counted */
     size_t below_count, below_cap;
 };
@@ -58,6 +60,8 @@ void rename_drop_turns_below(struct op *op);
 /* If all keys fit into one; else EXDEV, and mv(1) copies. */
 void rename_in_transaction(struct op *op);
 
+/* Ends the op after revision op->rev has moved the tree. */
+void rename_finish_tree(struct op *op);
 /* It was moved by revision op->rev. */
 void rename_moved(struct op *op);
 /* Before that: this key will be put over another one, and keeps its creating revision. */

@@ -148,7 +148,7 @@ static void refresh_identity(struct op *op, struct ino *dir)
         return;
     seen->rev = op->rev;
     seen->marker_rev = seen->marker_rev ? create_rev_of(op, ino_key(dir)) : 0;
-    seen->stamp_rev = strcmp(op->call.path, PATH_MOVE) == 0 && (seen->stamp_rev || is_top) ? op->rev : 0;
+    seen->stamp_rev = m->has_moved_stamps && (seen->stamp_rev || is_top) ? op->rev : 0;
 }
 
 static void refresh_ino(struct op *op, struct ino *i)

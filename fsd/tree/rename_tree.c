@@ -79,9 +79,9 @@ void rename_on_tree_moved(struct op *op, enum status st, struct slice response)
 
     if (!r)
         return;
-    rename_moved(op);
+    rename_of(op)->has_moved_stamps = strcmp(op->call.path, PATH_MOVE) == 0;
     attr_take_stamps(op->fs, r);
-    op_done(op, 0);
+    rename_finish_tree(op);
 }
 
 static void on_moved(struct op *op, enum status st, struct slice response)

@@ -145,3 +145,21 @@ def test_a_local_change_of_its_old_name_does_not_revive_a_descriptor(m, change):
     else:
         m.open(m.here("a"), REPLACE)
     assert attempt(0, os.write, fd, b"old") == "ESTALE"
+
+
+def test_a_local_move_of_a_tree_does_not_revive_its_lost_handles(m):
+    kept = [f"d/k{number}" for number in range(45)]  # more than one request checks
+    m.create(*kept, "d/a", "d/b", "d/s/a", "new/a", "new/b", "new/s/a")
+    kept_fds = [m.open(m.here(path), os.O_WRONLY) for path in kept]
+    writer, reader = m.open(m.here("d/a"), os.O_WRONLY), m.open(m.here("d/b"), os.O_RDONLY)
+    directory = m.open(m.here("d/s"), os.O_DIRECTORY)
+    for name in "abs":
+        calls.rename(m.there(f"new/{name}"), m.there(f"d/{name}"), calls.RENAME_EXCHANGE)
+    calls.rename(m.here("d"), m.here("e"))
+    before = calls.snapshot(lambda path: m.there(path).path, "e")
+    assert attempt(0, os.write, writer, b"old") == "ESTALE"
+    attempt(0, os.fchmod, reader, 0o666)
+    assert attempt(0, calls.unlink, At("a", directory)) in ("ESTALE", "ENOENT")
+    assert calls.snapshot(lambda path: m.there(path).path, "e") == before
+    for fd in kept_fds:
+        os.write(fd, b"e")
