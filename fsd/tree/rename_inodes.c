@@ -178,7 +178,7 @@ static void refresh(struct op *op, struct slice name)
     struct fh *fh;
 
     HASH_ITER (by_id, fs->table.ids, i, next)
-        if (moves_with(i, name))
+        if (i->view == op->parent->view && moves_with(i, name))
             refresh_ino(op, i);
     HASH_ITER (by_key, fs->table.files.files, f, after) {
         if (!is_at(file_key(f), name))

@@ -6,7 +6,7 @@ import os
 import identity_tree as calls
 import pytest
 from identity_draw import APPEND, REPLACE
-from identity_site import LEASES, PLAIN, RESTRICTED, TOP, Site
+from identity_site import LEASES, LINEARIZABLE, PLAIN, RESTRICTED, TOP, Site
 from identity_tree import At, attempt
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to act as other users")
@@ -163,3 +163,12 @@ def test_a_local_move_of_a_tree_does_not_revive_its_lost_handles(m):
     assert calls.snapshot(lambda path: m.there(path).path, "e") == before
     for fd in kept_fds:
         os.write(fd, b"e")
+
+
+def test_an_exchange_through_another_view_does_not_carry_a_directory_over(m):
+    if m.site.is_etcd:
+        pytest.skip("on etcd, an exchange keeps the keys that identify a directory")
+    m.create("d/a", "e/a")
+    fd = m.open(m.here("d"), os.O_DIRECTORY)
+    calls.rename(m.here("e", LINEARIZABLE), m.here("d", LINEARIZABLE), calls.RENAME_EXCHANGE)
+    assert attempt(0, calls.mkdir, At("new", fd), 0o755) == "ESTALE"
