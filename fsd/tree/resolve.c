@@ -281,7 +281,10 @@ bool op_is_marker(const struct op *op)
 static struct file *op_pending(struct op *op)
 {
     struct file *f = file_find(&op->fs->table.files, buf_slice(&op->key));
+    const struct fh *fh = f ? TAILQ_LAST(&f->handles, fh_list) : NULL;
 
+    if (fh && fh->directory && buf_len(&op->end) && slice_equal(ino_key(fh->directory), buf_slice(&op->end)))
+        return NULL; /* it is %value in the directory that has this name */
     return f && f->pending ? f : NULL;
 }
 

@@ -172,3 +172,9 @@ def test_an_exchange_through_another_view_does_not_carry_a_directory_over(m):
     fd = m.open(m.here("d"), os.O_DIRECTORY)
     calls.rename(m.here("e", LINEARIZABLE), m.here("d", LINEARIZABLE), calls.RENAME_EXCHANGE)
     assert attempt(0, calls.mkdir, At("new", fd), 0o755) == "ESTALE"
+
+
+def test_an_uncommitted_value_file_does_not_hide_its_directory(m):
+    m.create("d/a")
+    m.open(m.here("d/%value", LINEARIZABLE), REPLACE)
+    assert calls.cat(m.here("d/a")) == b"d/a"
