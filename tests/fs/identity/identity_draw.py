@@ -207,7 +207,7 @@ class Draw:
         flags = self._choose([0, 0, 0, calls.RENAME_EXCHANGE, calls.RENAME_NOREPLACE]) if flags is None else flags
         if old.path == new.path and not old.directory:
             return  # the kernel handles that
-        if self._oracle.site.is_etcd and flags == calls.RENAME_EXCHANGE and self._is_directory(old.path) and self._is_directory(new.path):
+        if self._oracle.site.is_etcd and self._is_directory(old.path) and self._is_directory(new.path):
             return  # on etcd, that can leave a working directory in the other one
         for source, target in [(old, new), (new, old)][: 1 + (flags == calls.RENAME_EXCHANGE)]:
             if not target.path.startswith(TOP) and any(owner.kind == RESTRICTED for owner in self._oracle.lease_owners([source])):

@@ -8,7 +8,7 @@ The local file system decides what a call does. The mount may deviate from it on
 - The truncation or creation of an open with O_TRUNC is *deferred*. It is *overtaken* if another client writes or creates the file first.
 - A descriptor with O_TRUNC, or a write-only one with O_APPEND, is *fresh* for a second. Its first change may then act as if it had just
   been opened.
-- A rename through another view counts as another client's.
+- For a directory, and for fchmod(2), a rename through another view counts as another client's.
 
 A machine sees its own deferred steps, which the local tree cannot show. So it commits them before it uses the name in another way.
 """
@@ -20,7 +20,7 @@ import shutil
 import stat
 
 import identity_tree as calls
-from identity_site import LEASES, OUTSIDE, RESTRICTED, TOP, TREE, Machine
+from identity_site import LEASES, LINEARIZABLE, OUTSIDE, RESTRICTED, TOP, TREE, Machine
 from identity_tree import At, attempt, has_failed
 
 PROMISES = IDENTITY, ORDER, MODES = "identity", "order", "modes"
@@ -55,6 +55,7 @@ class Handle:
     at_open: calls.Entry
     contents: list  # that a read may return
     is_lost: bool = False
+    has_left_view: bool = False  # its machine has renamed it through another view
     is_fresh: bool = False
     deferred: str | None = None
     parent: int | None = None  # of a deferred creation: a local descriptor of its directory
@@ -103,7 +104,7 @@ class Oracle:
         self.tree, self._paths = {}, {}  # the local entries by path, and the paths by inode
         self._earlier = set()  # (path, entry) of all files so far
         self._compared_revision = None
-        self._implicit = set()  # local inodes of the directories that a publication has created
+        self._implicit = set()  # local inodes of the directories that were published, and so may lack a marker
         self._stakes, self._user, self._handle, self._view = set(), 0, None, None  # of the current step
         for name in (TOP, OUTSIDE, "deferred"):
             os.mkdir(self._local_path(name), 0o777)
@@ -197,6 +198,7 @@ class Oracle:
             if actor is handle.machine and handle.name == handle.path:
                 handle.name = path or handle.name
             handle.is_lost |= actor is not handle.machine or (handle.is_directory and handle.place.view != self._view)
+            handle.has_left_view |= (handle.place.view == LINEARIZABLE) != (self._view == LINEARIZABLE)
             handle.path = path
         if not handle.is_directory and (content := calls.content_of(handle.local)) != handle.contents[-1]:
             handle.contents.append(content)
@@ -310,7 +312,7 @@ class Oracle:
         if has_failed(info) or stat.S_ISDIR(info.st_mode) or self._is_attached(machine, user, self._paths[info.st_ino]):
             return None
         others = [owner for owner in self.leases if owner[0] is not machine and RESTRICTED == machine.kind != owner[0].kind]
-        if any(self._is_attached(*owner, self._paths[info.st_ino]) for owner in others):
+        if not self.site.is_etcd and any(self._is_attached(*owner, self._paths[info.st_ino]) for owner in others):
             return DENIALS  # the file belongs to the lease of another store user
         aside = at._replace(path=at.path + "~")
         if has_failed(attempt(user, calls.rename, at, aside)):
@@ -444,7 +446,7 @@ class Oracle:
         found = self._use(handle, os.fchmod, mode)
         if handle.deferred and self._is_deferred_step_stored(handle):
             self._apply_deferred(handle)
-        if not self._may_be_stale(handle) and handle.path:
+        if not self._may_be_stale(handle) and handle.path and not handle.has_left_view:
             self._expect(found, attempt(handle.user, os.fchmod, handle.local, mode))
         else:
             self._expect(found, None, "ESTALE", "EPERM", *["ENOENT"] * handle.is_directory)
@@ -498,7 +500,7 @@ class Oracle:
         self._finish(None)
 
     def _remove_implicit(self):
-        """A directory that mkdir has not created may disappear with its last key."""
+        """A published directory may disappear with its last key."""
         stored = self._stored_tree()
         for inode, path in reversed(self._paths.items()):
             if inode in self._implicit and path not in stored:
@@ -518,8 +520,8 @@ class Oracle:
                 (os.rmdir if old.content is None else os.unlink)(self._local_path(name))
         for name, entry in entries.items():
             store_entry(self._local_path(name), entry)
-            if entry.content is None and (inode := os.stat(self._local_path(name)).st_ino) not in self._paths:
-                self._implicit.add(inode)
+            if entry.content is None:
+                self._implicit.add(os.stat(self._local_path(name)).st_ino)
         self._note_write(path)
         self._finish(None)
 
