@@ -33,6 +33,11 @@ class Mounts:
             calls.echo(self.there(path), REPLACE, 0o644, path.encode())
         self.machine.wait_idle()
 
+    def replace_directory(self, source, target):
+        """An exchange would not do on etcd, where it keeps the keys that identify a directory."""
+        calls.rename(self.there(target), self.there("old"))
+        calls.rename(self.there(source), self.there(target))
+
     def open(self, at, flags):
         self._fds.append(calls.open_at(at, flags, 0o644))
         return self._fds[-1]
@@ -82,7 +87,7 @@ def test_a_directory_below_a_lease_is_not_the_next_one_of_its_name(m):
     m.create("d/a", "e/a")
     m.machine.grant_lease(0)
     fd = m.open(m.here("d", LEASES), os.O_DIRECTORY)
-    calls.rename(m.there("e"), m.there("d"), calls.RENAME_EXCHANGE)
+    m.replace_directory("e", "d")
     assert attempt(0, calls.echo, At("a", fd), REPLACE, 0o644, b"old") == "ESTALE"
     calls.echo(m.here("d/b", LEASES), REPLACE, 0o644, b"new")
     assert attempt(0, calls.echo, At("c", fd), APPEND, 0o644, b"old") == "ESTALE"
@@ -95,7 +100,7 @@ def test_a_fresh_descriptor_stays_in_its_directory(m, name):
     with m.site.clock.slowed():
         directory = m.open(m.here("d"), os.O_DIRECTORY)
         fd = m.open(At(name, directory), APPEND)
-        calls.rename(m.there("e"), m.there("d"), calls.RENAME_EXCHANGE)
+        m.replace_directory("e", "d")
         assert attempt(0, os.write, fd, b"old") == "ESTALE"
         m.machine.wait_idle()
         assert calls.cat(m.here(f"d/{name}")) == f"e/{name}".encode()
@@ -153,7 +158,8 @@ def test_a_local_move_of_a_tree_does_not_revive_its_lost_handles(m):
     kept_fds = [m.open(m.here(path), os.O_WRONLY) for path in kept]
     writer, reader = m.open(m.here("d/a"), os.O_WRONLY), m.open(m.here("d/b"), os.O_RDONLY)
     directory = m.open(m.here("d/s"), os.O_DIRECTORY)
-    for name in "abs":
+    m.replace_directory("new/s", "d/s")
+    for name in "ab":
         calls.rename(m.there(f"new/{name}"), m.there(f"d/{name}"), calls.RENAME_EXCHANGE)
     calls.rename(m.here("d"), m.here("e"))
     before = calls.snapshot(lambda path: m.there(path).path, "e")
