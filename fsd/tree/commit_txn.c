@@ -480,6 +480,10 @@ static void on_published(struct op *op, enum status st, struct slice answer)
         ask_outcome(op);
         return;
     }
+    if (p->was_pending && (st == ST_STALE || st == ST_NOT_FOUND)) { /* its directory was replaced, or is gone */
+        lose_name(op, ESTALE);
+        return;
+    }
     if (!r || !r->n_responses) {
         finish(op, r ? EIO : st == ST_NOT_FOUND ? ESTALE : status_errno(st)); /* that one: its directory is gone */
         return;

@@ -184,3 +184,12 @@ def test_an_uncommitted_value_file_does_not_hide_its_directory(m):
     m.create("d/a")
     m.open(m.here("d/%value", LINEARIZABLE), REPLACE)
     assert calls.cat(m.here("d/a")) == b"d/a"
+
+
+def test_a_failed_creation_does_not_appear_in_the_next_directory(m):
+    m.create("d/a", "e/a")
+    fd = m.open(m.here("d/new"), REPLACE)
+    m.replace_directory("e", "d")
+    assert attempt(0, os.fsync, fd) == "ESTALE"
+    m.machine.wait_idle()
+    assert os.listdir(m.here("d").path) == ["a"]
