@@ -311,9 +311,6 @@ class Oracle:
             return DENIALS | {"EINVAL", "ENOENT", "ENOTDIR"}
         if has_failed(info) or stat.S_ISDIR(info.st_mode) or self._is_attached(machine, user, self._paths[info.st_ino]):
             return None
-        others = [owner for owner in self.leases if owner[0] is not machine and RESTRICTED == machine.kind != owner[0].kind]
-        if not self.site.is_etcd and any(self._is_attached(*owner, self._paths[info.st_ino]) for owner in others):
-            return DENIALS  # the file belongs to the lease of another store user
         aside = at._replace(path=at.path + "~")
         if has_failed(attempt(user, calls.rename, at, aside)):
             return DENIALS
