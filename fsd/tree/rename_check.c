@@ -46,12 +46,18 @@ static bool has_moved(const struct op *op, struct slice key)
     return is_below(key, &op->end) || (rename_exchanges(op) && is_below(key, &rename_of(op)->to_end));
 }
 
+/* Returns whether the watch has reported every replaced directory. It tells them by their stamps, which only a move request carries. */
+static bool is_watch_complete(const struct op *op)
+{
+    return rename_of(op)->has_moved_stamps && fs_watch_is_up(op->fs) && fs_watch_rev(op->fs) >= op->rev - 1;
+}
+
 /* The kernel has just looked up the two directories that the rename names. */
 static bool is_suspect_directory(const struct op *op, const struct ino *dir)
 {
     bool is_named = slice_equal(ino_key(dir), buf_slice(&op->end)) || slice_equal(ino_key(dir), buf_slice(&rename_of(op)->to_end));
 
-    return !is_named && dir->view == op->parent->view && dir->identity.seen.rev && !(dir->known && fs_watch_is_up(op->fs));
+    return !is_named && dir->view == op->parent->view && dir->identity.seen.rev && !(dir->known && is_watch_complete(op));
 }
 
 static void find_suspects(struct op *op)
