@@ -55,7 +55,7 @@ class Handle:
     at_open: calls.Entry
     contents: list  # that a read may return
     is_lost: bool = False
-    has_left_view: bool = False  # its machine has renamed it through another view
+    may_ignore_fchmod: bool = False  # it was renamed through another view, or has gone on to another file
     is_fresh: bool = False
     deferred: str | None = None
     parent: int | None = None  # of a deferred creation: a local descriptor of its directory
@@ -198,7 +198,7 @@ class Oracle:
             if actor is handle.machine and handle.name == handle.path:
                 handle.name = path or handle.name
             handle.is_lost |= actor is not handle.machine or (handle.is_directory and handle.place.view != self._view)
-            handle.has_left_view |= (handle.place.view == LINEARIZABLE) != (self._view == LINEARIZABLE)
+            handle.may_ignore_fchmod |= (handle.place.view == LINEARIZABLE) != (self._view == LINEARIZABLE)
             handle.path = path
         if not handle.is_directory and (content := calls.content_of(handle.local)) != handle.contents[-1]:
             handle.contents.append(content)
@@ -429,6 +429,7 @@ class Oracle:
         if has_failed(local):
             self._fail(f"the write has succeeded, but an open fails with {local}")
         is_other_file = not os.path.sameopenfile(handle.local, local)
+        handle.may_ignore_fchmod |= is_other_file
         os.close(handle.local)
         handle.local = local
         self._adopt_recreated(handle.name, lambda entry: entry.is_as_private_as(handle.at_open))
@@ -443,7 +444,7 @@ class Oracle:
         found = self._use(handle, os.fchmod, mode)
         if handle.deferred and self._is_deferred_step_stored(handle):
             self._apply_deferred(handle)
-        if not self._may_be_stale(handle) and handle.path and not handle.has_left_view:
+        if not self._may_be_stale(handle) and handle.path and not handle.may_ignore_fchmod:
             self._expect(found, attempt(handle.user, os.fchmod, handle.local, mode))
         else:
             self._expect(found, None, "ESTALE", "EPERM", *["ENOENT"] * handle.is_directory)
