@@ -347,13 +347,14 @@ static void set_on_file(struct op *op)
     struct ino *i = op->ino;
     struct file *f = state_file(op->fs, i);
     bool has_name = i->linked || i->heir, pending = f && f->pending, is_redundant = is_redundant_touch(op, f);
+    bool is_removed_here = i->file && i->file->gone;
     struct fh *fh;
 
     if (f && s->change.set & (ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID))
         TAILQ_FOREACH (fh, &f->handles, link)
             fh->blind = false; /* what it writes from now on is meant for a file with this mode and owner (late_open.h) */
-    if (!has_name && !ino_is_open(i)) {
-        finish(op, ESTALE); /* the kernel looks up the name again */
+    if (!has_name && (!ino_is_open(i) || (!is_removed_here && s->change.set & ~(unsigned)TIMES))) {
+        finish(op, ESTALE); /* the file may live on under another name; for a path, the kernel looks it up again */
         return;
     }
     if (has_name && staging_accepts(f, &s->change)) {

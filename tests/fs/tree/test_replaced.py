@@ -86,6 +86,20 @@ def test_a_file_is_truncated_by_name_while_it_is_read(pair, keys):
     assert keys.get(b"f") == b"con"
 
 
+@pytest.mark.parametrize("flags", [os.O_RDONLY, os.O_RDWR])
+def test_fchmod_fails_unless_the_file_was_removed_on_its_own_mount(pair, flags):
+    here, there = pair
+    sh("echo > moved; echo > removed; echo > replaced; echo > new", cwd=here.path)
+    with opened(here.at("moved"), flags) as moved, opened(here.at("removed"), flags) as removed, opened(here.at("replaced"), flags) as old:
+        os.rename(there.linearizable("moved"), there.linearizable("elsewhere"))
+        sh("rm removed; mv new replaced", cwd=here.path)
+        here.wait_idle(ignore=["delayed-invalidations"])
+        assert refusal(lambda: os.fchmod(moved, 0o600)) == errno.ESTALE
+        for fd in (removed, old):
+            os.fchmod(fd, 0o600)
+            assert os.fstat(fd).st_mode & 0o777 == 0o600
+
+
 def test_a_put_overwrites_the_open_file(pair, keys):
     with opened(pair[0].at("f"), REPLACE | os.O_APPEND) as fd:
         os.write(fd, b"first\n")
