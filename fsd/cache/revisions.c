@@ -9,8 +9,8 @@ static bool is_delete(const Mvccpb__Event *e)
 }
 
 /*
- * A large tree was moved or removed. Telling the kernel name by name would take seconds, in which it shows some of what was before and some of what
- * came. So all that is cached is dropped when the first of it is heard.
+ * Drops all cached data at the first event of a revision that moves or removes a large tree. Invalidating name by name would take
+ * seconds, during which the kernel would show a mix of the old and the new state.
  */
 static bool is_of_large(struct fs *fs, int64_t rev, bool is_cut)
 {
@@ -23,8 +23,8 @@ static bool is_of_large(struct fs *fs, int64_t rev, bool is_cut)
 }
 
 /*
- * What is left to tell of is what somebody has open, and names that the kernel believes to be free: in directories that it knows, and those of
- * the directories above, which the first key in each of them brings. last: the directory of the key before.
+ * After that, only two kinds of events matter: those of files with an inode, and those of names that the kernel may have cached as absent.
+ * The first key of each directory covers the directories above it. last: the directory of the previous key.
  */
 static bool may_be_passed_over(struct fs *fs, const Mvccpb__Event *e, struct slice *last)
 {

@@ -14,7 +14,7 @@
 /* Appends the compares and ranges to a transaction, and records the directories in op->call.guard. */
 void dir_guard_add(struct op *op, struct buf *txn);
 /*
- * Removes the guard's results from the end of a response, and judges them. Fails with ST_STALE if a directory was replaced, or with
+ * Removes the guard's results from the end of a response, and checks them. Fails with ST_STALE if a directory was replaced, or with
  * ST_NOT_FOUND if it is gone.
  */
 enum status dir_guard_check(struct op *op, Etcdserverpb__TxnResponse *r) MUST_CHECK;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tells a directory from a later one of the same name. Pure.
+ * Distinguishes a directory from a later one of the same name. Pure.
  *
  * A directory is the same while its marker or its stamp (proto/attributes.h) keeps its create revision, because a rename or a removal
  * deletes both. A directory that only etcd clients have written has neither. When it gets its first stamp, it is the same if a key in it is
