@@ -347,6 +347,8 @@ static void tell_twin(struct op *op, const struct ino *found)
     state_name_changed(fs, key);
 }
 
+static void ask_for_way(struct op *op);
+
 static void on_found(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
@@ -360,6 +362,10 @@ static void on_found(struct op *op, enum status st, struct slice answer)
     }
     if (r && r->n_responses < asked)
         st = ST_BAD_MESSAGE;
+    if (st == ST_NOT_FOUND && read_reuse_was_unchecked(&op->parent->read_reuse, op_pid(op))) {
+        ask_for_way(op); /* the directory is gone, and a file or a link may have its name */
+        return;
+    }
     if (st != ST_OK) {
         op_fail_status(op, st);
         return;

@@ -130,9 +130,10 @@ def test_a_directory_that_became_a_link_is_followed(two, somebody):
         os.unlink(there.at("now"))
 
 
-def test_the_call_after_a_listing_sees_the_current_directory(two):
+def test_the_call_after_a_listing_sees_the_current_directory(store, mount_on, there, clock):
     """The next call is a separate read, even if the same process makes it at once, and whatever happened to the directory."""
-    here, there = two
+    here = mount_on(store.followers()[0], clock=clock)
+    clock.set_slowdown()  # a listing serves lookups only for the next 100 ms
     path, names = here.linearizable("d"), [f"{i:02}" for i in range(tiers.size(16, 40))]  # more than READ_REUSE_STREAK
 
     def stat_all():
