@@ -149,7 +149,7 @@ static void directories_changed(struct fs *fs, struct slice key, int64_t deleted
         if (i && i->known && (came || i->marked))
             return;
         if (i)
-            i->known = came;
+            i->known = came && fs_watch_is_up(fs); /* otherwise nothing would report its replacement */
         state_name_changed(fs, dir);
         dir = ns_parent(dir, root);
     }
@@ -677,6 +677,8 @@ static void on_put(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, boo
 {
     if (i->mod_rev >= kv->mod_revision) {
         return; /* ours, or read already */
+    } else if (!i->create_rev && is_empty_marker(kv)) {
+        return; /* no file, so a pending %empty stays pending */
     } else if (i->create_rev && i->create_rev != kv->create_revision) {
         take_off(fs, i);
     } else if (replaced || attr_was_link(i, kv)) {

@@ -77,6 +77,14 @@ def test_a_restricted_mount_notices_a_replacement(users, mount_on, tmp_path):  #
     assert_replacement_is_safe(here.at("app", "f"), target, lambda: os.rename(there.linearizable("app", "new"), target))
 
 
+def test_a_restricted_mount_does_not_cache_a_directory_that_it_wrote_to(users, mount_on, tmp_path):  # noqa: F811
+    here, there = (mount_on(users.node, "prefix=/", "user=alice", f"credentials={secret(tmp_path, PASSWORD)}") for _ in range(2))
+    sh("mkdir -p app/v/now app/v/next; echo > app/v/next/new", cwd=there.path)
+    sh("ls app/v/now; echo > .linearizable/app/v/now/old; ls -l app/v", cwd=here.path)
+    sh("mv now before; mv next now", cwd=there.at("app", "v"))
+    assert os.listdir(here.at("app", "v", "now")) == ["new"]
+
+
 def test_a_file_is_truncated_by_name_while_it_is_read(pair, keys):
     """The reader keeps the inode, so the name gets a new one for the same file."""
     keys.put(b"f", b"content")
@@ -166,6 +174,16 @@ def test_a_private_creation_does_not_write_a_public_file(pair, keys, clock, seco
         assert refusal(lambda: os.write(fd, b"secret")) == errno.ESTALE
     here.wait_idle(ignore=["delayed-invalidations"])
     assert keys.get(b"token") == b"public"
+
+
+def test_a_deferred_creation_does_not_take_the_marker_of_a_new_directory(pair, keys, clock):
+    here, there = pair
+    os.mkdir(here.at("app"))
+    with clock.slowed(), opened(here.at("app", "%empty"), REPLACE, 0o600) as fd:
+        sh("mv app app.old; mkdir app", cwd=there.linearizable())
+        here.wait_idle(ignore=["delayed-invalidations"])
+        assert refusal(lambda: os.write(fd, b"secret")) == errno.ESTALE
+    assert keys.get(b"app/") == b""
 
 
 @needs_root
