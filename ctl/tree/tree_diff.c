@@ -40,20 +40,33 @@ static void diff_attributes(struct diff_builder *m, const struct entry *old, mod
     buf_fini(&key);
 }
 
+/* The entry of a file %empty also stands for its directory, which has the same key. */
+static void keep_directory_attributes(struct diff_builder *m, struct slice prefix)
+{
+    struct entry old = entry_of_key(m->current, prefix, true, &m->d->arena);
+
+    diff_attributes(m, &old, old.mode, true);
+}
+
 /* A directory gets a marker if it has one already, is empty, or has a mode other than the default. */
 static void diff_entry(struct diff_builder *m, const struct entry *e, bool is_empty)
 {
     bool is_dir = e->kind == ENTRY_DIR;
     struct entry old = entry_of_key(m->current, e->key, is_dir, &m->d->arena);
     bool is_written = !old.kv || !entry_has_same_value(&old, e), existed;
+    bool removes_file = is_dir && old.kv && is_written; /* %empty, which is the marker's value */
 
-    if (is_dir && is_written && !is_empty && e->mode == entry_default_mode(true))
+    if (is_dir && !old.kv && !is_empty && e->mode == entry_default_mode(true))
         return;
     add_target(m->d, &(struct target_key){.key = e->key, .value = e->value, .is_written = is_written});
     diff_attributes(m, &old, e->mode, is_written);
+    if (!is_dir && e->key.data[e->key.len - 1] == '/')
+        keep_directory_attributes(m, e->key);
+    if (removes_file)
+        summary_add(&m->d->summary, (struct summary_line){.key = e->key, .old_mode = S_IFREG});
     /* A directory without a marker exists if it has entries. Its first marker is then a change of mode, unless it becomes empty. */
-    existed = is_dir && is_written ? old.mode != e->mode && key_set_has_prefix(m->current, e->key) : old.kv != NULL;
-    if (is_written || old.mode != e->mode)
+    existed = is_dir && !old.kv ? old.mode != e->mode && key_set_has_prefix(m->current, e->key) : old.kv != NULL;
+    if ((is_written && !removes_file) || old.mode != e->mode)
         summary_add(&m->d->summary, (struct summary_line){e->key, existed ? old.mode : 0, e->mode, is_written && !is_dir});
 }
 

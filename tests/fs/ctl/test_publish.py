@@ -11,7 +11,7 @@ import subprocess
 import pytest
 import raftctl
 import servers
-from conftest import wait_until
+from conftest import wait_until, write
 
 NAMES = ["plain", "a b", "100%", "%00", "%2500", "%empty", "dir/%value", ".hidden", "new\nline", "ä", "x" * 255]
 
@@ -160,3 +160,15 @@ def test_files_of_15_mib_work_once_the_limit_is_raised(raftd, mount_on, prefix, 
         assert pathlib.Path(mount.linearizable("app", "b")).read_bytes() == first
         (made / "b").write_bytes(second + b"1")
         assert raftctl.refusal(cluster, "publish", made, f"{prefix}app").startswith(f"{made}/b: ")
+
+
+@pytest.mark.parametrize("published", ["file", "%empty"])
+def test_a_directory_with_a_value_in_its_marker_keeps_its_attributes(store, mount, prefix, tmp_path, published):
+    os.makedirs(mount.at("app", "dir"))
+    os.setxattr(mount.at("app", "dir"), "user.team", b"red")
+    write(mount.at("app", "dir", "%empty"), b"old")
+    (tmp_path / "made" / "dir").mkdir(parents=True)
+    (tmp_path / "made" / "dir" / published).write_text("new")
+    raftctl.run(store.leader(), "publish", tmp_path / "made", prefix + "app")
+    assert os.listdir(mount.linearizable("app", "dir")) == [published]
+    assert os.getxattr(mount.linearizable("app", "dir"), "user.team") == b"red"
