@@ -216,9 +216,12 @@ class Oracle:
         machine.wait_idle()
         for top in filter(machine.can_reach, (TOP, OUTSIDE)):
             expected = {path: entry for path, entry in self.tree.items() if are_related(path, top)}
-            found = attempt(0, calls.snapshot, machine.at, top)
+            try:
+                found = calls.snapshot(machine.at, top)
+            except OSError as error:
+                self._fail(f"{machine} cannot read the tree: {error}")
             if found != expected:
-                self._fail(f"{machine} shows (expected, found): {found if has_failed(found) else calls.differences(expected, found)}")
+                self._fail(f"{machine} shows (expected, found): {calls.differences(expected, found)}")
 
     # ---- calls on names ----
 
@@ -386,7 +389,7 @@ class Oracle:
         """After a call that commits the deferred step, or drops it."""
         if not handle.deferred:
             return
-        if self._may_reopen(handle) and self._stored_tree() != self.tree:
+        if self._may_reopen(handle) and self.site.revision() != self._compared_revision:
             self._reopen(handle)
         if not self._may_be_stale(handle) or self._is_deferred_step_stored(handle):
             self._apply_deferred(handle)
