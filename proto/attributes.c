@@ -6,11 +6,11 @@
 #include "proto/attributes.pb-c.h"
 #include "proto/nesting.h"
 #include "proto/pending.h"
+#include "proto/wire_read.h"
 
 static const char key_prefix[] = ATTRIBUTE_KEY_BEGIN;
 #define KEY_PREFIX_BYTES (sizeof key_prefix - 1)
 #define STAMP_END 1
-#define FILE_ID_TAG (ATTRIBUTES_FILE_ID_FIELD << 3 | PROTOBUF_C_WIRE_TYPE_64BIT)
 
 /* Returns the offset of the last path component. The trailing '/' of a directory belongs to that component. */
 static size_t component_at(bool dir, struct slice key)
@@ -227,18 +227,9 @@ bool attributes_moved(const struct attributes_stored *stored, const struct attri
     return true;
 }
 
-/* Reads one field, and returns its tag. */
-static uint64_t skip_field(struct reader *r)
+static bool is_file_id(const struct wire_field *f)
 {
-    uint64_t tag = read_varint(r);
-
-    if ((tag & 7) == PROTOBUF_C_WIRE_TYPE_VARINT)
-        read_varint(r);
-    else if ((tag & 7) == PROTOBUF_C_WIRE_TYPE_LENGTH_PREFIXED)
-        read_slice(r, read_varint(r));
-    else
-        read_slice(r, (tag & 7) == PROTOBUF_C_WIRE_TYPE_64BIT ? 8 : 4);
-    return tag;
+    return f->number == ATTRIBUTES_FILE_ID_FIELD && f->type == WIRE_FIXED64;
 }
 
 uint64_t attributes_file_id(struct slice message)
@@ -246,9 +237,11 @@ uint64_t attributes_file_id(struct slice message)
     struct reader r = reader_of(message);
     uint64_t id = 0;
 
-    while (!r.bad && reader_left(&r))
-        if (skip_field(&r) == FILE_ID_TAG && !r.bad)
-            id = get_le64(r.next - sizeof id);
+    while (!r.bad && reader_left(&r)) {
+        struct wire_field f = wire_read_field(&r);
+        if (!r.bad && is_file_id(&f))
+            id = get_le64(f.bytes.data);
+    }
     return id;
 }
 
@@ -259,12 +252,14 @@ void attributes_set_file_id(struct buf *message, uint64_t id)
 
     while (!r.bad && reader_left(&r)) {
         const uint8_t *field = r.next;
-        if (skip_field(&r) != FILE_ID_TAG && !r.bad)
+        struct wire_field f = wire_read_field(&r);
+        if (!r.bad && !is_file_id(&f))
             buf_append(&kept, field, (size_t)(r.next - field));
     }
     if (id) {
-        put_le64(put_u8(buf_reserve(&kept, 1 + sizeof id), FILE_ID_TAG), id);
-        buf_commit(&kept, 1 + sizeof id);
+        wire_tag(&kept, ATTRIBUTES_FILE_ID_FIELD, WIRE_FIXED64);
+        put_le64(buf_reserve(&kept, sizeof id), id);
+        buf_commit(&kept, sizeof id);
     }
     buf_fini(message);
     *message = kept;

@@ -10,7 +10,7 @@
 #include "common/buf.h"
 #include "common/codec.h"
 
-enum { WIRE_VARINT = 0, WIRE_BYTES = 2, WIRE_LEN_BYTES = 5 };
+enum { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_LEN_BYTES = 5 };
 
 static inline size_t wire_tag_len(uint32_t field)
 {
