@@ -258,21 +258,28 @@ void op_force_abort_all(void *arg)
         op_fail(TAILQ_FIRST(&fs->ops->all), ETIMEDOUT);
 }
 
-void op_set_ino(struct op *op, struct ino *i)
+static void hold_instead(struct op *op, struct ino **held, struct ino *i)
 {
     if (i)
         ino_hold(i);
-    if (op->ino)
-        ino_release(&op->fs->table, op->ino);
-    op->ino = i;
+    if (*held)
+        ino_release(&op->fs->table, *held);
+    *held = i;
+}
+
+void op_set_ino(struct op *op, struct ino *i)
+{
+    hold_instead(op, &op->ino, i);
 }
 
 void op_set_parent(struct op *op, struct ino *i)
 {
-    ino_hold(i);
-    if (op->parent)
-        ino_release(&op->fs->table, op->parent);
-    op->parent = i;
+    hold_instead(op, &op->parent, i);
+}
+
+void op_set_directory(struct op *op, struct ino *i)
+{
+    hold_instead(op, &op->directory, i);
 }
 
 void op_set_file(struct op *op, struct file *f)

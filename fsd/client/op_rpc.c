@@ -48,15 +48,6 @@ Etcdserverpb__TxnResponse *op_linearizable_txn_or_fail(struct op *op, enum statu
 
 /* ---- conditions that every transaction and move gets ---- */
 
-void op_set_directory(struct op *op, struct ino *i)
-{
-    if (i)
-        ino_hold(i);
-    if (op->directory)
-        ino_release(&op->fs->table, op->directory);
-    op->directory = i;
-}
-
 static void on_guarded_write(struct op *op, enum status st, struct slice response)
 {
     op_then_fn then = op->call.guard.then;
