@@ -90,7 +90,10 @@ static enum status run_restore(struct command_call *call, struct error *ret_erro
     if (st == ST_OK)
         st = parse_member(&conf, options_pick(&conf_options, &argc, argv, raftd_argv), raftd_argv, ret_error);
     if (st == ST_OK)
-        st = backup_restore(&(struct restore_options){a->words[0], &conf, a->bump_revision, a->skip_hash_check}, ret_error);
+        st = backup_restore(
+            &(struct restore_options){
+                .path = a->words[0], .conf = &conf, .bump_revision = a->bump_revision, .skip_hash_check = a->skip_hash_check},
+            ret_error);
     if (st == ST_OK) {
         escape_name(slice_of_text(conf.data_dir), &shown);
         printf("%s: restored; start raftd with the same options\n", buf_text(&shown));

@@ -271,9 +271,10 @@ static enum status validate_target(const char *path, struct error *ret_error)
     return st;
 }
 
-static enum status open_target(struct data_dir *dir, const char *path, struct error *ret_error)
+static enum status open_target(struct data_dir *dir, const struct restore_options *options, struct error *ret_error)
 {
-    enum status st = data_dir_open_to_restore(dir, path, rng_seed_from_system(), ret_error);
+    const char *path = options->conf->data_dir;
+    enum status st = data_dir_open_to_restore(dir, path, options->random_seed ? options->random_seed : rng_seed_from_system(), ret_error);
 
     if (st == ST_OK && !dir->is_new) /* a member has appeared since validate_target */
         return reject_target(path, "a member's data", ret_error);
@@ -301,7 +302,7 @@ enum status backup_restore(const struct restore_options *options, struct error *
                        "%s: the etcd snapshot has no SHA-256 checksum; if it is a copy of member/snap/db, add --skip-hash-check", f.path);
     if (st == ST_OK) {
         print_warnings(&f, &c);
-        st = open_target(&dir, options->conf->data_dir, ret_error);
+        st = open_target(&dir, options, ret_error);
     }
     if (st == ST_OK)
         st = restore_into(&f, options, c.members.level, &dir, ret_error);
