@@ -311,6 +311,7 @@ check_PROGRAMS += tests/sim/test_sim
 tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/aim.c \
 	tests/sim/ask.c tests/sim/ask.h \
+	tests/sim/backups.c \
 	tests/sim/client.c \
 	tests/sim/core_rules.c tests/sim/core_rules.h \
 	tests/sim/cores.c tests/sim/cores.h \
@@ -327,6 +328,7 @@ tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/plan.c tests/sim/plan.h \
 	tests/sim/progress.c \
 	tests/sim/publishers.c \
+	tests/sim/raftctl.c tests/sim/raftctl.h \
 	tests/sim/report.h \
 	tests/sim/rules.c tests/sim/rules.h \
 	tests/sim/run.c tests/sim/run.h \
@@ -338,7 +340,7 @@ tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/write_errors.c tests/sim/write_errors.h \
 	tests/unit/memory_disk.c tests/unit/memory_disk.h \
 	tests/unit/unsynced.c tests/unit/unsynced.h
-tests_sim_test_sim_LDADD = $(raftd_libs)
+tests_sim_test_sim_LDADD = libctl.a $(raftd_libs)
 
 # Many more seeds than in a check, and past those that fail: each is told with the command that repeats it.
 SEEDS = 100000

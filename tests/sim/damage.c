@@ -66,7 +66,7 @@ static uint32_t read_log(struct sim_member *m, struct disk *d, char *ret_last, u
 
     *ret_from = *ret_to = 0;
     *ret_last = 0;
-    if (wal_read(d, SIM_CLUSTER_ID, m->number + 1, &s, &error) != ST_OK)
+    if (wal_read(d, m->cluster->id, m->number + 1, &s, &error) != ST_OK)
         return 0;
     for (size_t i = 0; i < s.entry_count; i++)
         crc = crc32c(crc + (uint32_t)s.entries[i]->term, s.entries[i]->data, s.entries[i]->len);
@@ -165,7 +165,7 @@ static bool lose_promise(struct sim_member *m, struct damage_patch *p)
     struct error error;
     bool begun;
 
-    if (m->node || m->damage.promise_is_lost || wal_read(m->disk, SIM_CLUSTER_ID, m->number + 1, &s, &error) != ST_OK)
+    if (m->node || m->damage.promise_is_lost || wal_read(m->disk, m->cluster->id, m->number + 1, &s, &error) != ST_OK)
         return false;
     begun = s.hard.term || s.begin_index;
     wal_state_fini(&s);
@@ -345,7 +345,7 @@ raft_term damage_lost_term(const struct sim_member *m)
     struct promise p;
     struct error error;
 
-    return wal_promise_read(m->disk, SIM_CLUSTER_ID, m->number + 1, &p, &error) == ST_OK ? p.lost_term : 0;
+    return wal_promise_read(m->disk, m->cluster->id, m->number + 1, &p, &error) == ST_OK ? p.lost_term : 0;
 }
 
 /* What is still there of damage in it is none, and is written over. */

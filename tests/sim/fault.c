@@ -159,6 +159,18 @@ static void leave_alone(struct run *run, struct sim_member *m)
     run->to_add = 2;
 }
 
+/* ---- backups of any member, and the loss of the whole cluster ---- */
+
+static void back_up(struct run *run, struct sim_member *m)
+{
+    saver_start(run, m, false);
+}
+
+static void lose_cluster(struct run *run, struct sim_member *m)
+{
+    saver_start(run, m, true);
+}
+
 /* ---- full disks, and those that cannot write ---- */
 
 static void on_space(void *arg, uint64_t unused)
@@ -275,7 +287,8 @@ static const struct fault {
 } faults[] = {
     {30, crash},      {10, crash_all},     {15, cut_writing},  {20, separate},  {20, join},          {20, pause_member},
     {15, stall_disk}, {10, stall_storage}, {20, damage},       {15, fill_disk}, {3, fill_all_disks}, {5, break_store},
-    {5, wipe},        {2, leave_alone},    {30, hurt_replica}, {60, meddle},    {15, lower_index_limits},
+    {5, wipe},        {2, leave_alone},    {30, hurt_replica}, {60, meddle},    {15, lower_index_limits}, {25, back_up},
+    {5, lose_cluster},
 };
 
 void faults_strike(struct run *run, struct sim_member *victim)

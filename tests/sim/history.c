@@ -81,6 +81,8 @@ void history_drop_after(struct history *h, mvcc_rev rev)
     }
     if (h->heard > rev)
         h->heard = rev;
+    if (h->rejected_rollback > rev)
+        h->rejected_rollback = 0;
     notes_drop_after(&h->notes, rev);
 }
 

@@ -32,8 +32,18 @@ void holders_check(const struct run *run, const struct sim_member *m)
 
 void holders_forget(struct run *run)
 {
-    for (unsigned i = 0; i < HOLDERS; i++)
-        run->holders[i].current = run->holders[i].abandoned = (struct lease_promise){0};
+    holders_on_restore(run, 0);
+}
+
+void holders_on_restore(struct run *run, raft_index index)
+{
+    for (unsigned i = 0; i < 2 * HOLDERS; i++) {
+        struct lease_promise *p = i % 2 ? &run->holders[i / 2].current : &run->holders[i / 2].abandoned;
+        if (p->index && p->index <= index)
+            p->index = RESTORED_INDEX;
+        else
+            *p = (struct lease_promise){0};
+    }
     for (size_t i = 0; i < run->cluster.history.plan_count; i++)
         run->cluster.history.plans[i].lease_end_ns = 0;
 }

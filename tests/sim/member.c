@@ -388,7 +388,7 @@ static enum status open_files(struct sim_member *m, struct error *ret_error)
     enum status st = data_dir_open(&m->data, m->dir, rng_next(&m->world->rng), ret_error);
 
     if (st == ST_OK && m->data.is_new)
-        st = data_dir_begin(&m->data, SIM_CLUSTER_ID, m->number + 1, &c->initial, ret_error);
+        st = data_dir_begin(&m->data, c->id, m->number + 1, &c->initial, ret_error);
     if (st != ST_OK)
         return st;
     SIM_CHECK(m->data.initial.level >= m->closed_to, "cluster version: the directory of member %u is open to older programs again",
@@ -537,6 +537,7 @@ void member_crash(struct sim_member *m, enum member_end how)
     world_trace(w, "%u crashes (%d), applied %llu", m->number, (int)how, NUMBER(mvcc_applied_index(m->store)));
     SIM_COUNT(CRASHES, 1);
     rules_on_end(m);
+    m->cluster->crash_fn(m->cluster->arg, m);
     world_set_up(w, m->number, false);
     if (how == MEMBER_KILLED || how == MEMBER_SYNC_FAILS)
         world_refuse(w, m->number, m->cluster->count);
@@ -563,14 +564,19 @@ void member_crash(struct sim_member *m, enum member_end how)
     m->disk = left;
 }
 
-void member_wipe(struct sim_member *m)
+static void empty_disks(struct sim_member *m)
 {
-    world_trace(m->world, "%u loses all its data", m->number);
     m->disk->ops->free(m->disk);
     m->disk = memory_disk_new();
     m->is_full = false;
     temp_dir_remove(m->dir);
     unsynced_forget(m->unsynced);
+}
+
+void member_wipe(struct sim_member *m)
+{
+    world_trace(m->world, "%u loses all its data", m->number);
+    empty_disks(m);
     m->commit_mark = (struct commit_mark){0};
     m->watch.acknowledged = m->closed_to = 0;
     m->wiped_in = m->life;
@@ -580,6 +586,38 @@ void member_wipe(struct sim_member *m)
 }
 
 /* ---- the cluster ---- */
+
+/* The new machine has the options and the clock of the old one. */
+static void replace_machine(struct sim_member *m)
+{
+    struct sim_member fresh = {.cluster = m->cluster,
+                               .world = m->world,
+                               .actor = m->actor,
+                               .number = m->number,
+                               .life = m->life,
+                               .unsynced = m->unsynced,
+                               .disk = m->disk,
+                               .snapshot_count = m->snapshot_count,
+                               .snapshot_catchup = m->snapshot_catchup,
+                               .memory_bytes = m->memory_bytes,
+                               .command_memory_bytes = m->command_memory_bytes,
+                               .is_tiebreaker = m->is_tiebreaker,
+                               .wall_offset_ns = m->wall_offset_ns};
+
+    memcpy(fresh.dir, m->dir, sizeof fresh.dir);
+    *m = fresh;
+    empty_disks(m);
+}
+
+void cluster_lose(struct cluster *c)
+{
+    for (struct sim_member *m = c->members; m < c->members + c->count; m++)
+        if (m->node)
+            member_crash(m, MEMBER_KILLED);
+    for (struct sim_member *m = c->members; m < c->members + c->count; m++)
+        replace_machine(m);
+    world_drop_messages(c->world);
+}
 
 struct sim_member *cluster_newest(struct cluster *c)
 {
@@ -617,7 +655,7 @@ void cluster_init(struct cluster *c, struct world *w, unsigned founders, unsigne
 {
     char url[40], *urls[] = {url};
 
-    *c = (struct cluster){.world = w, .count = founders + spares, .founders = founders, .history.notes.last = 1};
+    *c = (struct cluster){.world = w, .count = founders + spares, .founders = founders, .id = SIM_CLUSTER_ID, .history.notes.last = 1};
     rules_init(c);
     w->deliver_fn = on_message;
     w->deliver_arg = c;

@@ -87,6 +87,7 @@ struct sim_member {
 
     bool met_by[WORLD_NODES_MAX]; /* the peers that know its data directory */
     unsigned requested;           /* a bit for each kind of membership change that was requested for it */
+    mvcc_rev requested_rev; /* of a spare: the newest revision that a client knew before the first of these */
     bool has_heard;               /* from a peer, in any life */
     uint64_t wiped_in;            /* its data directory was emptied after this life; 0: never */
     unsigned closed_to;           /* while it is down: the lowest version that may start on its directory */
@@ -102,6 +103,7 @@ struct cluster {
     struct world *world;
     unsigned count, founders; /* the others are spares that can be added */
     struct sim_member members[WORLD_NODES_MAX];
+    uint64_t id; /* a restore changes it */
     struct members initial;
     struct node_options options; /* those that all members share */
     uint64_t segment_bytes;      /* of the WAL */
@@ -115,12 +117,15 @@ struct cluster {
     struct rules rules;
     struct history history;
     void (*ran_fn)(void *arg, struct sim_member *m); /* called after each run of a node */
+    void (*crash_fn)(void *arg, struct sim_member *m); /* called before its node is freed */
     void (*alone_fn)(void *arg, mvcc_rev rev);       /* --force-new-cluster has dropped the revisions after `rev` */
     void *arg;
 };
 
 void cluster_init(struct cluster *c, struct world *w, unsigned founders, unsigned spares, const char *dir);
 void cluster_fini(struct cluster *c);
+/* Ends all members, and replaces them by machines with empty disks that no message of the old ones reaches. */
+void cluster_lose(struct cluster *c);
 /* Returns the running member that has applied the most, or NULL. */
 struct sim_member *cluster_newest(struct cluster *c);
 /* Returns a member that considers itself the leader, or NULL. The search starts at `from`, because there may be two. */

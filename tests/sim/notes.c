@@ -54,7 +54,7 @@ static void add_note(struct taker *t, const struct mvcc_event *e)
     if (e->sub == 0)
         while (n->count && n->changes[n->count - 1].rev >= e->kv.mod_rev)
             n->count--; /* left by a member that could not read the whole revision */
-    if (e->kv.key.data[0] == SIM_ODD_KEY || bytes_contain(e->kv.key, BYTES(CONFINED_MARK)))
+    if (!e->kv.key.len || e->kv.key.data[0] == SIM_ODD_KEY || bytes_contain(e->kv.key, BYTES(CONFINED_MARK)))
         return;
     if (!plan_parse(t->history, &e->kv, e->is_delete, &note)) {
         note.id = e->is_delete ? 0 : sim_value_id(t->history, e->kv.value);
@@ -113,6 +113,13 @@ void notes_drop_after(struct notes *n, mvcc_rev rev)
         n->last = rev;
     while (n->count && n->changes[n->count - 1].rev > rev)
         n->count--;
+}
+
+void notes_skip_to(struct notes *n, mvcc_rev rev)
+{
+    n->digests = mem_grow(n->digests, &n->digests_cap, (size_t)rev, sizeof *n->digests);
+    while (n->last < rev - 1)
+        n->digests[++n->last] = 0;
 }
 
 /* ---- digests ---- */

@@ -20,7 +20,7 @@ struct note {
 };
 
 struct notes {
-    struct note *changes; /* in order, without those of SIM_ODD_KEY and of generated keys */
+    struct note *changes; /* in order, without those of SIM_ODD_KEY, of generated keys and of a revision bump */
     size_t count, cap;
     uint32_t *digests; /* by revision: of all its changes */
     size_t digests_cap;
@@ -33,6 +33,8 @@ void notes_begin(struct sim_member *m);
 /* Records or checks the member's new revisions. */
 void notes_take(struct sim_member *m);
 void notes_drop_after(struct notes *n, mvcc_rev rev);
+/* The next revision is `rev`. Those before it change nothing. */
+void notes_skip_to(struct notes *n, mvcc_rev rev);
 
 /* These compute a digest of the changes of revisions from..to: from the notes, and from a store. */
 uint32_t notes_changes(const struct notes *n, mvcc_rev from, mvcc_rev to);

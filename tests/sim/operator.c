@@ -63,6 +63,8 @@ void operator_change_members(struct run *run, struct sim_member *m, enum member_
     struct principal root = operator_principal(m);
 
     snprintf(url, sizeof url, "http://a.member:%u", (unsigned)world_between(m->world, 1000, 1999));
+    if (number >= run->cluster.founders && !run->cluster.members[number].requested)
+        run->cluster.members[number].requested_rev = run->cluster.history.heard;
     run->cluster.members[number].requested |= 1u << kind;
     if (kind != MEMBER_ADD_REPLICA)
         run->changed_ns = m->world->now_ns;

@@ -112,6 +112,16 @@ static void write_and_read(struct run *run, struct sim_member *m)
     request(run, m, OP_READ, ST_OK, "read");
 }
 
+static void back_up(struct run *run, struct sim_member *m)
+{
+    struct saver *s = &run->savers[m->number];
+
+    for (s->has_confirmed = false; member_is_in(m) && !s->has_confirmed;) {
+        saver_start(run, m, false);
+        wait_a_tick(run, m, "save a backup");
+    }
+}
+
 /* A voter accepts writes while the disk of a replica is full, up to one after the replica has reported that. */
 static void write_without_replica(struct run *run)
 {
@@ -343,6 +353,7 @@ void progress_check(struct run *run)
     await(run, is_repaired, "get repaired or replaced");
     for (struct sim_member *m = c->members; m < c->members + c->count; m++)
         write_and_read(run, m);
+    back_up(run, cluster_draw(c));
     write_without_replica(run);
     await(run, has_responded, "respond to all requests");
     c->old_program = LEVEL_NOW;

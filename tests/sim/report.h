@@ -43,6 +43,10 @@ void sim_fail(const char *format, ...) PRINTF_LIKE(1, 2) __attribute__((noreturn
     X(EXITS, "exits after a write error")                                                                                                  \
     X(DISMISSALS, "members rejected for an emptied data directory")                                                                        \
     X(FORCED_CLUSTERS, "starts with --force-new-cluster")                                                                                  \
+    X(BACKUPS, "confirmed backups")                                                                                                        \
+    X(UNCONFIRMED_BACKUPS, "backups without a quorum")                                                                                     \
+    X(RESTORES, "restored clusters")                                                                                                       \
+    X(BUMPED_RESTORES, "restores with a revision bump")                                                                                    \
     X(DIVERGENCES, "diverged members")                                                                                                     \
     X(COMMITS, "staged commits")                                                                                                           \
     X(COMMITS_AT_0_3, "commits through a newer member at cluster version 5")                                                               \

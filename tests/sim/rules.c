@@ -248,7 +248,7 @@ static bool read_durable_log(const struct sim_member *m, struct wal_state *ret_s
     *ret_state = (struct wal_state){0};
     if (!d)
         return false;
-    st = wal_read(d, SIM_CLUSTER_ID, m->number + 1, ret_state, &error);
+    st = wal_read(d, m->cluster->id, m->number + 1, ret_state, &error);
     SIM_CHECK(st == ST_OK, "stored: after a power failure, the WAL of member %u would be unreadable: %s", m->number, error.text);
     d->ops->free(d);
     return st == ST_OK;
@@ -397,6 +397,29 @@ void rules_fini(struct rules *r)
     forget_commands(r, 0);
     free(r->states);
     free(r->revision_ns);
+}
+
+/* Only the state of the backup is kept, which the restored members must have. The times of its revisions are those of the old cluster. */
+void rules_on_restore(struct cluster *c, raft_index index, mvcc_rev bump)
+{
+    struct rules *r = &c->rules, old = *r;
+    struct rule_state state = r->states[index];
+
+    r->revision_ns = NULL;
+    rules_fini(r);
+    rules_init(c);
+    r->revision_ns = old.revision_ns;
+    r->revisions_cap = old.revisions_cap;
+    r->newest = state.revision;
+    r->auth_disabled = old.auth_disabled;
+    r->compacted = old.compacted < state.revision ? old.compacted : state.revision;
+    r->compactable = old.compactable < state.revision ? old.compactable : state.revision;
+    if (bump)
+        r->compacted = r->compactable = state.compacted = state.revision += bump;
+    state.conf_crc = crc_of_conf(&c->initial.conf);
+    state.index_growth = 0;
+    r->states = sim_grow(r->states, &r->states_cap, RESTORED_INDEX, sizeof *r->states);
+    r->states[RESTORED_INDEX] = state;
 }
 
 /* Forgets what --force-new-cluster has dropped, and returns the last entry that it has kept. */

@@ -9,6 +9,8 @@
 #include "raftd/node/event.h"
 #include "tests/sim/core_rules.h"
 
+#define RESTORED_INDEX 1 /* the log of a restored cluster begins after it */
+
 struct cluster;
 struct sim_member;
 
@@ -51,6 +53,8 @@ struct rules {
 void rules_init(struct cluster *c);
 void rules_fini(struct rules *r);
 
+/* The cluster starts again from a backup of entry `index`, with `bump` added to its revision. */
+void rules_on_restore(struct cluster *c, raft_index index, mvcc_rev bump);
 void rules_before_start(struct sim_member *m);
 void rules_on_start(struct sim_member *m);
 void rules_on_end(struct sim_member *m);

@@ -166,16 +166,27 @@ static void on_ran(void *arg, struct sim_member *m)
     aim_on_run(arg, m);
 }
 
-/* The operator has dropped the later revisions, and with them what clients saw. */
-static void on_alone(void *arg, mvcc_rev rev)
+static void on_crash(void *arg, struct sim_member *m)
 {
-    struct run *run = arg;
+    saver_stop(&((struct run *)arg)->savers[m->number]);
+}
 
+void run_drop_after(struct run *run, mvcc_rev rev)
+{
+    buf_fini(&run->saved.bytes);
     history_drop_after(&run->cluster.history, rev);
+    for (struct sim_member *m = run->cluster.members; m < run->cluster.members + run->cluster.count; m++)
+        if (m->requested_rev > rev)
+            m->requested_rev = rev;
     for (unsigned i = 0; i < CLIENTS; i++)
         for (unsigned k = 0; k < SIM_KEYS; k++)
             if (run->clients[i].last_rev[k] > rev)
                 run->clients[i].last_rev[k] = 0;
+}
+
+static void on_alone(void *arg, mvcc_rev rev)
+{
+    run_drop_after(arg, rev);
 }
 
 void run_seed(uint64_t seed, bool is_fleet, const char *dir)
@@ -190,6 +201,7 @@ void run_seed(uint64_t seed, bool is_fleet, const char *dir)
     founders = world_pick(w, sizes);
     cluster_init(c, w, founders, is_fleet || world_chance(w, 400) ? (unsigned)world_between(w, 1, 3) : 0, dir);
     c->ran_fn = on_ran;
+    c->crash_fn = on_crash;
     c->alone_fn = on_alone;
     c->arg = run;
     c->history.lengths = world_chance(w, 300) ? (unsigned)world_between(w, 1, 4) : SIM_VALUE_BYTES_MAX - 8;
@@ -210,6 +222,7 @@ void run_seed(uint64_t seed, bool is_fleet, const char *dir)
     faults_strike_last(run);
     progress_check(run);
     cluster_fini(c);
+    buf_fini(&run->saved.bytes);
     world_fini(w);
     free(run);
 }

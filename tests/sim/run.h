@@ -70,6 +70,28 @@ struct publisher {
     enum status status; /* of its last commit */
 };
 
+/* A client that saves a backup of one member (backups.c). */
+struct saver {
+    struct run *run;
+    struct sim_member *member;
+    struct backup *backup; /* NULL between two backups */
+    struct buf bytes;
+    uint64_t step;      /* identifies its current timer */
+    bool is_restored;   /* the cluster is lost after this backup */
+    bool has_confirmed; /* it was saved, and a quorum has confirmed it */
+    /* when it began */
+    unsigned installed;
+    mvcc_rev heard, joined; /* the newest revision that a client knew: then, and before the member joined */
+    raft_index committed;
+};
+
+/* The backup from which the cluster is about to be restored. There is none if it has no bytes. */
+struct saved_backup {
+    struct buf bytes;
+    mvcc_rev rev;
+    raft_index index;
+};
+
 /* The state of a member after its last run (aim.c). */
 struct moment {
     uint64_t life;
@@ -84,6 +106,8 @@ struct run {
     struct client clients[CLIENTS];
     struct holder holders[HOLDERS];
     struct publisher publishers[PUBLISHERS];
+    struct saver savers[WORLD_NODES_MAX];
+    struct saved_backup saved;
     struct moment moments[WORLD_NODES_MAX];
     bool is_fleet, has_users, has_compactions;
     bool has_generator;  /* generated requests come all the time, and not only as a fault */
@@ -94,9 +118,12 @@ struct run {
     unsigned replicas;   /* the operator adds the spares below this number as replicas */
     unsigned to_add;     /* voters that the operator adds in place of lost ones */
     int64_t changed_ns;  /* when a membership change was last requested */
-    bool was_alone;      /* --force-new-cluster is used at most once */
+    bool was_alone;      /* --force-new-cluster is used at most once between two restores */
     int64_t deadline_ns; /* of the progress check; 0 until the faults have ended */
 };
+
+/* run.c: the operator has dropped the revisions after `rev`, and with them what clients saw */
+void run_drop_after(struct run *run, mvcc_rev rev);
 
 /* client.c */
 void clients_start(struct run *run);
@@ -118,6 +145,8 @@ void holders_check(const struct run *run, const struct sim_member *m);
 int64_t lease_earliest_end_ns(const struct world *w, int64_t ttl_s);
 /* Voids what was promised of all leases. */
 void holders_forget(struct run *run);
+/* Keeps what was promised of the holders' leases that a backup of entry `index` has. */
+void holders_on_restore(struct run *run, raft_index index);
 
 /* publishers.c */
 void publishers_start(struct run *run);
@@ -135,6 +164,11 @@ void operator_meddle(struct run *run, struct sim_member *m);
 
 /* generated.c: proposes a few generated commands on a member that is awake */
 void generated_send(struct run *run, struct sim_member *m);
+
+/* backups.c */
+/* Begins a backup, if the member serves one. With `is_restored`, the cluster is then lost and restored from it. */
+void saver_start(struct run *run, struct sim_member *m, bool is_restored);
+void saver_stop(struct saver *s);
 
 /* fault.c */
 void faults_start(struct run *run);

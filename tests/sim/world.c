@@ -13,6 +13,7 @@
 
 struct message {
     unsigned to, from;
+    uint64_t generation;
     size_t len;
     uint8_t bytes[];
 };
@@ -128,7 +129,7 @@ void world_within(struct world *w, int64_t limit_ns, const struct actor *owner, 
 static void deliver(struct world *w, struct message *m)
 {
     w->digest += crc32c(m->to, m->bytes, m->len);
-    if (w->nodes[m->to].is_up)
+    if (w->nodes[m->to].is_up && m->generation == w->generation)
         w->deliver_fn(w->deliver_arg, m->to, m->from, slice_of(m->bytes, m->len));
     free(m);
 }
@@ -169,7 +170,7 @@ static void post(struct world *w, int64_t delay_ns, unsigned from, unsigned to, 
 {
     struct message *m = mem_alloc(sizeof *m + frame.len);
 
-    *m = (struct message){to, from, frame.len};
+    *m = (struct message){to, from, w->generation, frame.len};
     if (frame.len)
         memcpy(m->bytes, frame.data, frame.len);
     world_after(w, delay_ns, &w->nodes[to], NULL, m, 0);
@@ -187,6 +188,11 @@ void world_send(struct world *w, unsigned from, unsigned to, struct slice frame)
         int64_t most = world_chance(w, 50) ? w->delay_tail_ns : w->delay_ns;
         post(w, world_between(w, most / 10, most), from, to, frame);
     }
+}
+
+void world_drop_messages(struct world *w)
+{
+    w->generation++;
 }
 
 bool world_connects(const struct world *w, unsigned a, unsigned b)

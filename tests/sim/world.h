@@ -35,6 +35,7 @@ struct world {
     /* The network. All probabilities are in 1/1000. */
     unsigned loss, repeat, late;
     int64_t delay_ns, delay_tail_ns;            /* the longest delay of most messages, and of a few */
+    uint64_t generation; /* messages of an earlier one are lost */
     int64_t late_ns;                            /* the longest delay of a late copy */
     bool cut[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* from, to */
     /* Called for a node that is up. An empty frame means that its connection to `from` has failed. */
@@ -69,6 +70,8 @@ void world_set_up(struct world *w, unsigned node, bool is_up);
 bool world_is_awake(const struct world *w, unsigned node);
 
 void world_send(struct world *w, unsigned from, unsigned to, struct slice frame);
+/* Loses all messages that are in transit. */
+void world_drop_messages(struct world *w);
 /* A process has ended, and its machine has not: the connections of all nodes that reach it fail. */
 void world_refuse(struct world *w, unsigned node, unsigned nodes);
 bool world_connects(const struct world *w, unsigned a, unsigned b);

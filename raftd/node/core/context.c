@@ -76,6 +76,8 @@ bool node_has_caught_up(const struct node *n)
 {
     const struct member *me = members_look_up(&n->state.members, n->options.member_id);
 
+    if (PLANTED(backup_without_state))
+        return true;
     return me && (me->name[0] || me->client_url_count); /* a restore also sets the name */
 }
 

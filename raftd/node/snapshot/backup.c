@@ -7,6 +7,7 @@
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
+#include "common/planted.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/space_pressure.h"
 #include "raftd/node/core/apply_control.h"
@@ -49,7 +50,7 @@ static void on_read(void *arg, enum status st, struct slice answer)
 
     (void)answer;
     b->read = NULL;
-    b->is_current = st == ST_OK;
+    b->is_current = st == ST_OK || PLANTED(backup_confirmed_anyway);
     b->ahead.done_fn(b->ahead.arg);
 }
 
@@ -61,7 +62,8 @@ struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *a
     b->ahead.done_fn = ready_fn;
     b->ahead.arg = arg;
     LIST_INSERT_HEAD(&n->backups, b, link);
-    if (node_read(n, INT64_MAX, on_read, b, &b->read) != ST_OK)
+    b->is_current = PLANTED(backup_without_read_index);
+    if (b->is_current || node_read(n, INT64_MAX, on_read, b, &b->read) != ST_OK)
         b->read = NULL;
     return b;
 }

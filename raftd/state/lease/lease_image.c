@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/codec.h"
+#include "common/planted.h"
 #include "proto/state.pb-c.h"
 #include "proto/wire.h"
 
@@ -135,7 +136,7 @@ static enum status restore_lease(struct leases *l, const Raftfs__State__Lease *r
                           .renewed = row->renewed,
                           .ends_ns = lease_expiry_from_remaining(now_ns, row->left_ms),
                           .is_checkpointed = row->is_told,
-                          .is_restored = l->loaded_index && row->renewed > l->loaded_index};
+                          .is_restored = l->loaded_index && row->renewed > l->loaded_index && !PLANTED(lease_keeps_old_index)};
 
     return row->id && row->ttl > 0 ? leases_add(l, &lease, now_ns) : ST_CORRUPT;
 }
