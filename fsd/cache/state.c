@@ -498,7 +498,10 @@ void state_identify(struct fs *fs, struct slice key, int64_t create_rev, uint64_
         if (!i || i->mod_rev > rev || i->attributes_rev > rev || !ino_is_other_file(i, create_rev, file_id))
             continue;
         ino_hold(i);
-        take_off(fs, i);
+        if (i->file && i->file->create_rev == create_rev && i->file->file_id == file_id)
+            state_moved_elsewhere(fs, i); /* its fresh handles have gone on to the new file */
+        else
+            take_off(fs, i);
         if (view == VIEW_PLAIN)
             expire_name(fs, key, true);
         ino_release(&fs->table, i);

@@ -134,7 +134,7 @@ static void remove_target(struct fs *fs, struct slice name)
     }
     HASH_ITER (by_key, fs->table.files.files, f, after)
         if (is_at(file_key(f), name))
-            file_mark_gone(&fs->table.files, f);
+            file_unlink(&fs->table.files, f); /* another client has removed or moved it, so its handles are stale */
 }
 
 /* A transaction does not move stamps. */

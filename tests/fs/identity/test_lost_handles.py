@@ -193,3 +193,24 @@ def test_a_failed_creation_does_not_appear_in_the_next_directory(m):
     assert attempt(0, os.fsync, fd) == "ESTALE"
     m.machine.wait_idle()
     assert os.listdir(m.here("d").path) == ["a"]
+
+
+def test_a_descriptor_that_went_on_to_a_newer_file_can_write_again(m):
+    m.create("a", "b")
+    with m.site.clock.slowed():
+        fd = m.open(m.here("a", LINEARIZABLE), APPEND)
+        calls.rename(m.there("b"), m.there("a"))
+        os.write(fd, b"1")
+    os.write(fd, b"2")
+    assert calls.cat(m.there("a")) == b"b12"
+
+
+def test_a_local_move_onto_its_old_directory_does_not_revive_a_descriptor(m):
+    m.create("d/a", "e/b")
+    with m.site.clock.slowed():
+        fd = m.open(m.here("d/a", LINEARIZABLE), APPEND)
+        calls.rename(m.there("d"), m.there("moved"))
+        m.machine.wait_idle()
+        calls.rename(m.here("e"), m.here("d"))
+    m.site.clock.advance(2)
+    assert attempt(0, os.write, fd, b"lost") == "ESTALE"
