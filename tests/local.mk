@@ -153,7 +153,7 @@ pytest_files = \
 	tests/fs/tree/test_errors.py \
 	tests/fs/tree/test_everyday_tools.py \
 	tests/fs/views/test_following.py \
-	tests/fs/identity/test_identity.py tests/fs/identity/test_lost_handles.py \
+	tests/fs/identity/test_identity.py tests/fs/identity/test_lost_handles.py tests/fs/identity/test_races.py \
 	tests/fs/inotify/test_inotify.py \
 	tests/fs/inotify/test_inotify_missed.py \
 	tests/fs/locks/test_closed_descriptors.py \

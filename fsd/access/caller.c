@@ -51,16 +51,22 @@ bool caller_may_open(struct op *op, struct ino *file, int flags)
     return is_allowed;
 }
 
+bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir)
+{
+    struct stat attr;
+
+    if (!dir || !op->req || !caller_needs_checks(op->req))
+        return false;
+    state_fill_attr(op->fs, dir, &attr);
+    return attr.st_mode & S_ISVTX && fuse_req_ctx(op->req)->uid != attr.st_uid;
+}
+
 bool caller_may_attach(struct op *op, struct ino *file, int flags)
 {
-    uid_t uid = fuse_req_ctx(op->req)->uid;
-    struct stat dir, attr;
+    struct stat attr;
 
-    if (!caller_needs_checks(op->req))
-        return true;
-    state_fill_attr(op->fs, op->parent, &dir);
     state_fill_attr(op->fs, file, &attr);
-    if (dir.st_mode & S_ISVTX && uid != dir.st_uid && uid != attr.st_uid)
+    if (caller_is_bound_by_sticky_bit(op, op->parent) && fuse_req_ctx(op->req)->uid != attr.st_uid)
         return false;
     return caller_may_open(op, file, (flags & O_ACCMODE) == O_WRONLY ? O_WRONLY : O_RDWR);
 }

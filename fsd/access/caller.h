@@ -14,6 +14,8 @@ void caller_read_user(fuse_req_t req, struct local_user *ret_user);
 
 /* Returns whether the file's modes let the caller open it with these flags. */
 bool caller_may_open(struct op *op, struct ino *file, int flags);
+/* Returns whether the caller may remove only its own entries from `dir`, which may be NULL. */
+bool caller_is_bound_by_sticky_bit(struct op *op, struct ino *dir);
 /*
  * Returns whether the caller may open an existing file in op->parent with these flags and attach it to a lease. The kernel does not check
  * that: it takes the file for a new one. The end of the lease deletes the file, so the caller must also be allowed to delete it.

@@ -459,13 +459,18 @@ static void fill_held_change(const struct attributes_change *c, mode_t denied, s
 
 static const struct attributes no_attributes;
 
+uid_t attr_uid(const struct fs *fs, const struct attributes *stored)
+{
+    return stored && stored->set & ATTRIBUTE_UID && !fs->options.one_uid ? stored->uid : fs->options.uid;
+}
+
 void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr)
 {
     const struct fs_options *o = &fs->options;
 
     stored = stored ? stored : &no_attributes;
     ret_attr->st_mode = mode_of(o, i, stored);
-    ret_attr->st_uid = stored->set & ATTRIBUTE_UID && !o->one_uid ? stored->uid : o->uid;
+    ret_attr->st_uid = attr_uid(fs, stored);
     ret_attr->st_gid = stored->set & ATTRIBUTE_GID && !o->one_gid ? stored->gid : o->gid;
 }
 

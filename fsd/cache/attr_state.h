@@ -51,6 +51,8 @@ void attr_inherit(struct ino *heir, const struct ino *i);
 int64_t attr_commit_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 
+/* Returns the owner that these attributes give. NULL stands for the defaults. */
+uid_t attr_uid(const struct fs *fs, const struct attributes *stored);
 /* Sets only the mode, the owner and the group that i would show with these attributes. NULL stands for the defaults. */
 void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr);
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr);

@@ -166,6 +166,7 @@ static void op_free(struct op *op)
     buf_fini(&op->key2);
     buf_fini(&op->end);
     buf_fini(&op->witness);
+    buf_fini(&op->sticky.conditions);
     buf_fini(&op->holder);
     free(op->own);
     TAILQ_REMOVE(&fs->ops->all, op, link);

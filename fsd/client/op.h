@@ -76,6 +76,12 @@ struct op_listing {
     void (*done)(struct op *op, int error);
 };
 
+struct op_sticky {
+    unsigned names, results; /* a bit for each name whose owner the last read asked for; the number of those results */
+    uid_t uid;               /* of the caller */
+    struct buf conditions;
+};
+
 struct op {
     struct fs *fs;
     fuse_req_t req;   /* NULL for a background op */
@@ -111,6 +117,7 @@ struct op {
     struct op_resolving resolving;
     struct op_listing listing;
     struct buf witness;                  /* fsd/tree/parent_marker.c */
+    struct op_sticky sticky;             /* fsd/tree/sticky.h */
     struct publication *publication;     /* fsd/tree/commit_txn.c */
     void (*abort_commit)(struct op *op); /* called if the op ends while publication is set */
 };

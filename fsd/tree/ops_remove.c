@@ -5,10 +5,12 @@
  */
 #include <errno.h>
 
+#include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/tree/sticky.h"
 #include "fsd/tree/tree.h"
 
 #define ATTEMPTS_MAX 100u /* every failed one means that somebody else's change went through */
@@ -105,6 +107,7 @@ static void take(struct op *op)
     }
     if (!is_store_full(op))
         stamp_parent(op);
+    buf_append_slice(&op->request, buf_slice(&op->sticky.conditions));
     op_call(op, PATH_TXN, false, on_removed);
 }
 
@@ -149,11 +152,17 @@ static void forget(struct op *op)
     finish(op, 0);
 }
 
+static struct sticky_name name_of(const struct op *op)
+{
+    return (struct sticky_name){op->parent, buf_slice(&op->key), buf_slice(&op->end)};
+}
+
 static void ask(struct op *op);
 
 static void on_asked(struct op *op, enum status st, struct slice answer)
 {
     Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
+    struct sticky_name name = name_of(op);
     int error;
 
     if (!r) {
@@ -164,7 +173,9 @@ static void on_asked(struct op *op, enum status st, struct slice answer)
         ask(op);
         return;
     }
-    error = judge(op, buf_len(&op->key) ? txn_kv(r, 0) : NULL, txn_kv(r, 1), txn_kv(r, 2));
+    error = sticky_check(op, &name, 1, r);
+    if (!error)
+        error = judge(op, buf_len(&op->key) ? txn_kv(r, 0) : NULL, txn_kv(r, 1), txn_kv(r, 2));
     parent_marker_parse_reads(op, r, 3);
     if (!error && op->attempts++ < ATTEMPTS_MAX) {
         take(op);
@@ -184,6 +195,7 @@ static void ask(struct op *op)
     struct range_args key = {.key = buf_slice(may_be_file ? &op->key : &op->end), .serializable = local, .keys_only = !op_is_marker(op)};
     struct range_args marker = {.key = buf_slice(&op->end), .serializable = local};
     struct range_args below = {.serializable = local, .keys_only = true, .limit = 1};
+    struct sticky_name name = name_of(op);
     struct buf behind = {0};
 
     buf_clear(&op->request);
@@ -199,6 +211,7 @@ static void ask(struct op *op)
         parent_marker_add_reads(op, local);
     }
     buf_fini(&behind);
+    sticky_add_reads(op, &name, 1, local);
     op_call(op, PATH_TXN, true, on_asked);
 }
 
@@ -227,7 +240,7 @@ static void on_removed(struct op *op, enum status st, struct slice answer)
 
 static void begin(struct op *op)
 {
-    if (parent_marker_use_cache(op))
+    if (!caller_is_bound_by_sticky_bit(op, op->parent) && parent_marker_use_cache(op))
         take(op);
     else
         ask(op);

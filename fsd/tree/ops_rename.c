@@ -15,6 +15,7 @@
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/tree/sticky.h"
 #include "fsd/tree/tree.h"
 
 #define ATTEMPTS_MAX 100u
@@ -66,7 +67,7 @@ static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__
         if (target)
             ino_unlink(&fs->table, target);
         if (from)
-            move_inode(fs, from, op->parent, to, kv->create_revision);
+            move_inode(fs, from, op->directory, to, kv->create_revision);
         else
             state_name_changed(fs, to); /* the kernel moves the inode of a file that was replaced */
         if (target)
@@ -111,7 +112,7 @@ void rename_send(struct op *op, const char *path, op_then_fn then)
     op_call(op, path, false, then);
 }
 
-void rename_stamp(struct op *op)
+void rename_add_parents(struct op *op)
 {
     struct rename *m = rename_of(op);
     struct slice from = ino_key(m->from_parent);
@@ -126,6 +127,7 @@ void rename_stamp(struct op *op)
     attr_stamp(&op->request, from);
     if (!slice_equal(from, buf_slice(&to)))
         attr_stamp(&op->request, buf_slice(&to));
+    buf_append_slice(&op->request, buf_slice(&op->sticky.conditions));
     buf_fini(&to);
 }
 
@@ -223,7 +225,7 @@ static void move_file_key(struct op *op, const struct names_read *n)
     attr_put(&op->request, INO_FILE, key, buf_slice(&m->other_attributes));
     if (rename_leaves(op) && !op_is_marker(op))
         parent_marker_add_write(op);
-    rename_stamp(op);
+    rename_add_parents(op);
     rename_send(op, PATH_TXN, on_moved);
 }
 
@@ -265,17 +267,29 @@ void rename_identify(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv
     state_identify(fs, key, create_rev, id, rev);
 }
 
+static void get_names(const struct op *op, struct sticky_name ret_names[2])
+{
+    const struct rename *m = rename_of(op);
+
+    ret_names[0] = (struct sticky_name){m->from_parent, buf_slice(&op->key), buf_slice(&op->end)};
+    ret_names[1] = (struct sticky_name){op->directory, buf_slice(&m->to), buf_slice(&m->to_end)};
+}
+
 static void on_names_read(struct op *op, enum status st, struct slice answer)
 {
     struct rename *m = rename_of(op);
     bool has_end = buf_len(&op->end), has_to_end = buf_len(&m->to_end);
     const Mvccpb__KeyValue *from, *to;
     const Mvccpb__KeyValue *from_dir, *to_dir;
+    struct sticky_name names[2];
     size_t dirs;
+    int denial;
     Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
 
     if (!r)
         return;
+    get_names(op, names);
+    denial = sticky_check(op, names, 2, r);
     dirs = 2u + has_end + has_to_end;
     if (r->n_responses < dirs + 2) {
         op_fail(op, EIO);
@@ -294,6 +308,8 @@ static void on_names_read(struct op *op, enum status st, struct slice answer)
         op_fail(op, EEXIST);
     else if (rename_exchanges(op) && !to && !to_dir)
         op_fail(op, ENOENT);
+    else if (denial)
+        op_fail(op, denial);
     else if ((from_dir && !has_to_end) || (to_dir && !has_end))
         op_fail(op, EINVAL); /* %value is never a directory */
     else if (rename_exchanges(op) && (from_dir || to_dir))
@@ -317,6 +333,7 @@ void rename_read(struct op *op)
     struct rename *m = rename_of(op);
     struct range_args from = {.key = buf_slice(&op->key)}, to = {.key = buf_slice(&m->to)};
     struct range_args dir = {.key = buf_slice(&op->end), .keys_only = true, .limit = 1};
+    struct sticky_name names[2];
 
     to.keys_only = !rename_exchanges(op);
     buf_clear(&op->request);
@@ -337,6 +354,8 @@ void rename_read(struct op *op)
     attr_request(&op->request, INO_FILE, to.key, 0, false);
     if (rename_leaves(op))
         parent_marker_add_reads(op, false);
+    get_names(op, names);
+    sticky_add_reads(op, names, 2, false);
     op_call(op, PATH_TXN, true, on_names_read);
 }
 
@@ -458,7 +477,7 @@ void fs_rename(fuse_req_t req, fuse_ino_t parent_id, const char *name, fuse_ino_
     m->flags = flags;
     m->file_id = attributes_new_id();
     m->from_parent = parent;
-    op_set_directory(op, parent);
+    op_set_directory(op, op->parent); /* the target's; op->parent becomes the source's */
     m->from_name = mem_text(name);
     ino_hold(parent);
     op->on_end = rename_end;

@@ -37,8 +37,8 @@ bool rename_leaves(const struct op *op);
 bool rename_exchanges(const struct op *op);
 /* below: the first keys below the other name. May a directory take that? It may replace an empty one: a marker without a value. */
 bool rename_finds_room(const struct op *op, const Etcdserverpb__RangeResponse *below);
-/* Adds to a transaction that something goes from one directory, and comes into the other. */
-void rename_stamp(struct op *op);
+/* Adds what the two parent directories need to a transaction: their stamps, and the conditions of their sticky bits. */
+void rename_add_parents(struct op *op);
 /* Send op->request, which moves it. */
 void rename_send(struct op *op, const char *path, op_then_fn then);
 /* What that says; NULL: it failed, or is tried again, and the op is not to be touched any more. */

@@ -157,7 +157,7 @@ void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyV
         if_vacant(op, to);
     if (rename_leaves(op))
         parent_marker_add_write(op);
-    rename_stamp(op);
+    rename_add_parents(op);
     keep_stamp(op, buf_slice(&op->end), buf_slice(&m->to_end), from);
     if (rename_exchanges(op))
         keep_stamp(op, buf_slice(&m->to_end), buf_slice(&op->end), to);

@@ -229,7 +229,7 @@ static void send_transaction(struct op *op, const struct tree *from, const struc
     delete_rest(op, to, from);
     if (rename_leaves(op))
         parent_marker_add_write(op);
-    rename_stamp(op);
+    rename_add_parents(op);
     if (buf_len(&op->request) > BYTES_MAX)
         op_fail(op, EXDEV);
     else
