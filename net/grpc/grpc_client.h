@@ -85,6 +85,13 @@ void grpc_channel_set_token(struct grpc_channel *c, struct slice token);
  */
 #define GRPC_TOKEN_RESENDS_MAX 4u
 void grpc_channel_await_token(struct grpc_channel *c, bool awaits);
+/*
+ * Closes or opens the gate, which is open at first. Calls of grpc_unary_once and grpc_unary_gated are sent only while it is open. An
+ * owner that closes it from on_state, when a connection is lost, can examine the next server before these calls reach it.
+ */
+void grpc_channel_set_gate(struct grpc_channel *c, bool is_open);
+/* Ends the calls that wait at the gate with this status. */
+void grpc_channel_fail_gated(struct grpc_channel *c, enum status st);
 /* For whom are the requests that are made from now on? Goes as metadata GRPC_ACTS_FOR; NULL: for nobody else. Text in ASCII, copied with each request. */
 #define GRPC_ACTS_FOR "raftfs-acts-for"
 void grpc_channel_act_for(struct grpc_channel *c, const char *name);
@@ -101,6 +108,9 @@ struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct
 /* Sends a unary call without the channel's token, as etcd rejects even Authenticate if it carries an expired one. */
 struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                               grpc_done_fn done_fn, void *arg);
+/* Sends a unary call when the gate is open. */
+struct grpc_request *grpc_unary_gated(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                      grpc_done_fn done_fn, void *arg);
 /* As grpc_unary, for what must not be done twice: it is sent only to a server that was heard a moment ago, or answers the probe. */
 struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                      grpc_done_fn done_fn, void *arg);

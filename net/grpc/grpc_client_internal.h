@@ -25,6 +25,7 @@ struct grpc_request {
     bool is_stream, led;
     bool has_end; /* grpc_stream_end */
     bool once;           /* waits for a server that is heard */
+    bool is_gated;       /* waits while the channel's gate is closed */
     int32_t stream;      /* -1: waits for a connection */
     struct buf out;      /* frames; a unary request's stay, in case that the server says it has not begun */
     size_t out_sent;
@@ -68,6 +69,7 @@ struct grpc_channel {
     struct buf probe;            /* the message */
     struct grpc_request *probing; /* the probe under way; or NULL */
     bool held;                   /* a request waits for a server that is heard */
+    bool is_gate_closed;         /* grpc_channel_set_gate */
     bool is_overdue;             /* the server has not answered the probe, and the channel stays for a call */
     int64_t heard_ns;            /* when the server last said something */
     struct loop_timer silence;   /* when it will have been silent for too long */

@@ -123,10 +123,19 @@ void grpc_cancel(struct grpc_request *r)
     request_free(r);
 }
 
+static bool waits_at_gate(const struct grpc_request *r)
+{
+    return r->stream < 0 && r->is_gated && r->channel->is_gate_closed;
+}
+
 static void on_deadline(void *arg)
 {
     struct grpc_request *r = arg;
 
+    if (waits_at_gate(r) && r->channel->connected) { /* the server is reachable, but has not responded to the owner */
+        request_end(r, ST_DEADLINE);
+        return;
+    }
     /* Never sent: nobody was there to send it to. */
     if (r->stream < 0) {
         request_end(r, r->rejection != ST_OK && r->channel->connected ? r->rejection : ST_UNREACHABLE);
@@ -240,6 +249,8 @@ static void maybe_submit(struct grpc_request *r)
 
     if (r->stream >= 0 || !c->connected || c->leaving || c->conn.closing || (r->rejection != ST_OK && c->awaits_token))
         return;
+    if (waits_at_gate(r))
+        return;
     if (r->once && !channel_is_heard(c)) {
         c->held = true;
         channel_probe(c);
@@ -264,6 +275,22 @@ void grpc_channel_await_token(struct grpc_channel *c, bool awaits)
     c->awaits_token = awaits;
     if (!awaits)
         request_submit_waiting(c);
+}
+
+void grpc_channel_set_gate(struct grpc_channel *c, bool is_open)
+{
+    c->is_gate_closed = !is_open;
+    if (is_open)
+        request_submit_waiting(c);
+}
+
+void grpc_channel_fail_gated(struct grpc_channel *c, enum status st)
+{
+    for (struct grpc_request *r = TAILQ_FIRST(&c->active), *next; r; r = next) {
+        next = TAILQ_NEXT(r, link);
+        if (waits_at_gate(r))
+            request_end(r, st);
+    }
 }
 
 static struct grpc_request *request_new(struct grpc_channel *c, const char *path, int64_t deadline_ns,
@@ -297,14 +324,17 @@ static void append_frame(struct buf *out, struct slice message)
     buf_commit(out, GRPC_FRAME_BYTES + message.len);
 }
 
-static struct grpc_request *unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns, bool once,
-                                  bool omits_token, grpc_done_fn done_fn, void *arg)
+enum unary_kind { UNARY_PLAIN, UNARY_GATED, UNARY_ONCE, UNARY_WITHOUT_TOKEN };
+
+static struct grpc_request *unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                  enum unary_kind kind, grpc_done_fn done_fn, void *arg)
 {
     struct grpc_request *r = request_new(c, path, deadline_ns, done_fn, arg);
 
     append_frame(&r->out, message);
-    r->once = once;
-    r->omits_token = omits_token;
+    r->once = kind == UNARY_ONCE;
+    r->is_gated = kind == UNARY_ONCE || kind == UNARY_GATED;
+    r->omits_token = kind == UNARY_WITHOUT_TOKEN;
     maybe_submit(r);
     return r;
 }
@@ -312,19 +342,25 @@ static struct grpc_request *unary(struct grpc_channel *c, const char *path, stru
 struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                 grpc_done_fn done_fn, void *arg)
 {
-    return unary(c, path, message, deadline_ns, false, false, done_fn, arg);
+    return unary(c, path, message, deadline_ns, UNARY_PLAIN, done_fn, arg);
+}
+
+struct grpc_request *grpc_unary_gated(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
+                                      grpc_done_fn done_fn, void *arg)
+{
+    return unary(c, path, message, deadline_ns, UNARY_GATED, done_fn, arg);
 }
 
 struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                      grpc_done_fn done_fn, void *arg)
 {
-    return unary(c, path, message, deadline_ns, true, false, done_fn, arg);
+    return unary(c, path, message, deadline_ns, UNARY_ONCE, done_fn, arg);
 }
 
 struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                               grpc_done_fn done_fn, void *arg)
 {
-    return unary(c, path, message, deadline_ns, false, true, done_fn, arg);
+    return unary(c, path, message, deadline_ns, UNARY_WITHOUT_TOKEN, done_fn, arg);
 }
 
 void grpc_request_set_resendable(struct grpc_request *r, bool (*can_resend_fn)(void *arg))
