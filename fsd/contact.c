@@ -7,10 +7,11 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/client/failures.h"
+#include "fsd/client/history.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
-#include "fsd/client/watch.h"
+#include "fsd/client/store.h"
 #include "fsd/offline/offline_cache.h"
 #include "fskeys/quorum_check.h"
 #include "proto/wire.h"
@@ -111,10 +112,10 @@ static enum status probe_store(struct fs *fs, const bool *ending, int64_t until,
     if (probe.status == ST_OK) {
         const Etcdserverpb__TxnResponse *r =
             etcdserverpb__txn_response__unpack(&fs->arena.allocator, buf_len(&probe.response), buf_slice(&probe.response).data);
-        if (r)
-            fs_note_revision(fs, r->header);
-        else
+        if (!r)
             probe.status = ST_BAD_MESSAGE;
+        else if (!fs->store->seen_rev) /* a history that is known already is compared once the mount serves (history.h) */
+            fs_note_revision(fs, r->header);
         arena_reset(&fs->arena);
     }
     buf_fini(&request);

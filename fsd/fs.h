@@ -66,6 +66,7 @@ struct fs {
 
     /* The state of each subject, by layer. */
     struct store_state *store;
+    struct history *history;
     struct identity *identity;
     struct rights *rights;
     struct fs_watch *watch;

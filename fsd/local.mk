@@ -37,9 +37,11 @@ libfsd_a_SOURCES = \
 	fsd/client/dir_guard.c fsd/client/dir_guard.h \
 	fsd/client/failures.c fsd/client/failures.h \
 	fsd/client/fence.c fsd/client/fence.h \
+	fsd/client/history.c fsd/client/history.h \
 	fsd/client/identity.c fsd/client/identity.h \
 	fsd/client/local_holder.c fsd/client/local_holder.h \
 	fsd/client/op.c fsd/client/op.h \
+	fsd/client/op_response.c \
 	fsd/client/op_rpc.c \
 	fsd/client/permitted.c fsd/client/permitted.h \
 	fsd/client/process.c fsd/client/process.h \

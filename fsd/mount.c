@@ -21,6 +21,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/blocked_calls.h"
 #include "fsd/client/fence.h"
+#include "fsd/client/history.h"
 #include "fsd/client/watch.h"
 #include "fsd/contact.h"
 #include "fsd/fuse/dispatch.h"
@@ -60,6 +61,7 @@ struct mount {
 
     /* Storage for the subjects that allocate none themselves. They are reached through fs. */
     struct store_state store;
+    struct history history;
     struct op_queues ops;
     struct blocked_calls blocked;
     struct fences fences;
@@ -73,6 +75,7 @@ struct mount {
 /* Each event reaches them in this order. */
 static const struct subscriber *const subscribers[] = {
     &op_subscriber,
+    &watch_subscriber,
     &failures_subscriber,
     &inotify_subscriber,
     &cache_subscriber,
@@ -158,6 +161,7 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
     else
         log_warning("mount.connection_lost", "lost the connection to the store; serving cached data while reconnecting next=%s",
                     fs->endpoint);
+    history_on_connection(fs, connected);
 }
 
 /* As /proc/mounts shows it: the source as it was given; a comma would end the option. */
@@ -289,6 +293,7 @@ static void fs_begin(struct mount *m)
                       .subscribers = subscribers,
                       .view_ops = dispatch_views,
                       .store = &m->store,
+                      .history = &m->history,
                       .blocked = &m->blocked,
                       .fences = &m->fences,
                       .cache = &m->cache,
@@ -346,6 +351,7 @@ static void close_session(struct mount *m, struct guard *guard)
     commit_timer_flush(fs);
     loop_timer_cancel(fs->loop, &end);
     fs_close_handles(fs);
+    history_stop(fs);
     fuse_session_unmount(fs->session);
     guard_abort(guard);
     replay_stop(fs);
@@ -394,6 +400,7 @@ static void serve(struct mount *m, int ready_fd)
     if (m->path)
         replay_start(fs, m->path);
     staleness_start(fs);
+    history_start(fs);
     watch_start(fs);
     await_watch(m);
     prefetch_root_attributes(m);
@@ -444,6 +451,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
         tls_context_get_name(channel.tls, &certified);
     if (c->keep)
         st = offline_cache_start(fs, c->keep, identity_user(&c->identity, buf_slice(&certified)), ret_error);
+    history_init(fs);
     until = contact_await(fs, c, &m.ending);
     identity_start(fs, &c->identity, buf_slice(&certified));
     buf_fini(&certified);

@@ -19,11 +19,48 @@ static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t co
         attr_on_event(fs, events[n]);
 }
 
+/* An inotify watch on a file is attached to its inode. The inode therefore keeps its name, and loses only what was known of its key. */
+static void reset_file(struct fs *fs, struct ino *i)
+{
+    i->create_rev = i->mod_rev = i->attributes_rev = i->page_rev = 0;
+    ino_set_value(&fs->table, i, NULL);
+}
+
+static void forget_file(struct fs *fs, struct ino *i)
+{
+    ino_hold(i);
+    state_name_changed(fs, ino_key(i));
+    if (fs->options.inotify && i->view == VIEW_PLAIN && !ino_is_open(i) && !i->file)
+        reset_file(fs, i);
+    else
+        state_detach(fs, i);
+    ino_release(&fs->table, i);
+}
+
+/* Drops all cached data, and detaches all files from their names. */
+static void forget_all(struct fs *fs)
+{
+    struct ino *i, *next;
+    struct file *f, *next_file;
+
+    state_drop_all(fs);
+    HASH_ITER (by_key, fs->table.files.files, f, next_file)
+        file_unlink(&fs->table.files, f); /* not even a fresh handle goes on, because its revisions may be reused */
+    HASH_ITER (by_id, fs->table.ids, i, next) {
+        if (i->kind == INO_DIR)
+            i->attributes_rev = i->mod_rev = i->mod_time_ns = i->identity.seen.rev = 0;
+        if (i->kind == INO_DIR && i->view->rev && i->linked)
+            ino_unlink(&fs->table, i); /* the next lookup gets an inode without the names that the kernel has cached */
+        else if (i->kind == INO_FILE && i->linked)
+            forget_file(fs, i);
+    }
+}
+
 static void on_gap(struct fs *fs, const struct watch_gap *gap)
 {
     if (gap->is_restored) {
         fs->cache->large_rev = 0;
-        state_forget_all(fs);
+        forget_all(fs);
     } else {
         state_drop_all(fs);
     }

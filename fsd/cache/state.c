@@ -459,6 +459,13 @@ static struct ino *learn_without_value(struct fs *fs, struct ino *i, const Mvccp
     return i;
 }
 
+/* Returns whether the store lacks the inode's revision. A restore that keeps the cluster ID and compacts may show no other sign. */
+static bool is_of_lost_history(const struct fs *fs, const struct ino *i, const Mvccpb__KeyValue *kv, int64_t rev)
+{
+    return kv->mod_revision < i->mod_rev && i->mod_rev <= rev && i->linked &&
+           (i->view == VIEW_LINEARIZABLE || state_is_fresh(fs, i->view, ino_key(i), rev));
+}
+
 struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, bool with_value, int64_t rev)
 {
     if (i->view->rev) {
@@ -467,6 +474,10 @@ struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv,
     }
     if (i->view == VIEW_LINEARIZABLE)
         heard_note(&fs->store->heard, ino_key(i), kv->mod_revision); /* an older listing must not serve its lookup */
+    if (is_of_lost_history(fs, i, kv, rev)) {
+        expire_name(fs, ino_key(i), true);
+        i = state_replace(fs, i);
+    }
     if (i->mod_rev > kv->mod_revision)
         return i; /* we know newer: our own write, or the watch was faster */
     if (!with_value && i->mod_rev != kv->mod_revision && has_readers(i))
@@ -483,6 +494,11 @@ struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv,
     }
     i->known = state_is_fresh(fs, i->view, ino_key(i), rev);
     return i;
+}
+
+void state_detach(struct fs *fs, struct ino *i)
+{
+    take_off(fs, i);
 }
 
 struct ino *state_replace(struct fs *fs, struct ino *i)
@@ -749,33 +765,6 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     else if (!gone)
         on_put(fs, i, kv, replaced);
     ino_release(&fs->table, i);
-}
-
-/* An inotify watch on a file is attached to its inode. The inode therefore keeps its name, and loses only what was known of its key. */
-static void reset_file(struct fs *fs, struct ino *i)
-{
-    i->create_rev = i->mod_rev = i->attributes_rev = i->page_rev = 0;
-    ino_set_value(&fs->table, i, NULL);
-}
-
-void state_forget_all(struct fs *fs)
-{
-    struct ino *i, *next;
-
-    state_drop_all(fs);
-    HASH_ITER (by_id, fs->table.ids, i, next) {
-        if (i->kind == INO_DIR)
-            i->attributes_rev = i->mod_rev = i->mod_time_ns = i->identity.seen.rev = 0;
-        if (i->kind != INO_FILE || !i->linked)
-            continue;
-        ino_hold(i);
-        expire_name(fs, ino_key(i), true);
-        if (fs->options.inotify && i->view == VIEW_PLAIN && !ino_is_open(i) && !i->file)
-            reset_file(fs, i);
-        else
-            take_off(fs, i);
-        ino_release(&fs->table, i);
-    }
 }
 
 void state_drop_all(struct fs *fs)

@@ -20,6 +20,8 @@ struct cache_state {
 bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice name, int64_t rev);
 /* Caches a file from a response. Returns its inode, a new one if i was retired. The caller holds i and must hold the result. */
 struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, bool with_value, int64_t rev);
+/* Detaches i, which the caller holds, from its name. Its open handles go on as those of a removed file. */
+void state_detach(struct fs *fs, struct ino *i);
 /* Retires i, which the caller holds, because its name now belongs to another file. Returns the new inode. */
 struct ino *state_replace(struct fs *fs, struct ino *i);
 /* Records which file has the key at revision rev, and detaches the inodes of any earlier file from the name. The caller holds its own. */
@@ -51,8 +53,6 @@ double state_attr_timeout(struct fs *fs, struct ino *i);
 void state_name_changed(struct fs *fs, struct slice key);
 /* Drops everything that the mount and the kernel have cached. */
 void state_drop_all(struct fs *fs);
-/* Calls state_drop_all(), and detaches all files from their names, because the store was replaced. */
-void state_forget_all(struct fs *fs);
 /* Applies watch events of files. is_cut: more events follow for the last revision. */
 void state_on_events(struct fs *fs, Mvccpb__Event **events, size_t count, bool is_cut);
 /* Applies one event. removes: its revision deletes a key. */

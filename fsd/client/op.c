@@ -9,7 +9,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "fsd/client/dir_guard.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/process.h"
@@ -199,7 +198,7 @@ static struct failed_call describe(const struct op *op, int error)
     return call;
 }
 
-static void log_failure(struct op *op, enum status st, struct slice text)
+void op_log_failure(struct op *op, enum status st, struct slice text)
 {
     struct failed_call call;
 
@@ -235,7 +234,7 @@ void op_fail_status(struct op *op, enum status st)
 void op_fail_denied(struct op *op, bool is_write)
 {
     op->reason.is_write = is_write;
-    log_failure(op, ST_PERMISSION_DENIED, slice_of(NULL, 0));
+    op_log_failure(op, ST_PERMISSION_DENIED, slice_of(NULL, 0));
     op_fail(op, EACCES);
 }
 
@@ -386,7 +385,7 @@ static void on_answer(void *arg, enum status st, struct slice message, struct sl
     if (st == ST_NOT_FOUND) /* a proxy's word: a key that is not there is an answer without it */
         st = ST_UNKNOWN_ERROR;
     if (st != ST_OK && !is_unknown_there(op, st) && !(st == ST_PERMISSION_DENIED && op->call.expects_denial))
-        log_failure(op, st, text);
+        op_log_failure(op, st, text);
     op->call.expects_denial = false;
     if (st == ST_OK && !op->call.repeatable && fs->fallback)
         fs->fallback->on_write(fs, op->call.path, buf_slice(&op->request), message);
@@ -446,20 +445,39 @@ static void look_elsewhere(struct op *op)
     }
 }
 
+static bool is_in_linearizable_view(const struct op *op)
+{
+    return (op->ino && op->ino->view == VIEW_LINEARIZABLE) || (op->parent && op->parent->view == VIEW_LINEARIZABLE);
+}
+
+static struct grpc_request *start_rpc(struct op *op)
+{
+    struct grpc_channel *c = op->fs->channel;
+
+    if (!op->call.repeatable)
+        return grpc_unary_once(c, op->call.path, buf_slice(&op->request), op->deadline_ns, on_answer, op);
+    if (is_in_linearizable_view(op))
+        return grpc_unary_gated(c, op->call.path, buf_slice(&op->request), op->deadline_ns, on_answer, op);
+    return grpc_unary(c, op->call.path, buf_slice(&op->request), op->deadline_ns, on_answer, op);
+}
+
 static void send_request(struct op *op)
 {
     struct loop *l = op->fs->loop;
     bool acts_for = find_caller(op, &op->caller_uid);
 
     op->has_caller |= acts_for;
+    if (op->predates_restore) {
+        loop_timer_set(l, &op->call.timer, loop_now_ns(l));
+        return;
+    }
     if (is_answered_from_kept(op))
         return;
     if (buf_len(&op->holder))
         grpc_channel_act_for(op->fs->channel, buf_text(&op->holder));
     else
         grpc_channel_act_for(op->fs->channel, acts_for ? identity_local_name(op->fs, op->caller_uid) : NULL);
-    op->call.rpc = (op->call.repeatable ? grpc_unary : grpc_unary_once)(op->fs->channel, op->call.path, buf_slice(&op->request),
-                                                                        op->deadline_ns, on_answer, op);
+    op->call.rpc = start_rpc(op);
     grpc_channel_act_for(op->fs->channel, NULL);
     grpc_request_set_resendable(op->call.rpc, may_be_sent_again);
     if (op->call.repeatable && op->fs->fallback && op->fs->fallback->has_data(op->fs))
@@ -493,6 +511,14 @@ void op_try_again(struct op *op, op_go_fn go)
     op_pause(op, go);
 }
 
+static void fail_after_restore(struct op *op)
+{
+    op->predates_restore = false;
+    op->reason.cause = "the store was restored from a backup during the call";
+    op->reason.remedy = "open the file again, and check its content";
+    on_answer(op, ST_STALE, slice_of(NULL, 0), slice_of_text(op->reason.cause));
+}
+
 /* Pauses end here; whoever still waits for its turn has waited long enough. */
 static void on_timer(void *arg)
 {
@@ -505,6 +531,8 @@ static void on_timer(void *arg)
     } else if (op->wait.pauses) {
         op->wait.pauses = false;
         op->wait.go(op);
+    } else if (op->predates_restore) {
+        fail_after_restore(op);
     } else if (buf_len(&op->call.offline_response)) {
         give_kept(op);
     } else if (op->call.rpc) {
@@ -684,93 +712,6 @@ void op_done(struct op *op, int error)
         op_after_invalidation(op, succeed);
 }
 
-/* ---- answers ---- */
-
-/* No older answer, nor a listing that was kept, is to hide what this one tells, also when the watch has yet to tell of it. */
-static void note_change(struct fs *fs, const Mvccpb__KeyValue *kv)
-{
-    struct slice key = slice_of(kv->key.data, kv->key.len), directory, component;
-    struct buf owner = {0};
-
-    if (attributes_owner(key, &directory, &component)) {
-        buf_append_slice(&owner, directory);
-        buf_append_slice(&owner, component);
-        key = buf_slice(&owner);
-    }
-    heard_note(&fs->store->heard, key, kv->mod_revision);
-    buf_fini(&owner);
-}
-
-static void note_values(struct fs *fs, const Etcdserverpb__RangeResponse *r)
-{
-    fs->store->reports_sizes = r->attributes;
-    for (size_t i = 0; i < r->n_kvs; i++) {
-        restore_check_record(&fs->store->past, r->kvs[i]);
-        note_change(fs, r->kvs[i]);
-    }
-}
-
-Etcdserverpb__RangeResponse *op_range_response(struct op *op, enum status *st, struct slice answer)
-{
-    Etcdserverpb__RangeResponse *r = NULL;
-
-    if (*st == ST_OK)
-        r = etcdserverpb__range_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
-    if (*st == ST_OK && !r) {
-        *st = ST_BAD_MESSAGE;
-        log_failure(op, *st, slice_of_text("malformed Range response"));
-    }
-    if (r)
-        note_values(op->fs, r);
-    return r;
-}
-
-Etcdserverpb__TxnResponse *op_txn_response(struct op *op, enum status *st, struct slice answer)
-{
-    Etcdserverpb__TxnResponse *r = NULL;
-
-    if (*st == ST_OK)
-        r = etcdserverpb__txn_response__unpack(&op->fs->arena.allocator, answer.len, answer.data);
-    if (*st == ST_OK && !r) {
-        *st = ST_BAD_MESSAGE;
-        log_failure(op, *st, slice_of_text("malformed Txn response"));
-    }
-    for (size_t i = 0; r && i < r->n_responses; i++)
-        if (r->responses[i]->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_RANGE)
-            note_values(op->fs, r->responses[i]->response_range);
-    if (r)
-        op_note_write_result(op, r->succeeded && r->header ? r->header->revision : 0);
-    if (r && !r->succeeded && op->call.fences && fence_check_failed(r, op->call.fences)) {
-        *st = ST_LEASE_NOT_FOUND;
-        log_failure(op, *st, slice_of_text("the caller's lock was lost"));
-        return NULL;
-    }
-    if (r && !r->succeeded && op->call.resent) {
-        /* Because its first copy went through, or because somebody else was faster: nobody knows. */
-        *st = ST_TIMEOUT_CONNECTION;
-        log_failure(op, *st, slice_of_text("the request was resent, and its first copy may have been committed"));
-        r = NULL;
-    }
-    if (r && op->call.guard.count)
-        *st = dir_guard_check(op, r);
-    return *st == ST_OK ? r : NULL;
-}
-
-bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h)
-{
-    op->rev = view->rev ? view->rev : h ? h->revision : 0;
-    if (view->rev)
-        return false;
-    if (op_reads_locally(op, view) && op->rev < op->floor_rev) {
-        op->linearizable = true;
-        return true;
-    }
-    if (h && op->rev < op->floor_rev) /* a member may lag, the cluster may not */
-        fs_store_replaced(op->fs);
-    fs_note_revision(op->fs, h);
-    return false;
-}
-
 /* ---- all ops of a mount ---- */
 
 void op_queues_init(struct fs *fs, struct op_queues *q)
@@ -789,16 +730,23 @@ void op_queues_fini(struct fs *fs)
     loop_wake_free(fs->ops->told);
 }
 
-static void on_gap(struct fs *fs, const struct watch_gap *gap)
+static void on_restore(struct fs *fs)
 {
     struct op *op;
 
-    if (gap->is_restored)
-        TAILQ_FOREACH (op, &fs->ops->all, link)
-            op->floor_rev = 0;
+    TAILQ_FOREACH (op, &fs->ops->all, link) {
+        op->floor_rev = 0;
+        op->predates_restore = true;
+        buf_fini(&op->call.offline_response);
+        if (!op->call.rpc)
+            continue;
+        grpc_cancel(op->call.rpc);
+        op->call.rpc = NULL;
+        loop_timer_set(fs->loop, &op->call.timer, loop_now_ns(fs->loop));
+    }
 }
 
 const struct subscriber op_subscriber = {
     .on_advance = op_tell_news,
-    .on_gap = on_gap,
+    .on_restore = on_restore,
 };

@@ -92,6 +92,7 @@ struct op {
     uint64_t fence_epoch;     /* at the start (fence.h) */
     int64_t floor_rev;        /* newest revision seen at the start; a read with an older response is retried */
     int64_t rev;              /* of the last response */
+    bool predates_restore;    /* what it knows may be of a lost history, so its current or next request fails with ST_STALE */
     bool linearizable;        /* its reads must be linearizable */
     bool omits_value;         /* the request omits the value (fsd/cache/cached_value.h) */
     bool needs_value;         /* the omitted value was not cached */
@@ -168,6 +169,8 @@ void op_call_range(struct op *op, const struct range_args *range, op_then_fn the
 void op_note_write_result(struct op *op, int64_t rev);
 void op_fail(struct op *op, int error); /* reply and free */
 void op_fail_status(struct op *op, enum status st);
+/* Logs a failed request of the op. `text` is the server's message, or empty. */
+void op_log_failure(struct op *op, enum status st, struct slice text);
 /* Fails with EACCES because the store user is known to lack the permission. */
 void op_fail_denied(struct op *op, bool is_write);
 void op_end(struct op *op);        /* frees an op that has replied */
@@ -218,7 +221,7 @@ static inline bool op_retries_future_rev(struct op *op, enum status st)
     op->linearizable = op->linearizable || again;
     return again;
 }
-/* Sets op->rev. Returns true if the response is older than one already seen; the caller then retries linearizably. */
+/* Sets op->rev. Returns true if the response is older than one already seen, or reveals a restore. The caller then repeats its read. */
 bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__ResponseHeader *h);
 
 static inline int32_t op_pid(const struct op *op)
@@ -226,7 +229,7 @@ static inline int32_t op_pid(const struct op *op)
     return op->req ? (int32_t)fuse_req_ctx(op->req)->pid : 0;
 }
 
-/* Wakes the ops that wait for a revision. */
+/* Wakes the ops that wait for a revision, and fails those that a restore has overtaken. */
 extern const struct subscriber op_subscriber;
 
 #endif

@@ -17,10 +17,9 @@ static void record(struct restore_check *p, enum restore_probe_kind kind, const 
 {
     struct restore_probe *f = &p->probes[kind];
 
-    if (kv->mod_revision <= f->rev || !kv->key.len)
+    if (p->is_frozen || kv->mod_revision <= f->rev || !kv->key.len)
         return;
-    f->rev = kv->mod_revision;
-    f->checksum = crc32c(0, kv->value.data, kv->value.len);
+    *f = (struct restore_probe){.rev = kv->mod_revision, .checksum = crc32c(0, kv->value.data, kv->value.len)};
     buf_clear(&p->keys[kind]);
     buf_append(&p->keys[kind], kv->key.data, kv->key.len);
 }
@@ -33,45 +32,52 @@ void restore_check_record(struct restore_check *p, const Mvccpb__KeyValue *kv)
 
 void restore_check_record_event(struct restore_check *p, const Mvccpb__Event *e)
 {
-    struct restore_probe *deleted = &p->probes[RESTORE_PROBE_DELETE];
-
-    /* An exchange of directories deletes keys and puts them again in one revision. */
-    if (e->type != MVCCPB__EVENT__EVENT_TYPE__DELETE && e->kv->mod_revision == deleted->rev &&
-        slice_equal(slice_of(e->kv->key.data, e->kv->key.len), buf_slice(&p->keys[RESTORE_PROBE_DELETE])))
-        deleted->rev = 0;
-    if (e->kv->part) /* the checksum needs the whole value */
-        return;
-    record(p, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE ? RESTORE_PROBE_DELETE : RESTORE_PROBE_PUT, e->kv);
+    if (e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE)
+        record(p, RESTORE_PROBE_DELETE, e->kv);
+    else
+        record(p, e->kv->part ? RESTORE_PROBE_DELTA : RESTORE_PROBE_PUT, e->kv);
 }
 
-void restore_check_request(struct restore_check *p, struct slice readable_key, struct buf *out)
+void restore_check_request(const struct restore_check *p, struct buf *out)
 {
-    struct range_args revision = {.key = readable_key, .keys_only = true};
-
-    txn_range(out, TXN_THEN, &revision);
     for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++) {
-        struct range_args then = {.key = buf_slice(&p->keys[kind]), .rev = p->probes[kind].rev, .keys_only = kind == RESTORE_PROBE_DELETE};
-        p->requested[kind] = p->probes[kind];
-        if (then.rev)
-            txn_range(out, TXN_THEN, &then);
+        const struct restore_probe *f = &p->probes[kind];
+        struct range_args a = {
+            .key = buf_slice(&p->keys[kind]), .rev = f->is_compacted ? 0 : f->rev, .keys_only = kind != RESTORE_PROBE_PUT};
+        if (f->rev)
+            txn_range(out, TXN_THEN, &a);
     }
 }
 
 static bool probe_matches(const struct restore_probe *f, enum restore_probe_kind kind, const Mvccpb__KeyValue *kv)
 {
-    if (kind == RESTORE_PROBE_DELETE)
-        return !kv;
-    return kv && kv->mod_revision == f->rev && crc32c(0, kv->value.data, kv->value.len) == f->checksum;
+    if (f->is_compacted && (!kv || kv->mod_revision > f->rev))
+        return true;
+    if (kind == RESTORE_PROBE_DELETE) /* an exchange of directories deletes keys and puts them again in one revision */
+        return !kv || kv->mod_revision == f->rev;
+    return kv && kv->mod_revision == f->rev && (kind == RESTORE_PROBE_DELTA || crc32c(0, kv->value.data, kv->value.len) == f->checksum);
 }
 
 bool restore_check_matches(const struct restore_check *p, const Etcdserverpb__TxnResponse *r)
 {
-    size_t at = 1;
+    size_t at = 0;
 
     for (int kind = 0; kind < RESTORE_PROBE_KINDS; kind++)
-        if (p->requested[kind].rev && !probe_matches(&p->requested[kind], (enum restore_probe_kind)kind, txn_kv(r, at++)))
+        if (p->probes[kind].rev && !probe_matches(&p->probes[kind], (enum restore_probe_kind)kind, txn_kv(r, at++)))
             return false;
     return true;
+}
+
+bool restore_check_note_compaction(struct restore_check *p)
+{
+    struct restore_probe *oldest = NULL;
+
+    for (struct restore_probe *f = p->probes; f < p->probes + RESTORE_PROBE_KINDS; f++)
+        if (f->rev && !f->is_compacted && (!oldest || f->rev < oldest->rev))
+            oldest = f;
+    if (oldest)
+        oldest->is_compacted = true;
+    return oldest != NULL;
 }
 
 void restore_check_forget(struct restore_check *p)

@@ -47,6 +47,12 @@ struct subscriber {
     void (*on_tick)(struct fs *fs);
     void (*on_gap)(struct fs *fs, const struct watch_gap *gap);
 
+    /* The store was restored or replaced (history.h). The watch then reports a gap. */
+    void (*on_restore)(struct fs *fs);
+    /* The history has been compared, and writes still wait. A restore that changed no key of the mount can go unnoticed. */
+    void (*on_history_known)(struct fs *fs, bool was_restored);
+    void (*on_history_verified)(struct fs *fs);
+
     /* The store user may not read all keys of the mount. */
     void (*on_access_limited)(struct fs *fs);
     /* The store user's permissions have changed while the mount serves requests. */

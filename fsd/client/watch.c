@@ -13,9 +13,9 @@
 #include "common/log.h"
 #include "common/mem.h"
 #include "fsd/client/failures.h"
+#include "fsd/client/history.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/op.h"
-#include "fsd/client/revclock.h"
 #include "fsd/client/roles.h"
 #include "fsd/client/store.h"
 #include "fsd/client/subscriber.h"
@@ -27,7 +27,7 @@
 #define FORBIDDEN_RETRY_NS (3 * NS_PER_S)
 
 struct fs_watch {
-    struct grpc_request *stream; /* or the restore check that precedes it; or NULL */
+    struct grpc_request *stream; /* or NULL */
     bool is_up;                  /* all watches of the stream have been created */
     bool is_new;                 /* the stream resumes no earlier one */
     unsigned uncreated;          /* watches that the store has not confirmed yet */
@@ -36,7 +36,7 @@ struct fs_watch {
     int64_t attributes_rev;      /* the same for attribute keys */
     int64_t progress_rev;        /* of the last progress notification, which may overtake events */
     struct watch_progress settling;
-    int64_t checked_rev; /* seen_rev when the restore check was sent */
+    bool awaits_history; /* it resumes when the history is verified */
     unsigned holds;      /* renames and unlinks in progress that delay events */
     struct buf held;     /* the delayed responses: 8 bytes of length, message, ... */
     struct loop_task catch_up;
@@ -53,7 +53,9 @@ static int64_t progress_every_ns(const struct fs *fs)
 
 static void retry_later(struct fs *fs)
 {
-    fs->watch->is_up = false;
+    fs->watch->is_up = fs->watch->awaits_history = false;
+    if (fs->watch->rev)
+        history_recheck(fs); /* a proxy keeps the connection while the store behind it is restored */
     NOTIFY_SUBSCRIBERS(fs, on_advance, fs);
     loop_timer_set(fs->loop, &fs->watch->retry, loop_now_ns(fs->loop) + (fs->store->is_limited ? FORBIDDEN_RETRY_NS : RETRY_NS));
 }
@@ -73,7 +75,7 @@ static void stop(struct fs *fs)
     if (fs->watch->stream)
         grpc_cancel(fs->watch->stream);
     fs->watch->stream = NULL;
-    fs->watch->is_up = false;
+    fs->watch->is_up = fs->watch->awaits_history = false;
 }
 
 void watch_again(struct fs *fs)
@@ -82,29 +84,14 @@ void watch_again(struct fs *fs)
     retry_later(fs);
 }
 
-void fs_store_replaced(struct fs *fs)
+static void on_restore(struct fs *fs)
 {
     struct watch_gap gap = {.last_rev = fs->watch->rev, .is_restored = true};
 
-    log_warning("mount.store_replaced", "the store was replaced or restored from a backup; dropping the cache endpoint=%s",
-                fs->endpoint);
-    fs->watch->rev = fs->watch->attributes_rev = fs->store->seen_rev = fs->store->revclock.count = 0;
-    restore_check_fini(&fs->store->past);
+    fs->watch->rev = fs->watch->attributes_rev = 0;
     buf_clear(&fs->watch->held);
     NOTIFY_SUBSCRIBERS(fs, on_gap, fs, &gap);
     watch_again(fs);
-}
-
-void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
-{
-    if (!h)
-        return;
-    if (!restore_check_same_cluster(&fs->store->past, h))
-        fs_store_replaced(fs);
-    if (h->revision <= fs->store->seen_rev)
-        return;
-    fs->store->seen_rev = h->revision;
-    revclock_note(&fs->store->revclock, h->revision, clock_wall_ns());
 }
 
 static void on_created(struct fs *fs, const Etcdserverpb__WatchResponse *r)
@@ -374,60 +361,29 @@ static void on_progress_time(void *arg)
     loop_timer_set(fs->loop, &fs->watch->tick, loop_now_ns(fs->loop) + progress_every_ns(fs));
 }
 
-/* ---- is it the same store? ---- */
-
-static void ask_for_the_past(struct fs *fs);
-
-static void on_past(void *arg, enum status st, struct slice message, struct slice text)
-{
-    struct fs *fs = arg;
-    Etcdserverpb__TxnResponse *r = NULL;
-
-    (void)text;
-    fs->watch->stream = NULL;
-    if (st == ST_OK)
-        r = etcdserverpb__txn_response__unpack(&fs->arena.allocator, message.len, message.data);
-    if (st == ST_COMPACTED) {
-        restore_check_forget(&fs->store->past);
-        ask_for_the_past(fs);
-    } else if (st == ST_FUTURE_REV || (r && r->header &&
-                                       (r->header->revision < fs->watch->checked_rev || !restore_check_same_cluster(&fs->store->past, r->header) ||
-                                        !restore_check_matches(&fs->store->past, r)))) {
-        fs_store_replaced(fs);
-    } else if (r) {
-        open_watch(fs);
-    } else {
-        if (st == ST_PERMISSION_DENIED) { /* perhaps for what is remembered, which may be of before */
-            restore_check_forget(&fs->store->past);
-            note_forbidden(fs);
-        }
-        retry_later(fs);
-    }
-    arena_reset(&fs->arena);
-}
-
-/* Linearizably: a member that lags knows neither less nor anything else then. */
-static void ask_for_the_past(struct fs *fs)
-{
-    struct buf request = {0};
-
-    fs->watch->checked_rev = fs->store->seen_rev;
-    restore_check_request(&fs->store->past, buf_len(&fs->root) ? buf_slice(&fs->root) : slice_of_text("/"), &request);
-    fs->watch->stream = store_call(fs, PATH_TXN, buf_slice(&request), on_past, fs);
-    buf_fini(&request);
-}
-
 static void on_retry(void *arg)
 {
     struct fs *fs = arg;
 
     if (fs->store->is_limited && identity_has_name(fs))
         return; /* until it is known that he may (roles.h); nobody tells of one without a name, so it is tried */
-    if (fs->watch->rev)
-        ask_for_the_past(fs);
-    else
+    fs->watch->awaits_history = fs->watch->rev && !history_is_verified(fs);
+    if (!fs->watch->awaits_history)
         open_watch(fs);
 }
+
+static void on_history_verified(struct fs *fs)
+{
+    if (!fs->watch->awaits_history)
+        return;
+    fs->watch->awaits_history = false;
+    on_retry(fs);
+}
+
+const struct subscriber watch_subscriber = {
+    .on_restore = on_restore,
+    .on_history_verified = on_history_verified,
+};
 
 void fs_watch_init(struct fs *fs)
 {

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The mount's watch: one stream with a watch on the prefix and watches on its attribute keys. It delivers events to the subscribers
- * (subscriber.h), resumes after a lost connection, and detects a store that was restored or replaced.
+ * (subscriber.h), and resumes after a lost connection.
  */
 #ifndef FSD_CLIENT_WATCH_H
 #define FSD_CLIENT_WATCH_H
 
-#include "fsd/fs.h"
+#include "fsd/client/subscriber.h"
 
 void fs_watch_init(struct fs *fs);
 void fs_watch_fini(struct fs *fs);
@@ -15,11 +15,6 @@ void watch_start(struct fs *fs);
 void watch_stop(struct fs *fs);
 /* Cancels the stream and schedules a new one that resumes at the same revision. */
 void watch_again(struct fs *fs);
-
-/* Records the revision of a response, and calls fs_store_replaced() if it came from another cluster. h may be NULL. */
-void fs_note_revision(struct fs *fs, const Etcdserverpb__ResponseHeader *h);
-/* Discards everything known about the store, because it was replaced or restored from a backup. */
-void fs_store_replaced(struct fs *fs);
 
 /* Returns whether the stream is established. Responses may be cached only while it is. */
 bool fs_watch_is_up(const struct fs *fs);
@@ -35,5 +30,8 @@ void watch_ask_progress(struct fs *fs);
 /* Delays events until the matching release, so that the mount does not take its own rename for another client's delete. */
 void watch_hold(struct fs *fs);
 void watch_release(struct fs *fs);
+
+/* Resumes the watch when the history is verified, and starts a new one after a restore. */
+extern const struct subscriber watch_subscriber;
 
 #endif

@@ -74,7 +74,7 @@ static void start_rewrite(struct offline_cache *c)
     offline_file_begin(c->file);
     c->file_bytes = 0;
     offline_encode_header(buf_slice(&c->owner), &head);
-    offline_encode_position(c->tree.watch_rev, &head);
+    offline_encode_position(&c->tree, &head);
     append(c, &head);
     c->is_rewriting = true;
     c->next = c->tree.keys;
@@ -184,10 +184,10 @@ static void set_watch_rev(struct fs *fs, int64_t rev)
     struct offline_cache *c = fs->keep;
     struct buf bytes = {0};
 
-    if (!c || !c->has_tree || (rev && (c->is_downloading || rev <= c->tree.watch_rev)))
+    if (!c || !c->has_tree || c->is_downloading || rev <= c->tree.watch_rev)
         return;
     c->tree.watch_rev = rev;
-    offline_encode_position(rev, &bytes);
+    offline_encode_position(&c->tree, &bytes);
     append(c, &bytes);
     offline_file_touch(c->file, fs->store->fresh_ns); /* not the current time: a partitioned member also reports progress */
 }
@@ -268,6 +268,7 @@ static void finish_download(struct offline_cache *c)
     offline_tree_fini(&c->tree);
     c->tree = c->download;
     c->tree.watch_rev = c->rev;
+    c->tree.cluster_id = c->fs->store->past.cluster_id;
     c->download = (struct offline_tree){0};
     c->has_tree = true;
     offline_cache_set_fresh_time(c->fs, c->download_start_ns);
@@ -435,6 +436,18 @@ bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, 
 
 /* ---- start and stop ---- */
 
+/* Lets the mount notice a restore that has happened since the file was written (history.h). */
+static void remember_history(struct store_state *store, const struct offline_tree *t)
+{
+    Mvccpb__Event newest = MVCCPB__EVENT__INIT;
+
+    store->seen_rev = t->watch_rev > t->rev ? t->watch_rev : t->rev;
+    store->past.cluster_id = t->cluster_id;
+    newest.kv = (Mvccpb__KeyValue *)(uintptr_t)offline_tree_newest(t);
+    if (newest.kv)
+        restore_check_record_event(&store->past, &newest);
+}
+
 static void load_file(struct offline_cache *c, const char *dir)
 {
     struct buf content = {0};
@@ -445,7 +458,7 @@ static void load_file(struct offline_cache *c, const char *dir)
     if (st == ST_OK) {
         c->has_tree = true;
         c->fs->store->fresh_ns = valid_ns;
-        c->fs->store->seen_rev = c->tree.watch_rev > c->tree.rev ? c->tree.watch_rev : c->tree.rev;
+        remember_history(c->fs->store, &c->tree);
     } else if (st != ST_NOT_FOUND) {
         log_warning("mount.offline_cache_discarded", "the offline cache is %s; rebuilding it dir=%s",
                     st == ST_CORRUPT ? "corrupt" : "for another prefix or user", dir);
@@ -529,18 +542,12 @@ static void on_attribute_events(struct fs *fs, Mvccpb__Event **events, size_t co
     apply_events(fs, SOURCE_ATTRIBUTES, events, count, cut_rev);
 }
 
-static void on_gap(struct fs *fs, const struct watch_gap *gap)
-{
-    if (gap->is_restored)
-        set_watch_rev(fs, 0);
-}
-
 const struct subscriber offline_cache_subscriber = {
     .on_open = on_open,
     .on_established = on_established,
     .on_events = on_events,
     .on_attribute_events = on_attribute_events,
     .on_progress = set_watch_rev,
-    .on_gap = on_gap,
+    .on_restore = discard,
     .on_access_limited = discard,
 };

@@ -5,7 +5,7 @@
  *
  * The store is unreachable if there is no connection, if the connection is silent, or if the store cannot authenticate the mount,
  * which takes a quorum. The cache belongs to one prefix and one store user. It is not served after the store has rejected that user,
- * and it is deleted when the user may no longer read all of it.
+ * and it is deleted when the user may no longer read all of it, or when the store was restored.
  */
 #ifndef FSD_OFFLINE_OFFLINE_CACHE_H
 #define FSD_OFFLINE_OFFLINE_CACHE_H

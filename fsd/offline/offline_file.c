@@ -67,7 +67,7 @@ static void remove_all(struct offline_file *f)
     f->fd = -1;
     if ((unlinkat(f->dir_fd, NAME, 0) < 0 && errno != ENOENT) || (unlinkat(f->dir_fd, NAME_NEW, 0) < 0 && errno != ENOENT))
         log_error("mount.offline_cache_remove_failed",
-                  "cannot remove the offline cache, which the user may no longer read: %s; empty the -o keep directory", strerror(errno));
+                  "cannot remove the offline cache, which must no longer be served: %s; empty the -o keep directory", strerror(errno));
 }
 
 static bool touch(const struct offline_file *f, int64_t ns)

@@ -132,8 +132,10 @@ static bool store_delta(struct offline_tree *t, const Mvccpb__KeyValue *kv)
 
 bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool is_deleted)
 {
-    if (!kv->key.len)
+    if (!kv->key.len) {
         t->watch_rev = kv->mod_revision;
+        t->cluster_id = (uint64_t)kv->lease;
+    }
     if (kv->part && !is_deleted)
         return store_delta(t, kv);
     store_key(t, kv, is_deleted);
@@ -256,6 +258,16 @@ void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key)
     drop(t, k);
 }
 
+const Mvccpb__KeyValue *offline_tree_newest(const struct offline_tree *t)
+{
+    const Mvccpb__KeyValue *newest = NULL;
+
+    for (const struct offline_key *k = t->keys; k; k = k->hh.next)
+        if (!k->is_deleted && (!newest || k->kv.mod_revision > newest->mod_revision))
+            newest = &k->kv;
+    return newest;
+}
+
 size_t offline_tree_count(const struct offline_tree *t)
 {
     return HASH_COUNT(t->keys);
@@ -306,11 +318,12 @@ void offline_encode_change(const Mvccpb__KeyValue *kv, bool is_deleted, struct b
     finish_frame(out, at);
 }
 
-void offline_encode_position(int64_t watch_rev, struct buf *out)
+void offline_encode_position(const struct offline_tree *t, struct buf *out)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
-    kv.mod_revision = watch_rev;
+    kv.mod_revision = t->watch_rev;
+    kv.lease = (int64_t)t->cluster_id;
     offline_encode_change(&kv, false, out);
 }
 

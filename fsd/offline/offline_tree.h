@@ -9,7 +9,8 @@
  *
  * - Header: the 8 bytes "RFTKEPT3".
  * - Frame: payload length (4 bytes), CRC-32C of the payload (4 bytes), payload.
- * - The first payload is the prefix; each other one is an Event of kv.proto. An event without a key records the watch position.
+ * - The first payload is the prefix; each other one is an Event of kv.proto. An event without a key records the watch position in
+ *   mod_revision, and the cluster ID in lease. Releases before 0.6.0 write no cluster ID, and ignore it.
  *
  * "RFTKEPT1" has no deltas, and "RFTKEPT2" none with several extents. A release that writes one of these rejects later formats and
  * downloads the tree again.
@@ -31,6 +32,7 @@ struct offline_tree {
     uint64_t bytes;              /* of keys and values */
     int64_t rev;                 /* highest revision of any key */
     int64_t watch_rev;           /* watch position: all changes up to this revision are included, and perhaps later ones; 0: unknown */
+    uint64_t cluster_id;         /* 0: unknown */
 };
 
 /* Applies a put or deletion, unless it is outdated. Returns false, and changes nothing, for a delta whose base value is missing. */
@@ -40,6 +42,8 @@ void offline_tree_apply_txn(struct offline_tree *t, const Etcdserverpb__TxnReque
 /* Drop all tombstones, or that of one key. Call them only when no older change can arrive any more. */
 void offline_tree_drop_tombstones(struct offline_tree *t);
 void offline_tree_drop_tombstone(struct offline_tree *t, struct slice key);
+/* Returns a key with the highest revision, or NULL. */
+const Mvccpb__KeyValue *offline_tree_newest(const struct offline_tree *t);
 size_t offline_tree_count(const struct offline_tree *t);
 void offline_tree_fini(struct offline_tree *t);
 
@@ -47,7 +51,7 @@ void offline_tree_fini(struct offline_tree *t);
 
 void offline_encode_header(struct slice prefix, struct buf *out);
 void offline_encode_change(const Mvccpb__KeyValue *kv, bool is_deleted, struct buf *out);
-void offline_encode_position(int64_t watch_rev, struct buf *out);
+void offline_encode_position(const struct offline_tree *t, struct buf *out);
 /*
  * Encodes about `bytes` bytes of keys. The cursor *next starts at t->keys and is NULL at the end. The caller must append the changes
  * that arrive meanwhile, and must not drop tombstones before the end.

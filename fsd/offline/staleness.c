@@ -4,6 +4,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/history.h"
 #include "fsd/client/store.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
@@ -57,7 +58,7 @@ static void on_poll_response(void *arg, enum status st, struct slice message, st
     if (st == ST_OK)
         r = etcdserverpb__range_response__unpack(NULL, message.len, message.data);
     if (r && r->header && r->header->revision < s->seen_rev) {
-        fs_store_replaced(fs);
+        history_discard(fs);
     } else if ((r && r->header) || st == ST_PERMISSION_DENIED) {
         s->known_rev = r ? r->header->revision : 0;
         s->known_ns = s->poll_ns;
@@ -105,7 +106,13 @@ static void on_heartbeat(struct fs *fs)
     update_fresh_time(fs);
 }
 
+static void on_restore(struct fs *fs)
+{
+    fs->staleness->seen_rev = fs->staleness->known_ns = 0;
+}
+
 const struct subscriber staleness_subscriber = {
     .on_heartbeat = on_heartbeat,
     .on_tick = poll_revision,
+    .on_restore = on_restore,
 };

@@ -14,6 +14,7 @@
 #include "fsd/client/local_holder.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
+#include "fsd/client/history.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"

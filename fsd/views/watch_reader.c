@@ -14,6 +14,7 @@
 #include "common/mem.h"
 #include "fsd/access/caller.h"
 #include "fsd/client/blocked_calls.h"
+#include "fsd/client/history.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/watch.h"

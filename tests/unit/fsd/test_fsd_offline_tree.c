@@ -209,11 +209,12 @@ static void the_file_restores_the_tree(void **state)
         offline_tree_drop_tombstones(&t);
         for (int n = 0; n < 5; n++)
             change(&t, &m, &r, &file);
-        offline_encode_position(m.rev + 1, &file);
+        offline_encode_position(&(struct offline_tree){.watch_rev = m.rev + 1, .cluster_id = UINT64_MAX}, &file);
         assert_int_equal(offline_tree_load(&again, buf_slice(&file), prefix), ST_OK);
         compare(&again, &m);
         assert_int_equal(again.rev, m.rev);
         assert_int_equal(again.watch_rev, m.rev + 1);
+        assert_int_equal(again.cluster_id, UINT64_MAX);
         offline_tree_fini(&again);
     }
     file.data[file.start + 7] = '1'; /* the format without deltas */

@@ -86,23 +86,15 @@ static Mvccpb__KeyValue kv_of(const char *name, const char *value, int64_t rev)
     return kv;
 }
 
-static void build_request(struct restore_check *p)
+/* Checks a response in which the first and the second recorded change have these keys; NULL means absent. */
+static bool agrees(const struct restore_check *p, Mvccpb__KeyValue *first, Mvccpb__KeyValue *second)
 {
-    struct buf request = {0};
-
-    restore_check_request(p, slice_of_text("/"), &request);
-    buf_fini(&request);
-}
-
-/* Checks a response in which the recorded put and deletion have these keys; NULL means absent. */
-static bool response_matches(const struct restore_check *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
-{
-    Etcdserverpb__RangeResponse ranges[3];
-    Etcdserverpb__ResponseOp ops[3], *list[3];
-    Mvccpb__KeyValue *kvs[3] = {NULL, put, removed};
+    Etcdserverpb__RangeResponse ranges[2];
+    Etcdserverpb__ResponseOp ops[2], *list[2];
+    Mvccpb__KeyValue *kvs[2] = {first, second};
     Etcdserverpb__TxnResponse r = ETCDSERVERPB__TXN_RESPONSE__INIT;
 
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 2; i++) {
         ranges[i] = (Etcdserverpb__RangeResponse)ETCDSERVERPB__RANGE_RESPONSE__INIT;
         ranges[i].kvs = &kvs[i];
         ranges[i].n_kvs = kvs[i] != NULL;
@@ -111,15 +103,9 @@ static bool response_matches(const struct restore_check *p, Mvccpb__KeyValue *pu
         ops[i].response_range = &ranges[i];
         list[i] = &ops[i];
     }
-    r.n_responses = 3;
+    r.n_responses = 2;
     r.responses = list;
     return restore_check_matches(p, &r);
-}
-
-static bool agrees(struct restore_check *p, Mvccpb__KeyValue *put, Mvccpb__KeyValue *removed)
-{
-    build_request(p);
-    return response_matches(p, put, removed);
 }
 
 static void a_different_value_reveals_a_restore(void **state)
@@ -153,14 +139,50 @@ static void changes_during_the_check_are_not_compared(void **state)
 
     (void)state;
     restore_check_record(&p, &a);
-    build_request(&p);
+    p.is_frozen = true;
     restore_check_record(&p, &b);
-    assert_true(response_matches(&p, &a, NULL));
-    assert_true(agrees(&p, &b, NULL));
-    restore_check_forget(&p); /* compacted revisions are not read again */
-    build_request(&p);
-    restore_check_record(&p, &b);
-    assert_true(response_matches(&p, NULL, NULL));
+    assert_true(agrees(&p, &a, NULL));
+    assert_false(agrees(&p, &b, NULL));
+    restore_check_fini(&p);
+}
+
+static void a_compacted_change_is_compared_with_the_current_key(void **state)
+{
+    struct restore_check p = {0};
+    Mvccpb__KeyValue put = kv_of("/a", "lost", 9), older = kv_of("/a", "old", 5), newer = kv_of("/a", "new", 12);
+    Mvccpb__KeyValue deleted = kv_of("/b", "", 7), back = kv_of("/b", "back", 3), again = kv_of("/b", "again", 11);
+    Mvccpb__Event removal = MVCCPB__EVENT__INIT;
+
+    (void)state;
+    removal.type = MVCCPB__EVENT__EVENT_TYPE__DELETE;
+    removal.kv = &deleted;
+    restore_check_record_event(&p, &removal);
+    restore_check_record(&p, &put);
+    assert_true(restore_check_note_compaction(&p));
+    assert_true(agrees(&p, &put, &again));
+    assert_false(agrees(&p, &put, &back));
+    assert_false(agrees(&p, NULL, NULL)); /* the newer change is still read at its revision */
+    assert_true(restore_check_note_compaction(&p));
+    assert_true(agrees(&p, NULL, NULL));
+    assert_true(agrees(&p, &newer, NULL));
+    assert_false(agrees(&p, &older, NULL));
+    assert_false(restore_check_note_compaction(&p));
+    restore_check_fini(&p);
+}
+
+static void a_missing_delta_reveals_a_restore(void **state)
+{
+    struct restore_check p = {0};
+    Mvccpb__KeyValue delta = kv_of("/a", "line", 9), whole = kv_of("/a", "", 9), older = kv_of("/a", "", 8);
+    Mvccpb__Part part = MVCCPB__PART__INIT;
+    Mvccpb__Event e = MVCCPB__EVENT__INIT;
+
+    (void)state;
+    delta.part = &part;
+    e.kv = &delta;
+    restore_check_record_event(&p, &e);
+    assert_true(agrees(&p, &whole, NULL));
+    assert_false(agrees(&p, &older, NULL));
     restore_check_fini(&p);
 }
 
@@ -204,6 +226,8 @@ int main(void)
         cmocka_unit_test(a_repeatable_txn_is_not_resent),
         cmocka_unit_test(a_different_value_reveals_a_restore),
         cmocka_unit_test(changes_during_the_check_are_not_compared),
+        cmocka_unit_test(a_compacted_change_is_compared_with_the_current_key),
+        cmocka_unit_test(a_missing_delta_reveals_a_restore),
         cmocka_unit_test(a_reappearing_key_or_value_reveals_a_restore),
         cmocka_unit_test(a_cluster_is_known_by_its_id),
     };
