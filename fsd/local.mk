@@ -95,6 +95,7 @@ libfsd_a_SOURCES = \
 	fsd/locks/session.c \
 	fsd/locks/sweep.c \
 	fsd/locks/unlock.c \
+	fsd/locks/verify.c \
 	fsd/inotify/replay.c fsd/inotify/replay.h \
 	fsd/inotify/replay_thread.c fsd/inotify/replay_thread.h \
 	fsd/inotify/rescan.c fsd/inotify/rescan.h \

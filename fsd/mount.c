@@ -82,6 +82,8 @@ static const struct subscriber *const subscribers[] = {
     &mode_history_subscriber,
     &offline_cache_subscriber,
     &staleness_subscriber,
+    &locks_subscriber,
+    &lease_holds_subscriber,
     &watch_reader_subscriber,
     NULL,
 };

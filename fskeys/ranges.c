@@ -81,6 +81,22 @@ bool ranges_are_compatible(const struct ranges *a, const struct ranges *b)
     return true;
 }
 
+bool ranges_cover(const struct ranges *r, const struct ranges *other)
+{
+    size_t at = 0;
+
+    for (size_t i = 0; i < other->count; i++) {
+        const struct range *wanted = &other->list[i];
+        for (uint64_t from = wanted->from; from <= wanted->to; from = r->list[at].to + 1) {
+            while (at < r->count && r->list[at].to < from)
+                at++;
+            if (at == r->count || r->list[at].from > from || r->list[at].kind < wanted->kind)
+                return false;
+        }
+    }
+    return true;
+}
+
 bool ranges_overlap(const struct ranges *r, const struct range *other)
 {
     struct range all = {.from = other->from, .to = other->to, .kind = RANGE_EXCLUSIVE};

@@ -39,6 +39,8 @@ static inline bool range_is_compatible(const struct range *a, const struct range
 /* Returns the first range that conflicts with `other`, or NULL. */
 const struct range *ranges_find_conflict(const struct ranges *r, const struct range *other);
 bool ranges_are_compatible(const struct ranges *a, const struct ranges *b);
+/* Returns whether r has every byte of `other`, and exclusively if `other` has it so. */
+bool ranges_cover(const struct ranges *r, const struct ranges *other);
 /* Returns whether any range overlaps `other`, regardless of kind. */
 bool ranges_overlap(const struct ranges *r, const struct range *other);
 

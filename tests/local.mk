@@ -185,6 +185,7 @@ pytest_files = \
 	tests/fs/tree/test_rename.py \
 	tests/fs/tree/test_replaced.py \
 	tests/fs/client/test_restored.py \
+	tests/fs/locks/test_restored_locks.py \
 	tests/fs/views/test_revisions.py \
 	tests/fs/locks/test_shared_locks.py \
 	tests/fs/mounting/test_signals.py \

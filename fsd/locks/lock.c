@@ -9,6 +9,7 @@
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/history.h"
 #include "fsd/client/local_holder.h"
 #include "fsd/client/watch.h"
 
@@ -177,7 +178,7 @@ static void finish_grant(void *arg)
         lock_schedule(l, finish_grant, RETRY_NS);
         return;
     }
-    if (!watch_has_heard(fs, l->granted_rev) || !notifier_is_done(fs->teller.notifier, fs->teller.last)) {
+    if (!history_is_verified(fs) || !watch_has_heard(fs, l->granted_rev) || !notifier_is_done(fs->teller.notifier, fs->teller.last)) {
         lock_schedule(l, finish_grant, POLL_NS);
         return;
     }
@@ -320,34 +321,38 @@ static void on_queue_read(void *arg, enum status st, struct slice message, struc
         etcdserverpb__range_response__free_unpacked(r, NULL);
 }
 
-void lock_read_queue(void *arg)
+struct grpc_request *lock_request_queue(struct lock *l, grpc_done_fn done)
 {
-    struct lock *l = arg;
-    struct fs *fs = l->all->fs;
     struct buf request = {0}, end = {0};
     struct range_args a = {.key = buf_slice(&l->queue_prefix)};
+    struct grpc_request *call;
 
-    if (!l->lease) { /* no queue entry, as when it waits to extend a lock */
-        lock_request(l);
-        return;
-    }
-    if (l->queue_read)
-        return;
     ns_prefix_end(a.key, &end);
     a.end = buf_slice(&end);
     request_range(&request, &a);
-    l->queue_read = store_call(fs, PATH_RANGE, buf_slice(&request), on_queue_read, l);
+    call = store_call(l->all->fs, PATH_RANGE, buf_slice(&request), done, l);
     buf_fini(&request);
     buf_fini(&end);
+    return call;
+}
+
+void lock_read_queue(void *arg)
+{
+    struct lock *l = arg;
+
+    if (!l->lease) /* no queue entry, as when it waits to extend a lock */
+        lock_request(l);
+    else if (!l->queue_read)
+        l->queue_read = lock_request_queue(l, on_queue_read);
 }
 
 /* ---- requests: common start and end ---- */
 
-/* A blocking request outlasts an unavailable store: it stays LOCK_REQUESTING, and on_request_end() repeats it. */
+/* A blocking request outlasts an unavailable store and a restore: it stays LOCK_REQUESTING, and on_request_end() repeats it. */
 static void fail_request(struct op *op, int error)
 {
     struct lock *l = lock_of(op);
-    bool is_unavailable = error == ETIMEDOUT || error == EHOSTUNREACH;
+    bool is_unavailable = error == ETIMEDOUT || error == EHOSTUNREACH || error == ESTALE;
 
     if (l->state == LOCK_REQUESTING && !(l->is_blocking && is_unavailable))
         lock_release(l, error);
@@ -413,7 +418,7 @@ static bool handle_failure(struct op *op, enum status st, bool has_response)
         fail_request(op, st == ST_LIMIT ? ENOLCK : status_errno(st));
     } else if (!has_response) {
         if (l->base) { /* the value of its key is unknown */
-            l->base->mod_rev = 0;
+            l->base->mod_rev = MOD_REV_UNKNOWN;
             l->base->is_stale = true;
         } else {
             l->may_be_queued = true;

@@ -10,8 +10,10 @@
 #include "fsd/locks/locks.h"
 #include "fskeys/wait_queue.h"
 
-/* LOCK_GRANTED: no entry blocks it, but the mount has yet to catch up with earlier commits. LOCK_LOST: the session has expired. */
+/* LOCK_GRANTED: no entry blocks it, but the mount has yet to catch up with earlier commits. LOCK_LOST: its key is gone. */
 enum lock_state { LOCK_RELEASED, LOCK_REQUESTING, LOCK_WAITING, LOCK_GRANTED, LOCK_HELD, LOCK_LOST };
+
+#define MOD_REV_UNKNOWN (-1) /* not 0, with which an update would create a key that is gone */
 
 /* An unlock or close call that waits until the release is committed. */
 struct unlocker {
@@ -33,7 +35,7 @@ struct lock {
     struct buf holder;       /* the process that requested it (fskeys/holder.h) */
     struct fence fence;      /* holds the key and the handle of the latest request; no handle once LOCK_RELEASED */
     int64_t lease;           /* the session that the key is attached to; 0: there is no key */
-    int64_t mod_rev;         /* of the key; 0: uncertain */
+    int64_t mod_rev;         /* of the key, or MOD_REV_UNKNOWN */
     int64_t alone_rev;       /* a revision at which the queue had no other entry; 0: it had one */
     bool is_busy;            /* an op is working on the key */
     bool may_be_queued;      /* the outcome of the request that creates the key is unknown, so it is repeated with the same key */
@@ -48,6 +50,8 @@ struct lock {
     struct blocked_queue callers;
     TAILQ_HEAD(, unlocker) unlockers;
     struct grpc_request *watch, *queue_read;
+    struct grpc_request *check; /* in flight while the lock is verified (verify.c), or NULL */
+    int64_t checked_mod_rev;    /* mod_rev when that began */
     struct loop_timer timer;
     void (*then)(struct op *op); /* continuation of lock_commit_writes() */
 };
@@ -68,7 +72,9 @@ struct locks {
     unsigned renewals;              /* in flight */
     TAILQ_HEAD(, suspect) suspects; /* oldest first */
     unsigned suspect_count;
-    unsigned sweeps; /* ops in flight for the suspects */
+    unsigned sweeps;      /* ops in flight for the suspects */
+    bool may_have_strays; /* a restore may have brought back keys of the session, so all of them are suspects */
+    bool was_restored;    /* the current verification follows a restore */
     struct loop_timer register_offline;
     bool has_explained_denial; /* a denied shared lock has been logged */
 };
@@ -102,6 +108,8 @@ struct lock *lock_next_of(const struct locks *all, const struct lock *from, cons
 /* Schedules the lock's next step on its only timer, replacing any earlier one. */
 void lock_schedule(struct lock *l, void (*step)(void *lock), int64_t after_ns);
 void lock_read_queue(void *lock);
+/* Sends a linearizable read of the lock's queue. done gets the lock as its argument. */
+struct grpc_request *lock_request_queue(struct lock *l, grpc_done_fn done);
 void lock_cancel_wait(struct lock *l);
 void lock_reply(struct lock *l, int error);
 
@@ -136,9 +144,14 @@ void sweep_add(struct lock *l);
 void sweep_run(struct locks *all);
 void sweep_clear(struct locks *all);
 
+/* ---- verify.c ---- */
+void verify_cancel(struct lock *l);
+
 /* ---- session.c ---- */
 /* Creates a session if the mount has none. Calls then(op), or failed(op, errno). */
 void session_ensure(struct op *op, void (*then)(struct op *op), void (*failed)(struct op *op, int error));
 void session_lose(struct locks *all);
+/* Makes a held lock a lost one. Its key must be gone before the holder's next write reaches the store. */
+void lock_lose(struct lock *l, const char *cause);
 
 #endif

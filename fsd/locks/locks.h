@@ -40,4 +40,7 @@ void locks_start(struct fs *fs);
 void locks_release_all(struct fs *fs); /* starts to release all locks; unmounting waits for those ops */
 void locks_stop(struct fs *fs);
 
+/* Compares the locks with the store whenever the history is checked (fsd/client/history.h). */
+extern const struct subscriber locks_subscriber;
+
 #endif

@@ -18,6 +18,16 @@ struct session_request {
     void (*failed)(struct op *op, int error);
 };
 
+_Static_assert(SESSION_TTL_S == 10, "session_lose() logs the TTL");
+
+void lock_lose(struct lock *l, const char *cause)
+{
+    log_error("mount.lock_lost", "a lock was lost because %s; the holder's writes fail with ENOLCK until it closes the lock file pid=%d",
+              cause, (int)l->fence.process);
+    l->state = LOCK_LOST;
+    fence_lose(l->all->fs, &l->fence);
+}
+
 void session_lose(struct locks *all)
 {
     struct lock *l;
@@ -26,13 +36,8 @@ void session_lose(struct locks *all)
     TAILQ_FOREACH (l, &all->list, link) {
         if (l->state == LOCK_WAITING)
             lock_schedule(l, lock_read_queue, 0); /* it queues again */
-        if (l->state != LOCK_HELD || l->is_offline)
-            continue;
-        log_error("mount.lock_lost",
-                  "a lock was lost because its %d s lease ended; the holder's writes fail with ENOLCK until it closes the lock file pid=%d",
-                  SESSION_TTL_S, (int)l->fence.process);
-        l->state = LOCK_LOST;
-        fence_lose(all->fs, &l->fence);
+        if (l->state == LOCK_HELD && !l->is_offline)
+            lock_lose(l, "its 10 s lease ended");
     }
 }
 

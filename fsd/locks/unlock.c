@@ -60,6 +60,7 @@ void lock_commit_writes(struct op *op, void (*then)(struct op *op))
 
 void lock_free(struct lock *l)
 {
+    verify_cancel(l);
     fence_drop(l->all->fs, &l->fence);
     loop_timer_cancel(l->all->fs->loop, &l->timer);
     TAILQ_REMOVE(&l->all->list, l, link);
@@ -152,7 +153,7 @@ static void on_written(struct op *op, enum status st, struct slice response)
     } else if (st == ST_LIMIT) {
         op_end(op); /* too many ranges for a reader: the key keeps covering more than is held, which is safe */
     } else {
-        l->mod_rev = 0;
+        l->mod_rev = MOD_REV_UNKNOWN;
         op_try_again(op, write_ranges);
     }
 }

@@ -55,7 +55,7 @@ struct lease_file {
     bool is_deliberate; /* the opener created the lease on this mount, or has attached a key since it opened the file */
     bool has_name;      /* without a name key, the lease may be a lock session */
     const struct ino *ino;
-    int64_t name_rev; /* create revision of the name key; 0: opened by ID */
+    int64_t name_rev; /* create revision of the name key; 0: opened by ID, or before a restore */
     struct loop_timer renew;
     struct grpc_request *call; /* one at a time; or NULL */
 };
@@ -169,10 +169,22 @@ static void find_successor(struct lease_file *f)
     lease_name_key(lease_path_of(f->ino).name, &key);
     a.key = buf_slice(&key);
     request_range(&request, &a);
-    f->call = store_call(f->fs, PATH_RANGE, buf_slice(&request), on_successor, f);
+    f->call = grpc_unary_gated(f->fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(f->fs->loop) + f->fs->options.timeout_ns,
+                               on_successor, f);
     buf_fini(&key);
     buf_fini(&request);
 }
+
+/* The restored store may give the name's create revision to another lease. */
+static void on_restore(struct fs *fs)
+{
+    struct lease_file *f;
+
+    LIST_FOREACH (f, fs->lease_holds, link)
+        f->name_rev = 0;
+}
+
+const struct subscriber lease_holds_subscriber = {.on_restore = on_restore};
 
 static void on_held(void *arg, enum status st, struct slice message, struct slice text)
 {

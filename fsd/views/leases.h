@@ -102,4 +102,7 @@ void lease_touch(struct op *op, const struct stat *attr, int to_set, struct fh *
 
 LIST_HEAD(lease_holds, lease_file); /* the open hold files of a mount */
 
+/* Keeps the holders from following a name to another lease after a restore. */
+extern const struct subscriber lease_holds_subscriber;
+
 #endif

@@ -45,6 +45,24 @@ static void a_new_lock_replaces_overlapped_ones(void **state)
     ranges_fini(&r);
 }
 
+static void assert_cover_matches(const struct ranges *r, const enum range_kind *bytes, struct rng *rng)
+{
+    struct ranges other = {0};
+    bool is_covered = true;
+
+    for (int n = 0; n < 2; n++) {
+        struct range wanted = {.from = rng_below(rng, BYTES), .kind = rng_below(rng, 2) ? RANGE_SHARED : RANGE_EXCLUSIVE};
+        wanted.to = wanted.from + rng_below(rng, BYTES - wanted.from);
+        ranges_set(&other, &wanted);
+    }
+    for (size_t n = 0; n < other.count; n++)
+        for (uint64_t i = other.list[n].from; i <= other.list[n].to; i++)
+            is_covered = is_covered && bytes[i] >= other.list[n].kind;
+    assert_int_equal(ranges_cover(r, &other), is_covered);
+    assert_true(ranges_cover(r, r));
+    ranges_fini(&other);
+}
+
 /* Compares with an array of bytes, and round-trips each state through its text. */
 static void ranges_split_and_merge_like_bytes(void **state)
 {
@@ -71,6 +89,7 @@ static void ranges_split_and_merge_like_bytes(void **state)
             assert_int_equal(ranges_overlap(&r, &probe), bytes[i] != RANGE_FREE);
             assert_int_equal(ranges_find_conflict(r.count ? &again : &r, &probe) != NULL, bytes[i] == RANGE_EXCLUSIVE);
         }
+        assert_cover_matches(&r, bytes, &rng);
         for (size_t i = 1; i < r.count; i++)
             assert_true(r.list[i - 1].to < r.list[i].from &&
                         (r.list[i - 1].to + 1 < r.list[i].from || r.list[i - 1].kind != r.list[i].kind));
