@@ -607,8 +607,26 @@ enum status client_call(struct client *c, const char *path, struct slice request
     unsigned renewals = 0;
     enum status st;
 
+    if (c->has_lost_history)
+        return client_explain_lost_history(ret_error);
     do
         st = call_voter(c, path, request, ret_response, ret_error);
     while (client_renew_token(c, st, &renewals));
     return st;
+}
+
+enum status client_note_read(struct client *c, uint64_t cluster_id, int64_t rev, struct error *ret_error)
+{
+    c->has_lost_history |= c->is_pinned && ((c->cluster_id && c->cluster_id != cluster_id) || (rev && rev < c->read_rev));
+    c->cluster_id = cluster_id;
+    if (rev > c->read_rev)
+        c->read_rev = rev;
+    return c->has_lost_history ? client_explain_lost_history(ret_error) : ST_OK;
+}
+
+enum status client_explain_lost_history(struct error *ret_error)
+{
+    return error_set(ret_error, ST_STALE,
+                     "the store was restored or replaced while this command ran, so its revisions mean nothing now; see with raftctl "
+                     "log what the store has, and run the command again");
 }

@@ -51,6 +51,10 @@ struct client {
     unsigned connected;          /* index in endpoints */
     struct slice scope;          /* the key or prefix that the command reads, for error messages; may be empty */
     struct slice user, password; /* to renew the token; empty if no password was given */
+    uint64_t cluster_id;         /* of the last read; 0: there was none */
+    int64_t read_rev;            /* the highest revision that a linearizable read has shown */
+    bool is_pinned;              /* set by a command that keeps revisions between its requests: after a restore, they all fail */
+    bool has_lost_history;       /* that has happened */
 };
 
 /* Connects and authenticates. Call client_close even after a failure. */
@@ -66,6 +70,13 @@ bool client_is_withdrawn(const struct client *c);
 /* Sends a unary request and waits. The response replaces the contents of ret_response. */
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response,
                         struct error *ret_error) MUST_CHECK;
+/*
+ * Records the header of a read, and fails with ST_STALE if a pinned client has reached another history: the cluster has another ID, or its
+ * revision has gone back. `rev` is 0 unless the read was linearizable and of the current revision.
+ */
+enum status client_note_read(struct client *c, uint64_t cluster_id, int64_t rev, struct error *ret_error) MUST_CHECK;
+/* Sets the message for has_lost_history. Returns ST_STALE. */
+enum status client_explain_lost_history(struct error *ret_error);
 /* Authenticates again if st is the rejection of a token. Returns true if the request should be repeated. *renewals starts at 0. */
 bool client_renew_token(struct client *c, enum status st, unsigned *renewals);
 /* Parses a watch's cancel reason, such as "rpc error: code = PermissionDenied desc = etcdserver: permission denied". */

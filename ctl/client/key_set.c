@@ -60,6 +60,8 @@ static enum status read_batch(struct key_set *k, struct client *c, const struct 
         txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev, .keys_only = k->is_keys_only});
     st = rpc_call(c, RPC_TXN, buf_slice(&request), &k->arena, &r, ret_error);
     if (st == ST_OK)
+        st = client_note_read(c, r->header->cluster_id, k->rev ? 0 : r->header->revision, ret_error);
+    if (st == ST_OK)
         k->rev = k->rev ? k->rev : r->header->revision;
     for (size_t i = 0; st == ST_OK && i < count; i++)
         if (txn_answer(r, i) && txn_answer(r, i)->n_kvs)

@@ -31,6 +31,8 @@ static enum status read_into(struct store_view *v, enum rpc_method method, struc
     request_range(&request, &a);
     st = rpc_call(v->client, method, buf_slice(&request), arena, &r, ret_error);
     buf_fini(&request);
+    if (st == ST_OK)
+        st = client_note_read(v->client, r->header->cluster_id, a.rev || a.serializable ? 0 : r->header->revision, ret_error);
     if (st != ST_OK)
         return st;
     v->rev = v->rev ? v->rev : r->header->revision;

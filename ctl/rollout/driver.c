@@ -104,6 +104,7 @@ static enum status create_plan(struct driver *d, struct site *site, const struct
     p.chunk_count = (int64_t)((buf_len(&bytes) + CANDIDATE_CHUNK_BYTES - 1) / CANDIDATE_CHUNK_BYTES);
     p.changed_rev = base.changed_rev;
     p.key_count = base.key_count;
+    p.cluster_id = base.cluster_id;
     p.digest = is_top ? p.digest : NO_END; /* only the whole rollout can be resumed */
     plan_encode(&p, &value);
     add_condition(site->prefix, PART_PLAN, old_rev, &request);

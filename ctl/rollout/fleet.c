@@ -106,23 +106,6 @@ void fleet_fini(struct fleet *f)
     *f = (struct fleet){0};
 }
 
-static enum status read_cluster_id(struct client *c, struct slice prefix, uint64_t *ret_id, struct error *ret_error)
-{
-    struct buf request = {0};
-    struct arena arena;
-    const Etcdserverpb__RangeResponse *range = NULL;
-    enum status st;
-
-    arena_init(&arena);
-    request_range(&request, &(struct range_args){.key = prefix, .serializable = true, .count_only = true});
-    st = rpc_call(c, RPC_RANGE, buf_slice(&request), &arena, &range, ret_error);
-    if (st == ST_OK)
-        *ret_id = range->header->cluster_id;
-    arena_fini(&arena);
-    buf_fini(&request);
-    return st;
-}
-
 enum status fleet_read_version(struct client *c, struct slice prefix, int64_t rev, struct tree_version *ret_version,
                                struct error *ret_error)
 {
@@ -133,8 +116,6 @@ enum status fleet_read_version(struct client *c, struct slice prefix, int64_t re
         listing_fini(&l);
         st = listing_read(&l, c, prefix, 0, ret_error);
     }
-    if (st == ST_OK)
-        st = read_cluster_id(c, prefix, &l.version.cluster_id, ret_error);
     if (st == ST_OK)
         *ret_version = l.version;
     listing_fini(&l);

@@ -41,6 +41,7 @@ void plan_encode(const struct plan *p, struct buf *out)
     fields_add_number(object, "chunks", p->chunk_count);
     fields_add_number(object, "changed", p->changed_rev);
     fields_add_number(object, "keys", p->key_count);
+    fields_add_id(object, "cluster", p->cluster_id);
     fields_add_number(object, "hold", p->hold_s);
     if (p->is_check_only)
         fields_add_number(object, "check_only", 1);
@@ -62,6 +63,7 @@ struct plan plan_decode(const Mvccpb__KeyValue *kv, struct arena *arena)
                           .chunk_count = fields_number(object, "chunks"),
                           .changed_rev = fields_number(object, "changed"),
                           .key_count = fields_number(object, "keys"),
+                          .cluster_id = fields_id(object, "cluster"),
                           .hold_s = fields_number(object, "hold"),
                           .is_check_only = fields_number(object, "check_only") > 0};
     fields_free(object);
@@ -118,5 +120,6 @@ struct ticket ticket_decode(const Mvccpb__KeyValue *kv)
 
 bool plan_is_current(const struct plan *p, const struct tree_version *tree)
 {
-    return p->id && p->changed_rev == tree->changed_rev && p->key_count == tree->key_count;
+    return p->id && p->changed_rev == tree->changed_rev && p->key_count == tree->key_count &&
+           (!p->cluster_id || p->cluster_id == tree->cluster_id);
 }

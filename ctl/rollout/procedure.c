@@ -23,6 +23,7 @@ void rollout_init(struct rollout *r, struct client *c, struct slice prefix, cons
     char host[HOST_NAME_MAX + 1] = "";
 
     *r = (struct rollout){.client = c, .prefix = prefix, .options = options, .narrator.roster = &r->roster};
+    c->is_pinned = true;
     r->driver = (struct driver){.client = c, .roster = &r->roster};
     roster_init(&r->roster, prefix, NULL);
     gethostname(host, sizeof host - 1);

@@ -54,7 +54,7 @@ static enum status read_listing(struct listing *l, struct client *c, struct slic
     l->keys.accepts_digests = is_comparable;
     if (st == ST_OK)
         st = listing_read_prefix(&l->keys, c, prefix, ret_error);
-    l->version = (struct tree_version){.read_rev = l->keys.rev, .key_count = (int64_t)l->keys.count};
+    l->version = (struct tree_version){.read_rev = l->keys.rev, .key_count = (int64_t)l->keys.count, .cluster_id = c->cluster_id};
     for (size_t i = 0; i < l->keys.count; i++)
         if (l->keys.list[i]->mod_revision > l->version.changed_rev)
             l->version.changed_rev = l->keys.list[i]->mod_revision;

@@ -13,7 +13,7 @@ struct tree_version {
     int64_t read_rev;    /* the store's revision at which the tree was read */
     int64_t changed_rev; /* the highest mod revision of its keys */
     int64_t key_count;   /* including the attribute keys */
-    uint64_t cluster_id; /* set only by fleet_read_version */
+    uint64_t cluster_id; /* a restore changes it, and reuses the revisions */
 };
 
 struct listing {
