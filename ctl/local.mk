@@ -39,6 +39,7 @@ libctl_a_SOURCES = \
 	ctl/rollout/candidate.c ctl/rollout/candidate.h \
 	ctl/rollout/driver.c ctl/rollout/driver.h \
 	ctl/rollout/json_fields.c ctl/rollout/json_fields.h \
+	ctl/rollout/keep_lease.c ctl/rollout/keep_lease.h \
 	ctl/rollout/overview.c ctl/rollout/overview.h \
 	ctl/rollout/plan.c ctl/rollout/plan.h \
 	ctl/rollout/plan_store.c ctl/rollout/plan_store.h \

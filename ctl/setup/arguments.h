@@ -12,6 +12,7 @@ struct setup_arguments {
     const char *from, *prefix, *san;
     int64_t timeout_ns, days, lifetime_s, valid_s, bump_revision, uses;
     bool is_mount_only, is_replica, is_tiebreaker, is_read_write, is_watching, are_programs_ready, is_floating, is_renewable;
+    bool keeps_host_files;
 };
 
 #define SETUP_FIELD(name) offsetof(struct setup_arguments, name)

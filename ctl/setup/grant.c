@@ -136,7 +136,8 @@ static enum status check_user(struct grant *g, struct error *ret_error)
     enum status st = user_exists(g->client, g->host.user, &exists, ret_error);
 
     if (st == ST_OK && !exists)
-        return error_set(ret_error, ST_PERMISSION_DENIED, "the user %s was removed; join with a new invitation", g->host.user);
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "the user %s was removed, or is newer than a restored backup; join with a new invitation", g->host.user);
     return st;
 }
 

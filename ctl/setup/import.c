@@ -9,6 +9,7 @@
 #include <fcntl.h>
 #include <ftw.h>
 #include <grp.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
@@ -17,14 +18,19 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "common/rng.h"
 #include "ctl/certs/bundle.h"
 #include "ctl/certs/registry.h"
+#include "ctl/config/rollback.h"
 #include "ctl/data/restore.h"
 #include "ctl/data/save.h"
+#include "ctl/rollout/keep_lease.h"
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/credentials.h"
 #include "ctl/setup/machine.h"
+#include "ctl/tree/path.h"
 #include "fskeys/private_store.h"
+#include "proto/pending.h"
 #include "raftd/datadir/data_dir.h"
 
 #define WORK_DIR MACHINE_DATA_DIR "/import"
@@ -154,11 +160,12 @@ static bool remove_work_dir(void)
     return nftw(WORK_DIR, remove_file, OPEN_DIRS_MAX, FTW_PHYS | FTW_DEPTH | FTW_MOUNT) == 0 || errno == ENOENT;
 }
 
-static enum status restore(const char *backup, const struct host *host, const char *token, int64_t bump_revision, struct error *ret_error)
+/* The token is random, so that clients also notice a second restore of the same backup. raftd ignores the token of restored data. */
+static enum status restore(const char *backup, const struct host *host, int64_t bump_revision, struct error *ret_error)
 {
     static struct conf conf;
     static const char data[] = WORK_DATA;
-    char cluster[sizeof host->name + sizeof host->peer_url], *no_variables[] = {NULL};
+    char cluster[sizeof host->name + sizeof host->peer_url], token[sizeof "ffffffffffffffff"], *no_variables[] = {NULL};
     /* clang-format off */
     const char *argv[] = {"raftd", "--name", host->name, "--data-dir", data, "--initial-advertise-peer-urls", host->peer_url,
                           "--initial-cluster", cluster, "--initial-cluster-token", token};
@@ -166,6 +173,7 @@ static enum status restore(const char *backup, const struct host *host, const ch
     enum status st;
 
     snprintf(cluster, sizeof cluster, "%s=%s", host->name, host->peer_url);
+    snprintf(token, sizeof token, "%" PRIx64, rng_seed_from_system());
     st = conf_parse(&conf, sizeof argv / sizeof *argv, (char **)(uintptr_t)argv, no_variables, ret_error);
     if (st == ST_OK)
         st = conf_check_self(&conf, ret_error);
@@ -183,7 +191,7 @@ static enum status move_into_place(struct error *ret_error)
     return machine_sync_dir(MACHINE_DATA_DIR, ret_error);
 }
 
-enum status import_data(const char *source, const struct host *host, const char *token, int64_t bump_revision, struct error *ret_error)
+enum status import_data(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error)
 {
     bool is_store = is_directory(source);
     struct buf shown = {0};
@@ -194,7 +202,7 @@ enum status import_data(const char *source, const struct host *host, const char 
     if (st == ST_OK && is_store)
         st = export_store(source, ret_error);
     if (st == ST_OK)
-        st = restore(is_store ? WORK_BACKUP : source, host, token, bump_revision, ret_error);
+        st = restore(is_store ? WORK_BACKUP : source, host, bump_revision, ret_error);
     if (st == ST_OK)
         st = move_into_place(ret_error);
     if (!remove_work_dir())
@@ -298,4 +306,40 @@ enum status import_update_registry(struct client *c, const struct host *host, st
     registry_fini(&u.changes);
     credentials_fini(&u.own);
     return st;
+}
+
+/* ---- the rollouts of the old cluster ---- */
+
+static enum status handle_pending(struct client *c, Mvccpb__KeyValue *pending, bool cancels, struct error *ret_error)
+{
+    struct buf path = {0};
+    struct slice prefix;
+    int64_t seconds, rev = 0;
+    enum status st;
+
+    if (!pending_parse(key_of(pending), &prefix, &seconds))
+        return ST_OK;
+    st = cancels ? rollback_cancel(c, prefix, &pending, 1, false, &rev, ret_error) : ST_OK;
+    key_to_shell_path(prefix, &path);
+    if (rev) {
+        rollback_discard(c, pending);
+        printf("canceled the rollback of the backup's unconfirmed publication to %s\n", buf_text(&path));
+    } else if (!cancels) {
+        printf("the backup has an unconfirmed publication, which will be rolled back unless you run raftctl confirm %s\n", buf_text(&path));
+    }
+    buf_fini(&path);
+    return st;
+}
+
+enum status import_update_rollouts(struct client *c, bool keeps_host_files, struct error *ret_error)
+{
+    struct key_set pending;
+    enum status st;
+
+    key_set_init(&pending);
+    st = rollback_read_pending(c, slice_of(NULL, 0), &pending, ret_error);
+    for (size_t i = 0; st == ST_OK && i < pending.count; i++)
+        st = handle_pending(c, pending.list[i], keeps_host_files, ret_error);
+    key_set_fini(&pending);
+    return st == ST_OK ? keep_lease_set(c, keeps_host_files, ret_error) : st;
 }

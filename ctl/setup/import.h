@@ -13,14 +13,18 @@
 
 /* Rejects a directory that is not a private store, or whose store is running. */
 enum status import_check(const char *source, struct error *ret_error) MUST_CHECK;
-/* Blocks until the data is in place. It appears completely or not at all. `token` is the member's --initial-cluster-token. */
-enum status import_data(const char *source, const struct host *host, const char *token, int64_t bump_revision,
-                        struct error *ret_error) MUST_CHECK;
+/* Blocks until the data is in place. It appears completely or not at all. Each import gets a new cluster ID. */
+enum status import_data(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error) MUST_CHECK;
 /*
  * Adapts what the imported store says about machines to the new cluster, whose only member is `host`: denies the earlier keys of that
  * name, marks all other machines as missing, revokes the invitations, and makes the rotation match this machine's CA files. It changes
  * nothing in a store without such records. No signer may run meanwhile. Safe to repeat.
  */
 enum status import_update_registry(struct client *c, const struct host *host, struct error *ret_error) MUST_CHECK;
+/*
+ * Sets whether hosts keep their files (ctl/rollout/keep_lease.h). If they do, it cancels the pending rollbacks, which would count as
+ * publications; otherwise it names them. It needs the user root and authentication. Safe to repeat.
+ */
+enum status import_update_rollouts(struct client *c, bool keeps_host_files, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -7,6 +7,7 @@
 
 #include "ctl/admin/users.h"
 #include "ctl/data/restore.h"
+#include "ctl/rollout/keep_lease.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/client_config.h"
 #include "ctl/setup/cluster.h"
@@ -20,9 +21,11 @@
 
 static const struct option_row rows[] = {
     {"from", OPTION_TEXT, SETUP_FIELD(from), "", 0, 0,
-     "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot."},
+     "PATH\tStart with the data of a stopped private store (its directory), a backup or an etcd snapshot. Hosts then load its files."},
     {"bump-revision", OPTION_NUMBER, SETUP_FIELD(bump_revision), "0", 0, RESTORE_BUMP_MAX,
      "With --from: skip this many revisions, and discard the history."},
+    {"keep-host-files", OPTION_BOOL, SETUP_FIELD(keeps_host_files), "false", 0, 0,
+     "With --from: hosts that run raftctl sync keep their files until the next publication to their directory."},
     SETUP_SAN_ROW,
     SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
@@ -36,6 +39,7 @@ struct init {
     struct local_member local;
     struct key_pair ca;
     char token[TLS_KEY_ID_BYTES]; /* gives clusters with the same addresses different IDs */
+    bool keeps_host_files;        /* as chosen by the run that imported the data */
 };
 
 static enum status choose_host(struct init *i, struct error *ret_error)
@@ -83,7 +87,11 @@ static enum status check_machine(struct init *i, struct error *ret_error)
 
 static enum status write_member_config(const struct init *i, bool is_founding, struct error *ret_error)
 {
-    const struct member_config config = {.host = &i->host, .token = i->token, .source = i->source, .is_founding = is_founding};
+    const struct member_config config = {.host = &i->host,
+                                         .token = i->token,
+                                         .source = i->source,
+                                         .is_hidden = is_founding && i->keeps_host_files,
+                                         .is_founding = is_founding};
 
     return member_config_write(&config, ret_error);
 }
@@ -133,30 +141,52 @@ static enum status prepare_store(struct client *c, void *arg, struct error *ret_
         st = import_update_registry(c, &i->host, ret_error);
     if (st == ST_OK)
         st = user_ensure(c, &(struct user_spec){.name = i->host.user, .prefix = slice_of_text("/")}, ret_error);
-    return st == ST_OK ? users_enforce(c, ret_error) : st;
+    if (st == ST_OK)
+        st = users_enforce(c, ret_error);
+    return st == ST_OK && (i->source || i->keeps_host_files) ? import_update_rollouts(c, i->keeps_host_files, ret_error) : st;
+}
+
+/* A host would load the backup's files at once, so raftd is hidden until the store says that they keep theirs. */
+static enum status open_to_clients(const struct init *i, struct error *ret_error)
+{
+    enum status st = i->keeps_host_files ? manager_do("stop", MACHINE_SERVICE, ret_error) : ST_OK;
+
+    /* From here on, a raftd that has lost its data fails to start. It would otherwise found a second cluster, without users. */
+    if (st == ST_OK)
+        st = write_member_config(i, false, ret_error);
+    return st == ST_OK && i->keeps_host_files ? manager_do("enable", MACHINE_SERVICE, ret_error) : st;
+}
+
+static void print_result(const struct init *i)
+{
+    printf("started member %s at %s, with TLS and authentication\n", i->host.name, i->host.address);
+    if (i->keeps_host_files)
+        puts("hosts keep their files until the next publication to their directory, or until raftctl leases revoke " KEEP_LEASE_NAME
+             "; a sync of release 0.5.0 or earlier loads the backup's files");
+    else if (i->source)
+        puts("hosts that run raftctl sync now load the backup's files, and lose later changes");
 }
 
 static enum status found_cluster(struct init *i, struct error *ret_error)
 {
-    struct client_conf local = cluster_client_conf(HOST_LOCAL_URL, true);
+    struct client_conf local = cluster_client_conf(i->keeps_host_files ? MEMBER_HIDDEN_URL : HOST_LOCAL_URL, true);
     enum status st = ST_OK;
 
     INVARIANT(tls_get_key_id(buf_slice(&i->ca.certificate), i->token));
     if (!i->local.has_data)
         st = write_files(i, ret_error);
     if (st == ST_OK && !i->local.has_data && i->source)
-        st = import_data(i->source, &i->host, i->token, i->arguments.bump_revision, ret_error);
+        st = import_data(i->source, &i->host, i->arguments.bump_revision, ret_error);
     if (st == ST_OK) /* no machine may report or join before prepare_store has run */
         st = manager_do("stop", "raftfs-signer.service", ret_error);
     if (st == ST_OK)
         st = manager_do("enable", MACHINE_SERVICE, ret_error);
     if (st == ST_OK)
         st = cluster_run(&local, i->arguments.timeout_ns, prepare_store, i, ret_error);
-    /* From here on, a raftd that has lost its data fails to start. It would otherwise found a second cluster, without users. */
     if (st == ST_OK)
-        st = write_member_config(i, false, ret_error);
+        st = open_to_clients(i, ret_error);
     if (st == ST_OK)
-        printf("started member %s at %s, with TLS and authentication\n", i->host.name, i->host.address);
+        print_result(i);
     return st;
 }
 
@@ -169,6 +199,7 @@ static enum status init(struct init *i, struct error *ret_error)
     if (st != ST_OK)
         return st;
     i->host.sans = i->sans;
+    i->keeps_host_files = i->local.has_data ? i->local.is_hidden : i->arguments.keeps_host_files;
     if (!i->local.has_data || i->local.is_founding) {
         st = found_cluster(i, ret_error);
     } else {
@@ -198,6 +229,8 @@ static enum status run_init(struct command_call *call, struct error *ret_error)
         return st;
     if (i.arguments.bump_revision && !*i.arguments.from)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--bump-revision needs --from BACKUP");
+    if (i.arguments.keeps_host_files && !*i.arguments.from)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--keep-host-files needs --from BACKUP");
     if (*i.arguments.from) {
         i.source = realpath(i.arguments.from, NULL);
         if (!i.source)

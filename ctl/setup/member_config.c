@@ -38,12 +38,14 @@ enum status member_config_read(struct local_member *ret_member, struct error *re
     enum status st = env_file_read(&file, MACHINE_CLUSTER_ENV, ret_error);
     const char *name = env_file_get(&file, "ETCD_NAME"), *peer_url = env_file_get(&file, "ETCD_INITIAL_ADVERTISE_PEER_URLS"),
                *state = env_file_get(&file, "ETCD_INITIAL_CLUSTER_STATE"), *listen_url = env_file_get(&file, "ETCD_LISTEN_PEER_URLS");
+    const char *client_urls = env_file_get(&file, "ETCD_LISTEN_CLIENT_URLS");
     struct error ignored;
     struct url url;
 
     m.is_configured = buf_len(&file.settings) > 0;
     m.is_tiebreaker = env_file_get(&file, "ETCD_TIEBREAKER") != NULL;
     m.binds_address = peer_url && listen_url && strcmp(peer_url, listen_url) == 0;
+    m.is_hidden = client_urls && strcmp(client_urls, MEMBER_HIDDEN_URL) == 0;
     m.is_founding = state && strcmp(state, "new") == 0;
     if (st == ST_OK && m.is_configured &&
         (!name || !peer_url || url_parse(peer_url, &url, &ignored) != ST_OK || host_parse(name, url.host, &m.host, &ignored) != ST_OK))
@@ -133,16 +135,21 @@ static void append_source(const char *source, struct buf *out)
 }
 
 /* raftd listens only on this machine's IP addresses, so a member with a host name or a floating address listens on all of them. */
-static void append_urls(const struct host *host, struct buf *out)
+static void append_urls(const struct host *host, bool is_hidden, struct buf *out)
 {
     const char *wildcard = host_get_wildcard(host);
 
-    if (wildcard)
-        buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=https://%s:" HOST_CLIENT_PORT "\nETCD_LISTEN_PEER_URLS=https://%s:" HOST_PEER_PORT "\n",
-                   wildcard, wildcard);
+    if (is_hidden)
+        buf_append_text(out, "ETCD_LISTEN_CLIENT_URLS=" MEMBER_HIDDEN_URL "\n");
+    else if (wildcard)
+        buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=https://%s:" HOST_CLIENT_PORT "\n", wildcard);
     else
-        buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=%s%s\nETCD_LISTEN_PEER_URLS=%s\n", host->client_url,
-                   strcmp(host->client_url, HOST_LOCAL_URL) == 0 ? "" : "," HOST_LOCAL_URL, host->peer_url);
+        buf_printf(out, "ETCD_LISTEN_CLIENT_URLS=%s%s\n", host->client_url,
+                   strcmp(host->client_url, HOST_LOCAL_URL) == 0 ? "" : "," HOST_LOCAL_URL);
+    if (wildcard)
+        buf_printf(out, "ETCD_LISTEN_PEER_URLS=https://%s:" HOST_PEER_PORT "\n", wildcard);
+    else
+        buf_printf(out, "ETCD_LISTEN_PEER_URLS=%s\n", host->peer_url);
     buf_printf(out, "ETCD_ADVERTISE_CLIENT_URLS=%s\nETCD_INITIAL_ADVERTISE_PEER_URLS=%s\n", host->client_url, host->peer_url);
 }
 
@@ -156,7 +163,7 @@ enum status member_config_write(const struct member_config *config, struct error
     if (config->source)
         append_source(config->source, &text);
     buf_printf(&text, "ETCD_NAME=%s\n", host->name);
-    append_urls(host, &text);
+    append_urls(host, config->is_hidden, &text);
     if (config->initial_cluster)
         buf_printf(&text, "ETCD_INITIAL_CLUSTER=%s\n", config->initial_cluster);
     else

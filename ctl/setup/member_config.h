@@ -4,11 +4,16 @@
 #define CTL_SETUP_MEMBER_CONFIG_H
 
 #include "ctl/setup/host.h"
+#include "ctl/setup/machine.h"
+
+/* The member's certificate must be for the name of the socket. */
+#define MEMBER_HIDDEN_URL "unixs://" MACHINE_DATA_DIR "/localhost"
 
 /* What this machine holds of a member. */
 struct local_member {
     bool is_configured; /* cluster.env exists, and `host` is from it */
     bool is_founding;   /* raftctl init has not finished: without data, raftd would create a cluster */
+    bool is_hidden;     /* see struct member_config */
     bool has_data, is_tiebreaker;
     bool binds_address; /* raftd listens on host.address, which was thus no floating address at the setup */
     struct host host;
@@ -30,6 +35,7 @@ struct member_config {
     const char *initial_cluster; /* NULL: only this member */
     const char *token;           /* NULL: none */
     const char *source;          /* of the imported data; NULL: none */
+    bool is_hidden;              /* raftd serves clients only at MEMBER_HIDDEN_URL, which no mount or sync knows */
     bool is_founding, is_tiebreaker;
 };
 enum status member_config_write(const struct member_config *config, struct error *ret_error) MUST_CHECK;

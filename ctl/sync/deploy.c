@@ -140,6 +140,7 @@ enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook
     enum status st;
 
     b->plan->layout = m->layout;
+    b->plan->cluster_id = m->current.cluster_id;
     chmod_apply(&m->options.chmod, b->plan);
     st = mirror_is_shared(m) ? lock_dir(m, b->plan, check->timeout_ns, &lock_fd, ret_error) : ST_OK;
     if (st == ST_OK)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Each connection starts with an update, and each update compares the whole listing with the directory. Crashes, compactions and restores
- * therefore need no special handling.
+ * Each connection starts with an update, and each update compares the whole listing with the directory. Crashes and compactions therefore
+ * need no special handling. A restore ends the connection.
  */
 #include "ctl/sync/follow.h"
 
@@ -352,6 +352,11 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
         return st;
     if (f->store_status != ST_OK)
         log_notice("sync.resumed", "the store is available again");
+    if (f->updater->was_restored) {
+        log_notice("sync.store_restored", "the store was restored or replaced; revisions from before that no longer count");
+        f->options->health->harmful_rev = 0;
+        f->updater->was_restored = false;
+    }
     log_update(f, old_rev);
     watch_signed_parents(f);
     f->store_status = ST_OK;
@@ -365,8 +370,11 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
         check_health(f, f->update.is_switched);
     limit_timeouts(f);
     st = send_report(f, ret_error);
-    if (st == ST_OK) /* a change before this watch is found by the read after it */
-        trigger_extend(&f->trigger, f->client, buf_slice(&f->updater->unproven.ticket.key), buf_slice(&f->updater->unproven.marker.key));
+    if (st == ST_OK) { /* a change before this watch is found by the read after it */
+        const struct unproven *u = &f->updater->unproven;
+        const struct slice keys[] = {buf_slice(&u->ticket.key), buf_slice(&u->marker.key), buf_slice(&u->keep.key)};
+        trigger_extend(&f->trigger, f->client, keys, sizeof keys / sizeof *keys);
+    }
     if (st == ST_OK && f->trigger.stream)
         st = recheck(f, ret_error);
     if (st == ST_OK)

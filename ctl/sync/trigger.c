@@ -165,16 +165,17 @@ enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix
     return client_explain(c, t->status, slice_of(NULL, 0), ret_error);
 }
 
-void trigger_extend(struct trigger *t, struct client *c, struct slice first, struct slice second)
+void trigger_extend(struct trigger *t, struct client *c, const struct slice *keys, size_t key_count)
 {
-    unsigned count = t->created_count + (first.len > 0) + (second.len > 0);
+    unsigned count = t->created_count;
 
     if (!t->stream || t->is_extended)
         return;
     t->is_extended = true;
-    if (first.len)
-        send_watch(t, first, false);
-    if (second.len)
-        send_watch(t, second, false);
+    for (size_t i = 0; i < key_count; i++)
+        if (keys[i].len) {
+            send_watch(t, keys[i], false);
+            count++;
+        }
     await_created(t, c, count);
 }

@@ -25,8 +25,8 @@ struct trigger {
 
 /* Starts the watch on the tree, and on `key` unless that is empty. Blocks until the member has created it, unless it is running. */
 enum status trigger_arm(struct trigger *t, struct client *c, struct slice prefix, struct slice key, struct error *ret_error) MUST_CHECK;
-/* Adds two keys, which may be empty, to a running watch, once. Blocks like trigger_arm; a failure ends the watch, and sets its status. */
-void trigger_extend(struct trigger *t, struct client *c, struct slice first, struct slice second);
+/* Adds keys, which may be empty, to a running watch, once. Blocks like trigger_arm; a failure ends the watch, and sets its status. */
+void trigger_extend(struct trigger *t, struct client *c, const struct slice *keys, size_t key_count);
 void trigger_cancel(struct trigger *t);
 
 #endif

@@ -14,6 +14,7 @@ void unproven_fini(struct unproven *u)
 {
     buf_fini(&u->ticket.key);
     buf_fini(&u->marker.key);
+    buf_fini(&u->keep.key);
 }
 
 static enum status read_candidate(struct unproven *u, struct client *c, struct slice prefix, struct slice host, struct listing *l,
@@ -119,7 +120,7 @@ enum status unproven_read(struct unproven *u, struct client *c, struct slice pre
 
 enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_unchanged, struct error *ret_error)
 {
-    const struct watched_key *keys[] = {&u->ticket, &u->marker};
+    const struct watched_key *keys[] = {&u->ticket, &u->marker, &u->keep};
     int64_t start_ns = clock_monotonic_ns();
     bool is_unchanged = true;
     enum status st = ST_OK;

@@ -17,6 +17,7 @@ struct watched_key {
 struct unproven {
     struct watched_key ticket; /* none if the host has no name, or may not read plans */
     struct watched_key marker; /* the plan or the pending key, whose revision identifies the version; none if that is proven */
+    struct watched_key keep;   /* the lease name that makes the host keep its files after a restore; the caller sets it */
     bool is_candidate;
     int64_t lease;         /* of the candidate's plan */
     int64_t plan_to_check; /* the ID of the plan that the ticket tells the host to prepare; 0: none */

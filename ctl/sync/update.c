@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/update.h"
 
+#include "ctl/rollout/keep_lease.h"
 #include "ctl/rollout/plan_store.h"
 #include "ctl/sync/deploy.h"
 #include "ctl/sync/install.h"
@@ -138,14 +139,112 @@ static enum deploy_mode choose_mode(struct updater *u, const struct listing *l, 
     return u->was_failing || ends_trial || note_rolls_back(l, m->current.rev) ? DEPLOY_FINAL : DEPLOY_REVERSIBLE;
 }
 
+/* On success, b->is_changed says whether the target would change. */
+static enum status check_only(struct updater *u, const struct listing *l, int64_t lease, struct build *b, struct error *ret_error)
+{
+    struct error ignored;
+    enum status st = make_plan(u, l, lease, true, b, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    if (!*u->render.command)
+        return deploy_run(b, DEPLOY_CHECK_ONLY, &u->check, &u->reload, ret_error);
+    st = render_fetch(b, true, ret_error);
+    if (st == ST_OK)
+        st = render_and_deploy(u, b, b->is_changed ? MIRROR_CANDIDATE : MIRROR_SOURCE, DEPLOY_CHECK_ONLY, ret_error);
+    (void)!mirror_discard(u->mirror, MIRROR_CANDIDATE, &ignored); /* or the next one replaces it */
+    return st;
+}
+
+/* ---- restores ---- */
+
+/*
+ * A restored store reuses revisions, so the files get the revision 0. No rollout of the lost history can be confirmed any more, so a trial
+ * ends first. The manifest changes last, so this is repeated after a crash.
+ */
+static enum status forget_history(struct updater *u, struct error *ret_error)
+{
+    struct mirror *m = u->mirror;
+    enum status st = u->trial.id ? trial_return(&u->trial, m, &u->reload, ret_error) : ST_OK;
+
+    u->was_restored = true;
+    u->is_rendered = false;
+    u->left_candidate = u->tried_rev = 0;
+    return u->trial.id ? st : render_forget(m, ret_error);
+}
+
+/* Makes the state directory belong to the store's history. Earlier releases stored no cluster ID, so only the lease shows them a restore. */
+static enum status join_history(struct updater *u, const struct tree_version *v, struct build *b, struct error *ret_error)
+{
+    struct manifest *current = &u->mirror->current;
+    int64_t old_rev, keep_rev = 0;
+    uint64_t old_id = current->cluster_id;
+    bool is_lost = (old_id && old_id != v->cluster_id) || v->read_rev < current->rev || v->read_rev < u->tried_rev;
+    enum status st = !old_id && current->count ? keep_lease_read(u->client, v->read_rev, &keep_rev, ret_error) : ST_OK;
+
+    b->is_store_error = st != ST_OK;
+    is_lost |= keep_rev != 0;
+    if (st == ST_OK && is_lost)
+        st = forget_history(u, ret_error);
+    if (st != ST_OK || (!is_lost && old_id == v->cluster_id))
+        return st;
+    old_rev = current->rev;
+    current->rev = is_lost ? 0 : old_rev;
+    current->cluster_id = v->cluster_id;
+    if (current->count)
+        st = mirror_save(u->mirror, MIRROR_MANIFEST, current, ret_error);
+    if (st != ST_OK) {
+        current->rev = old_rev;
+        current->cluster_id = old_id;
+    }
+    return st;
+}
+
+/* Rejects a restored tree that would change files which the host is to keep. A candidate is a new change, and ends in those files. */
+static enum status check_kept(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
+{
+    const struct manifest *current = &u->mirror->current;
+    struct manifest plan;
+    struct build probe = *b;
+    int64_t keep_rev = 0;
+    enum status st = ST_OK;
+
+    if (current->count && !(u->trial.id ? u->trial.proven_rev : current->rev) && !u->unproven.is_candidate)
+        st = keep_lease_read(u->client, l->version.read_rev, &keep_rev, ret_error);
+    b->is_store_error = st != ST_OK;
+    if (l->version.changed_rev >= keep_rev)
+        return st;
+    u->unproven.keep.rev = keep_rev;
+    buf_append_slice(&u->unproven.keep.key, KEEP_LEASE_KEY);
+    manifest_init(&plan);
+    plan.rev = b->plan->rev;
+    probe.plan = &plan;
+    st = u->trial.id ? ST_STALE : check_only(u, l, 0, &probe, ret_error);
+    manifest_fini(&plan);
+    b->is_store_error = probe.is_store_error;
+    if (b->is_store_error || (st == ST_OK && !probe.is_changed))
+        return st;
+    return error_set(ret_error, ST_STALE,
+                     "the store was restored, and this host keeps its files until the next publication; to load the backup's files on "
+                     "all hosts, run raftctl leases revoke " KEEP_LEASE_NAME);
+}
+
+/* ---- updating ---- */
+
 /* On success, b->is_changed says whether the target has changed. */
 static enum status apply(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
 {
     struct mirror *m = u->mirror;
     enum status st = install_prepare(m, &u->reload, ret_error);
-    enum deploy_mode mode = choose_mode(u, l, b->plan->rev);
-    bool was_rendered = u->is_rendered;
+    enum deploy_mode mode;
+    bool was_rendered;
 
+    if (st == ST_OK)
+        st = join_history(u, &l->version, b, ret_error);
+    if (st == ST_OK)
+        st = check_kept(u, l, b, ret_error);
+    mode = choose_mode(u, l, b->plan->rev);
+    was_rendered = u->is_rendered;
     /* A candidate that cuts the host off shortly after each reload could otherwise answer every ticket, and be promoted. */
     if (st == ST_OK && u->unproven.is_candidate && u->unproven.marker.rev == u->left_candidate)
         st = (*ret_error = u->left_reason).status;
@@ -223,7 +322,8 @@ static enum status read_unproven(struct updater *u, struct listing *l, struct er
     int64_t id = u->unproven.marker.rev;
     bool was_confirmed = false;
 
-    if (st == ST_OK && u->trial.id && !u->trial.is_candidate && id > u->trial.id && id > u->mirror->current.rev)
+    if (st == ST_OK && u->trial.id && !u->trial.is_candidate && id > u->trial.id && id > u->mirror->current.rev &&
+        (!u->mirror->current.cluster_id || u->mirror->current.cluster_id == l->version.cluster_id))
         st = unproven_was_kept(u->client, update_prefix(u), u->trial.id, id - 1, &was_confirmed, ret_error);
     if (was_confirmed)
         trial_end(&u->trial, u->mirror);
@@ -236,6 +336,7 @@ enum status update_run(struct updater *u, struct update *ret_update, struct erro
     enum status st;
 
     u->client->scope = update_prefix(u);
+    u->client->is_pinned = true;
     st = listing_read(&l, u->client, update_prefix(u), 0, ret_error);
     if (st == ST_OK && !u->is_settled && u->event_rev <= l.version.changed_rev)
         st = note_find_last(&l, u->client, update_prefix(u), &u->is_settled, ret_error);
@@ -255,25 +356,6 @@ enum status update_run(struct updater *u, struct update *ret_update, struct erro
 
 /* ---- checking a candidate ---- */
 
-/* On success, b->is_changed says whether the target would change. */
-static enum status check_only(struct updater *u, const struct listing *l, int64_t lease, struct build *b, struct error *ret_error)
-{
-    struct error ignored;
-    enum status st = install_prepare(u->mirror, &u->reload, ret_error);
-
-    if (st == ST_OK)
-        st = make_plan(u, l, lease, true, b, ret_error);
-    if (st != ST_OK)
-        return st;
-    if (!*u->render.command)
-        return deploy_run(b, DEPLOY_CHECK_ONLY, &u->check, &u->reload, ret_error);
-    st = render_fetch(b, true, ret_error);
-    if (st == ST_OK)
-        st = render_and_deploy(u, b, b->is_changed ? MIRROR_CANDIDATE : MIRROR_SOURCE, DEPLOY_CHECK_ONLY, ret_error);
-    (void)!mirror_discard(u->mirror, MIRROR_CANDIDATE, &ignored); /* or the next one replaces it */
-    return st;
-}
-
 enum status update_prepare(struct updater *u, int64_t plan_id, enum answer *ret_answer, struct error *ret_rejection,
                            struct error *ret_error)
 {
@@ -292,7 +374,9 @@ enum status update_prepare(struct updater *u, int64_t plan_id, enum answer *ret_
     if (st == ST_OK)
         st = plan_read_candidate(u->client, update_prefix(u), plan_id, &l, &found, ret_error);
     if (st == ST_OK && found.id) {
-        st = check_only(u, &l, found.lease, &b, ret_error);
+        st = install_prepare(u->mirror, &u->reload, ret_error);
+        if (st == ST_OK)
+            st = check_only(u, &l, found.lease, &b, ret_error);
         *ret_answer = st != ST_OK ? ANSWER_REJECTED : b.is_changed ? ANSWER_READY : ANSWER_UNCHANGED;
     }
     if (*ret_answer == ANSWER_REJECTED && !b.is_store_error) {

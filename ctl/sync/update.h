@@ -15,6 +15,7 @@ struct updater {
     bool is_file_assumed;     /* LAYOUT_FILE comes from the store, and not from the local files */
     int64_t event_rev;        /* of the last watch event, or 0. A listing does not show the revision of a deletion. */
     bool is_continuous;       /* the connection has lasted since the last successful update, so the store was not restored */
+    bool was_restored;        /* an update has found another history, and dropped its revisions; the caller clears it */
     bool is_rendered;         /* DIR got the output for the fetched tree; false makes the next update render again */
     bool is_settled;          /* false: update_run applies the tree only if its last change is a publication, and then sets this */
     bool has_trials;          /* look for unproven versions; only a sync that keeps running can return from them */

@@ -261,6 +261,7 @@ void manifest_encode(const struct manifest *m, struct buf *out)
     }
     wire_uint(out, 4, m->layout);
     wire_bool(out, 5, m->was_empty);
+    wire_uint(out, 9, m->cluster_id);
     for (size_t i = 0; i < m->change_count; i++) {
         const struct local_change *c = &m->changes[i];
         size_t opened = wire_open(out, 6);
@@ -307,6 +308,7 @@ static void copy_stored(struct manifest *m, const Raftfs__SyncManifest *stored)
     manifest_set_signer(m, slice_of(stored->signer.data, stored->signer.len));
     m->signature = arena_copy(&m->arena, slice_of(stored->signature.data, stored->signature.len));
     m->rev = stored->revision;
+    m->cluster_id = stored->cluster_id;
     m->layout = (enum layout)stored->layout;
     m->was_empty = stored->was_empty;
     for (size_t i = 0; i < stored->n_entries; i++) {

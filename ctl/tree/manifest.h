@@ -55,7 +55,8 @@ struct manifest_entry {
 struct manifest {
     struct arena arena;
     struct slice prefix;
-    int64_t rev;
+    int64_t rev;                    /* 0: the files are from before a restore */
+    uint64_t cluster_id;            /* that rev belongs to; 0: unknown */
     struct manifest_entry *entries; /* the root, then the others sorted by path, so that a directory precedes its contents */
     size_t count, cap;
     struct slice signer;    /* safe to print; empty unless the version was verified. A plan then has the signed digests */

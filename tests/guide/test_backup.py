@@ -147,6 +147,37 @@ def test_the_last_voter_with_the_key_of_the_ca_is_not_removed(machines):
 
 
 @pytest.mark.full
+def test_hosts_keep_their_files_across_a_restore(machines):
+    a, b = set_up(machines, b="--mount-only --prefix /app"), machines["b"]
+    a.run("mkdir app\necho 1 >app/limit\nraftctl publish app /app\necho 2 >app/limit\nraftctl publish app /app --confirm 1h")
+    a.run("raftctl snapshot save backup\nraftctl confirm /app\necho 3 >app/limit\nraftctl publish app /app")
+    for machine in a, b:
+        machine.run("raftctl sync /app /srv/app --reload 'cat /srv/app/limit >>loaded' 2>sync.log &")
+        wait_for(machine, "grep 3 loaded")
+    assert "needs --from" in refusal(a, "raftctl init --keep-host-files 2>&1", status=2)
+    output = a.run(f"{LOSE_DATA}\nraftctl init --from backup --keep-host-files")
+    assert "canceled the rollback" in output and "hosts keep their files" in output
+    wait_for(a, "[ $(raftctl rollout /app | grep -c 'keeps its files') = 2 ]")
+    a.run("echo 4 >app/limit\nraftctl publish app /app --wait")
+    assert a.run("cat loaded") == b.run("cat loaded") == "3\n4\n"
+
+    a.run(f"{LOSE_DATA}\nraftctl init --from backup --keep-host-files")  # the same backup again
+    wait_for(a, "[ $(raftctl rollout /app | grep -c 'keeps its files') = 2 ]")
+    output = a.run(f"{LOSE_DATA}\nraftctl init --from backup")
+    assert "now load the backup's files" in output and "raftctl confirm /app" in output
+    wait_for(b, "grep 2 loaded")
+
+
+@pytest.mark.full
+def test_the_signer_names_a_machine_that_joined_after_the_backup(machines):
+    a, b = set_up(machines), machines["b"]
+    a.run("raftctl snapshot save backup")
+    b.run("ssh a raftctl invite b --mount-only | raftctl join")
+    a.run(f"{LOSE_DATA}\nraftctl init --from backup")
+    wait_for(a, "grep 'refused a request: the user mount-b ' $GUIDE_MACHINES/a/raftfs-signer.log")
+
+
+@pytest.mark.full
 def test_a_machine_is_missing_after_a_restore_until_it_reports(machines):
     a, b = set_up(machines, b="--mount-only"), machines["b"]
     b.run("systemctl stop raftfs-renew")

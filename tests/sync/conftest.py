@@ -116,6 +116,14 @@ def put(node, key, value):
         return kv.put(channel, key, value)
 
 
+def restore(node, backup, wait=True):
+    """Starts a stopped node from a backup."""
+    node.wipe()
+    member = [f"--name={node.name}", f"--data-dir={node.data_dir}", f"--initial-cluster={node.initial_cluster}"]
+    subprocess.run([raftctl.find(), "snapshot", "restore", backup, *member, f"--initial-advertise-peer-urls={node.peer_url}"], check=True)
+    node.start(wait)
+
+
 def wait_states(store, expected, *options):
     wait_until(lambda: f"{expected}: {syncing.hosts(store, *options)}", lambda: syncing.states(store, *options) == expected)
 

@@ -20,7 +20,7 @@ import servers
 import syncing
 import tiers
 from admin import Admin
-from conftest import CHECK, COUNT_RELOADS, once, put, refusal, wait_states
+from conftest import restore, CHECK, COUNT_RELOADS, once, put, refusal, wait_states
 from h2c import CallFailed, field, parse
 from syncing import describe, fill, states, texts
 from waiting import wait_until
@@ -350,14 +350,6 @@ def test_a_read_only_user_syncs_and_reports_once_it_may(raftd, start, tmp_path):
         grant(2, b"rollout:/app/")
         raftctl.run(node, "publish", fill(tmp_path / "source", {"limit": "2"}), "/app", root)
         wait_states(node, {"host": "applied"}, web)
-
-
-def restore(node, backup):
-    """Starts a stopped node from a backup."""
-    node.wipe()
-    member = [f"--name={node.name}", f"--data-dir={node.data_dir}", f"--initial-cluster={node.initial_cluster}"]
-    subprocess.run([raftctl.find(), "snapshot", "restore", backup, *member, f"--initial-advertise-peer-urls={node.peer_url}"], check=True)
-    node.start()
 
 
 @pytest.mark.full

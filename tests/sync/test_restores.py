@@ -1,0 +1,228 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Hosts and publishers across a restore. tests/guide/test_backup.py runs init --keep-host-files itself."""
+
+import contextlib
+import os
+import signal
+import subprocess
+
+import kv
+import programs
+import pytest
+import raftctl
+import servers
+import syncing
+import tiers
+from admin import Admin
+from conftest import CHECK, put, restore, wait_states
+from h2c import CallFailed, field, parse
+from syncing import fill
+from waiting import wait_until
+
+RECORD = '--reload=cat "$RAFTFS_DIR/limit" >> loaded'
+RENDER = '--render=cp limit "$RAFTFS_OUTPUT"'
+ROOT, READER = "--user=root:secret", "--user=reader:secret"
+ONE, TWO, THREE = ({"limit": text} for text in "123")
+
+
+def loaded(host):
+    return (host.home / "loaded").read_text()
+
+
+def log_in(node, user):
+    """Returns the cluster's ID, or None after a failure."""
+    with contextlib.suppress(CallFailed):
+        answer = parse(node.call("/etcdserverpb.Auth/Authenticate", field(1, user) + field(2, b"secret")))
+        node.metadata = {"token": answer[2][0].decode()}
+        return parse(answer[1][0])[1][0]
+
+
+@pytest.fixture
+def node(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        yield node
+
+
+@pytest.fixture
+def save(node, tmp_path):
+    return lambda *options: raftctl.run(node, "snapshot", "save", tmp_path / "backup", *options)
+
+
+@pytest.fixture
+def restored(node, tmp_path):
+    """Restores the store. The processes see it only after the block."""
+
+    @contextlib.contextmanager
+    def run(*processes):
+        for process in processes:
+            process.send_signal(signal.SIGSTOP)
+        try:
+            node.kill9()
+            restore(node, tmp_path / "backup", wait=False)
+            wait_until("the store is up", lambda: node.is_ready() or log_in(node, b"root"))
+            yield
+        finally:
+            for process in processes:
+                process.send_signal(signal.SIGCONT)
+
+    return run
+
+
+@pytest.fixture
+def publisher(node, tmp_path):
+    """Starts publish, and returns the process once it has printed a line with this text."""
+    with contextlib.ExitStack() as stack:
+
+        def run(files, text, *options):
+            command = raftctl.command(node, "publish", fill(tmp_path / "next", files), "/app", *options)
+            process = stack.enter_context(subprocess.Popen(command, stderr=subprocess.PIPE, text=True))
+            stack.callback(process.kill)
+            assert any(text in line for line in process.stderr)
+            return process
+
+        yield run
+
+
+# ---- the lost history ----
+
+
+@pytest.mark.parametrize("is_same_id", [False, True])
+def test_a_waiting_publisher_neither_succeeds_nor_rolls_back(node, publish, start, save, restored, publisher, is_same_id):
+    publish(ONE)
+    host = start(node, "a", "--reload=test ! -e gate || cat gate")
+    wait_states(node, {"a": "applied"})
+    save()
+    if is_same_id:  # a second restore of one backup
+        with restored(host.process):
+            pass
+        wait_states(node, {"a": "applied"})
+    for _ in range(10):  # the host's reports alone do not bring the restored store this far
+        put(node, b"/other", b"")
+    os.mkfifo(host.home / "gate")
+    waiting = publisher(TWO, "waiting: applied on 0", "--wait")
+    with (host.home / "gate").open("w"):
+        (host.home / "gate").unlink()
+        waiting.send_signal(signal.SIGSTOP)
+    with restored(waiting):
+        for _ in range(0 if is_same_id else 30):
+            put(node, b"/other", b"")
+        if not is_same_id:
+            wait_states(node, {"a": "applied"})
+    assert "the store was restored" in waiting.stderr.read() and waiting.wait() == 1
+    assert raftctl.run(node, "get", "/app/limit") == "1"
+    host.wait_for(ONE)
+
+
+def test_a_restore_ends_the_waves_that_are_in_the_backup(node, publish, start, save, restored, publisher):
+    publish(ONE)
+    host = start(node, "a", RECORD)
+    wait_states(node, {"a": "applied"})
+    soaking = publisher(TWO, "soaking, ", "--waves=1,100%", "--soak=1d", "--hold=1h")
+    save()
+    with restored(host.process, soaking):
+        pass
+    wait_states(node, {"a": "applied"})
+    assert "the store was restored" in soaking.stderr.read() and soaking.wait() == 1
+    assert loaded(host) == "121" and syncing.hosts(node)["a"]["wave"] is None
+
+
+def test_a_host_claims_no_revision_of_the_lost_history(node, publish, start, save, restored):
+    publish({"limit": "broken"})
+    save()
+    publish(TWO)
+    host = start(node, "a", CHECK)
+    wait_states(node, {"a": "applied"})
+    publish(THREE, "--confirm=1h", "--wait")
+    with restored(host.process):
+        for _ in range(20):
+            put(node, b"/other", b"")
+    wait_states(node, {"a": "rejected"})
+    assert (syncing.texts(host.dir), syncing.hosts(node)["a"]["revision"]) == (TWO, None)
+    assert not (host.state / "trial").exists()
+
+
+# ---- hosts that keep their files ----
+
+
+@pytest.fixture
+def users(node, publish, save):
+    """Makes a backup with the version ONE, a reader and authentication, and then publishes TWO."""
+    for name, *rights in ("root", "--admin"), ("reader", "/app", "--read-only"):
+        Admin(node)("user", "add", name, *rights, stdin=b"secret")
+    publish(ONE)
+    node.call("/etcdserverpb.Auth/AuthEnable")
+    save(ROOT)
+    publish(TWO, ROOT)
+
+
+def create_keep_lease(node, user=b"root"):
+    lease = log_in(node, user) >> 1
+    node.call("/etcdserverpb.Lease/LeaseGrant", field(1, 3600) + field(2, lease))
+    key = b"\0lease:keep-host-files"
+    is_absent = field(2, 1) + field(3, key) + b"\x28\0"  # create_revision = 0
+    node.call(kv.TXN, field(1, is_absent) + field(2, field(2, kv.put_message(key, b"") + field(3, lease))))
+
+
+@pytest.mark.usefixtures("users")
+@pytest.mark.parametrize("mode", tiers.variants(["--repair", "--in-place", RENDER], ["--repair"]))
+def test_hosts_keep_their_files_until_the_next_publication(node, publish, start, restored, tmp_path, mode):
+    running, stopped = (start(node, name, READER, RECORD, CHECK, "--health=! grep sick app/limit", mode) for name in ("running", "stopped"))
+    wait_states(node, {"running": "applied", "stopped": "applied"}, ROOT)
+    stopped.kill9()
+    with restored(running.process):
+        create_keep_lease(node)
+    assert "keeps its files" in raftctl.refusal(node, "sync", "/app", stopped.dir, "--once", READER, *[mode] * (mode != "--repair"))
+    stopped.start()
+    new = start(node, "new", READER, RECORD, mode)
+    states = {"running": "rejected", "stopped": "rejected", "new": "applied"}
+    wait_states(node, states, ROOT)
+    assert "keeps its files" in syncing.hosts(node, ROOT)["running"]["error"]
+
+    words = "publish", fill(tmp_path / "next", {"limit": "sick"}), "/app", "--waves=1,100%", "--soak=0s", "--canary=running", ROOT
+    done = subprocess.run(raftctl.command(node, *words), capture_output=True, text=True, check=False)
+    assert "back on the proven version" in done.stderr
+    wait_states(node, states, ROOT)
+    publish(THREE, "--wait", ROOT)
+    assert [loaded(host) for host in (running, stopped, new)] == ["2sick23", "23", "13"]
+
+
+@pytest.mark.usefixtures("users")
+def test_the_lease_leaves_equal_files_alone_and_its_end_loads_the_backup(node, publish, start, restored):
+    equal, newer = (start(node, name, READER, RECORD) for name in ("equal", "newer"))
+    wait_states(node, {"equal": "applied", "newer": "applied"}, ROOT)
+    newer.kill9()
+    publish(ONE, ROOT)
+    equal.wait_for(ONE)
+    with restored(equal.process):
+        create_keep_lease(node)
+    newer.start()
+    wait_states(node, {"equal": "applied", "newer": "rejected"}, ROOT)
+    Admin(node, ROOT)("leases", "revoke", "keep-host-files")
+    wait_states(node, {"equal": "applied", "newer": "applied"}, ROOT)
+    assert (loaded(equal), loaded(newer)) == ("21", "21")
+
+
+@pytest.mark.usefixtures("users")
+def test_only_root_can_make_hosts_keep_their_files(node, start, restored):
+    host = start(node, "a", READER)
+    host.wait_for(TWO)
+    with restored(host.process):
+        create_keep_lease(node, b"reader")
+    host.wait_for(ONE)
+
+
+@pytest.mark.full
+@pytest.mark.usefixtures("users")
+def test_release_0_5_0_loads_the_backup_but_its_state_directory_keeps_the_files(node, start, restored, tmp_path):
+    def released(name):
+        (tmp_path / name).mkdir(exist_ok=True)
+        words = raftctl.command(node, "sync", "/app", tmp_path / name / "app", "--once", READER)[1:]
+        subprocess.run([programs.peer("raftctl-f649e04"), *words], check=True)
+        return syncing.texts(tmp_path / name / "app")
+
+    assert released("old") == released("upgraded") == TWO
+    with restored():
+        create_keep_lease(node)
+    host = start(node, "upgraded", READER)
+    wait_states(node, {"upgraded": "rejected"}, ROOT)
+    assert (released("old"), syncing.texts(host.dir)) == (ONE, TWO)
