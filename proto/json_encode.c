@@ -102,7 +102,8 @@ static bool is_omitted(const struct proto_json_encoder *e, const ProtobufCFieldD
 {
     if (!field || (field->id >= PROTO_JSON_EXTENSIONS_FROM && !e->has_extensions))
         return true;
-    return !f->value && field->type != PROTOBUF_C_TYPE_MESSAGE && !is_repeated(field) && !(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF);
+    return !f->value && !f->bytes.len && field->type != PROTOBUF_C_TYPE_MESSAGE && !is_repeated(field) &&
+           !(field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF);
 }
 
 /* Converts the next field. Of a message or a bytes field, it removes only the tag and the length. */
