@@ -2,6 +2,7 @@
 #include "fsd/client/process.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -49,6 +50,34 @@ struct process_name process_name(int32_t process)
         name.text[strcspn(name.text, "\n")] = 0;
     fclose(file);
     return name;
+}
+
+static bool maps_user(int32_t pid, uint32_t uid)
+{
+    FILE *file = open_info(pid, "uid_map");
+    unsigned first, count;
+    bool is_mapped = false;
+
+    if (!file)
+        return errno == ENOENT; /* a kernel without user namespaces */
+    while (!is_mapped && fscanf(file, "%*u %u %u", &first, &count) == 2)
+        is_mapped = uid >= first && uid - first < count;
+    fclose(file);
+    return is_mapped;
+}
+
+bool process_has_capability(int32_t pid, unsigned capability, uint32_t owner)
+{
+    FILE *file = maps_user(pid, owner) ? open_info(pid, "status") : NULL;
+    unsigned long long effective = 0;
+    char line[128];
+
+    if (!file)
+        return false;
+    while (fgets(line, sizeof line, file) && sscanf(line, "CapEff: %llx", &effective) != 1)
+        continue;
+    fclose(file);
+    return effective >> capability & 1;
 }
 
 #define PF_EXITING 4u /* from the kernel's sched.h */

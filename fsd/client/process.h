@@ -27,6 +27,9 @@ struct process_name process_name(int32_t process);
  */
 bool process_is_interrupted(int32_t pid);
 
+/* Returns whether a thread has a capability (CAP_*) over the files of `owner`, who must be mapped in the thread's user namespace. */
+bool process_has_capability(int32_t pid, unsigned capability, uint32_t owner);
+
 /* Lists the inode numbers of a process's open files, and returns their count. Only root can inspect other users' processes. */
 size_t process_list_files(int32_t process, uint64_t ret_numbers[DESCRIPTORS_MAX]);
 

@@ -6,12 +6,14 @@
 #include "fsd/tree/setattr.h"
 
 #include <errno.h>
+#include <linux/capability.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/process.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/staging.h"
 
@@ -55,6 +57,7 @@ static void finish(struct op *op, int error)
 
 /* ---- validation ---- */
 
+/* The kernel's own check uses the owner that it has cached, even after an invalidation. It is reliable only for the actual owner. */
 static bool may_change(const struct op *op, uid_t owner, const struct attributes_change *c)
 {
     const struct fuse_ctx *caller = fuse_req_ctx(op->req);
@@ -62,9 +65,13 @@ static bool may_change(const struct op *op, uid_t owner, const struct attributes
     struct attributes_caller credentials = {.uid = caller->uid, .groups = groups, .group_count = 1};
     int more = c->set & ATTRIBUTE_GID && caller->uid ? fuse_req_getgroups(op->req, GROUPS_MAX, groups + 1) : 0;
 
+    if (op->fs->options.kernel_checks && caller->uid == owner)
+        return true;
     if (more > 0)
         credentials.group_count += (size_t)(more < GROUPS_MAX ? more : GROUPS_MAX);
-    return attributes_may_change(&credentials, owner, c);
+    return attributes_may_change(&credentials, owner, c) ||
+           (op->fs->options.kernel_checks &&
+            process_has_capability(caller->pid, c->set & (ATTRIBUTE_UID | ATTRIBUTE_GID) ? CAP_CHOWN : CAP_FOWNER, owner));
 }
 
 /* Returns whether the stored or default mode equals `mode`, ignoring the mount options. */
@@ -103,7 +110,7 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
         return EPERM;
     if ((*set & ATTRIBUTE_UID && o->one_uid && c->uid != o->uid) || (*set & ATTRIBUTE_GID && o->one_gid && c->gid != o->gid))
         return EPERM;
-    if (*set && !o->kernel_checks && !may_change(op, now.st_uid, &s->change))
+    if (*set && !may_change(op, now.st_uid, &s->change))
         return EPERM;
     buf_append_slice(&s->name, c->name);
     buf_append_slice(&s->value, c->value);
@@ -236,6 +243,8 @@ static void on_state_read(struct op *op, enum status st, struct slice response)
     exists = op->ino->kind == INO_DIR ? take_directory(op, txn_kv(r, 0)) : take_file(op, txn_kv(r, 0));
     if (!exists || attributes_are_of_link(&s->old, &s->file) != attr_is_link(op->ino))
         finish(op, ESTALE); /* the kernel looks up the name again and retries */
+    else if (op->req && !may_change(op, attr_uid(op->fs, attributes_belong(&s->old, &s->file) ? &s->old : NULL), &s->change))
+        finish(op, EPERM);
     else if (op->attempts++ > ATTEMPTS_MAX)
         finish(op, EAGAIN);
     else
@@ -331,6 +340,17 @@ static bool is_redundant_touch(const struct op *op, const struct file *f)
     return f->pending || buf_len(&f->held);
 }
 
+/* Returns whether the change would show the stored content to more users, although a truncation or write is about to replace it. */
+static bool exposes_old_content(struct op *op, const struct file *f)
+{
+    const struct attributes_change *c = &state_of(op)->change;
+    struct stat now;
+
+    state_fill_attr(op->fs, op->ino, &now);
+    return file_differs(f) &&
+           (c->set & (ATTRIBUTE_UID | ATTRIBUTE_GID) || (c->set & ATTRIBUTE_MODE && c->mode & ~now.st_mode & (S_IRGRP | S_IROTH)));
+}
+
 static void set_on_staged(struct op *op, struct file *f)
 {
     if (staging_add(op, f, &state_of(op)->change)) {
@@ -377,7 +397,7 @@ static void set_on_file(struct op *op)
     file_unref(&op->fs->table.files, f);
     if (is_redundant)
         publish(op, s->done); /* touch(1) must learn whether the file was created */
-    else if (s->change.set & TIMES || file_needs_commit(f))
+    else if (s->change.set & TIMES || file_needs_commit(f) || exposes_old_content(op, f))
         publish(op, on_committed);
     else
         op_take_turn(op, f, begin);

@@ -2,9 +2,11 @@
 #include "fsd/tree/sticky.h"
 
 #include <errno.h>
+#include <linux/capability.h>
 
 #include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/client/process.h"
 
 #define RESULTS 2u /* for a file or a directory: its first key, and its attribute key */
 
@@ -74,7 +76,7 @@ int sticky_check(struct op *op, const struct sticky_name *names, size_t count, E
             continue;
         take_owner(op, false, names[n].key, r, &at, &owner);
         take_owner(op, true, names[n].prefix, r, &at, &owner); /* a directory hides a file of its name */
-        if (owner != op->sticky.uid)
+        if (owner != op->sticky.uid && !process_has_capability(op_pid(op), CAP_FOWNER, owner))
             error = EPERM;
     }
     r->n_responses -= op->sticky.results;
