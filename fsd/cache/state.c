@@ -109,11 +109,10 @@ static void expire_name(struct fs *fs, struct slice key, bool listing)
         if (listing)
             tell_listing(&fs->teller, parent);
     }
-    if (dir && listing) {
-        /* The key's own value has a name in the directory of the same name. */
+    if (dir) /* The key's own value has a name in the directory of the same name. */
         tell_name(&fs->teller, dir, slice_of_text(is_dir ? "%empty" : "%value"), false);
+    if (dir && listing)
         tell_listing(&fs->teller, dir);
-    }
     buf_fini(&name);
 }
 

@@ -397,6 +397,9 @@ class Oracle:
             self._drop_deferred(handle)
 
     def _drop_deferred(self, handle):
+        for other in self.handles:  # its machine's descriptors may see the truncation all the same
+            if handle.deferred and other.machine is handle.machine and os.path.sameopenfile(other.local, handle.local):
+                other.contents.insert(0, b"")
         handle.is_overtaken |= bool(handle.deferred)
         handle.deferred = None
 

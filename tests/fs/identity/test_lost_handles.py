@@ -214,3 +214,16 @@ def test_a_local_move_onto_its_old_directory_does_not_revive_a_descriptor(m):
         calls.rename(m.here("e"), m.here("d"))
     m.site.clock.advance(2)
     assert attempt(0, os.write, fd, b"lost") == "ESTALE"
+
+
+def test_a_value_file_that_was_replaced_during_an_outage_shows_its_new_mode(m):
+    m.create("d/a", "d/%value")
+    calls.chmod(m.there("d/a"), 0o600)
+    m.open(m.here("d/%value"), os.O_RDWR)
+    m.site.clock.advance(2)
+    m.site.restart(m.machine)
+    m.site.clock.advance(2)
+    calls.rename(m.there("d/a"), m.there("d/%value"))
+    m.site.compact()
+    m.machine.wait_idle()
+    assert os.stat(m.here("d/%value").path).st_mode & 0o777 == 0o600
