@@ -23,7 +23,7 @@ struct stale_open {
     bool writes;          /* or truncates */
     bool is_blind;        /* write-only with O_APPEND or O_TRUNC, so the old content does not matter */
     bool has_content;     /* the content of the kernel's inode is still in memory */
-    bool accepts_writers; /* the kernel's inode is retired, or has been opened for writing before */
+    bool accepts_writers; /* the kernel's inode is retired while its file exists, or has been opened for writing before */
 };
 
 enum stale_action {

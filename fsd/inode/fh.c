@@ -11,6 +11,7 @@
 #include "common/mem.h"
 
 #define WRITE_HEAD_BYTES 16 /* offset and length before the data */
+#define REV_OVERTAKEN (-1)  /* no key has this revision */
 
 /* ---- files ---- */
 
@@ -158,6 +159,18 @@ void file_truncated(struct file *f)
     f->truncate = false;
     TAILQ_FOREACH(fh, &f->handles, link)
         fh->truncates = false;
+}
+
+void file_begin_move(struct file *f, int64_t mod_rev)
+{
+    if (f->truncated_rev != mod_rev)
+        f->truncated_rev = REV_OVERTAKEN;
+}
+
+void file_end_move(struct file *f, int64_t mod_rev)
+{
+    if (f->truncated_rev != REV_OVERTAKEN)
+        f->truncated_rev = mod_rev;
 }
 
 bool fh_is_fresh(const struct fh *fh, int64_t now_ns)

@@ -165,6 +165,9 @@ static inline bool fh_is_lost(const struct fh *fh, int64_t now_ns)
 {
     return fh->lost || (fh->is_displaced && !fh->wrote && !fh_is_fresh(fh, now_ns));
 }
+/* Records the revision that a rename moves. If the open that truncates f has not seen it, the truncation stays overtaken afterwards. */
+void file_begin_move(struct file *f, int64_t mod_rev);
+void file_end_move(struct file *f, int64_t mod_rev);
 /* Makes all handles lose the file. Their uncommitted writes fail with ESTALE. */
 void file_lose_handles(struct file *f);
 /* Drops a truncation that another client's write has overtaken. Its handles are lost. Returns whether the commit has writes of theirs. */

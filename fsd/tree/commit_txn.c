@@ -210,6 +210,14 @@ static void rebase_held_change(struct op *op, const Mvccpb__KeyValue *kv)
     attributes_read_retained(&op->publication->attributes, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
 }
 
+/* A file that is created beside a directory of its name becomes %value in it, which is right only if it was opened there. */
+static bool needs_free_name(const struct op *op)
+{
+    const struct fh *fh = op->fh ? op->fh : TAILQ_FIRST(&op->file->handles);
+
+    return fh && fh->directory && ino_key(fh->directory).len <= op->file->key_len;
+}
+
 static void require_no_directory(struct op *op)
 {
     struct buf prefix = {0}, end = {0};
@@ -280,7 +288,7 @@ static void send_transaction(struct op *op)
     op->file->coming = blob_new(buf_slice(&p->value));
     buf_clear(&op->request);
     add_conditions(op);
-    if (op->file->is_exclusive)
+    if (op->file->is_exclusive || (!p->create_rev && needs_free_name(op)))
         require_no_directory(op);
     if (p->held_change.set && (error = put_held_change(op))) {
         finish(op, error);
@@ -362,10 +370,14 @@ static bool may_go_on(struct op *op, const Mvccpb__KeyValue *kv, const struct at
 {
     const struct publication *p = op->publication;
 
-    if (p->makes_empty && !(kv && kv_size(kv)))
+    if (p->makes_empty && (kv || p->create_rev) && !(kv && kv_size(kv)))
         return true; /* an empty marker is no file */
+    if (!kv && !p->create_rev && needs_free_name(op))
+        return false; /* a directory has the name */
     if (!kv)
         return !expires(op) && late_open_creates_file(op->fs, op->file, p->began_ns);
+    if (attributes_are_of_link(a, &(struct attributes_file){kv->create_revision, kv->mod_revision}))
+        return false;
     if (kv->create_revision == p->create_rev && attributes_id_of(a, p->create_rev) == p->file_id && !p->makes_empty)
         return true;
     return late_open_takes_file(op->fs, op->file, attributes_belong(a, &(struct attributes_file){kv->create_revision, kv->mod_revision}) ? a : NULL,

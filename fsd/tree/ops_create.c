@@ -366,10 +366,12 @@ static void make(struct op *op)
         op_fail(op, EEXIST);
     } else if (op->file->pending && opening_of(op)->lease) {
         op_set_ino(op, op_pending_ino(op, op->file));
-        if (caller_may_attach(op, op->ino, opening_of(op)->fi.flags))
+        if (caller_may_attach(op, op->ino, opening_of(op)->fi.flags)) {
+            op->file->lease = opening_of(op)->lease;
             open_pending(op);
-        else
+        } else {
             op_fail(op, EACCES);
+        }
     } else if (op->file->pending) {
         open_pending(op);
     } else if (may_delay_create(op)) {

@@ -291,7 +291,7 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
                            .writes = opening_changes(o->fi.flags),
                            .is_blind = opens_blindly(o->fi.flags),
                            .has_content = is_deleted ? (o->seat ? o->seat : i)->value != NULL : i->value || (i->file && i->file->own),
-                           .accepts_writers = i->file || i->retired};
+                           .accepts_writers = i->file || (i->retired && !i->removed)};
     enum stale_action action = estale_decide(&c);
 
     if (action == STALE_RETRY)

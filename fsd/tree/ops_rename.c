@@ -40,7 +40,7 @@ static void move_file(struct fs *fs, struct file *f, const Mvccpb__KeyValue *kv,
     file_set_key(&fs->table.files, f, slice_of(kv->key.data, kv->key.len));
     f->create_rev = kv->create_revision;
     f->file_id = attributes_file_id(attributes);
-    f->truncated_rev = kv->mod_revision;
+    file_end_move(f, kv->mod_revision);
 }
 
 /* kv: what stands at the new name; other: at the old one, after an exchange. */
@@ -264,6 +264,8 @@ void rename_identify(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv
     id = attributes_id_of(&a, create_rev);
     if (f && !f->pending && !TAILQ_EMPTY(&f->handles) && (f->create_rev != create_rev || f->file_id != id))
         file_lose_handles(f);
+    if (f && kv)
+        file_begin_move(f, kv->mod_revision);
     state_identify(fs, key, create_rev, id, rev);
 }
 

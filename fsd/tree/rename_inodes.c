@@ -185,7 +185,7 @@ static void refresh(struct op *op, struct slice name)
             continue;
         f->create_rev = create_rev_of(op, file_key(f));
         f->file_id = f->create_rev == op->rev ? f->file_id : rename_of(op)->file_id;
-        f->truncated_rev = op->rev;
+        file_end_move(f, op->rev);
         TAILQ_FOREACH (fh, &f->handles, link)
             fh->rev = 0; /* the handle's content is no base for the next write */
     }

@@ -7,6 +7,7 @@ import os
 import subprocess
 
 import pytest
+import raftctl
 from access.test_users import PASSWORD, secret, users  # noqa: F401
 from conftest import WAIT_SECONDS, read, refusal, sh, write
 from tree.test_rename import exchange
@@ -163,6 +164,81 @@ def test_an_idle_redirection_erases_no_later_write(pair, keys, clock, existed):
         sh("echo later >> log", cwd=there.linearizable())
     here.wait_idle(ignore=["delayed-invalidations"])
     assert keys.get(b"log").endswith(b"later\n")
+
+
+@pytest.mark.parametrize(("move", "key"), [("mv d/log d/log.1", b"d/log.1"), ("mv d e", b"e/log")])
+@pytest.mark.parametrize("later", [b"later\n", b""], ids=["overtaken", "alone"])
+def test_a_local_move_does_not_change_the_outcome_of_an_idle_redirection(pair, keys, clock, move, key, later):
+    here, there = pair
+    sh("mkdir d; echo old > d/log", cwd=here.path)
+    with opened(here.at("d", "log"), REPLACE):
+        clock.advance(IDLE_SECONDS)
+        if later:
+            write(there.linearizable("d", "log"), later)
+        sh(move, cwd=here.path)
+    here.wait_idle(ignore=["delayed-invalidations"])
+    assert keys.get(key) == later
+
+
+def test_a_wider_mode_does_not_expose_what_its_descriptor_has_truncated(pair):
+    here, there = pair
+    sh("umask 077; echo secret > f", cwd=here.path)
+    with opened(here.at("f"), REPLACE) as fd:
+        os.fchmod(fd, 0o644)
+        assert sh("stat -c %a f; cat f", cwd=there.linearizable()).stdout == "644\n"
+
+
+def test_a_descriptor_does_not_write_into_the_link_that_replaced_its_file(pair, store, prefix):
+    here, there = pair
+    with opened(here.at("f"), REPLACE | os.O_APPEND, 0o600) as fd:
+        os.write(fd, b"first")
+        raftctl.run(store.leader(), "put", "--link", prefix + "f", "target")
+        assert refusal(lambda: os.write(fd, b"secret")) == errno.ESTALE
+    assert os.readlink(there.linearizable("f")) == "target"
+
+
+def test_reopening_a_descriptor_does_not_reach_the_next_file_of_its_name(pair, keys):
+    here, there = pair
+    sh("echo old > f; echo new > new", cwd=here.path)
+    with waiting_shell("exec 3< f; echo more >> f; pause; echo mine > /dev/fd/3", here.path) as shell:
+        sh("mv new f", cwd=there.linearizable())
+        here.wait_idle(ignore=["delayed-invalidations"])
+    assert "Stale file handle" in shell.errors
+    assert keys.get(b"f") == b"new\n"
+
+
+@needs_root
+def test_a_deferred_creation_does_not_enter_a_directory_of_its_name(pair):
+    here, there = pair
+    sh("mkdir -m 1777 drop", cwd=here.path)
+    with waiting_shell("exec 3> drop/f; pause; echo mine >&3", here.path, OTHER_USER) as shell:
+        sh("mkdir -m 700 drop/f", cwd=there.linearizable())
+    assert "Stale file handle" in shell.errors
+    assert os.listdir(there.linearizable("drop", "f")) == []
+
+
+def test_an_uncommitted_file_can_be_attached_to_a_lease(mount, keys):
+    sh("mkdir .leases/mine; exec 3> f; echo x > .leases/mine/keys/f; exec 3>&-; rmdir .leases/mine", cwd=mount.path)
+    assert keys.get(b"f") is None
+
+
+@needs_root
+@pytest.mark.parametrize("call", ["os.chmod('f', 0o666)", "os.utime('f', (1, 1))"])
+def test_a_former_owner_has_no_rights_although_the_kernel_has_cached_its_ownership(pair, call):
+    here, there = pair
+    sh(f"echo > f; chown {OTHER_USER} f", cwd=here.path)
+    with waiting_shell(f'stat f > /dev/null; pause; /usr/bin/python3 -c "import os; {call}"', here.path, OTHER_USER) as shell:
+        sh("chown 0 f; chmod 600 f", cwd=there.linearizable())
+    assert "not permitted" in shell.errors
+    assert sh("stat -c '%a %u' f", cwd=there.linearizable()).stdout == "600 0\n"
+
+
+@needs_root
+def test_capabilities_give_a_user_the_rights_of_the_owner(pair):
+    here, _ = pair
+    setpriv = f"setpriv --reuid={OTHER_USER} --regid={OTHER_USER} --clear-groups --inh-caps=+fowner,+chown --ambient-caps=+fowner,+chown"
+    sh(f"mkdir -m 1777 drop; cd drop; touch f g; {setpriv} sh -ec 'chmod 600 f; chown 7 f; rm -f g'", cwd=here.path)
+    assert sh("stat -c '%n %a %u' *", cwd=here.linearizable("drop")).stdout == "f 600 7\n"
 
 
 @pytest.mark.parametrize("seconds", [0, IDLE_SECONDS])
