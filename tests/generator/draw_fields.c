@@ -253,7 +253,6 @@ static int64_t draw_number(struct generator *g, const ProtobufCFieldDescriptor *
 
 static void draw_field(struct draft *d, const ProtobufCFieldDescriptor *f, const struct field_rule *rule, struct buf *out)
 {
-    enum { WIRE_FIXED64 = 1 };
     uint64_t number;
 
     if (f->type == PROTOBUF_C_TYPE_MESSAGE) {
