@@ -214,10 +214,10 @@ enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
         return ST_OK;
     if (!b->store)
         begin_export(b);
-    if (b->store != b->node->state.store)
-        return ST_STOPPED;
     if (b->is_aborted)
         return ST_NO_SPACE;
+    if (!b->has_tail && !b->hold.is_held) /* a snapshot has replaced the store; a later one may have the same address */
+        return ST_STOPPED;
     b->step_ns = b->node->now_ns;
     if (!b->is_begun)
         buf_append(out, BACKUP_MAGIC, BACKUP_MAGIC_BYTES);
