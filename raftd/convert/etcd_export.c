@@ -19,6 +19,7 @@
 #define CHECK_BYTES (1u << 20)
 #define POSITION_BYTES 16u
 #define LOCATION_BYTES 16u /* offset and length of a record; zeros until the second pass reaches it */
+#define TABLE_FACTOR 2u    /* the chunks of a table may be half empty */
 
 struct exporter {
     struct backup_file *backup;
@@ -43,11 +44,24 @@ static enum status explain_write(const struct exporter *x, int error, struct err
     return error ? error_set(ret_error, ST_IO, "%s: cannot write the file: %s", x->options->name, strerror(error)) : ST_OK;
 }
 
-/* Counts processed bytes. Fails if a write has failed, or if the caller wants to stop. */
+static enum status check_memory(const struct exporter *x, struct error *ret_error)
+{
+    uint64_t bytes = TABLE_FACTOR * (x->bases.count * (POSITION_BYTES + LOCATION_BYTES) + x->leases.bytes);
+
+    if (!x->options->memory_bytes || bytes <= x->options->memory_bytes)
+        return ST_OK;
+    return error_set(ret_error, ST_OVER_MEMORY,
+                     "the member has too little memory to prepare a snapshot in etcd's format; compact the history, "
+                     "or use --snapshot-format=raftd and convert the backup with raftctl snapshot export");
+}
+
+/* Counts processed bytes. Fails if a write has failed, if the tables have outgrown their limit, or if the caller wants to stop. */
 static enum status advance(struct exporter *x, size_t bytes, struct error *ret_error)
 {
     enum status st = explain_write(x, bolt_writer_error(x->writer), ret_error);
 
+    if (st == ST_OK)
+        st = check_memory(x, ret_error);
     x->unchecked_bytes += bytes;
     if (st != ST_OK || !x->options->check_fn || x->unchecked_bytes < CHECK_BYTES)
         return st;
@@ -132,8 +146,8 @@ static enum status export_frame(void *arg, uint32_t kind, struct slice payload, 
     struct exporter *x = arg;
     enum status st = ST_OK;
 
-    if (kind == BACKUP_LEASES && leases_restore_piece(&x->leases, &x->arena, payload, 0) != ST_OK)
-        return reject(x, "leases", ret_error);
+    if (kind == BACKUP_LEASES)
+        return leases_restore_piece(&x->leases, &x->arena, payload, 0) == ST_OK ? advance(x, 0, ret_error) : reject(x, "leases", ret_error);
     for (; st == ST_OK && kind == BACKUP_RECORDS && payload.len; payload = slice_behind(payload, record_len(payload.data)))
         st = export_record(x, payload.data, x->backup->at - payload.len, ret_error);
     return st;

@@ -33,7 +33,7 @@ struct etcd_spool {
 
     /* These belong to the worker while there is a job. */
     char *storage_version;
-    uint64_t floor_bytes;
+    uint64_t floor_bytes, memory_bytes;
     int backup_fd, snapshot_fd;
     struct backup_sum sum;
     struct buf bytes;      /* to append to the backup, or read from the snapshot */
@@ -100,7 +100,7 @@ static enum status run_append(struct etcd_spool *s)
 static enum status run_convert(struct etcd_spool *s)
 {
     struct etcd_export_options options = {
-        .name = s->all->path, .storage_version = s->storage_version, .check_fn = check_progress, .arg = s};
+        .name = s->all->path, .storage_version = s->storage_version, .memory_bytes = s->memory_bytes, .check_fn = check_progress, .arg = s};
     struct backup_file backup;
     mvcc_rev revision;
     FILE *file;
@@ -205,6 +205,7 @@ struct etcd_spool *etcd_spool_begin(struct api *a, const char *storage_version, 
     s->refs = 1;
     s->storage_version = mem_text(storage_version);
     s->floor_bytes = node_disk_floor_bytes(a->node) + OVERSHOOT_BYTES;
+    s->memory_bytes = node_response_bytes_max(a->node);
     s->backup_fd = s->snapshot_fd = -1;
     backup_sum_begin(&s->sum);
     return s;
