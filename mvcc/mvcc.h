@@ -100,6 +100,14 @@ struct mvcc_options {
  */
 enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store,
                       struct error *ret_error) MUST_CHECK;
+/*
+ * These two are the halves of mvcc_open, and fail like it. The first verifies the segments' keys, and needs no memory for them. Until the
+ * second has succeeded, the store only tells its base and its checkpoint with the pieces, and can be closed.
+ */
+enum status mvcc_open_without_index(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error) MUST_CHECK;
+enum status mvcc_load_index(struct mvcc *s, const struct mvcc_options *options, struct error *ret_error) MUST_CHECK;
+/* Frees the index of a store that is about to be closed. Its keys must not be read or written afterwards. */
+void mvcc_drop_index(struct mvcc *s);
 /* Allows the store to write this format from now on. An older format than the current one changes nothing. */
 void mvcc_raise_format(struct mvcc *s, enum mvcc_format format);
 void mvcc_close(struct mvcc *s); /* NULL is fine; unsealed records are the log's to bring back */

@@ -193,7 +193,7 @@ static enum status open_dir(struct mvcc *s, const char *dir, struct error *ret_e
     return ST_OK;
 }
 
-enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
+static enum status open_files(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
 {
     unsigned cache_bits = options->cache_bits ? options->cache_bits : CACHE_BITS;
     struct mvcc *s = mem_zero(sizeof *s + (sizeof *s->times << cache_bits));
@@ -219,20 +219,62 @@ enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_stor
         st = open_segments(s, ret_error);
     if (st == ST_OK)
         st = order_segments(s, ret_error);
-    if (st == ST_OK) {
+    if (st == ST_OK)
         find_checkpoint(s);
-        st = read_all_keys(s, options, ret_error);
-    }
+    *ret_store = s;
+    return st;
+}
+
+static enum status end_opening(struct mvcc *s, enum status st, struct mvcc **ret_store)
+{
+    if (st == ST_OK)
+        *ret_store = s;
+    else
+        mvcc_close(s);
+    return st;
+}
+
+enum status mvcc_load_index(struct mvcc *s, const struct mvcc_options *options, struct error *ret_error)
+{
+    enum status st = read_all_keys(s, options, ret_error);
+
     store_begin_memtable(s);
     s->gc.seen_from = s->base;
     s->gc.is_trimming = s->base > 0;
     delta_chains_rewind(&s->chains);
-    if (st != ST_OK) {
-        mvcc_close(s);
-        return st;
-    }
-    *ret_store = s;
-    return ST_OK;
+    return st;
+}
+
+enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
+{
+    struct mvcc *s;
+    enum status st = open_files(options, &s, ret_error);
+
+    return end_opening(s, st == ST_OK ? mvcc_load_index(s, options, ret_error) : st, ret_store);
+}
+
+static void ignore_key(void *arg, const struct segment_key *k)
+{
+    (void)arg;
+    (void)k;
+}
+
+enum status mvcc_open_without_index(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
+{
+    struct mvcc *s;
+    enum status st = open_files(options, &s, ret_error);
+
+    for (size_t i = 0; st == ST_OK && i < s->segments.count; i++)
+        st = segment_read_keys(s->segments.list[i], s->base, ignore_key, NULL, ret_error);
+    return end_opening(s, st, ret_store);
+}
+
+void mvcc_drop_index(struct mvcc *s)
+{
+    index_free(s->index);
+    s->index = index_new(1);
+    delta_chains_fini(&s->chains);
+    dead_set_fini(&s->gc.dead);
 }
 
 void mvcc_close(struct mvcc *s)

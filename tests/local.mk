@@ -76,6 +76,7 @@ pytest_files = \
 	tests/cluster/server/test_memory.py \
 	tests/cluster/server/test_memory_count.py \
 	tests/cluster/server/test_memory_mix.py \
+	tests/cluster/server/test_memory_snapshot.py \
 	tests/cluster/server/test_metrics.py \
 	tests/cluster/test_names.py \
 	tests/cluster/storage/test_open_files.py \

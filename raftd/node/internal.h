@@ -34,6 +34,7 @@ struct node {
     unsigned level_min;             /* programs below this cluster version refuse to open the data directory */
     int64_t now_ns, next_tick_ns;
     struct memory_plan memory;
+    uint64_t incoming_index_bytes; /* set aside for the index of a snapshot that is being installed */
     struct chunk_table reserve_users; /* user ID -> struct index_bytes: what it has taken of the index's reserve (index_limit.h) */
     struct rng rng;
     struct scheduler scheduler;
@@ -62,6 +63,8 @@ struct node {
 void node_report_event(const struct node *n, const struct node_event *event);
 /* Returns the plan of the smallest voter, which limits the commands and the index. */
 struct memory_plan node_voter_plan(const struct node *n);
+/* Returns the memory of this member for the index and its reserve. Clients get what is not used of it. */
+uint64_t node_index_pool_bytes(const struct node *n);
 /* Returns whether this member does not vote, and the voters may accept more keys than it can hold. */
 bool node_is_undersized(const struct node *n);
 /* Reports a configuration that takes effect at entry `index`. Returns false if it has to wait for node_voters_kept. */

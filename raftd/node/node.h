@@ -151,6 +151,8 @@ struct node_options {
     void (*work_fn)(void *arg);
     /* The store moved to a newer revision (watches). */
     void (*applied_fn)(void *arg);
+    /* An index is about to be loaded: enforce node_client_bytes, and return freed memory to the kernel. May be NULL. */
+    void (*make_room_fn)(void *arg);
     /* These entries go into the log, so the owner can prefetch their records (node_prefetch_entries). May be NULL. */
     void (*logged_fn)(void *arg, struct raft_entry *const *entries, size_t count);
     /* Reports each step after the replay at startup, timed by stopwatch_ns_fn, so that the owner can charge the client. May be NULL. */

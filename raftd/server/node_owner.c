@@ -140,6 +140,17 @@ static void on_applied(void *arg)
     api_on_applied(o->api);
 }
 
+static void make_room(void *arg)
+{
+    struct node_owner *o = arg;
+    struct heap_counters unused;
+
+    if (o->api)
+        api_on_applied(o->api);
+    if (allocator_get_counters(&unused))
+        allocator_purge();
+}
+
 static void on_logged(void *arg, struct raft_entry *const *entries, size_t count)
 {
     struct node_owner *o = arg;
@@ -420,6 +431,7 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .send_snapshot_fn = on_send_snapshot,
         .work_fn = run_soon,
         .applied_fn = on_applied,
+        .make_room_fn = make_room,
         .logged_fn = on_logged,
         .apply_step_fn = on_apply_step,
         .admit_commit_fn = admit_commit,

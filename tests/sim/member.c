@@ -280,7 +280,9 @@ static void node_fail_fn(void *arg, const char *text)
 
     snprintf(raise, sizeof raise, "has command %u of cluster version", (unsigned)COMMAND_LEVEL);
     m->needs_upgrade = m->number >= m->cluster->founders && m->process.program < LEVEL_NOW && strstr(text, raise);
-    SIM_CHECK(m->needs_upgrade || (m->process.had_write_error && strstr(text, strerror(EIO))),
+    /* The files of a snapshot can become corrupt between their verification and the loading of the index. */
+    SIM_CHECK(m->needs_upgrade || (m->node->is_installing && m->damage.store) ||
+                  (m->process.had_write_error && strstr(text, strerror(EIO))),
               "unprovoked error: member %u exits: %s", m->number, text);
     SIM_COUNT(EXITS, !m->needs_upgrade);
     world_trace(m->world, "%u exits: %s", m->number, text);
@@ -514,6 +516,8 @@ void member_start(struct sim_member *m)
     while (!try_start(m))
         ;
     m->actor->is_up = true;
+    if (m->life % 2)
+        m->node->memory.index_bytes = 0; /* a snapshot's index does not fit beside its own */
     world_trace(w, "%u starts with version %u, applied %llu", m->number, m->process.program, NUMBER(mvcc_applied_index(m->store)));
     damage_judge_log(m);
     rules_on_start(m);

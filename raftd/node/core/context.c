@@ -113,10 +113,15 @@ uint64_t node_index_bytes(const struct node *n)
     return mvcc_index_bytes(n->state.store) + LEASE_MEMORY_FACTOR * n->state.leases.bytes;
 }
 
+uint64_t node_index_pool_bytes(const struct node *n)
+{
+    return n->memory.index_bytes / 2 * 3;
+}
+
 /* An index that is larger than its limit and reserve, for example from before the memory was reduced, takes no more from the clients. */
 size_t node_client_bytes(const struct node *n)
 {
-    uint64_t used = node_index_bytes(n), max = n->memory.index_bytes / 2 * 3;
+    uint64_t used = node_index_bytes(n) + n->incoming_index_bytes, max = node_index_pool_bytes(n);
 
     return n->memory.clients_bytes - (used < max ? used : max);
 }

@@ -37,6 +37,8 @@
 #include "raft/snapshot.h"
 #include "raftd/node/node.h"
 
+#define SNAPSHOT_INDEX_BYTES_FIELD 15 /* BesideMembers.index_bytes (proto/state.proto) */
+
 struct snapshots {
     TAILQ_HEAD(, snapshot_sender) senders;
     TAILQ_HEAD(, snapshot_receiver) receivers; /* also those that only wait for the end of their jobs */

@@ -10,6 +10,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "mvcc/transfer.h"
+#include "proto/wire_read.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/space_monitor.h"
 #include "raftd/node/core/apply_control.h"
@@ -69,6 +70,8 @@ struct snapshot_receiver {
     struct mvcc *store;   /* the new one, open; the storage thread's while jobs are under way */
     struct leases leases; /* likewise */
     int64_t now_ns;       /* when the END came: what is left of leases counts from there */
+    uint64_t index_bytes; /* the expected size of the new index, with the leases */
+    bool loads_late;      /* both indexes would not fit, so the new one is loaded after the old one is freed */
     TAILQ_ENTRY(snapshot_receiver) link;
 };
 
@@ -95,6 +98,7 @@ struct snapshot_job {
 static void receiver_free(struct node *n, struct snapshot_receiver *r)
 {
     TAILQ_REMOVE(&n->snapshots->receivers, r, link);
+    n->incoming_index_bytes -= r->index_bytes;
     mvcc_close(r->store);
     leases_fini(&r->leases);
     buf_fini(&r->state);
@@ -370,6 +374,25 @@ static void take_over(struct node *n, struct snapshot_receiver *r)
     n->options.work_fn(n->options.arg);
 }
 
+static void make_room(const struct node *n)
+{
+    if (n->options.make_room_fn)
+        n->options.make_room_fn(n->options.arg);
+}
+
+/* Blocks the event loop, because nothing may use the old store once its index is gone. */
+static enum status load_late(struct node *n, struct snapshot_receiver *r, struct error *ret_error)
+{
+    enum status st;
+
+    mvcc_drop_index(n->state.store);
+    leases_fini(&n->state.leases);
+    leases_init(&n->state.leases, n->options.random_seed);
+    make_room(n);
+    st = mvcc_load_index(r->store, &n->options.store_options, ret_error);
+    return st == ST_OK ? leases_restore(&r->leases, r->store, r->now_ns, ret_error) : st;
+}
+
 static void run_swap(struct node_job *job)
 {
     struct snapshot_job *j = (struct snapshot_job *)job;
@@ -386,7 +409,7 @@ static void done_swap(struct node *n, struct node_job *job)
         j->receiver->stage = RECEIVER_FINISHES;
         n->is_installing = false;
         receiver_fail(n, j->receiver, j);
-    } else if (j->status != ST_OK)
+    } else if (j->status != ST_OK || (j->receiver->loads_late && load_late(n, j->receiver, &j->error) != ST_OK))
         n->options.fail_fn(n->options.arg, j->error.text);
     else
         take_over(n, j->receiver);
@@ -407,9 +430,9 @@ static void run_finish(struct node_job *job)
     mvcc_import_free(p->import);
     p->import = NULL;
     if (j->status == ST_OK)
-        j->status = mvcc_open(&p->options, &r->store, &j->error);
+        j->status = (r->loads_late ? mvcc_open_without_index : mvcc_open)(&p->options, &r->store, &j->error);
     if (j->status == ST_OK)
-        j->status = leases_restore(&r->leases, r->store, r->now_ns, &j->error);
+        j->status = r->loads_late ? leases_verify(r->store, &j->error) : leases_restore(&r->leases, r->store, r->now_ns, &j->error);
 }
 
 static bool keep_voters_and_level(const struct node *n, const struct snapshot_receiver *r)
@@ -530,6 +553,25 @@ static void done_open(struct node *n, struct node_job *job)
     receiver_answer(n, r, SNAPSHOT_RECEIVED);
 }
 
+/*
+ * Takes the memory for the new index from the clients, and decides whether it fits beside the old one. Returns false if it does not fit at
+ * all. A leader before 0.6.0 does not send the size. A member that may be too small then needs the old index, in case it has to give up.
+ */
+static bool plan_memory(struct node *n, struct snapshot_receiver *r, uint64_t sent_bytes)
+{
+    uint64_t own_bytes = node_index_bytes(n);
+
+    if (sent_bytes > n->memory.keys_bytes && node_is_undersized(n))
+        return false;
+    r->index_bytes = sent_bytes ? sent_bytes : own_bytes;
+    if (r->index_bytes > n->memory.keys_bytes)
+        r->index_bytes = n->memory.keys_bytes;
+    r->loads_late = own_bytes + r->index_bytes > node_index_pool_bytes(n) && (sent_bytes || !node_is_undersized(n));
+    n->incoming_index_bytes += r->index_bytes;
+    make_room(n);
+    return true;
+}
+
 static void take_end(struct node *n, struct snapshot_receiver *r, const struct snapshot_message *m)
 {
     r->index = m->index;
@@ -538,6 +580,11 @@ static void take_end(struct node *n, struct snapshot_receiver *r, const struct s
     if (!m->log_term || m->log_term > m->term || m->index > RAFT_NUMBER_MAX ||
         state_import(&n->state, m->data, &r->state, &r->members) != ST_OK) {
         receiver_refuse(n, r, false, "invalid final message");
+        return;
+    }
+    if (!plan_memory(n, r, wire_find(m->data, SNAPSHOT_INDEX_BYTES_FIELD).value)) {
+        apply_stop_for_memory(n);
+        receiver_refuse(n, r, true, status_text(ST_MEMBER_TOO_SMALL));
         return;
     }
     r->now_ns = node_lease_clock(n);

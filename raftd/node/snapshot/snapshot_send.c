@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Snapshots: the sending side, and where messages about them go. */
+#include "proto/wire.h"
 #include "raftd/node/snapshot/snapshot.h"
 
 #include <stdlib.h>
@@ -142,6 +143,7 @@ static void sender_aim(struct node *n, struct snapshot_sender *s)
         s->revision = mvcc_revision(n->state.store);
     buf_clear(&s->state);
     state_encode(&n->state, &s->state);
+    wire_uint(&s->state, SNAPSHOT_INDEX_BYTES_FIELD, node_index_bytes(n));
     lease_image_fini(&s->leases);
     lease_image_take(&s->leases, node_leases(n), node_lease_clock(n));
 }
