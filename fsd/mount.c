@@ -45,6 +45,8 @@
 #define PATIENCE_ALONE_NS (2 * NS_PER_S) /* where there is none */
 #define PATIENCE_IDLE_NS (10 * NS_PER_S) /* where nobody waits but for changes, and nothing is kept */
 #define FIRST_WATCH_NS_MAX (1 * NS_PER_S)
+#define KEEP_WAIT_NS_MAX (10 * NS_PER_S) /* for the previous mount to release the -o keep directory */
+#define KEEP_RETRY_NS (10 * NS_PER_MS)
 #define ANSWER_BYTES_MAX (512u << 20)
 #define REQUESTS_PER_ROUND 64
 #define LOOK_NS 30000 /* for the next request */
@@ -347,6 +349,7 @@ static void close_session(struct mount *m, struct guard *guard)
     loop_watch_free(m->fuse_watch);
     op_abort_all(fs);
     blocked_calls_abort(fs);
+    offline_cache_stop(fs); /* the next mount needs its directory, and the commits below can take long */
     locks_release_all(fs);
     loop_timer_init(&end, op_force_abort_all, fs);
     loop_timer_set(fs->loop, &end, loop_now_ns(fs->loop) + END_NS_MAX);
@@ -388,6 +391,21 @@ static enum status open_tls(const struct mount_conf *c, struct tls_context **ret
     if (c->skips_tls_verify)
         return error_set(ret_error, ST_BAD_ARGUMENT, "-o insecure_skip_tls_verify needs TLS: use an https:// endpoint, or remove it");
     return ST_OK;
+}
+
+/* umount(8) returns before raftfs has closed the cache, so a mount that a service manager restarts may find it still in use. */
+static enum status open_offline_cache(struct mount *m, struct slice certified, struct error *ret_error)
+{
+    const struct mount_conf *c = m->conf;
+    const struct timespec pause = {.tv_nsec = KEEP_RETRY_NS};
+    int64_t left_ns = c->wait_ns < KEEP_WAIT_NS_MAX ? c->wait_ns : KEEP_WAIT_NS_MAX;
+    enum status st;
+
+    while ((st = offline_cache_start(&m->fs, c->keep, identity_user(&c->identity, certified), ret_error)) == ST_BUSY && left_ns > 0) {
+        nanosleep(&pause, NULL);
+        left_ns -= KEEP_RETRY_NS;
+    }
+    return st;
 }
 
 static void serve(struct mount *m, int ready_fd)
@@ -452,9 +470,9 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     if (channel.tls)
         tls_context_get_name(channel.tls, &certified);
     if (c->keep)
-        st = offline_cache_start(fs, c->keep, identity_user(&c->identity, buf_slice(&certified)), ret_error);
+        st = open_offline_cache(&m, buf_slice(&certified), ret_error);
     history_init(fs);
-    until = contact_await(fs, c, &m.ending);
+    until = st == ST_OK ? contact_await(fs, c, &m.ending) : 0;
     identity_start(fs, &c->identity, buf_slice(&certified));
     buf_fini(&certified);
     if (st == ST_OK)

@@ -436,6 +436,8 @@ static void look_elsewhere(struct op *op)
 {
     struct loop *l = op->fs->loop;
 
+    if (!op->fs->fallback) /* the mount is ending */
+        return;
     op->fs->fallback->on_slow_read(op->fs);
     if (is_answered_from_kept(op)) {
         grpc_cancel(op->call.rpc);

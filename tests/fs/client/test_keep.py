@@ -3,8 +3,10 @@
 
 import concurrent.futures
 import errno
+import fcntl
 import mmap
 import os
+import subprocess
 
 import gateway
 import kv
@@ -77,6 +79,19 @@ def test_a_mount_without_its_store_serves_the_offline_cache(cluster, mount_on, t
         assert listing(mount) == expected and file.read() == b"1"
     write(mount.at("app/000"), b"new")
     assert read(mount.at("app/000")) == b"new"
+
+
+def test_a_mount_that_still_releases_a_lock_leaves_the_cache_to_the_next_one(cluster, mount_on, tmp_path):
+    keep = f"keep={tmp_path}/kept"
+    first = mount_on(cluster[0], keep)
+    write(first.at("f"), b"kept")
+    first.wait_idle(ignore=SOON)
+    with open(first.at("f"), "rb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        cluster.stop()
+    subprocess.run(["fusermount3", "-u", first.path], check=True)
+    assert read(mount_on(cluster[0], keep, "wait=60").at("f")) == b"kept" and first.process.poll() is None
+    first.kill9()
 
 
 def test_the_last_change_is_cached_when_the_mount_is_killed(cluster, mount_on, tmp_path):
