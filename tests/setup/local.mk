@@ -7,4 +7,4 @@ pytest_files += tests/setup/test_trial_1.py tests/setup/test_trial_2.py tests/se
 
 EXTRA_DIST += tests/setup/conftest.py tests/setup/kill_preload.c
 EXTRA_DIST += tests/setup/trial/__init__.py tests/setup/trial/checks.py tests/setup/trial/inventory.py tests/setup/trial/lab.py \
-	tests/setup/trial/pause_preload.c tests/setup/trial/procedures.py tests/setup/trial/seeds.py
+	tests/setup/trial/pause_preload.c tests/setup/trial/procedures.py tests/setup/trial/seeds.py tests/setup/trial/workload.py

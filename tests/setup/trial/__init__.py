@@ -4,6 +4,7 @@
     inventory.py   what the operator knows, and the drawing of the next step
     lab.py         the machines: power, addresses, clocks and saved disks
     procedures.py  the steps, as the guide and the printed advice describe them
+    workload.py    the files, locks, leases and rollout that run across a restore, and their checks
     checks.py      what must be true after each step
     seeds.py       the test of one seed
 

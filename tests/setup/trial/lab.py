@@ -23,6 +23,7 @@ import pytest
 from waiting import PATIENCE_SECONDS
 
 OUTSIDER = "admin"  # the machine that is never in the cluster
+OFFLINE_CACHE = "/var/lib/raftfs.kept"
 STEADY_UNITS = ("raftd", "raftfs-signer")
 JUMP_SECONDS = 61
 FIRST_INTERVAL_SECONDS = 0.15
@@ -178,9 +179,10 @@ class Lab:
     # ---- saved disks ----
 
     def install(self, name):
-        """Does what the package does, and selects the clocks. mount(8) does not pass LD_PRELOAD to its helper."""
+        """Does what the package does, and selects the clocks and the offline cache. mount(8) does not pass LD_PRELOAD to its helper."""
         exports = " ".join(f"{key}={value!r}" for key, value in self.clocks.hurried_variables.items())
         self.run(name, f"systemd-sysusers raftd.conf && sed -i {shlex.quote(f'1a export {exports}')} /sbin/mount.raftfs")
+        self.run(name, f"""sed -i "s|^options=''|options=keep={OFFLINE_CACHE}|" /sbin/mount.raftfs && grep -q keep= /sbin/mount.raftfs""")
         settings = "".join(f"Environment={key}={value}\n" for key, value in self.clocks.steady_variables.items())
         for unit in STEADY_UNITS:
             drop_ins = f"/etc/systemd/system/{unit}.service.d"

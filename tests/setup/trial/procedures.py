@@ -24,8 +24,8 @@ RESTART_MOUNT = "systemctl restart mnt-raftfs.mount"
 
 
 class Operator:
-    def __init__(self, lab, inventory):
-        self.lab, self.inventory = lab, inventory
+    def __init__(self, lab, inventory, workload):
+        self.lab, self.inventory, self.workload = lab, inventory, workload
 
     # ---- the steps ----
 
@@ -77,12 +77,13 @@ class Operator:
     def backup(self, name):
         """backup.md: Save and verify a backup."""
         i = self.inventory
-        self.lab.run(name, f"raftctl snapshot save {self.lab.safe}/backup")
+        self.workload.save_backup(name, f"raftctl snapshot save {self.lab.safe}/backup")
         i.backup = Backup(dict(i.serials), list(i.removals), i.is_rotation_due)
 
     def restore(self, name, ca, lost):
         """backup.md: Restore from a backup. The voter `lost`, if any, never returns."""
         lab, i = self.lab, self.inventory
+        self.workload.make_history(lost)
         if lost:  # its removal is among those that are repeated below
             self._retire(lost)
         for voter in i.names(VOTER):
@@ -90,12 +91,13 @@ class Operator:
                 lab.run(voter, MOVE_DATA_AWAY)
             else:
                 shutil.rmtree(lab.path(voter, "/var/lib/raftd/member"), ignore_errors=True)
+        self.workload.boot_during_outage()
         is_spare = name not in i.machines
         if is_spare and ca != NEW_CA:
             lab.run(name, f"cp -a {lab.safe}/settings/* /etc/")
         i.restore_count += 1
         where = f"{name} {lab.addresses[name]}" if is_spare else ""
-        lab.run(name, f"raftctl init --from {lab.safe}/backup --bump-revision {i.restore_count * 1000000} {where}")
+        lab.run(name, f"raftctl init --from {lab.safe}/backup --bump-revision {i.restore_count * 1000000} {self.workload.option} {where}")
         self._note_restore(name, ca)
         self._repeat_removals(name)
         if ca == NEW_CA:
@@ -110,6 +112,7 @@ class Operator:
 
     def empty(self, name):
         self.lab.run(name, ETCDCTL.format('del "" --prefix'))
+        self.workload.value = None
 
     def off(self, name):
         self.lab.power_off(name)

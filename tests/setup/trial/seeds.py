@@ -14,11 +14,12 @@ from . import checks
 from .inventory import MOUNT, REPLICA, VOTER, Inventory, draw_steps
 from .lab import Clocks, Lab
 from .procedures import Operator
+from .workload import Workload
 
 QUICK_SEEDS = (1, 3)
 FULL_SEED_COUNT = 200
 PROGRAM_COUNT = 4  # test_trial_1.py and so on, which run in parallel
-# The machines that join a, after which the first backup is made.
+# The machines that join a.
 CLUSTERS = ({"b": MOUNT}, {"b": REPLICA}, {"b": VOTER}, {"b": VOTER, "c": VOTER})
 CLUSTER_WEIGHTS = (4, 3, 1, 2)  # the small ones cost less
 
@@ -53,11 +54,10 @@ class Trial:
     def _save_cluster(self, number):
         directory, inventory = self._directory / f"cluster{number}", Inventory()
         with self._open_lab(directory) as lab:
-            operator = Operator(lab, inventory)
+            operator = Operator(lab, inventory, None)
             operator.init("a")
             for name, role in CLUSTERS[number].items():
                 operator.join(name, role)
-            operator.backup("a")
             for name in inventory.machines:
                 lab.power_off(name)
         return directory, inventory
@@ -70,9 +70,10 @@ class Trial:
         saved, inventory = self._saved[number][0], copy.deepcopy(self._saved[number][1])
         print(f"to repeat: RAFTFS_SEED={seed} tests/run-pytest -s tests/setup/test_trial_1.py\na is a voter, and {CLUSTERS[number]}")
         with self._open_lab(directory) as lab:
-            operator = Operator(lab, inventory)
+            operator = Operator(lab, inventory, Workload(lab, inventory, random.Random(f"workload {seed}")))
             lab.load(saved, inventory.machines)
             operator.bring_machines_back()
+            operator.backup("a")
             for step in draw_steps(rng, inventory):
                 take_step(operator, *step)
 
@@ -84,6 +85,9 @@ def take_step(operator, kind, *arguments):
     if kind == "backup":  # it changes nothing in the cluster
         return
     operator.bring_machines_back()
+    if kind == "restore":
+        operator.workload.check_restore()
+    operator.workload.check_mounts()
     for check in checks.check_members, checks.check_removed_keys, checks.check_status:
         check(operator.lab, operator.inventory)
 
