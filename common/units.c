@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 
 #include "common/clock.h"
 
@@ -172,5 +173,16 @@ struct units_text units_format_seconds(int64_t seconds)
     len = (size_t)snprintf(t.text, sizeof t.text, "%s%" PRIu64 "%c", seconds < 0 ? "-" : "", total / lengths_s[i], names[i]);
     if (lengths_s[i] > 1 && total % lengths_s[i] >= lengths_s[i + 1])
         snprintf(t.text + len, sizeof t.text - len, "%u%c", (unsigned)(total % lengths_s[i]) / lengths_s[i + 1], names[i + 1]);
+    return t;
+}
+
+struct units_text units_format_utc(int64_t unix_s)
+{
+    struct units_text t = {"an invalid date"};
+    time_t seconds = (time_t)unix_s;
+    struct tm fields;
+
+    if (gmtime_r(&seconds, &fields))
+        (void)strftime(t.text, sizeof t.text, "%Y-%m-%dT%H:%M:%SZ", &fields);
     return t;
 }

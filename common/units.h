@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Parses and formats sizes and durations. Pure, and independent of the locale. Each parser returns false for bad text or overflow. */
+/* Parses and formats sizes, durations and times. Pure, and independent of the locale. Each parser returns false for bad text or overflow. */
 #ifndef COMMON_UNITS_H
 #define COMMON_UNITS_H
 
@@ -25,5 +25,7 @@ struct units_text {
 struct units_text units_format_size(uint64_t bytes);
 /* Formats a duration with its two largest units: 45s, 2h5m, 30d. */
 struct units_text units_format_seconds(int64_t seconds);
+/* Formats seconds since 1970 as in RFC 3339: 2024-02-29T12:00:00Z. A year beyond an int gives "an invalid date". */
+struct units_text units_format_utc(int64_t unix_s);
 
 #endif

@@ -150,11 +150,10 @@ void table_add_time(struct table *t, int64_t unix_s)
     struct tm fields;
     time_t when = unix_s;
 
-    if (t->is_json ? gmtime_r(&when, &fields) && strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &fields)
-                   : localtime_r(&when, &fields) && strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", &fields))
-        table_add_text(t, slice_of_text(text));
-    else
+    if (!localtime_r(&when, &fields) || !strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S", &fields))
         table_add_unknown(t);
+    else
+        table_add_text(t, slice_of_text(t->is_json ? units_format_utc(unix_s).text : text));
 }
 
 void table_add_unknown(struct table *t)

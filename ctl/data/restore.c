@@ -11,7 +11,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "auth/auth.h"
@@ -20,6 +19,7 @@
 #include "common/escape.h"
 #include "common/mem.h"
 #include "common/rng.h"
+#include "common/units.h"
 #include "mvcc/store_dir.h"
 #include "mvcc/transfer.h"
 #include "raftd/convert/backup_info.h"
@@ -82,15 +82,12 @@ static void print_cluster(const struct backup_info *c)
 
 static void print_info(const struct backup_file *f, const struct backup_info *c)
 {
-    time_t written = (time_t)(c->written_ns / NS_PER_S);
-    char when[32];
-    struct tm tm;
     struct buf shown = {0};
 
     escape_name(slice_of_text(f->path), &shown);
     printf("file       %s\nbytes      %" PRIu64 "\nrevision   %" PRId64 "\n", buf_text(&shown), f->at, c->revision);
-    if (written && strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&written, &tm)))
-        printf("last write %s\n", when);
+    if (c->written_ns)
+        printf("last write %s\n", units_format_utc(c->written_ns / NS_PER_S).text);
     if (c->members.compacted)
         printf("compacted  %" PRId64 "\n", c->members.compacted - 1);
     printf("records    %" PRIu64 " bytes\n", c->records_bytes);

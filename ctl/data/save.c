@@ -5,13 +5,13 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/file.h"
 #include "common/progress.h"
+#include "common/units.h"
 #include "ctl/client/client.h"
 #include "ctl/data/output_file.h"
 #include "net/tls/digest.h"
@@ -150,16 +150,12 @@ static enum status download_file(struct download *s, struct error *ret_error)
 
 static void warn_if_unconfirmed(const struct download *s)
 {
-    time_t written = (time_t)(s->file.written_ns / NS_PER_S);
-    char when[32];
-    struct tm tm;
-
     if (!s->is_unconfirmed)
         return;
     fputs("raftctl: warning: the member could not confirm with a quorum that it is current, so the backup may lack recent writes; ",
           stderr);
-    if (written && strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&written, &tm)))
-        fprintf(stderr, "its last write is from %s\n", when);
+    if (s->file.written_ns)
+        fprintf(stderr, "its last write is from %s\n", units_format_utc(s->file.written_ns / NS_PER_S).text);
     else
         fputs("raftctl snapshot status shows its revision\n", stderr);
 }

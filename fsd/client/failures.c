@@ -3,11 +3,11 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/units.h"
 #include "fsd/client/identity.h"
 #include "fskeys/quorum_check.h"
 
@@ -307,16 +307,10 @@ bool failures_is_pending(const struct fs *fs, uid_t uid)
 void failures_print(const struct fs *fs, uid_t uid, struct buf *out)
 {
     struct record *r = find_record(fs->failures, uid);
-    char when[sizeof "-2147483648-01-01T00:00:00Z"] = "";
-    struct tm tm;
-    time_t seconds;
 
     if (!r)
         return;
-    seconds = (time_t)(r->wall_ns / NS_PER_S);
-    if (gmtime_r(&seconds, &tm))
-        strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", &tm);
-    buf_printf(out, "time: %s\noperation: %s\npath: %s\n", when, r->operation, buf_text(&r->path));
+    buf_printf(out, "time: %s\noperation: %s\npath: %s\n", units_format_utc(r->wall_ns / NS_PER_S).text, r->operation, buf_text(&r->path));
     buf_printf(out, "errno: %s (%s)\n", strerrorname_np(r->error), strerror(r->error));
     buf_printf(out, "cause: %s\nremedy: %s", buf_text(&r->advice.cause), buf_text(&r->advice.remedy));
     if (r->is_write && (r->error == ETIMEDOUT || r->error == EINTR))

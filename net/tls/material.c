@@ -6,9 +6,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
+#include "common/units.h"
 #include "net/tls/chain.h"
 #include "net/tls/revoked.h"
 
@@ -24,21 +24,6 @@ struct attempt {
     struct tls_file file;
     struct error error;
 };
-
-struct date {
-    char text[32];
-};
-
-static struct date date_of(int64_t time_s)
-{
-    struct date date = {"an invalid date"};
-    time_t time = time_s;
-    struct tm tm;
-
-    if (gmtime_r(&time, &tm))
-        (void)strftime(date.text, sizeof date.text, "%Y-%m-%dT%H:%M:%SZ", &tm);
-    return date;
-}
 
 PRINTF_LIKE(2, 3) static void report(const struct tls_material *m, const char *format, ...)
 {
@@ -141,13 +126,13 @@ static enum status check_dates(struct attempt *a)
     int64_t end_s = tls_time_s(X509_get0_notAfter(sk_X509_value(a->file.certificates, 0)));
 
     if (a->now_s > end_s)
-        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: the certificate expired on %s: renew it", path, date_of(end_s).text);
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: the certificate expired on %s: renew it", path, units_format_utc(end_s).text);
     if (a->now_s >= begin_s)
         return ST_OK;
     a->retry_s = begin_s;
     return error_set(&a->error, ST_BAD_ARGUMENT,
                      "%s: the certificate is not valid before %s by this machine's clock, and takes effect then", path,
-                     date_of(begin_s).text);
+                     units_format_utc(begin_s).text);
 }
 
 static enum status check_renewed_pair(struct attempt *a)
@@ -222,7 +207,7 @@ static enum status read_cas(struct attempt *a)
     if (a->retry_s == NEVER)
         return error_set(&a->error, ST_BAD_ARGUMENT, "%s: every CA certificate in it has expired: renew them", path);
     return error_set(&a->error, ST_BAD_ARGUMENT, "%s: its CAs are not valid before %s by this machine's clock, and take effect then", path,
-                     date_of(a->retry_s).text);
+                     units_format_utc(a->retry_s).text);
 }
 
 /* ---- the revocation lists ---- */

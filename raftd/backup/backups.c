@@ -4,11 +4,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/units.h"
 #include "raftd/node/snapshot/backup.h"
 
 #define TICKS_PER_INTERVAL 10
@@ -25,13 +25,8 @@ static int64_t min_ns(int64_t a, int64_t b)
 
 static void set_warning(struct backups *b, const char *why)
 {
-    char last[32] = "never";
-    time_t seconds = (time_t)(b->newest_ns / NS_PER_S);
-    struct tm tm;
-
-    if (b->newest_ns)
-        strftime(last, sizeof last, "%Y-%m-%dT%H:%M:%SZ", gmtime_r(&seconds, &tm));
-    snprintf(b->warning, sizeof b->warning, "last backup: %s: %s", last, why);
+    snprintf(b->warning, sizeof b->warning, "last backup: %s: %s", b->newest_ns ? units_format_utc(b->newest_ns / NS_PER_S).text : "never",
+             why);
     api_set_complaint(b->api, b->warning);
     log_warning("backup.failed", "backup failed or is overdue; %s", b->warning);
 }
