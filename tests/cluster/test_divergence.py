@@ -107,6 +107,22 @@ def test_equal_members_raise_no_alarm_whatever_happens(trio):
     assert not any("found different" in log_text(node) for node in trio)
 
 
+def test_a_diverged_member_is_shown_by_status_and_makes_no_backup(trio, raftctl, tmp_path):
+    other = trio.followers()[0]
+    other.stop()
+    alter(other)
+    other.start(wait=False)
+    members.wait_until(lambda: other.can_connect() and alarms(other), "the alarm, at the member itself")
+    command = [raftctl, "--endpoints", trio.leader().client_url, "status"]
+    status = subprocess.run(command, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
+    assert status.returncode and f"data differs on {other.name}" in status.stdout
+    other.stop()
+    other.flags = [*FLAGS, f"--backup-dir={tmp_path}/backups", "--backup-interval=1s"]
+    other.start(wait=False)
+    members.wait_until(lambda: "event=backup." in log_text(other), "a backup ends")
+    assert "data may be wrong" in log_text(other) and not list(tmp_path.glob("backups/*.backup"))
+
+
 @pytest.mark.parametrize("role", ["follower", "leader"])
 def test_one_that_differs_is_named_and_nothing_is_written(trio, role):
     other = trio.leader() if role == "leader" else trio.followers()[0]

@@ -116,6 +116,8 @@ const char *backup_explain(enum status st)
 {
     if (st == ST_NO_SPACE)
         return "the backup was too slow and writes needed its space; use a faster destination or give the member more space";
+    if (st == ST_CORRUPT_CLUSTER)
+        return "the alarm CORRUPT is active, so this member's data may be wrong; see raftctl status";
     if (st == ST_RECORD_TOO_LARGE)
         return "a stored key is too large for a backup; find it with raftctl check on a stopped member, delete it, and compact";
     return st == ST_STOPPED ? "a snapshot from the leader replaced the store; retry the backup" : status_text(st);
@@ -212,6 +214,8 @@ enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last)
     *ret_is_last = false;
     if (b->read)
         return ST_OK;
+    if (node_refuses_reads(b->node))
+        return ST_CORRUPT_CLUSTER;
     if (!b->store)
         begin_export(b);
     if (b->is_aborted)

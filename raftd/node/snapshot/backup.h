@@ -42,7 +42,8 @@ struct backup *backup_begin(struct node *n, void (*ready_fn)(void *arg), void *a
 bool backup_is_unconfirmed(const struct backup *b);
 /*
  * Appends about 1 MiB, or nothing if the caller has to wait for ready_fn. Fails with ST_CORRUPT, ST_IO, ST_STOPPED (a snapshot
- * replaced the store; start again), ST_NO_SPACE (aborted in favor of writes) or ST_RECORD_TOO_LARGE.
+ * replaced the store; start again), ST_NO_SPACE (aborted in favor of writes), ST_RECORD_TOO_LARGE or
+ * ST_CORRUPT_CLUSTER (this member may have diverged).
  */
 enum status backup_step(struct backup *b, struct buf *out, bool *ret_is_last) MUST_CHECK;
 /* Returns the error message for a failed step. */
