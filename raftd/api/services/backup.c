@@ -162,11 +162,11 @@ void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)
     if (a->etcd_spools) {
         api_cluster_version(a, s->version);
         s->spool = etcd_spool_begin(a, s->version, queue_step, s);
-        loop_timer_set(a->loop, &s->keepalive, loop_now_ns(a->loop) + KEEPALIVE_NS);
     } else {
         s->backup = backup_begin(a->node, queue_step, s);
         backup_sum_begin(&s->sum);
     }
+    loop_timer_set(a->loop, &s->keepalive, loop_now_ns(a->loop) + KEEPALIVE_NS);
     grpc_call_set_data(call, s);
     queue_step(s);
 }
