@@ -29,6 +29,14 @@ bool file_write_all(int fd, const void *data, size_t len)
     return true;
 }
 
+bool file_sync_and_evict(int fd)
+{
+    if (fsync(fd) < 0)
+        return false;
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* some file systems ignore it */
+    return true;
+}
+
 struct dirent *file_next(DIR *dir)
 {
     struct dirent *e;

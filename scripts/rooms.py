@@ -20,7 +20,7 @@ MAY_USE = {
     "raftd/peer": {"common", "raft", "net"},
     "raftd/convert": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/state", "raftd/node"},
     "raftd/api": {"common", "raft", "mvcc", "proto", "auth", "net", "web", "raftd/state", "raftd/node", "raftd/convert"},
-    "raftd": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/wal", "raftd/state", "raftd/node", "raftd/peer", "raftd/api"},
+    "raftd": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/wal", "raftd/state", "raftd/node", "raftd/peer", "raftd/api", "raftd/convert"},
     "ctl": {"common", "raft", "mvcc", "proto", "auth", "net", "raftd/state", "raftd/node", "raftd/convert", "raftd", "fskeys", "web"},
     "web": {"common", "net", "proto"},
     "fskeys": {"common", "net", "proto"},

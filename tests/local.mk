@@ -262,7 +262,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/bench/rollout.py \
 	tests/bench/simulated_hosts.py \
 	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watch_delay.py tests/bench/watches.py \
-	tests/cluster/conftest.py tests/cluster/api/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/auth/families.py tests/cluster/auth/rights.py tests/cluster/ctl/crash_preload.c tests/cluster/node/long_log_pause.c tests/cluster/storage/odd_file_system.c tests/cluster/node/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
+	tests/cluster/conftest.py tests/cluster/api/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/auth/families.py tests/cluster/auth/rights.py tests/cluster/ctl/crash_preload.c tests/cluster/node/long_log_pause.c tests/cluster/storage/odd_file_system.c tests/cluster/storage/spoil_backup.c tests/cluster/node/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
 	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
 	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/gateway.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
 	tests/compat/go/users.go tests/compat/go/watch.go \

@@ -18,10 +18,12 @@ static enum status export_to(struct backup_file *backup, const char *path, struc
 
     if (st == ST_OK)
         st = etcd_export(backup, &(struct etcd_export_options){.fd = output.fd, .name = path}, &revision, ret_error);
+    progress_end(&backup->progress);
+    if (st == ST_OK)
+        st = output_file_verify_backup(&output, ret_error);
     if (st == ST_OK)
         st = output_file_commit(&output, ret_error);
     output_file_close(&output);
-    progress_end(&backup->progress);
     escape_name(slice_of_text(path), &shown);
     if (st == ST_OK)
         printf("%s: exported at revision %" PRId64 "; restore it with etcdutl snapshot restore\n"

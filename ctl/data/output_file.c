@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/buf.h"
+#include "common/file.h"
 #include "common/mem.h"
 #include "raftd/convert/backup_info.h"
 
@@ -46,24 +47,39 @@ enum status output_file_open(struct output_file *f, const char *path, struct err
     return f->fd < 0 ? output_file_fail(f, errno, ret_error) : ST_OK;
 }
 
-enum status output_file_verify_backup(struct output_file *f, struct error *ret_error)
+enum status output_file_note_verified(struct output_file *f, enum status st, const struct backup_info *info, const struct error *why,
+                                      struct error *ret_error)
 {
-    struct backup_file backup;
-    struct backup_info info = {0};
-    struct error why;
-    enum status st = backup_file_open(&backup, f->part, false, &why);
-
-    if (st == ST_OK)
-        st = backup_verify(&backup, "checking", &info, &why);
-    f->written_ns = info.written_ns;
-    backup_info_fini(&info);
-    backup_file_close(&backup);
+    f->revision = info->revision;
+    f->written_ns = info->written_ns;
     if (st == ST_CORRUPT)
         return error_set(ret_error, st,
                          "%s: not saved, because the backup cannot be read back; look for oversized keys with raftctl check, and check "
                          "this disk",
                          f->path);
-    return st == ST_IO ? error_set(ret_error, st, "%s", why.text) : ST_OK;
+    return st == ST_OK ? st : error_set(ret_error, st, "%s: not saved: %s", f->path, why->text);
+}
+
+enum status output_file_verify_backup(struct output_file *f, struct error *ret_error)
+{
+    struct backup_file backup;
+    struct backup_info info = {0};
+    struct error why;
+    enum status st;
+
+    if (!file_sync_and_evict(f->fd))
+        return output_file_fail(f, errno, ret_error);
+    st = backup_file_open(&backup, f->part, false, &why);
+    if (st == ST_OK) {
+        st = backup_verify(&backup, "checking", &info, &why);
+        f->needs_etcd = st == ST_BAD_ARGUMENT && backup.is_etcd && backup.etcd.hash == ETCD_HASH_VALID;
+    }
+    backup_file_close(&backup);
+    if (f->needs_etcd)
+        fprintf(stderr, "raftctl: warning: only etcd can restore this snapshot: %s\n", why.text);
+    st = output_file_note_verified(f, f->needs_etcd ? ST_OK : st, &info, &why, ret_error);
+    backup_info_fini(&info);
+    return st;
 }
 
 enum status output_file_commit(struct output_file *f, struct error *ret_error)

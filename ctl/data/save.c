@@ -1,13 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The stream is written to FILE.part, which is renamed to FILE once it has been read back and synced. */
+/*
+ * The stream is written to FILE.part, which is renamed to FILE once it has been synced and read back. Standard output cannot be read back,
+ * so that stream is verified while it passes.
+ */
 #include "ctl/data/save.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/codec.h"
 #include "common/escape.h"
 #include "common/file.h"
 #include "common/progress.h"
@@ -16,6 +21,7 @@
 #include "ctl/data/output_file.h"
 #include "net/tls/digest.h"
 #include "proto/rpc.pb-c.h"
+#include "raftd/convert/backup_info.h"
 #include "raftd/convert/etcd/bolt_reader.h"
 
 #define IDLE_TIMEOUT_NS (60 * NS_PER_S) /* a member may wait for its disk between two chunks */
@@ -39,6 +45,8 @@ struct download {
     struct buf text; /* the server's error message */
     int write_error;
     bool is_unconfirmed;
+    bool is_verifying; /* verify_stream is running */
+    struct buf unread; /* the bytes that it has yet to read */
 };
 
 /* ---- receiving ---- */
@@ -48,6 +56,8 @@ static void write_chunk(struct download *s, struct slice blob)
     s->bytes += blob.len;
     if (!s->write_error && !file_write_all(s->file.fd, blob.data, blob.len))
         s->write_error = errno;
+    if (s->is_verifying)
+        buf_append_slice(&s->unread, blob);
     buf_append_slice(&s->tail, blob);
     if (buf_len(&s->tail) <= DIGEST_SHA256_BYTES)
         return;
@@ -104,9 +114,54 @@ static void on_idle_timer(void *arg)
         end_stream(s, ST_DEADLINE);
 }
 
-static void receive(struct download *s)
+/* Receives until that many bytes are unread, or the stream has ended. */
+static void await_bytes(struct download *s, size_t count)
+{
+    while (s->stream && buf_len(&s->unread) < count)
+        loop_run_once(s->client->loop, -1);
+}
+
+static ssize_t read_stream(void *arg, char *ret_bytes, size_t len)
+{
+    struct download *s = arg;
+
+    await_bytes(s, 1);
+    if (len > buf_len(&s->unread))
+        len = buf_len(&s->unread);
+    put_bytes((uint8_t *)ret_bytes, buf_slice(&s->unread).data, len);
+    buf_consume(&s->unread, len);
+    return (ssize_t)len;
+}
+
+/* Reads a raftd backup as a restore would. An etcd snapshot needs random access, so only its checksum protects it. */
+static enum status verify_stream(struct download *s, struct error *ret_error)
+{
+    struct backup_file backup;
+    struct backup_info info = {0};
+    struct error why;
+    enum status st = ST_OK;
+
+    s->is_verifying = true;
+    await_bytes(s, BACKUP_MAGIC_BYTES);
+    if (slice_has_prefix(buf_slice(&s->unread), slice_of_text(BACKUP_MAGIC))) {
+        FILE *file = fopencookie(s, "r", (cookie_io_functions_t){.read = read_stream});
+
+        INVARIANT(file != NULL);
+        backup_file_adopt(&backup, file, s->file.path);
+        st = output_file_note_verified(&s->file, backup_verify(&backup, "checking", &info, &why), &info, &why, ret_error);
+        backup_file_close(&backup);
+    }
+    s->is_verifying = false;
+    backup_info_fini(&info);
+    buf_fini(&s->unread);
+    return st;
+}
+
+/* Returns the result of verify_stream. That of the call is in s->status. */
+static enum status receive(struct download *s, struct error *ret_error)
 {
     struct loop *loop = s->client->loop;
+    enum status st;
 
     loop_timer_init(&s->idle_timer, on_idle_timer, s);
     s->received_ns = loop_now_ns(loop);
@@ -114,9 +169,10 @@ static void receive(struct download *s)
     s->stream = grpc_stream_open(s->client->channel, rpc_methods[RPC_SNAPSHOT].path, false, on_message, on_end, s);
     grpc_stream_send(s->stream, slice_of(NULL, 0));
     grpc_stream_end(s->stream);
-    while (s->stream)
-        loop_run_once(loop, -1);
+    st = s->file.part ? ST_OK : verify_stream(s, ret_error);
+    await_bytes(s, SIZE_MAX);
     loop_timer_cancel(loop, &s->idle_timer);
+    return st;
 }
 
 /* ---- the file ---- */
@@ -131,10 +187,11 @@ static bool digest_matches(struct download *s)
 
 static enum status download_file(struct download *s, struct error *ret_error)
 {
-    enum status st;
+    struct error why;
+    enum status st, verified;
 
     s->digest = digest_new_sha256();
-    receive(s);
+    verified = receive(s, &why);
     progress_end(&s->progress);
     if (s->write_error)
         st = output_file_fail(&s->file, s->write_error, ret_error);
@@ -142,6 +199,8 @@ static enum status download_file(struct download *s, struct error *ret_error)
         st = client_explain(s->client, s->status, buf_slice(&s->text), ret_error);
     if (st == ST_OK && !digest_matches(s))
         st = error_set(ret_error, ST_CORRUPT, "%s: the downloaded backup does not match its SHA-256 checksum; try again", s->file.path);
+    if (st == ST_OK && verified != ST_OK)
+        st = error_set(ret_error, verified, "%s", why.text);
     digest_free(s->digest);
     buf_fini(&s->tail);
     buf_fini(&s->text);
@@ -156,6 +215,8 @@ static void warn_if_unconfirmed(const struct download *s)
           stderr);
     if (s->file.written_ns)
         fprintf(stderr, "its last write is from %s\n", units_format_utc(s->file.written_ns / NS_PER_S).text);
+    else if (s->file.revision)
+        fprintf(stderr, "it ends at revision %" PRId64 "\n", s->file.revision);
     else
         fputs("raftctl snapshot status shows its revision\n", stderr);
 }
@@ -168,7 +229,7 @@ enum status backup_save(struct client *client, const char *path, bool is_quiet, 
 
     if (st == ST_OK)
         st = download_file(&s, ret_error);
-    if (st == ST_OK && !bolt_has_magic(s.file.fd))
+    if (st == ST_OK)
         st = output_file_verify_backup(&s.file, ret_error);
     if (st == ST_OK)
         st = output_file_commit(&s.file, ret_error);
@@ -177,7 +238,8 @@ enum status backup_save(struct client *client, const char *path, bool is_quiet, 
     escape_name(slice_of_text(path), &shown);
     if (st == ST_OK && !is_quiet)
         printf("%s: saved%s\n", buf_text(&shown),
-               bolt_has_magic(s.file.fd) ? "; this is an etcd snapshot, which both raftctl and etcdutl can restore" : "");
+               bolt_has_magic(s.file.fd) && !s.file.needs_etcd ? "; this is an etcd snapshot, which both raftctl and etcdutl can restore"
+                                                               : "");
     output_file_close(&s.file);
     buf_fini(&shown);
     return st;

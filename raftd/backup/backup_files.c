@@ -2,6 +2,7 @@
 #include "raftd/backup/backup_files.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -142,6 +143,7 @@ enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct er
     enum status st = remove_oldest(f, PART_SUFFIX, 0, ret_error);
 
     f->is_complete = false;
+    f->batch_bytes_max = 0;
     if (st == ST_OK)
         st = backup_files_find_newest(f, &newest_ns, ret_error);
     if (st != ST_OK)
@@ -156,15 +158,54 @@ enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct er
     return ST_OK;
 }
 
-/* Syncs the file, renames it, and syncs the directory. Older backups may be removed only after that. */
-static bool commit_part(struct backup_files *f, const char *part)
+enum status backup_files_append(struct backup_files *f, struct buf *bytes, bool is_last, struct error *ret_error)
 {
-    char name[BACKUP_NAME_BYTES + sizeof SUFFIX];
+    backup_sum_add(&f->sum, bytes, is_last);
+    if (buf_len(bytes) > f->batch_bytes_max)
+        f->batch_bytes_max = buf_len(bytes);
+    if (!file_write_all(f->fd, buf_slice(bytes).data, buf_len(bytes)) || (is_last && !file_sync_and_evict(f->fd))) {
+        enum status st = fail(f, "cannot write the backup", ret_error);
+        backup_files_discard(f);
+        return st;
+    }
+    return ST_OK;
+}
+
+static enum status read_back(const struct backup_files *f, struct backup_info *info, struct error *ret_error)
+{
+    int fd = lseek(f->fd, 0, SEEK_SET) == 0 ? fcntl(f->fd, F_DUPFD_CLOEXEC, 0) : -1;
+    FILE *file = fd < 0 ? NULL : fdopen(fd, "r");
+    struct backup_file backup;
+    struct error why;
+    enum status st;
+
+    if (!file) {
+        st = fail(f, "cannot read the backup back", ret_error);
+        if (fd >= 0)
+            close(fd);
+        return st;
+    }
+    backup_file_adopt(&backup, file, f->dir);
+    backup.frame_bytes_max = f->batch_bytes_max;
+    st = backup_verify(&backup, "checking", info, &why);
+    backup_file_close(&backup);
+    if (st == ST_OK)
+        return ST_OK;
+    if (st == ST_IO)
+        return error_set(ret_error, st, "%s; check the backup disk", why.text);
+    return error_set(ret_error, st, "%s: the new backup is corrupt when it is read back; check the backup disk", f->dir);
+}
+
+/* Renames the file, and syncs the directory. Older backups may be removed only after that. */
+static bool commit_part(struct backup_files *f)
+{
+    char part[BACKUP_NAME_BYTES + sizeof PART_SUFFIX], name[BACKUP_NAME_BYTES + sizeof SUFFIX];
     int dir = open_dir(f), error;
     bool ok;
 
+    format_part_name(f, part);
     snprintf(name, sizeof name, "%s" SUFFIX, f->name);
-    ok = dir >= 0 && fsync(f->fd) == 0 && broker_call(BROKER_RENAME, f->dir, part, name) == 0 && fsync(dir) == 0;
+    ok = dir >= 0 && broker_call(BROKER_RENAME, f->dir, part, name) == 0 && fsync(dir) == 0;
     error = errno;
     if (dir >= 0)
         close(dir);
@@ -172,19 +213,16 @@ static bool commit_part(struct backup_files *f, const char *part)
     return ok;
 }
 
-enum status backup_files_append(struct backup_files *f, struct buf *bytes, bool is_last, struct error *ret_error)
+enum status backup_files_finish(struct backup_files *f, struct backup_info *info, struct error *ret_error)
 {
-    char part[BACKUP_NAME_BYTES + sizeof PART_SUFFIX];
+    enum status st = read_back(f, info, ret_error);
 
-    format_part_name(f, part);
-    backup_sum_add(&f->sum, bytes, is_last);
-    if (!file_write_all(f->fd, buf_slice(bytes).data, buf_len(bytes)) || (is_last && !commit_part(f, part))) {
-        enum status st = fail(f, "cannot write the backup", ret_error);
+    if (st == ST_OK && !commit_part(f))
+        st = fail(f, "cannot write the backup", ret_error);
+    if (st != ST_OK) {
         backup_files_discard(f);
         return st;
     }
-    if (!is_last)
-        return ST_OK;
     f->is_complete = true;
     close(f->fd);
     f->fd = -1;

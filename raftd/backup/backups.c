@@ -14,7 +14,7 @@
 #define TICKS_PER_INTERVAL 10
 #define TICK_NS_MAX (60 * NS_PER_S)
 #define RETRY_NS_MAX (600 * NS_PER_S)
-#define JOB_NS_MAX (600 * NS_PER_S) /* to write one batch of about 1 MB; the node keeps all history meanwhile */
+#define JOB_NS_MAX (600 * NS_PER_S) /* to write or read one batch of about 1 MB; the node keeps all history meanwhile */
 
 static int64_t min_ns(int64_t a, int64_t b)
 {
@@ -75,6 +75,27 @@ static void submit(struct backups *b, enum status (*work_fn)(struct backups *b, 
 
 /* ---- one backup ---- */
 
+static enum status on_frame_read(void *arg, uint32_t kind, struct slice payload, struct error *ret_error)
+{
+    struct backups *b = arg;
+
+    (void)kind;
+    (void)payload;
+    b->job_ns = clock_monotonic_ns();
+    return b->is_aborted ? error_set(ret_error, ST_STOPPED, "the backup was aborted") : ST_OK;
+}
+
+static enum status finish_file(struct backups *b, struct error *ret_error)
+{
+    struct backup_info info = {.frame_fn = on_frame_read, .frame_arg = b};
+    enum status st;
+
+    buf_fini(&b->bytes); /* the read-back takes its memory */
+    st = backup_files_finish(&b->files, &info, ret_error);
+    backup_info_fini(&info);
+    return st;
+}
+
 static enum status run_append(struct backups *b, struct error *ret_error)
 {
     enum status st = ST_OK;
@@ -83,7 +104,9 @@ static enum status run_append(struct backups *b, struct error *ret_error)
         backup_files_discard(&b->files); /* left over if the last backup was aborted during a write */
         st = backup_files_begin(&b->files, b->attempt_ns, ret_error);
     }
-    return st == ST_OK ? backup_files_append(&b->files, &b->bytes, b->is_last, ret_error) : st;
+    if (st == ST_OK)
+        st = backup_files_append(&b->files, &b->bytes, b->is_last, ret_error);
+    return st == ST_OK && b->is_last ? finish_file(b, ret_error) : st;
 }
 
 static enum status run_discard(struct backups *b, struct error *ret_error)
@@ -97,6 +120,7 @@ static void abort_backup(struct backups *b, const char *why)
 {
     backup_end(b->backup);
     b->backup = NULL;
+    b->is_aborted = true;
     set_warning(b, why);
 }
 
@@ -163,6 +187,7 @@ static void begin(struct backups *b, int64_t now_ns)
 {
     b->attempt_ns = now_ns;
     b->is_first = true;
+    b->is_aborted = false;
     b->backup = backup_begin(b->node, on_ready, b);
     task_queue(&b->step);
 }
@@ -172,7 +197,7 @@ static void check_age(struct backups *b, int64_t now_ns)
     int64_t since_ns = b->newest_ns ? b->newest_ns : b->started_ns;
 
     if (b->backup && b->has_job && loop_now_ns(b->loop) - b->job_ns > JOB_NS_MAX)
-        abort_backup(b, "writing the current backup has stalled; check the backup disk");
+        abort_backup(b, "the current backup has stalled; check the backup disk");
     if (b->is_overdue || now_ns - since_ns <= 2 * b->interval_ns)
         return;
     b->is_overdue = true;
@@ -224,6 +249,7 @@ void backups_stop(struct backups *b)
     loop_timer_cancel(b->loop, &b->tick);
     backup_end(b->backup);
     b->backup = NULL;
+    b->is_aborted = true;
     task_cancel(&b->step);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Periodic backups (--backup-dir): writes the stream of Maintenance.Snapshot to files (backup_files.h). A background task produces the
- * stream in batches, and a dedicated thread writes them, so a backup disk that hangs delays only backups.
+ * stream in batches, and a dedicated thread writes them and reads the file back, so a backup disk that hangs delays only backups.
  *
  * The member's status shows a warning if the last backup failed or is older than two intervals. A member without a quorum makes no
  * backup, because its data may be arbitrarily stale.
@@ -29,7 +29,8 @@ struct backups {
     struct backup *backup; /* NULL: no backup is in progress */
     struct buf bytes;      /* the current batch; owned by the thread while has_job is set */
     bool is_first, is_last, has_job;
-    int64_t job_ns;                            /* when the job was submitted, by the loop's clock */
+    _Atomic bool is_aborted;                   /* ends the thread's read-back */
+    _Atomic int64_t job_ns;                    /* monotonic: when the job was submitted, or last read a frame back */
     int64_t newest_ns, attempt_ns, started_ns; /* wall clock: newest complete backup, last attempt, backups_start */
     bool is_overdue;
     char warning[300]; /* shown in the status; empty: no problem */

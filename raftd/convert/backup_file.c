@@ -46,7 +46,7 @@ enum status backup_file_open(struct backup_file *f, const char *path, bool skip_
 {
     struct stat st;
 
-    *f = (struct backup_file){.path = path, .file = fopen(path, "re")};
+    *f = (struct backup_file){.path = path, .file = fopen(path, "re"), .frame_bytes_max = BACKUP_FRAME_BYTES_MAX};
     if (!f->file || fstat(fileno(f->file), &st) < 0)
         return error_set(ret_error, ST_IO, "%s: cannot open the backup: %s", path, strerror(errno));
     if (S_ISDIR(st.st_mode))
@@ -59,7 +59,7 @@ enum status backup_file_open(struct backup_file *f, const char *path, bool skip_
 
 void backup_file_adopt(struct backup_file *f, FILE *file, const char *name)
 {
-    *f = (struct backup_file){.path = name, .file = file, .is_regular = true, .progress.is_hidden = true};
+    *f = (struct backup_file){.path = name, .file = file, .frame_bytes_max = BACKUP_FRAME_BYTES_MAX, .progress.is_hidden = true};
 }
 
 /* Explains a wrong magic number, which has just been read. */
@@ -114,7 +114,7 @@ enum status backup_file_next(struct backup_file *f, uint32_t *ret_kind, struct b
         return fail(f, ret_error);
     kind = get_le32(head);
     len = get_le32(head + 4);
-    if (!len || len > BACKUP_FRAME_BYTES_MAX || read_summed(f, buf_reserve(out, len), len) != len)
+    if (!len || len > f->frame_bytes_max || read_summed(f, buf_reserve(out, len), len) != len)
         return fail(f, ret_error);
     buf_commit(out, len);
     if (backup_crc(kind, buf_slice(out)) != get_le32(head + 8) || (kind == BACKUP_END && !verify_trailer(f)))

@@ -20,6 +20,7 @@ struct backup_file {
     uint64_t at;                         /* bytes read so far */
     struct digest *sum;                  /* SHA-256 of those bytes */
     uint8_t digest[DIGEST_SHA256_BYTES]; /* from the trailer, once it has been read; identifies the backup */
+    size_t frame_bytes_max;              /* a longer frame counts as corrupt; the caller may lower it to bound its memory */
     const char *label;                   /* shown in the progress line */
     struct progress progress;
     bool is_etcd; /* read it through `etcd`; `at` and `digest` are set, and there are no frames */
@@ -28,7 +29,7 @@ struct backup_file {
 
 /* Opens the file. Fails with ST_IO, ST_BAD_ARGUMENT, or like etcd_snapshot_open. Call backup_file_close even after a failure. */
 enum status backup_file_open(struct backup_file *f, const char *path, bool skip_hash_check, struct error *ret_error) MUST_CHECK;
-/* Takes over a regular file that holds a raftd backup, to read it without a progress line. `name` is for messages. */
+/* Takes over a stream at the start of a raftd backup, to read it without a progress line. `name` is for messages. */
 void backup_file_adopt(struct backup_file *f, FILE *file, const char *name);
 /* Positions the reader at the first frame; may be called again. Fails with ST_BAD_ARGUMENT (not a backup), ST_CORRUPT or ST_IO. */
 enum status backup_file_begin(struct backup_file *f, const char *label, struct error *ret_error) MUST_CHECK;

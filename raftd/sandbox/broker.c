@@ -56,7 +56,7 @@ static int perform(unsigned op, const char *path, const char *name, const char *
     if (fd < 0 || is_read(op) || op == BROKER_OPEN_DIR)
         return fd;
     if (op == BROKER_CREATE)
-        result = openat(fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+        result = openat(fd, name, O_RDWR | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
     else if (op == BROKER_RENAME)
         result = renameat(fd, name, fd, new_name);
     else

@@ -18,7 +18,7 @@ enum broker_op {
     BROKER_READ,     /* opens the file at the path */
     BROKER_READ_NOW, /* opens the file at the path, with O_NONBLOCK */
     BROKER_OPEN_DIR, /* opens the directory at the path, for listing and syncing */
-    BROKER_CREATE,   /* creates name in the directory, and opens it for writing */
+    BROKER_CREATE,   /* creates name in the directory, and opens it for reading and writing */
     BROKER_RENAME,   /* renames name in the directory to new_name */
     BROKER_REMOVE,   /* removes name from the directory */
 };

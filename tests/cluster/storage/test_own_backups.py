@@ -2,15 +2,19 @@
 """Periodic backups: a file with its final name is complete, only the newest ones are kept, and failures are reported."""
 
 import itertools
+import os
+import pathlib
 import re
 import subprocess
 
 import h2c
 import kv
 import members
+import preload
 import pytest
 import servers
 
+MAGIC_OFFSET, RECORD_OFFSET = "0", "30"
 INTERVAL_SECONDS = 100
 PERIODIC = [f"--backup-interval={INTERVAL_SECONDS}s", "--backup-count=3"]
 
@@ -117,3 +121,44 @@ def test_failed_backups_are_reported(saving, pass_interval):
     directory.chmod(0o700)
     make_next(node, pass_interval)
     members.wait_until(lambda: not errors(node), "all is well again")
+
+
+@pytest.fixture
+def spoiling(tmp_path):
+    """The environment of a program that can corrupt its backups."""
+    return preload.environment(pathlib.Path(__file__).with_name("spoil_backup.c"), tmp_path)
+
+
+def test_a_backup_that_cannot_be_read_back_replaces_no_older_one(saving, pass_interval, spoiling):
+    node, directory = saving
+    node.flags += [f"--backup-interval={INTERVAL_SECONDS}s", "--backup-count=1"]
+    node.start()
+    members.wait_until(lambda: completed(node), "the first backup")
+    node.call(kv.PUT, kv.put_message(b"key", b"value"))
+    node.stop()
+    intact = backups(directory)
+    node.environment = spoiling | {"SPOIL_WRITE": RECORD_OFFSET}
+    node.start()
+    pass_interval()
+    members.wait_until(lambda: errors(node) or completed(node) > 1, "the second backup ends")
+    assert b"corrupt when it is read back" in errors(node)
+    assert list(directory.iterdir()) == intact
+
+
+def test_raftctl_reports_no_backup_as_saved_that_it_cannot_read(saving, raftctl, tmp_path, spoiling):
+    node, _ = saving
+    node.start()
+    node.call(kv.PUT, kv.put_message(b"key", b"value"))
+
+    def check_not_saved(path, environment):
+        command = [raftctl, "--endpoints", node.client_url, "snapshot", "save", path]
+        done = subprocess.run(command, env=environment, capture_output=True, timeout=servers.PATIENCE_SECONDS, check=False)
+        assert done.returncode and b"not saved" in done.stderr
+        assert not list(tmp_path.glob("saved*"))
+
+    for offset in (MAGIC_OFFSET, RECORD_OFFSET):
+        check_not_saved(tmp_path / "saved", os.environ | spoiling | {"SPOIL_WRITE": offset})
+    node.stop()
+    node.environment = spoiling | {"SPOIL_DIGEST": RECORD_OFFSET}
+    node.start()
+    check_not_saved("-", os.environ)
