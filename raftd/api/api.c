@@ -348,9 +348,14 @@ void api_on_logged(struct api *a, struct raft_entry *const *entries, size_t coun
 void api_on_applied(struct api *a)
 {
     grpc_server_limit_memory(a->server); /* the index may have grown */
-    catch_up_gate_update(a);
     api_watch_on_applied(a);
     wait_queues_on_applied(a);
+}
+
+void api_on_members(struct api *a)
+{
+    catch_up_gate_update(a);
+    api_watch_on_members(a);
 }
 
 void api_on_restored(struct api *a, struct mvcc *store)

@@ -20,7 +20,7 @@ void catch_up_gate_init(struct api *a);
 void catch_up_gate_fini(struct api *a);
 /* Checks a call from within on_message. ST_OK: handle it, unless grpc_call_is_paused. Otherwise ST_NO_LEADER or ST_STOPPED. */
 enum status catch_up_gate_admit(struct api *a, struct grpc_call *call) MUST_CHECK;
-/* Call it after entries or a snapshot were applied. */
+/* Call it when the member table has changed, as it does with each publication. */
 void catch_up_gate_update(struct api *a);
 
 #endif

@@ -494,7 +494,7 @@ void api_watch_on_writable(struct grpc_call *call, void *service_arg)
 /* ---- alarms ---- */
 
 /* What has begun is served no longer than what is to begin (METHOD_READS). */
-void api_on_members(struct api *a)
+void api_watch_on_members(struct api *a)
 {
     if (node_refuses_reads(a->node))
         watch_end_all_streams(a, ST_DAMAGED_HERE);

@@ -9,6 +9,7 @@ void api_watch_init(struct api *a);
 void api_watch_fini(struct api *a);
 /* Publishes the new events at the end of this loop iteration. */
 void api_watch_on_applied(struct api *a);
+void api_watch_on_members(struct api *a);
 void api_watch_on_restored(struct api *a, struct mvcc *store);
 
 api_handler api_watch_message;

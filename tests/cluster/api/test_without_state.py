@@ -68,10 +68,16 @@ def test_every_other_method_and_route_is_refused(unstarted, clock):
     assert request(node, "GET", "/livez")[0] == 200
 
 
-def test_a_call_waits_until_the_member_has_caught_up(unstarted):
+def test_a_call_waits_only_until_the_member_has_caught_up(unstarted):
+    """The first member's request timeout outlasts the test."""
+    unstarted[0].stop()
+    unstarted[0].flags += ["--election-timeout=50000"]
+    unstarted[0].start(wait=False)
+    wait_until("it listens", unstarted[0].can_connect)
     with unstarted[0].channel(servers.PATIENCE_SECONDS) as channel:
         channel.send(kv.PUT, kv.put_message(b"a", b"1"))
-        unstarted[1].start(wait=False)
+        for other in unstarted[1:]:
+            other.start(wait=False)
         channel.receive()
         assert kv.get(channel, b"a") == b"1"
 
