@@ -370,6 +370,8 @@ static enum status find_marks(struct data_dir *d, struct error *ret_error)
         st = find_mark(d, "restored", &d->is_restored, ret_error);
     if (st == ST_OK)
         st = find_mark(d, "replica", &d->is_replica, ret_error);
+    if (st == ST_OK)
+        st = find_mark(d, "repairing", &d->is_repairing, ret_error);
     return st == ST_OK ? find_mark(d, "damaged", &d->has_damage, ret_error) : st;
 }
 
@@ -529,13 +531,23 @@ enum status data_dir_forget_damage(struct data_dir *d, struct error *ret_error)
     return st;
 }
 
-enum status data_dir_set_replica(struct data_dir *d, bool is_replica, struct error *ret_error)
+static enum status set_mark(struct data_dir *d, const char *name, bool is_set, bool *ret_is_set, struct error *ret_error)
 {
-    enum status st = is_replica ? make_mark(d, "replica", "", ret_error) : remove_mark(d, "replica", ret_error);
+    enum status st = is_set ? make_mark(d, name, "", ret_error) : remove_mark(d, name, ret_error);
 
     if (st == ST_OK)
-        d->is_replica = is_replica;
+        *ret_is_set = is_set;
     return st;
+}
+
+enum status data_dir_set_replica(struct data_dir *d, bool is_replica, struct error *ret_error)
+{
+    return set_mark(d, "replica", is_replica, &d->is_replica, ret_error);
+}
+
+enum status data_dir_set_repairing(struct data_dir *d, bool is_repairing, struct error *ret_error)
+{
+    return set_mark(d, "repairing", is_repairing, &d->is_repairing, ret_error);
 }
 
 void data_dir_close(struct data_dir *d)

@@ -91,7 +91,9 @@ static enum status renew_log(struct storage *s, const struct error *why, struct 
     if (!storage_can_heal(s))
         return error_set(ret_error, ST_CORRUPT, "%s", cause.text);
     mvcc_get_checkpoint(s->store, &checkpoint);
-    st = wal_open_anew(&s->wal_options, checkpoint.applied_index, checkpoint.applied_term, &s->wal, ret_error);
+    st = data_dir_set_repairing(s->dir, true, ret_error);
+    if (st == ST_OK)
+        st = wal_open_anew(&s->wal_options, checkpoint.applied_index, checkpoint.applied_term, &s->wal, ret_error);
     if (st == ST_OK)
         s->tell_fn(
             s->arg, LOG_ERROR,
@@ -107,9 +109,9 @@ static enum status renew_log(struct storage *s, const struct error *why, struct 
 static enum status renew_both(struct storage *s, const struct error *why, struct error *ret_error)
 {
     const struct mvcc_checkpoint empty = {0};
-    enum status st = ST_OK;
+    enum status st = data_dir_set_repairing(s->dir, true, ret_error);
 
-    if (s->dir->has_log)
+    if (st == ST_OK && s->dir->has_log)
         st = wal_open_anew(&s->wal_options, 0, 0, &s->wal, ret_error);
     if (st == ST_OK)
         st = store_dir_set_aside(&s->store_dir, s->dir->member_path, s->store_options.no_sync, ret_error);
@@ -261,10 +263,12 @@ enum status storage_open_node(struct storage *s, struct node_options *o, struct 
     o->store = s->store;
     o->dir = &s->store_dir;
     o->wal = s->wal;
+    o->is_repairing = s->dir->is_repairing;
     st = node_new(o, &node, &why);
     if (st == ST_CORRUPT) { /* of the log: what the store says of the members was read before */
         st = renew_log(s, &why, ret_error);
         o->wal = s->wal;
+        o->is_repairing = s->dir->is_repairing;
         if (st != ST_OK)
             return st;
         st = node_new(o, &node, &why);
@@ -292,6 +296,10 @@ void storage_note_role(struct storage *s, const struct node *node)
     struct error error;
     enum status ignored;
 
+    if (s->dir->is_repairing && node_has_caught_up(node)) {
+        ignored = data_dir_set_repairing(s->dir, false, &error);
+        (void)ignored; /* with the file, the next start only waits for a quorum */
+    }
     if (s->dir->is_replica || !node_is_replica(node) || node_members(node)->level < LEVEL_0_4 || PLANTED(replica_role_forgotten))
         return;
     node_get_raft_status(node, &st);

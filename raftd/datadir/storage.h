@@ -58,7 +58,10 @@ enum status storage_open_node(struct storage *s, struct node_options *o, struct 
  * others could not give it back. ST_IO: it could not be noted.
  */
 enum status storage_on_damage(struct storage *s, const struct mvcc *store, struct error *ret_error) MUST_CHECK;
-/* Records in the data directory that the member is a replica, once that is certain. Call it with every tick, which retries a failure. */
+/*
+ * Records in the data directory that the member is a replica, once that is certain, and that a repair has ended. Call it with every
+ * tick, which retries a failure.
+ */
 void storage_note_role(struct storage *s, const struct node *node);
 /* Can this member get back from others what is lost? */
 bool storage_can_heal(const struct storage *s);

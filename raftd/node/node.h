@@ -115,6 +115,7 @@ struct node_options {
     struct node_bounds bounds;       /* NODE_BOUNDS */
     uint64_t random_seed;
     int64_t now_ns;                  /* monotonic */
+    bool is_repairing;               /* it has lost entries that it had applied, so an earlier publication proves nothing */
     bool force_new_cluster;          /* go on as the only member, with what is known to be committed */
     uint64_t memory_bytes;           /* --memory-bytes, which this member publishes; 0: unknown */
     uint64_t command_memory_bytes;   /* tests only: the memory budget of its commands; 0: by the smallest voter */
@@ -384,7 +385,10 @@ unsigned node_snapshots_from(const struct node *n, uint64_t member_id);
 struct mvcc *node_store(struct node *n);
 const struct kv_limits *node_limits(const struct node *n);
 const struct members *node_members(const struct node *n);
-/* Returns whether this member has ever applied its own publication, and so everything that was committed before it first started. */
+/*
+ * Returns whether this member has applied its own publication, and so everything that was committed before it first started or last lost
+ * data. Until then it serves only health and status (raftd/api/core/catch_up_gate.h), and its timers change no data (node_tick).
+ */
 bool node_has_caught_up(const struct node *n);
 /* Does this member not vote (yet)? */
 bool node_is_learner(const struct node *n); /* true of a replica too */

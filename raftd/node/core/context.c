@@ -78,7 +78,7 @@ bool node_has_caught_up(const struct node *n)
 
     if (PLANTED(backup_without_state))
         return true;
-    return me && (me->name[0] || me->client_url_count); /* a restore also sets the name */
+    return me && !n->options.is_repairing && (me->name[0] || me->client_url_count); /* a restore also sets the name */
 }
 
 bool node_is_corrupt(const struct node *n)

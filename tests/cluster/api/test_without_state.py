@@ -14,8 +14,14 @@ from waiting import wait_until
 API = pathlib.Path(__file__).resolve().parents[3] / "raftd" / "api"
 METHODS = re.findall(r'\{\.path = "([^"]+)"', (API / "api.c").read_text())
 ROUTES = re.findall(r'\{"([^"]+)", "(/[^"]+)"', (API / "http" / "gateway_routes.c").read_text())
+PAGE_ROUTES = re.findall(r'\{"([^"]+)", "/', (API.parents[1] / "web" / "page_routes.c").read_text())
 OPEN = {kv.STATUS, "/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch"}
 UNAVAILABLE = 503
+
+
+def start_alone(node):
+    node.start(wait=False)
+    wait_until("it listens", node.can_connect)
 
 
 def is_refused(node, method):
@@ -44,21 +50,24 @@ def unstarted(raftd, tmp_path, clock):
     """A cluster of three, of which only the first member has ever run."""
     cluster = servers.Cluster(raftd, 3, tmp_path, clock=clock)
     try:
-        cluster[0].start(wait=False)
-        wait_until("it listens", cluster[0].can_connect)
+        start_alone(cluster[0])
         yield cluster
     finally:
         cluster.close()
 
 
-def test_every_other_method_and_route_is_refused(unstarted, clock):
-    node = unstarted[0]
+def check_read_is_refused(node, clock):
     with node.channel() as channel:
         channel.send(kv.RANGE, kv.get_message(b"a", serializable=True))
         node.call(kv.STATUS)  # the first call has arrived
         clock.advance(60)
         with pytest.raises(h2c.CallFailed, match="no leader"):
             channel.receive()
+
+
+def test_every_other_method_and_route_is_refused(unstarted, clock):
+    node = unstarted[0]
+    check_read_is_refused(node, clock)
     assert len(METHODS) > 50 and len(ROUTES) > 40
     assert {method for method in METHODS if not is_refused(node, method)} == OPEN
     for route, method in ROUTES:
@@ -72,8 +81,7 @@ def test_a_call_waits_only_until_the_member_has_caught_up(unstarted):
     """The first member's request timeout outlasts the test."""
     unstarted[0].stop()
     unstarted[0].flags += ["--election-timeout=50000"]
-    unstarted[0].start(wait=False)
-    wait_until("it listens", unstarted[0].can_connect)
+    start_alone(unstarted[0])
     with unstarted[0].channel(servers.PATIENCE_SECONDS) as channel:
         channel.send(kv.PUT, kv.put_message(b"a", b"1"))
         for other in unstarted[1:]:
@@ -86,7 +94,31 @@ def test_a_restarted_member_serves_serializable_reads_without_a_quorum(cluster):
     with cluster[0].channel() as channel:
         kv.put(channel, b"a", b"1")
     cluster.stop()
-    cluster[0].start(wait=False)
-    wait_until("it listens", cluster[0].can_connect)
+    start_alone(cluster[0])
     with cluster[0].channel() as channel:
         assert kv.get(channel, b"a", serializable=True) == b"1"
+
+
+def test_a_member_that_lost_its_log_serves_nothing_from_its_older_state(raftd, tmp_path, clock):
+    """Its checkpoint has its publication, but not the last write."""
+    with servers.Cluster(raftd, 3, tmp_path, flags=["--memtable-bytes=65536"], clock=clock) as cluster:
+        node = cluster[0]
+        cluster.wait_idle()
+        node.call(kv.PUT, kv.put_message(b"a", bytes(100000)))
+        cluster.wait_idle()
+        node.call(kv.PUT, kv.put_message(b"a", b"new"))
+        for each in cluster:
+            each.kill9()
+        for path in node.files("member/wal/*.wal"):
+            path.unlink()
+        for _ in range(2):  # the second start finds no damage
+            start_alone(node)
+            check_read_is_refused(node, clock)
+            node.stop()
+        cluster.start()
+        node.stop()
+        for other in cluster.running():
+            other.kill9()
+        start_alone(node)
+        with node.channel() as channel:
+            assert kv.get(channel, b"a", serializable=True) == b"new"
