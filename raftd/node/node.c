@@ -217,8 +217,25 @@ static int64_t earlier(int64_t a_ns, int64_t b_ns)
     return a_ns < b_ns ? a_ns : b_ns;
 }
 
+/*
+ * The timers that judge the replicated state and propose changes to it. A new timer belongs here, unless a member needs it to catch up or
+ * to report its health. Returns when to call it again.
+ */
+static int64_t tick_with_state(struct node *n, bool is_heartbeat)
+{
+    int64_t next_ns;
+
+    if (!node_has_caught_up(n))
+        return INT64_MAX;
+    if (is_heartbeat)
+        lessor_on_tick(n);
+    next_ns = compaction_propose_due(n);
+    return earlier(next_ns, rollback_on_tick(n));
+}
+
 int64_t node_tick(struct node *n, int64_t now_ns)
 {
+    bool is_heartbeat = n->next_tick_ns <= now_ns;
     int64_t next;
 
     n->now_ns = now_ns;
@@ -231,7 +248,6 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         raft_tick(n->raft);
         n->next_tick_ns += n->options.tick_ns;
         snapshots_on_tick(n);
-        lessor_on_tick(n);
         space_on_heartbeat(n);
         heal_on_tick(n);
         storage_forget(n, snapshot_pin(n));
@@ -244,9 +260,9 @@ int64_t node_tick(struct node *n, int64_t now_ns)
     compare_on_tick(n);
     scrub_on_tick(n);
     backups_abort_for_space(n);
-    next = earlier(n->next_tick_ns, compaction_on_tick(n));
-    next = earlier(next, clocks_on_tick(n));
-    next = earlier(next, rollback_on_tick(n));
+    compaction_on_tick(n);
+    next = earlier(n->next_tick_ns, clocks_on_tick(n));
+    next = earlier(next, tick_with_state(n, is_heartbeat));
     scheduler_run(&n->scheduler, now_ns);
     next = earlier(next, scheduler_next_ns(&n->scheduler, now_ns));
     return earlier(next, requests_deadline_ns(n));

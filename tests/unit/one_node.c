@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "raftd/node/internal.h"
 #include "tests/unit/temp_dir.h"
 
 static char dir[120];
@@ -258,4 +259,9 @@ void hear_of_leader(uint64_t id, raft_term term)
 
     node_step(node, &m);
     node_run(node);
+}
+
+void name_node(void)
+{
+    member_set_name(members_find(&node->state.members, 1), "one");
 }

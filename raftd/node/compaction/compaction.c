@@ -144,7 +144,7 @@ static void spare_rollback(void *arg, const struct mvcc_kv *kv, struct slice dir
         *rev = kv->mod_rev - 1;
 }
 
-static int64_t compact_if_due(struct node *n)
+int64_t compaction_propose_due(struct node *n)
 {
     Etcdserverpb__CompactionRequest request = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     int64_t next_ns, recent_ns;
@@ -365,22 +365,19 @@ void compaction_init(struct node *n)
     task_init(&n->compaction->task, &n->scheduler, TASK_BACKGROUND, reclaim_step, n);
 }
 
-int64_t compaction_on_tick(struct node *n)
+void compaction_on_tick(struct node *n)
 {
     struct compaction *c = n->compaction;
     struct wal_space space;
-    int64_t retained_ns;
 
     if (compaction_is_reclaiming(n)) {
         wal_get_space(n->options.wal, &space);
         c->looks = space.looks;
         c->step_ns = n->now_ns + STEP_PAUSE_NS;
     }
-    retained_ns = compact_if_due(n);
     add_mark(n);
     if (!c->task.is_queued)
         task_queue(&c->task); /* the first time only */
-    return retained_ns;
 }
 
 bool node_is_reclaiming(const struct node *n, mvcc_rev rev)

@@ -52,6 +52,8 @@ bool compaction_is_complete(const struct node *n, mvcc_rev rev);
 /* Returns whether the space of compacted history is still being reclaimed. */
 bool compaction_is_reclaiming(const struct node *n);
 /* Proposes the automatic compactions that are due. Returns when to call it again. */
-int64_t compaction_on_tick(struct node *n);
+int64_t compaction_propose_due(struct node *n);
+/* Tracks the reclaiming of space and the size estimate. Call it before compaction_propose_due. */
+void compaction_on_tick(struct node *n);
 
 #endif

@@ -83,7 +83,8 @@ bool lessor_is_primary(const struct node *n)
     return st.role == RAFT_LEADER && st.hard.term == n->state.leases.term;
 }
 
-int64_t lessor_expire_due(struct node *n)
+/* Returns when to call it again. */
+static int64_t propose_expiries(struct node *n)
 {
     struct leases *l = &n->state.leases;
     int64_t now_ns, over_ns, due_ns = leases_next_due(l);
@@ -109,6 +110,14 @@ int64_t lessor_expire_due(struct node *n)
     return due_ns > now_ns ? due_ns : INT64_MAX; /* a tick comes anyway */
 }
 
+void lessor_expire_due(struct node *n)
+{
+    if (leases_count(&n->state.leases) && lessor_is_primary(n))
+        propose_expiries(n);
+    else
+        n->lessor->is_behind = false;
+}
+
 static void propose_checkpoints(struct node *n)
 {
     int64_t now_ns = node_lease_clock(n);
@@ -128,7 +137,7 @@ static void expire_step(void *arg)
     int64_t due_ns;
 
     propose_checkpoints(n);
-    due_ns = lessor_expire_due(n);
+    due_ns = propose_expiries(n);
     if (due_ns != INT64_MAX)
         task_queue_at(&n->lessor->task, due_ns);
 }

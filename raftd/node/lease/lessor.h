@@ -27,8 +27,8 @@ struct lessor {
 void lessor_init(struct node *n);
 /* Queues the task. It reschedules itself only for an expiry in the future. */
 void lessor_on_tick(struct node *n);
-/* Proposes the expiries that are due. Returns when to call it again. */
-int64_t lessor_expire_due(struct node *n);
+/* On the leader, proposes the expiries that are due, so that they precede a request. A follower proposes only from its task. */
+void lessor_expire_due(struct node *n);
 /* Returns whether this member leads and has applied the first entry of its term, and thus all earlier ones. */
 bool lessor_is_primary(const struct node *n);
 /* Returns whether the leader has due expiries left to propose. No read index is requested until it has caught up. */

@@ -72,6 +72,9 @@ def test_every_other_method_and_route_is_refused(unstarted, clock):
     assert {method for method in METHODS if not is_refused(node, method)} == OPEN
     for route, method in ROUTES:
         assert (b'"message":"etcdserver: no leader"' in request(node, "POST", f"/v3/{route}", "{}")[1]) == (method not in OPEN), route
+    assert len(PAGE_ROUTES) > 5
+    for route in PAGE_ROUTES:
+        assert b"etcdserver: no leader" in request(node, "POST", f"/ui/api/{route}", "{}")[1], route
     for verb in ("GET", "PUT", "DELETE"):
         assert request(node, verb, "/kv/a", "")[0] == UNAVAILABLE, verb
     assert request(node, "GET", "/livez")[0] == 200

@@ -358,18 +358,19 @@ static void a_long_lease_expires_despite_cluster_restarts(void **state)
     node_cluster_fini(&c);
 }
 
-/* Every leader has started recently. One member runs all the time but never leads. */
-static void a_lease_expires_although_no_leader_knows_its_age(void **state)
+/* Every leader has started recently. One member runs all the time but never leads. Returns whether a lease expires in three TTLs. */
+static bool witness_expires_lease(bool has_caught_up)
 {
     Etcdserverpb__LeaseGrantRequest grant = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
     unsigned leader, witness;
+    bool has_expired;
 
-    (void)state;
     begin(10);
     grant.id = 1;
     grant.ttl = 300; /* too short to be checkpointed in the log */
     leader = node_cluster_elect(&c);
     witness = (leader + 1) % NODES;
+    c.nodes[witness].node->options.is_repairing = !has_caught_up;
     propose(leader, COMMAND_LEASE_GRANT, &grant.base);
     for (unsigned round = 0; round < 5; round++) {
         for (unsigned i = 0; i < NODES; i++)
@@ -386,8 +387,21 @@ static void a_lease_expires_although_no_leader_knows_its_age(void **state)
         c.now_ns += 200 * NS_PER_S;
         node_cluster_steps(&c, ENOUGH);
     }
-    assert_null(leases_find(node_leases(c.nodes[leader].node), 1));
+    has_expired = !leases_find(node_leases(c.nodes[leader].node), 1);
     node_cluster_fini(&c);
+    return has_expired;
+}
+
+static void a_lease_expires_although_no_leader_knows_its_age(void **state)
+{
+    (void)state;
+    assert_true(witness_expires_lease(true));
+}
+
+static void a_member_that_has_not_caught_up_expires_no_lease(void **state)
+{
+    (void)state;
+    assert_false(witness_expires_lease(false));
 }
 
 int main(void)
@@ -401,6 +415,7 @@ int main(void)
         cmocka_unit_test(a_deposed_leader_cannot_renew_a_lease),
         cmocka_unit_test(a_long_lease_expires_despite_cluster_restarts),
         cmocka_unit_test(a_lease_expires_although_no_leader_knows_its_age),
+        cmocka_unit_test(a_member_that_has_not_caught_up_expires_no_lease),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
