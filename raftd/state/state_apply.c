@@ -142,12 +142,8 @@ enum status state_check_conf(const struct state *s, const struct raft_entry *e, 
     return st == ST_OK ? raft_conf_changed(&s->members.conf, &c->change, &c->conf) : st;
 }
 
-void state_apply_conf(struct state *s, const struct raft_entry *e, const struct conf_entry *c)
+static void change_members(struct state *s, const struct raft_entry *e, const struct conf_entry *c)
 {
-    mvcc_begin(s->store, e->index, e->term, 0);
-    mvcc_end(s->store);
-    if (!c)
-        return;
     if (c->is_leave)
         s->members.conf = c->conf;
     else
@@ -155,4 +151,68 @@ void state_apply_conf(struct state *s, const struct raft_entry *e, const struct 
     if (membership_is_add(c->membership.change.kind))
         s->members.level_opposed = e->index; /* the version of the new member's program is not known yet */
     s->cluster_changed = true;
+}
+
+void state_apply_conf(struct state *s, const struct raft_entry *e, const struct conf_entry *c)
+{
+    mvcc_begin(s->store, e->index, e->term, 0);
+    mvcc_end(s->store);
+    if (c)
+        change_members(s, e, c);
+}
+
+/* ---- forecasts ---- */
+
+void state_forecast_init(struct state *forecast, const struct state *s)
+{
+    struct buf users = {0};
+
+    *forecast = (struct state){.program_level = s->program_level, .tokens = tokens_new(0)};
+    members_copy(&forecast->members, &s->members);
+    auth_encode(&s->auth, &users);
+    INVARIANT(auth_decode(&forecast->auth, buf_slice(&users)) == ST_OK);
+    buf_fini(&users);
+}
+
+void state_forecast_fini(struct state *forecast)
+{
+    members_fini(&forecast->members);
+    auth_fini(&forecast->auth);
+    tokens_free(forecast->tokens);
+}
+
+static void forecast_command(struct state *s, const struct command *c, struct arena *arena)
+{
+    const struct command_row *row = command_row_of(c->kind);
+    const ProtobufCMessage *request;
+    struct apply_result result = {0};
+
+    if (!row || !row->changes_cluster || !command_is_enabled(s, row) || command_is_blocked(s, row))
+        return;
+    request = command_decode(row, arena, c->payload);
+    s->kind = c->kind;
+    s->result = &result;
+    if (request && state_authorize_entry(s, row, request, c) == ST_OK)
+        (void)row->apply_fn(s, NULL, request, NULL);
+    s->result = NULL;
+}
+
+enum status state_forecast_entry(struct state *forecast, const struct raft_entry *e)
+{
+    struct conf_entry change = {0};
+    struct command c;
+    struct arena arena;
+    enum status st = ST_OK;
+
+    arena_init(&arena);
+    forecast->index = e->index;
+    if (e->type == RAFT_ENTRY_CONF) {
+        st = state_check_conf(forecast, e, &arena, &change);
+        if (st == ST_OK)
+            change_members(forecast, e, &change);
+    } else if (command_parse(e, &c)) {
+        forecast_command(forecast, &c, &arena);
+    }
+    arena_fini(&arena);
+    return st;
 }

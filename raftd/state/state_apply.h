@@ -37,4 +37,13 @@ enum status state_check_conf(const struct state *s, const struct raft_entry *e, 
 /* Applies a configuration entry. `c` is NULL if it was rejected: then only the applied index advances. */
 void state_apply_conf(struct state *s, const struct raft_entry *e, const struct conf_entry *c);
 
+/*
+ * A forecast is a state with only members and users. It shows what the members will be after entries that are not applied yet. Whether a
+ * configuration change takes effect also depends on the users, alarms and cluster version at its place in the log.
+ */
+void state_forecast_init(struct state *forecast, const struct state *s);
+void state_forecast_fini(struct state *forecast);
+/* Follows the next entry. Returns why applying will reject it if it is a configuration change, and otherwise ST_OK. */
+enum status state_forecast_entry(struct state *forecast, const struct raft_entry *e);
+
 #endif

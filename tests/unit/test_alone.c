@@ -2,6 +2,7 @@
 /* --force-new-cluster: one member of a cluster whose others are lost goes on with what it knows to be committed. */
 #include <string.h>
 
+#include "raftd/state/members/cluster_version.h"
 #include "raftd/state/members/membership.h"
 #include "tests/unit/one_node.h"
 
@@ -132,9 +133,53 @@ static void who_was_removed_cannot_go_on(void **state)
     close_node();
 }
 
+#define PAYLOAD(literal) slice_of((literal), sizeof(literal) - 1)
+
+static struct raft_entry *command_entry(enum command_kind kind, struct slice payload)
+{
+    struct raft_entry *e = command_new(&(struct command){.kind = kind, .level = COMMAND_PRINCIPAL_LEVEL, .origin = 2}, payload.len);
+
+    memcpy(command_payload_room(e), payload.data, payload.len);
+    return e;
+}
+
+/* Authentication is enabled just before the removal of member *state, which names no user. No checkpoint has either. */
+static void a_removal_that_was_denied_does_not_count(void **state)
+{
+    struct membership_entry removal = {.change = {.kind = MEMBER_REMOVE, .id = *(const uint64_t *)*state}, .origin = 2};
+    struct raft_entry *entries[] = {command_entry(COMMAND_LEVEL, PAYLOAD("\x08\x04")),
+                                    command_entry(COMMAND_USER_ADD, PAYLOAD("\x0a\x04root")),
+                                    command_entry(COMMAND_USER_GRANT_ROLE, PAYLOAD("\x0a\x04root\x12\x04root")),
+                                    command_entry(COMMAND_AUTH_ENABLE, PAYLOAD("")), membership_encode(&removal)};
+    const unsigned count = sizeof entries / sizeof *entries;
+
+    for (unsigned i = 0; i < count; i++) {
+        entries[i]->term = 3;
+        entries[i]->index = i + 1;
+    }
+    level = LEVEL_0_2;
+    open_node(3, UINT64_MAX, false);
+    node_step(node, &(struct raft_message){
+                        .type = RAFT_MSG_APPEND, .from = 2, .to = 1, .term = 3, .commit = count, .entries = entries, .entry_count = count});
+    node_run(node);
+    assert_int_equal(mvcc_applied_index(store), count);
+    assert_int_equal(node_members(node)->count, 3);
+    for (unsigned i = 0; i < count; i++)
+        raft_entry_unref(entries[i]);
+    close_node();
+    force_new_cluster = true;
+    open_node(3, UINT64_MAX, false);
+    node_run(node);
+    assert_int_equal(node_members(node)->count, 1);
+    close_node();
+}
+
 int main(void)
 {
+    static uint64_t self = 1, other = 3;
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_prestate_setup_teardown(a_removal_that_was_denied_does_not_count, set_up, tear_down, &self),
+        cmocka_unit_test_prestate_setup_teardown(a_removal_that_was_denied_does_not_count, set_up, tear_down, &other),
         cmocka_unit_test_setup_teardown(who_is_left_of_a_cluster_goes_on_alone, set_up, tear_down),
         cmocka_unit_test_setup_teardown(no_checkpoint_is_ahead_of_what_was_decreed, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_was_removed_cannot_go_on, set_up, tear_down),

@@ -10,7 +10,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "raftd/node/disk/disk.h"
-#include "raftd/state/members/membership.h"
+#include "raftd/state/state_apply.h"
 
 /* What stands behind what is known to be committed. */
 struct decree {
@@ -18,7 +18,7 @@ struct decree {
     struct raft_entry **entries;
     size_t count, cap;
     raft_term term;
-    struct members members; /* as of the last entry */
+    struct state forecast; /* as of the last entry */
 };
 
 static void append(struct decree *d, struct raft_entry *e)
@@ -34,7 +34,7 @@ static enum status change(struct decree *d, enum member_change_kind kind, uint64
     struct membership_entry m = {.change = {.kind = kind, .id = id}};
 
     append(d, membership_encode(&m));
-    return membership_follow(&d->members, d->entries[d->count - 1]);
+    return state_forecast_entry(&d->forecast, d->entries[d->count - 1]);
 }
 
 static enum status remove_others(struct decree *d)
@@ -42,13 +42,13 @@ static enum status remove_others(struct decree *d)
     enum status st = ST_OK;
     unsigned at = 0;
 
-    if (members_is_learner(&d->members, d->o->id))
+    if (members_is_learner(&d->forecast.members, d->o->id))
         st = change(d, MEMBER_PROMOTE, d->o->id);
-    while (st == ST_OK && at < d->members.count)
-        if (d->members.list[at].id == d->o->id || (PLANTED(alone_keeps_member) && at == 0))
+    while (st == ST_OK && at < d->forecast.members.count)
+        if (d->forecast.members.list[at].id == d->o->id || (PLANTED(alone_keeps_member) && at == 0))
             at++;
         else
-            st = change(d, MEMBER_REMOVE, d->members.list[at].id);
+            st = change(d, MEMBER_REMOVE, d->forecast.members.list[at].id);
     return st;
 }
 
@@ -56,10 +56,10 @@ static void leave_joint(struct decree *d)
 {
     struct raft_conf_change leave = {0};
 
-    if (!raft_conf_is_joint(&d->members.conf))
+    if (!raft_conf_is_joint(&d->forecast.members.conf))
         return;
     append(d, raft_conf_change_encode(&leave));
-    if (membership_follow(&d->members, d->entries[d->count - 1]) != ST_OK)
+    if (state_forecast_entry(&d->forecast, d->entries[d->count - 1]) != ST_OK)
         INVARIANT(false); /* to leave is always possible */
 }
 
@@ -68,10 +68,9 @@ static enum status decree_all(struct decree *d, size_t kept, struct error *ret_e
     enum status st;
 
     for (size_t i = 0; i < kept; i++)
-        if (d->entries[i]->index > d->o->applied && d->entries[i]->type == RAFT_ENTRY_CONF &&
-            membership_follow(&d->members, d->entries[i]) != ST_OK)
-            continue; /* refused when it is applied, too */
-    if (!members_look_up(&d->members, d->o->id))
+        if (d->entries[i]->index > d->o->applied)
+            (void)state_forecast_entry(&d->forecast, d->entries[i]);
+    if (!members_look_up(&d->forecast.members, d->o->id))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "--force-new-cluster: this member was removed from the cluster; use a current member's data or restore a backup");
     leave_joint(d);
@@ -99,9 +98,9 @@ enum status alone_decree(struct node *n, struct raft_options *o, struct raft_ent
         d.term = d.entries[kept - 1]->term;
     if (o->snapshot_term > d.term || !d.term)
         d.term = o->snapshot_term ? o->snapshot_term : 1;
-    members_copy(&d.members, &n->state.members);
+    state_forecast_init(&d.forecast, &n->state);
     st = decree_all(&d, kept, ret_error);
-    members_fini(&d.members);
+    state_forecast_fini(&d.forecast);
     if (d.term != o->hard.term)
         o->hard.vote = 0;
     o->hard.term = d.term;

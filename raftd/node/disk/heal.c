@@ -7,7 +7,7 @@
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
-#include "raftd/state/members/membership.h"
+#include "raftd/state/state_apply.h"
 
 static bool is_other_and_connected(const void *arg, uint64_t id)
 {
@@ -16,31 +16,25 @@ static bool is_other_and_connected(const void *arg, uint64_t id)
     return id != n->options.member_id && n->options.connected_fn && n->options.connected_fn(n->options.arg, id) != INT64_MAX;
 }
 
-static void follow(struct members *members, const struct raft_entry *e)
-{
-    if (e->type == RAFT_ENTRY_CONF && membership_follow(members, e) != ST_OK)
-        return; /* refused, as it will be when it is applied */
-}
-
 /*
  * By the members that there are now. What is applied may be long behind that, for it can be the record that applying waits for (applier.c): so
  * by what the log says that is committed, and by all that may be since.
  */
 static bool others_suffice(const struct node *n)
 {
-    struct members members = {0};
+    struct state forecast;
     struct raft_status st;
     bool suffice = true;
 
     raft_get_status(n->raft, &st);
-    members_copy(&members, &n->state.members);
+    state_forecast_init(&forecast, &n->state);
     for (raft_index i = st.applied; suffice && i <= st.last; i++) {
         if (i > st.applied)
-            follow(&members, raft_entry_at(n->raft, i));
+            (void)state_forecast_entry(&forecast, raft_entry_at(n->raft, i));
         if (i >= st.hard.commit)
-            suffice = members_is_quorum(&members.conf, is_other_and_connected, n);
+            suffice = members_is_quorum(&forecast.members.conf, is_other_and_connected, n);
     }
-    members_fini(&members);
+    state_forecast_fini(&forecast);
     return suffice;
 }
 

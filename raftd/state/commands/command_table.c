@@ -203,6 +203,7 @@ static void describe_by_name(const ProtobufCMessage *request, struct audit_recor
     [kind] = {.name = (act),                                                                                                               \
               .since = LEVEL_0_2,                                                                                                          \
               .request = &etcdserverpb__##message##_request__descriptor,                                                                   \
+              .changes_cluster = true,                                                                                                     \
               .apply_fn = auth_apply_change,                                                                                               \
               .describe_fn = describe_by_name}
 
@@ -237,11 +238,13 @@ static const struct command_row rows[] = {
     [COMMAND_MEMBER_PUBLISH] = {.name = "publish",
                                 .request = &raftfs__state__member__descriptor,
                                 .is_vital = true,
+                                .changes_cluster = true,
                                 .apply_fn = cluster_apply_publish,
                                 .describe_fn = cluster_describe_publish},
     [COMMAND_ALARM] = {.name = "alarm",
                        .request = &etcdserverpb__alarm_request__descriptor,
                        .is_vital = true,
+                       .changes_cluster = true,
                        .apply_fn = cluster_apply_alarm,
                        .describe_fn = cluster_describe_alarm},
     [COMMAND_MOVE] = {.name = "move",
@@ -313,6 +316,7 @@ static const struct command_row rows[] = {
                        .since = LEVEL_0_2,
                        .request = &raftfs__state__level_raise__descriptor,
                        .is_vital = true,
+                       .changes_cluster = true,
                        .apply_fn = cluster_apply_version},
 };
 

@@ -58,8 +58,9 @@ struct command_row {
     enum command_need needs;
     /* The cluster needs the command to operate or to clear an alarm. It is admitted during any alarm, and may use the disk's reserve. */
     bool is_vital;
-    bool has_budget; /* its effect can be much larger than its entry (kv_budget.h) */
-    bool grows;      /* it grows the store regardless of its keys (command_grows) */
+    bool changes_cluster; /* it changes only members, alarms or users, and can be applied without a store (state_forecast_entry) */
+    bool has_budget;      /* its effect can be much larger than its entry (kv_budget.h) */
+    bool grows;           /* it grows the store regardless of its keys (command_grows) */
     /*
      * Applies the command deterministically. `out` is NULL if no client waits on this member. It is called again as long as it leaves
      * state.move, state.commit or state.revocation set.

@@ -60,15 +60,10 @@ const char *membership_describe(enum member_change_kind kind);
 enum status membership_judge(const struct members *m, const struct membership_entry *e) MUST_CHECK;
 /* It was judged, and the core has made conf of it. */
 void membership_apply(struct members *m, const struct member_change *change, const struct raft_conf *conf);
-/* The members behind an entry of the log that is not applied yet. Anything else than ST_OK: they stay as they are, as where it is applied. */
-enum status membership_follow(struct members *m, const struct raft_entry *entry) MUST_CHECK;
 
 /* ---- before it is proposed ---- */
 
-/*
- * Checks the rules for replicas that hold for requests, but not for entries: --force-new-cluster promotes a replica, and
- * membership_follow does not track the cluster version.
- */
+/* Checks the rules for replicas that hold for requests, but not for entries: --force-new-cluster promotes a replica. */
 enum status membership_check_request(const struct members *m, const struct member_change *change) MUST_CHECK;
 
 /* etcd's HealthInterval. */
