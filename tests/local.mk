@@ -54,6 +54,7 @@ pytest_files = \
 	tests/cluster/test_partition.py \
 	tests/cluster/test_back_pressure.py \
 	tests/cluster/api/test_without_state.py \
+	tests/cluster/ctl/test_after_restore.py \
 	tests/cluster/ctl/test_backup.py \
 	tests/cluster/ctl/test_check.py \
 	tests/cluster/ctl/test_odd_keys.py \

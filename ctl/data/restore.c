@@ -124,6 +124,7 @@ static void encode_state(const struct restore_options *options, const struct bac
 
     members_copy(&members, &options->conf->initial);
     members.level = c->members.level;
+    members.hold = c->members.hold;
     members.compacted = options->bump_revision ? c->revision + options->bump_revision + 1 : c->members.compacted;
     members_encode(&members, out);
     leases_copy_summary(c->state, out);
