@@ -11,6 +11,7 @@
 #include "raftd/datadir/data_dir.h"
 
 #define OVERRIDES_FILE "/etc/default/raftd"
+#define CORRUPT_CHECK_TIME "6h" /* each comparison reads the whole store */
 
 /* clang-format off */
 static const char *const tls_settings[][2] = {
@@ -173,6 +174,7 @@ enum status member_config_write(const struct member_config *config, struct error
     if (config->token)
         buf_printf(&text, "ETCD_INITIAL_CLUSTER_TOKEN=%s\n", config->token);
     buf_printf(&text, "ETCD_INITIAL_CLUSTER_STATE=%s\n", config->is_founding ? "new" : "existing");
+    buf_append_text(&text, "ETCD_CORRUPT_CHECK_TIME=" CORRUPT_CHECK_TIME "\n");
     for (size_t i = 0; i < sizeof tls_settings / sizeof *tls_settings; i++)
         buf_printf(&text, "%s=%s\n", tls_settings[i][0], tls_settings[i][1]);
     st = machine_write(MACHINE_CLUSTER_ENV, buf_slice(&text), MACHINE_PUBLIC, ret_error);

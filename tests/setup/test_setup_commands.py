@@ -32,6 +32,12 @@ def first(machines):
     return machines["a"]
 
 
+def test_founders_and_joiners_compare_their_hashes(machines, first):
+    machines["b"].run("ssh a raftctl invite b 10.0.0.2 | raftctl join")
+    for name in "ab":
+        machines[name].run("grep -x ETCD_CORRUPT_CHECK_TIME=6h /etc/raftd/cluster.env")
+
+
 @pytest.mark.full
 def test_join_is_killed_at_each_step_and_run_again(machines, first, killed_at):
     a, b = first, machines["b"]
