@@ -263,12 +263,12 @@ enum status storage_open_node(struct storage *s, struct node_options *o, struct 
     o->store = s->store;
     o->dir = &s->store_dir;
     o->wal = s->wal;
-    o->is_repairing = s->dir->is_repairing;
+    o->catch_up = s->dir->is_repairing ? CATCH_UP_REPAIRING : CATCH_UP_BY_TABLE;
     st = node_new(o, &node, &why);
     if (st == ST_CORRUPT) { /* of the log: what the store says of the members was read before */
         st = renew_log(s, &why, ret_error);
         o->wal = s->wal;
-        o->is_repairing = s->dir->is_repairing;
+        o->catch_up = s->dir->is_repairing ? CATCH_UP_REPAIRING : CATCH_UP_BY_TABLE;
         if (st != ST_OK)
             return st;
         st = node_new(o, &node, &why);

@@ -101,6 +101,13 @@ static inline int64_t node_pause_ns(int64_t work_ns)
     return work_ns < PAUSE_WORK_NS_MIN ? 0 : work_ns < PAUSE_NS_MAX / PAUSE_FACTOR ? work_ns * PAUSE_FACTOR : PAUSE_NS_MAX;
 }
 
+/* What is known besides the member table, for node_has_caught_up. */
+enum node_catch_up {
+    CATCH_UP_BY_TABLE,  /* the member has caught up if the table has a publication of it */
+    CATCH_UP_REPAIRING, /* it has lost entries that it had applied, so an earlier publication proves nothing */
+    CATCH_UP_DONE,      /* as after a successful node_publish */
+};
+
 struct node_options {
     uint64_t cluster_id, member_id;
     const struct members *initial;   /* of a new cluster; an old one has its own */
@@ -115,7 +122,7 @@ struct node_options {
     struct node_bounds bounds;       /* NODE_BOUNDS */
     uint64_t random_seed;
     int64_t now_ns;                  /* monotonic */
-    bool is_repairing;               /* it has lost entries that it had applied, so an earlier publication proves nothing */
+    enum node_catch_up catch_up;
     bool force_new_cluster;          /* go on as the only member, with what is known to be committed */
     uint64_t memory_bytes;           /* --memory-bytes, which this member publishes; 0: unknown */
     uint64_t command_memory_bytes;   /* tests only: the memory budget of its commands; 0: by the smallest voter */

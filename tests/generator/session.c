@@ -197,13 +197,13 @@ static void start_member(struct session *s)
 
     s->member = (struct fuzz_member){.events = {.applied_fn = on_applied, .members_fn = on_members, .configure_fn = configure, .arg = s}};
     fuzz_member_open(&s->member, s->disk, s->store_dir);
+    s->member.node->options.catch_up = CATCH_UP_DONE; /* the member publishes only what the generator draws */
     o.loop = s->loop = loop_new();
     o.service_arg = s->api = api_new(s->loop, s->member.node);
     o.methods = api_methods(&o.method_count);
     INVARIANT(o.method_count == generator_method_count());
     api_set_proof(s->api, &(struct api_proof){.bcrypt_cost = BCRYPT_COST_MIN});
     api_on_leader(s->api, 1);
-    s->api->catch_up_gate.state = GATE_OPEN; /* the member publishes only what the generator draws */
     s->server = grpc_server_new(&o);
     api_set_server(s->api, s->server);
     caller_open(&s->caller, s->server);

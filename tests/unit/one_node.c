@@ -7,7 +7,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "raftd/node/internal.h"
 #include "tests/unit/temp_dir.h"
 
 static char dir[120];
@@ -131,6 +130,7 @@ void open_node(unsigned members, uint64_t seal_entries, bool stepped)
                              .apply_turn_bytes = apply_turn_bytes,
                              .limits = KV_LIMITS,
                              .random_seed = 9,
+                             .catch_up = CATCH_UP_DONE, /* a publication would also raise the cluster version */
                              .force_new_cluster = force_new_cluster,
                              .corrupt_check_ns = corrupt_check_ns,
                              .send_fn = on_send,
@@ -259,9 +259,4 @@ void hear_of_leader(uint64_t id, raft_term term)
 
     node_step(node, &m);
     node_run(node);
-}
-
-void name_node(void)
-{
-    member_set_name(members_find(&node->state.members, 1), "one");
 }

@@ -51,8 +51,6 @@ int tear_down(void **state);
 /* Member 1 of so many; ticks of 10 ms, elections after 10 of them. */
 void open_node(unsigned members, uint64_t seal_entries, bool stepped);
 void close_node(void);
-/* Lets the member count as caught up, without the publication that would also raise the cluster version. */
-void name_node(void);
 /* The first segment of the store is on disk from here on. */
 void write_seal(void);
 /* A bit there, of the first byte of that text; again: it is as it was. */

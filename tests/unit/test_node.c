@@ -349,7 +349,6 @@ static void history_goes_before_a_write_is_refused(void **state)
     history_gives_way = true;
     level = LEVEL_0_2;
     open_with_reserve(1);
-    name_node();
     assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     tick(2 * NS_PER_S);
     for (unsigned i = 0; i < 3; i++)
@@ -396,7 +395,6 @@ static void the_end_of_a_lease_takes_nothing_of_the_floor(void **state)
     (void)state;
     level = LEVEL_0_2;
     open_with_reserve(1);
-    name_node();
     assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     assert_int_equal(node_members(node)->level, LEVEL_0_2);
     assert_int_equal(propose(COMMAND_LEASE_GRANT, a_minute), ST_OK);
@@ -451,7 +449,6 @@ static void a_seal_without_space_refuses_nobody_before_history_went(void **state
     level = LEVEL_0_2;
     open_node(1, 3, false);
     tick(NS_PER_S);
-    name_node();
     assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
     while (!seals)
         assert_int_equal(propose(COMMAND_PUT, key_k), ST_OK);

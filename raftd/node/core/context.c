@@ -78,7 +78,9 @@ bool node_has_caught_up(const struct node *n)
 
     if (PLANTED(backup_without_state))
         return true;
-    return me && !n->options.is_repairing && (me->name[0] || me->client_url_count); /* a restore also sets the name */
+    if (n->options.catch_up != CATCH_UP_BY_TABLE)
+        return n->options.catch_up == CATCH_UP_DONE;
+    return me && (me->name[0] || me->client_url_count); /* a restore also sets the name */
 }
 
 bool node_is_corrupt(const struct node *n)

@@ -109,7 +109,8 @@ static void on_published(void *arg, enum status st, struct slice answer)
     struct version_upgrade *own = n->upgrade;
 
     own->is_published |= st == ST_OK;
-    n->options.is_repairing &= st != ST_OK;
+    if (st == ST_OK)
+        n->options.catch_up = CATCH_UP_DONE;
     own->done_fn(own->arg, st, answer);
 }
 

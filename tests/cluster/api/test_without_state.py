@@ -81,11 +81,11 @@ def test_every_other_method_and_route_is_refused(unstarted, clock):
 
 
 def test_a_call_waits_only_until_the_member_has_caught_up(unstarted):
-    """The first member's request timeout outlasts the test."""
+    """The first member's request timeout of 105 seconds outlasts the client's."""
     unstarted[0].stop()
     unstarted[0].flags += ["--election-timeout=50000"]
     start_alone(unstarted[0])
-    with unstarted[0].channel(servers.PATIENCE_SECONDS) as channel:
+    with unstarted[0].channel(90) as channel:
         channel.send(kv.PUT, kv.put_message(b"a", b"1"))
         for other in unstarted[1:]:
             other.start(wait=False)

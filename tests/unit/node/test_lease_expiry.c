@@ -370,7 +370,7 @@ static bool witness_expires_lease(bool has_caught_up)
     grant.ttl = 300; /* too short to be checkpointed in the log */
     leader = node_cluster_elect(&c);
     witness = (leader + 1) % NODES;
-    c.nodes[witness].node->options.is_repairing = !has_caught_up;
+    c.nodes[witness].node->options.catch_up = has_caught_up ? CATCH_UP_DONE : CATCH_UP_REPAIRING;
     propose(leader, COMMAND_LEASE_GRANT, &grant.base);
     for (unsigned round = 0; round < 5; round++) {
         for (unsigned i = 0; i < NODES; i++)

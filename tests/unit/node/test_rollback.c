@@ -44,7 +44,6 @@ static void begin_at(uint8_t version)
     now_ns = NS_PER_S;
     open_node(1, UINT64_MAX, false);
     node_run(node);
-    name_node();
     propose(COMMAND_LEVEL, slice_of(raise, sizeof raise));
     pass(2);
 }

@@ -80,7 +80,6 @@ static void begin(void **state)
     open_node(1, UINT64_MAX, false);
     node->state.record_bytes_max = RECORD_BYTES;
     node_run(node);
-    name_node();
     raise_to(*(const uint8_t *)*state);
     pass(2);
     add_user("root", "/", "0");
