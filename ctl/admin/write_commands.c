@@ -97,15 +97,13 @@ static void stamp_directory(struct change *ch, struct slice prefix)
 static enum status plan_mode(struct change *ch, struct entry e, struct error *ret_error)
 {
     const Mvccpb__KeyValue *stored = NULL;
-    struct slice message = {0};
+    struct slice message;
     struct buf key = {0};
     enum status st;
 
-    e.attributes = S_ISLNK(ch->mode) ? NULL : e.attributes;
     attributes_key(false, e.key, &key);
     st = store_view_get(&ch->view, buf_slice(&key), &stored, ret_error);
-    if (!entry_encode_mode(&e, stored, ch->mode, true, &ch->view.arena, &message))
-        st = error_set(ret_error, ST_LIMIT, "%s: its attributes are too large; remove an extended attribute", ch->args->words[0]);
+    message = entry_encode_mode(&e, S_ISLNK(ch->mode) ? NULL : stored, ch->mode, true, &ch->view.arena);
     txn_if_mod(&ch->txn, buf_slice(&key), stored ? stored->mod_revision : 0);
     txn_put(&ch->txn, TXN_THEN, buf_slice(&key), message, 0);
     buf_fini(&key);

@@ -2,6 +2,7 @@
 #include "ctl/tree/entry.h"
 
 #include "common/clock.h"
+#include "common/rng.h"
 #include "net/tls/digest.h"
 
 mode_t entry_default_mode(bool is_dir)
@@ -25,6 +26,7 @@ void entry_set_attributes(struct entry *e, bool is_dir, const Mvccpb__KeyValue *
         return;
     a = arena_alloc(arena, sizeof *a);
     attributes_read(a, stored, stored->mod_time, arena);
+    e->file_id = attributes_id_of(a, e->kv->create_revision);
     if (!attributes_belong(a, &(struct attributes_file){e->kv->create_revision, e->kv->mod_revision}))
         return;
     e->attributes = a;
@@ -78,21 +80,31 @@ int64_t entry_mtime_s(const struct entry *e)
     return a && a->set & ATTRIBUTE_MTIME && a->mtime_rev >= newest->mod_revision ? a->mtime.tv_sec : newest->mod_time / NS_PER_S;
 }
 
-bool entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena,
-                       struct slice *ret_message)
+uint64_t entry_next_id(const struct entry *e)
+{
+    int64_t attributes_rev = e->attributes ? e->attributes->rev : 0;
+    struct rng rng = {(uint64_t)(attributes_rev > e->kv->mod_revision ? attributes_rev : e->kv->mod_revision)};
+
+    return rng_next(&rng) | (FILE_ID_UNCHANGED + 1);
+}
+
+struct slice entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena)
 {
     struct attributes_file file = {.create_rev = e->kv ? e->kv->create_revision : 0,
                                    .mod_rev = e->kv && !is_written ? e->kv->mod_revision : 0};
-    bool keeps_old = e->attributes && !(is_written && e->kind == ENTRY_LINK), fits;
+    bool keeps_old = e->attributes && !(is_written && e->kind == ENTRY_LINK);
+    bool is_replaced = e->kv && (e->kind == ENTRY_LINK || S_ISLNK(mode));
     struct attributes old = {0};
     struct buf message = {0};
+    struct slice result;
 
     attributes_read_retained(&old, stored, stored ? stored->mod_time : 0, arena);
-    fits = !attributes_change(keeps_old ? &old : NULL, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = mode}, &file, arena,
-                              &message);
-    if (fits)
-        *ret_message = arena_copy(arena, buf_slice(&message));
+    /* The only possible error is ENOSPC, and the message is complete then too. */
+    (void)attributes_change(keeps_old ? &old : NULL, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = mode}, &file, arena,
+                            &message);
+    attributes_set_file_id(&message, is_replaced ? entry_next_id(e) : e->file_id);
+    result = arena_copy(arena, buf_slice(&message));
     attributes_fini(&old);
     buf_fini(&message);
-    return fits;
+    return result;
 }

@@ -16,6 +16,7 @@ struct entry {
     /* Only from the store: */
     const Mvccpb__KeyValue *kv;          /* the key, or the first key of a directory. A missing %empty may have one: the marker */
     const struct attributes *attributes; /* NULL unless some belong to this file; without the message */
+    uint64_t file_id;                    /* see attributes.proto; it outlasts the attributes of an overwritten link */
     /* Only from file_tree.h: */
     const Mvccpb__KeyValue *stamp; /* shows when a directory last gained or lost an entry; may be NULL */
     struct slice name;             /* in its directory */
@@ -40,10 +41,15 @@ bool entry_has_same_value(const struct entry *a, const struct entry *b);
 int64_t entry_mtime_s(const struct entry *e);
 
 /*
- * Encodes the attributes that give the stored entry e another mode. Its other attributes are kept, unless it is a link that is written.
- * `stored` is its attribute key, or NULL. is_written: its key is put in the same revision. Returns false if they become too large.
+ * Returns the file ID for a file that replaces the stored entry e. It depends only on e, because a rollout computes its changes again after
+ * the waves, and compares them.
  */
-bool entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena,
-                       struct slice *ret_message);
+uint64_t entry_next_id(const struct entry *e);
+/*
+ * Encodes the attributes that give the stored entry e another mode. Its other attributes are kept, unless it is a link that is written. A
+ * link that replaces a file, or is replaced, gets a new file ID. `stored` is the attribute key, or NULL. is_written: the entry's key is put
+ * in the same revision. The result may exceed ATTRIBUTES_BYTES_MAX, so that extended attributes cannot block a change of the mode.
+ */
+struct slice entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *stored, mode_t mode, bool is_written, struct arena *arena);
 
 #endif

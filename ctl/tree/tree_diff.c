@@ -26,16 +26,16 @@ static void add_target(struct tree_diff *d, const struct target_key *w)
 /* Adds the attribute key of a file or directory marker to the target. is_written says that its own key will be written. */
 static void diff_attributes(struct diff_builder *m, const struct entry *old, mode_t mode, bool is_written)
 {
-    bool stays_valid = old->attributes && !(is_written && old->kind == ENTRY_LINK);
-    struct target_key w = {.is_written = mode != (stays_valid ? old->mode : entry_default_mode(S_ISDIR(mode)))};
+    bool rewrites_link = is_written && old->kind == ENTRY_LINK;
+    struct target_key w = {.is_written = rewrites_link || mode != old->mode};
     struct buf key = {0};
 
-    if (!w.is_written && !stays_valid)
+    if (!w.is_written && !old->attributes && !old->file_id)
         return;
     attributes_key(S_ISDIR(mode), old->key, &key);
     w.key = arena_copy(&m->d->arena, buf_slice(&key));
-    if (w.is_written) /* this fails only for too many extended attributes, and the existing ones did fit */
-        INVARIANT(entry_encode_mode(old, key_set_find(m->current, w.key), mode, is_written, &m->d->arena, &w.value));
+    if (w.is_written)
+        w.value = entry_encode_mode(old, key_set_find(m->current, w.key), mode, is_written, &m->d->arena);
     add_target(m->d, &w);
     buf_fini(&key);
 }

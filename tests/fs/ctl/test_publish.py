@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """`raftctl publish` gives the same result as `cp -a` into a mount: names, modes, links and empty directories."""
 
+import errno
 import os
 import pathlib
 import re
@@ -11,7 +12,8 @@ import subprocess
 import pytest
 import raftctl
 import servers
-from conftest import wait_until, write
+from conftest import read, refusal, wait_until, write
+from tree.test_replaced import opened
 
 NAMES = ["plain", "a b", "100%", "%00", "%2500", "%empty", "dir/%value", ".hidden", "new\nline", "ä", "x" * 255]
 
@@ -172,3 +174,36 @@ def test_a_directory_with_a_value_in_its_marker_keeps_its_attributes(store, moun
     raftctl.run(store.leader(), "publish", tmp_path / "made", prefix + "app")
     assert os.listdir(mount.linearizable("app", "dir")) == [published]
     assert os.getxattr(mount.linearizable("app", "dir"), "user.team") == b"red"
+
+
+@pytest.mark.parametrize("command", ["publish", "put"])
+def test_the_largest_extended_attribute_does_not_block_a_new_mode(store, mount, prefix, tmp_path, command):
+    os.mkdir(mount.at("app"))
+    write(mount.at("app", "file"), b"1")
+    size = next(n for n in range(16384, 0, -1) if not refusal(lambda n=n: os.setxattr(mount.at("app", "file"), "user.a", bytes(n))))
+    (tmp_path / "made").mkdir()
+    write(tmp_path / "made" / "file", b"1")
+    os.chmod(tmp_path / "made" / "file", 0o600)
+    words = (tmp_path / "made", f"{prefix}app") if command == "publish" else (f"{prefix}app/file", "1", "--mode=0600")
+    raftctl.run(store, command, *words)
+    assert shape(mount.linearizable("app")) == shape(tmp_path / "made")
+    assert os.getxattr(mount.linearizable("app", "file"), "user.a") == bytes(size)
+
+
+@pytest.mark.parametrize("becomes_file_again", [False, True])
+@pytest.mark.parametrize("command", ["publish", "put"])
+def test_a_descriptor_is_stale_after_its_file_has_become_a_link(store, mount, prefix, tmp_path, command, becomes_file_again):
+    made = tmp_path / "made"
+    made.mkdir()
+    os.symlink("target", made / "file")
+    os.mkdir(mount.at("app"))
+    write(mount.at("app", "file"), b"old")
+    with opened(mount.at("app", "file"), os.O_WRONLY | os.O_APPEND) as fd:
+        raftctl.run(store, command, *((made, f"{prefix}app") if command == "publish" else (f"{prefix}app/file", "target", "--link")))
+        if becomes_file_again:
+            os.unlink(made / "file")
+            write(made / "file", b"new")
+            os.chmod(made / "file", 0o644)
+            raftctl.run(store, "publish", made, f"{prefix}app")
+        assert refusal(lambda: (os.write(fd, b"late"), os.fsync(fd))) == errno.ESTALE
+    assert shape(mount.linearizable("app")) == shape(made)
