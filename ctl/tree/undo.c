@@ -27,6 +27,11 @@ static void on_change(void *arg, struct slice key, bool is_attributes, const Mvc
     add(arg, key, is_attributes, e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE);
 }
 
+static bool is_directory(const struct undo_file *f)
+{
+    return f->key.data[f->key.len - 1] == '/';
+}
+
 static int compare_files(const void *a, const void *b)
 {
     const struct undo_file *x = a, *y = b;
@@ -49,9 +54,11 @@ static void undo_merge(struct undo *u)
             last->is_removed |= f->is_removed;
             last->are_attributes_changed |= f->are_attributes_changed;
             last->are_attributes_removed |= f->are_attributes_removed;
+            if (!S_ISDIR(last->written_mode) && f->written_mode) /* a directory shares its entry with its file %empty */
+                last->written_mode = f->written_mode;
             continue;
         }
-        attributes_key(f->key.data[f->key.len - 1] == '/', f->key, &key);
+        attributes_key(is_directory(f), f->key, &key);
         f->attributes = arena_copy(&u->arena, buf_slice(&key));
         u->list[kept++] = *f;
     }
@@ -122,15 +129,28 @@ enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_
     return st == ST_OK ? undo_read_now(u, c, ret_error) : st;
 }
 
+/* Returns the attributes of the entry e of a set, or an empty message. */
+static struct slice attributes_without_id(struct undo *u, const struct key_set *keys, const struct undo_file *f, const struct entry *e)
+{
+    struct buf message = {0};
+    struct slice result;
+
+    if (e->attributes)
+        buf_append_slice(&message, value_of(key_set_find(keys, f->attributes)));
+    attributes_set_file_id(&message, 0);
+    result = arena_copy(&u->arena, buf_slice(&message));
+    buf_fini(&message);
+    return result;
+}
+
+/* The file ID does not count, because a revert writes a new one. */
 static bool has_same_attributes(struct undo *u, const struct undo_file *f)
 {
-    bool is_dir = f->key.data[f->key.len - 1] == '/';
-    bool had_some = entry_of_key(u->before, f->key, is_dir, &u->arena).attributes;
+    struct entry before = entry_of_key(u->before, f->key, is_directory(f), &u->arena);
+    struct entry now = entry_of_key(u->now, f->key, is_directory(f), &u->arena);
 
-    if (had_some != (entry_of_key(u->now, f->key, is_dir, &u->arena).attributes != NULL))
-        return false;
-    return !had_some || attributes_equal_but_for_times(value_of(key_set_find(u->before, f->attributes)),
-                                                       value_of(key_set_find(u->now, f->attributes)), &u->arena);
+    return before.mode == now.mode && attributes_equal_but_for_times(attributes_without_id(u, u->before, f, &before),
+                                                                     attributes_without_id(u, u->now, f, &now), &u->arena);
 }
 
 enum status undo_read_since(struct undo *u, struct client *c, struct slice key, int64_t old_rev, int64_t current_rev,
@@ -154,6 +174,13 @@ enum status undo_read_since(struct undo *u, struct client *c, struct slice key, 
     return st;
 }
 
+static mode_t mode_in(struct undo *u, struct slice message)
+{
+    const Raftfs__Attributes *m = raftfs__attributes__unpack(&u->arena.allocator, message.len, message.data);
+
+    return m ? m->mode : 0;
+}
+
 /* Lists the files that the steps write. A stamp belongs to none. */
 static void add_written(struct undo *u, const struct step_list *steps)
 {
@@ -162,10 +189,12 @@ static void add_written(struct undo *u, const struct step_list *steps)
     for (size_t i = 0; i < steps->count; i++)
         for (size_t k = 0; k < steps->list[i]->n_success; k++) {
             const Raftfs__Write *w = steps->list[i]->success[k];
-            if (w->key.len && w->key.data[0])
+            if (w->key.len && w->key.data[0]) {
                 add(u, slice_of_field(w->key), false, w->remove);
-            else if (attributes_owner_key(slice_of_field(w->key), &owner))
+            } else if (attributes_owner_key(slice_of_field(w->key), &owner)) {
                 add(u, buf_slice(&owner), true, w->remove);
+                u->list[u->count - 1].written_mode = mode_in(u, slice_of_field(w->value));
+            }
         }
     undo_merge(u);
     buf_fini(&owner);
@@ -174,6 +203,7 @@ static void add_written(struct undo *u, const struct step_list *steps)
 enum status undo_save(struct undo *u, struct client *c, const struct changes *ch, struct error *ret_error)
 {
     undo_init(u, ch->directory, 0);
+    u->is_saved = true;
     add_written(u, &ch->steps);
     return read_state(u, c, true, &u->own_before, ret_error);
 }
@@ -219,52 +249,83 @@ struct undo_steps {
     struct undo_step file, attributes;
 };
 
-/* Returns the file's old attributes, encoded for the restored key, or an empty slice if it had none. */
-static struct slice old_attributes(struct undo *u, const struct undo_file *f, const Mvccpb__KeyValue *old, const Mvccpb__KeyValue *now)
+/* Returns the file's old attributes with the file ID `id`, encoded for the restored key, or an empty slice if it needs none. */
+static struct slice old_attributes(struct undo *u, const struct undo_file *f, const struct entry *before, const struct entry *now,
+                                   uint64_t id)
 {
-    const Mvccpb__KeyValue *kept = key_set_find(u->before, f->attributes);
-    struct attributes_file from,
-        to = {.create_rev = now ? now->create_revision : 0, .mod_rev = now && !f->is_changed ? now->mod_revision : 0};
-    struct slice message = {0};
+    const Mvccpb__KeyValue *stored = before->attributes ? key_set_find(u->before, f->attributes) : NULL;
+    struct attributes_file from = {0}, to = {0};
+    struct attributes old = {0};
     struct buf encoded = {0};
+    struct slice message;
 
-    if (!kept || !old)
-        return message;
-    from = (struct attributes_file){.create_rev = old->create_revision, .mod_rev = old->mod_revision};
-    if (attributes_moved(&(struct attributes_stored){value_of(kept), kept->mod_revision, kept->mod_time}, &from, &to, &u->arena, &encoded))
-        message = arena_copy(&u->arena, buf_slice(&encoded));
+    if (before->kv)
+        from = (struct attributes_file){before->kv->create_revision, before->kv->mod_revision};
+    if (now->kv)
+        to = (struct attributes_file){now->kv->create_revision, f->is_changed ? 0 : now->kv->mod_revision};
+    attributes_read_retained(&old, stored, stored ? stored->mod_time : 0, &u->arena);
+    if (id != old.file_id)
+        attributes_rename(&old, &from, &to, id, &u->arena, &encoded);
+    else
+        (void)attributes_move(&old, &from, &to, &u->arena, &encoded);
+    message = arena_copy(&u->arena, buf_slice(&encoded));
+    attributes_fini(&old);
     buf_fini(&encoded);
     return message;
 }
 
-static bool is_link(struct undo *u, struct slice message)
+static bool keeps_later_attributes(const struct undo *u, const struct entry *now)
 {
-    const Raftfs__Attributes *m = raftfs__attributes__unpack(&u->arena.allocator, message.len, message.data);
+    return u->is_saved && now->kind != ENTRY_LINK && now->attributes && now->attributes->rev > u->rev;
+}
 
-    return m && S_ISLNK(m->mode);
+/* Returns whether the undo puts another file in the place of the current one, which exists. */
+static bool replaces_file(const struct undo *u, const struct undo_file *f, const struct entry *before, const struct entry *now)
+{
+    if (before->kind == ENTRY_LINK || now->kind == ENTRY_LINK)
+        return f->is_changed || before->kind != now->kind;
+    if (!f->is_changed || is_directory(f) || keeps_later_attributes(u, now))
+        return false;
+    return before->kv->create_revision != now->kv->create_revision || before->file_id != now->file_id;
+}
+
+/* Finds the step for the attributes of a file that exists after the undo. */
+static void restore_attributes(struct undo *u, const struct undo_file *f, const struct entry *before, const struct entry *now,
+                               struct undo_steps *s)
+{
+    /* raftd requires an automatic rollback to restore the exact attributes (raftd/state/auth/rollback_rules.h). */
+    bool keeps_old_id = !now->kv || u->rev == PENDING_REV;
+    bool is_replaced = !keeps_old_id && replaces_file(u, f, before, now);
+    uint64_t id = is_replaced ? entry_next_id(now) : !keeps_old_id ? now->file_id : before->attributes ? before->file_id : 0;
+
+    if (now->kv && !is_replaced && !f->are_attributes_changed)
+        return;
+    if (!is_replaced && keeps_later_attributes(u, now)) {
+        mode_t mode = now->attributes->mode == f->written_mode ? before->mode : now->mode;
+        s->attributes.value = entry_encode_mode(now, key_set_find(u->now, f->attributes), mode, f->is_changed, &u->arena);
+    } else {
+        s->attributes.value = old_attributes(u, f, before, now, id);
+    }
+    s->attributes.act = s->attributes.value.len ? UNDO_PUT : s->attributes.rev ? UNDO_DELETE : UNDO_NOTHING;
 }
 
 static void undo_find_steps(struct undo *u, const struct undo_file *f, struct undo_steps *ret_steps)
 {
-    const Mvccpb__KeyValue *old = key_set_find(u->before, f->key), *now = key_set_find(u->now, f->key),
-                           *attributes_now = key_set_find(u->now, f->attributes);
-    struct slice attributes = old_attributes(u, f, old, now);
-    bool will_exist = f->is_changed ? old != NULL : now != NULL;
-    struct undo_steps s = {.file = {.key = f->key, .rev = rev_of(now)},
-                           .attributes = {.key = f->attributes, .rev = rev_of(attributes_now)}};
+    struct entry before = entry_of_key(u->before, f->key, is_directory(f), &u->arena);
+    struct entry now = entry_of_key(u->now, f->key, is_directory(f), &u->arena);
+    struct undo_steps s = {.file = {.key = f->key, .rev = rev_of(now.kv)},
+                           .attributes = {.key = f->attributes, .rev = rev_of(key_set_find(u->now, f->attributes))}};
 
-    if (f->is_changed && old) {
+    if (f->is_changed && before.kv) {
         s.file.act = UNDO_PUT;
-        s.file.value = value_of(old);
-    } else if (f->is_changed && now) {
+        s.file.value = value_of(before.kv);
+    } else if (f->is_changed && now.kv) {
         s.file.act = UNDO_DELETE;
     }
-    if (attributes.len && will_exist && (f->are_attributes_changed || !now || is_link(u, attributes))) {
-        s.attributes.act = UNDO_PUT;
-        s.attributes.value = attributes;
-    } else if (attributes_now && (!attributes.len || !will_exist)) {
+    if (f->is_changed ? before.kv : now.kv)
+        restore_attributes(u, f, &before, &now, &s);
+    else if (s.attributes.rev)
         s.attributes.act = UNDO_DELETE;
-    }
     *ret_steps = s;
 }
 
@@ -473,8 +534,7 @@ static bool has_entries(struct client *c, struct slice directory, int64_t rev)
 
 static struct summary_line summarize_file(struct undo *u, struct client *c, const struct undo_file *f)
 {
-    bool is_dir =
-        f->key.data[f->key.len - 1] == '/' && !key_is_file(key_set_find(u->before, f->key)) && !key_is_file(key_set_find(u->now, f->key));
+    bool is_dir = is_directory(f) && !key_is_file(key_set_find(u->before, f->key)) && !key_is_file(key_set_find(u->now, f->key));
     struct entry before = entry_of_key(u->before, f->key, is_dir, &u->arena), now = entry_of_key(u->now, f->key, is_dir, &u->arena);
     struct summary_line line = {f->key, now.kv ? now.mode : 0, now.mode, f->is_changed && !is_dir};
     struct undo_steps s;

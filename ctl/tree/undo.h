@@ -2,7 +2,7 @@
 /*
  * Finds what a revision changed and builds the operations that undo it. Files and directory markers are restored together with their
  * attributes (proto/attributes.h). Attributes are bound to a key's create revision, so they are encoded again for a file that is
- * recreated.
+ * recreated. A file whose attributes the revision did not change keeps its current ones.
  */
 #ifndef CTL_TREE_UNDO_H
 #define CTL_TREE_UNDO_H
@@ -15,6 +15,7 @@ struct undo_file {
     /* What the revision did: */
     bool is_changed, is_removed;
     bool are_attributes_changed, are_attributes_removed;
+    mode_t written_mode; /* in those attributes, or 0; known only after undo_save */
 };
 
 struct undo {
@@ -22,6 +23,7 @@ struct undo {
     int64_t rev;            /* the last revision that is undone */
     struct slice top;       /* the path being undone, as a directory prefix */
     bool is_confined;       /* write nothing above top, where the user may lack permission */
+    bool is_saved;          /* by undo_save: the undo keeps the attributes that others have set since the revision */
     struct undo_file *list; /* sorted */
     size_t count, cap;
     /* The keys of all listed files, before the revision and now. They point to the own_ fields or to the caller's sets. */

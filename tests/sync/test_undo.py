@@ -2,6 +2,7 @@
 """revert --to, revert --wait, and the rollbacks of publish --wait in the log."""
 
 import json
+import shlex
 import subprocess
 
 import pytest
@@ -70,3 +71,18 @@ def test_the_log_marks_a_rollback_and_revert_refuses_it(node, publish, start):
         assert "is the rollback of" in raftctl.refusal(node, "revert", changes[0]["revision"], path)
     raftctl.run(node, "revert", changes[0]["revision"], "--force")
     assert raftctl.run(node, "get", "/app/limit") == "broken"
+
+
+@pytest.mark.parametrize("published_mode", [0o644, 0o640])
+def test_a_rollback_keeps_a_later_mode(node, publish, start, tmp_path, published_mode):
+    """The host's check changes the mode, so that this happens between the publication and its rollback."""
+    publish({"limit": "1"})
+    chmod = shlex.join(map(str, raftctl.command(node, "put", "/app/limit", "broken", "--mode=0600")))
+    start(node, "a", f"--check=! grep broken limit || {{ [ $(stat -c %a limit) = 600 ] || {chmod}; false; }}")
+    wait_states(node, {"a": "applied"})
+    source = fill(tmp_path / "bad", {"limit": "broken"})
+    (source / "limit").chmod(published_mode)
+    with pytest.raises(AssertionError, match="rolled back"):
+        raftctl.run(node, "publish", source, "/app", "--wait")
+    once(node, tmp_path / "copy")
+    assert texts(tmp_path / "copy") == {"limit": "1"} and (tmp_path / "copy/limit").stat().st_mode & 0o777 == 0o600

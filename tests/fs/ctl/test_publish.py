@@ -199,6 +199,7 @@ def test_a_descriptor_is_stale_after_its_file_has_become_a_link(store, mount, pr
     os.mkdir(mount.at("app"))
     write(mount.at("app", "file"), b"old")
     with opened(mount.at("app", "file"), os.O_WRONLY | os.O_APPEND) as fd:
+        os.write(fd, b"early")  # a descriptor that has not written yet may still follow its name
         raftctl.run(store, command, *((made, f"{prefix}app") if command == "publish" else (f"{prefix}app/file", "target", "--link")))
         if becomes_file_again:
             os.unlink(made / "file")
@@ -207,3 +208,34 @@ def test_a_descriptor_is_stale_after_its_file_has_become_a_link(store, mount, pr
             raftctl.run(store, "publish", made, f"{prefix}app")
         assert refusal(lambda: (os.write(fd, b"late"), os.fsync(fd))) == errno.ESTALE
     assert shape(mount.linearizable("app")) == shape(made)
+
+
+def test_revert_of_the_content_keeps_later_attributes(store, mount, prefix, keys):
+    path = mount.linearizable("file")
+    write(path, b"first")
+    write(path, b"second")
+    changed = keys.revision()
+    os.chmod(path, 0o600)
+    os.setxattr(path, "user.of", b"me")
+    assert raftctl.run(store, "revert", changed, prefix, "--dry-run") == f"change  {prefix}file\n"
+    raftctl.run(store, "revert", changed, prefix)
+    assert (read(path), os.stat(path).st_mode & 0o777, os.getxattr(path, "user.of")) == (b"first", 0o600, b"me")
+
+
+@pytest.mark.parametrize("change", ["rename", "recreate"])
+def test_a_descriptor_is_stale_after_a_revert_has_replaced_its_file(store, mount, prefix, keys, change):
+    path = mount.linearizable("file")
+    write(path, b"first")
+    before = keys.revision()
+    if change == "rename":
+        write(mount.linearizable("new"), b"second")
+        os.rename(mount.linearizable("new"), path)
+    else:
+        os.unlink(path)
+        write(path, b"second")
+    with opened(path, os.O_WRONLY | os.O_APPEND) as fd:
+        os.write(fd, b"early")
+        raftctl.run(store, "revert", "--to", before, prefix)
+        assert refusal(lambda: (os.write(fd, b"late"), os.fsync(fd))) == errno.ESTALE
+    assert read(path) == b"first"
+    assert "nothing to change" in raftctl.run(store, "revert", "--to", before, prefix)
