@@ -150,6 +150,19 @@ static void findings_print(struct findings *f, const char *problem, const char *
         fprintf(stderr, "raftctl: warning: %s: %s; %s\n", problem, buf_text(&f->text), advice);
 }
 
+static void add_if_writable(struct findings *f, const char *dir, const struct tree *t, struct slice key, mode_t mode)
+{
+    bool is_dir = S_ISDIR(mode);
+    struct buf path = {0};
+
+    if (S_ISLNK(mode) || !(mode & S_IWOTH) || (is_dir && mode & S_ISVTX))
+        return;
+    if (key.len > t->prefix.len || !is_dir)
+        ns_path_of(slice_of(key.data, key.len - is_dir), t->prefix, &path);
+    findings_add(f, dir, buf_text(&path));
+    buf_fini(&path);
+}
+
 void source_warn(const struct source *s, const char *dir, const struct tree *t)
 {
     struct findings git_dir = {0}, writable = {0};
@@ -164,15 +177,8 @@ void source_warn(const struct source *s, const char *dir, const struct tree *t)
                 buf_text(&git_dir.text));
     }
     for (size_t i = 0; i < t->count; i++) {
-        const struct entry *e = &t->list[i];
-        bool is_dir = e->kind == ENTRY_DIR;
-
-        if (e->kind == ENTRY_LINK || !(e->mode & S_IWOTH) || (is_dir && e->mode & S_ISVTX))
-            continue;
-        buf_clear(&path);
-        if (e->key.len > t->prefix.len || !is_dir)
-            ns_path_of(slice_of(e->key.data, e->key.len - is_dir), t->prefix, &path);
-        findings_add(&writable, dir, buf_text(&path));
+        add_if_writable(&writable, dir, t, t->list[i].key, t->list[i].directory_mode);
+        add_if_writable(&writable, dir, t, t->list[i].key, t->list[i].mode);
     }
     findings_print(&writable, "world-writable, so every user of a host can change the synced copy",
                    "run chmod -R o-w on the directory, or create the files with umask 022");

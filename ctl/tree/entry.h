@@ -10,9 +10,10 @@ enum entry_kind { ENTRY_MISSING, ENTRY_FILE, ENTRY_LINK, ENTRY_DIR };
 
 struct entry {
     enum entry_kind kind;
-    mode_t mode;        /* including the file type */
-    struct slice key;   /* of a file; the prefix of a directory */
-    struct slice value; /* the content or the link's target; use entry_value */
+    mode_t mode;           /* including the file type */
+    struct slice key;      /* of a file; the prefix of a directory */
+    struct slice value;    /* the content or the link's target; use entry_value */
+    mode_t directory_mode; /* of a file %empty in a tree (tree.h), which also stands for its directory; otherwise 0 */
     /* Only from the store: */
     const Mvccpb__KeyValue *kv;          /* the key, or the first key of a directory. A missing %empty may have one: the marker */
     const struct attributes *attributes; /* NULL unless some belong to this file; without the message */

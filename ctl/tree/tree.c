@@ -27,9 +27,17 @@ static void append(struct tree *t, struct entry e)
 
 void tree_add_keys(struct tree *t, const struct key_set *keys)
 {
-    for (size_t i = 0; i < keys->count; i++)
-        if (keys->list[i]->key.len && keys->list[i]->key.data[0]) /* attribute keys start with NUL */
-            append(t, entry_of_key(keys, key_of(keys->list[i]), !key_is_file(keys->list[i]), &t->arena));
+    for (size_t i = 0; i < keys->count; i++) {
+        struct slice key = key_of(keys->list[i]);
+        struct entry e;
+
+        if (!key.len || !key.data[0]) /* attribute keys start with NUL */
+            continue;
+        e = entry_of_key(keys, key, !key_is_file(keys->list[i]), &t->arena);
+        if (e.kind != ENTRY_DIR && key.data[key.len - 1] == '/')
+            e.directory_mode = entry_of_key(keys, key, true, &t->arena).mode;
+        append(t, e);
+    }
 }
 
 /* ---- entries by path ---- */
@@ -118,6 +126,8 @@ void tree_sort(struct tree *t)
     for (size_t i = 0; i < t->count; i++)
         if (!kept || !slice_equal(t->list[kept - 1].key, t->list[i].key))
             t->list[kept++] = t->list[i];
+        else if (t->list[i].kind == ENTRY_DIR && t->list[kept - 1].kind != ENTRY_DIR)
+            t->list[kept - 1].directory_mode = t->list[i].mode;
     t->count = kept;
 }
 
@@ -151,6 +161,17 @@ static bool find_counterpart(const struct tree *own, size_t at, bool is_new, con
     return e->mode != ret_entry->mode;
 }
 
+/* Reports the mode of the directory that the file %empty `new` stands for. `old` has the same key, or is NULL. */
+static enum status compare_directory_mode(const struct entry *old, const struct entry *new, tree_change_fn fn, void *arg)
+{
+    struct entry before = {.kind = ENTRY_DIR, .mode = entry_default_mode(true), .key = new->key}, after = before;
+
+    if (old)
+        before.mode = old->kind == ENTRY_DIR ? old->mode : old->directory_mode;
+    after.mode = new->directory_mode;
+    return before.mode == after.mode ? ST_OK : fn(arg, &before, &after);
+}
+
 enum status tree_compare(const struct tree *old, const struct tree *new, tree_change_fn fn, void *arg)
 {
     enum status st = ST_OK;
@@ -164,6 +185,8 @@ enum status tree_compare(const struct tree *old, const struct tree *new, tree_ch
             st = fn(arg, implied.mode ? &implied : NULL, &new->list[k]);
         else if (!order && (old->list[i].mode != new->list[k].mode || !entry_has_same_value(&old->list[i], &new->list[k])))
             st = fn(arg, &old->list[i], &new->list[k]);
+        if (st == ST_OK && order >= 0 && new->list[k].directory_mode)
+            st = compare_directory_mode(order ? NULL : &old->list[i], &new->list[k], fn, arg);
         i += order <= 0;
         k += order >= 0;
     }

@@ -41,11 +41,14 @@ static void diff_attributes(struct diff_builder *m, const struct entry *old, mod
 }
 
 /* The entry of a file %empty also stands for its directory, which has the same key. */
-static void keep_directory_attributes(struct diff_builder *m, struct slice prefix)
+static void diff_directory_mode(struct diff_builder *m, const struct entry *e)
 {
-    struct entry old = entry_of_key(m->current, prefix, true, &m->d->arena);
+    struct entry old = entry_of_key(m->current, e->key, true, &m->d->arena);
 
-    diff_attributes(m, &old, old.mode, true);
+    diff_attributes(m, &old, e->directory_mode, true);
+    if (old.mode != e->directory_mode)
+        summary_add(&m->d->summary,
+                    (struct summary_line){e->key, key_set_has_prefix(m->current, e->key) ? old.mode : 0, e->directory_mode, false});
 }
 
 /* A directory gets a marker if it has one already, is empty, or has a mode other than the default. */
@@ -60,8 +63,8 @@ static void diff_entry(struct diff_builder *m, const struct entry *e, bool is_em
         return;
     add_target(m->d, &(struct target_key){.key = e->key, .value = e->value, .is_written = is_written});
     diff_attributes(m, &old, e->mode, is_written);
-    if (!is_dir && e->key.data[e->key.len - 1] == '/')
-        keep_directory_attributes(m, e->key);
+    if (e->directory_mode)
+        diff_directory_mode(m, e);
     if (removes_file)
         summary_add(&m->d->summary, (struct summary_line){.key = e->key, .old_mode = S_IFREG});
     /* A directory without a marker exists if it has entries. Its first marker is then a change of mode, unless it becomes empty. */

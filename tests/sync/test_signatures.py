@@ -465,3 +465,11 @@ def test_released_syncs_work_on_a_signed_directory_and_read_the_reports(node, pu
     old.start()
     wait_row(node, "old", "applied", "ci")
     assert texts(old.dir) == {"limit": "2"}
+
+
+def test_the_signature_covers_the_mode_of_a_directory_with_a_value_in_its_marker(node, key, tmp_path):
+    source = fill(tmp_path / "made", {"sub/%empty": "marker"})
+    (source / "sub").chmod(0o700)
+    raftctl.run(node, "publish", source, "/app", key.sign)
+    once(node, tmp_path / "copy", key.verify)
+    assert (tmp_path / "copy/sub").stat().st_mode & 0o777 == 0o700

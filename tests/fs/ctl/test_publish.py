@@ -239,3 +239,15 @@ def test_a_descriptor_is_stale_after_a_revert_has_replaced_its_file(store, mount
         assert refusal(lambda: (os.write(fd, b"late"), os.fsync(fd))) == errno.ESTALE
     assert read(path) == b"first"
     assert "nothing to change" in raftctl.run(store, "revert", "--to", before, prefix)
+
+
+def test_a_directory_with_a_value_in_its_marker_is_published_with_its_mode(store, mount, prefix, tmp_path):
+    made = tmp_path / "made"
+    (made / "dir").mkdir(parents=True)
+    (made / "dir" / "%empty").write_text("value")
+    for mode in 0o700, 0o750, 0o755:
+        (made / "dir").chmod(mode)
+        assert f"mode    {prefix}app/dir/  {mode:04o}\n" in raftctl.run(store, "diff", "--brief", made, f"{prefix}app")
+        raftctl.run(store, "publish", made, f"{prefix}app")
+        assert shape(mount.linearizable("app")) == shape(made)
+    assert "nothing to change" in raftctl.run(store, "publish", made, f"{prefix}app")
