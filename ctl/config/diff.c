@@ -41,6 +41,7 @@ struct side {
 struct comparison {
     struct side old, new;
     struct source source;
+    struct key_filter filter;
     struct buf key, prefix; /* the path as a file and as a directory */
     struct client *client;
     bool is_brief;
@@ -166,7 +167,7 @@ static enum status print_change(void *arg, const struct entry *old, const struct
     const struct entry absent = {0}, *before = old ? old : &absent, *after = new ? new : &absent;
     bool has_lines = !entry_has_same_value(before, after);
 
-    if (!c->old.dir && !c->new.dir && source_excludes_key(&c->source, buf_slice(&c->prefix), (new ? new : old)->key))
+    if (!c->old.dir && !c->new.dir && source_excludes_key(&c->source, &c->filter, buf_slice(&c->prefix), (new ? new : old)->key))
         return ST_OK;
     if (((c->old.dir && !old) || (c->new.dir && !new)) && signature_is_key((new ? new : old)->key)) /* publish --sign adds it */
         return ST_OK;

@@ -356,18 +356,32 @@ enum status source_read(struct source *s, const char *dir, struct tree *t, struc
     return st;
 }
 
-bool source_excludes_key(const struct source *s, struct slice prefix, struct slice key)
+static bool matches_key(const struct source *s, struct slice prefix, struct slice key)
 {
+    bool is_dir = key.data[key.len - 1] == '/', is_found;
     struct buf path = {0};
-    bool is_found = false;
 
-    for (; (s->patterns.count || s->file_patterns.count) && key.len > prefix.len && !is_found; key = limit_depth(parent_prefix(key))) {
-        bool is_dir = key.data[key.len - 1] == '/';
-
-        buf_clear(&path);
-        ns_path_of(slice_of(key.data, key.len - is_dir), prefix, &path);
-        is_found = is_excluded(s, slice_of(NULL, 0), buf_text(&path), is_dir);
-    }
+    ns_path_of(slice_of(key.data, key.len - is_dir), prefix, &path);
+    is_found = is_excluded(s, slice_of(NULL, 0), buf_text(&path), is_dir);
     buf_fini(&path);
     return is_found;
+}
+
+bool source_excludes_key(const struct source *s, struct key_filter *f, struct slice prefix, struct slice key)
+{
+    size_t done_len = slice_common_prefix_len(f->previous.len ? f->previous : prefix, key);
+    struct slice directory;
+
+    if ((!s->patterns.count && !s->file_patterns.count) || key.len <= prefix.len)
+        return false;
+    if (f->excluded.len && slice_has_prefix(key, f->excluded))
+        return true;
+    f->previous = key;
+    directory = ancestor_budget_take(&f->budget, key.data[key.len - 1] == '/' ? key : parent_prefix(key), done_len);
+    for (size_t len = done_len + 1; len <= directory.len; len++)
+        if (key.data[len - 1] == '/' && matches_key(s, prefix, slice_of(key.data, len))) {
+            f->excluded = slice_of(key.data, len);
+            return true;
+        }
+    return matches_key(s, prefix, key);
 }

@@ -6,6 +6,7 @@
 #include "ctl/cli/command.h"
 #include "ctl/tree/exclude.h"
 #include "ctl/tree/git.h"
+#include "ctl/tree/path.h"
 
 #define EXCLUDE_FILE_BYTES_MAX (1u << 20)
 
@@ -48,7 +49,13 @@ void source_close(struct source *s);
 enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error) MUST_CHECK;
 /* Warns of what is only harmful once it is published: a .git directory, and modes that let everyone write. `t` is from source_read. */
 void source_warn(const struct source *s, const char *dir, const struct tree *t);
-/* Returns whether a key below the prefix, or one of its directories, is excluded. */
-bool source_excludes_key(const struct source *s, struct slice prefix, struct slice key);
+
+/* What source_excludes_key knows from earlier calls. It starts zeroed, and borrows their keys. */
+struct key_filter {
+    struct slice previous, excluded; /* the last key whose directories were checked, and the last excluded directory */
+    struct ancestor_budget budget;
+};
+/* Returns whether a key below the prefix, or one of its directories, is excluded. Call it in key order. */
+bool source_excludes_key(const struct source *s, struct key_filter *f, struct slice prefix, struct slice key);
 
 #endif

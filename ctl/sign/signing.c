@@ -87,11 +87,14 @@ enum status signing_keep_stored(struct tree *t, struct listing *current, struct 
 
 /* ---- warning ---- */
 
+#define CHECKED_SIGNATURES_MAX 100u /* each check reads a directory and all changes */
+
 /* Appends the signature files that exist in the written directories, up to ch->directory. The steps are nearly in key order. */
 static enum status read_inner_signatures(const struct changes *ch, struct client *c, struct key_set *found, struct error *ret_error)
 {
     struct slice *list = NULL, last = {0};
     struct buf owner = {0}, key = {0};
+    struct ancestor_budget budget = {0};
     size_t count = 0, cap = 0;
     enum status st;
 
@@ -104,8 +107,9 @@ static enum status read_inner_signatures(const struct changes *ch, struct client
             if (!slice_has_prefix(written, ch->directory))
                 continue;
             last = written;
-            dir = limit_depth(written.data[written.len - 1] == '/' ? written : parent_prefix(written));
+            dir = written.data[written.len - 1] == '/' ? written : parent_prefix(written);
             seen_len = slice_common_prefix_len(seen, dir);
+            dir = ancestor_budget_take(&budget, dir, seen_len);
             for (; dir.len >= ch->directory.len && dir.len > seen_len; dir.len--)
                 if (dir.data[dir.len - 1] == '/') {
                     list = mem_grow(list, &cap, count + 1, sizeof *list);
@@ -184,6 +188,7 @@ enum status signing_warn(const struct changes *ch, bool is_signed, struct client
 {
     struct buf path = {0};
     struct key_set found;
+    size_t checked = 0;
     enum status st;
 
     key_set_init(&found);
@@ -196,8 +201,14 @@ enum status signing_warn(const struct changes *ch, bool is_signed, struct client
         bool is_covered = is_signed && slice_has_prefix(key, ch->directory);
         bool is_replaced = is_covered && parent_prefix(key).len == ch->directory.len;
         const char *verdict = NULL;
-        if (!is_replaced && (!i || !slice_equal(key, key_of(found.list[i - 1]))))
-            st = predict(ch, c, key, is_covered || has_signed_parent(&found, key), &verdict, ret_error);
+        if (is_replaced || (i && slice_equal(key, key_of(found.list[i - 1]))))
+            continue;
+        if (checked++ == CHECKED_SIGNATURES_MAX) {
+            fprintf(stderr, "raftctl: warning: this change touches more than %u signed directories; check the others with raftctl verify\n",
+                    CHECKED_SIGNATURES_MAX);
+            break;
+        }
+        st = predict(ch, c, key, is_covered || has_signed_parent(&found, key), &verdict, ret_error);
         buf_clear(&path);
         key_to_path(parent_prefix(key), &path);
         if (st == ST_OK && verdict)

@@ -6,6 +6,8 @@
 #include "common/escape.h"
 #include "fskeys/ns.h"
 
+#define ANCESTOR_OVERHEAD_BYTES 256 /* what an ancestor costs besides its prefix */
+
 enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret_error)
 {
     struct buf component = {0};
@@ -60,6 +62,19 @@ struct slice limit_depth(struct slice directory)
     struct slice heavy = ns_find_heavy(directory, ANCESTORS_WEIGHT_MAX);
 
     return heavy.len ? parent_prefix(heavy) : directory;
+}
+
+struct slice ancestor_budget_take(struct ancestor_budget *b, struct slice directory, size_t done_len)
+{
+    directory = limit_depth(directory);
+    b->balance += ANCESTORS_PER_KEY * (int64_t)(directory.len + ANCESTOR_OVERHEAD_BYTES);
+    for (size_t len = done_len + 1; len <= directory.len; len++) {
+        int64_t cost = directory.data[len - 1] == '/' ? (int64_t)(len + ANCESTOR_OVERHEAD_BYTES) : 0;
+        if (b->balance - cost < -(int64_t)ANCESTORS_WEIGHT_MAX)
+            return parent_prefix(slice_of(directory.data, len));
+        b->balance -= cost;
+    }
+    return directory;
 }
 
 static void append_path(struct slice key, void (*escape_fn)(struct slice text, struct buf *out), struct buf *out)

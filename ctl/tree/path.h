@@ -20,6 +20,16 @@ struct slice common_directory(struct slice directory, struct slice key);
  */
 #define ANCESTORS_WEIGHT_MAX (UINT64_C(1) << 20)
 struct slice limit_depth(struct slice directory);
+/*
+ * Bounds the work for the ancestors of many keys, which limit_depth does for one. A zeroed budget covers one directory of the largest
+ * weight, and each call adds enough for ANCESTORS_PER_KEY more ancestors. A real tree has far fewer directories for each file.
+ */
+#define ANCESTORS_PER_KEY 10
+struct ancestor_budget {
+    int64_t balance;
+};
+/* Works as limit_depth, and returns a higher directory if the budget does not cover all ancestors that are longer than done_len. */
+struct slice ancestor_budget_take(struct ancestor_budget *b, struct slice directory, size_t done_len);
 /* Appends the path of a key for display, escaped by escape_name. */
 void key_to_path(struct slice key, struct buf *ret_path);
 /* Appends the path of a key as a quoted word of a shell command. */

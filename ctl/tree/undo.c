@@ -344,6 +344,8 @@ struct undo_stamp {
 struct stamps {
     struct undo_stamp *list;
     size_t count, cap;
+    struct slice previous; /* the last key whose stamps were added */
+    struct ancestor_budget budget;
 };
 
 static void add_stamp(struct undo *u, struct stamps *s, struct slice directory, bool is_stamped, bool may_vanish)
@@ -364,8 +366,11 @@ static void add_stamps(struct undo *u, struct stamps *s, struct slice key)
 {
     bool is_entry = key.data[key.len - 1] != '/', continues = true;
     struct slice directory = is_entry ? parent_prefix(key) : key;
-    size_t limit_len = limit_depth(directory).len, shallow_len = limit_len > u->top.len ? limit_len : u->top.len;
+    size_t done_len = slice_common_prefix_len(s->previous, directory);
+    size_t limit_len = ancestor_budget_take(&s->budget, directory, done_len).len;
+    size_t shallow_len = limit_len > u->top.len ? limit_len : u->top.len;
 
+    s->previous = key;
     if (directory.len < u->top.len) { /* the path is a single file, and this is its parent */
         add_stamp(u, s, directory, !u->is_confined, false);
         return;
@@ -378,6 +383,7 @@ static void add_stamps(struct undo *u, struct stamps *s, struct slice key)
         directory = parent_prefix(directory);
         if (!is_entry && directory.len > shallow_len) /* a deeper stamp stays, as after a delete by an etcd client */
             directory.len = shallow_len;
+        continues &= is_entry || directory.len > done_len;
     }
 }
 

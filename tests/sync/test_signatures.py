@@ -473,3 +473,10 @@ def test_the_signature_covers_the_mode_of_a_directory_with_a_value_in_its_marker
     raftctl.run(node, "publish", source, "/app", key.sign)
     once(node, tmp_path / "copy", key.verify)
     assert (tmp_path / "copy/sub").stat().st_mode & 0o777 == 0o700
+
+
+def test_the_warning_checks_a_limited_number_of_signed_directories(node, publish, tmp_path):
+    publish({f"{i}/.raftfs-signature": "x" for i in range(102)})
+    command = raftctl.command(node, "publish", fill(tmp_path / "next", {"limit": "1"}), "/app")
+    warnings = subprocess.run(command, capture_output=True, text=True, check=True).stderr.splitlines()
+    assert len(warnings) == 101 and "more than 100 signed directories" in warnings[-1]

@@ -15,6 +15,7 @@ import raftctl
 import servers
 import tiers
 from conftest import WAIT_SECONDS, Keys, read, refusal, wait_until, write
+from scraping import scrape
 
 SIZE = 1_000_000
 SHAPES = {
@@ -165,3 +166,20 @@ def test_a_long_cell_does_not_pad_the_other_rows(node, keys, prefix):
     for name in (b"short", b"a/" * 1000 + b"f"):
         put_lock(node, keys.prefix + name)
     assert sorted(len(line) > 1000 for line in raftctl.run(node, "locks", prefix).splitlines()) == [False, False, True]
+
+
+def received_bytes(node):
+    return scrape(node.client_port)("etcd_network_client_grpc_received_bytes_total")
+
+
+@pytest.mark.parametrize("command", ["publish", "revert"])
+def test_raftctl_removes_many_keys_of_medium_depth(node, keys, prefix, tmp_path, command):
+    """The prefixes of the directories add up to 500 times the size of the keys. The member counts the bytes that raftctl sends."""
+    names = [b"%d" % i + b"/" * 1000 + b"f" for i in range(100)]
+    before = keys.put(b"file", b"1")
+    keys.put_all(names)
+    write(tmp_path / "file", b"1")
+    received = received_bytes(node)
+    assert run(node, command, *((tmp_path,) if command == "publish" else ("--to", before)), prefix).returncode == 0
+    assert received_bytes(node) - received < 150 * sum(map(len, names))
+    assert not any(key.endswith(b"/f") for key in keys.all())
