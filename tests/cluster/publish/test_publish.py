@@ -100,7 +100,7 @@ def test_a_file_replaces_a_directory_and_vice_versa(raftd, tmp_path, flags):
             kv.put(channel, APP, b"its own")
             kv.put(channel, APP + b"a", b"behind it")
             raftctl.run(node, "publish", source, "/app")
-            assert values(channel) == files
+            assert values(channel) == {"": "", **files}  # the marker stays, because the directory's attributes are bound to it
 
 
 @contextlib.contextmanager
