@@ -132,8 +132,9 @@ static void on_value(struct op *op, enum status st, struct slice response)
 {
     struct lock *l = lock_of(op);
     const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
-    struct ino *i = l->fence.fh ? ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, ino_key(l->fence.fh->ino)) : NULL;
+    struct ino *i = l->fence.fh ? ino_find(&op->fs->table, l->fence.fh->ino->view, INO_FILE, ino_key(l->fence.fh->ino)) : NULL;
 
+    l->has_read_file = r || st == ST_PERMISSION_DENIED;
     if (i && r && txn_kv(r, 0)) {
         ino_hold(i);
         attr_take_file(op->fs, i, txn_kv(r, 0), txn_kv(r, 1), r->header->revision);
@@ -165,6 +166,12 @@ static void read_file(struct lock *l)
     op_call(op, PATH_TXN, true, on_value);
 }
 
+/* Only the plain tree learns of changes by itself, and a restricted mount has no watch. */
+static bool is_watched(const struct fs *fs, const struct ino *i)
+{
+    return i->view->local && !fs->store->is_limited;
+}
+
 static void finish_grant(void *arg)
 {
     struct lock *l = arg;
@@ -182,7 +189,7 @@ static void finish_grant(void *arg)
         lock_schedule(l, finish_grant, POLL_NS);
         return;
     }
-    if (!state_catch_up(fs, l->fence.fh)) {
+    if ((!is_watched(fs, l->fence.fh->ino) && !l->has_read_file) || !state_catch_up(fs, l->fence.fh)) {
         read_file(l);
         return;
     }
@@ -212,6 +219,7 @@ static void grant(struct lock *l, int64_t rev)
     if (rev > fs->store->seen_rev)
         fs->store->seen_rev = rev;
     l->granted_rev = rev;
+    l->has_read_file = false;
     lock_schedule(l, finish_grant, 0);
 }
 
@@ -348,11 +356,11 @@ void lock_read_queue(void *arg)
 
 /* ---- requests: common start and end ---- */
 
-/* A blocking request outlasts an unavailable store and a restore: it stays LOCK_REQUESTING, and on_request_end() repeats it. */
+/* A blocking request outlasts an unavailable or busy store and a restore: it stays LOCK_REQUESTING, and on_request_end() repeats it. */
 static void fail_request(struct op *op, int error)
 {
     struct lock *l = lock_of(op);
-    bool is_unavailable = error == ETIMEDOUT || error == EHOSTUNREACH || error == ESTALE;
+    bool is_unavailable = error == ETIMEDOUT || error == EHOSTUNREACH || error == ESTALE || error == EAGAIN;
 
     if (l->state == LOCK_REQUESTING && !(l->is_blocking && is_unavailable))
         lock_release(l, error);

@@ -47,6 +47,7 @@ struct lock {
     bool is_extension;       /* granted by extending another lock */
     struct buf blocker_key;  /* LOCK_WAITING: the key of the blocking entry */
     int64_t granted_rev;     /* the mount must catch up to this revision */
+    bool has_read_file;      /* since the grant */
     struct blocked_queue callers;
     TAILQ_HEAD(, unlocker) unlockers;
     struct grpc_request *watch, *queue_read;

@@ -128,3 +128,13 @@ def test_only_a_blocking_lock_waits_for_the_quorum(raftd, tmp_path, virtual_cloc
             assert not has_ended
         with cluster[0].channel(WAIT_SECONDS) as channel:
             wait_until("the queue is empty", lambda: not kv.scan(channel, b"\0lock:"))
+
+
+def test_a_lock_outlasts_a_rate_limit(raftd, tmp_path, mount_on, virtual_clock):
+    with servers.Cluster(raftd, 1, tmp_path, ["--max-client-bytes-per-second=10000"], clock=virtual_clock) as cluster:
+        mount = mount_on(cluster[0], "timeout=1")
+        write(mount.at("lock"), b"x")
+        with open(mount.at("lock"), "rb") as file:
+            write(mount.at("large"), b"x" * 60_001)  # uses up the next seconds
+            assert refusal(lambda: fcntl.flock(file, fcntl.LOCK_EX)) is None
+        mount.close()
