@@ -61,14 +61,38 @@ static size_t write_tag(uint8_t *tag, const struct view *view, enum ino_kind kin
     return 2 + key.len + sizeof view->rev;
 }
 
-void ino_set_key(struct ino_table *t, struct ino *i, struct slice key)
+static void set_tag(struct ino *i, struct slice key)
 {
     uint8_t *tag = mem_alloc((i->view->rev ? TAG_BYTES : 2) + key.len);
 
-    ino_unlink(t, i);
     i->tag_len = write_tag(tag, i->view, i->kind, key);
     free(i->tag);
     i->tag = tag;
+}
+
+void ino_set_identity(struct ino *i, int64_t create_rev, uint64_t file_id)
+{
+    struct ino *old;
+
+    i->create_rev = create_rev;
+    i->file_id = file_id;
+    TAILQ_FOREACH (old, &i->retirees, retiree) {
+        if (old->attributes.create_rev == old->create_rev) /* no lookup will refresh them */
+            old->attributes.create_rev = create_rev;
+        old->create_rev = create_rev;
+        old->file_id = file_id;
+    }
+}
+
+void ino_set_key(struct ino_table *t, struct ino *i, struct slice key)
+{
+    struct ino *old;
+
+    ino_unlink(t, i);
+    set_tag(i, key);
+    key = ino_key(i);
+    TAILQ_FOREACH (old, &i->retirees, retiree)
+        set_tag(old, key);
     if (i->kind == INO_DIR && key.len > t->dir_key_bytes_max)
         t->dir_key_bytes_max = key.len;
     HASH_ADD_KEYPTR(by_key, t->keys, i->tag, i->tag_len, i);

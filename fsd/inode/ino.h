@@ -124,6 +124,8 @@ void ino_unlink(struct ino_table *t, struct ino *i);
 
 /* It has another key now (a rename): the kernel's number goes with it. Nobody else may stand for that key. */
 void ino_set_key(struct ino_table *t, struct ino *i, struct slice key);
+/* Gives a file that this mount has moved its new identity. As with its key, its retired inodes follow. */
+void ino_set_identity(struct ino *i, int64_t create_rev, uint64_t file_id);
 
 /* Its value at that revision, if it is here: what the table has let go whoever reads it still has. */
 const struct blob *ino_value_at(const struct ino *i, int64_t rev);

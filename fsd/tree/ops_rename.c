@@ -32,7 +32,7 @@ static void move_inode(struct fs *fs, struct ino *i, const struct ino *parent, s
 {
     i->parent_id = parent->id;
     ino_set_key(&fs->table, i, key);
-    i->create_rev = create_rev;
+    ino_set_identity(i, create_rev, i->file_id); /* the ID comes with the attributes */
 }
 
 static void move_file(struct fs *fs, struct file *f, const Mvccpb__KeyValue *kv, struct slice attributes)

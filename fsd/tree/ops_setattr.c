@@ -95,7 +95,7 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
         return EROFS;
     s->change = *c;
     state_fill_attr(op->fs, op->ino, &now);
-    if (op->ino->attributes_known || !op->ino->linked) {
+    if (!op->ino->heir && (op->ino->attributes_known || !op->ino->linked)) {
         if (has_mode(op->ino, c->mode) && (now.st_mode & 07777) == (c->mode & 07777))
             *set &= ~(unsigned)ATTRIBUTE_MODE;
         if (now.st_uid == c->uid)

@@ -154,6 +154,7 @@ static void refresh_identity(struct op *op, struct ino *dir)
 static void refresh_ino(struct op *op, struct ino *i)
 {
     struct fs *fs = op->fs;
+    int64_t create_rev;
 
     i->attributes_known = false;
     if (i->kind == INO_DIR) {
@@ -161,8 +162,8 @@ static void refresh_ino(struct op *op, struct ino *i)
         tell_listing(&fs->teller, i);
         return;
     }
-    i->create_rev = create_rev_of(op, ino_key(i));
-    i->file_id = i->create_rev == op->rev ? i->file_id : rename_of(op)->file_id;
+    create_rev = create_rev_of(op, ino_key(i));
+    ino_set_identity(i, create_rev, create_rev == op->rev ? i->file_id : rename_of(op)->file_id);
     i->mod_rev = op->rev;
     i->page_rev = 0;
     i->known = false;

@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Short cases in which a handle could reach another file than its own. The trial of test_identity.py covers them only by chance."""
 
+import fcntl
 import os
 
 import identity_tree as calls
 import pytest
 from identity_draw import APPEND, REPLACE
-from identity_site import LEASES, LINEARIZABLE, PLAIN, RESTRICTED, TOP, Site
+from identity_site import LEASES, LINEARIZABLE, PLAIN, RESTRICTED, TOP, TREE, Site
 from identity_tree import At, attempt
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to act as other users")
@@ -227,3 +228,27 @@ def test_a_value_file_that_was_replaced_during_an_outage_shows_its_new_mode(m):
     m.site.compact()
     m.machine.wait_idle()
     assert os.stat(m.here("d/%value").path).st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize(("old", "new"), [("d", "e"), ("d/a", "e/a")])
+def test_a_reader_follows_its_file_through_a_local_exchange(m, old, new):
+    m.create("d/a", "e/a")
+    for path in ("d/a", "e/a"):
+        calls.chmod(m.here(path), 0o600)
+    fd = m.open(m.here("d/a"), os.O_RDONLY)
+    calls.echo(m.here("d/a"), APPEND, 0, b"+")  # the reader keeps the kernel's inode, and the name gets another
+    calls.rename(m.here(old), m.here(new), calls.RENAME_EXCHANGE)
+    assert calls.cat(m.here("e/a")) == b"d/a+"
+    os.fchmod(fd, 0o644)
+    assert [os.stat(m.there(path).path).st_mode & 0o777 for path in ("d/a", "e/a")] == [0o600, 0o644]
+
+
+@pytest.mark.parametrize("view", [TREE, LINEARIZABLE])
+@pytest.mark.parametrize("flags", [os.O_RDONLY, os.O_RDWR], ids=["reader", "writer"])
+def test_a_lock_shows_a_descriptor_the_writes_before_it(m, view, flags):
+    m.create("n")
+    fd = m.open(m.here("n", view), flags)
+    assert calls.read(fd) == b"n"
+    calls.echo(m.there("n"), REPLACE, 0, b"newer")
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    assert calls.read(fd) == b"newer"
