@@ -89,6 +89,7 @@ libctl_a_SOURCES = \
 	ctl/admin/user_commands.c \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \
+	ctl/sync/agenda.c ctl/sync/agenda.h \
 	ctl/sync/health.c ctl/sync/health.h \
 	ctl/sync/trial.c ctl/sync/trial.h \
 	ctl/sync/unproven.c ctl/sync/unproven.h \
@@ -205,6 +206,10 @@ check_PROGRAMS += test_waves
 TESTS += test_waves
 test_waves_SOURCES = tests/unit/ctl/test_waves.c tests/unit/check.h
 test_waves_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
+check_PROGRAMS += test_agenda
+TESTS += test_agenda
+test_agenda_SOURCES = tests/unit/ctl/test_agenda.c tests/unit/check.h
+test_agenda_LDADD = $(ctl_libs) $(CMOCKA_LIBS)
 check_PROGRAMS += test_host_state
 TESTS += test_host_state
 test_host_state_SOURCES = tests/unit/ctl/test_host_state.c tests/unit/check.h

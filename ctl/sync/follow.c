@@ -15,22 +15,15 @@
 #include "common/log.h"
 #include "common/rng.h"
 #include "ctl/rollout/fleet.h"
+#include "ctl/sync/agenda.h"
 #include "ctl/sync/build.h"
 #include "ctl/sync/install.h"
 #include "ctl/sync/monitor.h"
 #include "ctl/sync/trigger.h"
 
-#define SETTLE_ROUNDS_MAX 20 /* a tree that keeps changing is synced after so many settle times */
-#define RECONNECT_MIN_NS (100 * NS_PER_MS)
-#define RECONNECT_MAX_NS (3 * NS_PER_S)
-#define RETRY_MIN_NS (10 * NS_PER_S) /* of a rejected revision, whose cause may be local and temporary */
-#define RETRY_MAX_NS (3600 * NS_PER_S)
 #define REPORT_RETRY_NS (10 * NS_PER_S)
-#define REPAIR_MIN_NS (10 * NS_PER_S) /* between repairs, which may be undone by the service that they reload */
-#define REPAIR_MAX_NS (600 * NS_PER_S)
-#define WAIT_MAX_NS (1 * NS_PER_S) /* a signal does not end the wait */
+#define WAIT_MAX_NS (1 * NS_PER_S) /* neither a signal nor a new certificate ends the wait */
 #define TRIAL_TIMEOUT_MIN_NS (1 * NS_PER_S)
-#define NEVER INT64_MAX
 
 struct follower {
     const struct follow_options *options;
@@ -48,9 +41,10 @@ struct follower {
         enum answer answer;
         struct error rejection;
     } prepared; /* the last candidate that was only checked */
-    int64_t repair_delay_ns, repair_at_ns;
-    int64_t retry_delay_ns, reconnect_delay_ns;
+    struct agenda agenda;
+    int64_t certificate_ns; /* the time of the certificate when the last connection was opened */
     int64_t report_retry_at_ns;
+    bool has_news;                           /* for a report */
     bool is_name_shared;                     /* the report is repeated until the name is free */
     enum status store_status, report_status; /* the failures that were logged last */
     struct rng rng;
@@ -77,18 +71,6 @@ static int64_t min_of(int64_t a, int64_t b)
     return a < b ? a : b;
 }
 
-static int64_t doubled(int64_t delay_ns, int64_t min_ns, int64_t max_ns)
-{
-    return delay_ns ? min_of(2 * delay_ns, max_ns) : min_ns;
-}
-
-static void run_loop_once(struct loop *loop, int64_t end_ns)
-{
-    int64_t wait_ns = min_of(end_ns - clock_monotonic_ns(), WAIT_MAX_NS);
-
-    loop_run_once(loop, wait_ns > 0 ? (int)(wait_ns / NS_PER_MS) + 1 : 0);
-}
-
 static void tidy(struct follower *f)
 {
     struct error error = {0};
@@ -108,7 +90,7 @@ static int64_t candidate_of(const struct follower *f)
 
 static int64_t trial_deadline_ns(const struct follower *f)
 {
-    return f->updater->trial.id ? f->updater->trial.deadline_ns : NEVER;
+    return f->updater->trial.id ? f->updater->trial.deadline_ns : AGENDA_NEVER;
 }
 
 /* A firewall drops packets in silence, so no call may wait much beyond the deadline. */
@@ -142,19 +124,22 @@ static void return_to_proven(struct follower *f, const char *reason, const char 
     tidy(f);
 }
 
-static void return_if_due(struct follower *f)
+/* If the store is connected, it wants a version that the host rejects. */
+static void return_at_deadline(struct follower *f)
 {
-    if (clock_monotonic_ns() >= trial_deadline_ns(f))
-        return_to_proven(f, "the store was out of reach until the deadline", "");
+    return_to_proven(f, "the store was out of reach until the deadline", "");
+    if (agenda_is_connected(&f->agenda))
+        f->agenda.state = SYNC_CONNECTED;
 }
 
-/* A host leaves a candidate as soon as its service becomes unhealthy. Returns whether there is news to report. */
-static bool check_health(struct follower *f, bool is_after_reload)
+/* A host leaves a candidate as soon as its service becomes unhealthy. */
+static void check_health(struct follower *f, bool is_after_reload)
 {
     struct health_check *h = f->options->health;
     struct updater *u = f->updater;
-    bool was_failing = h->result == HEALTH_FAILING, has_news = health_run(h, u->mirror, is_after_reload);
+    bool was_failing = h->result == HEALTH_FAILING;
 
+    f->has_news |= health_run(h, u->mirror, is_after_reload);
     if (!was_failing && h->result == HEALTH_FAILING && u->trial.is_candidate && u->mirror->current.rev == u->trial.id) {
         return_to_proven(f, "the service became unhealthy", h->failure.text);
         f->update.rejection = u->left_reason;
@@ -162,7 +147,6 @@ static bool check_health(struct follower *f, bool is_after_reload)
     }
     u->is_unhealthy = h->result == HEALTH_FAILING;
     limit_timeouts(f);
-    return has_news;
 }
 
 /* Asks the store whether the ticket and the marker are unchanged. If so, the trial goes on; if not, an update is due. */
@@ -170,8 +154,11 @@ static enum status recheck(struct follower *f, struct error *ret_error)
 {
     struct updater *u = f->updater;
     bool is_unchanged = false;
-    enum status st = unproven_recheck(&u->unproven, f->client, &is_unchanged, ret_error);
+    enum status st;
 
+    if (!candidate_of(f)) /* a call to prepare is no change */
+        u->unproven.ticket.rev = f->trigger.call.rev;
+    st = unproven_recheck(&u->unproven, f->client, &is_unchanged, ret_error);
     if (st == ST_OK && !is_unchanged)
         trigger_cancel(&f->trigger);
     else if (st == ST_OK && u->trial.id && u->trial.id == u->unproven.marker.rev)
@@ -244,6 +231,7 @@ static enum status send_report(struct follower *f, struct error *ret_error)
     bool is_name_shared;
     enum status st;
 
+    f->has_news = false;
     if (!f->options->reporter)
         return ST_OK;
     st = write_report(f, ret_error);
@@ -263,28 +251,7 @@ static enum status send_report(struct follower *f, struct error *ret_error)
     return ST_OK;
 }
 
-/* ---- one connection ---- */
-
-/*
- * Arms the trigger, and returns when it has stayed quiet for the settle time. A new ticket needs none. A publication needs none either, but
- * only the listing shows one: so the first update after a change comes at once, and leaves any other change to the next round.
- */
-static enum status settle(struct follower *f, struct error *ret_error)
-{
-    bool tries_at_once = f->updater->is_settled && !f->trigger.is_urgent && !f->options->settles_publications;
-    int64_t settle_ns = f->trigger.is_urgent || tries_at_once ? 0 : f->options->settle_ns;
-    int64_t last_ns = clock_monotonic_ns() + SETTLE_ROUNDS_MAX * settle_ns;
-
-    f->updater->is_settled = !tries_at_once;
-    for (;;) {
-        enum status st = trigger_arm(&f->trigger, f->client, update_prefix(f->updater), f->possible_file, ret_error);
-        int64_t end_ns = min_of(clock_monotonic_ns() + settle_ns, last_ns);
-        while (st == ST_OK && f->trigger.stream && clock_monotonic_ns() < end_ns)
-            run_loop_once(f->client->loop, end_ns);
-        if (st != ST_OK || f->trigger.stream || clock_monotonic_ns() >= last_ns)
-            return st;
-    }
-}
+/* ---- updating ---- */
 
 /* The reports of one file go to its directory. When the layout changes, the report at the old place is removed. */
 static enum status find_layout(struct follower *f, struct error *ret_error)
@@ -377,39 +344,57 @@ static enum status update_and_report(struct follower *f, struct error *ret_error
     }
     if (st == ST_OK && f->trigger.stream)
         st = recheck(f, ret_error);
-    if (st == ST_OK)
-        f->reconnect_delay_ns = 0;
     tidy(f);
+    if (st == ST_OK)
+        agenda_updated(&f->agenda, clock_monotonic_ns(), f->update.rejection.status != ST_OK);
     return st;
 }
 
-/* A rejected revision is retried at its own pace, which also repairs DIR if it succeeds. */
-static bool take_repair(struct follower *f)
+/*
+ * Arms the trigger. A new ticket needs no settle time. A publication needs none either, but only the listing shows one: so the first update
+ * after a change comes at once, and leaves any other change to the next round.
+ */
+static enum status watch(struct follower *f, struct error *ret_error)
 {
-    int64_t now_ns = clock_monotonic_ns();
+    bool is_first = f->agenda.state != SYNC_SETTLING, is_new = !f->trigger.stream;
+    enum status st = is_first ? find_layout(f, ret_error) : ST_OK;
+    bool tries_at_once = f->updater->is_settled && !f->trigger.is_urgent && !f->options->settles_publications;
+    int64_t settle_ns = f->trigger.is_urgent || tries_at_once ? 0 : f->options->settle_ns;
 
-    if (!f->options->repairs || !buf_len(&f->monitor.paths) || f->update.rejection.status != ST_OK || now_ns < f->repair_at_ns)
-        return false;
-    if (now_ns > f->repair_at_ns + 2 * REPAIR_MIN_NS)
-        f->repair_delay_ns = 0;
-    f->repair_at_ns = now_ns + f->repair_delay_ns;
-    f->repair_delay_ns = doubled(f->repair_delay_ns, REPAIR_MIN_NS, REPAIR_MAX_NS);
-    return true;
+    if (st != ST_OK)
+        return st;
+    if (is_first)
+        f->updater->is_settled = !tries_at_once;
+    st = trigger_arm(&f->trigger, f->client, update_prefix(f->updater), f->possible_file, ret_error);
+    if (st == ST_OK)
+        agenda_watching(&f->agenda, clock_monotonic_ns(), settle_ns, is_new);
+    return st;
 }
 
-/* Returns whether the modified paths have changed. */
-static bool poll_files(struct follower *f)
+/* The layout is read again, now that the trigger is armed. Another round follows unless the update is complete. */
+static enum status update(struct follower *f, struct error *ret_error)
+{
+    bool was_file = f->updater->mirror->layout == LAYOUT_FILE;
+    enum status st = find_layout(f, ret_error);
+
+    f->agenda.state = SYNC_CONNECTED;
+    return st == ST_OK && was_file == (f->updater->mirror->layout == LAYOUT_FILE) ? update_and_report(f, ret_error) : st;
+}
+
+static void scan(struct follower *f)
 {
     struct mirror *m = f->updater->mirror;
 
-    if (clock_monotonic_ns() < f->monitor.due_ns || !monitor_poll(&f->monitor, m))
-        return false;
+    if (!monitor_poll(&f->monitor, m))
+        return;
+    f->has_news = true;
     if (buf_len(&f->monitor.paths))
         log_warning("sync.modified",
                     "files were changed on this host; send sync SIGHUP to restore them, or use --repair dir=\"%s\" paths=\"%s\"",
                     buf_text(&m->path), buf_text(&f->monitor.paths));
-    return true;
 }
+
+/* ---- tickets ---- */
 
 /* The trigger has not fired, so the candidate is unchanged. Only a host whose files differ from it needs an update first. */
 static enum status answer_roll_call(struct follower *f, struct error *ret_error)
@@ -443,86 +428,16 @@ static enum status answer_prepare(struct follower *f, struct error *ret_error)
     return st == ST_OK ? send_report(f, ret_error) : st;
 }
 
-/* Returns when the tree may have changed, when a rejected revision or a repair is due, or after SIGHUP. */
-static enum status wait_for_work(struct follower *f, struct error *ret_error)
+static bool has_ticket(const struct follower *f)
 {
-    const struct reporter *reporter = f->options->reporter;
     const struct ticket *call = &f->trigger.call;
-    struct updater *u = f->updater;
-    int64_t retry_at_ns = NEVER;
 
-    f->retry_delay_ns = f->update.rejection.status == ST_OK ? 0 : doubled(f->retry_delay_ns, RETRY_MIN_NS, RETRY_MAX_NS);
-    if (f->retry_delay_ns)
-        retry_at_ns = clock_monotonic_ns() + f->retry_delay_ns;
-    while (f->trigger.stream && clock_monotonic_ns() < retry_at_ns && !is_update_requested) {
-        int64_t report_at_ns = reporter && reporter_is_due(reporter) ? f->report_retry_at_ns : NEVER;
-        int64_t health_at_ns = health_due_ns(f->options->health, u->mirror), recheck_at_ns = trial_recheck_ns(&u->trial, &u->unproven);
-        int64_t timer_ns = min_of(min_of(health_at_ns, recheck_at_ns), min_of(trial_deadline_ns(f), f->monitor.due_ns));
-        bool has_news = poll_files(f);
-        enum status st = ST_OK;
-        if (take_repair(f))
-            break;
-        if (clock_monotonic_ns() >= health_at_ns)
-            has_news |= check_health(f, false);
-        if (!candidate_of(f)) /* or the next recheck would take the call for a change */
-            u->unproven.ticket.rev = call->rev;
-        limit_timeouts(f);
-        if (has_news || clock_monotonic_ns() >= report_at_ns) {
-            st = send_report(f, ret_error);
-        } else if (clock_monotonic_ns() >= recheck_at_ns) {
-            st = recheck(f, ret_error);
-        } else if (clock_monotonic_ns() >= trial_deadline_ns(f)) { /* the store wants a version that the host rejects */
-            return_if_due(f);
-            break;
-        } else if (candidate_of(f) && call->rev > u->unproven.ticket.rev) {
-            st = answer_roll_call(f, ret_error);
-        } else if (call->kind == TICKET_PREPARE && call->plan_id && call->rev > f->prepared.ticket_rev) {
-            st = answer_prepare(f, ret_error);
-        } else {
-            run_loop_once(f->client->loop, min_of(min_of(retry_at_ns, report_at_ns), timer_ns));
-        }
-        if (st != ST_OK)
-            return st;
-    }
-    if (!f->trigger.stream)
-        f->retry_delay_ns = 0;
-    return client_explain(f->client, f->trigger.status, slice_of(NULL, 0), ret_error);
+    if (candidate_of(f))
+        return call->rev > f->updater->unproven.ticket.rev;
+    return call->kind == TICKET_PREPARE && call->plan_id && call->rev > f->prepared.ticket_rev;
 }
 
-/* Returns the failure that ended the connection. */
-static enum status follow_connection(struct follower *f, struct error *ret_error)
-{
-    enum status st = ST_OK;
-
-    f->trigger = (struct trigger){.candidate = -1};
-    f->prepared.plan_id = 0; /* a restore reuses the IDs */
-    f->updater->is_continuous = false;
-    f->updater->trust.scope = (struct signed_scope){0}; /* the user may have lost the permission */
-    f->updater->mirror->pulse.loop = f->client->loop;
-    while (st == ST_OK) {
-        bool is_file;
-        limit_timeouts(f);
-        st = find_layout(f, ret_error);
-        is_file = f->updater->mirror->layout == LAYOUT_FILE;
-        if (st == ST_OK)
-            st = settle(f, ret_error);
-        if (st == ST_OK) /* again, now that the trigger is armed */
-            st = find_layout(f, ret_error);
-        if (st == ST_OK && is_file != (f->updater->mirror->layout == LAYOUT_FILE))
-            continue;
-        if (st == ST_OK)
-            st = update_and_report(f, ret_error);
-        if (st == ST_OK && f->updater->is_settled)
-            st = wait_for_work(f, ret_error);
-    }
-    trigger_cancel(&f->trigger);
-    if (f->options->reporter)
-        reporter_stop(f->options->reporter);
-    f->updater->mirror->pulse.loop = NULL;
-    return st;
-}
-
-/* ---- reconnecting ---- */
+/* ---- connecting ---- */
 
 /* Puts the current endpoint last, because a member without a leader still accepts connections. Keeps a password that was typed. */
 static void prepare_next_connection(struct follower *f)
@@ -538,18 +453,6 @@ static void prepare_next_connection(struct follower *f)
     }
 }
 
-/* The pause is random, so that a fleet does not reconnect all at once. */
-static void pause_before_reconnect(struct follower *f)
-{
-    int64_t pause_ns;
-
-    f->reconnect_delay_ns = doubled(f->reconnect_delay_ns, RECONNECT_MIN_NS, RECONNECT_MAX_NS);
-    pause_ns = f->reconnect_delay_ns / 2 + (int64_t)rng_below(&f->rng, (uint64_t)f->reconnect_delay_ns / 2);
-    pause_ns = min_of(pause_ns, trial_deadline_ns(f) - clock_monotonic_ns());
-    if (pause_ns > 0)
-        nanosleep(&(struct timespec){.tv_sec = pause_ns / NS_PER_S, .tv_nsec = pause_ns % NS_PER_S}, NULL);
-}
-
 /* Returns when the certificate was last replaced, or 0 if it is missing. */
 static int64_t certificate_time_ns(const struct follower *f)
 {
@@ -558,32 +461,142 @@ static int64_t certificate_time_ns(const struct follower *f)
     return stat(f->conf.cert_file, &st) < 0 ? 0 : st.st_ctim.tv_sec * NS_PER_S + st.st_ctim.tv_nsec;
 }
 
-/* An exit would leave the directory stale after the machine has joined again, because join does not know the syncs. */
-static void wait_for_certificate(struct follower *f, int64_t refused_ns)
+/* Call disconnect after a failure. */
+static enum status connect_store(struct follower *f, struct error *ret_error)
 {
-    int64_t time_ns;
+    enum status st;
 
-    log_error("sync.removed", "this machine was removed from the cluster, so sync makes no more attempts until it joins again; "
-                              "disable this sync, or run raftctl join with a new invitation");
-    while (!is_update_requested && (!(time_ns = certificate_time_ns(f)) || time_ns == refused_ns)) {
-        return_if_due(f);
-        nanosleep(&(struct timespec){.tv_sec = WAIT_MAX_NS / NS_PER_S}, NULL);
-    }
+    f->certificate_ns = certificate_time_ns(f);
+    st = client_open(f->client, &f->conf, ret_error);
+    client_follow_members(f->client);
+    f->client->scope = update_prefix(f->updater);
+    f->trigger = (struct trigger){.candidate = -1};
+    f->prepared.plan_id = 0; /* a restore reuses the IDs */
+    f->updater->is_continuous = false;
+    f->updater->trust.scope = (struct signed_scope){0}; /* the user may have lost the permission */
+    f->updater->mirror->pulse.loop = f->client->loop;
+    f->agenda.state = SYNC_CONNECTED;
+    return st;
+}
+
+static void close_client(struct follower *f)
+{
+    trigger_cancel(&f->trigger);
+    if (f->options->reporter)
+        reporter_stop(f->options->reporter);
+    f->updater->mirror->pulse.loop = NULL;
+    client_close(f->client);
+}
+
+/* A removed machine does not exit. That would leave the directory stale after it has joined again, because join does not know the syncs. */
+static void disconnect(struct follower *f, enum status st, const struct error *error)
+{
+    bool is_removed = client_is_withdrawn(f->client);
+
+    if (is_removed)
+        log_error("sync.removed", "this machine was removed from the cluster, so sync makes no more attempts until it joins again; "
+                                  "disable this sync, or run raftctl join with a new invitation");
+    else if (st != f->store_status)
+        log_warning("sync.store_failed", "cannot follow the store; keeping the directory and retrying why=\"%s\"", error->text);
+    f->store_status = st;
+    prepare_next_connection(f);
+    close_client(f);
+    agenda_disconnected(&f->agenda, clock_monotonic_ns(), is_removed, rng_below(&f->rng, INT64_MAX));
 }
 
 static void render_offline(struct follower *f)
 {
     int64_t old_rev = f->updater->mirror->current.rev;
 
+    agenda_rendered(&f->agenda, take_update_request(f));
     if (*f->updater->render.command && update_offline(f->updater, &f->update)) {
         log_update(f, old_rev);
         tidy(f);
     }
 }
 
+/* ---- the loop ---- */
+
+static struct situation observe(const struct follower *f)
+{
+    const struct updater *u = f->updater;
+    const struct reporter *reporter = f->options->reporter;
+    int64_t certificate_ns = f->agenda.state == SYNC_REMOVED ? certificate_time_ns(f) : 0;
+    int64_t report_ns = reporter && reporter_is_due(reporter) ? f->report_retry_at_ns : AGENDA_NEVER;
+    enum watch_state end = f->trigger.status == ST_OK ? WATCH_FIRED : WATCH_FAILED;
+
+    /* A rejected revision is retried at its own pace, which also repairs DIR if it succeeds. */
+    return (struct situation){.now_ns = clock_monotonic_ns(),
+                              .watch = f->trigger.stream ? WATCH_RUNNING : end,
+                              .is_requested = is_update_requested,
+                              .needs_repair = f->options->repairs && buf_len(&f->monitor.paths) && f->update.rejection.status == ST_OK,
+                              .has_ticket = has_ticket(f),
+                              .has_new_certificate = certificate_ns && certificate_ns != f->certificate_ns,
+                              .scan_ns = f->monitor.due_ns,
+                              .health_ns = health_due_ns(f->options->health, u->mirror),
+                              .report_ns = f->has_news ? 0 : report_ns,
+                              .recheck_ns = trial_recheck_ns(&u->trial, &u->unproven),
+                              .deadline_ns = trial_deadline_ns(f)};
+}
+
+static void wait_for(struct follower *f, int64_t wait_ns)
+{
+    int wait_ms = (int)(min_of(wait_ns, WAIT_MAX_NS) / NS_PER_MS) + 1;
+
+    if (agenda_is_connected(&f->agenda))
+        loop_run_once(f->client->loop, wait_ms);
+    else
+        nanosleep(&(struct timespec){.tv_sec = wait_ms / 1000, .tv_nsec = wait_ms % 1000 * NS_PER_MS}, NULL);
+}
+
+/* Performs the next action. Fails if the connection must end. */
+static enum status step(struct follower *f, struct error *ret_error)
+{
+    const struct situation s = observe(f);
+    int64_t until_ns;
+
+    limit_timeouts(f);
+    switch (agenda_next(&f->agenda, &s, &until_ns)) {
+    case ACTION_DISCONNECT:
+        return client_explain(f->client, f->trigger.status, slice_of(NULL, 0), ret_error);
+    case ACTION_UPDATE:
+        return update(f, ret_error);
+    case ACTION_WATCH:
+        return watch(f, ret_error);
+    case ACTION_REPORT:
+        return send_report(f, ret_error);
+    case ACTION_RECHECK:
+        return recheck(f, ret_error);
+    case ACTION_ANSWER:
+        return candidate_of(f) ? answer_roll_call(f, ret_error) : answer_prepare(f, ret_error);
+    case ACTION_CONNECT:
+        return connect_store(f, ret_error);
+    case ACTION_SCAN:
+        scan(f);
+        break;
+    case ACTION_REPAIR:
+        agenda_repairing(&f->agenda, s.now_ns);
+        break;
+    case ACTION_CHECK_HEALTH:
+        check_health(f, false);
+        break;
+    case ACTION_RETURN:
+        return_at_deadline(f);
+        break;
+    case ACTION_RENDER:
+        render_offline(f);
+        break;
+    case ACTION_WAIT:
+        wait_for(f, until_ns - s.now_ns);
+        break;
+    }
+    return ST_OK;
+}
+
 enum status follow(const struct follow_options *o, struct error *ret_error)
 {
     struct follower f = {.options = o, .updater = o->updater, .client = o->updater->client, .conf = *o->client};
+    enum status st;
 
     f.rng.state = rng_seed_from_system();
     if (o->reporter)
@@ -594,34 +607,17 @@ enum status follow(const struct follow_options *o, struct error *ret_error)
         log_notice("sync.no_namespace", "cannot create a mount namespace, so absolute paths lead the check to the old version");
     if (install_resume(f.updater->mirror, &f.updater->reload, ret_error) != ST_OK) /* after a crash, and without waiting for the store */
         log_warning("sync.reload_failed", "cannot finish the last switch; sync will retry why=\"%s\"", ret_error->text);
-    for (bool is_first = true;; is_first = false) {
-        int64_t certificate_ns = certificate_time_ns(&f);
-        bool is_withdrawn;
-        enum status st;
-        limit_timeouts(&f);
-        st = is_first ? trust_check_setup(&f.updater->trust, ret_error) : ST_OK;
-        if (st == ST_OK)
-            st = client_open(f.client, &f.conf, ret_error);
-        if (is_first && (!f.client->channel || st == ST_NOT_UNDERSTOOD || st == ST_BAD_ARGUMENT || st == ST_AUTH_FAILED)) {
-            client_close(f.client);
-            return_if_due(&f); /* a wrong setup must not keep the host on an unproven version */
-            return st;
-        }
-        client_follow_members(f.client);
-        f.client->scope = update_prefix(f.updater);
-        if (st == ST_OK)
-            st = follow_connection(&f, ret_error);
-        is_withdrawn = client_is_withdrawn(f.client);
-        if (st != f.store_status && !is_withdrawn)
-            log_warning("sync.store_failed", "cannot follow the store; keeping the directory and retrying why=\"%s\"", ret_error->text);
-        f.store_status = st;
-        prepare_next_connection(&f);
-        client_close(f.client);
-        return_if_due(&f);
-        if (take_update_request(&f) || (is_first && !f.update.version.read_rev))
-            render_offline(&f);
-        if (is_withdrawn)
-            wait_for_certificate(&f, certificate_ns);
-        pause_before_reconnect(&f);
+    limit_timeouts(&f);
+    st = trust_check_setup(&f.updater->trust, ret_error);
+    if (st == ST_OK)
+        st = connect_store(&f, ret_error);
+    if (!f.client->channel || st == ST_NOT_UNDERSTOOD || st == ST_BAD_ARGUMENT || st == ST_AUTH_FAILED) {
+        close_client(&f);
+        if (clock_monotonic_ns() >= trial_deadline_ns(&f)) /* a wrong setup must not keep the host on an unproven version */
+            return_at_deadline(&f);
+        return st;
     }
+    for (;; st = step(&f, ret_error))
+        if (st != ST_OK)
+            disconnect(&f, st, ret_error);
 }

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The main loop of raftctl sync: waits for changes, updates the directory, reports, and reconnects. It logs what happens. */
+/* The main loop of raftctl sync: performs the actions that agenda.h chooses, and logs what happens. */
 #ifndef CTL_SYNC_FOLLOW_H
 #define CTL_SYNC_FOLLOW_H
 

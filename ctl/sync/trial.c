@@ -87,7 +87,7 @@ enum status trial_extend(struct trial *t, struct mirror *m, const struct unprove
 int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u)
 {
     if (!t->id || t->id != u->marker.rev)
-        return TRIAL_NEVER;
+        return INT64_MAX;
     return t->deadline_ns - (u->is_candidate ? u->period_ns : GRACE_NS) * 2 / 3;
 }
 

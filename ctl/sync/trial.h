@@ -12,8 +12,6 @@
 #include "ctl/sync/hook.h"
 #include "ctl/sync/unproven.h"
 
-#define TRIAL_NEVER INT64_MAX
-
 /* Initialize with zeros. */
 struct trial {
     int64_t id; /* the revision of the marker; 0: there is no trial */
@@ -30,7 +28,7 @@ void trial_load(struct trial *t, struct mirror *m);
  * proven version. A host without any version gets no trial. The mirror's machine must be idle.
  */
 enum status trial_extend(struct trial *t, struct mirror *m, const struct unproven *u, struct error *ret_error) MUST_CHECK;
-/* Returns when to ask the store again, so that the answer arrives before the deadline; or TRIAL_NEVER. */
+/* Returns when to ask the store again, so that the answer arrives before the deadline; or INT64_MAX. */
 int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u);
 /* Installs the proven version without the check, and ends the trial. If the files cannot be installed, it sets the next deadline. */
 enum status trial_return(struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error) MUST_CHECK;

@@ -1,0 +1,86 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Chooses what raftctl sync does next, and keeps its timers. Pure. follow.c performs the action, records the result, and asks again.
+ * Times are monotonic.
+ *
+ *     DISCONNECTED --connect--> CONNECTED --watch--> SETTLING --update--> FOLLOWING
+ *                                                       ^-------watch--------'
+ *
+ * A failure of the store leads from any state to DISCONNECTED, or to REMOVED.
+ */
+#ifndef CTL_SYNC_AGENDA_H
+#define CTL_SYNC_AGENDA_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#define AGENDA_NEVER INT64_MAX
+
+enum sync_state {
+    SYNC_DISCONNECTED,
+    SYNC_REMOVED,   /* disconnected, because the cluster has refused this machine's certificate */
+    SYNC_CONNECTED, /* an update is needed, and its watch comes first */
+    SYNC_SETTLING,  /* the update waits until the tree has stayed unchanged */
+    SYNC_FOLLOWING, /* the last update has seen everything that the watch does not report */
+};
+
+/* In the order of priority. */
+enum sync_action {
+    ACTION_DISCONNECT, /* the watch has failed */
+    ACTION_UPDATE,
+    ACTION_WATCH,
+    ACTION_SCAN, /* for local changes */
+    ACTION_REPAIR,
+    ACTION_CHECK_HEALTH,
+    ACTION_REPORT,
+    ACTION_RECHECK, /* ask the store whether the trial goes on */
+    ACTION_RETURN,  /* to the proven version, at the trial's deadline */
+    ACTION_ANSWER,  /* a ticket */
+    ACTION_RENDER,  /* the tree that was fetched last, without the store */
+    ACTION_CONNECT,
+    ACTION_WAIT,
+};
+
+enum watch_state { WATCH_RUNNING, WATCH_FIRED, WATCH_FAILED };
+
+/* What the other parts of sync say at this moment. */
+struct situation {
+    int64_t now_ns;
+    enum watch_state watch;
+    bool is_requested;        /* by SIGHUP */
+    bool needs_repair;        /* files are modified, and an update would restore them */
+    bool has_ticket;          /* that is not answered yet */
+    bool has_new_certificate; /* since the cluster refused one */
+    int64_t scan_ns, health_ns, report_ns, recheck_ns, deadline_ns;
+};
+
+/* An action whose delay doubles with each attempt. */
+struct backoff {
+    int64_t delay_ns, due_ns;
+};
+
+/* Initialize with zeros. The caller sets `state` to SYNC_CONNECTED after a connection, and whenever it needs another update. */
+struct agenda {
+    enum sync_state state;
+    bool has_rendered; /* an update or ACTION_RENDER has run since the start */
+    struct backoff connect, retry, repair;
+    int64_t settle_ns, settled_ns, settle_limit_ns;
+};
+
+/* For ACTION_WAIT, *ret_until_ns is when the next action is due unless the situation changes. */
+enum sync_action agenda_next(const struct agenda *a, const struct situation *s, int64_t *ret_until_ns);
+
+/* Each records an event. `random` spreads the reconnections of a fleet. */
+void agenda_disconnected(struct agenda *a, int64_t now_ns, bool is_removed, uint64_t random);
+/* settle_ns counts only for the first watch before an update. is_new: the last watch had fired. */
+void agenda_watching(struct agenda *a, int64_t now_ns, int64_t settle_ns, bool is_new);
+void agenda_updated(struct agenda *a, int64_t now_ns, bool is_rejected);
+void agenda_repairing(struct agenda *a, int64_t now_ns);
+void agenda_rendered(struct agenda *a, bool was_requested);
+
+static inline bool agenda_is_connected(const struct agenda *a)
+{
+    return a->state >= SYNC_CONNECTED;
+}
+
+#endif
