@@ -36,7 +36,7 @@ static int64_t due_ns(const struct agenda *a, const struct situation *s, enum sy
     case ACTION_REPAIR:
         return only_if(is_following && s->needs_repair, a->repair.due_ns);
     case ACTION_CHECK_HEALTH:
-        return only_if(is_following, s->health_ns);
+        return only_if(is_following || is_offline, s->health_ns);
     case ACTION_REPORT:
         return only_if(is_following, s->report_ns);
     case ACTION_RECHECK:

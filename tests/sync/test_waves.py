@@ -256,6 +256,19 @@ def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking,
     assert loaded(host) == ["1", "2", "1"]
 
 
+def test_a_canary_without_the_store_returns_as_soon_as_it_is_unhealthy(node, fleet, soaking):
+    (host,) = fleet("a")
+    soaking()
+    host.kill9()
+    node.kill9()
+    host.command.append("--command-timeout=100ms")
+    host.start()
+    host.wait_logged("event=sync.store_failed")
+    (host.home / "ill").touch()
+    host.wait_logged('why="the service became unhealthy" event=sync.returned')
+    assert loaded(host) == ["1", "2", "1"]
+
+
 @pytest.mark.real_clock
 def test_a_host_returns_from_a_candidate_while_the_store_is_silent(node, fleet, soaking):
     (host,) = fleet("a")

@@ -175,7 +175,7 @@ static void a_connected_host_asks_the_store_before_it_returns(void **state)
     expect(&f, ACTION_RETURN, 0);
 }
 
-static void a_disconnected_host_does_nothing_that_needs_the_store(void **state)
+static void a_disconnected_host_checks_its_health_and_its_deadline(void **state)
 {
     (void)state;
     for (int is_removed = 0; is_removed <= 1; is_removed++) {
@@ -183,9 +183,12 @@ static void a_disconnected_host_does_nothing_that_needs_the_store(void **state)
         f.situation.watch = WATCH_FAILED;
         f.situation.needs_repair = f.situation.has_ticket = true;
         f.situation.report_ns = f.situation.recheck_ns = 0;
+        f.situation.health_ns = START_NS + 1;
         f.situation.deadline_ns = START_NS + 2;
         agenda_disconnected(&f.agenda, START_NS, is_removed, 0);
-        expect(&f, ACTION_RETURN, 2);
+        expect(&f, ACTION_CHECK_HEALTH, 1);
+        f.situation.health_ns = AGENDA_NEVER;
+        expect(&f, ACTION_RETURN, 1);
     }
 }
 
@@ -200,7 +203,7 @@ int main(void)
         cmocka_unit_test(a_removed_machine_connects_only_after_a_join_or_a_signal),
         cmocka_unit_test(a_start_without_the_store_returns_first_and_renders_once),
         cmocka_unit_test(a_connected_host_asks_the_store_before_it_returns),
-        cmocka_unit_test(a_disconnected_host_does_nothing_that_needs_the_store),
+        cmocka_unit_test(a_disconnected_host_checks_its_health_and_its_deadline),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
