@@ -204,8 +204,9 @@ def judge_failure(p):
         yield "Success: a good change failed on a fleet that could prove it"
     says_undone = "nothing was published" in p.error or "rolled back in revision" in p.error
     if p.has_any(p.stored):
-        is_incomplete = p.fault == OVERWRITE or any(host.plan.condition == MISSING for host in p.fleet.hosts)  # no host has failed
-        if says_undone or p.change.mode != WAIT or not is_incomplete or worse_off(p):
+        misses_host = p.change.mode == WAIT and any(host.plan.condition == MISSING for host in p.fleet.hosts)
+        is_incomplete = p.fault == OVERWRITE or misses_host  # no host has failed
+        if says_undone or not is_incomplete or worse_off(p):
             yield f"{'Truth' if says_undone else 'Return'}: publish failed, but the store has {p.stored}"
         return
     if not says_undone and p.fault != OVERWRITE:
