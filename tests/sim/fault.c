@@ -159,6 +159,20 @@ static void leave_alone(struct run *run, struct sim_member *m)
     run->to_add = 2;
 }
 
+static void on_alone_time(void *arg, uint64_t unused)
+{
+    struct run *run = arg;
+    struct sim_member *leader = cluster_leader(&run->cluster, 0);
+
+    (void)unused;
+    leave_alone(run, leader ? leader : cluster_draw(&run->cluster));
+}
+
+void faults_aim_alone(struct run *run)
+{
+    world_within(&run->world, 2 * run->world.tick_ns, &run->world.phase, on_alone_time, run, 0);
+}
+
 /* ---- backups of any member, and the loss of the whole cluster ---- */
 
 static void back_up(struct run *run, struct sim_member *m)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The operator: repairs and replaces members, changes users, compacts, and makes other administrative requests. It ignores all responses,
- * and looks at the cluster again in its next round.
+ * The operator: repairs and replaces members, changes users, compacts, and makes other administrative requests. It retries nothing,
+ * but looks at the cluster again in its next round.
  */
 #include <stdio.h>
 
@@ -55,12 +55,22 @@ void operator_compact(struct sim_member *m, int64_t kept)
     buf_fini(&request);
 }
 
-void operator_change_members(struct run *run, struct sim_member *m, enum member_change_kind kind, unsigned number)
+static void on_members_changed(void *arg, enum status st, struct slice answer)
+{
+    struct run *run = arg;
+
+    (void)answer;
+    SIM_COUNT(DENIED_CHANGES, st == ST_PERMISSION_DENIED);
+    if (st == ST_PERMISSION_DENIED && !run->deadline_ns && world_chance(&run->world, 200))
+        faults_aim_alone(run);
+}
+
+static void change_members_as(struct run *run, struct sim_member *m, const struct principal *who, enum member_change_kind kind,
+                              unsigned number)
 {
     char url[40], *urls[] = {url};
     struct member_change change = {
         .kind = kind, .id = number + 1, .peer_urls = urls, .peer_url_count = kind != MEMBER_REMOVE && kind != MEMBER_PROMOTE};
-    struct principal root = operator_principal(m);
 
     snprintf(url, sizeof url, "http://a.member:%u", (unsigned)world_between(m->world, 1000, 1999));
     if (number >= run->cluster.founders && !run->cluster.members[number].requested)
@@ -69,8 +79,15 @@ void operator_change_members(struct run *run, struct sim_member *m, enum member_
     if (kind != MEMBER_ADD_REPLICA)
         run->changed_ns = m->world->now_ns;
     world_trace(m->world, "%u is asked for change %d of member %u", m->number, (int)kind, number);
-    if (node_change_members(m->node, &root, &change, client_deadline_ns(m), ignore, NULL, NULL) == ST_OK)
+    if (node_change_members(m->node, who, &change, client_deadline_ns(m), on_members_changed, run, NULL) == ST_OK)
         member_run(m);
+}
+
+void operator_change_members(struct run *run, struct sim_member *m, enum member_change_kind kind, unsigned number)
+{
+    struct principal root = operator_principal(m);
+
+    change_members_as(run, m, &root, kind, number);
 }
 
 void operator_hold_version(struct sim_member *m, bool is_on)
@@ -121,6 +138,16 @@ void operator_meddle(struct run *run, struct sim_member *m)
         member_run(m);
 }
 
+/* Applying denies it, unless authentication is disabled first. */
+static void remove_without_right(struct run *run, struct sim_member *m)
+{
+    struct principal who = operator_principal(m);
+
+    who.user = slice_of_text("u");
+    if (!faults_count_damaged(m->cluster, NULL))
+        change_members_as(run, m, &who, MEMBER_REMOVE, cluster_draw(m->cluster)->number);
+}
+
 /* The users root and u have no password. The role r may read and write the keys from k to l. Root is never deleted. */
 static void change_users(void *arg, uint64_t unused)
 {
@@ -144,7 +171,9 @@ static void change_users(void *arg, uint64_t unused)
     struct sim_member *m = cluster_draw(&run->cluster);
     const struct change *change = world_pick_row(m->world, changes);
 
-    if (member_is_awake(m))
+    if (member_is_awake(m) && auth_is_on(node_auth(m->node)) && world_chance(m->world, 100))
+        remove_without_right(run, m);
+    else if (member_is_awake(m))
         operator_propose(m, change->kind, change->request);
     world_within(m->world, USER_PAUSE_NS, &m->world->phase, change_users, run, unused);
 }

@@ -26,6 +26,7 @@ void sim_fail(const char *format, ...) PRINTF_LIKE(1, 2) __attribute__((noreturn
     X(ACKNOWLEDGED, "acknowledged operations")                                                                                             \
     X(UNKNOWN, "operations with an unknown outcome")                                                                                       \
     X(DENIED, "writes without permission")                                                                                                 \
+    X(DENIED_CHANGES, "membership changes without permission")                                                                             \
     X(NO_SPACE, "writes rejected for lack of space")                                                                                       \
     X(INDEX_FULL, "writes rejected for the index limit")                                                                                   \
     X(CRASHES, "crashes")                                                                                                                  \

@@ -174,6 +174,8 @@ void saver_stop(struct saver *s);
 void faults_start(struct run *run);
 /* Injects a random fault. */
 void faults_strike(struct run *run, struct sim_member *victim);
+/* Soon leaves one member, which starts with --force-new-cluster and probably has to apply the newest entries again. */
+void faults_aim_alone(struct run *run);
 /* Injects the last fault of a run. */
 void faults_strike_last(struct run *run);
 /* Returns how many members have corrupt or lost data. With `conf`, only its voters count. */

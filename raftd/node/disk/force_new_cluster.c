@@ -67,9 +67,12 @@ static enum status decree_all(struct decree *d, size_t kept, struct error *ret_e
 {
     enum status st;
 
-    for (size_t i = 0; i < kept; i++)
+    for (size_t i = 0; i < kept; i++) {
+        if (PLANTED(alone_follows_denied))
+            d->forecast.auth.is_on = false;
         if (d->entries[i]->index > d->o->applied)
             (void)state_forecast_entry(&d->forecast, d->entries[i]);
+    }
     if (!members_look_up(&d->forecast.members, d->o->id))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "--force-new-cluster: this member was removed from the cluster; use a current member's data or restore a backup");
