@@ -39,6 +39,7 @@ struct publication {
     int64_t base_rev;   /* the value below was of that revision */
     bool was_pending;   /* at the start, so the file's inode may have taken another client's key for its own */
     bool overtaken;     /* somebody was faster */
+    bool has_lost_rights; /* the open that truncates the file could now be denied, so it cannot count as a later one */
     bool makes_empty;   /* the file is a new %empty, whose key may already exist as the empty marker of its directory */
     bool spares_value;  /* if somebody is, what he wrote is left to the watch */
     int64_t lacked_rev; /* that he wrote, until its value is here; 0: none */
@@ -248,7 +249,7 @@ static bool is_late_truncation(const struct op *op)
 {
     const struct publication *p = op->publication;
 
-    return p->change.replace && !p->makes_empty && p->began_ns - op->file->truncated_ns >= FRESH_NS;
+    return p->change.replace && !p->makes_empty && (p->has_lost_rights || p->began_ns - op->file->truncated_ns >= FRESH_NS);
 }
 
 /* Requires the file to be the one that was opened, in the state that the change is based on. A conflict first returns its attribute key. */
@@ -365,6 +366,12 @@ static bool expires(const struct op *op)
     return i && i->lease;
 }
 
+/* Returns `a`, or NULL if they are the attributes of an earlier file than kv. */
+static const struct attributes *attributes_of(const Mvccpb__KeyValue *kv, const struct attributes *a)
+{
+    return attributes_belong(a, &(struct attributes_file){kv->create_revision, kv->mod_revision}) ? a : NULL;
+}
+
 /* Returns whether the commit may go to what has the name now: kv, or nothing, with the attribute key `a`. */
 static bool may_go_on(struct op *op, const Mvccpb__KeyValue *kv, const struct attributes *a)
 {
@@ -380,8 +387,7 @@ static bool may_go_on(struct op *op, const Mvccpb__KeyValue *kv, const struct at
         return false;
     if (kv->create_revision == p->create_rev && attributes_id_of(a, p->create_rev) == p->file_id && !p->makes_empty)
         return true;
-    return late_open_takes_file(op->fs, op->file, attributes_belong(a, &(struct attributes_file){kv->create_revision, kv->mod_revision}) ? a : NULL,
-                                p->began_ns);
+    return late_open_takes_file(op->fs, op->file, attributes_of(kv, a), p->began_ns);
 }
 
 /* Another client has written the file since the open that truncates it. The writes of other handles go on without the truncation. */
@@ -407,6 +413,7 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
 {
     struct publication *p = op->publication;
     struct attributes a;
+    bool is_same_file;
 
     attributes_read(&a, attributes, 0, &op->fs->arena);
     if (op->file->is_exclusive) {
@@ -420,8 +427,11 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
             finish(op, ESTALE); /* removed, perhaps made anew: not the file that was opened */
         return;
     }
+    is_same_file = kv && kv->create_revision == p->create_rev && attributes_id_of(&a, p->create_rev) == p->file_id;
     p->file_id = kv ? attributes_id_of(&a, kv->create_revision) : 0;
     p->attributes_rev = a.rev;
+    if (is_same_file)
+        p->has_lost_rights = !late_open_keeps_rights(op->fs, op->file, attributes_of(kv, &a));
     if (kv && is_late_truncation(op) && kv->mod_revision != op->file->truncated_rev) {
         p->create_rev = kv->create_revision;
         drop_truncation(op);
@@ -591,8 +601,10 @@ static void take_identity(struct op *op)
     p->create_rev = f->pending ? 0 : opened ? opened->create_rev : f->create_rev;
     p->file_id = f->pending ? 0 : opened ? opened->file_id : f->file_id;
     p->attributes_rev = opened ? opened->attributes.rev : f->attributes_rev;
-    if (i && i->create_rev == p->create_rev && i->file_id == p->file_id && i->attributes_rev >= p->attributes_rev)
+    if (i && i->create_rev == p->create_rev && i->file_id == p->file_id && i->attributes_rev >= p->attributes_rev) {
         p->attributes_rev = i->attributes.rev;
+        p->has_lost_rights = !late_open_keeps_rights(op->fs, f, attr_belong(i) ? &i->attributes : NULL);
+    }
 }
 
 static void take_held_change(struct op *op)

@@ -18,13 +18,38 @@ void late_open_begin(struct fs *fs, struct fh *fh)
     fh->opened.gid = a.st_gid;
 }
 
+static bool has_same_owner(const struct fh *fh, const struct stat *now)
+{
+    return now->st_uid == fh->opened.uid && now->st_gid == fh->opened.gid;
+}
+
+/* The user's groups are unknown, so no class but the owner's may have lost a right. */
+static bool keeps_rights(const struct fh *fh, const struct stat *now)
+{
+    if (fh->uid == 0)
+        return true;
+    if (fh->uid == now->st_uid)
+        return now->st_mode & S_IWUSR;
+    return has_same_owner(fh, now) && !(fh->opened.mode & NOT_OWNER & ~now->st_mode);
+}
+
 static bool may_write_instead(const struct fh *fh, const struct stat *other)
 {
-    mode_t before = fh->opened.mode & NOT_OWNER, now = other->st_mode & NOT_OWNER;
+    return S_ISREG(other->st_mode) && has_same_owner(fh, other) && !(other->st_mode & NOT_OWNER & ~fh->opened.mode) &&
+           keeps_rights(fh, other);
+}
 
-    if (!S_ISREG(other->st_mode) || other->st_uid != fh->opened.uid || other->st_gid != fh->opened.gid || now & ~before)
-        return false;
-    return fh->uid == 0 || (fh->uid == other->st_uid ? other->st_mode & S_IWUSR : now == before);
+bool late_open_keeps_rights(const struct fs *fs, const struct file *f, const struct attributes *stored)
+{
+    const struct fh *fh;
+    struct stat now;
+
+    TAILQ_FOREACH (fh, &f->handles, link) {
+        attr_fill_owner(fs, fh->ino, stored, &now);
+        if (fs->options.kernel_checks && fh->truncates && !keeps_rights(fh, &now))
+            return false;
+    }
+    return true;
 }
 
 bool late_open_takes_file(struct fs *fs, struct file *f, const struct attributes *stored, int64_t now_ns)

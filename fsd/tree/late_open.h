@@ -18,6 +18,8 @@ void late_open_begin(struct fs *fs, struct fh *fh);
  * are lost.
  */
 bool late_open_takes_file(struct fs *fs, struct file *f, const struct attributes *stored, int64_t now_ns);
+/* Returns whether the users who are truncating f could certainly still open it for writing, now that it has these attributes. */
+bool late_open_keeps_rights(const struct fs *fs, const struct file *f, const struct attributes *stored);
 /* Decides whether f's fresh handles create their file again, after another client has removed it. */
 bool late_open_creates_file(struct fs *fs, struct file *f, int64_t now_ns);
 

@@ -217,6 +217,16 @@ def test_a_deferred_creation_does_not_enter_a_directory_of_its_name(pair):
     assert os.listdir(there.linearizable("drop", "f")) == []
 
 
+@needs_root
+def test_a_fresh_truncation_erases_nothing_that_was_written_after_its_user_lost_the_right(pair, keys, clock):
+    here, there = pair
+    sh("echo old > f; chmod 666 f", cwd=here.path)
+    with clock.slowed(), waiting_shell("exec 3> f; pause; echo mine >&3", here.path, OTHER_USER) as shell:
+        sh("chmod 644 f; echo protected > f", cwd=there.linearizable())
+    assert "Stale file handle" in shell.errors
+    assert keys.get(b"f") == b"protected\n"
+
+
 def test_an_uncommitted_file_can_be_attached_to_a_lease(mount, keys):
     sh("mkdir .leases/mine; exec 3> f; echo x > .leases/mine/keys/f; exec 3>&-; rmdir .leases/mine", cwd=mount.path)
     assert keys.get(b"f") is None
