@@ -96,7 +96,8 @@ static void print_published(const struct publish_conf *conf, size_t count, int64
 static struct note note_of(const struct publisher *p)
 {
     const struct git_commit *commit = &p->source.commit;
-    struct note n = {p->conf->message ? slice_of_text(p->conf->message) : buf_slice(&commit->subject), buf_slice(&commit->id), 0};
+    struct note n = {.message = p->conf->message ? slice_of_text(p->conf->message) : buf_slice(&commit->subject),
+                     .commit = buf_slice(&commit->id)};
 
     if (n.message.len > NOTE_MESSAGE_BYTES_MAX) /* only a subject can be longer */
         n.message.len = NOTE_MESSAGE_BYTES_MAX;
@@ -125,13 +126,41 @@ static enum status conclude(struct publisher *p, struct error *ret_error)
     return st;
 }
 
+/* The hosts of a subdirectory may not be allowed to read the pending key, so a note in their own directory names it. */
+static enum status note_pending_key(struct publisher *p, struct changes *ch, struct error *ret_error)
+{
+    struct publication changed = {0};
+    struct note note = note_of(p);
+    struct buf key = {0};
+    struct fleet f;
+    enum status st = fleet_read(&f, p->client, ch->directory, FLEET_BELOW, ret_error);
+
+    publication_of_changes(&changed, ch);
+    pending_key(ch->directory, ch->confirm_seconds, &key);
+    note.pending_key = buf_slice(&key);
+    for (size_t i = 0; st == ST_OK && i < f.count; i++) {
+        struct slice prefix = f.hosts[i].prefix;
+        if (!slice_equal(prefix, i ? f.hosts[i - 1].prefix : ch->directory) && publication_touches(&changed, prefix))
+            note_add(&note, prefix, ch);
+    }
+    publication_fini(&changed);
+    fleet_fini(&f);
+    buf_fini(&key);
+    if (st != ST_PERMISSION_DENIED)
+        return st;
+    fputs("note: this user may not read the reports, so a host that may read only a subdirectory will not roll back by itself\n", stderr);
+    return ST_OK;
+}
+
 /* p->is_done stays false after a conflict with a concurrent change. */
 static enum status commit(struct publisher *p, struct tree_diff *d, struct changes *ch, struct error *ret_error)
 {
     struct note note = note_of(p);
     int64_t rev = 0;
-    enum status st;
+    enum status st = ch->confirm_seconds ? note_pending_key(p, ch, ret_error) : ST_OK;
 
+    if (st != ST_OK)
+        return st;
     note_add(&note, ch->directory, ch);
     st = p->conf->waits ? rollout_commit(&p->rollout, ch, &rev, ret_error) : changes_commit(ch, p->client, &rev, ret_error);
     p->is_done = rev != 0;

@@ -161,9 +161,16 @@ static enum status recheck(struct follower *f, struct error *ret_error)
     st = unproven_recheck(&u->unproven, f->client, &is_unchanged, ret_error);
     if (st == ST_OK && !is_unchanged)
         trigger_cancel(&f->trigger);
-    else if (st == ST_OK && u->trial.id && u->trial.id == u->unproven.marker.rev)
-        st = trial_extend(&u->trial, u->mirror, &u->unproven, ret_error);
-    return st;
+    if (st != ST_OK || !is_unchanged || !u->trial.id || u->trial.id != u->unproven.marker.rev)
+        return st;
+    if (!u->unproven.is_blind)
+        return trial_extend(&u->trial, u->mirror, &u->unproven, ret_error);
+    if (u->unproven.asked_ns >= trial_recheck_ns(&u->trial, &u->unproven)) { /* a late rollback will reach this host too */
+        trial_end(&u->trial, u->mirror);
+        unproven_drop_marker(&u->unproven);
+        tidy(f);
+    }
+    return ST_OK;
 }
 
 /* ---- reporting ---- */

@@ -15,7 +15,6 @@
 #define TRIAL "trial"
 #define TRIAL_PARTIAL "trial.tmp"
 #define TRIAL_BYTES_MAX 1024
-#define GRACE_NS (3 * NS_PER_S) /* a publication that is still pending gets this long, because its rollback can be late */
 #define RETRY_NS (10 * NS_PER_S)
 
 static void set_signer(struct trial *t, struct slice signer)
@@ -76,7 +75,7 @@ enum status trial_extend(struct trial *t, struct mirror *m, const struct unprove
     if (t->id || m->is_intact) /* the copy includes local changes, which have no signer */
         set_signer(&next, t->id ? slice_of_text(t->proven_signer) : m->current.signer);
     if (t->id == next.id && !u->is_candidate)
-        next.deadline_ns = t->deadline_ns > u->asked_ns + GRACE_NS ? t->deadline_ns : u->asked_ns + GRACE_NS;
+        next.deadline_ns = t->deadline_ns > u->asked_ns + UNPROVEN_GRACE_NS ? t->deadline_ns : u->asked_ns + UNPROVEN_GRACE_NS;
     if (t->id != next.id || t->deadline_ns != next.deadline_ns)
         st = save(&next, m, ret_error);
     if (st == ST_OK || t->id == next.id) /* an earlier deadline on disk is safe */
@@ -88,7 +87,7 @@ int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u)
 {
     if (!t->id || t->id != u->marker.rev)
         return INT64_MAX;
-    return t->deadline_ns - (u->is_candidate ? u->period_ns : GRACE_NS) * 2 / 3;
+    return t->deadline_ns - (u->is_candidate ? u->period_ns : UNPROVEN_GRACE_NS) * 2 / 3;
 }
 
 enum status trial_return(struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error)

@@ -3,6 +3,7 @@
 
 #include "common/clock.h"
 #include "ctl/rollout/plan_store.h"
+#include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "fskeys/reserved_ranges.h"
 #include "proto/attributes.h"
@@ -63,8 +64,12 @@ static bool has_key_of(const struct listing *l, int64_t rev, bool counts_notes)
     return false;
 }
 
-/* Reads the pending keys of the directory, those below it, and those of its parents as far as the user may. */
-static enum status read_pending_keys(struct client *c, struct slice prefix, struct key_set *k, struct error *ret_error)
+/*
+ * Reads the pending keys of the directory, those below it, and those of its parents as far as the user may. *ret_denied_len is the length
+ * of the first directory that is denied, or 0.
+ */
+static enum status read_pending_keys(struct client *c, struct slice prefix, struct key_set *k, size_t *ret_denied_len,
+                                     struct error *ret_error)
 {
     struct buf from = {0}, end = {0};
     enum status st;
@@ -78,19 +83,38 @@ static enum status read_pending_keys(struct client *c, struct slice prefix, stru
     }
     buf_fini(&from);
     buf_fini(&end);
+    *ret_denied_len = st == ST_PERMISSION_DENIED ? prefix.len : 0;
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+/* The period has a margin, so that the host asks the store only after the deadline. */
+static void read_note(struct unproven *u, const struct listing *l, size_t denied_len)
+{
+    struct buf key = {0};
+    const Mvccpb__KeyValue *stamp = note_find_pending(l, &key);
+    struct slice directory;
+    int64_t seconds;
+
+    if (stamp && pending_parse(buf_slice(&key), &directory, &seconds) && directory.len <= denied_len) {
+        buf_append_slice(&u->marker.key, key_of(stamp));
+        u->marker.rev = stamp->mod_revision;
+        u->period_ns = seconds * NS_PER_S + UNPROVEN_GRACE_NS;
+        u->is_blind = true;
+    }
+    buf_fini(&key);
 }
 
 /* Of the unconfirmed publications that have changed this tree, it takes the oldest. */
 static enum status read_pending(struct unproven *u, struct client *c, struct slice prefix, const struct listing *l, struct error *ret_error)
 {
     struct key_set k;
+    size_t denied_len;
     enum status st;
 
     key_set_init(&k);
     k.rev = l->version.read_rev;
     k.is_keys_only = true;
-    st = read_pending_keys(c, prefix, &k, ret_error);
+    st = read_pending_keys(c, prefix, &k, &denied_len, ret_error);
     for (size_t i = 0; i < k.count; i++) {
         const Mvccpb__KeyValue *kv = k.list[i];
         struct slice directory;
@@ -103,8 +127,17 @@ static enum status read_pending(struct unproven *u, struct client *c, struct sli
         u->marker.rev = kv->mod_revision;
         u->period_ns = seconds * NS_PER_S;
     }
+    if (denied_len && !u->marker.rev)
+        read_note(u, l, denied_len);
     key_set_fini(&k);
     return st;
+}
+
+void unproven_drop_marker(struct unproven *u)
+{
+    buf_clear(&u->marker.key);
+    u->marker.rev = 0;
+    u->is_blind = false;
 }
 
 enum status unproven_read(struct unproven *u, struct client *c, struct slice prefix, struct slice host, struct listing *l,

@@ -6,7 +6,10 @@
 #ifndef CTL_SYNC_UNPROVEN_H
 #define CTL_SYNC_UNPROVEN_H
 
+#include "common/clock.h"
 #include "ctl/tree/listing.h"
+
+#define UNPROVEN_GRACE_NS (3 * NS_PER_S) /* a publication that is still pending gets this long, because its rollback can be late */
 
 struct watched_key {
     struct buf key; /* empty: none */
@@ -19,6 +22,7 @@ struct unproven {
     struct watched_key marker; /* the plan or the pending key, whose revision identifies the version; none if that is proven */
     struct watched_key keep;   /* the lease name that makes the host keep its files after a restore; the caller sets it */
     bool is_candidate;
+    bool is_blind;         /* the user may not read the pending key, so the marker is a note, which outlasts the confirmation */
     int64_t lease;         /* of the candidate's plan */
     int64_t plan_to_check; /* the ID of the plan that the ticket tells the host to prepare; 0: none */
     int64_t period_ns;     /* how long the host may run it without word from the store */
@@ -29,6 +33,8 @@ void unproven_fini(struct unproven *u);
 /* Reads the keys at the revision of the listing. For a candidate, it changes the listing into that. `host` may be empty. */
 enum status unproven_read(struct unproven *u, struct client *c, struct slice prefix, struct slice host, struct listing *l,
                           struct error *ret_error) MUST_CHECK;
+/* Makes the version count as proven. */
+void unproven_drop_marker(struct unproven *u);
 /* Reads the keys again, linearizably. */
 enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_unchanged, struct error *ret_error) MUST_CHECK;
 /* Finds out whether the tree at the revision `at` still has a key that the revision `rev` wrote. A compacted tree has none. */

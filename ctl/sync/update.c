@@ -327,6 +327,9 @@ static enum status read_unproven(struct updater *u, struct listing *l, struct er
         st = unproven_was_kept(u->client, update_prefix(u), u->trial.id, id - 1, &was_confirmed, ret_error);
     if (was_confirmed)
         trial_end(&u->trial, u->mirror);
+    if (u->unproven.is_blind && u->trial.id != id &&
+        (u->mirror->current.rev >= id || (u->mirror->current.count && !u->mirror->current.rev)))
+        unproven_drop_marker(&u->unproven); /* its trial is over, or the note is from a backup */
     return st;
 }
 

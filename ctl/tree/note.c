@@ -47,6 +47,7 @@ void note_add(const struct note *n, struct slice directory, struct changes *ch)
     m.message = field_of_slice(n->message);
     m.commit = field_of_slice(n->commit);
     m.rollback_of = n->rollback_of;
+    m.pending_key = field_of_slice(n->pending_key);
     value = arena_alloc(&ch->steps.arena, raftfs__note__get_packed_size(&m));
     attributes_stamp_key(directory, &key);
     drop_stamp(&ch->steps, buf_slice(&key));
@@ -95,6 +96,23 @@ bool note_rolls_back(const struct listing *l, int64_t rev)
     }
     arena_fini(&arena);
     return is_found;
+}
+
+const Mvccpb__KeyValue *note_find_pending(const struct listing *l, struct buf *ret_key)
+{
+    const Mvccpb__KeyValue *stamp = NULL;
+    struct arena arena;
+
+    arena_init(&arena);
+    for (size_t i = 0; !stamp && i < l->first_file; i++) {
+        const Raftfs__Note *m = l->keys.list[i]->mod_revision == l->version.changed_rev ? decode(l->keys.list[i], &arena) : NULL;
+        if (m && m->pending_key.len) {
+            stamp = l->keys.list[i];
+            buf_append_slice(ret_key, slice_of_field(m->pending_key));
+        }
+    }
+    arena_fini(&arena);
+    return stamp;
 }
 
 /* An etcd client's deletion writes no stamp, so only the number of keys shows one that came after the last put. */
@@ -150,8 +168,8 @@ void note_history_take(struct note_history *h, const Mvccpb__Event *e)
     if (!m)
         return;
     h->list = mem_grow(h->list, &h->cap, h->count + 1, sizeof *h->list);
-    h->list[h->count++] =
-        (struct revision_note){e->kv->mod_revision, {slice_of_field(m->message), slice_of_field(m->commit), m->rollback_of}};
+    h->list[h->count++] = (struct revision_note){
+        e->kv->mod_revision, {.message = slice_of_field(m->message), .commit = slice_of_field(m->commit), .rollback_of = m->rollback_of}};
 }
 
 static void on_event(void *arg, const Mvccpb__Event *e)

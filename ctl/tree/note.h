@@ -17,7 +17,8 @@
 /* Any part may be empty. */
 struct note {
     struct slice message, commit;
-    int64_t rollback_of; /* the revision that publish --wait has rolled back with this one */
+    int64_t rollback_of;      /* the revision that publish --wait has rolled back with this one */
+    struct slice pending_key; /* that the revision has written for a parent directory */
 };
 
 /* Checks the value of --message, which may be NULL. Fails with ST_NOT_UNDERSTOOD. */
@@ -26,6 +27,8 @@ enum status note_check_message(const char *message, struct error *ret_error) MUS
 void note_add(const struct note *n, struct slice directory, struct changes *ch);
 /* Returns whether a note of the tree says that a publication which the revision `rev` contains was rolled back later. */
 bool note_rolls_back(const struct listing *l, int64_t rev);
+/* Returns the stamp if the tree's last write has a note with a pending key, and appends that key. Otherwise returns NULL. */
+const Mvccpb__KeyValue *note_find_pending(const struct listing *l, struct buf *ret_key);
 /* Finds out whether the last write to a tree has a note: in the tree, or in a parent that the user may read. Blocks. */
 enum status note_find_last(const struct listing *l, struct client *c, struct slice prefix, bool *ret_exists,
                            struct error *ret_error) MUST_CHECK;

@@ -343,6 +343,33 @@ def test_users_of_one_prefix_roll_out_in_waves(raftd, start, tmp_path):
         assert loaded(host) == ["1", "2"] and (host.state / "trial").exists() and "store_failed" not in host.log()
 
 
+@pytest.mark.parametrize("is_confirmed", [False, True])
+def test_a_reader_of_a_subdirectory_returns_from_an_unconfirmed_version(raftd, start, tmp_path, host_clock, is_confirmed):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        for name, *rights in ("root", "--admin"), ("writer", "/app"), ("reader", "/app/fw", "--read-only"):
+            Admin(node)("user", "add", name, *rights, stdin=b"secret")
+        node.call("/etcdserverpb.Auth/AuthEnable")
+        writer, trial = "--user=writer:secret", tmp_path / "a/.app.sync/trial"
+        raftctl.run(node, "publish", fill(tmp_path / "source", {"fw/limit": "1"}), "/app", writer)
+        host = start(node, "a", RECORD, "--user=reader:secret", "--command-timeout=1d", "--ttl=1d", path="/app/fw", clock=host_clock)
+        wait_until("it has reported", lambda: "applied" in raftctl.run(node, "rollout", "/app/fw", writer))
+        raftctl.run(node, "publish", fill(tmp_path / "source", {"fw/limit": "2"}), "/app", "--confirm=1h", "--wait", "--message=why", writer)
+        assert trial.exists() and "why" in raftctl.run(node, "log", "/app", writer)
+        if is_confirmed:
+            raftctl.run(node, "confirm", "/app", writer)
+            host_clock.advance(3602)
+            wait_until("the trial is over", lambda: not trial.exists())
+            host.kill9()
+            host.start()
+            host.wait_logged("event=sync.unchanged")
+            assert not trial.exists() and loaded(host) == ["1", "2"]
+        else:
+            node.kill9()
+            host_clock.advance(3604)
+            host.wait_logged("event=sync.returned")
+            assert loaded(host) == ["1", "2", "1"]
+
+
 @pytest.mark.full
 def test_release_0_3_0_never_sees_a_candidate_and_reads_the_new_reports(node, fleet, soaking, roll, tmp_path):
     def released(*words):
