@@ -10,6 +10,7 @@
 #include "ctl/sync/changes.h"
 #include "ctl/sync/check.h"
 #include "ctl/sync/install.h"
+#include "ctl/sync/render.h"
 #include "ctl/sync/switch.h"
 
 #define LOCK_TIMEOUTS 4 /* the holder runs a check and at most two reloads */
@@ -74,6 +75,12 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
     buf_fini(&s.first_foreign);
     if (mirror_is_shared(m))
         changes_mark_shared(&m->current, plan);
+    for (size_t i = 0; i < plan->count; i++) {
+        const struct manifest_entry *old = manifest_find(&m->current, plan->entries[i].path);
+        plan->entries[i].original = old ? old->original : 0;
+    }
+    if (m->layout == LAYOUT_EXCHANGE && !m->current.count && !m->is_empty)
+        plan->entries[0].original = mirror_find_unused(m, MIRROR_ORIGINAL, 1);
     if (m->layout == LAYOUT_EXCHANGE)
         plan->was_empty = m->is_empty;
     else
@@ -141,6 +148,8 @@ enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook
 
     b->plan->layout = m->layout;
     b->plan->cluster_id = m->current.cluster_id;
+    b->plan->is_first = !m->current.count || (m->current.is_first && (b->is_first_trial || b->plan->rev == m->current.rev));
+    b->plan->is_return = mode == DEPLOY_RETURN;
     chmod_apply(&m->options.chmod, b->plan);
     st = mirror_is_shared(m) ? lock_dir(m, b->plan, check->timeout_ns, &lock_fd, ret_error) : ST_OK;
     if (st == ST_OK)
@@ -160,9 +169,33 @@ enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook
     if (st == ST_OK && mode == DEPLOY_CHECK_ONLY)
         st = mirror_discard(m, MIRROR_BUILD, ret_error);
     else if (st == ST_OK && b->is_changed)
-        st = install_run(m, b->plan, mode == DEPLOY_FINAL, reload, ret_error);
+        st = install_run(m, b->plan, mode != DEPLOY_REVERSIBLE, reload, ret_error);
     else if (st == ST_OK && (st = relabel(b, ret_error)) == ST_OK)
         st = install_resume(m, reload, ret_error);
     walk_close(lock_fd);
+    return st;
+}
+
+enum status deploy_return(struct build *b, const struct hook *reload, struct error *ret_error)
+{
+    const struct hook no_check = {"check", "", reload->timeout_ns};
+    enum status st = render_forget(b->mirror, ret_error); /* or a start without the store would render the undone tree again */
+
+    b->plan->prefix = b->mirror->options.prefix;
+    return st == ST_OK ? deploy_run(b, DEPLOY_RETURN, &no_check, reload, ret_error) : st;
+}
+
+enum status deploy_nothing(struct mirror *m, const struct hook *reload, struct error *ret_error)
+{
+    struct manifest none;
+    enum status st;
+
+    if (m->current.count <= 1)
+        return ST_OK;
+    manifest_init(&none);
+    manifest_add(&none, MANIFEST_ROOT, m->current.entries[0].mode);
+    none.is_none = true;
+    st = deploy_return(&(struct build){.mirror = m, .plan = &none, .rendered_fd = -1}, reload, ret_error);
+    manifest_fini(&none);
     return st;
 }

@@ -9,6 +9,7 @@
 enum deploy_mode {
     DEPLOY_REVERSIBLE, /* a failed reload brings the previous version back */
     DEPLOY_FINAL,      /* the version stays even then */
+    DEPLOY_RETURN,     /* it is final, and the foreign files come back that the current version has displaced */
     DEPLOY_CHECK_ONLY, /* stop before the switch */
 };
 
@@ -18,5 +19,9 @@ enum deploy_mode {
  */
 enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook *check, const struct hook *reload,
                        struct error *ret_error) MUST_CHECK;
+/* Installs a version without the check, and with DEPLOY_RETURN. */
+enum status deploy_return(struct build *b, const struct hook *reload, struct error *ret_error) MUST_CHECK;
+/* Undoes a first version: removes its files, brings back what it has displaced, and reloads. The mirror's machine must be idle. */
+enum status deploy_nothing(struct mirror *m, const struct hook *reload, struct error *ret_error) MUST_CHECK;
 
 #endif

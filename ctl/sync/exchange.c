@@ -131,13 +131,32 @@ enum status exchange_revert(struct mirror *m, struct error *ret_error)
     return st == ST_OK ? keep_foreign(m, &m->next, ret_error) : st;
 }
 
+/* The directory that the first version displaced replaces the empty DIR. It stays in the state directory if others have filled DIR. */
+static enum status restore_original(struct mirror *m, struct error *ret_error)
+{
+    struct buf name = {0};
+    enum status st = ST_OK;
+
+    mirror_number_name(MIRROR_ORIGINAL, m->next.entries[0].original, &name);
+    if (walk_exists(m->state_fd, buf_text(&name)) &&
+        !walk_move((struct place){m->state_fd, buf_text(&name)}, (struct place){AT_FDCWD, buf_text(&m->path)}, &m->pulse) &&
+        errno != ENOTEMPTY && errno != EEXIST)
+        st = fail_rename(m, ret_error);
+    buf_fini(&name);
+    return st == ST_OK ? flush_parent(m, ret_error) : st;
+}
+
 enum status exchange_commit(struct mirror *m, struct error *ret_error)
 {
     enum status st = keep_foreign(m, &m->current, ret_error);
     struct error ignored;
 
+    if (st == ST_OK && m->next.is_none && m->next.entries[0].original)
+        st = restore_original(m, ret_error);
     if (st != ST_OK || !walk_exists(m->state_fd, MIRROR_BUILD))
         return st;
+    if (m->next.is_none)
+        return mirror_discard(m, MIRROR_BUILD, ret_error);
     shelf_hide(m, MIRROR_BUILD, &m->current); /* after a switch by release 0.4.0 */
     st = mirror_replace(m, MIRROR_BUILD, MIRROR_PREVIOUS, ret_error);
     if (st == ST_OK)

@@ -18,8 +18,10 @@ bool health_run(struct health_check *h, struct mirror *m, bool is_after_reload)
     bool was_provisional = h->is_provisional;
     int64_t now_ns = clock_monotonic_ns();
 
-    if (health_due_ns(h, m) == INT64_MAX)
-        return false;
+    if (health_due_ns(h, m) == INT64_MAX) { /* also after a first version was undone */
+        *h = (struct health_check){.hook = h->hook, .interval_ns = h->interval_ns};
+        return old != HEALTH_UNKNOWN;
+    }
     if (is_after_reload)
         h->settled_ns = now_ns + (h->interval_ns < AFTER_RELOAD_NS ? h->interval_ns : AFTER_RELOAD_NS);
     h->result = hook_run(&h->hook, m, &call, &h->failure) == ST_OK ? HEALTH_OK : HEALTH_FAILING;

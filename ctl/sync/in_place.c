@@ -21,13 +21,36 @@ struct site {
     int state_fd;
     int dir_fd; /* the parent of the change's path in DIR */
     const char *name;
-    struct buf saved, built; /* relative to the state directory */
+    struct buf saved, built; /* relative to the state directory; for CHANGE_RESTORE, `built` is the original */
 };
 
 static void name_saved(size_t index, struct buf *out)
 {
     buf_clear(out);
     buf_printf(out, SAVED "/%zu", index);
+}
+
+/* Builds the name of a displaced entry below original/, without its number. A file that is in the way of a directory diverts it. */
+static void name_original(struct mirror *m, const char *path, struct buf *out)
+{
+    buf_clear(out);
+    buf_append_text(out, MIRROR_ORIGINAL);
+    for (struct slice rest = slice_of_text(path); rest.len;) {
+        struct stat s;
+        while (fstatat(m->state_fd, buf_text(out), &s, AT_SYMLINK_NOFOLLOW) == 0 && !S_ISDIR(s.st_mode))
+            buf_append_text(out, ".d");
+        buf_append_byte(out, '/');
+        buf_append_slice(out, slice_cut_at(&rest, '/'));
+    }
+}
+
+static void name_kept(struct mirror *m, const struct local_change *c, struct buf *out)
+{
+    struct buf name = {0};
+
+    name_original(m, c->path, &name);
+    mirror_number_name(buf_text(&name), c->original, out);
+    buf_fini(&name);
 }
 
 /* ---- one change ---- */
@@ -118,6 +141,8 @@ static bool apply(struct site *s)
     switch (s->change->kind) {
     case CHANGE_ADD:
         return move_in(s, built);
+    case CHANGE_RESTORE: /* It stays in original/ if a directory with foreign entries has its name. */
+        return move_in(s, built) || errno == EEXIST;
     case CHANGE_REPLACE:
         return save_file(s, saved) && move_over(s, built);
     case CHANGE_RMDIR: /* It stays if it has foreign entries. */
@@ -140,6 +165,8 @@ static bool undo(struct site *s)
     switch (s->change->kind) {
     case CHANGE_ADD:
         return !has_arrived(s, built) || move_out(s, built);
+    case CHANGE_RESTORE:
+        return walk_exists(s->state_fd, built) || move_out(s, built);
     case CHANGE_MKDIR: /* It stays if it has foreign entries. */
         unlinkat(s->dir_fd, s->name, AT_REMOVEDIR);
         return true;
@@ -182,6 +209,8 @@ static enum status run_changes(struct mirror *m, bool is_revert, struct error *r
         name_saved(i, &s.saved);
         buf_clear(&s.built);
         buf_printf(&s.built, MIRROR_BUILD "/%s", s.change->path);
+        if (s.change->kind == CHANGE_RESTORE)
+            name_kept(m, s.change, &s.built);
         s.dir_fd = root_fd < 0 ? -1 : walk_open_parent(root_fd, s.change->path, &s.name);
         if (s.dir_fd < 0 && is_revert && (root_fd < 0 || errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == EACCES))
             continue; /* the switch did not get as far as this directory */
@@ -199,22 +228,19 @@ static enum status run_changes(struct mirror *m, bool is_revert, struct error *r
 }
 
 /* Moves a file that was displaced to its path below original/. */
-static enum status keep_original(struct mirror *m, const char *saved, const char *path, struct error *ret_error)
+static enum status keep_original(struct mirror *m, const char *saved, const struct local_change *c, struct error *ret_error)
 {
-    struct buf to = {0};
+    struct buf to = {0}, dir = {0};
     enum status st = ST_OK;
 
-    buf_append_text(&to, MIRROR_ORIGINAL);
-    for (struct slice rest = slice_of_text(path); st == ST_OK && rest.len;) {
-        struct slice name = slice_cut_at(&rest, '/');
-        struct stat s;
-        while (fstatat(m->state_fd, buf_text(&to), &s, AT_SYMLINK_NOFOLLOW) == 0 && !S_ISDIR(s.st_mode))
-            buf_append_text(&to, ".d");
-        if (mkdirat(m->state_fd, buf_text(&to), S_IRWXU) < 0 && errno != EEXIST)
-            st = mirror_fail(m, "create", buf_text(&to), ret_error);
-        buf_append_byte(&to, '/');
-        buf_append_slice(&to, name);
+    name_kept(m, c, &to);
+    for (const char *name = buf_text(&to), *slash = name; st == ST_OK && (slash = strchr(slash + 1, '/'));) {
+        buf_clear(&dir);
+        buf_append(&dir, name, (size_t)(slash - name));
+        if (mkdirat(m->state_fd, buf_text(&dir), S_IRWXU) < 0 && errno != EEXIST)
+            st = mirror_fail(m, "create", buf_text(&dir), ret_error);
     }
+    buf_fini(&dir);
     if (st == ST_OK)
         st = mirror_keep(m, saved, buf_text(&to), ret_error);
     buf_fini(&to);
@@ -229,7 +255,7 @@ static enum status keep_originals(struct mirror *m, struct error *ret_error)
     for (size_t i = 0; st == ST_OK && i < m->next.change_count; i++) {
         name_saved(i, &saved);
         if (m->next.changes[i].is_foreign && walk_exists(m->state_fd, buf_text(&saved)))
-            st = keep_original(m, buf_text(&saved), m->next.changes[i].path, ret_error);
+            st = keep_original(m, buf_text(&saved), &m->next.changes[i], ret_error);
     }
     buf_fini(&saved);
     return st;
@@ -295,10 +321,38 @@ static enum status refuse_conflicts(struct mirror *m, const struct manifest *pla
     return st;
 }
 
+/* Chooses where each displaced entry will be kept, and drops the restoration of an original that the operator has removed. */
+static void plan_originals(struct mirror *m, struct manifest *plan)
+{
+    struct buf name = {0}, sibling = {0};
+    size_t count = 0;
+
+    for (struct local_change *c = plan->changes; c < plan->changes + plan->change_count; c++) {
+        struct manifest_entry *e = c->is_foreign ? manifest_find(plan, c->path) : NULL;
+        if (e) {
+            name_original(m, c->path, &name);
+            do { /* that entry may displace one too */
+                c->original = mirror_find_unused(m, buf_text(&name), c->original + 1);
+                mirror_number_name(c->path, c->original, &sibling);
+            } while (c->original > 1 && manifest_find(plan, buf_text(&sibling)));
+        }
+        if (e && !(S_ISDIR(c->old.mode) && manifest_find(&m->current, c->path))) /* not a directory of sync's with foreign entries */
+            e->original = c->original;
+        if (c->kind == CHANGE_RESTORE)
+            name_kept(m, c, &name);
+        if (c->kind != CHANGE_RESTORE || walk_exists(m->state_fd, buf_text(&name)))
+            plan->changes[count++] = *c;
+    }
+    plan->change_count = count;
+    buf_fini(&name);
+    buf_fini(&sibling);
+}
+
 enum status in_place_prepare(struct mirror *m, struct manifest *plan, struct error *ret_error)
 {
     enum status st = refuse_conflicts(m, plan, changes_plan(&m->current, plan, m->options.is_forced), ret_error);
 
+    plan_originals(m, plan);
     if (st == ST_OK && unlinkat(m->state_fd, SAVED, AT_REMOVEDIR) < 0)
         st = mirror_discard(m, SAVED, ret_error);
     return st == ST_OK && mkdirat(m->state_fd, SAVED, S_IRWXU) < 0 ? mirror_fail(m, "create", SAVED, ret_error) : st;

@@ -124,12 +124,16 @@ static enum status store_phase(struct mirror *m, struct error *ret_error)
 
     if (!from)
         return m->machine.phase == PHASE_SWITCHING ? mirror_save(m, to, &m->next, ret_error) : ST_OK;
-    if (!to && is_committed)
+    if (!to && is_committed && m->next.is_none && unlinkat(m->state_fd, MIRROR_MANIFEST, 0) < 0 && errno != ENOENT)
+        return mirror_fail(m, "remove", MIRROR_MANIFEST, ret_error);
+    if (!to && is_committed && !m->next.is_none)
         to = MIRROR_MANIFEST;
     if ((to ? renameat(m->state_fd, from, m->state_fd, to) : unlinkat(m->state_fd, from, 0)) < 0)
         return mirror_fail(m, "update", from, ret_error);
     if (is_committed)
         manifest_swap(&m->current, &m->next);
+    if (m->current.is_none)
+        manifest_clear(&m->current);
     return ST_OK;
 }
 
@@ -149,16 +153,31 @@ enum status mirror_store(struct mirror *m, struct error *ret_error)
     return (is_new_phase || m->machine.phase != PHASE_IDLE) && fsync(m->state_fd) < 0 ? mirror_fail(m, "flush", "", ret_error) : ST_OK;
 }
 
+void mirror_number_name(const char *name, uint32_t number, struct buf *ret_name)
+{
+    buf_clear(ret_name);
+    buf_append_text(ret_name, name);
+    if (number > 1)
+        buf_printf(ret_name, ".%u", number);
+}
+
+uint32_t mirror_find_unused(struct mirror *m, const char *name, uint32_t number)
+{
+    struct buf numbered = {0};
+
+    do
+        mirror_number_name(name, number++, &numbered);
+    while (walk_exists(m->state_fd, buf_text(&numbered)));
+    buf_fini(&numbered);
+    return number - 1;
+}
+
 enum status mirror_keep(struct mirror *m, const char *from, const char *to, struct error *ret_error)
 {
     struct buf name = {0};
     enum status st = ST_OK;
 
-    buf_append_text(&name, to);
-    for (unsigned i = 2; walk_exists(m->state_fd, buf_text(&name)); i++) {
-        buf_clear(&name);
-        buf_printf(&name, "%s.%u", to, i);
-    }
+    mirror_number_name(to, mirror_find_unused(m, to, 1), &name);
     if (!walk_move((struct place){m->state_fd, from}, (struct place){m->state_fd, buf_text(&name)}, &m->pulse))
         st = mirror_fail(m, "rename", from, ret_error);
     buf_fini(&name);

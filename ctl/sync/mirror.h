@@ -82,7 +82,11 @@ void mirror_cache(struct mirror *m, const char *name, const struct manifest *man
 enum status mirror_discard(struct mirror *m, const char *name, struct error *ret_error) MUST_CHECK;
 /* Renames `from` in the state directory to `to`, and discards what had that name. */
 enum status mirror_replace(struct mirror *m, const char *from, const char *to, struct error *ret_error) MUST_CHECK;
-/* Renames `from` in the state directory to the first unused name of `to`, `to`.2, `to`.3 and so on. */
+/* Builds `name` for the number 1, and `name`.N for a higher one. */
+void mirror_number_name(const char *name, uint32_t number, struct buf *ret_name);
+/* Returns the first number, from this one on, whose name is unused in the state directory. */
+uint32_t mirror_find_unused(struct mirror *m, const char *name, uint32_t number);
+/* Renames `from` in the state directory to `to`, with the first unused number. */
 enum status mirror_keep(struct mirror *m, const char *from, const char *to, struct error *ret_error) MUST_CHECK;
 /* Hides the files that are left over from an update. build/ must be neither installed nor exchanged later, if it is included. */
 void mirror_hide_leftovers(struct mirror *m, bool includes_build);

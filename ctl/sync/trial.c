@@ -10,7 +10,6 @@
 #include "ctl/sync/boot.h"
 #include "ctl/sync/deploy.h"
 #include "ctl/sync/install.h"
-#include "ctl/sync/render.h"
 
 #define TRIAL "trial"
 #define TRIAL_PARTIAL "trial.tmp"
@@ -32,9 +31,13 @@ void trial_load(struct trial *t, struct mirror *m)
 
     arena_init(&arena);
     *t = (struct trial){0};
-    if (object && walk_exists(m->state_fd, MIRROR_PROVEN))
-        *t = (struct trial){fields_number(object, "id"), fields_number(object, "candidate") != 0, fields_number(object, "proven"),
-                            slice_is(fields_text(object, "boot", &arena), boot_id().text) ? fields_number(object, "deadline") : 0, ""};
+    if (object && (walk_exists(m->state_fd, MIRROR_PROVEN) || fields_number(object, "first")))
+        *t = (struct trial){fields_number(object, "id"),
+                            fields_number(object, "candidate") != 0,
+                            fields_number(object, "proven"),
+                            slice_is(fields_text(object, "boot", &arena), boot_id().text) ? fields_number(object, "deadline") : 0,
+                            "",
+                            fields_number(object, "first") != 0};
     if (t->id)
         set_signer(t, fields_text(object, "signer", &arena));
     fields_free(object);
@@ -52,6 +55,7 @@ static enum status save(const struct trial *t, struct mirror *m, struct error *r
     fields_add_number(object, "id", t->id);
     fields_add_number(object, "candidate", t->is_candidate);
     fields_add_number(object, "proven", t->proven_rev);
+    fields_add_number(object, "first", t->is_first);
     fields_add_number(object, "deadline", t->deadline_ns);
     fields_add_text(object, "boot", slice_of_text(boot_id().text));
     fields_add_text(object, "signer", slice_of_text(t->proven_signer));
@@ -66,8 +70,13 @@ static enum status save(const struct trial *t, struct mirror *m, struct error *r
 
 enum status trial_extend(struct trial *t, struct mirror *m, const struct unproven *u, struct error *ret_error)
 {
-    struct trial next = {u->marker.rev, u->is_candidate, t->id ? t->proven_rev : m->current.rev, u->asked_ns + u->period_ns, ""};
-    bool has_copy = t->id != 0;
+    struct trial next = {u->marker.rev,
+                         u->is_candidate,
+                         t->id ? t->proven_rev : m->current.rev,
+                         u->asked_ns + u->period_ns,
+                         "",
+                         t->id ? t->is_first : !m->current.count};
+    bool has_copy = t->id || next.is_first;
     enum status st = has_copy ? ST_OK : build_copy(m, MIRROR_PROVEN, false, &has_copy, ret_error);
 
     if (st != ST_OK || !has_copy)
@@ -90,26 +99,30 @@ int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u)
     return t->deadline_ns - (u->is_candidate ? u->period_ns : UNPROVEN_GRACE_NS) * 2 / 3;
 }
 
-enum status trial_return(struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error)
+static enum status install_copy(const struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error)
 {
-    const struct hook no_check = {"check", "", reload->timeout_ns};
     struct manifest list;
     struct build b = {.mirror = m, .plan = &list, .rendered_fd = -1};
-    enum status st = install_prepare(m, reload, ret_error);
+    enum status st = ST_OK;
 
     manifest_init(&list);
-    if (st == ST_OK)
-        st = render_forget(m, ret_error); /* or a start without the store would render the unproven tree again */
-    if (st == ST_OK &&
-        (!walk_list(m->state_fd, MIRROR_PROVEN, &m->pulse, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, MIRROR_PROVEN)) < 0))
+    if (!walk_list(m->state_fd, MIRROR_PROVEN, &m->pulse, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, MIRROR_PROVEN)) < 0)
         st = mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
-    list.prefix = m->options.prefix;
     list.rev = t->proven_rev;
     manifest_set_signer(&list, slice_of_text(t->proven_signer));
     if (st == ST_OK)
-        st = deploy_run(&b, DEPLOY_FINAL, &no_check, reload, ret_error);
+        st = deploy_return(&b, reload, ret_error);
     walk_close(b.rendered_fd);
     manifest_fini(&list);
+    return st;
+}
+
+enum status trial_return(struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error)
+{
+    enum status st = install_prepare(m, reload, ret_error);
+
+    if (st == ST_OK)
+        st = t->is_first ? deploy_nothing(m, reload, ret_error) : install_copy(t, m, reload, ret_error);
     if (st == ST_OK || (m->machine.phase == PHASE_IDLE && m->current.rev == t->proven_rev)) /* at most the reload has failed */
         trial_end(t, m);
     else

@@ -105,7 +105,7 @@ static enum status make_plan(struct updater *u, const struct listing *l, int64_t
 static enum status render_and_deploy(struct updater *u, struct build *b, const char *name, enum deploy_mode mode, struct error *ret_error)
 {
     struct manifest output;
-    struct build rendered = {.mirror = u->mirror, .plan = &output, .read_rev = b->read_rev};
+    struct build rendered = {.mirror = u->mirror, .plan = &output, .read_rev = b->read_rev, .is_first_trial = b->is_first_trial};
     struct error ignored;
     enum status st;
 
@@ -136,7 +136,9 @@ static enum deploy_mode choose_mode(struct updater *u, const struct listing *l, 
     if (rev != u->tried_rev)
         u->was_failing = u->is_unhealthy || m->machine.needs_reload;
     u->tried_rev = rev;
-    return u->was_failing || ends_trial || note_rolls_back(l, m->current.rev) ? DEPLOY_FINAL : DEPLOY_REVERSIBLE;
+    if (ends_trial || note_rolls_back(l, m->current.rev))
+        return DEPLOY_RETURN;
+    return u->was_failing ? DEPLOY_FINAL : DEPLOY_REVERSIBLE;
 }
 
 /* On success, b->is_changed says whether the target would change. */
@@ -209,7 +211,7 @@ static enum status check_kept(struct updater *u, const struct listing *l, struct
     int64_t keep_rev = 0;
     enum status st = ST_OK;
 
-    if (current->count && !(u->trial.id ? u->trial.proven_rev : current->rev) && !u->unproven.is_candidate)
+    if (current->count && !(u->trial.id ? u->trial.proven_rev : current->rev) && !u->trial.is_first && !u->unproven.is_candidate)
         st = keep_lease_read(u->client, l->version.read_rev, &keep_rev, ret_error);
     b->is_store_error = st != ST_OK;
     if (l->version.changed_rev >= keep_rev)
@@ -275,18 +277,28 @@ static struct build build_of(const struct updater *u, const struct listing *l, s
                           .plan = plan,
                           .rendered_fd = -1,
                           .read_rev = l->version.read_rev,
-                          .is_continuous = u->is_continuous};
+                          .is_continuous = u->is_continuous,
+                          .is_first_trial = u->trial.is_first};
 }
 
-/* If the host rejects what the store has after a candidate, the copy of its proven version replaces the candidate. */
-static void end_trial(struct updater *u, bool is_rejected)
+/*
+ * If the host rejects what the store has after a candidate, its proven version replaces the candidate. A first version is undone after any
+ * rollback, although the store then has no tree to install.
+ */
+static void end_trial(struct updater *u, const struct listing *l, enum status rejection)
 {
+    bool is_rejected = rejection != ST_OK;
+    struct mirror *m = u->mirror;
+    bool is_first_undone = u->trial.is_first && m->current.rev == u->trial.id && rejection == ST_NOT_FOUND;
     struct error ignored; /* the rejection is reported, and the deadline brings another attempt */
 
-    if (is_rejected && u->trial.is_candidate && u->mirror->current.rev != u->trial.proven_rev)
-        (void)!trial_return(&u->trial, u->mirror, &u->reload, &ignored);
-    else
-        trial_end(&u->trial, u->mirror);
+    if (is_rejected && (u->trial.is_candidate || is_first_undone) && m->current.rev != u->trial.proven_rev) {
+        (void)!trial_return(&u->trial, m, &u->reload, &ignored);
+        return;
+    }
+    trial_end(&u->trial, m);
+    if (is_rejected && m->current.is_first && m->machine.phase == PHASE_IDLE && note_rolls_back(l, m->current.rev))
+        (void)!deploy_nothing(m, &u->reload, &ignored);
 }
 
 static enum status update_from(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)
@@ -308,7 +320,7 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     r->fetched_count = b.fetched_count;
     u->is_continuous |= st == ST_OK;
     if (!u->unproven.marker.rev && !b.is_store_error)
-        end_trial(u, st != ST_OK);
+        end_trial(u, l, st);
     if (st == ST_OK || b.is_store_error)
         return st;
     r->rejection = *ret_error;

@@ -257,11 +257,11 @@ void manifest_encode(const struct manifest *m, struct buf *out)
         wire_uint(out, 11, e->withheld);
         wire_uint(out, 12, e->rights);
         wire_uint(out, 13, e->revoked);
+        wire_uint(out, 14, e->original);
         wire_close(out, opened);
     }
     wire_uint(out, 4, m->layout);
     wire_bool(out, 5, m->was_empty);
-    wire_uint(out, 9, m->cluster_id);
     for (size_t i = 0; i < m->change_count; i++) {
         const struct local_change *c = &m->changes[i];
         size_t opened = wire_open(out, 6);
@@ -271,10 +271,14 @@ void manifest_encode(const struct manifest *m, struct buf *out)
         wire_uint(out, 4, c->old.mode);
         wire_uint(out, 5, c->old.uid);
         wire_uint(out, 6, c->old.gid);
+        wire_uint(out, 7, c->original);
         wire_close(out, opened);
     }
     wire_bytes(out, 7, m->signer);
     wire_bytes(out, 8, m->signature);
+    wire_uint(out, 9, m->cluster_id);
+    wire_bool(out, 10, m->is_first);
+    wire_bool(out, 11, m->is_none);
 }
 
 static bool is_below_root(const char *path)
@@ -311,6 +315,8 @@ static void copy_stored(struct manifest *m, const Raftfs__SyncManifest *stored)
     m->cluster_id = stored->cluster_id;
     m->layout = (enum layout)stored->layout;
     m->was_empty = stored->was_empty;
+    m->is_first = stored->first;
+    m->is_none = stored->none;
     for (size_t i = 0; i < stored->n_entries; i++) {
         const Raftfs__SyncEntry *s = stored->entries[i];
         struct manifest_entry *e = manifest_add(m, s->path, s->mode);
@@ -321,11 +327,13 @@ static void copy_stored(struct manifest *m, const Raftfs__SyncManifest *stored)
         e->withheld = s->withheld & ACCESSPERMS;
         e->revoked = s->revoked & S_IRWXG;
         e->rights = s->rights;
+        e->original = s->original;
         memcpy(e->sha256, s->sha256.data, sizeof e->sha256);
     }
     for (size_t i = 0; i < stored->n_changes; i++) {
         const Raftfs__SyncChange *c = stored->changes[i];
-        manifest_add_change(m, (struct local_change){c->path, (enum change_kind)c->kind, c->foreign, {c->mode, c->uid, c->gid}});
+        manifest_add_change(m,
+                            (struct local_change){c->path, (enum change_kind)c->kind, c->foreign, {c->mode, c->uid, c->gid}, c->original});
     }
 }
 

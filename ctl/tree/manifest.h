@@ -25,7 +25,7 @@ struct file_access {
 
 /* How a version is installed. The numbers of both enums are stored. */
 enum layout { LAYOUT_UNKNOWN, LAYOUT_EXCHANGE, LAYOUT_IN_PLACE, LAYOUT_FILE };
-enum change_kind { CHANGE_ADD, CHANGE_REPLACE, CHANGE_REMOVE, CHANGE_MKDIR, CHANGE_RMDIR, CHANGE_CHMOD, CHANGE_KIND_COUNT };
+enum change_kind { CHANGE_ADD, CHANGE_REPLACE, CHANGE_REMOVE, CHANGE_MKDIR, CHANGE_RMDIR, CHANGE_CHMOD, CHANGE_RESTORE, CHANGE_KIND_COUNT };
 
 /* One operation of a switch in place. */
 struct local_change {
@@ -33,13 +33,15 @@ struct local_change {
     enum change_kind kind;
     bool is_foreign;        /* it displaces something that sync did not create */
     struct file_access old; /* of CHANGE_CHMOD */
+    uint32_t original;      /* see struct manifest_entry: of what it displaces or restores */
 };
 
 struct manifest_entry {
-    const char *path; /* relative; no component of it is "..", or a symbolic link of the manifest */
-    mode_t mode;      /* including the file type */
-    mode_t withheld;  /* the bits that a default ACL took from the mode when the local entry was first created */
-    mode_t revoked;   /* the group bits that a narrower mode took from the owning group in the ACL */
+    const char *path;  /* relative; no component of it is "..", or a symbolic link of the manifest */
+    mode_t mode;       /* including the file type */
+    mode_t withheld;   /* the bits that a default ACL took from the mode when the local entry was first created */
+    mode_t revoked;    /* the group bits that a narrower mode took from the owning group in the ACL */
+    uint32_t original; /* the number under which the foreign entry that it displaced is kept (mirror_number_name); 0: none */
     int64_t mod_rev, mod_time_ns;
     uint8_t sha256[DIGEST_SHA256_BYTES];
     struct file_identity identity;
@@ -61,7 +63,10 @@ struct manifest {
     size_t count, cap;
     struct slice signer;    /* safe to print; empty unless the version was verified. A plan then has the signed digests */
     struct slice signature; /* the signature file, if the manifest lists a whole signed directory */
+    bool is_first;          /* DIR had no version before this revision, or before its candidate */
     /* The switch to this version. */
+    bool is_return; /* it brings back what the entries that it removes have displaced; not stored */
+    bool is_none;   /* it undoes a first version, and has only the root. Afterwards there is no manifest */
     enum layout layout;
     bool was_empty; /* see struct machine */
     struct local_change *changes;
