@@ -86,6 +86,30 @@ static void reply_made_entry(struct op *op)
 
 static void make_dir(struct op *op);
 
+/*
+ * The stamp of a directory stays if an etcd client or a lease deletes the last key. It would give the new directory the old one's
+ * identity, and a transaction cannot delete and put a key. So the first attempt then only deletes the stamp.
+ */
+static void require_no_stamp(struct op *op, struct slice prefix, struct slice end)
+{
+    struct buf stamp = {0}, cleanup = {0};
+
+    attributes_stamp_key(prefix, &stamp);
+    txn_if_create(&op->request, buf_slice(&stamp), slice_of(NULL, 0), 0);
+    txn_if_there(&cleanup, buf_slice(&stamp));
+    txn_if_create(&cleanup, prefix, end, 0);
+    txn_delete(&cleanup, TXN_THEN, buf_slice(&stamp), slice_of(NULL, 0));
+    txn_nest(&op->request, TXN_ELSE, buf_slice(&cleanup));
+    buf_fini(&stamp);
+    buf_fini(&cleanup);
+}
+
+static bool has_deleted_stamp(const Etcdserverpb__TxnResponse *r)
+{
+    return r->n_responses && r->responses[0]->response_case == ETCDSERVERPB__RESPONSE_OP__RESPONSE_RESPONSE_TXN &&
+           r->responses[0]->response_txn->succeeded;
+}
+
 static void on_dir_made(struct op *op, enum status st, struct slice answer)
 {
     struct fs *fs = op->fs;
@@ -95,7 +119,7 @@ static void on_dir_made(struct op *op, enum status st, struct slice answer)
 
     if (!r)
         return;
-    if (!r->succeeded && op_is_marker(op) && !op->attempts++) {
+    if (!r->succeeded && (has_deleted_stamp(r) || (op_is_marker(op) && !op->attempts++))) {
         make_dir(op);
         return;
     }
@@ -135,6 +159,7 @@ static void make_dir(struct op *op)
     if (buf_len(&op->key))
         op_if_no_file(op);
     txn_if_create(&op->request, marker, buf_slice(&op->key2), 0);
+    require_no_stamp(op, marker, buf_slice(&op->key2));
     txn_put(&op->request, TXN_THEN, marker, slice_of(NULL, 0), 0);
     attr_stamp(&op->request, marker); /* so that its own entries are newer, whatever clock tells their time */
     attr_stamp(&op->request, ino_key(op->parent));

@@ -145,6 +145,15 @@ def test_an_implicit_working_directory_survives_a_new_file(pair, keys, view):
     assert keys.get(b"app/b") == b"b\n"
 
 
+def test_a_working_directory_that_an_etcd_client_deleted_is_not_the_next_one_of_its_name(pair, keys):
+    here, there = pair
+    os.mkdir(here.at("app"))
+    with waiting_shell("cd app; pause; echo old > f", here.linearizable()) as shell:
+        keys.delete(b"app/")
+        os.mkdir(there.linearizable("app"))
+    assert shell.returncode and os.listdir(there.linearizable("app")) == []
+
+
 def test_a_directory_that_is_replaced_after_its_open_is_listed_as_it_was(pair):
     here, there = pair
     sh("mkdir app app.new; echo > app/old; echo > app.new/new", cwd=there.path)
