@@ -34,6 +34,7 @@ struct fs_watch {
     int64_t tree_id;             /* the ID of the watch on the prefix; -1 until it is created */
     int64_t rev;                 /* all events up to this revision have been delivered */
     int64_t attributes_rev;      /* the same for attribute keys */
+    int64_t repeated_rev;        /* earlier streams have delivered the attribute events up to this revision */
     int64_t progress_rev;        /* of the last progress notification, which may overtake events */
     struct watch_progress settling;
     bool awaits_history; /* it resumes when the history is verified */
@@ -136,7 +137,7 @@ static void on_events(struct fs *fs, Etcdserverpb__WatchResponse *r)
     size_t count = 0;
 
     for (size_t i = 0; i < r->n_events; i++)
-        if (r->events[i]->kv)
+        if (r->events[i]->kv && (r->watch_id == fs->watch->tree_id || r->events[i]->kv->mod_revision > fs->watch->repeated_rev))
             r->events[count++] = r->events[i];
     heard = count ? r->events[count - 1]->kv->mod_revision - r->fragment : 0;
     cut_rev = count && r->fragment ? heard + 1 : 0;
@@ -329,7 +330,10 @@ static void open_watch(struct fs *fs)
 {
     struct slice root = buf_slice(&fs->root), key;
     struct buf name = {0}, end = {0};
+    /* etcd sends no progress while a watch starts in the future, so the tree's watch would never be known to have caught up. */
+    int64_t attributes_rev = fs->watch->rev && fs->watch->rev < fs->watch->attributes_rev ? fs->watch->rev : fs->watch->attributes_rev;
 
+    fs->watch->repeated_rev = fs->watch->attributes_rev;
     fs->watch->stream = grpc_stream_open(fs->channel, PATH_WATCH, fs->options.max_staleness_ns > 0, on_message, on_done, fs);
     fs->watch->progress_rev = fs->watch->settling.rev = 0;
     NOTIFY_SUBSCRIBERS(fs, on_open, fs);
@@ -340,12 +344,12 @@ static void open_watch(struct fs *fs)
     add_watch(fs, key, buf_slice(&end), fs->watch->rev, true);
     attributes_below(root, &name);
     ns_prefix_end(buf_slice(&name), &end);
-    add_watch(fs, buf_slice(&name), buf_slice(&end), fs->watch->attributes_rev, false);
+    add_watch(fs, buf_slice(&name), buf_slice(&end), attributes_rev, false);
     if (root.len) { /* the root's own, and its stamp: beside those below it */
         attributes_key(true, root, &name);
-        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), fs->watch->attributes_rev, false);
+        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), attributes_rev, false);
         attributes_stamp_key(root, &name);
-        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), fs->watch->attributes_rev, false);
+        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), attributes_rev, false);
     }
     buf_fini(&name);
     buf_fini(&end);

@@ -252,3 +252,13 @@ def test_a_lock_shows_a_descriptor_the_writes_before_it(m, view, flags):
     calls.echo(m.there("n"), REPLACE, 0, b"newer")
     fcntl.flock(fd, fcntl.LOCK_EX)
     assert calls.read(fd) == b"newer"
+
+
+def test_a_mount_catches_up_after_a_restart_if_only_attributes_had_changed(m):
+    m.create("a")
+    calls.chmod(m.there("a"), 0o600)
+    m.machine.wait_idle()
+    m.site.restart(None)
+    m.site.clock.advance(2)
+    m.machine.wait_idle()
+    assert os.stat(m.here("a").path).st_mode & 0o777 == 0o600
