@@ -255,8 +255,10 @@ static void release_watch(struct op *op)
 
 static void unlink_now(struct op *op)
 {
+    const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
+
     /* The delete event can arrive before the response. Open handles would then take it for a removal on another node. */
-    if (!TAILQ_EMPTY(&op->file->handles)) {
+    if (!TAILQ_EMPTY(&op->file->handles) || (i && (ino_is_open(i) || !TAILQ_EMPTY(&i->retirees)))) {
         watch_hold(op->fs);
         op->on_end = release_watch;
     }
