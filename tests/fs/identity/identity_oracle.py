@@ -9,6 +9,7 @@ The local file system decides what a call does. The mount may deviate from it on
 - A descriptor with O_TRUNC, or a write-only one with O_APPEND, is *fresh* for a second. Its first change may then act as if it had just
   been opened.
 - For a directory, and for fchmod(2), a rename through another view counts as another client's.
+- On etcd, a publication may count as a rename over the files that it writes.
 
 A machine sees its own deferred steps, which the local tree cannot show. So it commits them before it uses the name in another way.
 """
@@ -526,6 +527,8 @@ class Oracle:
             store_entry(self._local_path(name), entry)
             if entry.content is None:
                 self._implicit.add(os.stat(self._local_path(name)).st_ino)
+        for handle in self.handles:
+            handle.is_lost |= self.site.is_etcd and not handle.is_directory and handle.path in entries
         self._note_write(path)
         self._finish(None)
 
