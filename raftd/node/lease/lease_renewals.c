@@ -225,6 +225,9 @@ static void serve_batch(struct lease_batch *q)
         const struct lease *lease = leases_find(l, id);
         if (lease && question == LEASE_RENEW && (lease->is_ending || !lease_can_renew_in_memory(l, lease))) {
             append_row(&logged->rows, request, id, (uint8_t)question);
+            /* The renewal may get the index that the lease had before the restore, and would then not cancel a later expiry. */
+            if (lease->is_restored)
+                leases_renew_in_memory(l, id, node_lease_clock(q->node));
             continue;
         }
         append_row(&responses, request, result_of(q->node, question, lease), 0);

@@ -197,6 +197,52 @@ static void a_read_survives_a_leader_change_during_expiry(void **state)
     node_cluster_fini(&c);
 }
 
+static raft_index last_index(unsigned i)
+{
+    struct raft_status st;
+
+    node_get_raft_status(c.nodes[i].node, &st);
+    return st.last;
+}
+
+/* The renewal gets the very index that the lease had in the old cluster, and is still uncommitted when the old TTL ends. */
+static void no_expiry_overtakes_the_first_renewal_of_a_restored_lease(void **state)
+{
+    enum status st = ST_UNKNOWN_ERROR;
+    const struct leases *leases;
+    raft_index old_index;
+    unsigned leader;
+    int64_t end_ns;
+
+    (void)state;
+    begin(2);
+    leader = node_cluster_elect(&c);
+    lease_a_key(leader, 1);
+    leases = node_leases(c.nodes[leader].node);
+    end_ns = lease_end(leases, leases_find(leases, 1));
+    while (c.now_ns < end_ns - 300 * NS_PER_MS)
+        node_cluster_step(&c);
+    old_index = last_index(leader) + 1;
+    for (unsigned i = 0; i < NODES; i++) {
+        struct leases *l = &c.nodes[i].node->state.leases;
+        struct lease restored = {.id = 1, .ttl_s = 1, .renewed = old_index, .ends_ns = end_ns, .is_restored = true};
+        leases_remove(l, 1);
+        assert_int_equal(leases_add(l, &restored, c.now_ns), ST_OK);
+    }
+    assert_int_equal(node_request_lease(c.nodes[leader].node, LEASE_RENEW, 1, INT64_MAX, on_done, &st, NULL), ST_OK);
+    while (c.now_ns < end_ns + 100 * NS_PER_MS) {
+        node_cluster_step(&c);
+        lose_entries();
+    }
+    assert_int_equal(st, ST_UNKNOWN_ERROR);
+    while (c.now_ns < end_ns + 600 * NS_PER_MS)
+        node_cluster_step(&c);
+    assert_int_equal(st, ST_OK);
+    assert_non_null(leases_find(leases, 1));
+    assert_int_equal(leases_find(leases, 1)->renewed, old_index);
+    node_cluster_fini(&c);
+}
+
 /* The lease expires while the leader's limit on uncommitted entries is reached. A request timeout is far longer than ENOUGH steps. */
 static void a_rejected_expiry_is_soon_proposed_again(void **state)
 {
@@ -410,6 +456,7 @@ int main(void)
         cmocka_unit_test(no_read_returns_a_key_whose_lease_had_expired),
         cmocka_unit_test(no_write_attaches_to_an_expired_lease),
         cmocka_unit_test(a_read_survives_a_leader_change_during_expiry),
+        cmocka_unit_test(no_expiry_overtakes_the_first_renewal_of_a_restored_lease),
         cmocka_unit_test(a_rejected_expiry_is_soon_proposed_again),
         cmocka_unit_test(many_keys_are_deleted_in_one_revision_and_several_batches),
         cmocka_unit_test(a_deposed_leader_cannot_renew_a_lease),
