@@ -39,6 +39,7 @@ struct quorum_check {
     struct grpc_request *status_request, *members_request, *leader_request;
     Etcdserverpb__StatusResponse *status;
     Etcdserverpb__MemberListResponse *members;
+    bool is_list_denied; /* for another reason than that the member has not caught up */
     enum quorum_state state;
 
     bool is_probing;
@@ -67,6 +68,7 @@ static void on_members(void *arg, enum status st, struct slice message, struct s
 
     (void)text;
     q->members_request = NULL;
+    q->is_list_denied = st != ST_NO_LEADER && st != ST_DEADLINE && st != ST_UNREACHABLE;
     if (st == ST_OK)
         q->members = etcdserverpb__member_list_response__unpack(NULL, message.len, message.data);
 }
@@ -260,6 +262,7 @@ static unsigned append_probes(const struct quorum_check *q, enum finding finding
 
 static void describe_loss(const struct quorum_check *q, struct advice *a)
 {
+    bool lacks_state = q->status && !q->is_list_denied && !q->members; /* raftd then serves only Status */
     unsigned with_leader, unreachable, running;
 
     buf_append_text(&a->cause, "no quorum: ");
@@ -267,6 +270,8 @@ static void describe_loss(const struct quorum_check *q, struct advice *a)
     buf_append_text(&a->cause, " has no leader");
     if (q->voter_count)
         buf_printf(&a->cause, ", and an election needs %u of %u voting members", q->voter_count / 2 + 1, q->voter_count);
+    else if (lacks_state)
+        buf_append_text(&a->cause, ", and has not yet caught up with its cluster, which needs a majority of the voting members");
     else
         buf_append_text(&a->cause, ", and did not return the member list (a login also needs a quorum)");
     with_leader = append_probes(q, HAS_LEADER, "; reporting a leader: ", &a->cause);
@@ -275,6 +280,8 @@ static void describe_loss(const struct quorum_check *q, struct advice *a)
     append_probes(q, NOT_CHECKED, "; not checked: ", &a->cause);
     if (with_leader)
         buf_append_text(&a->remedy, "use a member that reports a leader, and check this member's connections to its peers");
+    else if (lacks_state)
+        buf_append_text(&a->remedy, "start the other members of its --initial-cluster, and check the connections between their peer URLs");
     else if (running && !unreachable)
         buf_append_text(&a->remedy, "check the connections between the members' peer URLs, and read the members' logs");
     else

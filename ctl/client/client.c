@@ -260,6 +260,7 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
     (void)endpoint;
     if (!connected)
         return;
+    c->connection_count++;
     list = grpc_channel_endpoints(c->channel, &c->endpoint_count, &c->connected); /* the tracker may have replaced them */
     memcpy(c->endpoints, list, c->endpoint_count * sizeof *list);
 }
@@ -441,7 +442,7 @@ void client_close(struct client *c)
 /* ---- requests ---- */
 
 struct call {
-    bool is_done;
+    bool is_done, can_resend;
     enum status status;
     struct buf *response;
     struct buf text;
@@ -457,11 +458,11 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
     buf_append_slice(&call->text, text);
 }
 
-static enum status set_advice(const struct client *c, enum status st, struct advice *a, struct error *ret_error)
+static enum status set_advice(const struct url *url, enum status st, struct advice *a, struct error *ret_error)
 {
     char endpoint[300];
 
-    url_format(&c->endpoints[c->connected], endpoint, sizeof endpoint);
+    url_format(url, endpoint, sizeof endpoint);
     error_set(ret_error, st, "%s: %s%s%s", endpoint, buf_text(&a->cause), buf_len(&a->remedy) ? "; " : "", buf_text(&a->remedy));
     advice_fini(a);
     return st;
@@ -490,7 +491,7 @@ enum status client_explain_denial(const struct client *c, enum advice_permission
             buf_printf(&a.cause, " for user \"%s\"", buf_text(&user));
     }
     buf_fini(&user);
-    return set_advice(c, ST_PERMISSION_DENIED, &a, ret_error);
+    return set_advice(&c->endpoints[c->connected], ST_PERMISSION_DENIED, &a, ret_error);
 }
 
 /* Appends the TLS options of CLIENT_DEFAULTS_FILE that the client lacks. It can lack them only because the user has given endpoints. */
@@ -540,6 +541,7 @@ enum status client_status_of_cancel_reason(const char *reason)
 
 enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error)
 {
+    const struct url failed = c->endpoints[c->connected]; /* the channel may move on during the quorum check */
     struct advice a = {0};
 
     if (st == ST_OK)
@@ -567,14 +569,15 @@ enum status client_explain(const struct client *c, enum status st, struct slice 
             advice_set(&a, buf_text(&checked.cause), buf_text(&checked.remedy));
         advice_fini(&checked);
     }
-    return set_advice(c, st, &a, ret_error);
+    return set_advice(&failed, st, &a, ret_error);
 }
 
-/* A blocking call is never repeated on another member, so it has its whole timeout. */
+/* A call that cannot be repeated stays with a silent member for its whole timeout. */
 static bool can_resend(void *arg)
 {
-    (void)arg;
-    return false;
+    const struct call *call = arg;
+
+    return call->can_resend;
 }
 
 static void call_once(struct client *c, const char *path, struct slice request, int64_t deadline_ns, struct call *call)
@@ -587,19 +590,44 @@ static void call_once(struct client *c, const char *path, struct slice request, 
         loop_run_once(c->loop, -1);
 }
 
+/* A member that has never caught up is silent at first, and later rejects calls with ST_NO_LEADER, without executing them. */
+static void call_with_failover(struct client *c, const char *path, struct slice request, struct call *call)
+{
+    int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
+    bool is_repeatable = strcmp(path, PATH_RANGE) == 0 || strcmp(path, rpc_methods[RPC_AUTHENTICATE].path) == 0;
+
+    for (unsigned attempts = 1;; attempts++) {
+        call->can_resend = is_repeatable && attempts < c->endpoint_count;
+        call_once(c, path, request, deadline_ns, call);
+        if (attempts >= c->endpoint_count || clock_monotonic_ns() >= deadline_ns)
+            return;
+        if (call->status == ST_NO_LEADER)
+            grpc_channel_reconnect(c->channel); /* the channel leaves a learner by itself */
+        else if (call->status != ST_NOT_FOR_LEARNER && !(call->status == ST_UNREACHABLE && is_repeatable))
+            return;
+    }
+}
+
 static enum status call_voter(struct client *c, const char *path, struct slice request, struct buf *ret_response, struct error *ret_error)
 {
     struct call call = {.response = ret_response};
-    int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
-    unsigned attempts = 0;
     enum status st;
 
-    do /* a learner rejects the request without executing it, and the channel moves to the next endpoint */
-        call_once(c, path, request, deadline_ns, &call);
-    while (call.status == ST_NOT_FOR_LEARNER && ++attempts < c->endpoint_count);
+    call_with_failover(c, path, request, &call);
     st = client_explain(c, call.status, buf_slice(&call.text), ret_error);
     buf_fini(&call.text);
     return st;
+}
+
+enum status client_try_call(struct client *c, const char *path, struct slice request)
+{
+    struct buf response = {0};
+    struct call call = {.response = &response};
+
+    call_with_failover(c, path, request, &call);
+    buf_fini(&response);
+    buf_fini(&call.text);
+    return call.status;
 }
 
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response, struct error *ret_error)

@@ -49,6 +49,7 @@ struct client {
     struct url endpoints[MACHINE_ENDPOINTS_MAX];
     unsigned endpoint_count;
     unsigned connected;          /* index in endpoints */
+    uint64_t connection_count;   /* connections established so far */
     struct slice scope;          /* the key or prefix that the command reads, for error messages; may be empty */
     struct slice user, password; /* to renew the token; empty if no password was given */
     uint64_t cluster_id;         /* of the last read; 0: there was none */
@@ -67,9 +68,14 @@ void client_append_next_endpoints(const struct client *c, struct buf *out);
 /* Returns whether the client has no connection, and a member has refused this machine's own certificate as that of a removed machine. */
 bool client_is_withdrawn(const struct client *c);
 
-/* Sends a unary request and waits. The response replaces the contents of ret_response. */
+/*
+ * Sends a unary request and waits. The response replaces the contents of ret_response. The next endpoint gets the request if a member
+ * rejects it as a learner or for lack of a leader. It also gets a Range or a login if a member falls silent or disconnects.
+ */
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response,
                         struct error *ret_error) MUST_CHECK;
+/* Works like client_call, but discards the response, renews no token, and spends no time on explaining a failure. */
+enum status client_try_call(struct client *c, const char *path, struct slice request) MUST_CHECK;
 /*
  * Records the header of a read, and fails with ST_STALE if a pinned client has reached another history: the cluster has another ID, or its
  * revision has gone back. `rev` is 0 unless the read was linearizable and of the current revision.

@@ -57,8 +57,9 @@ static enum status read_local(const struct api *a)
 }
 
 /* Returns why the check fails, or NULL if it passes. */
-static const char *run_check(const struct api *a, unsigned check, enum status read)
+static const char *run_check(const struct probe *p, unsigned check, enum status read)
 {
+    const struct api *a = p->api;
     enum status st = ST_OK;
 
     if (check == DATA_CORRUPTION)
@@ -66,7 +67,10 @@ static const char *run_check(const struct api *a, unsigned check, enum status re
     if (check == NON_LEARNER)
         return node_is_plain_learner(a->node) ? "not supported for learner" : NULL;
     st = check == LINEARIZABLE_READ && read != ST_OK ? read : read_local(a);
-    return st == ST_OK ? NULL : status_text(st);
+    if (st != ST_OK)
+        return status_text(st);
+    /* Clients cannot read yet, but a restart by a liveness probe would not help. */
+    return node_has_caught_up(a->node) || strcmp(p->path->path, "/livez") == 0 ? NULL : "the member has not caught up";
 }
 
 static void count_check(struct check_counters *c, bool has_passed)
@@ -108,7 +112,7 @@ static void reply_checks(struct probe *p, enum status read)
     bool is_healthy = true;
 
     for (size_t i = 0; i < CHECK_COUNT; i++) {
-        const char *why = p->wanted & checks[i].bit ? run_check(p->api, checks[i].bit, read) : NULL;
+        const char *why = p->wanted & checks[i].bit ? run_check(p, checks[i].bit, read) : NULL;
         if (why)
             buf_printf(&text, "[-]%s failed: %s\n", checks[i].name, why);
         else if (p->wanted & checks[i].bit)
@@ -182,7 +186,7 @@ static bool begin_health(struct probe *p, struct slice query)
 
 static void reply_read(struct probe *p, enum status read)
 {
-    const char *why = run_check(p->api, p->wanted, read);
+    const char *why = run_check(p, p->wanted, read);
 
     reply_health(p, why ? "RANGE ERROR:" : NULL, why ? why : "");
 }

@@ -4,10 +4,12 @@
 import http.client
 import pathlib
 import re
+import subprocess
 
 import h2c
 import kv
 import pytest
+import raftctl as ctl
 import servers
 from waiting import wait_until
 
@@ -78,6 +80,39 @@ def test_every_other_method_and_route_is_refused(unstarted, clock):
     for verb in ("GET", "PUT", "DELETE"):
         assert request(node, verb, "/kv/a", "")[0] == UNAVAILABLE, verb
     assert request(node, "GET", "/livez")[0] == 200
+    for path in ("/health?serializable=true", "/readyz?exclude=linearizable_read"):
+        status, text = request(node, "GET", path)
+        assert status == UNAVAILABLE and b"has not caught up" in text, path
+
+
+def run_raftctl(nodes, *words):
+    command = [ctl.find(), "--endpoints=" + ",".join(node.client_url for node in nodes), *words]
+    return subprocess.run(command, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
+
+
+@pytest.fixture
+def both(raftd, unstarted, tmp_path):
+    """A member without state, and one that has the key /a."""
+    with servers.Node(raftd, tmp_path, "healthy") as healthy:
+        healthy.call(kv.PUT, kv.put_message(b"/a", b"1"))
+        yield [unstarted[0], healthy]
+
+
+def test_raftctl_moves_on_to_the_next_endpoint(both, clock, tmp_path):
+    patient = f"--command-timeout={servers.PATIENCE_SECONDS}s"
+    clock.set_slowdown(100)  # the member goes on holding calls
+    assert run_raftctl(both, patient, "get", "/a").stdout.strip() == "1"
+    clock.set_slowdown(1)
+    check_read_is_refused(both[0], clock)
+    for words in (["put", "/b", "2"], ["get", "/b"], ["snapshot", "save", tmp_path / "saved"]):
+        done = run_raftctl(both, patient, *words)
+        assert (done.returncode, done.stderr) == (0, ""), words
+
+
+def test_raftctl_status_says_how_to_form_the_cluster(unstarted, clock):
+    check_read_is_refused(unstarted[0], clock)
+    output = " ".join(run_raftctl(unstarted[:1], "status").stdout.split())
+    assert "has not yet caught up" in output and "start the other members of its --initial-cluster" in output
 
 
 def test_a_call_waits_only_until_the_member_has_caught_up(unstarted):

@@ -284,7 +284,7 @@ def test_the_metrics_port_responds_while_the_log_is_replayed_and_without_a_quoru
         wait_until("the startup ends", lambda: scrape(port, tls)("raftd_starting") == 0)
         now = scrape(port, tls)
         assert (now("raftd_starting"), now("etcd_server_has_leader"), now("etcd_debugging_mvcc_keys_total")) == (0, 0, 0)
-        assert [get(port, path, tls)[0] for path in KUBEADM_PROBES if path != "/readyz"] == [200, 200, 503]
+        assert [get(port, path, tls)[0] for path in KUBEADM_PROBES if path != "/readyz"] == [200, 503, 503]
         assert node.stop() == 0
 
 
