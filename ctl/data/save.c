@@ -19,12 +19,14 @@
 #include "common/units.h"
 #include "ctl/client/client.h"
 #include "ctl/data/output_file.h"
+#include "fskeys/request.h"
 #include "net/tls/digest.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/convert/backup_info.h"
 #include "raftd/convert/etcd/bolt_reader.h"
 
 #define IDLE_TIMEOUT_NS (60 * NS_PER_S) /* a member may wait for its disk between two chunks */
+#define EMPTY_REVISION 1                /* of a store that has never had a key */
 
 struct save_conf {
     struct client_conf client;
@@ -44,6 +46,7 @@ struct download {
     enum status status;
     struct buf text; /* the server's error message */
     int write_error;
+    uint64_t confirmed_connection; /* the client's connection_count at the linearizable read; 0: that failed */
     bool is_unconfirmed;
     bool is_verifying; /* verify_stream is running */
     struct buf unread; /* the bytes that it has yet to read */
@@ -83,7 +86,7 @@ static void on_message(void *arg, struct slice message)
         return;
     }
     write_chunk(s, slice_of(r->blob.data, r->blob.len));
-    s->is_unconfirmed |= r->unconfirmed;
+    s->is_unconfirmed |= r->unconfirmed || s->confirmed_connection != s->client->connection_count;
     s->received_ns = clock_monotonic_ns(); /* a pipe may have blocked the write for long */
     /* remaining_bytes is only an estimate: a packed store is half the size of its backup */
     progress_update(&s->progress, "saving", s->bytes, 0);
@@ -185,11 +188,40 @@ static bool digest_matches(struct download *s)
     return buf_len(&s->tail) == sizeof computed && memcmp(computed, buf_slice(&s->tail).data, sizeof computed) == 0;
 }
 
+/*
+ * etcd, and raftd before 0.6.0, send whatever they have. After a linearizable read, that includes every acknowledged write. The read also
+ * moves the client on from a member that serves no calls. Fails only if no member is reachable.
+ */
+static enum status confirm_member(struct download *s, struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    request_range(&request, &(struct range_args){.key = slice_of_text("/"), .count_only = true});
+    st = client_try_call(s->client, PATH_RANGE, buf_slice(&request));
+    buf_fini(&request);
+    if (st == ST_OK)
+        s->confirmed_connection = s->client->connection_count;
+    return st == ST_UNREACHABLE ? client_explain(s->client, st, slice_of(NULL, 0), ret_error) : ST_OK;
+}
+
+static enum status reject_if_empty(const struct download *s, struct error *ret_error)
+{
+    if (!s->is_unconfirmed || s->file.revision != EMPTY_REVISION)
+        return ST_OK;
+    return error_set(ret_error, ST_NO_LEADER,
+                     "%s: not saved, because the member has no keys and could not confirm with a quorum that it is current; save from "
+                     "another member",
+                     s->file.path);
+}
+
 static enum status download_file(struct download *s, struct error *ret_error)
 {
     struct error why;
-    enum status st, verified;
+    enum status verified, st = confirm_member(s, ret_error);
 
+    if (st != ST_OK)
+        return st;
     s->digest = digest_new_sha256();
     verified = receive(s, &why);
     progress_end(&s->progress);
@@ -232,6 +264,8 @@ enum status backup_save(struct client *client, const char *path, bool is_quiet, 
     if (st == ST_OK)
         st = output_file_verify_backup(&s.file, ret_error);
     if (st == ST_OK)
+        st = reject_if_empty(&s, ret_error);
+    if (st == ST_OK)
         st = output_file_commit(&s.file, ret_error);
     if (st == ST_OK)
         warn_if_unconfirmed(&s);
@@ -261,6 +295,8 @@ static enum status run_save(struct command_call *call, struct error *ret_error)
     if (!is_stdout)
         return backup_save(call->client, conf->words[0], false, ret_error);
     st = download_file(&to_stdout, ret_error);
+    if (st == ST_OK)
+        st = reject_if_empty(&to_stdout, ret_error);
     if (st == ST_OK)
         warn_if_unconfirmed(&to_stdout);
     return st;
