@@ -25,6 +25,7 @@
 #include "ctl/data/restore.h"
 #include "ctl/data/save.h"
 #include "ctl/rollout/keep_lease.h"
+#include "ctl/rollout/plan.h"
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/credentials.h"
 #include "ctl/setup/machine.h"
@@ -331,13 +332,40 @@ static enum status handle_pending(struct client *c, Mvccpb__KeyValue *pending, b
     return st;
 }
 
+/* A plan of release 0.5.0 or earlier names no cluster, so its canaries would load the candidate again. */
+static enum status revoke_plans(struct client *c, struct error *ret_error)
+{
+    struct key_set staged;
+    struct buf key = {0};
+    enum status st;
+
+    key_set_init(&staged);
+    staged.is_keys_only = true;
+    st = listing_read_prefix(&staged, c, slice_of(STAGING_BEGIN, sizeof STAGING_BEGIN - 1), ret_error);
+    for (size_t i = 0; st == ST_OK && i < staged.count; i++) {
+        const Mvccpb__KeyValue *kv = staged.list[i];
+        struct slice prefix;
+        if (!kv->lease || !staging_parse(key_of(kv), &prefix))
+            continue;
+        plan_key(prefix, PART_PLAN, &key);
+        if (slice_equal(key_of(kv), buf_slice(&key)))
+            st = rpc_revoke_lease(c, kv->lease, ret_error);
+        if (st == ST_LEASE_NOT_FOUND) /* the plans of one rollout share a lease */
+            st = ST_OK;
+    }
+    buf_fini(&key);
+    key_set_fini(&staged);
+    return st;
+}
+
 enum status import_update_rollouts(struct client *c, bool keeps_host_files, struct error *ret_error)
 {
     struct key_set pending;
-    enum status st;
+    enum status st = revoke_plans(c, ret_error);
 
     key_set_init(&pending);
-    st = rollback_read_pending(c, slice_of(NULL, 0), &pending, ret_error);
+    if (st == ST_OK)
+        st = rollback_read_pending(c, slice_of(NULL, 0), &pending, ret_error);
     for (size_t i = 0; st == ST_OK && i < pending.count; i++)
         st = handle_pending(c, pending.list[i], keeps_host_files, ret_error);
     key_set_fini(&pending);

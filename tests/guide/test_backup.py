@@ -5,6 +5,7 @@ import json
 import shutil
 
 import pages
+import programs
 import pytest
 from walkthrough import init_cluster, install, refusal, stored, voters, wait_for
 
@@ -166,6 +167,22 @@ def test_hosts_keep_their_files_across_a_restore(machines):
     output = a.run(f"{LOSE_DATA}\nraftctl init --from backup")
     assert "now load the backup's files" in output and "raftctl confirm /app" in output
     wait_for(b, "grep 2 loaded")
+
+
+@pytest.mark.full
+def test_a_restore_ends_the_waves_of_release_0_5_0(machines):
+    a = set_up(machines)
+    shutil.copy(programs.peer("raftctl-f649e04"), a.directory / "home" / "released")
+    a.run("mkdir app\necho 1 >app/limit\nraftctl publish app /app\necho 2 >app/limit")
+    a.run("raftctl sync /app /srv/app --reload 'cat /srv/app/limit >>loaded' 2>sync.log &")
+    wait_for(a, "raftctl rollout /app | grep applied")
+    a.run("./released publish app /app --waves 1,100% --soak 1h --hold 1h >publish.log 2>&1 &")
+    wait_for(a, "grep 2 loaded")
+    a.run("raftctl snapshot save backup\nraftctl rollout /app --abort")
+    wait_for(a, "[ $(wc -l <loaded) = 3 ]")
+    a.run(f"{LOSE_DATA}\nraftctl init --from backup --keep-host-files")
+    wait_for(a, "grep sync.store_restored sync.log")
+    assert a.run("cat loaded") == "1\n2\n1\n"
 
 
 @pytest.mark.full
