@@ -48,7 +48,8 @@ static enum status create(struct client *c, struct error *ret_error)
         st = keep_lease_read(c, 0, &rev, ret_error);
     if (st == ST_OK && !rev)
         return error_set(ret_error, ST_UNREACHABLE,
-                         "the cluster version is too old for --keep-host-files; remove ETCD_HOLD_CLUSTER_VERSION, and restart raftd");
+                         "the cluster version is too old for --keep-host-files; repeat the command without that option, or after you "
+                         "have removed ETCD_HOLD_CLUSTER_VERSION and restarted raftd");
     return st;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raftctl init. Until authentication is enabled, only this machine has certificates, so no other client can connect. */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
@@ -18,6 +19,8 @@
 #include "ctl/setup/manager.h"
 #include "ctl/setup/member_config.h"
 #include "ctl/setup/renewal.h"
+
+#define REPLACE_DATA "stop raftd and move " MACHINE_DATA_DIR "/member away"
 
 static const struct option_row rows[] = {
     {"from", OPTION_TEXT, SETUP_FIELD(from), "", 0, 0,
@@ -39,7 +42,8 @@ struct init {
     struct local_member local;
     struct key_pair ca;
     char token[TLS_KEY_ID_BYTES]; /* gives clusters with the same addresses different IDs */
-    bool keeps_host_files;        /* as chosen by the run that imported the data */
+    bool is_hidden;               /* as chosen by the run that imported the data */
+    bool keeps_host_files;        /* a repetition without --from continues as the import began */
 };
 
 static enum status choose_host(struct init *i, struct error *ret_error)
@@ -56,18 +60,39 @@ static enum status choose_host(struct init *i, struct error *ret_error)
     return host_detect(name, address, &i->host, ret_error);
 }
 
+/* The data is imported only once. The choice of --keep-host-files stays open for as long as raftd is hidden. */
+static enum status check_imported(const struct init *i, struct error *ret_error)
+{
+    struct import_options old;
+
+    if (!member_config_has_source(i->source, &old))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         MACHINE_DATA_DIR " already holds data that is not from %s; to replace it, " REPLACE_DATA, i->source);
+    if (old.bump_revision >= 0 && old.bump_revision != i->arguments.bump_revision)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "the data was already imported with --bump-revision %" PRId64
+                         "; give that number or, to import it again, " REPLACE_DATA,
+                         old.bump_revision);
+    if (i->local.is_hidden || old.keeps_host_files == i->arguments.keeps_host_files)
+        return ST_OK;
+    if (old.keeps_host_files)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "the data was already imported with --keep-host-files; add that option; to make the hosts load the backup's "
+                         "files, run raftctl leases revoke " KEEP_LEASE_NAME);
+    return error_set(ret_error, ST_BAD_ARGUMENT,
+                     "the data was already imported without --keep-host-files, so hosts may have loaded it; omit that option or, to "
+                     "import it again, " REPLACE_DATA);
+}
+
 static enum status check_data(const struct init *i, struct error *ret_error)
 {
-    if (i->local.has_data && i->source && !member_config_has_source(i->source))
-        return error_set(ret_error, ST_BAD_ARGUMENT,
-                         MACHINE_DATA_DIR " already holds data that is not from %s; to replace it, stop raftd and move " MACHINE_DATA_DIR
-                                          "/member away",
-                         i->source);
+    if (i->local.has_data && i->source)
+        return check_imported(i, ret_error);
     if (!i->local.has_data && !i->source && i->local.is_configured && !i->local.is_founding)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "this machine belongs to a cluster, but has no data; use raftctl join, or raftctl init --from BACKUP if no member "
                          "is left; for an empty new cluster, move " MACHINE_SERVER_DIR " and " CLIENT_DIR " away");
-    return i->source && !i->local.has_data ? import_check(i->source, ret_error) : ST_OK;
+    return i->source ? import_check(i->source, ret_error) : ST_OK;
 }
 
 static enum status check_machine(struct init *i, struct error *ret_error)
@@ -90,7 +115,8 @@ static enum status write_member_config(const struct init *i, bool is_founding, s
     const struct member_config config = {.host = &i->host,
                                          .token = i->token,
                                          .source = i->source,
-                                         .is_hidden = is_founding && i->keeps_host_files,
+                                         .import = {i->arguments.bump_revision, i->keeps_host_files},
+                                         .is_hidden = is_founding && i->is_hidden,
                                          .is_founding = is_founding};
 
     return member_config_write(&config, ret_error);
@@ -149,12 +175,12 @@ static enum status prepare_store(struct client *c, void *arg, struct error *ret_
 /* A host would load the backup's files at once, so raftd is hidden until the store says that they keep theirs. */
 static enum status open_to_clients(const struct init *i, struct error *ret_error)
 {
-    enum status st = i->keeps_host_files ? manager_do("stop", MACHINE_SERVICE, ret_error) : ST_OK;
+    enum status st = i->is_hidden ? manager_do("stop", MACHINE_SERVICE, ret_error) : ST_OK;
 
     /* From here on, a raftd that has lost its data fails to start. It would otherwise found a second cluster, without users. */
     if (st == ST_OK)
         st = write_member_config(i, false, ret_error);
-    return st == ST_OK && i->keeps_host_files ? manager_do("enable", MACHINE_SERVICE, ret_error) : st;
+    return st == ST_OK && i->is_hidden ? manager_do("enable", MACHINE_SERVICE, ret_error) : st;
 }
 
 static void print_result(const struct init *i)
@@ -169,7 +195,7 @@ static void print_result(const struct init *i)
 
 static enum status found_cluster(struct init *i, struct error *ret_error)
 {
-    struct client_conf local = cluster_client_conf(i->keeps_host_files ? MEMBER_HIDDEN_URL : HOST_LOCAL_URL, true);
+    struct client_conf local = cluster_client_conf(i->is_hidden ? MEMBER_HIDDEN_URL : HOST_LOCAL_URL, true);
     enum status st = ST_OK;
 
     INVARIANT(tls_get_key_id(buf_slice(&i->ca.certificate), i->token));
@@ -199,7 +225,8 @@ static enum status init(struct init *i, struct error *ret_error)
     if (st != ST_OK)
         return st;
     i->host.sans = i->sans;
-    i->keeps_host_files = i->local.has_data ? i->local.is_hidden : i->arguments.keeps_host_files;
+    i->is_hidden = i->local.has_data ? i->local.is_hidden : i->arguments.keeps_host_files;
+    i->keeps_host_files = i->source ? i->arguments.keeps_host_files : i->is_hidden;
     if (!i->local.has_data || i->local.is_founding) {
         st = found_cluster(i, ret_error);
     } else {

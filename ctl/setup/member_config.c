@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/setup/member_config.h"
 
+#include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "common/escape.h"
 #include "common/env_file.h"
@@ -12,6 +14,8 @@
 
 #define OVERRIDES_FILE "/etc/default/raftd"
 #define CORRUPT_CHECK_TIME "6h" /* each comparison reads the whole store */
+#define BUMP_COMMENT "# The import had --bump-revision="
+#define KEEP_COMMENT "# The import had --keep-host-files.\n"
 
 /* clang-format off */
 static const char *const tls_settings[][2] = {
@@ -161,8 +165,11 @@ enum status member_config_write(const struct member_config *config, struct error
     enum status st;
 
     buf_append_text(&text, "# Written by raftctl. Put your own settings in " OVERRIDES_FILE ", which overrides this file.\n");
-    if (config->source)
+    if (config->source) {
         append_source(config->source, &text);
+        buf_printf(&text, BUMP_COMMENT "%" PRId64 ".\n%s", config->import.bump_revision,
+                   config->import.keeps_host_files ? KEEP_COMMENT : "");
+    }
     buf_printf(&text, "ETCD_NAME=%s\n", host->name);
     append_urls(host, config->is_hidden, &text);
     if (config->initial_cluster)
@@ -182,7 +189,7 @@ enum status member_config_write(const struct member_config *config, struct error
     return st;
 }
 
-bool member_config_has_source(const char *source)
+bool member_config_has_source(const char *source, struct import_options *ret_options)
 {
     struct buf text = {0}, line = {0};
     struct error ignored;
@@ -190,6 +197,11 @@ bool member_config_has_source(const char *source)
 
     append_source(source, &line);
     has_line = machine_read(MACHINE_CLUSTER_ENV, &text, &ignored) == ST_OK && strstr(buf_text(&text), buf_text(&line));
+    if (has_line) {
+        const char *bump = strstr(buf_text(&text), BUMP_COMMENT);
+        ret_options->bump_revision = bump ? strtoll(bump + strlen(BUMP_COMMENT), NULL, 10) : -1;
+        ret_options->keeps_host_files = strstr(buf_text(&text), KEEP_COMMENT) != NULL;
+    }
     buf_fini(&text);
     buf_fini(&line);
     return has_line;

@@ -30,16 +30,23 @@ bool local_member_has_lost_address(const struct local_member *local);
  */
 enum status member_config_prepare(const struct host *host, struct local_member *local, struct error *ret_error) MUST_CHECK;
 
+/* The options of init --from, which a repeated command is compared with. */
+struct import_options {
+    int64_t bump_revision; /* -1: release 0.5.0 or earlier did not record it */
+    bool keeps_host_files;
+};
+
 struct member_config {
     const struct host *host;
     const char *initial_cluster; /* NULL: only this member */
     const char *token;           /* NULL: none */
     const char *source;          /* of the imported data; NULL: none */
-    bool is_hidden;              /* raftd serves clients only at MEMBER_HIDDEN_URL, which no mount or sync knows */
+    struct import_options import;
+    bool is_hidden; /* raftd serves clients only at MEMBER_HIDDEN_URL, which no mount or sync knows */
     bool is_founding, is_tiebreaker;
 };
 enum status member_config_write(const struct member_config *config, struct error *ret_error) MUST_CHECK;
-/* Returns whether the file was written with this source. */
-bool member_config_has_source(const char *source);
+/* Returns whether the file was written with this source, and if so gets the options of the import. */
+bool member_config_has_source(const char *source, struct import_options *ret_options);
 
 #endif

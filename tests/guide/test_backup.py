@@ -170,6 +170,21 @@ def test_hosts_keep_their_files_across_a_restore(machines):
 
 
 @pytest.mark.full
+def test_a_repeated_restore_obeys_or_rejects_a_changed_option(machines):
+    a = set_up(machines)
+    a.run(f"raftctl snapshot save backup\n{LOSE_DATA}\necho ETCD_HEARTBEAT_INTERVAL=never >>/etc/default/raftd")
+    refusal(a, "raftctl init --from backup --keep-host-files 2>&1")
+    a.run("sed -i /=never/d /etc/default/raftd")
+    assert "with --bump-revision 0" in refusal(a, "raftctl init --from backup --bump-revision 5 2>&1")
+    assert "now load the backup's files" in a.run("raftctl init --from backup")
+    assert "keep-host-files" not in a.run("raftctl leases")
+    assert "without --keep-host-files" in refusal(a, "raftctl init --from backup --keep-host-files 2>&1")
+
+    a.run(LOSE_DATA + "\nraftctl init --from backup --keep-host-files --bump-revision 5" * 2)
+    assert "leases revoke" in refusal(a, "raftctl init --from backup --bump-revision 5 2>&1")
+
+
+@pytest.mark.full
 def test_a_restore_ends_the_waves_of_release_0_5_0(machines):
     a = set_up(machines)
     shutil.copy(programs.peer("raftctl-f649e04"), a.directory / "home" / "released")
