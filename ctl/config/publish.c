@@ -13,6 +13,7 @@
 #include "ctl/config/delete_guard.h"
 #include "ctl/config/rollback.h"
 #include "ctl/config/source.h"
+#include "ctl/rollout/keep_lease.h"
 #include "ctl/rollout/procedure.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/listing.h"
@@ -171,6 +172,21 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
     return rev ? conclude(p, ret_error) : st;
 }
 
+/* A publication without a change writes nothing, so it does not end the effect of init --keep-host-files. */
+static enum status print_unchanged(struct publisher *p, const struct listing *current, struct error *ret_error)
+{
+    int64_t keep_rev = 0;
+    enum status st = keep_lease_read(p->client, 0, &keep_rev, ret_error);
+
+    if (st == ST_OK)
+        printf("revision %" PRId64 ": nothing to change\n", current->keys.rev);
+    if (current->version.changed_rev < keep_rev)
+        fputs("note: hosts that kept other files at the restore still keep them; when you have published all directories, run raftctl "
+              "leases revoke " KEEP_LEASE_NAME "\n",
+              stderr);
+    return st;
+}
+
 static enum status publish_diff(struct publisher *p, struct listing *current, struct tree_diff *d, struct changes *ch,
                                 struct error *ret_error)
 {
@@ -196,8 +212,8 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
         return commit(p, d, ch, ret_error);
     p->is_done = true;
     if (!change.count && !conf->is_dry_run)
-        printf("revision %" PRId64 ": nothing to change\n", current->keys.rev);
-    return conf->is_check_only ? ST_OK : conclude(p, ret_error);
+        st = print_unchanged(p, current, ret_error);
+    return st != ST_OK || conf->is_check_only ? st : conclude(p, ret_error);
 }
 
 static enum status try_publish(struct publisher *p, struct error *ret_error)

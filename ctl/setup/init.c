@@ -28,7 +28,7 @@ static const struct option_row rows[] = {
     {"bump-revision", OPTION_NUMBER, SETUP_FIELD(bump_revision), "0", 0, RESTORE_BUMP_MAX,
      "With --from: skip this many revisions, and discard the history."},
     {"keep-host-files", OPTION_BOOL, SETUP_FIELD(keeps_host_files), "false", 0, 0,
-     "With --from: hosts that run raftctl sync keep their files until the next publication to their directory."},
+     "With --from: hosts that run raftctl sync keep their files until a publication changes them."},
     SETUP_SAN_ROW,
     SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
@@ -187,7 +187,7 @@ static void print_result(const struct init *i)
 {
     printf("started member %s at %s, with TLS and authentication\n", i->host.name, i->host.address);
     if (i->keeps_host_files)
-        puts("hosts keep their files until the next publication to their directory, or until raftctl leases revoke " KEEP_LEASE_NAME
+        puts("hosts keep their files until a publication changes them, or until raftctl leases revoke " KEEP_LEASE_NAME
              "; a sync of release 0.5.0 or earlier loads the backup's files");
     else if (i->source)
         puts("hosts that run raftctl sync now load the backup's files, and lose later changes");

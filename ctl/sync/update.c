@@ -8,6 +8,7 @@
 #include "ctl/sync/render.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
+#include "proto/attributes.h"
 
 static struct slice file_key(const struct updater *u)
 {
@@ -202,6 +203,23 @@ static enum status join_history(struct updater *u, const struct tree_version *v,
     return st;
 }
 
+/* Returns the last write to what the host syncs. For one file, the rest of its directory does not count. */
+static int64_t last_write_rev(const struct updater *u, const struct listing *l)
+{
+    const Mvccpb__KeyValue *file, *attributes;
+    struct buf key = {0};
+
+    if (u->mirror->layout != LAYOUT_FILE)
+        return l->version.changed_rev;
+    attributes_key(false, file_key(u), &key);
+    file = key_set_find(&l->keys, file_key(u));
+    attributes = key_set_find(&l->keys, buf_slice(&key));
+    buf_fini(&key);
+    if (!file)
+        return 0;
+    return attributes && attributes->mod_revision > file->mod_revision ? attributes->mod_revision : file->mod_revision;
+}
+
 /* Rejects a restored tree that would change files which the host is to keep. A candidate is a new change, and ends in those files. */
 static enum status check_kept(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
 {
@@ -214,7 +232,7 @@ static enum status check_kept(struct updater *u, const struct listing *l, struct
     if (current->count && !(u->trial.id ? u->trial.proven_rev : current->rev) && !u->trial.is_first && !u->unproven.is_candidate)
         st = keep_lease_read(u->client, l->version.read_rev, &keep_rev, ret_error);
     b->is_store_error = st != ST_OK;
-    if (l->version.changed_rev >= keep_rev)
+    if (last_write_rev(u, l) >= keep_rev)
         return st;
     u->unproven.keep.rev = keep_rev;
     buf_append_slice(&u->unproven.keep.key, KEEP_LEASE_KEY);
@@ -227,8 +245,8 @@ static enum status check_kept(struct updater *u, const struct listing *l, struct
     if (b->is_store_error || (st == ST_OK && !probe.is_changed))
         return st;
     return error_set(ret_error, ST_STALE,
-                     "the store was restored, and this host keeps its files until the next publication; to load the backup's files on "
-                     "all hosts, run raftctl leases revoke " KEEP_LEASE_NAME);
+                     "the store was restored, and this host keeps its files until a publication changes them in the store; to load the "
+                     "backup's files on all hosts, run raftctl leases revoke " KEEP_LEASE_NAME);
 }
 
 /* ---- updating ---- */

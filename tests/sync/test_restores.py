@@ -203,6 +203,25 @@ def test_the_lease_leaves_equal_files_alone_and_its_end_loads_the_backup(node, p
 
 
 @pytest.mark.usefixtures("users")
+def test_a_host_keeps_its_one_file_until_that_changes(node, publish, start, restored, tmp_path):
+    host = start(node, "a", READER, path="/app/limit")
+    wait_states(node, {"a": "applied"}, ROOT)
+    with restored(host.process):
+        create_keep_lease(node)
+    wait_states(node, {"a": "rejected"}, ROOT)
+    words = raftctl.command(node, "publish", fill(tmp_path / "next", ONE), "/app", ROOT)
+    assert "leases revoke keep-host-files" in subprocess.run(words, capture_output=True, text=True, check=True).stderr
+
+    start(node, "directory", READER)
+    wait_states(node, {"a": "rejected", "directory": "applied"}, ROOT)
+    revision = publish(ONE | {"sibling": ""}, "--waves=1,100%", "--soak=0s", ROOT)
+    host.wait_logged(f"revision={revision} ")
+    assert host.dir.read_text() == "2"
+    publish(THREE, "--wait", ROOT)
+    assert host.dir.read_text() == "3"
+
+
+@pytest.mark.usefixtures("users")
 def test_only_root_can_make_hosts_keep_their_files(node, start, restored):
     host = start(node, "a", READER)
     host.wait_for(TWO)
