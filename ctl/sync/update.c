@@ -161,48 +161,6 @@ static enum status check_only(struct updater *u, const struct listing *l, int64_
 
 /* ---- restores ---- */
 
-/*
- * A restored store reuses revisions, so the files get the revision 0. No rollout of the lost history can be confirmed any more, so a trial
- * ends first. The manifest changes last, so this is repeated after a crash.
- */
-static enum status forget_history(struct updater *u, struct error *ret_error)
-{
-    struct mirror *m = u->mirror;
-    enum status st = u->trial.id ? trial_return(&u->trial, m, &u->reload, ret_error) : ST_OK;
-
-    u->was_restored = true;
-    u->is_rendered = false;
-    u->left_candidate = u->tried_rev = 0;
-    return u->trial.id ? st : render_forget(m, ret_error);
-}
-
-/* Makes the state directory belong to the store's history. Earlier releases stored no cluster ID, so only the lease shows them a restore. */
-static enum status join_history(struct updater *u, const struct tree_version *v, struct build *b, struct error *ret_error)
-{
-    struct manifest *current = &u->mirror->current;
-    int64_t old_rev, keep_rev = 0;
-    uint64_t old_id = current->cluster_id;
-    bool is_lost = (old_id && old_id != v->cluster_id) || v->read_rev < current->rev || v->read_rev < u->tried_rev;
-    enum status st = !old_id && current->count ? keep_lease_read(u->client, v->read_rev, &keep_rev, ret_error) : ST_OK;
-
-    b->is_store_error = st != ST_OK;
-    is_lost |= keep_rev != 0;
-    if (st == ST_OK && is_lost)
-        st = forget_history(u, ret_error);
-    if (st != ST_OK || (!is_lost && old_id == v->cluster_id))
-        return st;
-    old_rev = current->rev;
-    current->rev = is_lost ? 0 : old_rev;
-    current->cluster_id = v->cluster_id;
-    if (current->count)
-        st = mirror_save(u->mirror, MIRROR_MANIFEST, current, ret_error);
-    if (st != ST_OK) {
-        current->rev = old_rev;
-        current->cluster_id = old_id;
-    }
-    return st;
-}
-
 /* Returns the last write to what the host syncs. For one file, the rest of its directory does not count. */
 static int64_t last_write_rev(const struct updater *u, const struct listing *l)
 {
@@ -220,12 +178,75 @@ static int64_t last_write_rev(const struct updater *u, const struct listing *l)
     return attributes && attributes->mod_revision > file->mod_revision ? attributes->mod_revision : file->mod_revision;
 }
 
+/* Returns whether the target already has the files of the tree. If the store fails, it sets b->is_store_error and *ret_status. */
+static bool has_tree(struct updater *u, const struct listing *l, struct build *b, enum status *ret_status, struct error *ret_error)
+{
+    struct manifest plan;
+    struct build probe = *b;
+    enum status st;
+
+    manifest_init(&plan);
+    plan.rev = b->plan->rev;
+    probe.plan = &plan;
+    st = check_only(u, l, 0, &probe, ret_error);
+    manifest_fini(&plan);
+    b->is_store_error = probe.is_store_error;
+    if (b->is_store_error)
+        *ret_status = st;
+    return st == ST_OK && !probe.is_changed;
+}
+
+/*
+ * A restored store reuses revisions, so the files get the revision 0. No rollout of the lost history can be confirmed any more, so a trial
+ * ends first. The manifest changes last, so this is repeated after a crash.
+ */
+static enum status forget_history(struct updater *u, struct error *ret_error)
+{
+    struct mirror *m = u->mirror;
+    enum status st = u->trial.id ? trial_return(&u->trial, m, &u->reload, ret_error) : ST_OK;
+
+    u->was_restored = true;
+    u->is_rendered = false;
+    u->left_candidate = u->tried_rev = 0;
+    return u->trial.id ? st : render_forget(m, ret_error);
+}
+
+/* Makes the state directory belong to the store's history. Earlier releases stored no cluster ID, so only the lease shows them a restore. */
+static enum status join_history(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
+{
+    const struct tree_version *v = &l->version;
+    struct manifest *current = &u->mirror->current;
+    int64_t old_rev, keep_rev = 0;
+    uint64_t old_id = current->cluster_id;
+    bool is_lost = (old_id && old_id != v->cluster_id) || v->read_rev < current->rev || v->read_rev < u->tried_rev;
+    bool needs_lease = (!old_id && current->count) || (is_lost && u->trial.id);
+    enum status st = needs_lease ? keep_lease_read(u->client, v->read_rev, &keep_rev, ret_error) : ST_OK;
+
+    b->is_store_error = st != ST_OK;
+    is_lost |= keep_rev != 0;
+    /* init has confirmed the backup's publications. A host that returned from one would keep files that are older than the backup. */
+    if (u->trial.id && !u->unproven.is_candidate && last_write_rev(u, l) < keep_rev && has_tree(u, l, b, &st, ret_error))
+        trial_end(&u->trial, u->mirror);
+    if (st == ST_OK && is_lost)
+        st = forget_history(u, ret_error);
+    if (st != ST_OK || (!is_lost && old_id == v->cluster_id))
+        return st;
+    old_rev = current->rev;
+    current->rev = is_lost ? 0 : old_rev;
+    current->cluster_id = v->cluster_id;
+    if (current->count)
+        st = mirror_save(u->mirror, MIRROR_MANIFEST, current, ret_error);
+    if (st != ST_OK) {
+        current->rev = old_rev;
+        current->cluster_id = old_id;
+    }
+    return st;
+}
+
 /* Rejects a restored tree that would change files which the host is to keep. A candidate is a new change, and ends in those files. */
 static enum status check_kept(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
 {
     const struct manifest *current = &u->mirror->current;
-    struct manifest plan;
-    struct build probe = *b;
     int64_t keep_rev = 0;
     enum status st = ST_OK;
 
@@ -236,13 +257,7 @@ static enum status check_kept(struct updater *u, const struct listing *l, struct
         return st;
     u->unproven.keep.rev = keep_rev;
     buf_append_slice(&u->unproven.keep.key, KEEP_LEASE_KEY);
-    manifest_init(&plan);
-    plan.rev = b->plan->rev;
-    probe.plan = &plan;
-    st = u->trial.id ? ST_STALE : check_only(u, l, 0, &probe, ret_error);
-    manifest_fini(&plan);
-    b->is_store_error = probe.is_store_error;
-    if (b->is_store_error || (st == ST_OK && !probe.is_changed))
+    if ((!u->trial.id && has_tree(u, l, b, &st, ret_error)) || st != ST_OK)
         return st;
     return error_set(ret_error, ST_STALE,
                      "the store was restored, and this host keeps its files until a publication changes them in the store; to load the "
@@ -260,7 +275,7 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
     bool was_rendered;
 
     if (st == ST_OK)
-        st = join_history(u, &l->version, b, ret_error);
+        st = join_history(u, l, b, ret_error);
     if (st == ST_OK)
         st = check_kept(u, l, b, ret_error);
     mode = choose_mode(u, l, b->plan->rev);

@@ -222,6 +222,22 @@ def test_a_host_keeps_its_one_file_until_that_changes(node, publish, start, rest
 
 
 @pytest.mark.usefixtures("users")
+@pytest.mark.parametrize("is_in_backup", [True, False])
+def test_a_host_keeps_an_unconfirmed_version_only_if_the_backup_has_it(node, publish, start, save, restored, is_in_backup):
+    host = start(node, "a", READER, RECORD)
+    wait_states(node, {"a": "applied"}, ROOT)
+    publish(THREE, "--confirm=1h", "--wait", ROOT)
+    if is_in_backup:
+        save(ROOT)
+    with restored(host.process):
+        if is_in_backup:
+            raftctl.run(node, "confirm", "/app", ROOT)  # as init does
+        create_keep_lease(node)
+    wait_states(node, {"a": "applied" if is_in_backup else "rejected"}, ROOT)
+    assert loaded(host) == ("23" if is_in_backup else "232") and not (host.state / "trial").exists()
+
+
+@pytest.mark.usefixtures("users")
 def test_only_root_can_make_hosts_keep_their_files(node, start, restored):
     host = start(node, "a", READER)
     host.wait_for(TWO)
