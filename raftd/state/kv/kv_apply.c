@@ -126,7 +126,7 @@ static enum status do_put(struct mvcc *store, const struct kv_header *h, const E
         st = mvcc_get(store, bytes_of(&r->key), 0, r->ignore_value || tells_old, &old);
         if (st != ST_OK && st != ST_NOT_FOUND)
             return st;
-        /* Below cluster version 8, the same command may have deleted or moved the key since it was checked. */
+        /* Judged before; a delete earlier in the same transaction can have taken it away since. */
         if (st == ST_NOT_FOUND && (r->ignore_value || r->ignore_lease))
             old = (struct mvcc_kv){0};
     }
@@ -328,11 +328,10 @@ static enum status judge_op(struct mvcc *store, const struct kv_header *h, const
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE:
         return judge_range(store, op->request_range, &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT:
-        path->has_partial_write |= op->request_put->ignore_value || op->request_put->ignore_lease;
         return judge_put(store, h, op->request_put, true, &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PATCH:
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PIECES:
-        path->has_partial_write = true;
+        path->has_patch = true;
         return judge_patch(store, h, patch_request_of(op), &path->budget);
     case ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE:
         return judge_delete(store, h, op->request_delete_range, &path->budget);
@@ -429,7 +428,7 @@ enum status kv_txn_evaluate(struct mvcc *store, const struct kv_header *h, const
     *ret_path = (struct kv_path){.budget = h->budget};
     if (st == ST_OK)
         st = judge_txn(store, h, r, ret_path);
-    return st == ST_OK && h->level >= LEVEL_0_6 ? kv_check_partial_writes(r, ret_path, NULL, 0) : st;
+    return st == ST_OK && h->level >= LEVEL_0_6 ? kv_check_patches(r, ret_path, NULL, 0) : st;
 }
 
 enum status kv_txn_execute(struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r, struct kv_path *path,

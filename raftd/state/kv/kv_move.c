@@ -400,7 +400,7 @@ static void note_put(void *keys, enum key_use use, const struct mvcc_span *span,
         chunk_table_put(keys, span->from, &is_new);
 }
 
-/* Checks that the tree may be deleted, and that the transaction does not build on its keys. */
+/* Checks that the tree may be deleted, and that the transaction does not patch it. */
 static enum status check_replaced(const struct kv_header *h, const Raftfs__MoveRequest *r, const struct kv_move *m, const struct tree *t)
 {
     struct mvcc_span spans[SPANS];
@@ -409,7 +409,7 @@ static enum status check_replaced(const struct kv_header *h, const Raftfs__MoveR
     for (unsigned k = 0; k < SPANS; k++)
         spans[k] = span_of(t, k);
     if (h->level >= LEVEL_0_6 && !PLANTED(patch_meets_moved_value))
-        st = kv_check_partial_writes(txn_of(r), &m->path, spans, SPANS);
+        st = kv_check_patches(txn_of(r), &m->path, spans, SPANS);
     for (unsigned k = 0; st == ST_OK && k < WHOLE_SPANS; k++)
         st = kv_check_write(h, &(struct kv_write){.span = whole_span_of(t, k), .is_delete = true});
     return st;

@@ -15,7 +15,7 @@
 struct kv_path {
     uint8_t taken[KV_PATH_BYTES]; /* one bit per transaction, in depth-first order */
     unsigned count, next;
-    bool has_partial_write;
+    bool has_patch;
     struct kv_budget budget; /* what the evaluation has left */
     uint64_t range_bytes;    /* read by its ranges during the apply */
     enum status answer;      /* ST_OK, or why no response can be built; the remaining operations then run without one */

@@ -185,14 +185,7 @@ enum status kv_check_writes(const Etcdserverpb__TxnRequest *r)
     return st;
 }
 
-/* ---- partial writes ---- */
-
-static bool is_partial_write(const Etcdserverpb__RequestOp *op)
-{
-    if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_PUT)
-        return op->request_put->ignore_value || op->request_put->ignore_lease;
-    return patch_request_of(op) != NULL;
-}
+/* ---- patches ---- */
 
 static enum status follow_path(const Etcdserverpb__TxnRequest *r, struct kv_path *path, struct write_set *w)
 {
@@ -206,20 +199,19 @@ static enum status follow_path(const Etcdserverpb__TxnRequest *r, struct kv_path
             st = follow_path(op->request_txn, path, w);
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
             append_delete(w, mvcc_span_of(bytes_of(&op->request_delete_range->key), bytes_of(&op->request_delete_range->range_end)));
-        else if (is_partial_write(op) && has_delete(w, bytes_of(put_key(op))))
+        else if (patch_request_of(op) && has_delete(w, bytes_of(put_key(op))))
             st = ST_DUPLICATE_KEY;
     }
     return st;
 }
 
-enum status kv_check_partial_writes(const Etcdserverpb__TxnRequest *r, const struct kv_path *path, const struct mvcc_span *replaced,
-                                    size_t count)
+enum status kv_check_patches(const Etcdserverpb__TxnRequest *r, const struct kv_path *path, const struct mvcc_span *replaced, size_t count)
 {
     struct write_set w = {0};
     struct kv_path copy;
     enum status st;
 
-    if (!path->has_partial_write)
+    if (!path->has_patch)
         return ST_OK;
     copy = *path;
     for (size_t i = 0; i < count; i++)

@@ -10,10 +10,10 @@ enum status kv_check_writes(const Etcdserverpb__TxnRequest *r) MUST_CHECK;
 /* As programs below TXN_LEVEL. */
 enum status kv_check_writes_legacy(const Etcdserverpb__TxnRequest *r) MUST_CHECK;
 /*
- * Rejects a patch, ignore_value or ignore_lease on the chosen path whose key lies in one of the `replaced` spans, or in an earlier delete
- * that etcd's rules allow. The write was checked against the key before the command, and would build on another one, or on none.
+ * Rejects a patch on the chosen path whose key lies in one of the `replaced` spans, or in an earlier delete that etcd's rules allow. The
+ * patch was checked against the value before the command, and would be applied to another one.
  */
-enum status kv_check_partial_writes(const Etcdserverpb__TxnRequest *r, const struct kv_path *path, const struct mvcc_span *replaced,
-                                    size_t count) MUST_CHECK;
+enum status kv_check_patches(const Etcdserverpb__TxnRequest *r, const struct kv_path *path, const struct mvcc_span *replaced,
+                             size_t count) MUST_CHECK;
 
 #endif

@@ -208,34 +208,6 @@ static void a_patch_does_not_meet_a_value_that_its_command_replaced(void **state
     close_node();
 }
 
-static void add_partial_put(struct slice key, uint32_t ignoring_field)
-{
-    size_t op = wire_open(&txn, SUCCESS), request = wire_open(&txn, OP_PUT);
-
-    wire_bytes(&txn, 1, key);
-    wire_bool(&txn, ignoring_field, true);
-    wire_close(&txn, request);
-    wire_close(&txn, op);
-}
-
-static void a_put_keeps_nothing_of_a_key_that_its_command_removed(void **state)
-{
-    enum { IGNORE_VALUE = 5, IGNORE_LEASE = 6 };
-
-    begin(state);
-    assert_int_equal(put("root", TEXT("/a/f"), TEXT("value"), 0), ST_OK);
-    for (uint32_t field = IGNORE_VALUE; field <= IGNORE_LEASE; field++) {
-        add_partial_put(TEXT("/a/f"), field);
-        assert_int_equal(move("root", TEXT("/a"), TEXT("/b")), ST_DUPLICATE_KEY);
-        add_op(&txn, OP_DELETE, TEXT("/"), TEXT("\0"));
-        add_partial_put(TEXT("/a/f"), field);
-        assert_int_equal(run("root", COMMAND_TXN, &txn), ST_DUPLICATE_KEY);
-        add_partial_put(TEXT("/a/f"), field);
-        assert_int_equal(run("root", COMMAND_TXN, &txn), ST_OK);
-    }
-    close_node();
-}
-
 /* Returns attributes with so many empty extended attributes. */
 static struct buf attributes_of_parts(unsigned count)
 {
@@ -472,7 +444,6 @@ int main(void)
         AT_BOTH_VERSIONS(a_patch_cannot_grow_a_record_beyond_the_limit),
         AT_BOTH_VERSIONS(an_oversized_record_can_be_shortened_or_deleted),
         AT_BOTH_VERSIONS(a_patch_does_not_meet_a_value_that_its_command_replaced),
-        AT_BOTH_VERSIONS(a_put_keeps_nothing_of_a_key_that_its_command_removed),
         AT_BOTH_VERSIONS(a_move_does_not_decode_attributes_of_too_many_parts),
         AT_BOTH_VERSIONS(a_move_keeps_the_attributes_of_the_name_without_the_nul),
         AT_BOTH_VERSIONS(a_move_needs_the_right_to_the_lease_of_each_key),
