@@ -207,6 +207,7 @@ static bool is_exclusive(const struct op *op)
     return !opening_of(op)->wants_handle || (opening_of(op)->fi.flags & O_EXCL);
 }
 
+static void make_in_turn(struct op *op);
 static void make_file(struct op *op);
 static void on_found(struct op *op, struct ino *i);
 
@@ -373,6 +374,9 @@ static void on_found(struct op *op, struct ino *i)
         attach(op, i);
     } else if (i) {
         op_open(op, true);
+    } else if (!op->file->linked) { /* it has stayed with the handles of the removed file */
+        op_drop_turns(op);
+        make_in_turn(op);
     } else if ((flags & O_TRUNC) && (flags & O_ACCMODE) != O_RDONLY) {
         make_pending(op);
     } else {

@@ -150,7 +150,7 @@ def test_no_call_fails_while_the_file_is_repeatedly_removed(readable, slowed):
     here, there = readable[0].at("f"), readable[1]
 
     def write_it(flags):
-        fd = os.open(here, os.O_WRONLY | os.O_CREAT | flags)
+        fd = os.open(here, os.O_WRONLY | os.O_CREAT | flags, 0o666)  # a write does not go on to a file with a wider mode
         try:
             os.write(fd, b"line\n")
         finally:
