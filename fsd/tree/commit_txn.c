@@ -634,6 +634,10 @@ static void begin(struct op *op)
     struct file *f = op->file;
     int error;
 
+    if (op->req && op->fh && op->fh->lost && (error = fh_tell_error(op->fh))) { /* its write was dropped while it waited */
+        finish(op, error);
+        return;
+    }
     file_take_held(f, &p->writes);
     take_held_change(op);
     p->change.replace = f->truncate;

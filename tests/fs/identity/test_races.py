@@ -4,12 +4,14 @@
 import concurrent.futures
 import contextlib
 import os
+import threading
 
 import identity_tree as calls
 import pytest
-from conftest import read, sh
+from conftest import read, sh, wait_until
 from identity_tree import At, attempt
 from test_list import CountingProxy
+from tree.test_truncation import is_in_fuse_request
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to act as other users")
 
@@ -53,6 +55,26 @@ def test_a_rename_does_not_move_a_file_into_the_successor_of_its_target_director
     )
     os.close(directory)
     assert (result, os.listdir(there.linearizable("app"))) == ("ESTALE", [])
+
+
+def test_a_write_is_not_acknowledged_and_dropped_if_a_wider_file_takes_its_name(held, proxy, there):
+    sh("umask 077; echo > f", cwd=held.path)
+    with concurrent.futures.ThreadPoolExecutor(2) as pool, held.clock.slowed():
+        fd = os.open(held.at("f"), os.O_WRONLY | os.O_APPEND)
+        os.unlink(there.linearizable("f"))
+        held.wait_idle(ignore=["delayed-invalidations"])
+        assert not os.path.exists(held.at("f"))  # so that the creation needs no lookup
+        with proxy.holding(1) as wait_for_request:
+            creation = pool.submit(os.open, held.at("f"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644)
+            wait_for_request()
+            thread_id = pool.submit(threading.get_native_id).result()
+            result = pool.submit(attempt, 0, os.write, fd, b"secret")
+            wait_until("write(2) waits", lambda: result.done() or is_in_fuse_request(thread_id))
+            held.counters()  # the mount has received the write
+        is_lost = result.result() != "ESTALE" and attempt(0, read, there.linearizable("f")) != b"secret"
+        for descriptor in (fd, creation.result()):
+            attempt(0, os.close, descriptor)
+    assert not is_lost
 
 
 STICKY_CALLS = {
