@@ -89,7 +89,9 @@ STICKY_CALLS = {
 
 @pytest.mark.parametrize("nth", [pytest.param(1, id="before the read", marks=pytest.mark.full), pytest.param(2, id="before the write")])
 @pytest.mark.parametrize(("call", "names", "taken"), STICKY_CALLS.values(), ids=STICKY_CALLS)
-def test_a_user_does_not_remove_what_root_has_put_under_its_name_in_a_sticky_directory(held, proxy, there, call, names, taken, nth):
+def test_a_user_cannot_remove_the_new_entry_of_root_from_a_sticky_directory(store, held, proxy, there, call, names, taken, nth):
+    if nth == 2 and call is calls.rename and taken in "de" and "etcd" in os.path.basename(store[0].program):
+        nth = 4  # etcd rejects the move request by its headers, and the mount reads the tree for a transaction
     sh(f"mkdir -m 1777 drop; cd drop; mkdir d e; echo > f; echo > g; chown {USER} *", cwd=held.path)
     sh("mkdir roots" if taken in "de" else "echo > roots", cwd=there.path)
     held.wait_idle(ignore=["delayed-invalidations"])
