@@ -274,6 +274,12 @@ static void add_conditions(struct op *op)
     buf_fini(&name);
 }
 
+/* A resize is not among its handle's writes, so nothing drops it when the handle loses the file. */
+static bool is_lost_resize(const struct op *op, const struct commit_change *change, int64_t now_ns)
+{
+    return change->resize && op->fh && fh_is_lost(op->fh, now_ns);
+}
+
 static void send_transaction(struct op *op)
 {
     struct publication *p = op->publication;
@@ -281,6 +287,10 @@ static void send_transaction(struct op *op)
     struct range_args after = {.key = key, .keys_only = true}, other = {.key = key};
     int error;
 
+    if (is_lost_resize(op, &p->change, p->began_ns)) {
+        finish(op, ESTALE);
+        return;
+    }
     if (!commit_new_value(&p->change, buf_slice(&p->base), buf_slice(&p->writes), &p->value)) {
         finish(op, EFBIG);
         return;
@@ -663,7 +673,7 @@ static void begin(struct op *op)
 
 static void begin_in_turn(struct op *op, void (*done)(struct op *op, int error), const struct commit_change *change)
 {
-    if (change->resize && op->fh && fh_is_lost(op->fh, loop_now_ns(op->fs->loop))) {
+    if (is_lost_resize(op, change, loop_now_ns(op->fs->loop))) {
         done(op, ESTALE);
         return;
     }

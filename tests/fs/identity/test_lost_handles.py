@@ -262,3 +262,13 @@ def test_a_mount_catches_up_after_a_restart_if_only_attributes_had_changed(m):
     m.site.clock.advance(2)
     m.machine.wait_idle()
     assert os.stat(m.here("a").path).st_mode & 0o777 == 0o600
+
+
+def test_a_truncation_does_not_go_on_to_the_next_file_with_a_fresh_descriptor(m):
+    m.create("a", "b")
+    old = m.open(m.here("a", LINEARIZABLE), os.O_WRONLY)
+    with m.site.clock.slowed():
+        m.open(m.here("a", LINEARIZABLE), APPEND)
+        calls.rename(m.there("b"), m.there("a"))
+        assert attempt(0, os.ftruncate, old, 0) == "ESTALE"
+    assert calls.cat(m.there("a")) == b"b"
