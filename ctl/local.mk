@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
 ctl_layers = client cli tree rollout sign config data admin status certs setup sync run ui
-ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs)
+ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs) $(SECCOMP_LIBS)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
 	ctl/cli/mount_warning.c ctl/cli/mount_warning.h \

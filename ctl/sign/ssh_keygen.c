@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
+#include <pthread.h>
+#include <seccomp.h>
 #include <signal.h>
 #include <spawn.h>
 #include <stdio.h>
@@ -17,8 +19,11 @@
 #include "ctl/sign/sshsig.h"
 
 #define INSTALL_ADVICE "install OpenSSH 8.2 or later (Debian: openssh-client; Fedora: openssh)"
+#define ACCOUNT_ADVICE "add this user ID to /etc/passwd, or allow seccomp filters, which let it run without an account"
+#define OWN_COPY_ADVICE "; under a user ID without an account, first copy a key of root with install -m 600"
 #define COMMAND(...) ((const char *const[]){"ssh-keygen", "-Y", __VA_ARGS__, NULL})
-#define KEY_LABEL " with "   /* in: Good "NAMESPACE" signature with TYPE key FINGERPRINT */
+#define KEY_LABEL " with " /* in: Good "NAMESPACE" signature with TYPE key FINGERPRINT */
+#define NO_ACCOUNT "No user exists for uid"
 #define SILENCE_MS_MAX 60000 /* it looks its user up, which can hang */
 #define READ_BYTES 4096u
 #define COMPLAINT_BYTES_MAX 600
@@ -63,29 +68,77 @@ static bool read_output(struct run *r, int fd)
     }
 }
 
+/* ssh-keygen has refused to start, because the user ID of this process has no account. */
+static bool lacks_account;
+
+struct child {
+    const char *const *argv;
+    posix_spawn_file_actions_t actions;
+    /* Results. */
+    pid_t pid;
+    int error;
+};
+
+static void child_spawn(struct child *c)
+{
+    c->error = posix_spawnp(&c->pid, c->argv[0], &c->actions, NULL, (char *const *)(uintptr_t)c->argv, environ);
+}
+
+/*
+ * The child reads 0 as its user ID, and so finds an account; its rights do not change. A shell wrapper would call setuid(2) if the
+ * effective ID differed. The filter cannot be removed, so this function needs a thread of its own.
+ */
+static void *child_spawn_filtered(void *child)
+{
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+    struct child *c = child;
+
+    c->error = filter ? -seccomp_rule_add(filter, SCMP_ACT_ERRNO(0), SCMP_SYS(getuid), 0) : ENOMEM;
+    if (!c->error)
+        c->error = -seccomp_rule_add(filter, SCMP_ACT_ERRNO(0), SCMP_SYS(geteuid), 0);
+    if (!c->error)
+        c->error = -seccomp_load(filter);
+    if (!c->error)
+        child_spawn(c);
+    seccomp_release(filter);
+    return NULL;
+}
+
+/* Returns 0 or an error number. */
+static int child_start(struct child *c)
+{
+    pthread_t thread;
+    int error = 0;
+
+    if (!lacks_account)
+        child_spawn(c);
+    else if (!(error = pthread_create(&thread, NULL, child_spawn_filtered, c)))
+        pthread_join(thread, NULL);
+    return error ? error : c->error;
+}
+
 /* Returns 0 or an error number. */
 static int spawn_and_wait(struct run *r, const char *const *argv, int input_fd, int complaint_fd)
 {
-    posix_spawn_file_actions_t actions;
+    struct child c = {.argv = argv};
     struct sigaction old;
     int ends[2], error;
-    pid_t pid;
 
     if (pipe2(ends, O_CLOEXEC) < 0)
         return errno;
     sigaction(SIGCHLD, &(struct sigaction){.sa_handler = SIG_DFL}, &old); /* SIG_IGN would discard the exit status */
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, input_fd, STDIN_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
+    posix_spawn_file_actions_init(&c.actions);
+    posix_spawn_file_actions_adddup2(&c.actions, input_fd, STDIN_FILENO);
+    posix_spawn_file_actions_adddup2(&c.actions, ends[1], STDOUT_FILENO);
     if (!r->is_interactive)
-        posix_spawn_file_actions_adddup2(&actions, complaint_fd, STDERR_FILENO);
-    error = posix_spawnp(&pid, argv[0], &actions, NULL, (char *const *)(uintptr_t)argv, environ);
-    posix_spawn_file_actions_destroy(&actions);
+        posix_spawn_file_actions_adddup2(&c.actions, complaint_fd, STDERR_FILENO);
+    error = child_start(&c);
+    posix_spawn_file_actions_destroy(&c.actions);
     close(ends[1]);
     if (!error) {
-        if (!read_output(r, ends[0]) && kill(pid, SIGKILL) == 0)
+        if (!read_output(r, ends[0]) && kill(c.pid, SIGKILL) == 0)
             error = ETIMEDOUT;
-        while (waitpid(pid, &r->status, 0) < 0 && errno == EINTR)
+        while (waitpid(c.pid, &r->status, 0) < 0 && errno == EINTR)
             continue;
     }
     close(ends[0]);
@@ -94,7 +147,7 @@ static int spawn_and_wait(struct run *r, const char *const *argv, int input_fd, 
 }
 
 /* Fails only if the program could not be run, or was killed. */
-static enum status run(struct run *r, const char *const *argv, struct slice input, struct error *ret_error)
+static enum status run_once(struct run *r, const char *const *argv, struct slice input, struct error *ret_error)
 {
     struct memory_file in, complaint = {.fd = -1};
     enum status st = memory_file_open(&in, input, ret_error);
@@ -106,7 +159,7 @@ static enum status run(struct run *r, const char *const *argv, struct slice inpu
     if (st == ST_OK)
         st = memory_file_open(&complaint, slice_of(NULL, 0), ret_error);
     if (st == ST_OK && (error = spawn_and_wait(r, argv, in.fd, complaint.fd)))
-        st = error_set(ret_error, ST_IO, "cannot run ssh-keygen: %s; " INSTALL_ADVICE, strerror(error));
+        st = error_set(ret_error, ST_IO, "cannot run ssh-keygen: %s; %s", strerror(error), lacks_account ? ACCOUNT_ADVICE : INSTALL_ADVICE);
     if (st == ST_OK && WIFSIGNALED(r->status))
         st = error_set(ret_error, ST_IO, "ssh-keygen crashed or was killed (%s); check its memory limit, or upgrade OpenSSH",
                        strsignal(WTERMSIG(r->status)));
@@ -115,6 +168,17 @@ static enum status run(struct run *r, const char *const *argv, struct slice inpu
     close(in.fd);
     close(complaint.fd);
     return st;
+}
+
+/* The complaint of an interactive run is not seen, so ssh_keygen_probe must come before it. */
+static enum status run(struct run *r, const char *const *argv, struct slice input, struct error *ret_error)
+{
+    enum status st = run_once(r, argv, input, ret_error);
+
+    if (st != ST_OK || lacks_account || buf_len(&r->output) || !strstr(r->complaint, NO_ACCOUNT))
+        return st;
+    lacks_account = true;
+    return run_once(r, argv, input, ret_error);
 }
 
 /* ---- verifying ---- */
@@ -214,7 +278,8 @@ enum status ssh_keygen_sign(const char *key, const char *namespace, struct slice
         st = run(&r, COMMAND("sign", "-q", "-n", namespace, "-f", copy.fd < 0 ? key : copy.path), statement, ret_error);
     buf_append_slice(out, buf_slice(&r.output));
     if (st == ST_OK && r.status)
-        st = error_set(ret_error, ST_IO, "ssh-keygen cannot sign with %s, so nothing was published; %s", key, file.advice);
+        st = error_set(ret_error, ST_IO, "ssh-keygen cannot sign with %s, so nothing was published; %s%s", key, file.advice,
+                       lacks_account && copy.fd < 0 ? OWN_COPY_ADVICE : "");
     close(copy.fd);
     buf_fini(&file.copy);
     buf_fini(&r.output);

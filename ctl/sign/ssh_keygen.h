@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Runs ssh-keygen -Y of OpenSSH 8.2 or later on statements (ctl/tree/signature.h). The calls block. They fail with ST_IO if the program is
- * missing, too old or broken; a signature that it refuses is no failure.
+ * missing, too old or broken; a signature that it refuses is no failure. The user ID needs no account. Call them from one thread.
  */
 #ifndef CTL_SIGN_SSH_KEYGEN_H
 #define CTL_SIGN_SSH_KEYGEN_H

@@ -4,7 +4,9 @@
 import contextlib
 import os
 import pathlib
+import shutil
 import subprocess
+import tempfile
 
 import kv
 import network
@@ -94,16 +96,18 @@ def library(tmp_path_factory):
 
 
 @pytest.fixture(params=tiers.variants(["installed", "8.4"], ["installed"]))
-def openssh(request, tmp_path, monkeypatch):
-    """Runs a test with this machine's ssh-keygen, and with that of Debian 11."""
-    if request.param == "8.4":
-        program = pathlib.Path(programs.peer("openssh-debian-11/root/usr/bin/ssh-keygen"))
-        (tools := tmp_path / "openssh").mkdir()
-        (tools / "libcrypto.so.1.1").symlink_to(next(program.parents[1].glob("lib/*/libcrypto.so.1.1")))
-        (tools / "ssh-keygen").write_text(f'#!/bin/sh\nLD_LIBRARY_PATH={tools} exec {program} "$@"\n')
-        (tools / "ssh-keygen").chmod(0o755)
-        monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
-    return request.param
+def openssh(request, monkeypatch):
+    """Runs a test with this machine's ssh-keygen, and with that of Debian 11. Every user may run both."""
+    with tempfile.TemporaryDirectory() as name:
+        if request.param == "8.4":
+            program = pathlib.Path(programs.peer("openssh-debian-11/root/usr/bin/ssh-keygen"))
+            (tools := pathlib.Path(name)).chmod(0o755)
+            shutil.copy(next(program.parents[1].glob("lib/*/libcrypto.so.1.1")), tools)
+            shutil.copy(program, tools / "program")
+            (tools / "ssh-keygen").write_text(f'#!/bin/sh\nLD_LIBRARY_PATH={tools} exec {tools}/program "$@"\n')
+            (tools / "ssh-keygen").chmod(0o755)
+            monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
+        yield request.param
 
 
 @pytest.fixture

@@ -3,9 +3,13 @@
 
 import base64
 import json
+import os
+import pathlib
 import subprocess
+import tempfile
 import urllib.parse
 
+import programs
 import pytest
 import raftctl
 from signatures import Key, attempt, needs_ssh_keygen
@@ -13,6 +17,7 @@ from syncing import fill
 
 pytestmark = [needs_ssh_keygen, pytest.mark.usefixtures("openssh")]
 
+ARBITRARY_ID = 1000670000  # as OpenShift assigns them
 FORMS = {
     "unchanged": str.encode,
     "CRLF": lambda text: text.replace("\n", "\r\n").encode(),
@@ -71,3 +76,33 @@ def test_a_key_in_pem_format_signs_if_its_public_file_is_beside_it(node, source,
     (tmp_path / "pem.pub").unlink()
     done = attempt(node, "publish", source, "/app", key.sign)
     assert done.returncode == 0 or "convert it with ssh-keygen -p" in done.stderr, done
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_a_user_id_without_an_account_signs_and_verifies(node):
+    with tempfile.TemporaryDirectory() as name:
+        home = pathlib.Path(name)
+        os.chown(home, ARBITRARY_ID, 0)
+        program, key, other = programs.copy_for_all(raftctl.find(), home), Key(home, "ci"), Key(home, "other")
+
+        def run(*words, wrapper=()):
+            command = [*wrapper, program, *raftctl.command(node, *words)[1:]]
+            return subprocess.run(command, user=ARBITRARY_ID, group=0, extra_groups=[], capture_output=True, text=True, check=False)
+
+        def check_signing(limit, option, **how):
+            done = run("publish", fill(home / "source", {"limit": limit}), "/app", option, **how)
+            assert done.returncode == 0, done
+            done = run("sync", "/app", home / "copy", "--once", key.verify)
+            assert done.returncode == 0 and (home / "copy/limit").read_text() == limit, done
+
+        key.path.chmod(0o440)
+        check_signing("from a Secret of root", key.sign)
+        assert "signed by ci" in run("verify", "/app", key.verify).stdout
+        assert "untrusted" in run("verify", "/app", other.verify).stderr
+        assert "user ID without an account" in run("publish", home / "source", "/app", f"{key.sign}.pub").stderr
+        os.chown(key.path, ARBITRARY_ID, 0)
+        assert "chmod 600" in run("publish", home / "source", "/app", key.sign).stderr
+        key.path.chmod(0o600)
+        check_signing("from its own file", key.sign)
+        agent = ["ssh-agent", "sh", "-c", f'ssh-add -q {key.path} && rm {key.path} && "$@"', "sh"]
+        check_signing("from an agent", f"{key.sign}.pub", wrapper=agent)
