@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client cli tree rollout sign config data admin status certs setup sync run ui
+ctl_layers = client cli tree rollout sign config data certs admin status setup sync run ui
 ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs) $(SECCOMP_LIBS)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \

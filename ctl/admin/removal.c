@@ -7,46 +7,16 @@
 #include "common/escape.h"
 #include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
-#include "ctl/client/key_set.h"
-#include "ctl/client/rpc.h"
+#include "ctl/certs/registry.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/tree/path.h"
-#include "fskeys/ns.h"
-#include "fskeys/request.h"
 #include "proto/certificates.h"
 #include "proto/signer.pb-c.h"
 
-#define MACHINE_PREFIX slice_of(CERT_MACHINE_BEGIN, sizeof CERT_MACHINE_BEGIN - 1)
-#define DENIED_PREFIX slice_of(CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1)
-#define INVITATION_PREFIX slice_of(CERT_INVITATION_BEGIN, sizeof CERT_INVITATION_BEGIN - 1)
 #define DENIALS_PER_TXN 64 /* half of the default --max-txn-ops */
+#define CONFLICTS_MAX 10   /* each machine that joins a group changes its invitation */
 
 /* ---- the records ---- */
-
-/* Reads the key with this suffix, or all keys with the prefix if it is NULL. Call key_set_fini even after a failure. */
-static enum status read_keys(struct key_set *keys, struct client *c, struct slice prefix, const char *suffix, struct error *ret_error)
-{
-    struct buf from = {0}, end = {0};
-    enum status st;
-
-    key_set_init(keys);
-    buf_append_slice(&from, prefix);
-    if (suffix)
-        buf_append_text(&from, suffix);
-    else
-        ns_prefix_end(prefix, &end);
-    st = key_set_read(keys, c, buf_slice(&from), buf_slice(&end), ret_error);
-    buf_fini(&from);
-    buf_fini(&end);
-    return st == ST_PERMISSION_DENIED ? error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT) : st;
-}
-
-/* Returns NULL if the record is missing or malformed. */
-static Raftfs__MachineRecord *record_at(struct key_set *keys, size_t i)
-{
-    return i < keys->count ? raftfs__machine_record__unpack(&keys->arena.allocator, keys->list[i]->value.len, keys->list[i]->value.data)
-                           : NULL;
-}
 
 static bool is_member_role(Raftfs__MachineRecord__Role role)
 {
@@ -55,13 +25,15 @@ static bool is_member_role(Raftfs__MachineRecord__Role role)
 
 enum status removal_get_role(struct client *c, const char *machine, Raftfs__MachineRecord__Role *ret_role, struct error *ret_error)
 {
-    struct key_set keys;
-    enum status st = read_keys(&keys, c, MACHINE_PREFIX, machine, ret_error);
-    const Raftfs__MachineRecord *record = record_at(&keys, 0);
+    const Raftfs__MachineRecord *record = NULL;
+    struct registry r;
+    enum status st;
 
+    registry_init(&r, c);
+    st = registry_get(&r, REGISTRY_MACHINES, machine, &record, ret_error);
     if (st == ST_OK)
         *ret_role = record ? record->role : RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
-    key_set_fini(&keys);
+    registry_fini(&r);
     return st;
 }
 
@@ -70,22 +42,23 @@ enum status removal_get_role(struct client *c, const char *machine, Raftfs__Mach
 /* An invitation that was granted stays, because it works only with the keys in the machine's record. */
 static enum status revoke_invitation(struct client *c, const char *machine, bool *ret_revoked, struct error *ret_error)
 {
-    const Raftfs__InvitationRecord *invitation = NULL;
-    const Etcdserverpb__TxnResponse *response = NULL;
-    struct buf txn = {0};
-    struct key_set keys;
-    enum status st = read_keys(&keys, c, INVITATION_PREFIX, machine, ret_error);
+    struct registry r;
+    enum status st;
     bool is_open;
 
-    if (st == ST_OK && keys.count)
-        invitation = raftfs__invitation_record__unpack(&keys.arena.allocator, keys.list[0]->value.len, keys.list[0]->value.data);
-    is_open = invitation && !invitation->is_granted;
-    if (is_open) {
-        txn_delete(&txn, TXN_THEN, key_of(keys.list[0]), slice_of(NULL, 0));
-        st = rpc_call(c, RPC_TXN, buf_slice(&txn), &keys.arena, &response, ret_error);
+    registry_init(&r, c);
+    for (unsigned conflicts = 0;; conflicts++) {
+        const Raftfs__InvitationRecord *invitation = NULL;
+        st = registry_get(&r, REGISTRY_INVITATIONS, machine, &invitation, ret_error);
+        is_open = invitation && !invitation->is_granted;
+        if (!is_open)
+            break;
+        registry_delete(&r, REGISTRY_INVITATIONS, machine);
+        st = registry_commit(&r, ret_error);
+        if (!r.has_conflict || conflicts == CONFLICTS_MAX)
+            break;
     }
-    buf_fini(&txn);
-    key_set_fini(&keys);
+    registry_fini(&r);
     if (st != ST_OK)
         return st;
     if (is_open)
@@ -94,91 +67,64 @@ static enum status revoke_invitation(struct client *c, const char *machine, bool
     return ST_OK;
 }
 
-static bool has_key(const Raftfs__MachineRecord *record, const char *key_id)
-{
-    for (size_t i = 0; i < record->n_key_ids; i++)
-        if (strcmp(record->key_ids[i], key_id) == 0)
-            return true;
-    return false;
-}
-
 /* Takes the keys that another voter uses out of the record. A restore by release 0.4.0 kept the keys from the saved files. */
 static enum status spare_shared_keys(struct client *c, const char *machine, Raftfs__MachineRecord *record, struct error *ret_error)
 {
+    struct registry others;
     struct member_set m;
     enum status st = member_set_read(&m, c, true, ret_error);
 
+    registry_init(&others, c);
     for (size_t i = 0; st == ST_OK && i < m.count; i++) {
         const char *name = m.list[i]->name;
-        const Raftfs__MachineRecord *other;
-        struct key_set keys;
+        const Raftfs__MachineRecord *other = NULL;
         size_t kept = 0;
         if (m.list[i]->islearner || strcmp(name, machine) == 0)
             continue;
-        st = read_keys(&keys, c, MACHINE_PREFIX, name, ret_error);
-        other = record_at(&keys, 0);
+        st = registry_get(&others, REGISTRY_MACHINES, name, &other, ret_error);
         for (size_t k = 0; k < record->n_key_ids; k++)
-            if (!other || !has_key(other, record->key_ids[k]))
+            if (!other || !field_has_text(other->key_ids, other->n_key_ids, record->key_ids[k]))
                 record->key_ids[kept++] = record->key_ids[k];
         if (kept < record->n_key_ids)
             fprintf(stderr, "raftctl: warning: member %s uses keys of %s, which stay valid until you remove that member too\n", name,
                     machine);
         record->n_key_ids = kept;
-        key_set_fini(&keys);
     }
+    registry_fini(&others);
     member_set_fini(&m);
     return st;
-}
-
-static void build_denial(const char *machine, const Mvccpb__KeyValue *kv, const Raftfs__MachineRecord *record, size_t first,
-                         struct buf *txn)
-{
-    struct buf key = {0};
-
-    txn_if_mod(txn, key_of(kv), kv->mod_revision);
-    for (size_t i = first; i < record->n_key_ids && i < first + DENIALS_PER_TXN; i++) {
-        bool is_repeated = false; /* a transaction may put a key only once */
-        for (size_t k = 0; k < i; k++)
-            is_repeated |= strcmp(record->key_ids[k], record->key_ids[i]) == 0;
-        buf_clear(&key);
-        buf_append_slice(&key, DENIED_PREFIX);
-        buf_append_text(&key, record->key_ids[i]);
-        if (!is_repeated)
-            txn_put(txn, TXN_THEN, buf_slice(&key), slice_of_text(machine), 0);
-    }
-    buf_fini(&key);
 }
 
 enum record_fate { RECORD_KEPT, RECORD_DELETED };
 
 static enum status deny_keys(struct client *c, const char *machine, enum record_fate fate, struct error *ret_error)
 {
-    const Etcdserverpb__TxnResponse *response = NULL;
-    struct buf txn = {0};
-    struct key_set keys;
-    enum status st = read_keys(&keys, c, MACHINE_PREFIX, machine, ret_error);
-    Raftfs__MachineRecord *record = st == ST_OK ? record_at(&keys, 0) : NULL;
-    bool is_done = !record;
+    Raftfs__MachineRecord *record = NULL;
+    struct registry r;
+    enum status st;
 
+    registry_init(&r, c);
+    st = registry_get(&r, REGISTRY_MACHINES, machine, &record, ret_error);
     if (record && record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER)
         st = spare_shared_keys(c, machine, record, ret_error);
-    for (size_t first = 0; st == ST_OK && !is_done; first += DENIALS_PER_TXN) {
-        is_done = first + DENIALS_PER_TXN >= record->n_key_ids;
-        buf_clear(&txn);
-        build_denial(machine, keys.list[0], record, first, &txn);
-        if (is_done && fate == RECORD_DELETED)
-            txn_delete(&txn, TXN_THEN, key_of(keys.list[0]), slice_of(NULL, 0));
-        st = rpc_call(c, RPC_TXN, buf_slice(&txn), &keys.arena, &response, ret_error);
-        if (st == ST_OK && !response->succeeded)
-            st = error_set(ret_error, ST_BUSY, "%s has just got new certificates", machine);
+    for (size_t i = 0; st == ST_OK && record && i < record->n_key_ids; i++) {
+        if (i && i % DENIALS_PER_TXN == 0)
+            st = registry_commit_part(&r, ret_error);
+        if (!field_has_text(record->key_ids, i, record->key_ids[i])) /* a transaction may put a key only once */
+            registry_put(&r, REGISTRY_DENIED, record->key_ids[i], slice_of_text(machine));
     }
+    if (record && fate == RECORD_DELETED)
+        registry_delete(&r, REGISTRY_MACHINES, machine);
+    if (st == ST_OK)
+        st = registry_commit(&r, ret_error);
+    if (r.has_conflict)
+        st = error_set(ret_error, ST_BUSY, "%s has just got new certificates", machine);
     if (record && record->n_key_ids && st == ST_OK)
         fprintf(stderr, "raftctl: the cluster now refuses the certificates of %s%s\n", machine,
                 record->role == RAFTFS__MACHINE_RECORD__ROLE__VOTER
                     ? "; it had the CA's key, so run raftctl rotate-ca unless its disk is erased"
                     : "");
-    buf_fini(&txn);
-    key_set_fini(&keys);
+    registry_fini(&r);
     return st;
 }
 
@@ -295,20 +241,37 @@ static bool runs_on(const Etcdserverpb__Member *member, struct slice machine, co
     return member->n_peerurls && url_parse(member->peerurls[0], &url, &ignored) == ST_OK && strcmp(url.host, record->address) == 0;
 }
 
+struct machine_search {
+    const struct member_set *members;
+    const Etcdserverpb__Member *member;
+    struct buf *name;
+};
+
+static void match_machine(void *arg, const char *name, const void *record)
+{
+    const Raftfs__MachineRecord *machine = record;
+    struct machine_search *s = arg;
+
+    if (!buf_len(s->name) && is_member_role(machine->role) && runs_on(s->member, slice_of_text(name), machine) &&
+        !has_other_member(s->members, slice_of_text(name), s->member))
+        buf_append_text(s->name, name);
+}
+
 /* Appends the name of the member's machine, if that has a record. */
 static enum status find_machine(struct client *c, const struct member_set *m, const Etcdserverpb__Member *member, struct buf *out,
                                 struct error *ret_error)
 {
-    struct key_set keys;
-    enum status st = read_keys(&keys, c, MACHINE_PREFIX, *member->name ? member->name : NULL, ret_error);
+    struct machine_search search = {m, member, out};
+    const Raftfs__MachineRecord *record = NULL;
+    struct registry r;
+    enum status st;
 
-    for (size_t i = 0; st == ST_OK && i < keys.count && !buf_len(out); i++) {
-        const Raftfs__MachineRecord *record = record_at(&keys, i);
-        struct slice name = slice_behind(key_of(keys.list[i]), MACHINE_PREFIX.len);
-        if (record && is_member_role(record->role) && runs_on(member, name, record) && !has_other_member(m, name, member))
-            buf_append_slice(out, name);
-    }
-    key_set_fini(&keys);
+    registry_init(&r, c);
+    st = *member->name ? registry_get(&r, REGISTRY_MACHINES, member->name, &record, ret_error)
+                       : registry_list(&r, REGISTRY_MACHINES, match_machine, &search, ret_error);
+    if (record)
+        match_machine(&search, member->name, record);
+    registry_fini(&r);
     return st;
 }
 
@@ -399,12 +362,12 @@ enum status removal_remove_member(struct client *c, const char *name_or_id, stru
 static bool was_withdrawn(struct client *c, const char *machine)
 {
     struct error ignored;
-    struct key_set keys;
-    bool is_read = read_keys(&keys, c, DENIED_PREFIX, NULL, &ignored) == ST_OK, is_found = false;
+    struct registry r;
+    bool is_found = false;
 
-    for (size_t i = 0; is_read && i < keys.count; i++)
-        is_found |= slice_is(value_of(keys.list[i]), machine);
-    key_set_fini(&keys);
+    registry_init(&r, c);
+    is_found = registry_has_denied_keys(&r, machine, &is_found, &ignored) == ST_OK && is_found;
+    registry_fini(&r);
     return is_found;
 }
 

@@ -63,7 +63,7 @@ static enum status read_keys(struct registry *r, enum registry_table table, cons
     st = key_set_read(&r->read, r->client, range.key, range.end, ret_error);
     if (st == ST_OK && name)
         txn_if_mod(&r->compares, range.key, r->read.count ? r->read.list[0]->mod_revision : 0);
-    return st;
+    return st == ST_PERMISSION_DENIED ? error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT) : st;
 }
 
 /* A record that cannot be decoded counts as missing, so the next report or invitation replaces it. */
@@ -88,6 +88,18 @@ enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret
 
     if (st == ST_OK)
         *ret_denied = r->read.count > 0;
+    return st;
+}
+
+enum status registry_has_denied_keys(struct registry *r, const char *machine, bool *ret_has_keys, struct error *ret_error)
+{
+    enum status st = read_keys(r, REGISTRY_DENIED, NULL, ret_error);
+    bool is_found = false;
+
+    for (size_t i = 0; i < r->read.count; i++)
+        is_found |= slice_is(value_of(r->read.list[i]), machine);
+    if (st == ST_OK)
+        *ret_has_keys = is_found;
     return st;
 }
 
@@ -158,18 +170,29 @@ void registry_delete(struct registry *r, enum registry_table table, const char *
     txn_delete(&r->changes, TXN_THEN, range.key, range.end);
 }
 
-enum status registry_commit(struct registry *r, struct error *ret_error)
+enum status registry_commit_part(struct registry *r, struct error *ret_error)
 {
     const Etcdserverpb__TxnResponse *response = NULL;
+    struct buf txn = {0};
     enum status st;
 
     if (!buf_len(&r->changes))
         return ST_OK;
-    buf_append_slice(&r->compares, buf_slice(&r->changes));
-    st = rpc_call(r->client, RPC_TXN, buf_slice(&r->compares), &r->read.arena, &response, ret_error);
-    buf_clear(&r->compares);
+    buf_append_slice(&txn, buf_slice(&r->compares));
+    buf_append_slice(&txn, buf_slice(&r->changes));
+    st = rpc_call(r->client, RPC_TXN, buf_slice(&txn), &r->read.arena, &response, ret_error);
+    buf_fini(&txn);
     buf_clear(&r->changes);
-    if (st == ST_OK && !response->succeeded)
-        return error_set(ret_error, ST_CANCELED, "another command has changed the same record; try again");
+    r->has_conflict = st == ST_OK && !response->succeeded;
+    return r->has_conflict ? error_set(ret_error, ST_CANCELED, "another command has changed the same record; try again") : st;
+}
+
+enum status registry_commit(struct registry *r, struct error *ret_error)
+{
+    bool has_changes = buf_len(&r->changes);
+    enum status st = registry_commit_part(r, ret_error);
+
+    if (has_changes)
+        buf_clear(&r->compares);
     return st;
 }

@@ -16,6 +16,7 @@ struct registry {
     struct client *client;
     struct key_set read;
     struct buf compares, changes;
+    bool has_conflict; /* the last commit has failed because a key had changed */
 };
 
 void registry_init(struct registry *r, struct client *client);
@@ -25,6 +26,7 @@ void registry_fini(struct registry *r);
 enum status registry_get(struct registry *r, enum registry_table table, const char *name, void *ret_record,
                          struct error *ret_error) MUST_CHECK;
 enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret_denied, struct error *ret_error) MUST_CHECK;
+enum status registry_has_denied_keys(struct registry *r, const char *machine, bool *ret_has_keys, struct error *ret_error) MUST_CHECK;
 /* Gets the running rotation, or NULL. Ignores one that no CA of the bundle has signed, such as one from an old backup. */
 enum status registry_get_rotation(struct registry *r, struct slice bundle, Raftfs__Rotation **ret_rotation,
                                   struct error *ret_error) MUST_CHECK;
@@ -45,5 +47,7 @@ void registry_update(struct registry *r, enum registry_table table, const char *
 void registry_delete(struct registry *r, enum registry_table table, const char *name);
 /* After a conflict, it fails with a status that has the rule RETRY_LATER. Later reads see the changes. */
 enum status registry_commit(struct registry *r, struct error *ret_error) MUST_CHECK;
+/* Commits changes that leave the keys that were read alone. The next commit depends on the same keys. */
+enum status registry_commit_part(struct registry *r, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -1,11 +1,19 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl member and raftctl user."""
 
+import contextlib
+import select
+import socket
+import subprocess
+
+import kv
 import members
 import programs
 import pytest
+import raftctl
 import servers
 from admin import Admin
+from h2c import field
 from waiting import wait_until
 
 ENABLE = "/etcdserverpb.Auth/AuthEnable"
@@ -117,3 +125,27 @@ def test_a_password_that_cannot_work_is_not_reported_as_set(root):
     root("user", "add", "mount", "/", "--no-password")
     done = root.attempt("user", "passwd", "mount", stdin=b"mount")
     assert b"was added without a password" in done.stderr and done.returncode == 1
+
+
+@pytest.mark.parametrize("is_granted", [True, False])
+def test_a_removal_judges_an_invitation_again_if_it_changes_meanwhile(raftd, tmp_path, is_granted):
+    """A relay lets the signer's write in between the command's read of the invitation and its next request about it."""
+    key, mentions = b"\0cert:invitation/web", 0
+    changed = field(6, "key ID") + field(7, int(is_granted))
+    with servers.Node(raftd, tmp_path) as node, socket.create_server(("127.0.0.1", 0)) as listener:
+        node.call(kv.PUT, kv.put_message(key, field(3, "/app")))
+        listener.settimeout(servers.PATIENCE_SECONDS)
+        command = raftctl.command(f"127.0.0.1:{listener.getsockname()[1]}", "user", "remove", "mount-web")
+        with (
+            (notes := tmp_path / "notes").open("w") as stderr,
+            subprocess.Popen(command, stderr=stderr),
+            listener.accept()[0] as client,
+            socket.create_connection(("127.0.0.1", node.client_port)) as server,
+            contextlib.suppress(ConnectionError),
+        ):
+            while data := (source := select.select([client, server], [], [], servers.PATIENCE_SECONDS)[0][0]).recv(1 << 16):
+                if source is client and key in data and (mentions := mentions + 1) == 2:
+                    node.call(kv.PUT, kv.put_message(key, changed))
+                (client if source is server else server).sendall(data)
+        assert ("revoked the invitation" in notes.read_text()) != is_granted
+        assert kv.value_in(node.call(kv.RANGE, kv.get_message(key))) == (changed if is_granted else None)
