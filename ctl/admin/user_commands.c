@@ -235,12 +235,12 @@ const struct command user_add_command = {
 
 static const struct option_row user_grant_rows[] = {
     ADMIN_SWITCH("read-write", is_read_write, "Allow writing, too."),
-    ADMIN_SWITCH("group", is_group, "NAME is a group of machines, from raftctl invite --uses."),
+    ADMIN_SWITCH("group", is_group, "NAME is a machine group, from raftctl invite --uses."),
 };
 const struct command user_grant_command = {
     .name = "user grant",
     .arguments = "NAME PATH",
-    .summary = "Let a user or a group of machines read a further directory.",
+    .summary = "Let a user or a machine group read a further directory.",
     .details = "The command takes no right away. The user of a machine is mount-MACHINE.",
     .example = "raftctl user grant --group web /certificates",
     COMMAND_CONF(struct admin_args),

@@ -225,7 +225,7 @@ static enum status extend_group(struct client *c, const struct user_spec *spec, 
             st = extend_role(c, r->roles[i], spec->prefix, spec->is_read_only, ret_error);
         }
     if (st == ST_OK && !is_found)
-        st = error_set(ret_error, ST_USER_NOT_FOUND, "there is no group \"%s\"; raftctl invite --uses creates one", spec->group);
+        st = error_set(ret_error, ST_USER_NOT_FOUND, "there is no machine group \"%s\"; raftctl invite --uses creates one", spec->group);
     arena_fini(&arena);
     buf_fini(&begin);
     return st;

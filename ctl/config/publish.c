@@ -42,7 +42,7 @@ static const struct option_row rows[] = {
     {"message", OPTION_TEXT, offsetof(struct publish_conf, message), NULL, 0, 0,
      "Why the change is made, for raftctl log. With --git, it replaces the commit's subject."},
     {"sign", OPTION_TEXT, offsetof(struct publish_conf, key), NULL, 0, 0,
-     "KEY\tSign the files with this SSH key, for sync --allowed-signers. For a key in ssh-agent, give its public file."},
+     "KEY\tThe signing key, an SSH key that sync --allowed-signers checks. For a key in ssh-agent, give its public file."},
     {"max-delete", OPTION_VALUES, offsetof(struct publish_conf, delete_limits), NULL, 0, 0,
      "N|P%\tRefuse to delete more than N files, or P percent of the published files."},
     {"confirm", OPTION_DURATION, offsetof(struct publish_conf, confirm_ns), "0s", 0, PENDING_SECONDS_MAX *NS_PER_S,

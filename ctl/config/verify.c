@@ -16,7 +16,7 @@ struct verify_conf {
 
 static const struct option_row rows[] = {
     {"allowed-signers", OPTION_FILE, offsetof(struct verify_conf, allowed_signers), "", 0, 0,
-     "The keys that may sign, in the format of ssh-keygen(1). Required."},
+     "The allowed signing keys, in the format of ssh-keygen(1). Required."},
 };
 
 /* Lists PATH or, if that is a file, its directory. *prefix is shortened then. */
@@ -109,7 +109,7 @@ static enum status run_verify(struct command_call *call, struct error *ret_error
 const struct command verify_command = {
     .name = "verify",
     .arguments = "PATH",
-    .summary = "Check that PATH is as an allowed signer published it.",
+    .summary = "Check that PATH is signed by an allowed signing key, and unchanged.",
     .details = "It also checks each subdirectory that has a signature of its own.",
     .example = "raftctl verify /app --allowed-signers /etc/raftfs/allowed_signers",
     .kind = COMMAND_CONNECTS_ITSELF,

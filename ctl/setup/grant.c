@@ -325,7 +325,7 @@ static enum status grant_without_store(struct grant *g, const struct error *caus
     enum status st;
 
     if (r->invitation.len || g->applicant.identity.role != ROLE_TIEBREAKER)
-        return error_set(ret_error, ST_UNREACHABLE, "the signer cannot read the store: %s", cause->text);
+        return error_set(ret_error, ST_UNREACHABLE, "the CA service cannot read the store: %s", cause->text);
     if (tls_has_issuer(slice_of_field(r->certificates[KIND_MOUNT]), buf_slice(&g->own.next_ca.certificate)))
         g->ca_key = buf_slice(&g->own.next_ca.key);
     st = keep_terms(g, NULL, ret_error);

@@ -32,7 +32,7 @@ static const struct option_row invite_rows[] = {
     {"read-write", OPTION_BOOL, SETUP_FIELD(is_read_write), "false", 0, 0, "Allow that machine to write. Voters always may."},
     {"valid", OPTION_SECONDS, SETUP_FIELD(valid_s), "3h", 1, 365 * DAY_S, "DURATION\tHow long the invitation can be used."},
     {"uses", OPTION_NUMBER, SETUP_FIELD(uses), NULL, 1, GROUP_USES_MAX,
-     "With --mount-only: let this many machines join. NAME is their group, and each gets a name of its own."},
+     "With --mount-only: let this many machines join. NAME is their machine group, and each gets a name of its own."},
     SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
 };
@@ -294,8 +294,9 @@ static enum status check_arguments(struct invite *v, struct error *ret_error)
     if (a->uses && !a->is_mount_only)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--uses needs --mount-only; invite each member by itself");
     if (a->uses && strlen(a->words[0]) > GROUP_NAME_BYTES_MAX)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD, "\"%s\": the NAME of a group has at most %d characters; choose a shorter one",
-                         a->words[0], GROUP_NAME_BYTES_MAX);
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "\"%s\": the NAME of a machine group has at most %d characters; choose a shorter one", a->words[0],
+                         GROUP_NAME_BYTES_MAX);
     if (!a->is_mount_only && !a->words[1])
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "a member needs an ADDRESS: raftctl invite NAME (ADDRESS [--replica | --tiebreaker] | --mount-only)");

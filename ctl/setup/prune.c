@@ -72,7 +72,7 @@ static enum status run_prune(struct command_call *call, struct error *ret_error)
         st = registry_list(&registry, REGISTRY_MACHINES, note_if_silent, &s, ret_error);
     registry_fini(&registry);
     if (st == ST_OK && !s.group_size)
-        fprintf(stderr, "raftctl: warning: that group has no machines; give the NAME of raftctl invite --uses\n");
+        fprintf(stderr, "raftctl: warning: that machine group has no machines; give the NAME of raftctl invite --uses\n");
     for (struct slice rest = buf_slice(&s.users); st == ST_OK && rest.len;) {
         const char *user = (const char *)slice_cut_at(&rest, 0).data;
         st = a->is_dry_run ? ST_OK : removal_remove_user(call->client, user, ret_error);
@@ -86,7 +86,7 @@ static enum status run_prune(struct command_call *call, struct error *ret_error)
 const struct command user_prune_command = {
     .name = "user prune",
     .arguments = "GROUP",
-    .summary = "Remove the silent machines of a group.",
+    .summary = "Remove the machines of a machine group that no longer report.",
     .details = "GROUP is the NAME of raftctl invite --uses. The cluster refuses the keys of a removed machine.",
     .example = "raftctl user prune web --silent 3d",
     COMMAND_CONF(struct arguments),

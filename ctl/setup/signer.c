@@ -106,7 +106,7 @@ static enum status run_signer(struct command_call *call, struct error *ret_error
 
 const struct command signer_command = {
     .name = "signer",
-    .summary = "Issue certificates to this and other machines.",
+    .summary = "Run the CA service, which issues certificates to machines.",
     .details = "raftfs-signer.service runs this command on each voter that has the CA's key.",
     .example = "raftctl signer",
     .kind = COMMAND_SETUP,

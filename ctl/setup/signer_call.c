@@ -146,7 +146,8 @@ static void warn_of_lost_sans(const struct exchange *x)
         return;
     identity_list_sans(slice_of_field(x->response->certificates[KIND_MEMBER]), &found);
     if (!buf_len(&found))
-        fprintf(stderr, "raftctl: warning: the signer has left out the extra names; upgrade all voters, and run raftctl renew --san %s\n",
+        fprintf(stderr,
+                "raftctl: warning: the CA service has left out the extra names; upgrade all voters, and run raftctl renew --san %s\n",
                 x->call->sans);
     buf_fini(&found);
 }

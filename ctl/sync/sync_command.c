@@ -37,7 +37,7 @@ struct sync_conf {
 
 static const struct option_row rows[] = {
     {"allowed-signers", OPTION_FILE, offsetof(struct sync_conf, allowed_signers), NULL, 0, 0,
-     "Accept only what publish --sign has signed with one of these keys, which are in the format of ssh-keygen(1)."},
+     "Accept only what publish --sign has signed with one of the signing keys in this file, in the format of ssh-keygen(1)."},
     {"render", OPTION_TEXT, offsetof(struct sync_conf, render), "", 0, 0,
      "COMMAND\tShell command that runs in the fetched tree, and writes this host's files into $RAFTFS_OUTPUT."},
     {"check", OPTION_VALUES, offsetof(struct sync_conf, checks), NULL, 0, 0,

@@ -540,7 +540,7 @@ static bool lacks_signer(const Raftfs__ClusterReport *r)
 static void check_authority(struct arena *a, Raftfs__ClusterReport *r)
 {
     if (lacks_signer(r))
-        report_add_problem(a, r, "no_signer", SEVERITY_WARNING, "no voter runs a signer, so machines can neither renew nor join",
+        report_add_problem(a, r, "no_signer", SEVERITY_WARNING, "no voter runs the CA service, so machines can neither renew nor join",
                            "Enable and start the service raftfs-signer on the voters that have the CA's key.");
     if (r->is_rotating_ca)
         report_add_problem(a, r, "rotation_unfinished", SEVERITY_WARNING, "the CA is being replaced, and the old one may still be trusted",

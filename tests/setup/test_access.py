@@ -72,7 +72,8 @@ def test_rights_add_up_and_a_second_group_names_what_is_lost(machines):
     assert (readable(b), readable(c)) == (["db", "extra", "later"], ["db", "extra"])
     b.run("raftctl put /db/key db")
     assert "denied" in refusal(b, "raftctl put /later/key 0") and "denied" in refusal(c, "raftctl put /extra/key 0")
-    assert 'no group "we"' in refusal(a, "raftctl user grant --group we /db") and "no user" in refusal(a, "raftctl user grant one /db")
+    assert 'no machine group "we"' in refusal(a, "raftctl user grant --group we /db")
+    assert "no user" in refusal(a, "raftctl user grant one /db")
 
     output = b.run("ssh a raftctl invite other --mount-only --uses 2 --prefix /later | raftctl join 2>&1")
     assert sorted(re.findall(r"which may not (\w+ /\w+)", output)) == ["write /db", "write /extra"] and readable(b) == ["later"]

@@ -93,7 +93,7 @@ static void on_timeout(void *arg)
         return;
     }
     relay_call_free(c->api, &c->pending);
-    grpc_call_finish(call, ST_UNREACHABLE, "this member's signer did not respond; see the log of raftfs-signer there");
+    grpc_call_finish(call, ST_UNREACHABLE, "this member's CA service did not respond; see the log of raftfs-signer there");
 }
 
 static bool is_full(const struct relay_calls *list, const struct principal_source *source)
@@ -161,7 +161,7 @@ void api_relay_request(struct api *a, struct grpc_call *call, struct slice messa
     const Raftfs__Relayed *m = decode(a, call, message);
 
     if (m && loop_now_ns(a->loop) >= a->relay->signer_until_ns)
-        grpc_call_finish(call, ST_UNREACHABLE, "no signer runs on this member; start raftfs-signer on a voter that has the CA's key");
+        grpc_call_finish(call, ST_UNREACHABLE, "no CA service runs on this member; start raftfs-signer on a voter that has the CA's key");
     else if (m)
         enqueue(a, call, &a->relay->requests, slice_of_field(m->body), RESPONSE_NS);
     arena_reset(&a->arena);

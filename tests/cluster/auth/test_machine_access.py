@@ -97,7 +97,7 @@ def test_a_request_reaches_the_signer_without_a_quorum(raftd, tmp_path, clock):
     try:
         node.start(wait=False)
         wait_until("it listens", node.can_connect)
-        assert "no signer runs" in failure(lambda: node.call(REQUEST))
+        assert "no CA service runs" in failure(lambda: node.call(REQUEST))
         assert "too large" in failure(lambda: node.call(REQUEST, field(2, bytes(65537))))
         with node.channel() as signer, node.channel() as first, node.channel() as second:
             assert signer.call(NEXT) == b""
@@ -110,7 +110,7 @@ def test_a_request_reaches_the_signer_without_a_quorum(raftd, tmp_path, clock):
                 assert first.receive() == field(2, b"signed")
             clock.advance(10)
             assert "did not respond" in failure(second.receive)
-            assert "no signer runs" in failure(lambda: node.call(REQUEST))
+            assert "no CA service runs" in failure(lambda: node.call(REQUEST))
             signer.send(NEXT)
             assert node.stop() == 0
     finally:
@@ -124,7 +124,7 @@ def test_a_request_reaches_the_signer_without_a_quorum(raftd, tmp_path, clock):
 def test_an_expired_certificate_or_an_invitation_can_only_request_a_certificate(member, ca, version):
     for context in ca.client("web", RENEWAL, **EXPIRED), ca.client("raftfs-invitation"), ca.client("raftfs-invitation", RENEWAL, **EXPIRED):
         context.maximum_version = version
-        assert "no signer runs" in refusal(member, context, REQUEST, b"")
+        assert "no CA service runs" in refusal(member, context, REQUEST, b"")
         for path in kv.RANGE, NEXT, "/etcdserverpb.Auth/Authenticate":
             assert "can only request" in refusal(member, context, path)
         assert "can only request" in refusal(member, Resuming(member, context))
