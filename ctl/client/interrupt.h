@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Lets a command end in an orderly way after SIGINT, SIGTERM or SIGQUIT, or after a hangup. A second signal of the same kind ends the
- * process, except for SIGHUP, which both the kernel and the shell send.
+ * Lets a command end in an orderly way after SIGINT, SIGTERM or SIGQUIT, or after a hangup. The same signal ends the process if it comes
+ * again more than a second later. SIGHUP never does.
  *
- * A hangup is SIGHUP, or the loss of the terminal, pipe or socket on standard error. Standard output does not count, because scripts pass
- * it to head(1).
+ * A hangup is SIGHUP, or the loss of the terminal, pipe or socket on standard error. The pipe of standard output does not count, even with
+ * 2>&1, because scripts pass it to head(1).
  */
 #ifndef CTL_CLIENT_INTERRUPT_H
 #define CTL_CLIENT_INTERRUPT_H

@@ -57,7 +57,7 @@ bool outcome_is_interrupted(struct rollout *r, struct poll *p)
         buf_append_text(&r->reason,
                         kind == INTERRUPT_SIGNAL ? "a signal has interrupted the command" : "a hangup has interrupted the command");
         status_line_end(&r->narrator.line);
-        fputs(kind == INTERRUPT_SIGNAL ? "aborting; the same signal again ends raftctl at once\n" : "aborting\n", stderr);
+        fputs(kind == INTERRUPT_SIGNAL ? "aborting; after a second, the same signal ends raftctl at once\n" : "aborting\n", stderr);
     }
     return p->is_done;
 }

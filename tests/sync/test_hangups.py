@@ -3,6 +3,7 @@
 
 import contextlib
 import os
+import pathlib
 import signal
 import subprocess
 
@@ -17,6 +18,11 @@ def reset_signals():
     """A shell starts its background jobs, and so perhaps the tests, with some of them ignored."""
     for number in signal.SIGHUP, signal.SIGQUIT:
         signal.signal(number, signal.SIG_DFL)
+
+
+def is_pending(process, number):
+    status = pathlib.Path(f"/proc/{process.pid}/status").read_text()
+    return int(status.split("ShdPnd:")[1].split()[0], 16) >> (number - 1) & 1
 
 
 @pytest.fixture
@@ -35,10 +41,10 @@ def begin(node, host, tmp_path):
     """Starts a publisher, and returns it when it waits for the host."""
     with contextlib.ExitStack() as stack:
 
-        def run(*wrapper, stderr=subprocess.PIPE):
+        def run(*wrapper, stderr=subprocess.PIPE, env=None):
             command = [*wrapper, *raftctl.command(node, "publish", fill(tmp_path / "next", {"limit": "2"}), "/app", "--wait")]
             how = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": stderr, "preexec_fn": reset_signals}
-            publisher = stack.enter_context(subprocess.Popen(command, **how))
+            publisher = stack.enter_context(subprocess.Popen(command, env=env, **how))
             stack.callback(publisher.kill)
             assert publisher.stdout.readline()
             return publisher
@@ -76,3 +82,26 @@ def test_it_goes_on(host, begin, wrapper):
         publisher.send_signal(signal.SIGHUP)
     host.process.send_signal(signal.SIGCONT)
     assert publisher.wait() == 0 and texts(host.dir) == {"limit": "2"}
+
+
+def test_it_goes_on_after_a_filter_of_both_streams_has_ended(host, begin):
+    """As with 2>&1 | head -1."""
+    publisher = begin(stderr=subprocess.STDOUT)
+    publisher.stdout.close()
+    host.process.send_signal(signal.SIGCONT)
+    assert publisher.wait() == 0 and texts(host.dir) == {"limit": "2"}
+
+
+def test_only_a_later_repetition_of_a_signal_ends_it(node, begin, clock):
+    """timeout(1) sends its signal twice."""
+    publisher = begin(env=clock.add_to(dict(os.environ)))
+    with clock.slowed():
+        publisher.terminate()
+        wait_until("it has taken the signal", lambda: not is_pending(publisher, signal.SIGTERM))
+        publisher.terminate()
+        wait_until("it has taken the signal", lambda: publisher.poll() or not is_pending(publisher, signal.SIGTERM))
+    wait_until("it is rolled back", lambda: publisher.poll() or raftctl.run(node, "get", "/app/limit") == "1")
+    assert publisher.poll() is None
+    clock.advance(2)
+    publisher.terminate()
+    assert publisher.wait() == -signal.SIGTERM
