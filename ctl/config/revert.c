@@ -35,7 +35,7 @@ static const struct option_row rows[] = {
     {"wait", OPTION_BOOL, offsetof(struct revert_conf, waits), "false", 0, 0,
      "Wait for the hosts, and name those that fail. The revert stays in any case."},
     {"wait-timeout", OPTION_DURATION, offsetof(struct revert_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
-     "How long to wait for another rollout to end, and for the hosts."},
+     "How long to wait for the hosts."},
     {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry_run), "false", 0, 0,
      "Check and print the changes without committing them."},
 };
@@ -182,7 +182,6 @@ static enum status stop_rollbacks(struct reverter *r, const struct undo *u, stru
 /* *ret_rev stays 0 after a conflict with a concurrent change. */
 static enum status commit(struct reverter *r, struct changes *ch, size_t count, int64_t *ret_rev, struct error *ret_error)
 {
-    bool is_ready = false;
     enum status st = r->has_checked_signatures ? ST_OK : signing_warn(ch, false, r->client, ret_error);
 
     r->has_checked_signatures = true;
@@ -193,8 +192,8 @@ static enum status commit(struct reverter *r, struct changes *ch, size_t count, 
     if (!r->conf->waits)
         return changes_commit(ch, r->client, ret_rev, ret_error);
     begin_rollout(r, ch->directory);
-    st = rollout_prepare(&r->rollout, &(struct rollout_change){ch, NULL, count, slice_of_text(r->conf->message)}, &is_ready, ret_error);
-    return st == ST_OK && is_ready ? rollout_commit(&r->rollout, ch, ret_rev, ret_error) : st;
+    rollout_prepare_revert(&r->rollout, &(struct rollout_change){ch, NULL, count, slice_of_text(r->conf->message)});
+    return rollout_commit(&r->rollout, ch, ret_rev, ret_error);
 }
 
 static enum status apply(struct reverter *r, struct undo *u, struct error *ret_error)
@@ -251,6 +250,25 @@ static enum status wait_unchanged(struct reverter *r, const struct undo *u, stru
     return st;
 }
 
+/* Only a write ends a rollout in waves, so its hosts would keep their candidate in silence. */
+static enum status warn_of_waves(struct reverter *r, struct slice prefix, struct error *ret_error)
+{
+    struct buf text = {0};
+    struct stored_plan s;
+    enum status st = stored_plan_read(&s, r->client, prefix, ret_error);
+
+    if (st == ST_OK && s.is_current && !s.plan.is_check_only) {
+        stored_plan_describe(&s, prefix, &text);
+        buf_append_text(&text, "; that goes on. To end it, run raftctl rollout ");
+        key_to_shell_path(prefix, &text);
+        fflush(stdout);
+        fprintf(stderr, "warning: %s --abort\n", buf_text(&text));
+    }
+    stored_plan_fini(&s);
+    buf_fini(&text);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
 static enum status read_pending(struct reverter *r, struct error *ret_error)
 {
     struct buf prefix = {0};
@@ -263,6 +281,8 @@ static enum status read_pending(struct reverter *r, struct error *ret_error)
     key_set_fini(&r->pending);
     key_set_init(&r->pending);
     st = rollback_read_overlapping(r->client, buf_slice(&prefix), &r->pending, &top, ret_error);
+    if (st == ST_PERMISSION_DENIED) /* the user may have permission for only one file */
+        st = ST_OK;
     if (st == ST_OK && !r->has_checked_parents)
         st = hidden_warn(r->client, top, ret_error);
     r->has_checked_parents = true;
@@ -295,6 +315,8 @@ static enum status try_revert(struct reverter *r, struct error *ret_error)
         if (!r->conf->is_dry_run)
             printf("revision %" PRId64 ": nothing to change\n", newest);
         st = stop_rollbacks(r, &u, ret_error);
+        if (st == ST_OK)
+            st = warn_of_waves(r, u.top, ret_error);
         if (st == ST_OK && r->conf->waits && !r->conf->is_dry_run)
             st = wait_unchanged(r, &u, ret_error);
     }
@@ -304,7 +326,7 @@ static enum status try_revert(struct reverter *r, struct error *ret_error)
 
 static enum status revert(struct reverter *r, struct error *ret_error)
 {
-    enum status st = try_revert(r, ret_error); /* it may wait for its turn */
+    enum status st = try_revert(r, ret_error); /* a large one must not use up the time for a retry */
     int64_t deadline_ns = loop_now_ns(r->client->loop) + r->conf->client.timeout_ns;
 
     while (st == ST_OK && !r->is_done)

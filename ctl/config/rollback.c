@@ -44,18 +44,17 @@ enum status rollback_read_pending(struct client *c, struct slice prefix, struct 
     return st;
 }
 
-/* Reads the rollback keys of each parent directory. Stops at the first that is denied, since those above it are denied too. */
-static enum status read_parents(struct client *c, struct slice prefix, struct key_set *k, struct slice *ret_top, struct error *ret_error)
+/* Reads the rollback keys of each parent of *top, which moves up. Stops at the first that is denied, since those above it are denied too. */
+static enum status read_parents(struct client *c, struct key_set *k, struct slice *top, struct error *ret_error)
 {
     struct buf from = {0}, end = {0};
     enum status st = ST_OK;
 
-    *ret_top = prefix;
-    while (st == ST_OK && ret_top->len > 1) {
-        pending_range_of_one(parent_prefix(*ret_top), &from, &end);
+    while (st == ST_OK && top->len > 1) {
+        pending_range_of_one(parent_prefix(*top), &from, &end);
         st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
         if (st == ST_OK)
-            *ret_top = parent_prefix(*ret_top);
+            *top = parent_prefix(*top);
     }
     buf_fini(&from);
     buf_fini(&end);
@@ -144,9 +143,8 @@ enum status rollback_read_overlapping(struct client *c, struct slice prefix, str
 {
     enum status st = rollback_read_pending(c, prefix, k, ret_error);
 
-    if (st == ST_PERMISSION_DENIED)
-        *ret_top = prefix;
-    return st == ST_OK ? read_parents(c, prefix, k, ret_top, ret_error) : st == ST_PERMISSION_DENIED ? ST_OK : st;
+    *ret_top = prefix;
+    return st == ST_OK ? read_parents(c, k, ret_top, ret_error) : st;
 }
 
 static enum status supersede(struct client *c, Mvccpb__KeyValue *pending, struct slice directory, bool is_inside, struct error *ret_error)
@@ -197,9 +195,7 @@ enum status rollback_check_none_pending(struct client *c, struct slice prefix, b
     enum status st;
 
     key_set_init(&k);
-    st = rollback_read_pending(c, prefix, &k, ret_error);
-    if (st == ST_OK)
-        st = read_parents(c, prefix, &k, &ret_check->top, ret_error);
+    st = rollback_read_overlapping(c, prefix, &k, &ret_check->top, ret_error);
     for (size_t i = 0; st == ST_OK && i < k.count; i++)
         if (pending_key_concerns(key_of(k.list[i]), prefix))
             st = check_pending(c, k.list[i], is_dry_run, ret_error);

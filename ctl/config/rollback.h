@@ -12,7 +12,7 @@
 enum status rollback_check_supported(struct client *c, const struct key_set *current, struct error *ret_error) MUST_CHECK;
 /* Reads the rollback keys of this directory and those below it. */
 enum status rollback_read_pending(struct client *c, struct slice prefix, struct key_set *k, struct error *ret_error) MUST_CHECK;
-/* Also reads those of its parents. It leaves out what the user may not read, which is all above *ret_top. */
+/* Also reads those of its parents. It leaves out those that the user may not read, which are all above *ret_top. */
 enum status rollback_read_overlapping(struct client *c, struct slice prefix, struct key_set *k, struct slice *ret_top,
                                       struct error *ret_error) MUST_CHECK;
 /*

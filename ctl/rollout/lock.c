@@ -27,8 +27,8 @@ static enum status put_lock(const struct lease_keeper *lease, struct client *c, 
     return st;
 }
 
-/* Lists the locks that overlap with that of the directory, without their values, and among other staging keys. */
-static enum status list_others(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
+/* Lists the staging keys at and below the directory, without their values. */
+static enum status list_staged(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
 {
     struct buf key = {0};
     enum status st;
@@ -37,6 +37,16 @@ static enum status list_others(struct key_set *k, struct client *c, struct slice
     buf_append(&key, STAGING_BEGIN, sizeof STAGING_BEGIN - 1);
     buf_append_slice(&key, prefix);
     st = listing_read_prefix(k, c, buf_slice(&key), ret_error);
+    buf_fini(&key);
+    return st;
+}
+
+/* Lists the locks that overlap with that of the directory, among other staging keys. */
+static enum status list_others(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
+{
+    struct buf key = {0};
+    enum status st = list_staged(k, c, prefix, ret_error);
+
     while ((st == ST_OK || st == ST_PERMISSION_DENIED) && prefix.len > 1) {
         prefix = parent_prefix(prefix);
         plan_key(prefix, PART_LOCK, &key);
@@ -126,7 +136,7 @@ enum status lock_note_revert(struct client *c, struct slice prefix, struct slice
         struct slice directory;
         if (!staging_is_lock(key_of(k.list[i])) || !staging_parse(key_of(k.list[i]), &directory))
             continue;
-        plan_key(directory, PART_REVERT, &note);
+        plan_revert_key(directory, key, &note);
         buf_clear(&request);
         txn_put(&request, TXN_THEN, buf_slice(&note), key, k.list[i]->lease);
         st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
@@ -144,20 +154,16 @@ enum status lock_note_revert(struct client *c, struct slice prefix, struct slice
     return st;
 }
 
-enum status lock_read_revert(struct client *c, struct slice prefix, int64_t rev, struct buf *ret_key, struct error *ret_error)
+enum status lock_read_reverts(struct client *c, struct slice prefix, int64_t rev, struct key_set *notes, struct error *ret_error)
 {
-    struct buf note = {0};
     struct key_set k;
     enum status st;
 
     key_set_init(&k);
-    plan_key(prefix, PART_REVERT, &note);
-    st = key_set_read(&k, c, buf_slice(&note), NO_END, ret_error);
-    if (st == ST_OK && k.count && k.list[0]->mod_revision > rev) {
-        buf_clear(ret_key);
-        buf_append_slice(ret_key, value_of(k.list[0]));
-    }
+    st = list_staged(&k, c, prefix, ret_error);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++)
+        if (plan_is_revert_key(key_of(k.list[i])) && k.list[i]->mod_revision > rev)
+            st = key_set_read(notes, c, key_of(k.list[i]), NO_END, ret_error);
     key_set_fini(&k);
-    buf_fini(&note);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }

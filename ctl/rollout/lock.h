@@ -23,9 +23,10 @@ enum status lock_try(struct lease_keeper *lease, struct client *c, struct slice 
 /*
  * revert --to does not write a file that has the wanted content already, so the rollback of a publisher could still change it. The first
  * function tells the publishers that hold a lock at, above or below `prefix` that the file or directory `key` was reverted, or warns if the
- * user may not. The second replaces the contents of ret_key with that key, if the revert came after `rev`.
+ * user may not. The second appends a note, whose value is that key, for each revert after `rev`.
  */
 enum status lock_note_revert(struct client *c, struct slice prefix, struct slice key, struct error *ret_error) MUST_CHECK;
-enum status lock_read_revert(struct client *c, struct slice prefix, int64_t rev, struct buf *ret_key, struct error *ret_error) MUST_CHECK;
+enum status lock_read_reverts(struct client *c, struct slice prefix, int64_t rev, struct key_set *notes,
+                              struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -184,11 +184,14 @@ static enum status poll_rollback(void *arg, struct poll *p, struct error *ret_er
     struct rollout *r = arg;
     struct liveness live = {0};
     struct changes ch;
-    enum status st =
-        r->is_lock_denied ? ST_OK : lock_read_revert(r->client, r->prefix, r->publication.rev, &r->publication.reverted, ret_error);
+    struct key_set reverts;
+    enum status st;
 
+    key_set_init(&reverts);
+    st = r->is_lock_denied ? ST_OK : lock_read_reverts(r->client, r->prefix, r->publication.rev, &reverts, ret_error);
     if (st == ST_OK)
-        st = publication_undo(&r->publication, r->client, &live, &ch, ret_error);
+        st = publication_undo(&r->publication, r->client, &reverts, &live, &ch, ret_error);
+    key_set_fini(&reverts);
     if (st == ST_OK && live.live_count) {
         outcome_mark_rollback(r, &ch);
         st = changes_commit(&ch, r->client, &r->rollback_rev, ret_error);

@@ -7,6 +7,7 @@
 #include "net/tls/digest.h"
 
 #define TICKET_NUMBER UINT32_MAX /* above every chunk number */
+#define REVERT_NUMBER (UINT32_MAX - 1)
 
 static const char *const ticket_names[] = {[TICKET_PREPARE] = "prepare", [TICKET_ADMITTED] = "admitted", [TICKET_WITHDRAWN] = "withdrawn"};
 
@@ -15,20 +16,35 @@ void plan_key(struct slice prefix, enum plan_part part, struct buf *ret_key)
     staging_key(prefix, 0, part, ret_key);
 }
 
-void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key)
+static int64_t hash_of(struct slice name)
 {
     uint8_t digest[DIGEST_SHA256_BYTES];
     uint64_t number = 0;
 
-    digest_sha256(host, digest);
+    digest_sha256(name, digest);
     for (size_t i = 0; i < sizeof number; i++)
         number = number << 8 | digest[i];
-    staging_key(prefix, (int64_t)number, TICKET_NUMBER, ret_key);
+    return (int64_t)number;
+}
+
+void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key)
+{
+    staging_key(prefix, hash_of(host), TICKET_NUMBER, ret_key);
+}
+
+void plan_revert_key(struct slice prefix, struct slice reverted, struct buf *ret_key)
+{
+    staging_key(prefix, hash_of(reverted), REVERT_NUMBER, ret_key);
 }
 
 bool plan_is_ticket_key(struct slice key)
 {
     return staging_has_number(key, TICKET_NUMBER);
+}
+
+bool plan_is_revert_key(struct slice key)
+{
+    return staging_has_number(key, REVERT_NUMBER);
 }
 
 void plan_encode(const struct plan *p, struct buf *out)

@@ -16,7 +16,7 @@
 #define CANDIDATE_CHUNK_BYTES (256u << 10)
 #define PLAN_HOLD_S_MAX 86400
 
-enum plan_part { PART_PLAN = 1, PART_DRIVER, PART_PROGRESS, PART_LOCK = STAGING_LOCK_NUMBER, PART_REVERT /* both in lock.h */ };
+enum plan_part { PART_PLAN = 1, PART_DRIVER, PART_PROGRESS, PART_LOCK = STAGING_LOCK_NUMBER /* lock.h */ };
 
 struct plan {
     int64_t id, lease, time_ns; /* from the key; id is 0 if there is no plan */
@@ -38,7 +38,9 @@ struct plan_progress {
 /* Each replaces the contents of ret_key. */
 void plan_key(struct slice prefix, enum plan_part part, struct buf *ret_key);
 void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key);
+void plan_revert_key(struct slice prefix, struct slice reverted, struct buf *ret_key); /* lock.h */
 bool plan_is_ticket_key(struct slice key);
+bool plan_is_revert_key(struct slice key);
 
 void plan_encode(const struct plan *p, struct buf *out);
 /* Gives a plan with the ID 0 if kv is NULL or not valid. The texts are allocated in the arena. */

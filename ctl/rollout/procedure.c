@@ -129,7 +129,8 @@ static enum status fail_with_parent_hosts(const struct rollout *r, struct slice 
                                    : ", and they check only its changes. Check that directory instead");
     }
     if (r->roster.hidden_hosts.len && r->options->mode != ROLLOUT_CHECK) {
-        buf_append_text(&text, is_wait ? "nothing was changed: raftctl cannot wait for " : ". But --wait does not cover ");
+        buf_append_text(&text, is_wait && !r->options->is_revert ? "nothing was changed: " : "");
+        buf_append_text(&text, is_wait ? "raftctl cannot wait for " : ". But --wait does not cover ");
         narrate_hidden_hosts(&r->narrator, &text);
     }
     error_set(ret_error, ST_NOT_FOUND, "%s", buf_text(&text));
@@ -261,13 +262,12 @@ static enum status poll_save(void *arg, struct poll *p, struct error *ret_error)
     return publication_save(&s->rollout->publication, s->rollout->client, s->changes, ret_error);
 }
 
-/* Saves what the change replaces, and warns if that could not be brought back. A revert has no rollback. */
+/* Saves what the change replaces, and warns if that could not be brought back. */
 static enum status prepare_return(struct rollout *r, const struct changes *ch, struct error *ret_error)
 {
-    enum status st =
-        r->options->is_revert ? ST_OK : poll_until(r->client, r->client->conf->timeout_ns, poll_save, &(struct saving){r, ch}, ret_error);
+    enum status st = poll_until(r->client, r->client->conf->timeout_ns, poll_save, &(struct saving){r, ch}, ret_error);
 
-    if (st == ST_OK && r->publication.is_saved)
+    if (st == ST_OK)
         return_check_rollout(r, ch);
     return st;
 }
@@ -482,6 +482,22 @@ enum status rollout_observe(struct rollout *r, const struct listing *current, st
     return st == ST_OK ? check_hosts(r, ret_error) : st;
 }
 
+void rollout_prepare_revert(struct rollout *r, const struct rollout_change *change)
+{
+    struct buf holder = {0};
+    struct error ignored; /* the commit or the verdict meets the same failure, if that matters */
+
+    interrupt_catch();
+    if (describe(r, change, &ignored) == ST_OK && !r->options->is_dry_run)
+        (void)!lock_try(&r->lock, r->client, r->prefix, &r->driver.plan, false, &holder, &ignored);
+    buf_fini(&holder);
+    publication_fini(&r->publication);
+    publication_of_changes(&r->publication, change->changes);
+    roster_fini(&r->roster);
+    roster_init(&r->roster, r->prefix, &r->publication);
+    (void)!roster_poll(&r->roster, r->client, &ignored);
+}
+
 /* ---- 5. the publication ---- */
 
 enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_rev, struct error *ret_error)
@@ -510,10 +526,24 @@ enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_r
     return stop(r, ret_error);
 }
 
+static enum status check_hosts_of_revert(struct rollout *r, struct error *ret_error)
+{
+    struct error why;
+    enum status st = r->roster.count ? ST_OK : roster_poll(&r->roster, r->client, &why);
+
+    if (st == ST_OK)
+        st = check_hosts(r, &why);
+    return st == ST_OK ? st : error_set(ret_error, st, "the revert is in effect, but %s", why.text);
+}
+
 /* Without waves, the remarks on the hosts follow the line with the revision, which scripts expect first. */
 enum status rollout_conclude(struct rollout *r, struct error *ret_error)
 {
+    enum status st = r->options->is_revert && r->roster.publication ? check_hosts_of_revert(r, ret_error) : ST_OK;
+
     fflush(stdout);
+    if (st != ST_OK)
+        return st;
     if (!r->driver.plan.id)
         narrate_gaps(&r->narrator, false);
     if (!r->driver.plan.id && r->publication.is_saved)

@@ -22,7 +22,7 @@ void rollout_fini(struct rollout *r);
 /* What a command is about to commit. */
 struct rollout_change {
     struct changes *changes;       /* NULL: the directory is as wanted already */
-    const struct listing *current; /* that they were computed from; may be NULL with ROLLOUT_WAIT and changes */
+    const struct listing *current; /* that they were computed from; NULL for a revert */
     size_t count;                  /* of changed files, for people */
     struct slice message;
 };
@@ -32,6 +32,11 @@ struct rollout_change {
  * directory may have changed meanwhile; the lock is then kept for the next attempt. With ROLLOUT_CHECK, no other step follows.
  */
 enum status rollout_prepare(struct rollout *r, const struct rollout_change *change, bool *ret_is_ready, struct error *ret_error) MUST_CHECK;
+/*
+ * Replaces rollout_prepare for a revert, which must always go through. It takes the lock if that is free, so that later publishers wait,
+ * and lists the hosts. It neither waits nor fails.
+ */
+void rollout_prepare_revert(struct rollout *r, const struct rollout_change *change);
 /* Works as changes_commit. After waves, a conflict ends the rollout. */
 enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
 /* Replaces those two steps for a command that only waits for the tree as it is, without the lock. */

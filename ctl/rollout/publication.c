@@ -21,7 +21,6 @@ void publication_fini(struct publication *p)
     if (p->files)
         arena_fini(&p->arena);
     free(p->files);
-    buf_fini(&p->reverted);
     *p = (struct publication){0};
 }
 
@@ -126,14 +125,18 @@ static enum status read_files(const struct publication *p, struct client *c, str
     return st;
 }
 
-static bool is_reverted(const struct publication *p, struct slice key)
+static bool is_reverted(const struct key_set *reverts, struct slice key)
 {
-    struct slice path = buf_slice(&p->reverted);
-
-    return path.len && slice_strip_prefix(&key, path) && (!key.len || key.data[0] == '/' || path.data[path.len - 1] == '/');
+    for (size_t i = 0; reverts && i < reverts->count; i++) {
+        struct slice path = value_of(reverts->list[i]), rest = key;
+        if (path.len && slice_strip_prefix(&rest, path) && (!rest.len || rest.data[0] == '/' || path.data[path.len - 1] == '/'))
+            return true;
+    }
+    return false;
 }
 
-static enum status check_at(struct publication *p, struct client *c, int64_t rev, struct liveness *ret_liveness, struct error *ret_error)
+static enum status check_at(struct publication *p, struct client *c, int64_t rev, const struct key_set *reverts,
+                            struct liveness *ret_liveness, struct error *ret_error)
 {
     struct liveness l = {.written_rev = p->rev};
     struct key_set keys, values;
@@ -146,7 +149,7 @@ static enum status check_at(struct publication *p, struct client *c, int64_t rev
     for (struct published_file *f = p->files; st == ST_OK && f < p->files + p->count; f++) {
         const Mvccpb__KeyValue *kv = key_set_find(&keys, f->written_key), *rewritten = key_set_find(&values, f->written_key);
         f->is_live = f->is_removed ? !kv : kv && (!rewritten || (f->has_value && slice_equal(value_of(rewritten), f->value)));
-        f->is_live &= !is_reverted(p, f->key);
+        f->is_live &= !is_reverted(reverts, f->key);
         l.live_count += f->is_live;
         if (f->is_live && kv && kv->mod_revision > l.written_rev)
             l.written_rev = kv->mod_revision;
@@ -163,11 +166,11 @@ static enum status check_at(struct publication *p, struct client *c, int64_t rev
 
 enum status publication_check(struct publication *p, struct client *c, struct liveness *ret_liveness, struct error *ret_error)
 {
-    return check_at(p, c, 0, ret_liveness, ret_error);
+    return check_at(p, c, 0, NULL, ret_liveness, ret_error);
 }
 
-enum status publication_undo(struct publication *p, struct client *c, struct liveness *ret_liveness, struct changes *ret_changes,
-                             struct error *ret_error)
+enum status publication_undo(struct publication *p, struct client *c, const struct key_set *reverts, struct liveness *ret_liveness,
+                             struct changes *ret_changes, struct error *ret_error)
 {
     struct undo *u = &p->saved;
     struct undo_file *all = u->list;
@@ -175,7 +178,7 @@ enum status publication_undo(struct publication *p, struct client *c, struct liv
     enum status st = undo_read_now(u, c, ret_error);
 
     if (st == ST_OK)
-        st = check_at(p, c, u->now->rev, ret_liveness, ret_error);
+        st = check_at(p, c, u->now->rev, reverts, ret_liveness, ret_error);
     if (st != ST_OK || !ret_liveness->live_count)
         return st;
     u->rev = p->rev;

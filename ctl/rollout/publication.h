@@ -17,7 +17,6 @@ struct publication {
     int64_t rev;       /* the caller sets it after the commit */
     struct undo saved; /* valid if is_saved */
     bool is_saved;
-    struct buf reverted; /* a file or directory that revert --to has restored since, so that its files are not live; may be empty */
 };
 
 void publication_fini(struct publication *p);
@@ -39,9 +38,9 @@ struct liveness {
 enum status publication_check(struct publication *p, struct client *c, struct liveness *ret_liveness, struct error *ret_error) MUST_CHECK;
 /*
  * Calls publication_check, and then initializes *ret_changes with the undo of the live files, if there are any. It fails if one of them
- * changes before the commit.
+ * changes before the commit. The files at or below the paths in `reverts` (lock.h) do not count as live.
  */
-enum status publication_undo(struct publication *p, struct client *c, struct liveness *ret_liveness, struct changes *ret_changes,
-                             struct error *ret_error) MUST_CHECK;
+enum status publication_undo(struct publication *p, struct client *c, const struct key_set *reverts, struct liveness *ret_liveness,
+                             struct changes *ret_changes, struct error *ret_error) MUST_CHECK;
 
 #endif

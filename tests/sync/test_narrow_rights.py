@@ -104,6 +104,20 @@ def test_it_waits_for_the_rollout_of_a_parent(host, begin):
     assert (end(parent)[0], end(team)[0], texts(web.dir)) == (0, 0, {"limit": "3"})
 
 
+def test_its_rollback_leaves_out_what_was_reverted(node, host, begin):
+    web = host("/teams/red")
+    good = raftctl.revision(raftctl.run(node, "publish", fill(web.home / "good", {"limit": "broken"}), "/teams/red", RED))
+    raftctl.run(node, "put", "/teams/red/limit", "2", RED)
+    web.process.send_signal(signal.SIGSTOP)
+    try:
+        team = begin("broken", "--wait")
+        team.stdout.readline()
+        raftctl.run(node, "revert", "--to", good, "/teams/red/limit", RED)
+    finally:
+        web.process.send_signal(signal.SIGCONT)
+    assert "replaced already" in end(team)[1] and raftctl.run(node, "get", "/teams/red/limit", RED) == "broken"
+
+
 def test_it_warns_of_a_parent_only_while_that_matters(node, begin):
     node.call(AUTH + "AuthEnable")
     assert end(begin("2")) == (0, "")

@@ -141,3 +141,35 @@ def test_a_waiting_publisher_rolls_back_only_the_other_files(node, publish, star
         publisher.stdout.readline()
         assert "nothing to change" in raftctl.run(node, "revert", "--to", good, "/app/limit")
     assert "rolled back" in publisher.stderr.read() and (stored(node), stored(node, "limits")) == ("good", "1")
+
+
+def test_a_waiting_publisher_leaves_out_the_path_of_each_revert(node, publish, start, begin, tmp_path):
+    good = publish({"a": "good", "b": "good", "limit": "1"})
+    publish({"a": "bad", "b": "bad", "limit": "1"})
+    host = start(node, "a", "--check=! grep 2 limit")
+    wait_states(node, {"a": "applied"})
+    with paused(host):
+        publisher = begin("publish", fill(tmp_path / "next", {"a": "good", "b": "good", "limit": "2"}), "/app", "--wait")
+        publisher.stdout.readline()
+        for name in "ab":
+            raftctl.run(node, "revert", "--to", good, f"/app/{name}")
+    assert "rolled back" in publisher.stderr.read() and [stored(node, name) for name in ("a", "b", "limit")] == ["good", "good", "1"]
+
+
+def test_it_does_not_wait_for_a_rollout_but_ends_it(node, publish, start, begin, tmp_path):
+    good = publish(GOOD)
+    bad = publish(BAD)
+    host = start(node, "a")
+    wait_states(node, {"a": "applied"})
+    publisher = begin("publish", fill(tmp_path / "next", {"limit": "candidate"}), "/app", "--waves=1", "--soak=1d")
+    assert any("soaking, " in line for line in publisher.stderr)
+    assert "raftctl rollout /app/ --abort" in begin("revert", "--to", bad, "/app").stderr.read()
+    revert = begin("revert", "--to", good, "/app", "--wait")
+    assert "waiting for its turn" not in revert.stderr.readline()
+    assert (revert.wait(), publisher.wait(), texts(host.dir)) == (0, 1, GOOD)
+
+
+def test_it_reverts_although_no_host_is_running(node, publish, begin):
+    publish(GOOD)
+    revert = begin("revert", publish(BAD), "--wait")
+    assert "the revert is in effect, but no running host" in revert.stderr.read() and revert.wait() == 1 and stored(node) == "good"
