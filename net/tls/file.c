@@ -82,9 +82,26 @@ static bool may_hide_list(struct slice skipped)
     return skipped.len && (memchr(skipped.data, 0, skipped.len) || memmem(skipped.data, skipped.len, end, sizeof end - 1));
 }
 
+/* Recognizes what secret stores and CI variables make of a PEM file. */
+static const char *find_defect(struct slice content)
+{
+    static const char escaped_line_end[] = "-----\\";
+
+    content = slice_trim(content);
+    if (!content.len)
+        return "the file is empty";
+    if (slice_has_prefix(content, slice_of_text("LS0tLS1C")))
+        return "the file is PEM in base64; decode it with base64 -d";
+    if (memmem(content.data, content.len, escaped_line_end, sizeof escaped_line_end - 1))
+        return "the file has \\n in place of its line ends; store the text without the escapes and quotes of JSON";
+    if (slice_has_prefix(content, slice_of_text("\"-----")) || slice_has_prefix(content, slice_of_text("'-----")))
+        return "the file's text is in quotes; remove them";
+    return NULL;
+}
+
 void tls_file_parse(struct slice content, struct tls_file *ret_file)
 {
-    struct tls_file file = {.certificates = sk_X509_new_null(), .lists = sk_X509_CRL_new_null()};
+    struct tls_file file = {.certificates = sk_X509_new_null(), .lists = sk_X509_CRL_new_null(), .defect = find_defect(content)};
     struct tls_pem_block block;
 
     INVARIANT(file.certificates && file.lists);

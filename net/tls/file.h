@@ -22,6 +22,7 @@ struct tls_file {
     bool has_encrypted_key;
     bool may_hide_list; /* data was skipped that may be a revocation list in an unsupported form */
     unsigned damaged;   /* number of blocks that are cut short or cannot be decoded */
+    const char *defect; /* NULL, or the likely reason why a block is missing, with the remedy */
 };
 
 /* ST_IO: the file cannot be read, and a later attempt may succeed. Without may_block, only a regular file is read, and no pipe. */

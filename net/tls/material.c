@@ -51,6 +51,13 @@ static int64_t not_before(const X509 *certificate)
     return tls_time_s(X509_get0_notBefore(certificate));
 }
 
+static const char *explain_missing_block(const struct tls_file *file, const char *otherwise)
+{
+    if (file->defect)
+        return file->defect;
+    return file->damaged ? DAMAGED : otherwise;
+}
+
 /* etcd skips damaged blocks, so they do not stop the start. In a renewal, a new one means that the file is still being written. */
 static enum status read_certificates(struct attempt *a, enum tls_part part, const char *what)
 {
@@ -66,7 +73,7 @@ static enum status read_certificates(struct attempt *a, enum tls_part part, cons
                          path, what);
     if (is_empty || (a->is_renewal && a->file.damaged > a->m->parts[part].damaged))
         return error_set(&a->error, ST_BAD_ARGUMENT, "%s: no usable %s: %s", path, what,
-                         a->file.damaged ? DAMAGED : "the file has no PEM block of type CERTIFICATE");
+                         explain_missing_block(&a->file, "the file has no PEM block of type CERTIFICATE"));
     if (a->file.damaged)
         report(a->m, "%s: " DAMAGED ", which is skipped", path);
     return ST_OK;
@@ -87,7 +94,7 @@ static enum status read_key(struct attempt *a)
                        "%s: no usable private key: the file contains only certificates; give the key file instead", path);
     else if (st == ST_OK && !file.key)
         st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: no usable private key: %s", path,
-                       file.damaged ? DAMAGED : "the file has no PEM block of type PRIVATE KEY");
+                       explain_missing_block(&file, "the file has no PEM block of type PRIVATE KEY"));
     else if (st == ST_OK && X509_check_private_key(sk_X509_value(a->file.certificates, 0), file.key) != 1)
         st = error_set(&a->error, ST_BAD_ARGUMENT,
                        "%s: the private key does not match the certificate in %s; use the key that the certificate was issued for", path,
