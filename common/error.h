@@ -2,7 +2,7 @@
 /*
  * A status with words, for edges where a person reads them: flags, data directories, mounts. Rooms that
  * decide (raft, mvcc) return the bare status. error_set always returns its status, so that a failing
- * function can end with `return error_set(...)`.
+ * function can end with `return error_set(...)`. A message ends where it would quote a private key or an invitation.
  */
 #ifndef COMMON_ERROR_H
 #define COMMON_ERROR_H

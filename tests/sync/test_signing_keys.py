@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import urllib.parse
 
+import certificates
 import programs
 import pytest
 import raftctl
@@ -66,6 +67,36 @@ def test_an_unusable_key_gets_its_cause_and_is_never_printed(node, key, source):
     assert "a final newline" in attempt(node, "publish", source, "/app", f"{key.sign}.pub").stderr
     key.path.chmod(0o644)
     assert "chmod 600" in raftctl.refusal(node, "publish", source, "/app", key.sign)
+
+
+def test_a_reformatted_tls_file_gets_its_cause(tmp_path):
+    pair, path = certificates.Authority(tmp_path / "ca").issue("ci"), tmp_path / "secret"
+    causes = {
+        FORMS["JSON"]: "in place of its line ends",
+        lambda text: text.replace("\n", "\\n").encode(): "in place of its line ends",
+        FORMS["base64"]: "base64 -d",
+        lambda text: f'"{text}"'.encode(): "in quotes",
+        lambda _: b"\n": "is empty",
+    }
+    for form, cause in causes.items():
+        for original, options in (pair.key, [f"--cert={pair.cert}", f"--key={path}"]), (pair.cert, [f"--cacert={path}"]):
+            path.write_bytes(form(original.read_text()))
+            assert cause in raftctl.refusal("https://127.0.0.1:1", "ls", "/", *options)
+
+
+def test_a_secret_in_place_of_its_file_is_never_printed(raftd, tmp_path):
+    pair = certificates.Authority(tmp_path / "ca").issue("ci")
+    text, url = pair.key.read_text(), "https://127.0.0.1:1"
+    serve = [raftd, f"--data-dir={tmp_path}/data", f"--listen-client-urls={url}", f"--advertise-client-urls={url}"]
+    for secret in text, json.dumps(text), base64.b64encode(text.encode()).decode(), text.replace("PRIVATE KEY", "RAFTFS INVITATION"):
+        for command in (
+            raftctl.command(url, "ls", "/", f"--cert={pair.cert}", f"--key={secret}"),
+            [*serve, f"--cert-file={pair.cert}", f"--key-file={secret}"],
+        ):
+            done = subprocess.run(command, capture_output=True, text=True, check=False)
+            assert "give the name of its file" in done.stderr and secret[70:90] not in done.stderr, done
+    done = subprocess.run([raftctl.find(), "join", secret], capture_output=True, text=True, check=False)
+    assert "give the name of its file" in done.stderr and secret[70:90] not in done.stderr, done
 
 
 @pytest.mark.full
