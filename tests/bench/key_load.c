@@ -10,8 +10,8 @@
  * - mixed: nine gets for each put, on average.
  * - bulk: overwrites 100 keys per transaction.
  *
- * Values have 256 bytes; one in a thousand has 16 KiB. With https://, any certificate is accepted. Prints the number of requests, the
- * elapsed seconds, and the median and p99 latency in us.
+ * Values have 256 bytes; one in a thousand has 16 KiB. With https://, any certificate of the server is accepted, and ETCDCTL_CERT and
+ * ETCDCTL_KEY can name a client certificate. Prints the number of requests, the elapsed seconds, and the median and p99 latency in us.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -157,7 +157,8 @@ static int compare_times(const void *a, const void *b)
 
 static void run(struct load *l, const struct url *url, unsigned connections, unsigned streams, int64_t seconds)
 {
-    struct tls_options tls = {.skips_peer_verify = true, .protocols = {"h2"}};
+    struct tls_options tls = {
+        .cert_file = getenv("ETCDCTL_CERT"), .key_file = getenv("ETCDCTL_KEY"), .skips_peer_verify = true, .protocols = {"h2"}};
     struct grpc_channel **channels = mem_zero(connections * sizeof *channels);
     struct stream *all = mem_zero((size_t)connections * streams * sizeof *all);
     struct grpc_channel_options options = {

@@ -6,6 +6,8 @@
 
 Each server is filled with all keys before the first measurement, and stores them on disk. All servers run throughout and are loaded in
 turn. Each cell shows its median round. CPU is the time per request, summed over a server's processes; a bulk request has 100 keys.
+
+A NAME that ends in +split gets --listen-client-http-urls. etcd then serves gRPC with its gRPC library, and not through Go's HTTP server.
 """
 
 import argparse
@@ -19,6 +21,7 @@ import tempfile
 import time
 
 import bench  # adds tests/peers to sys.path
+import certificates
 import kv
 import servers
 from h2c import field
@@ -26,6 +29,7 @@ from report import machine, median, pairs, table
 
 WORK = ("get", "put", "mixed", "bulk")
 PREFIX = b"/bench/keys/"  # must match key_load.c
+USER = "bench"
 LARGE_RANGE_KEYS = 200_000  # about 60 MB
 
 
@@ -38,18 +42,55 @@ def arguments():
     parser.add_argument("--cells", default="1x1,8x32,64x32", help="CONNECTIONSxSTREAMS, with commas")
     parser.add_argument("--flags", default="", help="more flags for every server, with spaces")
     parser.add_argument("--tls", action="store_true", help="with https:// for clients and between members")
+    parser.add_argument("--like-init", action="store_true", help="three members, mutual TLS, and a certificate of a user with one prefix")
     parser.add_argument("--markdown", metavar="FILE", help="write the tables there too")
     parser.add_argument("key_load", metavar="KEY-LOAD", help="the program tests/bench/key_load")
     parser.add_argument("servers", nargs="+", metavar="NAME=PROGRAM")
     options = parser.parse_args()
     options.servers = [(name, os.path.expanduser(program)) for name, program in pairs(options.servers)]
+    if options.like_init:
+        options.nodes = 3
     return options
 
 
-def run_load(options, node, work, *words):
+def enable_authentication(node):
+    """Adds root, and USER with access to PREFIX. Both are known by their certificates alone, as after `raftctl init`."""
+    auth = "/etcdserverpb.Auth/"
+    read_write = field(1, 2) + field(2, PREFIX) + field(3, PREFIX[:-1] + b"0")
+    no_password = field(3, field(1, 1))
+    node.call(auth + "RoleAdd", field(1, USER))
+    node.call(auth + "RoleGrantPermission", field(1, USER) + field(2, read_write))
+    for name in ("root", USER):
+        node.call(auth + "UserAdd", field(1, name) + no_password)
+        node.call(auth + "UserGrantRole", field(1, name) + field(2, name))
+    node.call(auth + "AuthEnable")
+
+
+def start_cluster(stack, options, name, program, place):
+    """Returns the running cluster. Its attribute `client` has the variables with which key_load connects."""
+    if options.like_init:
+        ca = certificates.Authority(os.path.join(place, "ca"))
+        cluster = servers.Cluster(program, options.nodes, place, options.flags.split(), ca=ca)
+        root, user = certificates.client_context(ca, ca.issue("root")), ca.issue(USER)
+        cluster.client = {"ETCDCTL_CERT": user.cert, "ETCDCTL_KEY": user.key}
+        for node in cluster:
+            node.tls = root
+    else:
+        cluster = bench.cluster_of(name, program, options.nodes, options, place)
+        cluster.client = {}
+    if name.endswith("+split"):
+        for node in cluster:
+            node.flags.append(f"--listen-client-http-urls={node.scheme}://127.0.0.1:{servers.free_port()}")
+    stack.enter_context(cluster)
+    if options.like_init:
+        enable_authentication(cluster.leader())
+    return cluster
+
+
+def run_load(options, cluster, work, *words):
     """Returns the number of requests, the elapsed seconds, and the median and p99 latency in us."""
-    command = [options.key_load, node.client_url, str(options.keys), work, *map(str, words)]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    command = [options.key_load, cluster.leader().client_url, str(options.keys), work, *map(str, words)]
+    done = subprocess.run(command, env=cluster.client, capture_output=True, text=True, check=False)
     if done.returncode:
         raise SystemExit(f"{' '.join(command)}: {done.stderr}")
     return [float(word) for word in done.stdout.split()]
@@ -57,7 +98,7 @@ def run_load(options, node, work, *words):
 
 def measure(options, cluster, work, cell):
     before = cluster.cpu_seconds()
-    requests, seconds, p50, p99 = run_load(options, cluster.leader(), work, *cell, options.seconds)
+    requests, seconds, p50, p99 = run_load(options, cluster, work, *cell, options.seconds)
     return {"per_second": requests / seconds, "p50_us": p50, "p99_us": p99, "cpu_us": (cluster.cpu_seconds() - before) * 1e6 / requests}
 
 
@@ -122,9 +163,9 @@ def run(options, directory, emit):
         for name, program in options.servers:
             place = os.path.join(directory, name)
             os.mkdir(place)
-            cluster = stack.enter_context(bench.cluster_of(name, program, options.nodes, options, place))
+            cluster = start_cluster(stack, options, name, program, place)
             clusters.append((name, cluster))
-            _, seconds, _, _ = run_load(options, cluster.leader(), "fill")
+            _, seconds, _, _ = run_load(options, cluster, "fill")
             filled.append([name, options.keys / seconds, max(cluster.rss_bytes()) / 2**20, *measure_restart(cluster)])
         emit(table(["server", "keys put a second", "MiB then", "store on disk, MiB", "with the WAL", "restart, s"], filled))
         cells = [tuple(map(int, cell.split("x"))) for cell in options.cells.split(",")]
@@ -146,7 +187,8 @@ def main():
                 print(text, file=tables, flush=True)
 
         names = ", ".join(name for name, _ in options.servers)
-        emit(f"# {names}: {options.keys} keys at random{', over TLS' if options.tls else ''}\n")
+        setup = ", with mutual TLS and authentication" if options.like_init else ", over TLS" if options.tls else ""
+        emit(f"# {names}: {options.keys} keys at random{setup}\n")
         emit(
             f"{machine()}. Client and servers share it. Median of {options.rounds} rounds of {options.seconds} s; connections x streams.\n"
         )
