@@ -19,6 +19,7 @@ libctl_a_SOURCES = \
 	ctl/client/store_view.c ctl/client/store_view.h \
 	ctl/client/txn_batch.c ctl/client/txn_batch.h \
 	ctl/tree/changes.c ctl/tree/changes.h \
+	ctl/tree/chmod.c ctl/tree/chmod.h \
 	ctl/tree/directory.c \
 	ctl/tree/entry.c ctl/tree/entry.h \
 	ctl/tree/exclude.c ctl/tree/exclude.h \
@@ -101,7 +102,6 @@ libctl_a_SOURCES = \
 	ctl/sync/trial.c ctl/sync/trial.h \
 	ctl/sync/unproven.c ctl/sync/unproven.h \
 	ctl/sync/boot.c ctl/sync/boot.h \
-	ctl/sync/chmod.c ctl/sync/chmod.h \
 	ctl/sync/rights.c ctl/sync/rights.h \
 	ctl/sync/shelf.c ctl/sync/shelf.h \
 	ctl/sync/build.c ctl/sync/build.h \

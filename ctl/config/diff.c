@@ -209,6 +209,8 @@ static enum status run_diff(struct command_call *call, struct error *ret_error)
         st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--git needs a local directory, for example: raftctl diff ./app /app --git HEAD");
     if (st == ST_OK && conf->source.copies_unsafe_links && !c.old.dir && !c.new.dir)
         st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--copy-unsafe-links needs a local directory, for example: raftctl diff ./app /app");
+    if (st == ST_OK && conf->source.chmod && !c.old.dir && !c.new.dir)
+        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--chmod needs a local directory, for example: raftctl diff ./app /app --chmod F600");
     if (st == ST_OK)
         st = source_open(&c.source, &conf->source, ret_error);
     if (st == ST_OK)

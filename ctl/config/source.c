@@ -82,11 +82,16 @@ static enum status add_file(struct source *s, const char *path, struct error *re
 enum status source_open(struct source *s, const struct source_conf *conf, struct error *ret_error)
 {
     struct slice files = conf->exclude_files, patterns = conf->excludes;
-    enum status st = ST_OK;
+    enum status st;
 
     *s = (struct source){.ref = conf->ref, .copies_unsafe_links = conf->copies_unsafe_links, .has_files = files.len > 0};
     if (s->ref && !*s->ref) /* probably an unset variable */
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--git is empty; give a commit, such as HEAD");
+    if (conf->chmod && !*conf->chmod)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--chmod is empty; give modes as for rsync, such as D750,F640 or go-w");
+    s->chmod = (struct chmod_rules){conf->chmod ? conf->chmod : "", umask(0)};
+    umask(s->chmod.umask);
+    st = chmod_validate_for_tree(&s->chmod, ret_error);
     for (const char *path; st == ST_OK && (path = options_next_value(&files));)
         st = add_file(s, path, ret_error);
     while (patterns.len)
@@ -161,7 +166,7 @@ void source_warn(const struct source *s, const char *dir, const struct tree *t)
         add_if_writable(&writable, dir, t, t->list[i].key, t->list[i].mode);
     }
     findings_print(&writable, "world-writable, so every user of a host can change the synced copy",
-                   "run chmod -R o-w on the directory, or create the files with umask 022");
+                   "add --chmod o-w, or create the files with umask 022");
     buf_fini(&git_dir.text);
     buf_fini(&writable.text);
     buf_fini(&path);
@@ -321,6 +326,7 @@ enum status source_read(struct source *s, const char *dir, struct tree *t, struc
     st = s->ref ? tree_read_git(t, dir, s->ref, &filter, &s->commit, ret_error) : tree_read_directory(t, dir, &filter, ret_error);
     warn_of_ambiguous_name(&s->commit); /* it may explain a failure */
     if (st == ST_OK) {
+        chmod_apply_to_tree(&s->chmod, t);
         path_map_sort(&r.paths);
         warn_of_links(&r);
         findings_print(&r.filtered, "still encrypted or otherwise changed by a git filter, such as git-crypt",

@@ -4,6 +4,7 @@
 #define CTL_CONFIG_SOURCE_H
 
 #include "ctl/cli/command.h"
+#include "ctl/tree/chmod.h"
 #include "ctl/tree/exclude.h"
 #include "ctl/tree/git.h"
 #include "ctl/tree/path.h"
@@ -11,7 +12,7 @@
 #define EXCLUDE_FILE_BYTES_MAX (1u << 20)
 
 struct source_conf {
-    const char *ref; /* NULL: not given */
+    const char *ref, *chmod; /* NULL: not given */
     struct slice excludes, exclude_files;
     bool copies_unsafe_links;
 };
@@ -25,6 +26,8 @@ struct source_conf {
      "PATTERN\tTreat the local files that match this gitignore pattern as absent."},                              \
     {"exclude-from", OPTION_VALUES, offsetof(type, source.exclude_files), NULL, 0, 0,                             \
      "FILE\tRead such patterns from a file in the format of .gitignore."},                                        \
+    {"chmod", OPTION_LIST, offsetof(type, source.chmod), NULL, 0, 0,                                              \
+     "MODES\tChange the modes of the local files as they are read, as rsync does: for example F600 or go-w."},    \
     {"copy-unsafe-links", OPTION_BOOL, offsetof(type, source.copies_unsafe_links), "false", 0, 0,                 \
      "Replace each symbolic link that leads out of the local directory with the file or directory that it names."}
 /* clang-format on */
@@ -32,6 +35,7 @@ struct source_conf {
 struct source {
     const char *ref;
     bool copies_unsafe_links, has_files;
+    struct chmod_rules chmod;
     struct exclude_list patterns;      /* of --exclude */
     struct exclude_list file_patterns; /* of --exclude-from, relative to the directory that is read */
     struct exclude_scopes gitignores;  /* those of git's own files again, relative to the absolute directory in which git applies them */
@@ -40,7 +44,7 @@ struct source {
     struct buf git_dir;       /* the relative path of a .git directory that was read; empty: none */
 };
 
-/* Reads the patterns. Call source_close even after a failure. */
+/* Checks the options, and reads the patterns. Call source_close even after a failure. */
 enum status source_open(struct source *s, const struct source_conf *conf, struct error *ret_error) MUST_CHECK;
 void source_close(struct source *s);
 

@@ -7,7 +7,7 @@
 #ifndef CTL_SYNC_MIRROR_H
 #define CTL_SYNC_MIRROR_H
 
-#include "ctl/sync/chmod.h"
+#include "ctl/tree/chmod.h"
 #include "ctl/sync/machine.h"
 #include "ctl/sync/walk.h"
 

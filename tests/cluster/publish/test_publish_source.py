@@ -454,3 +454,28 @@ def test_emptying_a_directory_asks_on_a_terminal_and_warns_elsewhere(node, app, 
         os.close(device)
         assert (b"Continue?" in shown) == (not options) and done.returncode == (0 if is_emptied or options else 1)
     assert ("f" not in stored(node, app)) == is_emptied
+
+
+@pytest.mark.parametrize("source", [["--exclude=.git"], ["--git=HEAD"]])
+def test_chmod_changes_the_modes_for_publish_and_diff(node, app, tmp_path, source):
+    work, copy = tmp_path / "work", tmp_path / "copy"
+    fill(work, {"plain": "1", "sub/run": "2", "sub/%empty": "3"})
+    (work / "sub/run").chmod(0o755)
+    (work / "link").symlink_to("plain")
+    commit(work, {})
+    options = [*source, "--chmod", "go=", "--chmod", "Dg+x,Fg+rX"]
+    raftctl.run(node, "publish", work, app, *options)
+    raftctl.run(node, "sync", app, copy, "--once")
+    modes = {name: (copy / name).lstat().st_mode & 0o7777 for name in (".", "plain", "sub", "sub/run", "sub/%empty", "link")}
+    assert modes == {".": 0o710, "plain": 0o640, "sub": 0o710, "sub/run": 0o750, "sub/%empty": 0o640, "link": 0o777}
+    assert not attempt(node, "diff", work, app, *options).stdout
+    assert "plain" in attempt(node, "diff", work, app, *source).stdout
+    assert "nothing to change" in attempt(node, "publish", work, app, *options).stdout
+
+
+def test_chmod_refuses_what_it_cannot_do(node, app, tmp_path):
+    for modes, problem in ("", "is empty"), ("F9", "is not a mode"), ("Dg+s", "cannot be published"), ("F4755", "cannot be published"):
+        done = attempt(node, "publish", fill(tmp_path, {"a": "1"}), app, "--chmod", modes)
+        assert done.returncode == 2 and problem in done.stderr
+    assert not stored(node, app)
+    assert "needs a local directory" in attempt(node, "diff", "1", app, "--chmod", "F600").stderr

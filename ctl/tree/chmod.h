@@ -1,9 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The rules of --chmod, in the syntax of rsync: "D750,F640" or "go-w,Fa-x". Pure. */
-#ifndef CTL_SYNC_CHMOD_H
-#define CTL_SYNC_CHMOD_H
+#ifndef CTL_TREE_CHMOD_H
+#define CTL_TREE_CHMOD_H
 
 #include "ctl/tree/manifest.h"
+#include "ctl/tree/tree.h"
 
 struct chmod_rules {
     const char *text; /* empty: change nothing */
@@ -14,5 +15,9 @@ struct chmod_rules {
 enum status chmod_validate(const struct chmod_rules *r, struct error *ret_error) MUST_CHECK;
 /* Applies valid rules to the files and directories of a plan. A directory stays accessible to its owner. */
 void chmod_apply(const struct chmod_rules *r, struct manifest *plan);
+
+/* The same two steps for a tree that is to be published, which can have no set-ID bit at all. */
+enum status chmod_validate_for_tree(const struct chmod_rules *r, struct error *ret_error) MUST_CHECK;
+void chmod_apply_to_tree(const struct chmod_rules *r, struct tree *t);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/sync/chmod.h"
+#include "ctl/tree/chmod.h"
 
 #define EXECUTE_BITS (S_IXUSR | S_IXGRP | S_IXOTH)
 #define SET_ID_BITS (S_ISUID | S_ISGID)
@@ -72,7 +72,7 @@ static bool apply_rules(const struct chmod_rules *r, mode_t *mode, struct slice 
     return true;
 }
 
-enum status chmod_validate(const struct chmod_rules *r, struct error *ret_error)
+static enum status validate(const struct chmod_rules *r, mode_t refused_on_dirs, const char *refusal, struct error *ret_error)
 {
     mode_t file = S_IFREG, dir = S_IFDIR;
     struct slice invalid;
@@ -81,17 +81,40 @@ enum status chmod_validate(const struct chmod_rules *r, struct error *ret_error)
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "--chmod: \"%.*s\" is not a mode; give modes as for rsync, such as D750,F640 or go-w", (int)invalid.len,
                          (const char *)invalid.data);
-    if (file & SET_ID_BITS || dir & S_ISUID)
-        return error_set(ret_error, ST_NOT_UNDERSTOOD,
-                         "--chmod: sync sets no set-user-ID bit, and the set-group-ID bit only on directories; use Dg+s or D2750");
+    if (file & SET_ID_BITS || dir & refused_on_dirs)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--chmod: %s", refusal);
     return ST_OK;
+}
+
+enum status chmod_validate(const struct chmod_rules *r, struct error *ret_error)
+{
+    return validate(r, S_ISUID, "sync sets no set-user-ID bit, and the set-group-ID bit only on directories; use Dg+s or D2750", ret_error);
+}
+
+enum status chmod_validate_for_tree(const struct chmod_rules *r, struct error *ret_error)
+{
+    return validate(r, SET_ID_BITS, "set-user-ID and set-group-ID bits cannot be published; for directories, use raftctl sync --chmod Dg+s",
+                    ret_error);
+}
+
+static void change_mode(const struct chmod_rules *r, mode_t *mode)
+{
+    struct slice invalid;
+
+    if (*r->text && (S_ISREG(*mode) || S_ISDIR(*mode)) && apply_rules(r, mode, &invalid) && S_ISDIR(*mode))
+        *mode |= S_IRWXU;
 }
 
 void chmod_apply(const struct chmod_rules *r, struct manifest *plan)
 {
-    struct slice invalid;
+    for (size_t i = 0; i < plan->count; i++)
+        change_mode(r, &plan->entries[i].mode);
+}
 
-    for (struct manifest_entry *e = plan->entries; *r->text && e < plan->entries + plan->count; e++)
-        if (!S_ISLNK(e->mode) && apply_rules(r, &e->mode, &invalid) && S_ISDIR(e->mode))
-            e->mode |= S_IRWXU;
+void chmod_apply_to_tree(const struct chmod_rules *r, struct tree *t)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        change_mode(r, &t->list[i].mode);
+        change_mode(r, &t->list[i].directory_mode);
+    }
 }
