@@ -60,6 +60,16 @@ static bool is_out_of_date(struct slice file, struct buf *out)
     return is_invalid;
 }
 
+/* The digest in a signature would let a local user test guesses of a private file, so it is as private as the entries that it covers. */
+static mode_t choose_signature_mode(const struct tree *t)
+{
+    mode_t mode = entry_default_mode(false);
+
+    for (const struct entry *e = t->list; e < t->list + t->count; e++)
+        mode &= (S_ISDIR(e->mode) ? e->mode & e->mode << 2 : e->mode) | S_IFMT | S_IRWXU; /* a directory needs r and x */
+    return mode;
+}
+
 enum status signing_sign(struct tree *t, const char *key, bool is_check, struct error *ret_error)
 {
     struct entry *old = find_signature(t);
@@ -80,7 +90,7 @@ enum status signing_sign(struct tree *t, const char *key, bool is_check, struct 
     if (st == ST_OK && old)
         *old = t->list[--t->count];
     if (st == ST_OK)
-        st = tree_add(t, "", SIGNATURE_NAME, entry_default_mode(false), buf_slice(&file), ret_error);
+        st = tree_add(t, "", SIGNATURE_NAME, choose_signature_mode(t), buf_slice(&file), ret_error);
     tree_sort(t);
     buf_fini(&file);
     buf_fini(&armor);
