@@ -14,7 +14,7 @@ struct setup_arguments {
     const char *san; /* NULL: not given */
     int64_t timeout_ns, days, lifetime_s, valid_s, bump_revision, uses;
     bool is_mount_only, is_replica, is_tiebreaker, is_read_write, is_watching, are_programs_ready, is_floating, is_renewable;
-    bool keeps_host_files;
+    bool keeps_host_files, omits_mount;
 };
 
 #define SETUP_FIELD(name) offsetof(struct setup_arguments, name)
@@ -23,6 +23,8 @@ struct setup_arguments {
                            "Give up when a step makes no progress for this long."}
 #define SETUP_SAN_ROW {"san", OPTION_LIST, SETUP_FIELD(san), NULL, 0, 0, \
                        "NAME\tA further host name or IP address for the member's certificate."}
+#define SETUP_NO_MOUNT_ROW {"no-mount", OPTION_BOOL, SETUP_FIELD(omits_mount), "false", 0, 0, \
+                            "Do not mount /mnt/raftfs, where all local users can read. The machine remembers this choice."}
 #define SETUP_LIFETIME_ROWS \
     {"lifetime", OPTION_SECONDS, SETUP_FIELD(lifetime_s), NULL, LIFETIME_MIN_S, LIFETIME_MAX_S, \
      "DURATION\tValidity of the certificates, such as 90d or 12h. The default is 365d, or for renew the current one."}, \

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "common/text_file.h"
-#include "ctl/setup/host.h"
+#include "ctl/setup/arguments.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/manager.h"
 
@@ -15,6 +15,7 @@
 #define MOUNT_POINT MOUNT_PARENT "/raftfs"
 #define DEFAULTS_MARK "# Written by raftctl"
 #define DEFAULTS_LOCK CLIENT_DIR "/.endpoints.lock"
+#define NO_MOUNT_FILE CLIENT_DIR "/no-mount"
 #define MOUNT_OPTIONS                                                                                                                      \
     "_netdev,nofail,allow_other,wait=86400,cacert=" MACHINE_CLIENT_CA ",cert=" MACHINE_MOUNT_CERT ",key=" MACHINE_MOUNT_KEY
 
@@ -108,37 +109,76 @@ enum status client_config_check_mount(struct error *ret_error)
     return ST_OK;
 }
 
-enum status client_config_mount(const char *endpoints, const char *prefix, bool is_read_only, struct error *ret_error)
+enum mount_choice client_config_get_mount_choice(const struct command_call *call)
+{
+    const struct setup_arguments *a = call->conf;
+
+    return a->omits_mount ? MOUNT_UNWANTED : command_has_option(call, "no-mount") ? MOUNT_WANTED : MOUNT_AS_BEFORE;
+}
+
+enum status client_config_store_mount_choice(enum mount_choice choice, struct error *ret_error)
+{
+    static const char text[] = "# Written by --no-mount. While this file exists, raftctl init and raftctl join do not start the mount.\n";
+
+    if (choice == MOUNT_UNWANTED)
+        return machine_write(NO_MOUNT_FILE, slice_of_text(text), MACHINE_PUBLIC, ret_error);
+    return choice == MOUNT_WANTED ? machine_remove(NO_MOUNT_FILE, ret_error) : ST_OK;
+}
+
+/* The settings are written even if the mount is unwanted, so that enabling its unit is all that a later mount needs. */
+static enum status write_drop_in(const struct mount_config *m, bool *ret_has_changed, struct error *ret_error)
 {
     struct buf text = {0}, old = {0};
     enum status st = machine_read(MACHINE_MOUNT_DROP_IN, &old, ret_error);
-    bool is_outdated;
 
     buf_printf(&text,
                "# Written by raftctl. Override it with: systemctl edit " MACHINE_MOUNT_UNIT "\n[Mount]\nWhat=%s\nOptions=%s,prefix=%s%s\n",
-               endpoints, MOUNT_OPTIONS, prefix, is_read_only ? ",ro" : "");
-    is_outdated = !slice_equal(buf_slice(&old), buf_slice(&text)) && is_mounted();
+               m->endpoints, MOUNT_OPTIONS, m->prefix, m->is_read_only ? ",ro" : "");
     if (st == ST_OK)
         st = machine_make_dirs(MACHINE_MOUNT_DROP_IN_DIR, ret_error);
     if (st == ST_OK)
         st = machine_write(MACHINE_MOUNT_DROP_IN, buf_slice(&text), MACHINE_PUBLIC, ret_error);
     if (st == ST_OK)
-        st = manager_do("daemon-reload", NULL, ret_error);
-    if (st == ST_OK)
-        st = manager_do("enable", "raftfs-members.service", ret_error);
-    if (st == ST_OK)
-        st = manager_do("enable", MACHINE_MOUNT_UNIT, ret_error);
-    if (st == ST_NOT_FOUND) {                       /* most containers have no FUSE, and are useful without the mount */
-        if (strcmp(endpoints, HOST_LOCAL_URL) != 0) /* the invitation was made with --mount-only */
-            fprintf(stderr, "raftctl: warning: " MOUNT_POINT " is not mounted: %s\n", ret_error->text);
-        st = ST_OK;
-    } else if (st == ST_OK && is_outdated) {
-        printf(MOUNT_POINT " is still mounted with its previous settings; to apply the new ones: %s restart " MACHINE_MOUNT_UNIT "\n",
-               manager_get_command());
-    } else if (st == ST_OK) {
-        printf("mounted %s on " MOUNT_POINT "%s\n", prefix, is_read_only ? ", read-only" : "");
-    }
+        *ret_has_changed = !slice_equal(buf_slice(&old), buf_slice(&text));
     buf_fini(&text);
     buf_fini(&old);
+    return st == ST_OK ? manager_do("daemon-reload", NULL, ret_error) : st;
+}
+
+static enum status start_mount(const struct mount_config *m, bool has_new_settings, struct error *ret_error)
+{
+    bool is_outdated = has_new_settings && is_mounted();
+    enum status st = manager_do("enable", MACHINE_MOUNT_UNIT, ret_error);
+
+    if (st == ST_NOT_FOUND) { /* most containers have no FUSE, and a member is useful without the mount */
+        if (!m->has_member)
+            fprintf(stderr, "raftctl: warning: " MOUNT_POINT " is not mounted: %s\n", ret_error->text);
+        return ST_OK;
+    }
+    if (st == ST_OK && is_outdated)
+        printf(MOUNT_POINT " is still mounted with its previous settings; to apply the new ones: %s restart " MACHINE_MOUNT_UNIT "\n",
+               manager_get_command());
+    else if (st == ST_OK)
+        printf("mounted %s on " MOUNT_POINT "%s\n", m->prefix, m->is_read_only ? ", read-only" : "");
+    return st;
+}
+
+enum status client_config_mount(const struct mount_config *m, struct error *ret_error)
+{
+    bool has_new_settings = false;
+    enum status st = write_drop_in(m, &has_new_settings, ret_error);
+
+    if (st == ST_OK)
+        st = manager_do("enable", "raftfs-members.service", ret_error);
+    if (st == ST_OK && access(NO_MOUNT_FILE, F_OK) < 0)
+        return start_mount(m, has_new_settings, ret_error);
+    if (st == ST_OK && m->choice == MOUNT_UNWANTED)
+        st = manager_do("disable", MACHINE_MOUNT_UNIT, ret_error);
+    if (st == ST_OK && is_mounted())
+        fputs("raftctl: warning: " MOUNT_POINT " is mounted, although this machine was set up with --no-mount; repeat that option to "
+              "unmount it, or remove " NO_MOUNT_FILE " to keep it\n",
+              stderr);
+    else if (st == ST_OK)
+        printf(MOUNT_POINT " is not mounted, because of --no-mount\n");
     return st;
 }

@@ -30,6 +30,7 @@ static const struct option_row rows[] = {
     {"keep-host-files", OPTION_BOOL, SETUP_FIELD(keeps_host_files), "false", 0, 0,
      "With --from: hosts that run raftctl sync keep their files until a publication changes them."},
     SETUP_SAN_ROW,
+    SETUP_NO_MOUNT_ROW,
     SETUP_LIFETIME_ROWS,
     SETUP_TIMEOUT_ROW,
 };
@@ -38,6 +39,7 @@ struct init {
     struct setup_arguments arguments;
     char *source; /* the absolute path of --from, or NULL */
     const char *sans;
+    struct mount_config mount;
     struct host host;
     struct local_member local;
     struct key_pair ca;
@@ -222,6 +224,8 @@ static enum status init(struct init *i, struct error *ret_error)
 
     if (st == ST_OK)
         st = check_machine(i, ret_error);
+    if (st == ST_OK)
+        st = client_config_store_mount_choice(i->mount.choice, ret_error);
     if (st != ST_OK)
         return st;
     i->host.sans = i->sans;
@@ -241,7 +245,7 @@ static enum status init(struct init *i, struct error *ret_error)
     if (st == ST_OK && renewal_run(&(struct renewal_options){.timeout_ns = i->arguments.timeout_ns}, ret_error) != ST_OK)
         fprintf(stderr, "raftctl: warning: %s\n", ret_error->text);
     if (st == ST_OK)
-        st = client_config_mount(HOST_LOCAL_URL, "/", false, ret_error);
+        st = client_config_mount(&i->mount, ret_error);
     if (st == ST_OK)
         printf("To add a machine: raftctl invite NAME ADDRESS | ssh ADDRESS raftctl join\n");
     return st;
@@ -249,7 +253,9 @@ static enum status init(struct init *i, struct error *ret_error)
 
 static enum status run_init(struct command_call *call, struct error *ret_error)
 {
-    struct init i = {.arguments = *(const struct setup_arguments *)call->conf};
+    struct init i = {
+        .arguments = *(const struct setup_arguments *)call->conf,
+        .mount = {.endpoints = HOST_LOCAL_URL, .prefix = "/", .has_member = true, .choice = client_config_get_mount_choice(call)}};
     enum status st = setup_check_sans(&i.arguments, ret_error);
 
     i.sans = i.arguments.san;

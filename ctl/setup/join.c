@@ -25,7 +25,7 @@
 
 #define READ_BYTES 16384
 
-static const struct option_row rows[] = {SETUP_SAN_ROW, SETUP_TIMEOUT_ROW};
+static const struct option_row rows[] = {SETUP_SAN_ROW, SETUP_NO_MOUNT_ROW, SETUP_TIMEOUT_ROW};
 
 struct join {
     const Raftfs__Invitation *invitation;
@@ -33,6 +33,7 @@ struct join {
     struct host host;
     struct local_member local;
     int64_t timeout_ns;
+    enum mount_choice mount_choice;
     struct member_progress goal;
     struct buf endpoints; /* for raftctl on this machine */
     size_t voter_count;   /* without this member */
@@ -74,6 +75,17 @@ static enum status check_machine(struct join *j, struct error *ret_error)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "this machine is member %s, but the invitation is for a machine that only mounts",
                        j->local.host.name);
     return st;
+}
+
+static enum status set_up_mount(const struct join *j, const char *endpoints, struct error *ret_error)
+{
+    const struct mount_config mount = {.endpoints = endpoints,
+                                       .prefix = j->invitation->prefix,
+                                       .is_read_only = j->invitation->read_only,
+                                       .has_member = j->is_member,
+                                       .choice = j->mount_choice};
+
+    return client_config_mount(&mount, ret_error);
 }
 
 /* ---- the membership ---- */
@@ -192,7 +204,7 @@ static enum status join_as_member(struct join *j, const struct client_conf *clus
         st = cluster_run(cluster, j->timeout_ns, promote, j, ret_error);
     if (st == ST_OK && j->is_voter)
         print_voters(j);
-    return st == ST_OK ? client_config_mount(HOST_LOCAL_URL, j->invitation->prefix, j->invitation->read_only, ret_error) : st;
+    return st == ST_OK ? set_up_mount(j, HOST_LOCAL_URL, ret_error) : st;
 }
 
 /* ---- a machine that only mounts ---- */
@@ -217,7 +229,7 @@ static enum status join_to_mount(struct join *j, const struct client_conf *clust
         st = client_config_write(buf_text(&j->endpoints), false, ret_error);
     if (st == ST_OK)
         st = renewal_enable(ret_error);
-    return st == ST_OK ? client_config_mount(buf_text(&j->endpoints), j->invitation->prefix, j->invitation->read_only, ret_error) : st;
+    return st == ST_OK ? set_up_mount(j, buf_text(&j->endpoints), ret_error) : st;
 }
 
 static enum status exchange_invitation(struct join *j, struct error *ret_error)
@@ -242,6 +254,8 @@ static enum status join(struct join *j, struct error *ret_error)
     if (st == ST_OK)
         st = check_machine(j, ret_error);
     if (st == ST_OK)
+        st = client_config_store_mount_choice(j->mount_choice, ret_error);
+    if (st == ST_OK)
         st = exchange_invitation(j, ret_error);
     if (st != ST_OK)
         return st;
@@ -254,7 +268,7 @@ static enum status run_join(struct command_call *call, struct error *ret_error)
 {
     const struct setup_arguments *a = call->conf;
     Raftfs__Invitation *invitation = NULL;
-    struct join j = {0};
+    struct join j = {.mount_choice = client_config_get_mount_choice(call)};
     struct buf text = {0};
     struct arena arena;
     enum status st;

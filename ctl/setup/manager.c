@@ -90,8 +90,8 @@ static enum status fail_without_manager(struct error *ret_error)
 
 static enum status spawn_systemctl(struct manager_job *job, struct error *ret_error)
 {
-    bool starts = strcmp(job->verb, "enable") == 0;
-    const char *argv[] = {"systemctl", job->verb, starts ? "--now" : job->unit, starts ? job->unit : NULL, NULL};
+    bool persists = strcmp(job->verb, "enable") == 0 || strcmp(job->verb, "disable") == 0;
+    const char *argv[] = {"systemctl", job->verb, persists ? "--now" : job->unit, persists ? job->unit : NULL, NULL};
     int error = posix_spawnp(&job->pid, argv[0], NULL, NULL, (char **)(uintptr_t)argv, environ);
 
     job->is_pending = !error;

@@ -32,7 +32,7 @@ const char *manager_get_command(void);
 /* Returns where raftd's log is, for advice that starts with "see". */
 const char *manager_get_raftd_log(void);
 
-/* Runs VERB [UNIT], and waits. "enable" also starts the unit. Fails with ST_NOT_FOUND if raftctl run has skipped it. */
+/* Runs VERB [UNIT], and waits. "enable" also starts it, and "disable" stops it. Fails with ST_NOT_FOUND if raftctl run has skipped it. */
 enum status manager_do(const char *verb, const char *unit, struct error *ret_error) MUST_CHECK;
 /* Fails, with advice, unless the service is running. One that waits for its restart is not. */
 enum status manager_check_active(const char *unit, struct error *ret_error) MUST_CHECK;
