@@ -27,13 +27,13 @@ libcommon_a_SOURCES = \
 	common/planted.c common/planted.def common/planted.h \
 	common/principal.c common/principal.h \
 	common/progress.c common/progress.h \
-	common/quiet_command.c common/quiet_command.h \
 	common/rng.c common/rng.h \
 	common/sanitized.h \
 	common/scheduler.c common/scheduler.h \
 	common/slice.c common/slice.h \
 	common/status.c common/status.h \
 	common/strict_json.c common/strict_json.h \
+	common/subprocess.c common/subprocess.h \
 	common/suggest.c common/suggest.h \
 	common/text_file.c common/text_file.h \
 	common/units.c common/units.h \
@@ -64,6 +64,11 @@ check_PROGRAMS += test_user_input
 TESTS += test_user_input
 test_user_input_SOURCES = tests/unit/common/test_user_input.c tests/unit/check.h
 test_user_input_LDADD = $(common_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_subprocess
+TESTS += test_subprocess
+test_subprocess_SOURCES = tests/unit/common/test_subprocess.c tests/unit/check.h
+test_subprocess_LDADD = $(common_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_text_file
 TESTS += test_text_file

@@ -8,7 +8,7 @@
 #include <syslog.h>
 #include <unistd.h>
 
-#include "common/quiet_command.h"
+#include "common/subprocess.h"
 #include "fsd/mountpoint.h"
 
 #define SUFFIX ".mount\n"
@@ -51,7 +51,7 @@ void mount_unit_leave(const char *name)
 
     snprintf(pid, sizeof pid, "%d", getpid());
     snprintf(scope, sizeof scope, SCOPE_FORMAT, getpid());
-    if (quiet_command_run(argv))
+    if (subprocess_run_quietly(argv))
         return;
     openlog("raftfs", LOG_PID, LOG_DAEMON);
     syslog(LOG_WARNING, "cannot move the guard to a scope of its own, which needs D-Bus; after systemctl kill, restart %s by hand", name);

@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <linux/fs.h>
-#include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,12 +12,12 @@
 #include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "common/subprocess.h"
 
 #define MOUNTS "/proc/self/mountinfo" /* proc(5): ID PARENT MAJOR:MINOR ROOT DIR OPTIONS - TYPE SOURCE OPTIONS */
 #define OUR_TYPE " - fuse.raftfs "    /* blanks in names are escaped there */
@@ -91,23 +90,23 @@ enum status mountpoint_check_outside(const char *dir, const char *path, struct e
 }
 
 /* Unmounts directly as root, and otherwise through fusermount3. */
-static bool unmount(const char *dir)
+static enum status unmount(const char *dir, struct error *ret_error)
 {
     const char *const argv[] = {"fusermount3", "-u", "-z", "--", dir, NULL};
-    int status = -1;
-    pid_t pid;
+    struct subprocess p = {.argv = argv, .limit_s = SUBPROCESS_BRIEF_S};
 
-    if (umount2(dir, MNT_DETACH) == 0)
-        return true;
-    return errno == EPERM && posix_spawnp(&pid, argv[0], NULL, NULL, (char *const *)(uintptr_t)argv, environ) == 0 &&
-           waitpid(pid, &status, 0) == pid && status == 0;
+    if (umount2(dir, MNT_DETACH) == 0 || (errno == EPERM && subprocess_run(&p, NULL, ret_error) == ST_OK && p.status == 0))
+        return ST_OK;
+    if (p.has_hung)
+        return ST_IO;
+    return error_set(ret_error, ST_IO, "%s: cannot remove the dead raftfs mount on this directory; run umount on it first", dir);
 }
 
 enum status mountpoint_clear(const char *dir, struct error *ret_error)
 {
     while (mountpoint_is_dead(dir))
-        if (!unmount(dir))
-            return error_set(ret_error, ST_IO, "%s: cannot remove the dead raftfs mount on this directory; run umount on it first", dir);
+        if (unmount(dir, ret_error) != ST_OK)
+            return ST_IO;
     return ST_OK;
 }
 

@@ -3,12 +3,12 @@
 
 #include <unistd.h>
 
-#include "common/quiet_command.h"
+#include "common/subprocess.h"
 
 void fuse_module_load(void)
 {
     static const char *const argv[] = {"/sbin/modprobe", "fuse", NULL};
 
     if (geteuid() == 0 && access("/dev/fuse", F_OK) < 0)
-        quiet_command_run(argv);
+        subprocess_run_quietly(argv);
 }
