@@ -3,23 +3,18 @@
 #include "ctl/tree/git.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <limits.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-#include "common/file.h"
 #include "common/limits.h"
 #include "common/mem.h"
+#include "common/subprocess.h"
 #include "ctl/tree/git_filters.h"
 #include "ctl/tree/links.h"
 
-#define READ_BYTES 65536u
-#define COMPLAINT_BYTES_MAX 4096
 #define COMPLAINT_BYTES_SHOWN 300
 #define BLOB_HEADER_BYTES_MAX 128
 #define ATTRIBUTES_NAME ".gitattributes"
@@ -44,17 +39,11 @@ struct reader {
     struct wanted_blob *blobs; /* still to be read */
     size_t blob_count, blob_cap;
     struct git_filters filters;
-    char complaint[COMPLAINT_BYTES_MAX]; /* the standard error of the last git command */
+    struct subprocess git; /* the last command */
     struct error *error;
 };
 
 /* ---- running git ---- */
-
-struct process {
-    pid_t pid;
-    FILE *output;
-    int complaint_fd; /* its standard error */
-};
 
 /*
  * In a hook, GIT_DIR would make git take the directory in which it runs for the top of the repository. read_commit needs git's messages
@@ -83,92 +72,55 @@ static char **make_environment(void)
     return list;
 }
 
-/* Returns 0 or an error number. `fds` become the standard input, output and error. */
-static int spawn(struct reader *r, const char *const *words, const int fds[3], pid_t *ret_pid)
+/* The caller has set the input, the output and the limit in r->git. Call finish even after a failure. */
+static enum status start(struct reader *r, const char *const *words)
 {
     const char *const first[] = {"git", "-C", buf_text(&r->cwd)};
     size_t count = 0, first_count = sizeof first / sizeof *first;
-    char **argv, **environment = make_environment();
-    posix_spawn_file_actions_t actions;
-    int error;
+    const char **argv;
+    enum status st;
 
     while (words[count])
         count++;
-    argv = mem_zero((first_count + count + 1) * sizeof *argv);
+    r->git.argv = argv = mem_zero((first_count + count + 1) * sizeof *argv);
     memcpy(argv, first, sizeof first);
     memcpy(argv + first_count, words, count * sizeof *argv);
-    posix_spawn_file_actions_init(&actions);
-    for (int fd = 0; fd < 3; fd++)
-        posix_spawn_file_actions_adddup2(&actions, fds[fd], fd);
-    error = posix_spawnp(ret_pid, "git", &actions, NULL, argv, environment);
-    posix_spawn_file_actions_destroy(&actions);
-    free(environment);
+    r->git.environment = make_environment();
+    r->git.streams[STDIN_FILENO] = r->git.streams[STDERR_FILENO] = SUBPROCESS_CAPTURE;
+    r->git.advice = "install it";
+    st = subprocess_start(&r->git, r->error);
+    free(r->git.environment);
     free(argv);
-    return error;
+    return st;
 }
 
-/* The input and the complaints are files in memory, so that git never blocks on them. Call finish even after a failure. */
-static enum status start(struct reader *r, const char *const *words, struct slice input, struct process *p)
+/* Waits for git. Returns st, unless git has hung, or st is ST_OK and git has failed. */
+static enum status finish(struct reader *r, struct buf *out, enum status st)
 {
-    int input_fd = memfd_create("input", MFD_CLOEXEC), ends[2] = {-1, -1}, error;
-
-    *p = (struct process){.complaint_fd = memfd_create("complaint", MFD_CLOEXEC)};
-    if (input_fd >= 0 && p->complaint_fd >= 0 && file_write_all(input_fd, input.data, input.len) && lseek(input_fd, 0, SEEK_SET) == 0 &&
-        pipe2(ends, O_CLOEXEC) == 0 && (p->output = fdopen(ends[0], "r")))
-        error = spawn(r, words, (const int[]){input_fd, ends[1], p->complaint_fd}, &p->pid);
-    else
-        error = errno;
-    close(input_fd);
-    close(ends[1]);
-    if (!p->output)
-        close(ends[0]);
-    if (error || !p->output)
-        return error_set(r->error, ST_IO, "cannot run git: %s; install it", strerror(error));
-    return ST_OK;
-}
-
-/* Waits for git. Returns st, unless that is ST_OK and git has failed. */
-static enum status finish(struct reader *r, struct process *p, enum status st)
-{
-    int status = -1;
     size_t line_len;
 
-    if (p->output)
-        fclose(p->output);
-    while (p->pid && waitpid(p->pid, &status, 0) < 0 && errno == EINTR)
-        ;
-    memset(r->complaint, 0, sizeof r->complaint);
-    (void)!pread(p->complaint_fd, r->complaint, sizeof r->complaint - 1, 0);
-    close(p->complaint_fd);
-    if (st != ST_OK || status == 0)
+    if (subprocess_finish(&r->git, out, r->error) != ST_OK)
+        return ST_IO;
+    if (st != ST_OK || r->git.status == 0)
         return st;
-    line_len = strcspn(r->complaint, "\n");
+    line_len = strcspn(r->git.complaint, "\n");
     return error_set(r->error, ST_IO, "%s: git failed: %.*s", r->dir,
-                     line_len < COMPLAINT_BYTES_SHOWN ? (int)line_len : COMPLAINT_BYTES_SHOWN, r->complaint);
+                     line_len < COMPLAINT_BYTES_SHOWN ? (int)line_len : COMPLAINT_BYTES_SHOWN, r->git.complaint);
 }
 
 /* Replaces the contents of ret_output with what git prints, without the final newline. NULL discards it. */
-static enum status run_with_input(struct reader *r, const char *const *words, struct slice input, struct buf *ret_output)
-{
-    struct buf discarded = {0}, *out = ret_output ? ret_output : &discarded;
-    struct process p;
-    enum status st = start(r, words, input, &p);
-
-    buf_clear(out);
-    while (st == ST_OK && !feof(p.output) && !ferror(p.output)) {
-        buf_clear(&discarded);
-        buf_commit(out, fread(buf_reserve(out, READ_BYTES), 1, READ_BYTES, p.output));
-    }
-    if (st == ST_OK && ferror(p.output))
-        st = error_set(r->error, ST_IO, "cannot read the output of git: %s", strerror(errno));
-    out->end -= buf_len(out) && out->data[out->end - 1] == '\n';
-    buf_fini(&discarded);
-    return finish(r, &p, st);
-}
-
 static enum status run(struct reader *r, const char *const *words, struct buf *ret_output)
 {
-    return run_with_input(r, words, slice_of(NULL, 0), ret_output);
+    enum status st;
+
+    r->git =
+        (struct subprocess){.streams[STDOUT_FILENO] = ret_output ? SUBPROCESS_CAPTURE : SUBPROCESS_DISCARD, .limit_s = SUBPROCESS_LONG_S};
+    if (ret_output)
+        buf_clear(ret_output);
+    st = finish(r, ret_output, start(r, words));
+    if (ret_output)
+        ret_output->end -= buf_len(ret_output) && ret_output->data[ret_output->end - 1] == '\n';
+    return st;
 }
 
 /* ---- finding the commit and the directory ---- */
@@ -212,7 +164,7 @@ static enum status append_prefix(struct reader *r, struct buf *out)
 /* Only git knows which part of a ref such as v1~2 is a name, and it reports an ambiguous one only as a warning. */
 static void take_ambiguous_name(const struct reader *r, struct buf *out)
 {
-    const char *name = strstr(r->complaint, "refname '"), *end = name ? strstr(name, "' is ambiguous") : NULL;
+    const char *name = strstr(r->git.complaint, "refname '"), *end = name ? strstr(name, "' is ambiguous") : NULL;
 
     if (end && end > name + strlen("refname '"))
         buf_append(out, name + strlen("refname '"), (size_t)(end - name) - strlen("refname '"));
@@ -227,6 +179,8 @@ static enum status read_commit(struct reader *r, const char *ref, struct git_com
     st = run(r, WORDS("-c", "core.warnAmbiguousRefs=true", "rev-parse", "--verify", "--end-of-options", buf_text(&name)), &c->id);
     take_ambiguous_name(r, &c->ambiguous_name);
     buf_fini(&name);
+    if (r->git.has_hung)
+        return st;
     if (st != ST_OK || strspn(buf_text(&c->id), HEX_DIGITS) != buf_len(&c->id)) /* ^REF yields ^ID */
         return error_set(r->error, ST_NOT_FOUND,
                          "--git %s: the repository of %s has no such commit; give a branch, tag or ID, or fetch it first", ref, r->dir);
@@ -378,22 +332,22 @@ static enum status read_blob(struct reader *r, FILE *output, const struct wanted
 
 /*
  * In a partial clone, cat-file fetches each missing object over a new connection. pack-objects fetches all that it lacks in one request,
- * from whichever remote has promised them.
+ * from whichever remote has promised them. It has no time limit, because the remote may ask for a password.
  */
 static enum status fetch_missing(struct reader *r, struct slice ids)
 {
     if (run(r, WORDS("config", "--get-regexp", "^(remote\\..*\\.promisor|extensions\\.partialclone)$"), NULL) != ST_OK)
-        return ST_OK; /* no such setting */
-    if (run_with_input(r, WORDS("pack-objects", "--quiet", "--stdout", "--window=0", "--compression=0"), ids, NULL) == ST_OK)
+        return r->git.has_hung ? ST_IO : ST_OK; /* no such setting */
+    r->git = (struct subprocess){.input = ids, .streams[STDOUT_FILENO] = SUBPROCESS_DISCARD, .limit_s = SUBPROCESS_NO_LIMIT};
+    if (finish(r, NULL, start(r, WORDS("pack-objects", "--quiet", "--stdout", "--window=0", "--compression=0"))) == ST_OK)
         return ST_OK;
     return error_set(r->error, ST_IO, "%s: cannot fetch the files that this partial clone lacks; check the access to its remote: %.*s",
-                     r->dir, (int)strcspn(r->complaint, "\n"), r->complaint);
+                     r->dir, (int)strcspn(r->git.complaint, "\n"), r->git.complaint);
 }
 
 static enum status read_blobs(struct reader *r)
 {
     struct buf ids = {0}, scratch = {0};
-    struct process p;
     enum status st;
 
     if (!r->blob_count)
@@ -402,10 +356,11 @@ static enum status read_blobs(struct reader *r)
         buf_printf(&ids, "%.*s\n", (int)r->blobs[i].node->id.len, (const char *)r->blobs[i].node->id.data);
     st = fetch_missing(r, buf_slice(&ids));
     if (st == ST_OK) {
-        st = start(r, WORDS("cat-file", "--batch", "--buffer"), buf_slice(&ids), &p);
+        r->git = (struct subprocess){.input = buf_slice(&ids), .streams[STDOUT_FILENO] = SUBPROCESS_CAPTURE, .limit_s = SUBPROCESS_LONG_S};
+        st = start(r, WORDS("cat-file", "--batch", "--buffer"));
         for (size_t i = 0; st == ST_OK && i < r->blob_count; i++)
-            st = read_blob(r, p.output, &r->blobs[i], &scratch);
-        st = finish(r, &p, st);
+            st = read_blob(r, r->git.output, &r->blobs[i], &scratch);
+        st = finish(r, NULL, st);
     }
     forget_blobs(r);
     buf_fini(&ids);
