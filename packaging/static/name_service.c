@@ -5,20 +5,17 @@
  * such as those in LDAP. The linker's --wrap sends the program's calls here.
  */
 #include <errno.h>
-#include <fcntl.h>
 #include <grp.h>
 #include <limits.h>
 #include <nss.h>
 #include <pwd.h>
-#include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/invariant.h"
+#include "common/subprocess.h"
 
 #define GETENT "/usr/bin/getent" /* not from PATH, which root may have inherited from a user */
 
@@ -40,30 +37,21 @@ __attribute__((constructor)) static void use_built_in_modules(void)
 /* Returns the output, or NULL if the host has no getent, and so no NSS modules either. fgetpwent(3) cannot read from a pipe. */
 static FILE *run_getent(const char *database, const char *key)
 {
-    union {
-        const char *words[4];
-        char *argv[4];
-    } command = {{GETENT, database, key, NULL}};
-    int fd = *key == '-' ? -1 : memfd_create("getent", MFD_CLOEXEC);
-    posix_spawn_file_actions_t actions;
-    FILE *output = NULL;
-    pid_t pid;
-
-    if (fd < 0)
-        return NULL;
-    INVARIANT(posix_spawn_file_actions_init(&actions) == 0);
     /* musl's getent prints its usage when it is asked for initgroups. */
-    if (posix_spawn_file_actions_adddup2(&actions, fd, STDOUT_FILENO) == 0 &&
-        posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0) == 0 &&
-        posix_spawn(&pid, GETENT, &actions, NULL, command.argv, environ) == 0) {
-        (void)TEMP_FAILURE_RETRY(waitpid(pid, NULL, 0));
-        output = fdopen(fd, "r");
-    }
-    posix_spawn_file_actions_destroy(&actions);
-    if (output)
+    struct subprocess p = {.argv = (const char *const[]){GETENT, database, key, NULL},
+                           .streams = {SUBPROCESS_INHERIT, SUBPROCESS_CAPTURE, SUBPROCESS_DISCARD},
+                           .limit_s = SUBPROCESS_BRIEF_S};
+    struct buf text = {0};
+    struct error error;
+    FILE *output = NULL;
+
+    if (*key != '-' && subprocess_run(&p, &text, &error) == ST_OK && (output = fmemopen(NULL, buf_len(&text) + 1, "w+"))) {
+        fputs(buf_text(&text), output);
         rewind(output);
-    else
-        close(fd);
+    }
+    if (p.has_hung) /* the caller can only say that the account does not exist */
+        fprintf(stderr, "%s: warning: %s\n", program_invocation_short_name, error.text);
+    buf_fini(&text);
     return output;
 }
 
