@@ -49,17 +49,20 @@ def assert_serves():
     assert inside("c", "raftctl get /limit") == "10"
 
 
-def test_the_image_is_small_and_has_what_raftfs_runs(host):
+@pytest.mark.parametrize("options", [[], ["--user=1000670000:0", "--passwd=false"]], ids=["raftd", "no account"])
+def test_the_image_is_small_and_has_what_raftfs_runs(host, options):
     assert int(podman("image", "inspect", "--format={{.Size}}", "raftfs")) < IMAGE_BYTES_MAX
-    name = podman("run", "--detach", "--read-only", "--cap-drop=all", "raftfs").strip()
+    name = podman("run", "--detach", "--read-only", "--cap-drop=all", *options, "raftfs").strip()
     wait_for("the default command serves", lambda: succeeds("exec", name, "/usr/bin/raftctl", "put", "/limit", "10"))
-    script = """cd /tmp; mkdir app; echo 1 >app/limit
-        ssh-keygen -q -t ed25519 -N '' -f key; echo "ci $(cat key.pub)" >signers
+    make_key = "cd /tmp; ssh-keygen -q -t ed25519 -N '' -f key; chmod 640 key"  # as in a Secret
+    podman("exec", "--user=0:0" if options else "--user=0:10001", name, "sh", "-ec", make_key)
+    script = """cd /tmp; mkdir app; echo 1 >app/limit; echo "ci $(cat key.pub)" >signers
         raftctl publish app /app --sign key
         raftctl sync /app copy --once --allowed-signers signers --check 'grep 1 limit'
         /usr/bin/raftfs --version; fusermount3 --version; test -x /usr/sbin/raftd-restart -a -s /etc/ssl/certs/ca-certificates.crt
         grep ^ETCD_AUTO_COMPACTION_RETENTION /etc/default/raftd; test "$(id -u raftd)" = 10001"""
     podman("exec", name, "sh", "-ec", script)
+    assert succeeds("exec", name, "whoami") == (not options)
 
 
 def test_a_build_without_the_archive_says_where_to_put_it(images, tmp_path):
