@@ -156,6 +156,15 @@ def test_the_installer_keeps_settings_and_running_programs(root):
     assert root.run("find /usr /sbin /etc/default -type f") == "/etc/default/raftd\n"
 
 
+def test_the_installer_has_the_units_and_the_mount_helper_labelled(root):
+    """A stand-in for restorecon lists the files that it would label, and fails as it does without SELinux."""
+    root.write("/bin/restorecon", '#!/bin/sh\n[ "$1" = -iR ] && shift && find "$@" -type f >/tmp/labelled\nexit 1\n')
+    root.run("chmod +x /bin/restorecon")
+    root.install()
+    expected = root.run("ls /usr/local/lib/systemd/system/* /sbin/mount.raftfs")
+    assert sorted(root.run("cat /tmp/labelled").split()) == sorted(expected.split())
+
+
 def test_the_installer_does_not_limit_the_history_of_an_existing_member(root):
     root.run("mkdir -p /var/lib/raftd/member")
     root.install()
