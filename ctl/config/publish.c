@@ -129,25 +129,15 @@ static enum status conclude(struct publisher *p, struct error *ret_error)
     return st;
 }
 
-/* The hosts of a subdirectory may not be allowed to read the pending key, so a note in their own directory names it. */
-static enum status note_pending_key(struct publisher *p, struct changes *ch, struct error *ret_error)
+/* A rollout has checked the return already. */
+static enum status protect_hosts(struct publisher *p, struct changes *ch, struct error *ret_error)
 {
-    struct note note = note_of(p);
-    struct buf key = {0};
-    struct fleet f;
-    enum status st = fleet_read(&f, p->client, ch->directory, FLEET_BELOW, ret_error);
+    enum status st = p->conf->waits ? ST_OK : return_check_unconfirmed(p->client, ch, ret_error);
 
-    pending_key(ch->directory, ch->confirm_seconds, &key);
-    note.pending_key = buf_slice(&key);
-    if (st == ST_OK)
-        host_notes_add(&f, &note, ch);
-    if (st == ST_OK && !p->conf->waits)
-        st = return_check_unconfirmed(p->client, ch, ret_error);
-    fleet_fini(&f);
-    buf_fini(&key);
+    host_notes_add_pending(&p->tree, ch);
     if (st != ST_PERMISSION_DENIED)
         return st;
-    fputs("note: this user may not read the reports, so a host that may read only a subdirectory will not roll back by itself\n", stderr);
+    fputs("note: this user may not read the reports, so raftctl cannot check whether each host could roll back\n", stderr);
     return ST_OK;
 }
 
@@ -156,7 +146,7 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
 {
     struct note note = note_of(p);
     int64_t rev = 0;
-    enum status st = ch->confirm_seconds ? note_pending_key(p, ch, ret_error) : ST_OK;
+    enum status st = ch->confirm_seconds ? protect_hosts(p, ch, ret_error) : ST_OK;
 
     if (st != ST_OK)
         return st;

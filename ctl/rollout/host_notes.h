@@ -5,8 +5,14 @@
 
 #include "ctl/rollout/fleet.h"
 #include "ctl/tree/note.h"
+#include "ctl/tree/tree.h"
 
 /* Adds the note to each directory below ch->directory that the complete changes touch, and that a host of the fleet reports on. */
 void host_notes_add(const struct fleet *f, const struct note *n, struct changes *ch);
+/*
+ * Names the pending key of a publication of `t` in each subdirectory that it changes, because a host may be unable to read that key. A host
+ * needs this protection even if it does not report.
+ */
+void host_notes_add_pending(const struct tree *t, struct changes *ch);
 
 #endif

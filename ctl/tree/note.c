@@ -26,21 +26,28 @@ enum status note_check_message(const char *message, struct error *ret_error)
     return ST_OK;
 }
 
+static int compare_slices(const void *a, const void *b)
+{
+    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
+}
+
 /* A revision can write a key only once. Each stamp has a step of its own. */
-static void drop_stamp(struct step_list *steps, struct slice key)
+static void drop_stamps(struct step_list *steps, struct slice *stamps, size_t count)
 {
     size_t kept = 0;
 
-    for (size_t i = 0; i < steps->count; i++)
-        if (!steps->list[i]->n_success || !slice_equal(slice_of_field(steps->list[i]->success[0]->key), key))
+    qsort(stamps, count, sizeof *stamps, compare_slices);
+    for (size_t i = 0; i < steps->count; i++) {
+        struct slice key = steps->list[i]->n_success ? slice_of_field(steps->list[i]->success[0]->key) : slice_of(NULL, 0);
+        if (!bsearch(&key, stamps, count, sizeof *stamps, compare_slices))
             steps->list[kept++] = steps->list[i];
+    }
     steps->count = kept;
 }
 
-void note_add(const struct note *n, struct slice directory, struct changes *ch)
+static void put_note(const struct note *n, struct slice directory, struct slice stamp, struct step_list *steps)
 {
     Raftfs__Note m = RAFTFS__NOTE__INIT;
-    struct buf key = {0};
     uint8_t *value;
 
     m.directory = field_of_slice(directory);
@@ -49,12 +56,32 @@ void note_add(const struct note *n, struct slice directory, struct changes *ch)
     m.rollback_of = n->rollback_of;
     m.revert_of = n->revert_of;
     m.pending_key = field_of_slice(n->pending_key);
-    value = arena_alloc(&ch->steps.arena, raftfs__note__get_packed_size(&m));
-    attributes_stamp_key(directory, &key);
-    drop_stamp(&ch->steps, buf_slice(&key));
-    step_list_begin(&ch->steps, false);
-    step_list_put(&ch->steps, buf_slice(&key), slice_of(value, raftfs__note__pack(&m, value)));
+    value = arena_alloc(&steps->arena, raftfs__note__get_packed_size(&m));
+    step_list_begin(steps, false);
+    step_list_put(steps, stamp, slice_of(value, raftfs__note__pack(&m, value)));
+}
+
+void note_add_each(const struct note *n, const struct slice *directories, size_t count, struct changes *ch)
+{
+    struct slice *stamps = mem_alloc((count + 1) * sizeof *stamps);
+    struct buf key = {0};
+
+    for (size_t i = 0; i < count; i++) {
+        attributes_stamp_key(directories[i], &key);
+        stamps[i] = arena_copy(&ch->steps.arena, buf_slice(&key));
+    }
+    drop_stamps(&ch->steps, stamps, count);
+    for (size_t i = 0; i < count; i++) {
+        attributes_stamp_key(directories[i], &key);
+        put_note(n, directories[i], buf_slice(&key), &ch->steps);
+    }
     buf_fini(&key);
+    free(stamps);
+}
+
+void note_add(const struct note *n, struct slice directory, struct changes *ch)
+{
+    note_add_each(n, &directory, 1, ch);
 }
 
 /* ---- reading ---- */
@@ -180,7 +207,7 @@ void note_history_take(struct note_history *h, const Mvccpb__Event *e)
 {
     const Raftfs__Note *m = decode(e->kv, &h->arena);
 
-    if (!m)
+    if (!m || m->pending_key.len) /* the published directory has the message */
         return;
     h->list = mem_grow(h->list, &h->cap, h->count + 1, sizeof *h->list);
     h->list[h->count++] = (struct revision_note){

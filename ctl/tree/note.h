@@ -19,13 +19,15 @@ struct note {
     struct slice message, commit;
     int64_t rollback_of;      /* the revision that publish --wait has rolled back with this one */
     int64_t revert_of;        /* the oldest revision that raftctl revert has undone with this one */
-    struct slice pending_key; /* that the revision has written for a parent directory */
+    struct slice pending_key; /* that the revision has written for a parent directory; such a note has nothing else */
 };
 
 /* Checks the value of --message, which may be NULL. Fails with ST_NOT_UNDERSTOOD. */
 enum status note_check_message(const char *message, struct error *ret_error) MUST_CHECK;
 /* Adds a note to complete changes, in the stamp of ch->directory or of one of its subdirectories. */
 void note_add(const struct note *n, struct slice directory, struct changes *ch);
+/* Works as note_add for several distinct directories. */
+void note_add_each(const struct note *n, const struct slice *directories, size_t count, struct changes *ch);
 /* Returns a publication that the revision `rev` contains and that, by a note of the tree, was rolled back later; or 0. */
 int64_t note_find_rolled_back(const struct listing *l, int64_t rev);
 /* Returns whether a note of the tree says that a revision which `rev` contains was reverted later. */

@@ -91,6 +91,19 @@ def test_with_the_grant_it_judges_them_without_reading_their_files(node, host, b
     assert "api.permission_denied" not in node.log_path.read_text()
 
 
+def test_a_host_that_does_not_report_returns_from_the_publication_of_a_parent(node, start, begin, clock):
+    node.call(AUTH + "AuthEnable")
+    web = start(node, "web", "--user=reader:secret", "--report=false", "--command-timeout=1d", path="/teams/red", clock=clock)
+    web.wait_for({"limit": "1"})
+    assert end(begin("2", "--confirm=1h", "--message=why", path="/teams", user=ROOT))[0] == 0
+    assert "why" in raftctl.run(node, "log", "/teams/red", ROOT) and "why" not in raftctl.run(node, "log", "/teams/red", RED)
+    web.wait_for({"limit": "2"})
+    assert (web.state / "trial").exists()
+    node.kill9()
+    clock.advance(3604)
+    web.wait_for({"limit": "1"})
+
+
 def test_it_waits_for_the_rollout_of_a_parent(host, begin):
     web = host("/teams/red")
     web.process.send_signal(signal.SIGSTOP)
