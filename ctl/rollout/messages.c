@@ -102,7 +102,7 @@ void narrate_gaps(struct narrator *n, bool has_waves)
     buf_fini(&hidden);
 }
 
-enum weakness { WEAK_0_3, WEAK_0_4, WEAK_0_5, WEAK_NO_HEALTH, WEAK_COUNT };
+enum weakness { WEAK_0_3, WEAK_0_4, WEAK_0_5, WEAK_NO_HEALTH, WEAK_0_5_FIRST, WEAK_COUNT };
 
 static bool has_weakness(const struct participant *p, enum weakness w)
 {
@@ -112,7 +112,7 @@ static bool has_weakness(const struct participant *p, enum weakness w)
         return r && r->lacks_rewind;
     if (r->is_old)
         return w == (r->joins_waves || r->health != HEALTH_UNKNOWN ? WEAK_0_4 : WEAK_0_3);
-    return w == WEAK_NO_HEALTH && r->health == HEALTH_UNKNOWN && r->rev;
+    return r->health == HEALTH_UNKNOWN && !r->awaits_health && w == (r->lacks_rewind && !r->rev ? WEAK_0_5_FIRST : WEAK_NO_HEALTH);
 }
 
 void narrate_weaknesses(struct narrator *n, bool has_waves)
@@ -123,7 +123,8 @@ void narrate_weaknesses(struct narrator *n, bool has_waves)
                                  "and undoes a return whose reload fails"
                                : "raftctl 0.4.0 reports its health before a reload has settled, and undoes a rollback whose reload fails",
         [WEAK_0_5] = "after a failure, a raftctl before 0.6.0 does not bring back the files that --force has replaced",
-        [WEAK_NO_HEALTH] = "without a health command, a host proves only its check and its reload"};
+        [WEAK_NO_HEALTH] = "without a health command, a host proves only its check and its reload",
+        [WEAK_0_5_FIRST] = "before its first version, raftctl 0.5.0 does not say whether it has a health command"};
     struct buf names = {0};
 
     for (enum weakness w = WEAK_0_3; w < WEAK_COUNT; w++) {

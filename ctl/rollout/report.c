@@ -96,6 +96,8 @@ void report_encode(const struct report *r, struct buf *out)
         fields_add_number(object, "checking", 1);
     if (r->health != HEALTH_UNKNOWN)
         fields_add_text(object, "health", slice_of_text(health_name(r->health)));
+    if (r->awaits_health)
+        fields_add_number(object, "awaits_health", 1);
     if (r->health == HEALTH_FAILING)
         fields_add_text(object, "health_error", r->health_error);
     if (r->verifies)
@@ -133,6 +135,7 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
                                   .is_kept = fields_number(object, "kept") > 0,
                                   .harmful_rev = fields_number(object, "harmful"),
                                   .is_checking = fields_number(object, "checking") > 0,
+                                  .awaits_health = fields_number(object, "awaits_health") > 0,
                                   .is_old = fields_number(object, "format") < REPORT_FORMAT_0_5,
                                   .lacks_rewind = fields_number(object, "format") < REPORT_FORMAT,
                                   .distrusts_own = fields_number(object, "distrusts") > 0,

@@ -38,6 +38,7 @@ struct report {
     enum answer answer;
     struct slice answer_error;
     enum health health;
+    bool awaits_health;  /* the host has a health command, but no result, as before its first version */
     bool is_checking;    /* the health is from right after a reload, and another result follows */
     int64_t harmful_rev; /* the revision whose reload made the service unhealthy; 0: none */
     struct slice health_error;

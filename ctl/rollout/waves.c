@@ -92,7 +92,7 @@ static enum rank rank_of(const struct participant *p)
 
     if (p->is_canary || !participant_is_well(p))
         return p->is_canary ? RANK_CANARY : RANK_UNHEALTHY;
-    if (r->health == HEALTH_OK)
+    if (r->health == HEALTH_OK || r->awaits_health)
         return r->is_old ? RANK_HEALTHY_OLD : RANK_HEALTHY;
     return r->is_old ? RANK_UNCHECKED_OLD : RANK_UNCHECKED;
 }

@@ -222,6 +222,7 @@ static enum status write_report(struct follower *f, struct error *ret_error)
                        .signer = m->current.signer,
                        .distrusts_own = !trust_allows_return(&f->updater->trust, m, &m->current),
                        .health = health->result,
+                       .awaits_health = *health->hook.command && health->result == HEALTH_UNKNOWN,
                        .is_checking = health->is_provisional,
                        .health_error = slice_of_text(health->failure.text)};
     enum status st;

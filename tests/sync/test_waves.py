@@ -97,6 +97,15 @@ def test_a_good_change_reaches_each_host_with_one_reload(node, fleet, tmp_path):
     assert not any((host.state / "trial").exists() for host in hosts)
 
 
+def test_the_canary_of_a_first_rollout_has_a_health_command(node, start, roll):
+    blind = start(node, "a", RECORD)
+    start(node, "b", HEALTH)
+    wait_states(node, {"a": "rejected", "b": "rejected"})
+    status, errors = roll({"limit": "sick"}, "1,100%")
+    assert status == 1 and "wave 1 of 2: host b " in errors and "its check and its reload: a\n" in errors, errors
+    assert not (blind.home / "loaded").exists()
+
+
 def test_a_bad_change_stops_at_the_canary(node, fleet, roll):
     a, b = fleet("ab")
     status, error = roll({"limit": "sick"}, "1,100%", "--canary=b")
