@@ -211,7 +211,7 @@ size_t narrate_return(struct narrator *n, int64_t published_rev, int64_t rollbac
             narrate_line(n, "warning", p, "has the proven files, but is unhealthy; check its service");
         } else if (r && p->was_modified && !r->is_modified && !is_rejecting) {
             narrate_line(n, "warning", p, "has the proven files, but has lost its local changes");
-        } else if (is_rejecting && (p->is_exposed || published_rev)) {
+        } else if (is_rejecting && !p->was_rejecting && (p->is_exposed || published_rev)) {
             narrate_line(n, "warning", p, "does not have the change, but still reports an error; check its service");
         }
     }

@@ -34,6 +34,7 @@ static void check_hosts(struct narrator *n, bool has_trial)
         const struct report *r = p->seen && p->seen->is_alive ? &p->seen->report : NULL;
         const char *obstacle = r ? find_obstacle(r, has_trial) : NULL;
         p->was_modified = r && r->is_modified;
+        p->was_rejecting = r && r->error.len && !r->is_modified;
         if (obstacle && count++ < HOSTS_NAMED_MAX)
             narrate_line(n, LABEL, p, obstacle);
     }

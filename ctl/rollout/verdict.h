@@ -39,8 +39,8 @@ struct participant {
     enum condition before;
     const struct host *seen; /* by the last poll; NULL: it has no report */
     enum role role;
-    enum fault fault;  /* with ROLE_FAILED; FAULT_NONE if it failed before the rollout was resumed */
-    bool was_modified; /* before the change */
+    enum fault fault;                 /* with ROLE_FAILED; FAULT_NONE if it failed before the rollout was resumed */
+    bool was_modified, was_rejecting; /* before the change */
     bool is_canary;
     bool is_exposed;      /* it has been admitted, whatever happened then */
     bool has_joined;      /* it has reported the candidate */

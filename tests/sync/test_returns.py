@@ -49,7 +49,7 @@ class Host:
 def fail_to_publish(node, tmp_path, *options):
     command = raftctl.command(node, "publish", fill(tmp_path / "bad", BAD), "/app", *options)
     done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode == 1 and "back on the proven version" in done.stderr, done
+    assert done.returncode == 1 and "back on the proven version" in done.stderr and "still reports" not in done.stderr, done
 
 
 CASES = [(mode, is_first) for mode in MODES for is_first in (True, False) if is_first or mode in ("in-place", "render")]
