@@ -532,7 +532,7 @@ enum status build_copy(struct mirror *m, const char *name, bool is_spare, bool *
     b.old_fd = b.rendered_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
     if (st == ST_OK && b.old_fd >= 0)
         list_present(m, b.old_fd, is_spare, &list);
-    *ret_has_copy = list.count > (m->layout == LAYOUT_FILE);
+    *ret_has_copy = list.count > 0;
     if (*ret_has_copy && (st = build_run(&b, ret_error)) == ST_OK && is_spare)
         st = shelf_save(m, name, &list, ret_error);
     walk_close(b.old_fd);

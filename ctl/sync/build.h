@@ -38,7 +38,7 @@ struct build {
 enum status build_run(struct build *b, struct error *ret_error) MUST_CHECK;
 /*
  * Copies the current version as it is in DIR now to `name` in the state directory. A spare is a shelf with the owners and rights of DIR; any
- * other copy has the published modes. *ret_has_copy is false if DIR has nothing to copy.
+ * other copy has the published modes. *ret_has_copy is false if DIR does not exist.
  */
 enum status build_copy(struct mirror *m, const char *name, bool is_spare, bool *ret_has_copy, struct error *ret_error) MUST_CHECK;
 /* Fills previous/ if the next exchange could take nothing from it. Call it when there is time; a failure only costs a later copy. */

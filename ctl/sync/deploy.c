@@ -87,7 +87,7 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
     if (m->layout == LAYOUT_EXCHANGE && !m->current.count && !m->is_empty)
         plan->entries[0].original = mirror_find_unused(m, MIRROR_ORIGINAL, 1);
     if (m->layout == LAYOUT_EXCHANGE)
-        plan->was_empty = m->is_empty;
+        plan->was_empty = m->is_empty && !(m->current.count && m->current.entries[0].found.mode);
     else
         plan->was_empty = !m->current.count &&
                           (m->layout == LAYOUT_FILE ? !plan->entries[1].found.mode : s.found_count <= 1u + mirror_has_state_inside(m));
@@ -231,7 +231,8 @@ static enum status install_plan(struct build *b, enum deploy_mode mode, const st
     if (!b->is_changed)
         return (st = relabel(b, ret_error)) == ST_OK ? install_resume(m, reload, ret_error) : st;
     warn_of_wider_modes(m, b->plan);
-    return install_run(m, b->plan, mode != DEPLOY_REVERSIBLE, reload, ret_error);
+    /* The service cannot run on an empty DIR, so a failed reload is no reason to go back to it. */
+    return install_run(m, b->plan, mode != DEPLOY_REVERSIBLE || (m->layout == LAYOUT_EXCHANGE && m->is_empty), reload, ret_error);
 }
 
 enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook *check, const struct hook *reload, struct error *ret_error)

@@ -26,7 +26,7 @@ struct trial {
 void trial_load(struct trial *t, struct mirror *m);
 /*
  * Begins a trial, or extends it because the store has just shown that the version is still wanted. A trial that is running keeps its
- * proven version. A host whose version has vanished gets no trial. The mirror's machine must be idle.
+ * proven version. A host whose DIR has vanished gets no trial. The mirror's machine must be idle.
  */
 enum status trial_extend(struct trial *t, struct mirror *m, const struct unproven *u, struct error *ret_error) MUST_CHECK;
 /* Returns when to ask the store again, so that the answer arrives before the deadline; or INT64_MAX. */

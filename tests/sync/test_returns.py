@@ -236,6 +236,22 @@ def test_a_host_outside_a_failed_wave_keeps_its_local_changes(node, publish, sta
     assert host.files() == before
 
 
+@pytest.mark.parametrize(
+    ("mode", "end"),
+    tiers.variants(list(itertools.product(LOCAL_MODES[:4], ["wait", "waves"])), [("exchange", "wait"), ("file", "waves")]),
+)
+def test_a_host_whose_only_file_was_deleted_returns_without_it(node, publish, start, tmp_path, mode, end):
+    host = Host(tmp_path / "a", mode)
+    host.dir.mkdir(parents=True)
+    publish({"limit": "good"})
+    start(node, "a", *MODES[mode], f"--health=! grep sick {host.dir}/limit", path=host.path, target=host.target)
+    wait_states(node, {"a": "applied"})
+    (host.dir / "limit").unlink()
+    before = host.files()
+    fail_to_publish(node, tmp_path, *ENDS[end])
+    assert host.files() == before
+
+
 def test_a_publication_that_deletes_a_file_does_not_bring_its_original_back(node, publish, tmp_path):
     host = Host(tmp_path / "a", "in-place").install()
     for files in BAD, GOOD:
