@@ -140,8 +140,10 @@ enum return_state participant_return_state(const struct participant *p, int64_t 
     int64_t first_rev = p->is_exposed ? p->site->plan_id : published_rev, end_rev = published_rev ? rollback_rev : first_rev + 1;
     bool may_report = r && p->seen->is_alive && p->fault != FAULT_SILENT;
 
-    if (!p->is_exposed && (!published_rev || p->role == ROLE_UNCHANGED || p->role == ROLE_GONE))
+    if (!p->is_exposed && (!published_rev || p->role == ROLE_GONE))
         return RETURN_DONE;
+    if (p->role == ROLE_UNCHANGED) /* a new rendering may have replaced its local changes */
+        return may_report && !report_has_seen(r, &wanted) ? RETURN_PENDING : RETURN_DONE;
     if (p->before == WAS_MISSING && (!r || (!p->seen->is_alive && r->seen_rev < published_rev)))
         return RETURN_DONE;
     if (!r || !(published_rev ? report_has_seen(r, &wanted) : !r->candidate && r->seen_rev >= p->admitted_rev))

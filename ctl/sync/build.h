@@ -31,6 +31,7 @@ struct build {
     /* Results. */
     size_t fetched_count;
     bool is_changed;     /* false: the old version has these contents, and build/ does not exist */
+    bool is_repair;      /* after DEPLOY_CHECK_ONLY: only local changes distinguish DIR from the plan */
     bool is_store_error; /* the failure was not a local one, and not caused by the tree */
 };
 

@@ -209,6 +209,18 @@ static enum status rewind_to_plan(struct build *b, const struct hook *reload, bo
     return st;
 }
 
+static bool has_same_entries(const struct manifest *a, const struct manifest *b)
+{
+    bool is_same = a->count == b->count;
+
+    for (size_t i = 0; is_same && i < a->count; i++) {
+        const struct manifest_entry *x = &a->entries[i], *y = &b->entries[i];
+        is_same = strcmp(x->path, y->path) == 0 &&
+                  (x->is_shared || (x->mode == y->mode && (S_ISDIR(x->mode) || memcmp(x->sha256, y->sha256, sizeof x->sha256) == 0)));
+    }
+    return is_same;
+}
+
 /* Decides what to do with a plan that has been built. */
 static enum status install_plan(struct build *b, enum deploy_mode mode, const struct hook *check, const struct hook *reload,
                                 struct error *ret_error)
@@ -222,8 +234,10 @@ static enum status install_plan(struct build *b, enum deploy_mode mode, const st
     if (b->keeps_changes)
         return keep_changes(b, reload, ret_error);
     st = b->is_changed ? check_version(m, b->plan, check, ret_error) : ST_OK;
-    if (st == ST_OK && mode == DEPLOY_CHECK_ONLY)
+    if (st == ST_OK && mode == DEPLOY_CHECK_ONLY) {
+        b->is_repair = has_same_entries(b->plan, &m->current);
         return mirror_discard(m, MIRROR_BUILD, ret_error);
+    }
     if (st == ST_OK && !is_same)
         st = rewind_drop(m, ret_error);
     if (st != ST_OK)

@@ -63,7 +63,7 @@ static bool take_update_request(struct follower *f)
         return false;
     is_update_requested = false;
     f->updater->is_rendered = false;
-    f->updater->kept_rev = 0;
+    f->updater->repair = REPAIR_ALWAYS;
     return true;
 }
 
@@ -119,7 +119,7 @@ static void return_to_proven(struct follower *f, const char *reason, const char 
     struct error error = {0};
 
     u->is_rendered = false;
-    u->kept_rev = INT64_MAX;
+    u->repair = REPAIR_NEVER;
     if (u->trial.is_candidate) {
         u->left_candidate = u->trial.id;
         error_set(&u->left_reason, ST_STALE, "%s, so the host went back to the proven version%s%s", reason, *detail ? ": " : "", detail);
@@ -361,7 +361,7 @@ static enum status update_and_report(struct follower *f, bool is_probe, struct e
     f->trigger.call = (struct ticket){TICKET_PREPARE, f->updater->unproven.plan_to_check, f->updater->unproven.ticket.rev};
     f->prepared.ticket_rev = 0;
     monitor_reset(&f->monitor, m);
-    if (f->update.rejection.status != ST_OK || f->updater->kept_rev)
+    if (f->update.rejection.status != ST_OK || f->update.has_kept_changes)
         monitor_poll(&f->monitor, m);
     if (f->update.is_switched || f->update.rejection.status != ST_OK || candidate_of(f) || f->options->health->result != HEALTH_OK)
         check_health(f, f->update.is_switched);
@@ -485,6 +485,8 @@ static enum status connect_store(struct follower *f, struct error *ret_error)
     f->trigger = (struct trigger){.candidate = -1};
     f->prepared.plan_id = 0; /* a restore reuses the IDs */
     f->updater->is_continuous = false;
+    if (f->updater->repair == REPAIR_IF_WRITTEN)
+        f->updater->repair = REPAIR_ALWAYS;
     f->updater->trust.scope = (struct signed_scope){0}; /* the user may have lost the permission */
     f->updater->mirror->pulse.loop = f->client->loop;
     f->agenda.state = SYNC_CONNECTED;
@@ -588,7 +590,7 @@ static enum status step(struct follower *f, struct error *ret_error)
         scan(f);
         break;
     case ACTION_REPAIR:
-        f->updater->kept_rev = 0;
+        f->updater->repair = REPAIR_ALWAYS;
         agenda_repairing(&f->agenda, s.now_ns);
         break;
     case ACTION_CHECK_HEALTH:

@@ -124,6 +124,7 @@ static enum status render_and_deploy(struct updater *u, struct build *b, const c
     (void)!mirror_discard(u->mirror, MIRROR_RENDERED, &ignored); /* or before the command runs again */
     manifest_fini(&output);
     b->is_changed = rendered.is_changed;
+    b->is_repair = rendered.is_repair;
     b->keeps_changes = rendered.keeps_changes;
     return st;
 }
@@ -209,7 +210,8 @@ static enum status forget_history(struct updater *u, struct error *ret_error)
     enum status st = u->trial.id ? trial_return(&u->trial, m, &u->reload, ret_error) : ST_OK;
 
     u->is_rendered = false;
-    u->left_candidate = u->tried_rev = u->kept_rev = 0;
+    u->left_candidate = u->tried_rev = 0;
+    u->repair = REPAIR_ALWAYS;
     return u->trial.id ? st : render_forget(m, ret_error);
 }
 
@@ -269,12 +271,18 @@ static enum status check_kept(struct updater *u, const struct listing *l, struct
 
 /* ---- updating ---- */
 
-/* The end of a rollout that the host has rejected, missed or left already must not overwrite its local changes either. */
-static bool keeps_changes(const struct updater *u, const struct listing *l, int64_t rev)
+/*
+ * A repair has no return, so a rollout that writes only other hosts' files must not cause one. Nor must the end of a rollout that the host
+ * has rejected, missed or left already.
+ */
+static bool keeps_changes(const struct updater *u, const struct listing *l, const struct manifest *plan)
 {
     int64_t current_rev = u->mirror->current.rev, changed_rev = l->version.changed_rev;
+    bool is_unconcerned = u->repair == REPAIR_IF_WRITTEN && !u->unproven.is_candidate;
 
-    return rev <= u->kept_rev || (u->trial.id && !u->unproven.marker.rev && current_rev == u->trial.proven_rev) ||
+    for (size_t i = 0; is_unconcerned && i < plan->count; i++)
+        is_unconcerned = plan->entries[i].mod_rev <= current_rev;
+    return is_unconcerned || u->repair == REPAIR_NEVER || (u->trial.id && !u->unproven.marker.rev && current_rev == u->trial.proven_rev) ||
            (changed_rev > current_rev && note_find_rolled_back(l, changed_rev - 1));
 }
 
@@ -292,13 +300,13 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
         st = check_kept(u, l, b, ret_error);
     mode = choose_mode(u, l, b->plan->rev);
     b->is_on_trial = u->trial.id && m->current.rev != u->trial.proven_rev;
-    b->keeps_changes = keeps_changes(u, l, b->plan->rev);
     was_rendered = u->is_rendered;
     /* A candidate that cuts the host off shortly after each reload could otherwise answer every ticket, and be promoted. */
     if (st == ST_OK && u->unproven.is_candidate && u->unproven.marker.rev == u->left_candidate)
         st = (*ret_error = u->left_reason).status;
     if (st == ST_OK)
         st = make_plan(u, l, u->unproven.lease, false, b, ret_error);
+    b->keeps_changes = keeps_changes(u, l, b->plan);
     if (st == ST_OK && u->unproven.marker.rev)
         st = trial_extend(&u->trial, m, &u->unproven, ret_error);
     if (st != ST_OK)
@@ -340,7 +348,7 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
     if (is_rejected && u->trial.id && m->current.rev != u->trial.proven_rev &&
         (u->trial.is_candidate || (m->current.rev == u->trial.id && !unproven_is_kept(l, u->trial.id)))) {
         (void)!trial_return(&u->trial, m, &u->reload, &ignored);
-        u->kept_rev = l->version.read_rev;
+        u->repair = REPAIR_NEVER;
         return;
     }
     trial_end(&u->trial, m);
@@ -369,10 +377,13 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     manifest_fini(&plan);
     trust_end_update(&u->trust, u->mirror, st == ST_OK || u->mirror->current.rev == r->rev, !u->unproven.marker.rev);
     r->is_switched = st == ST_OK && b.is_changed;
+    r->has_kept_changes = b.keeps_changes;
     r->fetched_count = b.fetched_count;
     u->is_continuous |= st == ST_OK;
     if (st == ST_OK)
-        u->kept_rev = b.keeps_changes ? l->version.read_rev : 0;
+        u->repair = REPAIR_IF_WRITTEN;
+    if (st == ST_OK && u->trial.id && b.keeps_changes && !b.is_on_trial)
+        trial_end(&u->trial, u->mirror); /* DIR still has the proven version */
     if (!u->unproven.marker.rev && u->trial.id && u->mirror->current.rev > u->trial.id && note_reverts(l, u->trial.proven_rev))
         trial_end(&u->trial, u->mirror); /* DIR has the revert, whatever its reload did */
     if (!u->unproven.marker.rev && !b.is_store_error)
@@ -456,7 +467,7 @@ enum status update_prepare(struct updater *u, int64_t plan_id, enum answer *ret_
         st = install_prepare(u->mirror, &u->reload, ret_error);
         if (st == ST_OK)
             st = check_only(u, &l, found.lease, &b, ret_error);
-        *ret_answer = st != ST_OK ? ANSWER_REJECTED : b.is_changed ? ANSWER_READY : ANSWER_UNCHANGED;
+        *ret_answer = st != ST_OK ? ANSWER_REJECTED : b.is_changed && !b.is_repair ? ANSWER_READY : ANSWER_UNCHANGED;
     }
     if (*ret_answer == ANSWER_REJECTED && !b.is_store_error) {
         *ret_rejection = *ret_error;

@@ -15,6 +15,13 @@ struct update_request {
     bool has_trials;   /* look for unproven versions; only a sync that keeps running can return from them */
 };
 
+/* What an update does with local changes if the published files are those of the current version. */
+enum repair {
+    REPAIR_ALWAYS,     /* after a start, a new connection, SIGHUP or --repair */
+    REPAIR_IF_WRITTEN, /* only if the store has written one of the host's files again; set by each update that succeeds */
+    REPAIR_NEVER,      /* after a return without the store's tree */
+};
+
 struct updater {
     struct mirror *mirror;
     struct client *client;
@@ -30,9 +37,9 @@ struct updater {
     struct trial trial;
     int64_t left_candidate;   /* the ID of the rollout from which the host has returned by itself, or whose ticket is foreign */
     struct error left_reason; /* why it rejects that candidate from then on */
-    int64_t kept_rev;         /* after a return, local changes outlast the updates up to this revision; the caller clears it for a repair */
-    int64_t tried_rev;        /* of the last update */
-    bool was_failing;         /* the service, before the first attempt at tried_rev */
+    enum repair repair;
+    int64_t tried_rev; /* of the last update */
+    bool was_failing;  /* the service, before the first attempt at tried_rev */
 };
 
 struct update {
@@ -40,6 +47,7 @@ struct update {
     int64_t rev; /* of the tree's last change */
     size_t fetched_count;
     bool is_switched;
+    bool has_kept_changes;  /* DIR may still have local changes */
     bool has_found_restore; /* it has dropped the revisions of another history; also set if the store fails afterwards */
     struct error rejection; /* its status is ST_OK if the tree was applied */
 };

@@ -252,6 +252,30 @@ def test_a_host_whose_only_file_was_deleted_returns_without_it(node, publish, st
     assert host.files() == before
 
 
+@pytest.mark.parametrize("end", tiers.variants(["wait", "waves", "promoted"], ["wait", "waves"]))
+def test_hosts_whose_files_a_failed_rollout_does_not_change_keep_their_local_changes(node, publish, start, tmp_path, end):
+    hosts = [Host(tmp_path / name, "file") for name in "ab"]
+    for host in hosts:
+        host.dir.mkdir(parents=True)
+    publish(GOOD | {"limit": "good", "kind": BAD["kind"]})
+    start(node, "a", path="/app/kind", target=hosts[0].dir / "kind")
+    start(node, "b", '--render=cp kind "$RAFTFS_OUTPUT"', "--health=true")
+    start(node, "c", *[f"--health=! grep sick {tmp_path}/c/app/limit"] * (end != "promoted"))
+    if end == "promoted":
+        start(node, "top", "--check=! grep sick app/limit", path="/")
+        wait_until("it has reported", lambda: "applied" in raftctl.run(node, "rollout", "/"))
+    wait_states(node, dict.fromkeys("abc", "applied"))
+    for host in hosts:
+        (host.dir / "kind").write_text("edited")
+    before = [host.files() for host in hosts]
+    fail_to_publish(node, tmp_path, *ENDS[end])
+    assert [host.files() for host in hosts] == before
+    wait_states(node, {"a": "modified", "b": "modified", "c": "applied"})
+    assert [host.files() for host in hosts] == before
+    publish(GOOD | {"limit": "good", "kind": "new"}, "--wait")
+    assert [(host.dir / "kind").read_text() for host in hosts] == ["new", "new"]
+
+
 def test_a_publication_that_deletes_a_file_does_not_bring_its_original_back(node, publish, tmp_path):
     host = Host(tmp_path / "a", "in-place").install()
     for files in BAD, GOOD:
