@@ -9,14 +9,15 @@
 #define SMALL_ROLLBACK_BYTES 4096u /* fits into any transaction, so it is not worth a write to the store */
 #define LABEL "may not return"
 
-/* Returns NULL if there is none. During a trial, a host returns without verifying anything. */
+/* Returns NULL if there is none. The rule for signatures is that of trust_check_return in sync. */
 static const char *find_obstacle(const struct report *r, bool has_trial)
 {
-    if (!r->lacks_rewind && (has_trial || !r->distrusts_own))
+    if (!r->lacks_rewind && (!r->distrusts_own || (has_trial && !r->signer.len)))
         return NULL;
     if (!r->lacks_rewind)
         return r->signer.len
-                   ? "no longer accepts the signature of its version, so it would keep a failed change; --confirm lets it return"
+                   ? "no longer accepts the signature of its version, so it would keep a failed change; "
+                     "first publish the current files with an allowed key"
                    : "verifies signatures and runs an unsigned version, so it would keep a failed change; --confirm lets it return";
     if (r->is_modified)
         return "has local changes, which a raftctl before 0.6.0 does not bring back; save them, or upgrade it";

@@ -284,7 +284,7 @@ enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook
     return st;
 }
 
-enum status deploy_rewind(struct mirror *m, int64_t before_rev, const struct trust *trust, const struct hook *reload,
+enum status deploy_rewind(struct mirror *m, int64_t before_rev, const struct trust *trust, bool is_trial, const struct hook *reload,
                           struct error *ret_error)
 {
     struct manifest earlier, last;
@@ -296,7 +296,7 @@ enum status deploy_rewind(struct mirror *m, int64_t before_rev, const struct tru
     if (st == ST_OK && mirror_is_shared(m) && m->current.count)
         st = lock_dir(m, &m->current, reload->timeout_ns, &lock_fd, ret_error);
     if (st == ST_OK && m->current.rev >= before_rev && rewind_load(m, &earlier, &last) && earlier.rev < before_rev &&
-        trust_allows_return(trust, m, &earlier))
+        (st = trust_check_return(trust, m, &earlier, is_trial, ret_error)) == ST_OK)
         st = install_rewind(m, &last, reload, ret_error);
     walk_close(lock_fd);
     manifest_fini(&earlier);

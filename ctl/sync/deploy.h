@@ -19,8 +19,8 @@ enum deploy_mode {
  */
 enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook *check, const struct hook *reload,
                        struct error *ret_error) MUST_CHECK;
-/* Rewinds (rewind.h) if that leads from this revision or a later one to an earlier one, which `trust` allows. The mirror's machine must be idle. */
-enum status deploy_rewind(struct mirror *m, int64_t before_rev, const struct trust *trust, const struct hook *reload,
+/* Rewinds (rewind.h) if that leads from `before_rev` or later to before it, subject to trust_check_return. The machine must be idle. */
+enum status deploy_rewind(struct mirror *m, int64_t before_rev, const struct trust *trust, bool is_trial, const struct hook *reload,
                           struct error *ret_error) MUST_CHECK;
 /* Installs a version without the check, and with DEPLOY_RETURN. */
 enum status deploy_return(struct build *b, const struct hook *reload, struct error *ret_error) MUST_CHECK;

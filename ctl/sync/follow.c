@@ -116,15 +116,20 @@ static void limit_timeouts(struct follower *f)
 static void return_to_proven(struct follower *f, const char *reason, const char *detail)
 {
     struct updater *u = f->updater;
+    int64_t candidate = u->trial.is_candidate ? u->trial.id : 0;
     struct error error = {0};
+    enum status st = trial_return(&u->trial, u->mirror, &u->trust, &u->reload, &error);
 
     u->is_rendered = false;
     u->repair = REPAIR_NEVER;
-    if (u->trial.is_candidate) {
-        u->left_candidate = u->trial.id;
-        error_set(&u->left_reason, ST_STALE, "%s, so the host went back to the proven version%s%s", reason, *detail ? ": " : "", detail);
+    if (candidate) {
+        u->left_candidate = candidate;
+        error_set(&u->left_reason, ST_STALE, "%s, %s%s%s%s", reason, st == ST_PERMISSION_DENIED ? "but " : "so ",
+                  st == ST_PERMISSION_DENIED ? error.text : "the host went back to the proven version", *detail ? ": " : "", detail);
     }
-    if (trial_return(&u->trial, u->mirror, &u->reload, &error) == ST_OK || !u->trial.id) /* the next update reports a failed reload */
+    if (st == ST_PERMISSION_DENIED)
+        log_warning("sync.return_refused", "keeping an unproven version, because %s; publish a good one why=\"%s\"", error.text, reason);
+    else if (!u->trial.id) /* the next update reports a failed reload */
         log_warning("sync.returned", "left an unproven version, and is back on the proven one revision=%" PRId64 " why=\"%s\"",
                     u->mirror->current.rev, reason);
     else
@@ -220,7 +225,7 @@ static enum status write_report(struct follower *f, struct error *ret_error)
                        .verifies = f->updater->trust.allowed_signers != NULL,
                        .signed_parents = count_signed_parents(f),
                        .signer = m->current.signer,
-                       .distrusts_own = !trust_allows_return(&f->updater->trust, m, &m->current),
+                       .distrusts_own = trust_check_return(&f->updater->trust, m, &m->current, false, ret_error) != ST_OK,
                        .health = health->result,
                        .awaits_health = *health->hook.command && health->result == HEALTH_UNKNOWN,
                        .is_checking = health->is_provisional,

@@ -10,9 +10,11 @@
 #include "ctl/sync/boot.h"
 #include "ctl/sync/deploy.h"
 #include "ctl/sync/install.h"
+#include "ctl/sync/ran.h"
 
 #define TRIAL "trial"
 #define TRIAL_PARTIAL "trial.tmp"
+#define TRIAL_MANIFEST "trial.manifest"
 #define TRIAL_BYTES_MAX 1024
 #define RETRY_NS (10 * NS_PER_S)
 
@@ -68,6 +70,16 @@ static enum status save(const struct trial *t, struct mirror *m, struct error *r
     return is_ok ? ST_OK : mirror_fail(m, "write", TRIAL, ret_error);
 }
 
+/* A return needs the signature, which must not expire meanwhile. An earlier trial may have ended without an update that says so. */
+static enum status keep_signature(struct mirror *m, struct error *ret_error)
+{
+    unlinkat(m->state_fd, TRIAL_MANIFEST, 0);
+    if (!m->current.signature.len)
+        return ST_OK;
+    ran_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
+    return mirror_save(m, TRIAL_MANIFEST, &m->current, ret_error);
+}
+
 enum status trial_extend(struct trial *t, struct mirror *m, const struct unproven *u, struct error *ret_error)
 {
     struct trial next = {u->marker.rev,
@@ -79,6 +91,8 @@ enum status trial_extend(struct trial *t, struct mirror *m, const struct unprove
     bool has_copy = t->id || next.is_first;
     enum status st = has_copy ? ST_OK : build_copy(m, MIRROR_PROVEN, false, &has_copy, ret_error);
 
+    if (st == ST_OK && has_copy && !t->id)
+        st = keep_signature(m, ret_error);
     if (st != ST_OK || !has_copy)
         return st;
     if (t->id || m->is_intact) /* the copy includes local changes, which have no signer */
@@ -99,35 +113,43 @@ int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u)
     return t->deadline_ns - (u->is_candidate ? u->period_ns : UNPROVEN_GRACE_NS) * 2 / 3;
 }
 
-static enum status install_copy(const struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error)
+static enum status install_copy(const struct trial *t, struct mirror *m, const struct trust *trust, const struct hook *reload,
+                                struct error *ret_error)
 {
-    struct manifest list;
+    struct manifest proven, list;
     struct build b = {.mirror = m, .plan = &list, .rendered_fd = -1};
-    enum status st = ST_OK;
+    enum status st;
 
+    manifest_init(&proven);
     manifest_init(&list);
-    if (!walk_list(m->state_fd, MIRROR_PROVEN, &m->pulse, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, MIRROR_PROVEN)) < 0)
+    st = mirror_load(m, TRIAL_MANIFEST, &proven, ret_error);
+    if (st == ST_OK)
+        st = trust_check_return(trust, m, &proven, true, ret_error);
+    if (st == ST_OK &&
+        (!walk_list(m->state_fd, MIRROR_PROVEN, &m->pulse, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, MIRROR_PROVEN)) < 0))
         st = mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
     list.rev = t->proven_rev;
+    if (*t->proven_signer)
+        manifest_adopt_signature(&list, &proven);
     manifest_set_signer(&list, slice_of_text(t->proven_signer));
     if (st == ST_OK)
         st = deploy_return(&b, reload, ret_error);
     walk_close(b.rendered_fd);
+    manifest_fini(&proven);
     manifest_fini(&list);
     return st;
 }
 
-enum status trial_return(struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error)
+enum status trial_return(struct trial *t, struct mirror *m, const struct trust *trust, const struct hook *reload, struct error *ret_error)
 {
-    const struct trust no_trust = {0};
     enum status st = install_prepare(m, reload, ret_error);
 
     if (st == ST_OK)
-        st = t->is_first ? deploy_nothing(m, reload, ret_error) : deploy_rewind(m, t->proven_rev + 1, &no_trust, reload, ret_error);
+        st = t->is_first ? deploy_nothing(m, reload, ret_error) : deploy_rewind(m, t->proven_rev + 1, trust, true, reload, ret_error);
     if (st == ST_OK && !t->is_first && m->current.rev != t->proven_rev)
-        st = install_copy(t, m, reload, ret_error);
-    if (st == ST_OK || (m->machine.phase == PHASE_IDLE && m->current.rev == t->proven_rev)) /* at most the reload has failed */
-        trial_end(t, m);
+        st = install_copy(t, m, trust, reload, ret_error);
+    if (st == ST_OK || st == ST_PERMISSION_DENIED || (m->machine.phase == PHASE_IDLE && m->current.rev == t->proven_rev))
+        trial_end(t, m); /* a failed reload is retried without the trial */
     else
         t->deadline_ns = clock_monotonic_ns() + RETRY_NS;
     return st;
@@ -140,5 +162,6 @@ void trial_end(struct trial *t, struct mirror *m)
     *t = (struct trial){0};
     if (unlinkat(m->state_fd, TRIAL, 0) == 0)
         (void)fsync(m->state_fd);
+    unlinkat(m->state_fd, TRIAL_MANIFEST, 0);
     (void)!mirror_discard(m, MIRROR_PROVEN, &ignored); /* or the next trial replaces it */
 }

@@ -8,8 +8,8 @@
 #ifndef CTL_SYNC_TRIAL_H
 #define CTL_SYNC_TRIAL_H
 
-#include "ctl/sign/verification.h"
 #include "ctl/sync/hook.h"
+#include "ctl/sync/trust.h"
 #include "ctl/sync/unproven.h"
 
 /* Initialize with zeros. */
@@ -31,8 +31,12 @@ void trial_load(struct trial *t, struct mirror *m);
 enum status trial_extend(struct trial *t, struct mirror *m, const struct unproven *u, struct error *ret_error) MUST_CHECK;
 /* Returns when to ask the store again, so that the answer arrives before the deadline; or INT64_MAX. */
 int64_t trial_recheck_ns(const struct trial *t, const struct unproven *u);
-/* Installs the proven version without the check, and ends the trial. If the files cannot be installed, it sets the next deadline. */
-enum status trial_return(struct trial *t, struct mirror *m, const struct hook *reload, struct error *ret_error) MUST_CHECK;
+/*
+ * Installs the proven version without the check, and ends the trial. If the files cannot be installed, it sets the next deadline. If
+ * trust_check_return refuses them, it fails with ST_PERMISSION_DENIED, and the trial ends with DIR as it is.
+ */
+enum status trial_return(struct trial *t, struct mirror *m, const struct trust *trust, const struct hook *reload,
+                         struct error *ret_error) MUST_CHECK;
 /* Call mirror_tidy afterwards. */
 void trial_end(struct trial *t, struct mirror *m);
 

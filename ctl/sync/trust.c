@@ -163,22 +163,23 @@ void trust_end_update(struct trust *t, struct mirror *m, bool has_run, bool is_p
     t->signature_len = 0;
 }
 
-bool trust_allows_return(const struct trust *t, struct mirror *m, const struct manifest *version)
+enum status trust_check_return(const struct trust *t, struct mirror *m, const struct manifest *version, bool is_trial,
+                               struct error *ret_error)
 {
     struct signer_policy policy = {.allowed_signers = t->allowed_signers};
-    struct verification v;
-    struct error ignored;
+    struct verification v = {.result = SIGNATURE_CORRUPT};
     struct arena arena;
-    bool is_allowed;
+    enum status st;
 
-    if (!t->allowed_signers || !version->count)
-        return true;
+    if (!t->allowed_signers || !version->count || (is_trial && !version->signature.len))
+        return ST_OK;
     arena_init(&arena);
     policy.ran = ran_load(m, &arena);
-    is_allowed =
-        version->signer.len && verification_run(&policy, version->signature, &v, &ignored) == ST_OK && v.result == SIGNATURE_TRUSTED;
+    st = version->signer.len ? verification_run(&policy, version->signature, &v, ret_error) : ST_OK;
     arena_fini(&arena);
-    return is_allowed;
+    if (st != ST_OK || v.result == SIGNATURE_TRUSTED)
+        return is_trial ? ST_OK : st;
+    return error_set(ret_error, ST_PERMISSION_DENIED, "the key that signed the proven version is no longer allowed");
 }
 
 enum status trust_verify_source(const struct trust *t, struct mirror *m, struct slice prefix, struct manifest *source,

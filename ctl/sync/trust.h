@@ -36,8 +36,12 @@ struct trust_query {
 enum status trust_verify(struct trust *t, const struct trust_query *q, struct build *b, struct error *ret_error) MUST_CHECK;
 /* Call it after each update, with or without trust_verify. has_run: DIR has the update's version. is_proven: that is no trial. */
 void trust_end_update(struct trust *t, struct mirror *m, bool has_run, bool is_proven);
-/* Returns false for a version of DIR that is unsigned, or whose key was withdrawn. It does not use the store. */
-bool trust_allows_return(const struct trust *t, struct mirror *m, const struct manifest *version);
+/*
+ * Decides, without the store, whether the host may return to a version that DIR has had. Fails with ST_PERMISSION_DENIED if its key was
+ * withdrawn. Only that can keep a host on an unproven version; outside a trial, an unsigned version and unreadable signers fail too.
+ */
+enum status trust_check_return(const struct trust *t, struct mirror *m, const struct manifest *version, bool is_trial,
+                               struct error *ret_error) MUST_CHECK;
 /* Gives the manifest of source/ its signer, or fails. `prefix` is that of the directory that it lists. */
 enum status trust_verify_source(const struct trust *t, struct mirror *m, struct slice prefix, struct manifest *source,
                                 struct error *ret_error) MUST_CHECK;

@@ -207,7 +207,7 @@ static bool has_tree(struct updater *u, const struct listing *l, struct build *b
 static enum status forget_history(struct updater *u, struct error *ret_error)
 {
     struct mirror *m = u->mirror;
-    enum status st = u->trial.id ? trial_return(&u->trial, m, &u->reload, ret_error) : ST_OK;
+    enum status st = u->trial.id ? trial_return(&u->trial, m, &u->trust, &u->reload, ret_error) : ST_OK;
 
     u->is_rendered = false;
     u->left_candidate = u->tried_rev = 0;
@@ -347,7 +347,7 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
 
     if (is_rejected && u->trial.id && m->current.rev != u->trial.proven_rev &&
         (u->trial.is_candidate || (m->current.rev == u->trial.id && !unproven_is_kept(l, u->trial.id)))) {
-        (void)!trial_return(&u->trial, m, &u->reload, &ignored);
+        (void)!trial_return(&u->trial, m, &u->trust, &u->reload, &ignored);
         u->repair = REPAIR_NEVER;
         return;
     }
@@ -355,7 +355,7 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
     if (failed_rev && m->current.is_first)
         (void)!deploy_nothing(m, &u->reload, &ignored);
     else if (failed_rev)
-        (void)!deploy_rewind(m, failed_rev, &u->trust, &u->reload, &ignored);
+        (void)!deploy_rewind(m, failed_rev, &u->trust, false, &u->reload, &ignored);
     if (m->current.rev < failed_rev && m->current.signature.len)
         ran_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
 }

@@ -33,7 +33,7 @@ def attempt(store, tmp_path, files, *options):
     ("cause", "end"),
     tiers.variants(
         [(cause, end) for cause in ("no longer accepts", "unsigned") for end in ENDS],
-        [("no longer accepts", "wait"), ("unsigned", "waves")],
+        [("no longer accepts", "waves"), ("unsigned", "wait")],
     ),
 )
 def test_a_host_that_distrusts_its_own_version_is_named_first(node, publish, start, tmp_path, cause, end):
@@ -47,9 +47,9 @@ def test_a_host_that_distrusts_its_own_version_is_named_first(node, publish, sta
     wait_states(node, {"a": "rejected" if cause == "unsigned" else "applied"})
     old.allowed.write_text(new.line)  # without SIGHUP
     wait_until("a dry run warns", lambda: cause in attempt(node, tmp_path, {"limit": "2"}, new.sign, "--dry-run", *ENDS[end])[1])
-    if end == "wait":
-        assert WARNING not in attempt(node, tmp_path, {"limit": "sick"}, new.sign, "--wait", "--confirm=1h")[1]
-        assert texts(host.dir) == {"limit": "1"}
+    if cause == "unsigned":
+        output = attempt(node, tmp_path, {"limit": "sick"}, new.sign, "--wait", "--confirm=1h")[1]
+        assert WARNING not in output and texts(host.dir) == {"limit": "1"}, output
     status, output = attempt(node, tmp_path, {"limit": "2"}, new.sign, *ENDS[end])
     assert status == 0 and output.startswith(f"{WARNING}host a ") and cause in output, output
     status, output = attempt(node, tmp_path, {"limit": "sick"}, new.sign, *ENDS[end])
@@ -71,6 +71,28 @@ def test_a_host_that_rejects_an_unsigned_rollback_returns_only_to_a_trusted_vers
     status, output = attempt(node, tmp_path, {"limit": "sick"}, new.sign, "--wait")
     assert status == 1 and (WARNING in output) == ("not returned: host a" in output) == is_withdrawn, output
     assert texts(host.dir) == {"limit": "sick" if is_withdrawn else "1"}
+
+
+@needs_ssh_keygen
+@pytest.mark.parametrize("end", tiers.variants(["waves", "confirm", "offline"], ["waves", "offline"]))
+def test_a_trial_does_not_return_to_a_version_whose_key_was_withdrawn(node, publish, start, tmp_path, clock, end):
+    old, new = Key(tmp_path, "old"), Key(tmp_path, "new")
+    publish({"limit": "1"}, old.sign)
+    host = start(node, "a", old.verify, HEALTH, "--ttl=1d", clock=clock)
+    wait_states(node, {"a": "applied"})
+    old.allowed.write_text(new.line)
+    options = {"waves": ENDS["waves"], "confirm": ["--confirm=1h", "--wait"], "offline": ["--confirm=1h"]}[end]
+    wait_until("a dry run warns", lambda: WARNING in attempt(node, tmp_path, {"limit": "2"}, new.sign, "--dry-run", "--wait")[1])
+    output = attempt(node, tmp_path, {"limit": "sick"}, new.sign, *options)[1]
+    assert output.startswith(f"{WARNING}host a ") and ("not returned: host a" in output) == (end != "offline"), output
+    if end == "offline":
+        wait_states(node, {"a": "applied"})
+        node.kill9()
+        host.kill9()
+        clock.advance(3601)
+        host.start()
+        host.wait_logged("event=sync.return_refused")
+    assert texts(host.dir) == {"limit": "sick"}
 
 
 @pytest.mark.parametrize("end", tiers.variants(list(ENDS), ["wait"]))

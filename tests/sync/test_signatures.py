@@ -94,7 +94,7 @@ def test_a_host_that_returns_reports_its_signer_and_its_local_changes(node, publ
     publish({"limit": "2"}, other.sign, "--confirm=1h")
     wait_row(node, "a", "applied", "other")
     node.kill9()
-    key.allowed.write_text("")
+    key.allowed.write_text(key.line)
     clock.advance(3601)
     host.wait_logged("sync.returned")
     node.start()
