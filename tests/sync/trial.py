@@ -8,7 +8,6 @@ scenario, but not the order in which processes run. Every order must keep the pr
 import contextlib
 import os
 import pathlib
-import re
 import shutil
 import signal
 import subprocess
@@ -144,7 +143,8 @@ class Trial:
         p.loads_at_exit = {host: len(host.service.loads) for host in self.fleet.hosts}
         p.earlier_err, p.status, p.out, p.err = p.err, process.returncode, out.read_text(), err.read_text()
         p.stored = self.stored()
-        if self.scenario.writable == APP and re.search(r"^not covered: .*parent", p.err, re.MULTILINE):
+        p.must_name_parent = not self.scenario.sees_parent and any(not host.plan.path for host in self.fleet.hosts)
+        if p.must_name_parent and undo.names_parent(p):
             p.hidden = [host for host in self.fleet.hosts if not host.plan.path]
             p.users = [host for host in p.users if host not in p.hidden]
         self.fleet.journal.append(f"publish exited with {p.status}:\n{p.out}{p.err}")
@@ -218,6 +218,10 @@ class Trial:
 
         add("root", "--admin")
         self.user = add(f"{self.home.name}-publisher", self.fleet.key(self.scenario.writable))
+        if self.scenario.sees_parent:
+            role, reports = f"user:{self.home.name}-publisher", f"rollout:{self.fleet.root}//".encode()
+            permission = h2c.field(2, reports) + h2c.field(3, kv.prefix_end(reports))
+            self.node.call("/etcdserverpb.Auth/RoleGrantPermission", h2c.field(1, role) + h2c.field(2, permission))
         for host in self.fleet.hosts:
             host.options += add(f"{self.home.name}-{host.name}", self.fleet.key(host.plan.readable), "--read-only")
         self.node.call("/etcdserverpb.Auth/AuthEnable")
@@ -266,6 +270,9 @@ class Trial:
             clock.set_wall_ahead(self.signer.ahead_seconds)
         for host in self.fleet.hosts:
             host.distrusts_store = host.plan.verifies
+        if change.key_event == draw.WITHDRAW:  # a host reads its allowed signers once per second
+            doubters = [host for host in self.fleet.hosts if host.is_reachable and host.plan.verifies]
+            self.eventually(lambda: [f"{host} does not report the withdrawal" for host in doubters if "distrusts" not in host.report()])
         if change.key_event == draw.EXPIRE and change.tries_expired:
             require(undo.judge_expired_certificate(self.ctl(*words), before, self.stored()))
 
@@ -296,7 +303,11 @@ class Trial:
         words += [f"--wait-timeout={SILENCE}"] * (change.fault == draw.FREEZE)
         words += [f"--confirm={trial_fleet.CONFIRM_SECONDS}s"] * bool(change.confirm)
         p = self.begin(change, before, wanted, words)
-        require([*oracle.judge_exit(p), *undo.judge_exit(p)])
+        has_only_parents = not any(host.plan.path for host in self.fleet.hosts)
+        if has_only_parents and (change.mode != draw.WAIT or not self.scenario.sees_parent):
+            require(undo.judge_refusal(p))
+        else:
+            require([*oracle.judge_exit(p), *undo.judge_exit(p)])
         return p
 
     def revert(self, change, good):

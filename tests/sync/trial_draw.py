@@ -110,6 +110,7 @@ class Scenario:
     shapes: list = dataclasses.field(default_factory=list)  # of the first version
     signing: str | None = None
     writable: str | None = None  # the directory of the publisher's user; None without authentication
+    sees_parent: bool = True  # that user may read the reports of the root's hosts
 
     def __str__(self):
         settings = {name: value for name, value in vars(self).items() if name not in ("hosts", "changes")}
@@ -188,7 +189,7 @@ def draw(seed, first_mode, has_releases):
 def draw_first_version(scenario):
     scenario.is_first, scenario.sick_files = True, []
     for host in scenario.hosts:
-        host.release, host.has_health = CURRENT, True
+        host.release = CURRENT
         host.condition = None if host.condition == ILL else host.condition
         if host.is_file:  # without a key, only the local file tells sync that its path is no directory
             host.has_package = host.is_forced = True
@@ -204,14 +205,19 @@ def draw_signatures(rng, scenario):
         host.verifies = host.release == CURRENT and is_below(host.path, APP) and rng.random() < 0.8
     for change in scenario.changes:
         change.fault = None if change.fault in WRITERS else change.fault  # they have no key
-        if not scenario.is_first and scenario.signing == CERTIFICATE and rng.random() < 0.6:
-            change.key_event = EXPIRE
+        if not scenario.is_first and rng.random() < 0.6:
+            change.key_event = rng.choice([EXPIRE, EXPIRE, WITHDRAW] if scenario.signing == CERTIFICATE else [None, WITHDRAW])
             change.tries_expired = rng.random() < 0.3
 
 
 def draw_users(rng, scenario):
     scenario.writable = rng.choice([APP, APP, ""])
+    has_only_parents = scenario.writable == APP and rng.random() < 0.25
+    needs_hosts = has_only_parents and any(change.mode in REVERTS for change in scenario.changes)  # or the outage would not end
+    scenario.sees_parent = scenario.writable != APP or needs_hosts or rng.random() < 0.4
     for host in scenario.hosts:
+        if has_only_parents:
+            host.path, host.verifies = "", False
         least = APP if host.verifies else host.directory
         host.readable = rng.choice([least, least, least, ""])
 
@@ -256,8 +262,7 @@ def draw_way_back(scenario):
         directory = change.configs[-1].rpartition("/")[0]
         if any(host.renders and host.path == directory and host.renders not in change.configs for host in scenario.hosts):
             change.shapes = [shape for shape in change.shapes if shape != DIRECTORY_MODE]  # the host's output would get it
-        users = [host for host in scenario.hosts if any(map(host.uses, change.configs))]
-        change.edits = {host.name: rng.choice([APPEND, CHMOD, BACKUP]) for host in users if can_edit and rng.random() < 0.4}
+        change.edits = {host.name: rng.choice(EDITS) for host in scenario.hosts if can_edit and rng.random() < 0.4}
         change.are_edits_noticed = rng.random() < 0.5
         if change.mode != CHECK_ONLY:
             draw_ending(rng, scenario, change)

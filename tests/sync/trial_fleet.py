@@ -6,6 +6,7 @@ thread answers them in Fleet.serve_until. So a fault can strike in the middle of
 """
 
 import contextlib
+import json
 import os
 import pathlib
 import select
@@ -265,6 +266,11 @@ class Host:
             for found in map(h2c.parse, list(kv.pages(channel, f"rollout:{self.fleet.root}/".encode()))):
                 if found[1][0].endswith(f"/{self.name}/alive".encode()):
                     channel.call("/etcdserverpb.Lease/LeaseRevoke", h2c.field(1, found[6][0]))
+
+    def report(self):
+        with self.fleet.channel() as channel:
+            first, *_ = kv.pages(channel, f"rollout:{self.fleet.key(self.plan.directory)}//{self.name}".encode())
+        return json.loads(h2c.parse(first)[5][0])
 
     def freeze(self):
         self.process.send_signal(signal.SIGSTOP)

@@ -59,7 +59,8 @@ class Publication:
         self.disks_before = {host: host.disk() for host in fleet.hosts}
         self.trees_before = {host: host.tree() for host in fleet.hosts}
         self.reconnected = []  # after the exit of publish
-        self.hidden = []  # from the publisher's user, as publish has said
+        self.must_name_parent = False  # the root has hosts that are hidden from the publisher's user
+        self.hidden = []  # those hosts, if publish has said so
         self.said_before_switch = None  # the standard error at the first reload
         self.fault = self.victim = None  # once it has struck
         self.written = {}  # by other writers
@@ -259,7 +260,8 @@ def may_be_uncovered(p, host):
     is_struck = host is p.victim and p.fault not in (CRASH, NUDGE)
     is_hurried = p.change.max_failed and p.change.fault == FREEZE  # the short --wait-timeout can hit any host
     fails_again = host not in p.healthy_before and any(has_flaw(files, INVALID, FATAL, HANG) for files in p.loads(host))
-    return host.plan.condition in (MISSING, PICKY) or host.is_obstructed or is_outside or is_struck or is_hurried or fails_again
+    is_unfit = host.plan.condition in (MISSING, PICKY) or host.is_obstructed or host.is_edited and host not in p.users
+    return is_unfit or is_outside or is_struck or is_hurried or fails_again
 
 
 def judge_excuses(p):
@@ -344,7 +346,7 @@ def judge_rollout(fleet, stored, ctl):
             if not host.is_reachable:
                 states, health = ["missing"], None
             if not expected:  # the host has nothing to apply, and no service to check
-                states, health = [*states, "rejected", "pending"], row["health"]
+                states, health = [*states, "rejected"], row["health"]
             if row["state"] not in states or row["health"] != health:
                 yield f"Truth: rollout says {row}, but {host} has {host.disk()}, runs {service.files}, and its health is {health}"
 

@@ -50,7 +50,24 @@ def judge_way_back(p):
             yield f"Way back: {host} cannot return, but before the first switch publish said only {p.said_before_switch!r}"
 
 
+def names_parent(p):
+    """Returns whether publish has named the directory whose hosts it cannot judge, and the grant that it lacks."""
+    return re.search(rf"the hosts of the parent directory {p.fleet.root}, .* read rollout:{p.fleet.root}//$", p.earlier_err + p.err, re.MULTILINE)
+
+
+def judge_refusal(p):
+    """All hosts sync the root, so they can take no part in the change."""
+    if p.status != 1 or p.stored != p.before or f"parent directory {p.fleet.root}" not in p.error:
+        yield "Rights: only the hosts of a parent sync the directory, so publish must say that, and change nothing"
+    elif p.must_name_parent and not p.hidden and p.change.mode != CHECK_ONLY:
+        yield "Rights: publish does not name the grant that --wait needs"
+
+
 def judge_rights(p):
+    if not p.must_name_parent and "this user may not read" in p.err:
+        yield "Rights: publish says that hosts are hidden, although none is"
+    if p.must_name_parent and not p.hidden and (p.status == 0 or p.is_rolled_back):
+        yield "Rights: publish does not name the parent whose hosts it cannot judge"
     if "no running host syncs" in p.err and (running := [host for host in p.users if host.is_reachable]):
         yield f"Rights: {running} sync the directory, but publish says that no host does"
 
@@ -74,7 +91,7 @@ def judge_exit(p):
 def judge_sick_canary(p, host):
     """Must come true before any deadline."""
     would_fail = not host.service.is_healthy() or has_flaw(host.service.files, LATE)
-    if host.plan.has_health and host in p.healthy_before and would_fail and p.has_any(host.disk(), host):
+    if host.plan.has_health and host in p.healthy_before and would_fail and p.has_any(host.disk(), host) and not p.is_stranded(host):
         yield f"Offline: {host} is cut off, and stays on a candidate that makes it unhealthy"
 
 
