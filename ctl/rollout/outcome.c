@@ -314,7 +314,8 @@ static enum status conclude(struct rollout *r, struct error *ret_error)
         if (!participant_is_judged(p))
             continue;
         count++;
-        counts[participant_state(p)] += slice_equal(p->site->prefix, r->prefix);
+        counts[participant_state(p)] +=
+            slice_equal(p->site->prefix, r->prefix) && !(p->only_verifies && participant_state(p) == HOST_MODIFIED);
         if (participant_state(p) == HOST_APPLIED && !participant_is_well(p))
             narrate_line(&r->narrator, "warning", p, "runs the revision, and is still unhealthy");
     }

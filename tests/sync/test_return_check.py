@@ -109,6 +109,18 @@ def test_a_rollback_that_the_store_would_refuse_is_named_first(node, publish, st
     assert status == 0 and output.startswith(f"{WARNING}any host") and "/app/large" in output, output
 
 
+@needs_ssh_keygen
+def test_a_host_that_only_verifies_a_change_keeps_its_local_changes_and_does_not_fail_it(node, publish, start, tmp_path):
+    key, other = Key(tmp_path, "key"), tmp_path / "b" / "other"
+    publish({"limit": "1", "other": "1"}, key.sign)
+    start(node, "a", HEALTH)
+    start(node, "b", key.verify, path="/app/other", target=other)
+    wait_states(node, {"a": "applied", "b": "applied"})
+    other.write_text("edited")
+    status, output = attempt(node, tmp_path, {"limit": "2", "other": "1"}, key.sign, "--wait")
+    assert status == 0 and "not covered: host b" in output and other.read_text() == "edited", output
+
+
 def test_a_host_that_has_lost_its_local_changes_is_named(node, publish, start, tmp_path, clock):
     """Another writer's revision comes between the publication and its rollback."""
     publish({"limit": "1"})
