@@ -116,6 +116,9 @@ static enum status option_set(const struct option_row *row, void *conf, const ch
     case OPTION_FALLBACKS:
         memcpy(field, &value, sizeof value);
         return ST_OK;
+    case OPTION_FILES:
+        memcpy(field, (const char *[OPTION_FILES_MAX]){value}, OPTION_FILES_MAX * sizeof value);
+        return ST_OK;
     case OPTION_VALUES:
         *(struct slice *)field = slice_of(value, strlen(value) + 1);
         return ST_OK;
@@ -418,7 +421,7 @@ static enum status take_variable(struct parsing *p, int argc, char **argv, const
 
 static bool adds_up(const struct option_row *row)
 {
-    return row->kind == OPTION_LIST || row->kind == OPTION_FALLBACKS || row->kind == OPTION_VALUES;
+    return row->kind == OPTION_FILES || row->kind == OPTION_LIST || row->kind == OPTION_FALLBACKS || row->kind == OPTION_VALUES;
 }
 
 void option_texts_fini(struct option_texts *t)
@@ -456,12 +459,26 @@ static void add_value(struct parsing *p, const struct option_row *row, const cha
     *(const char **)field = buf_text(text);
 }
 
+static enum status add_file(const struct option_row *row, void *conf, const char *path, struct error *ret_error)
+{
+    const char **paths = (void *)((char *)conf + row->offset);
+
+    for (size_t i = 0; i < OPTION_FILES_MAX; i++)
+        if (!paths[i] || strcmp(paths[i], path) == 0) {
+            paths[i] = path;
+            return ST_OK;
+        }
+    return error_set(ret_error, ST_BAD_ARGUMENT, "--%s takes at most %d files; put their contents into one", row->name, OPTION_FILES_MAX);
+}
+
 /* The warning quotes no value, which may be a password. */
 static enum status take_flag(struct parsing *p, const struct option_row *row, const char *value, struct error *ret_error)
 {
     const char **earlier = &p->earlier_values[row - p->table->rows];
 
     if (adds_up(row) && *earlier && (**earlier || row->kind == OPTION_VALUES)) {
+        if (*value && row->kind == OPTION_FILES)
+            return add_file(row, p->conf, value, ret_error);
         if (*value || row->kind == OPTION_VALUES)
             add_value(p, row, *earlier, value);
         return ST_OK;
@@ -598,7 +615,8 @@ static void print_option(const struct option_row *row)
     static const char *const values[] = {[OPTION_TEXT] = " TEXT",       [OPTION_FILE] = " FILE",       [OPTION_NUMBER] = " N",
                                          [OPTION_SIZE] = " SIZE",       [OPTION_MILLISECONDS] = " MS", [OPTION_SECONDS] = " SECONDS",
                                          [OPTION_BOOL] = "",            [OPTION_DURATION] = " DURATION",
-                                         [OPTION_LIST] = " LIST",       [OPTION_FALLBACKS] = " LIST",  [OPTION_VALUES] = " TEXT"};
+                                         [OPTION_LIST] = " LIST",       [OPTION_FALLBACKS] = " LIST",  [OPTION_VALUES] = " TEXT",
+                                         [OPTION_FILES] = " FILE"};
     const char *tab = strchr(row->help, '\t'), *help = tab ? tab + 1 : row->help;
     struct buf text = {0};
     size_t column = HELP_COLUMNS;

@@ -5,8 +5,8 @@
  * also takes a following true or false as its value, unless that would leave too few words. The environment variable of
  * --data-dir is PREFIX_DATA_DIR; the same option by flag and by environment is refused, as etcd does.
  *
- * The kind of a row decides what a repeated option means. Options that protect or grant have one of the kinds that add up. For every
- * other kind the last value counts, with a warning if an earlier one differs.
+ * The kind of a row decides what a repeated option means. Options that protect or grant have one of the kinds that add up, except for
+ * trust anchors (doc/design/decisions.md). For every other kind the last value counts, with a warning if an earlier one differs.
  *
  * A row may also be there to say that there is no such thing: command lines that were written for another program go on
  * working where that is harmless, and end with the way out where it is not.
@@ -22,9 +22,12 @@
 #include "common/error.h"
 #include "common/slice.h"
 
+#define OPTION_FILES_MAX 8
+
 enum option_kind {
     OPTION_TEXT,
     OPTION_FILE, /* a text that names a file: who shuts others out finds them by this */
+    OPTION_FILES,     /* const char *[OPTION_FILES_MAX], of which the unused ones are NULL; repeated options add up, except empty ones */
     OPTION_LIST,      /* a text with commas between its items; repeated options add up, except empty ones */
     OPTION_FALLBACKS, /* as OPTION_LIST, but a later option's items come first, so that they override those of a wrapper script */
     OPTION_VALUES,    /* a struct slice with a NUL after each value; repeated options add up */
@@ -98,7 +101,7 @@ bool option_scanner_next(struct option_scanner *s, struct option_argument *ret_a
 enum status options_parse(const struct option_table *table, void *conf, int argc, char **argv, char **envp, struct option_texts *texts,
                           struct buf *ret_warnings, struct error *ret_error) MUST_CHECK;
 
-/* Returns whether the row's field is a const char *. */
+/* Returns whether the row's field is a const char *, or starts with one. */
 static inline bool options_is_text(const struct option_row *row)
 {
     return row->kind < OPTION_VALUES;

@@ -33,12 +33,15 @@ enum tls_exception {
     TLS_EXCEPT_DENIED,  /* so that a member can learn of its removal */
 };
 
+#define TLS_CRL_FILES_MAX 8
+
 struct tls_options {
     bool is_server;
     /* The strings must outlive the context. NULL or empty means unset. Lists are comma-separated. */
     const char *cert_file, *key_file;      /* both or neither; required for a server. The leaf comes first, then its chain */
     const char *ca_file;                   /* the trusted CAs; a client without this file trusts the system's CAs */
-    const char *crl_file;                  /* revocation lists of one or more of these CAs */
+    const char *const *crl_files;          /* each has revocation lists of one or more of these CAs */
+    unsigned crl_file_count;               /* up to TLS_CRL_FILES_MAX, including the unset ones */
     bool requires_certificate;             /* the server requires a client certificate */
     bool extracts_common_name;             /* a valid common name (names.h) identifies the client */
     bool skips_peer_verify;                /* encrypt only: do not verify the peer's chain */

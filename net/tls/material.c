@@ -18,6 +18,7 @@
 /* One attempt to read a part. */
 struct attempt {
     struct tls_material *m;
+    enum tls_part part;
     bool is_renewal;
     int64_t now_s;
     int64_t retry_s;
@@ -41,8 +42,10 @@ PRINTF_LIKE(2, 3) static void report(const struct tls_material *m, const char *f
 static const char *path_of(const struct tls_material *m, enum tls_part part, unsigned index)
 {
     const struct tls_options *o = m->options;
-    const char *paths[TLS_PART_COUNT][2] = {{o->cert_file, o->key_file}, {o->ca_file}, {o->crl_file}};
+    const char *paths[TLS_PART_COUNT][2] = {{o->cert_file, o->key_file}, {o->ca_file}};
 
+    for (unsigned i = 0; i < o->crl_file_count; i++)
+        paths[TLS_LISTS + i][0] = o->crl_files[i];
     return paths[part][index] && *paths[part][index] ? paths[part][index] : NULL;
 }
 
@@ -221,7 +224,7 @@ static enum status read_cas(struct attempt *a)
 
 static void keep_previous_lists(struct attempt *a)
 {
-    const STACK_OF(X509_CRL) *previous = a->m->parts[TLS_LISTS].lists;
+    const STACK_OF(X509_CRL) *previous = a->m->parts[a->part].lists;
 
     for (int i = 0; i < sk_X509_CRL_num(previous); i++) {
         X509_CRL *old = sk_X509_CRL_value(previous, i);
@@ -236,7 +239,7 @@ static void keep_previous_lists(struct attempt *a)
 /* A damaged block may have been a list. So it stops the start, and a renewal that has one can only add revocations. */
 static enum status read_lists(struct attempt *a)
 {
-    const char *path = path_of(a->m, TLS_LISTS, 0);
+    const char *path = path_of(a->m, a->part, 0);
     enum status st = tls_file_read(path, !a->is_renewal, &a->file, &a->error);
 
     if (st != ST_OK)
@@ -246,7 +249,7 @@ static enum status read_lists(struct attempt *a)
                          a->file.damaged ? DAMAGED : "it is neither DER nor PEM of type X509 CRL");
     if (!a->file.damaged)
         return ST_OK;
-    if (!a->m->parts[TLS_LISTS].lists)
+    if (!a->m->parts[a->part].lists)
         return error_set(&a->error, ST_BAD_ARGUMENT, "%s: " DAMAGED ", so revocations may be missing: replace the file", path);
     keep_previous_lists(a);
     report(a->m, "%s: " DAMAGED ": replace the file; its other revocation lists apply, and so do the previous ones", path);
@@ -263,7 +266,7 @@ static void report_list(const struct tls_material *m, enum tls_part part, const 
 
 static void report_expired_lists(struct tls_material *m, int64_t now_s)
 {
-    for (enum tls_part part = TLS_CAS; part <= TLS_LISTS && now_s != m->lists_checked_s; part++)
+    for (enum tls_part part = TLS_CAS; part < TLS_PART_COUNT && now_s != m->lists_checked_s; part++)
         for (int i = 0; i < sk_X509_CRL_num(m->parts[part].lists); i++) {
             const X509_CRL *list = sk_X509_CRL_value(m->parts[part].lists, i);
             int64_t end_s = X509_CRL_get0_nextUpdate(list) ? tls_time_s(X509_CRL_get0_nextUpdate(list)) : NEVER;
@@ -276,10 +279,17 @@ static void report_expired_lists(struct tls_material *m, int64_t now_s)
 
 static void rebuild_revoked(struct tls_material *m)
 {
+    STACK_OF(X509_CRL) *lists = sk_X509_CRL_new_null();
+
+    INVARIANT(lists != NULL);
+    for (enum tls_part part = TLS_LISTS; part < TLS_PART_COUNT; part++)
+        for (int i = 0; i < sk_X509_CRL_num(m->parts[part].lists); i++)
+            INVARIANT(sk_X509_CRL_push(lists, sk_X509_CRL_value(m->parts[part].lists, i)) > 0);
     tls_revoked_unref(m->revoked);
-    m->revoked = tls_revoked_new(m->parts[TLS_LISTS].lists, m->parts[TLS_CAS].lists, m->parts[TLS_CAS].certificates);
+    m->revoked = tls_revoked_new(lists, m->parts[TLS_CAS].lists, m->parts[TLS_CAS].certificates);
+    sk_X509_CRL_free(lists);
     m->lists_checked_s = INT64_MIN;
-    for (enum tls_part part = TLS_CAS; part <= TLS_LISTS; part++)
+    for (enum tls_part part = TLS_CAS; part < TLS_PART_COUNT; part++)
         for (int i = 0; i < sk_X509_CRL_num(m->parts[part].lists); i++) {
             X509_CRL *list = sk_X509_CRL_value(m->parts[part].lists, i);
             const char *flaw = tls_revoked_find_flaw(m->revoked, list);
@@ -321,9 +331,9 @@ static void report_warnings(const struct tls_material *m, enum tls_part part, co
 
 static enum status load_part(struct tls_material *m, enum tls_part part, bool is_renewal, int64_t now_s, struct error *ret_error)
 {
-    static enum status (*const read_fns[TLS_PART_COUNT])(struct attempt * a) = {read_pair, read_cas, read_lists};
-    struct attempt a = {.m = m, .is_renewal = is_renewal, .now_s = now_s, .retry_s = NEVER};
-    enum status st = path_of(m, part, 0) ? read_fns[part](&a) : ST_OK;
+    static enum status (*const read_fns[])(struct attempt * a) = {read_pair, read_cas, read_lists};
+    struct attempt a = {.m = m, .part = part, .is_renewal = is_renewal, .now_s = now_s, .retry_s = NEVER};
+    enum status st = path_of(m, part, 0) ? read_fns[part < TLS_LISTS ? part : TLS_LISTS](&a) : ST_OK;
 
     ERR_clear_error();
     m->sources[part].retry_s = is_renewal ? a.retry_s : NEVER;
@@ -340,7 +350,10 @@ static enum status load_part(struct tls_material *m, enum tls_part part, bool is
 
 bool tls_material_awaits_lists(const struct tls_material *m)
 {
-    return m->options->requires_certificate && path_of(m, TLS_LISTS, 0) && !m->parts[TLS_LISTS].lists;
+    for (enum tls_part part = TLS_LISTS; m->options->requires_certificate && part < TLS_PART_COUNT; part++)
+        if (!m->parts[part].lists && path_of(m, part, 0))
+            return true;
+    return false;
 }
 
 static const char *effect_of_failure(const struct tls_material *m, enum tls_part part)
@@ -365,7 +378,7 @@ enum status tls_material_load(struct tls_material *m, struct error *ret_error)
         if (load_part(m, part, false, now_s, &error) == ST_OK)
             continue;
         /* etcd reads the revocation file only when a certificate arrives, so the file may appear after the start. */
-        if (part != TLS_LISTS || (m->options->requires_certificate && !m->sources[part].is_unreadable))
+        if (part < TLS_LISTS || (m->options->requires_certificate && !m->sources[part].is_unreadable))
             return error_set(ret_error, ST_BAD_ARGUMENT, "%s", error.text);
         report(m, "%s; %s", error.text, effect_of_failure(m, part));
     }
@@ -395,8 +408,10 @@ bool tls_material_refresh(struct tls_material *m)
 {
     int64_t now_s = clock_wall_ns() / NS_PER_S;
     bool has_new_pair = refresh_part(m, TLS_PAIR, now_s), has_new_cas = refresh_part(m, TLS_CAS, now_s);
-    bool has_new_lists = refresh_part(m, TLS_LISTS, now_s);
+    bool has_new_lists = false;
 
+    for (enum tls_part part = TLS_LISTS; part < TLS_PART_COUNT; part++)
+        has_new_lists |= refresh_part(m, part, now_s);
     if (has_new_cas || has_new_lists)
         rebuild_revoked(m);
     report_expired_lists(m, now_s);

@@ -2,7 +2,7 @@
 /*
  * The key material of a TLS context: the loaded content of its files, and the rules for reloading them.
  *
- * It has three parts: the pair (own certificate and key), the CAs, and the revocation lists. Each part is renewed on its own, so a
+ * Its parts are the pair (own certificate and key), the CAs, and each file of revocation lists. Each part is renewed on its own, so a
  * broken key delays no revocation. A renewal that cannot be used is reported once, and the previous version stays in use. A renewal
  * that is not valid yet is read again when it becomes valid, and one that cannot be read is tried again at every refresh.
  */
@@ -14,7 +14,7 @@
 #include "net/tls/context.h"
 #include "net/tls/file.h"
 
-enum tls_part { TLS_PAIR, TLS_CAS, TLS_LISTS, TLS_PART_COUNT };
+enum tls_part { TLS_PAIR, TLS_CAS, TLS_LISTS /* the first such file */, TLS_PART_COUNT = TLS_LISTS + TLS_CRL_FILES_MAX };
 
 /* Distinguishes one content of a path from the next. */
 struct tls_file_version {
@@ -45,7 +45,7 @@ struct tls_material {
 enum status tls_material_load(struct tls_material *m, struct error *ret_error) MUST_CHECK;
 /* Reads the files that have changed. Returns true if a part was replaced. */
 bool tls_material_refresh(struct tls_material *m);
-/* True while certificates are required and no version of the revocation file has been read. The owner must then refuse all of them. */
+/* True while certificates are required and no version of a revocation file has been read. The owner must then refuse all of them. */
 bool tls_material_awaits_lists(const struct tls_material *m);
 void tls_material_fini(struct tls_material *m);
 

@@ -18,7 +18,7 @@
 
 /* TLS at the client URLs, or between members. */
 struct conf_tls {
-    const char *cert_file, *key_file, *client_cert_file, *client_key_file, *trusted_ca_file, *crl_file;
+    const char *cert_file, *key_file, *client_cert_file, *client_key_file, *trusted_ca_file, *crl_files[OPTION_FILES_MAX];
     const char *allowed_cn, *allowed_hostname;
     bool cert_auth, auto_tls;
 };

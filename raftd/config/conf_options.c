@@ -31,6 +31,7 @@ _Static_assert(MEMTABLE_BYTES == 64 << 20 && REQUEST_BYTES_MAX == 3 << 19 && TXN
 #define HEADING(title) {"", OPTION_HEADING, 0, NULL, 0, 0, title}
 #define TEXT(name, field, value, help) ROW(OPTION_TEXT, name, field, value, 0, 0, help)
 #define LIST(name, field, value, help) ROW(OPTION_LIST, name, field, value, 0, 0, help)
+#define FILES(name, field, value, help) ROW(OPTION_FILES, name, field, value, 0, 0, help)
 #define FILE_PATH(name, field, value, help) ROW(OPTION_FILE, name, field, value, 0, 0, help)
 #define SWITCH(name, field, value, help) ROW(OPTION_BOOL, name, field, value, 0, 0, help)
 #define NUMBER(...) ROW(OPTION_NUMBER, __VA_ARGS__)
@@ -188,7 +189,7 @@ static const struct option_row rows[] = {
     FILE_PATH("key-file", client_tls.key_file, "", "Private key for --cert-file."),
     FILE_PATH("trusted-ca-file", client_tls.trusted_ca_file, "", "Require client certificates that are issued by one of these CAs."),
     SWITCH("client-cert-auth", client_tls.cert_auth, "false", "Require client certificates, and use their common name as the user name."),
-    FILE_PATH("client-crl-file", client_tls.crl_file, "", "Certificate revocation lists for clients, in PEM or DER."),
+    FILES("client-crl-file", client_tls.crl_files, "", "Certificate revocation lists for clients, in PEM or DER."),
     LIST("client-cert-allowed-hostname", client_tls.allowed_hostname, "",
         "HOST,...\tAccept only client certificates for one of these host names or addresses."),
     SWITCH("auto-tls", client_tls.auto_tls, "false",
@@ -207,7 +208,7 @@ static const struct option_row rows[] = {
     FILE_PATH("peer-client-cert-file", peer_tls.client_cert_file, "",
         "Certificate for outgoing peer connections, instead of --peer-cert-file."),
     FILE_PATH("peer-client-key-file", peer_tls.client_key_file, "", "Private key for --peer-client-cert-file."),
-    FILE_PATH("peer-crl-file", peer_tls.crl_file, "", "Certificate revocation lists for members, in PEM or DER."),
+    FILES("peer-crl-file", peer_tls.crl_files, "", "Certificate revocation lists for members, in PEM or DER."),
     SWITCH("peer-auto-tls", peer_tls.auto_tls, "false", "Generate a self-signed certificate for the peer URLs."),
 
     HEADING("TLS for both"),
@@ -232,7 +233,7 @@ static const struct option_row rows[] = {
         "Log a warning if a request that is not a stream takes longer than this. 0 disables the warning."),
 
     HEADING("Other"),
-    TEXT("feature-gates", feature_gates, "",
+    LIST("feature-gates", feature_gates, "",
         "NAME=BOOL,...\tetcd's feature gates. InitialCorruptCheck sets --initial-corrupt-check; the others are ignored with a warning."),
     SWITCH("version", version, "false", "Print the version and exit."),
     SWITCH("help", help, "false", "Print the options and exit. -h does the same."),

@@ -220,12 +220,10 @@ static void add_files(struct sandbox_paths *paths, const struct conf *conf)
     add_token_keys(paths, conf->flags.auth_token);
     for (size_t i = 0; i < conf_options.row_count; i++) {
         const struct option_row *row = &conf_options.rows[i];
-        const char *path;
-        if (row->kind != OPTION_FILE)
-            continue;
-        memcpy(&path, (const char *)&conf->flags + row->offset, sizeof path);
-        if (*path)
-            sandbox_paths_add(paths, SANDBOX_READ, path);
+        const char *const *files = (const void *)((const char *)&conf->flags + row->offset);
+        size_t count = row->kind == OPTION_FILES ? OPTION_FILES_MAX : row->kind == OPTION_FILE;
+        for (size_t k = 0; k < count && files[k] && *files[k]; k++)
+            sandbox_paths_add(paths, SANDBOX_READ, files[k]);
     }
 }
 

@@ -53,6 +53,8 @@ static bool has_files(const struct conf_tls *t)
     return *t->cert_file || *t->key_file || *t->trusted_ca_file;
 }
 
+_Static_assert(OPTION_FILES_MAX <= TLS_CRL_FILES_MAX, "a context must load every revocation file");
+
 /* Returns the TLS options for a listener. */
 static struct tls_options listener_options(struct certificates *c, const struct conf *conf, const struct conf_tls *t)
 {
@@ -60,7 +62,8 @@ static struct tls_options listener_options(struct certificates *c, const struct 
                                 .cert_file = t->cert_file,
                                 .key_file = t->key_file,
                                 .ca_file = t->trusted_ca_file,
-                                .crl_file = t->crl_file,
+                                .crl_files = t->crl_files,
+                                .crl_file_count = OPTION_FILES_MAX,
                                 .requires_certificate = t->cert_auth || *t->trusted_ca_file,
                                 .allowed_names = t->allowed_cn,
                                 .allowed_hosts = t->allowed_hostname,
@@ -95,9 +98,9 @@ static void warn_of_plaintext(const char *prefix, const char *urls, const struct
 
 static void warn_of_unused_crl(const char *name, const struct conf_urls *urls, const struct conf_tls *t)
 {
-    if (*t->crl_file && !find_https(urls))
+    if (*t->crl_files[0] && !find_https(urls))
         log_warning("tls.crl_unused", "--%s-crl-file has no effect on incoming connections: use https:// in --listen-%s-urls", name, name);
-    else if (*t->crl_file && !t->cert_auth && !*t->trusted_ca_file)
+    else if (*t->crl_files[0] && !t->cert_auth && !*t->trusted_ca_file)
         log_warning("tls.crl_unused",
                     "--%s-crl-file has no effect on incoming connections, which need no certificate: set --%strusted-ca-file", name,
                     strcmp(name, "peer") == 0 ? "peer-" : "");

@@ -169,3 +169,17 @@ def test_a_list_at_a_port_without_client_certificates_is_reported(raftd, tmp_pat
     flags = [f"--cert-file={files.cert}", f"--key-file={files.key}", f"--client-crl-file={files.crl}", "--peer-auto-tls"]
     with Member(raftd, tmp_path, flags=flags) as node:
         assert "--client-crl-file has no effect" in node.log()
+
+
+def test_repeated_revocation_files_all_apply_and_are_renewed_one_by_one(raftd, tmp_path, clock):
+    files = Files(revoking(names_mallory()), tmp_path)
+    (tmp_path / "elsewhere").mkdir()  # the sandbox must allow its directory too
+    second = tmp_path / "elsewhere/second.crl"
+    replace(second, names_none())
+    with Member(raftd, tmp_path, flags=[*files.flags, f"--client-crl-file={second}"], clock=clock) as node:
+        assert not node.serves(files.client([mallory()])) and node.serves(files.client([alice()]))
+        replace(files.crl, b"half written")
+        replace(second, revocation_list(root(), alice()))
+        clock.advance(CHECK_SECONDS)
+        wait_until("the second file is renewed", lambda: not node.serves(files.client([alice()])))
+        assert not node.serves(files.client([mallory()])) and node.serves(files.client([pki.leaf("bob", root())]))

@@ -510,7 +510,8 @@ static void errors_name_the_bad_file_or_value(void **state)
     o.ca_file = f->key;
     expect_refused(&o, "no usable CA certificate");
     o.ca_file = f->cert;
-    o.crl_file = f->cert;
+    o.crl_files = (const char *[]){f->cert};
+    o.crl_file_count = 1;
     o.requires_certificate = true;
     expect_refused(&o, "no revocation list");
     o = f->server;
