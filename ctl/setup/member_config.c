@@ -224,11 +224,13 @@ void member_config_warn_of_sans(const char *sans)
 {
     struct buf urls = {0}, name = {0};
 
+    if (!sans)
+        return;
     read_listen_urls(MACHINE_CLUSTER_ENV, &urls);
     read_listen_urls(OVERRIDES_FILE, &urls);
-    if (strstr(buf_text(&urls), "//0.0.0.0:") || strstr(buf_text(&urls), "//[::]:"))
-        sans = NULL;
-    for (struct slice rest = slice_of_text(sans ? sans : ""); rest.len;) {
+    if (strstr(buf_text(&urls), "https://0.0.0.0:") || strstr(buf_text(&urls), "https://[::]:")) /* both serve IPv4 and IPv6 */
+        sans = "";
+    for (struct slice rest = slice_of_text(sans); rest.len;) {
         struct error ignored;
         struct host extra;
         buf_clear(&name);
