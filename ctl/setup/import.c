@@ -13,12 +13,12 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/prctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/rng.h"
+#include "common/subprocess.h"
 #include "ctl/certs/bundle.h"
 #include "ctl/certs/registry.h"
 #include "ctl/config/rollback.h"
@@ -99,15 +99,13 @@ static void exec_raftd(const struct private_store *s, const struct stat *owner, 
 
 static enum status save_backup(struct client *c, void *arg, struct error *ret_error)
 {
-    pid_t *pid = arg;
+    struct subprocess *raftd = arg;
     struct member_set members;
     enum status st = member_set_read(&members, c, true, ret_error); /* returns when the store has applied its whole log */
 
     member_set_fini(&members);
-    if (st != ST_OK && waitpid(*pid, NULL, WNOHANG) != 0) {
-        *pid = 0;
+    if (st != ST_OK && subprocess_has_ended(raftd))
         return error_set(ret_error, ST_IO, "cannot open the private store; see the message of raftd above");
-    }
     if (st == ST_USER_EMPTY)
         return error_set(ret_error, st, "the private store needs a login; save a backup with raftctl snapshot save, and give it to --from");
     return st == ST_OK ? backup_save(c, WORK_BACKUP, true, ret_error) : st;
@@ -118,19 +116,21 @@ static enum status export_store(const char *home, struct error *ret_error)
     struct private_store store = {0};
     struct client_conf conf = cluster_client_conf(store.client_url, true);
     struct stat owner;
-    pid_t parent = getpid(), pid;
+    struct subprocess raftd = {.command = "raftd --name " PRIVATE_STORE_NAME, .limit_s = SUBPROCESS_LONG_S};
+    struct error hang;
+    pid_t parent = getpid();
     enum status st = locate_store(home, &store, ret_error);
 
     if (st != ST_OK)
         return st;
-    pid = stat(store.data_dir, &owner) < 0 ? -1 : fork();
-    if (pid < 0)
+    raftd.pid = stat(store.data_dir, &owner) < 0 ? -1 : fork();
+    if (raftd.pid < 0)
         return error_set(ret_error, ST_IO, "%s: cannot start the private store: %s", home, strerror(errno));
-    if (pid == 0)
+    if (raftd.pid == 0)
         exec_raftd(&store, &owner, parent);
-    st = cluster_run(&conf, START_NS, save_backup, &pid, ret_error);
-    if (pid && kill(pid, SIGTERM) == 0)
-        waitpid(pid, NULL, 0);
+    st = cluster_run(&conf, START_NS, save_backup, &raftd, ret_error);
+    if (subprocess_stop(&raftd, &hang) != ST_OK)
+        fprintf(stderr, "raftctl: warning: %s\n", hang.text);
     return st;
 }
 

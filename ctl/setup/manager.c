@@ -2,15 +2,10 @@
 #include "ctl/setup/manager.h"
 
 #include <errno.h>
-#include <fcntl.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include "common/text_file.h"
 #include "net/socket/unix_packet.h"
 #include "net/socket/unix_probe.h"
 
@@ -92,23 +87,24 @@ static enum status spawn_systemctl(struct manager_job *job, struct error *ret_er
 {
     bool persists = strcmp(job->verb, "enable") == 0 || strcmp(job->verb, "disable") == 0;
     const char *argv[] = {"systemctl", job->verb, persists ? "--now" : job->unit, persists ? job->unit : NULL, NULL};
-    int error = posix_spawnp(&job->pid, argv[0], NULL, NULL, (char **)(uintptr_t)argv, environ);
+    enum status st;
 
-    job->is_pending = !error;
-    if (error && !manager_has_systemd())
-        return fail_without_manager(ret_error);
-    return error ? error_set(ret_error, ST_IO, "cannot run systemctl: %s", strerror(error)) : ST_OK;
+    job->systemctl = (struct subprocess){.argv = argv, .limit_s = SUBPROCESS_LONG_S};
+    st = subprocess_start(&job->systemctl, ret_error);
+    job->is_pending = st == ST_OK;
+    return st != ST_OK && !manager_has_systemd() ? fail_without_manager(ret_error) : st;
 }
 
 static enum status wait_for_systemctl(struct manager_job *job, bool may_block, struct error *ret_error)
 {
-    int status = -1;
+    enum status st;
 
-    if (waitpid(job->pid, &status, may_block ? 0 : WNOHANG) == 0)
+    if (!may_block && !subprocess_has_ended(&job->systemctl))
         return ST_OK;
     job->is_pending = false;
-    if (status == 0)
-        return ST_OK;
+    st = subprocess_finish(&job->systemctl, NULL, ret_error);
+    if (st != ST_OK || job->systemctl.status == 0)
+        return st;
     if (!job->unit)
         return error_set(ret_error, ST_IO, "systemctl %s failed; fix the cause, then run the same command again", job->verb);
     return error_set(ret_error, ST_IO, "cannot %s %s; see journalctl -u %s, fix the cause, then run the same command again",
@@ -119,30 +115,18 @@ static enum status wait_for_systemctl(struct manager_job *job, bool may_block, s
 static enum status read_property(const char *unit, const char *option, struct buf *value, struct error *ret_error)
 {
     const char *argv[] = {"systemctl", "show", option, unit, NULL};
-    posix_spawn_file_actions_t actions;
-    struct buf output = {0};
-    struct slice state;
-    enum status st = ST_OK;
-    int ends[2];
-    pid_t pid;
-    bool is_spawned;
+    struct subprocess p = {.argv = argv, .streams = {[STDOUT_FILENO] = SUBPROCESS_CAPTURE}, .limit_s = SUBPROCESS_BRIEF_S};
+    char line[SHOW_BYTES_MAX];
+    bool has_line = subprocess_start(&p, ret_error) == ST_OK && fgets(line, sizeof line, p.output);
+    struct slice state = slice_trim(slice_of_text(has_line ? line : ""));
+    enum status st = subprocess_finish(&p, NULL, ret_error);
 
-    if (pipe2(ends, O_CLOEXEC) < 0)
-        return error_set(ret_error, ST_IO, "cannot create a pipe: %s", strerror(errno));
-    INVARIANT(posix_spawn_file_actions_init(&actions) == 0 && posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO) == 0);
-    is_spawned = posix_spawnp(&pid, argv[0], &actions, NULL, (char **)(uintptr_t)argv, environ) == 0;
-    posix_spawn_file_actions_destroy(&actions);
-    close(ends[1]);
-    state = text_file_read(ends[0], SHOW_BYTES_MAX, &output) ? slice_trim(buf_slice(&output)) : slice_of(NULL, 0);
-    close(ends[0]);
-    if (is_spawned)
-        waitpid(pid, NULL, 0);
-    state = slice_cut_at(&state, '\n');
+    if (st != ST_OK)
+        return st;
     if (!slice_strip_prefix(&state, slice_of_text(strchr(option, '=') + 1)) || !slice_strip_prefix(&state, slice_of_text("=")))
         st = manager_has_systemd() ? error_set(ret_error, ST_IO, "systemctl cannot reach systemd; check systemctl status %s", unit)
                                    : fail_without_manager(ret_error);
     buf_append_slice(value, state);
-    buf_fini(&output);
     return st;
 }
 
@@ -219,15 +203,17 @@ enum status manager_job_poll(struct manager_job *job, bool may_block, struct err
 {
     if (!job->is_pending)
         return ST_OK;
-    return job->pid ? wait_for_systemctl(job, may_block, ret_error) : receive_response(job, may_block, NULL, ret_error);
+    return job->fd < 0 ? wait_for_systemctl(job, may_block, ret_error) : receive_response(job, may_block, NULL, ret_error);
 }
 
 void manager_job_stop(struct manager_job *job)
 {
-    if (job->is_pending && !job->pid)
+    struct error ignored;
+
+    if (job->is_pending && job->fd >= 0)
         close(job->fd);
-    else if (job->is_pending && kill(job->pid, SIGTERM) == 0)
-        waitpid(job->pid, NULL, 0);
+    else if (job->is_pending)
+        subprocess_stop(&job->systemctl, &ignored);
     job->is_pending = false;
 }
 

@@ -8,10 +8,7 @@
 #ifndef CTL_SETUP_MANAGER_H
 #define CTL_SETUP_MANAGER_H
 
-#include <sys/types.h>
-
-#include "common/buf.h"
-#include "common/error.h"
+#include "common/subprocess.h"
 
 #define MANAGER_DIR "/run/raftctl"
 #define MANAGER_SOCKET MANAGER_DIR "/control"
@@ -32,7 +29,10 @@ const char *manager_get_command(void);
 /* Returns where raftd's log is, for advice that starts with "see". */
 const char *manager_get_raftd_log(void);
 
-/* Runs VERB [UNIT], and waits. "enable" also starts it, and "disable" stops it. Fails with ST_NOT_FOUND if raftctl run has skipped it. */
+/*
+ * Runs VERB [UNIT], and waits: for systemctl, at most SUBPROCESS_LONG_S. "enable" also starts the unit, and "disable" stops it. Fails with
+ * ST_NOT_FOUND if raftctl run has skipped it.
+ */
 enum status manager_do(const char *verb, const char *unit, struct error *ret_error) MUST_CHECK;
 /* Fails, with advice, unless the service is running. One that waits for its restart is not. */
 enum status manager_check_active(const char *unit, struct error *ret_error) MUST_CHECK;
@@ -43,8 +43,8 @@ enum status manager_call(const char *verb, const char *unit, struct buf *output,
 struct manager_job {
     const char *verb, *unit;
     bool is_pending;
-    pid_t pid; /* of systemctl; 0: the job uses fd */
-    int fd;
+    int fd; /* the connection to raftctl run; -1: the job uses systemctl */
+    struct subprocess systemctl;
     enum manager_result result; /* of raftctl run */
 };
 /* Starts manager_do in the background. Call manager_job_stop even after a failure. */
