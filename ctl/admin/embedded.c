@@ -4,16 +4,16 @@
 #include <errno.h>
 #include <signal.h>
 #include <string.h>
-#include <time.h>
 
 #include "common/clock.h"
+#include "ctl/client/retry.h"
 
 #define STOP_WAIT_S 300 /* a store that is still loading can be signaled only once it listens */
 #define POLL_NS (20 * NS_PER_MS)
 
 enum status embedded_stop(const struct private_store *s, struct error *ret_error)
 {
-    int64_t deadline_ns = clock_monotonic_ns() + STOP_WAIT_S * NS_PER_S;
+    struct retry retry = retry_begin(NULL, POLL_NS, STOP_WAIT_S * NS_PER_S);
     pid_t pid = 0;
 
     while (private_store_is_locked(s)) {
@@ -23,9 +23,8 @@ enum status embedded_stop(const struct private_store *s, struct error *ret_error
             if (kill(pid, SIGTERM) < 0 && errno != ESRCH)
                 return error_set(ret_error, ST_IO, "cannot stop the private store, process %d: %s", (int)pid, strerror(errno));
         }
-        if (clock_monotonic_ns() >= deadline_ns)
+        if (!retry_wait(&retry))
             return error_set(ret_error, ST_TIMEOUT, "the private store has not stopped after %d s; see %s", STOP_WAIT_S, s->log);
-        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
     }
     return ST_OK;
 }

@@ -3,8 +3,9 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
-#include <unistd.h>
 
+#include "common/clock.h"
+#include "ctl/client/retry.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/request.h"
 #include "proto/wire.h"
@@ -97,11 +98,8 @@ enum status member_remove(const struct member_set *m, struct client *c, const Et
         other_voters += m->list[i] != member && !m->list[i]->islearner;
     if (!other_voters)
         return error_set(ret_error, ST_BAD_ARGUMENT, "member %" PRIx64 " is the only voter and cannot be removed", member->id);
-    for (unsigned retries = 0; (st = send_id(c, RPC_MEMBER_REMOVE, member->id, ret_error)) == ST_UNHEALTHY && retries < SETTLE_S;
-         retries++) {
-        sleep(1);
-        loop_run_once(c->loop, 0); /* timeouts start from the loop's time */
-    }
+    for (unsigned retries = 0; (st = send_id(c, RPC_MEMBER_REMOVE, member->id, ret_error)) == ST_UNHEALTHY && retries < SETTLE_S; retries++)
+        retry_pause(c->loop, NS_PER_S);
     if (st == ST_UNHEALTHY || st == ST_NOT_ENOUGH_STARTED)
         return error_set(ret_error, st,
                          "%s: without member %" PRIx64 " too few voters would be running; start or remove the failed members first",

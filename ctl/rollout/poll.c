@@ -5,18 +5,10 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "ctl/client/retry.h"
 
 #define PAUSE_MIN_NS (50 * NS_PER_MS)
 #define PAUSE_MAX_NS (1 * NS_PER_S)
-
-static void pause_after(struct client *c, int64_t start_ns, int64_t min_ns)
-{
-    int64_t pause_ns = min_ns + loop_now_ns(c->loop) - start_ns;
-    int64_t end_ns = loop_now_ns(c->loop) + (pause_ns < PAUSE_MAX_NS ? pause_ns : PAUSE_MAX_NS);
-
-    while (loop_now_ns(c->loop) < end_ns)
-        loop_run_once(c->loop, (int)((end_ns - loop_now_ns(c->loop)) / NS_PER_MS) + 1);
-}
 
 enum status poll_until(struct client *c, int64_t patience_ns, poll_fn fn, void *arg, struct error *ret_error)
 {
@@ -28,7 +20,8 @@ enum status poll_until(struct client *c, int64_t patience_ns, poll_fn fn, void *
             return st;
         if (st == ST_OK)
             contact_ns = p.start_ns;
-        pause_after(c, p.start_ns, p.pause_ns);
+        p.pause_ns += loop_now_ns(c->loop) - p.start_ns;
+        retry_pause(c->loop, p.pause_ns < PAUSE_MAX_NS ? p.pause_ns : PAUSE_MAX_NS);
     }
 }
 

@@ -3,16 +3,16 @@
 
 #include <ftw.h>
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/progress.h"
+#include "ctl/client/retry.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/manager.h"
 
-#define POLL_MS 200
+#define POLL_NS (200 * NS_PER_MS)
 #define BAR_COLUMNS 20
 #define OPEN_DIRS_MAX 8
 #define BLOCK_BYTES 512
@@ -86,26 +86,26 @@ enum status catch_up(const struct client_conf *local, const struct member_progre
 {
     struct display display = {.line.in_percent = true, .start_ns = clock_monotonic_ns()};
     struct member_progress now = {0};
-    int64_t moved_ns = display.start_ns;
+    struct retry retry = retry_begin(NULL, POLL_NS, timeout_ns);
     struct client_conf conf = *local;
     struct manager_job job;
     enum status st = manager_job_start(&job, "enable", MACHINE_SERVICE, ret_error);
 
-    conf.timeout_ns = POLL_MS * NS_PER_MS;
+    conf.timeout_ns = POLL_NS;
     while (st == ST_OK && (job.is_pending || now.applied_index < goal->applied_index)) {
         struct member_progress before = now;
-        poll(NULL, 0, POLL_MS);
+        retry_pause(NULL, retry.pause_ns);
         observe(&conf, &now);
         show(&display, estimate_percent(&now, goal));
         if (now.applied_index != before.applied_index || now.store_bytes != before.store_bytes)
-            moved_ns = clock_monotonic_ns();
+            retry_note_progress(&retry);
         st = manager_job_poll(&job, false, ret_error);
         if (st == ST_OK && now.member_id && now.member_id != goal->member_id)
             st = error_set(ret_error, ST_OTHER_INCARNATION,
                            MACHINE_DATA_DIR " holds the data of member %" PRIx64 ", not of %" PRIx64 "; stop raftd, move " MACHINE_DATA_DIR
                                             "/member away, and run the same command again",
                            now.member_id, goal->member_id);
-        if (st == ST_OK && clock_monotonic_ns() - moved_ns > timeout_ns)
+        if (st == ST_OK && retry_elapsed_ns(&retry) > retry.limit_ns)
             st = error_set(ret_error, ST_TIMEOUT,
                            "the member receives no data; check that the other members reach its port " HOST_PEER_PORT
                            ", and see %s. Then run the same command again, or give up with raftctl member remove %" PRIx64,

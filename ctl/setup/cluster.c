@@ -2,12 +2,12 @@
 #include "ctl/setup/cluster.h"
 
 #include <inttypes.h>
-#include <poll.h>
 #include <stdio.h>
 
 #include "common/clock.h"
 #include "common/env_file.h"
 #include "ctl/certs/envelope.h"
+#include "ctl/client/retry.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/machine.h"
 #include "fskeys/request.h"
@@ -15,7 +15,7 @@
 
 #define IS_REPLICA_FIELD 1000
 #define REQUEST_TIMEOUT_NS (5 * NS_PER_S)
-#define RETRY_PAUSE_MS 200
+#define RETRY_PAUSE_NS (200 * NS_PER_MS)
 #define QUIET_NS (7 * NS_PER_S) /* a cluster normally rejects a membership change for 5 s after the previous one */
 
 struct client_conf cluster_client_conf(const char *endpoints, bool is_root)
@@ -44,20 +44,18 @@ enum status cluster_read_endpoints(struct buf *out, struct error *ret_error)
 
 enum status cluster_run(const struct client_conf *conf, int64_t timeout_ns, cluster_step_fn step_fn, void *arg, struct error *ret_error)
 {
-    int64_t start_ns = clock_monotonic_ns();
+    struct retry retry = retry_begin(NULL, RETRY_PAUSE_NS, timeout_ns);
     enum status reported = ST_OK;
 
-    for (;; poll(NULL, 0, RETRY_PAUSE_MS)) {
+    for (;;) {
         struct client client;
         enum status st = client_open(&client, conf, ret_error);
-        int64_t waited_ns;
         if (st == ST_OK)
             st = step_fn(&client, arg, ret_error);
         client_close(&client);
-        waited_ns = clock_monotonic_ns() - start_ns;
-        if (!status_has_rule(st, RETRY_LATER | RETRY_AFTER_JOIN) || waited_ns >= timeout_ns)
+        if (!status_has_rule(st, RETRY_LATER | RETRY_AFTER_JOIN) || !retry_wait(&retry))
             return st;
-        if (waited_ns >= QUIET_NS && st != reported) {
+        if (retry_elapsed_ns(&retry) >= QUIET_NS && st != reported) {
             fprintf(stderr, "raftctl: still trying: %s\n", ret_error->text);
             reported = st;
         }

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raftctl rotate-ca. It only advances the phase in the store; the renewal on each machine does the work (doc/design/certificates.md). */
-#include <poll.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/certs/registry.h"
+#include "ctl/client/retry.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/cluster.h"
@@ -16,7 +16,7 @@
 #include "proto/auth.pb-c.h"
 #include "proto/certificates.h"
 
-#define POLL_MS 500
+#define POLL_NS (500 * NS_PER_MS)
 #define NAMES_SHOWN_BYTES 500
 
 static const struct option_row rows[] = {
@@ -233,30 +233,28 @@ static enum status take_step(struct client *c, void *arg, struct error *ret_erro
 
 static enum status rotate(struct rotate *r, const struct client_conf *cluster, struct error *ret_error)
 {
-    int64_t timeout_ns = r->arguments->timeout_ns, progress_ns = 0;
+    struct retry retry = retry_begin(NULL, POLL_NS, r->arguments->timeout_ns);
     struct buf shown = {0};
     enum status st = ST_OK;
 
     while (st == ST_OK && !r->is_finished) {
-        if (buf_len(&r->waiting))
-            poll(NULL, 0, POLL_MS);
-        else if (renewal_run(&(struct renewal_options){0}, ret_error) !=
-                 ST_OK) /* also fetches the key of a rotation that began elsewhere */
+        /* The renewal also fetches the key of a rotation that began elsewhere. */
+        if (!buf_len(&r->waiting) && renewal_run(&(struct renewal_options){0}, ret_error) != ST_OK)
             fprintf(stderr, "raftctl: warning: %s\n", ret_error->text);
-        st = cluster_run(cluster, timeout_ns, take_step, r, ret_error);
+        st = cluster_run(cluster, r->arguments->timeout_ns, take_step, r, ret_error);
         if (st != ST_OK || !buf_len(&r->waiting))
             continue;
         if (!slice_equal(buf_slice(&shown), buf_slice(&r->waiting))) {
             puts(buf_text(&r->waiting));
             buf_clear(&shown);
             buf_append_slice(&shown, buf_slice(&r->waiting));
-            progress_ns = clock_monotonic_ns();
-        } else if (clock_monotonic_ns() - progress_ns >= timeout_ns) {
+            retry_note_progress(&retry);
+        }
+        if (!retry_wait(&retry))
             st = error_set(ret_error, ST_DEADLINE,
                            "%s; see the log of raftfs-renew there, or remove a lost machine with raftctl member remove NAME or "
                            "raftctl user remove mount-NAME; then run raftctl rotate-ca again",
                            buf_text(&shown));
-        }
     }
     buf_fini(&shown);
     return st;

@@ -3,7 +3,6 @@
  * raftctl signer. It fetches requests from the raftd on this machine, so it needs no port, and raftd needs no access to the CA's key.
  * A second thread keeps this voter's own certificates and CA keys up to date, so that raftfs-renew.service needs no access either.
  */
-#include <poll.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
@@ -11,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "ctl/client/retry.h"
 #include "ctl/setup/agent.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/authority.h"
@@ -23,7 +23,7 @@
 #include "proto/wire.h"
 
 #define TIMEOUT_NS (3 * NS_PER_S) /* raftd responds to CERT_NEXT_PATH within 1 s */
-#define RECONNECT_PAUSE_MS 200
+#define RECONNECT_PAUSE_NS (200 * NS_PER_MS)
 
 /* Keeps a repetition of the previous error out of the log. */
 static bool is_new(const struct error *error, struct error *last)
@@ -98,7 +98,7 @@ static enum status run_signer(struct command_call *call, struct error *ret_error
         client_close(&client);
         if (is_new(ret_error, &last))
             log_warning("signer.waiting", "waiting for raftd: %s", ret_error->text);
-        poll(NULL, 0, RECONNECT_PAUSE_MS);
+        retry_pause(NULL, RECONNECT_PAUSE_NS);
     } while (check_ca(ret_error) == ST_OK);
     log_error("signer.ca_lost", "%s", ret_error->text);
     _exit(EXIT_FAILURE); /* exit would free OpenSSL's state while the other thread uses it */

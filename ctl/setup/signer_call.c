@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/setup/signer_call.h"
 
-#include <poll.h>
 #include <stdio.h>
 #include <sys/random.h>
 
 #include "common/clock.h"
 #include "ctl/certs/bundle.h"
+#include "ctl/client/retry.h"
 #include "net/tls/digest.h"
 #include "proto/certificates.h"
 #include "proto/certificates.pb-c.h"
@@ -15,7 +15,7 @@
 
 #define NONCE_BYTES 16
 #define CALL_TIMEOUT_NS (10 * NS_PER_S) /* a signer needs several seconds to find that there is no quorum */
-#define RETRY_PAUSE_MS 200
+#define RETRY_PAUSE_NS (200 * NS_PER_MS)
 
 struct exchange {
     const struct signer_call *call;
@@ -155,18 +155,16 @@ static void warn_of_lost_sans(const struct exchange *x)
 enum status signer_call(const struct signer_call *call, struct arena *arena, const Raftfs__SignerResponse **ret_response,
                         struct error *ret_error)
 {
-    int64_t deadline_ns = clock_monotonic_ns() + call->timeout_ns;
+    struct retry retry = retry_begin(NULL, RETRY_PAUSE_NS, call->timeout_ns);
     struct slice endpoints = slice_of_text(call->cluster.endpoints);
     struct exchange x = {.call = call, .arena = arena};
     enum status st = encode_request(&x, ret_error);
 
     if (st == ST_OK)
         st = call->client ? call_member(&x, call->client, ret_error) : call_next(&x, &endpoints, ret_error);
-    while (st == ST_UNREACHABLE && (endpoints.len || clock_monotonic_ns() < deadline_ns)) {
-        if (!endpoints.len) {
-            poll(NULL, 0, RETRY_PAUSE_MS);
+    while (st == ST_UNREACHABLE && (endpoints.len || retry_wait(&retry))) {
+        if (!endpoints.len)
             endpoints = slice_of_text(call->cluster.endpoints);
-        }
         st = call_next(&x, &endpoints, ret_error);
     }
     if (st == ST_OK) {

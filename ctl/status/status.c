@@ -6,6 +6,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "ctl/client/retry.h"
 #include "ctl/status/screen.h"
 #include "ctl/status/source.h"
 #include "proto/proto_json.h"
@@ -90,7 +91,7 @@ static enum status run_status(struct command_call *call, struct error *ret_error
     source.conf = conf->client;
     source.conf.awaits_lookups = conf->watches;
     while ((st = report_once(conf, &source, &call->exit_status, ret_error)) == ST_OK && conf->watches)
-        nanosleep(&(struct timespec){.tv_sec = conf->interval_ns / NS_PER_S, .tv_nsec = conf->interval_ns % NS_PER_S}, NULL);
+        retry_pause(NULL, conf->interval_ns);
     report_source_close(&source);
     return st;
 }

@@ -5,12 +5,12 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
-#include <poll.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "ctl/certs/identity.h"
+#include "ctl/client/retry.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/manager.h"
@@ -20,7 +20,7 @@
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.-"
 #define UNIT_NAME_LEN_MAX 100
-#define POLL_MS 200
+#define POLL_NS (200 * NS_PER_MS)
 #define FETCH_WAIT_NS (60 * NS_PER_S)
 #define COMMAND_COUNT 5 /* that can precede a final report: render, check, reload, and the health command twice */
 
@@ -189,8 +189,7 @@ static enum status await_version(const struct waiter *w, struct error *ret_error
     enum status st = ST_OK;
 
     while (st == ST_OK && !rev) {
-        poll(NULL, 0, POLL_MS);
-        loop_run_once(w->client->loop, 0); /* timeouts start from the loop's time */
+        retry_pause(w->client->loop, POLL_NS);
         st = read_report(w, i->prefix, slice_of(NULL, 0), &rev, ret_error);
         if (st == ST_OK && !rev && key.len)
             st = read_report(w, parent, slice_behind(key, parent.len), &rev, ret_error);
