@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rng.h"
+#include "ctl/client/retry.h"
 #include "ctl/setup/credentials.h"
 #include "ctl/setup/endpoints.h"
 #include "ctl/setup/renewal.h"
@@ -30,8 +31,7 @@
 
 struct task {
     bool is_wanted;
-    int64_t start_ns; /* not before this time */
-    int64_t pause_ns; /* after the last failure; 0 after a success */
+    struct backoff backoff;
     struct error reported;
 };
 
@@ -53,21 +53,19 @@ struct agent {
 
 static bool task_is_ready(const struct task *t)
 {
-    return t->is_wanted && clock_monotonic_ns() >= t->start_ns;
+    return t->is_wanted && clock_monotonic_ns() >= t->backoff.due_ns;
 }
 
 static void task_hasten(struct task *t)
 {
     t->is_wanted = true;
-    t->start_ns = t->pause_ns = 0;
+    t->backoff = (struct backoff){0};
 }
 
-/* The pause is random, so that the machines of a cluster do not repeat their requests together. */
 static void task_retry(struct task *t, struct rng *rng, int64_t pause_max_ns)
 {
-    t->pause_ns = t->pause_ns * 2 < pause_max_ns ? t->pause_ns * 2 : pause_max_ns;
-    t->pause_ns = t->pause_ns > PAUSE_MIN_NS ? t->pause_ns : PAUSE_MIN_NS;
-    t->start_ns = clock_monotonic_ns() + t->pause_ns - (int64_t)rng_below(rng, (uint64_t)t->pause_ns / 2);
+    backoff_double(&t->backoff, PAUSE_MIN_NS, pause_max_ns);
+    backoff_spread(&t->backoff, clock_monotonic_ns(), rng_below(rng, INT64_MAX));
     t->is_wanted = true;
 }
 
@@ -131,9 +129,9 @@ static void list_members(struct agent *a)
         task_retry(&a->list, &a->rng, LIST_PAUSE_MAX_NS);
         return;
     }
-    if (a->list.pause_ns) /* the cluster is back */
+    if (a->list.backoff.delay_ns) /* the cluster is back */
         task_hasten(&a->report);
-    a->list.pause_ns = 0;
+    a->list.backoff.delay_ns = 0;
     if (!a->watch) {
         a->watch = grpc_stream_open(a->link.client.channel, CERT_WATCH_PATH, true, on_marks, on_watch_end, a);
         grpc_stream_send(a->watch, slice_of(NULL, 0));
@@ -183,7 +181,7 @@ static void report(struct agent *a)
     if (*error.text || is_due(a)) /* the signer's clock may be behind */
         task_retry(&a->report, &a->rng, pause_max_ns < REPORT_PAUSE_MAX_NS ? pause_max_ns : REPORT_PAUSE_MAX_NS);
     else
-        a->report.pause_ns = 0;
+        a->report.backoff.delay_ns = 0;
 }
 
 /* ---- the loop ---- */
@@ -205,7 +203,7 @@ static void notice_events(struct agent *a)
     }
     if (has_changed(CLIENT_DEFAULTS_FILE, &a->endpoints_change_ns)) {
         a->list.is_wanted = true;
-        a->list.start_ns = 0;
+        a->list.backoff.due_ns = 0;
     }
     if (is_due(a) || llabs(clock_wall_ns() / NS_PER_S - a->reported_s) >= (a->watch ? REPORT_INTERVAL_S : UNWATCHED_REPORT_S))
         a->report.is_wanted = true;

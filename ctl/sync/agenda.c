@@ -69,16 +69,11 @@ enum sync_action agenda_next(const struct agenda *a, const struct situation *s, 
     return ACTION_WAIT;
 }
 
-static void double_delay(struct backoff *b, int64_t min_ns, int64_t max_ns)
-{
-    b->delay_ns = !b->delay_ns ? min_ns : 2 * b->delay_ns < max_ns ? 2 * b->delay_ns : max_ns;
-}
-
 void agenda_disconnected(struct agenda *a, int64_t now_ns, bool is_removed, uint64_t random)
 {
     a->state = is_removed ? SYNC_REMOVED : SYNC_DISCONNECTED;
-    double_delay(&a->connect, RECONNECT_MIN_NS, RECONNECT_MAX_NS);
-    a->connect.due_ns = now_ns + a->connect.delay_ns / 2 + (int64_t)(random % (uint64_t)(a->connect.delay_ns / 2));
+    backoff_double(&a->connect, RECONNECT_MIN_NS, RECONNECT_MAX_NS);
+    backoff_spread(&a->connect, now_ns, random);
 }
 
 void agenda_watching(struct agenda *a, int64_t now_ns, const struct situation *before)
@@ -101,7 +96,7 @@ void agenda_updated(struct agenda *a, int64_t now_ns, bool is_rejected)
     a->has_rendered = true;
     a->connect.delay_ns = 0;
     if (is_rejected)
-        double_delay(&a->retry, RETRY_MIN_NS, RETRY_MAX_NS);
+        backoff_double(&a->retry, RETRY_MIN_NS, RETRY_MAX_NS);
     else
         a->retry.delay_ns = 0;
     a->retry.due_ns = now_ns + a->retry.delay_ns;
@@ -114,7 +109,7 @@ void agenda_repairing(struct agenda *a, int64_t now_ns)
     if (now_ns > a->repair.due_ns + 2 * REPAIR_MIN_NS)
         a->repair.delay_ns = 0;
     a->repair.due_ns = now_ns + a->repair.delay_ns;
-    double_delay(&a->repair, REPAIR_MIN_NS, REPAIR_MAX_NS);
+    backoff_double(&a->repair, REPAIR_MIN_NS, REPAIR_MAX_NS);
 }
 
 /* SIGHUP also makes a removed machine try again. */

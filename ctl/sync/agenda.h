@@ -16,6 +16,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "ctl/client/retry.h"
+
 #define AGENDA_NEVER INT64_MAX
 
 enum sync_state {
@@ -57,11 +59,6 @@ struct situation {
     bool has_ticket;          /* that is not answered yet */
     bool has_new_certificate; /* since the cluster refused one */
     int64_t scan_ns, health_ns, report_ns, recheck_ns, deadline_ns;
-};
-
-/* An action whose delay doubles with each attempt. */
-struct backoff {
-    int64_t delay_ns, due_ns;
 };
 
 /*
