@@ -14,6 +14,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/env_file.h"
+#include "ctl/client/rotation.h"
 #include "fskeys/private_store.h"
 #include "fskeys/quorum_check.h"
 #include "fskeys/request.h"
@@ -372,22 +373,10 @@ void client_follow_members(struct client *c)
 
 void client_append_next_endpoints(const struct client *c, struct buf *out)
 {
-    unsigned count = c->endpoint_count, first = c->connected;
-    const struct url *list = c->tracker ? grpc_channel_endpoints(c->channel, &count, &first) : c->endpoints;
-    struct machine_endpoints next = {0}, stored = {0};
-    struct error ignored;
+    struct machine_endpoints next;
 
-    first += !c->tracker || grpc_channel_is_connected(c->channel);
-    for (; next.count < count; next.count++)
-        next.list[next.count] = list[(first + next.count) % count];
-    if (c->tracker && machine_endpoints_read(&stored, &ignored) == ST_OK) /* this client may have failed before its tracker ran */
-        for (unsigned i = 0; i < stored.count; i++)
-            machine_endpoints_add(&next, &stored.list[i]);
-    for (unsigned i = 0; i < next.count; i++) {
-        char url[MEMBER_URL_BYTES_MAX];
-        url_format(&next.list[i], url, sizeof url);
-        buf_printf(out, "%s,", url);
-    }
+    rotation_after(c, &next);
+    rotation_format(&next, out);
 }
 
 bool client_is_withdrawn(const struct client *c)

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "ctl/client/rotation.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/agent.h"
 #include "ctl/setup/client_config.h"
@@ -164,16 +165,13 @@ static void choose_endpoints(const struct member_link *r, const struct member_se
 /* A request to that member would only wait for its timeout. */
 static void postpone_current(struct member_link *r, struct machine_endpoints *candidates)
 {
-    struct machine_endpoints all = *candidates;
-
-    candidates->count = 0;
-    for (unsigned i = 0; i < all.count; i++) {
-        char url[sizeof r->url];
-        url_format(&all.list[i], url, sizeof url);
-        if (strcmp(url, r->url) != 0)
-            machine_endpoints_add(candidates, &all.list[i]);
-    }
     add_url(candidates, r->url);
+    for (unsigned i = 0; i < candidates->count; i++) {
+        char url[sizeof r->url];
+        url_format(&candidates->list[i], url, sizeof url);
+        if (strcmp(url, r->url) == 0)
+            rotation_postpone(candidates, i, 1);
+    }
     r->is_local_stalled |= strcmp(r->url, HOST_LOCAL_URL) == 0;
     r->has_lost_leader = false;
 }
@@ -221,12 +219,7 @@ enum status member_link_refresh(struct member_link *r, enum endpoints_mode mode,
         st = find_endpoints(r, &stored, &chosen, ret_error);
     if (st != ST_OK)
         return st;
-    buf_clear(&r->listed);
-    for (unsigned i = 0; i < chosen.count; i++) {
-        char url[sizeof r->url];
-        url_format(&chosen.list[i], url, sizeof url);
-        buf_printf(&r->listed, "%s%s", i ? "," : "", url);
-    }
+    rotation_format(&chosen, &r->listed);
     if (!is_managed || mode == ENDPOINTS_CONNECT)
         return ST_OK;
     has_changed = !machine_endpoints_equal(&stored, &chosen);

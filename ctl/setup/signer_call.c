@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "ctl/certs/bundle.h"
 #include "ctl/client/retry.h"
+#include "ctl/client/rotation.h"
 #include "net/tls/digest.h"
 #include "proto/certificates.h"
 #include "proto/certificates.pb-c.h"
@@ -117,23 +118,24 @@ static enum status call_member(struct exchange *x, struct client *client, struct
     return st;
 }
 
-/* Calls the first endpoint that accepts a connection, and advances *endpoints past it. */
-static enum status call_next(struct exchange *x, struct slice *endpoints, struct error *ret_error)
+/* Calls the first of the untried endpoints that accepts a connection, and leaves those after it. An empty list starts a new round. */
+static enum status call_next(struct exchange *x, struct buf *untried, struct error *ret_error)
 {
     struct client_conf conf = x->call->cluster;
+    struct machine_endpoints next = {0};
     struct client client;
     enum status st;
 
-    conf.endpoints = (const char *)endpoints->data;
+    if (buf_len(untried))
+        conf.endpoints = buf_text(untried);
     conf.allows_expired = true;
     st = client_open(&client, &conf, ret_error);
     if (st == ST_OK)
         st = call_member(x, &client, ret_error);
-    if (st == ST_UNREACHABLE && !grpc_channel_is_connected(client.channel))
-        endpoints->len = 0;
-    for (unsigned i = 0; i <= client.connected; i++)
-        slice_cut_at(endpoints, ',');
+    if (client.channel && grpc_channel_is_connected(client.channel))
+        next.count = rotation_after(&client, &next);
     client_close(&client);
+    rotation_format(&next, untried);
     return st;
 }
 
@@ -156,21 +158,19 @@ enum status signer_call(const struct signer_call *call, struct arena *arena, con
                         struct error *ret_error)
 {
     struct retry retry = retry_begin(NULL, RETRY_PAUSE_NS, call->timeout_ns);
-    struct slice endpoints = slice_of_text(call->cluster.endpoints);
+    struct buf untried = {0};
     struct exchange x = {.call = call, .arena = arena};
     enum status st = encode_request(&x, ret_error);
 
     if (st == ST_OK)
-        st = call->client ? call_member(&x, call->client, ret_error) : call_next(&x, &endpoints, ret_error);
-    while (st == ST_UNREACHABLE && (endpoints.len || retry_wait(&retry))) {
-        if (!endpoints.len)
-            endpoints = slice_of_text(call->cluster.endpoints);
-        st = call_next(&x, &endpoints, ret_error);
-    }
+        st = call->client ? call_member(&x, call->client, ret_error) : ST_UNREACHABLE;
+    for (bool is_first = true; st == ST_UNREACHABLE && (is_first || buf_len(&untried) || retry_wait(&retry)); is_first = false)
+        st = call_next(&x, &untried, ret_error);
     if (st == ST_OK) {
         warn_of_lost_sans(&x);
         *ret_response = x.response;
     }
+    buf_fini(&untried);
     buf_fini(&x.request);
     return st;
 }
