@@ -24,7 +24,7 @@
 #define PROBE_NS (1 * NS_PER_S)
 #define IDLE_PROBE_NS (10 * NS_PER_S)
 #define LOCAL_HANDSHAKE_NS (250 * NS_PER_MS)
-#define LOOKUP_POLL_MS 20 /* a channel has no callback for the end of a lookup */
+#define CHANNEL_POLL_MS 20 /* a channel has no callback for the end of a lookup, or for a refused connection */
 
 extern char **environ;
 
@@ -361,8 +361,18 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
     options.endpoint_count = c->endpoint_count;
     c->channel = grpc_channel_new(&options);
     while (conf->awaits_lookups && grpc_channel_is_resolving(c->channel))
-        loop_run_once(c->loop, LOOKUP_POLL_MS);
+        loop_run_once(c->loop, CHANNEL_POLL_MS);
     return log_in(c, ret_error);
+}
+
+bool client_await_connection(struct client *c, int64_t timeout_ns)
+{
+    int64_t deadline_ns = loop_now_ns(c->loop) + timeout_ns;
+
+    do
+        loop_run_once(c->loop, CHANNEL_POLL_MS);
+    while (!grpc_channel_is_connected(c->channel) && !grpc_channel_is_refused(c->channel) && loop_now_ns(c->loop) < deadline_ns);
+    return grpc_channel_is_connected(c->channel);
 }
 
 void client_follow_members(struct client *c)

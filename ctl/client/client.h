@@ -62,6 +62,8 @@ struct client {
 /* Connects and authenticates. Call client_close even after a failure. */
 enum status client_open(struct client *c, const struct client_conf *conf, struct error *ret_error) MUST_CHECK;
 void client_close(struct client *c);
+/* Returns whether a connection is made in time. Unlike a request, it gives up as soon as the endpoints refuse it. */
+bool client_await_connection(struct client *c, int64_t timeout_ns);
 /* Makes a long-lived client follow changes of this machine's endpoints, unless the user has given others. */
 void client_follow_members(struct client *c);
 /* Appends the endpoints for the client that replaces this one. A connected member comes last, because it may have no leader. */

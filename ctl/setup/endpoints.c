@@ -20,7 +20,6 @@
 #include "proto/wire.h"
 
 #define REMOTE_PROBE_NS (60 * NS_PER_S) /* the keep-alive of a machine without a member; a cluster may have thousands */
-#define POLL_MS 50
 #define URL_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:/[]" /* root's shell may source the file */
 
 struct arguments {
@@ -49,7 +48,6 @@ bool member_link_is_connected(const struct member_link *r)
 /* Fails at once if the member refuses the connection, whereas a request would wait until its timeout. */
 static enum status connect_to(struct member_link *r, const char *url, struct error *ret_error)
 {
-    int64_t start_ns = clock_monotonic_ns();
     enum status st;
 
     if (member_link_is_connected(r) && strcmp(url, r->url) == 0)
@@ -60,11 +58,8 @@ static enum status connect_to(struct member_link *r, const char *url, struct err
     r->conf.allows_expired = true;
     r->conf.idle_probe_ns = r->local.is_configured ? 0 : REMOTE_PROBE_NS;
     st = client_open(&r->client, &r->conf, ret_error);
-    while (st == ST_OK && !member_link_is_connected(r)) {
-        if (grpc_channel_is_refused(r->client.channel) || clock_monotonic_ns() - start_ns > r->conf.timeout_ns)
-            return client_explain(&r->client, ST_UNREACHABLE, slice_of(NULL, 0), ret_error);
-        loop_run_once(r->client.loop, POLL_MS);
-    }
+    if (st == ST_OK && !client_await_connection(&r->client, r->conf.timeout_ns))
+        return client_explain(&r->client, ST_UNREACHABLE, slice_of(NULL, 0), ret_error);
     return st;
 }
 

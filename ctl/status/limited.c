@@ -9,7 +9,6 @@
 #include "proto/rpc.pb-c.h"
 #include "raftd/report/diagnosis.h"
 
-#define CONNECT_POLL_MS 20 /* a channel has no callback for a refused connection */
 #define BACKUP_ERROR_PREFIX "last backup: "
 
 bool endpoint_accepts(const struct client_conf *conf)
@@ -17,16 +16,10 @@ bool endpoint_accepts(const struct client_conf *conf)
     struct client_conf anonymous = *conf;
     struct client c;
     struct error ignored = {0};
-    bool accepts = false;
+    bool accepts;
 
     anonymous.user = anonymous.password = anonymous.token = "";
-    if (client_open(&c, &anonymous, &ignored) == ST_OK) {
-        int64_t deadline_ns = loop_now_ns(c.loop) + conf->connect_timeout_ns;
-        do
-            loop_run_once(c.loop, CONNECT_POLL_MS);
-        while (!grpc_channel_is_connected(c.channel) && !grpc_channel_is_refused(c.channel) && loop_now_ns(c.loop) < deadline_ns);
-        accepts = grpc_channel_is_connected(c.channel);
-    }
+    accepts = client_open(&c, &anonymous, &ignored) == ST_OK && client_await_connection(&c, conf->connect_timeout_ns);
     client_close(&c);
     return accepts;
 }
