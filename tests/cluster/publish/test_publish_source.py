@@ -16,6 +16,7 @@ import raftctl
 import servers
 import tiers
 from publish.test_publish import fill
+from waiting import wait_until
 
 PATIENCE = 2 * servers.PATIENCE_SECONDS
 GIT_ENVIRONMENT = {"GIT_CONFIG_GLOBAL": "/dev/null", "GIT_CONFIG_NOSYSTEM": "1", "PATH": os.environ["PATH"]}
@@ -479,3 +480,18 @@ def test_chmod_refuses_what_it_cannot_do(node, app, tmp_path):
         assert done.returncode == 2 and problem in done.stderr
     assert not stored(node, app)
     assert "needs a local directory" in attempt(node, "diff", "1", app, "--chmod", "F600").stderr
+
+
+@pytest.mark.parametrize("word", tiers.variants(["cat-file", "--verify", "config", "ls-tree"], ["cat-file"]))
+def test_a_hung_git_is_named_instead_of_the_repository(node, app, tmp_path, clock, word):
+    source, stand_in = tmp_path / "source", tmp_path / "git"
+    commit(source, {"file": "1"})
+    stand_in.write_text(f'#!/bin/sh\ncase " $* " in *" {word} "*) : >"$0.hangs"; exec sleep 9999;; esac\nexec {shutil.which("git")} "$@"\n')
+    stand_in.chmod(0o755)
+    environment = clock.add_to({**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    command = raftctl.command(node, "publish", source, app, "--git", "HEAD")
+    with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as process:
+        wait_until("git hangs", (tmp_path / "git.hangs").exists)
+        wait_until("raftctl gives up", lambda: clock.advance(3600) or process.poll())
+        assert re.search(f'"git .* {word} .*" hung for 3600 s', process.stderr.read())
+    assert not stored(node, app)
