@@ -54,7 +54,7 @@ FIXED_SEEDS = {
     "Way back": (draw.WAIT, 5812),
     "Revert": (draw.WAIT, 5513),
     "Offline": (draw.WAVES, 11501),
-    "Rights": (draw.WAIT, 916),
+    "Rights": (draw.WAIT, 3179),
 }
 BROKEN_AFTER_SECONDS = 10  # for a promise that the release never fulfils
 
