@@ -15,7 +15,6 @@
 #include "common/units.h"
 
 #define NAME_BYTES 96
-#define VARIABLE_BYTES 128
 #define HELP_COLUMNS 100
 #define HELP_INDENT 6
 
@@ -264,10 +263,9 @@ static bool is_flag_given(const struct option_table *table, int argc, char **arg
     return false;
 }
 
-/* --data-dir is PREFIX_DATA_DIR. */
-static void name_variable(const struct option_table *table, const struct option_row *row, char ret_name[VARIABLE_BYTES])
+void options_name_variable(const struct option_table *table, const struct option_row *row, char ret_name[OPTION_VARIABLE_BYTES])
 {
-    snprintf(ret_name, VARIABLE_BYTES, "%s_%s", table->env_prefix, row->name);
+    snprintf(ret_name, OPTION_VARIABLE_BYTES, "%s_%s", table->env_prefix, row->name);
     for (char *p = ret_name; *p; p++)
         *p = *p == '-' ? '_' : (char)toupper((unsigned char)*p);
 }
@@ -276,10 +274,10 @@ bool options_given(const struct option_table *table, int argc, char **argv, char
 {
     const struct option_row *row = find_exactly(table, name, strlen(name));
     bool is_given = is_flag_given(table, argc, argv, row);
-    char variable[VARIABLE_BYTES];
+    char variable[OPTION_VARIABLE_BYTES];
 
     if (table->env_prefix)
-        name_variable(table, row, variable);
+        options_name_variable(table, row, variable);
     for (; table->env_prefix && envp && *envp && !is_given; envp++)
         is_given = strncmp(*envp, variable, strlen(variable)) == 0 && (*envp)[strlen(variable)] == '=';
     return is_given;
@@ -364,12 +362,12 @@ static enum status option_take(struct parsing *p, const struct option_row *row, 
 static void warn_of_variable(const struct parsing *p, const char *variable, size_t len, const char *name, size_t name_len)
 {
     const struct option_row *nearest = name_len < NAME_BYTES ? options_suggest(p->table, slice_of(name, name_len)) : NULL;
-    char meant[VARIABLE_BYTES] = "";
+    char meant[OPTION_VARIABLE_BYTES] = "";
 
     if (!p->warnings)
         return;
     if (nearest)
-        name_variable(p->table, nearest, meant);
+        options_name_variable(p->table, nearest, meant);
     escape_name(slice_of(variable, len), p->warnings);
     buf_printf(p->warnings, " in the environment is not an option and is ignored%s%s%s\n", nearest ? "; did you mean " : "", meant,
                nearest ? "?" : "");
@@ -394,10 +392,28 @@ static void warn_of_comment(const struct parsing *p, const char *variable, size_
                    variable);
 }
 
+static bool adds_up(const struct option_row *row)
+{
+    return row->kind == OPTION_FILES || row->kind == OPTION_LIST || row->kind == OPTION_FALLBACKS || row->kind == OPTION_VALUES;
+}
+
+static void record_value(struct option_texts *t, const struct option_row *row, const char *value)
+{
+    if (!t || row->kind >= OPTION_IDLE)
+        return;
+    for (size_t i = 0; !adds_up(row) && i < t->given_count; i++)
+        if (t->given[i].row == row) {
+            t->given[i].text = value;
+            return;
+        }
+    t->given = mem_grow(t->given, &t->given_cap, t->given_count + 1, sizeof *t->given);
+    t->given[t->given_count++] = (struct option_value){row, value};
+}
+
 static enum status take_variable(struct parsing *p, int argc, char **argv, const char *variable, struct error *ret_error)
 {
     size_t prefix = strlen(p->table->env_prefix), len = strcspn(variable, "="), name_len;
-    char name[NAME_BYTES], as[VARIABLE_BYTES + 8];
+    char name[NAME_BYTES], as[OPTION_VARIABLE_BYTES + 8];
     const struct option_row *row;
 
     if (!variable[len] || !has_prefix(p->table, variable))
@@ -416,12 +432,8 @@ static enum status take_variable(struct parsing *p, int argc, char **argv, const
     warn_of_quotes(p, variable, len);
     warn_of_comment(p, variable, len);
     snprintf(as, sizeof as, "%.*s as ", (int)len, variable);
+    record_value(p->texts, row, variable + len + 1);
     return option_take(p, row, as, variable + len + 1, ret_error);
-}
-
-static bool adds_up(const struct option_row *row)
-{
-    return row->kind == OPTION_FILES || row->kind == OPTION_LIST || row->kind == OPTION_FALLBACKS || row->kind == OPTION_VALUES;
 }
 
 void option_texts_fini(struct option_texts *t)
@@ -429,6 +441,7 @@ void option_texts_fini(struct option_texts *t)
     for (size_t i = 0; i < t->row_count; i++)
         buf_fini(&t->by_row[i]);
     free(t->by_row);
+    free(t->given);
     *t = (struct option_texts){0};
 }
 
@@ -438,8 +451,10 @@ static void add_value(struct parsing *p, const struct option_row *row, const cha
     void *field = (char *)p->conf + row->offset;
     struct buf *text, earlier;
 
-    if (!p->texts->by_row)
-        *p->texts = (struct option_texts){mem_zero(p->table->row_count * sizeof(struct buf)), p->table->row_count};
+    if (!p->texts->by_row) {
+        p->texts->by_row = mem_zero(p->table->row_count * sizeof(struct buf));
+        p->texts->row_count = p->table->row_count;
+    }
     text = &p->texts->by_row[row - p->table->rows];
     if (!buf_len(text))
         buf_append(text, first, strlen(first) + (row->kind == OPTION_VALUES));
@@ -476,6 +491,7 @@ static enum status take_flag(struct parsing *p, const struct option_row *row, co
 {
     const char **earlier = &p->earlier_values[row - p->table->rows];
 
+    record_value(p->texts, row, value);
     if (adds_up(row) && *earlier && (**earlier || row->kind == OPTION_VALUES)) {
         if (*value && row->kind == OPTION_FILES)
             return add_file(row, p->conf, value, ret_error);

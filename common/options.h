@@ -23,6 +23,7 @@
 #include "common/slice.h"
 
 #define OPTION_FILES_MAX 8
+#define OPTION_VARIABLE_BYTES 128
 
 enum option_kind {
     OPTION_TEXT,
@@ -66,10 +67,17 @@ struct option_table {
     unsigned word_count_min; /* the number that the caller requires; the caller checks it */
 };
 
+struct option_value {
+    const struct option_row *row;
+    const char *text;
+};
+
 /* Owns the values of repeated options. It starts zeroed. */
 struct option_texts {
     struct buf *by_row;
     size_t row_count;
+    struct option_value *given; /* the variables, then the flags in their order, without overridden or unsupported ones */
+    size_t given_count, given_cap;
 };
 void option_texts_fini(struct option_texts *t);
 
@@ -112,6 +120,8 @@ static inline const char *options_next_value(struct slice *rest)
     return rest->len ? (const char *)slice_cut_at(rest, 0).data : NULL;
 }
 
+/* Writes the name of the row's variable: --data-dir is PREFIX_DATA_DIR. */
+void options_name_variable(const struct option_table *table, const struct option_row *row, char ret_name[OPTION_VARIABLE_BYTES]);
 /* Returns the row with this name, which may have the table's old prefix, or NULL. */
 const struct option_row *options_find(const struct option_table *table, struct slice name);
 /* Sets one option from another source, as options_parse would. Messages start with `source`, such as "FILE:LINE: ". */

@@ -119,8 +119,8 @@ enum status command_run(const struct command *c, int argc, char **argv, int *ret
     const struct parsed *parsed = (const void *)(conf + parsed_offset);
     struct option_row *rows;
     struct option_table table = make_table(c, parsed_offset, argc, &rows);
-    struct command_call call = {.conf = conf, .client = &(struct client){0}, .table = &table, .argc = argc, .argv = argv};
     struct option_texts texts = {0};
+    struct command_call call = {.conf = conf, .client = &(struct client){0}, .table = &table, .texts = &texts, .argc = argc, .argv = argv};
     struct buf warnings = {0};
     enum status st = c->kind < COMMAND_LOCAL ? client_parse(&table, conf, argc, argv, &texts, &warnings, ret_error)
                                              : options_parse(&table, conf, argc, argv, NULL, &texts, &warnings, ret_error);

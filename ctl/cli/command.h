@@ -22,6 +22,7 @@ struct command_call {
     struct client *client; /* closed after run_fn returns */
     int exit_status;       /* run_fn may set it; it applies if the command succeeds */
     const struct option_table *table;
+    const struct option_texts *texts;
     int argc; /* without the command's name */
     char **argv;
 };

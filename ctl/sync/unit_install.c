@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/unit_install.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
@@ -30,6 +29,7 @@ struct translation {
     const char *cwd; /* the unit runs in /, so relative paths become absolute */
     struct settings_writer writer;
     struct buf path;
+    bool has_endpoints;
 };
 
 static const char *make_absolute(struct translation *t, const char *path)
@@ -41,54 +41,23 @@ static const char *make_absolute(struct translation *t, const char *path)
     return buf_text(&t->path);
 }
 
-/* Connection options become variables, so that ps shows no password. */
-static void add_connection_option(struct translation *t, const struct option_row *row, const char *value)
+static void add_option(struct translation *t, const struct command_call *call, const struct option_value *v)
 {
-    struct buf name = {0};
+    struct slice name = slice_of_text(v->row->name);
+    const char *value = v->row->kind == OPTION_FILE || slice_is(name, "state-dir") ? make_absolute(t, v->text) : v->text;
+    char variable[OPTION_VARIABLE_BYTES];
 
-    buf_append_text(&name, "ETCDCTL_");
-    for (const char *c = row->name; *c; c++)
-        buf_append_byte(&name, *c == '-' ? '_' : (uint8_t)toupper((unsigned char)*c));
-    settings_write_variable(&t->writer, buf_text(&name), row->kind == OPTION_FILE ? make_absolute(t, value) : value);
-    buf_fini(&name);
-}
-
-static void add_environment(struct translation *t)
-{
-    char **variables = options_environment(&client_options, environ);
-    struct buf name = {0};
-
-    for (char **v = variables; *v; v++) {
-        const struct option_row *row;
-        buf_clear(&name);
-        for (const char *c = *v + strlen("ETCDCTL_"); *c != '='; c++)
-            buf_append_byte(&name, *c == '_' ? '-' : (uint8_t)tolower((unsigned char)*c));
-        row = options_find(&client_connection_options, buf_slice(&name));
-        if (row)
-            add_connection_option(t, row, strchr(*v, '=') + 1);
+    if (slice_is(name, "install") || (slice_is(name, "endpoints") && t->has_endpoints))
+        return;
+    if (slice_is(name, "endpoints")) { /* one variable must hold all repetitions */
+        value = ((const struct client_conf *)call->conf)->endpoints;
+        t->has_endpoints = true;
     }
-    buf_fini(&name);
-    free(variables);
-}
-
-static void add_arguments(struct translation *t, const struct command_call *call)
-{
-    struct option_scanner s;
-    struct option_argument a;
-
-    option_scanner_init(&s, call->table, call->argc, call->argv);
-    while (option_scanner_next(&s, &a)) {
-        const char *value = a.value ? a.value : "true";
-        if (!a.row || a.row->kind >= OPTION_IDLE || slice_is(a.name, "install") || slice_is(a.name, "endpoints"))
-            continue;
-        if (options_find(&client_connection_options, a.name))
-            add_connection_option(t, a.row, value);
-        else
-            settings_write_option(&t->writer, a.row->name,
-                                  slice_is(a.name, "state-dir") || slice_is(a.name, "allowed-signers") ? make_absolute(t, value) : value);
-    }
-    if (command_has_option(call, "endpoints"))
-        settings_write_variable(&t->writer, "ETCDCTL_ENDPOINTS", ((const struct client_conf *)call->conf)->endpoints);
+    options_name_variable(call->table, v->row, variable);
+    if (options_find(&client_connection_options, name)) /* as a variable, so that ps shows no password */
+        settings_write_variable(&t->writer, variable, value);
+    else
+        settings_write_option(&t->writer, v->row->name, value);
 }
 
 static enum status translate(const struct unit_install *i, const struct command_call *call, struct buf *text, struct error *ret_error)
@@ -100,8 +69,8 @@ static enum status translate(const struct unit_install *i, const struct command_
         return error_set(ret_error, ST_IO, "cannot find the working directory: %s; change to another one", strerror(errno));
     settings_write_variable(&t.writer, "SYNC_PATH", i->path);
     settings_write_variable(&t.writer, "SYNC_DIR", make_absolute(&t, i->dir));
-    add_arguments(&t, call);
-    add_environment(&t);
+    for (size_t n = 0; n < call->texts->given_count; n++)
+        add_option(&t, call, &call->texts->given[n]);
     buf_append_text(text, "# Written by raftctl sync --install. Restart the unit after a change.\n");
     settings_writer_finish(&t.writer, text);
     buf_fini(&t.path);
@@ -181,6 +150,7 @@ static enum status read_report(const struct waiter *w, struct slice prefix, stru
     return st;
 }
 
+/* Every step that the settings can make fail precedes the final report, so a service that is active after that report has stayed up. */
 static enum status await_version(const struct waiter *w, struct error *ret_error)
 {
     const struct unit_install *i = w->install;

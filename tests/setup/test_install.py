@@ -39,6 +39,17 @@ def test_the_unit_runs_the_options_of_the_command_line(host):
     host.run(f"grep -x 2 /srv/limit\ngrep ZONE=east {SETTINGS}.old")
 
 
+def test_the_unit_gets_the_options_that_variables_have_set(host):
+    command = "ETCDCTL_CHECK='grep -x 2 limit' raftctl sync /app /srv/app --reload=first --reload=true --install app"
+    assert "check failed" in refusal(host, command)
+    assert host.run(f"grep -v '^#\\|^ETCDCTL_.*_TIMEOUT' {SETTINGS}").splitlines() == [
+        "SYNC_PATH='/app'",
+        "SYNC_DIR='/srv/app'",
+        "SYNC_CHECK='grep -x 2 limit'",
+        "SYNC_RELOAD='true'",
+    ]
+
+
 def test_a_sync_that_does_not_work_fails_the_installation(host):
     for options, status in ("--install a/b", 2), ("--install app --once", 2), ("--install app --endpoints 127.0.0.1:1", 1):
         refusal(host, f"ETCDCTL_COMMAND_TIMEOUT=1s raftctl sync /app /srv/app {options}", status)
