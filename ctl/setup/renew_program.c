@@ -36,15 +36,16 @@ static enum status read_file(const char *path, struct buf *content, struct error
     return st;
 }
 
-/* Keeps the owner and the mode, so that the program can still read the file. */
+/* Keeps the owner and the mode, so that the program can still read the file. The mode comes first: root may lack CAP_FOWNER. */
 static enum status replace_file(const char *path, struct slice content, struct error *ret_error)
 {
     struct output_file file;
     struct stat old;
     enum status st = output_file_open(&file, path, ret_error);
 
-    if (st == ST_OK && (stat(path, &old) < 0 || (fchown(file.fd, old.st_uid, old.st_gid) < 0 && errno != EPERM) ||
-                        fchmod(file.fd, old.st_mode & ACCESSPERMS) < 0 || !file_write_all(file.fd, content.data, content.len)))
+    if (st == ST_OK &&
+        (stat(path, &old) < 0 || fchmod(file.fd, old.st_mode & ACCESSPERMS) < 0 ||
+         (fchown(file.fd, old.st_uid, old.st_gid) < 0 && errno != EPERM) || !file_write_all(file.fd, content.data, content.len)))
         st = output_file_fail(&file, errno, ret_error);
     if (st == ST_OK)
         st = output_file_commit(&file, ret_error);

@@ -116,7 +116,8 @@ def test_a_program_renews_through_a_rotation_until_its_user_is_removed(calendar,
         assert reason in refusal(admin, renew(user))
 
     assert "app" in refusal(a, "raftctl rotate-ca")
-    assert admin.run(renew("app")) == "wrote tls/ca.pem\nwrote tls/app.pem\n"
+    as_in_a_container = renew("app").replace(AS_NOBODY, "setpriv --bounding-set=-fowner")
+    assert admin.run(f"{as_in_a_container}\nstat -c %u tls/app.pem") == "wrote tls/ca.pem\nwrote tls/app.pem\n65534\n"
     a.run("raftctl rotate-ca --programs-ready")
     admin.run(get)
     assert admin.run(renew("app")) == "wrote tls/ca.pem\n"
