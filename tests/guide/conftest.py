@@ -2,12 +2,21 @@
 """The pages of the guide, and the places where their commands run. pages.py describes the conventions."""
 
 import os
+import pathlib
+import pwd
+import shutil
+import subprocess
+import tempfile
 
 import machines as machines_module
+import mounts
 import pages
 import pytest
 import servers
 from machine_fixtures import installed, machines  # noqa: F401
+
+# In a private mount namespace, gives /dev/fuse the mode that it has on Debian. Containers often have 600.
+OPEN_FUSE = "mount -t tmpfs none /mnt && mknod -m 666 /mnt/fuse c 10 229 && mount --bind /mnt/fuse /dev/fuse"
 
 
 @pytest.fixture
@@ -41,3 +50,42 @@ def mounted(machines):  # noqa: F811
     """The shell of a machine that runs a cluster of one at 127.0.0.1:2379, and mounts it on /mnt/raftfs."""
     machines["a"].run("systemd-sysusers raftd.conf\nsystemctl start raftd\nsystemctl start mnt-raftfs.mount")
     return machines["a"]
+
+
+def fill_clone(clone, installed):  # noqa: F811
+    """Makes a clone that is already built: scripts/try is real, and the two scripts that it calls do nothing."""
+    raftd, raftfs, raftctl, etcdctl = installed
+    copies = {"build/raftd": raftd, "build/fsd": raftfs, "build/ctl": raftctl, "../bin": etcdctl, "scripts": pages.SOURCE / "scripts/try"}
+    clone.mkdir()
+    for directory, program in copies.items():
+        (clone / directory).mkdir(parents=True)
+        shutil.copy(program, clone / directory)
+    for name in "install-deps", "build":
+        (clone / "scripts" / name).symlink_to(shutil.which("true"))
+
+
+@pytest.fixture
+def tried(request, installed):  # noqa: F811
+    """A shell in a clone after scripts/try, without raftctl in its PATH. An indirect parameter names another user for it."""
+    if reason := mounts.why_not():
+        pytest.skip(reason)
+    user = pwd.getpwnam(request.param) if getattr(request, "param", None) else None
+    if user:
+        machines_module.require()
+    with tempfile.TemporaryDirectory() as name:  # other users cannot enter tmp_path
+        home, prefix = pathlib.Path(name), ()
+        fill_clone(home / "clone", installed)
+        variables = machines_module.environment(f"{home}/bin:/usr/bin:/bin") | {"HOME": name, "XDG_DATA_HOME": name}
+        if user:
+            (home / "output").touch()
+            subprocess.run(["chown", "-Rh", f"{user.pw_uid}:{user.pw_gid}", home], check=True)
+            become = ("setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--clear-groups")
+            prefix = (*machines_module.UNSHARE, "sh", "-c", f'{OPEN_FUSE} && exec "$@"', "sh", *become)
+        made = pages.Shell(home, home / "clone", variables, prefix, servers.die_with_parent)
+        try:
+            made.run("scripts/try")
+            yield made
+        finally:
+            made.close()
+            if not user:  # the other user's processes end with their namespace
+                subprocess.run(["scripts/try", "--stop"], cwd=home / "clone", env=variables, check=True)

@@ -20,5 +20,6 @@ pytest_files += tests/guide/test_security.py
 pytest_files += tests/guide/test_status.py
 pytest_files += tests/guide/test_sync.py
 pytest_files += tests/guide/test_troubleshooting.py
+pytest_files += tests/guide/test_tutorial.py
 pytest_files += tests/guide/test_upgrading.py
 EXTRA_DIST += tests/guide/conftest.py

@@ -42,6 +42,14 @@ def test_a_failure_in_a_list_names_its_block(shell, tmp_path):
         page.run(shell)
 
 
+@pytest.mark.parametrize("shown", ["revision 7: 2 changes", "revision 7: 1 change\nmore", ""])
+def test_the_output_must_be_what_the_page_shows(shell, tmp_path, shown):
+    block = "```sh\necho revision 12: 1 change\n```\n```output\n{}\n```\n"
+    write_page(tmp_path, block.format("revision 7:\n  1 change")).run(shell)
+    with pytest.raises(pytest.fail.Exception, match=r"^page\.md:2: the page shows"):
+        write_page(tmp_path, block.format(shown)).run(shell)
+
+
 def test_a_machine_has_its_own_files(mounted, machines):
     assert mounted.run("echo 1 >/mnt/raftfs/x\ntouch /etc/raftd\netcdctl get --print-value-only /x").split() == ["1"]
     assert machines["b"].run("test ! -e /etc/raftd\nls /mnt /var/lib").split() == ["/mnt:", "/var/lib:"]

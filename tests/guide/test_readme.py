@@ -1,18 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The README's demonstration works on a private store."""
-
-import shutil
+"""The README's mount and rollout work as written after scripts/try."""
 
 import pages
+import pytest
 
 
-def test_the_demonstration(machines):
-    shell = machines["a"]
-    scripts = shell.directory / "home" / "scripts"
-    scripts.mkdir()
-    shutil.copy(pages.SOURCE / "scripts" / "try", scripts)
-    shell.run("mkdir raftfs-mnt\nraftfs raftfs-mnt")  # what scripts/try does after the build
-    output = pages.Page(pages.SOURCE / "README.md").run(shell)
+@pytest.mark.parametrize("tried", [None, pytest.param("nobody", marks=pytest.mark.full)], indirect=True)
+def test_the_demonstration(tried):
+    output = pages.Page(pages.SOURCE / "README.md").run(tried)
     assert output.startswith("10\n10\n10\none at a time\n/app/limit\n20\n")
-    assert shell.run("ls raftfs-mnt") == ""
-    assert "stopped the store" in output
+    assert "applied on 3 hosts" in output and "stopped in wave 1 of 2: host a " in output and "stopped the store" in output
+    assert tried.run("ls raftfs-mnt\ncat raftfs-demo/[abc]/limit") == "20\n" * 3

@@ -170,7 +170,7 @@ def test_no_package_contains_the_build_directory(shared, tmp_path):
 
 def test_the_demonstration_works_from_a_git_url_and_make_uninstall_leaves_only_data(machine):
     machine.run(f"git clone file://{SHARED}/raftfs.git\ncd raftfs\nCFLAGS='-O0 -fno-lto' scripts/try", seconds=containers.BUILD_SECONDS)
-    assert machine.run("cd raftfs\n" + demonstration()).startswith(DEMONSTRATION_OUTPUT)
+    assert machine.run("cd raftfs\n" + demonstration() + "scripts/try --stop").startswith(DEMONSTRATION_OUTPUT)
 
     before = leftovers.list_files(machine)
     machine.run(f"make -C raftfs/build install\nsystemd-sysusers raftd.conf\n{leftovers.USE_WITH_SYSTEMD}")
@@ -182,7 +182,7 @@ def test_the_demonstration_works_from_the_packages_without_root(machine):
     machine.run(install_command() + "\nuseradd --create-home alice")
     # Only a checkout has scripts/try.
     script = demonstration().replace("$(scripts/try --endpoint)", "unix://$HOME/.local/share/raftfs/client.sock")
-    script = script.replace("scripts/try --stop", "fusermount3 -u raftfs-mnt")
+    script += "fusermount3 -u raftfs-mnt"
     assert machine.run("mkdir raftfs-mnt\nraftfs raftfs-mnt\n" + script, user="alice").startswith(DEMONSTRATION_OUTPUT)
 
 

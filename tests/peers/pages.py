@@ -11,6 +11,9 @@ because bash ignores its failure elsewhere. Blocks with another fence do not run
 
     # On a, b and c          as the first line: the block runs on these machines (machines.py), on all of them at the same time
     COMMAND  # fails...      the command on this line must fail
+
+A block that is fenced as ```output is all that the sh block before it prints. The comparison ignores the amount of white space, so a page
+may wrap long lines, and it ignores what VARYING lists.
 """
 
 import contextlib
@@ -33,6 +36,15 @@ MACHINES = re.compile(r"# On (\w+(?:(?:, | and )\w+)*)(?:$|[:,])")
 MUST_FAIL = re.compile(r"^\s*([^#\s].*?)\s+# fails\b.*")
 # The tests' long timeouts do not apply to a command that must fail.
 INVERTED = r'if (unset ETCDCTL_COMMAND_TIMEOUT ETCDCTL_DIAL_TIMEOUT; \1); then echo "this command must fail"; false; fi'
+# What differs from run to run. Each pattern is replaced in the page and in the real output, in this order.
+VARYING = {
+    r"^(the hosts check the change|wave \d+ of \d+:|waiting\b).*": "",  # progress lines, which a terminal erases
+    r"\d{4}-\d\d-\d\d[ T][\d:+-]+": "TIME",
+    r"(?<=revision )\d+|\d+(?= +TIME)": "REVISION",  # in a sentence, or in the column before a time
+    r"\buid \d+": "UID",
+    r"/\S+(?=/raftfs-tutorial/)": "CLONE",
+    r"(?<=before its first wave: )(\d+ hosts have failed: )?host \S+": "FASTEST_HOST",  # all hosts check a change at the same time
+}
 # Descriptor 63 reports "ok", or the number of the line that failed.
 PROLOGUE = """
 exec 63>&1 >>{log} 2>&1
@@ -47,6 +59,7 @@ class Block:
     line: int  # of the first command
     code: str
     headings: tuple = ()  # all that come before the block
+    output: str | None = None  # as the page shows it
 
     @property
     def machines(self):
@@ -68,9 +81,18 @@ def read_blocks(path):
         else:
             if fence[2] == "sh":
                 blocks.append(Block(path.name, first, "\n".join(lines), tuple(headings)))
+            elif fence[2] == "output":
+                assert blocks and blocks[-1].output is None, f"{path.name}:{first}: this output follows no sh block"
+                blocks[-1].output = "\n".join(lines)
             fence = None
     assert fence is None, f"{path.name}:{first - 1}: the block is not closed"
     return blocks
+
+
+def comparable(output):
+    for pattern, replacement in VARYING.items():
+        output = re.sub(pattern, replacement, output, flags=re.MULTILINE)
+    return output.split()
 
 
 class Shell:
@@ -117,6 +139,8 @@ class Shell:
             command = dict(enumerate(block.code.splitlines(), block.line)).get(line, "")
             what = "failed" if is_done else f"did not end within {BLOCK_SECONDS} s"
             pytest.fail(f"{block.origin}:{line}: {what} in {self.directory.name}: {command}\n{text}", pytrace=False)
+        if block.output is not None and comparable(text) != comparable(block.output):
+            pytest.fail(f"{block.origin}:{block.line}: the page shows\n{block.output}\nbut the commands print\n{text}", pytrace=False)
         return text
 
     def run(self, code):
