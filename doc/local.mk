@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 dist_man_MANS += doc/mount.raftfs.8 doc/raftfs-recipes.7 doc/raftctl.8 doc/raftd.8 doc/raftfs.8
 dist_man_MANS += doc/raftd-restart.8
-EXTRA_DIST += doc/guide/README.md doc/guide/install.md doc/guide/tutorial.md doc/releasing.md
+EXTRA_DIST += doc/guide/README.md doc/guide/install.md doc/guide/tutorial.md doc/guide/first-rollout.md doc/releasing.md
 EXTRA_DIST += doc/benchmarks.md doc/formats/backup.md doc/formats/peer.md doc/formats/reserved-keys.md doc/formats/rollouts.md doc/formats/segment.md doc/formats/snapshot.md doc/formats/sync.md doc/formats/wal.md doc/testing.md
 EXTRA_DIST += doc/guide/backup.md doc/guide/manual-setup.md doc/guide/members.md doc/guide/production.md doc/guide/security.md
 EXTRA_DIST += doc/design/damage.md doc/design/decisions.md doc/design/disk.md doc/design/leases.md doc/design/members.md \

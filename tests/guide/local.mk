@@ -7,6 +7,7 @@ pytest_files += tests/guide/test_ci.py
 pytest_files += tests/guide/test_concepts.py
 pytest_files += tests/guide/test_distributing.py
 pytest_files += tests/guide/test_etcd_differences.py
+pytest_files += tests/guide/test_first_rollout.py
 pytest_files += tests/guide/test_http.py
 pytest_files += tests/guide/test_leases_and_locks.py
 pytest_files += tests/guide/test_manual_setup.py

@@ -12,9 +12,12 @@ def installed(tmp_path):
 
 
 @pytest.fixture
-def machines(installed, tmp_path):
-    """The machines a, b, c, d (10.0.0.1 to 10.0.0.4) and admin, on which raftfs is installed and nothing runs."""
+def machines(request, installed, tmp_path):
+    """The machines a, b, c, d (10.0.0.1 to 10.0.0.4) and admin, on which raftfs is installed and nothing runs.
+
+    An indirect parameter gives other names and addresses.
+    """
     machines_module.require()
-    made = machines_module.Machines(tmp_path, installed)
+    made = machines_module.Machines(tmp_path, installed, getattr(request, "param", machines_module.ADDRESSES))
     yield made
     made.close()

@@ -85,19 +85,19 @@ def link_programs(directory):
 
 
 class Machines(dict):
-    """Maps the names in ADDRESSES to shells. A machine starts when it is first used. `installed` are the paths to install.
+    """Maps the names in `addresses` to shells. A machine starts when it is first used. `installed` are the paths to install.
 
     `addresses` and `service_environment` apply to the machines that start later.
     """
 
-    def __init__(self, directory, installed):
-        self.addresses = dict(ADDRESSES)
+    def __init__(self, directory, installed, addresses=ADDRESSES):
+        self.addresses = dict(addresses)
         self.service_environment = clocks.environment(None, {})
         self._directory = directory
         self._programs = [*installed, *(pages.SOURCE / "tests/peers/bin").iterdir()]
-        self._network = network.Network(len(ADDRESSES))
-        self.hosts = dict(zip(ADDRESSES, self._network.hosts, strict=True))
-        for name in ADDRESSES:
+        self._network = network.Network(len(addresses))
+        self.hosts = dict(zip(addresses, self._network.hosts, strict=True))
+        for name in addresses:
             (directory / name / "home").mkdir(parents=True)
 
     def __missing__(self, name):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Rollouts to real nginx servers: the example of README.md, and examples/nginx."""
+"""Rollouts to real nginx servers: a fleet of four, and examples/nginx."""
 
 import contextlib
 import http.client
@@ -53,7 +53,7 @@ FATAL = site("fatal") | {"main.conf": "error_log full.log notice;"}
 
 @pytest.fixture
 def fleet(node, publish, start, tmp_path_factory):
-    """fleet(verb) starts four hosts with the commands of README.md, whose reload is `systemctl VERB app`. Returns their directories."""
+    """fleet(verb) starts four hosts whose reload is `systemctl VERB app`. Returns their directories."""
     nginx, curl = f"{find('nginx')} -p . -e stderr -c nginx.conf", f"{find('curl')} -fsS --unix-socket socket http://localhost/"
     homes = [tmp_path_factory.mktemp("nginx") for _ in range(4)]
 

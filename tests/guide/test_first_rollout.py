@@ -1,0 +1,54 @@
+# SPDX-License-Identifier: Apache-2.0
+"""first-rollout.md leads from empty machines to signed rollouts from a CI job."""
+
+import shutil
+
+import machines as machines_module
+import pytest
+from walkthrough import install, refusal, wait_for
+
+HOSTS = ["web1", "web2", "web3", "web4"]
+ADDRESSES = machines_module.ADDRESSES | {name: f"10.0.0.{number}" for number, name in enumerate([*HOSTS, "ci", "cloud1"], 21)}
+PUBLISH = "raftctl publish app /app --chmod D750,F640"
+SIGNED_WAVES = f"{PUBLISH} --sign ~/secrets/signing-key --waves 1,100% --soak 1s"
+
+
+def running(machines):
+    return [machines[name].run("cat /run/app.workers").strip() for name in HOSTS]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("machines", [ADDRESSES], indirect=True, ids=["fleet"])
+def test_the_page(page, machines):
+    if not shutil.which("git") or not shutil.which("ssh-keygen"):
+        pytest.skip("no git or no ssh-keygen")
+    guide, a, ci = page("first-rollout.md"), machines["a"], machines["ci"]
+    install(machines, "abc")
+    machines.serve_ssh(*HOSTS)
+    print(guide.run(machines, until="Choose the first host, and tolerate failures"))
+    assert running(machines) == ["20"] * 4
+    assert ci.run("raftctl rollout /app").count(" ci@example.com ") == 4
+    assert machines["web1"].run("stat -c '%a %G' /etc/app/workers\nmountpoint -q /mnt/raftfs  # fails") == "640 daemon\n"
+    assert a.run("stat -c %a /mnt/raftfs/.linearizable/app/workers") == "640\n"
+    refusal(ci, "raftctl put /other 1")
+    assert "signature" in refusal(ci, f"echo 21 >app/workers\n{PUBLISH} --waves 1,100%")
+
+    machines["web4"].run("touch /etc/app/stray")  # this host now rejects every version
+    output = guide.run(machines, until="Hosts that a cloud creates and destroys")
+    print(output)
+    assert "not covered: host web4 " in output and running(machines) == ["30", "30", "30", "20"]
+    machines["web4"].run("rm /etc/app/stray\nsystemctl reload raftfs-sync@app")
+    wait_for(ci, "raftctl rollout /app --wait")
+    assert "host web3 " in refusal(ci, f"echo 0 >app/workers\n{SIGNED_WAVES} --canary web3 --max-failed 1")
+
+    print(guide.run(machines))
+    assert machines["cloud1"].run("cat /run/app.workers") == "30\n"
+    machines.power_off("cloud1")
+    output = ci.run(f"echo 40 >app/workers\n{SIGNED_WAVES}")
+    print(output)
+    assert "applied on 4 hosts" in output
+    assert "cloud1" not in ci.run("raftctl rollout /app")
+
+    assert "ci.pem" in ci.run("raftctl renew-certificate ci ~/secrets --force")
+    a.run("raftctl certificate ci secrets --renewable\nscp secrets/ci.pem ci:secrets/")
+    assert ci.run("raftctl get /app/workers") == "40\n"
