@@ -260,7 +260,7 @@ enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook
     b->plan->layout = m->layout;
     b->plan->cluster_id = m->current.cluster_id;
     b->plan->is_first = !m->current.count || (m->current.is_first && is_same_rollout);
-    b->plan->is_return = mode == DEPLOY_RETURN;
+    b->plan->is_return = mode == DEPLOY_RETURN || mode == DEPLOY_REVERT;
     chmod_apply(&m->options.chmod, b->plan);
     st = mirror_is_shared(m) ? lock_dir(m, b->plan, check->timeout_ns, &lock_fd, ret_error) : ST_OK;
     if (st == ST_OK)

@@ -9,6 +9,7 @@
 enum deploy_mode {
     DEPLOY_REVERSIBLE, /* a failed reload brings the previous version back */
     DEPLOY_FINAL,      /* the version stays even then */
+    DEPLOY_REVERT,     /* it is final, and the files that --force has replaced come back */
     DEPLOY_RETURN,     /* it is final, and what the current version has displaced comes back: by a rewind, if that leads there */
     DEPLOY_CHECK_ONLY, /* stop before the switch */
 };

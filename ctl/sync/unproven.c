@@ -188,3 +188,26 @@ enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev
     listing_fini(&l);
     return st == ST_COMPACTED ? ST_OK : st;
 }
+
+enum status unproven_was_replaced(struct client *c, struct slice prefix, const struct listing *l, int64_t rev, bool *ret_was_replaced,
+                                  struct error *ret_error)
+{
+    const Mvccpb__KeyValue *last = NULL;
+    struct key_set k;
+    enum status st;
+
+    for (size_t i = 0; i < l->keys.count; i++)
+        if (l->keys.list[i]->mod_revision == l->version.changed_rev)
+            last = l->keys.list[i];
+    *ret_was_replaced = false;
+    if (!last || note_find_rolled_back(l, rev) || note_reverts(l, rev))
+        return ST_OK;
+    key_set_init(&k);
+    k.rev = l->version.read_rev;
+    k.is_keys_only = k.has_authors = true;
+    st = key_set_read(&k, c, key_of(last), NO_END, ret_error);
+    if (st == ST_OK && k.count && k.list[0]->author) /* a rollback by the cluster has none */
+        st = unproven_was_kept(c, prefix, rev, last->mod_revision - 1, ret_was_replaced, ret_error);
+    key_set_fini(&k);
+    return st;
+}

@@ -42,5 +42,11 @@ bool unproven_is_kept(const struct listing *l, int64_t rev);
 /* Calls unproven_is_kept for the tree at the revision `at`. A compacted tree has no key. */
 enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev, int64_t at, bool *ret_was_kept,
                               struct error *ret_error) MUST_CHECK;
+/*
+ * Finds out whether an ordinary write has replaced the revision `rev`: the tree had it until its last write, and that is neither a rollback
+ * nor a revert of it.
+ */
+enum status unproven_was_replaced(struct client *c, struct slice prefix, const struct listing *l, int64_t rev, bool *ret_was_replaced,
+                                  struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -143,7 +143,9 @@ static enum deploy_mode choose_mode(struct updater *u, const struct listing *l, 
     u->tried_rev = rev;
     if (ends_trial || note_find_rolled_back(l, m->current.rev))
         return DEPLOY_RETURN;
-    return u->was_failing || note_reverts(l, m->current.rev) ? DEPLOY_FINAL : DEPLOY_REVERSIBLE;
+    if (note_reverts(l, m->current.rev))
+        return DEPLOY_REVERT;
+    return u->was_failing ? DEPLOY_FINAL : DEPLOY_REVERSIBLE;
 }
 
 /* On success, b->is_changed says whether the target would change. */
@@ -394,16 +396,17 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     return ST_OK;
 }
 
-/* The host's last trial may have been confirmed just before the next began. DIR is then the proven version. */
+/* The host's last trial may have been confirmed just before the next change, or unseen. DIR is then the proven version. */
 static enum status read_unproven(struct updater *u, struct listing *l, struct error *ret_error)
 {
     enum status st = unproven_read(&u->unproven, u->client, update_prefix(u), u->host, l, ret_error);
-    int64_t id = u->unproven.marker.rev;
+    int64_t id = u->unproven.marker.rev, next_rev = id ? id : l->version.changed_rev;
     bool was_confirmed = false;
 
-    if (st == ST_OK && u->trial.id && !u->trial.is_candidate && id > u->trial.id && id > u->mirror->current.rev &&
+    if (st == ST_OK && u->trial.id && !u->trial.is_candidate && next_rev > u->trial.id && next_rev > u->mirror->current.rev &&
         (!u->mirror->current.cluster_id || u->mirror->current.cluster_id == l->version.cluster_id))
-        st = unproven_was_kept(u->client, update_prefix(u), u->trial.id, id - 1, &was_confirmed, ret_error);
+        st = id ? unproven_was_kept(u->client, update_prefix(u), u->trial.id, id - 1, &was_confirmed, ret_error)
+                : unproven_was_replaced(u->client, update_prefix(u), l, u->trial.id, &was_confirmed, ret_error);
     if (was_confirmed)
         trial_end(&u->trial, u->mirror);
     if (u->unproven.is_blind && u->trial.id != id &&

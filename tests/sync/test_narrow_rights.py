@@ -104,6 +104,19 @@ def test_a_host_that_does_not_report_returns_from_the_publication_of_a_parent(no
     web.wait_for({"limit": "1"})
 
 
+@pytest.mark.parametrize("text", ["3", "broken"])
+def test_a_host_that_cannot_see_a_confirmation_treats_the_next_publication_like_any_other(node, start, begin, tmp_path, text):
+    """The reload fails on 3, and the check on the other text."""
+    node.call(AUTH + "AuthEnable")
+    web = start(node, "web", "--user=reader:secret", "--check=! grep broken limit", "--reload=! grep 3 app/limit", path="/teams/red")
+    wait_until("it has applied it", lambda: "applied" in raftctl.run(node, "rollout", "/teams/red", ROOT))
+    assert end(begin("2", "--confirm=1h", "--wait", path="/teams", user=ROOT))[0] == 0
+    raftctl.run(node, "confirm", "/teams", ROOT)
+    assert end(begin(text, path="/teams", user=ROOT))[0] == 0
+    wait_until("it has rejected it", lambda: "rejected" in raftctl.run(node, "rollout", "/teams/red", ROOT))
+    assert texts(web.dir) == {"limit": "2"}
+
+
 def test_it_waits_for_the_rollout_of_a_parent(host, begin):
     web = host("/teams/red")
     web.process.send_signal(signal.SIGSTOP)

@@ -173,3 +173,11 @@ def test_it_reverts_although_no_host_is_running(node, publish, begin):
     publish(GOOD)
     revert = begin("revert", publish(BAD), "--wait")
     assert "the revert is in effect, but no running host" in revert.stderr.read() and revert.wait() == 1 and stored(node) == "good"
+
+
+def test_it_brings_back_a_file_that_was_replaced(node, publish, start, tmp_path):
+    publish({"own": "1"})
+    host = start(node, "a", "--in-place", "--force", target=fill(tmp_path / "etc", {"limit": "package"}))
+    wait_states(node, {"a": "applied"})
+    raftctl.run(node, "revert", publish({"own": "2", "limit": "bad"}, "--wait"), "--wait")
+    assert texts(host.dir) == {"limit": "package", "own": "1"}
