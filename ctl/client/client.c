@@ -14,7 +14,6 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/env_file.h"
-#include "ctl/client/rotation.h"
 #include "fskeys/private_store.h"
 #include "fskeys/quorum_check.h"
 #include "fskeys/request.h"
@@ -379,14 +378,6 @@ void client_follow_members(struct client *c)
 {
     if (c->conf->uses_defaults && c->tls && c->channel && !c->tracker)
         c->tracker = endpoint_tracker_new(c->loop, c->channel, c->tls);
-}
-
-void client_append_next_endpoints(const struct client *c, struct buf *out)
-{
-    struct machine_endpoints next;
-
-    rotation_after(c, &next);
-    rotation_format(&next, out);
 }
 
 bool client_is_withdrawn(const struct client *c)

@@ -66,8 +66,6 @@ void client_close(struct client *c);
 bool client_await_connection(struct client *c, int64_t timeout_ns);
 /* Makes a long-lived client follow changes of this machine's endpoints, unless the user has given others. */
 void client_follow_members(struct client *c);
-/* Appends the endpoints for the client that replaces this one. A connected member comes last, because it may have no leader. */
-void client_append_next_endpoints(const struct client *c, struct buf *out);
 /* Returns whether the client has no connection, and a member has refused this machine's own certificate as that of a removed machine. */
 bool client_is_withdrawn(const struct client *c);
 

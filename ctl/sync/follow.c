@@ -14,6 +14,7 @@
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/rng.h"
+#include "ctl/client/rotation.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/sync/agenda.h"
 #include "ctl/sync/build.h"
@@ -468,9 +469,10 @@ static bool has_ticket(const struct follower *f)
 static void prepare_next_connection(struct follower *f)
 {
     const struct client *c = f->client;
+    struct machine_endpoints next;
 
-    buf_clear(&f->endpoints);
-    client_append_next_endpoints(c, &f->endpoints);
+    rotation_after(c, &next);
+    rotation_format(&next, &f->endpoints);
     f->conf.endpoints = buf_text(&f->endpoints);
     if (c->password.len && !*f->conf.password && !strchr(f->conf.user, ':')) {
         buf_append_slice(&f->password, c->password);
