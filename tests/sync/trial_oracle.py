@@ -247,7 +247,7 @@ def judge_check_only(p):
             continue
         rejects = host.plan.has_check and host.service.rejects(host.share_of(p.wanted))
         expected = None if host not in p.users else "reject" if rejects else "change"
-        if host.is_obstructed and host in p.users:
+        if host.is_obstructed and (host in p.users or host.name in lines):
             expected = "reject"
         if host not in p.hidden and lines.get(host.name) != expected:
             yield f"Truth: --check-only says {lines.get(host.name)} for {host}, instead of {expected}"

@@ -10,7 +10,7 @@ Rights:   Signatures and narrow rights weaken no other check, or publish names t
 
 import re
 
-from trial_draw import CHECK_ONLY, CRASH, CURRENT, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS
+from trial_draw import CHECK_ONLY, CRASH, CURRENT, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS, is_below
 from trial_fleet import PACKAGE, has_flaw
 from trial_oracle import HOST
 
@@ -30,6 +30,7 @@ def is_comparable(p, host):
     """Another writer's file stays. A sync that restarts, reconnects or gets SIGHUP repairs edits, whatever the rollout does."""
     foreign = [*p.written, *[RIVAL] * (p.fault == SECOND_PUBLISHER)]
     is_repaired = host.is_edited and (host in p.reconnected or host is p.victim and p.fault in (CRASH, NUDGE))
+    is_repaired |= host.is_edited and any(is_below(name, host.plan.path) for name in foreign)  # that revision renders again
     return host.process and not any(map(host.plan.uses, foreign)) and not is_repaired and not p.is_stranded(host)
 
 
