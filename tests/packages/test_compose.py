@@ -49,7 +49,7 @@ def assert_serves():
     assert inside("c", "raftctl get /limit") == "10"
 
 
-@pytest.mark.parametrize("options", [[], ["--user=1000670000:0", "--passwd=false"]], ids=["raftd", "no account"])
+@pytest.mark.parametrize("options", [[], ["--user=1000670000:0", "--passwd=false", "--workdir=/tmp"]], ids=["raftd", "no account"])
 def test_the_image_is_small_and_has_what_raftfs_runs(host, options):
     assert int(podman("image", "inspect", "--format={{.Size}}", "raftfs")) < IMAGE_BYTES_MAX
     name = podman("run", "--detach", "--read-only", "--cap-drop=all", *options, "raftfs").strip()
