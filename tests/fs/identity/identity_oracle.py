@@ -9,6 +9,7 @@ The local file system decides what a call does. The mount may deviate from it on
 - A descriptor with O_TRUNC, or a write-only one with O_APPEND, is *fresh* for a second. Its first change may then act as if it had just
   been opened.
 - For a directory, and for fchmod(2), a rename through another view counts as another client's.
+- A published directory that disappears with its last key may be the same directory when it returns, so its descriptors are closed.
 - On etcd, a publication may count as a rename over the files that it writes.
 
 A machine sees its own deferred steps, which the local tree cannot show. So it commits them before it uses the name in another way.
@@ -469,8 +470,9 @@ class Oracle:
     def sync(self, handle):
         if handle.deferred and handle.name.endswith(MARKER):  # an empty %empty is no file
             self.change(handle, calls.write, b"marker;", 0)
-        self._expect(self._use(handle, os.fsync), None, *["ESTALE"] * self._may_be_stale(handle))
-        self._end_deferral(handle)
+        found = self._use(handle, os.fsync)
+        self._expect(found, None, *["ESTALE"] * self._may_be_stale(handle))
+        (self._drop_deferred if has_failed(found) else self._end_deferral)(handle)
         self._finish(handle.machine)
 
     def release(self, handle):
@@ -501,15 +503,25 @@ class Oracle:
         self._begin(f"delete {path}")
         self.site.delete(path)
         os.unlink(self._local_path(path))
-        self._remove_implicit()
-        self._finish(None)
+        self._finish_deletion()
 
-    def _remove_implicit(self):
-        """A published directory may disappear with its last key."""
-        stored = self._stored_tree()
+    def _finish_deletion(self):
+        """A published directory may disappear with its last key. Its %value is then an ordinary file with the directory's name."""
+        stored, vanished = self._stored_tree(), []
         for inode, path in reversed(self._paths.items()):
-            if inode in self._implicit and path not in stored:
+            if inode not in self._implicit:
+                continue
+            if path not in stored:
                 attempt(0, os.rmdir, self._local_path(path))
+            elif stored[path].content is not None and attempt(0, os.listdir, self._local_path(path)) == [VALUE]:
+                os.rename(self._local_path(f"{path}/{VALUE}"), self._local_path("value"))
+                os.rmdir(self._local_path(path))
+                os.rename(self._local_path("value"), self._local_path(path))
+            if not os.path.isdir(self._local_path(path)):
+                vanished += [handle for handle in self.handles if handle.is_directory and handle.path == path]
+        self._finish(None)
+        for handle in vanished:
+            self.release(handle)
 
     def publish(self, path, entries):
         """entries: {path: Entry}, with each directory before its entries."""
@@ -544,8 +556,7 @@ class Oracle:
         self._expect(self._call(user, os.rmdir, machine.lease(user)), None)
         for inode in attached & self.leases.pop((machine, user)):
             os.unlink(self._local_path(files[inode]))
-        self._remove_implicit()
-        self._finish(None)
+        self._finish_deletion()
 
     def restart(self, absent):
         self._begin(f"the member restarts; absent: {absent}")
