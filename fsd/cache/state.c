@@ -593,6 +593,16 @@ void state_removed(struct fs *fs, struct slice key)
     }
 }
 
+void state_drop_creation(struct fs *fs, struct file *f)
+{
+    f->pending = f->is_exclusive = false;
+    if (!f->linked)
+        return; /* the inodes of its key belong to another file */
+    state_removed(fs, file_key(f));
+    state_name_changed(fs, file_key(f));
+    file_unlink(&fs->table.files, f);
+}
+
 void fs_file_removed(struct fs *fs, struct file *f, struct slice key)
 {
     f->gone = true; /* before state_removed, which would otherwise treat its handles as those of a file removed on another node */

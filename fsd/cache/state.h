@@ -36,6 +36,8 @@ void state_retire_readers(struct fs *fs, struct ino *i);
 uint64_t state_size(const struct fs *fs, const struct ino *i);
 /* Apply this mount's own removal of a key or a directory. */
 void state_removed(struct fs *fs, struct slice key);
+/* Takes the name from a file whose creation was not committed. The caller holds a reference to f. */
+void state_drop_creation(struct fs *fs, struct file *f);
 void state_directory_removed(struct fs *fs, struct slice prefix);
 /* Detaches a directory from its name, which another directory has taken. */
 void state_directory_replaced(struct fs *fs, struct ino *dir);

@@ -234,14 +234,7 @@ static void require_no_directory(struct op *op)
 /* Another client has won the name. The handle keeps a file without a name, so that it can never change that client's file. */
 static void lose_name(struct op *op, int error)
 {
-    struct file *f = op->file;
-
-    f->pending = f->is_exclusive = false;
-    if (f->linked) {
-        state_removed(op->fs, file_key(f));
-        state_name_changed(op->fs, file_key(f));
-        file_unlink(&op->fs->table.files, f);
-    }
+    state_drop_creation(op->fs, op->file);
     finish(op, error);
 }
 

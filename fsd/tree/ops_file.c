@@ -153,19 +153,6 @@ static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct
     return fh;
 }
 
-/* The last handle of a file that never got into the store: it goes, as its creation failed or was not wanted. */
-static void drop_pending(struct fs *fs, struct file *f)
-{
-    struct buf key = {0};
-
-    buf_append_slice(&key, file_key(f));
-    state_removed(fs, buf_slice(&key));
-    state_name_changed(fs, buf_slice(&key));
-    f->pending = false;
-    file_unlink(&fs->table.files, f);
-    buf_fini(&key);
-}
-
 static void leave_file(struct fs *fs, struct fh *fh)
 {
     struct file *f = fh->file;
@@ -183,7 +170,7 @@ static void leave_file(struct fs *fs, struct fh *fh)
         f->held_change.set = 0;
     }
     if (TAILQ_EMPTY(&f->handles) && f->pending)
-        drop_pending(fs, f);
+        state_drop_creation(fs, f);
     if (differed)
         state_content_changed(fs, file_key(f)); /* what could not be committed is not there */
     if (TAILQ_EMPTY(&f->handles) && !f->gone)

@@ -75,6 +75,19 @@ def test_a_marker_file_is_not_the_next_one_of_its_directory(m, flags):
     assert calls.cat(m.there("d/%empty")) == b"next"
 
 
+@pytest.mark.parametrize("name", ["d/%empty", "d/b"])
+def test_closing_a_creation_that_lost_its_name_leaves_the_winner_writable(m, name):
+    m.create("d/a")
+    loser = calls.open_at(m.here(name), REPLACE, 0o644)
+    m.site.clock.advance(2)
+    m.create(name)
+    fd = m.open(m.here(name, LINEARIZABLE), os.O_RDWR)
+    attempt(0, os.close, loser)
+    m.machine.wait_idle()
+    os.ftruncate(fd, 2)
+    assert calls.cat(m.there(name)) == b"d/"
+
+
 def test_a_name_below_a_lease_does_not_follow_a_moved_file(m):
     m.create("d/a")
     m.machine.grant_lease(0)
