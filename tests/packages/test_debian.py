@@ -297,6 +297,26 @@ def test_the_sync_unit_rolls_a_configuration_out_to_a_voter_and_a_replica(shared
         assert b.attempt("set +e; pgrep -l raftctl; find /etc/systemd -name 'raftfs-sync*'; cat /etc/app/limit").stdout == "3\n"
 
 
+def test_a_host_without_a_mount_needs_two_commands_and_syncs_after_a_reboot(shared, tmp_path):
+    check = shlex.quote("""grep -qv '^b\\(a\\)d$' limit &&\n\ttest "$RAFTFS_DIR" != '%i $HOME'""")
+    install = f"raftctl sync /app '/srv/my app' --check {check} --check 'test -s limit' --chmod F600 --health true --install app"
+    with containers.machines("ab", tmp_path, shared) as (a, b):
+        a.run(f"{install_command()}\nraftctl init\nraftctl put /app/limit 1")
+        b.run(install_command())
+        b.run("raftctl join --no-mount", stdin=a.run("raftctl invite b --mount-only --prefix /app"))
+        assert "does not stay up" in b.attempt(f"{install} --allowed-signers missing").stderr
+        assert "health check failed" in b.attempt(f"{install} --health false").stderr
+        for _ in range(2):
+            assert "raftfs-sync@app.service is enabled, and runs revision" in b.run(install)
+        assert "check failed" in publish_limit(a, "bad", "--wait").stderr
+
+        reboot([b])
+        assert publish_limit(a, 2).returncode == 0
+        b.wait_for("grep -x 2 '/srv/my app/limit'")
+        assert b.attempt("systemctl is-enabled mnt-raftfs.mount || findmnt /mnt/raftfs").returncode
+        assert "Permission denied" in b.attempt("runuser -u nobody cat '/srv/my app/limit'").stderr
+
+
 def test_the_sync_unit_needs_only_two_settings_and_is_not_restarted_without_them(machine):
     machine.run(f"{install_command()}\nsystemctl start raftd\nraftctl put /app/limit 1")
     machine.run("echo SYNC_DIR=/etc/app >/etc/raftfs/sync/app.env")
