@@ -25,7 +25,9 @@ enum status private_store_locate(struct private_store *ret_store, struct error *
     else
         return error_set(ret_error, ST_BAD_ARGUMENT, "no directory for the private store: set XDG_DATA_HOME or HOME to an absolute path");
     if (n < 0 || (size_t)n >= sizeof s.home)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the path is too long for a Unix socket; set a shorter XDG_DATA_HOME", s.home);
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s...: the path is too long for a Unix socket (%d bytes, at most %zu); set a shorter XDG_DATA_HOME", s.home, n,
+                         sizeof s.home - 1);
     snprintf(s.data_dir, sizeof s.data_dir, "%s/data", s.home);
     snprintf(s.log, sizeof s.log, "%s/raftd.log", s.home);
     snprintf(s.client_url, sizeof s.client_url, "unix://%s/client.sock", s.home);

@@ -67,6 +67,11 @@ def test_it_survives_kill_9(embedded, home):
     assert again != pid
 
 
+def test_a_long_home_is_refused_with_the_limit():
+    refusal = Admin(None, environment={"XDG_DATA_HOME": "/" + "x" * 59}).refusal("embedded", "status")
+    assert "(67 bytes, at most 47); set a shorter XDG_DATA_HOME" in refusal
+
+
 def test_raftctl_inspects_and_stops_it(embedded, home):
     local, client = (Admin(store, environment={"XDG_DATA_HOME": home}) for store in (None, "embedded"))
     assert "there is no private store" in local.refusal("embedded", "status")
