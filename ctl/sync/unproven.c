@@ -2,6 +2,7 @@
 #include "ctl/sync/unproven.h"
 
 #include "common/clock.h"
+#include "ctl/config/rollback.h"
 #include "ctl/rollout/plan_store.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
@@ -64,29 +65,6 @@ static bool has_key_of(const struct listing *l, int64_t rev, bool counts_notes)
     return false;
 }
 
-/*
- * Reads the pending keys of the directory, those below it, and those of its parents as far as the user may. *ret_denied_len is the length
- * of the first directory that is denied, or 0.
- */
-static enum status read_pending_keys(struct client *c, struct slice prefix, struct key_set *k, size_t *ret_denied_len,
-                                     struct error *ret_error)
-{
-    struct buf from = {0}, end = {0};
-    enum status st;
-
-    pending_range(prefix, &from, &end);
-    st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
-    while (st == ST_OK && prefix.len > 1) {
-        prefix = parent_prefix(prefix);
-        pending_range_of_one(prefix, &from, &end);
-        st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
-    }
-    buf_fini(&from);
-    buf_fini(&end);
-    *ret_denied_len = st == ST_PERMISSION_DENIED ? prefix.len : 0;
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
-}
-
 /* The period has a margin, so that the host asks the store only after the deadline. */
 static void read_note(struct unproven *u, const struct listing *l, size_t denied_len)
 {
@@ -108,13 +86,15 @@ static void read_note(struct unproven *u, const struct listing *l, size_t denied
 static enum status read_pending(struct unproven *u, struct client *c, struct slice prefix, const struct listing *l, struct error *ret_error)
 {
     struct key_set k;
-    size_t denied_len;
+    struct slice top;
+    size_t denied_len; /* of the lowest directory whose pending keys the user may not read, or 0 */
     enum status st;
 
     key_set_init(&k);
     k.rev = l->version.read_rev;
     k.is_keys_only = true;
-    st = read_pending_keys(c, prefix, &k, &denied_len, ret_error);
+    st = rollback_read_overlapping(c, prefix, &k, &top, ret_error);
+    denied_len = st == ST_PERMISSION_DENIED ? prefix.len : st == ST_OK && top.len > 1 ? parent_prefix(top).len : 0;
     for (size_t i = 0; i < k.count; i++) {
         const Mvccpb__KeyValue *kv = k.list[i];
         struct slice directory;
@@ -130,7 +110,7 @@ static enum status read_pending(struct unproven *u, struct client *c, struct sli
     if (denied_len && !u->marker.rev)
         read_note(u, l, denied_len);
     key_set_fini(&k);
-    return st;
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
 void unproven_drop_marker(struct unproven *u)
