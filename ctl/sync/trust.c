@@ -2,8 +2,10 @@
 #include "ctl/sync/trust.h"
 
 #include <fcntl.h>
+#include <unistd.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 #include "ctl/rollout/candidate.h"
 #include "ctl/sign/ssh_keygen.h"
 #include "ctl/sync/ran.h"
@@ -11,6 +13,8 @@
 #include "proto/fields.h"
 
 #define VERIFIED "signed.manifest"
+#define FIRST "first"
+#define FIRST_REMOVABLE_S 3600
 
 enum status trust_check_setup(const struct trust *t, struct error *ret_error)
 {
@@ -180,6 +184,34 @@ enum status trust_check_return(const struct trust *t, struct mirror *m, const st
     if (st != ST_OK || v.result == SIGNATURE_TRUSTED)
         return is_trial ? ST_OK : st;
     return error_set(ret_error, ST_PERMISSION_DENIED, "the key that signed the proven version is no longer allowed");
+}
+
+enum status trust_note_first(const struct trust *t, struct mirror *m, struct error *ret_error)
+{
+    const struct timespec now = {.tv_sec = clock_wall_ns() / NS_PER_S};
+    enum status st = ST_OK;
+    int fd;
+
+    if (!t->allowed_signers)
+        return ST_OK;
+    unlinkat(m->state_fd, FIRST, 0); /* it may belong to an earlier user ID of the container */
+    fd = openat(m->state_fd, FIRST, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    if (fd < 0 || futimens(fd, (const struct timespec[]){now, now}) < 0)
+        st = mirror_fail(m, "write", FIRST, ret_error);
+    walk_close(fd);
+    return st;
+}
+
+bool trust_may_remove_first(const struct trust *t, struct mirror *m)
+{
+    struct stat s;
+
+    if (!t->allowed_signers ||
+        (fstatat(m->state_fd, FIRST, &s, AT_SYMLINK_NOFOLLOW) == 0 && clock_wall_ns() / NS_PER_S - s.st_mtime <= FIRST_REMOVABLE_S))
+        return true;
+    log_warning("sync.removal_refused",
+                "keeping the first version, because its rollback is unsigned and came more than an hour later; publish a signed version");
+    return false;
 }
 
 enum status trust_verify_source(const struct trust *t, struct mirror *m, struct slice prefix, struct manifest *source,

@@ -42,6 +42,13 @@ void trust_end_update(struct trust *t, struct mirror *m, bool has_run, bool is_p
  */
 enum status trust_check_return(const struct trust *t, struct mirror *m, const struct manifest *version, bool is_trial,
                                struct error *ret_error) MUST_CHECK;
+/* Call it before each update that installs the host's first version, or finds that on trial. */
+enum status trust_note_first(const struct trust *t, struct mirror *m, struct error *ret_error) MUST_CHECK;
+/*
+ * Decides whether a rollback may remove the host's first version. No signature covers an absent tree, and only the store could say that the
+ * rollout has ended. So that is allowed only for an hour after the last trust_note_first. Logs a refusal.
+ */
+bool trust_may_remove_first(const struct trust *t, struct mirror *m);
 /* Gives the manifest of source/ its signer, or fails. `prefix` is that of the directory that it lists. */
 enum status trust_verify_source(const struct trust *t, struct mirror *m, struct slice prefix, struct manifest *source,
                                 struct error *ret_error) MUST_CHECK;

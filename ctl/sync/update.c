@@ -309,6 +309,8 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
     if (st == ST_OK)
         st = make_plan(u, l, u->unproven.lease, false, b, ret_error);
     b->keeps_changes = keeps_changes(u, l, b->plan);
+    if (st == ST_OK && (!m->current.count || u->trial.is_first))
+        st = trust_note_first(&u->trust, m, ret_error);
     if (st == ST_OK && u->unproven.marker.rev)
         st = trial_extend(&u->trial, m, &u->unproven, ret_error);
     if (st != ST_OK)
@@ -354,9 +356,9 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
         return;
     }
     trial_end(&u->trial, m);
-    if (failed_rev && m->current.is_first)
+    if (failed_rev && m->current.is_first && trust_may_remove_first(&u->trust, m))
         (void)!deploy_nothing(m, &u->reload, &ignored);
-    else if (failed_rev)
+    else if (failed_rev && !m->current.is_first)
         (void)!deploy_rewind(m, failed_rev, &u->trust, false, &u->reload, &ignored);
     if (m->current.rev < failed_rev && m->current.signature.len)
         ran_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);

@@ -11,13 +11,15 @@ import programs
 import pytest
 import raftctl
 import tiers
-from conftest import CHECK
+from conftest import CHECK, put, wait_states
+from h2c import field
 from signatures import Key, attempt, needs_ssh_keygen, wait_row
 from syncing import fill, texts
 
 pytestmark = [needs_ssh_keygen, pytest.mark.usefixtures("openssh")]
 
 DAY = 86400
+STAMP = b"\0attr:/\0app/\1"  # of /app
 
 
 @pytest.fixture
@@ -116,3 +118,20 @@ def test_publish_refuses_a_certificate_that_is_out_of_date(node, ca, tmp_path):
     for period, cause in ("-2d:-1d", "expired at 20"), ("+1d:+2d", "is not valid until 20"):
         assert cause in raftctl.refusal(node, "publish", source, "/app", job.certify(ca, "job@example.com", period))
     assert "no such file" in raftctl.refusal(node, "verify", "/app", ca.verify)
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_an_unsigned_rollback_removes_a_first_version_only_while_that_is_new(node, publish, start, tmp_path, clock, expire, is_late):
+    key = Key(tmp_path, "key")
+    revision = publish({"limit": "1"}, key.sign)
+    host = start(node, "a", key.verify, clock=clock)
+    wait_row(node, "a", "applied", "key")
+    host.kill9()
+    if is_late:
+        expire()
+    raftctl.run(node, "rm", "-r", "/app")
+    put(node, STAMP, field(1, b"/app/") + field(4, revision))  # the note of a rollback
+    host.start()
+    wait_states(node, {"a": "rejected"})
+    assert texts(host.dir) == ({"limit": "1"} if is_late else {})
+    assert ("event=sync.removal_refused" in host.log()) == is_late
