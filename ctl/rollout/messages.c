@@ -102,7 +102,7 @@ void narrate_gaps(struct narrator *n, bool has_waves)
     buf_fini(&hidden);
 }
 
-enum weakness { WEAK_0_3, WEAK_0_4, WEAK_0_5, WEAK_NO_HEALTH, WEAK_0_5_FIRST, WEAK_COUNT };
+enum weakness { WEAK_0_3, WEAK_0_4, WEAK_NO_HEALTH, WEAK_0_5_FIRST, WEAK_0_5 };
 
 static bool has_weakness(const struct participant *p, enum weakness w)
 {
@@ -115,32 +115,40 @@ static bool has_weakness(const struct participant *p, enum weakness w)
     return r->health == HEALTH_UNKNOWN && !r->awaits_health && w == (r->lacks_rewind && !r->rev ? WEAK_0_5_FIRST : WEAK_NO_HEALTH);
 }
 
+static void note_hosts(const struct narrator *n, enum weakness w, const char *text)
+{
+    struct buf names = {0};
+    size_t count = 0;
+
+    for (const struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++)
+        if (has_weakness(p, w) && count++ < NAMES_MAX) {
+            buf_append_text(&names, count > 1 ? ", " : "");
+            escape_name(p->name, &names);
+        }
+    if (count > NAMES_MAX)
+        buf_printf(&names, " and %zu more", count - NAMES_MAX);
+    if (count)
+        fprintf(stderr, "note: %s: %s\n", text, buf_text(&names));
+    buf_fini(&names);
+}
+
 void narrate_weaknesses(struct narrator *n, bool has_waves)
 {
-    const char *const texts[WEAK_COUNT] = {
+    const char *const texts[] = {
         [WEAK_0_3] = "raftctl 0.3.0 reports no health, and undoes a rollback whose reload fails",
         [WEAK_0_4] = has_waves ? "raftctl 0.4.0 does not check the change in advance, counts as proof even if its files stay the same, "
                                  "and undoes a return whose reload fails"
                                : "raftctl 0.4.0 reports its health before a reload has settled, and undoes a rollback whose reload fails",
-        [WEAK_0_5] = "after a failure, a raftctl before 0.6.0 does not bring back the files that --force has replaced",
         [WEAK_NO_HEALTH] = "without a health command, a host proves only its check and its reload",
         [WEAK_0_5_FIRST] = "before its first version, raftctl 0.5.0 does not say whether it has a health command"};
-    struct buf names = {0};
 
-    for (enum weakness w = WEAK_0_3; w < WEAK_COUNT; w++) {
-        size_t count = 0;
-        buf_clear(&names);
-        for (const struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++)
-            if (has_weakness(p, w) && count++ < NAMES_MAX) {
-                buf_append_text(&names, count > 1 ? ", " : "");
-                escape_name(p->name, &names);
-            }
-        if (count > NAMES_MAX)
-            buf_printf(&names, " and %zu more", count - NAMES_MAX);
-        if (count)
-            fprintf(stderr, "note: %s: %s\n", texts[w], buf_text(&names));
-    }
-    buf_fini(&names);
+    for (enum weakness w = WEAK_0_3; w <= WEAK_0_5_FIRST; w++)
+        note_hosts(n, w, texts[w]);
+}
+
+void narrate_lost_originals(struct narrator *n)
+{
+    note_hosts(n, WEAK_0_5, "after a failure, a raftctl before 0.6.0 does not bring back the files that --force has replaced");
 }
 
 /* ---- during and after it ---- */

@@ -26,6 +26,8 @@ void narrate_hidden_hosts(const struct narrator *n, struct buf *out);
 void narrate_gaps(struct narrator *n, bool has_waves);
 /* Says which hosts prove less than others: old syncs, and those without a health command. */
 void narrate_weaknesses(struct narrator *n, bool has_waves);
+/* Names the hosts whose release does not bring back what sync --force has replaced. Their reports do not show that option. */
+void narrate_lost_originals(struct narrator *n);
 /* Names the hosts that have turned out not to be covered since the last call. */
 void narrate_losses(struct narrator *n);
 void narrate_waves(struct narrator *n, const struct waves *w, int64_t soak_left_s);

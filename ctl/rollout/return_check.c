@@ -41,6 +41,7 @@ static void check_hosts(struct narrator *n, bool has_trial)
     }
     if (count > HOSTS_NAMED_MAX)
         fprintf(stderr, LABEL ": %zu more\n", count - HOSTS_NAMED_MAX);
+    narrate_lost_originals(n);
 }
 
 /* A rollback writes the keys that the publication writes, so it has the permissions. But it can be far larger, as after a deletion. */

@@ -156,4 +156,4 @@ def test_the_obstacles_of_release_0_5_0_are_derived_from_its_reports(node, publi
         status, output = attempt(node, tmp_path, {"limit": "2"}, *options)
     lines = output.splitlines()
     assert status == 0 and "host behind does not run" in lines[0] and "host edited has local changes" in lines[1], output
-    assert output.count(WARNING) == 2 and ("--force" in output) == (options != ["--confirm=1h"])
+    assert output.count(WARNING) == 2 and "--force has replaced" in lines[2] and output.count("--force") == 1, output
