@@ -3,11 +3,13 @@
 
 #include <stdio.h>
 
+#include "common/clock.h"
 #include "common/escape.h"
 #include "common/units.h"
 #include "ctl/tree/path.h"
 
 #define NAMES_MAX 20 /* in one note */
+#define SLOW_ANSWER_NS (10 * NS_PER_S)
 
 static void append_path(const struct participant *p, struct buf *out)
 {
@@ -177,7 +179,17 @@ void narrate_losses(struct narrator *n)
     buf_fini(&text);
 }
 
-void narrate_waves(struct narrator *n, const struct waves *w, int64_t soak_left_s)
+void narrate_slow_host(const struct narrator *n, int64_t waited_ns, bool needs_final_health, struct buf *out)
+{
+    for (const struct participant *p = n->roster->hosts; waited_ns >= SLOW_ANSWER_NS && p < n->roster->hosts + n->roster->count; p++)
+        if (participant_is_judged(p) && !participant_has_answered(p, needs_final_health)) {
+            buf_append_text(out, ", no answer from ");
+            narrate_host(n, p, out);
+            return;
+        }
+}
+
+void narrate_waves(struct narrator *n, const struct waves *w, int64_t now_ns, int64_t soak_left_s)
 {
     size_t admitted = waves_count(w, ROLE_ADMITTED), count = admitted + waves_count(w, ROLE_WAITING);
     struct buf text = {0}, detail = {0};
@@ -193,6 +205,8 @@ void narrate_waves(struct narrator *n, const struct waves *w, int64_t soak_left_
                    : w->phase == WAVE_SOAKING ? "soaking"
                    : has_health               ? "checking health"
                                               : "calling the roll");
+    if (w->phase != WAVE_SOAKING)
+        narrate_slow_host(n, now_ns - w->since_ns, w->phase == WAVE_CALLING, &text);
     if (w->phase == WAVE_SOAKING)
         buf_printf(&detail, ", %s left", units_format_seconds(soak_left_s).text);
     else

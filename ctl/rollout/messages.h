@@ -30,7 +30,9 @@ void narrate_weaknesses(struct narrator *n, bool has_waves);
 void narrate_lost_originals(struct narrator *n);
 /* Names the hosts that have turned out not to be covered since the last call. */
 void narrate_losses(struct narrator *n);
-void narrate_waves(struct narrator *n, const struct waves *w, int64_t soak_left_s);
+/* After a long wait, appends the first host that has not answered to the text of a status line. A log then gets a new line. */
+void narrate_slow_host(const struct narrator *n, int64_t waited_ns, bool needs_final_health, struct buf *out);
+void narrate_waves(struct narrator *n, const struct waves *w, int64_t now_ns, int64_t soak_left_s);
 /* Names the hosts that are not as they were after a failure. Returns the number of those that may still have the change. */
 size_t narrate_return(struct narrator *n, int64_t published_rev, int64_t rollback_rev);
 /* Prints the answers to --check-only on standard output. */

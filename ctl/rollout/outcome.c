@@ -239,6 +239,7 @@ static void show_progress(struct rollout *r)
         buf_printf(&line, ", %zu missing", missing);
     if (modified)
         buf_printf(&line, ", %zu modified", modified);
+    narrate_slow_host(&r->narrator, loop_now_ns(r->client->loop) - r->since_ns, true, &line);
     status_line_show(&r->narrator.line, buf_text(&line), pending ? "" : ", checking health");
     buf_fini(&line);
 }

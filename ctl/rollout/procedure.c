@@ -337,7 +337,7 @@ static enum status poll_waves(void *arg, struct poll *p, struct error *ret_error
     if (soak_left_s(r) > 1)
         p->pause_ns = SLOW_POLL_NS;
     st = write_changes(r, ret_error);
-    narrate_waves(&r->narrator, w, soak_left_s(r));
+    narrate_waves(&r->narrator, w, p->start_ns, soak_left_s(r));
     return st;
 }
 

@@ -397,3 +397,19 @@ def test_release_0_3_0_never_sees_a_candidate_and_reads_the_new_reports(node, fl
             assert "applied on 2 hosts" in subprocess.check_output(released(*words), text=True)
         finally:
             old.terminate()
+
+
+@pytest.mark.parametrize("options", [["--waves=2", "--soak=0s"], ["--wait"]], ids=["waves", "wait"])
+def test_publish_names_a_host_whose_reload_hangs(node, publish, start, tmp_path, host_clock, options):
+    publish(ONE)
+    start(node, "a")
+    gate = start(node, "b", "--reload=test ! -p gate || cat gate", "--exec-timeout=1h").home / "gate"
+    wait_states(node, {"a": "applied", "b": "applied"})
+    os.mkfifo(gate)
+    command = raftctl.command(node, "publish", fill(tmp_path / "next", TWO), "/app", "--command-timeout=1m", *options)
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=host_clock.add_to(dict(os.environ))) as publisher:
+        with gate.open("w"):
+            assert any("applying" in line or "waiting: " in line for line in publisher.stderr)
+            host_clock.advance(10)
+            assert any("no answer from host b" in line for line in publisher.stderr)
+        assert publisher.wait() == 0
