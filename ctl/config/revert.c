@@ -48,6 +48,7 @@ struct reverter {
     bool is_confined; /* see struct undo */
     bool is_done, has_checked_signatures, has_checked_parents;
     struct key_set pending; /* the rollback keys, as read before the files */
+    struct fleet fleet;     /* as read for the notes; empty if the user may not read it */
     struct rollout_options options;
     struct buf directory; /* of the rollout; empty until that has begun */
     struct rollout rollout;
@@ -149,18 +150,19 @@ static bool deletes_own_stamp(const struct changes *ch)
 }
 
 /* The note keeps a host from going back to the reverted version by itself. A directory that vanishes gets it only if a host needs it. */
-static enum status add_notes(const struct reverter *r, struct changes *ch, struct error *ret_error)
+static enum status add_notes(struct reverter *r, struct changes *ch, struct error *ret_error)
 {
     const struct note note = {.message = slice_of_text(r->conf->message), .revert_of = r->rev + (r->conf->to != NULL)};
     bool vanishes = deletes_own_stamp(ch);
-    struct fleet f = {0};
-    enum status st = r->is_confined ? ST_OK : fleet_read(&f, r->client, ch->directory, vanishes ? FLEET_ALL : FLEET_BELOW, ret_error);
+    enum status st;
 
+    fleet_fini(&r->fleet);
+    r->fleet = (struct fleet){0};
+    st = r->is_confined ? ST_OK : fleet_read(&r->fleet, r->client, ch->directory, vanishes ? FLEET_ALL : FLEET_BELOW, ret_error);
     if (st == ST_OK)
-        host_notes_add(&f, &note, ch);
-    if (note.message.len || (!r->is_confined && (f.count || !vanishes)))
+        host_notes_add(&r->fleet, &note, ch);
+    if (note.message.len || (!r->is_confined && (r->fleet.count || !vanishes)))
         note_add(&note, ch->directory, ch);
-    fleet_fini(&f);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
@@ -221,6 +223,7 @@ static enum status apply(struct reverter *r, struct undo *u, struct error *ret_e
         summary_print(&summary);
     } else if (rev) {
         printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
+        host_notes_warn_vanished(&r->fleet, &ch, r->client);
         st = stop_rollbacks(r, u, ret_error);
         if (st == ST_OK && r->conf->waits)
             st = rollout_conclude(&r->rollout, ret_error);
@@ -377,6 +380,7 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
     if (st == ST_OK)
         st = revert(&r, ret_error);
     key_set_fini(&r.pending);
+    fleet_fini(&r.fleet);
     buf_fini(&r.key);
     buf_fini(&r.directory);
     return st;

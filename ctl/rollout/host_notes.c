@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/rollout/host_notes.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "ctl/rollout/hidden_parents.h"
 #include "ctl/rollout/publication.h"
 #include "ctl/tree/path.h"
 #include "proto/pending.h"
@@ -40,4 +42,55 @@ void host_notes_add_pending(const struct tree *t, struct changes *ch)
     publication_fini(&changed);
     buf_fini(&pending);
     free(directories);
+}
+
+/* A failed read gives no warning: the revert is in effect, and must not look failed. */
+static bool has_vanished(struct client *c, struct slice key, bool is_file)
+{
+    struct error ignored;
+    struct key_set k;
+    bool exists = true;
+
+    if (!is_file)
+        return hidden_has_prefix(c, key, &exists, &ignored) == ST_OK && !exists;
+    key_set_init(&k);
+    k.is_keys_only = true;
+    exists = key_set_read(&k, c, key, slice_of(NULL, 0), &ignored) != ST_OK || k.count;
+    key_set_fini(&k);
+    return !exists;
+}
+
+/* Returns whether an earlier host of the fleet syncs the same path. */
+static bool is_repeated(const struct fleet *f, size_t at)
+{
+    const struct host *h = &f->hosts[at];
+
+    while (at-- && slice_equal(f->hosts[at].prefix, h->prefix))
+        if (slice_equal(f->hosts[at].report.file, h->report.file))
+            return true;
+    return false;
+}
+
+void host_notes_warn_vanished(const struct fleet *f, const struct changes *ch, struct client *c)
+{
+    struct publication changed = {0};
+    struct buf key = {0}, path = {0};
+
+    publication_of_changes(&changed, ch);
+    fflush(stdout);
+    for (size_t i = 0; i < f->count; i++) {
+        bool is_file = f->hosts[i].report.file.len > 0;
+        buf_clear(&key);
+        buf_append_slice(&key, f->hosts[i].prefix);
+        buf_append_slice(&key, f->hosts[i].report.file);
+        if (is_repeated(f, i) || !publication_touches(&changed, buf_slice(&key)) || !has_vanished(c, buf_slice(&key), is_file))
+            continue;
+        buf_clear(&path);
+        key_to_path(buf_slice(&key), &path);
+        fprintf(stderr, "warning: %s no longer exists, so its hosts keep the files of their last proven version. To remove them, %s\n",
+                buf_text(&path), is_file ? "stop sync on each host, and delete the file there" : "publish an empty directory at that path");
+    }
+    publication_fini(&changed);
+    buf_fini(&key);
+    buf_fini(&path);
 }

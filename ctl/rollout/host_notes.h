@@ -14,5 +14,7 @@ void host_notes_add(const struct fleet *f, const struct note *n, struct changes 
  * needs this protection even if it does not report.
  */
 void host_notes_add_pending(const struct tree *t, struct changes *ch);
+/* After the commit, warns on standard error of each synced path that the changes have removed, because its hosts keep their files. Blocks. */
+void host_notes_warn_vanished(const struct fleet *f, const struct changes *ch, struct client *c);
 
 #endif

@@ -58,6 +58,25 @@ def test_revert_waits_for_the_hosts_and_stays_if_all_fail(node, publish, start):
     assert done.returncode == 1 and "the revert stays" in done.stderr and raftctl.run(node, "get", "/app/limit") == "broken"
 
 
+@pytest.mark.parametrize("path", ["/", "/app"])
+def test_the_revert_of_a_first_publication_says_that_hosts_keep_their_files(node, publish, start, tmp_path, path):
+    def revert(revision):
+        return subprocess.run(raftctl.command(node, "revert", revision, path, "--force"), capture_output=True, text=True, check=True).stderr
+
+    first, second = publish({"limit": "1"}), publish({"limit": "2"})
+    host, file = start(node, "a"), start(node, "b", path="/app/limit", target=tmp_path / "b" / "limit")
+    wait_states(node, {"a": "applied", "b": "applied"})
+    assert revert(second) == ""
+    wait_states(node, {"a": "applied", "b": "applied"})
+    directory_line, file_line = revert(first).splitlines()
+    assert "/app/ no longer exists" in directory_line and "publish an empty directory" in directory_line
+    assert "/app/limit no longer exists" in file_line and "delete the file there" in file_line
+    wait_states(node, {"a": "rejected", "b": "rejected"})
+    assert texts(host.dir) == {"limit": "1"} and file.dir.read_text() == "1"
+    publish({})
+    host.wait_for({})
+
+
 def test_the_log_marks_a_rollback_and_revert_refuses_it(node, publish, start):
     publish({"limit": "1"})
     start(node, "a", CHECK)
