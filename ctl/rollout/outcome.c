@@ -306,7 +306,10 @@ static enum status poll_verdict(void *arg, struct poll *p, struct error *ret_err
     return unanswered ? ST_OK : check_files(r, p, ret_error);
 }
 
-/* Since release 0.3.0, --wait succeeds only if no host of the directory itself is missing or modified. */
+/*
+ * Since release 0.3.0, --wait succeeds only if no host of the directory itself is missing or modified. A host whose files stay
+ * the same is not repaired, so it may stay modified.
+ */
 static enum status conclude(struct rollout *r, struct error *ret_error)
 {
     size_t applied = count_state(r, HOST_APPLIED), counts[HOST_STATE_COUNT] = {[HOST_REJECTED] = count_state(r, HOST_REJECTED)}, count = 0;
@@ -316,7 +319,7 @@ static enum status conclude(struct rollout *r, struct error *ret_error)
             continue;
         count++;
         counts[participant_state(p)] +=
-            slice_equal(p->site->prefix, r->prefix) && !(p->only_verifies && participant_state(p) == HOST_MODIFIED);
+            slice_equal(p->site->prefix, r->prefix) && !(p->keeps_files && participant_state(p) == HOST_MODIFIED);
         if (participant_state(p) == HOST_APPLIED && !participant_is_well(p))
             narrate_line(&r->narrator, "warning", p, "runs the revision, and is still unhealthy");
     }

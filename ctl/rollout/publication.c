@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "ctl/client/sorted.h"
 #include "proto/attributes.h"
+#include "proto/signature_key.h"
 
 struct published_file {
     struct slice key;         /* a file's key or a directory's prefix */
@@ -91,6 +92,16 @@ bool publication_touches(const struct publication *p, struct slice key)
     const struct published_file *f = lower_bound(p, key);
 
     return f && (key.data[key.len - 1] == '/' ? slice_has_prefix(f->key, key) : slice_equal(f->key, key));
+}
+
+bool publication_touches_installed(const struct publication *p, struct slice key)
+{
+    if (key.data[key.len - 1] != '/')
+        return publication_touches(p, key);
+    for (const struct published_file *f = lower_bound(p, key); f && f < p->files + p->count && slice_has_prefix(f->key, key); f++)
+        if (!signature_is_key(f->key))
+            return true;
+    return false;
 }
 
 enum status publication_save(struct publication *p, struct client *c, const struct changes *ch, struct error *ret_error)

@@ -25,6 +25,8 @@ void publication_of_changes(struct publication *p, const struct changes *ch);
 void publication_of_listing(struct publication *p, const struct listing *l);
 /* Returns whether it changes this file or, if the key ends with '/', this directory or anything below it. */
 bool publication_touches(const struct publication *p, struct slice key);
+/* Works as publication_touches, but leaves out signature files, which no host installs. */
+bool publication_touches_installed(const struct publication *p, struct slice key);
 /* Reads what the changes will replace, so that a compaction cannot prevent the rollback. */
 enum status publication_save(struct publication *p, struct client *c, const struct changes *ch, struct error *ret_error) MUST_CHECK;
 

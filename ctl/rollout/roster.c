@@ -91,12 +91,12 @@ static bool is_concerned(const struct roster *r, const struct host *h, struct bu
     return !h->report.file.len || slice_has_prefix(h->prefix, r->prefix);
 }
 
-static bool has_changed_files(const struct roster *r, const struct participant *p, struct buf *path)
+static struct slice synced_key(const struct participant *p, struct buf *path)
 {
     buf_clear(path);
     buf_append_slice(path, p->site->prefix);
     buf_append_slice(path, p->file);
-    return publication_touches(r->publication, buf_slice(path));
+    return buf_slice(path);
 }
 
 /* Without signatures, these hosts would not take part. They must not stand in for the hosts whose files change. */
@@ -105,9 +105,11 @@ static void mark_verifiers(struct roster *r, struct buf *path)
     bool has_any_change = false;
 
     for (size_t i = 0; r->publication && !has_any_change && i < r->count; i++)
-        has_any_change = has_changed_files(r, &r->hosts[i], path);
-    for (struct participant *p = r->hosts; p < r->hosts + r->count; p++)
-        p->only_verifies = has_any_change && !has_changed_files(r, p, path);
+        has_any_change = publication_touches(r->publication, synced_key(&r->hosts[i], path));
+    for (struct participant *p = r->hosts; p < r->hosts + r->count; p++) {
+        p->only_verifies = has_any_change && !publication_touches(r->publication, synced_key(p, path));
+        p->keeps_files = r->publication && !publication_touches_installed(r->publication, synced_key(p, path));
+    }
 }
 
 static void match_reports(struct roster *r)

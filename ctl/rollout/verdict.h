@@ -49,6 +49,7 @@ struct participant {
     int64_t ticket_rev;   /* of its last ticket */
     int64_t admitted_rev; /* of the first ticket that admitted it */
     bool follows_parent;  /* it verifies a signature file above its site, and the change, if there is one, writes that */
+    bool keeps_files;     /* the change writes none of the files that it installs, but only signatures or the files of others */
     bool only_verifies;   /* the change writes its signature file, but the files of other participants only. So it proves nothing */
 };
 

@@ -2,6 +2,7 @@
 """If a failed publication could not be undone, publish says so before it switches any host, and publishes all the same."""
 
 import contextlib
+import itertools
 import os
 import signal
 import subprocess
@@ -119,6 +120,22 @@ def test_a_host_that_only_verifies_a_change_keeps_its_local_changes_and_does_not
     other.write_text("edited")
     status, output = attempt(node, tmp_path, {"limit": "2", "other": "1"}, key.sign, "--wait")
     assert status == 0 and "not covered: host b" in output and other.read_text() == "edited", output
+
+
+@needs_ssh_keygen
+@pytest.mark.parametrize(("verifies", "end"), tiers.variants(list(itertools.product([True, False], ENDS)), [(True, "wait")]))
+def test_a_new_signature_alone_succeeds_on_a_modified_host(node, publish, start, tmp_path, clock, verifies, end):
+    old, new = Key(tmp_path, "old"), Key(tmp_path, "new")
+    old.allowed.write_text(old.line + new.line)
+    publish({"limit": "1"}, old.sign)
+    host = start(node, "a", *[old.verify] * verifies, "--ttl=1d", clock=clock)
+    wait_states(node, {"a": "applied"})
+    (host.dir / "limit").write_text("edited")
+    clock.advance(3)
+    wait_states(node, {"a": "modified"})
+    status, output = attempt(node, tmp_path, {"limit": "1"}, new.sign, *ENDS[end])
+    assert status == 0 and "not covered: host a" in output and texts(host.dir) == {"limit": "edited"}, output
+    assert not verifies or syncing.hosts(node)["a"]["signer"] == "new"
 
 
 def test_a_host_that_has_lost_its_local_changes_is_named(node, publish, start, tmp_path, clock):
