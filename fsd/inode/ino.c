@@ -70,18 +70,22 @@ static void set_tag(struct ino *i, struct slice key)
     i->tag = tag;
 }
 
+/* The attributes stay the file's, because a call on a descriptor may use them before a lookup refreshes them. */
+static void set_identity(struct ino *i, int64_t create_rev, uint64_t file_id)
+{
+    if (i->attributes.create_rev == i->create_rev)
+        i->attributes.create_rev = create_rev;
+    i->create_rev = create_rev;
+    i->file_id = file_id;
+}
+
 void ino_set_identity(struct ino *i, int64_t create_rev, uint64_t file_id)
 {
     struct ino *old;
 
-    i->create_rev = create_rev;
-    i->file_id = file_id;
-    TAILQ_FOREACH (old, &i->retirees, retiree) {
-        if (old->attributes.create_rev == old->create_rev) /* no lookup will refresh them */
-            old->attributes.create_rev = create_rev;
-        old->create_rev = create_rev;
-        old->file_id = file_id;
-    }
+    set_identity(i, create_rev, file_id);
+    TAILQ_FOREACH (old, &i->retirees, retiree)
+        set_identity(old, create_rev, file_id);
 }
 
 void ino_set_key(struct ino_table *t, struct ino *i, struct slice key)

@@ -88,6 +88,17 @@ def test_closing_a_creation_that_lost_its_name_leaves_the_winner_writable(m, nam
     assert calls.cat(m.there(name)) == b"d/"
 
 
+@pytest.mark.parametrize("view", [TREE, LINEARIZABLE])
+def test_the_owner_can_change_the_mode_of_an_open_file_whose_directory_has_moved(m, view):
+    m.create("d/a")
+    os.chown(m.there("d/a").path, 2001, 2001)
+    m.machine.wait_idle()
+    fd = m.open(m.here("d/a", view), os.O_RDWR)
+    calls.rename(m.here("d", view), m.here("e", view))
+    assert attempt(2001, os.fchmod, fd, 0o600) is None
+    assert os.stat(m.there("e/a").path).st_mode & 0o777 == 0o600
+
+
 def test_a_name_below_a_lease_does_not_follow_a_moved_file(m):
     m.create("d/a")
     m.machine.grant_lease(0)
