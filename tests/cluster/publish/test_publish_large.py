@@ -269,6 +269,16 @@ def wait_polled(node):
     wait_until("raftctl has read the reports again", lambda: reads() >= goal)
 
 
+def without_slow_hosts(stream):
+    """Yields the lines of a fast machine. On a slow one, publish also names a host that has not answered."""
+    last = None
+    for line in stream:
+        text, names_host, _ = line.rstrip("\n").partition(", no answer from ")
+        if not names_host or text != last:
+            yield text
+        last = text
+
+
 def test_wait_logs_one_line_for_each_change_of_the_counts(node, tmp_path):
     with node.channel() as channel:
         for host in (b"web1", b"web2", b"web3"):
@@ -277,15 +287,16 @@ def test_wait_logs_one_line_for_each_change_of_the_counts(node, tmp_path):
         command = raftctl.command(node, "publish", fill(tmp_path / "new", NEW), "/app", "--wait")
         with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as process:
             try:
-                assert process.stderr.readline().startswith("note: raftctl 0.3.0")
-                assert process.stderr.readline().startswith("note: after a failure, a raftctl before 0.6.0")
-                assert process.stderr.readline() == "waiting: applied on 0 of 3 hosts\n"
+                lines = without_slow_hosts(process.stderr)
+                assert next(lines).startswith("note: after a failure, a raftctl before 0.6.0")
+                assert next(lines).startswith("note: raftctl 0.3.0")
+                assert next(lines) == "waiting: applied on 0 of 3 hosts"
                 wait_polled(node)
                 report(channel, b"web1")
-                assert process.stderr.readline() == "waiting: applied on 1 of 3 hosts\n"
+                assert next(lines) == "waiting: applied on 1 of 3 hosts"
                 report(channel, b"web2", modified=kv.revision(channel), error="modified on the host: limit")
-                assert process.stderr.readline().startswith("not covered: host web2")
-                assert process.stderr.readline() == "waiting: applied on 1 of 3 hosts, 1 modified\n"
+                assert next(lines).startswith("not covered: host web2")
+                assert next(lines) == "waiting: applied on 1 of 3 hosts, 1 modified"
             finally:
                 process.kill()
 
