@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/reporter.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <sys/stat.h>
 
@@ -11,6 +12,7 @@
 #include "net/tls/digest.h"
 
 #define ALIAS_STEM_MAX 248 /* with the suffix, the longest name */
+#define ALIAS_DIGITS 6
 #define USER_BYTES_MAX 128 /* in a name */
 #define NO_END slice_of(NULL, 0)
 
@@ -196,8 +198,17 @@ enum status reporter_choose_name(struct reporter *r, struct error *ret_error)
 
 static void append_alias(const struct reporter *r, struct buf *out)
 {
-    buf_printf(out, "%.*s~%.6s", (int)(r->host.len < ALIAS_STEM_MAX ? r->host.len : ALIAS_STEM_MAX), (const char *)r->host.data,
-               r->instance);
+    buf_printf(out, "%.*s~%.*s", (int)(r->host.len < ALIAS_STEM_MAX ? r->host.len : ALIAS_STEM_MAX), (const char *)r->host.data,
+               ALIAS_DIGITS, r->instance);
+}
+
+bool reporter_is_alias_suffix(struct slice suffix, struct slice user)
+{
+    bool is_alias = slice_strip_prefix(&suffix, slice_of_text("~")) && suffix.len == ALIAS_DIGITS && !slice_equal(suffix, user);
+
+    for (size_t i = 0; is_alias && i < suffix.len; i++)
+        is_alias = isxdigit(suffix.data[i]);
+    return is_alias;
 }
 
 /* ---- reports ---- */

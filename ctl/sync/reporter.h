@@ -48,6 +48,8 @@ bool reporter_is_due(const struct reporter *r);
 /* Return the name of the last report, and the one that it has without an alias. */
 struct slice reporter_name(const struct reporter *r);
 struct slice reporter_own_name(const struct reporter *r);
+/* Returns whether what follows NAME in a report that `user` has written is ~SUFFIX, and not ~USER. */
+bool reporter_is_alias_suffix(struct slice suffix, struct slice user);
 /* Stops the renewals, before the client is closed. The lease is left to expire, so that a quick restart does not show as an absence. */
 void reporter_stop(struct reporter *r);
 

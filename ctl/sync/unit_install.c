@@ -13,6 +13,7 @@
 #include "ctl/rollout/fleet.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/manager.h"
+#include "ctl/sync/reporter.h"
 #include "ctl/sync/settings.h"
 #include "ctl/tree/path.h"
 #include "proto/certificates.h"
@@ -111,15 +112,19 @@ struct waiter {
     bool has_joined;
 };
 
-/* A report has the name HOST or HOST:FILE, which a suffix after "~" sets apart from another process or machine of that name. */
+/* A report has the name HOST or HOST:FILE, and ~USER after it if another machine has that name. An alias is a displaced process's. */
 static bool is_own_report(const struct waiter *w, const struct host *h, struct slice file)
 {
     struct slice rest = h->name;
 
     if (w->has_joined && slice_has_prefix(h->user, slice_of_text(CERT_USER_BEGIN)) && !slice_is(h->user, w->machine.common_name))
         return false;
-    return slice_strip_prefix(&rest, w->install->host) && (!rest.len || rest.data[0] == ':' || rest.data[0] == '~') && h->is_alive &&
-           h->report_rev > w->start_rev && h->report.seen_rev >= w->start_rev && slice_equal(h->report.file, file);
+    if (!slice_strip_prefix(&rest, w->install->host) || (rest.len && rest.data[0] != ':' && rest.data[0] != '~'))
+        return false;
+    if (slice_strip_prefix(&rest, slice_of_text(":")))
+        slice_strip_prefix(&rest, file);
+    return !reporter_is_alias_suffix(rest, h->user) && h->is_alive && h->report_rev > w->start_rev && h->report.seen_rev >= w->start_rev &&
+           slice_equal(h->report.file, file);
 }
 
 static enum status take_report(const struct waiter *w, const struct report *r, int64_t *ret_rev, struct error *ret_error)

@@ -59,3 +59,8 @@ def test_a_sync_that_does_not_work_fails_the_installation(host):
     assert "check failed" in refusal(host, "raftctl sync /app /srv/other --check 'grep -x 2 limit' --install app")
     host.run("raftctl put /app/limit 2")
     wait_for(host, "grep -x 2 /srv/other/limit")
+
+
+def test_the_report_of_another_sync_on_the_host_proves_nothing(host):
+    host.run("raftctl sync /app /srv/first --install first")
+    assert "health check failed" in refusal(host, "raftctl sync /app /srv/second --health false --install second")
