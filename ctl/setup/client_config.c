@@ -109,20 +109,16 @@ enum status client_config_check_mount(struct error *ret_error)
     return ST_OK;
 }
 
-enum mount_choice client_config_get_mount_choice(const struct command_call *call)
-{
-    const struct setup_arguments *a = call->conf;
-
-    return a->omits_mount ? MOUNT_UNWANTED : command_has_option(call, "no-mount") ? MOUNT_WANTED : MOUNT_AS_BEFORE;
-}
-
-enum status client_config_store_mount_choice(enum mount_choice choice, struct error *ret_error)
+enum status client_config_apply_no_mount(const struct command_call *call, struct error *ret_error)
 {
     static const char text[] = "# Written by --no-mount. While this file exists, raftctl init and raftctl join do not start the mount.\n";
+    const struct setup_arguments *a = call->conf;
+    enum status st;
 
-    if (choice == MOUNT_UNWANTED)
-        return machine_write(NO_MOUNT_FILE, slice_of_text(text), MACHINE_PUBLIC, ret_error);
-    return choice == MOUNT_WANTED ? machine_remove(NO_MOUNT_FILE, ret_error) : ST_OK;
+    if (!a->omits_mount)
+        return command_has_option(call, "no-mount") ? machine_remove(NO_MOUNT_FILE, ret_error) : ST_OK;
+    st = machine_write(NO_MOUNT_FILE, slice_of_text(text), MACHINE_PUBLIC, ret_error);
+    return st == ST_OK ? manager_do("disable", MACHINE_MOUNT_UNIT, ret_error) : st;
 }
 
 /* The settings are written even if the mount is unwanted, so that enabling its unit is all that a later mount needs. */
@@ -172,8 +168,6 @@ enum status client_config_mount(const struct mount_config *m, struct error *ret_
         st = manager_do("enable", "raftfs-members.service", ret_error);
     if (st == ST_OK && access(NO_MOUNT_FILE, F_OK) < 0)
         return start_mount(m, has_new_settings, ret_error);
-    if (st == ST_OK && m->choice == MOUNT_UNWANTED)
-        st = manager_do("disable", MACHINE_MOUNT_UNIT, ret_error);
     if (st == ST_OK && is_mounted())
         fputs("raftctl: warning: " MOUNT_POINT " is mounted, although this machine was set up with --no-mount; repeat that option to "
               "unmount it, or remove " NO_MOUNT_FILE " to keep it\n",

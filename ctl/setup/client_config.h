@@ -19,20 +19,19 @@ enum status client_config_set_endpoints(const struct machine_endpoints *expected
 /* Fails if another file system occupies the mount point, which systemd would take for this cluster's mount. */
 enum status client_config_check_mount(struct error *ret_error) MUST_CHECK;
 
-/* What the command line says with --no-mount. */
-enum mount_choice { MOUNT_AS_BEFORE, MOUNT_WANTED, MOUNT_UNWANTED };
-enum mount_choice client_config_get_mount_choice(const struct command_call *call);
-/* Stores the choice for later commands. Call it before the first step that a repetition without the option could complete. */
-enum status client_config_store_mount_choice(enum mount_choice choice, struct error *ret_error) MUST_CHECK;
+/*
+ * If the command has --no-mount, stores that choice; a choice against the mount also stops and disables it. Call it before the first step
+ * that a repetition without the option could complete.
+ */
+enum status client_config_apply_no_mount(const struct command_call *call, struct error *ret_error) MUST_CHECK;
 
 struct mount_config {
     const char *endpoints, *prefix;
     bool is_read_only, has_member;
-    enum mount_choice choice;
 };
 /*
  * Configures the mount, and enables raftfs-members.service. Enables and starts the mount too, unless the stored choice is against it.
- * A running mount may be in use, so it is never restarted, and only MOUNT_UNWANTED stops it.
+ * A running mount may be in use, so it is neither restarted nor stopped.
  */
 enum status client_config_mount(const struct mount_config *m, struct error *ret_error) MUST_CHECK;
 

@@ -39,7 +39,6 @@ struct init {
     struct setup_arguments arguments;
     char *source; /* the absolute path of --from, or NULL */
     const char *sans;
-    struct mount_config mount;
     struct host host;
     struct local_member local;
     struct key_pair ca;
@@ -218,14 +217,14 @@ static enum status found_cluster(struct init *i, struct error *ret_error)
     return st;
 }
 
-static enum status init(struct init *i, struct error *ret_error)
+static enum status init(struct init *i, const struct command_call *call, struct error *ret_error)
 {
     enum status st = machine_lock(MACHINE_SERVICE, ret_error);
 
     if (st == ST_OK)
         st = check_machine(i, ret_error);
     if (st == ST_OK)
-        st = client_config_store_mount_choice(i->mount.choice, ret_error);
+        st = client_config_apply_no_mount(call, ret_error);
     if (st != ST_OK)
         return st;
     i->host.sans = i->sans;
@@ -245,7 +244,7 @@ static enum status init(struct init *i, struct error *ret_error)
     if (st == ST_OK && renewal_run(&(struct renewal_options){.timeout_ns = i->arguments.timeout_ns}, ret_error) != ST_OK)
         fprintf(stderr, "raftctl: warning: %s\n", ret_error->text);
     if (st == ST_OK)
-        st = client_config_mount(&i->mount, ret_error);
+        st = client_config_mount(&(struct mount_config){.endpoints = HOST_LOCAL_URL, .prefix = "/", .has_member = true}, ret_error);
     if (st == ST_OK)
         printf("To add a machine: raftctl invite NAME ADDRESS | ssh ADDRESS raftctl join\n");
     return st;
@@ -253,9 +252,7 @@ static enum status init(struct init *i, struct error *ret_error)
 
 static enum status run_init(struct command_call *call, struct error *ret_error)
 {
-    struct init i = {
-        .arguments = *(const struct setup_arguments *)call->conf,
-        .mount = {.endpoints = HOST_LOCAL_URL, .prefix = "/", .has_member = true, .choice = client_config_get_mount_choice(call)}};
+    struct init i = {.arguments = *(const struct setup_arguments *)call->conf};
     enum status st = setup_check_sans(&i.arguments, ret_error);
 
     i.sans = i.arguments.san;
@@ -270,7 +267,7 @@ static enum status run_init(struct command_call *call, struct error *ret_error)
         if (!i.source)
             return error_set(ret_error, ST_NOT_FOUND, "--from %s: %s", i.arguments.from, strerror(errno));
     }
-    st = init(&i, ret_error);
+    st = init(&i, call, ret_error);
     if (st == ST_OK)
         member_config_warn_of_sans(i.sans);
     key_pair_fini(&i.ca);

@@ -33,7 +33,6 @@ struct join {
     struct host host;
     struct local_member local;
     int64_t timeout_ns;
-    enum mount_choice mount_choice;
     struct member_progress goal;
     struct buf endpoints; /* for raftctl on this machine */
     size_t voter_count;   /* without this member */
@@ -79,11 +78,8 @@ static enum status check_machine(struct join *j, struct error *ret_error)
 
 static enum status set_up_mount(const struct join *j, const char *endpoints, struct error *ret_error)
 {
-    const struct mount_config mount = {.endpoints = endpoints,
-                                       .prefix = j->invitation->prefix,
-                                       .is_read_only = j->invitation->read_only,
-                                       .has_member = j->is_member,
-                                       .choice = j->mount_choice};
+    const struct mount_config mount = {
+        .endpoints = endpoints, .prefix = j->invitation->prefix, .is_read_only = j->invitation->read_only, .has_member = j->is_member};
 
     return client_config_mount(&mount, ret_error);
 }
@@ -245,7 +241,7 @@ static enum status exchange_invitation(struct join *j, struct error *ret_error)
     return st;
 }
 
-static enum status join(struct join *j, struct error *ret_error)
+static enum status join(struct join *j, const struct command_call *call, struct error *ret_error)
 {
     struct client_conf cluster = cluster_client_conf(j->invitation->endpoints, j->is_voter);
     enum status st = machine_lock(j->is_member ? MACHINE_SERVICE : MACHINE_RENEW_SERVICE, ret_error);
@@ -254,7 +250,7 @@ static enum status join(struct join *j, struct error *ret_error)
     if (st == ST_OK)
         st = check_machine(j, ret_error);
     if (st == ST_OK)
-        st = client_config_store_mount_choice(j->mount_choice, ret_error);
+        st = client_config_apply_no_mount(call, ret_error);
     if (st == ST_OK)
         st = exchange_invitation(j, ret_error);
     if (st != ST_OK)
@@ -268,7 +264,7 @@ static enum status run_join(struct command_call *call, struct error *ret_error)
 {
     const struct setup_arguments *a = call->conf;
     Raftfs__Invitation *invitation = NULL;
-    struct join j = {.mount_choice = client_config_get_mount_choice(call)};
+    struct join j = {0};
     struct buf text = {0};
     struct arena arena;
     enum status st;
@@ -286,7 +282,7 @@ static enum status run_join(struct command_call *call, struct error *ret_error)
         j.is_member = invitation->role != RAFTFS__INVITATION__ROLE__MOUNT_ONLY;
         j.timeout_ns = a->timeout_ns;
         j.host.sans = a->san;
-        st = a->san && !j.is_member ? error_set(ret_error, ST_NOT_UNDERSTOOD, SETUP_SAN_NEEDS_MEMBER) : join(&j, ret_error);
+        st = a->san && !j.is_member ? error_set(ret_error, ST_NOT_UNDERSTOOD, SETUP_SAN_NEEDS_MEMBER) : join(&j, call, ret_error);
     }
     if (st == ST_OK)
         member_config_warn_of_sans(a->san);
