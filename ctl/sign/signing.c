@@ -60,13 +60,19 @@ static bool is_out_of_date(struct slice file, struct buf *out)
     return is_invalid;
 }
 
+/* Returns the bits that a signature may have if it covers an entry with this mode. A directory must grant both r and x. */
+static mode_t allowed_signature_bits(mode_t mode)
+{
+    return (S_ISDIR(mode) ? mode & mode << 2 : mode) | S_IFMT | S_IRWXU;
+}
+
 /* The digest in a signature would let a local user test guesses of a private file, so it is as private as the entries that it covers. */
 static mode_t choose_signature_mode(const struct tree *t)
 {
     mode_t mode = entry_default_mode(false);
 
     for (const struct entry *e = t->list; e < t->list + t->count; e++)
-        mode &= (S_ISDIR(e->mode) ? e->mode & e->mode << 2 : e->mode) | S_IFMT | S_IRWXU; /* a directory needs r and x */
+        mode &= allowed_signature_bits(e->mode) & allowed_signature_bits(e->directory_mode ? e->directory_mode : e->mode);
     return mode;
 }
 

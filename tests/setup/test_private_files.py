@@ -37,6 +37,9 @@ def test_a_published_mode_keeps_other_accounts_out_of_the_mount(machines):
         assert "Permission denied" in refusal(a, f"cat {path} >/dev/null && {OTHER} cat {path}")
     assert a.run("raftctl sync /app /srv/app --once --allowed-signers signers >log\nstat -c %a /srv/app/secret") == "600\n"
 
+    a.run("mkdir -p -m 700 odd/private\necho hunter2 >odd/private/%empty\nraftctl publish odd /odd --sign key")
+    assert a.run("stat -c %a /mnt/raftfs/.linearizable/odd/.raftfs-signature") == "600\n"
+
 
 @pytest.mark.parametrize("manager", ["run", pytest.param("systemd", marks=pytest.mark.full)])
 def test_a_machine_remembers_that_it_does_not_mount(machines, manager):
