@@ -42,7 +42,13 @@ static void append_fault(const struct participant *p, const char *change, struct
                                         [FAULT_LEFT] = "lost the store, and went back to the proven version"};
     struct slice detail = participant_detail(p);
 
-    buf_printf(out, "%s%s%s", texts[p->fault], p->fault == FAULT_REJECTED ? change : "", detail.len ? ": " : "");
+    /* A host that has left the candidate rejects it from then on, although it had accepted the files. */
+    if (slice_strip_prefix(&detail, slice_of_text(REPORT_LEFT_UNHEALTHY ", so " REPORT_WENT_BACK)))
+        buf_append_text(out, "became unhealthy");
+    else if (slice_strip_prefix(&detail, slice_of_text(REPORT_LEFT_CUT_OFF ", so " REPORT_WENT_BACK)))
+        buf_append_text(out, texts[FAULT_LEFT]);
+    else
+        buf_printf(out, "%s%s%s", texts[p->fault], p->fault == FAULT_REJECTED ? change : "", detail.len ? ": " : "");
     buf_append_slice(out, detail);
 }
 

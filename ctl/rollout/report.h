@@ -14,6 +14,11 @@
 #include "ctl/tree/listing.h"
 #include "proto/reserved.h"
 
+/* How the error of a host starts that has left a candidate by itself. publish recognizes these texts, which older hosts write too. */
+#define REPORT_LEFT_UNHEALTHY "the service became unhealthy"
+#define REPORT_LEFT_CUT_OFF "the store was out of reach until the deadline"
+#define REPORT_WENT_BACK "the host went back to the proven version"
+
 enum health { HEALTH_UNKNOWN, HEALTH_OK, HEALTH_FAILING };
 /* What a host says about a candidate that it has only checked. */
 enum answer { ANSWER_NONE, ANSWER_UNCHANGED, ANSWER_READY, ANSWER_REJECTED };

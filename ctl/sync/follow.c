@@ -126,7 +126,7 @@ static void return_to_proven(struct follower *f, const char *reason, const char 
     if (candidate) {
         u->left_candidate = candidate;
         error_set(&u->left_reason, ST_STALE, "%s, %s%s%s%s", reason, st == ST_PERMISSION_DENIED ? "but " : "so ",
-                  st == ST_PERMISSION_DENIED ? error.text : "the host went back to the proven version", *detail ? ": " : "", detail);
+                  st == ST_PERMISSION_DENIED ? error.text : REPORT_WENT_BACK, *detail ? ": " : "", detail);
     }
     if (st == ST_PERMISSION_DENIED)
         log_warning("sync.return_refused", "keeping an unproven version, because %s; publish a good one why=\"%s\"", error.text, reason);
@@ -143,7 +143,7 @@ static void return_to_proven(struct follower *f, const char *reason, const char 
 /* If the store is connected, it wants a version that the host rejects. */
 static void return_at_deadline(struct follower *f)
 {
-    return_to_proven(f, "the store was out of reach until the deadline", "");
+    return_to_proven(f, REPORT_LEFT_CUT_OFF, "");
     if (agenda_is_connected(&f->agenda))
         f->agenda.state = SYNC_CONNECTED;
 }
@@ -157,7 +157,7 @@ static void check_health(struct follower *f, bool is_after_reload)
 
     f->has_news |= health_run(h, u->mirror, is_after_reload);
     if (!was_failing && h->result == HEALTH_FAILING && u->trial.is_candidate && u->mirror->current.rev == u->trial.id) {
-        return_to_proven(f, "the service became unhealthy", h->failure.text);
+        return_to_proven(f, REPORT_LEFT_UNHEALTHY, h->failure.text);
         f->update.rejection = u->left_reason;
         health_run(h, u->mirror, true);
     }

@@ -109,7 +109,7 @@ def test_the_canary_of_a_first_rollout_has_a_health_command(node, start, roll):
 def test_a_bad_change_stops_at_the_canary(node, fleet, roll):
     a, b = fleet("ab")
     status, error = roll({"limit": "sick"}, "1,100%", "--canary=b")
-    assert status == 1 and "stopped in wave 1 of 2: host b rejected the change: the service became unhealthy" in error
+    assert status == 1 and "stopped in wave 1 of 2: host b became unhealthy: health check failed" in error
     assert error.count("exit status 1: sick") == 1 and "back on the proven version" in error
     assert (loaded(a), loaded(b), stored(node)) == (["1"], ["1", "sick", "1"], "1")
 
@@ -261,7 +261,7 @@ def test_a_host_without_the_store_returns_from_a_candidate(node, fleet, soaking,
     host.wait_logged("event=sync.returned")
     node.start()
     host.wait_logged("event=sync.rejected")
-    assert "host a rejected the change: the store was out of reach" in publisher.stderr.read() and publisher.wait() == 1
+    assert "host a lost the store, and went back to the proven version; " in publisher.stderr.read() and publisher.wait() == 1
     assert loaded(host) == ["1", "2", "1"]
 
 
