@@ -81,7 +81,7 @@ enum status mirror_save(struct mirror *m, const char *name, const struct manifes
 /* Saves a manifest that may get lost: it is not flushed, and errors are ignored. */
 void mirror_cache(struct mirror *m, const char *name, const struct manifest *manifest);
 
-/* Renames `name` in the state directory, if it exists, for mirror_tidy to remove it. */
+/* Renames `name` in the state directory, if it exists, for mirror_tidy to remove it. Freeing its blocks would delay the reload. */
 enum status mirror_discard(struct mirror *m, const char *name, struct error *ret_error) MUST_CHECK;
 /* Renames `from` in the state directory to `to`, and discards what had that name. */
 enum status mirror_replace(struct mirror *m, const char *from, const char *to, struct error *ret_error) MUST_CHECK;

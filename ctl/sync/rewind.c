@@ -34,12 +34,12 @@ bool rewind_needs(const struct mirror *m, const char *name)
 
 enum status rewind_drop(struct mirror *m, struct error *ret_error)
 {
-    static const char *const names[] = {MIRROR_REWIND, TREE, EARLIER};
+    static const char *const names[] = {MIRROR_REWIND, TREE, EARLIER, MIRROR_DISPLACED};
+    enum status st = ST_OK;
 
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        if (walk_exists(m->state_fd, names[i]) && unlinkat(m->state_fd, names[i], 0) < 0)
-            return mirror_fail(m, "remove", names[i], ret_error);
-    return mirror_discard(m, MIRROR_DISPLACED, ret_error);
+    for (size_t i = 0; st == ST_OK && i < sizeof names / sizeof *names; i++)
+        st = mirror_discard(m, names[i], ret_error);
+    return st;
 }
 
 void rewind_note_tree(struct mirror *m, const char *name)

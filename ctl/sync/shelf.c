@@ -29,9 +29,8 @@ enum status shelf_save(struct mirror *m, const char *name, const struct manifest
 {
     char file[NAME_MAX];
 
-    if (list)
-        return mirror_save(m, name_manifest(name, file), list, ret_error);
-    return unlinkat(m->state_fd, name_manifest(name, file), 0) == 0 || errno == ENOENT ? ST_OK : mirror_fail(m, "remove", file, ret_error);
+    name_manifest(name, file);
+    return list ? mirror_save(m, file, list, ret_error) : mirror_discard(m, file, ret_error);
 }
 
 bool shelf_has_manifest(struct mirror *m, const char *name)
