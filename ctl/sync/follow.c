@@ -448,6 +448,9 @@ static enum status answer_prepare(struct follower *f, struct error *ret_error)
     if (call.plan_id != f->prepared.plan_id) {
         st = update_prepare(f->updater, call.plan_id, &f->prepared.answer, &f->prepared.rejection, ret_error);
         f->prepared.plan_id = st == ST_OK ? call.plan_id : 0;
+        if (st == ST_OK && f->prepared.answer == ANSWER_REJECTED)
+            log_warning("sync.rejected", "a change failed its check, and was not applied; fix the cause dir=\"%s\" why=\"%s\"",
+                        buf_text(&f->updater->mirror->path), f->prepared.rejection.text);
         tidy(f);
     }
     f->prepared.ticket_rev = call.rev;

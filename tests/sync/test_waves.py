@@ -124,6 +124,7 @@ def test_a_change_that_the_last_host_rejects_is_loaded_nowhere(node, fleet, star
     status, error = roll(TWO, "1,100%")
     assert status == 1 and "before its first wave: host z rejected the change" in error and "no host has loaded the change" in error
     assert (loaded(a), stored(node)) == (["1"], "1")
+    assert "sync.rejected" in z.log() and "sync.rejected" not in a.log()
 
 
 def test_unfit_hosts_neither_block_nor_prove_and_some_may_fail(node, fleet, start, roll):
