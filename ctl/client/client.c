@@ -23,6 +23,7 @@
 #define PROBE_NS (1 * NS_PER_S)
 #define IDLE_PROBE_NS (10 * NS_PER_S)
 #define LOCAL_HANDSHAKE_NS (250 * NS_PER_MS)
+#define DEFAULT_ENDPOINT "127.0.0.1:2379"
 #define CHANNEL_POLL_MS 20 /* a channel has no callback for the end of a lookup, or for a refused connection */
 
 extern char **environ;
@@ -31,7 +32,7 @@ extern char **environ;
 
 static const struct option_row rows[] = {
     {"", OPTION_HEADING, 0, NULL, 0, 0, "Connection"},
-    {"endpoints", OPTION_FALLBACKS, offsetof(struct client_conf, endpoints), "127.0.0.1:2379", 0, 0,
+    {"endpoints", OPTION_FALLBACKS, offsetof(struct client_conf, endpoints), DEFAULT_ENDPOINT, 0, 0,
      "URLS\tClient URLs of the members, separated by commas."},
     {"dial-timeout", OPTION_DURATION, offsetof(struct client_conf, connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX,
      "Timeout for the handshake with a member."},
@@ -489,6 +490,8 @@ static enum status explain_connection(const struct client *c, enum status st, st
     advice_for_connection(&a, buf_text(&failures), &missing);
     if (!strstr(buf_text(&failures), strerror(ECONNREFUSED)) && !c->endpoints[0].is_unix) /* TLS may be the cause */
         append_unused_defaults(c->conf, &a.remedy);
+    else if (strcmp(c->conf->endpoints, DEFAULT_ENDPOINT) == 0)
+        buf_append_text(&a.remedy, ". That URL is the default; to reach another store, set ETCDCTL_ENDPOINTS or run raftctl join");
     error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
     advice_fini(&a);
     buf_fini(&failures);

@@ -1,10 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """The errors of raftctl name the cause and the remedy."""
 
+import subprocess
+
 import certificates
 import clocks
 import gateway
 import kv
+import network
 import programs
 import pytest
 import raftctl
@@ -95,3 +98,12 @@ def test_a_login_without_a_quorum_tells_running_endpoints_from_missing_ones(raft
         error = timed_out(cluster, "log", "/app", "--user=root:root")
         unreachable = ", ".join(f"{node.client_url}: Connection refused" for node in missing)
         assert "no quorum: " in error and f"unreachable from this client: {unreachable}; responding: " in error
+
+
+def test_a_failure_at_the_default_endpoint_says_how_to_choose_another():
+    if reason := network.why_not():
+        pytest.skip(reason)
+    alone = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh", raftctl.find(), "get", "/x", "--command-timeout=1s"]
+    for options, is_default in (["--endpoints=127.0.0.1:2380"], False), ([], True):
+        error = subprocess.run([*alone, *options], capture_output=True, text=True, check=False).stderr
+        assert "Connection refused" in error and ("set ETCDCTL_ENDPOINTS or run raftctl join" in error) == is_default
