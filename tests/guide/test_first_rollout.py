@@ -30,6 +30,7 @@ def test_the_page(page, machines):
     assert ci.run("raftctl rollout /app").count(" ci@example.com ") == 4
     assert machines["web1"].run("stat -c '%a %G' /etc/app/workers\nmountpoint -q /mnt/raftfs  # fails") == "640 daemon\n"
     assert a.run("stat -c %a /mnt/raftfs/.linearizable/app/workers") == "640\n"
+    assert machines["admin"].run("stat -c %a invitation") == "600\n"
     refusal(ci, "raftctl put /other 1")
     assert "signature" in refusal(ci, f"echo 21 >app/workers\n{PUBLISH} --waves 1,100%")
 
@@ -50,5 +51,5 @@ def test_the_page(page, machines):
     assert "cloud1" not in ci.run("raftctl rollout /app")
 
     assert "ci.pem" in ci.run("raftctl renew-certificate ci ~/secrets --force")
-    a.run("raftctl certificate ci secrets --renewable\nscp secrets/ci.pem ci:secrets/")
+    a.run("rm -r secrets\nraftctl certificate ci secrets --renewable\nscp secrets/ci.pem secrets/ci.key ci:secrets/")
     assert ci.run("raftctl get /app/workers") == "40\n"
