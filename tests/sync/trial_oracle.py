@@ -343,6 +343,8 @@ def judge_rollout(fleet, stored, ctl):
             states = ["applied"] * (host.disk() == expected) + ["rejected"] * may_reject(host, stored)
             health = ("ok" if service.is_healthy() else "failing") if host.plan.has_health else None
             states += ["modified"] * host.is_edited
+            if not host.disk() and row["health"] is None:  # the health command does not run before the first version
+                health = None
             if not host.is_reachable:
                 states, health = ["missing"], None
             if not expected:  # the host has nothing to apply, and no service to check
