@@ -132,6 +132,9 @@ class Workload:
         if not self._hosts:
             self._late = self._publisher = None
             return
+        # A sync that has ended counts as alive until its lease expires, and would stop the rollout.
+        alive = "awk 'NR > 1 && $2 != \"missing\" { sub(/~.*/, \"\", $1); print $1 }' .rollout | sort | xargs"
+        repeat(lab, admin, f"{{ raftctl rollout /app || true; }} | tee .rollout && [ \"$({alive})\" = '{' '.join(sorted(self._hosts))}' ]")
         holder = self._rng.choice(list(self._hosts))
         repeat(lab, holder, f"mkdir -p {MOUNT_POINT}/{self._directory}")
         self._late = Holder(lab, holder, self._directory, f"late{self._count}")
