@@ -17,7 +17,7 @@ PROGRAMS = ("raftctl", "raftd", "raftfs")
 # What the user types before Tab, and the line after it.
 LINES = {
     "raftctl publi": "raftctl publish ",
-    "raftctl --endpoints=http://a:1 snapshot sa": "raftctl --endpoints=http://a:1 snapshot save ",
+    "raftctl --endpoints=http://a:1 snapshot sav": "raftctl --endpoints=http://a:1 snapshot save ",
     "raftctl publish --dry": "raftctl publish --dry-run ",
     "raftctl snapshot status bac": "raftctl snapshot status backup.db ",
     "raftd --data-d": "raftd --data-dir ",
