@@ -94,15 +94,16 @@ bool file_table_has_pending(struct file_table *t, struct slice prefix)
 
 void file_mark_gone(struct file_table *t, struct file *f)
 {
-    const struct fh *any = TAILQ_FIRST(&f->handles);
+    const struct fh *fh, *newest = NULL;
 
-    while (any && any->lost)
-        any = TAILQ_NEXT(any, link);
+    TAILQ_FOREACH (fh, &f->handles, link)
+        if (!fh->lost && (!newest || fh->rev > newest->rev))
+            newest = fh;
     f->gone = true;
     f->pending = f->is_exclusive = f->is_staged = false;
-    if (any) {
+    if (newest) {
         blob_unref(f->own);
-        f->own = blob_ref(any->value); /* what is held comes on top of it */
+        f->own = blob_ref(newest->value); /* what is held comes on top of it */
     }
     file_unlink(t, f);
 }

@@ -8,6 +8,7 @@ The local file system decides what a call does. The mount may deviate from it on
 - The truncation or creation of an open with O_TRUNC is *deferred*. It is *overtaken* if another client writes or creates the file first.
 - A descriptor with O_TRUNC, or a write-only one with O_APPEND, is *fresh* for a second. Its first change may then act as if it had just
   been opened.
+- After a machine has removed an open file, its descriptors go on from content that one of them has seen.
 - For a directory, and for fchmod(2), a rename through another view counts as another client's.
 - A published directory that disappears with its last key may be the same directory when it returns, so its descriptors are closed.
 - On etcd, a publication may count as a rename over the files that it writes.
@@ -17,6 +18,7 @@ A machine sees its own deferred steps, which the local tree cannot show. So it c
 
 import contextlib
 import dataclasses
+import fcntl
 import os
 import shutil
 import stat
@@ -96,6 +98,18 @@ class Place:
 
 def are_related(a, b):
     return f"{a}/".startswith(f"{b}/") or f"{b}/".startswith(f"{a}/")
+
+
+def are_sharing(a, b):
+    return a.machine is b.machine and os.path.sameopenfile(a.local, b.local)
+
+
+def content_after(content, flags, call, arguments):
+    with open(os.memfd_create("content"), "wb", buffering=0) as file:
+        file.write(content)
+        fcntl.fcntl(file, fcntl.F_SETFL, flags & os.O_APPEND)
+        call(file.fileno(), *arguments)
+        return calls.content_of(file.fileno())
 
 
 class Oracle:
@@ -400,7 +414,7 @@ class Oracle:
 
     def _drop_deferred(self, handle):
         for other in self.handles:  # its machine's descriptors may see the truncation all the same
-            if handle.deferred and other.machine is handle.machine and os.path.sameopenfile(other.local, handle.local):
+            if handle.deferred and are_sharing(other, handle):
                 other.contents.insert(0, b"")
         handle.is_overtaken |= bool(handle.deferred)
         handle.deferred = None
@@ -417,9 +431,13 @@ class Oracle:
             self._expect(found, "ESTALE")
         if not has_failed(found):
             self._apply_deferred(handle)
+            sharing = [] if handle.path else [other for other in self.handles if are_sharing(other, handle)]
+            alternatives = [content_after(old, handle.flags, call, arguments) for old in {c for other in sharing for c in other.contents}]
             call(handle.local, *arguments)
             self._note_write(handle.path)
             handle.contents = [calls.content_of(handle.local)]
+            for other in sharing:
+                other.contents[:0] = alternatives
             handle.is_fresh = False
         self._finish(handle.machine)
 
