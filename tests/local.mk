@@ -218,7 +218,7 @@ clean-local:
 
 # scripts/check starts these first, so that none of them is left alone at the end: the longest of the full tier, then of the quick tier.
 longest_tests = tests/packages/test_debian.py tests/sync/test_faults_enospc.py tests/sync/test_faults_kill.py \
-	tests/setup/test_access.py tests/setup/test_trial_1.py \
+	tests/fs/identity/test_identity.py tests/setup/test_access.py tests/setup/test_trial_1.py \
 	tests/setup/test_trial_2.py tests/setup/test_trial_3.py tests/setup/test_trial_4.py tests/sync/test_trial_wait.py \
 	tests/sync/test_trial_waves.py tests/sync/test_kills.py tests/setup/test_setup_commands.py tests/setup/test_certificates.py \
 	tests/ui/test_page.py tests/sim/test_sim \
