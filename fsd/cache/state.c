@@ -545,7 +545,7 @@ static void note_commit(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv
 {
     if (i->mod_rev > kv->mod_revision)
         return;
-    if (attr_was_link(i, kv)) {
+    if (attr_was_link(i, kv) || is_recreated(i, kv)) {
         take_off(fs, i);
         expire_name(fs, ino_key(i), true);
         return;

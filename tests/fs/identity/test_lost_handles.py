@@ -347,3 +347,14 @@ def test_removing_a_file_does_not_take_its_descriptors_back_to_older_content(m):
     fd = m.open(m.here("a", LINEARIZABLE), os.O_RDWR)
     calls.unlink(m.here("a", LINEARIZABLE))
     assert calls.read(fd) == b"newer"
+
+
+def test_a_new_file_is_writable_in_a_view_that_has_the_removed_one_open(m):
+    m.create("a")
+    old = m.open(m.here("a", LINEARIZABLE), os.O_WRONLY)
+    calls.unlink(m.there("a"))
+    m.machine.wait_idle()
+    calls.echo(m.here("a"), APPEND, 0o644, b"new;")
+    calls.echo(m.here("a", LINEARIZABLE), APPEND, 0o644, b"more;")
+    assert attempt(0, os.write, old, b"old") == "ESTALE"
+    assert calls.cat(m.there("a")) == b"new;more;"
