@@ -102,7 +102,7 @@ def test_each_synced_path_has_its_own_canary_and_a_parent_is_named(node, publish
     (top,), (parent,) = fleet("a", RECORD), fleet("backup", path="/")
     web = fleet("web1 web2", RECORD, *HEALTH, path="/app/web")
     status, output = end(begin({"c": "2 ", "web/c": "sick "}, *WAVES))
-    assert status == 1 and "host web1 (/app/web) rejected" in output and "not in the waves: host backup (/)" in output
+    assert status == 1 and "host web1 (/app/web) became unhealthy" in output and "not in the waves: host backup (/)" in output
     assert [loaded(host) for host in web] == [["1", "sick", "1"], ["1"]] and texts(top.dir) == {"c": "1 ", "web/c": "1 "}
     assert "applied on 4 hosts" in end(begin({"c": "2 ", "web/c": "2 "}, *WAVES))[1]
     assert texts(parent.dir) == {"app/c": "2 ", "app/web/c": "2 "} and loaded(web[1]) == ["1", "2"]
