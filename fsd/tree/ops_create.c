@@ -253,6 +253,8 @@ static void on_file_made(struct op *op, enum status st, struct slice answer)
         return;
     }
     op_name_changed(op, buf_slice(&op->key), op->rev);
+    if (opening_of(op)->marker_rev) /* an earlier %empty had the same create revision */
+        state_identify(fs, buf_slice(&op->key), kv->create_revision, opening_of(op)->marker_id, op->rev);
     op_set_ino(op, ino_get(&fs->table, op->parent->view, INO_FILE, buf_slice(&op->key)));
     op_set_ino(op, state_take(fs, op->ino, kv, true, op->rev));
     value = blob_new(blob_slice(opening_of(op)->target));
@@ -346,13 +348,20 @@ static void make_pending(struct op *op)
     open_pending(op);
 }
 
-/* The kernel has just looked the name up, and the commit checks it in the store. The watch may have reported a file since. */
+/*
+ * The kernel has just looked the name up, and the commit checks it in the store. The watch may have reported a file since. An inode of an
+ * earlier file would share the pending one.
+ */
 static bool may_delay_create(struct op *op)
 {
     const struct fs_options *o = &op->fs->options;
-    const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
 
-    return opening_of(op)->is_staged && o->commit == COMMIT_CLOSE && o->batch_copies && !(i && i->create_rev);
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        const struct ino *i = ino_find(&op->fs->table, view, INO_FILE, buf_slice(&op->key));
+        if (i && i->create_rev)
+            return false;
+    }
+    return opening_of(op)->is_staged && o->commit == COMMIT_CLOSE && o->batch_copies;
 }
 
 /*
@@ -363,6 +372,8 @@ static void on_found(struct op *op, struct ino *i)
 {
     int flags = opening_of(op)->fi.flags;
 
+    if (!i) /* the watch does not detach the inode of a removed file below .linearizable/, and it would share the new file */
+        state_absent(op->fs, VIEW_LINEARIZABLE, buf_slice(&op->key), slice_of(NULL, 0), op->rev);
     if (i && i->kind == INO_DIR) {
         op_fail(op, EISDIR);
     } else if (i && attr_is_link(i)) {

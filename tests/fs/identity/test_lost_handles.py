@@ -358,3 +358,16 @@ def test_a_new_file_is_writable_in_a_view_that_has_the_removed_one_open(m):
     calls.echo(m.here("a", LINEARIZABLE), APPEND, 0o644, b"more;")
     assert attempt(0, os.write, old, b"old") == "ESTALE"
     assert calls.cat(m.there("a")) == b"new;more;"
+
+
+@pytest.mark.parametrize(("name", "flags"), [("d/a", REPLACE), ("d/%empty", APPEND | os.O_EXCL)], ids=["deferred", "marker"])
+def test_a_descriptor_of_a_removed_file_cannot_change_the_mode_of_a_new_one_in_another_view(m, name, flags):
+    m.create("d/b", name)
+    old = m.open(m.here(name, LINEARIZABLE), os.O_WRONLY)
+    calls.unlink(m.there(name))
+    m.machine.wait_idle()
+    with calls.opened(m.here(name), flags, 0o600) as new:
+        assert attempt(0, os.fchmod, old, 0o666) == "ESTALE"
+        os.write(new, b"secret;")
+    calls.echo(m.here(name, LINEARIZABLE), APPEND, 0, b"more;")
+    assert (os.stat(m.there(name).path).st_mode & 0o777, calls.cat(m.there(name))) == (0o600, b"secret;more;")

@@ -314,3 +314,14 @@ def test_tar_extracts_a_link_with_an_absolute_target(local, tmp_path):
     subprocess.run(["tar", "cf", "archive.tar", "link"], cwd=tmp_path, check=True)
     subprocess.run(["tar", "xf", "archive.tar", "-C", local.at()], cwd=tmp_path, check=True)
     assert os.readlink(local.at("link")) == "/etc/target"
+
+
+@pytest.mark.parametrize("commit", [CLOSE_BATCHED])
+def test_a_descriptor_of_a_removed_file_cannot_change_the_mode_of_a_delayed_one(local, there):
+    write(there.at("f"), b"old")
+    with open(local.linearizable("f"), "rb") as old:
+        os.unlink(there.at("f"))
+        local.wait_idle(ignore=["delayed-invalidations"])
+        with created(local.at("f")), pytest.raises(OSError, match=os.strerror(errno.ESTALE)):
+            os.fchmod(old.fileno(), 0o666)
+    assert summary(there.linearizable("f"))[0] == 0o600
