@@ -96,8 +96,8 @@ void file_mark_gone(struct file_table *t, struct file *f)
 {
     const struct fh *fh, *newest = NULL;
 
-    TAILQ_FOREACH (fh, &f->handles, link)
-        if (!fh->lost && (!newest || fh->rev > newest->rev))
+    TAILQ_FOREACH (fh, &f->handles, link) /* after a directory's rename all revisions are 0, and the last handle is the newest */
+        if (!fh->lost && (!newest || fh->rev >= newest->rev))
             newest = fh;
     f->gone = true;
     f->pending = f->is_exclusive = f->is_staged = false;

@@ -340,12 +340,14 @@ def test_a_truncation_does_not_go_on_to_the_next_file_with_a_fresh_descriptor(m)
     assert calls.cat(m.there("a")) == b"b"
 
 
-def test_removing_a_file_does_not_take_its_descriptors_back_to_older_content(m):
-    m.create("a")
-    m.open(m.here("a", LINEARIZABLE), os.O_WRONLY)
-    calls.echo(m.there("a"), REPLACE, 0, b"newer")
-    fd = m.open(m.here("a", LINEARIZABLE), os.O_RDWR)
-    calls.unlink(m.here("a", LINEARIZABLE))
+@pytest.mark.parametrize("directory", ["d", "moved"])
+def test_removing_a_file_does_not_take_its_descriptors_back_to_older_content(m, directory):
+    m.create("d/a")
+    m.open(m.here("d/a", LINEARIZABLE), os.O_WRONLY)
+    calls.echo(m.there("d/a"), REPLACE, 0, b"newer")
+    fd = m.open(m.here("d/a", LINEARIZABLE), os.O_RDWR)
+    calls.rename(m.here("d", LINEARIZABLE), m.here(directory, LINEARIZABLE))
+    calls.unlink(m.here(f"{directory}/a", LINEARIZABLE))
     assert calls.read(fd) == b"newer"
 
 
