@@ -88,6 +88,19 @@ static void finish(struct op *op, int error)
     done(op, error);
 }
 
+/* Returns the handle that the commit acts for, or NULL. A lost one may belong to an earlier file, in an earlier directory. */
+static const struct fh *acting_handle(const struct op *op)
+{
+    const struct fh *fh;
+
+    if (op->fh)
+        return op->fh;
+    TAILQ_FOREACH (fh, &op->file->handles, link)
+        if (!fh_is_lost(fh, op->publication->began_ns))
+            return fh;
+    return TAILQ_FIRST(&op->file->handles);
+}
+
 /* ---- a file that is gone lives on in its handles only: no store is asked ---- */
 
 static void publish_locally(struct op *op)
@@ -95,7 +108,7 @@ static void publish_locally(struct op *op)
     struct publication *p = op->publication;
     struct file *f = op->file;
 
-    const struct fh *any = op->fh ? op->fh : TAILQ_FIRST(&f->handles);
+    const struct fh *any = acting_handle(op);
 
     buf_append_slice(&p->base, f->own ? blob_slice(f->own) : any ? blob_slice(any->value) : slice_of(NULL, 0));
     if (!commit_new_value(&p->change, buf_slice(&p->base), buf_slice(&p->writes), &p->value)) {
@@ -214,7 +227,7 @@ static void rebase_held_change(struct op *op, const Mvccpb__KeyValue *kv)
 /* A file that is created beside a directory of its name becomes %value in it, which is right only if it was opened there. */
 static bool needs_free_name(const struct op *op)
 {
-    const struct fh *fh = op->fh ? op->fh : TAILQ_FIRST(&op->file->handles);
+    const struct fh *fh = acting_handle(op);
 
     return fh && fh->directory && ino_key(fh->directory).len <= op->file->key_len;
 }
@@ -249,7 +262,7 @@ static bool is_late_truncation(const struct op *op)
 static void add_conditions(struct op *op)
 {
     const struct publication *p = op->publication;
-    const struct fh *fh = op->fh ? op->fh : TAILQ_FIRST(&op->file->handles);
+    const struct fh *fh = acting_handle(op);
     struct slice key = file_key(op->file);
     struct buf name = {0};
 
@@ -351,7 +364,7 @@ static void await_base(struct op *op)
 /* The file that was opened is gone, and is made anew in its place: nobody is to read it who could not read that one. */
 static void take_over_attributes(struct op *op)
 {
-    const struct fh *any = TAILQ_FIRST(&op->file->handles);
+    const struct fh *any = acting_handle(op);
     const struct ino *i = op->ino ? op->ino : any ? any->ino : NULL;
     struct attributes_file then = {.create_rev = i ? i->create_rev : 0, .mod_rev = BASE_UNKNOWN}, now = {0};
 
@@ -363,7 +376,7 @@ static void take_over_attributes(struct op *op)
 /* What has expired must not come back as a file that stays. */
 static bool expires(const struct op *op)
 {
-    const struct fh *any = TAILQ_FIRST(&op->file->handles);
+    const struct fh *any = acting_handle(op);
     const struct ino *i = op->ino ? op->ino : any ? any->ino : NULL;
 
     return i && i->lease;
@@ -574,7 +587,7 @@ static void guess_base(struct op *op)
 {
     struct publication *p = op->publication;
     const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, file_key(op->file));
-    const struct fh *fh = op->fh ? op->fh : TAILQ_FIRST(&op->file->handles);
+    const struct fh *fh = acting_handle(op);
 
     const struct blob *value = NULL;
 

@@ -373,3 +373,17 @@ def test_a_descriptor_of_a_removed_file_cannot_change_the_mode_of_a_new_one_in_a
         os.write(new, b"secret;")
     calls.echo(m.here(name, LINEARIZABLE), APPEND, 0, b"more;")
     assert (os.stat(m.there(name).path).st_mode & 0o777, calls.cat(m.there(name))) == (0o600, b"secret;more;")
+
+
+def test_a_descriptor_in_a_replaced_directory_does_not_fail_the_creation_of_its_name(m):
+    m.create("d/a", "e/b")
+    with m.site.clock.slowed():
+        m.open(m.here("d/a"), APPEND)
+        m.replace_directory("e", "d")
+        m.machine.wait_idle()
+        assert not os.path.exists(m.here("d/a").path)
+    m.site.clock.advance(2)
+    fd = m.open(m.here("d/a"), REPLACE)
+    os.utime(fd, (1, 1))  # commits the creation, and the kernel names no handle
+    os.write(fd, b"new")
+    assert calls.cat(m.there("d/a")) == b"new"
