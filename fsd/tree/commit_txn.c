@@ -251,6 +251,11 @@ static void lose_name(struct op *op, int error)
     finish(op, error);
 }
 
+static bool is_marker(const struct file *f)
+{
+    return f->key_len && f->key[f->key_len - 1] == '/';
+}
+
 static bool is_late_truncation(const struct op *op)
 {
     const struct publication *p = op->publication;
@@ -319,10 +324,10 @@ static void send_transaction(struct op *op)
         put_value(op);
     if (p->makes_empty || (!p->create_rev && buf_len(&op->file->attributes)))
         attr_put(&op->request, INO_FILE, key, buf_slice(&op->file->attributes));
-    if (!p->create_rev || op->file->pending) /* the key of %empty is there before it */
+    if (!p->create_rev || op->file->pending || p->makes_empty) /* the key of %empty is there before it */
         stamp_directory(op);
     p->spares_value = op->call.uses_extension && !p->lacked_rev && watch_keeps_value(op);
-    other.keys_only = (p->change.replace && !p->makes_empty) || p->spares_value;
+    other.keys_only = (p->change.replace && !is_marker(op->file)) || p->spares_value; /* etcd reports no size without the value */
     if (keeps_value(p))
         attr_request(&op->request, INO_FILE, key, 0, false);
     else
@@ -388,6 +393,12 @@ static bool is_same_file(const struct publication *p, const Mvccpb__KeyValue *kv
     return kv && kv->create_revision == p->create_rev && attributes_id_of(a, p->create_rev) == p->file_id;
 }
 
+/* Returns whether the commit's %empty was removed, which leaves the empty marker kv. */
+static bool is_removed_marker(const struct publication *p, const Mvccpb__KeyValue *kv, const struct attributes *a)
+{
+    return kv && kv_is_empty_marker(kv) && !p->makes_empty && !is_same_file(p, kv, a);
+}
+
 /* Returns whether the commit may go to what has the name now: kv, or nothing, with the attribute key `a`. */
 static bool may_go_on(struct op *op, const Mvccpb__KeyValue *kv, const struct attributes *a)
 {
@@ -397,7 +408,7 @@ static bool may_go_on(struct op *op, const Mvccpb__KeyValue *kv, const struct at
         return true; /* an empty marker is no file */
     if (!kv && !p->create_rev && needs_free_name(op))
         return false; /* a directory has the name */
-    if (!kv)
+    if (!kv || is_removed_marker(p, kv, a))
         return !expires(op) && late_open_creates_file(op->fs, op->file, p->began_ns);
     if (attributes_are_of_link(a, &(struct attributes_file){kv->create_revision, kv->mod_revision}))
         return false;
@@ -429,8 +440,10 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
 {
     struct publication *p = op->publication;
     struct attributes a;
+    bool remakes_empty;
 
     attributes_read(&a, attributes, 0, &op->fs->arena);
+    remakes_empty = is_removed_marker(p, kv, &a);
     if (op->file->is_exclusive) {
         lose_name(op, EEXIST);
         return;
@@ -446,6 +459,7 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
         p->has_lost_rights = !late_open_keeps_rights(op->fs, op->file, attributes_of_key(&a, kv));
     p->file_id = kv ? attributes_id_of(&a, kv->create_revision) : 0;
     p->attributes_rev = a.rev;
+    p->makes_empty = p->makes_empty || remakes_empty;
     if (kv && is_late_truncation(op) && kv->mod_revision != op->file->truncated_rev) {
         p->create_rev = kv->create_revision;
         drop_truncation(op);
@@ -455,7 +469,7 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
         finish(op, EAGAIN);
         return;
     }
-    if (!kv && p->create_rev)
+    if ((!kv || remakes_empty) && p->create_rev)
         take_over_attributes(op);
     p->create_rev = kv ? kv->create_revision : 0;
     p->makes_empty = p->makes_empty && !(kv && kv_size(kv));
@@ -655,7 +669,7 @@ static void begin(struct op *op)
     file_take_held(f, &p->writes);
     take_held_change(op);
     p->change.replace = f->truncate;
-    p->makes_empty = f->pending && f->key_len && f->key[f->key_len - 1] == '/';
+    p->makes_empty = f->pending && is_marker(f);
     take_identity(op);
     if (f->is_exclusive && !f->pending) {
         lose_name(op, EEXIST); /* the watch has reported another client's file */

@@ -8,7 +8,6 @@ The local file system decides what a call does. The mount may deviate from it on
 - The truncation or creation of an open with O_TRUNC is *deferred*. It is *overtaken* if another client writes or creates the file first.
 - A descriptor with O_TRUNC, or a write-only one with O_APPEND, is *fresh* for a second. Its first change may then act as if it had just
   been opened.
-- A fresh descriptor of a new %empty that another client has created and removed may get the default mode, if that is no wider.
 - After a machine has removed an open file, its descriptors go on from content that one of them has seen.
 - For a directory, and for fchmod(2), a rename through another view counts as another client's.
 - A published directory that disappears with its last key may be the same directory when it returns, so its descriptors are closed.
@@ -431,10 +430,7 @@ class Oracle:
         elif handle.is_overtaken or (handle.is_lost and not handle.path and not handle.may_be_unlinked_here):
             self._expect(found, "ESTALE")
         if not has_failed(found):
-            finds_marker = handle.deferred == CREATION and handle.may_be_overtaken and handle.name.endswith(MARKER)
             self._apply_deferred(handle)
-            if finds_marker:
-                self._adopt_recreated(handle.path, lambda entry: entry.is_as_private_as(handle.at_open))
             sharing = [] if handle.path else [other for other in self.handles if are_sharing(other, handle)]
             alternatives = [content_after(old, handle.flags, call, arguments) for old in {c for other in sharing for c in other.contents}]
             call(handle.local, *arguments)

@@ -387,3 +387,15 @@ def test_a_descriptor_in_a_replaced_directory_does_not_fail_the_creation_of_its_
     os.utime(fd, (1, 1))  # commits the creation, and the kernel names no handle
     os.write(fd, b"new")
     assert calls.cat(m.there("d/a")) == b"new"
+
+
+@pytest.mark.parametrize("mode", [0o600, 0o755], ids=oct)
+def test_a_new_marker_file_keeps_its_mode_if_another_one_came_and_went(m, mode):
+    m.create("d/a")
+    with m.site.clock.slowed(), calls.opened(m.here("d/%empty"), REPLACE, mode) as fd:
+        m.site.put(f"{TOP}/d/", b"other")
+        calls.unlink(m.there("d/%empty"))
+        m.machine.wait_idle()
+        os.write(fd, b"1")
+        os.write(fd, b"2")
+    assert (os.stat(m.there("d/%empty").path).st_mode & 0o777, calls.cat(m.there("d/%empty"))) == (mode, b"12")
