@@ -176,6 +176,7 @@ enum status check_data(const char *path, struct error *ret_error)
         check_local_file(&c, "identity", st, &why);
     }
     data_dir_close(&c.dir);
+    stopped_member_restore_user(&before);
     if (c.corruption_count)
         return error_set(ret_error, ST_CORRUPT, "%s: the data directory is corrupt. To recover, %s", path, recovery_advice(&c));
     if (c.read_status != ST_OK)
