@@ -115,7 +115,9 @@ static struct slice digest_source(const struct manifest *m, uint8_t ret_sha256[D
 
     if (m->source.len)
         return m->source;
-    for (const struct manifest_entry *e = m->entries; e < m->entries + m->count; e++) {
+    for (size_t i = 0; i < m->count; i++) { /* a host without a version has no entries */
+        const struct manifest_entry *e = &m->entries[i];
+
         buf_printf(&text, "%o %s%c", e->mode, e->path, 0);
         buf_append(&text, e->sha256, S_ISDIR(e->mode) ? 0 : sizeof e->sha256);
     }
