@@ -62,8 +62,6 @@ def environment(path):
     timeout = f"{servers.PATIENCE_SECONDS}s"
     kept = {name: value for name, value in os.environ.items() if not name.startswith(("ETCD_", "ETCDCTL_", "XDG_"))}
     direct = {name: value for name, value in kept.items() if not name.lower().endswith("_proxy")}
-    # LeakSanitizer fails in a process that has changed its user, as raftctl check does.
-    direct["ASAN_OPTIONS"] = direct.get("ASAN_OPTIONS", "") + ":detect_leaks=0"
     return direct | {"PATH": path, "LC_ALL": "C.UTF-8", "ETCDCTL_COMMAND_TIMEOUT": timeout, "ETCDCTL_DIAL_TIMEOUT": timeout}
 
 

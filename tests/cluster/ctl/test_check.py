@@ -159,8 +159,6 @@ def test_a_directory_in_use_or_without_a_member_is_rejected(raftctl, written, tm
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root looks for others")
 def test_root_can_check_the_directory_of_another_user(raftctl, directory):
-    if servers.is_sanitized(raftctl):
-        pytest.skip("a leak checker cannot look into a process that has changed its user")
     with tempfile.TemporaryDirectory() as reached:
         os.chmod(reached, 0o755)
         theirs = directory.rename(pathlib.Path(reached, "data"))
