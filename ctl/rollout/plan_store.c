@@ -17,7 +17,7 @@ enum status stored_plan_read(struct stored_plan *s, struct client *c, struct sli
 
     *s = (struct stored_plan){0};
     key_set_init(&s->keys);
-    for (enum plan_part part = PART_PLAN; st == ST_OK && part <= PART_PROGRESS && (part == PART_PLAN || found[PART_PLAN]); part++) {
+    for (enum plan_part part = PART_PLAN; st == ST_OK && part <= (found[PART_PLAN] ? PART_PROGRESS : PART_DRIVER); part++) {
         plan_key(prefix, part, &key);
         st = key_set_read(&s->keys, c, buf_slice(&key), NO_END, ret_error);
         found[part] = key_set_find(&s->keys, buf_slice(&key));
@@ -26,6 +26,7 @@ enum status stored_plan_read(struct stored_plan *s, struct client *c, struct sli
     s->progress = plan_progress_decode(found[PART_PROGRESS]);
     s->plan_rev = found[PART_PLAN] ? found[PART_PLAN]->mod_revision : 0;
     s->driver_rev = found[PART_DRIVER] ? found[PART_DRIVER]->mod_revision : 0;
+    s->lease = s->plan.id ? s->plan.lease : found[PART_DRIVER] ? found[PART_DRIVER]->lease : 0;
     if (st == ST_OK && s->plan.id) {
         struct listing l;
         st = listing_read(&l, c, prefix, s->keys.rev, ret_error);

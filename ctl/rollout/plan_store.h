@@ -10,6 +10,7 @@ struct stored_plan {
     struct plan plan;
     struct plan_progress progress;
     int64_t plan_rev, driver_rev; /* mod revisions; plan_rev is also set for a plan that is not valid */
+    int64_t lease;                /* of the plan, or of a deleted one whose subdirectories may still have their plans; else 0 */
     bool is_current;              /* see plan_is_current */
 };
 

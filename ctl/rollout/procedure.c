@@ -76,8 +76,8 @@ static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
         stored_plan_describe(&s, r->prefix, &t->holder);
     else if (st == ST_OK)
         st = lock_try(&r->lock, r->client, r->prefix, &r->driver.plan, t->running.id != 0, &t->holder, ret_error);
-    if (st == ST_OK && !buf_len(&t->holder) && s.plan.id && !s.is_current) /* its subdirectories would hold their candidates */
-        rpc_revoke_lease(r->client, s.plan.lease, NULL);
+    if (st == ST_OK && !buf_len(&t->holder) && s.lease && !s.is_current) /* its subdirectories would hold their candidates */
+        rpc_revoke_lease(r->client, s.lease, NULL);
     stored_plan_fini(&s);
     p->is_done = !buf_len(&t->holder) || p->start_ns - r->since_ns > r->options->waves.answer_ns;
     p->pause_ns = SLOW_POLL_NS;

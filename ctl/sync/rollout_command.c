@@ -56,6 +56,19 @@ static enum status print_hosts(const struct rollout_conf *conf, struct client *c
     return st;
 }
 
+/* The user of a subdirectory may end only its part of a rollout, and the lease may have ended already. */
+static enum status release_subdirectories(struct client *c, int64_t lease, struct error *ret_error)
+{
+    struct error why;
+    enum status st = rpc_revoke_lease(c, lease, &why);
+
+    if (st == ST_OK || st == ST_PERMISSION_DENIED || st == ST_LEASE_NOT_FOUND)
+        return ST_OK;
+    return error_set(ret_error, st, "the rollout has ended, but hosts of subdirectories may still have its change: %s; run --abort again",
+                     why.text);
+}
+
+/* A process that died after it had deleted the plan has left the lease, which is revoked too. */
 static enum status abort_waves(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
     struct stored_plan s;
@@ -64,8 +77,9 @@ static enum status abort_waves(const struct rollout_conf *conf, struct client *c
 
     if (st == ST_OK && s.plan_rev)
         st = plan_delete(c, c->scope, PART_PLAN, s.plan_rev, &rev, ret_error);
-    if (rev) {
-        rpc_revoke_lease(c, s.plan.lease, NULL);
+    if (st == ST_OK && s.lease && (rev || !s.plan_rev))
+        st = release_subdirectories(c, s.lease, ret_error);
+    if (st == ST_OK && rev) {
         puts("the rollout is aborted, and its hosts return to the proven version");
     } else if (st == ST_OK) {
         st = error_set(ret_error, ST_NOT_FOUND, "no rollout of %s is in progress; to undo one that was promoted, use raftctl revert",

@@ -303,17 +303,36 @@ def test_a_signal_is_answered_while_the_store_is_down(node, publish, fleet, begi
     read_until(publisher, "aborting")
 
 
-def test_the_plan_of_a_subdirectory_does_not_outlast_the_next_publisher(node, publish, fleet, begin):
+@pytest.fixture
+def abandoned(node, publish, fleet, begin):
+    """Returns a host of a subdirectory that runs the candidate of a killed publisher."""
     publish({"web/c": "1 "})
     (host,) = fleet("a", RECORD, path="/app/web")
     publisher = begin({"web/c": "2 "}, "--waves=1", "--soak=1d", "--hold=1d")
     read_until(publisher, "soaking")
     publisher.kill()
     publisher.wait()
-    put(node, b"/app/other", b"")
     with node.channel() as channel:
         kv.delete(channel, b"\0stage:/app/\0%024x" % 5)  # as the end of the lock's lease would
-    assert end(begin({"web/c": "3 "}, *WAVES))[0] == 0 and loaded(host) == ["1", "2", "1", "3"]
+    return host
+
+
+def delete_plan(node):
+    """Takes the first of the two steps that stop a rollout."""
+    with node.channel() as channel:
+        kv.delete(channel, b"\0stage:/app/\0%024x" % 1)
+
+
+@pytest.mark.parametrize("end_plan", [lambda node: put(node, b"/app/other", b""), delete_plan], ids=["outdated", "half stopped"])
+def test_the_plan_of_a_subdirectory_does_not_outlast_the_next_publisher(node, abandoned, begin, end_plan):
+    end_plan(node)
+    assert end(begin({"web/c": "3 "}, *WAVES))[0] == 0 and loaded(abandoned) == ["1", "2", "1", "3"]
+
+
+def test_abort_returns_the_hosts_of_a_half_stopped_rollout(node, abandoned):
+    delete_plan(node)
+    assert "no rollout of /app is in progress" in raftctl.refusal(node, "rollout", "/app", "--abort")
+    wait_until("the host returns", lambda: loaded(abandoned) == ["1", "2", "1"])
 
 
 def test_a_rollback_does_not_wait_for_hosts_that_it_does_not_concern(node, publish, fleet, begin):
