@@ -97,7 +97,7 @@ class Mount:
                 env=clocks.environment(self.clock, {**os.environ, **(self.environment or {})}),
                 preexec_fn=self.host.enter if self.host else None,
             )
-        self._watchdog = threading.Timer(self._life_seconds, self.process.kill)
+        self._watchdog = threading.Timer(self._life_seconds, self._end_life, [self.process])
         self._watchdog.daemon = True
         self._watchdog.start()
         deadline = time.monotonic() + MOUNT_SECONDS
@@ -105,6 +105,11 @@ class Mount:
             if self.process.poll() is not None or time.monotonic() > deadline:
                 raise servers.ServerError(f"not mounted{self.log_tail()}")
             time.sleep(0.01)
+
+    def _end_life(self, process):
+        """Callers get ENOTCONN as after a crash, so the test's output names the cause."""
+        print(f"{self.path}: the watchdog kills raftfs after {self._life_seconds} s (RAFTFS_MOUNT_SECONDS)")
+        process.kill()
 
     def _answers(self):
         """The kernel remembers the root of a mount that is dead; this question it passes on."""
