@@ -22,7 +22,7 @@ import kv
 import raftctl
 import servers
 import syncing
-from trial_draw import APPEND, BACKUP, CHMOD, CONFIGS, FATAL, FILES, FOREIGN, HANG, HARM, ILL, INVALID, LATE, PICKY, RIVAL, SICK, STALL
+from trial_draw import APPEND, BACKUP, CHMOD, CONFIGS, FATAL, FILES, FOREIGN, HANG, HARM, ILL, INVALID, LATE, PICKY, RELEASE_3, RIVAL, SICK, STALL
 from waiting import PATIENCE_SECONDS, POLL_SECONDS
 
 HEALTH_INTERVAL = "150ms"
@@ -282,7 +282,8 @@ class Host:
         self.end_lease()
 
     def nudge(self):
-        self.process.send_signal(signal.SIGHUP)
+        if self.plan.release != RELEASE_3:  # SIGHUP ends that release
+            self.process.send_signal(signal.SIGHUP)
 
     def recover(self):
         if self.link:
