@@ -18,7 +18,7 @@ import servers
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
-PREVIOUS = "f649e04"
+PREVIOUS = "8b91541"
 LOWER_VERSION = "f649e04"  # the newest release whose cluster version is lower than today's
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 # The cluster token and the ports of the members in those fixtures.
@@ -33,9 +33,9 @@ def with_file(name):
     return [release for release in ALL if (DIRECTORY / release / name).exists()]
 
 
-def by_tier(names, quick=PREVIOUS):
-    """Returns the releases as parameters of a test that runs their programs. The quick tier runs only one of them."""
-    return [pytest.param(name, marks=[] if name == quick else [pytest.mark.full]) for name in names]
+def by_tier(names):
+    """Returns the releases as parameters of a test that runs their programs. The quick tier runs only PREVIOUS."""
+    return [pytest.param(name, marks=[] if name == PREVIOUS else [pytest.mark.full]) for name in names]
 
 
 def options_in(text):

@@ -15,6 +15,14 @@ EXTRA_DIST += tests/released/README.md tests/released/make \
 	tests/released/7d33b9f/single.tar.xz \
 	tests/released/7d33b9f/three.tar.xz \
 	tests/released/7d33b9f/workshop \
+	tests/released/8b91541/full.expected \
+	tests/released/8b91541/full.tar.xz \
+	tests/released/8b91541/raftctl.help \
+	tests/released/8b91541/raftd.help \
+	tests/released/8b91541/raftfs.help \
+	tests/released/8b91541/single.tar.xz \
+	tests/released/8b91541/three.tar.xz \
+	tests/released/8b91541/workshop \
 	tests/released/cd66bab/full.expected \
 	tests/released/cd66bab/full.tar.xz \
 	tests/released/cd66bab/raftctl.help \

@@ -58,7 +58,8 @@ def test_the_signature_of_a_check_is_not_valid_for_a_publication(node, publish, 
     assert [texts(host.dir) for host in hosts] == [{"sub/limit": "1"}, {"limit": "1"}]
 
 
-def test_checks_between_this_release_and_the_last(node, publish, start, key, tmp_path):
+@pytest.mark.full
+def test_checks_between_this_release_and_0_5_0(node, publish, start, key, tmp_path):
     released = programs.peer("raftctl-f649e04")
     publish({"limit": "1"}, key.sign)
     start(node, "old", key.verify, program=released)

@@ -66,6 +66,7 @@ def run_fixed_seed(promise, raftd, program, directory, clock, **options):
         trial.Trial(node, directory / f"seed{seed}", scenario, {draw.CURRENT: program}, **options).run()
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("promise", trial_undo.PROMISES)
 def test_release_0_5_0_breaks_the_promise(tmp_path, clock, promise):
     old = programs.peer("raftd-f649e04"), programs.peer("raftctl-f649e04")

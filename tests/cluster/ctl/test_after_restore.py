@@ -59,6 +59,7 @@ def test_a_lease_outlives_a_backup_by_a_member_that_saw_no_keep_alive(raftd, raf
         assert is_nearly_new(node)
 
 
+@pytest.mark.full
 def test_an_upgrade_heals_the_leases_of_a_cluster_that_release_0_5_restored(raftd, tmp_path, clock):
     old_raftd, old_raftctl = (releases.program(name, "f649e04") for name in ("raftd", "raftctl"))
     with servers.Node(old_raftd, tmp_path, "old") as old:

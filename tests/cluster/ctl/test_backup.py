@@ -181,6 +181,7 @@ def test_a_member_without_a_quorum_saves_what_it_has_and_warns(raftd, raftctl, t
     assert re.search(r"may lack recent writes; its last write is from \d{4}-", warning)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("has_keys", [False, True])
 def test_raftctl_notices_that_a_member_of_0_5_has_no_quorum(raftctl, tmp_path, has_keys):
     """That release sends what it has, without a mark."""

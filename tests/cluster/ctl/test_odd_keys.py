@@ -49,6 +49,7 @@ def delete_and_compact(node, prefix):
     compact(node, kv.put(node, b"/later", b""), physical=True)
 
 
+@pytest.mark.full
 def test_check_names_an_oversized_key_until_it_is_compacted(raftd, raftctl, released):
     prefix = grow_key(released, 2, 8 * MIB)
     (line,) = key_lines(raftctl, released)
@@ -58,6 +59,7 @@ def test_check_names_an_oversized_key_until_it_is_compacted(raftd, raftctl, rele
     assert key_lines(raftctl, released) == []
 
 
+@pytest.mark.full
 def test_check_names_a_malformed_reserved_key_until_it_is_deleted(raftd, raftctl, released):
     """That release moves the stamp of /app/x/ along with /app/\\0x/, to a key that is neither a stamp nor an attribute key."""
     kv.put(released, b"/app/x/", b"")

@@ -46,7 +46,7 @@ def refuses(node, action):
     return False
 
 
-@pytest.mark.parametrize("release", releases.by_tier([releases.FIRST, releases.LOWER_VERSION], quick=releases.LOWER_VERSION))
+@pytest.mark.parametrize("release", releases.by_tier([releases.FIRST, releases.LOWER_VERSION]))
 def test_a_held_cluster_can_be_downgraded_and_upgraded(raftd, tmp_path, release):
     old = releases.program("raftd", release)
     with servers.Cluster(old, 3, tmp_path) as cluster:

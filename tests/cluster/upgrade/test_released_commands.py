@@ -30,6 +30,8 @@ FLAG_VALUES = {
 HARMLESS_VALUES = {"cors": "*", "host-whitelist": "*", "discovery-insecure-transport": "true", "proxy": "off"}
 PATIENCE = str(servers.PATIENCE_SECONDS)
 MOUNT_VALUES = {"prefix": "/", "timeout": PATIENCE, "max_staleness": PATIENCE, "wait": PATIENCE, "uid": "12", "gid": "34", "umask": "077"}
+# Mount options that need a machine that has joined a cluster, or SELinux. Their own tests use them.
+MOUNT_LISTED_ONLY = {"follow_members", "context=", "fscontext=", "defcontext=", "rootcontext="}
 AUTH = "/etcdserverpb.Auth/"
 PASSWORD = "root-password"
 INFO_OPTIONS = ["version", "help"]
@@ -39,11 +41,13 @@ GENERIC_MOUNT_OPTIONS = ["noexec", "nodev", "nosuid", "noatime", "nofail", "_net
 PARSED_ONLY = {"init", "invite", "join", "renew", "certificate", "ui", "user passwd", "locks break"}
 PARSED_ONLY |= {"member remove", "member replace", "member transfer", "embedded status", "embedded stop"}
 PARSED_ONLY |= {"invitations", "signer", "endpoints", "member move", "member rejoin", "run", "service", "user prune", "verify"}
+PARSED_ONLY |= {"user grant", "snapshot salvage"}
 # Rejected without --wait, --watch, --waves or --health.
 DEPENDENT_OPTIONS = {"wait-timeout", "interval", "soak", "canary", "max-failed", "hold", "health-interval"}
 # Values for the options of raftctl that have no default and reject an empty value. They change what a command does, so they are only parsed.
 PARSED_VALUES = {"lifetime": "24h", "days": "1", "exclude-from": "/dev/null", "git": "HEAD", "max-delete": "20%", "waves": "1,100%"}
 PARSED_VALUES |= {"uses": "2", "sign": "/dev/null", "allowed-signers": "/dev/null", "to": "2", "chmod": "go-w", "state-dir": "/state"}
+PARSED_VALUES |= {"install": "name", "index": "1", "term": "1"}
 
 each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
 CONNECTIONS = [("flags", "password"), ("flags", "token"), ("environment", "password")]
@@ -131,9 +135,9 @@ def test_raftfs_accepts_every_option(raftd, tmp_path, release):
     raftfs = releases.todays_raftfs()
     names = re.findall(r"^  -o (\w+=?)", (release / "raftfs.help").read_text(), re.M)
     assert len(names) > 8
-    if "follow_members" in names:  # it needs a machine that has joined a cluster, which its own tests have
-        names.remove("follow_members")
-        assert "  -o follow_members " in run(raftfs, "--help")
+    for name in MOUNT_LISTED_ONLY.intersection(names):
+        names.remove(name)
+        assert f"  -o {name}" in run(raftfs, "--help")
     if os.geteuid():
         names.remove("allow_other")  # fusermount3 allows it for other users only if /etc/fuse.conf does
     values = MOUNT_VALUES | {"user": "root", "credentials": tmp_path / "password", "keep": tmp_path / "cache"}
@@ -299,7 +303,7 @@ def test_a_released_raftctl_works_with_todays_raftd(raftd, raftctl, tmp_path, re
         use_offline_commands(Raftctl(raftctl, release, {}), node, tmp_path)
 
 
-@pytest.mark.parametrize("release", releases.by_tier(["d41f0b5", "cd66bab", "f649e04"]))
+@pytest.mark.parametrize("release", releases.by_tier(["d41f0b5", "cd66bab", "f649e04", "8b91541"]))
 def test_a_directory_that_a_release_synced_is_taken_over(raftd, raftctl, tmp_path, release):
     with servers.Node(raftd, tmp_path) as node:
         for value, program in enumerate([releases.program("raftctl", release), raftctl]):

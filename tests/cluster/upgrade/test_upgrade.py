@@ -202,7 +202,7 @@ def test_new_requests_are_rejected_until_the_last_member_is_upgraded(raftd, tmp_
             assert ask_all(cluster) == {name for name, (_, _, is_taken) in REQUESTS.items() if is_taken}
 
 
-@pytest.mark.parametrize("release", releases.by_tier([releases.FIRST, releases.LOWER_VERSION], quick=releases.LOWER_VERSION))
+@pytest.mark.parametrize("release", releases.by_tier([releases.FIRST, releases.LOWER_VERSION]))
 def test_a_removed_member_of_an_older_version_exits(raftd, tmp_path, release):
     """The member was down when it was removed, and the others now use features that it lacks."""
     cluster = servers.Cluster(releases.program("raftd", release), 3, tmp_path, ["--strict-reconfig-check=false"])

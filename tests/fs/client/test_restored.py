@@ -194,8 +194,9 @@ def test_a_mount_that_starts_after_the_restore_replaces_its_offline_cache(lossy,
     assert read(mount_on(lossy.node, keep).at("f")) == b"backup"
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("how", methods())
-def test_the_offline_cache_of_the_last_release_has_no_cluster_id(lossy, mount_on, prefix, tmp_path, virtual_clock):  # noqa: F811
+def test_the_offline_cache_of_release_0_5_0_has_no_cluster_id(lossy, mount_on, prefix, tmp_path, virtual_clock):  # noqa: F811
     """It is served, it reveals the restore by its newest key, and the release can still read the file that replaces it."""
     keep = f"keep={tmp_path}/kept"
     release = shutil.copy(programs.peer("raftfs-f649e04"), tmp_path / "raftfs")
