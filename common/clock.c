@@ -17,6 +17,11 @@ int64_t clock_monotonic_ns(void)
     return clock_ns(CLOCK_MONOTONIC);
 }
 
+int64_t clock_raw_ns(void)
+{
+    return clock_ns(CLOCK_MONOTONIC_RAW);
+}
+
 int64_t clock_wall_ns(void)
 {
     return clock_ns(CLOCK_REALTIME);

@@ -435,6 +435,17 @@ void raft_get_status(const struct raft *r, struct raft_status *ret_status)
     };
 }
 
+bool raft_has_contact(const struct raft *r, unsigned ticks)
+{
+    bool is_recent[RAFT_MEMBERS_MAX];
+
+    if (r->role != RAFT_LEADER)
+        return r->leader && r->election_elapsed < ticks;
+    for (unsigned i = 0; i < r->members.count; i++)
+        is_recent[i] = (r->progress[i].active && r->progress[i].silent < ticks) || r->members.ids[i] == r->options.id;
+    return raft_conf_has_quorum(&r->conf, &r->members, is_recent);
+}
+
 const struct raft_conf *raft_get_conf(const struct raft *r)
 {
     return &r->conf;

@@ -329,6 +329,8 @@ struct raft_status {
     size_t log_bytes;                /* data of the entries held */
 };
 void raft_get_status(const struct raft *r, struct raft_status *ret_status);
+/* Returns whether this leader received messages from a quorum, or this follower from its leader, within the last `ticks` ticks. */
+bool raft_has_contact(const struct raft *r, unsigned ticks);
 const struct raft_conf *raft_get_conf(const struct raft *r);
 
 /* A leader's view of a member (a learner too); ST_NOT_FOUND if it is none of ours, ST_NOT_LEADER on others. */

@@ -188,6 +188,7 @@ pytest_files = \
 	tests/fs/tree/test_rename.py \
 	tests/fs/tree/test_replaced.py \
 	tests/fs/client/test_restored.py \
+	tests/fs/locks/test_outages.py \
 	tests/fs/locks/test_restored_locks.py \
 	tests/fs/views/test_revisions.py \
 	tests/fs/locks/test_shared_locks.py \
@@ -325,6 +326,7 @@ tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/generated.c \
 	tests/sim/greeting.c tests/sim/greeting.h \
 	tests/sim/history.c tests/sim/history.h \
+	tests/sim/lease_trials.c \
 	tests/sim/leases.c \
 	tests/sim/member.c tests/sim/member.h \
 	tests/sim/notes.c tests/sim/notes.h \

@@ -170,7 +170,7 @@ static bool apply_command(struct node *n, const struct raft_entry *e)
 {
     struct command c = {0};
     struct node_request *waiting = command_parse(e, &c) ? requests_of_command(n, &c) : NULL;
-    struct apply_input input = {.arena = &n->arena, .token_age_ns = token_age_ns(n, &c)};
+    struct apply_input input = {.arena = &n->arena, .token_used_ns = node_clock(n) - token_age_ns(n, &c)};
     struct apply_result result;
     enum apply_progress progress;
 

@@ -19,6 +19,7 @@
 #include "common/buf.h"
 #include "common/rng.h"
 #include "proto/arena.h"
+#include "raftd/node/core/lease_clock.h"
 #include "raftd/node/node.h"
 #include "raftd/state/state.h"
 
@@ -33,6 +34,7 @@ struct node {
     raft_index replay_end;          /* entries up to this index were committed before startup */
     unsigned level_min;             /* programs below this cluster version refuse to open the data directory */
     int64_t now_ns, next_tick_ns;
+    struct lease_clock lease_clock;
     struct memory_plan memory;
     uint64_t incoming_index_bytes; /* set aside for the index of a snapshot that is being installed */
     struct chunk_table reserve_users; /* user ID -> struct index_bytes: what it has taken of the index's reserve (index_limit.h) */
@@ -61,6 +63,8 @@ struct node {
 
 /* Reports an event to the owner. */
 void node_report_event(const struct node *n, const struct node_event *event);
+/* Starts or stops the lease clock, depending on the contact with a quorum. */
+void node_update_lease_clock(struct node *n);
 /* Returns the plan of the smallest voter, which limits the commands and the index. */
 struct memory_plan node_voter_plan(const struct node *n);
 /* Returns the memory of this member for the index and its reserve. Clients get what is not used of it. */

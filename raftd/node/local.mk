@@ -18,6 +18,7 @@ libnode_a_SOURCES = \
 	raftd/node/core/context.c \
 	raftd/node/core/free_space.c raftd/node/core/free_space.h \
 	raftd/node/core/leader_change.c \
+	raftd/node/core/lease_clock.c raftd/node/core/lease_clock.h \
 	raftd/node/core/lost_writes.c \
 	raftd/node/core/memory_plan.c raftd/node/core/memory_plan.h \
 	raftd/node/core/member_change.c \

@@ -68,6 +68,7 @@ enum status node_new(const struct node_options *options, struct node **ret_node,
     n->now_ns = options->now_ns;
     n->level_min = options->level_min;
     n->next_tick_ns = options->now_ns + options->tick_ns;
+    n->lease_clock = (struct lease_clock){.gap_ns = LEASE_CLOCK_GAP_TICKS * options->tick_ns, .value_ns = options->now_ns};
     scheduler_init(&n->scheduler, options->work_fn, options->arg);
     arena_init(&n->arena);
     TAILQ_INIT(&n->jobs);
@@ -252,6 +253,8 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         heal_on_tick(n);
         storage_forget(n, snapshot_pin(n));
     }
+    if (is_heartbeat)
+        node_update_lease_clock(n);
     space_on_tick(n);
     version_upgrade_step(n);
     lost_writes_on_tick(n);
@@ -369,6 +372,8 @@ void node_run(struct node *n)
         run_batches(n);
     }
     n->was_run |= !n->applying->awaits_voters;
+    if (!n->lease_clock.is_running)
+        node_update_lease_clock(n);
     notice_changes(n);
     transfers_run(n);
     if (n->state.cluster_changed) {

@@ -206,6 +206,8 @@ struct node_options {
     int64_t (*wall_ns_fn)(void *arg);
     /* node_tick's clock, for requests that come before the first tick after a pause. NULL: it is as of the last tick. */
     int64_t (*now_ns_fn)(void *arg);
+    /* A clock that is not cached, which shows how long the process did not run. NULL: such time counts against leases. */
+    int64_t (*raw_ns_fn)(void *arg);
     /* An entry that takes longer to apply is reported as NODE_APPLY_SLOW, timed by a clock that is not cached. 0: nothing is timed. */
     int64_t slow_apply_ns;
     int64_t (*stopwatch_ns_fn)(void);
@@ -412,7 +414,7 @@ bool node_has_alarm(const struct node *n, enum alarm_type type);
 bool node_is_corrupt(const struct node *n);
 /* Nothing that is stored here is to be told: CORRUPT is on for this member, or for nobody in particular, so that it may be this one. */
 bool node_refuses_reads(const struct node *n);
-/* Return the leases, the clock by which they expire, the minimum TTL, and an unused lease ID. */
+/* Return the leases, the clock by which they expire (core/lease_clock.h), the minimum TTL, and an unused lease ID. */
 const struct leases *node_leases(const struct node *n);
 int64_t node_lease_clock(const struct node *n);
 int64_t node_lease_ttl_min(const struct node *n);
@@ -421,7 +423,9 @@ int64_t node_new_lease_id(struct node *n);
 const struct auth *node_auth(const struct node *n);
 /* Returns the replicated state, for reading. A long command may be half applied. */
 const struct state *node_state(const struct node *n);
-/* Returns the clients' tokens, which expire by node_lease_clock. */
+/* Returns the monotonic time. */
+int64_t node_clock(const struct node *n);
+/* Returns the clients' tokens, which expire by node_clock. */
 struct tokens *node_tokens(const struct node *n);
 /* For response headers. */
 void node_get_header(const struct node *n, struct kv_header *ret_header);

@@ -71,6 +71,12 @@ static int64_t loop_clock(void *arg)
     return loop_now_ns(o->loop);
 }
 
+static int64_t raw_clock(void *arg)
+{
+    (void)arg;
+    return clock_raw_ns();
+}
+
 static int64_t wall_clock(void *arg)
 {
     (void)arg;
@@ -448,6 +454,7 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .fail_fn = node_owner_fail,
         .wall_ns_fn = wall_clock,
         .now_ns_fn = loop_clock,
+        .raw_ns_fn = raw_clock,
         .slow_apply_ns = f->slow_apply_ns,
         .stopwatch_ns_fn = clock_monotonic_ns,
         .arg = o,

@@ -88,13 +88,18 @@ static int64_t real_ns(clockid_t id)
 }
 
 /* The reader that moves real_ns forward adds that interval, so each interval counts once and no lock is needed. */
-static int64_t shared_clock_read(struct shared_clock *c)
+static int64_t shared_clock_elapsed(struct shared_clock *c)
 {
     int64_t now = real_ns(CLOCK_MONOTONIC), before = c->real_ns, slowdown = c->slowdown;
 
     if (now > before && slowdown && atomic_compare_exchange_strong(&c->real_ns, &before, now))
         c->elapsed_ns += (now - before < GAP_MAX_NS ? now - before : GAP_MAX_NS) / slowdown;
-    return c->elapsed_ns + c->advanced_ns;
+    return c->elapsed_ns;
+}
+
+static int64_t shared_clock_read(struct shared_clock *c)
+{
+    return shared_clock_elapsed(c) + c->advanced_ns;
 }
 
 /* Keeps the clock running while all processes that use it are paused or not started. Returns when slowdown is 0. */
@@ -115,6 +120,8 @@ int clock_gettime(clockid_t id, struct timespec *ret_time)
         return (int)syscall(SYS_clock_gettime, id, ret_time);
     if (id == CLOCK_MONOTONIC || id == CLOCK_MONOTONIC_COARSE)
         ns = shared_clock_read(shared);
+    else if (id == CLOCK_MONOTONIC_RAW) /* raftd must not take an advance for a time in which it was stopped */
+        ns = shared_clock_elapsed(shared);
     else if (id == CLOCK_REALTIME)
         ns = real_ns(id) + shared->wall_ahead_ns;
     else

@@ -449,7 +449,7 @@ static enum status open_node(struct sim_member *m, struct error *ret_error)
     o.event_fn = event_fn;
     o.fail_fn = node_fail_fn;
     o.wall_ns_fn = wall_ns_fn;
-    o.now_ns_fn = now_ns_fn;
+    o.now_ns_fn = o.raw_ns_fn = now_ns_fn;
     o.arg = m;
     work_begin(m, &o);
     return storage_open_node(&m->files, &o, &m->node, ret_error);

@@ -363,6 +363,10 @@ void progress_check(struct run *run)
     for (struct sim_member *m = c->members; m < c->members + c->count; m++)
         commit_through(run, m);
     await(run, has_space, "fit into its quota and clear the NOSPACE alarm");
+    if (world_chance(c->world, 300)) {
+        lease_trials_run(run);
+        await(run, is_repaired, "get repaired or replaced after a restart");
+    }
     await(run, budget_follows_voters, "size its commands by the smallest voter");
     await(run, has_converged, "converge with the others");
     check_final_state(c);

@@ -62,6 +62,7 @@ void sim_fail(const char *format, ...) PRINTF_LIKE(1, 2) __attribute__((noreturn
     X(BATCH_CRASHES, "crashes between two batches of a commit")                                                                            \
     X(BATCH_SNAPSHOTS, "snapshots installed between two batches")                                                                          \
     X(BATCH_REWRITES, "segment rewrites begun or ended between two batches")                                                               \
+    X(LEASE_OUTAGES, "outages that a lease had to survive")                                                                                \
     X(GENERATED, "generated commands that succeeded")                                                                                      \
     X(GENERATED_MOVES, "generated moves that succeeded")                                                                                   \
     X(REPLICA_OPERATIONS, "writes and linearizable reads through a replica")                                                               \

@@ -148,6 +148,9 @@ void holders_forget(struct run *run);
 /* Keeps what was promised of the holders' leases that a backup of entry `index` has. */
 void holders_on_restore(struct run *run, raft_index index);
 
+/* lease_trials.c: call it when the faults have ended. It stops members, and starts them again. */
+void lease_trials_run(struct run *run);
+
 /* publishers.c */
 void publishers_start(struct run *run);
 /* Sends a commit that discards the publisher's last plan to a member that is awake. */

@@ -105,7 +105,7 @@ static void report_used_tokens(void *arg)
     raftfs__state__tokens__init(&m);
     m.auth_revision = auth_revision(node_auth(a->node));
     m.tokens = list;
-    while (m.n_tokens < REPORT_TOKENS_MAX && tokens_pop_refresh(node_tokens(a->node), node_lease_clock(a->node), &digest, &user)) {
+    while (m.n_tokens < REPORT_TOKENS_MAX && tokens_pop_refresh(node_tokens(a->node), node_clock(a->node), &digest, &user)) {
         Raftfs__State__Token *t = arena_alloc(&a->arena, sizeof *t);
         raftfs__state__token__init(t);
         t->digest.data = arena_alloc(&a->arena, TOKEN_DIGEST_BYTES);
@@ -136,7 +136,7 @@ static enum status identify_simple(struct identity *i, struct grpc_call *call, s
     if (!token_parse(token, &letters, &index))
         return ST_BAD_AUTH_TOKEN;
     digest_sha256(letters, digest);
-    if (tokens_use(tokens, digest, node_lease_clock(a->node), &user)) {
+    if (tokens_use(tokens, digest, node_clock(a->node), &user)) {
         grpc_call_set_user(call, user, auth_revision(node_auth(a->node)));
         if (tokens_need_refresh(tokens) && !i->report_timer.heap_slot)
             loop_timer_set(a->loop, &i->report_timer, loop_now_ns(a->loop) + REPORT_DELAY_NS);

@@ -195,9 +195,29 @@ const struct leases *node_leases(const struct node *n)
     return state_leases(&n->state);
 }
 
-int64_t node_lease_clock(const struct node *n)
+int64_t node_clock(const struct node *n)
 {
     return n->options.now_ns_fn ? n->options.now_ns_fn(n->options.arg) : n->now_ns;
+}
+
+static struct lease_clock_sample sample_clocks(const struct node *n)
+{
+    bool has_raw = n->options.raw_ns_fn && !PLANTED(lease_counts_pause);
+
+    return (struct lease_clock_sample){.now_ns = node_clock(n), .raw_ns = has_raw ? n->options.raw_ns_fn(n->options.arg) : 0};
+}
+
+int64_t node_lease_clock(const struct node *n)
+{
+    struct lease_clock_sample at = {.now_ns = node_clock(n), .raw_ns = n->lease_clock.updated.raw_ns};
+
+    /* This runs for every entry, so it reads the raw clock only when a tick is overdue. */
+    return lease_clock_read(&n->lease_clock, at.now_ns - n->lease_clock.updated.now_ns > n->lease_clock.gap_ns ? sample_clocks(n) : at);
+}
+
+void node_update_lease_clock(struct node *n)
+{
+    lease_clock_update(&n->lease_clock, sample_clocks(n), raft_has_contact(n->raft, LEASE_CLOCK_GAP_TICKS) || PLANTED(lease_counts_outage));
 }
 
 enum status node_decode_state(struct node *n, struct slice metadata)

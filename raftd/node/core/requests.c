@@ -51,7 +51,7 @@ struct node_request *request_new(struct node *n, int64_t deadline_ns, node_done_
 {
     struct requests *q = n->requests;
     struct node_request *r = mem_zero(sizeof *r);
-    int64_t now_ns = n->options.now_ns_fn ? n->options.now_ns_fn(n->options.arg) : n->now_ns;
+    int64_t now_ns = node_clock(n);
     int64_t latest = now_ns + node_request_timeout_ns(n);
 
     r->deadline_ns = deadline_ns < latest ? deadline_ns : latest;

@@ -83,7 +83,7 @@ bool lessor_is_primary(const struct node *n)
     return st.role == RAFT_LEADER && st.hard.term == n->state.leases.term;
 }
 
-/* Returns when to call it again. */
+/* Returns when to call it again, by the lease clock. */
 static int64_t propose_expiries(struct node *n)
 {
     struct leases *l = &n->state.leases;
@@ -137,7 +137,7 @@ static void expire_step(void *arg)
     int64_t due_ns;
 
     propose_checkpoints(n);
-    due_ns = propose_expiries(n);
+    due_ns = lease_clock_when(&n->lease_clock, propose_expiries(n));
     if (due_ns != INT64_MAX)
         task_queue_at(&n->lessor->task, due_ns);
 }

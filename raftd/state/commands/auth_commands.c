@@ -112,7 +112,7 @@ enum status tokens_apply(struct state *s, const struct kv_header *h, const Proto
             return ST_AUTH_OLD_REVISION;
     for (size_t i = 0; i < r->n_tokens; i++)
         if (r->tokens[i]->digest.len == TOKEN_DIGEST_BYTES)
-            tokens_add(s->tokens, r->tokens[i]->digest.data, slice_of_text(r->tokens[i]->user), s->now_ns - s->input->token_age_ns);
+            tokens_add(s->tokens, r->tokens[i]->digest.data, slice_of_text(r->tokens[i]->user), s->input->token_used_ns);
     if (out) {
         put_le64(buf_reserve(out, 8), s->index);
         buf_commit(out, 8);

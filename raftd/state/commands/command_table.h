@@ -26,7 +26,7 @@ struct apply_input {
     struct buf *response;            /* NULL: no client waits on this member */
     const ProtobufCMessage *decoded; /* the payload, if the owner has decoded it already */
     struct arena *arena;             /* scratch memory; the owner resets it after it has used the result */
-    int64_t token_age_ns;            /* COMMAND_TOKENS: how much of their lifetime has passed */
+    int64_t token_used_ns;           /* COMMAND_TOKENS: the monotonic time from which their lifetime counts */
 };
 
 /* What a command did. The owner acts on it. */

@@ -436,7 +436,7 @@ int64_t lease_end(const struct leases *l, const struct lease *lease)
 
     while (i && l->terms[i - 1].index > lease->renewed)
         i--;
-    if (lease->is_restored && l->term_count)
+    if ((lease->is_restored || PLANTED(lease_always_extended)) && l->term_count)
         i = l->term_count - 1; /* each leader extends it, until a renewal is logged */
     if (lease->is_checkpointed || i == l->term_count || PLANTED(lease_time_not_given_anew) || l->terms[i].since_ns == LEASE_TERM_RESTORED)
         return lease->ends_ns;

@@ -2,7 +2,8 @@
 /*
  * The lease table: each lease, its expiry time and its attached keys. Grants, logged renewals, attachments and removals come from the
  * Raft log and are identical on every member. Expiry times are local: a member counts from the moment at which it applied the entry,
- * so a lease never expires early. No applied result depends on them. This module does no I/O and reads no clock.
+ * so a lease never expires early. No applied result depends on them. This module does no I/O and reads no clock. Its times are those
+ * of the member's lease clock, which stands while there is no quorum.
  *
  * After one logged renewal in its term, the leader renews a lease in memory only (lease_renewals.h). The next leader cannot know of
  * these renewals, so it gives each lease a full TTL from the start of its own term. A lease gets this extension only once per logged
