@@ -6,13 +6,14 @@
 #include "proto/wire.h"
 
 #define RENEWALS_PER_TTL 3
+#define RETRY_NS (250 * NS_PER_MS)
 
 static int64_t next_renewal_ns(const struct lease_keeper *k)
 {
     return loop_now_ns(k->client->loop) + k->ttl_s * NS_PER_S / RENEWALS_PER_TTL;
 }
 
-/* After a timeout or a failover the lease probably still exists, and the next renewal tries again. */
+/* After a timeout or a failover the lease probably still exists, but two failures at the usual interval could lose it. */
 static void on_renewed(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct lease_keeper *k = arg;
@@ -22,6 +23,8 @@ static void on_renewed(void *arg, enum status st, struct slice message, struct s
     (void)text;
     k->renewal = NULL;
     k->was_refused = response ? response->ttl <= 0 : st != ST_DEADLINE && status_grpc_code(st) != GRPC_UNAVAILABLE;
+    if (!response && !k->was_refused && loop_now_ns(k->client->loop) + RETRY_NS < k->timer.at_ns)
+        loop_timer_set(k->client->loop, &k->timer, loop_now_ns(k->client->loop) + RETRY_NS);
     if (response)
         etcdserverpb__lease_keep_alive_response__free_unpacked(response, NULL);
 }
