@@ -28,6 +28,7 @@ pytest_files = \
 	tests/cluster/test_divergence.py \
 	tests/cluster/test_handshake.py \
 	tests/fs/client/test_keep.py \
+	tests/fs/client/test_keep_staleness.py \
 	tests/fs/client/test_dead_leader.py \
 	tests/rounds/test_rounds.py \
 	tests/cluster/upgrade/test_upgrade.py \

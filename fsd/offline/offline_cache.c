@@ -20,6 +20,7 @@
 #define WRITE_BATCH_BYTES (256u << 10)      /* bytes encoded per loop iteration during a rewrite */
 #define SURPLUS_BYTES (1u << 20)            /* the file is rewritten when it exceeds twice its live data by this much */
 #define TOUCH_NS (60 * NS_PER_S)            /* how often the file's mtime is updated to record its age */
+#define CLOCK_STEP_NS (2 * NS_PER_S)        /* a wall clock that went back by less is still trusted */
 #define RETRY_NS (1 * NS_PER_S)             /* delay after a failed request */
 #define PROGRESS_DELAY_NS (100 * NS_PER_MS) /* from an event to the progress request */
 #define FRAME_OVERHEAD 64u                  /* approximate overhead per key in the file */
@@ -71,7 +72,7 @@ static void start_rewrite(struct offline_cache *c)
 {
     struct buf head = {0};
 
-    offline_file_begin(c->file);
+    offline_file_begin(c->file, c->fs->store->fresh_ns);
     c->file_bytes = 0;
     offline_encode_header(buf_slice(&c->owner), &head);
     offline_encode_position(&c->tree, &head);
@@ -103,13 +104,21 @@ static bool is_too_long(const struct offline_cache *c)
     return c->file_bytes > 2 * (c->tree.bytes + (uint64_t)offline_tree_count(&c->tree) * FRAME_OVERHEAD) + SURPLUS_BYTES;
 }
 
+static void record_age(struct offline_cache *c)
+{
+    if (c->has_tree && !c->is_downloading)
+        offline_file_touch(c->file, c->fs->store->fresh_ns);
+}
+
+/* After a crash, the file seems older than it is by up to one period, which counts against -o max_staleness. */
 static void on_touch(void *arg)
 {
     struct offline_cache *c = arg;
+    int64_t period_ns = c->fs->options.max_staleness_ns / 4;
 
-    if (fs_watch_is_up(c->fs) && !c->is_rewriting && !c->is_downloading)
-        offline_file_touch(c->file, c->fs->store->fresh_ns);
-    loop_timer_set(c->fs->loop, &c->touch, loop_now_ns(c->fs->loop) + TOUCH_NS);
+    if (fs_watch_is_up(c->fs))
+        record_age(c);
+    loop_timer_set(c->fs->loop, &c->touch, loop_now_ns(c->fs->loop) + (period_ns && period_ns < TOUCH_NS ? period_ns : TOUCH_NS));
 }
 
 /* ---- events ---- */
@@ -405,6 +414,15 @@ bool offline_cache_has_tree(const struct fs *fs)
     return fs->keep && fs->keep->has_tree;
 }
 
+int64_t offline_cache_time_left_ns(const struct fs *fs)
+{
+    int64_t now_ns = clock_wall_ns(), fresh_ns = fs->store->fresh_ns, max_ns = fs->options.max_staleness_ns;
+
+    if (fresh_ns > now_ns + CLOCK_STEP_NS)
+        return OFFLINE_AGE_UNKNOWN;
+    return fresh_ns > now_ns - max_ns ? fresh_ns + max_ns - now_ns : 0;
+}
+
 bool offline_cache_is_serving(const struct fs *fs)
 {
     if (!offline_cache_has_tree(fs) || identity_is_refused(fs))
@@ -427,6 +445,8 @@ bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, 
 
     if (!offline_cache_is_serving(fs))
         return false;
+    if (fs->keep->is_downloading && fs->options.max_staleness_ns && offline_cache_time_left_ns(fs) <= 0)
+        return false; /* the watch has confirmed the new tree, not this one */
     if (fs_watch_is_up(fs)) /* the watch may lag behind earlier reads; restarting it suspends caching until it has caught up */
         watch_again(fs);
     header.cluster_id = fs->store->past.cluster_id;
@@ -492,7 +512,7 @@ enum status offline_cache_start(struct fs *fs, const char *dir, struct slice use
     loop_timer_init(&c->retry, start_download, c);
     loop_timer_init(&c->touch, on_touch, c);
     loop_timer_init(&c->progress, on_progress_timer, fs);
-    loop_timer_set(fs->loop, &c->touch, loop_now_ns(fs->loop) + TOUCH_NS);
+    on_touch(c);
     load_file(c, dir);
     return ST_OK;
 }
@@ -504,8 +524,7 @@ void offline_cache_stop(struct fs *fs)
     if (!c)
         return;
     cancel_call(c);
-    if (grpc_channel_is_connected(fs->channel) && !c->is_rewriting && !c->is_downloading)
-        offline_file_touch(c->file, fs->store->fresh_ns);
+    record_age(c);
     loop_timer_cancel(fs->loop, &c->retry);
     loop_timer_cancel(fs->loop, &c->touch);
     loop_timer_cancel(fs->loop, &c->progress);

@@ -15,6 +15,7 @@
 #include "fsd/fs.h"
 
 #define OFFLINE_CACHE_WAIT_NS (NS_PER_S / 2) /* how long a read waits for a silent store */
+#define OFFLINE_AGE_UNKNOWN (-1)
 
 /* Opens the cache and loads its file, if that belongs to this prefix and user. */
 enum status offline_cache_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error) MUST_CHECK;
@@ -26,6 +27,11 @@ void offline_cache_stop(struct fs *fs);
 void offline_cache_set_fresh_time(struct fs *fs, int64_t ns);
 /* Returns the revision up to which the cache has all changes; 0 if that is unknown or there is no tree. */
 int64_t offline_cache_watch_rev(const struct fs *fs);
+/*
+ * Returns how much longer -o max_staleness allows the tree to be served, by the wall clock: 0 if it is too old, and OFFLINE_AGE_UNKNOWN if
+ * that clock is behind the tree's time.
+ */
+int64_t offline_cache_time_left_ns(const struct fs *fs);
 bool offline_cache_has_tree(const struct fs *fs);
 /* Returns whether the tree is being downloaded or written to its file. */
 bool offline_cache_is_busy(const struct fs *fs);

@@ -28,12 +28,13 @@ struct job {
     STAILQ_ENTRY(job) link;
     enum job_kind kind;
     struct buf bytes;
-    int64_t valid_ns; /* for JOB_TOUCH */
+    int64_t valid_ns; /* for JOB_BEGIN and JOB_TOUCH */
 };
 
 struct offline_file {
     int dir_fd;
-    int fd; /* owned by the thread; -1: not writing */
+    int fd;           /* owned by the thread; -1: not writing */
+    int64_t valid_ns; /* owned by the thread: the file's mtime, which is set again after each write */
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t has_jobs;
@@ -81,6 +82,8 @@ static void run_job(struct offline_file *f, const struct job *j)
 {
     struct slice bytes = buf_slice(&j->bytes);
 
+    if (j->kind == JOB_BEGIN || j->kind == JOB_TOUCH)
+        f->valid_ns = j->valid_ns;
     if (j->kind == JOB_BEGIN)
         begin(f);
     else if (j->kind == JOB_REMOVE)
@@ -91,7 +94,7 @@ static void run_job(struct offline_file *f, const struct job *j)
         stop_writing(f, "write");
     else if (j->kind == JOB_FINISH && (fdatasync(f->fd) < 0 || renameat(f->dir_fd, NAME_NEW, f->dir_fd, NAME) < 0 || fsync(f->dir_fd) < 0))
         stop_writing(f, "replace");
-    else if (j->kind == JOB_TOUCH && !touch(f, j->valid_ns))
+    else if ((j->kind == JOB_APPEND || j->kind == JOB_TOUCH) && !touch(f, f->valid_ns))
         stop_writing(f, "touch");
 }
 
@@ -140,9 +143,9 @@ bool offline_file_is_busy(const struct offline_file *f)
     return atomic_load(&f->unfinished) > 0;
 }
 
-void offline_file_begin(struct offline_file *f)
+void offline_file_begin(struct offline_file *f, int64_t valid_ns)
 {
-    queue(f, JOB_BEGIN, NULL, 0);
+    queue(f, JOB_BEGIN, NULL, valid_ns);
 }
 
 void offline_file_append(struct offline_file *f, struct buf *bytes)

@@ -21,9 +21,9 @@ int64_t offline_file_read(const struct offline_file *f, struct buf *out);
 
 /*
  * Queue a job, in this order: start a rewrite; append bytes, taking over the buffer; sync the rewritten file and rename it into place;
- * record when the contents were last known to be current.
+ * record when the contents were last known to be current. An append does not change that time.
  */
-void offline_file_begin(struct offline_file *f);
+void offline_file_begin(struct offline_file *f, int64_t valid_ns);
 void offline_file_append(struct offline_file *f, struct buf *bytes);
 void offline_file_finish(struct offline_file *f);
 void offline_file_touch(struct offline_file *f, int64_t valid_ns);

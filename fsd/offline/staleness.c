@@ -9,23 +9,61 @@
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
 
+static void log_exceeded(struct fs *fs, const char *cause)
+{
+    if (!fs->staleness->was_logged)
+        log_warning("mount.staleness_exceeded", "%s; plain reads fail with ESTALE until the store is available endpoint=%s", cause,
+                    fs->endpoint);
+    fs->staleness->was_logged = true;
+}
+
 static void on_timer(void *arg)
 {
     struct fs *fs = arg;
 
     fs->staleness->is_exceeded = true;
-    log_warning("mount.staleness_exceeded",
-                "no watch response within -o max_staleness; plain reads fail with ESTALE until the store is available endpoint=%s",
-                fs->endpoint);
+    log_exceeded(fs, "no watch response within -o max_staleness");
     state_drop_all(fs);
     watch_again(fs);
 }
 
+/*
+ * Only the wall clock knows the age of a loaded offline cache. It is often wrong at boot and corrected later, so this runs at every tick.
+ * A correction can bring the deadline forward, but never postpone it.
+ */
+static void check_cache_age(struct fs *fs)
+{
+    struct staleness *s = fs->staleness;
+    int64_t now_ns = loop_now_ns(fs->loop), left_ns = offline_cache_time_left_ns(fs);
+    bool was_exceeded = s->is_exceeded;
+
+    if (left_ns != OFFLINE_AGE_UNKNOWN && now_ns + left_ns < s->cache_deadline_ns)
+        s->cache_deadline_ns = now_ns + left_ns;
+    s->is_exceeded = left_ns == OFFLINE_AGE_UNKNOWN || now_ns >= s->cache_deadline_ns;
+    if (!s->is_exceeded) {
+        loop_timer_set(fs->loop, &s->timer, s->cache_deadline_ns);
+        return;
+    }
+    loop_timer_cancel(fs->loop, &s->timer);
+    if (offline_cache_is_serving(fs)) /* otherwise the watch is about to respond */
+        log_exceeded(fs, left_ns == OFFLINE_AGE_UNKNOWN ? "the age of the offline cache is unknown, because this machine's clock went back"
+                                                        : "the offline cache is older than -o max_staleness");
+    if (!was_exceeded)
+        state_drop_all(fs);
+}
+
 void staleness_start(struct fs *fs)
 {
+    int64_t deadline_ns = loop_now_ns(fs->loop) + fs->options.max_staleness_ns;
+
     loop_timer_init(&fs->staleness->timer, on_timer, fs);
-    if (fs->options.max_staleness_ns)
-        loop_timer_set(fs->loop, &fs->staleness->timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
+    if (!fs->options.max_staleness_ns)
+        return;
+    loop_timer_set(fs->loop, &fs->staleness->timer, deadline_ns);
+    if (offline_cache_has_tree(fs)) {
+        fs->staleness->cache_deadline_ns = deadline_ns;
+        check_cache_age(fs);
+    }
 }
 
 void staleness_stop(struct fs *fs)
@@ -98,12 +136,20 @@ bool staleness_rejects_read(const struct fs *fs, const struct view *view)
 static void on_heartbeat(struct fs *fs)
 {
     if (fs->options.max_staleness_ns) {
-        if (fs->staleness->is_exceeded)
+        if (fs->staleness->was_logged)
             log_notice("mount.staleness_recovered", "the store is available again; plain reads resume endpoint=%s", fs->endpoint);
-        fs->staleness->is_exceeded = false;
+        fs->staleness->is_exceeded = fs->staleness->was_logged = false;
+        fs->staleness->cache_deadline_ns = 0;
         loop_timer_set(fs->loop, &fs->staleness->timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
     }
     update_fresh_time(fs);
+}
+
+static void on_tick(struct fs *fs)
+{
+    if (fs->staleness->cache_deadline_ns)
+        check_cache_age(fs);
+    poll_revision(fs);
 }
 
 static void on_restore(struct fs *fs)
@@ -113,6 +159,6 @@ static void on_restore(struct fs *fs)
 
 const struct subscriber staleness_subscriber = {
     .on_heartbeat = on_heartbeat,
-    .on_tick = poll_revision,
+    .on_tick = on_tick,
     .on_restore = on_restore,
 };

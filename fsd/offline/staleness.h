@@ -4,6 +4,7 @@
  *
  * With -o max_staleness, each watch response proves that the mount is current (watch.h), because a member without a leader cancels
  * such a watch. If the watch is silent for longer than the bound, the caches are dropped and plain reads fail until it responds again.
+ * A mount that starts from its offline cache counts from the time at which that cache was last current.
  *
  * Without the option, the watch continues on a partitioned member and proves nothing. The mount therefore polls the cluster's revision
  * with a linearizable read to compute .status/age.
@@ -20,6 +21,8 @@
 
 struct staleness {
     bool is_exceeded;
+    bool was_logged;             /* is_exceeded was reported in the log */
+    int64_t cache_deadline_ns;   /* the loaded offline cache is too old from then on; 0: there is none, or the watch has responded */
     struct loop_timer timer;     /* fires max_staleness after the last watch response */
     struct grpc_request *poll;   /* in flight, or NULL */
     int64_t poll_ns;             /* wall-clock time when it was sent */
