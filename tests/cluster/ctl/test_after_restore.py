@@ -6,6 +6,7 @@ import contextlib
 import h2c
 import kv
 import members
+import pytest
 import releases
 import servers
 from ctl.test_backup import LEASE, run
