@@ -221,6 +221,7 @@ void request_watch(struct buf *out, struct slice key, struct slice end, int64_t 
     wire_bool(out, 1004, of_tree);
     wire_bool(out, 1005, of_tree);
     wire_bool(out, 1006, of_tree);
+    wire_bool(out, 1008, of_tree);
     wire_close(out, opened);
 }
 

@@ -163,12 +163,12 @@ void watch_ask_progress(struct fs *fs)
     buf_fini(&request);
 }
 
-static void on_progress(struct fs *fs, const Etcdserverpb__ResponseHeader *h)
+static void on_progress(struct fs *fs, const Etcdserverpb__WatchResponse *r)
 {
-    int64_t sure = watch_progress_confirm(&fs->watch->settling, h->revision, loop_now_ns(fs->loop));
+    int64_t sure = watch_progress_confirm(&fs->watch->settling, r, loop_now_ns(fs->loop));
 
-    fs->watch->progress_rev = h->revision;
-    NOTIFY_SUBSCRIBERS(fs, on_progress, fs, h->revision);
+    fs->watch->progress_rev = r->header->revision;
+    NOTIFY_SUBSCRIBERS(fs, on_progress, fs, r->header->revision);
     advance(&fs->watch->rev, sure);
     advance(&fs->watch->attributes_rev, sure);
 }
@@ -207,7 +207,7 @@ static void take(struct fs *fs, Etcdserverpb__WatchResponse *r)
     if (r->created)
         on_created(fs, r);
     else if (!r->n_events && r->header)
-        on_progress(fs, r->header);
+        on_progress(fs, r);
     on_events(fs, r);
     if (fs->watch->is_up)
         NOTIFY_SUBSCRIBERS(fs, on_heartbeat, fs);

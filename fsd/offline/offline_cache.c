@@ -446,7 +446,7 @@ bool offline_cache_serve(struct fs *fs, const char *path, struct slice request, 
     if (!offline_cache_is_serving(fs))
         return false;
     if (fs->keep->is_downloading && fs->options.max_staleness_ns && offline_cache_time_left_ns(fs) <= 0)
-        return false; /* the watch has confirmed the new tree, not this one */
+        return false;       /* the watch has confirmed the new tree, not this one */
     if (fs_watch_is_up(fs)) /* the watch may lag behind earlier reads; restarting it suspends caching until it has caught up */
         watch_again(fs);
     header.cluster_id = fs->store->past.cluster_id;

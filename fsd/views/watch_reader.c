@@ -336,13 +336,17 @@ static void fail(struct watch_reader *f, int error)
     wake(f);
 }
 
+/* The mount may have missed only the events of other keys. The history decides whether a reader can continue (on_new_start). */
 static void on_gap(struct fs *fs, const struct watch_gap *gap)
 {
     struct watch_reader *f;
 
-    (void)gap;
-    TAILQ_FOREACH (f, &fs->watch_readers->all, link)
-        fail(f, ESTALE);
+    TAILQ_FOREACH (f, &fs->watch_readers->all, link) {
+        if (gap->is_restored)
+            fail(f, ESTALE);
+        else
+            watch_buffer_progress(&f->buffer, gap->last_rev);
+    }
 }
 
 /* ---- catching up from history ---- */
@@ -373,7 +377,7 @@ static bool add_history(struct watch_reader *f, const Etcdserverpb__WatchRespons
         complete_rev = e->kv ? e->kv->mod_revision - r->fragment : complete_rev;
     }
     if (!r->n_events && !r->created && r->header)
-        complete_rev = watch_progress_confirm(&f->settling, r->header->revision, loop_now_ns(f->fs->loop));
+        complete_rev = watch_progress_confirm(&f->settling, r, loop_now_ns(f->fs->loop));
     return watch_buffer_history_progress(&f->buffer, complete_rev);
 }
 

@@ -358,7 +358,7 @@ static void run_batches(struct node *n)
 
 void node_run(struct node *n)
 {
-    mvcc_rev before = mvcc_revision(n->state.store);
+    mvcc_rev before = mvcc_revision(n->state.store), compacted = mvcc_compact_revision(n->state.store);
     uint64_t applied = mvcc_applied_index(n->state.store);
 
     n->applying->turn_bytes = 0;
@@ -383,7 +383,7 @@ void node_run(struct node *n)
     if (n->state.cluster_changed && n->options.members_fn)
         n->options.members_fn(n->options.arg);
     n->state.cluster_changed = false;
-    if (mvcc_revision(n->state.store) != before)
+    if (mvcc_revision(n->state.store) != before || mvcc_compact_revision(n->state.store) != compacted)
         n->options.applied_fn(n->options.arg);
     if (mvcc_applied_index(n->state.store) != applied || n->disk->checkpoint.is_requested || n->applying->awaits_flush)
         storage_maybe_seal(n);

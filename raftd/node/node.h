@@ -157,7 +157,7 @@ struct node_options {
     void (*send_snapshot_fn)(void *arg, const struct snapshot_message *m);
     /* A request came in: call node_run at the end of this round. */
     void (*work_fn)(void *arg);
-    /* The store moved to a newer revision (watches). */
+    /* The store moved to a newer revision, or was compacted (watches). */
     void (*applied_fn)(void *arg);
     /* An index is about to be loaded: enforce node_client_bytes, and return freed memory to the kernel. May be NULL. */
     void (*make_room_fn)(void *arg);

@@ -12,8 +12,8 @@
 #define TTL_TICKS 50       /* rounded up to seconds */
 #define RENEWALS_PER_TTL 3
 #define OUTAGE_TTLS 2
-#define EXPIRY_TTLS 5      /* two by design; the rest is for slow clocks and elections */
-#define PATIENCE_TTLS 20   /* for one step of a trial */
+#define EXPIRY_TTLS 5    /* two by design; the rest is for slow clocks and elections */
+#define PATIENCE_TTLS 20 /* for one step of a trial */
 
 enum { GRANT_TTL = 1, GRANT_ID }; /* proto/rpc.proto */
 
@@ -83,7 +83,8 @@ static bool grant(struct trial *t)
     who = client_prepare(m, 0, &op);
     wire_int(&request, GRANT_TTL, t->ttl_s);
     wire_int(&request, GRANT_ID, t->id);
-    t->pending += node_propose(m->node, &who, COMMAND_LEASE_GRANT, buf_slice(&request), client_deadline_ns(m), on_granted, t, NULL) == ST_OK;
+    t->pending +=
+        node_propose(m->node, &who, COMMAND_LEASE_GRANT, buf_slice(&request), client_deadline_ns(m), on_granted, t, NULL) == ST_OK;
     buf_fini(&request);
     member_run(m);
     while (t->pending)

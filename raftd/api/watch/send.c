@@ -13,7 +13,7 @@
 
 /* Field numbers of WatchResponse. */
 enum { WATCH_HEADER = 1, WATCH_ID = 2, WATCH_CREATED = 3, WATCH_CANCELED = 4, WATCH_COMPACT = 5 };
-enum { WATCH_REASON = 6, WATCH_FRAGMENT = 7 };
+enum { WATCH_REASON = 6, WATCH_FRAGMENT = 7, WATCH_EXACT = 1000 };
 
 #define CATCH_UP_EVENTS 1000            /* history events per step: about 1 ms */
 #define SEND_BYTES (2u * 1024u * 1024u) /* sent per step: 1 to 2 ms */
@@ -42,6 +42,7 @@ static void send_with(struct watch_stream *s, const struct reply *r, struct even
     if (r->reason)
         wire_text(out, WATCH_REASON, r->reason);
     wire_bool(out, WATCH_FRAGMENT, r->fragment);
+    wire_bool(out, WATCH_EXACT, r->exact);
     p = put_bytes(grpc_call_message(s->call, buf_len(out) + event_queue_bytes(events)), out->data, buf_len(out));
     event_queue_take(events, &s->unsent_bytes, p);
 }
@@ -260,6 +261,7 @@ static void on_publish(void *arg)
 
     if (!postpones_events(a) && send_collected(a, publish(a, &more)) && more)
         task_queue(&a->watches->catch_up);
+    watch_report_compaction(a);
 }
 
 static void on_catch_up(void *arg)

@@ -23,6 +23,7 @@ struct watch_service {
     struct watch_hub *hub;
     TAILQ_HEAD(, watch_stream) streams;
     int64_t progress_ns;     /* between two progress notifications */
+    mvcc_rev compact_rev;    /* of the last compaction that was reported to the streams */
     struct watch_list dirty; /* watches with unsent events */
     struct event_encoder encoder;
     struct watch_fetch publish_fetch, catch_up_fetch;
@@ -65,12 +66,13 @@ struct watch_stream {
     struct watch *by_id;
     struct held_id *held_ids; /* oldest first */
     struct loop_timer progress;
+    bool wants_exact_progress;
     TAILQ_ENTRY(watch_stream) link;
 };
 
 struct reply {
     int64_t id;
-    bool created, canceled, fragment;
+    bool created, canceled, fragment, exact;
     mvcc_rev compact_revision;
     const char *reason;
 };
@@ -92,6 +94,8 @@ static inline uint64_t rights_now(const struct api *a)
 enum status watch_reauthorize(struct watch *w) MUST_CHECK;
 /* Cancels the watches whose next event has been compacted. The response tells the client the revision to restart from. */
 void watch_end_compacted(struct api *a);
+/* After a compaction, reports progress to the streams that want it. They could otherwise not resume, although they have missed nothing. */
+void watch_report_compaction(struct api *a);
 /* Cancels a watch in the middle of a revision, as if that had been compacted, so that the client reads the keys again. */
 void watch_end_oversized(struct watch *w);
 void watch_end_all_streams(struct api *a, enum status st);

@@ -209,6 +209,7 @@ static void create_watch(struct watch_stream *s, const Etcdserverpb__WatchCreate
     w->authorized_at = rights_now(a);
     s->password = api_password_version(a, s->call);
     w->quiet = true;
+    s->wants_exact_progress |= r->exact_progress;
     set_filters(w, r);
     st = watch_add(a->watches->hub, &span, r->start_revision, w, &w->watcher);
     if (st == ST_OK && w->fragment)
@@ -295,7 +296,7 @@ static bool is_in_step(const struct watch *w)
 
 static void report_progress(struct watch_stream *s)
 {
-    struct reply r = {.id = NO_WATCH_ID};
+    struct reply r = {.id = NO_WATCH_ID, .exact = s->wants_exact_progress};
     struct watch *w;
 
     if (TAILQ_EMPTY(&s->watches))
@@ -306,6 +307,19 @@ static void report_progress(struct watch_stream *s)
             return;
     }
     watch_send_reply(s, &r);
+}
+
+void watch_report_compaction(struct api *a)
+{
+    mvcc_rev compact_rev = mvcc_compact_revision(node_store(a->node));
+    struct watch_stream *s;
+
+    if (compact_rev == a->watches->compact_rev)
+        return;
+    a->watches->compact_rev = compact_rev;
+    TAILQ_FOREACH (s, &a->watches->streams, link)
+        if (s->wants_exact_progress)
+            report_progress(s);
 }
 
 void api_set_progress_interval(struct api *a, int64_t interval_ns)
@@ -505,6 +519,7 @@ void api_watch_init(struct api *a)
 {
     a->watches = mem_zero(sizeof *a->watches);
     a->watches->progress_ns = PROGRESS_NS;
+    a->watches->compact_rev = mvcc_compact_revision(node_store(a->node));
     watch_send_init(a);
     TAILQ_INIT(&a->watches->streams);
     task_init(&a->watches->reauthorize, node_scheduler(a->node), TASK_CATCH_UP, judge_some, a);

@@ -11,6 +11,7 @@ import shutil
 import subprocess
 
 import h2c
+import programs
 import pytest
 import raftctl
 import servers
@@ -339,6 +340,33 @@ def pass_progress_interval(mount, clock):
     assert not os.path.exists(mount.linearizable("none"))  # a later request on the same connection
 
 
+@pytest.mark.parametrize("is_last_write_elsewhere", [False, True])
+def test_a_reader_that_has_missed_nothing_outlasts_a_compaction_and_a_restart(raftd, tmp_path, mount_on, prefix, is_last_write_elsewhere):
+    """The mount has had no time to request progress."""
+    with servers.Node(raftd, tmp_path) as node:
+        check_compaction_and_restart(node, mount_on(node), prefix, is_last_write_elsewhere)
+
+
+def test_a_reader_outlasts_a_compaction_that_ends_the_watch_on_attributes(tmp_path, mount_on, prefix):
+    with servers.Node(programs.peer("raftd-8b91541"), tmp_path) as node:  # like etcd, it reports no progress at a compaction
+        check_compaction_and_restart(node, mount_on(node), prefix, is_last_write_elsewhere=False)
+
+
+def check_compaction_and_restart(node, mount, prefix, is_last_write_elsewhere):
+    with opened(mount, "f") as fd:
+        with keys_of(node, prefix) as keys, keys_of(node, "/elsewhere/") as others:
+            for each in [keys] * 3 + [others] * 3 * is_last_write_elsewhere:
+                last = each.put(b"f", b"x")
+            assert len(read_lines(fd, 3)) == 3
+            keys.compact(last)
+        node.stop()
+        node.start()
+        with keys_of(node, prefix) as keys:
+            expected = [f"{keys.put(b'f', b'new')} put f"]
+            assert read_lines(fd, 1) == expected
+    mount.close()
+
+
 def test_compacting_changes_to_other_prefixes_ends_no_reader(node, mount_on, prefix, clock):
     """The mount has received all events for its own prefix, and resumes after the revision of its last progress report."""
     mount = mount_on(node, clock=clock)
@@ -363,6 +391,7 @@ follow() {
     while read -r rev what path; do
         echo $((rev - 1)) > "$note" && handle "$path" || exit
     done
+    return 1
 }
 follow < ".watch/%since/$(cat "$note")/app/%events"
 { for path in app/*; do handle "$path" || exit; done; follow; } < .watch/app/%events
@@ -395,6 +424,20 @@ def test_the_recipe_in_the_manual_misses_nothing(keys, mount, tmp_path, shell):
         keys.put(b"app/down", b"%d" % (i + 1))
         if i == 3:
             keys.compact(keys.put(b"app/other", b"x"))
+
+
+@pytest.mark.parametrize("shell", ["bash", "dash"])
+def test_the_recipe_fails_when_its_watch_does(node, mount_on, prefix, tmp_path, shell):
+    mount = mount_on(node)
+    os.mkdir(mount.at("app"))
+    write(mount.at("app", "f"), b"x")
+    script = f'note={tmp_path}/note; handle() {{ echo "$1"; }}\n{HOOK}'
+    with subprocess.Popen([shell, "-c", script], cwd=mount.path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+        assert process.stdout.readline() == b"app/f\n"
+        node.stop()
+        node.wipe()
+        node.start()
+        assert process.wait(servers.PATIENCE_SECONDS) == 1
 
 
 def test_the_recipe_stops_at_a_change_that_it_cannot_handle(keys, mount, tmp_path):
