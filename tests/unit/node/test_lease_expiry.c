@@ -71,11 +71,17 @@ static void lease_a_key(unsigned i, int64_t id)
     propose(i, COMMAND_PUT, &put.base);
 }
 
+/* Converts a time of a member's lease clock, which began later than the test's. */
+static int64_t test_time_of(unsigned i, int64_t lease_ns)
+{
+    return lease_ns + c.now_ns - node_lease_clock(c.nodes[i].node);
+}
+
 static bool is_expired(unsigned leader, int64_t id)
 {
     const struct lease *lease = leases_find(node_leases(c.nodes[leader].node), id);
 
-    return !lease || lease_end(node_leases(c.nodes[leader].node), lease) <= c.now_ns;
+    return !lease || lease_end(node_leases(c.nodes[leader].node), lease) <= node_lease_clock(c.nodes[leader].node);
 }
 
 struct reader {
@@ -144,7 +150,7 @@ static void no_write_attaches_to_an_expired_lease(void **state)
     lease_a_key(leader, 1);
     put.lease = 1;
     put.key = (ProtobufCBinaryData){.len = sizeof key - 1, .data = key};
-    c.now_ns = lease_end(node_leases(c.nodes[leader].node), leases_find(node_leases(c.nodes[leader].node), 1));
+    c.now_ns = test_time_of(leader, lease_end(node_leases(c.nodes[leader].node), leases_find(node_leases(c.nodes[leader].node), 1)));
     offer(other, COMMAND_PUT, &put.base, &st);
     node_run(c.nodes[other].node);
     node_tick(c.nodes[leader].node, c.now_ns);
@@ -219,13 +225,13 @@ static void no_expiry_overtakes_the_first_renewal_of_a_restored_lease(void **sta
     leader = node_cluster_elect(&c);
     lease_a_key(leader, 1);
     leases = node_leases(c.nodes[leader].node);
-    end_ns = lease_end(leases, leases_find(leases, 1));
+    end_ns = test_time_of(leader, lease_end(leases, leases_find(leases, 1)));
     while (c.now_ns < end_ns - 300 * NS_PER_MS)
         node_cluster_step(&c);
     old_index = last_index(leader) + 1;
     for (unsigned i = 0; i < NODES; i++) {
         struct leases *l = &c.nodes[i].node->state.leases;
-        struct lease restored = {.id = 1, .ttl_s = 1, .renewed = old_index, .ends_ns = end_ns, .is_restored = true};
+        struct lease restored = {.id = 1, .ttl_s = 1, .renewed = old_index, .ends_ns = end_ns - test_time_of(i, 0), .is_restored = true};
         leases_remove(l, 1);
         assert_int_equal(leases_add(l, &restored, c.now_ns), ST_OK);
     }
@@ -281,7 +287,7 @@ static void a_deposed_leader_cannot_renew_a_lease(void **state)
     enum status st = ST_UNKNOWN_ERROR;
     const struct leases *leases;
     int64_t asked_ns;
-    unsigned former;
+    unsigned former, leader;
 
     (void)state;
     begin(4);
@@ -290,7 +296,8 @@ static void a_deposed_leader_cannot_renew_a_lease(void **state)
     grant.ttl = 100;
     propose(former, COMMAND_LEASE_GRANT, &grant.base);
     c.nodes[former].up = false;
-    leases = node_leases(c.nodes[node_cluster_elect(&c)].node);
+    leader = node_cluster_elect(&c);
+    leases = node_leases(c.nodes[leader].node);
     node_cluster_steps(&c, ENOUGH);
     c.nodes[former].up = true;
     asked_ns = c.now_ns;
@@ -299,7 +306,7 @@ static void a_deposed_leader_cannot_renew_a_lease(void **state)
     for (unsigned steps = 0; steps < ENOUGH && st == ST_UNKNOWN_ERROR; steps++)
         node_cluster_step(&c);
     assert_int_equal(st, ST_OK);
-    assert_true(lease_end(leases, leases_find(leases, 1)) >= asked_ns + grant.ttl * NS_PER_S);
+    assert_true(test_time_of(leader, lease_end(leases, leases_find(leases, 1))) >= asked_ns + grant.ttl * NS_PER_S);
     node_cluster_fini(&c);
 }
 
