@@ -13,6 +13,7 @@ libmvcc_a_SOURCES = \
 	mvcc/index/index.c mvcc/index/index.h \
 	mvcc/index/key_pool.c mvcc/index/key_pool.h \
 	mvcc/index/lookup.c \
+	mvcc/index/skip.c \
 	mvcc/index/version_list.c mvcc/index/version_list.h \
 	mvcc/segment/block.c mvcc/segment/block.h \
 	mvcc/segment/dbfile.c mvcc/segment/dbfile.h \
@@ -94,6 +95,11 @@ check_PROGRAMS += test_compact
 TESTS += test_compact
 test_compact_SOURCES = tests/unit/mvcc/test_compact.c $(mvcc_fixture_sources)
 test_compact_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_deleted_keys
+TESTS += test_deleted_keys
+test_deleted_keys_SOURCES = tests/unit/mvcc/test_deleted_keys.c $(mvcc_fixture_sources)
+test_deleted_keys_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_spill
 TESTS += test_spill

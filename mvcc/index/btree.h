@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The nodes of the index's B+ tree (index.h). index.c modifies the tree and lookup.c searches it. */
+/* The nodes of the index's B+ tree (index.h). index.c modifies the tree; lookup.c and skip.c search it. */
 #ifndef MVCC_INDEX_BTREE_H
 #define MVCC_INDEX_BTREE_H
 
@@ -8,7 +8,7 @@
 #include "common/codec.h"
 #include "mvcc/index/index.h"
 
-#define SLOTS 62 /* a leaf then takes 1 KiB and an inner node 2 KiB; malloc would round a larger node up by a quarter */
+#define SLOTS 61 /* a leaf then takes 1 KiB and an inner node 2.5 KiB; malloc would round a larger node up by a quarter */
 #define DEPTH_MAX 16
 
 /*
@@ -20,6 +20,8 @@ struct leaf {
     uint64_t heads[SLOTS];
     struct keyindex *keys[SLOTS];
     struct leaf *next, *back;
+    uint64_t alive;       /* a bit for each slot whose key is not deleted */
+    mvcc_rev deleted_rev; /* none of the other keys was deleted after this revision */
 };
 
 struct inner {
@@ -28,6 +30,7 @@ struct inner {
     const struct keyindex *least[SLOTS]; /* a lower bound of each subtree; the first is unused */
     void *child[SLOTS];                  /* inner, or leaf in the lowest layer */
     int64_t alive[SLOTS];
+    mvcc_rev deleted_rev[SLOTS]; /* as in a leaf, for each subtree */
 };
 
 /* An entry of the hash cache of recently found keys. */
@@ -54,7 +57,13 @@ struct path {
     struct inner *node[DEPTH_MAX];
     unsigned slot[DEPTH_MAX];
     struct leaf *leaf;
+    unsigned at; /* the slot in the leaf; set by index_locate */
 };
+
+static inline uint64_t bits_below(unsigned slot)
+{
+    return ((uint64_t)1 << slot) - 1;
+}
 
 static inline uint64_t head_of(struct slice key, size_t skip)
 {

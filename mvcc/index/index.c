@@ -109,22 +109,46 @@ static void array_close(void *array, unsigned count, unsigned at, size_t size)
     memmove(a + at * size, a + (at + 1) * size, (count - at - 1) * size);
 }
 
-static int64_t keys_alive(struct keyindex *const *keys, unsigned count)
+/* Makes room for `count` bits at a slot, and puts `added` there. */
+static uint64_t bits_open(uint64_t bits, unsigned at, unsigned count, uint64_t added)
 {
-    int64_t n = 0;
-
-    for (unsigned i = 0; i < count; i++)
-        n += keyindex_is_alive(keys[i]);
-    return n;
+    return (bits & bits_below(at)) | (added | bits >> at << count) << at;
 }
 
-static int64_t inner_alive(const struct inner *n)
+static uint64_t bits_close(uint64_t bits, unsigned at, unsigned count)
 {
-    int64_t sum = 0;
+    return (bits & bits_below(at)) | bits >> (at + count) << at;
+}
+
+static mvcc_rev later(mvcc_rev a, mvcc_rev b)
+{
+    return a > b ? a : b;
+}
+
+/* What an inner node knows of one subtree. */
+struct summary {
+    int64_t alive;
+    mvcc_rev deleted_rev;
+};
+
+static struct summary leaf_summary(const struct leaf *l)
+{
+    return (struct summary){__builtin_popcountll(l->alive), l->deleted_rev};
+}
+
+static struct summary inner_summary(const struct inner *n)
+{
+    struct summary sum = {0};
 
     for (unsigned i = 0; i < n->count; i++)
-        sum += n->alive[i];
+        sum = (struct summary){sum.alive + n->alive[i], later(sum.deleted_rev, n->deleted_rev[i])};
     return sum;
+}
+
+static void set_summary(struct inner *n, unsigned slot, struct summary sum)
+{
+    n->alive[slot] = sum.alive;
+    n->deleted_rev[slot] = sum.deleted_rev;
 }
 
 /* The upper half moves to a new leaf behind. Keys that only grow (logs, sequences) leave full leaves: split at the end. */
@@ -135,6 +159,9 @@ static struct leaf *split_leaf(struct index *x, struct leaf *l, unsigned insert_
 
     up->count = SLOTS - keep;
     memcpy(up->keys, l->keys + keep, up->count * sizeof *l->keys);
+    up->alive = l->alive >> keep;
+    up->deleted_rev = l->deleted_rev;
+    l->alive &= bits_below(keep);
     l->count = keep;
     make_leaf_heads(up);
     make_leaf_heads(l);
@@ -158,6 +185,7 @@ static struct inner *split_inner(struct index *x, struct inner *n)
     memcpy(up->least, n->least + keep, up->count * sizeof *n->least);
     memcpy(up->child, n->child + keep, up->count * sizeof *n->child);
     memcpy(up->alive, n->alive + keep, up->count * sizeof *n->alive);
+    memcpy(up->deleted_rev, n->deleted_rev + keep, up->count * sizeof *n->deleted_rev);
     n->count = keep;
     make_inner_heads(up);
     make_inner_heads(n);
@@ -166,53 +194,55 @@ static struct inner *split_inner(struct index *x, struct inner *n)
 }
 
 /* Never as the first. */
-static void inner_insert(struct inner *n, unsigned at, void *child, const struct keyindex *least, int64_t alive)
+static void inner_insert(struct inner *n, unsigned at, void *child, const struct keyindex *least, struct summary sum)
 {
     array_open(n->heads, n->count, at, sizeof *n->heads);
     *(const struct keyindex **)array_open(n->least, n->count, at, sizeof *n->least) = least;
     *(void **)array_open(n->child, n->count, at, sizeof *n->child) = child;
-    *(int64_t *)array_open(n->alive, n->count, at, sizeof *n->alive) = alive;
+    array_open(n->alive, n->count, at, sizeof *n->alive);
+    array_open(n->deleted_rev, n->count, at, sizeof *n->deleted_rev);
+    set_summary(n, at, sum);
     n->count++;
     add_head(n->heads + 1, n->least + 1, n->count - 1, at - 1, &n->skip);
 }
 
-static void grow_root(struct index *x, void *up, const struct keyindex *least, int64_t alive, int64_t up_alive)
+static void grow_root(struct index *x, void *up, const struct keyindex *least, struct summary sum, struct summary up_sum)
 {
     struct inner *root = mem_zero(sizeof *root);
 
     INVARIANT(x->depth + 1 < DEPTH_MAX);
     root->count = 1;
     root->child[0] = x->root;
-    root->alive[0] = alive;
+    set_summary(root, 0, sum);
     root->least[0] = least; /* not looked at */
-    inner_insert(root, 1, up, least, up_alive);
+    inner_insert(root, 1, up, least, up_sum);
     x->root = root;
     x->depth++;
     x->bytes += sizeof *root;
 }
 
 /* A node below was split: its new upper part goes into the layer above, which may split in turn. */
-static void insert_above(struct index *x, struct path *p, void *up, const struct keyindex *least, int64_t alive, int64_t up_alive)
+static void insert_above(struct index *x, struct path *p, void *up, const struct keyindex *least, struct summary sum, struct summary up_sum)
 {
     for (unsigned d = x->depth; d > 0; d--) {
         struct inner *n = p->node[d - 1], *more;
         unsigned slot = p->slot[d - 1];
-        n->alive[slot] = alive;
+        set_summary(n, slot, sum);
         if (n->count < SLOTS) {
-            inner_insert(n, slot + 1, up, least, up_alive);
+            inner_insert(n, slot + 1, up, least, up_sum);
             return;
         }
         more = split_inner(x, n);
         if (slot + 1 > n->count)
-            inner_insert(more, slot + 1 - n->count, up, least, up_alive);
+            inner_insert(more, slot + 1 - n->count, up, least, up_sum);
         else
-            inner_insert(n, slot + 1, up, least, up_alive);
+            inner_insert(n, slot + 1, up, least, up_sum);
         up = more;
         least = more->least[0];
-        alive = inner_alive(n);
-        up_alive = inner_alive(more);
+        sum = inner_summary(n);
+        up_sum = inner_summary(more);
     }
-    grow_root(x, up, least, alive, up_alive);
+    grow_root(x, up, least, sum, up_sum);
 }
 
 /* Moves keys to another leaf. The heads of those that stay are made anew only where what a leaf's keys have in common has changed too much. */
@@ -221,6 +251,9 @@ static void move_keys(struct leaf *from, unsigned from_at, unsigned count, struc
     memmove(to->heads + to_at + count, to->heads + to_at, (to->count - to_at) * sizeof *to->heads);
     memmove(to->keys + to_at + count, to->keys + to_at, (to->count - to_at) * sizeof *to->keys);
     memcpy(to->keys + to_at, from->keys + from_at, count * sizeof *to->keys);
+    to->alive = bits_open(to->alive, to_at, count, from->alive >> from_at & bits_below(count));
+    to->deleted_rev = later(to->deleted_rev, from->deleted_rev);
+    from->alive = bits_close(from->alive, from_at, count);
     to->count += count;
     from->count -= count;
     memmove(from->heads + from_at, from->heads + from_at + count, (from->count - from_at) * sizeof *from->heads);
@@ -240,11 +273,10 @@ static void give_to_neighbour(struct inner *n, unsigned slot, unsigned other)
 {
     struct leaf *l = n->child[slot], *to = n->child[other];
     unsigned count = (SLOTS - to->count) / 2, first = other < slot ? 0 : SLOTS - count, upper = other < slot ? slot : other;
-    int64_t alive = keys_alive(l->keys + first, count);
 
     move_keys(l, first, count, to, other < slot ? to->count : 0);
-    n->alive[slot] -= alive;
-    n->alive[other] += alive;
+    set_summary(n, slot, leaf_summary(l));
+    set_summary(n, other, leaf_summary(to));
     n->least[upper] = ((struct leaf *)n->child[upper])->keys[0];
     add_head(n->heads + 1, n->least + 1, n->count - 1, upper - 1, &n->skip);
 }
@@ -269,7 +301,7 @@ static void make_room(struct index *x, struct path *p, unsigned at)
         }
     }
     up = split_leaf(x, l, at);
-    insert_above(x, p, up, up->keys[0], keys_alive(l->keys, l->count), keys_alive(up->keys, up->count));
+    insert_above(x, p, up, up->keys[0], leaf_summary(l), leaf_summary(up));
 }
 
 static struct keyindex *insert_key(struct index *x, struct path *p, unsigned at, struct slice key)
@@ -288,6 +320,7 @@ static struct keyindex *insert_key(struct index *x, struct path *p, unsigned at,
     }
     array_open(l->heads, l->count, at, sizeof *l->heads);
     *(struct keyindex **)array_open(l->keys, l->count, at, sizeof *l->keys) = k;
+    l->alive = bits_open(l->alive, at, 1, 0);
     l->count++;
     add_head(l->heads, (const struct keyindex *const *)l->keys, l->count, at, &l->skip);
     return k;
@@ -297,7 +330,15 @@ static void add_alive(struct index *x, struct path *p, int64_t change)
 {
     for (unsigned d = 0; d < x->depth; d++)
         p->node[d]->alive[p->slot[d]] += change;
+    p->leaf->alive ^= (uint64_t)1 << p->at;
     x->alive += change;
+}
+
+static void note_deletion(const struct index *x, struct path *p, mvcc_rev rev)
+{
+    for (unsigned d = 0; d < x->depth; d++)
+        p->node[d]->deleted_rev[p->slot[d]] = later(p->node[d]->deleted_rev[p->slot[d]], rev);
+    p->leaf->deleted_rev = later(p->leaf->deleted_rev, rev);
 }
 
 static void set_newest(struct index *x, struct keyindex *k, struct path *p, const struct version *v)
@@ -310,6 +351,8 @@ static void set_newest(struct index *x, struct keyindex *k, struct path *p, cons
     x->versions++;
     if (change)
         add_alive(x, p, change);
+    if (v->tombstone)
+        note_deletion(x, p, v->main);
 }
 
 /* A version of a key that has some. */
@@ -359,6 +402,7 @@ static void inner_close(struct inner *n, unsigned at)
     array_close(n->least, n->count, at, sizeof *n->least);
     array_close(n->child, n->count, at, sizeof *n->child);
     array_close(n->alive, n->count, at, sizeof *n->alive);
+    array_close(n->deleted_rev, n->count, at, sizeof *n->deleted_rev);
     n->count--;
 }
 
@@ -412,9 +456,11 @@ static void merge_leaf(struct index *x, struct path *p)
     if (slot + 1 == n->count || l->count + next->count > SLOTS / 2)
         return;
     memcpy(l->keys + l->count, next->keys, next->count * sizeof *l->keys);
+    l->alive |= next->alive << l->count;
+    l->deleted_rev = later(l->deleted_rev, next->deleted_rev);
     l->count += next->count;
     make_leaf_heads(l);
-    n->alive[slot] += n->alive[slot + 1];
+    set_summary(n, slot, leaf_summary(l));
     inner_close(n, slot + 1);
     free_leaf(x, next);
 }
@@ -465,6 +511,7 @@ void index_remove(struct index *x, struct slice key)
         add_alive(x, &p, -1);
     array_close(p.leaf->heads, p.leaf->count, at, sizeof *p.leaf->heads);
     array_close(p.leaf->keys, p.leaf->count, at, sizeof *p.leaf->keys);
+    p.leaf->alive = bits_close(p.leaf->alive, at, 1);
     p.leaf->count--;
     if (p.leaf->count && !at)
         renew_least(&p, x->depth, p.leaf->keys[0]);

@@ -88,11 +88,15 @@ struct cursor index_seek(const struct index *x, struct slice key);
 struct cursor index_end(const struct index *x);
 const struct keyindex *cursor_key(const struct cursor *c); /* NULL: past the end */
 void cursor_next(struct cursor *c);
-/* To the key before; false if there is none. */
-bool cursor_back(const struct index *x, struct cursor *c);
 
-/* Returns how many keys, also deleted ones, lie between two places, but at most max. It takes one step per leaf. */
-int64_t cursor_distance(struct cursor from, struct cursor to, int64_t max);
+/*
+ * These three skip deleted keys for a reader of rev (0: now), in logarithmic time. For an older revision, they stop at every key of a
+ * leaf in which one was deleted since, so the caller still needs keyindex_at.
+ */
+struct cursor index_seek_at(const struct index *x, struct slice key, mvcc_rev rev);
+void cursor_next_at(const struct index *x, struct cursor *c, mvcc_rev rev);
+/* Moves to the previous key. Returns false if there is none. */
+bool cursor_back_at(const struct index *x, struct cursor *c, mvcc_rev rev);
 
 /* Keys alive now that are < key. */
 int64_t index_rank(const struct index *x, struct slice key);

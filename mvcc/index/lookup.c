@@ -136,14 +136,13 @@ static bool is_right_slot(const struct leaf *l, unsigned at, struct slice key)
 
 unsigned index_locate(const struct index *x, struct slice key, struct path *ret_path, bool *ret_equal)
 {
-    unsigned at;
-
     descend(x, key, ASSUME_PREFIX, ret_path);
-    at = leaf_slot(ret_path->leaf, key, ASSUME_PREFIX, ret_equal);
-    if (*ret_equal || is_right_slot(ret_path->leaf, at, key))
-        return at;
+    ret_path->at = leaf_slot(ret_path->leaf, key, ASSUME_PREFIX, ret_equal);
+    if (*ret_equal || is_right_slot(ret_path->leaf, ret_path->at, key))
+        return ret_path->at;
     descend(x, key, CHECK_PREFIX, ret_path);
-    return leaf_slot(ret_path->leaf, key, CHECK_PREFIX, ret_equal);
+    ret_path->at = leaf_slot(ret_path->leaf, key, CHECK_PREFIX, ret_equal);
+    return ret_path->at;
 }
 
 /* Hashes all bytes, because many keys differ only in the middle. Deliberate collisions only cause a lookup in the tree. */
@@ -286,28 +285,6 @@ void cursor_next(struct cursor *c)
         *c = (struct cursor){c->leaf->next, 0};
 }
 
-int64_t cursor_distance(struct cursor from, struct cursor to, int64_t max)
-{
-    int64_t count = -(int64_t)from.at;
-
-    for (const struct leaf *l = from.leaf; l != to.leaf && count < max; l = l->next)
-        count += l->count;
-    return count + to.at < max ? count + to.at : max;
-}
-
-bool cursor_back(const struct index *x, struct cursor *c)
-{
-    if (c->leaf && c->at > 0) {
-        c->at--;
-        return true;
-    }
-    c->leaf = c->leaf ? c->leaf->back : x->last;
-    if (!c->leaf || !c->leaf->count)
-        return false;
-    c->at = c->leaf->count - 1;
-    return true;
-}
-
 /* ---- counting ---- */
 
 int64_t index_rank(const struct index *x, struct slice key)
@@ -322,9 +299,7 @@ int64_t index_rank(const struct index *x, struct slice key)
         for (unsigned i = 0; i < p.slot[d]; i++)
             rank += p.node[d]->alive[i];
     at = leaf_slot(p.leaf, key, CHECK_PREFIX, &equal);
-    for (unsigned i = 0; i < at; i++)
-        rank += keyindex_is_alive(p.leaf->keys[i]);
-    return rank;
+    return rank + __builtin_popcountll(p.leaf->alive & bits_below(at));
 }
 
 int64_t index_alive(const struct index *x)

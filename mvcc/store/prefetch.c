@@ -192,10 +192,3 @@ void mvcc_prefetch_free(struct mvcc_prefetch *f)
     free(f->targets);
     free(f);
 }
-
-int64_t mvcc_walk_length(const struct mvcc *s, const struct mvcc_span *range, int64_t max)
-{
-    if (mvcc_span_is_empty(range))
-        return 0;
-    return cursor_distance(index_seek(s->index, range->from), range->open ? index_end(s->index) : index_seek(s->index, range->to), max);
-}

@@ -41,7 +41,4 @@ struct mvcc_prefetch_stats {
 const struct mvcc_prefetch_stats *mvcc_prefetch_result(const struct mvcc_prefetch *f);
 void mvcc_prefetch_free(struct mvcc_prefetch *f);
 
-/* Returns how many keys a walk of the range passes, including deleted ones, but at most max. It is much faster than that walk. */
-int64_t mvcc_walk_length(const struct mvcc *s, const struct mvcc_span *range, int64_t max);
-
 #endif

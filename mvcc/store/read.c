@@ -116,12 +116,12 @@ int64_t mvcc_count(const struct mvcc *s, const struct mvcc_span *span)
 
 uint64_t mvcc_key_bytes(const struct mvcc *s, const struct mvcc_span *span)
 {
-    struct cursor c = index_seek(s->index, span->from);
+    struct cursor c = index_seek_at(s->index, span->from, 0);
     const struct keyindex *k;
     uint64_t bytes = 0;
 
-    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next(&c))
-        bytes += keyindex_is_alive(k) ? keyindex_key(k).len : 0;
+    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next_at(s->index, &c, 0))
+        bytes += keyindex_key(k).len;
     return bytes;
 }
 
@@ -186,7 +186,7 @@ static enum status visit(struct walk *w, const struct keyindex *k)
 
 static enum status range_up(struct walk *w)
 {
-    struct cursor c = index_seek(w->store->index, w->query->span.from);
+    struct cursor c = index_seek_at(w->store->index, w->query->span.from, w->query->rev);
     enum status st = ST_OK;
     const struct keyindex *k;
 
@@ -195,7 +195,7 @@ static enum status range_up(struct walk *w)
             break;
         w->result->visited++;
         st = visit(w, k);
-        cursor_next(&c);
+        cursor_next_at(w->store->index, &c, w->query->rev);
     }
     return st;
 }
@@ -207,7 +207,7 @@ static enum status range_down(struct walk *w)
     const struct keyindex *k, *last = NULL;
     enum status st = ST_OK;
 
-    while (st == ST_OK && (w->emitting || w->counting) && cursor_back(w->store->index, &c)) {
+    while (st == ST_OK && (w->emitting || w->counting) && cursor_back_at(w->store->index, &c, w->query->rev)) {
         k = cursor_key(&c);
         if (slice_compare(keyindex_key(k), span->from) < 0 || (last && slice_is_over(w, last)))
             break;
@@ -230,19 +230,19 @@ static size_t group_len(const struct mvcc_query *q, struct slice key)
 }
 
 /* Behind a group: the first key that cannot be in it. */
-static struct cursor leave_group(struct mvcc *s, struct cursor c, struct slice name, uint8_t delimiter)
+static struct cursor leave_group(struct mvcc *s, struct cursor c, struct slice name, const struct mvcc_query *q)
 {
     const struct keyindex *k;
 
-    if (delimiter == 0xff) { /* nothing sorts behind it at this place: walk */
+    if (q->delimiter == 0xff) { /* nothing sorts behind it at this place: walk */
         while ((k = cursor_key(&c)) && slice_has_prefix(keyindex_key(k), name))
-            cursor_next(&c);
+            cursor_next_at(s->index, &c, q->rev);
         return c;
     }
     buf_clear(&s->reader.scratch_key);
     buf_append_slice(&s->reader.scratch_key, name);
     s->reader.scratch_key.data[s->reader.scratch_key.end - 1]++;
-    return index_seek(s->index, buf_slice(&s->reader.scratch_key));
+    return index_seek_at(s->index, buf_slice(&s->reader.scratch_key), q->rev);
 }
 
 /* v: of its first key; len: of its name. */
@@ -274,7 +274,7 @@ static enum status emit_group(struct walk *w, const struct keyindex *k, const st
 static enum status range_grouped(struct walk *w)
 {
     const struct mvcc_query *q = w->query;
-    struct cursor c = index_seek(w->store->index, q->span.from);
+    struct cursor c = index_seek_at(w->store->index, q->span.from, q->rev);
     const struct keyindex *k;
 
     while ((w->emitting || q->count_only) && (k = cursor_key(&c)) && is_inside(&q->span, k)) {
@@ -287,7 +287,7 @@ static enum status range_grouped(struct walk *w)
             enum status st = visit(w, k);
             if (st != ST_OK)
                 return st;
-            cursor_next(&c);
+            cursor_next_at(w->store->index, &c, q->rev);
         } else if (w->emitting && w->left-- <= 0) {
             w->result->more = true;
             w->emitting = false;
@@ -295,7 +295,7 @@ static enum status range_grouped(struct walk *w)
             enum status st = emit_group(w, k, &v, len);
             if (st != ST_OK)
                 return st;
-            c = leave_group(w->store, c, slice_of(k->key, len), q->delimiter);
+            c = leave_group(w->store, c, slice_of(k->key, len), q);
         }
     }
     /* What the limit cut off was met, and is not among those emitted. */

@@ -32,10 +32,10 @@ void mvcc_stage_delete(struct mvcc *s, struct slice key)
 
 bool mvcc_stage_deletes(struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct buf *ret_next)
 {
-    struct cursor c = index_seek(s->index, span->from);
+    struct cursor c = index_seek_at(s->index, span->from, 0);
     const struct keyindex *k;
 
-    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next(&c)) {
+    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next_at(s->index, &c, 0)) {
         if (!*keys_left) {
             buf_clear(ret_next);
             buf_append_slice(ret_next, keyindex_key(k));
@@ -77,18 +77,16 @@ enum status mvcc_stage_update(struct mvcc *s, struct slice key, struct slice val
 bool mvcc_scan_mod_range(const struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct mvcc_mod_range *range,
                          struct buf *ret_next)
 {
-    struct cursor c = index_seek(s->index, span->from);
+    struct cursor c = index_seek_at(s->index, span->from, 0);
     const struct keyindex *k;
 
-    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next(&c)) {
+    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next_at(s->index, &c, 0)) {
         if (!*keys_left) {
             buf_clear(ret_next);
             buf_append_slice(ret_next, keyindex_key(k));
             return false;
         }
         (*keys_left)--;
-        if (!keyindex_is_alive(k))
-            continue;
         if (!range->keys++ || k->main < range->min)
             range->min = k->main;
         if (k->main > range->max)

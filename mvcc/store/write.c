@@ -238,21 +238,19 @@ enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *pat
 
 int64_t mvcc_delete(struct mvcc *s, const struct mvcc_span *span)
 {
-    struct cursor c = index_seek(s->index, span->from);
+    struct cursor c = index_seek_at(s->index, span->from, 0);
     const struct keyindex *k;
     int64_t deleted = 0;
 
     s->counters.deletes++;
     /* Tombstones are versions of keys that are there: the tree does not move under the cursor. */
-    for (; (k = cursor_key(&c)); cursor_next(&c)) {
+    for (; (k = cursor_key(&c)); cursor_next_at(s->index, &c, 0)) {
         struct mvcc_kv kv = {
             .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->txn.write_time_ns, .author = buf_slice(&s->txn.author)};
         if (span->point ? !slice_equal(kv.key, span->from) : !span->open && slice_compare(kv.key, span->to) >= 0)
             break;
-        if (keyindex_is_alive(k)) {
-            add_record(s, &kv, RECORD_TOMBSTONE);
-            deleted++;
-        }
+        add_record(s, &kv, RECORD_TOMBSTONE);
+        deleted++;
         if (span->point)
             break;
     }

@@ -106,6 +106,15 @@ void seal_all(struct mvcc *s, const char *state)
     assert_int_equal(index, mvcc_applied_index(s));
 }
 
+void compact_to(struct mvcc *s, mvcc_rev rev)
+{
+    mvcc_begin(s, mvcc_applied_index(s) + 1, 1, 1);
+    assert_int_equal(mvcc_compact(s, rev), ST_OK);
+    mvcc_end(s);
+    while (mvcc_trim(s, 1000))
+        continue;
+}
+
 int set_up(void **state)
 {
     (void)state;

@@ -30,5 +30,7 @@ enum status try_open(const char *path, struct mvcc **ret_store, struct error *re
 struct mvcc *open_store(const char *path);
 /* All that is in memory becomes a segment. */
 void seal_all(struct mvcc *s, const char *state);
+/* Compacts, and trims the index. */
+void compact_to(struct mvcc *s, mvcc_rev rev);
 
 #endif

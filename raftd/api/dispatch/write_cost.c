@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/api/dispatch/write_cost.h"
 
-#include "mvcc/store/prefetch.h"
 #include "proto/tree.pb-c.h"
 #include "raftd/state/commands/command_table.h"
 #include "raftd/state/kv/kv_compare.h"
@@ -9,7 +8,7 @@
 
 #define VALUE_BYTES_PER_KEY 1024u
 #define UNREAD_VALUE_KEYS 32u  /* a guess for a value that may be only on disk */
-#define INDEX_STEPS_PER_KEY 16 /* a walk also passes the deleted keys, but reads no record for them */
+#define INDEX_STEPS_PER_KEY 16 /* a walk of an old revision also passes newer keys, but reads no record for them */
 
 struct estimate {
     struct mvcc *store;
@@ -33,11 +32,6 @@ static void count_key(void *arg, struct slice key, struct mvcc_position at)
     e->keys++;
 }
 
-static bool is_long(const struct estimate *e, const struct mvcc_span *range, int64_t keys)
-{
-    return mvcc_count(e->store, range) + mvcc_walk_length(e->store, range, keys * INDEX_STEPS_PER_KEY) / INDEX_STEPS_PER_KEY >= keys;
-}
-
 /* A long range is not walked, so that a flood of waiting heavy writes does not occupy the loop. */
 static void count_query(struct estimate *e, struct mvcc_query q)
 {
@@ -47,7 +41,7 @@ static void count_query(struct estimate *e, struct mvcc_query q)
 
     if (left <= 0)
         return;
-    if (!q.span.point && q.limit <= 0 && is_long(e, &q.span, left)) {
+    if (!q.span.point && q.limit <= 0 && mvcc_count(e->store, &q.span) >= left) {
         e->keys = HEAVY_WRITE_KEYS;
         return;
     }
@@ -85,8 +79,9 @@ static void count_range(struct estimate *e, const Etcdserverpb__RangeRequest *r)
                      r->min_create_revision || r->max_create_revision || r->delimiter.len;
 
     if (walks_all || !r->count_only)
-        count_query(
-            e, (struct mvcc_query){.span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end)), .limit = walks_all ? 0 : r->limit});
+        count_query(e, (struct mvcc_query){.span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end)),
+                                           .rev = r->revision > 0 ? r->revision : 0,
+                                           .limit = walks_all ? 0 : r->limit});
 }
 
 static void count_txn(struct estimate *e, const Etcdserverpb__TxnRequest *r);

@@ -81,13 +81,11 @@ static void check_order(const struct index *x)
         assert_true(!last || slice_compare(keyindex_key(last), keyindex_key(k)) < 0);
         assert_int_equal(index_rank(x, keyindex_key(k)), alive);
         assert_ptr_equal(index_find(x, keyindex_key(k)), k);
-        if (count % 50 == 0)
-            assert_int_equal(cursor_distance(index_seek(x, slice_of(NULL, 0)), c, 500), count < 500 ? count : 500);
         alive += keyindex_is_alive(k);
         count++;
         last = k;
     }
-    for (c = index_end(x); cursor_back(x, &c); count--)
+    for (c = index_end(x); cursor_back_at(x, &c, 1); count--)
         ;
     assert_int_equal(count, 0);
 }
