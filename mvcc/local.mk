@@ -10,6 +10,7 @@ libmvcc_a_SOURCES = \
 	mvcc/record/spill_file.c mvcc/record/spill_file.h \
 	mvcc/index/btree.h \
 	mvcc/index/delta_chains.c mvcc/index/delta_chains.h \
+	mvcc/index/history_size.c mvcc/index/history_size.h \
 	mvcc/index/index.c mvcc/index/index.h \
 	mvcc/index/key_pool.c mvcc/index/key_pool.h \
 	mvcc/index/lookup.c \
@@ -100,6 +101,11 @@ check_PROGRAMS += test_deleted_keys
 TESTS += test_deleted_keys
 test_deleted_keys_SOURCES = tests/unit/mvcc/test_deleted_keys.c $(mvcc_fixture_sources)
 test_deleted_keys_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_history_size
+TESTS += test_history_size
+test_history_size_SOURCES = tests/unit/mvcc/test_history_size.c $(mvcc_fixture_sources)
+test_history_size_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_spill
 TESTS += test_spill

@@ -347,6 +347,12 @@ enum status mvcc_seal_end(struct mvcc *s, struct mvcc_seal *seal, uint64_t *ret_
 enum status mvcc_compact(struct mvcc *s, mvcc_rev rev) MUST_CHECK;
 /* After mvcc_open: the store does not remember it, its owner does. */
 void mvcc_set_compacted(struct mvcc *s, mvcc_rev rev);
+/* Estimates what a compaction of all history would free. It takes constant time. */
+struct mvcc_history_size {
+    uint64_t disk_bytes;  /* of the records that have been replaced since the compact revision */
+    uint64_t index_bytes; /* of older versions and deleted keys, also of compacted ones until they are trimmed */
+};
+struct mvcc_history_size mvcc_history_size(const struct mvcc *s);
 /* A slice of so many keys, or of the memory of what was sealed; true: there is more. */
 bool mvcc_trim(struct mvcc *s, unsigned keys_max);
 bool mvcc_has_to_trim(const struct mvcc *s);

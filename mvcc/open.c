@@ -75,7 +75,8 @@ static enum status order_segments(struct mvcc *s, struct error *ret_error)
 
 struct key_reader {
     struct mvcc *store;
-    uint64_t bytes_max; /* of the index; 0: no limit */
+    uint64_t bytes_max;     /* of the index; 0: no limit */
+    uint64_t average_bytes; /* of a record, in a format whose keys come without their sizes; else 0 */
     bool is_too_large;
     bool bad; /* a tombstone of a key that was not alive: the files do not belong together */
 };
@@ -87,17 +88,22 @@ static void index_key(struct key_reader *r, const struct segment_key *k)
     bool is_alive = known && keyindex_is_alive(known);
     /* The previous version is known only if it is after the base. */
     bool follows = k->main > s->base + 1 || (known && known->main == k->main);
+    struct keyindex *added = NULL;
 
-    if (k->tombstone && !is_alive && k->main <= s->base)
-        store_forget(s, k->main, k->sub); /* the deleted version was compacted */
-    else if (k->tombstone && !is_alive && !follows)
-        index_restore_deletion(s->index, k->key, k->main, k->sub); /* the deleted version was compacted */
-    else if (k->tombstone && !is_alive)
+    if (k->tombstone && k->main <= s->base) { /* at once, because all compacted keys together might not fit into the memory */
+        index_remove(s->index, k->key);
+        store_forget(s, k->main, k->sub);
+    } else if (k->tombstone && !is_alive && !follows) {
+        added = index_restore_deletion(s->index, k->key, k->main, k->sub); /* the deleted version was compacted */
+    } else if (k->tombstone && !is_alive) {
         r->bad = true;
-    else if (!k->tombstone && !follows)
-        index_restore(s->index, k->key, k->main, k->sub, k->create_rev, k->number);
-    else if (!k->tombstone || !PLANTED(tombstones_not_indexed))
-        index_add(s->index, k->key, k->main, k->sub, k->tombstone);
+    } else if (!k->tombstone && !follows) {
+        added = index_restore(s->index, k->key, k->main, k->sub, k->create_rev, k->number);
+    } else if (!k->tombstone || !PLANTED(tombstones_not_indexed)) {
+        added = index_add(s->index, k->key, k->main, k->sub, k->tombstone);
+    }
+    if (added)
+        store_count_record(s, added, k->value_bytes + r->average_bytes, k->patch_bytes);
 }
 
 /*
@@ -132,8 +138,10 @@ static void on_key(void *arg, const struct segment_key *k)
 
 static enum status read_keys(struct mvcc *s, struct segment *seg, uint64_t bytes_max, struct error *ret_error)
 {
-    struct key_reader reader = {.store = s, .bytes_max = bytes_max};
     const struct segment_meta *m = segment_meta(seg);
+    bool has_sizes = m->format >= SEGMENT_FORMAT_PACKED || !m->record_count;
+    struct key_reader reader = {
+        .store = s, .bytes_max = bytes_max, .average_bytes = has_sizes ? 0 : segment_file_bytes(seg) / m->record_count};
     enum status st = segment_read_keys(seg, s->base, on_key, &reader, ret_error);
 
     if (st == ST_OK && reader.is_too_large)

@@ -74,7 +74,7 @@ struct mvcc_seal *mvcc_seal_begin(struct mvcc *s, struct slice state)
         .applied_index = s->applied_index - PLANTED(applied_index_behind) + PLANTED(applied_index_ahead),
         .applied_term = s->applied_term,
         .last_time_ns = s->last_time_ns,
-        .base = s->gc.dead.count && !s->gc.is_trimming ? s->base : 0,
+        .base = s->gc.is_trimming ? 0 : s->base, /* even without dead records: it tells a start which keys not to load */
     };
     if (seal->meta.base)
         record_filter_init(&seal->sieve, s, s->segments.count, &s->gc.dead);

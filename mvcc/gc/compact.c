@@ -12,12 +12,19 @@ enum status mvcc_compact(struct mvcc *s, mvcc_rev rev)
     if (rev <= s->compact_revision)
         return ST_COMPACTED;
     s->compact_revision = rev;
+    history_size_compact(&s->history, rev);
     return ST_OK;
 }
 
 void mvcc_set_compacted(struct mvcc *s, mvcc_rev rev)
 {
     s->compact_revision = s->gc.sealed_compact = rev;
+    history_size_compact(&s->history, rev);
+}
+
+struct mvcc_history_size mvcc_history_size(const struct mvcc *s)
+{
+    return (struct mvcc_history_size){.disk_bytes = s->history.bytes, .index_bytes = index_history_bytes(s->index)};
 }
 
 void mvcc_hold(struct mvcc *s, struct mvcc_hold *h, mvcc_rev rev)

@@ -10,6 +10,7 @@
 
 #define SLOTS 61 /* a leaf then takes 1 KiB and an inner node 2.5 KiB; malloc would round a larger node up by a quarter */
 #define DEPTH_MAX 16
+#define KEY_HEAD_BYTES offsetof(struct keyindex, key)
 
 /*
  * All keys of a node share their first `skip` bytes. A head is the next 8 bytes of a key, big-endian. Most comparisons need only the
@@ -47,7 +48,9 @@ struct index {
     unsigned recent_bits;
     int64_t alive, versions;
     struct key_pool keys;
-    uint64_t bytes; /* memory apart from the keys */
+    uint64_t bytes;             /* of the nodes */
+    uint64_t list_bytes;        /* of the version lists */
+    uint64_t deleted_key_bytes; /* of the deleted keys, with their share of the leaves */
     version_list_forget_fn forget_fn;
     void *forget_arg;
 };

@@ -109,6 +109,13 @@ const struct chain *delta_chains_find(const struct delta_chains *c, struct slice
     return find_chain(find_key(c, key), at);
 }
 
+uint64_t delta_chains_newest_bytes(const struct delta_chains *c, struct slice key)
+{
+    const struct chained_key *k = find_key(c, key);
+
+    return k ? k->list[k->count - 1].bytes : 0;
+}
+
 void delta_chain_each(const struct chain *chain, delta_chain_record_fn fn, void *arg)
 {
     struct reader r = reader_of(buf_slice(&chain->steps));

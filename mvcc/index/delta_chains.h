@@ -36,6 +36,8 @@ void delta_chains_fini(struct delta_chains *c);
 void delta_chains_add(struct delta_chains *c, struct slice key, struct mvcc_position before, struct mvcc_position at, uint64_t bytes);
 /* Returns the chain of a version, or NULL. The result is valid until the table changes. */
 const struct chain *delta_chains_find(const struct delta_chains *c, struct slice key, struct mvcc_position at);
+/* Returns the size of the deltas in the key's newest chain, or 0. */
+uint64_t delta_chains_newest_bytes(const struct delta_chains *c, struct slice key);
 /* Calls fn for each record of the chain, in order. */
 void delta_chain_each(const struct chain *chain, delta_chain_record_fn fn, void *arg);
 

@@ -62,11 +62,17 @@ struct index *index_new(unsigned cache_bits)
     return x;
 }
 
+static uint64_t bytes_if_deleted(const struct keyindex *k)
+{
+    return k->tombstone ? KEY_HEAD_BYTES + k->key_len + sizeof(struct leaf) / SLOTS : 0;
+}
+
 static void free_key(struct index *x, struct keyindex *k)
 {
-    x->bytes -= version_list_bytes(k->older);
+    x->deleted_key_bytes -= bytes_if_deleted(k);
+    x->list_bytes -= version_list_bytes(k->older);
     version_list_free(k->older);
-    key_pool_free(&x->keys, k, sizeof *k + k->key_len);
+    key_pool_free(&x->keys, k, KEY_HEAD_BYTES + k->key_len);
 }
 
 static void free_node(struct index *x, void *node, unsigned depth)
@@ -306,7 +312,7 @@ static void make_room(struct index *x, struct path *p, unsigned at)
 
 static struct keyindex *insert_key(struct index *x, struct path *p, unsigned at, struct slice key)
 {
-    struct keyindex *k = key_pool_alloc(&x->keys, sizeof *k + key.len);
+    struct keyindex *k = key_pool_alloc(&x->keys, KEY_HEAD_BYTES + key.len);
     struct leaf *l = p->leaf;
 
     *k = (struct keyindex){.key_len = (uint32_t)key.len};
@@ -345,9 +351,11 @@ static void set_newest(struct index *x, struct keyindex *k, struct path *p, cons
 {
     int64_t change = !v->tombstone - (k->main && !k->tombstone);
 
+    x->deleted_key_bytes -= bytes_if_deleted(k);
     k->main = v->main;
     k->sub = v->sub;
     k->tombstone = v->tombstone;
+    x->deleted_key_bytes += bytes_if_deleted(k);
     x->versions++;
     if (change)
         add_alive(x, p, change);
@@ -367,14 +375,14 @@ static void push(struct index *x, struct keyindex *k, struct path *p, const stru
         g = keyindex_generation(k);
         g.number += !v->tombstone;
     }
-    x->bytes -= version_list_bytes(k->older);
+    x->list_bytes -= version_list_bytes(k->older);
     version_list_push(&older, &was, v->main, &g);
     k->older = older;
-    x->bytes += version_list_bytes(k->older);
+    x->list_bytes += version_list_bytes(k->older);
     set_newest(x, k, p, v);
 }
 
-void index_add(struct index *x, struct slice key, int64_t main, uint32_t sub, bool tombstone)
+struct keyindex *index_add(struct index *x, struct slice key, int64_t main, uint32_t sub, bool tombstone)
 {
     struct version v = {.main = main, .sub = sub & INT32_MAX, .tombstone = tombstone};
     struct keyindex *k = index_find_recent(x, key);
@@ -384,14 +392,16 @@ void index_add(struct index *x, struct slice key, int64_t main, uint32_t sub, bo
 
     if (k && keyindex_is_alive(k) && !tombstone) {
         push(x, k, NULL, &v); /* as many are alive as before */
-        return;
+        return k;
     }
     at = index_locate(x, key, &p, &is_known);
     INVARIANT(is_known || !tombstone);
+    k = is_known ? p.leaf->keys[at] : insert_key(x, &p, at, key);
     if (is_known)
-        push(x, p.leaf->keys[at], &p, &v);
+        push(x, k, &p, &v);
     else
-        set_newest(x, insert_key(x, &p, at, key), &p, &v);
+        set_newest(x, k, &p, &v);
+    return k;
 }
 
 /* ---- forgetting ---- */
@@ -488,10 +498,10 @@ static void trim_history(struct index *x, struct keyindex *k, mvcc_rev base, mvc
 
     if (!older)
         return;
-    x->bytes -= version_list_bytes(k->older);
+    x->list_bytes -= version_list_bytes(k->older);
     x->versions -= (int64_t)version_list_trim(&older, k->main, base, seen_from, x->forget_fn, x->forget_arg);
     k->older = older;
-    x->bytes += version_list_bytes(k->older);
+    x->list_bytes += version_list_bytes(k->older);
 }
 
 void index_remove(struct index *x, struct slice key)
@@ -533,7 +543,7 @@ static bool follows(const struct keyindex *k, int64_t create_rev, int64_t number
     return keyindex_is_alive(k) && g.create_rev == create_rev && g.number + 1 == number;
 }
 
-void index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub, int64_t create_rev, int64_t number)
+struct keyindex *index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub, int64_t create_rev, int64_t number)
 {
     struct version v = {.main = main, .sub = sub & INT32_MAX};
     struct version_list *older = NULL;
@@ -544,7 +554,7 @@ void index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub
 
     if (is_known && follows(p.leaf->keys[at], create_rev, number)) {
         push(x, p.leaf->keys[at], &p, &v);
-        return;
+        return p.leaf->keys[at];
     }
     if (is_known) {
         index_remove(x, key);
@@ -554,10 +564,11 @@ void index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub
     set_newest(x, k, &p, &v);
     version_list_set(&older, main, &(struct generation){create_rev, number});
     k->older = older;
-    x->bytes += version_list_bytes(k->older);
+    x->list_bytes += version_list_bytes(k->older);
+    return k;
 }
 
-void index_restore_deletion(struct index *x, struct slice key, int64_t main, uint32_t sub)
+struct keyindex *index_restore_deletion(struct index *x, struct slice key, int64_t main, uint32_t sub)
 {
     struct version v = {.main = main, .sub = sub & INT32_MAX, .tombstone = true};
     struct path p;
@@ -567,6 +578,7 @@ void index_restore_deletion(struct index *x, struct slice key, int64_t main, uin
     index_remove(x, key); /* an earlier deletion */
     at = index_locate(x, key, &p, &is_known);
     set_newest(x, insert_key(x, &p, at, key), &p, &v);
+    return p.leaf->keys[p.at];
 }
 
 bool index_trim(struct index *x, struct slice from, mvcc_rev base, mvcc_rev seen_from, unsigned keys_max, struct buf *ret_next)

@@ -4,7 +4,7 @@
  * know how many keys are alive at the newest revision below each child, so counting a span is two descents. A deleted key keeps its
  * history until that is trimmed. A full leaf gives keys to a neighbour before it is split, and small ones merge; an inner node goes when it is empty.
  *
- * Beside its own bytes a key takes 24 for its struct keyindex, and 17 to 21 of the tree, in whatever order keys come.
+ * Beside its own bytes a key takes 25 for its struct keyindex, and 17 to 22 of the tree, in whatever order keys come.
  */
 #ifndef MVCC_INDEX_INDEX_H
 #define MVCC_INDEX_INDEX_H
@@ -20,6 +20,8 @@ struct keyindex {
     struct version_list *older;
     uint32_t sub : 31, tombstone : 1;
     uint32_t key_len;
+    /* For the index's owner, and 0 in a new key: the size of the newest whole record (history_size.h), and whether deltas follow it. */
+    uint8_t size_class : 7, has_deltas : 1;
     uint8_t key[];
 } __attribute__((packed, aligned(POOL_ALIGNMENT)));
 
@@ -52,12 +54,12 @@ static inline struct generation keyindex_generation(const struct keyindex *k)
     return version_list_generation(k->older, k->main);
 }
 
-/* A change of a key, newer than all before; a tombstone only for a key that is alive. */
-void index_add(struct index *x, struct slice key, int64_t main, uint32_t sub, bool tombstone);
+/* A change of a key, newer than all before; a tombstone only for a key that is alive. These three return the key. */
+struct keyindex *index_add(struct index *x, struct slice key, int64_t main, uint32_t sub, bool tombstone);
 /* One of that generation. If those before it are not all known, it comes in place of what is. */
-void index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub, int64_t create_rev, int64_t number);
+struct keyindex *index_restore(struct index *x, struct slice key, int64_t main, uint32_t sub, int64_t create_rev, int64_t number);
 /* The same for a deletion. */
-void index_restore_deletion(struct index *x, struct slice key, int64_t main, uint32_t sub);
+struct keyindex *index_restore_deletion(struct index *x, struct slice key, int64_t main, uint32_t sub);
 /* Forget the key. */
 void index_remove(struct index *x, struct slice key);
 
@@ -104,5 +106,7 @@ int64_t index_alive(const struct index *x);
 int64_t index_versions(const struct index *x);
 /* What its keys, their histories and its nodes have of malloc. */
 uint64_t index_bytes(const struct index *x);
+/* Estimates the part of that which older versions and deleted keys take. */
+uint64_t index_history_bytes(const struct index *x);
 
 #endif

@@ -16,7 +16,7 @@ enum search_mode { ASSUME_PREFIX, CHECK_PREFIX };
 static void prefetch_key(const struct keyindex *k, size_t len)
 {
     mem_expect_line(k);
-    mem_expect_line((const void *)((uintptr_t)k + sizeof *k + len - 1));
+    mem_expect_line((const void *)((uintptr_t)k + KEY_HEAD_BYTES + len - 1));
 }
 
 static int compare(uint64_t head, struct slice key, uint64_t other_head, const struct keyindex *other)
@@ -314,5 +314,10 @@ int64_t index_versions(const struct index *x)
 
 uint64_t index_bytes(const struct index *x)
 {
-    return x->bytes + x->keys.bytes;
+    return x->bytes + x->list_bytes + x->keys.bytes;
+}
+
+uint64_t index_history_bytes(const struct index *x)
+{
+    return x->list_bytes + x->deleted_key_bytes;
 }

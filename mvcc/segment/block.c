@@ -333,7 +333,8 @@ bool packed_key(struct slice block, unsigned i, struct segment_key *ret, struct 
                                 .sub = (uint32_t)row.at.sub,
                                 .tombstone = row.flags & RECORD_TOMBSTONE,
                                 .create_rev = (mvcc_rev)row.create,
-                                .number = (int64_t)row.version};
+                                .number = (int64_t)row.version,
+                                .value_bytes = row.value_len};
     if (row.flags & RECORD_PATCH)
         ret->patch_bytes = RECORD_FIXED_BYTES + buf_len(key) + row.value_len + row.author.len;
     return true;

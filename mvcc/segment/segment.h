@@ -117,6 +117,7 @@ struct segment_key {
     uint32_t sub;
     bool tombstone;
     int64_t create_rev, number; /* number: the version; 0 of a tombstone, and where it was not asked for */
+    uint64_t value_bytes;       /* as stored, in formats 3 and 4; else 0 */
     uint64_t patch_bytes;       /* of a record that is patched, in formats 3 and 4; else 0 */
 };
 /* Calls key_fn for every record in order of (main, sub): from the side file, or from the records if that does not do. */

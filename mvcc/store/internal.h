@@ -10,6 +10,7 @@
 #include "mvcc/counters.h"
 #include "mvcc/index/delta_chains.h"
 #include "mvcc/segment/dead_set.h"
+#include "mvcc/index/history_size.h"
 #include "mvcc/index/index.h"
 #include "mvcc/record/memtable.h"
 #include "mvcc/segment/segment_set.h"
@@ -59,6 +60,7 @@ struct mvcc {
     bool no_sync, only_looks;
     struct index *index;
     struct delta_chains chains;
+    struct history_size history;
     uint64_t patch_read_bytes;
     struct segment_set segments;
     struct segment *checkpoint; /* the one that was sealed last; NULL: none was */
@@ -112,6 +114,8 @@ void seal_free(struct mvcc_seal *seal);
 void store_begin_memtable(struct mvcc *s);
 /* store.c: the memtable that holds this main revision; NULL: it is sealed. */
 const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main);
+/* write.c: accounts for the record that has just become k's newest. A chained delta keeps the earlier records of its chain alive. */
+void store_count_record(struct mvcc *s, struct keyindex *k, uint64_t value_bytes, bool is_chained);
 /* write.c: fills in the next version of a key, except for its value. Fails with ST_CORRUPT or ST_IO. */
 enum status store_next_version(struct mvcc *s, struct slice key, int64_t lease, struct mvcc_kv *ret_kv) MUST_CHECK;
 /* write_delta.c: what the next record of a key has for a value, and its flags. k: NULL if the key is not there. ST_CORRUPT, ST_IO. */

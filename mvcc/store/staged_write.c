@@ -117,7 +117,7 @@ bool mvcc_make(struct mvcc *s, unsigned *keys_left)
         uint32_t flags;
         int64_t sub;
         record_decode(memtable_get(s->memtable, s->revision + 1, s->txn.subs), &kv, &sub, &flags);
-        index_add(s->index, kv.key, s->revision + 1, (uint32_t)sub, flags & RECORD_TOMBSTONE);
+        store_count_record(s, index_add(s->index, kv.key, s->revision + 1, (uint32_t)sub, flags & RECORD_TOMBSTONE), kv.value.len, false);
         s->last_time_ns = kv.mod_time_ns;
         store_notify_change(s, &kv, flags & RECORD_TOMBSTONE);
         s->counters.deletes += (flags & RECORD_TOMBSTONE) != 0;

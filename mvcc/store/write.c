@@ -8,6 +8,7 @@
 /* A clock that is wilder than this is cut: times go up by one a change and must never run over; and 0 is none. */
 #define TIME_NS_MIN 1
 #define TIME_NS_MAX (INT64_MAX / 2)
+#define ROW_BYTES 32u /* about what a record takes in a segment, besides its key and value */
 
 void mvcc_begin(struct mvcc *s, uint64_t index, uint64_t term, int64_t time_ns)
 {
@@ -51,6 +52,18 @@ bool mvcc_has_changes(const struct mvcc *s)
     return s->txn.subs > 0;
 }
 
+void store_count_record(struct mvcc *s, struct keyindex *k, uint64_t value_bytes, bool is_chained)
+{
+    uint64_t bytes = ROW_BYTES + k->key_len + value_bytes, freed = size_class_bytes(k->size_class);
+
+    if (!is_chained) {
+        freed += k->has_deltas ? delta_chains_newest_bytes(&s->chains, keyindex_key(k)) : 0;
+        history_size_add(&s->history, k->main, freed + (k->tombstone ? bytes : 0));
+        k->size_class = (k->tombstone ? 0 : size_class_of(bytes)) & 127;
+    }
+    k->has_deltas = is_chained;
+}
+
 static void add_record(struct mvcc *s, const struct mvcc_kv *kv, uint32_t flags)
 {
     size_t len = record_bytes(kv);
@@ -59,7 +72,8 @@ static void add_record(struct mvcc *s, const struct mvcc_kv *kv, uint32_t flags)
 
     INVARIANT(s->txn.writing && !s->txn.rests && !s->txn.staged && sub < 1u << 31);
     record_encode(memtable_add(s->memtable, s->revision + 1, sub, len), kv, sub, flags);
-    index_add(s->index, kv->key, s->revision + 1, (uint32_t)sub, tombstone);
+    store_count_record(s, index_add(s->index, kv->key, s->revision + 1, (uint32_t)sub, tombstone), kv->value.len,
+                       flags & RECORD_PATCH && store_chains_deltas(s));
     s->last_time_ns = kv->mod_time_ns;
     store_notify_change(s, kv, tombstone);
 }

@@ -205,7 +205,7 @@ static unsigned scattered(unsigned i)
     return (unsigned)rng_below(&rng, UINT32_MAX);
 }
 
-static void overhead_is_46_bytes_per_key_in_any_order(void **state)
+static void overhead_is_48_bytes_per_key_in_any_order(void **state)
 {
     static unsigned (*const orders[])(unsigned) = {ascending, descending, in_a_hundred_queues, scattered};
 
@@ -215,7 +215,7 @@ static void overhead_is_46_bytes_per_key_in_any_order(void **state)
         char key[31];
         for (unsigned i = 0; i < MANY; i++)
             index_add(x, slice_of(key, (size_t)snprintf(key, sizeof key, "/registry/pods/%015u", orders[order](i))), 2 + i, 0, false);
-        assert_in_range(index_bytes(x), (30 + 24) * MANY, (30 + 46) * MANY);
+        assert_in_range(index_bytes(x), (30 + 24) * MANY, (30 + 48) * MANY);
         check_order(x);
         index_free(x);
     }
@@ -358,7 +358,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(trimming_changes_no_valid_lookup),           cmocka_unit_test(an_emptied_index_equals_a_new_one),
-        cmocka_unit_test(a_key_can_be_set_to_its_remaining_versions), cmocka_unit_test(overhead_is_46_bytes_per_key_in_any_order),
+        cmocka_unit_test(a_key_can_be_set_to_its_remaining_versions), cmocka_unit_test(overhead_is_48_bytes_per_key_in_any_order),
         cmocka_unit_test(memory_of_removed_keys_is_reused),           cmocka_unit_test(keys_with_a_common_prefix_are_distinguished),
     };
 
