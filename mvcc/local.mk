@@ -34,6 +34,7 @@ libmvcc_a_SOURCES = \
 	mvcc/store/internal.h \
 	mvcc/store/prefetch.c mvcc/store/prefetch.h \
 	mvcc/store/read.c \
+	mvcc/store/scrub.c mvcc/store/scrub.h \
 	mvcc/store/staged_write.c \
 	mvcc/store/store.c \
 	mvcc/store/write.c \
@@ -106,6 +107,11 @@ check_PROGRAMS += test_history_size
 TESTS += test_history_size
 test_history_size_SOURCES = tests/unit/mvcc/test_history_size.c $(mvcc_fixture_sources)
 test_history_size_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
+
+check_PROGRAMS += test_dead_damage
+TESTS += test_dead_damage
+test_dead_damage_SOURCES = tests/unit/mvcc/test_dead_damage.c $(mvcc_fixture_sources)
+test_dead_damage_LDADD = $(mvcc_libs) $(CMOCKA_LIBS)
 
 check_PROGRAMS += test_spill
 TESTS += test_spill

@@ -388,6 +388,8 @@ bool mvcc_rewrite_awaits_seal(const struct mvcc *s);
 enum status mvcc_rewrite_write(struct mvcc_rewrite *r, bool *ret_is_whole, struct error *ret_error) MUST_CHECK;
 /* Whether it was written or not, or in part. */
 void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r);
+/* After mvcc_rewrite_end: returns whether it has replaced a corrupt segment without losing data. */
+bool mvcc_rewrite_has_repaired(const struct mvcc_rewrite *r);
 void mvcc_rewrite_free(struct mvcc_rewrite *r); /* NULL is fine */
 /*
  * Whether a segment is mostly dead is told by the number of its dead records. Where records are long their bytes count, too, and have to be read

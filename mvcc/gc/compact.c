@@ -121,6 +121,8 @@ void store_forget(void *store, int64_t main, int64_t sub)
     struct segment *seg =
         s->memtable && main >= memtable_first_main(s->frozen ? s->frozen : s->memtable) ? NULL : segment_set_find(&s->segments, main);
 
+    if (seg)
+        segment_get_garbage(seg)->is_stuck = false; /* this may be the record that could not be read */
     dead_set_add(seg ? &segment_get_garbage(seg)->dead : &s->gc.dead, main, sub);
 }
 

@@ -16,6 +16,7 @@
 #include "mvcc/record/record.h"
 
 #define FREE_SPACE_DIVISOR 2 /* a merged segment may take half of the free space */
+#define TINY_DIVISOR 64      /* a tiny segment has less than this fraction of a memtable */
 
 struct mvcc_rewrite {
     char dir[4096];
@@ -24,6 +25,7 @@ struct mvcc_rewrite {
     struct segment **from; /* owned by the store until is_replaced */
     size_t count;
     bool is_replaced;
+    bool is_repair; /* a source is corrupt, but has lost nothing */
     struct record_filter filter;
     struct segment_meta meta;
     struct segment *segment; /* the result */
@@ -199,7 +201,7 @@ static size_t run_length(const struct mvcc *s, size_t at, bool dead_only)
         bytes += alive_bytes(s->segments.list[i]);
         files += segment_file_size(s->segments.list[i]);
         if (bytes > s->gc.room_bytes || (i > at && (bytes > bytes_max || files > REWRITE_FILES_BYTES_MAX)) ||
-            (dead_only ? !is_mostly_dead(s, i) : segment_get_garbage(s->segments.list[i])->is_stuck))
+            segment_get_garbage(s->segments.list[i])->is_stuck || (dead_only && !is_mostly_dead(s, i)))
             break;
     }
     return i - at;
@@ -215,7 +217,7 @@ static bool find_blocker(const struct mvcc *s, size_t *ret_at)
         records += segment_meta(s->segments.list[i])->record_count;
     }
     for (*ret_at = 0; kept > records / 4 && *ret_at < s->segments.count; ++*ret_at)
-        if (!must_stay(s, *ret_at) && removable_records(s, *ret_at))
+        if (!must_stay(s, *ret_at) && !segment_get_garbage(s->segments.list[*ret_at])->is_stuck && removable_records(s, *ret_at))
             return true;
     return false;
 }
@@ -231,14 +233,41 @@ static size_t choose_outdated(const struct mvcc *s, size_t *ret_at)
     return 0;
 }
 
+static bool find_flawed(const struct mvcc *s, size_t *ret_at)
+{
+    for (*ret_at = 0; *ret_at < s->segments.count; ++*ret_at)
+        if (segment_get_garbage(s->segments.list[*ret_at])->is_flawed && run_length(s, *ret_at, false))
+            return true;
+    return false;
+}
+
+/* Chooses a run in a store that was never compacted. Its periodic checkpoints leave tiny segments, which would pile up. */
+static size_t choose_uncompacted(const struct mvcc *s, size_t *ret_at)
+{
+    size_t tiny = 0;
+
+    if (find_flawed(s, ret_at))
+        return 1;
+    for (size_t i = 0; i < s->segments.count; i++) {
+        tiny = segment_file_bytes(s->segments.list[i]) < s->memtable_limit / TINY_DIVISOR ? tiny + 1 : 0;
+        *ret_at = i + 1 - tiny;
+        if (tiny == REWRITE_SMALL_MIN && run_length(s, *ret_at, false) >= tiny)
+            return tiny;
+        tiny -= tiny == REWRITE_SMALL_MIN;
+    }
+    return choose_outdated(s, ret_at);
+}
+
 /*
- * Chooses a run, in order of preference: mostly dead segments, many small ones, one that forces others to keep tombstones, or an older
- * format. Returns its length.
+ * Chooses a run, in order of preference: a flawed segment, mostly dead segments, many small ones, one that forces others to keep
+ * tombstones, or an older format. Returns its length.
  */
 static size_t choose(const struct mvcc *s, size_t *ret_at)
 {
     size_t count;
 
+    if (find_flawed(s, ret_at))
+        return 1;
     for (*ret_at = 0; *ret_at < s->segments.count; ++*ret_at) {
         count = run_length(s, *ret_at, true);
         if (count > 1 || (count && removable_records(s, *ret_at)))
@@ -275,7 +304,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
 
     if (s->gc.rewrite || s->gc.is_trimming || (s->base && !is_sealed(s)))
         return NULL;
-    count = s->base ? choose(s, &at) : choose_outdated(s, &at);
+    count = s->base ? choose(s, &at) : choose_uncompacted(s, &at);
     if (!count)
         return NULL;
     r = mem_zero(sizeof *r);
@@ -294,6 +323,7 @@ struct mvcc_rewrite *mvcc_rewrite_begin(struct mvcc *s)
     record_filter_init(&r->filter, s, at, &(struct dead_set){0});
     for (size_t i = 0; i < count; i++) {
         struct segment_garbage *garbage = segment_get_garbage(r->from[i]);
+        r->is_repair |= garbage->is_flawed;
         r->expected_bytes += alive_bytes(r->from[i]);
         dead_set_move(&garbage->dead, &r->filter.dead); /* constant time */
         garbage->weighed = garbage->bytes = 0;
@@ -343,6 +373,27 @@ static enum status write_record(struct mvcc_rewrite *r, struct segment *from, ui
     return st;
 }
 
+/* Copies the next record of the current source unless it is dead. A dead one may be corrupt. */
+static enum status copy_next(struct mvcc_rewrite *r, struct buf *record)
+{
+    struct segment *from = r->from[r->at];
+    enum status st = segment_next(from, &r->next, record);
+
+    if (st != ST_CORRUPT) {
+        if (st != ST_OK || !record_filter_keeps(&r->filter, record->data + record->start))
+            return st;
+        return write_record(r, from, record->data + record->start);
+    }
+    st = segment_salvage(from, r->next, record);
+    if (st == ST_OK && record_filter_keeps(&r->filter, record->data + record->start))
+        st = record_may_be_sent(record->data + record->start) ? write_record(r, from, record->data + record->start) : ST_CORRUPT;
+    if (st != ST_OK)
+        return st;
+    position_advance(&r->next, record_is_last(record->data + record->start));
+    r->is_repair = true;
+    return ST_OK;
+}
+
 /* Copies records of the current source until it ends or *bytes reaches the batch size. */
 static enum status copy_batch(struct mvcc_rewrite *r, uint64_t *bytes, struct error *ret_error)
 {
@@ -352,12 +403,8 @@ static enum status copy_batch(struct mvcc_rewrite *r, uint64_t *bytes, struct er
 
     if (r->next.main < segment_meta(from)->first_rev)
         r->next = (struct mvcc_position){.main = segment_meta(from)->first_rev};
-    while (*bytes < r->batch_bytes && (st = segment_next(from, &r->next, &record)) == ST_OK) {
+    while (*bytes < r->batch_bytes && (st = copy_next(r, &record)) == ST_OK)
         *bytes += buf_len(&record);
-        if (record_filter_keeps(&r->filter, record.data + record.start) &&
-            (st = write_record(r, from, record.data + record.start)) != ST_OK)
-            break;
-    }
     buf_fini(&record);
     segment_release_file(from);
     r->at += st == ST_NOT_FOUND; /* only segment_next returns this status */
@@ -417,9 +464,11 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
     INVARIANT(s->gc.rewrite == r);
     s->gc.rewrite = NULL;
     if (!r->segment) {
-        if (r->is_corrupt)
-            segment_get_garbage(r->from[r->at])->is_stuck = true;
         dead_set_each(&r->filter.dead, store_forget, s); /* return them to their segments */
+        if (r->is_corrupt) {
+            segment_get_garbage(r->from[r->at])->is_stuck = true;
+            store_note_damage(s, r->next.main, r->next.sub);
+        }
         return;
     }
     while (s->segments.list[at] != r->from[0])
@@ -432,6 +481,11 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
     segment_set_insert(&s->segments, at, r->segment);
     r->segment = NULL;
     r->is_replaced = true;
+}
+
+bool mvcc_rewrite_has_repaired(const struct mvcc_rewrite *r)
+{
+    return r->is_replaced && r->is_repair;
 }
 
 void mvcc_rewrite_free(struct mvcc_rewrite *r)

@@ -40,6 +40,8 @@ struct segment_ops {
     enum status (*get)(struct segment *s, struct mvcc_position at, bool value, struct buf *out);
     /* Moves *at to the first record at or after it. Only called for a segment with a base and at least one block. */
     enum status (*seek)(struct segment *s, struct mvcc_position *at);
+    /* Implements segment_salvage. */
+    enum status (*salvage)(struct segment *s, struct mvcc_position at, struct buf *out);
     /* Returns the stored length of a record, or 0 if it cannot be read. */
     uint64_t (*weigh)(struct segment *s, struct mvcc_position at);
 };
@@ -120,6 +122,9 @@ static inline struct mvcc_position segment_block_start(const struct segment *s, 
 
 /* Returns the path of an overflow file, which holds TDB records that do not fit into the segment's own file. Numbers start at 0. */
 void segment_overflow_path(const char *dir, uint64_t sequence, unsigned number, char *ret_path);
+
+/* Returns whether a parity group and all of its blocks are intact. The segment must be locked, and its file open. */
+bool packed_verify_group(struct segment *s, size_t group);
 
 /* Implements segment_read_keys for a packed segment with an open file. Returns ST_NOT_FOUND after the last key, or ST_CORRUPT. */
 enum status packed_read_keys(struct segment *s, segment_key_fn key_fn, void *arg, uint64_t *ret_count) MUST_CHECK;

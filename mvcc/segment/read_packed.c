@@ -187,7 +187,21 @@ static enum status seek(struct segment *s, struct mvcc_position *at)
     return ST_OK;
 }
 
-const struct segment_ops segment_packed = {get, seek, weigh};
+static enum status salvage(struct segment *s, struct mvcc_position at, struct buf *out)
+{
+    uint64_t value_offset;
+    struct slice block;
+    unsigned row;
+
+    if (!s->block_count || !load_block(s, segment_find_block(s, at)))
+        return ST_CORRUPT;
+    block = buf_slice(&s->block);
+    if (!packed_find(block, at, &row) || !packed_record(block, row, !packed_value_len(block, row), 0, out, &value_offset))
+        return ST_CORRUPT;
+    return record_is_valid(buf_slice(out), at.main, at.sub) ? ST_OK : ST_CORRUPT;
+}
+
+const struct segment_ops segment_packed = {get, seek, salvage, weigh};
 
 /* ---- all keys, at startup ---- */
 
@@ -234,19 +248,25 @@ enum status packed_read_keys(struct segment *s, segment_key_fn key_fn, void *arg
     return ok ? ST_NOT_FOUND : ST_CORRUPT;
 }
 
-bool segment_verify_parity(struct segment *s)
+bool packed_verify_group(struct segment *s, size_t group)
 {
     struct buf sum = {0};
+    bool ok = xor_group(s, group, SIZE_MAX, &sum);
+
+    for (size_t at = sum.start; ok && at < sum.end; at++)
+        ok = !sum.data[at];
+    buf_clear(&s->block);
+    buf_fini(&sum);
+    return ok;
+}
+
+bool segment_verify_parity(struct segment *s)
+{
     bool ok = true;
 
     pthread_mutex_lock(&s->lock);
-    for (size_t i = 0; ok && i < segment_parity_groups(s->block_count); i++) {
-        ok = xor_group(s, i, SIZE_MAX, &sum);
-        for (size_t at = sum.start; ok && at < sum.end; at++)
-            ok = !sum.data[at];
-    }
-    buf_clear(&s->block);
+    for (size_t i = 0; ok && i < segment_parity_groups(s->block_count); i++)
+        ok = packed_verify_group(s, i);
     pthread_mutex_unlock(&s->lock);
-    buf_fini(&sum);
     return ok;
 }

@@ -105,4 +105,10 @@ static enum status seek(struct segment *s, struct mvcc_position *at)
     return ST_OK;
 }
 
-const struct segment_ops segment_unpacked = {get, seek, weigh};
+/* These formats have no parity, so only the separate head of a long record can be left. */
+static enum status salvage(struct segment *s, struct mvcc_position at, struct buf *out)
+{
+    return get(s, at, false, out);
+}
+
+const struct segment_ops segment_unpacked = {get, seek, salvage, weigh};

@@ -76,7 +76,8 @@ struct segment_garbage {
     uint64_t kept;   /* of them deletions that were written all the same (gc.h), */
     mvcc_rev clean;  /* since older segments held something of keys that were deleted later than this */
     bool has_deltas; /* it was packed and held patched records when the store was opened */
-    bool is_stuck;   /* it could not be read when it was to be written anew: not again for less than what is dead */
+    bool is_stuck;   /* a rewrite could not read a live record; it is tried again when another record has died */
+    bool is_flawed;  /* it is corrupt in a way that has lost nothing, and that a rewrite repairs */
 };
 struct segment_garbage *segment_get_garbage(struct segment *s);
 /* Its files, if it is not in use. */
@@ -110,6 +111,17 @@ uint64_t segment_record_bytes(struct segment *s, struct mvcc_position at);
 enum status segment_seek(struct segment *s, struct mvcc_position *at) MUST_CHECK;
 /* That record; *at moves behind it. ST_NOT_FOUND: there is none; ST_CORRUPT. */
 enum status segment_next(struct segment *s, struct mvcc_position *at, struct buf *out) MUST_CHECK;
+
+/*
+ * Reads what is left of a corrupt record, repairing its row from parity: all of it if it has no value, else its head (RECORD_HEAD). Fails with
+ * ST_CORRUPT.
+ */
+enum status segment_salvage(struct segment *s, struct mvcc_position at, struct buf *out) MUST_CHECK;
+/*
+ * Verifies the part of a packed segment's metadata, blocks and parity that is assigned to one record. Calls for all records, or one call
+ * if there are none, cover everything. Returns false if the part is corrupt.
+ */
+bool segment_verify_share(struct segment *s, struct mvcc_position at);
 
 struct segment_key {
     struct slice key;

@@ -55,18 +55,24 @@ static bool read_block_starts(struct segment *s, struct reader *r)
     return true;
 }
 
-static enum status read_meta(struct segment *s, uint64_t sequence, const char *path, struct error *ret_error)
+/* Returns false if the metadata is missing or does not match its checksum. */
+static bool fetch_meta(struct segment *s, struct buf *out)
 {
     char key[] = SEGMENT_META_KEY;
+
+    return dbfile_fetch(s->db, slice_of(key, sizeof key), out) == ST_OK && buf_len(out) >= SEGMENT_META_BYTES &&
+           get_le32(out->data) == crc32c(0, out->data + 4, buf_len(out) - 4);
+}
+
+static enum status read_meta(struct segment *s, uint64_t sequence, const char *path, struct error *ret_error)
+{
     struct buf b = {0};
     struct reader r;
-    bool ok = dbfile_fetch(s->db, slice_of(key, sizeof key), &b) == ST_OK;
-    uint32_t crc, format;
+    bool ok = fetch_meta(s, &b);
+    uint32_t format;
 
-    ok = ok && buf_len(&b) >= SEGMENT_META_BYTES;
     r = reader_of(buf_slice(&b));
-    crc = read_le32(&r);
-    ok = ok && crc == crc32c(0, b.data + 4, buf_len(&b) - 4);
+    read_le32(&r); /* the checksum */
     format = read_le32(&r);
     s->overflow_count = format >> SEGMENT_OVERFLOW_SHIFT;
     format = s->meta.format = format & ((1u << SEGMENT_OVERFLOW_SHIFT) - 1);
@@ -371,6 +377,35 @@ static enum status next(struct segment *s, struct mvcc_position *at, bool value,
 enum status segment_next(struct segment *s, struct mvcc_position *at, struct buf *out)
 {
     return next(s, at, true, out);
+}
+
+/* ---- corruption ---- */
+
+enum status segment_salvage(struct segment *s, struct mvcc_position at, struct buf *out)
+{
+    bool ok;
+
+    pthread_mutex_lock(&s->lock);
+    ok = wake(s) == ST_OK && s->kind->salvage(s, at, out) == ST_OK;
+    pthread_mutex_unlock(&s->lock);
+    return ok ? ST_OK : ST_CORRUPT;
+}
+
+/* The first record of block i stands for parity group i, and that of block 0 also for the metadata. */
+bool segment_verify_share(struct segment *s, struct mvcc_position at)
+{
+    size_t block = segment_find_block(s, at);
+    struct buf meta = {0};
+    bool ok;
+
+    if (s->kind != &segment_packed ||
+        (s->block_count && (block >= segment_parity_groups(s->block_count) || position_is_before(s->block_starts[block], at))))
+        return true;
+    pthread_mutex_lock(&s->lock);
+    ok = wake(s) == ST_OK && (block || fetch_meta(s, &meta)) && (!s->block_count || packed_verify_group(s, block));
+    pthread_mutex_unlock(&s->lock);
+    buf_fini(&meta);
+    return ok;
 }
 
 /* ---- the keys at a start ---- */

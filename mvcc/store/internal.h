@@ -110,6 +110,8 @@ static inline void store_notify_change(struct mvcc *s, const struct mvcc_kv *kv,
 /* seal.c, for mvcc_close. NULL is fine. */
 void seal_free(struct mvcc_seal *seal);
 
+/* store.c: remembers the first record that was needed and could not be read (mvcc_is_damaged). */
+void store_note_damage(struct mvcc *s, int64_t main, int64_t sub);
 /* store.c: starts the memtable of the next revisions. */
 void store_begin_memtable(struct mvcc *s);
 /* store.c: the memtable that holds this main revision; NULL: it is sealed. */
@@ -136,6 +138,7 @@ struct change {
     int64_t sub;
     uint32_t flags;
     bool is_hidden; /* overwritten or deleted at or before the base, or the deletion; its value may be missing */
+    bool is_corrupt; /* only if it is hidden: `record` is what segment_salvage has found */
 };
 /*
  * store.c: the next record at or behind *at, which moves behind it; as of a base that is not before the store's. ST_NOT_FOUND: there is none up to

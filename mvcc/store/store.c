@@ -74,7 +74,7 @@ const struct memtable *store_memtable_of(const struct mvcc *s, int64_t main)
     return s->frozen && main >= memtable_first_main(s->frozen) ? s->frozen : NULL;
 }
 
-static void note_damage(struct mvcc *s, int64_t main, int64_t sub)
+void store_note_damage(struct mvcc *s, int64_t main, int64_t sub)
 {
     if (s->reader.damaged)
         return;
@@ -92,7 +92,7 @@ static enum status find_record(struct mvcc *s, struct mvcc_position at, bool val
     } else {
         enum status st = read_segment(s, at, value);
         if (st != ST_OK) {
-            note_damage(s, at.main, at.sub);
+            store_note_damage(s, at.main, at.sub);
             return st;
         }
         *ret_record = s->reader.scratch.data + s->reader.scratch.start;
@@ -126,7 +126,7 @@ enum status store_find(struct mvcc *s, struct mvcc_position at, enum record_exte
         return st;
     st = make_whole(s, ret_record);
     if (st != ST_OK)
-        note_damage(s, at.main, at.sub);
+        store_note_damage(s, at.main, at.sub);
     return st;
 }
 
@@ -157,6 +157,33 @@ static bool is_newest(const struct mvcc *s, const struct change *c, mvcc_rev rev
     return k && keyindex_at(k, rev, &v, NULL) && v.main == c->kv.mod_rev && v.sub == c->sub;
 }
 
+/* Reads the record for a walk. A corrupt one is no error if it is hidden, because its key is enough to tell that. */
+static enum status read_change(struct mvcc *s, struct mvcc_position at, mvcc_rev base, bool value, struct change *ret_change)
+{
+    const struct memtable *t = store_memtable_of(s, at.main);
+    struct segment *seg = t ? NULL : segment_set_find(&s->segments, at.main);
+    enum status st = t ? ST_OK : read_segment(s, at, value);
+    struct change c = {.is_corrupt = st == ST_CORRUPT || st == ST_NOT_FOUND};
+
+    if (c.is_corrupt && seg && at.main <= base)
+        st = segment_salvage(seg, at, &s->reader.scratch);
+    if (st == ST_OK)
+        c.record = t ? memtable_get(t, at.main, at.sub) : buf_slice(&s->reader.scratch).data;
+    if (c.record) {
+        record_decode(c.record, &c.kv, &c.sub, &c.flags);
+        c.is_hidden = at.main <= base && !is_newest(s, &c, base + 1); /* what the next revision replaced is gone as well */
+    }
+    if (!c.record || (c.is_corrupt && !c.is_hidden)) { /* a revision without its last change is damage too */
+        if (!t)
+            store_note_damage(s, at.main, at.sub);
+        return st == ST_IO ? ST_IO : ST_CORRUPT;
+    }
+    if (c.is_corrupt && base <= s->base)
+        segment_get_garbage(seg)->is_flawed = true;
+    *ret_change = c;
+    return ST_OK;
+}
+
 enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, mvcc_rev base, enum record_extent extent,
                        struct change *ret_change)
 {
@@ -168,17 +195,15 @@ enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, 
         if (st == ST_OK)
             st = segment_seek(seg, at);
         if (st != ST_OK)
-            note_damage(s, at->main, at->sub);
+            store_note_damage(s, at->main, at->sub);
         if (st != ST_OK || at->main < segment_meta(seg)->next_rev)
             break;
     }
     if (st != ST_OK || at->main > upto)
         return st == ST_OK ? ST_NOT_FOUND : st;
-    st = store_find(s, *at, extent == RECORD_WHOLE ? RECORD_AS_STORED : extent, &ret_change->record);
-    if (st != ST_OK) /* a revision without its last change is damage */
-        return st == ST_NOT_FOUND ? ST_CORRUPT : st;
-    record_decode(ret_change->record, &ret_change->kv, &ret_change->sub, &ret_change->flags);
-    ret_change->is_hidden = at->main <= base && !is_newest(s, ret_change, base + 1); /* what the next revision replaced is gone as well */
+    st = read_change(s, *at, base, extent != RECORD_WITHOUT_VALUE, ret_change);
+    if (st != ST_OK)
+        return st;
     if (extent == RECORD_WHOLE && ret_change->flags & RECORD_PATCH && !ret_change->is_hidden) { /* else what it builds on may be gone */
         st = store_find(s, *at, RECORD_WHOLE, &ret_change->record);
         if (st != ST_OK)
