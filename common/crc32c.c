@@ -106,6 +106,25 @@ CRC_TARGET static uint32_t crc_by_instruction(uint32_t crc, const uint8_t *p, si
 }
 #endif
 
+/* Multiplies two polynomials modulo that of the CRC. The highest bit is the coefficient of x^0. */
+static uint32_t multiply(uint32_t a, uint32_t b)
+{
+    uint32_t product = 0;
+
+    for (; a; a <<= 1, b = b >> 1 ^ (POLYNOMIAL & -(b & 1)))
+        product ^= b & -(a >> 31);
+    return product;
+}
+
+/* Appending n bytes multiplies a CRC by x^(8n). */
+uint32_t crc32c_combine(uint32_t first, uint32_t second, uint64_t second_len)
+{
+    for (uint32_t power = 1u << (31 - 8); second_len; second_len >>= 1, power = multiply(power, power))
+        if (second_len & 1)
+            first = multiply(first, power);
+    return first ^ second;
+}
+
 /* Before main, so that no sum has to ask whether it was done. */
 __attribute__((constructor)) static void crc_choose(void)
 {

@@ -10,5 +10,7 @@
 #include <stdint.h>
 
 uint32_t crc32c(uint32_t crc, const void *data, size_t len);
+/* Returns the CRC of two strings in a row, from that of each and the length of the second, in logarithmic time. */
+uint32_t crc32c_combine(uint32_t first, uint32_t second, uint64_t second_len);
 
 #endif

@@ -427,7 +427,7 @@ struct mvcc_hasher {
     mvcc_rev main; /* the next record */
     int64_t sub;
     uint32_t crc;  /* of those before it; once done: the hash */
-    uint64_t value_bytes; /* of those, each as a whole if it counts */
+    uint64_t value_bytes; /* that were read for those */
 };
 
 /* rev 0: now; below it nothing, which has a hash as well (etcd). ST_COMPACTED, ST_FUTURE_REV. */

@@ -305,5 +305,6 @@ void mvcc_close(struct mvcc *s)
     buf_fini(&s->reader.whole);
     buf_fini(&s->reader.scratch_key);
     buf_fini(&s->txn.author);
+    free(s->value_sums);
     free(s);
 }

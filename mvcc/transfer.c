@@ -87,7 +87,7 @@ enum status mvcc_export(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto,
     }
     while (at->main <= upto && buf_len(out) - begin < bytes_max && records_max > 0 && hidden < HIDDEN_BYTES_MAX) {
         struct change c;
-        enum status st = store_next(s, at, upto, s->base, RECORD_AS_STORED, &c);
+        enum status st = store_next(s, at, upto, s->base, &c);
         if (st == ST_NOT_FOUND)
             break;
         if (st != ST_OK)

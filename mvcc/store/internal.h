@@ -61,6 +61,7 @@ struct mvcc {
     struct index *index;
     struct delta_chains chains;
     struct history_size history;
+    struct value_sum *value_sums; /* hash.c; NULL until a delta is hashed */
     uint64_t patch_read_bytes;
     struct segment_set segments;
     struct segment *checkpoint; /* the one that was sealed last; NULL: none was */
@@ -141,11 +142,10 @@ struct change {
     bool is_corrupt; /* only if it is hidden: `record` is what segment_salvage has found */
 };
 /*
- * store.c: the next record at or behind *at, which moves behind it; as of a base that is not before the store's. ST_NOT_FOUND: there is none up to
+ * store.c: the next record, as stored, at or behind *at, which moves behind it; as of a base that is not before the store's. ST_NOT_FOUND: there is none up to
  * revision upto, and *at is behind that; ST_CORRUPT, ST_IO.
  */
-enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, mvcc_rev base, enum record_extent extent,
-                       struct change *ret_change) MUST_CHECK;
+enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, mvcc_rev base, struct change *ret_change) MUST_CHECK;
 
 /* store.c: the record of (main, sub), wherever it is. */
 enum status store_find(struct mvcc *s, struct mvcc_position at, enum record_extent extent, const uint8_t **ret_record) MUST_CHECK;

@@ -158,11 +158,11 @@ static bool is_newest(const struct mvcc *s, const struct change *c, mvcc_rev rev
 }
 
 /* Reads the record for a walk. A corrupt one is no error if it is hidden, because its key is enough to tell that. */
-static enum status read_change(struct mvcc *s, struct mvcc_position at, mvcc_rev base, bool value, struct change *ret_change)
+static enum status read_change(struct mvcc *s, struct mvcc_position at, mvcc_rev base, struct change *ret_change)
 {
     const struct memtable *t = store_memtable_of(s, at.main);
     struct segment *seg = t ? NULL : segment_set_find(&s->segments, at.main);
-    enum status st = t ? ST_OK : read_segment(s, at, value);
+    enum status st = t ? ST_OK : read_segment(s, at, true);
     struct change c = {.is_corrupt = st == ST_CORRUPT || st == ST_NOT_FOUND};
 
     if (c.is_corrupt && seg && at.main <= base)
@@ -184,8 +184,7 @@ static enum status read_change(struct mvcc *s, struct mvcc_position at, mvcc_rev
     return ST_OK;
 }
 
-enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, mvcc_rev base, enum record_extent extent,
-                       struct change *ret_change)
+enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, mvcc_rev base, struct change *ret_change)
 {
     enum status st = ST_OK;
     struct segment *seg;
@@ -201,15 +200,9 @@ enum status store_next(struct mvcc *s, struct mvcc_position *at, mvcc_rev upto, 
     }
     if (st != ST_OK || at->main > upto)
         return st == ST_OK ? ST_NOT_FOUND : st;
-    st = read_change(s, *at, base, extent != RECORD_WITHOUT_VALUE, ret_change);
+    st = read_change(s, *at, base, ret_change);
     if (st != ST_OK)
         return st;
-    if (extent == RECORD_WHOLE && ret_change->flags & RECORD_PATCH && !ret_change->is_hidden) { /* else what it builds on may be gone */
-        st = store_find(s, *at, RECORD_WHOLE, &ret_change->record);
-        if (st != ST_OK)
-            return st;
-        record_decode(ret_change->record, &ret_change->kv, &ret_change->sub, &ret_change->flags);
-    }
     position_advance(at, ret_change->flags & RECORD_LAST);
     return ST_OK;
 }

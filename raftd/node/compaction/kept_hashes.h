@@ -5,7 +5,7 @@
  *
  * A hash starts when its revision is compacted, and is computed in batches. The index keeps the history that it needs until then. A
  * hash is abandoned under space pressure, and is not computed for a store larger than KEPT_HASH_STORE_BYTES_MAX. It is also abandoned
- * if the values are much larger than the store: each append to a long file counts as the whole file.
+ * if the values are much larger than the store: each edit inside a long file counts as the whole file.
  */
 #ifndef RAFTD_NODE_COMPACTION_KEPT_HASHES_H
 #define RAFTD_NODE_COMPACTION_KEPT_HASHES_H

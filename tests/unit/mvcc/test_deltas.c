@@ -572,6 +572,40 @@ static void a_compacted_base_counts_with_its_stored_size(void **state)
     mvcc_close(s);
 }
 
+/* The other store gets each version as a whole value, so its hash is that of every release. */
+static void appended_values_are_hashed_in_linear_time(void **state)
+{
+    enum { LOGS = 20, APPENDS = 200, LINE = 300 };
+    static uint8_t values[LOGS][(APPENDS + 1) * LINE];
+    struct mvcc *whole;
+    struct mvcc_hasher h;
+    uint32_t expected;
+
+    (void)state;
+    empty_dir(dir);
+    empty_dir(copy);
+    s = open_store(dir);
+    whole = open_store(copy);
+    for (unsigned i = 0; i < LOGS * (APPENDS + 1); i++) {
+        uint8_t name = (uint8_t)(i % LOGS), *value = values[name];
+        size_t len = i / LOGS * LINE;
+        struct patch append = {.offset = len, .bytes = slice_of(memset(value + len, (int)i, LINE), LINE)};
+        mvcc_begin(s, i + 1, 1, i);
+        mvcc_begin(whole, i + 1, 1, i);
+        assert_int_equal(mvcc_patch(s, slice_of(&name, 1), &append, 0), ST_OK);
+        assert_int_equal(mvcc_put(whole, slice_of(&name, 1), slice_of(value, len + LINE), 0), ST_OK);
+        mvcc_end(s);
+        mvcc_end(whole);
+    }
+    assert_int_equal(mvcc_hash(whole, 0, &expected), ST_OK);
+    assert_int_equal(mvcc_hash_begin(s, 0, &h), ST_OK);
+    assert_int_equal(mvcc_hash_step(s, &h, INT64_MAX, UINT32_MAX, SIZE_MAX), ST_OK);
+    assert_int_equal(h.crc, expected);
+    assert_in_range(h.value_bytes, sizeof values, 15 * sizeof values); /* all versions together have 100 times the size */
+    mvcc_close(whole);
+    mvcc_close(s);
+}
+
 /* A record that serves only as a base survives compaction. Hashes and copies do not need it, but both read it on the event loop. */
 static void compacted_bases_are_skipped_in_batches(void **state)
 {
@@ -637,6 +671,7 @@ int main(void)
         cmocka_unit_test(a_copy_resumes_from_a_member_with_another_layout),
         cmocka_unit_test(no_record_is_too_long_for_a_frame),
         cmocka_unit_test(a_compacted_base_counts_with_its_stored_size),
+        cmocka_unit_test(appended_values_are_hashed_in_linear_time),
         cmocka_unit_test(compacted_bases_are_skipped_in_batches),
         cmocka_unit_test(a_copy_has_no_shortcut_into_an_older_format),
     };

@@ -266,7 +266,7 @@ static void a_large_store_is_not_hashed(void **state)
     close_node();
 }
 
-static mvcc_rev append_a_byte(unsigned key, size_t len)
+static mvcc_rev insert_a_byte(unsigned key, size_t offset, size_t len)
 {
     struct buf b = {0};
     size_t op = wire_open(&b, 2), patch = wire_open(&b, 1000), put = wire_open(&b, 1);
@@ -274,7 +274,7 @@ static mvcc_rev append_a_byte(unsigned key, size_t len)
     wire_bytes(&b, 1, slice_of(&key, sizeof key));
     wire_bytes(&b, 2, slice_of_text("x"));
     wire_close(&b, put);
-    wire_uint(&b, 2, len);
+    wire_uint(&b, 2, offset);
     wire_uint(&b, 4, len);
     wire_close(&b, patch);
     wire_close(&b, op);
@@ -283,7 +283,7 @@ static mvcc_rev append_a_byte(unsigned key, size_t len)
     return mvcc_revision(store);
 }
 
-static void a_long_value_is_not_hashed_for_each_of_many_appends(void **state)
+static void a_long_value_is_hashed_after_many_appends_but_not_after_many_edits(void **state)
 {
     size_t len = 1u << 20;
     mvcc_rev rev;
@@ -291,12 +291,13 @@ static void a_long_value_is_not_hashed_for_each_of_many_appends(void **state)
     (void)state;
     begin(UINT64_MAX);
     put_value(1, len);
-    rev = append_a_byte(1, len++);
+    for (unsigned i = 0; i < 2 * KEPT_HASH_SURPLUS_BYTES >> 20; i++, len++)
+        rev = insert_a_byte(1, len, len);
     compact(rev);
     pass(20);
     assert_true(is_known(rev));
-    for (unsigned i = 0; i < 2 * KEPT_HASH_SURPLUS_BYTES >> 20; i++)
-        rev = append_a_byte(1, len++);
+    for (unsigned i = 0; i < 2 * KEPT_HASH_SURPLUS_BYTES >> 20; i++, len++)
+        rev = insert_a_byte(1, len - 1, len);
     compact(rev);
     pass(200);
     assert_false(is_known(rev));
@@ -313,7 +314,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(space_pressure_drops_a_pending_hash_to_trim_history, set_up, tear_down),
         cmocka_unit_test_setup_teardown(unreadable_history_has_no_hash, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_large_store_is_not_hashed, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(a_long_value_is_not_hashed_for_each_of_many_appends, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_long_value_is_hashed_after_many_appends_but_not_after_many_edits, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
