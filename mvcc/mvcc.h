@@ -200,6 +200,9 @@ bool mvcc_was_left(const struct mvcc *s, struct slice key, mvcc_rev rev);
 /* Is rev readable? rev 0 is. ST_OK, ST_COMPACTED or ST_FUTURE_REV; below 0 means compacted. */
 enum status mvcc_check_rev(const struct mvcc *s, mvcc_rev rev) MUST_CHECK;
 
+/* Gets the time of a revision's first change. Fails with ST_COMPACTED, ST_FUTURE_REV, ST_CORRUPT or ST_IO. */
+enum status mvcc_revision_time(struct mvcc *s, mvcc_rev rev, int64_t *ret_time_ns) MUST_CHECK;
+
 struct mvcc_event {
     bool is_delete;    /* then kv holds the key, mod_rev and mod_time_ns only */
     struct mvcc_kv kv;

@@ -371,6 +371,20 @@ int64_t mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_
     return query->span.point ? 0 : result.visited;
 }
 
+enum status mvcc_revision_time(struct mvcc *s, mvcc_rev rev, int64_t *ret_time_ns)
+{
+    struct mvcc_kv kv;
+    uint32_t flags;
+    enum status st;
+
+    if (rev <= s->base || rev < 2)
+        return ST_COMPACTED;
+    st = rev > s->revision ? ST_FUTURE_REV : store_read(s, rev, 0, RECORD_WITHOUT_VALUE, &kv, &flags);
+    if (st == ST_OK)
+        *ret_time_ns = kv.mod_time_ns;
+    return st == ST_NOT_FOUND ? ST_CORRUPT : st;
+}
+
 /* Whoever is told of the last record may read others. */
 static void keep_event(struct mvcc *s)
 {

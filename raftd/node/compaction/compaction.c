@@ -13,6 +13,7 @@
 #include "raftd/node/compaction/space_monitor.h"
 #include "raftd/node/compaction/space_pressure.h"
 #include "raftd/node/core/apply_control.h"
+#include "raftd/node/core/clocks.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 #include "raftd/node/propose/proposals.h"
@@ -144,15 +145,32 @@ static void spare_rollback(void *arg, const struct mvcc_kv *kv, struct slice dir
         *rev = kv->mod_rev - 1;
 }
 
+static bool read_time(void *store, mvcc_rev rev, int64_t *ret_time_ns)
+{
+    return mvcc_revision_time(store, rev, ret_time_ns) == ST_OK;
+}
+
+/* Only the leader proposes the result, so the others do not read the history. */
+static mvcc_rev retention_revision(struct node *n, int64_t *ret_next_ns)
+{
+    struct retention *r = &n->compaction->retention;
+    struct mvcc *store = n->state.store;
+    bool reads = n->now_ns >= r->next_ns && r->time_ns && n->last_status.role == RAFT_LEADER;
+    struct retention_history history = {
+        .wall_ns = reads ? clocks_now(n) : 0, .compact_rev = mvcc_compact_revision(store), .time_fn = read_time, .arg = store};
+
+    return retention_due(r, n->now_ns, mvcc_revision(store), reads ? &history : NULL, ret_next_ns);
+}
+
 int64_t compaction_propose_due(struct node *n)
 {
     Etcdserverpb__CompactionRequest request = ETCDSERVERPB__COMPACTION_REQUEST__INIT;
     int64_t next_ns, recent_ns;
     bool is_under_pressure;
-    mvcc_rev rev = retention_due(&n->compaction->retention, n->now_ns, mvcc_revision(n->state.store), &next_ns);
+    mvcc_rev rev = retention_revision(n, &next_ns);
 
     n->compaction->recent.time_ns = RECENT_NS;
-    (void)retention_due(&n->compaction->recent, n->now_ns, mvcc_revision(n->state.store), &recent_ns);
+    (void)retention_due(&n->compaction->recent, n->now_ns, mvcc_revision(n->state.store), NULL, &recent_ns);
     if (next_ns > recent_ns)
         next_ns = recent_ns;
     if (n->compaction->is_proposed || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))

@@ -8,35 +8,88 @@
 
 #define REVISION_INTERVAL_NS (300 * NS_PER_S) /* revision mode: the same interval as etcd */
 #define PERIOD_MAX_NS (3600 * NS_PER_S)       /* periodic mode: compact once per period, but at least hourly */
+#define SAMPLES_MIN 10u                       /* per period */
+
+static unsigned samples_per_period(const struct retention *r)
+{
+    int64_t hours = r->time_ns / PERIOD_MAX_NS;
+
+    return hours < SAMPLES_MIN ? SAMPLES_MIN : hours < RETENTION_SAMPLES_MAX ? (unsigned)hours : RETENTION_SAMPLES_MAX;
+}
 
 static void add_sample(struct retention *r, mvcc_rev revision)
 {
-    if (r->count > RETENTION_SAMPLES) {
-        memmove(r->samples, r->samples + 1, RETENTION_SAMPLES * sizeof *r->samples);
-        r->count--;
-    }
+    if (r->count > samples_per_period(r))
+        memmove(r->samples, r->samples + 1, --r->count * sizeof *r->samples);
     r->samples[r->count++] = revision;
     r->since++;
 }
 
-static mvcc_rev due_by_time(struct retention *r, int64_t now_ns, mvcc_rev revision)
+enum age { AGE_UNKNOWN, AGE_RETAINED, AGE_EXPIRED };
+
+static enum age age_of(const struct retention *r, const struct retention_history *h, mvcc_rev rev, int64_t wall_ns)
 {
-    int64_t between_ns = r->time_ns / RETENTION_SAMPLES;
+    int64_t time_ns;
+
+    if (!h->time_fn(h->arg, rev, &time_ns) || time_ns > wall_ns)
+        return AGE_UNKNOWN;
+    return time_ns <= wall_ns - r->time_ns ? AGE_EXPIRED : AGE_RETAINED;
+}
+
+/*
+ * Returns the newest expired revision up to `last`, or 0. A wrong clock may have left wrong times anywhere. So the search starts at the
+ * oldest revision with growing steps, and ends at the first retained one: a time that is too old cannot expire the history before it.
+ */
+static mvcc_rev find_expired(const struct retention *r, const struct retention_history *h, mvcc_rev last, int64_t wall_ns)
+{
+    mvcc_rev first = h->compact_rev > 1 ? h->compact_rev : 1, expired = first, end = first;
+    enum age age = AGE_UNKNOWN;
+
+    while (end < last && age != AGE_RETAINED) {
+        end += end - first < last - end ? end - first + 1 : last - end;
+        age = age_of(r, h, end, wall_ns);
+        expired = age == AGE_EXPIRED ? end : expired;
+    }
+    while (end - expired > 1) {
+        mvcc_rev middle = expired + (end - expired) / 2;
+        if (age_of(r, h, middle, wall_ns) == AGE_EXPIRED)
+            expired = middle;
+        else
+            end = middle;
+    }
+    return expired > first ? expired : 0;
+}
+
+/* A wall clock that is set forward after its first use here expires nothing. */
+static mvcc_rev due_by_history(struct retention *r, int64_t now_ns, const struct retention_history *h)
+{
+    if (!r->wall_offset_ns)
+        r->wall_offset_ns = h->wall_ns - now_ns;
+    return find_expired(r, h, r->samples[0], h->wall_ns - now_ns < r->wall_offset_ns ? h->wall_ns : now_ns + r->wall_offset_ns);
+}
+
+static mvcc_rev due_by_time(struct retention *r, int64_t now_ns, mvcc_rev revision, const struct retention_history *history)
+{
+    unsigned samples = samples_per_period(r);
+    int64_t between_ns = r->time_ns / samples;
 
     r->next_ns = now_ns + between_ns;
     add_sample(r, revision);
-    if (r->count <= RETENTION_SAMPLES || (r->since < RETENTION_SAMPLES && r->since * between_ns < PERIOD_MAX_NS))
+    if (r->count <= samples)
+        return history && r->count > 1 ? due_by_history(r, now_ns, history) : 0;
+    if (r->since < samples && r->since * between_ns < PERIOD_MAX_NS)
         return 0;
     r->since = 0;
-    return r->samples[PLANTED(retention_halved) ? RETENTION_SAMPLES / 2 : 0];
+    return r->samples[PLANTED(retention_halved) ? samples / 2 : 0];
 }
 
-mvcc_rev retention_due(struct retention *r, int64_t now_ns, mvcc_rev revision, int64_t *ret_next_ns)
+mvcc_rev retention_due(struct retention *r, int64_t now_ns, mvcc_rev revision, const struct retention_history *history,
+                       int64_t *ret_next_ns)
 {
     mvcc_rev due = 0;
 
     if (now_ns >= r->next_ns && r->time_ns) {
-        due = due_by_time(r, now_ns, revision);
+        due = due_by_time(r, now_ns, revision, history);
     } else if (now_ns >= r->next_ns && r->revisions) {
         r->next_ns = now_ns + REVISION_INTERVAL_NS;
         due = revision > r->revisions ? revision - r->revisions : 0;

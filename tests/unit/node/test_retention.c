@@ -17,7 +17,7 @@ static mvcc_rev run_for(struct retention *r, int64_t seconds, mvcc_rev kept, uns
         mvcc_rev due;
         if (now * NS_PER_S < next_ns)
             continue;
-        due = retention_due(r, now * NS_PER_S, now, &next_ns);
+        due = retention_due(r, now * NS_PER_S, now, NULL, &next_ns);
         assert_true(next_ns > now * NS_PER_S);
         if (!due)
             continue;
@@ -38,8 +38,59 @@ static void history_is_retained_by_age(void **state)
     assert_in_range(last, 3600 - 2 * 330, 3600 - 300);
     assert_in_range(times, 10, 12);
     last = run_for(&a_day, 3 * 86400, 86400, &times);
-    assert_in_range(last, 2 * 86400 - 8640, 2 * 86400);
-    assert_in_range(times, 15, 30);
+    assert_in_range(last, 2 * 86400 - 3600, 2 * 86400);
+    assert_in_range(times, 47, 49);
+}
+
+#define HOUR 3600
+#define WEEK (7 * 24 * HOUR)
+
+/* Revision N was written at second N, except for a range that a wrong clock has stamped. */
+struct stamps {
+    mvcc_rev wrong_from, wrong_to;
+    int64_t wrong_ns;
+};
+
+static bool time_of(void *arg, mvcc_rev rev, int64_t *ret_time_ns)
+{
+    const struct stamps *s = arg;
+
+    *ret_time_ns = rev >= s->wrong_from && rev < s->wrong_to ? s->wrong_ns : rev * NS_PER_S;
+    return true;
+}
+
+/* Runs a member that starts at second `start` for some hours, and returns the compact revision. Its wall clock jumps after two. */
+static mvcc_rev run_after_start(struct stamps stamps, int64_t start, unsigned hours, mvcc_rev compacted, int64_t jump)
+{
+    struct retention r = {.time_ns = WEEK * NS_PER_S};
+
+    for (int64_t up = 0, next_ns; up <= (int64_t)hours * HOUR; up += HOUR) {
+        struct retention_history h = {(start + up + (up > 2 * HOUR ? jump : 0)) * NS_PER_S, compacted, time_of, &stamps};
+        mvcc_rev due = retention_due(&r, (up + 1) * NS_PER_S, start + up, &h, &next_ns);
+        compacted = due ? due : compacted;
+    }
+    return compacted;
+}
+
+static void restarts_do_not_extend_the_retention(void **state)
+{
+    mvcc_rev compacted = -1;
+
+    (void)state;
+    for (int64_t now = 1; now < 5 * WEEK; now += 100 * HOUR) {
+        compacted = run_after_start((struct stamps){0}, now, 100, compacted, 0);
+        assert_int_equal(compacted, now + 100 * HOUR > WEEK ? now + 100 * HOUR - WEEK : -1);
+    }
+}
+
+static void wrong_clocks_neither_shorten_nor_stop_the_retention(void **state)
+{
+    const int64_t start = 2 * WEEK, expected = WEEK + 5 * HOUR;
+
+    (void)state;
+    assert_int_equal(run_after_start((struct stamps){0}, start, 5, WEEK, 50 * WEEK), expected);
+    assert_int_equal(run_after_start((struct stamps){WEEK + 20 * HOUR, start + 1, 1}, start, 5, WEEK, 0), expected);
+    assert_int_equal(run_after_start((struct stamps){WEEK, WEEK + HOUR, INT64_MAX / 2}, start, 5, WEEK, 0), expected);
 }
 
 static void history_is_retained_by_revision_count(void **state)
@@ -58,7 +109,7 @@ static void all_history_is_retained_by_default(void **state)
     int64_t next_ns;
 
     (void)state;
-    assert_int_equal(retention_due(&r, 1, 1000, &next_ns), 0);
+    assert_int_equal(retention_due(&r, 1, 1000, NULL, &next_ns), 0);
     assert_int_equal(next_ns, INT64_MAX);
 }
 
@@ -66,6 +117,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(history_is_retained_by_age),
+        cmocka_unit_test(restarts_do_not_extend_the_retention),
+        cmocka_unit_test(wrong_clocks_neither_shorten_nor_stop_the_retention),
         cmocka_unit_test(history_is_retained_by_revision_count),
         cmocka_unit_test(all_history_is_retained_by_default),
     };
