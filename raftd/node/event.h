@@ -47,6 +47,8 @@ enum node_event_kind {
     NODE_DISK_STALLS,         /* the log made no progress for an election timeout */
     NODE_DISK_RECOVERED,      /* the stall has ended */
     NODE_REWRITE_FAILED,      /* why: a segment rewrite failed, so its space is not reclaimed yet */
+    NODE_SCRUB_FAILED,        /* why: the scrub has found a corrupt record that is still readable history, or live */
+    NODE_SEGMENT_REPAIRED,    /* a rewrite has replaced a corrupt segment, and no data was lost */
     NODE_SPILL_FAILED,        /* index, why: a large revision stays in memory */
     NODE_MEMORY_TOO_SMALL,    /* index: this member, which does not vote, has stopped applying at this entry */
     NODE_RECORD_UNREADABLE,   /* index, why: applying is paused at this entry */

@@ -57,6 +57,10 @@ static struct event_type describe_storage_event(const struct node_event *e, cons
             e->index, e->took_ns / 1000);
         ROW(NODE_REWRITE_FAILED, LOG_WARNING, "storage.reclaim_failed",
             "cannot reclaim the space of compacted revisions; retrying later" WHY, e->why);
+        ROW(NODE_SCRUB_FAILED, LOG_ERROR, "storage.scrub_failed",
+            "found a corrupt record; check the disk; with fewer than three voters, delete its key and compact" WHY, e->why);
+        ROW(NODE_SEGMENT_REPAIRED, LOG_WARNING, "storage.segment_repaired",
+            "replaced a corrupt file of the store, and no data was lost; check the disk path=%s", data_dir);
         ROW(NODE_SPILL_FAILED, LOG_WARNING, "storage.spill_failed",
             "cannot move a large change from memory to disk; check the disk, and free space if it is full index=%" PRIu64 WHY, e->index,
             e->why);

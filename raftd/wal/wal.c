@@ -26,7 +26,8 @@
 /* What the loop asked for, in order; `end` is where its bytes end in the queue. */
 struct order {
     size_t end;
-    uint64_t ticket;       /* 0: a release */
+    uint64_t ticket;       /* 0: a release, or a roll */
+    bool is_roll;
     raft_index last_index; /* of its entries; 0: none */
     bool sync;
     bool has_hard;
@@ -154,6 +155,14 @@ static size_t write_queue(struct wal *w, struct queue *q)
     for (i = 0; i < q->count; i++) {
         struct order *o = &q->orders[i];
         size_t begin = i ? q->orders[i - 1].end : 0;
+        if (o->is_roll) {
+            write_run(w, q, from, i);
+            if (wal_writer_finds_space(&w->writer, 0))
+                roll(w, 0, ticket);
+            from = i + 1;
+            run_begin = o->end;
+            continue;
+        }
         if (waits_for_space(w, begin - run_begin, o->ticket ? o->end - begin : WAL_RELEASE_BYTES))
             break;
         if (!o->ticket) {
@@ -542,6 +551,18 @@ void wal_release(struct wal *w, raft_index index, raft_term term)
     o->end = buf_len(&w->incoming.bytes);
     o->release_index = index;
     o->release_term = term;
+    queue_done(w, true);
+}
+
+void wal_roll(struct wal *w)
+{
+    struct order *o;
+
+    check_alive(w);
+    pthread_mutex_lock(&w->lock);
+    o = queue_order(&w->incoming);
+    o->end = buf_len(&w->incoming.bytes);
+    o->is_roll = true;
     queue_done(w, true);
 }
 

@@ -98,6 +98,9 @@ uint64_t wal_durable(const struct wal *w);
  */
 void wal_release(struct wal *w, raft_index index, raft_term term);
 
+/* Continues the log in a new file, in order with the batches, unless the disk has no space for one. */
+void wal_roll(struct wal *w);
+
 /* How much more the log can take. It looks at the disk a few times a second; cheap to ask. */
 struct wal_space {
     uint64_t free_bytes; /* of the disk */

@@ -266,6 +266,8 @@ static void on_written(struct node *n, struct node_job *job)
         return;
     }
     mvcc_rewrite_end(n->state.store, j->rewrite);
+    if (mvcc_rewrite_has_repaired(j->rewrite))
+        node_report_event(n, &(struct node_event){.kind = NODE_SEGMENT_REPAIRED});
     start(n, j->rewrite, (struct node_job){.run_fn = run_remove, .done_fn = on_removed, .free_fn = free_removal});
     n->compaction->removals++;
     n->compaction->is_writing = false;

@@ -39,6 +39,8 @@ struct node_log {
     size_t batches_from, batches_to, batches_cap;
     size_t unstored_bytes;     /* in batches that are not durable yet */
     raft_index released_index; /* the log is truncated up to this index */
+    bool is_rolled;            /* storage_roll_log has started a new file, and the older ones have not been released yet */
+    raft_index retired_index;  /* storage_retire_log waits for a checkpoint of this entry; or 0 */
 };
 
 struct node_checkpoint {
@@ -126,6 +128,10 @@ bool storage_seal_now(struct node *n);
 bool storage_has_to_seal(const struct node *n);
 /* Completes a checkpoint. Returns false if it found no space and has to be retried; ends the process on any other error. */
 bool storage_on_seal_written(struct node *n, struct mvcc_seal *seal, enum status st, const struct error *error);
+/* Starts a new file of the log, unless space is scarce or the files before the last such call are still there. */
+void storage_roll_log(struct node *n);
+/* Writes a checkpoint of all applied entries, and then releases them on disk, even those that a lagging follower needs. */
+void storage_retire_log(struct node *n);
 /* Truncates the log. Snapshot transfers need the entries after `pin`. */
 void storage_forget(struct node *n, raft_index pin);
 

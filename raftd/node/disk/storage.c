@@ -167,6 +167,7 @@ bool storage_is_window_full(const struct node *n)
 static bool wants_seal(const struct node *n)
 {
     return mvcc_wants_seal(n->state.store) || n->disk->checkpoint.is_requested || is_memtable_full(n) ||
+           n->disk->log.retired_index > n->disk->checkpoint.index ||
            apply_bytes(n) - n->disk->checkpoint.applied_bytes > SEAL_LOG_FACTOR * n->options.store_options.memtable_bytes;
 }
 
@@ -266,6 +267,19 @@ bool storage_on_seal_written(struct node *n, struct mvcc_seal *seal, enum status
     return true;
 }
 
+void storage_roll_log(struct node *n)
+{
+    if (n->disk->log.is_rolled || space_free_bytes(n) < n->options.space_low_bytes + n->options.space_low_bytes / 2)
+        return;
+    n->disk->log.is_rolled = true;
+    wal_roll(n->options.wal);
+}
+
+void storage_retire_log(struct node *n)
+{
+    n->disk->log.retired_index = mvcc_applied_index(n->state.store);
+}
+
 static raft_index lower(raft_index a, raft_index b)
 {
     return a < b ? a : b;
@@ -305,6 +319,11 @@ void storage_forget(struct node *n, raft_index pin)
     raft_compact(n->raft, forgettable(n, &st, pin));
     raft_get_status(n->raft, &st);
     keep = PLANTED(log_freed_before_checkpoint) ? st.first - 1 : lower(st.first - 1, c->index);
+    if (n->disk->log.retired_index && n->disk->log.retired_index <= c->index) {
+        keep = c->index;
+        n->disk->log.retired_index = 0;
+        n->disk->log.is_rolled = false;
+    }
     if (keep <= n->disk->log.released_index)
         return;
     term = keep == c->index ? c->term : raft_term_at(n->raft, keep);

@@ -118,6 +118,8 @@ const char *backup_explain(enum status st)
         return "the backup was too slow and writes needed its space; use a faster destination or give the member more space";
     if (st == ST_CORRUPT_CLUSTER)
         return "the alarm CORRUPT is active, so this member's data may be wrong; see raftctl status";
+    if (st == ST_CORRUPT)
+        return "a stored record is damaged; use another member, or delete the key whose read fails, write it again, and compact";
     if (st == ST_RECORD_TOO_LARGE)
         return "a stored key is too large for a backup; find it with raftctl check on a stopped member, delete it, and compact";
     return st == ST_STOPPED ? "a snapshot from the leader replaced the store; retry the backup" : status_text(st);
