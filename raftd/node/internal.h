@@ -67,6 +67,8 @@ void node_report_event(const struct node *n, const struct node_event *event);
 void node_update_lease_clock(struct node *n);
 /* Returns the plan of the smallest voter, which limits the commands and the index. */
 struct memory_plan node_voter_plan(const struct node *n);
+/* Returns whether this cluster compacts history when it runs out of space or memory. */
+bool node_compacts_under_pressure(const struct node *n);
 /* Returns the memory of this member for the index and its reserve. Clients get what is not used of it. */
 uint64_t node_index_pool_bytes(const struct node *n);
 /* Returns whether this member does not vote, and the voters may accept more keys than it can hold. */

@@ -360,6 +360,8 @@ uint64_t node_command_disk(const struct node *n);
 const struct memory_plan *node_memory_plan(const struct node *n);
 /* Returns about how much memory the index of keys and the leases take (index_limit.h). */
 uint64_t node_index_bytes(const struct node *n);
+/* Returns that without the history, which gives way when the index is nearly full. */
+uint64_t node_live_index_bytes(const struct node *n);
 /* Return the memory that the index leaves for clients, and how much of it one response may take. */
 size_t node_client_bytes(const struct node *n);
 size_t node_response_bytes_max(const struct node *n);

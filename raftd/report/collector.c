@@ -85,7 +85,7 @@ static Raftfs__MemberSummary *summarize(const struct collector *c, struct arena 
     s->revision = mvcc_revision(node_store(c->node));
     s->available_case = RAFTFS__MEMBER_SUMMARY__AVAILABLE_AVAILABLE_BYTES;
     s->available_bytes = node_available_bytes(c->node);
-    s->index_bytes = node_index_bytes(c->node);
+    s->index_bytes = node_live_index_bytes(c->node);
     s->index_limit_bytes = node_memory_plan(c->node)->index_bytes;
     s->is_recovering = raft.recovering;
     s->time = clock_wall_ns() / NS_PER_S;

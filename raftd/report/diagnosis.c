@@ -12,7 +12,7 @@
 #define QUOTA_PARTS 10u
 #define INDEX_FULL_PARTS 50u
 #define INDEX_PARTS 5u /* the last of them is a warning */
-#define MEMORY_REMEDY "Add memory, or delete keys (raftctl du counts them) and compact a later revision."
+#define MEMORY_REMEDY "Add memory, or delete keys (raftctl du counts them)."
 
 /* ---- the leader, the members' states and the totals ---- */
 

@@ -125,14 +125,14 @@ static mvcc_rev pressure_revision(struct node *n)
         h.from = 1; /* the revision of the empty store */
     if (PLANTED(history_stays))
         return 0;
-    if (n->disk->space.full_rev > h.from)
+    if (n->disk->space.full_rev > h.from && n->disk->space.history_need == SPACE_PRESSURE_MAX)
         return n->disk->space.full_rev; /* no space is left, and writes are waiting */
-    return is_space_measured(n) ? space_pressure_step(&h, n->disk->space.need) : 0;
+    return is_space_measured(n) ? space_pressure_step(&h, n->disk->space.history_need) : 0;
 }
 
-bool compaction_is_complete(const struct node *n, mvcc_rev rev)
+bool compaction_is_settled(const struct node *n)
 {
-    return mvcc_compact_revision(n->state.store) >= rev && !compaction_is_reclaiming(n) && is_space_measured(n);
+    return !compaction_is_reclaiming(n) && is_space_measured(n);
 }
 
 /* Keeps the history that a pending rollback needs if its author is removed (rollback_rules.h). */

@@ -47,8 +47,8 @@ void compaction_on_checkpoint(struct node *n);
 void compaction_start_reclaiming(struct node *n);
 /* Resets the size estimate after a snapshot has replaced the store. */
 void compaction_on_restored(struct node *n);
-/* Returns whether history up to `rev` is compacted and its space is free. */
-bool compaction_is_complete(const struct node *n, mvcc_rev rev);
+/* Returns whether the space of compacted history is free, and has been measured since. */
+bool compaction_is_settled(const struct node *n);
 /* Returns whether the space of compacted history is still being reclaimed. */
 bool compaction_is_reclaiming(const struct node *n);
 /* Proposes the automatic compactions that are due. Returns when to call it again. */

@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
+#include "mvcc/counters.h"
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/space_pressure.h"
 #include "raftd/node/core/apply_control.h"
@@ -20,6 +21,7 @@
 #define MEASURE_INTERVAL_NS (10 * NS_PER_MS) /* a measurement visits all segments */
 #define STUCK_NS (4 * NS_PER_S)              /* below the request timeout */
 #define BACKLOG_FACTOR 2u                    /* the reserve covers memtables of this many times their size */
+#define INDEX_RELIEF_PARTS 64u               /* history that takes less than this fraction of the index's limit stays */
 
 static struct wal_space disk_space(const struct node *n)
 {
@@ -206,31 +208,69 @@ uint64_t node_disk_floor_bytes(const struct node *n)
     return enough_bytes(n) + stats.memtable_bytes + space_pressure_onset(stats.disk_bytes + stats.memtable_bytes);
 }
 
-/* Returns false if other files fill the disk, so that even an empty store would leave too little space. History is then kept. */
-static bool history_may_help(const struct node *n, uint64_t used)
+static uint64_t minus(uint64_t a, uint64_t b)
 {
-    struct wal_space space = disk_space(n);
-
-    return space.free_bytes >= enough_bytes(n) || enough_bytes(n) - space.free_bytes <= used;
+    return a > b ? a - b : 0;
 }
 
-static unsigned current_pressure(const struct node *n)
+static void add_pressure(struct node_space *s, unsigned pressure, bool compaction_helps)
 {
-    uint64_t used, quota, left = left_for_writes(n);
-    unsigned by_quota, by_disk;
+    if (pressure > s->need)
+        s->need = pressure;
+    if (compaction_helps && pressure > s->history_need)
+        s->history_need = pressure;
+}
 
-    if (!n->options.compacts_under_pressure || !command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT)))
-        return 0;
-    if (node_is_replica(n))
-        return 0; /* one small disk must not cost the whole cluster its history */
+/*
+ * Other files may be what fills the disk, and a compaction costs all members their history. So it must bring the free space back to
+ * the level of recovery, and history must be a real part of that gain. A checkpoint frees about as much log as the memtable holds.
+ */
+static void measure_disk_pressure(struct node *n, uint64_t used, uint64_t history_bytes)
+{
+    struct node_space *s = &n->disk->space;
+    uint64_t left = left_for_writes(n), missing = minus(enough_bytes(n), disk_space(n).free_bytes);
+    uint64_t least = (s->is_short ? missing : n->options.space_low_bytes) / 8 + 1;
+    bool is_full = space_is_short_on_disk(n) || n->disk->checkpoint.starved;
+    unsigned pressure = is_full ? SPACE_PRESSURE_MAX : space_pressure_percent(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
+
+    if (pressure && missing <= used) /* otherwise even an empty store would leave too little, and writes need not wait */
+        add_pressure(s, pressure,
+                     space_pressure_is_relieved(history_bytes, left, least) &&
+                         history_bytes + mvcc_dead_bytes(n->state.store) + store_stats(n).memtable_bytes >= missing);
+}
+
+/* When nothing is left, any compaction is worthwhile, because it also measures the live data (compaction.alive_bytes). */
+static void measure_quota_pressure(struct node *n, uint64_t used, uint64_t history_bytes)
+{
+    uint64_t left = n->disk->space.is_quota_used_up ? 0 : minus(n->options.quota_bytes, used);
+    unsigned pressure = space_pressure_percent(left, n->options.quota_bytes);
+
+    add_pressure(&n->disk->space, pressure, pressure == SPACE_PRESSURE_MAX || space_pressure_is_relieved(history_bytes, left, 0));
+}
+
+/* An index that is full of live keys is no reason to wait, and a revert needs its history (index_limit.h). */
+static void measure_index_pressure(struct node *n, uint64_t history_bytes)
+{
+    uint64_t limit = node_voter_plan(n).index_bytes, left = minus(limit, node_index_bytes(n));
+
+    if (space_pressure_is_relieved(history_bytes, left, limit / INDEX_RELIEF_PARTS))
+        add_pressure(&n->disk->space, space_pressure_percent(left, limit), true);
+}
+
+static void measure_pressure(struct node *n)
+{
+    struct mvcc_history_size history = mvcc_history_size(n->state.store);
+    uint64_t used, quota;
+
+    n->disk->space.need = n->disk->space.history_need = 0;
+    if (!node_compacts_under_pressure(n) || node_is_replica(n)) /* one small replica must not cost the whole cluster its history */
+        return;
     node_get_sizes(n, &used, &quota);
-    if (!history_may_help(n, used))
-        return 0;
-    if (n->disk->space.is_short || n->disk->checkpoint.starved || PLANTED(pressure_without_need))
-        return SPACE_PRESSURE_MAX;
-    by_disk = space_pressure_percent(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
-    by_quota = n->options.quota_bytes ? space_pressure_percent(quota > used ? quota - used : 0, quota) : 0;
-    return by_quota > by_disk ? by_quota : by_disk;
+    measure_disk_pressure(n, used, history.disk_bytes);
+    measure_quota_pressure(n, used, history.disk_bytes);
+    measure_index_pressure(n, history.index_bytes);
+    if (PLANTED(pressure_without_need))
+        add_pressure(&n->disk->space, SPACE_PRESSURE_MAX, true);
 }
 
 mvcc_rev space_history_end(const struct node *n)
@@ -292,7 +332,9 @@ static bool is_space_freed(const struct node *n)
 {
     if ((n->disk->checkpoint.starved || disk_space(n).is_full) && n->now_ns - n->disk->space.full_ns > STUCK_NS)
         return true;
-    return compaction_is_complete(n, n->disk->space.full_rev) && !storage_has_to_seal(n);
+    if (n->disk->space.history_need == SPACE_PRESSURE_MAX && mvcc_compact_revision(n->state.store) < n->disk->space.full_rev)
+        return false;
+    return compaction_is_settled(n) && !storage_has_to_seal(n);
 }
 
 /*
@@ -378,7 +420,7 @@ static void measure(struct node *n)
         set_short(n, shortage_reason(n)); /* no history is compacted if there is space again */
     note_measurement(n);
     measure_intake(n);
-    s->need = current_pressure(n);
+    measure_pressure(n);
     free_space_if_full(n);
     set_short(n, shortage_reason(n));
     s->was_unsettled = n->compaction->is_unsettled;

@@ -5,8 +5,9 @@
  * A member is short of space if the log has no next file, a checkpoint found no space, or less than space_low_bytes is free. It
  * recovers at an eighth more than that. A quota (--quota-backend-bytes) acts like a disk of that size that holds only the store.
  *
- * History is compacted before either limit is reached (space_pressure.h), so a member is short only if its live data does not fit. If
- * writes outrun compaction, new ones wait (node_is_freeing_space), and those in flight use the reserve (space_in_flight_max).
+ * History is compacted before either limit, or that of the index, is reached (space_pressure.h), provided that it is large enough to
+ * help (mvcc_history_size). So a member is short only if its live data does not fit. If writes outrun compaction, new ones wait
+ * (node_is_freeing_space), and those in flight use the reserve (space_in_flight_max).
  *
  * A follower drops entries while its log has no room, or while checkpoints and compaction do not keep up; the leader sends them again.
  * So the slowest disk of the quorum sets the write rate. While a checkpoint waits for space, the memtables grow to at most

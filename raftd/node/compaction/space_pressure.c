@@ -5,6 +5,7 @@
 
 #define LAST_PART 4 /* pressure starts in the last quarter, or the last GIVING_WAY_BYTES_MAX */
 #define STEPS_MAX 16
+#define RELIEF_PARTS 8
 
 unsigned space_pressure_percent(uint64_t left, uint64_t all)
 {
@@ -16,6 +17,11 @@ unsigned space_pressure_percent(uint64_t left, uint64_t all)
 uint64_t space_pressure_onset(uint64_t store_bytes)
 {
     return store_bytes / (LAST_PART - 1) < GIVING_WAY_BYTES_MAX ? store_bytes / (LAST_PART - 1) : GIVING_WAY_BYTES_MAX;
+}
+
+bool space_pressure_is_relieved(uint64_t history_bytes, uint64_t left, uint64_t least_bytes)
+{
+    return history_bytes >= least_bytes && history_bytes >= left / RELIEF_PARTS;
 }
 
 mvcc_rev space_pressure_step(const struct history *h, unsigned pressure)

@@ -19,6 +19,9 @@ unsigned space_pressure_percent(uint64_t left, uint64_t all);
 /* Returns the value of `left` below which a store of this size is under pressure. */
 uint64_t space_pressure_onset(uint64_t store_bytes);
 
+/* Returns whether freeing `history_bytes` makes a difference: they must be at least `least_bytes`, and an eighth of what is left. */
+bool space_pressure_is_relieved(uint64_t history_bytes, uint64_t left, uint64_t least_bytes);
+
 struct history {
     mvcc_rev from;   /* the current compact revision */
     mvcc_rev recent; /* the first revision of the last few minutes */

@@ -4,6 +4,7 @@
 #include "common/planted.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/auth/index_growth.h"
+#include "raftd/state/commands/command_table.h"
 
 #define REQUEST_TIMEOUT_NS (5 * NS_PER_S) /* etcd's ReqTimeout is this plus two election timeouts */
 
@@ -113,6 +114,18 @@ const struct memory_plan *node_memory_plan(const struct node *n)
 uint64_t node_index_bytes(const struct node *n)
 {
     return mvcc_index_bytes(n->state.store) + LEASE_MEMORY_FACTOR * n->state.leases.bytes;
+}
+
+bool node_compacts_under_pressure(const struct node *n)
+{
+    return n->options.compacts_under_pressure && command_is_enabled(&n->state, command_row_of(COMMAND_COMPACT));
+}
+
+uint64_t node_live_index_bytes(const struct node *n)
+{
+    uint64_t used = node_index_bytes(n), history = node_compacts_under_pressure(n) ? mvcc_history_size(n->state.store).index_bytes : 0;
+
+    return used > history ? used - history : 0;
 }
 
 uint64_t node_index_pool_bytes(const struct node *n)

@@ -57,6 +57,7 @@ struct node_space {
     bool is_short;
     bool is_quota_used_up;  /* the quota causes the shortage, not the disk */
     unsigned need;          /* the pressure (space_pressure.h) */
+    unsigned history_need;  /* the highest pressure that a compaction would relieve */
     int64_t look_at_ns;     /* the time of the next measurement */
     mvcc_rev full_rev;      /* the revision at which space ran out, or 0 */
     int64_t full_ns;        /* the time at which space ran out */

@@ -14,6 +14,11 @@ static uint64_t lower(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
+static uint64_t higher(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
 static uint64_t minus(uint64_t a, uint64_t b)
 {
     return a > b ? a - b : 0;
@@ -22,10 +27,13 @@ static uint64_t minus(uint64_t a, uint64_t b)
 /*
  * Returns what the client may still add. A client without a user has no other users to protect, and root has to repair for all. A rollback
  * gets one more part, because its publication may have used up the first.
+ *
+ * History does not count against the limit. Until it has been compacted, it may take the reserve except for one part for repairs.
  */
 static struct index_bytes allowance(const struct node *n, const struct principal *who)
 {
     uint64_t limit = node_voter_plan(n).index_bytes, reserve = limit / 2, used = node_index_bytes(n), left = minus(limit, used);
+    uint64_t after_compaction = lower(minus(limit, node_live_index_bytes(n)), minus(limit + reserve - reserve / REPAIR_PARTS, used));
     uint64_t user = who ? index_user(who) : 0, extra = who && who->rollback_rev ? reserve / REPAIR_PARTS : 0;
     struct principal author = {.user = extra ? author_user(who->rollback_author) : slice_of(NULL, 0),
                                .auth_revision = auth_revision(&n->state.auth)};
@@ -38,6 +46,8 @@ static struct index_bytes allowance(const struct node *n, const struct principal
         result.new_keys = lower(left + minus(reserve / NEW_KEYS_PARTS, taken.new_keys), minus(limit + reserve / 2, used));
     if (user && auth_authorize_admin(&n->state.auth, extra ? &author : who) != ST_OK)
         result.repairs = lower(left + minus(reserve / REPAIR_PARTS + extra, taken.repairs), result.repairs);
+    result.new_keys = higher(result.new_keys, after_compaction);
+    result.repairs = higher(result.repairs, after_compaction);
     return result;
 }
 
