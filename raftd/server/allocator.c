@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/server/allocator.h"
 
+#include <sys/prctl.h>
 #include <sys/types.h>
 
 #include "common/invariant.h"
@@ -23,6 +24,8 @@ void allocator_tune(uint64_t memory_bytes)
     uint64_t scaled_ms = memory_bytes < LAZY_BYTES_MIN ? 0 : memory_bytes / DECAY_BYTES_PER_MS;
     ssize_t decay_ms = (ssize_t)(scaled_ms < DECAY_MS_MAX ? scaled_ms : DECAY_MS_MAX);
 
+    /* With transparent huge pages, one used byte can keep 2 MiB resident. If this fails, the guard still measures them. */
+    (void)prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0);
     if (mallctl) {
         INVARIANT(mallctl("arena.0.dirty_decay_ms", NULL, NULL, &decay_ms, sizeof decay_ms) == 0);
         INVARIANT(mallctl("arenas.dirty_decay_ms", NULL, NULL, &decay_ms, sizeof decay_ms) == 0); /* those of later threads */

@@ -8,7 +8,10 @@
 
 #include "net/grpc/grpc_server.h"
 
-/* Makes the allocator return freed memory to the kernel soon enough for a process with this limit. Call it before starting threads. */
+/*
+ * Makes the allocator return freed memory to the kernel soon enough for a process with this limit, and turns transparent huge pages off.
+ * Call it before starting threads.
+ */
 void allocator_tune(uint64_t memory_bytes);
 /* Returns the counters of the calling thread. Returns false if there are none; the functions below must then not be called. */
 bool allocator_get_counters(struct heap_counters *ret_counters);

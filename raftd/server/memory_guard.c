@@ -46,12 +46,12 @@ struct memory_verdict memory_guard_decide(const struct memory_guard_limits *limi
     return v;
 }
 
-/* The allocator's figure includes pages that a large response has reserved or already returned. The kernel's excludes them. */
+/* The allocator's figure is only a substitute: it includes pages that were never written, and misses the rest of each huge page. */
 static uint64_t measure(const struct memory_guard *g)
 {
-    uint64_t allocator_bytes = allocator_resident_bytes(), kernel_bytes = process_metrics_anonymous_bytes(g->process);
+    uint64_t kernel_bytes = process_metrics_anonymous_bytes(g->process);
 
-    return allocator_bytes < kernel_bytes ? allocator_bytes : kernel_bytes;
+    return kernel_bytes != UINT64_MAX ? kernel_bytes : allocator_resident_bytes();
 }
 
 static void log_pressure(struct memory_guard *g, uint64_t clients_bytes)

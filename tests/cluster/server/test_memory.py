@@ -54,6 +54,11 @@ def stage(channel, directory, names):
     return heavy.COMMIT, field(1, directory) + field(2, field(1, lease) + field(3, len(names)))
 
 
+def test_a_member_uses_no_transparent_huge_pages(node):
+    with open(f"/proc/{node.pid}/status") as status:
+        assert "THP_enabled:\t1" not in status.read()
+
+
 # ---- the index ----
 
 
