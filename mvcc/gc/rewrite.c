@@ -457,6 +457,16 @@ enum status mvcc_rewrite_write(struct mvcc_rewrite *r, bool *ret_is_whole, struc
     return st;
 }
 
+/* Reading the record again marks the store as damaged, unless the record is compacted and only a hold keeps it. */
+static void note_corrupt_source(struct mvcc *s, const struct mvcc_rewrite *r)
+{
+    struct mvcc_position at = r->next;
+    struct change ignored;
+
+    segment_get_garbage(r->from[r->at])->is_stuck = true;
+    (void)!store_next(s, &at, at.main, s->compact_revision > s->base ? s->compact_revision - 1 : s->base, &ignored);
+}
+
 void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
 {
     size_t at = 0;
@@ -465,10 +475,8 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
     s->gc.rewrite = NULL;
     if (!r->segment) {
         dead_set_each(&r->filter.dead, store_forget, s); /* return them to their segments */
-        if (r->is_corrupt) {
-            segment_get_garbage(r->from[r->at])->is_stuck = true;
-            store_note_damage(s, r->next.main, r->next.sub);
-        }
+        if (r->is_corrupt)
+            note_corrupt_source(s, r);
         return;
     }
     while (s->segments.list[at] != r->from[0])

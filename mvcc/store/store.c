@@ -178,7 +178,7 @@ static enum status read_change(struct mvcc *s, struct mvcc_position at, mvcc_rev
             store_note_damage(s, at.main, at.sub);
         return st == ST_IO ? ST_IO : ST_CORRUPT;
     }
-    if (c.is_corrupt && base <= s->base)
+    if (c.is_corrupt && at.main <= s->base && !is_newest(s, &c, s->gc.seen_from)) /* a rewrite drops it */
         segment_get_garbage(seg)->is_flawed = true;
     *ret_change = c;
     return ST_OK;
