@@ -330,6 +330,7 @@ tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/greeting.c tests/sim/greeting.h \
 	tests/sim/history.c tests/sim/history.h \
 	tests/sim/lease_trials.c \
+	tests/sim/latent.c \
 	tests/sim/leases.c \
 	tests/sim/member.c tests/sim/member.h \
 	tests/sim/notes.c tests/sim/notes.h \

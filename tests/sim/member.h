@@ -62,6 +62,7 @@ struct sim_member {
     struct member_process process;
     struct member_watch watch;
     struct damage damage;
+    char latent_log[64]; /* the file of its WAL in which latent.c has flipped a byte, or empty */
 
     char dir[200];
     struct unsynced *unsynced; /* what a power failure takes from that directory */
@@ -132,6 +133,9 @@ struct sim_member *cluster_newest(struct cluster *c);
 struct sim_member *cluster_leader(struct cluster *c, unsigned from);
 /* Returns a random member, in any state. */
 struct sim_member *cluster_draw(struct cluster *c);
+
+/* latent.c: flips the byte of m->latent_log on the WAL's disk, or back on a copy of it. */
+void latent_flip_log(const struct sim_member *m, struct disk *d);
 
 void member_start(struct sim_member *m);
 enum member_end { MEMBER_KILLED, MEMBER_POWER_CUT, MEMBER_POWER_CUT_WRITING, MEMBER_SYNC_FAILS, MEMBER_ENDS };

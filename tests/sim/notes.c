@@ -15,6 +15,7 @@ void notes_fini(struct notes *n)
 {
     free(n->changes);
     free(n->digests);
+    free(n->times_ns);
 }
 
 static uint32_t add_change(uint32_t digest, const struct mvcc_event *e)
@@ -73,6 +74,10 @@ static bool take(const struct mvcc_event *e, void *arg)
 
     if (rev > n->last)
         add_note(t, e);
+    if (rev > n->last && !e->sub) {
+        n->times_ns = mem_grow(n->times_ns, &n->times_cap, (size_t)rev + 1, sizeof *n->times_ns);
+        n->times_ns[rev] = e->kv.mod_time_ns;
+    }
     t->digest = add_change(t->digest, e);
     if (!e->is_last)
         return true;

@@ -24,6 +24,8 @@ struct notes {
     size_t count, cap;
     uint32_t *digests; /* by revision: of all its changes */
     size_t digests_cap;
+    int64_t *times_ns; /* by revision: the time of its first change */
+    size_t times_cap;
     mvcc_rev last;
 };
 

@@ -44,8 +44,7 @@ static void wait_a_tick(struct run *run, const struct sim_member *m, const char 
     world_run(&run->world, run->world.tick_ns);
 }
 
-/* Waits until all members have reached the goal at the same time. */
-static void await(struct run *run, goal_fn is_reached, const char *goal)
+void progress_await(struct run *run, goal_fn is_reached, const char *goal)
 {
     struct cluster *c = &run->cluster;
 
@@ -330,7 +329,7 @@ static void check_divergence(struct run *run)
     if ((!is_replica && (node_is_learner(m->node) || node_members(m->node)->conf.voter_count < 3)) || !diverge(run, m))
         return;
     SIM_COUNT(DIVERGENCES, 1);
-    await(run, has_isolated_diverged, "isolate the diverged member");
+    progress_await(run, has_isolated_diverged, "isolate the diverged member");
     for (struct sim_member *other = c->members; other < c->members + c->count; other++)
         request(run, other, OP_PUT, is_replica && other != m ? ST_OK : ST_CORRUPT_CLUSTER, "heed the CORRUPT alarm");
     history_check(&c->history);
@@ -350,26 +349,31 @@ void progress_check(struct run *run)
     set_clocks(c, 0, world_between(c->world, -WALL_OFFSET_MAX_NS, WALL_OFFSET_MAX_NS));
     faults_end(run);
     operator_start(run);
-    await(run, is_repaired, "get repaired or replaced");
+    progress_await(run, is_repaired, "get repaired or replaced");
     for (struct sim_member *m = c->members; m < c->members + c->count; m++)
         write_and_read(run, m);
     back_up(run, cluster_draw(c));
     write_without_replica(run);
-    await(run, has_responded, "respond to all requests");
+    progress_await(run, has_responded, "respond to all requests");
     c->old_program = LEVEL_NOW;
-    await(run, is_upgraded, "reach the newest cluster version");
+    progress_await(run, is_upgraded, "reach the newest cluster version");
     set_clocks(c, 2 * WALL_OFFSET_MAX_NS, 0); /* after every deadline that a wrong clock has set */
-    await(run, has_no_leases, "end all leases and rollbacks");
+    progress_await(run, has_no_leases, "end all leases and rollbacks");
     for (struct sim_member *m = c->members; m < c->members + c->count; m++)
         commit_through(run, m);
-    await(run, has_space, "fit into its quota and clear the NOSPACE alarm");
+    if (world_chance(c->world, 250)) {
+        latent_strike(run);
+        back_up(run, cluster_draw(c));
+        request(run, cluster_draw(c), OP_PUT, ST_OK, "write after a scrub and a restart");
+    }
+    progress_await(run, has_space, "fit into its quota and clear the NOSPACE alarm");
     if (world_chance(c->world, 300)) {
         lease_trials_run(run);
-        await(run, is_repaired, "get repaired or replaced after a restart");
+        progress_await(run, is_repaired, "get repaired or replaced after a restart");
     }
-    await(run, budget_follows_voters, "size its commands by the smallest voter");
-    await(run, has_converged, "converge with the others");
+    progress_await(run, budget_follows_voters, "size its commands by the smallest voter");
+    progress_await(run, has_converged, "converge with the others");
     check_final_state(c);
-    await(run, has_recorded_role, "record its role and the number of voters");
+    progress_await(run, has_recorded_role, "record its role and the number of voters");
     check_divergence(run);
 }

@@ -38,6 +38,8 @@ void sim_fail(const char *format, ...) PRINTF_LIKE(1, 2) __attribute__((noreturn
     X(COMPACTIONS, "compactions")                                                                                                          \
     X(REWRITES, "segment rewrites")                                                                                                        \
     X(CORRUPTIONS, "corruptions")                                                                                                          \
+    X(DEAD_CORRUPTIONS, "corruptions of compacted records")                                                                                \
+    X(LATENT_LOG_CORRUPTIONS, "corruptions of the WAL that a scrub has to remove")                                                         \
     X(LOST_LOGS, "corrupt WALs that were replaced")                                                                                        \
     X(LOST_STORES, "corrupt stores that were replaced")                                                                                    \
     X(REFUSED_STARTS, "starts refused for corruption")                                                                                     \

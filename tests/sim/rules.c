@@ -10,6 +10,7 @@
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "raftd/node/disk/disk.h"
+#include "raftd/node/compaction/compaction.h"
 #include "raftd/node/internal.h"
 #include "raftd/wal/reader.h"
 #include "tests/sim/member.h"
@@ -82,7 +83,7 @@ static void check_table(struct sim_member *m, raft_index index)
     }
 }
 
-/* A member may compact what it has once its disk has been full, or while its store takes over half of the quota. */
+/* A member may compact what it has once its disk has been full, or while it uses half of the quota or 3/4 of the index's limit. */
 static void note_pressure(struct sim_member *m)
 {
     struct rules *r = &m->cluster->rules;
@@ -91,10 +92,35 @@ static void note_pressure(struct sim_member *m)
     if (!m->cluster->options.compacts_under_pressure)
         return;
     mvcc_get_stats(m->store, &stats);
-    if (m->process.had_full_disk || stats.disk_bytes + stats.memtable_bytes > m->cluster->options.quota_bytes / 2)
+    if (m->process.had_full_disk || stats.disk_bytes + stats.memtable_bytes > m->cluster->options.quota_bytes / 2 ||
+        node_index_bytes(m->node) > node_voter_plan(m->node).index_bytes / 4 * 3)
         m->watch.pressure_ticks = PRESSURE_TICKS;
     if (m->watch.pressure_ticks && mvcc_revision(m->store) > r->compactable)
         r->compactable = mvcc_revision(m->store);
+}
+
+/* The age of history that a member finds at its start is known only from the wall clocks. A wrong one can expire it early. */
+static bool is_expired_by_wall_clock(const struct sim_member *m, mvcc_rev rev)
+{
+    const struct rules *r = &m->cluster->rules;
+    const struct notes *notes = &m->cluster->history.notes;
+    int64_t retention_ns = m->cluster->options.retention.time_ns;
+
+    for (; retention_ns && rev <= r->inherited && rev <= notes->last; rev++) /* a pending rollback can hold back the later ones */
+        if (notes->times_ns[rev] + retention_ns <= SIM_WALL_NS + m->world->now_ns + r->wall_offset_max_ns)
+            return true;
+    return false;
+}
+
+static void note_retention(struct sim_member *m)
+{
+    struct rules *r = &m->cluster->rules;
+
+    if (m->wall_offset_ns > r->wall_offset_max_ns)
+        r->wall_offset_max_ns = m->wall_offset_ns;
+    if (!m->watch.measures_retention && mvcc_revision(m->store) > r->inherited)
+        r->inherited = mvcc_revision(m->store);
+    m->watch.measures_retention = m->node->compaction->retention.count;
 }
 
 /* A revision is compacted only on request, under space pressure, or after the retention time by the fastest clock. */
@@ -109,7 +135,8 @@ static void check_compaction(const struct sim_member *m)
         r->revision_ns[++r->newest] = m->world->now_ns;
     if (compacted <= r->compacted)
         return;
-    SIM_CHECK(compacted <= r->compactable || (retention_ns && r->revision_ns[compacted] + retention_ns <= m->world->now_ns),
+    SIM_CHECK(compacted <= r->compactable || is_expired_by_wall_clock(m, compacted) ||
+                  (retention_ns && r->revision_ns[compacted] + retention_ns <= m->world->now_ns),
               "retention: member %u has compacted revision %lld too early", m->number, (long long)compacted);
     SIM_COUNT(COMPACTIONS, 1);
     r->compacted = compacted;
@@ -248,6 +275,7 @@ static bool read_durable_log(const struct sim_member *m, struct wal_state *ret_s
     *ret_state = (struct wal_state){0};
     if (!d)
         return false;
+    latent_flip_log(m, d);
     st = wal_read(d, m->cluster->id, m->number + 1, ret_state, &error);
     SIM_CHECK(st == ST_OK, "stored: after a power failure, the WAL of member %u would be unreadable: %s", m->number, error.text);
     d->ops->free(d);
@@ -461,7 +489,7 @@ void rules_on_start(struct sim_member *m)
     m->watch.revision = 0;
     m->watch.checked_index = 0;
     m->watch.stalled_ticks = 0;
-    m->watch.is_short = false;
+    m->watch.is_short = m->watch.measures_retention = false;
     notes_begin(m);
     core_rules_on_start(&m->cluster->rules.core, m->number, m->node->raft);
     check_term(m); /* before the member can mark its directory as a replica's */
@@ -484,6 +512,7 @@ void rules_on_run(struct sim_member *m)
     core_rules_on_run(&m->cluster->rules.core, m->number);
     check_term(m);
     note_pressure(m);
+    note_retention(m);
     check_state(m);
     notes_take(m);
     check_commands(m);
@@ -567,6 +596,7 @@ void rules_on_event(struct sim_member *m, const struct node_event *e)
         SIM_CHECK(m->process.had_full_disk, "unprovoked error: member %u is short of space", m->number);
         break;
     case NODE_RECORD_UNREADABLE:
+    case NODE_SCRUB_FAILED:
     case NODE_SPILL_FAILED:
         rules_on_corruption(m, e->why);
         break;

@@ -24,6 +24,7 @@ struct member_watch {
     raft_index wal_commit;    /* the commit index in its WAL before --force-new-cluster */
     raft_index forced;        /* the last entry that --force-new-cluster has appended */
     unsigned pressure_ticks;  /* for so many more ticks, it may compact for lack of space */
+    bool measures_retention;  /* it has taken its first sample for the retention in this life */
     bool is_short;            /* it has reported a lack of space, and no recovery */
     raft_index checked_index; /* its state was last compared after this entry */
     mvcc_rev revision;        /* of its store, in this life */
@@ -45,6 +46,8 @@ struct rules {
     int64_t *revision_ns; /* by revision: when the first member had it... */
     size_t revisions_cap;
     mvcc_rev newest;             /* ...up to this one */
+    mvcc_rev inherited;          /* the newest revision that a member had when it began to measure the retention */
+    int64_t wall_offset_max_ns;  /* of any member so far */
     mvcc_rev auth_disabled;      /* the newest revision when the last request to disable authentication was committed */
     raft_term term;              /* the highest of any member that is not a replica */
     struct sim_member *diverged; /* the simulator has changed its data; or NULL */

@@ -189,7 +189,12 @@ void faults_end(struct run *run);
 /* aim.c: call it after each run of a member */
 void aim_on_run(struct run *run, struct sim_member *m);
 
+/* latent.c: corrupts what no request reads on all members, waits for their scrubs, and restarts them */
+void latent_strike(struct run *run);
+
 /* progress.c */
+/* Waits until all members have reached the goal at the same time. */
+void progress_await(struct run *run, bool (*is_reached)(struct run *run, struct sim_member *m), const char *goal);
 void progress_check(struct run *run);
 
 #endif
