@@ -474,8 +474,9 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
     INVARIANT(s->gc.rewrite == r);
     s->gc.rewrite = NULL;
     if (!r->segment) {
+        bool may_have_died = r->is_corrupt && segment_get_garbage(r->from[r->at])->dead.count; /* during the rewrite */
         dead_set_each(&r->filter.dead, store_forget, s); /* return them to their segments */
-        if (r->is_corrupt)
+        if (r->is_corrupt && !may_have_died)
             note_corrupt_source(s, r);
         return;
     }
