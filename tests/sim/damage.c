@@ -11,6 +11,8 @@
 
 #include "common/crc32c.h"
 #include "common/mem.h"
+#include "mvcc/store/internal.h"
+#include "mvcc/store/scrub.h"
 #include "raft/internal.h"
 #include "raftd/node/internal.h"
 #include "raftd/wal/promise.h"
@@ -399,6 +401,21 @@ static bool is_recovering(const struct sim_member *m)
     return raft_is_recovering(core) || (core->options.lost_term && raft_log_term(&core->log, core->log.stored) <= core->options.lost_term);
 }
 
+/* The hash passes over corrupt records that are compacted, and over the rest of their files. */
+static bool is_flawless(struct mvcc *store)
+{
+    struct mvcc_scrub walk = mvcc_scrub_begin(store);
+
+    do {
+        if (mvcc_scrub_step(store, &walk, INT64_MAX) != ST_OK)
+            return false;
+    } while (!mvcc_scrub_is_done(&walk));
+    for (size_t i = 0; i < store->segments.count; i++)
+        if (segment_get_garbage(store->segments.list[i])->is_flawed)
+            return false;
+    return mvcc_is_trimmed(store);
+}
+
 static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
 {
     (void)kv;
@@ -425,7 +442,7 @@ void damage_look(struct sim_member *m)
     if (core_rules_is_member(&m->cluster->rules.core.newest_conf, m->number + 1) &&
         (is_recovering(m) || mvcc_applied_index(m->store) < d->committed))
         return;
-    if (mvcc_hash(m->store, 0, &hash) != ST_OK || !has_readable_heads(m->store))
+    if (mvcc_hash(m->store, 0, &hash) != ST_OK || !has_readable_heads(m->store) || !is_flawless(m->store))
         return; /* it knows now, and acts on it with its next tick */
     m->damage = (struct damage){0};
     world_trace(m->world, "%u is whole again", m->number);

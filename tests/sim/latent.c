@@ -50,7 +50,7 @@ static bool flip_dead_record(struct sim_member *m)
     char path[MVCC_FILE_BYTES];
     struct change c;
 
-    while (mvcc_is_trimmed(s) && store_next(s, &at, s->base - 1, s->base - 1, &c) == ST_OK) {
+    while (mvcc_is_trimmed(s) && !s->gc.rewrite && store_next(s, &at, s->base - 1, s->base - 1, &c) == ST_OK) {
         const struct segment *seg = segment_set_find(&s->segments, c.kv.mod_rev);
         if (!seg || !c.is_hidden || c.kv.value.len < 8 || segment_meta(seg)->format != SEGMENT_FORMAT_CHUNKED ||
             delta_chains_find(&s->chains, c.kv.key, (struct mvcc_position){c.kv.mod_rev, c.sub}))

@@ -80,7 +80,8 @@ static void request(struct run *run, struct sim_member *m, enum op_kind kind, en
 
 static bool is_repaired(struct run *run, struct sim_member *m)
 {
-    (void)run;
+    if (damage_is_open(m) && !m->node->options.scrub_ns) /* a flawed checkpoint is replaced only after the next one */
+        m->node->options.scrub_ns = 50 * run->world.tick_ns;
     return !damage_is_open(m) && !m->wiped_in;
 }
 

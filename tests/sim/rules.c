@@ -106,7 +106,7 @@ static bool is_expired_by_wall_clock(const struct sim_member *m, mvcc_rev rev)
     const struct notes *notes = &m->cluster->history.notes;
     int64_t retention_ns = m->cluster->options.retention.time_ns;
 
-    for (; retention_ns && rev <= r->inherited && rev <= notes->last; rev++) /* a pending rollback can hold back the later ones */
+    for (rev += rev == 1; retention_ns && rev <= r->inherited && rev <= notes->last; rev++) /* a pending rollback can hold back the later ones */
         if (notes->times_ns[rev] + retention_ns <= SIM_WALL_NS + m->world->now_ns + r->wall_offset_max_ns)
             return true;
     return false;
