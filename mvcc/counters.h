@@ -11,6 +11,8 @@ struct mvcc_counters {
     uint64_t puts, put_bytes; /* keys and values; of a patch, what is stored */
     uint64_t deletes;         /* calls of mvcc_delete, and keys that a staged write deleted */
     uint64_t compacted_versions;
+    uint64_t index_visits; /* keys that ranges and compares have examined */
+    uint64_t record_reads; /* lookups of single records, which excludes walks over the whole store */
 };
 
 struct mvcc_counters *mvcc_counters(struct mvcc *s);

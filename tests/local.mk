@@ -166,6 +166,7 @@ pytest_files = \
 	tests/fs/tree/test_failed_calls.py \
 	tests/fs/tree/test_removed_while_open.py \
 	tests/fs/tree/test_truncation.py \
+	tests/fs/tree/test_weeks.py \
 	tests/fs/locks/test_jobs.py \
 	tests/fs/mounting/test_killed_mount.py \
 	tests/fs/views/test_last_error.py \
@@ -263,7 +264,7 @@ check-threads: $(threaded_tests)
 EXTRA_DIST += $(pytest_files) \
 	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/publish.py tests/bench/report.py \
 	tests/bench/trees.py tests/bench/latency.py tests/bench/moosefs.py tests/bench/publish_memory.py tests/bench/replicas.py \
-	tests/bench/fairness.py tests/bench/fleet.py tests/bench/growth.py \
+	tests/bench/dead_keys.py tests/bench/fairness.py tests/bench/fleet.py tests/bench/growth.py \
 	tests/bench/reload.py \
 	tests/bench/rollout.py \
 	tests/bench/simulated_hosts.py \

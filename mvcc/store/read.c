@@ -346,6 +346,7 @@ enum status mvcc_range(struct mvcc *s, const struct mvcc_query *query, mvcc_emit
         st = range_walk(&w);
     if (st != ST_OK)
         return st;
+    s->counters.index_visits += (uint64_t)result.visited;
     if (cheap)
         result.count = mvcc_count(s, &query->span);
     *ret_result = result;

@@ -87,6 +87,7 @@ static enum status find_record(struct mvcc *s, struct mvcc_position at, bool val
 {
     const struct memtable *t = store_memtable_of(s, at.main);
 
+    s->counters.record_reads++;
     if (t) {
         *ret_record = memtable_get(t, at.main, at.sub);
     } else {

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "mvcc/counters.h"
 #include "raftd/api/services/services.h"
 
 /* The health checks, as bits. */
@@ -241,6 +242,8 @@ static void append_debug_vars(const struct api *a, struct buf *out)
     buf_printf(out, "{\"applied_index\":%" PRIu64, now.applied_index);
     buf_printf(out, ",\"wal_syncs\":%" PRIu64, now.wal_syncs);
     buf_printf(out, ",\"wal_written_bytes\":%" PRIu64, now.wal_bytes);
+    buf_printf(out, ",\"index_visits\":%" PRIu64, mvcc_counters(node_store(a->node))->index_visits);
+    buf_printf(out, ",\"record_reads\":%" PRIu64, mvcc_counters(node_store(a->node))->record_reads);
     buf_append_text(out, ",\"pending\":[");
     append_pending(&now, scheduler_is_busy(node_scheduler(a->node), loop_now_ns(a->loop)), out);
     buf_append_text(out, "]}\n");
