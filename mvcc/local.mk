@@ -14,7 +14,7 @@ libmvcc_a_SOURCES = \
 	mvcc/index/index.c mvcc/index/index.h \
 	mvcc/index/key_pool.c mvcc/index/key_pool.h \
 	mvcc/index/lookup.c \
-	mvcc/index/skip.c \
+	mvcc/index/scan.c \
 	mvcc/index/version_list.c mvcc/index/version_list.h \
 	mvcc/segment/block.c mvcc/segment/block.h \
 	mvcc/segment/dbfile.c mvcc/segment/dbfile.h \

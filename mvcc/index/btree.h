@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The nodes of the index's B+ tree (index.h). index.c modifies the tree; lookup.c and skip.c search it. */
+/* The nodes of the index's B+ tree (index.h). index.c modifies the tree; lookup.c and scan.c search it. */
 #ifndef MVCC_INDEX_BTREE_H
 #define MVCC_INDEX_BTREE_H
 
@@ -9,7 +9,6 @@
 #include "mvcc/index/index.h"
 
 #define SLOTS 61 /* a leaf then takes 1 KiB and an inner node 2.5 KiB; malloc would round a larger node up by a quarter */
-#define DEPTH_MAX 16
 #define KEY_HEAD_BYTES offsetof(struct keyindex, key)
 
 /*
@@ -53,14 +52,6 @@ struct index {
     uint64_t deleted_key_bytes; /* of the deleted keys, with their share of the leaves */
     version_list_forget_fn forget_fn;
     void *forget_arg;
-};
-
-/* The path from the root to a leaf. */
-struct path {
-    struct inner *node[DEPTH_MAX];
-    unsigned slot[DEPTH_MAX];
-    struct leaf *leaf;
-    unsigned at; /* the slot in the leaf; set by index_locate */
 };
 
 static inline uint64_t bits_below(unsigned slot)

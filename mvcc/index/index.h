@@ -86,19 +86,34 @@ struct cursor {
 };
 /* The first key >= key. */
 struct cursor index_seek(const struct index *x, struct slice key);
-/* Past the last key. */
-struct cursor index_end(const struct index *x);
 const struct keyindex *cursor_key(const struct cursor *c); /* NULL: past the end */
 void cursor_next(struct cursor *c);
 
+#define DEPTH_MAX 16
+
+/* The path from the root to a leaf. */
+struct path {
+    struct inner *node[DEPTH_MAX];
+    unsigned slot[DEPTH_MAX];
+    struct leaf *leaf;
+    unsigned at; /* the slot in the leaf; set by index_locate */
+};
+
 /*
- * These three skip deleted keys for a reader of rev (0: now), in logarithmic time. For an older revision, they stop at every key of a
- * leaf in which one was deleted since, so the caller still needs keyindex_at.
+ * A cursor for a reader of one revision (0: now), which skips deleted keys by whole subtrees. For an older revision, it stops at every key
+ * of a leaf in which one was deleted since, so the caller still needs keyindex_at. It is valid as long as a struct cursor.
  */
-struct cursor index_seek_at(const struct index *x, struct slice key, mvcc_rev rev);
-void cursor_next_at(const struct index *x, struct cursor *c, mvcc_rev rev);
-/* Moves to the previous key. Returns false if there is none. */
-bool cursor_back_at(const struct index *x, struct cursor *c, mvcc_rev rev);
+struct scan {
+    const struct index *index;
+    mvcc_rev rev;
+    struct path path;
+};
+/* These return the key that they have moved to, or NULL at the end. scan_from starts at the first key >= from. */
+const struct keyindex *scan_from(struct scan *c, const struct index *x, mvcc_rev rev, struct slice from);
+const struct keyindex *scan_next(struct scan *c);
+/* Starts at the last key < *to, or at the very last if `to` is NULL. */
+const struct keyindex *scan_before(struct scan *c, const struct index *x, mvcc_rev rev, const struct slice *to);
+const struct keyindex *scan_previous(struct scan *c);
 
 /* Keys alive now that are < key. */
 int64_t index_rank(const struct index *x, struct slice key);

@@ -268,12 +268,6 @@ struct cursor index_seek(const struct index *x, struct slice key)
     return c;
 }
 
-struct cursor index_end(const struct index *x)
-{
-    (void)x;
-    return (struct cursor){NULL, 0};
-}
-
 const struct keyindex *cursor_key(const struct cursor *c)
 {
     return c->leaf && c->at < c->leaf->count ? c->leaf->keys[c->at] : NULL;

@@ -116,11 +116,11 @@ int64_t mvcc_count(const struct mvcc *s, const struct mvcc_span *span)
 
 uint64_t mvcc_key_bytes(const struct mvcc *s, const struct mvcc_span *span)
 {
-    struct cursor c = index_seek_at(s->index, span->from, 0);
-    const struct keyindex *k;
+    struct scan c;
+    const struct keyindex *k = scan_from(&c, s->index, 0, span->from);
     uint64_t bytes = 0;
 
-    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next_at(s->index, &c, 0))
+    for (; k && mvcc_span_contains(span, keyindex_key(k)); k = scan_next(&c))
         bytes += keyindex_key(k).len;
     return bytes;
 }
@@ -186,16 +186,16 @@ static enum status visit(struct walk *w, const struct keyindex *k)
 
 static enum status range_up(struct walk *w)
 {
-    struct cursor c = index_seek_at(w->store->index, w->query->span.from, w->query->rev);
+    struct scan c;
+    const struct keyindex *k = scan_from(&c, w->store->index, w->query->rev, w->query->span.from);
     enum status st = ST_OK;
-    const struct keyindex *k;
 
-    while (st == ST_OK && (w->emitting || w->counting) && (k = cursor_key(&c)) && is_inside(&w->query->span, k)) {
+    while (st == ST_OK && (w->emitting || w->counting) && k && is_inside(&w->query->span, k)) {
         if (slice_is_over(w, k))
             break;
         w->result->visited++;
         st = visit(w, k);
-        cursor_next_at(w->store->index, &c, w->query->rev);
+        k = scan_next(&c);
     }
     return st;
 }
@@ -203,12 +203,11 @@ static enum status range_up(struct walk *w)
 static enum status range_down(struct walk *w)
 {
     const struct mvcc_span *span = &w->query->span;
-    struct cursor c = span->open ? index_end(w->store->index) : index_seek(w->store->index, span->to);
-    const struct keyindex *k, *last = NULL;
+    struct scan c;
+    const struct keyindex *k = scan_before(&c, w->store->index, w->query->rev, span->open ? NULL : &span->to), *last = NULL;
     enum status st = ST_OK;
 
-    while (st == ST_OK && (w->emitting || w->counting) && cursor_back_at(w->store->index, &c, w->query->rev)) {
-        k = cursor_key(&c);
+    for (; st == ST_OK && (w->emitting || w->counting) && k; k = scan_previous(&c)) {
         if (slice_compare(keyindex_key(k), span->from) < 0 || (last && slice_is_over(w, last)))
             break;
         st = visit(w, k);
@@ -230,19 +229,19 @@ static size_t group_len(const struct mvcc_query *q, struct slice key)
 }
 
 /* Behind a group: the first key that cannot be in it. */
-static struct cursor leave_group(struct mvcc *s, struct cursor c, struct slice name, const struct mvcc_query *q)
+static const struct keyindex *leave_group(struct mvcc *s, struct scan *c, struct slice name, const struct mvcc_query *q)
 {
     const struct keyindex *k;
 
     if (q->delimiter == 0xff) { /* nothing sorts behind it at this place: walk */
-        while ((k = cursor_key(&c)) && slice_has_prefix(keyindex_key(k), name))
-            cursor_next_at(s->index, &c, q->rev);
-        return c;
+        while ((k = scan_next(c)) && slice_has_prefix(keyindex_key(k), name))
+            continue;
+        return k;
     }
     buf_clear(&s->reader.scratch_key);
     buf_append_slice(&s->reader.scratch_key, name);
     s->reader.scratch_key.data[s->reader.scratch_key.end - 1]++;
-    return index_seek_at(s->index, buf_slice(&s->reader.scratch_key), q->rev);
+    return scan_from(c, s->index, q->rev, buf_slice(&s->reader.scratch_key));
 }
 
 /* v: of its first key; len: of its name. */
@@ -274,10 +273,10 @@ static enum status emit_group(struct walk *w, const struct keyindex *k, const st
 static enum status range_grouped(struct walk *w)
 {
     const struct mvcc_query *q = w->query;
-    struct cursor c = index_seek_at(w->store->index, q->span.from, q->rev);
-    const struct keyindex *k;
+    struct scan c;
+    const struct keyindex *k = scan_from(&c, w->store->index, q->rev, q->span.from);
 
-    while ((w->emitting || q->count_only) && (k = cursor_key(&c)) && is_inside(&q->span, k)) {
+    while ((w->emitting || q->count_only) && k && is_inside(&q->span, k)) {
         struct version v;
         size_t len = keyindex_at(k, q->rev, &v, NULL) ? group_len(q, keyindex_key(k)) : 0;
         if (slice_is_over(w, k))
@@ -287,7 +286,7 @@ static enum status range_grouped(struct walk *w)
             enum status st = visit(w, k);
             if (st != ST_OK)
                 return st;
-            cursor_next_at(w->store->index, &c, q->rev);
+            k = scan_next(&c);
         } else if (w->emitting && w->left-- <= 0) {
             w->result->more = true;
             w->emitting = false;
@@ -295,7 +294,7 @@ static enum status range_grouped(struct walk *w)
             enum status st = emit_group(w, k, &v, len);
             if (st != ST_OK)
                 return st;
-            c = leave_group(w->store, c, slice_of(k->key, len), q);
+            k = leave_group(w->store, &c, slice_of(k->key, len), q);
         }
     }
     /* What the limit cut off was met, and is not among those emitted. */

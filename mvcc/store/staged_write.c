@@ -32,10 +32,10 @@ void mvcc_stage_delete(struct mvcc *s, struct slice key)
 
 bool mvcc_stage_deletes(struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct buf *ret_next)
 {
-    struct cursor c = index_seek_at(s->index, span->from, 0);
-    const struct keyindex *k;
+    struct scan c;
+    const struct keyindex *k = scan_from(&c, s->index, 0, span->from);
 
-    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next_at(s->index, &c, 0)) {
+    for (; k && mvcc_span_contains(span, keyindex_key(k)); k = scan_next(&c)) {
         if (!*keys_left) {
             buf_clear(ret_next);
             buf_append_slice(ret_next, keyindex_key(k));
@@ -77,10 +77,10 @@ enum status mvcc_stage_update(struct mvcc *s, struct slice key, struct slice val
 bool mvcc_scan_mod_range(const struct mvcc *s, const struct mvcc_span *span, unsigned *keys_left, struct mvcc_mod_range *range,
                          struct buf *ret_next)
 {
-    struct cursor c = index_seek_at(s->index, span->from, 0);
-    const struct keyindex *k;
+    struct scan c;
+    const struct keyindex *k = scan_from(&c, s->index, 0, span->from);
 
-    for (; (k = cursor_key(&c)) && mvcc_span_contains(span, keyindex_key(k)); cursor_next_at(s->index, &c, 0)) {
+    for (; k && mvcc_span_contains(span, keyindex_key(k)); k = scan_next(&c)) {
         if (!*keys_left) {
             buf_clear(ret_next);
             buf_append_slice(ret_next, keyindex_key(k));

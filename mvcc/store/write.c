@@ -252,13 +252,13 @@ enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *pat
 
 int64_t mvcc_delete(struct mvcc *s, const struct mvcc_span *span)
 {
-    struct cursor c = index_seek_at(s->index, span->from, 0);
-    const struct keyindex *k;
+    struct scan c;
+    const struct keyindex *k = scan_from(&c, s->index, 0, span->from);
     int64_t deleted = 0;
 
     s->counters.deletes++;
     /* Tombstones are versions of keys that are there: the tree does not move under the cursor. */
-    for (; (k = cursor_key(&c)); cursor_next_at(s->index, &c, 0)) {
+    for (; k; k = scan_next(&c)) {
         struct mvcc_kv kv = {
             .key = keyindex_key(k), .mod_rev = s->revision + 1, .mod_time_ns = s->txn.write_time_ns, .author = buf_slice(&s->txn.author)};
         if (span->point ? !slice_equal(kv.key, span->from) : !span->open && slice_compare(kv.key, span->to) >= 0)

@@ -76,6 +76,7 @@ static void check_order(const struct index *x)
     struct cursor c = index_seek(x, slice_of(NULL, 0));
     const struct keyindex *k, *last = NULL;
     int64_t alive = 0, count = 0;
+    struct scan back;
 
     for (; (k = cursor_key(&c)); cursor_next(&c)) {
         assert_true(!last || slice_compare(keyindex_key(last), keyindex_key(k)) < 0);
@@ -85,8 +86,8 @@ static void check_order(const struct index *x)
         count++;
         last = k;
     }
-    for (c = index_end(x); cursor_back_at(x, &c, 1); count--)
-        ;
+    for (k = scan_before(&back, x, 1, NULL); k; k = scan_previous(&back)) /* no key was deleted before revision 1 */
+        count--;
     assert_int_equal(count, 0);
 }
 
