@@ -9,6 +9,7 @@ queue of one lock. The run fails if a request takes the last server more than tw
 """
 
 import argparse
+import contextlib
 import itertools
 import os
 import pathlib
@@ -27,6 +28,7 @@ from h2c import field
 from report import machine, median, pairs, table
 
 FILES, FACTOR_MAX = 100, 2
+PADDING_MIB = 70  # more than a memtable, so that both stores read the files from a segment
 ROUNDS, REQUESTS, SECONDS = 5, 300, 0.5  # a round ends at either limit
 LOCK = "/v3lockpb.Lock/"
 DIRECTORY, MUTEX = b"/app/", b"/mutex"
@@ -87,14 +89,24 @@ def one_round_us(node: servers.Node, request: Callable[[], object]) -> float:
     return (cpu_ns(node) - before) / count / 1000
 
 
-def measure(program: str, dead_keys: int) -> dict[str, float]:
-    """Returns the microseconds of each request in the median round."""
-    with tempfile.TemporaryDirectory() as data, servers.Node(program, pathlib.Path(data)) as node:
-        bulk.load(node, ((b"%s%03d" % (DIRECTORY, i), b"value") for i in range(FILES)))
-        if dead_keys:
-            add_dead_keys(node, dead_keys)
-        with node.channel() as channel:
-            return {name: median(one_round_us(node, request) for _ in range(ROUNDS)) for name, request in requests(channel).items()}
+def measure(program: str, dead_keys: int) -> list[dict[str, float]]:
+    """Returns the microseconds of each request in the median round, for a new store and an old one. Their rounds alternate."""
+    with contextlib.ExitStack() as stack:
+        stores = []
+        for count in 0, dead_keys:
+            node = stack.enter_context(servers.Node(program, pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))))
+            bulk.load(node, ((b"%s%03d" % (DIRECTORY, i), b"value") for i in range(FILES)))
+            for i in range(PADDING_MIB):
+                kv.put(node, b"/padding/%d" % i, bytes(1 << 20))
+            if count:
+                add_dead_keys(node, count)
+            stores.append((node, requests(stack.enter_context(node.channel()))))
+        columns: list[dict[str, float]] = [{}, {}]
+        for name in [*stores[0][1]] * 2:  # the second pass counts: the first overlaps with background work after the loading
+            rounds = [[one_round_us(node, calls[name]) for node, calls in stores] for _ in range(ROUNDS)]
+            for column, samples in zip(columns, zip(*rounds, strict=True), strict=True):
+                column[name] = median(samples)
+        return columns
 
 
 def main() -> None:
@@ -105,7 +117,7 @@ def main() -> None:
     heads, columns = ["request"], []
     for name, program in pairs(options.servers):
         heads += [f"{name}, new", f"{name}, afterwards"]
-        columns += [measure(os.path.expanduser(program), keys) for keys in (0, options.keys)]
+        columns += measure(os.path.expanduser(program), options.keys)
     print(f"{machine()}. Microseconds of CPU time, in a new store and after {options.keys} deleted keys.\n")
     print(table(heads, [[name, *(column[name] for column in columns)] for name in columns[0]]), end="")
     if grown := [name for name, us in columns[-1].items() if us > FACTOR_MAX * columns[-2][name]]:
