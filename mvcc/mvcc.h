@@ -306,7 +306,8 @@ uint64_t mvcc_index_bytes(const struct mvcc *s);
 bool mvcc_has_parts(const struct mvcc *s);
 /* Of values that were read whole since it was opened, to change a part of them. */
 uint64_t mvcc_patch_read_bytes(const struct mvcc *s);
-/* A record that was read since it was opened was damaged: it did not match its checksum, or was not where it must be. */
+/* A record that was read since it was opened was damaged: it did not match its checksum, or was not where it must be.
+ * A rewrite of its segment ends that. */
 bool mvcc_is_damaged(const struct mvcc *s);
 /* Which, the first that was found. */
 void mvcc_get_damage(const struct mvcc *s, struct error *ret_what);

@@ -123,6 +123,8 @@ void store_forget(void *store, int64_t main, int64_t sub)
 
     if (seg)
         segment_get_garbage(seg)->is_stuck = false; /* this may be the record that could not be read */
+    if (seg && s->reader.damaged && main == s->reader.damaged_main && sub == s->reader.damaged_sub)
+        segment_get_garbage(seg)->is_flawed = true;
     dead_set_add(seg ? &segment_get_garbage(seg)->dead : &s->gc.dead, main, sub);
 }
 

@@ -475,7 +475,7 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
     s->gc.rewrite = NULL;
     if (!r->segment) {
         bool may_have_died = r->is_corrupt && segment_get_garbage(r->from[r->at])->dead.count; /* during the rewrite */
-        dead_set_each(&r->filter.dead, store_forget, s); /* return them to their segments */
+        dead_set_each(&r->filter.dead, store_forget, s);                                       /* return them to their segments */
         if (r->is_corrupt && !may_have_died)
             note_corrupt_source(s, r);
         return;
@@ -490,6 +490,8 @@ void mvcc_rewrite_end(struct mvcc *s, struct mvcc_rewrite *r)
     segment_set_insert(&s->segments, at, r->segment);
     r->segment = NULL;
     r->is_replaced = true;
+    if (s->reader.damaged_main >= r->meta.first_rev && s->reader.damaged_main < r->meta.next_rev)
+        s->reader.damaged = false; /* every record that is still needed could be read */
 }
 
 bool mvcc_rewrite_has_repaired(const struct mvcc_rewrite *r)

@@ -198,6 +198,22 @@ static void a_corrupt_live_record_blocks_only_its_segment_until_it_dies(void **s
     mvcc_close(s);
 }
 
+/* A damaged store rejects large commits, and repairs itself as soon as it has peers. */
+static void a_store_is_no_longer_damaged_when_its_corrupt_record_is_gone(void **state)
+{
+    struct mvcc *s = open_with_victim();
+    struct mvcc_kv kv;
+
+    (void)state;
+    flip(1, VICTIM);
+    assert_int_equal(mvcc_get(s, slice_of_text(VICTIM_KEY), 0, true, &kv), ST_CORRUPT);
+    write_key(s, VICTIM_KEY, NULL);
+    compact_all(s);
+    assert_int_equal(rewrite_all(s), 0);
+    assert_false(has_segment(1) || mvcc_is_damaged(s));
+    mvcc_close(s);
+}
+
 static void the_scrub_finds_a_corrupt_base_of_a_live_delta(void **state)
 {
     struct mvcc *s = open_with_victim();
@@ -240,6 +256,7 @@ int main(void)
         cmocka_unit_test(a_corrupt_dead_key_harms_nothing),
         cmocka_unit_test(a_corrupt_tombstone_that_is_needed_survives_a_rewrite),
         cmocka_unit_test(a_corrupt_live_record_blocks_only_its_segment_until_it_dies),
+        cmocka_unit_test(a_store_is_no_longer_damaged_when_its_corrupt_record_is_gone),
         cmocka_unit_test(the_scrub_finds_a_corrupt_base_of_a_live_delta),
         cmocka_unit_test(a_segment_with_corrupt_metadata_is_rewritten),
     };
