@@ -58,6 +58,7 @@ struct fs {
     struct ino_table table;
     struct teller teller;
     size_t piece_bytes; /* the kernel splits longer writes (inode/commit.h) */
+    bool splices_pages; /* the kernel may splice from its page cache without refreshing the size (inode/page_reads.h) */
 
     /* The interfaces through which lower layers reach higher ones. */
     const struct subscriber *const *subscribers; /* client/subscriber.h; ends with NULL */

@@ -13,6 +13,7 @@ libfsd_pure_a_SOURCES = \
 	fsd/inode/ino.c fsd/inode/ino.h \
 	fsd/inode/listing.c fsd/inode/listing.h \
 	fsd/inode/listing_cache.c fsd/inode/listing_cache.h \
+	fsd/inode/page_reads.c fsd/inode/page_reads.h \
 	fsd/inode/read_reuse.h \
 	fsd/inode/sharing.c fsd/inode/sharing.h \
 	fsd/client/key_permissions.c fsd/client/key_permissions.h \
@@ -69,6 +70,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/list.c \
 	fsd/tree/list_ahead.c \
 	fsd/tree/list_ahead.h \
+	fsd/tree/open_reply.c fsd/tree/open_reply.h \
 	fsd/tree/ops_attr.c \
 	fsd/tree/ops_create.c \
 	fsd/tree/ops_dir.c \
@@ -77,6 +79,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/ops_rename.c \
 	fsd/tree/ops_setattr.c \
 	fsd/tree/ops_xattr.c \
+	fsd/tree/page_cache.c fsd/tree/page_cache.h \
 	fsd/tree/parent_marker.c \
 	fsd/tree/rename.h \
 	fsd/tree/rename_check.c \

@@ -159,6 +159,7 @@ pytest_files = \
 	tests/fs/tree/test_errors.py \
 	tests/fs/tree/test_everyday_tools.py \
 	tests/fs/views/test_following.py \
+	tests/fs/views/test_ways_of_reading.py \
 	tests/fs/identity/test_identity.py tests/fs/identity/test_lost_handles.py tests/fs/identity/test_races.py \
 	tests/fs/inotify/test_inotify.py \
 	tests/fs/inotify/test_inotify_missed.py \

@@ -474,6 +474,53 @@ void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attr
     ret_attr->st_gid = stored->set & ATTRIBUTE_GID && !o->one_gid ? stored->gid : o->gid;
 }
 
+/* The size of a handle with direct I/O is its own. An untrusted handle, now or later, needs a getattr before its first read(2). */
+static bool has_reader_that_asks(const struct ino *i)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (!fh->cached || !fh->pages.is_trusted || i->kernel_size.most > i->size)
+            return true;
+    return false;
+}
+
+double state_attr_timeout(struct fs *fs, struct ino *i)
+{
+    const struct file *f = state_file(fs, i);
+    bool is_written = f && !TAILQ_EMPTY(&f->handles); /* a writer sees another size than the readers do */
+
+    if (i->kind == INO_DIR)
+        return i->attributes_known && !attr_awaited_ns(fs, i) ? fs_entry_timeout(fs, i) : 0;
+    return i->known && i->attributes_known && state_is_invalidated(fs, i) && !is_written && !has_reader_that_asks(i) ? CACHE_S : 0;
+}
+
+/* A generated file has its content only while it is open. Size 0 would then end a sendfile(2) without a request. */
+static uint64_t generated_size(const struct ino *i)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (blob_slice(fh->value).len)
+            return fh->value->len;
+    return i->size;
+}
+
+uint64_t state_size(const struct fs *fs, const struct ino *i)
+{
+    if (!i->view->shows_tree)
+        return generated_size(i);
+    return i->cached_readers && !notifier_is_done(fs->teller.notifier, i->grown) ? i->size_before : i->size;
+}
+
+static void note_reported_size(struct ino *i, uint64_t size)
+{
+    if (i->lookups)
+        size_range_include(&i->kernel_size, size);
+    else
+        i->kernel_size = (struct size_range){size, size}; /* the kernel has no such inode yet */
+}
+
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
     const struct attributes *stored = attr_belong(i) ? &i->attributes : &no_attributes;
@@ -487,6 +534,7 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
     a.st_mode &= ~permitted_denied_modes(fs, i);
     a.st_nlink = i->removed ? 0 : 1; /* subdirectories are not counted */
     a.st_size = dir ? 0 : (off_t)state_size(fs, i);
+    note_reported_size(i, (uint64_t)a.st_size);
     a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     a.st_blksize = IO_BYTES;
     ns = awaited_ns > ns ? awaited_ns : ns;

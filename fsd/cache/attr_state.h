@@ -55,6 +55,11 @@ int64_t attr_creation_ns(const struct fs *fs, const Mvccpb__KeyValue *kv);
 uid_t attr_uid(const struct fs *fs, const struct attributes *stored);
 /* Sets only the mode, the owner and the group that i would show with these attributes. NULL stands for the defaults. */
 void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attributes *stored, struct stat *ret_attr);
+/* Returns the size that matches the kernel's cached pages. */
+uint64_t state_size(const struct fs *fs, const struct ino *i);
+/* Returns how long the kernel may cache the attributes, in seconds. */
+double state_attr_timeout(struct fs *fs, struct ino *i);
+/* Fills the attributes for a reply, and notes that the kernel may have this size from now on. */
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr);
 
 /* ---- transaction builders. key is a file's key or a directory's prefix. Nothing is added if it has no attribute key. ---- */

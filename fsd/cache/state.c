@@ -35,31 +35,9 @@ struct file *state_file(const struct fs *fs, const struct ino *i)
     return file_find((struct file_table *)(uintptr_t)&fs->table.files, ino_key(i));
 }
 
-static bool is_read_past_the_cache(const struct ino *i)
-{
-    const struct fh *fh;
-
-    TAILQ_FOREACH (fh, &i->readers, link)
-        if (!fh->cached)
-            return true;
-    return false;
-}
-
 double fs_entry_timeout(const struct fs *fs, const struct ino *i)
 {
     return i->kind == INO_DIR && !fs->teller.can_expire ? DIR_CACHE_S : CACHE_S;
-}
-
-double state_attr_timeout(struct fs *fs, struct ino *i)
-{
-    const struct file *f = state_file(fs, i);
-
-    if (i->kind == INO_DIR)
-        return i->attributes_known && !attr_awaited_ns(fs, i) ? fs_entry_timeout(fs, i) : 0;
-    /* Who writes sees another size than the others do, and who has not begun to read takes the revision that he is told the size of. */
-    return i->known && i->attributes_known && state_is_invalidated(fs, i) && (!f || TAILQ_EMPTY(&f->handles)) && !is_read_past_the_cache(i)
-               ? CACHE_S
-               : 0;
 }
 
 /* ---- names ---- */
@@ -200,6 +178,10 @@ void state_retire_readers(struct fs *fs, struct ino *i)
 
 static void fill(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, uint64_t size)
 {
+    if (i->mod_rev && i->mod_rev != kv->mod_revision)
+        i->changed_ns = loop_now_ns(fs->loop);
+    if (size < i->size)
+        tell_shrinking(&fs->teller, i);
     if (kv->mod_time)
         i->mod_time_ns = kv->mod_time;
     else if (i->mod_rev != kv->mod_revision)
@@ -219,20 +201,9 @@ static bool only_grows(const struct fh *fh, const struct blob *value)
     return slice_has_prefix(blob_slice(value), blob_slice(fh->value));
 }
 
-/* One of those who read through the page cache: all of them have the same revision. */
-static const struct fh *cached_reader(const struct ino *i)
-{
-    const struct fh *fh;
-
-    TAILQ_FOREACH (fh, &i->readers, link)
-        if (fh->cached)
-            return fh;
-    return NULL;
-}
-
 static enum change_how judge_change(const struct ino *i, const struct blob *value)
 {
-    const struct fh *reader = cached_reader(i);
+    const struct fh *reader = ino_cached_reader(i);
 
     return sharing_change(reader, reader && only_grows(reader, value));
 }
@@ -255,11 +226,6 @@ static void let_grow(struct fs *fs, struct ino *i, struct blob *value, int64_t r
         i->size_before = i->size;
     i->grown = tell_pages(&fs->teller, i);
     i->page_rev = 0;
-}
-
-uint64_t state_size(const struct fs *fs, const struct ino *i)
-{
-    return i->cached_readers && !notifier_is_done(fs->teller.notifier, i->grown) ? i->size_before : i->size;
 }
 
 /* The file has a new value. Its readers, through this inode or one that was retired, keep what they have or see it grow. */
@@ -472,6 +438,8 @@ struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv,
         take_past(fs, i, kv, with_value);
         return i;
     }
+    if (!i->linked && i->mod_rev < kv->mod_revision)
+        i = ino_get(&fs->table, i->view, INO_FILE, ino_key(i)); /* which may be newer than the response, too */
     if (i->view == VIEW_LINEARIZABLE)
         heard_note(&fs->store->heard, ino_key(i), kv->mod_revision); /* an older listing must not serve its lookup */
     if (is_of_lost_history(fs, i, kv, rev)) {

@@ -32,8 +32,6 @@ void state_moved_elsewhere(struct fs *fs, struct ino *i);
 void state_committed(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, struct blob *value, const struct ino *from);
 /* Leaves i to its page cache readers and gives the name a new inode. Call it before the kernel changes the size. */
 void state_retire_readers(struct fs *fs, struct ino *i);
-/* Returns the size that matches the kernel's cached pages. */
-uint64_t state_size(const struct fs *fs, const struct ino *i);
 /* Apply this mount's own removal of a key or a directory. */
 void state_removed(struct fs *fs, struct slice key);
 /* Takes the name from a file whose creation was not committed. The caller holds a reference to f. */
@@ -49,8 +47,6 @@ void state_content_changed(struct fs *fs, struct slice key);
 struct file *state_file(const struct fs *fs, const struct ino *i);
 /* Called when the last writing handle has closed. */
 void state_leave_file(struct fs *fs, struct file *f);
-/* Returns how long the kernel may cache the attributes, in seconds. */
-double state_attr_timeout(struct fs *fs, struct ino *i);
 /* Invalidates the entry of a created or removed file or directory, and the listing of its parent. */
 void state_name_changed(struct fs *fs, struct slice key);
 /* Drops everything that the mount and the kernel have cached. */

@@ -9,6 +9,7 @@
 #include "fsd/locks/locks.h"
 #include "fsd/offline/staleness.h"
 #include "fsd/tree/closing.h"
+#include "fsd/tree/page_cache.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
 #include "fsd/views/leases.h"
@@ -16,6 +17,7 @@
 
 #define BACKGROUND_MAX 64
 #define EXPIRE_MINOR 38    /* of the FUSE protocol: Linux 6.2 */
+#define SPLICE_MINOR 38    /* Linux 6.5 */
 #define MAX_PAGES_MINOR 28 /* Linux 4.20 */
 
 /* In the order of views[]. */
@@ -28,6 +30,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
 
     conn->max_background = BACKGROUND_MAX;
     fs->teller.can_expire = conn->proto_minor >= EXPIRE_MINOR;
+    fs->splices_pages = conn->proto_minor >= SPLICE_MINOR;
     fs->piece_bytes = conn->proto_minor >= MAX_PAGES_MINOR ? PIECE_BYTES : SMALL_PIECE_BYTES;
     /* Makes the kernel revalidate expired attributes before it reads cached pages. */
     conn->want |= conn->capable & FUSE_CAP_AUTO_INVAL_DATA;
@@ -158,7 +161,8 @@ static void serve_opendir(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
 static void on_read(fuse_req_t req, fuse_ino_t id, size_t size, off_t off, struct fuse_file_info *fi)
 {
     (void)id;
-    fh_of(fi)->ops->read(req, fi, size, off);
+    if (!page_cache_read(req, fi, size, off))
+        fh_of(fi)->ops->read(req, fi, size, off);
 }
 
 static void on_write(fuse_req_t req, fuse_ino_t id, const char *data, size_t size, off_t off, struct fuse_file_info *fi)

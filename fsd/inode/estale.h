@@ -14,7 +14,8 @@
 enum open_attempt {
     ATTEMPT_FIRST,
     ATTEMPT_SAME_INODE,  /* the retry came with the same inode, so the caller has no name for it, as with /proc/self/fd/N */
-    ATTEMPT_OTHER_INODE, /* the retry came with another inode, which is stale too; or the caller's PID is unknown */
+    ATTEMPT_OTHER_INODE, /* the retry came with another inode, which was current when the kernel looked it up */
+    ATTEMPT_UNKNOWN,     /* the caller's PID is unknown, so this may be the first attempt of another caller */
 };
 
 struct stale_open {
@@ -24,6 +25,7 @@ struct stale_open {
     bool is_blind;        /* write-only with O_APPEND or O_TRUNC, so the old content does not matter */
     bool has_content;     /* the content of the kernel's inode is still in memory */
     bool accepts_writers; /* the kernel's inode is retired while its file exists, or has been opened for writing before */
+    bool needs_newest;    /* the inode is an earlier revision of its file, which no descriptor explains or the view must not show */
 };
 
 enum stale_action {

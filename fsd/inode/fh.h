@@ -19,6 +19,7 @@
 #include "common/limits.h"
 #include "common/slice.h"
 #include "common/status.h"
+#include "fsd/inode/page_reads.h"
 #include "fskeys/attributes.h"
 #include "fskeys/blob.h"
 
@@ -118,6 +119,8 @@ struct fh {
     bool committed;     /* something that it wrote is in the store */
     bool lost;          /* the file went elsewhere, and others go on with the one that has its name by now */
     bool cached;        /* reads go through the page cache: counted in ino->cached_readers */
+    bool is_stream;     /* reads consume its content; `value` only gives it a size */
+    struct page_reads pages;
     bool seen, begun;   /* its opener asked for the size; somebody has read: from then on its revision stays */
     bool told_newer;    /* ... and its opener heard of another size since: whoever starts over reads what he heard of */
     int32_t pid;        /* its opener */

@@ -61,6 +61,11 @@ struct ino {
     int64_t page_rev;         /* of the pages that the kernel holds; 0: of an older one, or unknown */
     uint64_t size_before;     /* it has grown under them: the size until the kernel has dropped the last page of before */
     uint64_t grown;           /* the notice about that */
+    struct size_range kernel_size;
+    uint64_t extension;       /* the last notice that raises the kernel's size (fsd/tree/open_reply.h) */
+    uint64_t direct_notices;  /* the number of invalidations that have bypassed the teller's queue */
+    int64_t changed_ns;       /* when the inode last went from one revision to another; 0: never */
+    bool has_pages;           /* a page read has been served since the pages were last dropped by tell_shrinking() */
     bool met;                 /* the kernel has opened it: notices about it arrive */
     struct dir_identity identity; /* a directory: tells it from later ones of its name */
     struct ino *tree_dir;     /* a directory below .leases/NAME/keys: the one that it shows; held */
@@ -93,6 +98,17 @@ static inline struct slice ino_key(const struct ino *i)
 static inline bool ino_is_open(const struct ino *i)
 {
     return !TAILQ_EMPTY(&i->readers) || (i->file && !TAILQ_EMPTY(&i->file->handles));
+}
+
+/* Returns one of the handles that read through the page cache, which all have the same revision, or NULL. */
+static inline const struct fh *ino_cached_reader(const struct ino *i)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (fh->cached)
+            return fh;
+    return NULL;
 }
 
 struct ino_table {

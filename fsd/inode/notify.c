@@ -72,6 +72,20 @@ static void expire(struct fuse_session *session, uint64_t parent, struct slice n
         return; /* as below */
 }
 
+/* The last cached page is padded with zeros, which the larger size would turn into data. */
+static void extend(struct fuse_session *session, uint64_t ino, struct slice argument)
+{
+    struct fuse_bufvec data = FUSE_BUFVEC_INIT(1);
+    struct notice_extension e;
+    uint8_t byte;
+
+    memcpy(&e, argument.data, sizeof e);
+    byte = (uint8_t)e.last_byte;
+    data.buf[0].mem = &byte;
+    fuse_lowlevel_notify_inval_inode(session, ino, 0, 0);
+    fuse_lowlevel_notify_store(session, ino, (off_t)e.size - 1, &data, FUSE_BUF_NO_SPLICE);
+}
+
 /* Errors mean that the kernel does not know it, or that the mount is gone: both are fine. */
 void notify_kernel(void *arg, enum notice_kind kind, uint64_t ino, struct slice name)
 {
@@ -89,6 +103,9 @@ void notify_kernel(void *arg, enum notice_kind kind, uint64_t ino, struct slice 
         break;
     case NOTICE_NAME:
         fuse_lowlevel_notify_inval_entry(session, ino, (const char *)name.data, name.len);
+        break;
+    case NOTICE_EXTEND:
+        extend(session, ino, name);
         break;
     }
 }
@@ -172,6 +189,11 @@ uint64_t notifier_queue(struct notifier *n, enum notice_kind kind, uint64_t ino,
     }
     pthread_mutex_unlock(&n->lock);
     return number;
+}
+
+void notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino)
+{
+    n->deliver(n->arg, kind, ino, slice_of(NULL, 0));
 }
 
 bool notifier_is_done(const struct notifier *n, uint64_t number)

@@ -21,6 +21,11 @@ enum notice_kind {
     NOTICE_LISTING, /* of a directory, with its attributes */
     NOTICE_EXPIRE,  /* a name is to be looked up again; who stands in it keeps his place */
     NOTICE_NAME,    /* a name is dropped, for kernels that cannot expire */
+    NOTICE_EXTEND,  /* drops a file's pages and raises its size; `name` holds a struct notice_extension */
+};
+
+struct notice_extension {
+    uint64_t size, last_byte;
 };
 
 /* deliver: how a notice reaches the kernel; name is empty for inodes. */
@@ -28,6 +33,8 @@ typedef void (*notify_fn)(void *arg, enum notice_kind kind, uint64_t ino, struct
 struct notifier *notifier_start(notify_fn deliver, void *arg);
 /* Queue; its number. name: of an entry in directory ino, also one that is not there. */
 uint64_t notifier_queue(struct notifier *n, enum notice_kind kind, uint64_t ino, struct slice name);
+/* Delivers a notice about an inode on the calling thread. The caller makes sure that no request holds a lock that it waits for. */
+void notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino);
 /* Has it been delivered? */
 bool notifier_is_done(const struct notifier *n, uint64_t number);
 /* Wake the loop when it has been, be that now. One number is awaited at a time: the last that was asked for. */

@@ -9,7 +9,7 @@ enum open_how sharing_open(const struct open_case *c)
         return OPEN_RETRY;
     if (c->writes) /* a write would change the size that page cache readers rely on */
         return c->cached ? OPEN_RETRY : OPEN_DIRECT;
-    return c->plain && c->known && !c->awaited && !c->written ? OPEN_CACHED : OPEN_DIRECT;
+    return !c->is_watched && c->known && !c->awaited && !c->written ? OPEN_CACHED : OPEN_DIRECT;
 }
 
 enum change_how sharing_change(bool cached, bool only_grows)
@@ -26,7 +26,7 @@ static unsigned slot_of(struct slice key)
     return (unsigned)((hash ^ hash >> 32) % OPEN_RETRY_BUCKETS);
 }
 
-void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
+void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, bool writes, int64_t now_ns)
 {
     unsigned slot = slot_of(key), oldest = 0;
 
@@ -37,6 +37,7 @@ void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uin
     s->slots[slot][oldest].at_ns = now_ns;
     s->slots[slot][oldest].ino = ino;
     s->slots[slot][oldest].pid = pid;
+    s->slots[slot][oldest].writes = writes;
 }
 
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
@@ -54,7 +55,7 @@ bool open_retries_pending(const struct open_retries *s, struct slice key, int64_
     unsigned slot = slot_of(key);
 
     for (unsigned n = 0; n < OPEN_RETRY_WAYS; n++)
-        if (s->slots[slot][n].ino && now_ns - s->slots[slot][n].at_ns < OPEN_RETRY_NS)
+        if (s->slots[slot][n].ino && s->slots[slot][n].writes && now_ns - s->slots[slot][n].at_ns < OPEN_RETRY_NS)
             return true;
     return false;
 }

@@ -19,10 +19,10 @@
 
 struct open_case {
     bool writes;  /* or truncates */
-    bool plain;   /* not below .linearizable/, where nothing is cached */
+    bool is_watched; /* by inotify, perhaps, so the file has to keep its inode */
     bool linked;  /* its name leads to this inode */
     bool known;   /* its value is in memory, and the kernel has no pages from before an append */
-    bool awaited; /* the retry of another open is expected */
+    bool awaited; /* the retry of a writer's open is expected */
     bool written; /* it is open for writing on this mount */
     bool cached;  /* it has page cache readers */
 };
@@ -46,7 +46,8 @@ enum change_how sharing_change(bool cached, bool only_grows);
 /* ---- opens that got ESTALE and will be retried ---- */
 
 /*
- * The kernel retries only once per system call, so the retry must succeed. Until it arrives, no new page cache reader is admitted.
+ * The kernel retries only once per system call, so the retry must succeed. Until that of a writer arrives, no new page cache reader is
+ * admitted.
  *
  * Callers from another PID namespace (raftfs in a container, its mount used outside) all have pid 0. They count as one caller, whose
  * entry remains until it expires.
@@ -60,12 +61,14 @@ struct open_retries {
         int64_t at_ns;
         uint64_t ino; /* that got ESTALE; 0: unused */
         int32_t pid;
+        bool writes;
     } slots[OPEN_RETRY_BUCKETS][OPEN_RETRY_WAYS];
 };
 
-void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
+void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, bool writes, int64_t now_ns);
 /* Returns the inode for which this process got ESTALE, or 0. */
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
+/* Returns whether the retry of a writer is expected. */
 bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns);
 void open_retries_remove(struct open_retries *s, struct slice key, int32_t pid);
 

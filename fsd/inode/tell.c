@@ -107,6 +107,21 @@ void tell_attr(struct teller *t, struct ino *i)
         i->notice = queue(t, NOTICE_ATTR, i->id, slice_of(NULL, 0));
 }
 
+void tell_attr_now(struct teller *t, struct ino *i)
+{
+    i->direct_notices++;
+    notifier_deliver(t->notifier, NOTICE_ATTR, i->id); /* it takes no lock of a page or a directory */
+}
+
+void tell_shrinking(struct teller *t, struct ino *i)
+{
+    if (!i->has_pages || !i->linked || ino_is_open(i)) /* a READ of an open handle may hold the lock of a page */
+        return;
+    i->has_pages = false;
+    i->direct_notices++;
+    notifier_deliver(t->notifier, NOTICE_LISTING, i->id);
+}
+
 uint64_t tell_pages(struct teller *t, struct ino *i)
 {
     return i->notice = queue(t, NOTICE_LISTING, i->id, slice_of(NULL, 0));

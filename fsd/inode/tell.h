@@ -39,6 +39,15 @@ uint64_t tell_hash(uint64_t ino, struct slice name);
 void teller_note(struct teller *t, uint64_t hash);
 
 void tell_attr(struct teller *t, struct ino *i);
+/* Invalidates the attributes before it returns, however long the queued notices take. */
+void tell_attr_now(struct teller *t, struct ino *i);
+/* Drops a closed file's pages before it returns. A smaller size would zero the rest of a page that a pipe or a socket still holds. */
+void tell_shrinking(struct teller *t, struct ino *i);
+/* Returns a number that changes with each invalidation of the inode. */
+static inline uint64_t tell_count(const struct ino *i)
+{
+    return i->notice + i->direct_notices;
+}
 /* The pages of a file, with its attributes. Returns the notice's number. */
 uint64_t tell_pages(struct teller *t, struct ino *i);
 void tell_listing(struct teller *t, struct ino *dir);

@@ -11,6 +11,7 @@
 #include "fsd/cache/state.h"
 #include "fsd/client/permitted.h"
 #include "fsd/tree/commit_txn.h"
+#include "fsd/tree/page_cache.h"
 #include "fsd/tree/setattr.h"
 #include "fsd/tree/tree.h"
 
@@ -126,10 +127,16 @@ static uint64_t visible_size(struct op *op)
     return state_size(op->fs, i);
 }
 
-/* Else there is nothing to ask the store, and nobody writes it. */
-static bool has_content(const struct ino *i)
+/* The caller's handle of a generated file has its own content. */
+static uint64_t generated_size(const struct op *op)
 {
-    return i->kind == INO_FILE && i->view->shows_tree;
+    const struct fh *fh;
+    uint64_t size = op->fh ? blob_slice(op->fh->value).len : 0;
+
+    TAILQ_FOREACH (fh, &op->ino->readers, link)
+        if (!op->fh && fh->pid == op_pid(op))
+            size = blob_slice(fh->value).len;
+    return size || op->fh ? size : state_size(op->fs, op->ino);
 }
 
 /* keep: unless it changes. Not what a setattr says: the kernel believes that, whatever it was told since it asked. */
@@ -139,8 +146,9 @@ static void reply_attr(struct op *op, bool keep)
     struct stat a;
 
     state_fill_attr(op->fs, op->ino, &a);
-    if (has_content(op->ino)) {
-        a.st_size = (off_t)visible_size(op);
+    if (op->ino->kind == INO_FILE) {
+        a.st_size = (off_t)(op->ino->view->shows_tree ? visible_size(op) : generated_size(op));
+        page_cache_note_size(op, (uint64_t)a.st_size);
         a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     }
     fuse_reply_attr(op->req, &a, timeout);

@@ -17,6 +17,8 @@
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/late_open.h"
+#include "fsd/tree/open_reply.h"
+#include "fsd/tree/page_cache.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
@@ -34,7 +36,7 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
 {
     const struct file *f = state_file(fs, i);
     struct open_case c = {.writes = opening_changes(flags),
-                          .plain = (i->view->local && !fs->options.inotify) || i->view->rev,
+                          .is_watched = fs->options.inotify && !i->view->rev,
                           .linked = i->linked,
                           .known = i->value && notifier_is_done(fs->teller.notifier, i->grown),
                           .awaited = open_retries_pending(&fs->tree->sent_back, ino_key(i), loop_now_ns(fs->loop)),
@@ -42,6 +44,13 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
                           .cached = i->cached_readers};
 
     return sharing_open(&c);
+}
+
+/* An inode without a name and without writers keeps its content, apart from appended data. */
+static bool joins_retired_readers(const struct fs *fs, const struct ino *i, int flags)
+{
+    return !i->linked && !i->file && i->value && !opening_changes(flags) && !fs->options.inotify &&
+           notifier_is_done(fs->teller.notifier, i->grown);
 }
 
 static void take_identity(struct file *f, const struct ino *i)
@@ -131,17 +140,14 @@ static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct
     fh->blind = opens_blindly(fi->flags);
     fh->sync = fi->flags & (O_SYNC | O_DSYNC);
     fh->rev = i->mod_rev;
-    fh->cached = !seat && judge_open(fs, i, fi->flags) == OPEN_CACHED;
+    fh->cached = !seat && (judge_open(fs, i, fi->flags) == OPEN_CACHED || joins_retired_readers(fs, i, fi->flags));
     fh->ino = seat && !fh->writable ? seat : i;
     ino_hold(fh->ino);
     fi->direct_io = !fh->cached;
     /* Closing any descriptor releases the fcntl(2) locks of its process, including locks taken later, and only FLUSH reports that. */
     if (!view_is_writable(i->view))
         file_info_skip_flush(fi);
-    if (fh->cached) {
-        fi->keep_cache = i->page_rev == fh->rev;
-        i->cached_readers++;
-    }
+    i->cached_readers += fh->cached;
     if (fh->writable) {
         fh->value = blob_ref(i->value);
         join_file(fs, fh, fi->flags & O_TRUNC);
@@ -160,6 +166,7 @@ static void leave_file(struct fs *fs, struct fh *fh)
     bool differed = file_differs(f), truncated = f->truncate;
 
     TAILQ_REMOVE(&f->handles, fh, link);
+    page_cache_note_writer(fh);
     if (fh->truncates) { /* it could not be committed, or it was */
         f->truncate = false;
         TAILQ_FOREACH (other, &f->handles, link)
@@ -202,23 +209,30 @@ void fh_close(struct fs *fs, struct fh *fh)
 
 /* ---- open ---- */
 
-/*
- * Who opens a file hears from fstat(2) of what he reads, however long notices take that are under way. An open, and nothing else, may tell the
- * kernel at once: who opens a file holds no lock that a notice about attributes waits for.
- */
-static void tell_at_once(struct fs *fs, const struct ino *i)
+static void reply_create(struct op *op, struct opening *o)
 {
-    notify_kernel(fs->session, NOTICE_ATTR, i->id, slice_of(NULL, 0));
+    struct fs *fs = op->fs;
+    struct ino *i = op->ino;
+    struct fuse_entry_param e = {.ino = i->id};
+
+    state_fill_attr(fs, i, &e.attr);
+    if (i->known && op_is_fresh(op) && !o->lease) /* no change invalidates the name below .leases */
+        e.entry_timeout = fs_entry_timeout(fs, i);
+    fs_count_lookup(fs, i);
+    page_cache_open(fs, &o->fi);
+    if (fuse_reply_create(op->req, &e, &o->fi)) {
+        i->lookups--;
+        fh_close(fs, fh_of(&o->fi)); /* the caller was interrupted: no release will come */
+    }
+    op_end(op);
 }
 
 static void reply_open(struct op *op)
 {
     struct fs *fs = op->fs;
     struct ino *i = op->ino;
-    struct fuse_entry_param e = {.ino = i->id};
     struct opening *o = op->own;
     struct fh *fh;
-    int failed;
 
     open_retries_remove(&fs->tree->sent_back, ino_key(i), op_pid(op));
     /* The kernel has checked only the inode that it named, and takes the file of a create request for a new one. */
@@ -244,22 +258,10 @@ static void reply_open(struct op *op)
     fh->gid = fuse_req_ctx(op->req)->gid;
     fh->holder = fh->writable ? fence_holder(op) : 0;
     fh->fence_epoch = op->fence_epoch;
-    if (o->wants_handle) {
-        state_fill_attr(fs, i, &e.attr);
-        if (i->known && op_is_fresh(op) && !o->lease) /* no change invalidates the name below .leases */
-            e.entry_timeout = fs_entry_timeout(fs, i);
-        fs_count_lookup(fs, i);
-        failed = fuse_reply_create(op->req, &e, &o->fi);
-        if (failed)
-            i->lookups--;
-    } else {
-        if (!fh->cached || !state_is_invalidated(fs, i)) /* which size a reader past the cache was told has to be known here (renew_readers) */
-            tell_at_once(fs, fh->ino);
-        failed = fuse_reply_open(op->req, &o->fi);
-    }
-    if (failed)
-        fh_close(fs, fh); /* the caller was interrupted: no release will come */
-    op_end(op);
+    if (o->wants_handle)
+        reply_create(op, o);
+    else
+        open_reply(op, &o->fi);
 }
 
 static void release_seat(struct op *op)
@@ -279,11 +281,12 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
                            .writes = opening_changes(o->fi.flags),
                            .is_blind = opens_blindly(o->fi.flags),
                            .has_content = is_deleted ? (o->seat ? o->seat : i)->value != NULL : i->value || (i->file && i->file->own),
-                           .accepts_writers = i->file || (i->retired && !i->removed)};
+                           .accepts_writers = i->file || (i->retired && !i->removed),
+                           .needs_newest = i->retired && !i->removed && (!i->view->local || !ino_is_open(i))};
     enum stale_action action = estale_decide(&c);
 
     if (action == STALE_RETRY)
-        open_retries_add(retries, ino_key(i), op_pid(op), i->id, now);
+        open_retries_add(retries, ino_key(i), op_pid(op), i->id, c.writes, now);
     return action;
 }
 
@@ -295,7 +298,7 @@ static bool is_sent_back(struct op *op)
     struct ino *i = op->ino, *current = ino_find(&fs->table, i->view, INO_FILE, ino_key(i));
     enum stale_action action;
 
-    if (current)
+    if (current && opening_changes(o->fi.flags))
         state_retire_readers(fs, current); /* so that the retry finds an inode that it can use */
     action = decide_stale(op, false);
     if (action != STALE_OPEN_BY_NAME)
@@ -304,7 +307,7 @@ static bool is_sent_back(struct op *op)
         ino_hold(i);
         o->seat = i;
         op->on_end = release_seat;
-        tell_at_once(fs, i);
+        tell_attr_now(&fs->teller, i);
     }
     op_set_ino(op, ino_get(&fs->table, i->view, INO_FILE, ino_key(i)));
     return false;
@@ -387,12 +390,11 @@ static void on_value(struct op *op, enum status st, struct slice answer)
     }
     now = attr_take_file(fs, op->ino, kv, txn_kv(r, 1), op->rev);
     ino_hold(now);
-    goes_back = now != op->ino && !((struct opening *)op->own)->wants_handle && is_sent_back(op);
-    if (!goes_back) {
-        if (now->mod_rev != known_rev)
-            tell_at_once(fs, now);
+    if (((struct opening *)op->own)->wants_handle)
         op_set_ino(op, now);
-    }
+    goes_back = now != op->ino && is_sent_back(op);
+    if (now == op->ino && now->mod_rev != known_rev)
+        tell_attr_now(&fs->teller, now);
     ino_release(&fs->table, now);
     if (goes_back)
         op_fail(op, ESTALE);
@@ -461,7 +463,7 @@ void op_open(struct op *op, bool just_read)
 static void meet(struct fs *fs, struct ino *i)
 {
     if (!i->met)
-        tell_at_once(fs, i);
+        tell_attr_now(&fs->teller, i);
     i->met = true;
 }
 
@@ -506,9 +508,6 @@ static void tree_read(fuse_req_t req, const struct fuse_file_info *fi, size_t si
     value = fh_visible(fh, &scratch);
     left = (uint64_t)off < value.len ? value.len - (size_t)off : 0;
     ino_touch(&fs_of(req)->table, fh->ino);
-    /* Who reads has been opened: the kernel has dropped by now what it had of older revisions. */
-    if (fh->cached && fh->ino->linked && fh->rev == fh->ino->mod_rev)
-        fh->ino->page_rev = fh->rev;
     fuse_reply_buf(req, left ? (const char *)value.data + off : NULL, size < left ? size : left);
     buf_fini(&scratch);
 }
@@ -554,7 +553,8 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
     struct op *op;
 
     fh->append = fi->flags & O_APPEND; /* fcntl(2) may have changed it */
-    if (fh->error) {                   /* shells write on after an error */
+    page_cache_note_writer(fh);
+    if (fh->error) { /* shells write on after an error */
         fh->told = true;
         reply_for_handle(req, "write", fh, fh->error);
         return;

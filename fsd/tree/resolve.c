@@ -536,8 +536,8 @@ static bool is_told(struct op *op)
         return false;
     }
     told = read_reuse_for_lookup(&i->read_reuse, op_pid(op), loop_now_ns(fs->loop));
-    if (i->read_reuse.may_skip_getattr) /* at once: nothing that a look-up holds is waited for by a notice about attributes */
-        notify_kernel(fs->session, NOTICE_ATTR, i->id, slice_of(NULL, 0));
+    if (i->read_reuse.may_skip_getattr)
+        tell_attr_now(&fs->teller, i);
     i->read_reuse.may_skip_getattr = told && i->kind == INO_FILE && !ino_is_open(i);
     read_reuse_count_lookup(&op->parent->read_reuse, told);
     if (told)

@@ -43,7 +43,6 @@ struct lease_file {
     struct fs *fs;
     enum file_type type;
     int64_t id;
-    struct buf text;  /* content, as of the open */
     bool is_holder;   /* of HOLD; a read clears it, because a reader does not hold the lease */
     bool must_revoke; /* another holder has closed meanwhile, so this close ends the lease even after a read */
     uid_t uid;        /* of the process that opened it */
@@ -337,7 +336,6 @@ static void lease_close(struct fh *fh)
     loop_timer_cancel(f->fs->loop, &f->renew);
     if (f->call)
         grpc_cancel(f->call);
-    buf_fini(&f->text);
     free(f);
 }
 
@@ -348,21 +346,20 @@ struct lease_opening {
     int flags;
 };
 
-static void format_content(struct lease_file *f, const struct lease_op *s)
+static struct blob *format_content(enum file_type type, const struct lease_op *s)
 {
-    switch (f->type) {
-    case TTL:
-        buf_printf(&f->text, "%" PRId64 "\n", s->ttl_s);
-        break;
-    case REMAINING:
-        buf_printf(&f->text, "%" PRId64 "\n", s->remaining_s);
-        break;
-    case ID:
-        buf_printf(&f->text, "%016" PRIx64 "\n", (uint64_t)f->id);
-        break;
-    default:
-        buf_append_text(&f->text, files[f->type].text ? files[f->type].text : "");
-    }
+    struct buf text = {0};
+    struct blob *content;
+
+    if (type == TTL || type == REMAINING)
+        buf_printf(&text, "%" PRId64 "\n", type == TTL ? s->ttl_s : s->remaining_s);
+    else if (type == ID)
+        buf_printf(&text, "%016" PRIx64 "\n", (uint64_t)s->id);
+    else if (files[type].text)
+        buf_append_text(&text, files[type].text);
+    content = blob_new(buf_slice(&text));
+    buf_fini(&text);
+    return content;
 }
 
 static void begin_holding(struct lease_file *f, const struct lease_opening *o)
@@ -389,14 +386,12 @@ static void reply_open(struct op *op)
     fh->lease = mem_zero(sizeof *fh->lease);
     *fh->lease = (struct lease_file){.fs = op->fs, .type = type, .id = s->id, .ino = op->ino, .name_rev = s->name_rev};
     fh->lease->uid = fuse_req_ctx(op->req)->uid;
-    format_content(fh->lease, s);
+    fh->value = format_content(type, s);
     loop_timer_init(&fh->lease->renew, on_renewal, fh->lease);
     if (fh->lease->type == HOLD)
         begin_holding(fh->lease, op->own);
     fi.fh = (uintptr_t)fh;
-    if (fuse_reply_open(op->req, &fi) < 0)
-        fh_close(op->fs, fh);
-    op_end(op);
+    open_reply(op, &fi);
 }
 
 void lease_open(struct op *op, const struct fuse_file_info *fi)
@@ -416,11 +411,8 @@ void lease_open(struct op *op, const struct fuse_file_info *fi)
 
 static void lease_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
 {
-    struct lease_file *f = fh_of(fi)->lease;
-    size_t len = buf_len(&f->text), at = (uint64_t)off < len ? (size_t)off : len;
-
-    f->is_holder = false;
-    fuse_reply_buf(req, at < len ? (const char *)f->text.data + f->text.start + at : NULL, len - at < size ? len - at : size);
+    fh_of(fi)->lease->is_holder = false;
+    tree_fh_ops.read(req, fi, size, off);
 }
 
 /* ---- writing ---- */

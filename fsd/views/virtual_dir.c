@@ -106,6 +106,7 @@ struct fh *virtual_handle_new(struct op *op, const struct fh_ops *ops)
     struct fh *fh = mem_zero(sizeof *fh);
 
     fh->ops = ops;
+    fh->pid = op_pid(op);
     fh->ino = op->ino;
     ino_hold(fh->ino);
     TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
@@ -119,9 +120,7 @@ void virtual_file_open(struct op *op, struct slice text)
 
     file_info_skip_flush(&fi);
     fh->value = blob_new(text);
-    if (fuse_reply_open(op->req, &fi) < 0)
-        fh_close(op->fs, fh); /* the caller was interrupted: no release will come */
-    op_end(op);
+    open_reply(op, &fi);
 }
 
 void virtual_readlink(struct op *op)

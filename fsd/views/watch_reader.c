@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/fuse.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -578,20 +577,14 @@ static void watch_reader_free(struct fh *fh)
 static const struct fh_ops watch_reader_fh_ops = {
     .read = watch_reader_read, .write = watch_reader_write, .poll = watch_reader_poll, .close = watch_reader_free};
 
-/*
- * Opens the file as a stream, which has no position. The shell's read builtin then reads single bytes and does not consume the next
- * line, and a blocked read holds no position lock that other users of the descriptor need. libfuse 3.14 cannot set FOPEN_STREAM, so
- * the reply is built here.
- */
 static void reply_open(struct op *op, int64_t since)
 {
     struct fh *fh = virtual_handle_new(op, &watch_reader_fh_ops);
-    struct fuse_open_out out = {.fh = (uintptr_t)fh, .open_flags = FOPEN_DIRECT_IO | FOPEN_STREAM | FOPEN_NONSEEKABLE | FOPEN_NOFLUSH};
 
+    fh->is_stream = true;
+    fh->value = blob_new(slice_of_text("\n"));
     fh->watch_reader = watch_reader_new(op->req, op->ino, since);
-    if (fuse_reply_buf(op->req, (const char *)&out, sizeof out) < 0)
-        fh_close(op->fs, fh); /* the caller was interrupted: no release will come */
-    op_end(op);
+    open_reply(op, &(struct fuse_file_info){.fh = (uintptr_t)fh});
 }
 
 /*

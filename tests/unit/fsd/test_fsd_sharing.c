@@ -5,9 +5,10 @@
 #include "common/clock.h"
 #include "common/rng.h"
 #include "fsd/inode/estale.h"
+#include "fsd/inode/page_reads.h"
 #include "fsd/inode/sharing.h"
 
-static const struct open_case quiet = {.plain = true, .linked = true, .known = true};
+static const struct open_case quiet = {.linked = true, .known = true};
 
 static void a_quiet_file_is_read_through_the_cache(void **state)
 {
@@ -24,7 +25,7 @@ static void possibly_stale_data_bypasses_the_cache(void **state)
     (void)state;
     for (unsigned why = 0; why < 4; why++) {
         struct open_case c = quiet;
-        c.plain = why != 0;
+        c.is_watched = why == 0;
         c.known = why != 1;
         c.awaited = why == 2;
         c.written = why == 3;
@@ -48,7 +49,7 @@ static void a_stale_name_is_looked_up_again(void **state)
     (void)state;
     for (unsigned bits = 0; bits < 64; bits++) {
         struct open_case c = {
-            .writes = bits & 1, .plain = bits & 2, .known = bits & 4, .awaited = bits & 8, .written = bits & 16, .cached = bits & 32};
+            .writes = bits & 1, .is_watched = bits & 2, .known = bits & 4, .awaited = bits & 8, .written = bits & 16, .cached = bits & 32};
         assert_int_equal(sharing_open(&c), OPEN_RETRY);
     }
 }
@@ -68,7 +69,6 @@ struct model {
 static void open_it(struct model *m, struct slice key, bool writes)
 {
     struct open_case c = {.writes = writes,
-                          .plain = true,
                           .linked = true,
                           .known = true,
                           .written = m->writers,
@@ -87,7 +87,7 @@ static void open_it(struct model *m, struct slice key, bool writes)
         break;
     case OPEN_RETRY:
         assert_true(writes);
-        open_retries_add(&m->sent_back, key, 7, 1, m->now_ns);
+        open_retries_add(&m->sent_back, key, 7, 1, true, m->now_ns);
         m->cached = 0;                                  /* they keep their inode */
         for (unsigned others = 0; others < 3; others++) /* readers that open in between do not block the writer */
             open_it(m, key, false);
@@ -151,8 +151,8 @@ static void an_estale_retry_is_expected_until_it_is_served(void **state)
 
     (void)state;
     assert_int_equal(open_retries_find(&s, key, 7, NS_PER_S), 0);
-    open_retries_add(&s, key, 7, 100, NS_PER_S);
-    open_retries_add(&s, key, 8, 200, NS_PER_S);
+    open_retries_add(&s, key, 7, 100, true, NS_PER_S);
+    open_retries_add(&s, key, 8, 200, true, NS_PER_S);
     assert_int_equal(open_retries_find(&s, key, 7, NS_PER_S), 100);
     assert_true(open_retries_pending(&s, key, NS_PER_S));
     assert_false(open_retries_pending(&s, key, NS_PER_S + OPEN_RETRY_NS)); /* the callers never retry */
@@ -161,6 +161,8 @@ static void an_estale_retry_is_expected_until_it_is_served(void **state)
     open_retries_remove(&s, key, 8);
     assert_false(open_retries_pending(&s, key, NS_PER_S));
     assert_int_equal(open_retries_find(&s, key, 8, NS_PER_S), 0);
+    open_retries_add(&s, key, 9, 300, false, NS_PER_S); /* a reader can share any inode */
+    assert_false(open_retries_pending(&s, key, NS_PER_S));
 }
 
 static void a_retry_without_pid_is_expected_until_a_timeout(void **state)
@@ -171,7 +173,7 @@ static void a_retry_without_pid_is_expected_until_a_timeout(void **state)
     (void)state;
     assert_int_equal(open_retries_find(&s, key, 0, 0), 0);
     assert_false(open_retries_pending(&s, key, 0));
-    open_retries_add(&s, key, 0, 100, NS_PER_S);
+    open_retries_add(&s, key, 0, 100, true, NS_PER_S);
     open_retries_remove(&s, key, 0); /* one caller has retried; another retry may still arrive */
     assert_int_equal(open_retries_find(&s, key, 0, NS_PER_S), 100);
     assert_true(open_retries_pending(&s, key, NS_PER_S));
@@ -185,22 +187,23 @@ static void attempts_are_classified_by_inode_and_pid(void **state)
     assert_int_equal(estale_attempt(0, 100, 7), ATTEMPT_FIRST);
     assert_int_equal(estale_attempt(100, 100, 7), ATTEMPT_SAME_INODE);
     assert_int_equal(estale_attempt(100, 101, 7), ATTEMPT_OTHER_INODE);
-    assert_int_equal(estale_attempt(100, 100, 0), ATTEMPT_OTHER_INODE);
+    assert_int_equal(estale_attempt(100, 100, 0), ATTEMPT_UNKNOWN);
 }
 
 /* The kernel retries once, so a caller that opens by name must never see ESTALE. */
 static void only_the_first_attempt_is_retried(void **state)
 {
     (void)state;
-    for (unsigned bits = 0; bits < 32; bits++) {
-        struct stale_open c = {ATTEMPT_FIRST, bits & 1, bits & 2, bits & 4, bits & 8, bits & 16};
+    for (unsigned bits = 0; bits < 64; bits++) {
+        struct stale_open c = {ATTEMPT_FIRST, bits & 1, bits & 2, bits & 4, bits & 8, bits & 16, bits & 32};
 
         assert_int_equal(estale_decide(&c), STALE_RETRY);
         c.attempt = ATTEMPT_SAME_INODE;
         assert_int_not_equal(estale_decide(&c), STALE_RETRY);
-        c.attempt = ATTEMPT_OTHER_INODE;
-        assert_int_not_equal(estale_decide(&c), STALE_RETRY);
-        assert_int_not_equal(estale_decide(&c), STALE_FAIL);
+        for (c.attempt = ATTEMPT_OTHER_INODE; c.attempt <= ATTEMPT_UNKNOWN; c.attempt++) {
+            assert_int_not_equal(estale_decide(&c), STALE_RETRY);
+            assert_int_not_equal(estale_decide(&c), STALE_FAIL);
+        }
     }
 }
 
@@ -210,7 +213,10 @@ static void the_second_attempt_gets_the_current_file(void **state)
         struct stale_open c;
         enum stale_action action;
     } rows[] = {
-        {{.attempt = ATTEMPT_OTHER_INODE, .has_content = true}, STALE_OPEN_BY_NAME},
+        {{.attempt = ATTEMPT_OTHER_INODE, .has_content = true}, STALE_OPEN_INODE},
+        {{.attempt = ATTEMPT_OTHER_INODE, .writes = true, .has_content = true}, STALE_OPEN_BY_NAME},
+        {{.attempt = ATTEMPT_UNKNOWN, .has_content = true}, STALE_OPEN_BY_NAME},
+        {{.attempt = ATTEMPT_SAME_INODE, .has_content = true, .needs_newest = true}, STALE_OPEN_BY_NAME},
         {{.attempt = ATTEMPT_SAME_INODE, .has_content = true}, STALE_OPEN_INODE},
         {{.attempt = ATTEMPT_SAME_INODE}, STALE_FAIL},
         {{.attempt = ATTEMPT_SAME_INODE, .writes = true, .has_content = true}, STALE_FAIL},
@@ -223,6 +229,42 @@ static void the_second_attempt_gets_the_current_file(void **state)
     (void)state;
     for (size_t n = 0; n < sizeof rows / sizeof *rows; n++)
         assert_int_equal(estale_decide(&rows[n].c), rows[n].action);
+}
+
+#define PAGE UINT64_C(4096)
+
+static void a_doubtful_splice_is_refused_and_a_fault_is_served(void **state)
+{
+    const struct page_read_case ahead = {.bytes = 32 * PAGE}, page = {.offset = 5 * PAGE, .bytes = PAGE};
+    const struct page_read_case elsewhere = {.offset = 40 * PAGE, .bytes = PAGE};
+    struct page_reads p = {0};
+
+    (void)state;
+    assert_false(page_reads_admit(&p, &ahead));
+    assert_false(page_reads_admit(&p, &page));
+    assert_false(page_reads_admit(&p, &elsewhere)); /* another splice */
+    assert_false(page_reads_admit(&p, &ahead));
+    assert_false(page_reads_admit(&p, &page));
+    assert_true(page_reads_admit(&p, &page));
+    assert_true(page_reads_admit(&p, &elsewhere));
+}
+
+static void a_splice_that_has_begun_is_not_refused(void **state)
+{
+    struct page_reads p = {0};
+
+    (void)state;
+    assert_true(page_reads_admit(&p, &(struct page_read_case){.bytes = PAGE, .is_exact = true}));
+    assert_true(page_reads_admit(&p, &(struct page_read_case){.offset = PAGE, .bytes = PAGE}));
+}
+
+static void a_stream_has_no_pages(void **state)
+{
+    struct page_reads p = {0};
+
+    (void)state;
+    for (unsigned n = 0; n < 4; n++)
+        assert_false(page_reads_admit(&p, &(struct page_read_case){.bytes = PAGE, .is_stream = true, .is_exact = true}));
 }
 
 int main(void)
@@ -238,6 +280,9 @@ int main(void)
         cmocka_unit_test(attempts_are_classified_by_inode_and_pid),
         cmocka_unit_test(only_the_first_attempt_is_retried),
         cmocka_unit_test(the_second_attempt_gets_the_current_file),
+        cmocka_unit_test(a_doubtful_splice_is_refused_and_a_fault_is_served),
+        cmocka_unit_test(a_splice_that_has_begun_is_not_refused),
+        cmocka_unit_test(a_stream_has_no_pages),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

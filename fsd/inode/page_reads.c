@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/inode/page_reads.h"
+
+#define SPLICE_REQUESTS 2u /* the readahead, and then the page alone */
+
+bool page_reads_admit(struct page_reads *p, const struct page_read_case *c)
+{
+    bool repeats = c->offset >= p->refused_from && c->offset < p->refused_to;
+
+    if (c->is_stream)
+        return false;
+    if (p->is_trusted || c->is_exact || (repeats && p->refusals >= SPLICE_REQUESTS)) {
+        p->is_trusted = true; /* a refusal in the middle of a file would make some programs fail */
+        return true;
+    }
+    p->refusals = repeats ? p->refusals + 1 : 1;
+    p->refused_from = c->offset;
+    p->refused_to = c->offset + c->bytes;
+    return false;
+}

@@ -1,0 +1,49 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides whether a handle may fill the kernel's page cache. Pure.
+ *
+ * A page read is a READ that the kernel sends for its cache. Since Linux 6.5, sendfile(2) and splice(2) use that cache even for a handle
+ * with direct I/O. They stop at the size that the kernel has, and unlike read(2) they never refresh it. Two rules give them a whole value:
+ *
+ * - An open returns only when the kernel's size is at least that of the handle's content (fsd/tree/open_reply.h). If it is larger, a
+ *   short page read corrects it, unless an invalidation overtakes that read.
+ * - A page read that could give a wrong result is refused with EINVAL, on which programs fall back to read(2).
+ *
+ * A page fault cannot fall back, and its request looks the same. But the kernel asks three times for the page of a fault, and only twice
+ * for that of a splice. So the third request for a page is always served.
+ */
+#ifndef FSD_INODE_PAGE_READS_H
+#define FSD_INODE_PAGE_READS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* The kernel may ignore a reply that has a size, or apply it late. So raftfs knows only a range for an inode's size in the kernel. */
+struct size_range {
+    uint64_t least, most;
+};
+
+static inline void size_range_include(struct size_range *r, uint64_t size)
+{
+    r->least = size < r->least ? size : r->least;
+    r->most = size > r->most ? size : r->most;
+}
+
+/* The state of one handle. */
+struct page_reads {
+    bool is_trusted;        /* all its page reads are served: the kernel has its size, or its process has asked for that or mapped it */
+    uint64_t invalidations; /* tell_count() of its inode at the open */
+    uint64_t refused_from, refused_to;
+    unsigned refusals; /* consecutive ones, each within the range of the one before */
+};
+
+struct page_read_case {
+    uint64_t offset, bytes;
+    bool is_stream; /* the handle has no content at offsets */
+    bool is_exact;  /* the kernel's size is the handle's or will be after a short read, and no other content is about to share the inode */
+};
+
+/* Returns whether to serve the read, and updates the handle's state. */
+bool page_reads_admit(struct page_reads *p, const struct page_read_case *c);
+
+#endif

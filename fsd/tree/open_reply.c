@@ -1,0 +1,122 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/tree/open_reply.h"
+
+#include <linux/fuse.h>
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "fsd/tree/page_cache.h"
+#include "fsd/tree/tree.h"
+
+#define EXTENSIONS_MAX 3u /* for one open; each further one means that a smaller size was reported meanwhile */
+
+struct open_reply {
+    TAILQ_ENTRY(open_reply) link;
+    fuse_req_t req;
+    struct fuse_file_info fi;
+    uint64_t notice;
+    unsigned extensions;
+};
+
+/*
+ * A stream has no position. The shell's read builtin then reads single bytes and does not consume the next line, and a blocked read holds
+ * no position lock that other users of the descriptor need. libfuse 3.14 cannot set FOPEN_STREAM, so the reply is built here.
+ */
+static int reply_with_stream(fuse_req_t req, const struct fuse_file_info *fi)
+{
+    struct fuse_open_out out = {.fh = fi->fh, .open_flags = FOPEN_DIRECT_IO | FOPEN_STREAM | FOPEN_NONSEEKABLE | FOPEN_NOFLUSH};
+
+    return fuse_reply_buf(req, (const char *)&out, sizeof out);
+}
+
+static void send_reply(struct fs *fs, fuse_req_t req, struct fuse_file_info *fi)
+{
+    page_cache_open(fs, fi);
+    if ((fh_of(fi)->is_stream ? reply_with_stream(req, fi) : fuse_reply_open(req, fi)) < 0)
+        fh_close(fs, fh_of(fi)); /* the caller was interrupted: no release will come */
+}
+
+static bool is_too_small(const struct fh *fh)
+{
+    return page_cache_may_extend(fh) && fh->ino->kernel_size.least < fh->value->len;
+}
+
+static void extend(struct open_replies *all, const struct fh *fh)
+{
+    struct notice_extension e = {.size = fh->value->len, .last_byte = fh->value->data[fh->value->len - 1]};
+    struct ino *i = fh->ino;
+
+    i->extension = notifier_queue(all->notifier, NOTICE_EXTEND, i->id, slice_of(&e, sizeof e));
+    i->direct_notices++;
+    size_range_include(&i->kernel_size, e.size);
+    i->kernel_size.least = e.size;
+}
+
+/* Replies and frees r, or queues it until the inode's last extension is done, which may be that of another open. */
+static void advance(struct fs *fs, struct open_reply *r)
+{
+    struct open_replies *all = &fs->tree->open_replies;
+    const struct fh *fh = fh_of(&r->fi);
+
+    if (is_too_small(fh) && r->extensions++ < EXTENSIONS_MAX) {
+        extend(all, fh);
+    } else if (r->notice || notifier_is_done(all->notifier, fh->ino->extension)) {
+        send_reply(fs, r->req, &r->fi);
+        free(r);
+        return;
+    }
+    r->notice = fh->ino->extension;
+    TAILQ_INSERT_TAIL(&all->waiting, r, link);
+    notifier_await(all->notifier, TAILQ_FIRST(&all->waiting)->notice, all->wake);
+}
+
+static void on_extended(void *arg)
+{
+    struct fs *fs = arg;
+    struct open_replies *all = &fs->tree->open_replies;
+    struct open_reply *r;
+
+    while ((r = TAILQ_FIRST(&all->waiting)) && notifier_is_done(all->notifier, r->notice)) {
+        TAILQ_REMOVE(&all->waiting, r, link);
+        advance(fs, r);
+    }
+    if (r)
+        notifier_await(all->notifier, r->notice, all->wake);
+}
+
+void open_reply(struct op *op, const struct fuse_file_info *fi)
+{
+    struct open_reply *r = mem_alloc(sizeof *r);
+
+    *r = (struct open_reply){.req = op->req, .fi = *fi};
+    fuse_req_interrupt_func(op->req, NULL, NULL);
+    advance(op->fs, r);
+    op_end(op);
+}
+
+void open_replies_start(struct fs *fs)
+{
+    struct open_replies *all = &fs->tree->open_replies;
+
+    TAILQ_INIT(&all->waiting);
+    all->wake = loop_wake_new(fs->loop, on_extended, fs);
+    all->notifier = notifier_start(notify_kernel, fs->session);
+}
+
+void open_replies_abort(struct fs *fs)
+{
+    struct open_reply *r, *next;
+
+    for (r = TAILQ_FIRST(&fs->tree->open_replies.waiting); r; r = next) {
+        next = TAILQ_NEXT(r, link);
+        fuse_reply_err(r->req, EINTR);
+        free(r);
+    }
+    TAILQ_INIT(&fs->tree->open_replies.waiting);
+}
+
+void open_replies_stop(struct fs *fs)
+{
+    notifier_stop(fs->tree->open_replies.notifier);
+    loop_wake_free(fs->tree->open_replies.wake);
+}

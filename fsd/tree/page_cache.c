@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/tree/page_cache.h"
+
+#include <errno.h>
+
+#include "common/clock.h"
+#include "fsd/cache/state.h"
+#include "fsd/view_ops.h"
+
+/* Handles with direct I/O share an inode across revisions. A file that has not changed for this long is unlikely to change in a splice. */
+#define CALM_NS NS_PER_S
+
+static uint64_t size_of(const struct fh *fh)
+{
+    return blob_slice(fh->value).len;
+}
+
+/* Returns the handle whose content belongs into the pages. Readers of the page cache rely on them, also for read(2). */
+static const struct fh *page_owner(const struct fh *fh)
+{
+    return fh->cached || !fh->ino->cached_readers ? fh : ino_cached_reader(fh->ino);
+}
+
+bool page_cache_may_extend(const struct fh *fh)
+{
+    return size_of(fh) && !fh->blind && !fh->truncates && page_owner(fh)->value == fh->value;
+}
+
+/*
+ * An invalidation causes the getattr that makes a handle trusted before its first read(2), and that tells renew_readers() what its
+ * process knows. Only the first of the cached readers needs one. Another could make the kernel ignore the size that the first is reading.
+ */
+static bool needs_invalidation(const struct fs *fs, const struct fh *fh)
+{
+    const struct ino *i = fh->ino;
+
+    if (!i->view->shows_tree || fh->creates)
+        return false;
+    if (!fh->cached || i->kernel_size.least < size_of(fh))
+        return true;
+    return i->cached_readers == 1 && (!fh->pages.is_trusted || !state_is_invalidated(fs, i));
+}
+
+void page_cache_open(struct fs *fs, struct fuse_file_info *fi)
+{
+    struct fh *fh = fh_of(fi);
+    struct ino *i = fh->ino;
+    bool has_size = i->kernel_size.least == size_of(fh) && i->kernel_size.most == size_of(fh);
+
+    /* A program that writes a file knows its size without asking. */
+    fh->pages.is_trusted = fh->writable || (fh->cached && has_size);
+    fi->keep_cache = fh->cached && has_size && i->page_rev == fh->rev;
+    if (fh->writable)
+        page_cache_note_writer(fh);
+    if (needs_invalidation(fs, fh))
+        tell_attr_now(&fs->teller, i);
+    fh->pages.invalidations = state_is_invalidated(fs, i) ? tell_count(i) : UINT64_MAX;
+}
+
+/* Returns whether no invalidation can have made the kernel ignore a reply for the handle. */
+static bool is_undisturbed(const struct fh *fh)
+{
+    return fh->pages.invalidations == tell_count(fh->ino);
+}
+
+void page_cache_note_size(struct op *op, uint64_t size)
+{
+    struct ino *i = op->ino;
+    struct fh *fh;
+
+    size_range_include(&i->kernel_size, size);
+    if (!i->view->shows_tree) /* each open of a generated file has other content, so even its size does not make the pages right */
+        return;
+    TAILQ_FOREACH (fh, &i->readers, link) {
+        if (op->fh ? fh != op->fh : fh->pid != op_pid(op))
+            continue;
+        if (!fh->pages.is_trusted && fh->cached && is_undisturbed(fh))
+            i->kernel_size.most = size;
+        fh->pages.is_trusted = true;
+    }
+}
+
+void page_cache_note_writer(const struct fh *fh)
+{
+    fh->ino->kernel_size = (struct size_range){0, UINT64_MAX};
+}
+
+static bool is_calm(const struct fs *fs, const struct fh *fh)
+{
+    const struct ino *i = fh->ino;
+    const struct file *f = state_file(fs, i);
+
+    return i->view->shows_tree && fh->rev == i->mod_rev && (!f || TAILQ_EMPTY(&f->handles)) &&
+           (!i->changed_ns || loop_now_ns(fs->loop) - i->changed_ns >= CALM_NS);
+}
+
+static bool is_exact(const struct fs *fs, const struct fh *fh)
+{
+    return fh->ino->kernel_size.least >= size_of(fh) && is_undisturbed(fh) && (fh->cached || is_calm(fs, fh));
+}
+
+static void note_pages(const struct fh *owner, uint64_t end)
+{
+    struct ino *i = owner->ino;
+
+    /* The open of a cached reader has dropped the pages of older revisions. */
+    i->page_rev = owner->cached && i->linked && owner->rev == i->mod_rev ? owner->rev : 0;
+    i->has_pages = true;
+    if (end <= size_of(owner))
+        return;
+    size_range_include(&i->kernel_size, size_of(owner));
+    if (owner->cached && is_undisturbed(owner))
+        i->kernel_size.most = size_of(owner);
+}
+
+bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
+{
+    struct fs *fs = fs_of(req);
+    struct fh *fh = fh_of(fi);
+    struct page_read_case c = {.offset = (uint64_t)off, .bytes = size, .is_stream = fh->is_stream};
+    struct fuse_file_info owner = *fi;
+
+    if (fi->lock_owner) /* the kernel names the caller only if it reads into the caller's memory */
+        return false;
+    c.is_exact = !fs->splices_pages || is_exact(fs, fh);
+    if (!page_reads_admit(&fh->pages, &c)) {
+        fuse_reply_err(req, EINVAL);
+        return true;
+    }
+    owner.fh = (uintptr_t)page_owner(fh);
+    note_pages(fh_of(&owner), c.offset + c.bytes);
+    fh->ops->read(req, &owner, size, off);
+    return true;
+}

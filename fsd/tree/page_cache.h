@@ -1,0 +1,19 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Applies the rules of fsd/inode/page_reads.h to the handles of all views, and tracks which size the kernel has for each inode. */
+#ifndef FSD_TREE_PAGE_CACHE_H
+#define FSD_TREE_PAGE_CACHE_H
+
+#include "fsd/client/op.h"
+
+/* Returns whether the handle has content to read, and raising the kernel's size to that content's harms no other handle. */
+bool page_cache_may_extend(const struct fh *fh);
+/* Call it just before the reply to an open or create. It sets fi->keep_cache. */
+void page_cache_open(struct fs *fs, struct fuse_file_info *fi);
+/* Records that op replies to a getattr or setattr with this size. */
+void page_cache_note_size(struct op *op, uint64_t size);
+/* Records that a write or a truncation through this handle may have changed the kernel's size. */
+void page_cache_note_writer(const struct fh *fh);
+/* Serves or refuses a READ for the page cache. Returns false, without a reply, if the READ is a direct one. */
+bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off);
+
+#endif

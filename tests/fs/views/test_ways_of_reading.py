@@ -1,0 +1,282 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A reader gets one whole value, in every view, whichever system calls it uses."""
+
+import concurrent.futures
+import contextlib
+import errno
+import itertools
+import mmap
+import os
+import shutil
+import subprocess
+import tempfile
+
+import pytest
+import tiers
+from conftest import meanwhile, read, rounds, sh, wait_until, write
+
+CHUNK = 1 << 20
+SIZES = [9, 4096, 30, 10, 150000, 5000, 9, 8192, 12]
+# Programs fall back to read(2) after these, if nothing has been copied yet.
+FALL_BACK = (errno.EINVAL, errno.EXDEV, errno.ESPIPE)
+
+pytestmark = pytest.mark.skipif(not shutil.which("busybox"), reason="needs busybox")
+
+
+def value(number):
+    """No value starts like another, and no mix of two values is a value."""
+    unit = b"%08d," % number
+    return (unit * SIZES[number % len(SIZES)])[: SIZES[number % len(SIZES)]]
+
+
+def number_of(content):
+    assert content[:8].isdigit() and content == value(int(content[:8])), f"{len(content)} bytes: {content[:40]} ... {content[-40:]}"
+    return int(content[:8])
+
+
+# ---- the ways: each takes a descriptor, and returns what a program would copy ----
+
+
+def by_read(fd):
+    return b"".join(iter(lambda: os.read(fd, CHUNK), b""))
+
+
+def by_pread(fd):
+    content = b""
+    while more := os.pread(fd, 3000, len(content)):
+        content += more
+    return content
+
+
+def in_kernel(fd, target, copy):
+    try:
+        first = copy()
+    except OSError as error:
+        if error.errno not in FALL_BACK:
+            raise
+        return by_read(fd)
+    while first and copy():
+        pass
+    return os.pread(target.fileno(), CHUNK, 0)
+
+
+def by_sendfile(fd):
+    with tempfile.TemporaryFile() as target:
+        return in_kernel(fd, target, lambda: os.sendfile(target.fileno(), fd, None, CHUNK))
+
+
+def by_copy_file_range(fd):
+    with tempfile.TemporaryFile() as target:
+        return in_kernel(fd, target, lambda: os.copy_file_range(fd, target.fileno(), CHUNK))
+
+
+def by_splice(fd):
+    out, into = os.pipe()
+    with tempfile.TemporaryFile() as target, open(out, "rb"), open(into, "wb"):
+        return in_kernel(fd, target, lambda: (moved := os.splice(fd, into, CHUNK)) and os.write(target.fileno(), os.read(out, moved)))
+
+
+def by_mmap(fd):
+    if not os.fstat(fd).st_size:
+        return b""
+    with mmap.mmap(fd, 0, flags=mmap.MAP_PRIVATE, prot=mmap.PROT_READ) as mapping:
+        return mapping[:]
+
+
+def with_descriptor(way, stats):
+    def read_path(path):
+        fd = os.open(path, os.O_RDONLY)
+        try:
+            if stats:
+                os.fstat(fd)
+            return way(fd)
+        finally:
+            os.close(fd)
+
+    return read_path
+
+
+def by_program(*words):
+    return lambda path: subprocess.run([*words, path], stdout=subprocess.PIPE, check=True).stdout
+
+
+def by_copyfile(path):
+    with tempfile.NamedTemporaryFile() as target:
+        return read(shutil.copyfile(path, target.name))
+
+
+WAYS = {
+    way.__name__ + (" after fstat" if stats else ""): with_descriptor(way, stats)
+    for way in (by_read, by_pread, by_sendfile, by_splice, by_copy_file_range, by_mmap)
+    for stats in (False, True)
+} | {"busybox cat": by_program("busybox", "cat"), "cat": by_program("cat"), "shutil.copyfile": by_copyfile}
+
+
+@pytest.fixture(params=["defaults", "default_permissions", "inotify"])
+def reader(request, store, mount_on):
+    return mount_on(store.followers()[0], *([] if request.param == "defaults" else [request.param]))
+
+
+@pytest.fixture
+def leased(reader, there):
+    """The paths of the file f in the views that show its newest content."""
+    os.mkdir(there.at(".leases", lease := os.path.basename(reader.path)))
+    write(there.at(".leases", lease, "ttl"), b"3600")
+    write(there.at(".leases", lease, "keys", "f"), value(0))
+    reader.wait_idle(ignore=["delayed-invalidations"])
+    return {"plain": reader.at("f"), "linearizable": reader.linearizable("f"), "leases": reader.at(".leases", lease, "keys", "f")}
+
+
+def test_every_way_gets_a_change_of_another_mount(reader, there, leased):
+    numbers = itertools.count(1)
+    for (name, way), (view, path) in itertools.product(WAYS.items(), leased.items()):
+        for content in value(next(numbers)), b"", value(next(numbers)), value(next(numbers)):
+            if content:
+                write(there.at("f"), content)
+            else:
+                os.truncate(there.at("f"), 0)
+            if view == "plain":
+                reader.wait_idle(ignore=["delayed-invalidations"])
+            assert way(path) == content, (name, view)
+            assert way(path) == content, (name, view, "again")
+    past = reader.at(".revisions", os.readlink(reader.at(".revisions", "current")), "f")
+    write(there.at("f"), b"later")
+    assert {name: way(past) for name, way in WAYS.items()} == dict.fromkeys(WAYS, content)
+
+
+class Writer:
+    def __init__(self, path, replaces=False):
+        self.path, self.replaces, self.committed = path, replaces, 0
+
+    def __call__(self):
+        write(self.path + ".new" if self.replaces else self.path, value(self.committed + 1))
+        if self.replaces:
+            os.rename(self.path + ".new", self.path)
+        self.committed += 1
+
+
+def read_beside(writer, name, view, path):
+    """Reads until the file has changed several times."""
+    last = writer.committed + rounds(tiers.size(4, 100))
+    while True:
+        committed = writer.committed
+        try:
+            number = number_of(WAYS[name](path))
+        except AssertionError as error:
+            raise AssertionError(f"{name} in the view {view}") from error
+        assert view != "linearizable" or number >= committed, f"{name} has read stale content"
+        if committed >= last:
+            return
+
+
+def test_every_way_gets_a_whole_value_beside_a_busy_writer(there, leased):
+    writer = Writer(there.at("f"))
+    with meanwhile(writer):
+        for name, (view, path) in itertools.product(WAYS, leased.items()):
+            read_beside(writer, name, view, path)
+
+
+@pytest.mark.parametrize("replaces", [False, True])
+@pytest.mark.parametrize("view", ["plain", "linearizable"])
+def test_readers_of_all_ways_do_not_disturb_each_other(mount, there, view, replaces):
+    path = mount.at("f") if view == "plain" else mount.linearizable("f")
+    write(mount.at("f"), value(0))
+    writer = Writer(there.at("f"), replaces)
+    with meanwhile(writer), concurrent.futures.ThreadPoolExecutor(4) as pool:
+        list(pool.map(lambda name: read_beside(writer, name, view, path), 4 * list(WAYS)))
+
+
+def test_a_change_does_not_reach_what_waits_in_a_pipe(reader, there, leased):
+    """The pipe holds the pages of the kernel's cache, and no copy."""
+    for path in leased.values():
+        write(there.at("f"), value(2))
+        reader.wait_idle(ignore=["delayed-invalidations"])
+        out, into = os.pipe()
+        with open(path, "rb") as file:
+            os.splice(file.fileno(), into, CHUNK)
+        os.close(into)
+        reader.wait_idle(ignore=["delayed-invalidations"])
+        write(there.at("f"), value(0))
+        wait_until("the file is shorter", lambda path=path: os.stat(path).st_size == len(value(0)))
+        with open(out, "rb") as pipe:
+            assert pipe.read() == value(2)
+
+
+def test_every_way_reads_the_generated_files(reader):
+    os.mkdir(lease := reader.at(".leases", os.path.basename(reader.path)))
+    write(f"{lease}/ttl", b"3600")
+    paths = [reader.at(".status", name) for name in ("health", "members", "version", "endpoint", "user")]
+    for path in paths + [f"{lease}/{name}" for name in ("ttl", "id", "keepalive", "hold")]:
+        assert {name: way(path) for name, way in WAYS.items()} == dict.fromkeys(WAYS, read(path)), path
+    for name, way in WAYS.items():
+        assert way(reader.at(".status", "metrics.prom")).startswith(b"# HELP"), name
+        assert 3000 < int(way(f"{lease}/remaining")) <= 3600, name
+
+
+def test_a_second_reader_does_not_change_what_a_generated_file_shows(mount):
+    first = os.open(mount.at(".status", "counters"), os.O_RDONLY)
+    expected = by_pread(first)
+    os.mkdir(mount.at("d"))
+    assert WAYS["shutil.copyfile"](mount.at(".status", "counters")) != expected
+    assert by_sendfile(first) == expected
+    os.close(first)
+
+
+@pytest.mark.parametrize("target", ["| cat", ""])
+def test_busybox_cat_follows_a_watch(keys, mount, tmp_path, target):
+    since = keys.revision()
+    with open(tmp_path / "lines", "wb") as lines:
+        command = f"busybox cat .watch/%since/{since}/f {target}"
+        cat = subprocess.Popen(["sh", "-c", command], cwd=mount.path, stdout=lines, start_new_session=True)
+    try:
+        expected = "".join(f"{keys.put(b'f', b'x')} put f\n" for _ in range(3))
+        wait_until("cat prints each change", lambda: (tmp_path / "lines").read_text() == expected or cat.poll() is not None)
+        assert (tmp_path / "lines").read_text() == expected and cat.poll() is None
+    finally:
+        os.killpg(cat.pid, 9)
+        cat.wait()
+        wait_until("the read has ended", lambda: mount.counters()["blocked_calls"] == 0)
+
+
+def test_tools_that_believe_a_size_work_on_the_generated_files(mount, tmp_path):
+    for tool in "", "busybox ":
+        script = f"{tool}wc -c < health; {tool}tail -n 1 health; {tool}tail -c 2 health; {tool}cp health {tmp_path}; cat {tmp_path}/health"
+        assert sh(f"rm -f {tmp_path}/health; {script}", cwd=mount.at(".status")).stdout == "3\nok\nk\nok\n", tool
+
+
+def test_a_server_that_cannot_fall_back_is_served(reader, there):
+    """nginx calls fstat(2), and then sendfile(2) for that size."""
+    for number in range(len(SIZES)):
+        write(there.at("f"), value(number))
+        reader.wait_idle(ignore=["delayed-invalidations"])
+        for path in reader.at("f"), reader.linearizable("f"):
+            with open(path, "rb") as file, tempfile.TemporaryFile() as target:
+                os.sendfile(target.fileno(), file.fileno(), 0, os.fstat(file.fileno()).st_size)
+                assert os.pread(target.fileno(), CHUNK, 0) == value(number)
+
+
+def test_a_file_is_mapped_with_the_size_from_before_the_open(reader, there):
+    """git calls lstat(2), opens the file and maps it."""
+    write(there.at("f"), b"old")
+    reader.wait_idle(ignore=["delayed-invalidations"])
+    with open(reader.at("f"), "ab"):
+        write(there.at("f"), value(4))
+        reader.wait_idle(ignore=["delayed-invalidations"])
+        script = "git -c safe.directory='*' init -q --bare $D && git --git-dir=$D --work-tree=. add f && git --git-dir=$D show :f"
+        assert sh(f"D=$(mktemp -d) && {script}", cwd=reader.path).stdout.encode() == value(4)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.parametrize("view", ["", ".linearizable"])
+def test_a_bind_mount_of_a_file_shows_each_change(mount, there, tmp_path, view):
+    write(mount.at("f"), value(0))
+    (bound := tmp_path / "bound").touch()
+    subprocess.run(["mount", "--bind", mount.at(view, "f"), bound], check=True)
+    try:
+        for number, (name, way) in enumerate(2 * list(WAYS.items()), 1):
+            with open(bound, "rb") if number == len(WAYS) else contextlib.nullcontext():  # which gives the name another inode
+                write(there.at("f"), value(number))
+                mount.wait_idle(ignore=["delayed-invalidations"])
+            assert way(bound) == value(number), name
+    finally:
+        subprocess.run(["umount", bound], check=True)
