@@ -234,6 +234,8 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
     struct ino *old;
 
     TAILQ_FOREACH (old, &i->retirees, retiree) {
+        if (old->mod_rev >= kv->mod_revision)
+            continue;
         old->follows = old->follows && judge_change(old, value) != CHANGE_NEW_INODE;
         if (!old->follows)
             continue;
@@ -393,6 +395,14 @@ static struct ino *learn(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *k
     return i;
 }
 
+/* The value of the inode's own revision. Its followers have missed it if an event brought only the size. */
+static void complete_value(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
+{
+    set_value(fs, i, kv);
+    if (i->linked && !i->cached_readers)
+        reach_readers(fs, i, kv, i->value);
+}
+
 /* What was read below .linearizable/ may be news to the plain tree, which never goes back behind it. */
 static void tell_twin(struct fs *fs, const struct ino *i, const Mvccpb__KeyValue *kv)
 {
@@ -453,7 +463,7 @@ struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv,
     if (i->mod_rev == kv->mod_revision) {
         fill(fs, i, kv, kv_size(kv));
         if (with_value && !i->value)
-            set_value(fs, i, kv);
+            complete_value(fs, i, kv);
     } else if (with_value) {
         i = learn(fs, i, kv);
         tell_twin(fs, i, kv);
@@ -683,7 +693,7 @@ static void on_put(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, boo
         expire_name(fs, ino_key(i), true);
     } else {
         i = kv->part ? learn_part(fs, i, kv) : learn(fs, i, kv);
-        i->known = true;
+        i->known = i->view->local;
         tell_attr(&fs->teller, i);
     }
 }
@@ -705,6 +715,22 @@ static bool replaces(const Mvccpb__Event *e, const struct ino *i, bool removes)
     if (e->file_id)
         return e->file_id != FILE_ID_UNCHANGED && (!i || i->file_id != e->file_id);
     return removes && e->kv->create_revision && e->kv->create_revision < e->kv->mod_revision;
+}
+
+/* Lookups below .linearizable/ do not rely on the watch, but descriptors there follow their file as those of the plain tree do. */
+static void reach_inodes(struct fs *fs, const Mvccpb__Event *e, bool removes)
+{
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        struct ino *i = ino_find(&fs->table, view, INO_FILE, slice_of(e->kv->key.data, e->kv->key.len));
+        if (!i)
+            continue;
+        ino_hold(i);
+        if (e->type != MVCCPB__EVENT__EVENT_TYPE__DELETE)
+            on_put(fs, i, e->kv, replaces(e, i, removes));
+        else if (i->create_rev && i->mod_rev < e->kv->mod_revision)
+            take_off(fs, i);
+        ino_release(&fs->table, i);
+    }
 }
 
 void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
@@ -735,14 +761,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     }
     if (!marker && (gone || came))
         attr_on_entry(fs, kv);
-    if (!i)
-        return;
-    ino_hold(i);
-    if (gone && i->create_rev && i->mod_rev < kv->mod_revision)
-        take_off(fs, i);
-    else if (!gone)
-        on_put(fs, i, kv, replaced);
-    ino_release(&fs->table, i);
+    reach_inodes(fs, e, removes);
 }
 
 void state_drop_all(struct fs *fs)

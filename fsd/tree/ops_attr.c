@@ -163,7 +163,7 @@ static void ask_attr(struct op *op);
 static void take_file(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes)
 {
     struct fs *fs = op->fs;
-    struct ino *now = attr_take_file(fs, op->ino, kv, attributes, op->rev);
+    struct ino *now = attr_take_file(fs, op->ino->heir ? op->ino->heir : op->ino, kv, attributes, op->rev);
 
     ino_hold(now);
     if (now != op->ino && now->create_rev == op->ino->create_rev && !op->ino->removed)
@@ -239,13 +239,21 @@ static void ask_attr(struct op *op)
     op_call(op, PATH_TXN, true, on_attr);
 }
 
+/* Returns whether a retired inode may lack appended data that no event will bring. Without the store, a plain one keeps what it has. */
+static bool may_lag(const struct fs *fs, const struct ino *i)
+{
+    if (!i->heir || !i->follows)
+        return false;
+    return !i->view->local || ((!i->heir->known || i->heir->mod_rev != i->mod_rev) && grpc_channel_is_connected(fs->channel));
+}
+
 /* A retired file stays what its readers opened; one that is only here, or gone, is what we say. */
 static bool is_known(const struct fs *fs, const struct ino *i)
 {
     const struct file *f = state_file(fs, i);
 
     if (!i->view->shows_tree || !i->linked || (f && f->pending))
-        return true;
+        return !may_lag(fs, i);
     if (i->kind == INO_FILE)
         return i->known && i->attributes_known && (i->value || !has_others_revision(i));
     return i->attributes_known || !ino_key(i).len || permitted_is_partial(fs, ino_key(i)); /* the key of a root may be empty */

@@ -372,7 +372,7 @@ static void on_found(struct op *op, struct ino *i)
 {
     int flags = opening_of(op)->fi.flags;
 
-    if (!i) /* the watch does not detach the inode of a removed file below .linearizable/, and it would share the new file */
+    if (!i) /* the watch may lag, and the inode of a removed file below .linearizable/ would share the new file */
         state_absent(op->fs, VIEW_LINEARIZABLE, buf_slice(&op->key), slice_of(NULL, 0), op->rev);
     if (i && i->kind == INO_DIR) {
         op_fail(op, EISDIR);
