@@ -23,6 +23,7 @@
 #define BRIEF_OPEN_NS NS_PER_S
 /* Tools that walk a tree, such as lsattr, grep and tar, open files with these flags. A shell's redirection uses none of them. */
 #define TOOL_OPEN_FLAGS (O_NONBLOCK | O_NOFOLLOW | O_NOATIME)
+#define SETS_ACCESS (FUSE_SET_ATTR_MODE | FUSE_SET_ATTR_UID | FUSE_SET_ATTR_GID)
 #define TTL_SECONDS_MAX 9000000000 /* etcd's limit */
 
 enum file_type { TTL, REMAINING, ID, KEEP_ALIVE, HOLD };
@@ -394,15 +395,48 @@ static void reply_open(struct op *op)
     open_reply(op, &fi);
 }
 
+static void renew(struct op *op, int64_t id, op_then_fn then)
+{
+    Etcdserverpb__LeaseKeepAliveRequest r = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
+
+    r.id = id;
+    op_call_message(op, PATH_LEASE_KEEP_ALIVE, &r.base, then);
+}
+
+/* Fails op if it returns false. */
+static bool is_renewed(struct op *op, enum status st, struct slice response)
+{
+    const Etcdserverpb__LeaseKeepAliveResponse *r = op_decode(op, st, response, &etcdserverpb__lease_keep_alive_response__descriptor);
+
+    if (r && r->ttl)
+        return true;
+    op_fail(op, st == ST_OK ? ENOLCK : lease_error(st)); /* TTL 0: the lease has expired */
+    return false;
+}
+
+static void on_renewed_for_open(struct op *op, enum status st, struct slice response)
+{
+    if (is_renewed(op, st, response))
+        reply_open(op);
+}
+
+/* `: > keepalive` writes nothing, and no later call of it could report a failure. */
+static void renew_for_open(struct op *op)
+{
+    renew(op, lease_op_of(op)->id, on_renewed_for_open);
+}
+
 void lease_open(struct op *op, const struct fuse_file_info *fi)
 {
     struct lease_opening *o = lease_op_begin(op, sizeof *o);
-    bool writes = (fi->flags & O_ACCMODE) != O_RDONLY;
+    bool writes = opening_changes(fi->flags);
     struct lease_path path = lease_path_of(op->ino);
 
     o->flags = fi->flags;
     if (writes && !lease_may_change(op->ino))
         op_fail(op, EACCES);
+    else if (fi->flags & O_TRUNC && type_of(path.rest) == KEEP_ALIVE)
+        lease_find_owned(op, path.name, fuse_req_ctx(op->req)->uid, renew_for_open);
     else if (writes || lease_is_hold(path.rest))
         lease_find_owned(op, path.name, fuse_req_ctx(op->req)->uid, reply_open);
     else
@@ -432,22 +466,12 @@ static void reply_written(struct op *op)
 
 static void on_renewed(struct op *op, enum status st, struct slice response)
 {
-    const Etcdserverpb__LeaseKeepAliveResponse *r = op_decode(op, st, response, &etcdserverpb__lease_keep_alive_response__descriptor);
-
-    if (!r || !r->ttl)
-        op_fail(op, st == ST_OK ? ENOLCK : lease_error(st)); /* TTL 0: the lease has expired */
-    else if (op->ino)
+    if (!is_renewed(op, st, response))
+        return;
+    if (op->ino)
         op_reply_attributes(op);
     else
         reply_written(op);
-}
-
-static void renew(struct op *op, int64_t id)
-{
-    Etcdserverpb__LeaseKeepAliveRequest r = ETCDSERVERPB__LEASE_KEEP_ALIVE_REQUEST__INIT;
-
-    r.id = id;
-    op_call_message(op, PATH_LEASE_KEEP_ALIVE, &r.base, on_renewed);
 }
 
 /*
@@ -592,7 +616,7 @@ static void lease_write(fuse_req_t req, const struct fuse_file_info *fi, struct 
     w->file = fh->lease;
     w->len = data.len;
     if (fh->lease->type != TTL) {
-        renew(op, fh->lease->id);
+        renew(op, fh->lease->id, on_renewed);
         return;
     }
     if (is_padding(fh->lease, data)) {
@@ -618,16 +642,16 @@ static const struct fh_ops lease_fh_ops = {.read = lease_read, .write = lease_wr
 
 static void renew_found(struct op *op)
 {
-    renew(op, lease_op_of(op)->id);
+    renew(op, lease_op_of(op)->id, on_renewed);
 }
 
 void lease_touch(struct op *op, const struct stat *attr, int to_set, struct fh *fh)
 {
     struct lease_path path = lease_path_of(op->ino);
 
-    (void)attr, (void)to_set, (void)fh;
+    (void)attr, (void)fh;
     lease_op_begin(op, sizeof(struct lease_op));
-    if (path.place == LEASES_FILE && type_of(path.rest) == KEEP_ALIVE)
+    if (path.place == LEASES_FILE && type_of(path.rest) == KEEP_ALIVE && !(to_set & SETS_ACCESS))
         lease_find_owned(op, path.name, fuse_req_ctx(op->req)->uid, renew_found);
     else
         op_fail(op, EPERM);

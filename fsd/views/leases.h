@@ -97,7 +97,7 @@ void lease_ioctl(fuse_req_t req, fuse_ino_t id, unsigned cmd, void *arg, struct 
 void lease_note_attach(struct fs *fs, int64_t id, uid_t uid);
 
 void lease_open(struct op *op, const struct fuse_file_info *fi);
-/* Handles setattr: any change of keepalive renews the lease, and all others fail with EPERM. */
+/* Handles setattr: a change of the times or the size of keepalive renews the lease, and all others fail with EPERM. */
 void lease_touch(struct op *op, const struct stat *attr, int to_set, struct fh *fh);
 
 LIST_HEAD(lease_holds, lease_file); /* the open hold files of a mount */
