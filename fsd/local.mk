@@ -100,6 +100,7 @@ libfsd_a_SOURCES = \
 	fsd/locks/unlock.c \
 	fsd/locks/verify.c \
 	fsd/inotify/replay.c fsd/inotify/replay.h \
+	fsd/inotify/replay_calls.c fsd/inotify/replay_queue.h \
 	fsd/inotify/replay_thread.c fsd/inotify/replay_thread.h \
 	fsd/inotify/rescan.c fsd/inotify/rescan.h \
 	fsd/views/lease_dirs.c \

@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Replies to the requests of the replay thread without changing the store, and passes all other requests on. */
+#include <errno.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "fsd/cache/attr_state.h"
+#include "fsd/inotify/replay_queue.h"
+#include "fsd/tree/resolve.h"
+#include "fsd/tree/setattr.h"
+
+static char handle; /* its address stands for all of the thread's open files */
+#define HANDLE ((uintptr_t)&handle)
+
+static struct fuse_lowlevel_ops wrapped; /* the handlers for all other callers */
+
+static bool is_replay(fuse_req_t req)
+{
+    const struct replay_queue *all = fs_of(req)->replays;
+
+    return all && fuse_req_ctx(req)->pid == replay_thread_id(all->thread);
+}
+
+/* Returns an unlinked inode, so that the next lookup of the name finds the real file. */
+static struct ino *placeholder(struct fs *fs, bool is_dir)
+{
+    struct ino *i = ino_get(&fs->table, VIEW_PLAIN, is_dir ? INO_DIR : INO_FILE, slice_of("", 1));
+
+    ino_unlink(&fs->table, i);
+    return i;
+}
+
+/* Replies to a lookup or mkdir, or to a create if fi is not NULL. */
+static void reply_entry(fuse_req_t req, struct ino *i, const struct fuse_file_info *fi)
+{
+    struct fs *fs = fs_of(req);
+    struct fuse_entry_param e = {.ino = i->id};
+
+    ino_hold(i);
+    state_fill_attr(fs, i, &e.attr);
+    if (i->kind == INO_FILE) /* keep the type that the kernel knows */
+        e.attr.st_mode = (e.attr.st_mode & ~(mode_t)S_IFMT) | (i->told_link ? S_IFLNK : S_IFREG);
+    fs_count_lookup(fs, i);
+    if ((fi ? fuse_reply_create(req, &e, fi) : fuse_reply_entry(req, &e)) < 0)
+        i->lookups--;
+    ino_release(&fs->table, i);
+}
+
+static bool matches_path(struct fs *fs, const struct replay_path *p, fuse_ino_t parent, const char *name)
+{
+    const struct ino *dir = ino_by_id(&fs->table, parent);
+    struct buf path = {0};
+    bool matches = dir && strcmp(name, p->name) == 0;
+
+    if (matches && !fs_is_top(fs, dir))
+        ns_path_of(slice_of(ino_key(dir).data, ino_key(dir).len - 1), buf_slice(&fs->root), &path);
+    else
+        buf_append_byte(&path, '.');
+    matches = matches && strcmp(buf_text(&path), p->dir) == 0;
+    buf_fini(&path);
+    return matches;
+}
+
+/* Returns the known ancestor of r's target with this name, or NULL. It may be gone from the store, but its watchers need the event. */
+static struct ino *find_ancestor(struct fs *fs, const struct replay *r, fuse_ino_t parent, const char *name)
+{
+    const struct ino *dir = ino_by_id(&fs->table, parent);
+    struct slice dir_key = buf_slice(&r->dir_key), from = dir ? ino_key(dir) : dir_key;
+    const uint8_t *end =
+        dir_key.len > from.len && slice_has_prefix(dir_key, from) ? memchr(dir_key.data + from.len, '/', dir_key.len - from.len) : NULL;
+    struct buf found = {0};
+    bool matches;
+
+    if (!end)
+        return NULL;
+    ns_name_of(slice_of(dir_key.data + from.len, (size_t)(end - dir_key.data) - from.len), fs_is_top(fs, dir), &found);
+    matches = strcmp(buf_text(&found), name) == 0;
+    buf_fini(&found);
+    return matches ? find_known(fs, INO_DIR, slice_of(dir_key.data, (size_t)(end - dir_key.data) + 1)) : NULL;
+}
+
+static void lookup_ancestor(fuse_req_t req, const struct replay *r, fuse_ino_t parent, const char *name)
+{
+    struct ino *dir = r->job.kind == ACTION_CREATE ? NULL : find_ancestor(fs_of(req), r, parent, name);
+
+    if (dir)
+        reply_entry(req, dir, NULL);
+    else
+        wrapped.lookup(req, parent, name);
+}
+
+static void replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    struct fs *fs = fs_of(req);
+    struct replay *r = is_replay(req) ? fs->replays->current : NULL;
+    const struct replay_job *job = r ? &r->job : NULL;
+
+    if (!r || job->kind == ACTION_WRITE || job->kind == ACTION_SETATTR)
+        wrapped.lookup(req, parent, name);
+    else if (job->kind == ACTION_RENAME && r->replaced && matches_path(fs, &job->to, parent, name))
+        reply_entry(req, r->replaced, NULL);
+    else if (job->kind == ACTION_CREATE ? matches_path(fs, &job->at, parent, name)
+                                        : job->kind == ACTION_RENAME && matches_path(fs, &job->to, parent, name))
+        fuse_reply_err(req, ENOENT);
+    else if (!matches_path(fs, &job->at, parent, name))
+        lookup_ancestor(req, r, parent, name);
+    else
+        reply_entry(req, r->removed ? r->removed : placeholder(fs, job->is_dir), NULL);
+}
+
+static void replay_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode)
+{
+    if (is_replay(req))
+        reply_entry(req, placeholder(fs_of(req), true), NULL);
+    else
+        wrapped.mkdir(req, parent, name, mode);
+}
+
+static void set_handle(struct fuse_file_info *fi)
+{
+    fi->fh = HANDLE;
+    fi->direct_io = fi->keep_cache = true; /* leaves the page cache alone */
+    file_info_skip_flush(fi);
+}
+
+static void create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, struct fuse_file_info *fi)
+{
+    if (!is_replay(req)) {
+        wrapped.create(req, parent, name, mode, fi);
+        return;
+    }
+    set_handle(fi);
+    reply_entry(req, placeholder(fs_of(req), false), fi);
+}
+
+static void replay_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    if (!is_replay(req)) {
+        wrapped.open(req, ino, fi);
+        return;
+    }
+    set_handle(fi);
+    fuse_reply_open(req, fi);
+}
+
+static void on_attributes(struct op *op, struct ino *i)
+{
+    (void)i;
+    op_reply_attributes(op);
+}
+
+/* Replies to the replay thread with the current attributes. */
+static void replay_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi)
+{
+    struct op *op;
+
+    if (!is_replay(req)) {
+        wrapped.setattr(req, ino, attr, to_set, fi);
+        return;
+    }
+    op = op_on_inode(req, ino, "stat");
+    if (op)
+        op_find_attributes(op, on_attributes);
+}
+
+static void replay_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    if (is_replay(req))
+        fuse_reply_err(req, 0);
+    else
+        wrapped.unlink(req, parent, name);
+}
+
+/* The kernel fails all lookups in a removed directory, so a new directory with that name needs a new inode. */
+static void unlink_dir_inode(struct fs *fs, struct ino *i)
+{
+    if (i && i->kind == INO_DIR)
+        ino_unlink(&fs->table, i);
+}
+
+static void replay_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
+{
+    if (!is_replay(req)) {
+        wrapped.rmdir(req, parent, name);
+        return;
+    }
+    unlink_dir_inode(fs_of(req), fs_of(req)->replays->current->removed);
+    fuse_reply_err(req, 0);
+}
+
+static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t to, const char *new_name, unsigned flags)
+{
+    if (!is_replay(req)) {
+        wrapped.rename(req, parent, name, to, new_name, flags);
+        return;
+    }
+    unlink_dir_inode(fs_of(req), fs_of(req)->replays->current->replaced);
+    fuse_reply_err(req, 0);
+}
+
+static void flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    if (fi->fh == HANDLE)
+        fuse_reply_err(req, 0);
+    else
+        wrapped.flush(req, ino, fi);
+}
+
+/* RELEASE is asynchronous and has no pid, so the handle identifies it. */
+static void release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    if (fi->fh == HANDLE)
+        fuse_reply_err(req, 0);
+    else
+        wrapped.release(req, ino, fi);
+}
+
+void replay_wrap(struct fuse_lowlevel_ops *ops)
+{
+    wrapped = *ops;
+    ops->lookup = replay_lookup;
+    ops->mkdir = replay_mkdir;
+    ops->create = create;
+    ops->open = replay_open;
+    ops->setattr = replay_setattr;
+    ops->unlink = replay_unlink;
+    ops->rmdir = replay_rmdir;
+    ops->rename = replay_rename;
+    ops->flush = flush;
+    ops->release = release;
+}

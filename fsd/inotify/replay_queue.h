@@ -1,0 +1,61 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that the queue of replays (replay.c) shares with the handlers for the thread's requests (replay_calls.c). */
+#ifndef FSD_INOTIFY_REPLAY_QUEUE_H
+#define FSD_INOTIFY_REPLAY_QUEUE_H
+
+#include "fsd/inotify/replay.h"
+#include "fsd/inotify/replay_thread.h"
+#include "fsd/inotify/rescan.h"
+
+#define OWN_SLOTS 4096u       /* recent revisions of this mount, indexed modulo this size */
+#define IMPLICIT_DIRS_MAX 64u /* implicit directories per revision; further ones are not reported */
+
+/* A queued or running replay. */
+struct replay {
+    struct replay_job job;
+    struct buf names;               /* holds the strings of job */
+    struct buf dir_key;             /* of the parent directory, or of the directory itself if is_implicit */
+    struct buf owner;               /* for an event of an attribute key: its file or directory */
+    bool is_implicit;               /* a directory without a marker; the store is asked whether it appeared or vanished */
+    struct ino *removed, *replaced; /* the old inodes of source and target, whose watchers need the event; held, or NULL */
+    int64_t rev;
+    uint64_t last_write;   /* this mount's last write when the event arrived */
+    uint64_t invalidation; /* the invalidation to wait for */
+    bool has_invalidation;
+    TAILQ_ENTRY(replay) link;
+};
+
+struct replay_queue {
+    struct fs *fs;
+    struct replay_thread *thread;
+    struct rescan *rescan;
+    struct loop_wake *wake;
+    struct loop_timer timer;
+    TAILQ_HEAD(, replay) waiting;
+    unsigned count;
+    struct replay *current; /* or NULL */
+    bool is_full;
+    int64_t own_revs[OWN_SLOTS];
+    int64_t rename_revs[OWN_SLOTS]; /* recent revisions that were renames, indexed in the same way */
+    /* the events of the revision that is being received */
+    struct key_change *changes;
+    size_t change_count, change_cap, delete_count;
+    int64_t change_rev;
+    bool is_truncated; /* some exceeded SIDE_MAX and were dropped */
+    struct implicit_dir {
+        struct slice key; /* points into changes */
+        bool is_emptied;
+    } implicit_dirs[IMPLICIT_DIRS_MAX]; /* directories that may have appeared or vanished with their contents */
+    size_t implicit_count;
+    struct grpc_request *call; /* checks one of them */
+};
+
+/* Returns the inode if the kernel knows it, else NULL. */
+static inline struct ino *find_known(struct fs *fs, enum ino_kind kind, struct slice key)
+{
+    struct ino *i = ino_find(&fs->table, VIEW_PLAIN, kind, key);
+
+    return i && (i->lookups || i->id == INO_ROOT) ? i : NULL;
+}
+
+#endif
