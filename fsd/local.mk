@@ -70,7 +70,6 @@ libfsd_a_SOURCES = \
 	fsd/tree/list.c \
 	fsd/tree/list_ahead.c \
 	fsd/tree/list_ahead.h \
-	fsd/tree/open_reply.c fsd/tree/open_reply.h \
 	fsd/tree/ops_attr.c \
 	fsd/tree/ops_create.c \
 	fsd/tree/ops_dir.c \
@@ -88,6 +87,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/rename_txn.c \
 	fsd/tree/resolve.c fsd/tree/resolve.h \
 	fsd/tree/setattr.h \
+	fsd/tree/sized_reply.c fsd/tree/sized_reply.h \
 	fsd/tree/staging.c fsd/tree/staging.h \
 	fsd/tree/tree.c fsd/tree/tree.h \
 	fsd/locks/fcntl.c \

@@ -342,7 +342,7 @@ static void close_session(struct mount *m, struct guard *guard)
     loop_watch_free(m->fuse_watch);
     op_abort_all(fs);
     blocked_calls_abort(fs);
-    open_replies_abort(fs);
+    sized_replies_abort(fs);
     offline_cache_stop(fs); /* the next mount needs its directory, and the commits below can take long */
     locks_release_all(fs);
     loop_timer_init(&end, op_force_abort_all, fs);
@@ -355,7 +355,7 @@ static void close_session(struct mount *m, struct guard *guard)
     guard_abort(guard);
     replay_stop(fs);
     teller_fini(&fs->teller);
-    open_replies_stop(fs);
+    sized_replies_stop(fs);
     fuse_session_destroy(fs->session);
     guard_stop(guard);
 }
@@ -412,7 +412,7 @@ static void serve(struct mount *m, int ready_fd)
     identity_on_mounted(fs);
     guard_start(&guard, m->conf->dir);
     fs->teller.notifier = notifier_start(notify_kernel, fs->session);
-    open_replies_start(fs);
+    sized_replies_start(fs);
     if (m->path)
         replay_start(fs, m->path);
     staleness_start(fs);

@@ -120,6 +120,7 @@ struct fh {
     bool lost;          /* the file went elsewhere, and others go on with the one that has its name by now */
     bool cached;        /* reads go through the page cache: counted in ino->cached_readers */
     bool is_stream;     /* reads consume its content; `value` only gives it a size */
+    bool has_invalidated; /* its open has invalidated the kernel's attributes */
     struct page_reads pages;
     bool seen, begun;   /* its opener asked for the size; somebody has read: from then on its revision stays */
     bool told_newer;    /* ... and its opener heard of another size since: whoever starts over reads what he heard of */

@@ -5,7 +5,7 @@
  * A page read is a READ that the kernel sends for its cache. Since Linux 6.5, sendfile(2) and splice(2) use that cache even for a handle
  * with direct I/O. They stop at the size that the kernel has, and unlike read(2) they never refresh it. Two rules give them a whole value:
  *
- * - An open returns only when the kernel's size is at least that of the handle's content (fsd/tree/open_reply.h). If it is larger, a
+ * - An open returns only when the kernel's size is at least that of the handle's content (fsd/tree/sized_reply.h). If it is larger, a
  *   short page read corrects it, unless an invalidation overtakes that read.
  * - A page read that could give a wrong result is refused with EINVAL, on which programs fall back to read(2).
  *
@@ -32,6 +32,7 @@ static inline void size_range_include(struct size_range *r, uint64_t size)
 /* The state of one handle. */
 struct page_reads {
     bool is_trusted;        /* all its page reads are served: the kernel has its size, or its process has asked for that or mapped it */
+    bool is_renewed;        /* it has moved to a newer revision since the kernel's size was last extended for it */
     uint64_t invalidations; /* tell_count() of its inode at the open */
     uint64_t refused_from, refused_to;
     unsigned refusals; /* consecutive ones, each within the range of the one before */

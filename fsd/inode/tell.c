@@ -101,9 +101,20 @@ void teller_fini(struct teller *t)
     notifier_stop(t->notifier);
 }
 
+/* The kernel then caches no attributes, and a notice would only make it ignore the size that such a reader is being told. */
+static bool has_direct_reader(const struct ino *i)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (!fh->cached && fh->has_invalidated)
+            return true;
+    return false;
+}
+
 void tell_attr(struct teller *t, struct ino *i)
 {
-    if (i->lookups || i->id == INO_ROOT)
+    if ((i->lookups || i->id == INO_ROOT) && !has_direct_reader(i))
         i->notice = queue(t, NOTICE_ATTR, i->id, slice_of(NULL, 0));
 }
 

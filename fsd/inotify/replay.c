@@ -16,18 +16,34 @@
 
 /* ---- this mount's own writes ---- */
 
-/* The kernel reports only the path that was used, so a write through another view must still be replayed in the plain tree. */
-static bool is_in_plain_tree(const struct op *op)
+/* A file below .leases/NAME/keys has the inode of the plain tree, but not its directory. */
+static bool is_through_lease(const struct op *op)
 {
-    const struct ino *i = op->parent ? op->parent : op->ino;
+    const struct fh *fh;
 
-    return (!i || i->view == VIEW_PLAIN) && !(op->file && file_new_lease(op->file)); /* a leased file was created below .leases */
+    if (op->file && !op->req)
+        TAILQ_FOREACH (fh, &op->file->handles, link)
+            if (fh->is_aside)
+                return true;
+    return op->via_other_view || (op->file && file_new_lease(op->file));
 }
 
+/* The kernel reports only the path that was used, so a write must still be replayed in the other views. */
 static void on_own_write(const struct op *op, int64_t rev)
 {
-    if (op->fs->replays && is_in_plain_tree(op))
-        op->fs->replays->own_revs[(uint64_t)rev % OWN_SLOTS] = rev;
+    const struct ino *i = op->parent ? op->parent : op->ino;
+    const struct view *view = i ? i->view : VIEW_PLAIN;
+
+    if (op->fs->replays)
+        op->fs->replays->own_writes[(uint64_t)rev % OWN_SLOTS] =
+            (struct own_write){rev, view == VIEW_PLAIN && is_through_lease(op) ? VIEW_LEASES : view};
+}
+
+static bool is_reported(const struct replay_queue *all, const struct replay *r)
+{
+    const struct own_write *own = &all->own_writes[(uint64_t)r->rev % OWN_SLOTS];
+
+    return own->rev == r->rev && own->view == r->view;
 }
 
 static bool has_writes_in_flight(const struct fs *fs, uint64_t last_write)
@@ -51,14 +67,14 @@ static void replay_free(struct fs *fs, struct replay *r)
     if (r->replaced)
         ino_release(&fs->table, r->replaced);
     buf_fini(&r->names);
+    buf_fini(&r->key);
     buf_fini(&r->dir_key);
-    buf_fini(&r->owner);
     free(r);
 }
 
 static bool is_ready(const struct replay_queue *all, struct replay *r)
 {
-    if (buf_len(&r->owner) && fs_watch_is_up(all->fs) && !watch_has_heard(all->fs, r->rev)) /* is_side_effect() needs the files' events */
+    if (r->is_of_attributes && fs_watch_is_up(all->fs) && !watch_has_heard(all->fs, r->rev)) /* is_side_effect() needs the files' events */
         return false;
     if (!r->has_invalidation)
         r->invalidation = all->fs->teller.last;
@@ -69,8 +85,8 @@ static bool is_ready(const struct replay_queue *all, struct replay *r)
 /* An attribute key also changes when its owner is created, removed or renamed. That operation has its own events. */
 static bool is_side_effect(const struct replay_queue *all, const struct replay *r)
 {
-    return buf_len(&r->owner) &&
-           (all->rename_revs[(uint64_t)r->rev % OWN_SLOTS] == r->rev || !rescan_is_older(all->rescan, buf_slice(&r->owner), r->rev));
+    return r->is_of_attributes &&
+           (all->rename_revs[(uint64_t)r->rev % OWN_SLOTS] == r->rev || !rescan_is_older(all->rescan, buf_slice(&r->key), r->rev));
 }
 
 static void check_implicit_dir(struct replay_queue *all);
@@ -87,7 +103,7 @@ static void run_queue(void *arg)
         }
         TAILQ_REMOVE(&all->waiting, r, link);
         all->count--;
-        if (all->own_revs[(uint64_t)r->rev % OWN_SLOTS] == r->rev || is_side_effect(all, r)) {
+        if (is_reported(all, r) || is_side_effect(all, r)) {
             replay_free(all->fs, r);
             continue;
         }
@@ -165,16 +181,13 @@ struct offsets {
     size_t dir, name;
 };
 
-static struct offsets add_names(struct fs *fs, struct slice key, struct buf *names)
+static struct offsets add_names(struct fs *fs, const struct view *view, struct slice key, struct buf *names)
 {
     struct slice root = buf_slice(&fs->root), dir = parent_of(fs, key);
     struct offsets at = {.dir = buf_len(names)};
     bool is_dir = key.len && key.data[key.len - 1] == '/';
 
-    if (dir.len > root.len)
-        ns_path_of(slice_of(dir.data, dir.len - 1), root, names);
-    else
-        buf_append_byte(names, '.');
+    replay_append_dir(fs, view, dir, names);
     buf_append_byte(names, 0);
     at.name = buf_len(names);
     if (key.len > dir.len)
@@ -193,9 +206,9 @@ static struct replay_path path_at(struct buf *names, struct offsets at, const st
 }
 
 /* Returns the inode that this revision removed from key, with a reference, or NULL. */
-static struct ino *hold_removed(struct replay_queue *all, const struct file_action *a, struct slice key)
+static struct ino *hold_removed(struct replay_queue *all, const struct view *view, const struct file_action *a, struct slice key)
 {
-    struct ino *i = find_known(all->fs, a->is_dir ? INO_DIR : INO_FILE, key);
+    struct ino *i = find_known(all->fs, view, a->is_dir ? INO_DIR : INO_FILE, key);
 
     if (!i || (!a->is_dir && i->mod_rev >= all->change_rev))
         return NULL;
@@ -203,37 +216,39 @@ static struct ino *hold_removed(struct replay_queue *all, const struct file_acti
     return i;
 }
 
-static struct replay *replay_new(struct replay_queue *all, const struct file_action *a, const struct ino *dir)
+static struct replay *replay_new(struct replay_queue *all, const struct view *view, const struct file_action *a, const struct ino *dir)
 {
     struct replay *r = mem_zero(sizeof *r);
     struct offsets at, to = {0};
 
     r->job = (struct replay_job){.kind = a->kind, .is_dir = a->is_dir, .has_content = a->has_content};
-    at = add_names(all->fs, a->key, &r->names);
+    at = add_names(all->fs, view, a->key, &r->names);
     if (a->kind == ACTION_RENAME)
-        to = add_names(all->fs, a->to, &r->names);
+        to = add_names(all->fs, view, a->to, &r->names);
     buf_append_slice(&r->dir_key, parent_of(all->fs, a->key));
     r->job.at = path_at(&r->names, at, dir);
     r->job.to = path_at(&r->names, to, NULL);
+    buf_append_slice(&r->key, a->key);
+    r->view = view;
     r->rev = all->change_rev;
     r->last_write = all->fs->ops->writes;
     if (a->kind == ACTION_REMOVE || a->kind == ACTION_RENAME)
-        r->removed = hold_removed(all, a, a->key);
+        r->removed = hold_removed(all, view, a, a->key);
     if (a->kind == ACTION_RENAME)
-        r->replaced = hold_removed(all, a, a->to);
+        r->replaced = hold_removed(all, view, a, a->to);
     return r;
 }
 
 /* Queues a replay. Returns NULL if no process can be watching, or if the queue is full. */
-static struct replay *enqueue(struct replay_queue *all, const struct file_action *a)
+static struct replay *enqueue_in(struct replay_queue *all, const struct view *view, const struct file_action *a)
 {
     struct fs *fs = all->fs;
     struct slice root = buf_slice(&fs->root);
-    const struct ino *dir = find_known(fs, INO_DIR, parent_of(fs, a->key));
+    const struct ino *dir = find_known(fs, view, INO_DIR, parent_of(fs, a->key));
     struct replay *r;
 
-    if (!dir && !find_known(fs, a->is_dir ? INO_DIR : INO_FILE, a->key) &&
-        (a->kind != ACTION_RENAME || !find_known(fs, INO_DIR, ns_parent(a->to, root))))
+    if (!dir && !find_known(fs, view, a->is_dir ? INO_DIR : INO_FILE, a->key) &&
+        (a->kind != ACTION_RENAME || !find_known(fs, view, INO_DIR, ns_parent(a->to, root))))
         return NULL;
     if ((all->count == REPLAY_QUEUE_MAX || (all->is_truncated && a->kind != ACTION_RENAME)) && !all->is_full) {
         log_warning("mount.inotify_overflow", "the inotify queue is full; dropping events (.watch drops none) limit=%u", REPLAY_QUEUE_MAX);
@@ -241,21 +256,32 @@ static struct replay *enqueue(struct replay_queue *all, const struct file_action
     }
     if (all->count == REPLAY_QUEUE_MAX)
         return NULL;
-    r = replay_new(all, a, dir);
+    r = replay_new(all, view, a, dir);
     TAILQ_INSERT_TAIL(&all->waiting, r, link);
     all->count++;
     return r;
 }
 
+/* Queues a replay for each view of the tree. Returns whether there is any. */
+static bool enqueue(struct replay_queue *all, const struct file_action *a)
+{
+    bool is_queued = false;
+
+    for (const struct view *view = NULL; (view = view_next(view));)
+        is_queued = enqueue_in(all, view, a) || is_queued;
+    return is_queued;
+}
+
 static void enqueue_implicit(struct replay_queue *all, enum file_action_kind kind, struct slice dir)
 {
-    struct replay *r = enqueue(all, &(struct file_action){.kind = kind, .is_dir = true, .key = dir});
-
-    if (!r)
-        return;
-    r->is_implicit = true;
-    buf_clear(&r->dir_key);
-    buf_append_slice(&r->dir_key, dir);
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        struct replay *r = enqueue_in(all, view, &(struct file_action){.kind = kind, .is_dir = true, .key = dir});
+        if (!r)
+            continue;
+        r->is_implicit = true;
+        buf_clear(&r->dir_key);
+        buf_append_slice(&r->dir_key, dir);
+    }
 }
 
 /* Returns the parent directory of key, or an empty slice if that is the root or has a marker. */
@@ -335,10 +361,10 @@ static void replay_on_gap(struct fs *fs, const struct watch_gap *gap)
         return;
     if (gap->is_restored) { /* other writers will reuse these revisions */
         struct replay *r;
-        memset(fs->replays->own_revs, 0, sizeof fs->replays->own_revs);
+        memset(fs->replays->own_writes, 0, sizeof fs->replays->own_writes);
         memset(fs->replays->rename_revs, 0, sizeof fs->replays->rename_revs);
         TAILQ_FOREACH (r, &fs->replays->waiting, link)
-            buf_clear(&r->owner); /* the watch may never reach its revision */
+            r->is_of_attributes = false; /* the watch may never reach its revision */
     }
     rescan_on_gap(fs->replays->rescan, gap->last_rev, gap->is_restored);
 }
@@ -431,17 +457,18 @@ static void replay_on_attribute_events(struct fs *fs, Mvccpb__Event **events, si
     (void)cut_rev;
     for (size_t i = 0; all && i < count; i++) {
         struct file_action a = {.kind = ACTION_SETATTR};
-        struct replay *r;
         if (!rescan_on_attribute_event(all->rescan, events[i], &owner))
             continue;
         a.key = buf_slice(&owner);
         a.is_dir = a.key.data[a.key.len - 1] == '/';
-        r = enqueue(all, &a);
-        if (!r)
-            continue;
-        r->rev = events[i]->kv->mod_revision;
-        buf_append_slice(&r->owner, a.key);
-        loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop));
+        for (const struct view *view = NULL; (view = view_next(view));) {
+            struct replay *r = enqueue_in(all, view, &a);
+            if (!r)
+                continue;
+            r->rev = events[i]->kv->mod_revision;
+            r->is_of_attributes = true;
+            loop_timer_set(fs->loop, &all->timer, loop_now_ns(fs->loop));
+        }
     }
     buf_fini(&owner);
 }

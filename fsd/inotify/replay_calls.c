@@ -21,13 +21,38 @@ static bool is_replay(fuse_req_t req)
     return all && fuse_req_ctx(req)->pid == replay_thread_id(all->thread);
 }
 
+void replay_append_dir(const struct fs *fs, const struct view *view, struct slice dir, struct buf *path)
+{
+    struct slice root = buf_slice(&fs->root);
+
+    buf_printf(path, ".%s", view->name ? view->name : "");
+    if (dir.len <= root.len)
+        return;
+    buf_append_byte(path, '/');
+    ns_path_of(slice_of(dir.data, dir.len - 1), root, path);
+}
+
 /* Returns an unlinked inode, so that the next lookup of the name finds the real file. */
 static struct ino *placeholder(struct fs *fs, bool is_dir)
 {
-    struct ino *i = ino_get(&fs->table, VIEW_PLAIN, is_dir ? INO_DIR : INO_FILE, slice_of("", 1));
+    struct ino *i = ino_get(&fs->table, fs->replays->current->view, is_dir ? INO_DIR : INO_FILE, slice_of("", 1));
 
     ino_unlink(&fs->table, i);
     return i;
+}
+
+/* Nothing reads the size in a reply to the thread, but a change of the kernel's size would disturb a splice or a mapping in progress. */
+static void fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
+{
+    const struct fh *fh;
+
+    state_fill_attr(fs, i, ret_attr);
+    TAILQ_FOREACH (fh, &i->readers, link)
+        if (fh->pages.is_trusted || fh == TAILQ_FIRST(&i->readers))
+            ret_attr->st_size = (off_t)blob_slice(fh->value).len;
+    size_range_include(&i->kernel_size, (uint64_t)ret_attr->st_size);
+    if (i->kind == INO_FILE) /* keep the type that the kernel knows */
+        ret_attr->st_mode = (ret_attr->st_mode & ~(mode_t)S_IFMT) | (i->told_link ? S_IFLNK : S_IFREG);
 }
 
 /* Replies to a lookup or mkdir, or to a create if fi is not NULL. */
@@ -37,9 +62,7 @@ static void reply_entry(fuse_req_t req, struct ino *i, const struct fuse_file_in
     struct fuse_entry_param e = {.ino = i->id};
 
     ino_hold(i);
-    state_fill_attr(fs, i, &e.attr);
-    if (i->kind == INO_FILE) /* keep the type that the kernel knows */
-        e.attr.st_mode = (e.attr.st_mode & ~(mode_t)S_IFMT) | (i->told_link ? S_IFLNK : S_IFREG);
+    fill_attr(fs, i, &e.attr);
     fs_count_lookup(fs, i);
     if ((fi ? fuse_reply_create(req, &e, fi) : fuse_reply_entry(req, &e)) < 0)
         i->lookups--;
@@ -52,10 +75,8 @@ static bool matches_path(struct fs *fs, const struct replay_path *p, fuse_ino_t 
     struct buf path = {0};
     bool matches = dir && strcmp(name, p->name) == 0;
 
-    if (matches && !fs_is_top(fs, dir))
-        ns_path_of(slice_of(ino_key(dir).data, ino_key(dir).len - 1), buf_slice(&fs->root), &path);
-    else
-        buf_append_byte(&path, '.');
+    if (matches)
+        replay_append_dir(fs, dir->view, ino_key(dir), &path);
     matches = matches && strcmp(buf_text(&path), p->dir) == 0;
     buf_fini(&path);
     return matches;
@@ -76,17 +97,31 @@ static struct ino *find_ancestor(struct fs *fs, const struct replay *r, fuse_ino
     ns_name_of(slice_of(dir_key.data + from.len, (size_t)(end - dir_key.data) - from.len), fs_is_top(fs, dir), &found);
     matches = strcmp(buf_text(&found), name) == 0;
     buf_fini(&found);
-    return matches ? find_known(fs, INO_DIR, slice_of(dir_key.data, (size_t)(end - dir_key.data) + 1)) : NULL;
+    return matches ? find_known(fs, r->view, INO_DIR, slice_of(dir_key.data, (size_t)(end - dir_key.data) + 1)) : NULL;
 }
 
+/* A lookup below .linearizable/ would wait for the cluster, and with it all later replays. */
 static void lookup_ancestor(fuse_req_t req, const struct replay *r, fuse_ino_t parent, const char *name)
 {
-    struct ino *dir = r->job.kind == ACTION_CREATE ? NULL : find_ancestor(fs_of(req), r, parent, name);
+    bool needs_current = r->job.kind != ACTION_REMOVE && r->job.kind != ACTION_RENAME && r->view->local;
+    struct ino *dir = needs_current ? NULL : find_ancestor(fs_of(req), r, parent, name);
 
     if (dir)
         reply_entry(req, dir, NULL);
     else
         wrapped.lookup(req, parent, name);
+}
+
+/* For a write or a change of attributes. A file that the kernel does not know has no watchers, and its directory's need only the name. */
+static void lookup_changed(fuse_req_t req, const struct replay *r, fuse_ino_t parent, const char *name)
+{
+    struct fs *fs = fs_of(req);
+    struct ino *i = find_known(fs, r->view, r->job.is_dir ? INO_DIR : INO_FILE, buf_slice(&r->key));
+
+    if (r->view->local && !(i && i->kind == INO_FILE && ino_is_open(i)))
+        wrapped.lookup(req, parent, name);
+    else
+        reply_entry(req, i ? i : placeholder(fs, r->job.is_dir), NULL);
 }
 
 static void replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -95,7 +130,7 @@ static void replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
     struct replay *r = is_replay(req) ? fs->replays->current : NULL;
     const struct replay_job *job = r ? &r->job : NULL;
 
-    if (!r || job->kind == ACTION_WRITE || job->kind == ACTION_SETATTR)
+    if (!r)
         wrapped.lookup(req, parent, name);
     else if (job->kind == ACTION_RENAME && r->replaced && matches_path(fs, &job->to, parent, name))
         reply_entry(req, r->replaced, NULL);
@@ -104,6 +139,8 @@ static void replay_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         fuse_reply_err(req, ENOENT);
     else if (!matches_path(fs, &job->at, parent, name))
         lookup_ancestor(req, r, parent, name);
+    else if (job->kind == ACTION_WRITE || job->kind == ACTION_SETATTR)
+        lookup_changed(req, r, parent, name);
     else
         reply_entry(req, r->removed ? r->removed : placeholder(fs, job->is_dir), NULL);
 }
@@ -143,24 +180,42 @@ static void replay_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *f
     fuse_reply_open(req, fi);
 }
 
-static void on_attributes(struct op *op, struct ino *i)
+static void reply_attributes(struct op *op, struct ino *i)
 {
-    (void)i;
-    op_reply_attributes(op);
+    struct stat a;
+
+    fill_attr(op->fs, i, &a);
+    fuse_reply_attr(op->req, &a, 0);
+    op_end(op);
 }
 
-/* Replies to the replay thread with the current attributes. */
+/* The kernel checks modes against this reply, so in the plain tree it has the current ones. */
+static void serve_attributes(fuse_req_t req, fuse_ino_t ino)
+{
+    struct op *op = op_on_inode(req, ino, "stat");
+
+    if (op && op->ino->view->local)
+        op_find_attributes(op, reply_attributes);
+    else if (op)
+        reply_attributes(op, op->ino);
+}
+
+static void replay_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
+{
+    const struct ino *i = is_replay(req) ? ino_by_id(&fs_of(req)->table, ino) : NULL;
+
+    if (i && (i->kind == INO_FILE || !i->view->local))
+        serve_attributes(req, ino);
+    else
+        wrapped.getattr(req, ino, fi);
+}
+
 static void replay_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *attr, int to_set, struct fuse_file_info *fi)
 {
-    struct op *op;
-
-    if (!is_replay(req)) {
+    if (is_replay(req))
+        serve_attributes(req, ino);
+    else
         wrapped.setattr(req, ino, attr, to_set, fi);
-        return;
-    }
-    op = op_on_inode(req, ino, "stat");
-    if (op)
-        op_find_attributes(op, on_attributes);
 }
 
 static void replay_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -198,6 +253,13 @@ static void replay_rename(fuse_req_t req, fuse_ino_t parent, const char *name, f
     fuse_reply_err(req, 0);
 }
 
+/* ENOSYS would make the kernel stop sending these. */
+static void replay_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t length, struct fuse_file_info *fi)
+{
+    (void)ino, (void)mode, (void)offset, (void)length;
+    fuse_reply_err(req, fi->fh == HANDLE ? 0 : EOPNOTSUPP);
+}
+
 static void flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
     if (fi->fh == HANDLE)
@@ -222,10 +284,12 @@ void replay_wrap(struct fuse_lowlevel_ops *ops)
     ops->mkdir = replay_mkdir;
     ops->create = create;
     ops->open = replay_open;
+    ops->getattr = replay_getattr;
     ops->setattr = replay_setattr;
     ops->unlink = replay_unlink;
     ops->rmdir = replay_rmdir;
     ops->rename = replay_rename;
+    ops->fallocate = replay_fallocate;
     ops->flush = flush;
     ops->release = release;
 }

@@ -13,9 +13,11 @@
 /* A queued or running replay. */
 struct replay {
     struct replay_job job;
+    const struct view *view;        /* in which it is replayed */
     struct buf names;               /* holds the strings of job */
+    struct buf key;                 /* of the file or directory */
     struct buf dir_key;             /* of the parent directory, or of the directory itself if is_implicit */
-    struct buf owner;               /* for an event of an attribute key: its file or directory */
+    bool is_of_attributes;          /* the event is that of an attribute key */
     bool is_implicit;               /* a directory without a marker; the store is asked whether it appeared or vanished */
     struct ino *removed, *replaced; /* the old inodes of source and target, whose watchers need the event; held, or NULL */
     int64_t rev;
@@ -35,7 +37,10 @@ struct replay_queue {
     unsigned count;
     struct replay *current; /* or NULL */
     bool is_full;
-    int64_t own_revs[OWN_SLOTS];
+    struct own_write {
+        int64_t rev;
+        const struct view *view; /* in which the kernel has reported it */
+    } own_writes[OWN_SLOTS];
     int64_t rename_revs[OWN_SLOTS]; /* recent revisions that were renames, indexed in the same way */
     /* the events of the revision that is being received */
     struct key_change *changes;
@@ -51,11 +56,14 @@ struct replay_queue {
 };
 
 /* Returns the inode if the kernel knows it, else NULL. */
-static inline struct ino *find_known(struct fs *fs, enum ino_kind kind, struct slice key)
+static inline struct ino *find_known(struct fs *fs, const struct view *view, enum ino_kind kind, struct slice key)
 {
-    struct ino *i = ino_find(&fs->table, VIEW_PLAIN, kind, key);
+    struct ino *i = ino_find(&fs->table, view, kind, key);
 
     return i && (i->lookups || i->id == INO_ROOT) ? i : NULL;
 }
+
+/* Appends the path of the directory with this prefix, as a replay_path has it. */
+void replay_append_dir(const struct fs *fs, const struct view *view, struct slice dir, struct buf *path);
 
 #endif

@@ -60,16 +60,15 @@ static int open_dir(const struct replay_thread *t, const char *dir)
 
 /* ---- operations ---- */
 
-/* Setting only the mtime makes the kernel report IN_MODIFY. */
+/* fallocate(2) makes the kernel report IN_MODIFY. Unlike a setattr, it leaves the kernel's size to the readers that rely on it. */
 static int write_file(int dir, const struct replay_job *r)
 {
-    static const struct timespec now[] = {{.tv_nsec = UTIME_OMIT}, {.tv_nsec = UTIME_NOW}};
     int how = r->kind == ACTION_CREATE ? O_CREAT | O_EXCL : 0, fd = openat(dir, r->at.name, O_WRONLY | O_NOFOLLOW | O_CLOEXEC | how, 0600);
 
     if (fd < 0)
         return -1;
-    if (r->has_content)
-        (void)futimens(fd, now);
+    if (r->has_content || r->kind == ACTION_WRITE)
+        (void)fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1);
     return close(fd);
 }
 

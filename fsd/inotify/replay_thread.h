@@ -17,7 +17,7 @@
 struct replay_thread;
 
 struct replay_path {
-    const char *dir;  /* relative to the mount's root, which is "." */
+    const char *dir;  /* relative to the mount's root; it starts with "." or a view */
     const char *name; /* in dir */
     uint64_t dir_ino; /* FUSE node ID; 0: the kernel does not know the directory */
 };

@@ -69,6 +69,7 @@ static void renew_readers(struct op *op)
             blob_unref(fh->value);
             fh->value = blob_ref(i->value);
             fh->rev = i->mod_rev;
+            fh->pages.is_renewed = true;
         }
         fh->told_newer = fh->told_newer || (fh->begun && asks);
     }
@@ -143,13 +144,18 @@ static uint64_t generated_size(const struct op *op)
 static void reply_attr(struct op *op, bool keep)
 {
     double timeout = keep ? state_attr_timeout(op->fs, op->ino) : 0;
+    const struct fh *renewed = NULL;
     struct stat a;
 
     state_fill_attr(op->fs, op->ino, &a);
     if (op->ino->kind == INO_FILE) {
         a.st_size = (off_t)(op->ino->view->shows_tree ? visible_size(op) : generated_size(op));
-        page_cache_note_size(op, (uint64_t)a.st_size);
+        renewed = page_cache_note_size(op, (uint64_t)a.st_size);
         a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
+    }
+    if (renewed && !op->fh) { /* with a handle, the kernel needs the size for a seek */
+        sized_reply_attr(op, renewed, &a);
+        return;
     }
     fuse_reply_attr(op->req, &a, timeout);
     op_end(op);
@@ -290,6 +296,16 @@ struct op *op_on_inode(fuse_req_t req, fuse_ino_t id, const char *what)
     op_set_ino(op, i);
     op->via_other_view = i->view != VIEW_PLAIN;
     return op;
+}
+
+void op_detect_lease_path(struct op *op)
+{
+    struct open_retries *lookups = &op->fs->tree->lease_lookups;
+
+    if (!op->ino->lease || open_retries_find(lookups, ino_key(op->ino), op_pid(op), loop_now_ns(op->fs->loop)) != op->ino->id)
+        return;
+    open_retries_remove(lookups, ino_key(op->ino), op_pid(op));
+    op->via_other_view = true;
 }
 
 /* Without the watch, the kernel sends a getattr before each read from the page cache. An open file must not need the store for that. */

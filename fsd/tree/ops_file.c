@@ -17,9 +17,10 @@
 #include "fsd/tree/closing.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/late_open.h"
-#include "fsd/tree/open_reply.h"
+#include "fsd/tree/sized_reply.h"
 #include "fsd/tree/page_cache.h"
 #include "fsd/tree/resolve.h"
+#include "fsd/tree/setattr.h"
 #include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
 
@@ -261,7 +262,7 @@ static void reply_open(struct op *op)
     if (o->wants_handle)
         reply_create(op, o);
     else
-        open_reply(op, &o->fi);
+        sized_reply_open(op, &o->fi);
 }
 
 static void release_seat(struct op *op)
@@ -476,6 +477,7 @@ static void open_if_permitted(struct op *op)
 void tree_open(struct op *op, const struct fuse_file_info *fi)
 {
     meet(op->fs, op->ino);
+    op_detect_lease_path(op);
     *(struct opening *)op_own(op, sizeof(struct opening)) = (struct opening){.fi = *fi, .checked_ino = op->ino->id};
     open_if_permitted(op);
 }

@@ -83,6 +83,21 @@ static bool has_mode(const struct ino *i, mode_t mode)
     return ((was_set ? i->attributes.mode : usual) & 07777) == (mode & 07777);
 }
 
+/* The kernel names no handle for fchmod(2) or futimens(3). */
+static bool has_handle_in_other_view(const struct op *op)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &op->ino->readers, link)
+        if (fh->is_aside && fh->pid == op_pid(op))
+            return true;
+    if (op->ino->file)
+        TAILQ_FOREACH (fh, &op->ino->file->handles, link)
+            if (fh->is_aside && fh->ino == op->ino && fh->pid == op_pid(op))
+                return true;
+    return false;
+}
+
 int setattr_prepare(struct op *op, const struct attributes_change *c)
 {
     const struct fs_options *o = &op->fs->options;
@@ -93,6 +108,8 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
     op->on_end = release_state;
     if (!view_is_writable(op->ino->view))
         return EROFS;
+    op_detect_lease_path(op);
+    op->via_other_view |= has_handle_in_other_view(op);
     s->change = *c;
     state_fill_attr(op->fs, op->ino, &now);
     if (!op->ino->heir && (op->ino->attributes_known || !op->ino->linked)) {

@@ -52,7 +52,8 @@ void page_cache_open(struct fs *fs, struct fuse_file_info *fi)
     fi->keep_cache = fh->cached && has_size && i->page_rev == fh->rev;
     if (fh->writable)
         page_cache_note_writer(fh);
-    if (needs_invalidation(fs, fh))
+    fh->has_invalidated = needs_invalidation(fs, fh);
+    if (fh->has_invalidated)
         tell_attr_now(&fs->teller, i);
     fh->pages.invalidations = state_is_invalidated(fs, i) ? tell_count(i) : UINT64_MAX;
 }
@@ -63,21 +64,24 @@ static bool is_undisturbed(const struct fh *fh)
     return fh->pages.invalidations == tell_count(fh->ino);
 }
 
-void page_cache_note_size(struct op *op, uint64_t size)
+const struct fh *page_cache_note_size(struct op *op, uint64_t size)
 {
     struct ino *i = op->ino;
-    struct fh *fh;
+    struct fh *fh, *renewed = NULL;
 
     size_range_include(&i->kernel_size, size);
     if (!i->view->shows_tree) /* each open of a generated file has other content, so even its size does not make the pages right */
-        return;
+        return NULL;
     TAILQ_FOREACH (fh, &i->readers, link) {
         if (op->fh ? fh != op->fh : fh->pid != op_pid(op))
             continue;
         if (!fh->pages.is_trusted && fh->cached && is_undisturbed(fh))
             i->kernel_size.most = size;
         fh->pages.is_trusted = true;
+        renewed = fh->pages.is_renewed ? fh : renewed;
+        fh->pages.is_renewed = false;
     }
+    return renewed;
 }
 
 void page_cache_note_writer(const struct fh *fh)

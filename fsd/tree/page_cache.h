@@ -9,8 +9,8 @@
 bool page_cache_may_extend(const struct fh *fh);
 /* Call it just before the reply to an open or create. It sets fi->keep_cache. */
 void page_cache_open(struct fs *fs, struct fuse_file_info *fi);
-/* Records that op replies to a getattr or setattr with this size. */
-void page_cache_note_size(struct op *op, uint64_t size);
+/* Records that op replies to a getattr or setattr with this size. Returns the caller's handle if it is renewed, else NULL. */
+const struct fh *page_cache_note_size(struct op *op, uint64_t size);
 /* Records that a write or a truncation through this handle may have changed the kernel's size. */
 void page_cache_note_writer(const struct fh *fh);
 /* Serves or refuses a READ for the page cache. Returns false, without a reply, if the READ is a direct one. */

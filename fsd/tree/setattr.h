@@ -12,6 +12,8 @@ void setattr_commit(struct op *op, void (*done)(struct op *op, int error));
 
 /* Returns a new op with op->ino set, or NULL after replying with an error. */
 struct op *op_on_inode(fuse_req_t req, fuse_ino_t id, const char *what);
+/* Sets op->via_other_view if the caller has reached op->ino below .leases/NAME/keys, which an inode does not show. Call it once. */
+void op_detect_lease_path(struct op *op);
 /* Replies to a setattr request with the attributes of op->ino. */
 void op_reply_attributes(struct op *op);
 /* Calls found(op, op->ino) once everything that stat(2) reports is known. */

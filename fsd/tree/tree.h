@@ -11,12 +11,13 @@
 
 #include "fsd/client/op.h"
 #include "fsd/inode/sharing.h"
-#include "fsd/tree/open_reply.h"
+#include "fsd/tree/sized_reply.h"
 #include "fsd/view_ops.h"
 
 struct tree_state {
     struct open_retries sent_back;
-    struct open_replies open_replies;
+    struct open_retries lease_lookups; /* the threads that have just looked a file up below .leases/NAME/keys */
+    struct sized_replies sized_replies;
     struct loop_timer hold;  /* commits buffered writes after HOLD_NS */
     int64_t patches_from_ns; /* the store has rejected a partial write; whole values are sent until this time */
     /* RELEASEDIR is asynchronous, so directories may still be open at the unmount. */

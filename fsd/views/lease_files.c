@@ -392,7 +392,7 @@ static void reply_open(struct op *op)
     if (fh->lease->type == HOLD)
         begin_holding(fh->lease, op->own);
     fi.fh = (uintptr_t)fh;
-    open_reply(op, &fi);
+    sized_reply_open(op, &fi);
 }
 
 static void renew(struct op *op, int64_t id, op_then_fn then)

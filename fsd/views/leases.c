@@ -319,12 +319,14 @@ static void on_file_found(struct op *op)
 /* Shows a file only if it is attached to the lease. Shows every directory, so that files can be created in it. */
 static void on_key_found(struct op *op, struct ino *i)
 {
-    if (!i || (i->kind == INO_FILE && i->lease != lease_op_of(op)->id))
+    if (!i || (i->kind == INO_FILE && i->lease != lease_op_of(op)->id)) {
         op_fail(op, ENOENT);
-    else if (i->kind == INO_FILE)
+    } else if (i->kind == INO_FILE) {
+        open_retries_add(&op->fs->tree->lease_lookups, ino_key(i), op_pid(op), i->id, false, loop_now_ns(op->fs->loop));
         op_reply_entry(op, i, false);
-    else
+    } else {
         reply_keys_dir(op, i);
+    }
 }
 
 static void find_key(struct op *op)

@@ -120,7 +120,7 @@ void virtual_file_open(struct op *op, struct slice text)
 
     file_info_skip_flush(&fi);
     fh->value = blob_new(text);
-    open_reply(op, &fi);
+    sized_reply_open(op, &fi);
 }
 
 void virtual_readlink(struct op *op)

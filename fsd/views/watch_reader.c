@@ -584,7 +584,7 @@ static void reply_open(struct op *op, int64_t since)
     fh->is_stream = true;
     fh->value = blob_new(slice_of_text("\n"));
     fh->watch_reader = watch_reader_new(op->req, op->ino, since);
-    open_reply(op, &(struct fuse_file_info){.fh = (uintptr_t)fh});
+    sized_reply_open(op, &(struct fuse_file_info){.fh = (uintptr_t)fh});
 }
 
 /*

@@ -218,6 +218,49 @@ def test_changes_through_views_are_reported_in_the_tree(here, there):
     assert [what for what in found if what[1] == "g" and what[0] != "modify"] == [(what, "g") for what in ["create", "close", "delete"]]
 
 
+def test_changes_of_an_attached_file_are_reported_in_the_tree(here, there):
+    prepare(here, there)
+    os.mkdir(lease := here.at(".leases", os.path.basename(here.path)))
+    write(f"{lease}/keys/d/f", b"x")
+    here.wait_idle(ignore=["delayed-invalidations"])
+    written = [(what, "f") for what in WRITTEN]
+    changes = {"echo y > {}": written, "echo y >> {}": written, ": > {}": written, "chmod g+w {}; chmod g-w {}": [("attrib", "f")] * 2}
+    with watching(here.at("d"), names=WITH_ATTRIB) as watcher:
+        for command, expected in changes.items():
+            for path in f"{lease}/keys/d/f", "f":
+                assert set(events_of(command.format(path, path), watcher, here, here)) == set(expected), (command, path)
+        assert ("attrib", "f") in events_of(f"touch {lease}/keys/d/f", watcher, here, here)
+        assert ("modify", "f") in events_of(f"truncate -s 1 {lease}/keys/d/f", watcher, here, here)
+        assert events_of("echo z > f", watcher, here, here) == written
+    os.rmdir(lease)
+
+
+@pytest.mark.parametrize("writer", ["another mount", "the tree", "the view"])
+def test_changes_are_reported_once_below_linearizable(here, there, writer):
+    directory = {"another mount": there.at("d"), "the tree": here.at("d"), "the view": here.linearizable("d")}[writer]
+    for act, expected in ACTIONS.items():
+        prepare(here, there)
+        with watching(here.linearizable("d")) as watcher:
+            here.wait_idle(ignore=["delayed-invalidations"])
+            events_so_far(watcher, there)
+            sh(act, cwd=directory)
+            os.rmdir(there.at("d", END))
+            assert watcher.until(("delete", f"{END}/"))[:-1] == expected, act
+        shutil.rmtree(there.at("d"))
+        here.wait_idle(ignore=["delayed-invalidations"])
+
+
+def test_a_file_below_linearizable_can_be_watched(here, there):
+    prepare(here, there)
+    with watching(here.linearizable("d", "old")) as watcher:
+        for value in b"first", b"second":
+            with open(here.linearizable("d", "old"), "rb"):
+                write(there.at("d", "old"), value)
+                watcher.until(("close", ""))
+        os.unlink(there.at("d", "old"))
+        watcher.until(("gone", ""))
+
+
 def test_raftfs_is_killed_while_it_replays(here, there):
     """No process hangs, and the restarted mount works."""
     for _ in range(rounds(3)):

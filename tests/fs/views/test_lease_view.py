@@ -114,15 +114,17 @@ def test_a_late_write_does_not_recreate_an_expired_file(mount, opens):
     assert not os.path.exists(mount.linearizable("f"))
 
 
-def test_renewals_keep_a_lease_alive(store, mount):
+@pytest.mark.parametrize("renewal", ["echo >", ": >", "touch", "truncate -s 0"])
+def test_renewals_keep_a_lease_alive(store, mount, renewal):
     os.mkdir(mount.at(".leases", "me"))
     write(mount.at(".leases/me/ttl"), b"%d\n" % TTL)
     write(mount.at(".leases/me/keys/f"), b"v")
     for _ in range(TTL + 2):
         elapse(store, 1)
-        sh("echo > .leases/me/keepalive; touch .leases/me/keepalive", cwd=mount.path)
+        sh(f"{renewal} .leases/me/keepalive", cwd=mount.path)
         assert 0 <= number(mount.at(".leases/me/remaining")) <= TTL
     assert read(mount.at("f")) == b"v"
+    assert refused(lambda: os.chmod(mount.at(".leases/me/keepalive"), 0o666)) == "EPERM"
     os.rmdir(mount.at(".leases", "me"))
     wait_until("it is gone", lambda: not os.path.exists(mount.at("f")))
     assert refused(lambda: os.rmdir(mount.at(".leases", "me"))) == "ENOENT"

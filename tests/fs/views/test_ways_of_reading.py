@@ -14,7 +14,9 @@ import tempfile
 import pytest
 import tiers
 from conftest import meanwhile, read, rounds, sh, wait_until, write
+from gateway import Gateway
 
+UNAVAILABLE = 14
 CHUNK = 1 << 20
 SIZES = [9, 4096, 30, 10, 150000, 5000, 9, 8192, 12]
 # Programs fall back to read(2) after these, if nothing has been copied yet.
@@ -112,7 +114,7 @@ WAYS = {
 } | {"busybox cat": by_program("busybox", "cat"), "cat": by_program("cat"), "shutil.copyfile": by_copyfile}
 
 
-@pytest.fixture(params=["defaults", "default_permissions", "inotify"])
+@pytest.fixture(params=["defaults", "default_permissions", "inotify", "inotify,default_permissions"])
 def reader(request, store, mount_on):
     return mount_on(store.followers()[0], *([] if request.param == "defaults" else [request.param]))
 
@@ -184,6 +186,29 @@ def test_readers_of_all_ways_do_not_disturb_each_other(mount, there, view, repla
     writer = Writer(there.at("f"), replaces)
     with meanwhile(writer), concurrent.futures.ThreadPoolExecutor(4) as pool:
         list(pool.map(lambda name: read_beside(writer, name, view, path), 4 * list(WAYS)))
+
+
+@pytest.mark.parametrize("has_watch", [True, False])
+@pytest.mark.parametrize("view", ["", ".linearizable"])
+def test_tail_follows_in_every_view(store, mount_on, there, tmp_path, view, has_watch):
+    """Other readers give the name a new inode while tail keeps the old one."""
+    write(there.at("log"), b"0\n")
+    with Gateway(store.leader().client_port) as gateway, contextlib.ExitStack() as stack:
+        if not has_watch:
+            stack.enter_context(gateway.refusing("Watch/Watch", UNAVAILABLE, "not now"))
+        path = mount_on(None, source=gateway.url).at(view, "log")
+        outputs = {tmp_path / "gnu": ["tail", "-s", "0.01"], tmp_path / "busybox": ["busybox", "tail", "-s", "0"]}
+        for output, words in outputs.items():
+            tail = stack.enter_context(subprocess.Popen([*words, "-f", path], stdout=stack.enter_context(open(output, "wb"))))
+            stack.callback(tail.kill)
+        expected = b"0\n"
+        for number in range(1, 7):
+            wait_until(f"line {number - 1}", lambda expected=expected: all(read(output) == expected for output in outputs))
+            with open(path if number == 3 else there.at("log"), "ab") as log:
+                log.write(b"%d\n" % number)
+            expected += b"%d\n" % number
+            if number % 2 == 0:
+                read(path)
 
 
 def test_a_change_does_not_reach_what_waits_in_a_pipe(reader, there, leased):

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fsd/tree/open_reply.h"
+#include "fsd/tree/sized_reply.h"
 
 #include <linux/fuse.h>
 #include <stdlib.h>
@@ -10,10 +10,11 @@
 
 #define EXTENSIONS_MAX 3u /* for one open; each further one means that a smaller size was reported meanwhile */
 
-struct open_reply {
-    TAILQ_ENTRY(open_reply) link;
+struct sized_reply {
+    TAILQ_ENTRY(sized_reply) link;
     fuse_req_t req;
-    struct fuse_file_info fi;
+    struct fuse_file_info fi; /* of an open; else fi.fh is 0 */
+    struct stat attr;         /* of a getattr */
     uint64_t notice;
     unsigned extensions;
 };
@@ -41,7 +42,7 @@ static bool is_too_small(const struct fh *fh)
     return page_cache_may_extend(fh) && fh->ino->kernel_size.least < fh->value->len;
 }
 
-static void extend(struct open_replies *all, const struct fh *fh)
+static void extend(struct sized_replies *all, const struct fh *fh)
 {
     struct notice_extension e = {.size = fh->value->len, .last_byte = fh->value->data[fh->value->len - 1]};
     struct ino *i = fh->ino;
@@ -52,10 +53,17 @@ static void extend(struct open_replies *all, const struct fh *fh)
     i->kernel_size.least = e.size;
 }
 
-/* Replies and frees r, or queues it until the inode's last extension is done, which may be that of another open. */
-static void advance(struct fs *fs, struct open_reply *r)
+static void enqueue(struct sized_replies *all, struct sized_reply *r, const struct ino *i)
 {
-    struct open_replies *all = &fs->tree->open_replies;
+    r->notice = i->extension;
+    TAILQ_INSERT_TAIL(&all->waiting, r, link);
+    notifier_await(all->notifier, TAILQ_FIRST(&all->waiting)->notice, all->wake);
+}
+
+/* Replies and frees r, or queues it until the inode's last extension is done, which may be that of another open. */
+static void advance_open(struct fs *fs, struct sized_reply *r)
+{
+    struct sized_replies *all = &fs->tree->sized_replies;
     const struct fh *fh = fh_of(&r->fi);
 
     if (is_too_small(fh) && r->extensions++ < EXTENSIONS_MAX) {
@@ -65,58 +73,79 @@ static void advance(struct fs *fs, struct open_reply *r)
         free(r);
         return;
     }
-    r->notice = fh->ino->extension;
-    TAILQ_INSERT_TAIL(&all->waiting, r, link);
-    notifier_await(all->notifier, TAILQ_FIRST(&all->waiting)->notice, all->wake);
+    enqueue(all, r, fh->ino);
 }
 
 static void on_extended(void *arg)
 {
     struct fs *fs = arg;
-    struct open_replies *all = &fs->tree->open_replies;
-    struct open_reply *r;
+    struct sized_replies *all = &fs->tree->sized_replies;
+    struct sized_reply *r;
 
     while ((r = TAILQ_FIRST(&all->waiting)) && notifier_is_done(all->notifier, r->notice)) {
         TAILQ_REMOVE(&all->waiting, r, link);
-        advance(fs, r);
+        if (r->fi.fh) {
+            advance_open(fs, r);
+            continue;
+        }
+        fuse_reply_attr(r->req, &r->attr, 0);
+        free(r);
     }
     if (r)
         notifier_await(all->notifier, r->notice, all->wake);
 }
 
-void open_reply(struct op *op, const struct fuse_file_info *fi)
+void sized_reply_open(struct op *op, const struct fuse_file_info *fi)
 {
-    struct open_reply *r = mem_alloc(sizeof *r);
+    struct sized_reply *r = mem_alloc(sizeof *r);
 
-    *r = (struct open_reply){.req = op->req, .fi = *fi};
+    *r = (struct sized_reply){.req = op->req, .fi = *fi};
     fuse_req_interrupt_func(op->req, NULL, NULL);
-    advance(op->fs, r);
+    advance_open(op->fs, r);
     op_end(op);
 }
 
-void open_replies_start(struct fs *fs)
+/* The extension also makes the kernel ignore the replies with the handle's earlier size that it has yet to apply. */
+void sized_reply_attr(struct op *op, const struct fh *fh, const struct stat *attr)
 {
-    struct open_replies *all = &fs->tree->open_replies;
+    struct sized_replies *all = &op->fs->tree->sized_replies;
+    struct sized_reply *r;
+
+    if (page_cache_may_extend(fh)) {
+        r = mem_alloc(sizeof *r);
+        *r = (struct sized_reply){.req = op->req, .attr = *attr};
+        fuse_req_interrupt_func(op->req, NULL, NULL);
+        extend(all, fh);
+        enqueue(all, r, fh->ino);
+    } else {
+        fuse_reply_attr(op->req, attr, 0);
+    }
+    op_end(op);
+}
+
+void sized_replies_start(struct fs *fs)
+{
+    struct sized_replies *all = &fs->tree->sized_replies;
 
     TAILQ_INIT(&all->waiting);
     all->wake = loop_wake_new(fs->loop, on_extended, fs);
     all->notifier = notifier_start(notify_kernel, fs->session);
 }
 
-void open_replies_abort(struct fs *fs)
+void sized_replies_abort(struct fs *fs)
 {
-    struct open_reply *r, *next;
+    struct sized_reply *r, *next;
 
-    for (r = TAILQ_FIRST(&fs->tree->open_replies.waiting); r; r = next) {
+    for (r = TAILQ_FIRST(&fs->tree->sized_replies.waiting); r; r = next) {
         next = TAILQ_NEXT(r, link);
         fuse_reply_err(r->req, EINTR);
         free(r);
     }
-    TAILQ_INIT(&fs->tree->open_replies.waiting);
+    TAILQ_INIT(&fs->tree->sized_replies.waiting);
 }
 
-void open_replies_stop(struct fs *fs)
+void sized_replies_stop(struct fs *fs)
 {
-    notifier_stop(fs->tree->open_replies.notifier);
-    loop_wake_free(fs->tree->open_replies.wake);
+    notifier_stop(fs->tree->sized_replies.notifier);
+    loop_wake_free(fs->tree->sized_replies.wake);
 }

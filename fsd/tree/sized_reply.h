@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Replies that wait until the kernel's size of an inode covers the content of a handle (fsd/inode/page_reads.h), in any view.
+ *
+ * The reply to an open cannot carry a size, and the kernel may ignore that of a getattr. But storing a byte in the kernel's cache extends
+ * the file. That waits for the lock of a page, which a READ may hold, so a thread does it. It is not the thread of the invalidations,
+ * because that one also waits for directories.
+ */
+#ifndef FSD_TREE_SIZED_REPLY_H
+#define FSD_TREE_SIZED_REPLY_H
+
+#include "fsd/client/op.h"
+
+struct sized_replies {
+    struct notifier *notifier;
+    struct loop_wake *wake;
+    TAILQ_HEAD(, sized_reply) waiting; /* for the thread, in its order */
+};
+
+void sized_replies_start(struct fs *fs);
+/* Fails the calls that wait. Call it before the handles are closed. */
+void sized_replies_abort(struct fs *fs);
+/* Joins the thread. Close the FUSE connection first. */
+void sized_replies_stop(struct fs *fs);
+
+/* Replies with the handle fi->fh, now or later, and ends op. */
+void sized_reply_open(struct op *op, const struct fuse_file_info *fi);
+/* Replies to a getattr that has moved the caller's handle to a newer revision, now or later, and ends op. */
+void sized_reply_attr(struct op *op, const struct fh *fh, const struct stat *attr);
+
+#endif
