@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
@@ -234,6 +235,9 @@ static const struct status_file {
 
 static const struct status_file *file_named(struct slice name)
 {
+    const uint8_t *slash = memchr(name.data, '/', name.len);
+
+    name.len = slash ? (size_t)(slash - name.data) : name.len;
     for (size_t n = 0; n < sizeof files / sizeof *files; n++)
         if (slice_equal(name, slice_of_text(files[n].name)))
             return &files[n];
@@ -353,13 +357,19 @@ static void free_query(struct op *op)
 
 /* ---- view operations ---- */
 
+/* Each user has an own inode for last_error, with the key NAME/UID, because the size and the pages of an inode are shared. */
 static void status_lookup(struct op *op, const char *name)
 {
-    if (!file_named(slice_of_text(name))) {
+    const struct status_file *file = file_named(slice_of_text(name));
+
+    if (!file) {
         op_fail(op, ENOENT);
         return;
     }
-    op_set_ino(op, ino_get(&op->fs->table, VIEW_STATUS, INO_FILE, slice_of_text(name)));
+    buf_append_text(&op->key, name);
+    if (file->print == print_last_error)
+        buf_printf(&op->key, "/%u", (unsigned)op->caller_uid);
+    op_set_ino(op, ino_get(&op->fs->table, VIEW_STATUS, INO_FILE, buf_slice(&op->key)));
     op_reply_entry(op, op->ino, false);
 }
 
