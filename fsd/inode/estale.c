@@ -20,7 +20,7 @@ enum stale_action estale_decide(const struct stale_open *c)
     if (c->is_deleted)
         return c->has_content ? STALE_OPEN_INODE : STALE_NOT_FOUND; /* as if the open had come before the delete */
     if (c->attempt == ATTEMPT_OTHER_INODE && c->has_content && !c->writes)
-        return STALE_OPEN_INODE; /* only that content fits the kernel's size and pages */
+        return STALE_OPEN_INODE;                                             /* only that content fits the kernel's size and pages */
     if (c->attempt != ATTEMPT_SAME_INODE || (c->needs_newest && !c->writes)) /* the latter is a bind mount of the file, for example */
         return STALE_OPEN_BY_NAME;
     return c->has_content && (c->accepts_writers || !c->writes) ? STALE_OPEN_INODE : STALE_FAIL;

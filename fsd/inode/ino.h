@@ -66,6 +66,7 @@ struct ino {
     uint64_t direct_notices;  /* the number of invalidations that have bypassed the teller's queue */
     int64_t changed_ns;       /* when the inode last went from one revision to another; 0: never */
     bool has_pages;           /* a page read has been served since the pages were last dropped by tell_shrinking() */
+    int64_t timed_out_ns;     /* of the last call that held its lock in the kernel (fsd/client/kernel_queue.h); 0: none */
     bool met;                 /* the kernel has opened it: notices about it arrive */
     struct dir_identity identity; /* a directory: tells it from later ones of its name */
     struct ino *tree_dir;     /* a directory below .leases/NAME/keys: the one that it shows; held */

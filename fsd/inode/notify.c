@@ -26,6 +26,7 @@ struct notice {
     STAILQ_ENTRY(notice) link;
     UT_hash_handle waiting;
     uint64_t number;
+    bool is_delivered; /* by notifier_deliver(); a late copy would only make the kernel ignore newer replies */
     size_t tag_len;
     struct {
         uint64_t ino; /* of a name: its directory */
@@ -142,8 +143,9 @@ static void *notifier_main(void *arg)
             continue;
         }
         pthread_mutex_unlock(&n->lock);
-        n->deliver(n->arg, (enum notice_kind)what->tag.kind, what->tag.ino,
-                   slice_of(what->tag.name, what->tag_len - sizeof what->tag));
+        if (!what->is_delivered)
+            n->deliver(n->arg, (enum notice_kind)what->tag.kind, what->tag.ino,
+                       slice_of(what->tag.name, what->tag_len - sizeof what->tag));
         atomic_store(&n->done, what->number);
         free(what);
         pthread_mutex_lock(&n->lock);
@@ -180,6 +182,7 @@ uint64_t notifier_queue(struct notifier *n, enum notice_kind kind, uint64_t ino,
     HASH_FIND(waiting, n->waiting, &what->tag, what->tag_len, same);
     if (same) {
         number = same->number;
+        same->is_delivered = false;
         free(what);
     } else {
         number = what->number = ++n->last;
@@ -193,6 +196,14 @@ uint64_t notifier_queue(struct notifier *n, enum notice_kind kind, uint64_t ino,
 
 void notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino)
 {
+    const uint64_t tag[] = {ino, kind};
+    struct notice *same;
+
+    pthread_mutex_lock(&n->lock);
+    HASH_FIND(waiting, n->waiting, tag, sizeof tag, same);
+    if (same)
+        same->is_delivered = true;
+    pthread_mutex_unlock(&n->lock);
     n->deliver(n->arg, kind, ino, slice_of(NULL, 0));
 }
 

@@ -3,7 +3,7 @@
  * Decides when open handles may share the page cache. The kernel has one size and one set of pages per inode, but each handle reads
  * its own revision. Pure.
  *
- * - An unchanged file is read through the page cache: all readers share one revision, and no handle writes through the inode.
+ * - An unchanged file is read through the page cache, in any view: all readers share one revision, and no handle writes through the inode.
  * - A file that changes while it is open uses direct I/O, and each handle is served from its own revision.
  * - A writer of a file with page cache readers gets a new inode. The readers keep the old one, which is then called retired.
  */
@@ -18,13 +18,13 @@
 /* ---- opening ---- */
 
 struct open_case {
-    bool writes;  /* or truncates */
+    bool writes;     /* or truncates */
     bool is_watched; /* by inotify, perhaps, so the file has to keep its inode */
-    bool linked;  /* its name leads to this inode */
-    bool known;   /* its value is in memory, and the kernel has no pages from before an append */
-    bool awaited; /* the retry of a writer's open is expected */
-    bool written; /* it is open for writing on this mount */
-    bool cached;  /* it has page cache readers */
+    bool linked;     /* its name leads to this inode */
+    bool known;      /* its value is in memory, and the kernel has no pages from before an append */
+    bool awaited;    /* the retry of a writer's open is expected */
+    bool written;    /* it is open for writing on this mount */
+    bool cached;     /* it has page cache readers */
 };
 
 enum open_how {

@@ -66,10 +66,10 @@ static void renew_readers(struct op *op)
         if (fh->cached || fh->rev == i->mod_rev || !i->value)
             continue;
         if (!fh->begun && (asks || !fh->seen)) {
+            fh->pages.has_grown |= i->value->len > blob_slice(fh->value).len;
             blob_unref(fh->value);
             fh->value = blob_ref(i->value);
             fh->rev = i->mod_rev;
-            fh->pages.is_renewed = true;
         }
         fh->told_newer = fh->told_newer || (fh->begun && asks);
     }
@@ -144,17 +144,17 @@ static uint64_t generated_size(const struct op *op)
 static void reply_attr(struct op *op, bool keep)
 {
     double timeout = keep ? state_attr_timeout(op->fs, op->ino) : 0;
-    const struct fh *renewed = NULL;
+    const struct fh *grown = NULL;
     struct stat a;
 
     state_fill_attr(op->fs, op->ino, &a);
     if (op->ino->kind == INO_FILE) {
         a.st_size = (off_t)(op->ino->view->shows_tree ? visible_size(op) : generated_size(op));
-        renewed = page_cache_note_size(op, (uint64_t)a.st_size);
+        grown = page_cache_note_size(op, (uint64_t)a.st_size);
         a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     }
-    if (renewed && !op->fh) { /* with a handle, the kernel needs the size for a seek */
-        sized_reply_attr(op, renewed, &a);
+    if (grown && !op->fh) { /* with a handle, the kernel needs the size for a seek */
+        sized_reply_attr(op, grown, &a);
         return;
     }
     fuse_reply_attr(op->req, &a, timeout);

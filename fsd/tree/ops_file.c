@@ -192,6 +192,7 @@ void fh_close(struct fs *fs, struct fh *fh)
 {
     struct ino *i = fh->ino;
 
+    page_cache_settle(fs, fh);
     if (fh->cached)
         i->cached_readers--;
     if (fh->file)
@@ -484,13 +485,11 @@ void tree_open(struct op *op, const struct fuse_file_info *fi)
 
 /* ---- read ---- */
 
-/* It was told of another size, and starts over: it reads what has that size. */
-static void start_over(struct fh *fh)
+void fh_take_newest(struct fh *fh)
 {
     struct ino *i = fh->ino;
 
-    fh->told_newer = false;
-    if (!i->linked || !i->value)
+    if (!i->linked || !i->value || i->mod_rev <= fh->rev)
         return;
     blob_unref(fh->value);
     fh->value = blob_ref(i->value);
@@ -504,8 +503,10 @@ static void tree_read(fuse_req_t req, const struct fuse_file_info *fi, size_t si
     struct slice value;
     size_t left;
 
-    if (off == 0 && fh->told_newer)
-        start_over(fh);
+    if (off == 0 && fh->told_newer) { /* it was told of another size, and starts over: it reads what has that size */
+        fh->told_newer = false;
+        fh_take_newest(fh);
+    }
     fh->begun = true;
     value = fh_visible(fh, &scratch);
     left = (uint64_t)off < value.len ? value.len - (size_t)off : 0;
@@ -531,6 +532,7 @@ static struct op *op_on_handle(fuse_req_t req, struct fh *fh, const char *what)
 
 static void on_written(struct op *op, int error)
 {
+    page_cache_settle(op->fs, op->fh);
     if (error) {
         op_fail(op, error);
         return;

@@ -5,10 +5,12 @@
 
 #include "common/clock.h"
 #include "fsd/cache/state.h"
-#include "fsd/view_ops.h"
+#include "fsd/tree/tree.h"
 
 /* Handles with direct I/O share an inode across revisions. A file that has not changed for this long is unlikely to change in a splice. */
 #define CALM_NS NS_PER_S
+#define STARTING_NS (100 * NS_PER_MS) /* a process that opens a file and does nothing delays other opens no longer */
+#define BLOCKED_NS_MAX (2 * STARTING_NS)
 
 static uint64_t size_of(const struct fh *fh)
 {
@@ -24,6 +26,47 @@ static const struct fh *page_owner(const struct fh *fh)
 bool page_cache_may_extend(const struct fh *fh)
 {
     return size_of(fh) && !fh->blind && !fh->truncates && page_owner(fh)->value == fh->value;
+}
+
+static int64_t later_start(const struct fh *fh, const struct fh *other, int64_t until_ns)
+{
+    bool is_other_thread = !fh->pid || other->pid != fh->pid;
+
+    return other->ino == fh->ino && is_other_thread && other->pages.starting_until_ns > until_ns ? other->pages.starting_until_ns
+                                                                                                 : until_ns;
+}
+
+int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
+{
+    const struct file *f = fh->ino->file;
+    const struct fh *other;
+    int64_t now = loop_now_ns(fs->loop), until_ns = 0;
+
+    if (fh->truncates)
+        TAILQ_FOREACH (other, &fh->ino->readers, link)
+            until_ns = later_start(fh, other, until_ns);
+    if (!fh->writable && f)
+        TAILQ_FOREACH (other, &f->handles, link)
+            until_ns = other->pages.is_blocked && other->opened_ns <= fh->opened_ns ? now + STARTING_NS : later_start(fh, other, until_ns);
+    if (until_ns > fh->opened_ns + BLOCKED_NS_MAX)
+        until_ns = fh->opened_ns + BLOCKED_NS_MAX;
+    return until_ns > now ? until_ns : 0;
+}
+
+void page_cache_begin(const struct fs *fs, struct fh *fh)
+{
+    if (!fh->writable && !fh->cached)
+        fh_take_newest(fh); /* the kernel's size may be that of the write that it has waited for */
+    if (fs->splices_pages && (fh->truncates || (!fh->writable && !fh->cached)))
+        fh->pages.starting_until_ns = loop_now_ns(fs->loop) + STARTING_NS;
+}
+
+void page_cache_settle(struct fs *fs, struct fh *fh)
+{
+    if (!fh->pages.starting_until_ns)
+        return;
+    fh->pages.starting_until_ns = 0;
+    sized_replies_resume(fs);
 }
 
 /*
@@ -67,7 +110,7 @@ static bool is_undisturbed(const struct fh *fh)
 const struct fh *page_cache_note_size(struct op *op, uint64_t size)
 {
     struct ino *i = op->ino;
-    struct fh *fh, *renewed = NULL;
+    struct fh *fh, *grown = NULL;
 
     size_range_include(&i->kernel_size, size);
     if (!i->view->shows_tree) /* each open of a generated file has other content, so even its size does not make the pages right */
@@ -78,10 +121,10 @@ const struct fh *page_cache_note_size(struct op *op, uint64_t size)
         if (!fh->pages.is_trusted && fh->cached && is_undisturbed(fh))
             i->kernel_size.most = size;
         fh->pages.is_trusted = true;
-        renewed = fh->pages.is_renewed ? fh : renewed;
-        fh->pages.is_renewed = false;
+        grown = fh->pages.has_grown ? fh : grown;
+        fh->pages.has_grown = false;
     }
-    return renewed;
+    return grown;
 }
 
 void page_cache_note_writer(const struct fh *fh)
@@ -124,8 +167,10 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
     struct page_read_case c = {.offset = (uint64_t)off, .bytes = size, .is_stream = fh->is_stream};
     struct fuse_file_info owner = *fi;
 
-    if (fi->lock_owner) /* the kernel names the caller only if it reads into the caller's memory */
+    if (fi->lock_owner) { /* the kernel names the caller only if it reads into the caller's memory */
+        page_cache_settle(fs, fh);
         return false;
+    }
     c.is_exact = !fs->splices_pages || is_exact(fs, fh);
     if (!page_reads_admit(&fh->pages, &c)) {
         fuse_reply_err(req, EINVAL);

@@ -7,9 +7,19 @@
 
 /* Returns whether the handle has content to read, and raising the kernel's size to that content's harms no other handle. */
 bool page_cache_may_extend(const struct fh *fh);
+/*
+ * The kernel sets its size to 0 after an open with O_TRUNC, although the truncation is deferred. A reader that shares the inode would
+ * then splice nothing. So such an open waits for the readers that have not begun, and a reader's open waits for the writer's first commit.
+ * Returns until when this new handle has to wait at most, or 0.
+ */
+int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh);
+/* Makes later opens wait for this handle, whose own open no longer waits. */
+void page_cache_begin(const struct fs *fs, struct fh *fh);
+/* Records that no open has to wait for the handle any more. */
+void page_cache_settle(struct fs *fs, struct fh *fh);
 /* Call it just before the reply to an open or create. It sets fi->keep_cache. */
 void page_cache_open(struct fs *fs, struct fuse_file_info *fi);
-/* Records that op replies to a getattr or setattr with this size. Returns the caller's handle if it is renewed, else NULL. */
+/* Records that op replies to a getattr or setattr with this size. Returns the caller's handle if it has grown, else NULL. */
 const struct fh *page_cache_note_size(struct op *op, uint64_t size);
 /* Records that a write or a truncation through this handle may have changed the kernel's size. */
 void page_cache_note_writer(const struct fh *fh);

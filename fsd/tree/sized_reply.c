@@ -95,13 +95,45 @@ static void on_extended(void *arg)
         notifier_await(all->notifier, r->notice, all->wake);
 }
 
+/* Continues the opens that no other handle blocks, in their order. */
+static void unblock(void *arg)
+{
+    struct fs *fs = arg;
+    struct sized_replies *all = &fs->tree->sized_replies;
+    struct sized_reply *r, *next;
+    int64_t earliest_ns = 0;
+
+    for (r = TAILQ_FIRST(&all->blocked); r; r = next) {
+        struct fh *fh = fh_of(&r->fi);
+        int64_t until_ns = page_cache_blocked_until(fs, fh);
+        next = TAILQ_NEXT(r, link);
+        fh->pages.is_blocked = until_ns != 0;
+        if (until_ns) {
+            earliest_ns = earliest_ns && earliest_ns < until_ns ? earliest_ns : until_ns;
+            continue;
+        }
+        TAILQ_REMOVE(&all->blocked, r, link);
+        page_cache_begin(fs, fh);
+        advance_open(fs, r);
+    }
+    if (earliest_ns)
+        loop_timer_set(fs->loop, &all->unblock, earliest_ns);
+}
+
+void sized_replies_resume(struct fs *fs)
+{
+    if (!TAILQ_EMPTY(&fs->tree->sized_replies.blocked))
+        loop_timer_set(fs->loop, &fs->tree->sized_replies.unblock, loop_now_ns(fs->loop));
+}
+
 void sized_reply_open(struct op *op, const struct fuse_file_info *fi)
 {
     struct sized_reply *r = mem_alloc(sizeof *r);
 
     *r = (struct sized_reply){.req = op->req, .fi = *fi};
     fuse_req_interrupt_func(op->req, NULL, NULL);
-    advance_open(op->fs, r);
+    TAILQ_INSERT_TAIL(&op->fs->tree->sized_replies.blocked, r, link);
+    unblock(op->fs);
     op_end(op);
 }
 
@@ -128,20 +160,25 @@ void sized_replies_start(struct fs *fs)
     struct sized_replies *all = &fs->tree->sized_replies;
 
     TAILQ_INIT(&all->waiting);
+    TAILQ_INIT(&all->blocked);
+    loop_timer_init(&all->unblock, unblock, fs);
     all->wake = loop_wake_new(fs->loop, on_extended, fs);
     all->notifier = notifier_start(notify_kernel, fs->session);
 }
 
 void sized_replies_abort(struct fs *fs)
 {
+    struct sized_replies *all = &fs->tree->sized_replies;
     struct sized_reply *r, *next;
 
-    for (r = TAILQ_FIRST(&fs->tree->sized_replies.waiting); r; r = next) {
+    loop_timer_cancel(fs->loop, &all->unblock);
+    TAILQ_CONCAT(&all->waiting, &all->blocked, link);
+    for (r = TAILQ_FIRST(&all->waiting); r; r = next) {
         next = TAILQ_NEXT(r, link);
         fuse_reply_err(r->req, EINTR);
         free(r);
     }
-    TAILQ_INIT(&fs->tree->sized_replies.waiting);
+    TAILQ_INIT(&all->waiting);
 }
 
 void sized_replies_stop(struct fs *fs)

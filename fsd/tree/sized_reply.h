@@ -14,10 +14,14 @@
 struct sized_replies {
     struct notifier *notifier;
     struct loop_wake *wake;
-    TAILQ_HEAD(, sized_reply) waiting; /* for the thread, in its order */
+    TAILQ_HEAD(sized_reply_list, sized_reply) waiting; /* for the thread, in its order */
+    struct sized_reply_list blocked;                   /* by other handles (page_cache_blocked_until) */
+    struct loop_timer unblock;
 };
 
 void sized_replies_start(struct fs *fs);
+/* Checks the blocked opens again, from the event loop. */
+void sized_replies_resume(struct fs *fs);
 /* Fails the calls that wait. Call it before the handles are closed. */
 void sized_replies_abort(struct fs *fs);
 /* Joins the thread. Close the FUSE connection first. */
@@ -25,7 +29,7 @@ void sized_replies_stop(struct fs *fs);
 
 /* Replies with the handle fi->fh, now or later, and ends op. */
 void sized_reply_open(struct op *op, const struct fuse_file_info *fi);
-/* Replies to a getattr that has moved the caller's handle to a newer revision, now or later, and ends op. */
+/* Replies to a getattr that has moved the caller's handle to a larger revision, now or later, and ends op. */
 void sized_reply_attr(struct op *op, const struct fh *fh, const struct stat *attr);
 
 #endif

@@ -91,6 +91,8 @@ static inline bool opening_changes(int flags)
 void op_open(struct op *op, bool just_read);
 /* Serves a close(2) of one descriptor: commits the handle's buffered writes and replies. */
 void fh_flush(fuse_req_t req, struct fuse_file_info *fi);
+/* Moves a reader with direct I/O to the newest revision that its inode has. */
+void fh_take_newest(struct fh *fh);
 /* Frees a handle after its last descriptor was closed. */
 void fh_close(struct fs *fs, struct fh *fh);
 /* Frees all file and directory handles at the unmount. */

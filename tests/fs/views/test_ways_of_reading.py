@@ -178,6 +178,17 @@ def test_every_way_gets_a_whole_value_beside_a_busy_writer(there, leased):
             read_beside(writer, name, view, path)
 
 
+@pytest.mark.parametrize("options", [[], ["inotify"]], ids=["defaults", "inotify"])
+def test_a_writer_on_the_same_mount_shows_no_empty_file(store, mount_on, clock, options):
+    """The kernel believes an O_TRUNC at once."""
+    mount = mount_on(store.followers()[0], *options, clock=clock)
+    write(mount.at("f"), value(0))
+    writer = Writer(mount.at("f"))
+    with clock.slowed(), meanwhile(writer):
+        for name in 2 * list(WAYS):
+            read_beside(writer, name, "plain", mount.at("f"))
+
+
 @pytest.mark.parametrize("replaces", [False, True])
 @pytest.mark.parametrize("view", ["plain", "linearizable"])
 def test_readers_of_all_ways_do_not_disturb_each_other(mount, there, view, replaces):
