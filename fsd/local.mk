@@ -40,6 +40,7 @@ libfsd_a_SOURCES = \
 	fsd/client/fence.c fsd/client/fence.h \
 	fsd/client/history.c fsd/client/history.h \
 	fsd/client/identity.c fsd/client/identity.h \
+	fsd/client/kernel_queue.c fsd/client/kernel_queue.h \
 	fsd/client/local_holder.c fsd/client/local_holder.h \
 	fsd/client/op.c fsd/client/op.h \
 	fsd/client/op_response.c \
@@ -118,6 +119,7 @@ libfsd_a_SOURCES = \
 	fsd/views/watch_lookup.c \
 	fsd/views/watch_reader.c fsd/views/watch_reader.h \
 	fsd/fuse/dispatch.c fsd/fuse/dispatch.h \
+	fsd/fuse/handshake.c fsd/fuse/handshake.h \
 	fsd/fuse/saved_call.h \
 	fsd/fuse/view_guard.c fsd/fuse/view_guard.h \
 	fsd/contact.c fsd/contact.h \

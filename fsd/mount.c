@@ -25,6 +25,7 @@
 #include "fsd/client/watch.h"
 #include "fsd/contact.h"
 #include "fsd/fuse/dispatch.h"
+#include "fsd/fuse/handshake.h"
 #include "fsd/guard.h"
 #include "fsd/inotify/replay.h"
 #include "fsd/locks/locks.h"
@@ -220,6 +221,11 @@ static enum status open_session(struct mount *m, struct error *ret_error)
         return error_set(ret_error, ST_IO, "%s: cannot mount: %s%s", c->dir,
                          *fuse_words ? fuse_words : "see the message from fusermount3 above",
                          c->has_labels ? "; a context needs root, SELinux enabled, and a policy that accepts it (see dmesg)" : "");
+    st = handshake_serve(fs->session, ret_error);
+    if (st != ST_OK) {
+        fuse_session_unmount(fs->session);
+        return st;
+    }
     fcntl(fuse_session_fd(fs->session), F_SETFL, O_NONBLOCK);
     m->fuse_watch = loop_watch_new(fs->loop, fuse_session_fd(fs->session), on_fuse, fs);
     return ST_OK;

@@ -146,6 +146,7 @@ pytest_files = \
 	tests/fs/tree/test_any_keys.py \
 	tests/fs/tree/test_attributes.py \
 	tests/fs/mounting/test_boot.py \
+	tests/fs/client/test_waiting_calls.py \
 	tests/fs/locks/test_byte_locks.py \
 	tests/fs/client/test_clock_control.py \
 	tests/fs/tree/test_clocks.py \

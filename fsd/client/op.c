@@ -215,6 +215,8 @@ void op_fail(struct op *op, int error)
         struct failed_call call = describe(op, error);
         failures_record(op->fs, &call);
     }
+    if (req && (error == ETIMEDOUT || error == EHOSTUNREACH))
+        kernel_queue_note_timeout(op);
     if (req && op->on_fail)
         op->on_fail(op, error);
     op->req = NULL;
@@ -619,6 +621,8 @@ bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go)
     op->wait.listens = true;
     TAILQ_INSERT_TAIL(&fs->ops->listeners, op, wait.turn);
     loop_timer_set(fs->loop, &op->call.timer, op->deadline_ns);
+    if (op->req)
+        fuse_req_interrupt_func(op->req, on_interrupt, op);
     return true;
 }
 

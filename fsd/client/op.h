@@ -9,6 +9,7 @@
 #define FSD_CLIENT_OP_H
 
 #include "fsd/client/failures.h"
+#include "fsd/client/kernel_queue.h"
 #include "fsd/client/store.h"
 #include "fsd/client/subscriber.h"
 
@@ -134,6 +135,7 @@ struct op_queues {
     struct op_list runnable;  /* ready to continue, from the task `run` */
     struct op_list listeners; /* waiting for the watch to reach a revision */
     struct op_list untold;    /* waiting for a kernel invalidation, in order; woken by `told` */
+    struct kernel_queue kernel_queue;
     struct loop_task run;
     struct loop_wake *told;
     uint64_t started;                /* for requests of the kernel */

@@ -7,7 +7,10 @@
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
+
+#include "common/clock.h"
 
 /* Returns NULL if the process has exited. */
 static FILE *open_info(int32_t pid, const char *name)
@@ -82,20 +85,43 @@ bool process_has_capability(int32_t pid, unsigned capability, uint32_t owner)
 
 #define PF_EXITING 4u /* from the kernel's sched.h */
 
-/* Returns whether the process is exiting, and only closing its files. */
-static bool is_exiting(int32_t pid)
+#define STAT_FLAGS 9u /* the numbers of fields in proc(5) */
+#define STAT_START 22u
+
+/* Reads a numeric field of /proc/PID/stat that follows the command name. Returns false if the process has exited. */
+static bool read_stat(int32_t pid, unsigned field, unsigned long long *ret_value)
 {
     FILE *file = open_info(pid, "stat");
     char line[512] = "";
-    const char *after_name;
-    unsigned flags = PF_EXITING;
+    const char *at;
 
     if (!file)
-        return true;
-    if (fgets(line, sizeof line, file) && (after_name = strrchr(line, ')')))
-        sscanf(after_name, ") %*c %*d %*d %*d %*d %*d %u", &flags);
+        return false;
+    at = fgets(line, sizeof line, file) ? strrchr(line, ')') : NULL;
     fclose(file);
-    return flags & PF_EXITING;
+    for (unsigned n = 2; at && n < field; n++)
+        at = strchr(at + 1, ' ');
+    return at && sscanf(at, "%llu", ret_value) == 1;
+}
+
+/* Returns whether the process is exiting, and only closing its files. */
+static bool is_exiting(int32_t pid)
+{
+    unsigned long long flags;
+
+    return !read_stat(pid, STAT_FLAGS, &flags) || flags & PF_EXITING;
+}
+
+int64_t process_age_ns(int32_t pid)
+{
+    unsigned long long start_ticks;
+    struct timespec now;
+    int64_t age_ns;
+
+    if (!read_stat(pid, STAT_START, &start_ticks) || clock_gettime(CLOCK_BOOTTIME, &now) < 0)
+        return 0;
+    age_ns = now.tv_sec * NS_PER_S + now.tv_nsec - (int64_t)start_ticks * (NS_PER_S / sysconf(_SC_CLK_TCK));
+    return age_ns > 0 ? age_ns : 0;
 }
 
 static uint64_t bit_of(int signal)

@@ -27,6 +27,9 @@ struct process_name process_name(int32_t process);
  */
 bool process_is_interrupted(int32_t pid);
 
+/* Returns how long a thread has existed, to a clock tick, or 0 if it has exited. */
+int64_t process_age_ns(int32_t pid);
+
 /* Returns whether a thread has a capability (CAP_*) over the files of `owner`, who must be mapped in the thread's user namespace. */
 bool process_has_capability(int32_t pid, unsigned capability, uint32_t owner);
 

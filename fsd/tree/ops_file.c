@@ -527,6 +527,7 @@ static struct op *op_on_handle(fuse_req_t req, struct fh *fh, const char *what)
     op->via_other_view = fh->is_aside;
     op_set_ino(op, fh->ino);
     op_set_file(op, fh->file);
+    kernel_queue_enter(op, fh->ino);
     return op;
 }
 

@@ -108,6 +108,7 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
     op->on_end = release_state;
     if (!view_is_writable(op->ino->view))
         return EROFS;
+    kernel_queue_enter(op, op->ino);
     op_detect_lease_path(op);
     op->via_other_view |= has_handle_in_other_view(op);
     s->change = *c;

@@ -44,6 +44,7 @@ struct op *op_in_directory(fuse_req_t req, fuse_ino_t id, const char *what)
         return NULL;
     }
     op_set_parent(op, dir);
+    kernel_queue_enter(op, dir);
     op->via_other_view = dir->view != VIEW_PLAIN;
     return op;
 }

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/client/kernel_queue.h"
+
+#include "common/clock.h"
+#include "fsd/client/op.h"
+#include "fsd/client/process.h"
+
+#define HANDOVER_NS (100 * NS_PER_MS)    /* from a reply to the request of the next call in the queue, at most */
+#define LAST_CHANCE_NS (100 * NS_PER_MS) /* for a call whose timeout has passed in the queue */
+#define ANCESTORS_MAX 8u
+
+static void note_caller(struct kernel_queue *q, int32_t pid, int64_t now_ns)
+{
+    unsigned n = 0;
+
+    while (n < KERNEL_QUEUE_CALLERS && q->callers[n].pid != pid)
+        n++;
+    if (n == KERNEL_QUEUE_CALLERS)
+        n = q->next++ % KERNEL_QUEUE_CALLERS;
+    q->callers[n].pid = pid;
+    q->callers[n].failed_ns = now_ns;
+}
+
+void kernel_queue_note_timeout(struct op *op)
+{
+    struct kernel_queue *q = &op->fs->ops->kernel_queue;
+    struct ino *locked = op->parent ? op->parent : op->reason.is_write ? op->ino : NULL;
+    int64_t now = loop_now_ns(op->fs->loop);
+    int32_t pid = op_pid(op), process;
+
+    if (!locked || !pid)
+        return;
+    locked->timed_out_ns = now;
+    note_caller(q, pid, now);
+    /* A shell that has waited for this command goes on with a new call. */
+    for (unsigned n = 0; n < ANCESTORS_MAX && pid > 0 && process_find(pid, &process, &pid); n++)
+        note_caller(q, pid, now);
+}
+
+void kernel_queue_enter(struct op *op, const struct ino *i)
+{
+    const struct kernel_queue *q = &op->fs->ops->kernel_queue;
+    int64_t now = loop_now_ns(op->fs->loop), began_ns, deadline_ns;
+    int32_t pid = op_pid(op), process;
+
+    if (!i->timed_out_ns || now - i->timed_out_ns > HANDOVER_NS || !pid)
+        return;
+    began_ns = now - process_age_ns(pid);
+    process = process_of_thread(pid);
+    for (unsigned n = 0; n < KERNEL_QUEUE_CALLERS; n++)
+        if ((q->callers[n].pid == pid || q->callers[n].pid == process) && q->callers[n].failed_ns > began_ns)
+            began_ns = q->callers[n].failed_ns;
+    deadline_ns = began_ns + op->fs->options.timeout_ns;
+    if (deadline_ns < now + LAST_CHANCE_NS)
+        deadline_ns = now + LAST_CHANCE_NS;
+    if (deadline_ns < op->deadline_ns)
+        op->deadline_ns = deadline_ns;
+}

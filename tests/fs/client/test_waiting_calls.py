@@ -1,0 +1,77 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Without a quorum, one call's wait does not delay another's."""
+
+import errno
+import os
+import signal
+import subprocess
+import time
+
+import pytest
+import servers
+from conftest import SHELL_SECONDS, read, sh, wait_until, write
+
+CALLERS = 12
+TIMEOUT = 1.5
+
+
+@pytest.fixture
+def without_quorum(raftd, tmp_path, mount_on, virtual_clock):
+    """without_quorum(timeout): a mount with the file f, on a member that has lost the others."""
+    with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
+
+        def mount_and_break(timeout):
+            mount = mount_on(cluster[0], f"timeout={timeout}")
+            write(mount.at("f"), b"value")
+            os.listdir(mount.linearizable())
+            for node in cluster.nodes[1:]:
+                node.kill9()
+            return mount
+
+        yield mount_and_break
+
+
+def start(mount, command):
+    words = ["bash", "-c", command, "bash"]
+    return [subprocess.Popen([*words, str(n)], cwd=mount.path, stdin=subprocess.PIPE, stderr=subprocess.PIPE) for n in range(CALLERS)]
+
+
+def is_waiting_for_raftfs(process):
+    return read(f"/proc/{process.pid}/comm") == b"cat\n" and read(f"/proc/{process.pid}/stat").split()[2] == b"S"
+
+
+def test_lookups_in_one_directory_wait_side_by_side_and_can_be_interrupted(without_quorum):
+    mount = without_quorum(3600)
+    cats = start(mount, "exec cat .linearizable/flag$1")
+    try:
+        wait_until("no cat waits for a lock of the kernel", lambda: all(map(is_waiting_for_raftfs, cats)))
+        assert read(mount.at("f")) == b"value"
+        for cat in reversed(cats):
+            cat.terminate()
+            assert cat.wait(SHELL_SECONDS) == -signal.SIGTERM
+    finally:
+        mount.kill9()
+
+
+QUEUED = ["exec cat .linearizable/flag", "exec mkdir d$1", "echo $1 >> f", "exec chmod 60$(($1 % 8)) f"]
+
+
+def test_calls_that_the_kernel_queues_share_one_timeout(without_quorum, virtual_clock):
+    mount = without_quorum(TIMEOUT)
+    groups = {command: start(mount, f"read; {command}") for command in QUEUED}
+    started = time.monotonic()
+    wait_until("the callers' ages, which the virtual clock does not advance, exceed the timeout", lambda: time.monotonic() - started > TIMEOUT)
+    for command, callers in groups.items():
+        begin = virtual_clock.now()
+        for caller in callers:
+            caller.stdin.close()
+        assert all(caller.wait(SHELL_SECONDS) == 1 and os.strerror(errno.ETIMEDOUT).encode() in caller.stderr.read() for caller in callers)
+        assert TIMEOUT <= virtual_clock.now() - begin < CALLERS * TIMEOUT / 2, command
+        virtual_clock.sleep(0.2)
+
+
+def test_each_call_of_a_script_gets_the_whole_timeout(without_quorum, virtual_clock):
+    mount = without_quorum(TIMEOUT)
+    begin = virtual_clock.now()
+    assert sh("mkdir a; mkdir b; echo 1 >> f; echo 2 >> f; : >> c", cwd=mount.path, check=False).stderr.count("\n") == 5
+    assert virtual_clock.now() - begin > 4.5 * TIMEOUT
