@@ -11,6 +11,7 @@ import tempfile
 import machines as machines_module
 import mounts
 import pages
+import programs
 import pytest
 import servers
 from machine_fixtures import installed, machines  # noqa: F401
@@ -89,3 +90,10 @@ def tried(request, installed):  # noqa: F811
             made.close()
             if not user:  # the other user's processes end with their namespace
                 subprocess.run(["scripts/try", "--stop"], cwd=home / "clone", env=variables, check=True)
+
+
+@pytest.fixture
+def tried_with_busybox(tried):
+    """The shell of `tried`, in which cat, ls, grep and the other tools are those of busybox."""
+    tried.run(f"PATH={programs.busybox_programs(tried.directory / 'busybox')}:$PATH")
+    return tried

@@ -13,6 +13,10 @@ def test_the_demonstration(tried):
     assert tried.run("ls raftfs-mnt\ncat raftfs-demo/[abc]/limit") == "20\n" * 3
 
 
+def test_the_demonstration_with_busybox(tried_with_busybox):
+    test_the_demonstration(tried_with_busybox)
+
+
 def test_stop_finds_the_mount_from_another_directory(tried):
     assert "leave the directory" in tried.run("cd raftfs-mnt\n../scripts/try --stop  # fails")
     assert tried.run("echo 1 >file\ncat .linearizable/file") == "1\n"

@@ -3,6 +3,7 @@
 
 import os
 import shutil
+import subprocess
 
 import pytest
 import servers
@@ -19,6 +20,15 @@ def peer(name):
 def any_etcdctl():
     """Returns the path of an etcdctl, for a test that works with every version from 3.4 on."""
     return shutil.which("etcdctl") or servers.find_peer("etcdctl-3.7.1") or pytest.skip("no etcdctl (Debian: etcd-client)")
+
+
+def busybox_programs(directory):
+    """Creates a directory with a link for each program of busybox, and returns it. At the front of PATH, it gives Alpine's tools."""
+    busybox = shutil.which("busybox") or pytest.skip("no busybox (Debian: busybox-static)")
+    os.mkdir(directory)
+    for name in subprocess.check_output([busybox, "--list"], text=True).split():
+        os.symlink(busybox, os.path.join(directory, name))
+    return directory
 
 
 def copy_for_all(program, target):

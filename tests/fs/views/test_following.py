@@ -398,14 +398,14 @@ follow < ".watch/%since/$(cat "$note")/app/%events"
 """
 
 
-@pytest.mark.parametrize("shell", ["bash", "dash"])
+@pytest.mark.parametrize("shell", ["bash", "dash", "busybox sh"])
 def test_the_recipe_in_the_manual_misses_nothing(keys, mount, tmp_path, shell):
     """The script is killed repeatedly. Once, the store compacts the missed revisions while the script is down."""
     log, note = tmp_path / "log", tmp_path / "note"
     script = f'note={note}; handle() {{ echo "$1 $(cat "$1")" >> {log}; }}\n{HOOK}'
 
     def start():
-        return subprocess.Popen([shell, "-c", script], cwd=mount.path, stderr=subprocess.DEVNULL)
+        return subprocess.Popen([*shell.split(), "-c", script], cwd=mount.path, stderr=subprocess.DEVNULL)
 
     def has(name, value):
         return log.exists() and f"app/{name} {value}" in log.read_text().splitlines()
@@ -426,13 +426,13 @@ def test_the_recipe_in_the_manual_misses_nothing(keys, mount, tmp_path, shell):
             keys.compact(keys.put(b"app/other", b"x"))
 
 
-@pytest.mark.parametrize("shell", ["bash", "dash"])
+@pytest.mark.parametrize("shell", ["bash", "dash", "busybox sh"])
 def test_the_recipe_fails_when_its_watch_does(node, mount_on, prefix, tmp_path, shell):
     mount = mount_on(node)
     os.mkdir(mount.at("app"))
     write(mount.at("app", "f"), b"x")
     script = f'note={tmp_path}/note; handle() {{ echo "$1"; }}\n{HOOK}'
-    with subprocess.Popen([shell, "-c", script], cwd=mount.path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
+    with subprocess.Popen([*shell.split(), "-c", script], cwd=mount.path, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL) as process:
         assert process.stdout.readline() == b"app/f\n"
         node.stop()
         node.wipe()

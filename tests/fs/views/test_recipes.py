@@ -14,6 +14,7 @@ import signal
 import subprocess
 
 import kv
+import programs
 import pytest
 import raftctl
 import servers
@@ -94,9 +95,11 @@ class Shell:
         return path.read_text() if path.exists() else None
 
 
-@pytest.fixture
-def shell(raftd, mount_on, tmp_path, clock):
+@pytest.fixture(params=["gnu", "busybox"])
+def shell(request, raftd, mount_on, tmp_path, clock, monkeypatch):
     program = raftctl.find()
+    if request.param == "busybox":
+        monkeypatch.setenv("PATH", f"{programs.busybox_programs(tmp_path / 'busybox')}:{os.environ['PATH']}")
     with servers.Cluster(raftd, 1, tmp_path) as cluster:
         yield Shell(mount_on(cluster[0], "prefix=/", clock=clock), tmp_path, cluster[0], program)
 
@@ -218,7 +221,7 @@ def test_go_back_to_a_revision(shell):
     shell.run("cd /mnt/raftfs/app; echo 2 > limit; echo 2 > new; rm gone; mkdir gone; echo 2 > gone/x; rm -r d")
     assert "/app/new" in shell.run(f"good={good}\n" + guide_block("distributing.md", "See what changed, and undo it"))
     shell.run(f"good={good}\n{code}")
-    assert shell.run("cd /mnt/raftfs/.linearizable/app; grep -r . | sort") == "d/x:1\ngone:1\nlimit:1\n"
+    assert shell.run("cd /mnt/raftfs/.linearizable/app; grep -r . * | sort") == "d/x:1\ngone:1\nlimit:1\n"
 
 
 def test_a_service_is_listed_each_time_it_is_started(shell):
