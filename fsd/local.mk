@@ -68,6 +68,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
 	fsd/tree/late_open.c fsd/tree/late_open.h \
 	fsd/tree/sticky.c fsd/tree/sticky.h \
+	fsd/tree/won_name.c fsd/tree/won_name.h \
 	fsd/tree/list.c \
 	fsd/tree/list_ahead.c \
 	fsd/tree/list_ahead.h \

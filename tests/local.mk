@@ -152,6 +152,7 @@ pytest_files = \
 	tests/fs/tree/test_clocks.py \
 	tests/fs/locks/test_contenders.py \
 	tests/fs/locks/test_unavailable_store.py \
+	tests/fs/locks/test_won_names.py \
 	tests/fs/tree/test_deep_keys.py \
 	tests/fs/tree/test_directory_times.py \
 	tests/fs/mounting/test_unusable_mounts.py \

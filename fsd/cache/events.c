@@ -66,7 +66,13 @@ static void on_gap(struct fs *fs, const struct watch_gap *gap)
     }
 }
 
+static void on_established(struct fs *fs)
+{
+    fs->cache->is_dropped = false;
+}
+
 const struct subscriber cache_subscriber = {
+    .on_established = on_established,
     .on_events = on_events,
     .on_attribute_events = on_attribute_events,
     .on_gap = on_gap,

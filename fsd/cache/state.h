@@ -9,7 +9,9 @@
 #define READAHEAD_HELD 4096u /* inodes that were read ahead and wait for their lookup */
 
 struct cache_state {
-    int64_t large_rev; /* the last revision that arrived in several responses */
+    int64_t large_rev;            /* the last revision that arrived in several responses */
+    uint64_t won_first, won_last; /* the notices that were undelivered when a name was last won (fsd/tree/won_name.h) */
+    bool is_dropped;              /* everything was dropped while the watch was down, and it still is, so nothing is cached */
     struct {
         struct ino *held[READAHEAD_HELD]; /* or NULL */
         unsigned next;

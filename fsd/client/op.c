@@ -528,7 +528,11 @@ static void on_timer(void *arg)
 {
     struct op *op = arg;
 
-    if (op->wait.file || op->wait.listens) {
+    if (op->wait.listens && op->wait.pauses) {
+        leave_queues(op);
+        op->wait.pauses = false;
+        op->wait.go(op);
+    } else if (op->wait.file || op->wait.listens) {
         op_fail(op, ETIMEDOUT);
     } else if (op->wait.awaits_invalidation) {
         wait_for_kernel(op);
@@ -611,19 +615,30 @@ void op_take_turn(struct op *op, struct file *f, op_go_fn go)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
 }
 
-bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go)
+static void listen_to_watch(struct op *op, op_go_fn go)
 {
-    struct fs *fs = op->fs;
-
-    if (!fs_watch_is_up(fs) || rev <= fs_watch_rev(fs))
-        return false;
     op->wait.go = go;
     op->wait.listens = true;
-    TAILQ_INSERT_TAIL(&fs->ops->listeners, op, wait.turn);
-    loop_timer_set(fs->loop, &op->call.timer, op->deadline_ns);
+    TAILQ_INSERT_TAIL(&op->fs->ops->listeners, op, wait.turn);
+    loop_timer_set(op->fs->loop, &op->call.timer, op->deadline_ns);
+}
+
+bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go)
+{
+    if (!fs_watch_is_up(op->fs) || rev <= fs_watch_rev(op->fs))
+        return false;
+    listen_to_watch(op, go);
     if (op->req)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
     return true;
+}
+
+void op_await_watch(struct op *op, op_go_fn go)
+{
+    fuse_req_interrupt_func(op->req, NULL, NULL);
+    loop_timer_cancel(op->fs->loop, &op->call.grace);
+    op->wait.pauses = true;
+    listen_to_watch(op, go);
 }
 
 static void op_tell_news(struct fs *fs)
@@ -633,7 +648,7 @@ static void op_tell_news(struct fs *fs)
     while ((op = TAILQ_FIRST(&fs->ops->listeners))) {
         TAILQ_REMOVE(&fs->ops->listeners, op, wait.turn);
         TAILQ_INSERT_TAIL(&fs->ops->runnable, op, wait.turn);
-        op->wait.listens = false;
+        op->wait.listens = op->wait.pauses = false;
         op->wait.runs = true;
         loop_timer_cancel(fs->loop, &op->call.timer);
         loop_task_queue(fs->loop, &fs->ops->run);

@@ -50,8 +50,9 @@ struct op_call {
 
 /* A wait for a turn on a file, for a revision, for an invalidation or for a timer. */
 struct op_wait {
-    op_go_fn go;       /* called when the wait ends */
-    struct file *file; /* whose turn the op waits for */
+    op_go_fn go;          /* called when the wait ends */
+    op_go_fn after_watch; /* fsd/tree/won_name.c */
+    struct file *file;    /* whose turn the op waits for */
     struct file *locked[2];
     TAILQ_ENTRY(op) turn;
     bool pauses, runs, listens; /* on a timer; in fs->ops->runnable; in fs->ops->listeners */
@@ -189,6 +190,8 @@ void op_drop_turns(struct op *op);
 void op_end_turn(struct op *op, struct file *f);
 /* Returns true if the watch has not reached rev, and then calls go(op) when it advances. */
 bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go);
+/* Calls go(op) when the watch advances, comes or goes, or at the deadline. A signal does not end the wait. */
+void op_await_watch(struct op *op, op_go_fn go);
 /* Calls go(op) after a backoff. Returns false if that would pass the deadline. */
 bool op_pause(struct op *op, op_go_fn go);
 /* Calls go(op) at that time. */

@@ -37,6 +37,7 @@ struct fs_watch {
     int64_t repeated_rev;        /* earlier streams have delivered the attribute events up to this revision */
     int64_t progress_rev;        /* of the last progress notification, which may overtake events */
     struct watch_progress settling;
+    bool was_cut;        /* an established stream has ended, and no new one was tried yet */
     bool awaits_history; /* it resumes when the history is verified */
     unsigned holds;      /* renames and unlinks in progress that delay events */
     struct buf held;     /* the delayed responses: 8 bytes of length, message, ... */
@@ -311,6 +312,7 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
                     status_text(st), fs->endpoint, (int)text.len, text.len ? (const char *)text.data : "");
     if (st == ST_NO_LEADER)
         failures_check_quorum(fs);
+    fs->watch->was_cut = fs->watch->is_up;
     fs->watch->stream = NULL;
     retry_later(fs);
 }
@@ -333,6 +335,7 @@ static void open_watch(struct fs *fs)
     /* etcd sends no progress while a watch starts in the future, so the tree's watch would never be known to have caught up. */
     int64_t attributes_rev = fs->watch->rev && fs->watch->rev < fs->watch->attributes_rev ? fs->watch->rev : fs->watch->attributes_rev;
 
+    fs->watch->was_cut = false;
     fs->watch->repeated_rev = fs->watch->attributes_rev;
     fs->watch->stream = grpc_stream_open(fs->channel, PATH_WATCH, fs->options.max_staleness_ns > 0, on_message, on_done, fs);
     fs->watch->progress_rev = fs->watch->settling.rev = 0;
@@ -374,6 +377,12 @@ static void on_retry(void *arg)
     fs->watch->awaits_history = fs->watch->rev && !history_is_verified(fs);
     if (!fs->watch->awaits_history)
         open_watch(fs);
+}
+
+void watch_resume_now(struct fs *fs)
+{
+    if (fs->watch->was_cut && fs->watch->retry.heap_slot)
+        loop_timer_set(fs->loop, &fs->watch->retry, loop_now_ns(fs->loop));
 }
 
 static void on_history_verified(struct fs *fs)

@@ -12,6 +12,7 @@
 #include "fsd/tree/page_cache.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
+#include "fsd/tree/won_name.h"
 #include "fsd/views/leases.h"
 #include "fsd/views/watch_reader.h"
 
@@ -107,6 +108,8 @@ static void serve_getattr(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *
     op->fh = fi ? fh_of(fi) : NULL;
     if (staleness_rejects_read(op->fs, op->ino->view) && op->ino->id != INO_ROOT && !ino_is_open(op->ino))
         reject_stale_read(op);
+    else if (won_name_hides(op->fs, op->ino))
+        op_fail(op, ESTALE);
     else if (id == INO_ROOT && op->ino->attributes_rev && !op->fs->keep && !grpc_channel_is_connected(op->fs->channel))
         reply_last_attributes(op);
     else
@@ -125,7 +128,9 @@ static void on_readlink(fuse_req_t req, fuse_ino_t id)
 {
     struct op *op = op_on_inode(req, id, "readlink");
 
-    if (op)
+    if (op && won_name_hides(op->fs, op->ino))
+        op_fail(op, ESTALE);
+    else if (op)
         view_ops_of(op->fs, op->ino->view)->readlink(op);
 }
 

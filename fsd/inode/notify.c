@@ -45,6 +45,8 @@ struct notifier {
     struct notice_list list;
     struct notice *waiting; /* the list, by tag */
     uint64_t last;
+    uint64_t flushed;        /* the last number that notifier_flush_attributes has handled */
+    uint64_t delivering_ino; /* of the notice in delivery, if that is about an inode; else 0 */
     _Atomic uint64_t done;
     uint64_t awaited;
     struct loop_wake *wake; /* when that is done; NULL: nobody waits */
@@ -122,6 +124,11 @@ static struct notice *take_first(struct notifier *n)
     return what;
 }
 
+static bool is_of_inode(const struct notice *what)
+{
+    return what->tag.kind == NOTICE_ATTR || what->tag.kind == NOTICE_LISTING;
+}
+
 static void tell_who_waits(struct notifier *n)
 {
     if (!n->wake || !notifier_is_done(n, n->awaited))
@@ -142,6 +149,7 @@ static void *notifier_main(void *arg)
             pthread_cond_wait(&n->arrived, &n->lock);
             continue;
         }
+        n->delivering_ino = is_of_inode(what) ? what->tag.ino : 0;
         pthread_mutex_unlock(&n->lock);
         if (!what->is_delivered)
             n->deliver(n->arg, (enum notice_kind)what->tag.kind, what->tag.ino,
@@ -149,6 +157,7 @@ static void *notifier_main(void *arg)
         atomic_store(&n->done, what->number);
         free(what);
         pthread_mutex_lock(&n->lock);
+        n->delivering_ino = 0;
         tell_who_waits(n);
     }
     pthread_mutex_unlock(&n->lock);
@@ -219,6 +228,22 @@ void notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake)
     n->wake = wake;
     tell_who_waits(n);
     pthread_mutex_unlock(&n->lock);
+}
+
+uint64_t notifier_flush_attributes(struct notifier *n)
+{
+    const struct notice *what;
+    uint64_t done = atomic_load(&n->done);
+
+    pthread_mutex_lock(&n->lock);
+    if (n->delivering_ino)
+        n->deliver(n->arg, NOTICE_ATTR, n->delivering_ino, slice_of(NULL, 0));
+    STAILQ_FOREACH (what, &n->list, link)
+        if (what->number > n->flushed && is_of_inode(what))
+            n->deliver(n->arg, NOTICE_ATTR, what->tag.ino, slice_of(NULL, 0));
+    n->flushed = n->last;
+    pthread_mutex_unlock(&n->lock);
+    return done;
 }
 
 void notifier_stop(struct notifier *n)

@@ -39,6 +39,11 @@ void notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino);
 bool notifier_is_done(const struct notifier *n, uint64_t number);
 /* Wake the loop when it has been, be that now. One number is awaited at a time: the last that was asked for. */
 void notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake);
+/*
+ * Invalidates the attributes of all inodes with undelivered notices, on this thread. That waits for no lock in the kernel.
+ * Returns the number of the last delivered notice.
+ */
+uint64_t notifier_flush_attributes(struct notifier *n);
 /* After the session was unmounted, or a notification may wait for ever. NULL is fine. */
 void notifier_stop(struct notifier *n);
 

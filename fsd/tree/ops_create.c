@@ -15,6 +15,7 @@
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
+#include "fsd/tree/won_name.h"
 
 #define MARKER_ATTEMPTS_MAX 100u /* each but the first means that another client has removed or made the marker */
 
@@ -74,12 +75,17 @@ static void reply_entry(struct op *op)
     op_reply_entry(op, op->ino, op->ino->known);
 }
 
+static void reply_invalidated_entry(struct op *op)
+{
+    op_after_invalidation(op, reply_entry);
+}
+
 /* For the kernel it is what it was made as, though somebody may put something else there before it has heard. */
 static void reply_made_entry(struct op *op)
 {
     fs_count_lookup(op->fs, op->ino);
     op->is_counted = true;
-    op_after_invalidation(op, reply_entry);
+    won_name_catch_up(op, reply_invalidated_entry);
 }
 
 /* ---- directories ---- */
@@ -194,17 +200,24 @@ void tree_mkdir(struct op *op, const char *name, mode_t mode)
 
 /* ---- files ---- */
 
-static void reply_made(struct op *op)
-{
-    if (opening_of(op)->wants_handle)
-        op_open(op, true);
-    else
-        reply_made_entry(op);
-}
-
 static bool is_exclusive(const struct op *op)
 {
     return !opening_of(op)->wants_handle || (opening_of(op)->fi.flags & O_EXCL);
+}
+
+static void open_made(struct op *op)
+{
+    op_open(op, true);
+}
+
+static void reply_made(struct op *op)
+{
+    if (!opening_of(op)->wants_handle)
+        reply_made_entry(op);
+    else if (is_exclusive(op))
+        won_name_catch_up(op, open_made);
+    else
+        open_made(op);
 }
 
 static void make_in_turn(struct op *op);

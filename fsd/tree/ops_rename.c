@@ -17,6 +17,7 @@
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/sticky.h"
 #include "fsd/tree/tree.h"
+#include "fsd/tree/won_name.h"
 
 #define ATTEMPTS_MAX 100u
 
@@ -112,6 +113,27 @@ void rename_send(struct op *op, const char *path, op_then_fn then)
     op_call(op, path, false, then);
 }
 
+static void release_watch(struct op *op)
+{
+    if (rename_of(op)->holds)
+        watch_release(op->fs);
+    rename_of(op)->holds = false;
+}
+
+static void reply_done(struct op *op)
+{
+    op_done(op, 0);
+}
+
+void rename_succeed(struct op *op)
+{
+    release_watch(op);
+    if (rename_of(op)->flags & RENAME_NOREPLACE)
+        won_name_catch_up(op, reply_done);
+    else
+        reply_done(op);
+}
+
 void rename_add_parents(struct op *op)
 {
     struct rename *m = rename_of(op);
@@ -160,7 +182,7 @@ static void on_moved(struct op *op, enum status st, struct slice answer)
     op_name_changed(op, buf_slice(&rename_of(op)->to), op->rev);
     move_state(op, kv, other);
     attr_take_stamps(op->fs, r);
-    op_done(op, 0);
+    rename_succeed(op);
 }
 
 /*
@@ -441,8 +463,7 @@ static void rename_end(struct op *op)
 {
     struct rename *m = rename_of(op);
 
-    if (m->holds)
-        watch_release(op->fs);
+    release_watch(op);
     ino_release(&op->fs->table, m->from_parent);
     free(m->from_name);
     file_unref(&op->fs->table.files, m->to_file);

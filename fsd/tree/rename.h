@@ -41,6 +41,8 @@ bool rename_finds_room(const struct op *op, const Etcdserverpb__RangeResponse *b
 void rename_add_parents(struct op *op);
 /* Send op->request, which moves it. */
 void rename_send(struct op *op, const char *path, op_then_fn then);
+/* Replies to a rename that has been committed and applied to the inodes. */
+void rename_succeed(struct op *op);
 /* What that says; NULL: it failed, or is tried again, and the op is not to be touched any more. */
 Etcdserverpb__TxnResponse *rename_answer(struct op *op, enum status st, struct slice answer);
 /*

@@ -109,7 +109,7 @@ static void check_next(struct op *op)
 
     if (!reader_left(&suspects)) {
         rename_moved(op);
-        op_done(op, 0);
+        rename_succeed(op);
         return;
     }
     buf_clear(&op->request);

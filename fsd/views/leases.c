@@ -10,11 +10,13 @@
 
 #include "common/codec.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/history.h"
+#include "fsd/tree/won_name.h"
 #include "fsd/client/fence.h"
+#include "fsd/client/history.h"
 #include "fsd/client/local_holder.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/roles.h"
-#include "fsd/client/history.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/setattr.h"
@@ -402,7 +404,9 @@ static void on_name_created(struct op *op, enum status st, struct slice response
     } else if (!r->succeeded) {
         lease_revoke(op, lease_op_of(op)->id, on_duplicate_revoked); /* another lease has that name */
     } else {
-        reply_lease_dir(op);
+        op->rev = r->header ? r->header->revision : 0;
+        fs_note_revision(op->fs, r->header);
+        won_name_catch_up(op, reply_lease_dir);
     }
 }
 
