@@ -177,6 +177,7 @@ pytest_files = \
 	tests/fs/views/test_lease_view.py \
 	tests/fs/test_list.py \
 	tests/fs/tree/test_round_trips.py \
+	tests/fs/tree/test_implicit_directories.py \
 	tests/fs/tree/test_load.py \
 	tests/fs/locks/test_locks.py \
 	tests/fs/tree/test_mapped.py \

@@ -119,10 +119,7 @@ static bool is_marker_of(const Mvccpb__KeyValue *first, const struct ino *dir)
 
 static struct dir_keys keys_of(const struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *stamp, int64_t rev)
 {
-    return (struct dir_keys){.rev = rev,
-                             .marker_rev = first && is_marker_of(first, dir) ? first->create_revision : 0,
-                             .stamp_rev = stamp ? stamp->create_revision : 0,
-                             .oldest_rev = first ? first->create_revision : 0};
+    return dir_keys_of(rev, first && is_marker_of(first, dir) ? first->create_revision : 0, stamp);
 }
 
 bool attr_is_other_directory(const struct fs *fs, const struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *stamp,
@@ -130,7 +127,7 @@ bool attr_is_other_directory(const struct fs *fs, const struct ino *dir, const M
 {
     struct dir_keys now = keys_of(dir, first, stamp, rev);
 
-    return view_is_writable(dir->view) && !fs_is_top(fs, dir) && dir_identity_differs(&dir->identity, &now, fs_watch_rev(fs));
+    return view_is_writable(dir->view) && !fs_is_top(fs, dir) && dir_identity_differs(&dir->identity, &now);
 }
 
 void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue *first, const Mvccpb__KeyValue *kv,
@@ -141,7 +138,7 @@ void attr_take_directory(struct fs *fs, struct ino *dir, const Mvccpb__KeyValue 
     if (attr_is_other_directory(fs, dir, first, stamp, rev))
         return;
     if (first)
-        dir_identity_update(&dir->identity, &now, state_is_fresh(fs, VIEW_PLAIN, ino_key(dir), rev));
+        dir_identity_update(&dir->identity, &now);
     if (stamp)
         set_dir_time(dir, stamp->mod_revision, attr_commit_ns(fs, stamp));
     else if (first)
@@ -160,7 +157,7 @@ static void take_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slic
 
     for (const struct view *view = NULL; (view = view_next(view));) {
         struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
-        if (dir && !fs_is_top(fs, dir) && dir_identity_excludes_stamp(&dir->identity, stamp->create_revision)) {
+        if (dir && !fs_is_top(fs, dir) && dir_identity_excludes_stamp(&dir->identity, stamp)) {
             state_directory_replaced(fs, dir);
             continue;
         }
@@ -168,6 +165,18 @@ static void take_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slic
             continue;
         set_dir_time(dir, stamp->mod_revision, ns);
         tell_attr(&fs->teller, dir);
+    }
+}
+
+/* A weak identity becomes strong with the event of its first stamp, so that a later removal of that stamp is noticed. */
+static void adopt_stamp(struct fs *fs, const Mvccpb__KeyValue *stamp, struct slice prefix)
+{
+    struct dir_keys now = dir_keys_of(stamp->mod_revision, 0, stamp);
+
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
+        if (dir && dir->identity.seen.rev && dir_identity_is_weak(&dir->identity))
+            dir_identity_update(&dir->identity, &now);
     }
 }
 
@@ -341,8 +350,10 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
 
     if (stamp_owner(e->kv, &key)) {
         heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);
-        if (e->type == MVCCPB__EVENT__EVENT_TYPE__PUT) /* a stamp is deleted only with its directory */
+        if (e->type == MVCCPB__EVENT__EVENT_TYPE__PUT) { /* a stamp is deleted only with its directory */
             take_stamp(fs, e->kv, buf_slice(&key));
+            adopt_stamp(fs, e->kv, buf_slice(&key));
+        }
     } else if (attributes_owner(slice_of(e->kv->key.data, e->kv->key.len), &directory, &component)) {
         bool dir = component.len && component.data[component.len - 1] == '/';
         buf_append_slice(&key, directory);
@@ -375,13 +386,13 @@ void attr_request(struct buf *request, enum ino_kind kind, struct slice key, int
     buf_fini(&name);
 }
 
-void attr_put_stamp(struct buf *request, struct slice prefix)
+void attr_put_stamp(struct buf *request, struct slice prefix, bool is_made)
 {
     struct buf name = {0};
 
     attributes_stamp_key(prefix, &name);
     if (buf_len(&name))
-        txn_put(request, TXN_THEN, buf_slice(&name), slice_of(NULL, 0), 0);
+        txn_put(request, TXN_THEN, buf_slice(&name), dir_stamp_value(is_made), 0);
     buf_fini(&name);
 }
 
@@ -395,11 +406,22 @@ void attr_delete_stamp(struct buf *request, struct slice prefix)
     buf_fini(&name);
 }
 
-void attr_stamp(struct buf *request, struct slice prefix)
+void attr_stamp(struct fs *fs, struct buf *request, struct slice prefix)
+{
+    bool is_made = false;
+
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        const struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
+        is_made |= dir && dir->identity.seen.is_made;
+    }
+    attr_stamp_as(request, prefix, is_made);
+}
+
+void attr_stamp_as(struct buf *request, struct slice prefix, bool is_made)
 {
     struct buf name = {0};
 
-    attr_put_stamp(request, prefix);
+    attr_put_stamp(request, prefix, is_made);
     attributes_stamp_key(prefix, &name);
     if (buf_len(&name))
         txn_range(request, TXN_THEN, &(struct range_args){.key = buf_slice(&name), .keys_only = true});

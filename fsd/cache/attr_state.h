@@ -67,11 +67,13 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr);
 /* Adds a range for the attributes and, for a directory, a second one for its stamp. rev 0 is the current revision. */
 void attr_request(struct buf *request, enum ino_kind kind, struct slice key, int64_t rev, bool serializable);
 /* Adds a put and a range of the directory's stamp. Pass the response to attr_take_stamps. */
-void attr_stamp(struct buf *request, struct slice prefix);
+void attr_stamp_as(struct buf *request, struct slice prefix, bool is_made);
+/* Calls attr_stamp_as for a directory that exists, and keeps what its stamp says (dir_identity.h). */
+void attr_stamp(struct fs *fs, struct buf *request, struct slice prefix);
 /* Writes the attributes, or deletes them if the message is empty. */
 void attr_put(struct buf *request, enum ino_kind kind, struct slice key, struct slice message);
 void attr_delete(struct buf *request, enum ino_kind kind, struct slice key);
-void attr_put_stamp(struct buf *request, struct slice prefix);
+void attr_put_stamp(struct buf *request, struct slice prefix, bool is_made);
 void attr_delete_stamp(struct buf *request, struct slice prefix);
 
 #endif

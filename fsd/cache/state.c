@@ -99,30 +99,18 @@ void state_name_changed(struct fs *fs, struct slice key)
     expire_name(fs, key, true);
 }
 
-static void note_deletion(struct fs *fs, struct slice prefix, int64_t rev)
-{
-    for (const struct view *view = NULL; (view = view_next(view));) {
-        struct ino *dir = ino_find(&fs->table, view, INO_DIR, prefix);
-        if (dir)
-            dir_identity_lose_key(&dir->identity, rev);
-    }
-}
-
 /*
  * The directories above a key that came or went, which it may have brought or taken with it. A directory that is known to be there
  * was not brought; one that has a marker does not go without it.
  */
-static void directories_changed(struct fs *fs, struct slice key, int64_t deleted_rev)
+static void directories_changed(struct fs *fs, struct slice key, bool came)
 {
     struct slice root = buf_slice(&fs->root), dir = ns_parent(key, root);
-    bool came = !deleted_rev;
 
     while (dir.len > root.len && ns_parent(dir, root).len > fs->table.dir_key_bytes_max)
         dir = ns_parent(dir, root); /* neither it nor its parent has an inode, and hashing each level would take quadratic time */
     while (dir.len > root.len) {
         struct ino *i = ino_find(&fs->table, VIEW_PLAIN, INO_DIR, dir);
-        if (deleted_rev)
-            note_deletion(fs, dir, deleted_rev);
         if (i && i->known && (came || i->marked))
             return;
         if (i)
@@ -142,7 +130,7 @@ static void state_key_changed(struct fs *fs, struct slice key, int64_t rev)
 {
     note_names(fs, key, rev);
     state_name_changed(fs, key);
-    directories_changed(fs, key, 0);
+    directories_changed(fs, key, true);
 }
 
 /* ---- files ---- */
@@ -631,11 +619,13 @@ static void file_gone(struct fs *fs, const struct view *view, struct slice key, 
 
 void state_absent(struct fs *fs, const struct view *view, struct slice key, struct slice prefix, int64_t rev)
 {
+    struct ino *dir = prefix.len ? ino_find(&fs->table, view, INO_DIR, prefix) : NULL;
+
     file_gone(fs, view, key, rev);
     if (view == VIEW_LINEARIZABLE)
         file_gone(fs, VIEW_PLAIN, key, rev); /* the tree itself never goes back behind it */
-    if (prefix.len)
-        directory_gone(fs, view, prefix);
+    if (dir) /* it keeps its name: a process may be inside, and an etcd client may write keys there again */
+        dir->known = dir->marked = false;
 }
 
 void state_content_changed(struct fs *fs, struct slice key)
@@ -751,7 +741,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     if (gone) {
         note_names(fs, key, kv->mod_revision);
         state_name_changed(fs, key);
-        directories_changed(fs, key, kv->mod_revision);
+        directories_changed(fs, key, false);
     } else if (came && !ours) {
         state_key_changed(fs, key, kv->mod_revision);
     } else {
@@ -769,7 +759,6 @@ void state_drop_all(struct fs *fs)
     struct ino *i, *next;
 
     HASH_ITER (by_id, fs->table.ids, i, next) {
-        i->identity.kept_rev = 0;
         if (!(i->view->local || i->view->rev) || i->retired)
             continue;
         i->known = i->marked = i->attributes_known = false;

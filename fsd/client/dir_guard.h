@@ -11,6 +11,8 @@
 
 #include "fsd/client/op.h"
 
+#define DIR_GUARD_RANGES 2u /* for each directory: its marker and its stamp */
+
 /* Appends the compares and ranges to a transaction, and records the directories in op->call.guard. */
 void dir_guard_add(struct op *op, struct buf *txn);
 /*

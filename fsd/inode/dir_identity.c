@@ -1,25 +1,43 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/inode/dir_identity.h"
 
-bool dir_identity_differs(const struct dir_identity *d, const struct dir_keys *now, int64_t watch_rev)
+static const uint8_t made[] = {7 << 3, 1}; /* a raftfs.Note that has only is_made */
+
+struct slice dir_stamp_value(bool is_made)
+{
+    return slice_of(made, is_made ? sizeof made : 0);
+}
+
+struct dir_keys dir_keys_of(int64_t rev, int64_t marker_rev, const Mvccpb__KeyValue *stamp)
+{
+    return (struct dir_keys){.rev = rev,
+                             .marker_rev = marker_rev,
+                             .stamp_rev = stamp ? stamp->create_revision : 0,
+                             .is_made = stamp && slice_equal(slice_of(stamp->value.data, stamp->value.len), dir_stamp_value(true))};
+}
+
+bool dir_identity_differs(const struct dir_identity *d, const struct dir_keys *now)
 {
     if (!d->seen.rev || now->rev <= d->seen.rev)
         return false;
-    if (dir_identity_is_weak(d) && now->stamp_rev <= d->seen.rev)
-        return false;
     if (dir_identity_is_weak(d))
-        return (now->stamp_rev > d->kept_rev || now->stamp_rev > watch_rev) && !(now->oldest_rev && now->oldest_rev < now->stamp_rev);
+        return now->is_made && now->stamp_rev > d->seen.rev;
     return !(now->marker_rev && now->marker_rev == d->seen.marker_rev) && !(now->stamp_rev && now->stamp_rev == d->seen.stamp_rev);
 }
 
-void dir_identity_update(struct dir_identity *d, const struct dir_keys *now, bool is_watched)
+bool dir_identity_excludes_stamp(const struct dir_identity *d, const Mvccpb__KeyValue *stamp)
 {
-    if (now->rev >= d->seen.rev)
-        *d = (struct dir_identity){.seen = *now, .kept_rev = is_watched ? INT64_MAX : 0};
+    struct dir_keys now = dir_keys_of(stamp->mod_revision, 0, stamp);
+
+    return d->seen.rev && now.stamp_rev > d->seen.rev && (d->seen.stamp_rev || (dir_identity_is_weak(d) && now.is_made));
 }
 
-void dir_identity_lose_key(struct dir_identity *d, int64_t rev)
+void dir_identity_update(struct dir_identity *d, const struct dir_keys *now)
 {
-    if (rev > d->seen.rev && rev <= d->kept_rev)
-        d->kept_rev = rev - 1;
+    bool was_made = d->seen.is_made && d->seen.stamp_rev == now->stamp_rev;
+
+    if (now->rev < d->seen.rev)
+        return;
+    *d = (struct dir_identity){.seen = *now};
+    d->seen.is_made |= was_made;
 }

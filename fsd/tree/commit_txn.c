@@ -129,7 +129,7 @@ static void stamp_directory(struct op *op)
     struct buf prefix = {0};
 
     attr_directory_of(op->fs, file_key(op->file), &prefix);
-    attr_stamp(&op->request, buf_slice(&prefix));
+    attr_stamp(op->fs, &op->request, buf_slice(&prefix));
     buf_fini(&prefix);
 }
 

@@ -139,8 +139,9 @@ static void on_dir_made(struct op *op, enum status st, struct slice answer)
         state_directory_replaced(fs, dir);
     dir = ino_get(&fs->table, op->parent->view, INO_DIR, buf_slice(&op->end));
     op_set_ino(op, dir);
-    made = (struct dir_keys){.rev = op->rev, .marker_rev = op->rev, .stamp_rev = txn_kv(r, 2) ? txn_kv(r, 2)->create_revision : 0};
-    dir_identity_update(&dir->identity, &made, false);
+    made = dir_keys_of(op->rev, op->rev, txn_kv(r, 2));
+    made.is_made = true;
+    dir_identity_update(&dir->identity, &made);
     dir->known = dir->marked = state_is_fresh(fs, dir->view, buf_slice(&op->end), op->rev);
     dir->create_rev = op->rev;
     dir->empty_rev = opening_of(op)->mode & (S_IRWXG | S_IRWXO) ? 0 : op->rev; /* cp -a sets the final mode last */
@@ -167,8 +168,8 @@ static void make_dir(struct op *op)
     txn_if_create(&op->request, marker, buf_slice(&op->key2), 0);
     require_no_stamp(op, marker, buf_slice(&op->key2));
     txn_put(&op->request, TXN_THEN, marker, slice_of(NULL, 0), 0);
-    attr_stamp(&op->request, marker); /* so that its own entries are newer, whatever clock tells their time */
-    attr_stamp(&op->request, ino_key(op->parent));
+    attr_stamp_as(&op->request, marker, true); /* so that its own entries are newer, whatever clock tells their time */
+    attr_stamp(op->fs, &op->request, ino_key(op->parent));
     put_attributes(op, INO_DIR, marker);
     op_call(op, PATH_TXN, false, on_dir_made);
 }
@@ -300,7 +301,7 @@ static void make_file(struct op *op)
     txn_put(&op->request, TXN_THEN, kv.key, blob_slice(opening_of(op)->target), opening_of(op)->lease);
     txn_range(&op->request, TXN_THEN, &kv);
     put_attributes(op, INO_FILE, kv.key);
-    attr_stamp(&op->request, ino_key(op->parent));
+    attr_stamp(op->fs, &op->request, ino_key(op->parent));
     if (op_is_marker(op))
         txn_range(&op->request, TXN_ELSE, &(struct range_args){.key = kv.key});
     op_call(op, PATH_TXN, false, on_file_made);

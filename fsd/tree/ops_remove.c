@@ -90,7 +90,7 @@ static void stamp_parent(struct op *op)
         buf_append_slice(&prefix, ino_key(op->parent));
     else
         attr_directory_of(op->fs, buf_slice(&op->key), &prefix);
-    attr_stamp(&op->request, buf_slice(&prefix));
+    attr_stamp(op->fs, &op->request, buf_slice(&prefix));
     buf_fini(&prefix);
 }
 

@@ -146,9 +146,9 @@ void rename_add_parents(struct op *op)
         buf_append_slice(&to, buf_slice(&m->to));
         buf_append_byte(&to, '/');
     }
-    attr_stamp(&op->request, from);
+    attr_stamp(op->fs, &op->request, from);
     if (!slice_equal(from, buf_slice(&to)))
-        attr_stamp(&op->request, buf_slice(&to));
+        attr_stamp(op->fs, &op->request, buf_slice(&to));
     buf_append_slice(&op->request, buf_slice(&op->sticky.conditions));
     buf_fini(&to);
 }

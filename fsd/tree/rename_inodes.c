@@ -149,6 +149,7 @@ static void refresh_identity(struct op *op, struct ino *dir)
     seen->rev = op->rev;
     seen->marker_rev = seen->marker_rev ? create_rev_of(op, ino_key(dir)) : 0;
     seen->stamp_rev = m->has_moved_stamps && (seen->stamp_rev || is_top) ? op->rev : 0;
+    seen->is_made = seen->stamp_rev && (seen->is_made || is_top);
 }
 
 static void refresh_ino(struct op *op, struct ino *i)

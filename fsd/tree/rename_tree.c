@@ -121,13 +121,13 @@ static bool is_within(struct slice name, struct slice prefix)
     return prefix.len && slice_has_prefix(name, prefix);
 }
 
-/* A moved directory must have a stamp, by which other mounts tell it from the earlier one of its new name (dir_identity.h). */
+/* A moved directory needs a stamp that says "made", by which other mounts tell it from an earlier one of its new name (dir_identity.h). */
 static void keep_stamp(struct op *op, struct slice prefix, struct slice new_prefix, const Mvccpb__KeyValue *first)
 {
     const struct ino *dir = ino_find(&op->fs->table, op->parent->view, INO_DIR, prefix);
 
-    if (slice_has_prefix(slice_of(first->key.data, first->key.len), prefix) && !(dir && dir->identity.seen.stamp_rev))
-        attr_put_stamp(&op->request, new_prefix);
+    if (slice_has_prefix(slice_of(first->key.data, first->key.len), prefix) && !(dir && dir->identity.seen.is_made))
+        attr_put_stamp(&op->request, new_prefix, true);
 }
 
 void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyValue *to)

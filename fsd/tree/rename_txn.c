@@ -163,7 +163,7 @@ static void put_tree(struct op *op, const struct tree *from, const struct tree *
             if (is_marker(kv)) {
                 put_attributes(op, from, to, INO_DIR, kv, buf_slice(&key), old);
                 if (find_stamp(to, buf_slice(&key))) /* that of another directory; without one it is as new as its marker */
-                    attr_put_stamp(&op->request, buf_slice(&key));
+                    attr_put_stamp(&op->request, buf_slice(&key), true);
             }
         }
     buf_fini(&key);
@@ -209,7 +209,7 @@ static void on_moved(struct op *op, enum status st, struct slice answer)
 static void stamp_unmarked(struct op *op, const struct tree *from, const struct tree *to)
 {
     if (from->keys[BELOW]->n_kvs && !to->keys[BELOW]->n_kvs && !find_key(from, buf_slice(&op->end)))
-        attr_put_stamp(&op->request, buf_slice(&rename_of(op)->to_end));
+        attr_put_stamp(&op->request, buf_slice(&rename_of(op)->to_end), true);
 }
 
 static void send_transaction(struct op *op, const struct tree *from, const struct tree *to)

@@ -334,8 +334,8 @@ static bool is_other_directory(struct dir_keys seen, struct dir_keys now)
 {
     struct dir_identity identity = {0};
 
-    dir_identity_update(&identity, &seen, false);
-    return dir_identity_differs(&identity, &now, now.rev);
+    dir_identity_update(&identity, &seen);
+    return dir_identity_differs(&identity, &now);
 }
 
 static void a_directory_is_the_same_while_its_marker_or_its_stamp_remains(void **state)
@@ -350,28 +350,27 @@ static void a_directory_is_the_same_while_its_marker_or_its_stamp_remains(void *
     assert_false(is_other_directory(seen, (struct dir_keys){.rev = 2})); /* from a lagging member */
 }
 
-static void an_implicit_directory_is_the_same_if_a_key_precedes_its_first_stamp(void **state)
+static void an_implicit_directory_adopts_its_first_stamp_unless_that_was_made(void **state)
 {
-    const struct dir_keys seen = {.rev = 10, .oldest_rev = 4};
+    const struct dir_keys seen = {.rev = 10};
 
     (void)state;
-    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20, .oldest_rev = 18}));
-    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20, .stamp_rev = 15, .oldest_rev = 4}));
-    assert_true(is_other_directory(seen, (struct dir_keys){.rev = 20, .stamp_rev = 15, .oldest_rev = 15}));
+    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20}));
+    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20, .marker_rev = 15, .stamp_rev = 15}));
+    assert_true(is_other_directory(seen, (struct dir_keys){.rev = 20, .stamp_rev = 15, .is_made = true}));
+    assert_false(is_other_directory(seen, (struct dir_keys){.rev = 20, .stamp_rev = 10, .is_made = true})); /* its own rename */
 }
 
-static void an_implicit_directory_is_the_same_if_it_lost_no_key_before_its_first_stamp(void **state)
+static void a_directory_stays_made_while_it_has_the_same_stamp(void **state)
 {
-    const struct dir_keys now = {.rev = 20, .stamp_rev = 15, .oldest_rev = 15};
     struct dir_identity identity = {0};
 
     (void)state;
-    dir_identity_update(&identity, &(struct dir_keys){.rev = 10, .oldest_rev = 4}, true);
-    assert_true(dir_identity_differs(&identity, &now, 14)); /* the watch may yet report a deletion */
-    dir_identity_lose_key(&identity, 16);
-    assert_false(dir_identity_differs(&identity, &now, 20));
-    dir_identity_lose_key(&identity, 15);
-    assert_true(dir_identity_differs(&identity, &now, 20));
+    dir_identity_update(&identity, &(struct dir_keys){.rev = 10, .marker_rev = 5, .stamp_rev = 5, .is_made = true});
+    dir_identity_update(&identity, &(struct dir_keys){.rev = 11, .marker_rev = 5, .stamp_rev = 5});
+    assert_true(identity.seen.is_made);
+    dir_identity_update(&identity, &(struct dir_keys){.rev = 12, .marker_rev = 5, .stamp_rev = 12});
+    assert_false(identity.seen.is_made);
 }
 
 int main(void)
@@ -393,8 +392,8 @@ int main(void)
         cmocka_unit_test(a_directory_stands_before_the_names_that_begin_with_its_own),
         cmocka_unit_test(a_marker_with_a_value_is_a_file_and_views_are_escaped_at_the_top),
         cmocka_unit_test(a_directory_is_the_same_while_its_marker_or_its_stamp_remains),
-        cmocka_unit_test(an_implicit_directory_is_the_same_if_a_key_precedes_its_first_stamp),
-        cmocka_unit_test(an_implicit_directory_is_the_same_if_it_lost_no_key_before_its_first_stamp),
+        cmocka_unit_test(an_implicit_directory_adopts_its_first_stamp_unless_that_was_made),
+        cmocka_unit_test(a_directory_stays_made_while_it_has_the_same_stamp),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
