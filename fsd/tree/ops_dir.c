@@ -13,6 +13,7 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/dir_guard.h"
 #include "fsd/client/permitted.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/resolve.h"
@@ -325,7 +326,7 @@ static size_t ask_for_values(struct op *op)
     struct buf key = {0};
 
     buf_clear(&op->request);
-    for (; at < d->listing->count && at < end && asked < TXN_OPS_MAX; at++) {
+    for (; at < d->listing->count && at < end && asked < TXN_OPS_MAX - DIR_GUARD_RANGES; at++) {
         const struct child *c = &d->listing->children[at];
         struct range_args a = {.rev = d->ino->view->rev, .serializable = op_reads_locally(op, d->ino->view)};
         listed_key(d->ino, d->listing, c, &key);
