@@ -77,7 +77,7 @@ static void stop(struct fs *fs)
     if (fs->watch->stream)
         grpc_cancel(fs->watch->stream);
     fs->watch->stream = NULL;
-    fs->watch->is_up = fs->watch->awaits_history = false;
+    fs->watch->is_up = fs->watch->awaits_history = fs->watch->was_cut = false;
 }
 
 void watch_again(struct fs *fs)
@@ -379,16 +379,12 @@ static void on_retry(void *arg)
         open_watch(fs);
 }
 
-void watch_resume_now(struct fs *fs)
-{
-    if (fs->watch->was_cut && fs->watch->retry.heap_slot)
-        loop_timer_set(fs->loop, &fs->watch->retry, loop_now_ns(fs->loop));
-}
-
+/* Writes resume now, so the watch does too: the winner of a name waits for it. */
 static void on_history_verified(struct fs *fs)
 {
-    if (!fs->watch->awaits_history)
+    if (!fs->watch->awaits_history && !fs->watch->was_cut)
         return;
+    loop_timer_cancel(fs->loop, &fs->watch->retry);
     fs->watch->awaits_history = false;
     on_retry(fs);
 }

@@ -15,8 +15,6 @@ void watch_start(struct fs *fs);
 void watch_stop(struct fs *fs);
 /* Cancels the stream and schedules a new one that resumes at the same revision. */
 void watch_again(struct fs *fs);
-/* Skips the pause after an established stream has ended. Call it when the store has responded again. */
-void watch_resume_now(struct fs *fs);
 
 /* Returns whether the stream is established. Responses may be cached only while it is. */
 bool fs_watch_is_up(const struct fs *fs);

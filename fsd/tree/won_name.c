@@ -43,7 +43,6 @@ static void check(struct op *op)
     struct fs *fs = op->fs;
 
     if (!is_current(op) && loop_now_ns(fs->loop) < op->deadline_ns) {
-        watch_resume_now(fs);
         if (op->parent->view == VIEW_LEASES) /* the watch does not report the name of a lease */
             watch_ask_progress(fs);
         op_await_watch(op, check);

@@ -116,3 +116,16 @@ def test_only_the_first_winner_waits_for_a_watch_that_stays_away(proxy, winner, 
         for n in range(10):
             os.mkdir(winner.at(str(n)))
         assert virtual_clock.now() - begin < 10
+
+
+def test_the_watch_resumes_together_with_the_writes(alone, proxy, mount_on, clock):
+    mount = mount_on(alone, source=proxy.url, clock=clock)
+    mount.wait_idle()
+    with clock.slowed(10):
+        clock.advance(1)  # past any pause before a new connection
+        before = len(proxy.calls)
+        proxy.cut()
+        wait_until("the mount has reconnected", lambda: len(proxy.calls) > before)
+        for n in range(2):
+            write(mount.at(str(n)), b"x")
+        assert any(path.endswith("Watch/Watch") for path in proxy.calls[before:])
