@@ -131,7 +131,7 @@ def test_a_snapshot_in_etcds_format_fits_beside_an_index_of_leases(raftd, tmp_pa
 
 
 def test_a_snapshot_in_etcds_format_is_rejected_if_its_deltas_need_too_much_memory(raftd, disk_path):
-    """The full index leaves 8 MiB for a response, which is enough for 131,072 deltas."""
+    """A response may take 24 MiB, which is enough for 393,216 deltas. With a full index, the history would be compacted."""
     keys, size = [b"%d" % i for i in range(40)], 36 << 10
     patches = (field(1, kv.put_message(key, b"x")) + field(3, 1) + field(4, size) for key in keys)
     request = b"".join(field(2, field(1000, patch)) for patch in patches)
@@ -139,8 +139,7 @@ def test_a_snapshot_in_etcds_format_is_rejected_if_its_deltas_need_too_much_memo
         servers.wait_version_raised([node])
         for key in keys:
             kv.put(channel, key, bytes(size))
-        for _ in range(5000):
+        for _ in range(13000):
             channel.call(kv.TXN, request)
-        fill_index_and_reserve(channel)
         with pytest.raises(h2c.CallFailed, match="too little memory to prepare a snapshot"):
             save(node)
