@@ -2,7 +2,7 @@
 pytest_files += tests/sync/test_faults_enospc.py tests/sync/test_faults_kill.py
 pytest_files += tests/sync/test_modes.py tests/sync/test_kills.py tests/sync/test_services.py \
 	tests/sync/test_settings.py tests/sync/test_sync.py tests/sync/test_verdict.py tests/sync/test_waves.py tests/sync/test_waves_full.py
-pytest_files += tests/sync/test_access.py tests/sync/test_state.py tests/sync/test_work.py
+pytest_files += tests/sync/test_access.py tests/sync/test_state.py tests/sync/test_report_lease.py tests/sync/test_work.py
 pytest_files += tests/sync/test_clones.py tests/sync/test_hangups.py tests/sync/test_narrow_rights.py tests/sync/test_reverts.py
 pytest_files += tests/sync/test_repeated_options.py
 EXTRA_DIST += tests/sync/conftest.py tests/sync/failing_writes.c tests/sync/injection.py tests/sync/host_states.json
