@@ -24,7 +24,7 @@
 /* So many names come with their inodes, at the beginning of a listing and behind a name that was looked up. */
 #define INODES_RUN 131072u
 #define INODES_RUN_VALUES 1024u /* where sizes cost values */
-#define FETCHED_ONCE 4096u      /* who wants a listing that has so many names already, and more to come, waits for it */
+#define LONG_LISTING 4096u      /* with more names than this so far, waiting for the rest does not count against a timeout */
 
 struct dir {
     struct open_dir open; /* first */
@@ -434,9 +434,10 @@ static void begin(struct op *op)
         show(op);
         return;
     }
-    if (l && l->count > FETCHED_ONCE) { /* its reader has a deadline: if he fails, it stands for the directory no more */
-        dir_take(d, l);
+    if (l && l->count > LONG_LISTING)
         op->deadline_ns = loop_now_ns(op->fs->loop) + op->fs->options.timeout_ns;
+    if (l && loop_now_ns(op->fs->loop) < op->deadline_ns) { /* another call is fetching it, and drops it on failure */
+        dir_take(d, l);
         op_pause(op, begin);
         return;
     }

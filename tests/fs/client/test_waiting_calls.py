@@ -10,6 +10,7 @@ import time
 import pytest
 import servers
 from conftest import SHELL_SECONDS, read, sh, wait_until, write
+from gateway import Gateway
 
 CALLERS = 12
 TIMEOUT = 1.5
@@ -36,8 +37,8 @@ def start(mount, command):
     return [subprocess.Popen([*words, str(n)], cwd=mount.path, stdin=subprocess.PIPE, stderr=subprocess.PIPE) for n in range(CALLERS)]
 
 
-def is_waiting_for_raftfs(process):
-    return read(f"/proc/{process.pid}/comm") == b"cat\n" and read(f"/proc/{process.pid}/stat").split()[2] == b"S"
+def is_waiting_for_raftfs(process, name=b"cat"):
+    return read(f"/proc/{process.pid}/comm") == name + b"\n" and read(f"/proc/{process.pid}/stat").split()[2] == b"S"
 
 
 def test_lookups_in_one_directory_wait_side_by_side_and_can_be_interrupted(without_quorum):
@@ -75,3 +76,20 @@ def test_each_call_of_a_script_gets_the_whole_timeout(without_quorum, virtual_cl
     begin = virtual_clock.now()
     assert sh("mkdir a; mkdir b; echo 1 >> f; echo 2 >> f; : >> c", cwd=mount.path, check=False).stderr.count("\n") == 5
     assert virtual_clock.now() - begin > 4.5 * TIMEOUT
+
+
+def test_listings_that_begin_together_share_one_fetch(store, keys, mount_on):
+    keys.put_all([b"%s/%d" % (directory, n) for directory in (b"alone", b"shared") for n in range(1500)])
+    with Gateway(store.leader().client_port) as gateway:
+        mount = mount_on(None, source=gateway.url)
+
+        def count_bytes(directory, callers):
+            os.stat(mount.at(directory))
+            before = mount.counters()["store_received_bytes"]
+            with gateway.holding("KV/Txn"):
+                listers = [subprocess.Popen(["ls", "-f", mount.at(directory)], stdout=subprocess.DEVNULL) for _ in range(callers)]
+                wait_until("all wait for raftfs", lambda: all(is_waiting_for_raftfs(lister, b"ls") for lister in listers))
+            assert [lister.wait(SHELL_SECONDS) for lister in listers] == [0] * callers
+            return mount.counters()["store_received_bytes"] - before
+
+        assert count_bytes("shared", 6) < 2 * count_bytes("alone", 1)
