@@ -6,14 +6,16 @@
 bool page_reads_admit(struct page_reads *p, const struct page_read_case *c)
 {
     bool repeats = c->offset >= p->refused_from && c->offset < p->refused_to;
+    bool is_fault = (repeats && p->refusals >= SPLICE_REQUESTS) || (p->refusals && c->pid != p->refused_pid);
 
     if (c->is_stream)
         return false;
-    if (p->is_trusted || c->is_exact || (repeats && p->refusals >= SPLICE_REQUESTS)) {
+    if (p->is_trusted || c->is_exact || is_fault) {
         p->is_trusted = true; /* a refusal in the middle of a file would make some programs fail */
         return true;
     }
     p->refusals = repeats ? p->refusals + 1 : 1;
+    p->refused_pid = c->pid;
     p->refused_from = c->offset;
     p->refused_to = c->offset + c->bytes;
     return false;

@@ -10,7 +10,8 @@
  * - A page read that could give a wrong result is refused with EINVAL, on which programs fall back to read(2).
  *
  * A page fault cannot fall back, and its request looks the same. But the kernel asks three times for the page of a fault, and only twice
- * for that of a splice. So the third request for a page is always served.
+ * for that of a splice. So the third request for a page is always served. So is the request of a second thread, because the faults of
+ * several threads interleave.
  */
 #ifndef FSD_INODE_PAGE_READS_H
 #define FSD_INODE_PAGE_READS_H
@@ -37,11 +38,13 @@ struct page_reads {
     bool is_blocked;           /* its open waits for other handles */
     uint64_t invalidations;    /* tell_count() of its inode at the open */
     uint64_t refused_from, refused_to;
+    int32_t refused_pid;
     unsigned refusals; /* consecutive ones, each within the range of the one before */
 };
 
 struct page_read_case {
     uint64_t offset, bytes;
+    int32_t pid;    /* of the calling thread */
     bool is_stream; /* the handle has no content at offsets */
     bool is_exact;  /* the kernel's size is the handle's or will be after a short read, and no other content is about to share the inode */
 };

@@ -11,6 +11,7 @@
 #define CALM_NS NS_PER_S
 #define STARTING_NS (100 * NS_PER_MS) /* a process that opens a file and does nothing delays other opens no longer */
 #define BLOCKED_NS_MAX (2 * STARTING_NS)
+#define OPENED_BY_EXEC 0x20 /* the kernel's __FMODE_EXEC */
 
 static uint64_t size_of(const struct fh *fh)
 {
@@ -90,8 +91,8 @@ void page_cache_open(struct fs *fs, struct fuse_file_info *fi)
     struct ino *i = fh->ino;
     bool has_size = i->kernel_size.least == size_of(fh) && i->kernel_size.most == size_of(fh);
 
-    /* A program that writes a file knows its size without asking. */
-    fh->pages.is_trusted = fh->writable || (fh->cached && has_size);
+    /* A program that writes a file knows its size without asking. execve(2) only maps it, and several processes may fault on one page. */
+    fh->pages.is_trusted = fh->writable || fi->flags & OPENED_BY_EXEC || (fh->cached && has_size);
     fi->keep_cache = fh->cached && has_size && i->page_rev == fh->rev;
     if (fh->writable)
         page_cache_note_writer(fh);
@@ -160,12 +161,31 @@ static void note_pages(const struct fh *owner, uint64_t end)
         i->kernel_size.most = size_of(owner);
 }
 
+/*
+ * An append through this inode raises the kernel's size as soon as it returns, which would turn the last page's padding into data.
+ * Returns the content that the append in flight produces, or NULL. The kernel's size hides the new bytes until then.
+ */
+static const struct blob *coming_content(const struct fh *owner)
+{
+    const struct file *f = owner->ino->file;
+
+    return f && f->coming && !owner->writable && slice_has_prefix(blob_slice(f->coming), blob_slice(owner->value)) ? f->coming : NULL;
+}
+
+static void reply_part(fuse_req_t req, const struct blob *content, const struct page_read_case *c)
+{
+    size_t at = c->offset < content->len ? (size_t)c->offset : content->len, left = content->len - at;
+
+    fuse_reply_buf(req, (const char *)content->data + at, c->bytes < left ? (size_t)c->bytes : left);
+}
+
 bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
 {
     struct fs *fs = fs_of(req);
     struct fh *fh = fh_of(fi);
-    struct page_read_case c = {.offset = (uint64_t)off, .bytes = size, .is_stream = fh->is_stream};
+    struct page_read_case c = {.offset = (uint64_t)off, .bytes = size, .pid = fuse_req_ctx(req)->pid, .is_stream = fh->is_stream};
     struct fuse_file_info owner = *fi;
+    const struct blob *coming;
 
     if (fi->lock_owner) { /* the kernel names the caller only if it reads into the caller's memory */
         page_cache_settle(fs, fh);
@@ -178,6 +198,12 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
     }
     owner.fh = (uintptr_t)page_owner(fh);
     note_pages(fh_of(&owner), c.offset + c.bytes);
-    fh->ops->read(req, &owner, size, off);
+    coming = coming_content(fh_of(&owner));
+    if (!coming) {
+        fh->ops->read(req, &owner, size, off);
+        return true;
+    }
+    fh->begun = true;
+    reply_part(req, coming, &c);
     return true;
 }

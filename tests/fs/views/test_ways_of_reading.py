@@ -3,6 +3,7 @@
 
 import concurrent.futures
 import contextlib
+import ctypes
 import errno
 import itertools
 import mmap
@@ -316,3 +317,28 @@ def test_a_bind_mount_of_a_file_shows_each_change(mount, there, tmp_path, view):
             assert way(bound) == value(number), name
     finally:
         subprocess.run(["umount", bound], check=True)
+
+
+def test_a_program_is_started_by_several_processes_at_once(reader, there):
+    """execve(2) maps the file without an fstat(2), and a page fault cannot fall back."""
+    shutil.copy(shutil.which("true"), there.at("true"))
+    reader.wait_idle(ignore=["delayed-invalidations"])
+    script = f"for n in $(seq {rounds(150)}); do ./true || echo failed; done"
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        assert set(pool.map(lambda _: sh(script, cwd=reader.path).stdout, range(6))) == {""}
+
+
+def test_a_page_that_is_read_during_an_append_gets_no_zeros(store, mount_on):
+    """The kernel raises the size when the write returns, and a splice may be using the page by then."""
+    with Gateway(store.leader().client_port) as gateway, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        mount = mount_on(None, source=gateway.url)
+        write(mount.at("log"), b"1\n")
+        with open(mount.at("log"), "ab", buffering=0) as log, open(mount.at("log"), "rb") as file:
+            log.write(b"2\n")
+            with mmap.mmap(file.fileno(), 0, flags=mmap.MAP_PRIVATE) as mapping, gateway.holding("KV/Txn"):
+                calls = len(gateway.calls)
+                appended = pool.submit(log.write, b"3\n")
+                wait_until("the append is sent", lambda: any(call.endswith("KV/Txn") for call in gateway.calls[calls:]))
+                assert mapping[:] == b"1\n2\n"
+                page = ctypes.string_at(ctypes.addressof(ctypes.c_char.from_buffer(mapping)), 6)
+            assert (appended.result(), page) == (2, b"1\n2\n3\n")

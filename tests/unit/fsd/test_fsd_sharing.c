@@ -249,6 +249,16 @@ static void a_doubtful_splice_is_refused_and_a_fault_is_served(void **state)
     assert_true(page_reads_admit(&p, &elsewhere));
 }
 
+static void the_faults_of_two_threads_are_served(void **state)
+{
+    struct page_reads p = {0};
+
+    (void)state;
+    assert_false(page_reads_admit(&p, &(struct page_read_case){.bytes = PAGE, .pid = 1}));
+    assert_true(page_reads_admit(&p, &(struct page_read_case){.offset = PAGE, .bytes = PAGE, .pid = 2}));
+    assert_true(page_reads_admit(&p, &(struct page_read_case){.bytes = PAGE, .pid = 1}));
+}
+
 static void a_splice_that_has_begun_is_not_refused(void **state)
 {
     struct page_reads p = {0};
@@ -281,6 +291,7 @@ int main(void)
         cmocka_unit_test(only_the_first_attempt_is_retried),
         cmocka_unit_test(the_second_attempt_gets_the_current_file),
         cmocka_unit_test(a_doubtful_splice_is_refused_and_a_fault_is_served),
+        cmocka_unit_test(the_faults_of_two_threads_are_served),
         cmocka_unit_test(a_splice_that_has_begun_is_not_refused),
         cmocka_unit_test(a_stream_has_no_pages),
     };
