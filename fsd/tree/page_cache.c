@@ -37,6 +37,11 @@ static int64_t later_start(const struct fh *fh, const struct fh *other, int64_t 
                                                                                                  : until_ns;
 }
 
+static int64_t after_writer(const struct fh *fh, const struct fh *writer, int64_t now_ns, int64_t until_ns)
+{
+    return writer->pages.is_blocked && writer->opened_ns <= fh->opened_ns ? now_ns + STARTING_NS : later_start(fh, writer, until_ns);
+}
+
 int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
 {
     const struct file *f = fh->ino->file;
@@ -48,7 +53,10 @@ int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
             until_ns = later_start(fh, other, until_ns);
     if (!fh->writable && f)
         TAILQ_FOREACH (other, &f->handles, link)
-            until_ns = other->pages.is_blocked && other->opened_ns <= fh->opened_ns ? now + STARTING_NS : later_start(fh, other, until_ns);
+            until_ns = after_writer(fh, other, now, until_ns);
+    if (!fh->truncates && !fh->ino->view->shows_tree) /* the writers of a generated file are in this list, too */
+        TAILQ_FOREACH (other, &fh->ino->readers, link)
+            until_ns = other->truncates ? after_writer(fh, other, now, until_ns) : until_ns;
     if (until_ns > fh->opened_ns + BLOCKED_NS_MAX)
         until_ns = fh->opened_ns + BLOCKED_NS_MAX;
     return until_ns > now ? until_ns : 0;
@@ -94,7 +102,7 @@ void page_cache_open(struct fs *fs, struct fuse_file_info *fi)
     /* A program that writes a file knows its size without asking. execve(2) only maps it, and several processes may fault on one page. */
     fh->pages.is_trusted = fh->writable || fi->flags & OPENED_BY_EXEC || (fh->cached && has_size);
     fi->keep_cache = fh->cached && has_size && i->page_rev == fh->rev;
-    if (fh->writable)
+    if (fh->writable || fh->truncates)
         page_cache_note_writer(fh);
     fh->has_invalidated = needs_invalidation(fs, fh);
     if (fh->has_invalidated)

@@ -388,6 +388,8 @@ static void reply_open(struct op *op)
     *fh->lease = (struct lease_file){.fs = op->fs, .type = type, .id = s->id, .ino = op->ino, .name_rev = s->name_rev};
     fh->lease->uid = fuse_req_ctx(op->req)->uid;
     fh->value = format_content(type, s);
+    fh->truncates = type == TTL && ((const struct lease_opening *)op->own)->flags & O_TRUNC; /* only in the kernel */
+    fh->opened_ns = loop_now_ns(op->fs->loop);
     loop_timer_init(&fh->lease->renew, on_renewal, fh->lease);
     if (fh->lease->type == HOLD)
         begin_holding(fh->lease, op->own);

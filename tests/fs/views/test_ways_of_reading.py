@@ -342,3 +342,11 @@ def test_a_page_that_is_read_during_an_append_gets_no_zeros(store, mount_on):
                 assert mapping[:] == b"1\n2\n"
                 page = ctypes.string_at(ctypes.addressof(ctypes.c_char.from_buffer(mapping)), 6)
             assert (appended.result(), page) == (2, b"1\n2\n3\n")
+
+
+def test_a_ttl_is_not_read_as_empty_beside_its_writer(store, mount_on, clock):
+    mount = mount_on(store.followers()[0], clock=clock)
+    os.mkdir(lease := mount.at(".leases", os.path.basename(mount.path)))
+    write(f"{lease}/ttl", b"3600")
+    with clock.slowed(), meanwhile(lambda: write(f"{lease}/ttl", b"3600")):
+        assert {WAYS["busybox cat"](f"{lease}/ttl") for _ in range(rounds(40))} == {b"3600\n"}
