@@ -106,6 +106,8 @@ static bool reads_past_the_cache(const struct op *op)
 {
     const struct fh *fh;
 
+    if (!op_pid(op)) /* the caller is unknown, and a smaller size would cut the read(2) of a page cache reader */
+        return false;
     TAILQ_FOREACH (fh, &op->ino->readers, link)
         if (!fh->cached && fh->pid == op_pid(op))
             return true;

@@ -12,9 +12,10 @@ import shutil
 import subprocess
 import tempfile
 
+import mounts
 import pytest
 import tiers
-from conftest import meanwhile, read, rounds, sh, wait_until, write
+from conftest import PATIENT, meanwhile, read, rounds, sh, wait_until, write
 from gateway import Gateway
 
 UNAVAILABLE = 14
@@ -350,3 +351,15 @@ def test_a_ttl_is_not_read_as_empty_beside_its_writer(store, mount_on, clock):
     write(f"{lease}/ttl", b"3600")
     with clock.slowed(), meanwhile(lambda: write(f"{lease}/ttl", b"3600")):
         assert {WAYS["busybox cat"](f"{lease}/ttl") for _ in range(rounds(40))} == {b"3600\n"}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_readers_without_a_process_id_do_not_cut_each_other(raftfs, store, prefix, there, tmp_path):
+    """raftfs runs in a container, and the readers outside of it."""
+    (apart := tmp_path / "apart").write_text(f'#!/bin/sh\nexec unshare --pid --fork --kill-child {raftfs} "$@"\n')
+    apart.chmod(0o755)
+    write(there.at("f"), value(0))
+    with mounts.Mount(str(apart), store.leader().client_url, [f"prefix={prefix}", PATIENT]) as mount:
+        paths = rounds(500) * [mount.at("f"), mount.linearizable("f")]
+        with meanwhile(Writer(there.at("f"))), concurrent.futures.ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda path: number_of(WAYS["by_read after fstat"](path)), paths))
