@@ -383,15 +383,8 @@ void client_follow_members(struct client *c)
 
 bool client_is_withdrawn(const struct client *c)
 {
-    struct buf failures = {0};
-    bool is_withdrawn;
-
-    if (!c->conf->uses_defaults || !c->channel || grpc_channel_is_connected(c->channel))
-        return false;
-    grpc_channel_list_failures(c->channel, &failures);
-    is_withdrawn = strstr(buf_text(&failures), TLS_REVOKED_TEXT);
-    buf_fini(&failures);
-    return is_withdrawn;
+    return c->conf->uses_defaults && c->channel && !grpc_channel_is_connected(c->channel) &&
+           grpc_channel_has_failure(c->channel, DIAL_REVOKED);
 }
 
 void client_close(struct client *c)
@@ -488,7 +481,7 @@ static enum status explain_connection(const struct client *c, enum status st, st
 
     grpc_channel_list_failures(c->channel, &failures);
     advice_for_connection(&a, buf_text(&failures), &missing);
-    if (!strstr(buf_text(&failures), strerror(ECONNREFUSED)) && !c->endpoints[0].is_unix) /* TLS may be the cause */
+    if (!grpc_channel_has_failure(c->channel, DIAL_REFUSED) && !c->endpoints[0].is_unix) /* TLS may be the cause */
         append_unused_defaults(c->conf, &a.remedy);
     else if (strcmp(c->conf->endpoints, DEFAULT_ENDPOINT) == 0)
         buf_append_text(&a.remedy, ". That URL is the default; to reach another store, set ETCDCTL_ENDPOINTS or run raftctl join");

@@ -47,6 +47,7 @@ static void conn_end(struct conn *c)
 
     c->tls = NULL;
     conn_fini(c);
+    c->is_local_revoked = tls && tls_is_local_revoked(tls);
     c->closed_fn(c->arg, why);
     tls_free(tls);
 }

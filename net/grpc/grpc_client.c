@@ -52,7 +52,7 @@ static void on_conn_closed(void *arg, const char *why)
         grpc_cancel(c->probing);
     c->probing = NULL;
     loop_timer_cancel(c->options.loop, &c->timer);
-    dialer_redial(c->dialer, text);
+    dialer_redial(c->dialer, c->conn.is_local_revoked ? DIAL_REVOKED : DIAL_OTHER, text);
     c->at = dialer_next_endpoint(c->dialer);
     adopt_next_endpoints(c);
     request_connection_lost(c);
@@ -361,6 +361,11 @@ void grpc_channel_reconnect(struct grpc_channel *c)
 {
     c->leaving |= c->connected;
     channel_maybe_leave(c);
+}
+
+bool grpc_channel_has_failure(const struct grpc_channel *c, enum dial_failure kind)
+{
+    return dialer_has_failure(c->dialer, kind);
 }
 
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out)

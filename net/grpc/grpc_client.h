@@ -26,6 +26,7 @@
 #include "common/status.h"
 #include "net/event/loop.h"
 #include "net/tls/context.h"
+#include "net/socket/dialer.h"
 #include "net/socket/url.h"
 
 struct grpc_channel;
@@ -74,6 +75,8 @@ const struct url *grpc_channel_endpoints(const struct grpc_channel *c, unsigned 
 void grpc_channel_set_endpoints(struct grpc_channel *c, const struct url *endpoints, unsigned count);
 /* Ends the connection as after a GOAWAY: unary calls finish first, new ones wait for the next connection, and streams fail. */
 void grpc_channel_reconnect(struct grpc_channel *c);
+/* Returns whether the last failure of any endpoint is of that kind. */
+bool grpc_channel_has_failure(const struct grpc_channel *c, enum dial_failure kind);
 /* Why there is no connection: "URL: why" of each endpoint that was tried, with semicolons. */
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out);
 

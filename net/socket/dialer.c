@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "net/socket/dialer.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -23,6 +24,7 @@ struct target {
     struct url_addresses addresses;
     unsigned next; /* index of the address to try next */
     struct error failure;
+    enum dial_failure failure_kind;
 };
 
 /* A connect(2) in progress. */
@@ -73,12 +75,23 @@ static void attempt_succeed(struct attempt *a)
     d->found_fn(d->arg, fd, (unsigned)(a->target - d->targets));
 }
 
+static enum dial_failure failure_of_errno(int error)
+{
+    return error == ECONNREFUSED ? DIAL_REFUSED : DIAL_OTHER;
+}
+
+static void record_failure(struct target *t, enum dial_failure kind, const char *why)
+{
+    error_set(&t->failure, ST_UNREACHABLE, "%s", why);
+    t->failure_kind = kind;
+}
+
 /* Records a failure and schedules the next attempt. Backs off after a full round, because refusals arrive at once. */
-static void retry_after_failure(struct dialer *d, struct target *t, const char *why)
+static void retry_after_failure(struct dialer *d, struct target *t, enum dial_failure kind, const char *why)
 {
     int64_t backoff_ns = d->ends_round ? BACKOFF_MIN_NS << d->rounds : 0;
 
-    error_set(&t->failure, ST_UNREACHABLE, "%s", why);
+    record_failure(t, kind, why);
     d->rounds += d->ends_round && backoff_ns < DIALER_INTERVAL_NS;
     loop_timer_set(d->loop, &d->timer, loop_now_ns(d->loop) + (backoff_ns < DIALER_INTERVAL_NS ? backoff_ns : DIALER_INTERVAL_NS));
 }
@@ -95,9 +108,9 @@ static void on_ready(void *arg, int events)
     }
     attempt_close(a);
     if (a == &a->dialer->attempts[a->dialer->newest])
-        retry_after_failure(a->dialer, a->target, strerror(error));
+        retry_after_failure(a->dialer, a->target, failure_of_errno(error), strerror(error));
     else /* a newer attempt has started */
-        error_set(&a->target->failure, ST_UNREACHABLE, "%s", strerror(error));
+        record_failure(a->target, failure_of_errno(error), strerror(error));
 }
 
 /* Moves to the next address of the target, or to the next target. */
@@ -119,13 +132,13 @@ static void attempt_start(struct dialer *d, struct target *t)
 
     advance(d, t);
     if (socket_connect_start(&t->addresses.list[i].address, t->addresses.list[i].len, &fd, &error) != ST_OK) {
-        retry_after_failure(d, t, error.text);
+        retry_after_failure(d, t, failure_of_errno(errno), error.text);
         return;
     }
     d->newest = (d->newest + 1) % d->attempt_count;
     a = &d->attempts[d->newest];
     if (a->fd >= 0)
-        error_set(&a->target->failure, ST_UNREACHABLE, "connection timed out");
+        record_failure(a->target, DIAL_OTHER, "connection timed out");
     attempt_close(a);
     *a = (struct attempt){.dialer = d, .target = t, .fd = fd};
     a->watch = loop_watch_new(d->loop, fd, on_ready, a);
@@ -142,7 +155,7 @@ static void on_address(void *arg, const struct sockaddr_storage *address, sockle
 
     t->has_result = true;
     if (!address) { /* the previous addresses stay in use */
-        error_set(&t->failure, ST_UNREACHABLE, "%s", why);
+        record_failure(t, DIAL_OTHER, why);
         return;
     }
     is_new = !t->addresses.count;
@@ -182,7 +195,7 @@ static void on_timer(void *arg)
         return;
     }
     if (t->wait.name && !*t->failure.text) /* an earlier failure is more informative */
-        error_set(&t->failure, ST_UNREACHABLE, "DNS lookup timed out");
+        record_failure(t, DIAL_OTHER, "DNS lookup timed out");
     advance(d, t);
 }
 
@@ -236,12 +249,12 @@ void dialer_reset_backoff(struct dialer *d)
     d->rounds = 0;
 }
 
-void dialer_redial(struct dialer *d, const char *why)
+void dialer_redial(struct dialer *d, enum dial_failure kind, const char *why)
 {
     struct target *t = d->found;
 
     d->found = NULL;
-    retry_after_failure(d, t, why);
+    retry_after_failure(d, t, kind, why);
 }
 
 bool dialer_is_refused(const struct dialer *d)
@@ -260,6 +273,14 @@ bool dialer_is_resolving(const struct dialer *d)
 unsigned dialer_next_endpoint(const struct dialer *d)
 {
     return d->at;
+}
+
+bool dialer_has_failure(const struct dialer *d, enum dial_failure kind)
+{
+    for (unsigned i = 0; i < d->count; i++)
+        if (*d->targets[i].failure.text && d->targets[i].failure_kind == kind)
+            return true;
+    return false;
 }
 
 void dialer_list_failures(const struct dialer *d, struct buf *out)

@@ -20,6 +20,13 @@
 #define DIALER_INTERVAL_NS (NS_PER_S / 4)
 #define DIALER_ATTEMPT_NS (2 * NS_PER_S)
 
+/* Why the last attempt at an endpoint failed. */
+enum dial_failure {
+    DIAL_OTHER,
+    DIAL_REFUSED, /* nothing listens there */
+    DIAL_REVOKED, /* the server reports that the client's certificate is revoked */
+};
+
 struct dialer;
 
 /*
@@ -32,13 +39,15 @@ void dialer_free(struct dialer *d); /* accepts NULL */
 /* Resets the backoff. Call it once the connection has proved usable. */
 void dialer_reset_backoff(struct dialer *d);
 /* Records why the connection failed or was lost, and resumes dialing with the next endpoint. */
-void dialer_redial(struct dialer *d, const char *why);
+void dialer_redial(struct dialer *d, enum dial_failure kind, const char *why);
 /* Returns whether a full round of endpoints has failed and there is no connection. */
 bool dialer_is_refused(const struct dialer *d);
 /* Returns whether the dialer has no address for an endpoint, because the first lookup of its name is still running. */
 bool dialer_is_resolving(const struct dialer *d);
 /* Returns the index of the endpoint that is tried next. */
 unsigned dialer_next_endpoint(const struct dialer *d);
+/* Returns whether the last failure of any endpoint is of that kind. */
+bool dialer_has_failure(const struct dialer *d, enum dial_failure kind);
 /* Appends "URL: reason" for each endpoint that has failed, separated by semicolons. */
 void dialer_list_failures(const struct dialer *d, struct buf *out);
 

@@ -241,8 +241,10 @@ enum status socket_connect_start(const struct sockaddr_storage *address, socklen
         return error_set(ret_error, ST_IO, "cannot create a socket: %s", strerror(errno));
     tune(fd);
     if (connect(fd, (const struct sockaddr *)address, len) < 0 && errno != EINPROGRESS && errno != EINTR) {
-        st = error_set(ret_error, ST_UNREACHABLE, "connect: %s", strerror(errno));
+        int error = errno;
+        st = error_set(ret_error, ST_UNREACHABLE, "connect: %s", strerror(error));
         close(fd);
+        errno = error;
         return st;
     }
     *ret_fd = fd;

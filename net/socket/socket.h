@@ -23,7 +23,7 @@ uint16_t listener_port(const struct listener *l);
 /* Continues on another loop, and keeps the connections that wait to be accepted. No other thread may be running either loop. */
 void listener_move(struct listener *l, struct loop *to);
 
-/* A connection attempt: *ret_fd is connecting; it is writable when done, then socket_connect_result tells. */
+/* A connection attempt: *ret_fd is connecting; it is writable when done, then socket_connect_result tells. A failure sets errno. */
 enum status socket_connect_start(const struct sockaddr_storage *address, socklen_t len, int *ret_fd, struct error *ret_error) MUST_CHECK;
 int socket_connect_result(int fd); /* 0 or an errno */
 

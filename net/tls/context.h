@@ -85,7 +85,6 @@ struct stack_st_X509;
 struct tls_revoked;
 
 #define TLS_RETIRED_TEXT "TLS: the CA of the remote certificate has been replaced"
-#define TLS_REVOKED_TEXT "the remote side reports that the local certificate is revoked"
 #define TLS_DENIED_TEXT "TLS: the remote certificate belongs to a machine that was removed from the cluster"
 
 /* An open connection that ends when its certificate is revoked. */

@@ -42,6 +42,7 @@ struct tls {
     const struct principal *client;
     void (*worker_done_fn)(void *arg);
     void *arg;
+    bool is_local_revoked;
     char why[TLS_ERROR_BYTES];
 };
 
@@ -121,7 +122,8 @@ static const struct {
     {SSL_R_SSLV3_ALERT_BAD_CERTIFICATE, "the remote side rejected the local certificate; its log gives the reason"},
     {SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN, "the remote side rejected the local certificate; its log gives the reason"},
     {SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED, "the remote side reports that the local certificate has expired; renew it"},
-    {SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED, TLS_REVOKED_TEXT "; issue a new one, or invite a removed machine again"},
+    {SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED,
+     "the remote side reports that the local certificate is revoked; issue a new one, or invite a removed machine again"},
     {SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE,
      "the remote side rejected the usage of the local certificate; check serverAuth and clientAuth"},
     {SSL_R_TLSV1_ALERT_PROTOCOL_VERSION,
@@ -142,6 +144,7 @@ static enum status fail(struct tls *t)
     for (size_t i = 0; i < sizeof reasons / sizeof *reasons; i++)
         if (ERR_GET_LIB(code) == ERR_LIB_SSL && ERR_GET_REASON(code) == reasons[i].reason)
             text = reasons[i].text;
+    t->is_local_revoked |= ERR_GET_LIB(code) == ERR_LIB_SSL && ERR_GET_REASON(code) == SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED;
     if (!*t->why && text)
         snprintf(t->why, sizeof t->why, "TLS: %s", text);
     else if (!*t->why)
@@ -527,6 +530,11 @@ bool tls_is_open(const struct tls *t)
 bool tls_is_eof(const struct tls *t)
 {
     return t->eof;
+}
+
+bool tls_is_local_revoked(const struct tls *t)
+{
+    return t->is_local_revoked;
 }
 
 const char *tls_error_text(const struct tls *t)

@@ -51,6 +51,8 @@ enum status tls_encrypt(struct tls *t, struct buf *plain, bool is_last) MUST_CHE
 bool tls_is_open(const struct tls *t); /* the handshake is complete and nothing has failed */
 bool tls_is_eof(const struct tls *t);  /* the peer has sent close_notify */
 const char *tls_error_text(const struct tls *t);
+/* Returns whether the connection has failed because the peer reports that the local certificate is revoked. */
+bool tls_is_local_revoked(const struct tls *t);
 /* Returns the common name of the peer's certificate if extracts_common_name is set, else an empty slice. The filter owns it. */
 struct slice tls_name(const struct tls *t);
 /* Returns whether the client of an open connection must not be served as usual (see tls_exception and restricted_name). Accepts NULL. */

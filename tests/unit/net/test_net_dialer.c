@@ -115,6 +115,7 @@ static void refusing_and_silent_endpoints_are_skipped(void **state)
     server_open(&accepts, ACCEPTS);
     begin(&f, (struct url[]){refuses.url, is_silent.url, accepts.url}, 3);
     find(&f, 10 * NS_PER_S);
+    assert_true(dialer_has_failure(f.dialer, DIAL_REFUSED));
     assert_int_equal(f.count, 1);
     assert_int_equal(f.endpoint, 2);
     end(&f);
@@ -159,9 +160,11 @@ static void redial_connects_again_and_records_the_reason(void **state)
         find(&f, 10 * NS_PER_S);
         assert_int_equal(f.count, count);
         close(f.fd);
-        dialer_redial(f.dialer, "it says nothing");
+        dialer_redial(f.dialer, DIAL_REVOKED, "it says nothing");
     }
     f.fd = -1;
+    assert_true(dialer_has_failure(f.dialer, DIAL_REVOKED));
+    assert_false(dialer_has_failure(f.dialer, DIAL_REFUSED));
     dialer_list_failures(f.dialer, &failures);
     assert_non_null(strstr(buf_text(&failures), "it says nothing"));
     buf_fini(&failures);
