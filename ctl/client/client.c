@@ -15,7 +15,6 @@
 #include "common/mem.h"
 #include "common/env_file.h"
 #include "fskeys/private_store.h"
-#include "fskeys/quorum_check.h"
 #include "fskeys/request.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"
@@ -499,11 +498,12 @@ enum status client_status_of_cancel_reason(const char *reason)
     return status_of_grpc(GRPC_CANCELED, text, strlen(text));
 }
 
-enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error)
+enum status client_explain(struct client *c, enum status st, struct slice text, struct error *ret_error)
 {
     const struct url failed = c->endpoints[c->connected]; /* the channel may move on during the quorum check */
     struct advice a = {0};
 
+    c->quorum = QUORUM_UNKNOWN;
     if (st == ST_OK)
         return ST_OK;
     /* If etcd's copy of the deadline expires first, it reports a cancellation or resets the stream. */
@@ -522,10 +522,11 @@ enum status client_explain(const struct client *c, enum status st, struct slice 
     if (st == ST_USER_EMPTY && !c->user.len)
         buf_append_text(&a.remedy, " (--user, or --cert and --key)");
     if (st == ST_DEADLINE || st == ST_TIMEOUT || st == ST_NO_LEADER) {
-        quorum_check_run(c->loop, c->channel, &a);
+        c->quorum = quorum_check_run(c->loop, c->channel, &a);
     } else if (st == ST_TIMEOUT_LEADER_FAIL || st == ST_TIMEOUT_CONNECTION || st == ST_LEADER_CHANGED) {
         struct advice checked = {0};
-        if (quorum_check_run(c->loop, c->channel, &checked) == QUORUM_LOST)
+        c->quorum = quorum_check_run(c->loop, c->channel, &checked);
+        if (c->quorum == QUORUM_LOST)
             advice_set(&a, buf_text(&checked.cause), buf_text(&checked.remedy));
         advice_fini(&checked);
     }

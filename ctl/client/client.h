@@ -10,6 +10,7 @@
 #include "ctl/client/methods.h"
 #include "fskeys/advice.h"
 #include "fskeys/machine_endpoints.h"
+#include "fskeys/quorum_check.h"
 #include "net/grpc/grpc_client.h"
 #include "proto/arena.h"
 
@@ -57,6 +58,7 @@ struct client {
     int64_t read_rev;            /* the highest revision that a linearizable read has shown */
     bool is_pinned;              /* set by a command that keeps revisions between its requests: after a restore, they all fail */
     bool has_lost_history;       /* that has happened */
+    enum quorum_state quorum;    /* what client_explain found for the last request */
 };
 
 /* Connects and authenticates. Call client_close even after a failure. */
@@ -94,6 +96,6 @@ enum status client_explain_denial(const struct client *c, enum advice_permission
  * Sets the error message for st from the server's text or, without a connection, from the connection failures. Returns st. After a timeout
  * it runs the loop for a quorum check (fskeys/quorum_check.h), so cancel the request and its timers first.
  */
-enum status client_explain(const struct client *c, enum status st, struct slice text, struct error *ret_error);
+enum status client_explain(struct client *c, enum status st, struct slice text, struct error *ret_error);
 
 #endif

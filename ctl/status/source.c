@@ -11,7 +11,6 @@
 
 #define URL_TEXT_BYTES 320u
 #define CREDENTIALS_OVERHEAD_BYTES 32u
-#define NO_QUORUM_PREFIX "no quorum: " /* of the cause that fskeys/quorum_check.h finds */
 
 void report_source_close(struct report_source *s)
 {
@@ -159,7 +158,7 @@ static Raftfs__ClusterReport *report_failure(const struct report_source *s, stru
         report_add_problem(a, r, "unreachable", SEVERITY_CRITICAL, why,
                            "Check that raftd runs on the members, and that the endpoints and the TLS options are right. After an address "
                            "change, run raftctl member move on that member, and raftctl endpoints ADDRESS on the other machines.");
-    } else if (strstr(why, NO_QUORUM_PREFIX)) {
+    } else if (s->client.quorum == QUORUM_LOST) {
         report_add_problem(a, r, "no_quorum", SEVERITY_CRITICAL, why, "Start the missing voters, or repair the network.");
     } else {
         r->health = report_text(a, HEALTH_UNKNOWN);
