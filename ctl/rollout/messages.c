@@ -41,14 +41,15 @@ static void append_fault(const struct participant *p, const char *change, struct
                                         [FAULT_SILENT] = "did not answer within --wait-timeout",
                                         [FAULT_LEFT] = "lost the store, and went back to the proven version"};
     struct slice detail = participant_detail(p);
+    enum departure left = participant_departure(p);
+    /* The start of the host's error would only repeat the departure. The rest has its own punctuation. */
+    bool is_shortened = left != DEPARTURE_NONE && slice_strip_prefix(&detail, slice_of_text(departure_error(left)));
 
-    /* A host that has left the candidate rejects it from then on, although it had accepted the files. */
-    if (slice_strip_prefix(&detail, slice_of_text(REPORT_LEFT_UNHEALTHY ", so " REPORT_WENT_BACK)))
-        buf_append_text(out, "became unhealthy");
-    else if (slice_strip_prefix(&detail, slice_of_text(REPORT_LEFT_CUT_OFF ", so " REPORT_WENT_BACK)))
-        buf_append_text(out, texts[FAULT_LEFT]);
+    if (left != DEPARTURE_NONE)
+        buf_append_text(out, left == DEPARTURE_UNHEALTHY ? "became unhealthy" : texts[FAULT_LEFT]);
     else
-        buf_printf(out, "%s%s%s", texts[p->fault], p->fault == FAULT_REJECTED ? change : "", detail.len ? ": " : "");
+        buf_printf(out, "%s%s", texts[p->fault], p->fault == FAULT_REJECTED ? change : "");
+    buf_append_text(out, detail.len && !is_shortened ? ": " : "");
     buf_append_slice(out, detail);
 }
 

@@ -11,6 +11,16 @@
 static const char *const answer_names[] = {
     [ANSWER_NONE] = "none", [ANSWER_UNCHANGED] = "unchanged", [ANSWER_READY] = "ready", [ANSWER_REJECTED] = "rejected"};
 
+#define UNHEALTHY "the service became unhealthy"
+#define CUT_OFF "the store was out of reach until the deadline"
+#define WENT_BACK ", so the host went back to the proven version"
+
+static const struct {
+    const char *name, *reason, *error;
+} departures[] = {[DEPARTURE_NONE] = {"", "", ""},
+                  [DEPARTURE_UNHEALTHY] = {"unhealthy", UNHEALTHY, UNHEALTHY WENT_BACK},
+                  [DEPARTURE_CUT_OFF] = {"cut_off", CUT_OFF, CUT_OFF WENT_BACK}};
+
 void report_key(struct slice prefix, struct slice host, struct buf *out)
 {
     buf_append_text(out, ROLLOUT_KEY_BEGIN);
@@ -74,6 +84,8 @@ void report_encode(const struct report *r, struct buf *out)
         fields_add_number(object, "rejected", r->rejected_rev);
         fields_add_text(object, "error", r->error);
     }
+    if (r->left != DEPARTURE_NONE)
+        fields_add_text(object, "left", slice_of_text(departures[r->left].name));
     if (r->installed_rev != r->rev)
         fields_add_number(object, "installed", r->installed_rev);
     if (r->is_kept)
@@ -109,6 +121,15 @@ void report_encode(const struct report *r, struct buf *out)
     if (r->signer.len)
         fields_add_text(object, "signer", r->signer);
     fields_finish(object, out);
+}
+
+/* Releases up to 0.6.0 write no name, and give the departure only at the start of their error. */
+static enum departure decode_departure(struct slice name, struct slice error)
+{
+    for (enum departure d = DEPARTURE_UNHEALTHY; d <= DEPARTURE_CUT_OFF; d++)
+        if (name.len ? slice_is(name, departures[d].name) : slice_has_prefix(error, slice_of_text(departures[d].error)))
+            return d;
+    return DEPARTURE_NONE;
 }
 
 bool report_decode(struct slice value, struct arena *arena, struct report *ret_report)
@@ -147,6 +168,7 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
     ret_report->installed_rev = ret_report->rev ? ret_report->rev : ret_report->is_old ? -1 : fields_number(object, "installed");
     if (ret_report->is_modified)
         ret_report->seen_rev = fields_number(object, "modified");
+    ret_report->left = decode_departure(fields_text(object, "left", arena), ret_report->error);
     health = fields_text(object, "health", arena);
     for (enum health h = HEALTH_OK; h <= HEALTH_FAILING; h++)
         if (slice_is(health, health_name(h)))
@@ -193,6 +215,16 @@ const char *report_label(const struct report *r, enum host_state state)
     if (state != HOST_PENDING || !r->candidate)
         return host_state_name(state);
     return r->is_modified ? host_state_name(HOST_MODIFIED) : r->error.len ? host_state_name(HOST_REJECTED) : "candidate";
+}
+
+const char *departure_reason(enum departure d)
+{
+    return departures[d].reason;
+}
+
+const char *departure_error(enum departure d)
+{
+    return departures[d].error;
 }
 
 const char *health_name(enum health health)

@@ -14,11 +14,8 @@
 #include "ctl/tree/listing.h"
 #include "proto/reserved.h"
 
-/* How the error of a host starts that has left a candidate by itself. publish recognizes these texts, which older hosts write too. */
-#define REPORT_LEFT_UNHEALTHY "the service became unhealthy"
-#define REPORT_LEFT_CUT_OFF "the store was out of reach until the deadline"
-#define REPORT_WENT_BACK "the host went back to the proven version"
-
+/* Why a host has left a candidate by itself, and has returned to the proven version. */
+enum departure { DEPARTURE_NONE, DEPARTURE_UNHEALTHY, DEPARTURE_CUT_OFF };
 enum health { HEALTH_UNKNOWN, HEALTH_OK, HEALTH_FAILING };
 /* What a host says about a candidate that it has only checked. */
 enum answer { ANSWER_NONE, ANSWER_UNCHANGED, ANSWER_READY, ANSWER_REJECTED };
@@ -35,6 +32,7 @@ struct report {
     uint64_t cluster_id;   /* of the cluster that received the report; 0: unknown */
     bool is_modified;      /* the host applied that tree, but its files have been changed since; `error` names them */
     struct slice error;    /* empty if the host runs that tree */
+    enum departure left;   /* not DEPARTURE_NONE: the error is about that, and the host had accepted the files */
     bool is_kept;          /* despite the error, it has the files, because its service was failing before */
     bool joins_waves;      /* the host watches its ticket (plan.h) */
     int64_t candidate;     /* the ID of the plan whose candidate the host processed instead of that tree; 0: none */
@@ -77,6 +75,10 @@ enum host_state report_state(const struct report *r, bool is_alive, const struct
 /* Returns the state for display. A host that has a candidate is pending for the tree, and is shown by how it does with the candidate. */
 const char *report_label(const struct report *r, enum host_state state);
 
+/* Returns the reason for a departure as a phrase. */
+const char *departure_reason(enum departure d);
+/* Returns the text with which the error of such a host starts. Publishers of release 0.6.0 recognize a departure by it. */
+const char *departure_error(enum departure d);
 const char *health_name(enum health health);
 const char *host_state_name(enum host_state state);
 

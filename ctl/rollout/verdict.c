@@ -133,6 +133,11 @@ struct slice participant_detail(const struct participant *p)
     return is_published(p) || has_candidate(p) ? p->seen->report.error : p->seen->report.answer_error;
 }
 
+enum departure participant_departure(const struct participant *p)
+{
+    return p->fault == FAULT_REJECTED && (is_published(p) || has_candidate(p)) ? p->seen->report.left : DEPARTURE_NONE;
+}
+
 enum return_state participant_return_state(const struct participant *p, int64_t published_rev, int64_t rollback_rev)
 {
     const struct report *r = p->seen ? &p->seen->report : NULL;

@@ -67,6 +67,8 @@ bool participant_has_answered(const struct participant *p, bool needs_final_heal
 void participant_judge(struct participant *p, bool is_late);
 /* Returns the host's own words about its fault, which may be empty. */
 struct slice participant_detail(const struct participant *p);
+/* Returns why a host with FAULT_REJECTED has left a change that it had accepted, or DEPARTURE_NONE if it never accepted it. */
+enum departure participant_departure(const struct participant *p);
 
 enum return_state { RETURN_DONE, RETURN_PENDING, RETURN_FAILED };
 /* Returns whether the host has the proven files after a failure. The revisions are 0 if nothing was published. */

@@ -114,8 +114,9 @@ static void limit_timeouts(struct follower *f)
     f->conf.connect_timeout_ns = min_of(f->options->client->connect_timeout_ns, left_ns);
 }
 
-static void return_to_proven(struct follower *f, const char *reason, const char *detail)
+static void return_to_proven(struct follower *f, enum departure departure, const char *detail)
 {
+    const char *reason = departure_reason(departure);
     struct updater *u = f->updater;
     int64_t candidate = u->trial.is_candidate ? u->trial.id : 0;
     struct error error = {0};
@@ -125,8 +126,11 @@ static void return_to_proven(struct follower *f, const char *reason, const char 
     u->repair = REPAIR_NEVER;
     if (candidate) {
         u->left_candidate = candidate;
-        error_set(&u->left_reason, ST_STALE, "%s, %s%s%s%s", reason, st == ST_PERMISSION_DENIED ? "but " : "so ",
-                  st == ST_PERMISSION_DENIED ? error.text : REPORT_WENT_BACK, *detail ? ": " : "", detail);
+        u->left = st == ST_PERMISSION_DENIED ? DEPARTURE_NONE : departure;
+        if (st == ST_PERMISSION_DENIED)
+            error_set(&u->left_reason, ST_STALE, "%s, but %s%s%s", reason, error.text, *detail ? ": " : "", detail);
+        else
+            error_set(&u->left_reason, ST_STALE, "%s%s%s", departure_error(departure), *detail ? ": " : "", detail);
     }
     if (st == ST_PERMISSION_DENIED)
         log_warning("sync.return_refused", "keeping an unproven version, because %s; publish a good one why=\"%s\"", error.text, reason);
@@ -143,7 +147,7 @@ static void return_to_proven(struct follower *f, const char *reason, const char 
 /* If the store is connected, it wants a version that the host rejects. */
 static void return_at_deadline(struct follower *f)
 {
-    return_to_proven(f, REPORT_LEFT_CUT_OFF, "");
+    return_to_proven(f, DEPARTURE_CUT_OFF, "");
     if (agenda_is_connected(&f->agenda))
         f->agenda.state = SYNC_CONNECTED;
 }
@@ -157,7 +161,7 @@ static void check_health(struct follower *f, bool is_after_reload)
 
     f->has_news |= health_run(h, u->mirror, is_after_reload);
     if (!was_failing && h->result == HEALTH_FAILING && u->trial.is_candidate && u->mirror->current.rev == u->trial.id) {
-        return_to_proven(f, REPORT_LEFT_UNHEALTHY, h->failure.text);
+        return_to_proven(f, DEPARTURE_UNHEALTHY, h->failure.text);
         f->update.rejection = u->left_reason;
         health_run(h, u->mirror, true);
     }
@@ -206,6 +210,7 @@ static enum status write_report(struct follower *f, struct error *ret_error)
     const struct health_check *health = f->options->health;
     const struct update *u = &f->update;
     bool is_rejected = u->rejection.status != ST_OK, is_modified = buf_len(&f->monitor.paths) > 0;
+    bool has_left = is_rejected && candidate_of(f) && candidate_of(f) == f->updater->left_candidate;
     struct buf dir = {0}, error = {0};
     /* A rejection lets the revision in DIR count as applied, so there is none if DIR does not hold it. */
     struct report r = {.rev = is_rejected && (is_modified || m->machine.phase != PHASE_IDLE) ? 0 : m->current.rev,
@@ -216,6 +221,7 @@ static enum status write_report(struct follower *f, struct error *ret_error)
                        .key_count = u->version.key_count,
                        .time_s = clock_wall_ns() / NS_PER_S,
                        .rejected_rev = u->rev,
+                       .left = has_left ? f->updater->left : DEPARTURE_NONE,
                        .is_modified = is_modified && !is_rejected,
                        .joins_waves = buf_len(&f->updater->unproven.ticket.key) > 0,
                        .candidate = candidate_of(f),

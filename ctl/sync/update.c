@@ -418,6 +418,7 @@ static enum status read_unproven(struct updater *u, struct listing *l, struct er
         unproven_drop_marker(&u->unproven); /* a return to the proven version would undo the revert */
     if (u->unproven.is_candidate && u->unproven.ticket.rev <= u->foreign_rev && id != u->trial.id && id != u->left_candidate) {
         u->left_candidate = id;
+        u->left = DEPARTURE_NONE;
         error_set(&u->left_reason, ST_STALE,
                   "another process with this name was admitted to the wave; give each machine its own --name, or its own store user");
     }

@@ -37,6 +37,7 @@ struct updater {
     struct trial trial;
     int64_t left_candidate;   /* the ID of the rollout from which the host has returned by itself, or whose ticket is foreign */
     struct error left_reason; /* why it rejects that candidate from then on */
+    enum departure left;      /* DEPARTURE_NONE if the ticket is foreign, or the return was refused */
     enum repair repair;
     int64_t tried_rev; /* of the last update */
     bool was_failing;  /* the service, before the first attempt at tried_rev */
