@@ -161,6 +161,10 @@ void source_warn(const struct source *s, const char *dir, const struct tree *t)
                 "--exclude .git\n",
                 buf_text(&git_dir.text));
     }
+    if (chmod_blocks_directories(&s->chmod))
+        fputs("raftctl: warning: --chmod applies to directories too, so the group or others cannot reach the files in them; give "
+              "directories their own mode, as in D750,F640\n",
+              stderr);
     for (size_t i = 0; i < t->count; i++) {
         add_if_writable(&writable, dir, t, t->list[i].key, t->list[i].directory_mode);
         add_if_writable(&writable, dir, t, t->list[i].key, t->list[i].mode);

@@ -130,6 +130,21 @@ static void warn_of_wider_modes(struct mirror *m, const struct manifest *plan)
     }
 }
 
+/* A sync of one file, or into directories that exist already, sets the mode of no directory. */
+static void warn_of_blocked_directory(struct mirror *m, const struct manifest *plan)
+{
+    if (!chmod_blocks_directories(&m->options.chmod))
+        return;
+    for (const struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++)
+        if (S_ISDIR(e->mode) && !e->is_shared) {
+            log_warning("sync.directory_blocked",
+                        "--chmod applies to directories too, so the group or others cannot reach the files in them; give directories "
+                        "their own mode, as in D750,F640 dir=\"%s\" mode=%04o",
+                        mirror_dir(m), e->mode & ALLPERMS);
+            return;
+        }
+}
+
 /* Records that DIR's files are also those of the plan's revision. */
 static enum status relabel(const struct build *b, struct error *ret_error)
 {
@@ -245,6 +260,7 @@ static enum status install_plan(struct build *b, enum deploy_mode mode, const st
     if (!b->is_changed)
         return (st = relabel(b, ret_error)) == ST_OK ? install_resume(m, reload, ret_error) : st;
     warn_of_wider_modes(m, b->plan);
+    warn_of_blocked_directory(m, b->plan);
     /* The service cannot run on an empty DIR, so a failed reload is no reason to go back to it. */
     return install_run(m, b->plan, mode != DEPLOY_REVERSIBLE || (m->layout == LAYOUT_EXCHANGE && m->is_empty), reload, ret_error);
 }

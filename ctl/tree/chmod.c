@@ -105,6 +105,14 @@ static void change_mode(const struct chmod_rules *r, mode_t *mode)
         *mode |= S_IRWXU;
 }
 
+bool chmod_blocks_directories(const struct chmod_rules *r)
+{
+    mode_t mode = S_IFDIR | 0755;
+
+    change_mode(r, &mode);
+    return (mode & (S_IRGRP | S_IXGRP)) == S_IRGRP || (mode & (S_IROTH | S_IXOTH)) == S_IROTH;
+}
+
 void chmod_apply(const struct chmod_rules *r, struct manifest *plan)
 {
     for (size_t i = 0; i < plan->count; i++)

@@ -186,6 +186,15 @@ def test_chmod_gives_the_modes_of_rsync(node, tmp_path):
         assert "nothing to change" in once(node, tmp_path / f"sync{number}", f"--chmod={rules}")
 
 
+def test_chmod_that_keeps_readers_out_of_directories_is_reported(node, publish, tmp_path):
+    publish({"a": "1"})
+    for number, (rules, count) in enumerate([("640", 1), ("o-x", 1), ("D750,F640", 0), ("600", 0), ("go-w", 0)]):
+        assert warnings(node, tmp_path / f"app{number}", f"--chmod={rules}").count("as in D750,F640") == count, rules
+    assert mode_of(tmp_path / "app0") == 0o740
+    one_file = raftctl.command(node, "sync", "/app/a", tmp_path / "sudoers", "--once", "--chmod=440")
+    assert not subprocess.run(one_file, capture_output=True, text=True, check=True).stderr
+
+
 def test_chmod_applies_to_rendered_files_and_is_checked(node, publish, tmp_path):
     publish({"a": "1"})
     once(node, tmp_path / "sudoers", "--chmod=440", "--render=cp a $RAFTFS_OUTPUT", "--check=test $(stat -c %a sudoers) = 440", path="/app/a")

@@ -474,6 +474,12 @@ def test_chmod_changes_the_modes_for_publish_and_diff(node, app, tmp_path, sourc
     assert "nothing to change" in attempt(node, "publish", work, app, *options).stdout
 
 
+def test_chmod_that_keeps_readers_out_of_directories_is_reported(node, app, tmp_path):
+    for modes, count in ("640", 1), ("D750,F640", 0):
+        done = attempt(node, "publish", fill(tmp_path, {"a": "1"}), app, "--chmod", modes)
+        assert (done.returncode, done.stderr.count("as in D750,F640")) == (0, count)
+
+
 def test_chmod_refuses_what_it_cannot_do(node, app, tmp_path):
     for modes, problem in ("", "is empty"), ("F9", "is not a mode"), ("Dg+s", "cannot be published"), ("F4755", "cannot be published"):
         done = attempt(node, "publish", fill(tmp_path, {"a": "1"}), app, "--chmod", modes)
