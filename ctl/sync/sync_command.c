@@ -45,7 +45,7 @@ static const struct option_row rows[] = {
     {"reload", OPTION_TEXT, offsetof(struct sync_conf, reload), "", 0, 0,
      "COMMAND\tShell command that runs after each switch. If it fails, sync switches back."},
     {"health", OPTION_VALUES, offsetof(struct sync_conf, health_checks), NULL, 0, 0,
-     "COMMAND\tShell command that tests the service after each reload, and from then on. A failure stops a rollout in waves."},
+     "COMMAND\tShell command that tests the service after each reload, and from then on. A failure fails a rollout, and undoes it."},
     {"health-interval", OPTION_DURATION, offsetof(struct sync_conf, health_interval_ns), "10s", 10 * NS_PER_MS, DAY_NS,
      "Time between two runs of the health command."},
     {"exec-timeout", OPTION_DURATION, offsetof(struct sync_conf, exec_timeout_ns), "1m", NS_PER_MS, DAY_NS,
