@@ -14,6 +14,6 @@ EXTRA_DIST += doc/guide/ci.md doc/guide/concepts.md doc/guide/distributing.md do
 	doc/guide/sync.md \
 	doc/guide/posix-differences.md
 EXTRA_DIST += doc/guide/kubernetes.md doc/guide/migrating.md doc/guide/patroni.md
-EXTRA_DIST += doc/guide/administration.md
+EXTRA_DIST += doc/guide/administration.md doc/guide/mount.md
 EXTRA_DIST += doc/guide/http.md doc/guide/limits.md
 EXTRA_DIST += doc/guide/monitoring.md doc/guide/status.md

@@ -14,6 +14,7 @@ pytest_files += tests/guide/test_manual_setup.py
 pytest_files += tests/guide/test_members.py
 pytest_files += tests/guide/test_migrating.py
 pytest_files += tests/guide/test_monitoring.py
+pytest_files += tests/guide/test_mount.py
 pytest_files += tests/guide/test_posix_differences.py
 pytest_files += tests/guide/test_production.py
 pytest_files += tests/guide/test_readme.py

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The commands of distributing.md publish, sync, confirm, revert and watch a configuration."""
+"""The commands of distributing.md publish, sync, confirm and revert a configuration."""
 
 LIMIT = "cat /mnt/raftfs/.linearizable/app/limit"
 
@@ -16,9 +16,7 @@ def test_the_page(page, mounted):
     assert mounted.run(LIMIT) == "20\n"
     mounted.run("mkdir other\nraftctl publish other /app --dry-run")  # an unconfirmed publication would block this
 
-    output = distributing.run(mounted, until="React to changes")
+    output = distributing.run(mounted)
     assert " change " in output and "-10\n+20\n" in output and output.count(" undone\n") == 2
     assert mounted.run(LIMIT) == "10\n"
     assert mounted.run("ls /mnt/raftfs/.linearizable/app").split() == ["database", "limit"]
-
-    assert distributing.run(mounted) == "put app/limit\n"
