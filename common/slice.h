@@ -69,6 +69,12 @@ static inline bool slice_has_prefix(struct slice s, struct slice prefix)
     return s.len >= prefix.len && (prefix.len == 0 || memcmp(s.data, prefix.data, prefix.len) == 0);
 }
 
+/* Returns whether the last byte is '/', as in a key prefix or a directory's marker. An empty slice has none. */
+static inline bool slice_ends_with_slash(struct slice s)
+{
+    return s.len && s.data[s.len - 1] == '/';
+}
+
 /* Returns the number of leading bytes that are equal in both. */
 static inline size_t slice_common_prefix_len(struct slice a, struct slice b)
 {

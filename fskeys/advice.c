@@ -68,7 +68,7 @@ bool advice_for_status(struct advice *a, enum status st)
 void advice_for_denial(struct advice *a, struct slice user, enum advice_permission permission, struct slice key)
 {
     const char *name = permission == ADVICE_READ ? "read" : "readwrite";
-    bool is_prefix = !key.len || key.data[key.len - 1] == '/', is_cut = key.len > KEY_SHOWN_BYTES;
+    bool is_prefix = !key.len || slice_ends_with_slash(key), is_cut = key.len > KEY_SHOWN_BYTES;
 
     advice_set(a, "permission denied: ", "");
     if (user.len) {

@@ -65,7 +65,7 @@ bool attributes_owner(struct slice key, struct slice *ret_directory, struct slic
 
     if (!slice_strip_prefix(&key, slice_of(key_prefix, KEY_PREFIX_BYTES)))
         return false;
-    dir = key.len && key.data[key.len - 1] == '/';
+    dir = slice_ends_with_slash(key);
     at = component_at(dir, key);
     if (at >= key.len || key.data[at])
         return false;

@@ -22,7 +22,7 @@ bool staging_parse(struct slice key, struct slice *ret_directory)
     if (!slice_strip_prefix(&key, slice_of(key_prefix, KEY_PREFIX_BYTES)) || key.len <= SUFFIX_BYTES)
         return false;
     key.len -= SUFFIX_BYTES;
-    if (key.data[key.len] || key.data[key.len - 1] != '/')
+    if (key.data[key.len] || !slice_ends_with_slash(key))
         return false;
     *ret_directory = key;
     return true;

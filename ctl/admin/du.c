@@ -151,7 +151,7 @@ static enum status count_family(struct counter *n, const struct key_family *f, s
         return ST_OK;
     buf_append_slice(&prefix, f->prefix);
     if (family_has_subjects(f))
-        buf_append_slice(&prefix, slice_behind(n->total.key, f->prefix.data[f->prefix.len - 1] == '/'));
+        buf_append_slice(&prefix, slice_behind(n->total.key, slice_ends_with_slash(f->prefix)));
     *u = (struct usage){
         .key = arena_copy(&n->view.arena, buf_slice(&prefix)), .family = f, .has_history = n->total.has_history && can_watch};
     st = count_usage(n, u, ret_error);

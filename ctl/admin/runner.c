@@ -50,7 +50,7 @@ void admin_add_path(struct table *t, struct slice key)
     }
     buf_append_byte(&path, '/');
     ns_path_of(key, slice_of_text("/"), &path);
-    if (key.data[key.len - 1] == '/') /* a directory, not its file %empty */
+    if (slice_ends_with_slash(key)) /* a directory, not its file %empty */
         path.end -= strlen("%empty");
     table_add_text(t, buf_slice(&path));
     buf_fini(&path);

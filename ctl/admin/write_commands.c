@@ -118,7 +118,7 @@ static enum status plan_put(struct change *ch, struct error *ret_error)
 
     if (st != ST_OK)
         return st;
-    if (e.kind == ENTRY_DIR || path[strlen(path) - 1] == '/')
+    if (e.kind == ENTRY_DIR || slice_ends_with_slash(slice_of_text(path)))
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: is a directory; give the path of a file", path);
     txn_if_mod(&ch->txn, e.key, e.kv ? e.kv->mod_revision : 0);
     txn_put(&ch->txn, TXN_THEN, e.key, ch->value, e.kv ? LEASE_KEPT : 0);
@@ -178,7 +178,7 @@ static void delete_file(struct change *ch, struct slice key)
 {
     struct buf attributes = {0};
 
-    if (key.data[key.len - 1] == '/') /* %empty: without its value, the key remains as its directory's marker */
+    if (slice_ends_with_slash(key)) /* %empty: without its value, the key remains as its directory's marker */
         txn_put(&ch->txn, TXN_THEN, key, slice_of(NULL, 0), LEASE_KEPT);
     else
         txn_delete(&ch->txn, TXN_THEN, key, NO_END);
@@ -232,7 +232,7 @@ static enum status delete_directory(struct change *ch, struct slice prefix, stru
     struct slice name = slice_of(prefix.data, prefix.len - 1);
     const Mvccpb__KeyValue *value = NULL; /* %value; the name of a directory %empty is its parent's marker instead */
     struct buf key = {0};
-    enum status st = name.data[name.len - 1] == '/' ? ST_OK : store_view_get(&ch->view, name, &value, ret_error);
+    enum status st = slice_ends_with_slash(name) ? ST_OK : store_view_get(&ch->view, name, &value, ret_error);
 
     if (st != ST_OK && st != ST_PERMISSION_DENIED)
         return st;

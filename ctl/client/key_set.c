@@ -132,7 +132,7 @@ enum status read_current_revision(struct client *c, struct slice key, int64_t *r
     key_set_init(&k);
     k.is_keys_only = true;
     st = key_set_read(&k, c, key, slice_of(NULL, 0), ret_error);
-    if (st == ST_PERMISSION_DENIED && key.data[key.len - 1] != '/') {
+    if (st == ST_PERMISSION_DENIED && !slice_ends_with_slash(key)) {
         buf_append_slice(&directory, key);
         buf_append_byte(&directory, '/');
         st = key_set_read(&k, c, buf_slice(&directory), slice_of(NULL, 0), ret_error);

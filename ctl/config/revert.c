@@ -279,7 +279,7 @@ static enum status read_pending(struct reverter *r, struct error *ret_error)
     enum status st;
 
     buf_append_slice(&prefix, buf_slice(&r->key));
-    if (buf_text(&prefix)[buf_len(&prefix) - 1] != '/')
+    if (!slice_ends_with_slash(buf_slice(&prefix)))
         buf_append_byte(&prefix, '/');
     key_set_fini(&r->pending);
     key_set_init(&r->pending);

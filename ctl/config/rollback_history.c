@@ -44,7 +44,7 @@ enum status rollback_history_read(struct rollback_history *t, struct client *c, 
     bool is_last = false;
 
     buf_append_slice(&prefix, key);
-    if (key.data[key.len - 1] != '/')
+    if (!slice_ends_with_slash(key))
         buf_append_byte(&prefix, '/');
     directory = buf_slice(&prefix);
     pending_range(directory, &from, &end);

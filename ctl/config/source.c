@@ -122,7 +122,7 @@ static void findings_add(struct findings *f, const char *dir, const char *path)
         return;
     buf_append_text(&f->text, f->count > 1 ? ", " : "");
     escape_name(slice_of_text(dir), &f->text);
-    buf_append_text(&f->text, *path && *dir && dir[strlen(dir) - 1] != '/' ? "/" : "");
+    buf_append_text(&f->text, *path && *dir && !slice_ends_with_slash(slice_of_text(dir)) ? "/" : "");
     escape_name(slice_of_text(path), &f->text);
 }
 
@@ -274,7 +274,7 @@ static enum status find_ignored(struct reading *r, const char *root, struct find
 
         buf_clear(&path);
         buf_printf(&path, "%s%s%s", root, *root && *name ? "/" : "", name);
-        path.end -= *name && name[strlen(name) - 1] == '/';
+        path.end -= slice_ends_with_slash(slice_of_text(name));
         node = path_map_find(&r->paths, buf_text(&path));
         if (node && exclude_match(&r->source->patterns, node->path, S_ISDIR(node->mode)) != EXCLUDE_NEGATED)
             findings_add(ignored, r->dir, node->path);
@@ -348,7 +348,7 @@ enum status source_read(struct source *s, const char *dir, struct tree *t, struc
 
 static bool matches_key(const struct source *s, struct slice prefix, struct slice key)
 {
-    bool is_dir = key.data[key.len - 1] == '/', is_found;
+    bool is_dir = slice_ends_with_slash(key), is_found;
     struct buf path = {0};
 
     ns_path_of(slice_of(key.data, key.len - is_dir), prefix, &path);
@@ -367,7 +367,7 @@ bool source_excludes_key(const struct source *s, struct key_filter *f, struct sl
     if (f->excluded.len && slice_has_prefix(key, f->excluded))
         return true;
     f->previous = key;
-    directory = ancestor_budget_take(&f->budget, key.data[key.len - 1] == '/' ? key : parent_prefix(key), done_len);
+    directory = ancestor_budget_take(&f->budget, slice_ends_with_slash(key) ? key : parent_prefix(key), done_len);
     for (size_t len = done_len + 1; len <= directory.len; len++)
         if (key.data[len - 1] == '/' && matches_key(s, prefix, slice_of(key.data, len))) {
             f->excluded = slice_of(key.data, len);

@@ -33,7 +33,7 @@ void host_notes_add_pending(const struct tree *t, struct changes *ch)
     publication_of_changes(&changed, ch);
     for (size_t i = 0; i < t->count; i++) {
         struct slice key = t->list[i].key;
-        if (key.len > ch->directory.len && key.data[key.len - 1] == '/' && limit_depth(key).len == key.len &&
+        if (key.len > ch->directory.len && slice_ends_with_slash(key) && limit_depth(key).len == key.len &&
             publication_touches(&changed, key))
             directories[count++] = key;
     }

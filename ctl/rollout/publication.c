@@ -91,12 +91,12 @@ bool publication_touches(const struct publication *p, struct slice key)
 {
     const struct published_file *f = lower_bound(p, key);
 
-    return f && (key.data[key.len - 1] == '/' ? slice_has_prefix(f->key, key) : slice_equal(f->key, key));
+    return f && (slice_ends_with_slash(key) ? slice_has_prefix(f->key, key) : slice_equal(f->key, key));
 }
 
 bool publication_touches_installed(const struct publication *p, struct slice key)
 {
-    if (key.data[key.len - 1] != '/')
+    if (!slice_ends_with_slash(key))
         return publication_touches(p, key);
     for (const struct published_file *f = lower_bound(p, key); f && f < p->files + p->count && slice_has_prefix(f->key, key); f++)
         if (!signature_is_key(f->key))
@@ -140,7 +140,7 @@ static bool is_reverted(const struct key_set *reverts, struct slice key)
 {
     for (size_t i = 0; reverts && i < reverts->count; i++) {
         struct slice path = value_of(reverts->list[i]), rest = key;
-        if (path.len && slice_strip_prefix(&rest, path) && (!rest.len || rest.data[0] == '/' || path.data[path.len - 1] == '/'))
+        if (path.len && slice_strip_prefix(&rest, path) && (!rest.len || rest.data[0] == '/' || slice_ends_with_slash(path)))
             return true;
     }
     return false;

@@ -41,7 +41,7 @@ bool invitation_is_valid_prefix(struct slice prefix)
     for (struct slice rest = prefix; rest.len; rest = slice_behind(rest, len))
         if (escape_classify(rest, &len) != CHAR_PRINTABLE || strchr(" ,%\\\"'*?[", rest.data[0]))
             return false;
-    return prefix.len && prefix.data[0] == '/' && prefix.data[prefix.len - 1] == '/';
+    return prefix.len && prefix.data[0] == '/' && slice_ends_with_slash(prefix);
 }
 
 static bool is_key_pair(const char *certificate, const char *key)

@@ -155,11 +155,11 @@ static enum status read_inner_signatures(const struct changes *ch, struct client
             if (!slice_has_prefix(written, ch->directory))
                 continue;
             last = written;
-            dir = written.data[written.len - 1] == '/' ? written : parent_prefix(written);
+            dir = slice_ends_with_slash(written) ? written : parent_prefix(written);
             seen_len = slice_common_prefix_len(seen, dir);
             dir = ancestor_budget_take(&budget, dir, seen_len);
             for (; dir.len >= ch->directory.len && dir.len > seen_len; dir.len--)
-                if (dir.data[dir.len - 1] == '/') {
+                if (slice_ends_with_slash(dir)) {
                     list = mem_grow(list, &cap, count + 1, sizeof *list);
                     list[count++] = arena_copy(&found->arena, signature_key(dir, &key));
                 }

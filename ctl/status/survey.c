@@ -34,7 +34,7 @@ static void add_scope(struct scopes *s, struct slice from, struct slice end)
     struct buf scope = {0}, scope_end = {0};
 
     buf_append_slice(&scope, slice_compare(from, slice_of_text(ALL_REPORTS)) < 0 ? slice_of_text(ALL_REPORTS) : from);
-    if (buf_slice(&scope).data[buf_len(&scope) - 1] != '/')
+    if (!slice_ends_with_slash(buf_slice(&scope)))
         buf_append_byte(&scope, '/');
     ns_prefix_end(buf_slice(&scope), &scope_end);
     if (slice_has_prefix(buf_slice(&scope), slice_of_text(ALL_REPORTS)) &&

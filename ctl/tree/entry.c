@@ -4,6 +4,7 @@
 #include "common/clock.h"
 #include "common/rng.h"
 #include "net/tls/digest.h"
+#include "proto/fields.h"
 
 mode_t entry_default_mode(bool is_dir)
 {
@@ -12,7 +13,7 @@ mode_t entry_default_mode(bool is_dir)
 
 bool key_is_file(const Mvccpb__KeyValue *kv)
 {
-    return kv && kv->key.len && (kv->key.data[kv->key.len - 1] != '/' || value_size_of(kv));
+    return kv && kv->key.len && (!slice_ends_with_slash(slice_of_field(kv->key)) || value_size_of(kv));
 }
 
 void entry_set_attributes(struct entry *e, bool is_dir, const Mvccpb__KeyValue *stored, struct arena *arena)

@@ -66,7 +66,7 @@ void exclude_add(struct exclude_list *x, struct slice pattern)
 {
     struct exclude_pattern p = {.is_negated = slice_strip_prefix(&pattern, slice_of_text("!"))};
 
-    p.is_for_directories = pattern.len && pattern.data[pattern.len - 1] == '/';
+    p.is_for_directories = slice_ends_with_slash(pattern);
     pattern.len -= p.is_for_directories;
     if (!pattern.len)
         return;

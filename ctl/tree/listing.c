@@ -83,7 +83,7 @@ enum status listing_read_marker_sizes(struct listing *l, struct client *c, struc
     markers = mem_alloc((l->keys.count + 1) * sizeof *markers);
     for (size_t i = l->first_file; i < l->keys.count; i++) {
         struct slice key = key_of(l->keys.list[i]);
-        if (key.len && key.data[key.len - 1] == '/')
+        if (slice_ends_with_slash(key))
             markers[count++] = key;
     }
     key_set_init(&values);

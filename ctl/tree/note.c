@@ -234,7 +234,7 @@ enum status note_history_read_above(struct note_history *h, struct client *c, st
     enum status st = ST_OK;
 
     buf_append_slice(&prefix, key);
-    if (key.data[key.len - 1] != '/')
+    if (!slice_ends_with_slash(key))
         buf_append_byte(&prefix, '/');
     for (struct slice directory = buf_slice(&prefix); st == ST_OK; directory = parent_prefix(directory)) {
         attributes_stamp_key(directory, &stamp);

@@ -40,7 +40,7 @@ enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct erro
 {
     enum status st = path_to_key(path, ret_prefix, ret_error);
 
-    if (st == ST_OK && ret_prefix->data[ret_prefix->end - 1] != '/')
+    if (st == ST_OK && !slice_ends_with_slash(buf_slice(ret_prefix)))
         buf_append_byte(ret_prefix, '/');
     return st;
 }
@@ -84,7 +84,7 @@ static void append_path(struct slice key, void (*escape_fn)(struct slice text, s
     buf_append_byte(&path, '/');
     if (key.len > 1)
         ns_path_of(key, slice_of(key.data, 1), &path);
-    if (key.len > 1 && key.data[key.len - 1] == '/') /* a directory, not its file %empty */
+    if (key.len > 1 && slice_ends_with_slash(key)) /* a directory, not its file %empty */
         path.end -= strlen("%empty");
     escape_fn(buf_slice(&path), out);
     buf_fini(&path);

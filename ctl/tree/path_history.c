@@ -102,7 +102,7 @@ static enum status read_path(struct path_reader *r, bool is_dir, struct error *r
 
 enum status history_read_path(const struct path_query *p, struct client *c, struct error *ret_error)
 {
-    bool is_dir = p->key.data[p->key.len - 1] == '/';
+    bool is_dir = slice_ends_with_slash(p->key);
     struct path_reader r = {
         .p = p, .client = c, .progress = {.line = {.in_percent = true}, .parts = is_dir ? DIR_PARTS : DIR_PARTS + FILE_PARTS}};
     enum status st = read_path(&r, is_dir, ret_error);

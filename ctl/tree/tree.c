@@ -34,7 +34,7 @@ void tree_add_keys(struct tree *t, const struct key_set *keys)
         if (!key.len || !key.data[0]) /* attribute keys start with NUL */
             continue;
         e = entry_of_key(keys, key, !key_is_file(keys->list[i]), &t->arena);
-        if (e.kind != ENTRY_DIR && key.data[key.len - 1] == '/')
+        if (e.kind != ENTRY_DIR && slice_ends_with_slash(key))
             e.directory_mode = entry_of_key(keys, key, true, &t->arena).mode;
         append(t, e);
     }

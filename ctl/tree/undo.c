@@ -29,7 +29,7 @@ static void on_change(void *arg, struct slice key, bool is_attributes, const Mvc
 
 static bool is_directory(const struct undo_file *f)
 {
-    return f->key.data[f->key.len - 1] == '/';
+    return slice_ends_with_slash(f->key);
 }
 
 static int compare_files(const void *a, const void *b)
@@ -103,7 +103,7 @@ static void undo_init(struct undo *u, struct slice path, int64_t rev)
     key_set_init(&u->own_before);
     key_set_init(&u->own_now);
     buf_append_slice(&top, path);
-    if (path.data[path.len - 1] != '/')
+    if (!slice_ends_with_slash(path))
         buf_append_byte(&top, '/');
     u->top = arena_copy(&u->arena, buf_slice(&top));
     buf_fini(&top);
@@ -365,7 +365,7 @@ static void add_stamp(struct undo *u, struct stamps *s, struct slice directory, 
 /* Adds the stamps for a file or directory marker that is created or deleted, and for the parents that appear or vanish with it. */
 static void add_stamps(struct undo *u, struct stamps *s, struct slice key)
 {
-    bool is_entry = key.data[key.len - 1] != '/', continues = true;
+    bool is_entry = !slice_ends_with_slash(key), continues = true;
     struct slice directory = is_entry ? parent_prefix(key) : key;
     size_t done_len = slice_common_prefix_len(s->previous, directory);
     size_t limit_len = ancestor_budget_take(&s->budget, directory, done_len).len;
@@ -451,7 +451,7 @@ static void stage_stamp(const struct undo *u, const struct undo_stamp *s, struct
  */
 static struct slice build_steps(struct undo *u, bool is_required, struct step_list *steps)
 {
-    struct slice first = u->list[0].key, directory = first.data[first.len - 1] == '/' ? first : parent_prefix(first);
+    struct slice first = u->list[0].key, directory = slice_ends_with_slash(first) ? first : parent_prefix(first);
     struct undo_stamp *stamps;
     size_t count = undo_list_stamps(u, &stamps);
 

@@ -1,11 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/inotify/actions.h"
 
-static bool is_marker(struct slice key)
-{
-    return key.len && key.data[key.len - 1] == '/';
-}
-
 /* The deleted keys of a revision, or the written ones. */
 struct side {
     size_t count;
@@ -16,7 +11,7 @@ struct side {
 /* When a mount removes a directory's last entry, it writes the marker to keep the directory (fsd/tree/parent_marker.c). That is not a mkdir. */
 static bool is_parent_marker(const struct key_change *c, struct slice deleted_top)
 {
-    return !c->is_deleted && is_marker(c->key) && slice_has_prefix(deleted_top, c->key);
+    return !c->is_deleted && slice_ends_with_slash(c->key) && slice_has_prefix(deleted_top, c->key);
 }
 
 static struct side summarize(const struct key_change *changes, size_t count, bool deleted, struct slice deleted_top)
@@ -32,14 +27,16 @@ static struct side summarize(const struct key_change *changes, size_t count, boo
     }
     for (size_t i = 0; i < count && s.count > 1; i++)
         if (changes[i].is_deleted == deleted && !is_parent_marker(&changes[i], deleted_top))
-            s.is_one_tree = s.is_one_tree && is_marker(s.top) && slice_has_prefix(changes[i].key, s.top);
+            s.is_one_tree = s.is_one_tree && slice_ends_with_slash(s.top) && slice_has_prefix(changes[i].key, s.top);
     return s;
 }
 
 static bool action_of_put(const struct key_change *c, struct file_action *ret_action)
 {
-    *ret_action = (struct file_action){
-        .kind = c->is_new ? ACTION_CREATE : ACTION_WRITE, .is_dir = is_marker(c->key), .has_content = !c->is_empty, .key = c->key};
+    *ret_action = (struct file_action){.kind = c->is_new ? ACTION_CREATE : ACTION_WRITE,
+                                       .is_dir = slice_ends_with_slash(c->key),
+                                       .has_content = !c->is_empty,
+                                       .key = c->key};
     return !ret_action->is_dir || (c->is_new && c->is_empty);
 }
 
@@ -49,13 +46,14 @@ void actions_of_revision(const struct key_change *changes, size_t count, void (*
     struct file_action a;
 
     if (deleted.count && deleted.count == written.count && deleted.is_one_tree && written.is_one_tree &&
-        is_marker(deleted.top) == is_marker(written.top)) {
-        a = (struct file_action){.kind = ACTION_RENAME, .is_dir = is_marker(deleted.top), .key = deleted.top, .to = written.top};
+        slice_ends_with_slash(deleted.top) == slice_ends_with_slash(written.top)) {
+        a = (struct file_action){
+            .kind = ACTION_RENAME, .is_dir = slice_ends_with_slash(deleted.top), .key = deleted.top, .to = written.top};
         report(arg, &a);
         return;
     }
     for (size_t i = count; i-- > 0;) {
-        a = (struct file_action){.kind = ACTION_REMOVE, .is_dir = is_marker(changes[i].key), .key = changes[i].key};
+        a = (struct file_action){.kind = ACTION_REMOVE, .is_dir = slice_ends_with_slash(changes[i].key), .key = changes[i].key};
         if (changes[i].is_deleted)
             report(arg, &a);
     }

@@ -106,11 +106,6 @@ bool key_index_has_overflowed(const struct key_index *x)
 
 /* ---- directories ---- */
 
-static bool is_marker(struct slice key)
-{
-    return key.data[key.len - 1] == '/';
-}
-
 /* Returns the part of a key whose directories are indexed, without the root. A mount shows no names in a directory that is too deep. */
 static struct slice indexed_path(const struct key_index *x, struct slice key)
 {
@@ -263,7 +258,8 @@ bool key_index_put(struct key_index *x, struct slice key, const struct key_versi
     e->difference = SAME;
     e->is_current = true;
     e->is_deleted = false;
-    return is_new && !(is_marker(key) && key_index_is_older(x, key, v->create_rev)); /* chmod gives an implicit directory a marker */
+    return is_new &&
+           !(slice_ends_with_slash(key) && key_index_is_older(x, key, v->create_rev)); /* chmod gives an implicit directory a marker */
 }
 
 void key_index_delete(struct key_index *x, struct slice key)
@@ -287,7 +283,7 @@ void key_index_delete(struct key_index *x, struct slice key)
 
 static const struct entry *find_owner(const struct key_index *x, struct slice owner)
 {
-    const struct entry *e = is_marker(owner) ? find_directory(x, slice_behind(owner, x->root.len)) : find(x->keys, owner);
+    const struct entry *e = slice_ends_with_slash(owner) ? find_directory(x, slice_behind(owner, x->root.len)) : find(x->keys, owner);
 
     return e && !e->is_deleted ? e : NULL;
 }
@@ -386,7 +382,7 @@ static void report_attributes(struct key_index *x, report_fn report, void *arg)
     struct entry *e, *next;
 
     HASH_ITER (hh, x->attributes, e, next) {
-        struct file_action a = {.kind = ACTION_SETATTR, .is_dir = is_marker(key_of(e)), .key = key_of(e)};
+        struct file_action a = {.kind = ACTION_SETATTR, .is_dir = slice_ends_with_slash(key_of(e)), .key = key_of(e)};
         const struct entry *owner = find_owner(x, a.key);
         bool has_stayed = owner ? owner->difference <= WRITTEN : slice_equal(a.key, x->root);
         a.rev = e->is_current ? e->version.mod_rev : 0;
@@ -404,7 +400,7 @@ static void report_removals(struct key_index *x, report_fn report, void *arg)
 
     HASH_ITER (hh, x->keys, e, next) {
         bool was_removed = !e->is_current ? e->difference != CREATED : !e->is_deleted && e->difference == RECREATED;
-        if (was_removed && !is_marker(key_of(e)))
+        if (was_removed && !slice_ends_with_slash(key_of(e)))
             report(arg, &(struct file_action){.kind = ACTION_REMOVE, .key = key_of(e)});
         if (!e->is_current)
             uncount_key(x, key_of(e), report, arg);
@@ -426,7 +422,7 @@ void key_index_end_scan(struct key_index *x, report_fn report, void *arg)
     }
     for (e = x->keys; e; e = e->hh.next) {
         enum file_action_kind kind = e->difference == WRITTEN ? ACTION_WRITE : ACTION_CREATE;
-        if (e->difference != SAME && !is_marker(key_of(e)))
+        if (e->difference != SAME && !slice_ends_with_slash(key_of(e)))
             report(arg, &(struct file_action){.kind = kind, .has_content = true, .key = key_of(e), .rev = e->version.mod_rev});
         e->difference = SAME;
     }

@@ -185,7 +185,7 @@ static struct offsets add_names(struct fs *fs, const struct view *view, struct s
 {
     struct slice root = buf_slice(&fs->root), dir = parent_of(fs, key);
     struct offsets at = {.dir = buf_len(names)};
-    bool is_dir = key.len && key.data[key.len - 1] == '/';
+    bool is_dir = slice_ends_with_slash(key);
 
     replay_append_dir(fs, view, dir, names);
     buf_append_byte(names, 0);
@@ -460,7 +460,7 @@ static void replay_on_attribute_events(struct fs *fs, Mvccpb__Event **events, si
         if (!rescan_on_attribute_event(all->rescan, events[i], &owner))
             continue;
         a.key = buf_slice(&owner);
-        a.is_dir = a.key.data[a.key.len - 1] == '/';
+        a.is_dir = slice_ends_with_slash(a.key);
         for (const struct view *view = NULL; (view = view_next(view));) {
             struct replay *r = enqueue_in(all, view, &a);
             if (!r)

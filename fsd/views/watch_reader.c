@@ -233,11 +233,6 @@ struct change {
     bool of_dir;  /* only the attributes of a directory have changed */
 };
 
-static bool is_marker(struct slice key)
-{
-    return key.len && key.data[key.len - 1] == '/';
-}
-
 /* Translates an event. Any change of an attribute key, even a delete, counts as a put of its file. */
 static struct change change_of(struct fs *fs, const Mvccpb__Event *e)
 {
@@ -248,9 +243,9 @@ static struct change change_of(struct fs *fs, const Mvccpb__Event *e)
     if (attributes_owner_key(key, &owner)) {
         c.key = arena_copy(&fs->arena, buf_slice(&owner));
         c.is_delete = false;
-        c.of_dir = c.no_file = is_marker(key);
+        c.of_dir = c.no_file = slice_ends_with_slash(key);
     } else {
-        c.no_file = c.is_delete || (is_marker(key) && !kv_size(e->kv));
+        c.no_file = c.is_delete || (slice_ends_with_slash(key) && !kv_size(e->kv));
     }
     buf_fini(&owner);
     return c;
@@ -265,7 +260,7 @@ static bool describe(struct watch_reader *f, const struct change *c)
         return c->no_file;
     buf_clear(&f->path);
     ns_path_of(c->key, buf_slice(&f->fs->root), &path);
-    if (is_marker(c->key) && c->no_file)
+    if (slice_ends_with_slash(c->key) && c->no_file)
         path.end -= strlen("%empty");
     if (!buf_len(&path))
         buf_append_text(&path, "./");
@@ -277,7 +272,7 @@ static bool describe(struct watch_reader *f, const struct change *c)
 /* Passes the event to the filter if it has added a line to the len_before bytes that were there. */
 static void note_line(struct watch_reader *f, size_t len_before, const struct change *c, int64_t rev)
 {
-    bool is_empty_name = is_marker(c->key) && !c->no_file; /* %empty is inside the directory that has its key */
+    bool is_empty_name = slice_ends_with_slash(c->key) && !c->no_file; /* %empty is inside the directory that has its key */
 
     if (f->filter && buf_len(&f->buffer.lines) > len_before)
         watch_filter_note(f->filter, rev, c->is_delete, is_empty_name ? c->key : ns_parent(c->key, buf_slice(&f->fs->root)));

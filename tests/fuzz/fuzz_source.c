@@ -49,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (!exclude_add_lines(&x, text))
         INVARIANT(!x.count);
     (void)exclude_match(&x, buf_text(&path), size & 1);
-    if (first.len && first.data[first.len - 1] != '/') {
+    if (first.len && !slice_ends_with_slash(first)) {
         check_last_pattern(&x, buf_text(&path), false);
         check_last_pattern(&x, buf_text(&path), true);
     }

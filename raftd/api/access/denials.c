@@ -60,7 +60,7 @@ static bool leads_to_permission(const struct auth *auth, const struct principal 
 {
     const struct auth_user *user = auth_find_user(auth, who->user);
 
-    if (name.len && name.data[name.len - 1] == '/')
+    if (slice_ends_with_slash(name))
         name.len--;
     for (size_t i = 0; user && i < user->role_count; i++) {
         const struct auth_role *role = auth_find_role(auth, slice_of_text(user->roles[i]));

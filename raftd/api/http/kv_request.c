@@ -142,7 +142,7 @@ enum http_status kv_request_parse(struct kv_request *r, const struct http_reques
 {
     const char *why;
 
-    *r = (struct kv_request){.is_directory = key.len && key.data[key.len - 1] == '/', .range_bytes = write_headers_range_bytes(request)};
+    *r = (struct kv_request){.is_directory = slice_ends_with_slash(key), .range_bytes = write_headers_range_bytes(request)};
     buf_append_slice(&r->key, key);
     if (!parse_method(r, request->method)) {
         error_set(ret_error, ST_BAD_ARGUMENT, "%s", r->is_directory ? "a directory allows only GET" : "use GET, PUT or DELETE");

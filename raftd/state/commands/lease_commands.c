@@ -133,7 +133,7 @@ static enum status stage_key(struct state *s, const struct kv_header *h, struct 
     enum status st = stage_delete(s, h, key);
     struct mvcc_span span;
 
-    attributes_key(key.len && key.data[key.len - 1] == '/', key, attributes);
+    attributes_key(slice_ends_with_slash(key), key, attributes);
     span = (struct mvcc_span){.from = buf_slice(attributes), .point = true};
     if (st == ST_OK && span.from.len && mvcc_count(s->store, &span) && !leases_owner(&s->leases, span.from))
         st = stage_delete(s, h, span.from);

@@ -76,7 +76,7 @@ enum status kv_check_commit(const Raftfs__CommitRequest *r)
     const Raftfs__Step *head = head_of(r);
     struct slice directory = bytes_of(&r->directory);
 
-    if (!directory.len || !directory.data[0] || directory.data[directory.len - 1] != '/')
+    if (!directory.len || !directory.data[0] || !slice_ends_with_slash(directory))
         return ST_BAD_ARGUMENT;
     if (!r->chunks || !r->chunks->lease || !r->chunks->count || (uint64_t)r->chunks->first + r->chunks->count > STAGING_CHUNKS_MAX)
         return ST_BAD_ARGUMENT;

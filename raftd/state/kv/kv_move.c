@@ -114,7 +114,7 @@ static bool has_foreign_keys(const struct mvcc *store, const struct tree *t)
 
 static bool is_valid_name(struct slice name)
 {
-    return name.len && name.data[0] && name.data[name.len - 1] != '/';
+    return name.len && name.data[0] && !slice_ends_with_slash(name);
 }
 
 static bool is_within(struct slice name, struct slice other)
@@ -275,7 +275,7 @@ static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
     buf_append_slice(&message, kv->value);
     kept.message = buf_slice(&message);
     is_kept = mvcc_revisions(p->store, buf_slice(&owner), &from.create_rev, &from.mod_rev);
-    if (component.len && component.data[component.len - 1] == '/')
+    if (slice_ends_with_slash(component))
         from.mod_rev = stamp_revision(p->store, buf_slice(&owner));
     is_kept = is_kept && attributes_moved(&kept, &from, &to, &arena, &p->value);
     arena_fini(&arena);

@@ -72,7 +72,7 @@ static void each_file_and_directory_has_a_key_of_its_own(void **state)
         assert_int_equal(directory.len + component.len, of.len);
         assert_memory_equal(directory.data, of.data, directory.len);
         assert_memory_equal(component.data, of.data + directory.len, component.len);
-        assert_int_equal(component.len && component.data[component.len - 1] == '/', rows[i].dir);
+        assert_int_equal(slice_ends_with_slash(component), rows[i].dir);
     }
     attributes_key(true, slice_of_text(""), &key);
     assert_int_equal(buf_len(&key), 0);
@@ -358,7 +358,7 @@ static void a_listing_separates_file_and_directory_attributes(void **state)
     }
     for (size_t i = 0; i < sizeof components / sizeof *components; i++) {
         struct slice c = slice_of_text(components[i]);
-        bool dir = c.len && c.data[c.len - 1] == '/';
+        bool dir = slice_ends_with_slash(c);
         assert_true(listing_attributes(&l, slice_of(c.data, c.len - dir), dir, &kv));
         assert_int_equal(kv.mod_revision, i + 1);
     }
