@@ -126,8 +126,11 @@ void fh_put(struct buf *value, uint64_t offset, struct slice data)
 void file_hold(struct fh *fh, uint64_t offset, struct slice data)
 {
     struct buf *held = &fh->file->held;
-    uint8_t *p = buf_reserve(held, WRITE_HEAD_BYTES + data.len);
+    uint8_t *p;
 
+    if (fh->truncates && !fh->file->truncate)
+        file_truncate(fh);
+    p = buf_reserve(held, WRITE_HEAD_BYTES + data.len);
     put_bytes(put_le64(put_le64(p, offset), data.len), data.data, data.len);
     buf_commit(held, WRITE_HEAD_BYTES + data.len);
     fh->wrote |= FH_HELD;
@@ -194,18 +197,14 @@ void file_lose_handles(struct file *f)
     file_truncated(f);
 }
 
-bool file_drop_truncation(struct file *f)
+bool file_truncates_with_data(const struct file *f)
 {
-    struct fh *fh;
-    bool has_writes = false;
+    const struct fh *fh;
 
-    TAILQ_FOREACH(fh, &f->handles, link)
-    {
-        has_writes = has_writes || (fh->truncates && fh->wrote);
-        fh->lost = fh->lost || fh->truncates;
-    }
-    file_truncated(f);
-    return has_writes;
+    TAILQ_FOREACH (fh, &f->handles, link)
+        if (fh->truncates && fh->wrote & FH_FLYING)
+            return true;
+    return false;
 }
 
 bool file_goes_on(struct file *f, int64_t now_ns)

@@ -127,7 +127,7 @@ struct fh {
     int32_t pid;        /* its opener */
     uint32_t uid, gid;  /* likewise */
     int32_t holder;     /* the process under whose lock that one acted (fence.h); 0: none */
-    bool truncates;     /* opened with O_TRUNC: sees to it that file->truncate is committed */
+    bool truncates;     /* opened with O_TRUNC: it commits file->truncate, and sets that again if it was dropped for lack of data */
     bool made;          /* its opener made the file */
     bool stages_at_mtime; /* setting the mtime stages the file, once; writes commit as usual (fsd/tree/staging.h) */
     bool is_aside;      /* he came by another path than the plain one (op_after_invalidation) */
@@ -174,8 +174,8 @@ void file_begin_move(struct file *f, int64_t mod_rev);
 void file_end_move(struct file *f, int64_t mod_rev);
 /* Makes all handles lose the file. Their uncommitted writes fail with ESTALE. */
 void file_lose_handles(struct file *f);
-/* Drops a truncation that another client's write has overtaken. Its handles are lost. Returns whether the commit has writes of theirs. */
-bool file_drop_truncation(struct file *f);
+/* Returns whether the commit in flight has writes of a handle that has opened the file with O_TRUNC. */
+bool file_truncates_with_data(const struct file *f);
 /*
  * It was removed or replaced elsewhere. True: it stands for the name all the same, for its fresh handles; the others have lost it. False: nobody
  * goes on, for none is fresh, or what one of the others wrote cannot be told from what they did.

@@ -5,8 +5,8 @@
  * watch tells what has changed. Merging by offset, appending and resizing are tried again on that until nobody was faster; replacing (a
  * truncation came before) needs only that the file is still the one that was opened.
  *
- * The transaction also compares the attribute key, whose file ID changes when a rename replaces the file. A truncation that has waited
- * for more than FRESH_NS compares the revision that its open saw, so that it erases no later write.
+ * The transaction also compares the attribute key, whose file ID changes when a rename replaces the file. A truncation without data
+ * that has waited for more than FRESH_NS compares the revision that its open saw, so that it erases no later write.
  */
 #include "fsd/tree/commit_txn.h"
 
@@ -260,7 +260,9 @@ static bool is_late_truncation(const struct op *op)
 {
     const struct publication *p = op->publication;
 
-    return p->change.replace && !p->makes_empty && (p->has_lost_rights || p->began_ns - op->file->truncated_ns >= FRESH_NS);
+    bool is_late = p->began_ns - op->file->truncated_ns >= FRESH_NS && !file_truncates_with_data(op->file);
+
+    return p->change.replace && !p->makes_empty && (p->has_lost_rights || is_late);
 }
 
 /* Requires the file to be the one that was opened, in the state that the change is based on. A conflict first returns its attribute key. */
@@ -417,15 +419,23 @@ static bool may_go_on(struct op *op, const Mvccpb__KeyValue *kv, const struct at
     return late_open_takes_file(op->fs, op->file, attributes_of_key(a, kv), p->began_ns);
 }
 
-/* Another client has written the file since the open that truncates it. The writes of other handles go on without the truncation. */
+/* Another client has written the file since the open that truncates it. Other changes go on without the truncation. */
 static void drop_truncation(struct op *op)
 {
     struct publication *p = op->publication;
-    bool is_own = op->fh && op->fh->truncates;
+    bool has_data = file_truncates_with_data(op->file);
+    struct fh *fh;
 
     p->change.replace = false;
     state_content_changed(op->fs, file_key(op->file));
-    if (file_drop_truncation(op->file) || is_own) {
+    op->file->truncate = false;
+    TAILQ_FOREACH (fh, &op->file->handles, link) {
+        op->file->truncate |= fh->truncates && fh->wrote & FH_HELD; /* its first write has arrived meanwhile */
+        fh->truncates &= !(fh == op->fh && p->change.resize);
+    }
+    if (has_data) {
+        op->reason.cause = "another client has written the file, and its new mode or owner may not allow this user to replace that";
+        op->reason.remedy = "open the file again";
         finish(op, ESTALE);
     } else if (buf_len(&p->writes) || p->change.resize || p->held_change.set) {
         set_base(p, BASE_UNKNOWN, slice_of(NULL, 0));

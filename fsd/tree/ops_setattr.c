@@ -14,8 +14,10 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/process.h"
+#include "fsd/inode/estale.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/staging.h"
+#include "fsd/tree/tree.h"
 
 #define ATTEMPTS_MAX 100u /* each failed attempt means that another client's change succeeded */
 #define GROUPS_MAX 256
@@ -27,6 +29,7 @@ struct setattr_state { /* op->own */
     struct buf name, value; /* storage for the slices in change */
     void (*done)(struct op *op, int error);
     int64_t target_create_rev; /* of the target file; 0 for a directory or if unknown */
+    bool is_by_name;           /* the change is for whichever file has the name, because the kernel will not look it up again */
     /* the state that the change is based on, cached or just read */
     struct attributes_file file;
     struct attributes old;
@@ -83,19 +86,17 @@ static bool has_mode(const struct ino *i, mode_t mode)
     return ((was_set ? i->attributes.mode : usual) & 07777) == (mode & 07777);
 }
 
-/* The kernel names no handle for fchmod(2) or futimens(3). */
-static bool has_handle_in_other_view(const struct op *op)
+/* Returns the handle that the caller has opened last on the inode, or NULL. The kernel names none for fchmod(2) or futimens(3). */
+static const struct fh *handle_of_caller(const struct op *op)
 {
-    const struct fh *fh;
+    const struct fh *fh, *last = NULL;
 
     TAILQ_FOREACH (fh, &op->ino->readers, link)
-        if (fh->is_aside && fh->pid == op_pid(op))
-            return true;
+        last = fh->pid == op_pid(op) ? fh : last;
     if (op->ino->file)
         TAILQ_FOREACH (fh, &op->ino->file->handles, link)
-            if (fh->is_aside && fh->ino == op->ino && fh->pid == op_pid(op))
-                return true;
-    return false;
+            last = fh->pid == op_pid(op) && fh->ino == op->ino ? fh : last;
+    return last;
 }
 
 int setattr_prepare(struct op *op, const struct attributes_change *c)
@@ -110,7 +111,7 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
         return EROFS;
     kernel_queue_enter(op, op->ino);
     op_detect_lease_path(op);
-    op->via_other_view |= has_handle_in_other_view(op);
+    op->via_other_view |= handle_of_caller(op) && handle_of_caller(op)->is_aside;
     s->change = *c;
     state_fill_attr(op->fs, op->ino, &now);
     if (!op->ino->heir && (op->ino->attributes_known || !op->ino->linked)) {
@@ -236,11 +237,38 @@ static bool take_file(struct op *op, const Mvccpb__KeyValue *kv)
 {
     struct setattr_state *s = state_of(op);
 
-    if (!kv || (s->target_create_rev && kv->create_revision != s->target_create_rev) ||
-        ino_is_other_file(op->ino, kv->create_revision, attributes_id_of(&s->old, kv->create_revision)))
+    if (!kv)
+        return false;
+    if (!s->is_by_name && ((s->target_create_rev && kv->create_revision != s->target_create_rev) ||
+                           ino_is_other_file(op->ino, kv->create_revision, attributes_id_of(&s->old, kv->create_revision))))
         return false;
     s->file = (struct attributes_file){kv->create_revision, kv->mod_revision};
     return true;
+}
+
+static void set_in_memory(struct op *op, struct file *pending);
+
+/* The inode's file or directory no longer has its name. */
+static void set_on_lost(struct op *op)
+{
+    struct setattr_state *s = state_of(op);
+    struct open_retries *retries = &op->fs->tree->setattr_retries;
+    struct ino *i = op->ino;
+    int64_t now = loop_now_ns(op->fs->loop);
+    uint64_t earlier = open_retries_find(retries, ino_key(i), op_pid(op), now);
+
+    if (i->kind == INO_FILE && ino_is_open(i) && !(s->change.set & ~(unsigned)TIMES)) {
+        set_in_memory(op, NULL); /* as touch(1) does to a replaced file on a disk */
+    } else if (i->kind == INO_FILE && !s->is_by_name && !handle_of_caller(op) &&
+               estale_attempt(earlier, i->id, op_pid(op)) == ATTEMPT_OTHER_INODE) {
+        open_retries_remove(retries, ino_key(i), op_pid(op));
+        s->is_by_name = true;
+        read_state(op);
+    } else {
+        /* The file may live on under another name. For a path, the kernel looks the name up again, once. */
+        open_retries_add(retries, ino_key(i), op_pid(op), i->id, false, now);
+        finish(op, ESTALE);
+    }
 }
 
 static void on_state_read(struct op *op, enum status st, struct slice response)
@@ -260,7 +288,7 @@ static void on_state_read(struct op *op, enum status st, struct slice response)
     attributes_read_retained(&s->old, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
     exists = op->ino->kind == INO_DIR ? take_directory(op, txn_kv(r, 0)) : take_file(op, txn_kv(r, 0));
     if (!exists || attributes_are_of_link(&s->old, &s->file) != attr_is_link(op->ino))
-        finish(op, ESTALE); /* the kernel looks up the name again and retries */
+        set_on_lost(op);
     else if (op->req && !may_change(op, attr_uid(op->fs, attributes_belong(&s->old, &s->file) ? &s->old : NULL), &s->change))
         finish(op, EPERM);
     else if (op->attempts++ > ATTEMPTS_MAX)
@@ -391,8 +419,8 @@ static void set_on_file(struct op *op)
     if (f && s->change.set & (ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID))
         TAILQ_FOREACH (fh, &f->handles, link)
             fh->blind = false; /* what it writes from now on is meant for a file with this mode and owner (late_open.h) */
-    if (!has_name && (!ino_is_open(i) || (!is_removed_here && s->change.set & ~(unsigned)TIMES))) {
-        finish(op, ESTALE); /* the file may live on under another name; for a path, the kernel looks it up again */
+    if (!has_name && !(is_removed_here && ino_is_open(i))) {
+        set_on_lost(op);
         return;
     }
     if (has_name && staging_accepts(f, &s->change)) {
