@@ -10,6 +10,7 @@ libfsd_pure_a_SOURCES = \
 	fsd/inode/estale.c fsd/inode/estale.h \
 	fsd/inode/fh.c fsd/inode/fh.h \
 	fsd/inode/heard_changes.c fsd/inode/heard_changes.h \
+	fsd/inode/held_write.h \
 	fsd/inode/ino.c fsd/inode/ino.h \
 	fsd/inode/listing.c fsd/inode/listing.h \
 	fsd/inode/listing_cache.c fsd/inode/listing_cache.h \

@@ -170,6 +170,7 @@ pytest_files = \
 	tests/fs/tree/test_failed_calls.py \
 	tests/fs/tree/test_removed_while_open.py \
 	tests/fs/tree/test_truncation.py \
+	tests/fs/tree/test_late_writes.py \
 	tests/fs/tree/test_weeks.py \
 	tests/fs/locks/test_jobs.py \
 	tests/fs/mounting/test_killed_mount.py \

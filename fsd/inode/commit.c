@@ -49,13 +49,11 @@ bool commit_new_value(const struct commit_change *change, struct slice base, str
     if (!change->replace)
         buf_append_slice(ret_value, base);
     while (reader_left(&r)) {
-        uint64_t off = read_le64(&r), len = read_le64(&r);
-        const uint8_t *data = read_bytes(&r, len);
-        if (off == OFFSET_END)
-            off = buf_len(ret_value);
-        if (off > VALUE_BYTES_MAX || len > VALUE_BYTES_MAX - off)
+        struct held_write w = held_write_read(&r);
+        uint64_t off = w.offset == OFFSET_END ? buf_len(ret_value) : w.offset;
+        if (off > VALUE_BYTES_MAX || w.data.len > VALUE_BYTES_MAX - off)
             return false;
-        fh_put(ret_value, off, slice_of(data, len));
+        fh_put(ret_value, off, w.data);
     }
     if (change->resize && change->size > VALUE_BYTES_MAX)
         return false;

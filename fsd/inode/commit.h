@@ -33,6 +33,7 @@ struct commit_change {
     bool replace; /* the old value does not matter: a truncation came before */
     bool resize;  /* after the writes: cut or filled with zeros to size */
     uint64_t size;
+    bool is_last; /* no later commit can send the writes again: their handle or their lock ends */
 };
 
 /* What the value becomes. writes: as file_hold keeps them. False: longer than VALUE_BYTES_MAX; *ret_value is then undefined. */

@@ -10,7 +10,6 @@
 #include "common/invariant.h"
 #include "common/mem.h"
 
-#define WRITE_HEAD_BYTES 16 /* offset and length before the data */
 #define REV_OVERTAKEN (-1)  /* no key has this revision */
 
 /* ---- files ---- */
@@ -125,22 +124,26 @@ void fh_put(struct buf *value, uint64_t offset, struct slice data)
 
 void file_hold(struct fh *fh, uint64_t offset, struct slice data)
 {
-    struct buf *held = &fh->file->held;
-    uint8_t *p;
-
     if (fh->truncates && !fh->file->truncate)
         file_truncate(fh);
-    p = buf_reserve(held, WRITE_HEAD_BYTES + data.len);
-    put_bytes(put_le64(put_le64(p, offset), data.len), data.data, data.len);
-    buf_commit(held, WRITE_HEAD_BYTES + data.len);
+    held_write_append(&fh->file->held, &(struct held_write){.offset = offset, .data = data});
+    fh->awaits = FH_HELD;
+    fh->write_error = 0;
     fh->wrote |= FH_HELD;
     fh->file->held_change.set &= ~(unsigned)ATTRIBUTE_MTIME;
 }
 
+void file_acknowledge_last(struct fh *fh, size_t len)
+{
+    held_write_acknowledge_last(&fh->file->held, len);
+    fh->awaits = 0;
+    fh->owes = true;
+}
+
 void file_drop_last(struct file *f, size_t len)
 {
-    INVARIANT(buf_len(&f->held) >= WRITE_HEAD_BYTES + len);
-    f->held.end -= WRITE_HEAD_BYTES + len;
+    INVARIANT(buf_len(&f->held) >= HELD_WRITE_HEAD_BYTES + len);
+    f->held.end -= HELD_WRITE_HEAD_BYTES + len;
 }
 
 void file_truncate(struct fh *fh)
@@ -265,9 +268,8 @@ struct slice file_visible(const struct file *f, struct slice base, struct buf *s
     buf_clear(scratch);
     buf_append_slice(scratch, base);
     while (reader_left(&r)) {
-        uint64_t off = read_le64(&r), len = read_le64(&r);
-        const uint8_t *data = read_bytes(&r, len);
-        fh_put(scratch, off == OFFSET_END ? buf_len(scratch) : off, slice_of(data, len));
+        struct held_write w = held_write_read(&r);
+        fh_put(scratch, w.offset == OFFSET_END ? buf_len(scratch) : w.offset, w.data);
     }
     return buf_slice(scratch);
 }
@@ -283,8 +285,40 @@ void file_take_held(struct file *f, struct buf *ret_writes)
 
     *ret_writes = f->held;
     f->held = (struct buf){0};
-    TAILQ_FOREACH(fh, &f->handles, link)
+    TAILQ_FOREACH (fh, &f->handles, link) {
         fh->wrote = fh->wrote & FH_HELD ? FH_FLYING : 0;
+        fh->awaits = fh->awaits & FH_HELD ? FH_FLYING : 0;
+    }
+}
+
+void file_keep_acknowledged(struct file *f, struct slice writes)
+{
+    struct reader r = reader_of(writes);
+    struct buf kept = {0};
+    struct fh *fh;
+
+    while (reader_left(&r)) {
+        struct held_write w = held_write_read(&r);
+        if (w.is_acknowledged)
+            held_write_append(&kept, &w);
+    }
+    buf_append_slice(&kept, buf_slice(&f->held));
+    buf_fini(&f->held);
+    f->held = kept;
+    TAILQ_FOREACH (fh, &f->handles, link)
+        if (fh->owes && fh->wrote & FH_FLYING)
+            fh->wrote = FH_HELD;
+}
+
+void file_drop_own_writes(struct fh *fh)
+{
+    const struct fh *other;
+
+    TAILQ_FOREACH (other, &fh->file->handles, link)
+        if (other != fh && other->wrote & FH_HELD)
+            return;
+    buf_clear(&fh->file->held);
+    fh->wrote &= ~(unsigned)FH_HELD;
 }
 
 void file_settle(struct file *f, const struct fh *by, int error)
@@ -293,7 +327,10 @@ void file_settle(struct file *f, const struct fh *by, int error)
 
     TAILQ_FOREACH(fh, &f->handles, link)
     {
-        if (error && fh->wrote & FH_FLYING && (fh != by || fh->owes)) {
+        if (fh->awaits & FH_FLYING)
+            fh->write_error = fh == by ? 0 : error;
+        fh->awaits &= ~(unsigned)FH_FLYING;
+        if (error && fh->wrote & FH_FLYING && fh->owes) {
             fh->error = error;
             fh->told = fh == by;
         }

@@ -19,6 +19,7 @@
 #include "common/limits.h"
 #include "common/slice.h"
 #include "common/status.h"
+#include "fsd/inode/held_write.h"
 #include "fsd/inode/page_reads.h"
 #include "fskeys/attributes.h"
 #include "fskeys/blob.h"
@@ -53,7 +54,7 @@ struct file {
     int64_t attributes_rev; /* the mod revision of its attribute key, when that was last known to have this ID */
     int64_t truncated_rev, truncated_ns; /* the revision that the last open with O_TRUNC saw, and the time of that open */
     struct buf attributes; /* pending: those that it is to be made with (attributes.h); empty: the defaults */
-    struct buf held;        /* writes that wait: 8 offset, 8 length, data, ... */
+    struct buf held;        /* writes that wait (held_write.h) */
     struct attributes_change held_change; /* of a staged file: commits together with `held` */
     mode_t mode_before_change;            /* the committed mode when held_change got its mode */
     int64_t rev_at_mtime;                 /* the file's revision when held_change got its mtime, which a later write supersedes */
@@ -133,6 +134,8 @@ struct fh {
     bool is_aside;      /* he came by another path than the plain one (op_after_invalidation) */
     int failed;         /* an errno: a commit failed, and what it promised is not kept behind its caller's back */
     unsigned wrote;     /* FH_* */
+    unsigned awaits;    /* FH_*: of the write whose call has not returned */
+    int write_error;    /* of the commit of another call that has taken that write along */
     bool owes;          /* writes were answered that are not committed yet */
     int error;          /* one of those is lost: no write is taken any more, for none may come behind the gap */
     bool told;          /* ... and a call has said so */
@@ -146,12 +149,15 @@ struct fh {
     void (*drop_locks)(struct fs *fs, const struct fh *fh); /* called at its end; NULL until a lock is requested through it */
     struct lock *lock;         /* flock(2): that it has, or waits for */
     uint64_t lock_owner;       /* its number there; 0: it never asked */
+    struct ino *kernel_ino;    /* of those that write: the inode that the kernel has opened, which may be an earlier one than `ino`; held */
+    TAILQ_ENTRY(fh) ino_link;  /* in kernel_ino->writers */
     TAILQ_ENTRY(fh) link; /* in file->handles, or of those that do not write, in ino->readers */
 };
 
 /* Keep a write for later. OFFSET_END: at the end, wherever that is by then. */
-#define OFFSET_END UINT64_MAX
 void file_hold(struct fh *fh, uint64_t offset, struct slice data);
+/* Records that the call of the last write, of len bytes, returns before its commit. */
+void file_acknowledge_last(struct fh *fh, size_t len);
 /* Forget the last one, of len bytes: it was refused. */
 void file_drop_last(struct file *f, size_t len);
 /* A truncation: what was held before it does not matter any more. */
@@ -191,6 +197,10 @@ struct slice fh_visible(const struct fh *fh, struct buf *scratch);
 /* What is held goes on its way into *ret_writes, empty before; its end, an errno or 0, is told to the handles, but for by. */
 void file_take_held(struct file *f, struct buf *ret_writes);
 void file_settle(struct file *f, const struct fh *by, int error);
+/* Holds the acknowledged writes of a failed commit again, for the next one. Call it before file_settle(). */
+void file_keep_acknowledged(struct file *f, struct slice writes);
+/* Drops the held writes if they are all of this handle. */
+void file_drop_own_writes(struct fh *fh);
 /* The errno with which fsync(2) or close(2) tells, once, that a write is lost; 0: none is, or somebody was told. */
 int fh_tell_error(struct fh *fh);
 /* Its opener made the file, nobody else has it open to write, and nothing is in it because that would have been too large. */

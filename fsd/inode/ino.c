@@ -108,6 +108,7 @@ static struct ino *ino_new(struct ino_table *t, const struct view *view, enum in
     struct ino *i = mem_zero(sizeof *i);
 
     TAILQ_INIT(&i->readers);
+    TAILQ_INIT(&i->writers);
     TAILQ_INIT(&i->retirees);
     i->id = t->next_id++;
     i->view = view;

@@ -57,6 +57,7 @@ struct ino {
     bool told_link;         /* the kernel knows it as a symbolic link, else as a file: for as long as it counts look-ups */
     /* what the kernel has cached of it */
     struct fh_list readers;   /* open handles that do not write */
+    struct fh_list writers;   /* linked by ino_link */
     uint32_t cached_readers;  /* those that read through the page cache: all of them mod_rev */
     int64_t page_rev;         /* of the pages that the kernel holds; 0: of an older one, or unknown */
     uint64_t size_before;     /* it has grown under them: the size until the kernel has dropped the last page of before */
@@ -98,7 +99,7 @@ static inline struct slice ino_key(const struct ino *i)
 
 static inline bool ino_is_open(const struct ino *i)
 {
-    return !TAILQ_EMPTY(&i->readers) || (i->file && !TAILQ_EMPTY(&i->file->handles));
+    return !TAILQ_EMPTY(&i->readers) || !TAILQ_EMPTY(&i->writers);
 }
 
 /* Returns one of the handles that read through the page cache, which all have the same revision, or NULL. */

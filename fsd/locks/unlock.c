@@ -45,7 +45,7 @@ static void commit_next_file(struct op *op, int error)
     op_drop_turns(op);
     op_set_file(op, f);
     if (f)
-        publish(op, commit_next_file);
+        publish_last(op, commit_next_file);
     else
         l->then(op);
 }

@@ -3,14 +3,16 @@
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/tree.h"
 
+#define BUSY_NS (HOLD_NS / 10)
+
 /* The op has no handle, since any handle may be released before it runs. Each writer gets an error at its next close or fsync. */
-static void commit(struct fs *fs, struct file *f, struct ino *i, const char *what)
+static void commit(struct fs *fs, struct file *f, struct ino *i, enum commit_moment at)
 {
-    struct op *op = op_new(fs, NULL, what);
+    struct op *op = op_new(fs, NULL, at == AT_PAUSE ? "delayed write" : "unmount");
 
     op_set_ino(op, i);
     op_set_file(op, f);
-    publish(op, op_fail);
+    (at == AT_PAUSE ? publish : publish_last)(op, op_fail);
 }
 
 static struct fh *first_due(const struct fs *fs, const struct file *f, enum commit_moment at)
@@ -34,8 +36,10 @@ static void on_timer(void *arg)
         int64_t at = f->held_since_ns + HOLD_NS;
         if (!fh)
             continue;
+        if (at <= now && f->busy) /* during an outage, commits would pile up */
+            at = now + BUSY_NS;
         if (at <= now)
-            commit(fs, f, fh->ino, "delayed write");
+            commit(fs, f, fh->ino, AT_PAUSE);
         else if (!earliest || at < earliest)
             earliest = at;
     }
@@ -62,7 +66,8 @@ void commit_timer_flush(struct fs *fs)
     loop_timer_cancel(fs->loop, &fs->tree->hold);
     HASH_ITER (by_key, fs->table.files.files, f, next)
         if ((fh = first_due(fs, f, AT_RELEASE)))
-            commit(fs, f, fh->ino, "unmount");
+            commit(fs, f, fh->ino, AT_RELEASE);
     while (!TAILQ_EMPTY(&fs->ops->all))
         loop_run_once(fs->loop, -1);
+    loop_timer_cancel(fs->loop, &fs->tree->hold);
 }

@@ -19,6 +19,7 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/cached_value.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/fence.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/late_open.h"
 #include "fsd/tree/tree.h"
@@ -38,6 +39,7 @@ struct publication {
     int64_t began_ns;
     int64_t base_rev;   /* the value below was of that revision */
     bool was_pending;   /* at the start, so the file's inode may have taken another client's key for its own */
+    bool was_staged;    /* at the start (staging.h) */
     bool overtaken;     /* somebody was faster */
     bool has_lost_rights; /* the open that truncates the file could now be denied, so it cannot count as a later one */
     bool makes_empty;   /* the file is a new %empty, whose key may already exist as the empty marker of its directory */
@@ -51,6 +53,18 @@ struct publication {
     struct attributes attributes;         /* that held_change is applied to */
     int error;          /* how it ended: unless somebody knows better, with the caller gone and an unknown outcome */
 };
+
+/*
+ * Returns whether a failed commit's acknowledged writes are sent again. They are all at fixed offsets, so that is harmless if the commit
+ * has succeeded after all. A copy reports the failure at its close, and writes must not outlast the lock that they were made under.
+ */
+static bool keeps_writes(const struct op *op)
+{
+    const struct publication *p = op->publication;
+    bool is_outage = p->error == ETIMEDOUT || p->error == EHOSTUNREACH || p->error == EAGAIN;
+
+    return is_outage && !p->change.is_last && !p->was_staged && (!op->call.fences || fence_of_op(op));
+}
 
 static void publish_end(struct op *op)
 {
@@ -66,6 +80,11 @@ static void publish_end(struct op *op)
         TAILQ_FOREACH (fh, &f->handles, link)
             if (p->error && fh->wrote & FH_FLYING)
                 fh->commit_status = op->reason.status;
+        if (keeps_writes(op)) {
+            file_keep_acknowledged(f, buf_slice(&p->writes));
+            f->held_since_ns = loop_now_ns(op->fs->loop);
+            commit_timer_start(op->fs);
+        }
         file_settle(f, op->fh, p->error);
         if (!f->gone)
             f->held_change.set = 0;
@@ -651,6 +670,7 @@ static void take_held_change(struct op *op)
     struct file *f = op->file;
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
+    p->was_staged = f->is_staged || f->is_exclusive;
     f->is_staged = false;
     if (p->change.resize)
         f->held_change.set &= ~(unsigned)ATTRIBUTE_MTIME;
@@ -673,6 +693,13 @@ static void begin(struct op *op)
     int error;
 
     if (op->req && op->fh && op->fh->lost && (error = fh_tell_error(op->fh))) { /* its write was dropped while it waited */
+        finish(op, error);
+        return;
+    }
+    if (op->fh && op->fh->write_error) {
+        op->reason.status = op->fh->commit_status;
+        error = op->fh->write_error;
+        op->fh->write_error = 0;
         finish(op, error);
         return;
     }
@@ -719,6 +746,11 @@ static void begin_in_turn(struct op *op, void (*done)(struct op *op, int error),
 void publish(struct op *op, void (*done)(struct op *op, int error))
 {
     begin_in_turn(op, done, &(struct commit_change){0});
+}
+
+void publish_last(struct op *op, void (*done)(struct op *op, int error))
+{
+    begin_in_turn(op, done, &(struct commit_change){.is_last = true});
 }
 
 void publish_resize(struct op *op, uint64_t size, void (*done)(struct op *op, int error))

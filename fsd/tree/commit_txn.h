@@ -10,6 +10,8 @@
  * may be NULL if the file has handles.
  */
 void publish(struct op *op, void (*done)(struct op *op, int error));
+/* Commits like publish(), which keeps acknowledged writes through an outage of the store. This one gives them up. */
+void publish_last(struct op *op, void (*done)(struct op *op, int error));
 /* Commits like publish(), then sets the file's size. */
 void publish_resize(struct op *op, uint64_t size, void (*done)(struct op *op, int error));
 

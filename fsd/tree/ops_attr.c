@@ -24,7 +24,7 @@
  * The kernel names a handle for a read or a seek, but not for fstat(2). In that case, returns the writer that the caller opened last,
  * which has the newest revision of its writers.
  */
-static const struct fh *asking_writer(const struct file *f, const struct op *op)
+static const struct fh *asking_writer(const struct op *op)
 {
     const struct fh *fh, *last = NULL;
 
@@ -32,10 +32,9 @@ static const struct fh *asking_writer(const struct file *f, const struct op *op)
         return op->fh->file ? op->fh : NULL;
     if (!op_pid(op) && !TAILQ_EMPTY(&op->ino->readers))
         return NULL; /* nobody knows who asks: it may be a reader */
-    if (f)
-        TAILQ_FOREACH (fh, &f->handles, link)
-            if (fh->pid == op_pid(op) && fh->ino == op->ino)
-                last = fh;
+    TAILQ_FOREACH (fh, &op->ino->writers, ino_link)
+        if (fh->pid == op_pid(op))
+            last = fh;
     return last;
 }
 
@@ -117,11 +116,10 @@ static bool reads_past_the_cache(const struct op *op)
 static uint64_t visible_size(struct op *op)
 {
     const struct ino *i = op->ino;
-    const struct file *f = state_file(op->fs, i);
-    const struct fh *writer = asking_writer(f, op);
+    const struct fh *writer = asking_writer(op);
 
     if (writer)
-        return written_size(writer->file, size_base(op, writer)); /* not f: the name may lead to another file by now */
+        return written_size(writer->file, size_base(op, writer));
     if (op->fh && !op->fh->cached)
         return blob_slice(op->fh->value).len;
     if (!i->linked && (!i->cached_readers || reads_past_the_cache(op)))

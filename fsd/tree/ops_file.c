@@ -151,6 +151,9 @@ static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct
     i->cached_readers += fh->cached;
     if (fh->writable) {
         fh->value = blob_ref(i->value);
+        fh->kernel_ino = seat ? seat : i;
+        ino_hold(fh->kernel_ino);
+        TAILQ_INSERT_TAIL(&fh->kernel_ino->writers, fh, ino_link);
         join_file(fs, fh, fi->flags & O_TRUNC);
     } else {
         fh->value = value_to_read(i);
@@ -184,6 +187,8 @@ static void leave_file(struct fs *fs, struct fh *fh)
     if (TAILQ_EMPTY(&f->handles) && !f->gone)
         state_leave_file(fs, f);
     file_unref(&fs->table.files, f);
+    TAILQ_REMOVE(&fh->kernel_ino->writers, fh, ino_link);
+    ino_release(&fs->table, fh->kernel_ino);
     if (fh->directory)
         ino_release(&fs->table, fh->directory);
 }
@@ -580,7 +585,7 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
     file_hold(fh, fh->append ? OFFSET_END : (uint64_t)off, data);
     if (!commit_is_due(fs->options.commit, AT_WRITE, fh, commit_write_end((uint64_t)off, size, fs->piece_bytes))) {
         commit_timer_start(fs);
-        fh->owes = true;
+        file_acknowledge_last(fh, size);
         fuse_reply_write(req, size);
         return;
     }
@@ -664,8 +669,10 @@ static void on_released(struct op *op, int error)
 
 static void release_in_turn(struct op *op)
 {
+    if (op->fh->failed)
+        file_drop_own_writes(op->fh); /* close(2) has just reported that they are lost */
     if (commit_is_due(op->fs->options.commit, AT_RELEASE, op->fh, 0))
-        publish(op, on_released);
+        publish_last(op, on_released);
     else
         on_released(op, 0);
 }
@@ -708,7 +715,6 @@ void fs_close_handles(struct fs *fs)
 {
     struct ino *i, *next_ino;
     struct open_dir *d;
-    struct file *f;
     struct fh *fh;
 
     HASH_ITER (by_id, fs->table.ids, i, next_ino)
@@ -716,13 +722,8 @@ void fs_close_handles(struct fs *fs)
     HASH_ITER (by_id, fs->table.ids, i, next_ino) {
         while ((fh = TAILQ_FIRST(&i->readers)))
             fh_close(fs, fh);
-        if (!i->file)
-            continue;
-        f = i->file; /* also one without a name */
-        file_ref(f);
-        while ((fh = TAILQ_FIRST(&f->handles)))
+        while ((fh = TAILQ_FIRST(&i->writers)))
             fh_close(fs, fh);
-        file_unref(&fs->table.files, f);
     }
     while ((d = LIST_FIRST(&fs->tree->open_dirs)))
         d->close(fs, d);

@@ -93,9 +93,8 @@ static const struct fh *handle_of_caller(const struct op *op)
 
     TAILQ_FOREACH (fh, &op->ino->readers, link)
         last = fh->pid == op_pid(op) ? fh : last;
-    if (op->ino->file)
-        TAILQ_FOREACH (fh, &op->ino->file->handles, link)
-            last = fh->pid == op_pid(op) && fh->ino == op->ino ? fh : last;
+    TAILQ_FOREACH (fh, &op->ino->writers, ino_link)
+        last = fh->pid == op_pid(op) ? fh : last;
     return last;
 }
 

@@ -33,8 +33,14 @@ static int64_t later_start(const struct fh *fh, const struct fh *other, int64_t 
 {
     bool is_other_thread = !fh->pid || other->pid != fh->pid;
 
-    return other->ino == fh->ino && is_other_thread && other->pages.starting_until_ns > until_ns ? other->pages.starting_until_ns
+    return is_other_thread && other->pages.starting_until_ns > until_ns ? other->pages.starting_until_ns
                                                                                                  : until_ns;
+}
+
+/* The writer of a generated file has no kernel_ino. */
+static struct ino *opened_inode(const struct fh *fh)
+{
+    return fh->kernel_ino ? fh->kernel_ino : fh->ino;
 }
 
 static int64_t after_writer(const struct fh *fh, const struct fh *writer, int64_t now_ns, int64_t until_ns)
@@ -44,17 +50,16 @@ static int64_t after_writer(const struct fh *fh, const struct fh *writer, int64_
 
 int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
 {
-    const struct file *f = fh->ino->file;
     const struct fh *other;
     int64_t now = loop_now_ns(fs->loop), until_ns = 0;
 
     if (fh->truncates)
-        TAILQ_FOREACH (other, &fh->ino->readers, link)
+        TAILQ_FOREACH (other, &opened_inode(fh)->readers, link)
             until_ns = later_start(fh, other, until_ns);
-    if (!fh->writable && f)
-        TAILQ_FOREACH (other, &f->handles, link)
+    if (!fh->writable)
+        TAILQ_FOREACH (other, &fh->ino->writers, ino_link)
             until_ns = after_writer(fh, other, now, until_ns);
-    if (!fh->truncates && !fh->ino->view->shows_tree) /* the writers of a generated file are in this list, too */
+    if (!fh->truncates && !fh->ino->view->shows_tree) /* the writers of a generated file are in this list */
         TAILQ_FOREACH (other, &fh->ino->readers, link)
             until_ns = other->truncates ? after_writer(fh, other, now, until_ns) : until_ns;
     if (until_ns > fh->opened_ns + BLOCKED_NS_MAX)
@@ -138,15 +143,14 @@ const struct fh *page_cache_note_size(struct op *op, uint64_t size)
 
 void page_cache_note_writer(const struct fh *fh)
 {
-    fh->ino->kernel_size = (struct size_range){0, UINT64_MAX};
+    opened_inode(fh)->kernel_size = (struct size_range){0, UINT64_MAX};
 }
 
 static bool is_calm(const struct fs *fs, const struct fh *fh)
 {
     const struct ino *i = fh->ino;
-    const struct file *f = state_file(fs, i);
 
-    return i->view->shows_tree && fh->rev == i->mod_rev && (!f || TAILQ_EMPTY(&f->handles)) &&
+    return i->view->shows_tree && fh->rev == i->mod_rev && TAILQ_EMPTY(&i->writers) &&
            (!i->changed_ns || loop_now_ns(fs->loop) - i->changed_ns >= CALM_NS);
 }
 

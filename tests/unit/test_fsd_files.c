@@ -116,6 +116,7 @@ static void whoever_lost_a_write_in_anothers_commit_hears_of_it(void **state)
     (void)state;
     begin(&x, "old");
     write_at(&x.a, 0, "A");
+    file_acknowledge_last(&x.a, 1);
     write_at(&x.b, 1, "B");
     file_take_held(x.file, &writes);
     file_settle(x.file, &x.b, EFBIG);
@@ -151,6 +152,28 @@ static void nothing_is_written_behind_what_is_lost(void **state)
     file_take_held(x.file, &writes);
     file_settle(x.file, &x.b, EFBIG);
     assert_int_equal(x.b.error, 0); /* there is no gap */
+    buf_fini(&writes);
+    end(&x);
+}
+
+static void acknowledged_writes_outlast_an_outage_and_the_others_fail_once(void **state)
+{
+    struct fixture x;
+    struct buf writes = {0};
+
+    (void)state;
+    begin(&x, "old");
+    write_at(&x.a, 0, "A");
+    file_acknowledge_last(&x.a, 1);
+    write_at(&x.b, OFFSET_END, "B");
+    file_take_held(x.file, &writes);
+    write_at(&x.a, 1, "C");
+    file_acknowledge_last(&x.a, 1);
+    file_keep_acknowledged(x.file, buf_slice(&writes));
+    file_settle(x.file, NULL, ETIMEDOUT);
+    assert_reads(&x.b, "ACd");
+    assert_true(x.a.wrote == FH_HELD && !x.a.error && !x.a.write_error);
+    assert_true(!x.b.wrote && !x.b.error && x.b.write_error == ETIMEDOUT);
     buf_fini(&writes);
     end(&x);
 }
@@ -416,6 +439,7 @@ int main(void)
         cmocka_unit_test(what_is_on_its_way_is_seen_and_later_writes_come_on_top),
         cmocka_unit_test(whoever_lost_a_write_in_anothers_commit_hears_of_it),
         cmocka_unit_test(nothing_is_written_behind_what_is_lost),
+        cmocka_unit_test(acknowledged_writes_outlast_an_outage_and_the_others_fail_once),
         cmocka_unit_test(a_file_that_is_gone_goes_on_with_what_it_was),
         cmocka_unit_test(a_key_leads_to_one_file_until_it_is_unlinked_or_renamed),
         cmocka_unit_test(what_was_opened_blindly_a_moment_ago_might_have_been_opened_later),

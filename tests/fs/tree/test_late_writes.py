@@ -1,0 +1,120 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Descriptors whose writes come late: after the wait for a lock, after a change by another machine, or after an outage."""
+
+import errno
+import os
+
+import pytest
+import servers
+from conftest import meanwhile, read, refusal, rounds, sh, wait_until, write
+from tree.test_replaced import IDLE_SECONDS, REPLACE, opened, pair  # noqa: F401
+
+BLOCK = 4096
+TIMEOUT = 1.5
+
+
+@pytest.fixture(params=["truncation"])
+def overtaken(request, pair, clock):  # noqa: F811
+    """A descriptor as of `exec 3> out`, which another machine has overtaken."""
+    here, there = pair
+    if request.param == "truncation":
+        write(here.at("out"), b"old")
+    with opened(here.at("out"), REPLACE) as fd:
+        clock.advance(IDLE_SECONDS)
+        write(there.linearizable("out"), b"of the other machine;")
+        here.wait_idle(ignore=["delayed-invalidations"])
+        yield fd
+
+
+@pytest.mark.parametrize("first", [b"mine;", b"m" * BLOCK], ids=["line", "block"])
+def test_the_first_write_replaces_the_content(overtaken, pair, keys, clock, first):  # noqa: F811
+    os.write(overtaken, first)
+    clock.advance(IDLE_SECONDS)
+    wait_until("it is committed", lambda: keys.get(b"out") == first)
+    os.write(overtaken, b"more;")
+    assert keys.get(b"out") == read(pair[0].at("out")) == first + b"more;"
+    assert not pair[0].last_error()
+
+
+def test_other_calls_before_the_first_write_erase_nothing(overtaken, pair, keys):  # noqa: F811
+    os.fsync(overtaken)
+    os.utime(overtaken)
+    sh("printf 'appended;' >> out", cwd=pair[0].path)
+    assert keys.get(b"out") == b"of the other machine;appended;"
+    os.write(overtaken, b"mine;")
+    assert keys.get(b"out") == b"mine;"
+
+
+def test_a_close_without_a_write_is_no_error(overtaken, pair, keys):  # noqa: F811
+    os.dup2(null := os.open(os.devnull, os.O_RDONLY), overtaken)
+    os.close(null)
+    pair[0].wait_idle(ignore=["delayed-invalidations"])
+    assert keys.get(b"out") == b"of the other machine;" and not pair[0].last_error()
+
+
+@pytest.mark.parametrize("knows", [True, False])
+def test_setting_the_times_of_a_replaced_file_succeeds_and_spares_the_new_one(pair, knows):  # noqa: F811
+    here, there = pair
+    sh("echo old > f; echo new > new; touch -d @5 new", cwd=here.path)
+    with opened(here.at("f") if knows else here.linearizable("f"), os.O_WRONLY) as fd:
+        os.rename(there.linearizable("new"), there.linearizable("f"))
+        if knows:
+            here.wait_idle(ignore=["delayed-invalidations"])
+        os.utime(fd)
+    assert os.stat(there.linearizable("f")).st_mtime == 5
+
+
+def test_touch_and_chmod_succeed_while_another_machine_replaces_the_file(two):
+    here, there = two
+    write(here.at("f"), b"0")
+
+    def replace():
+        write(there.at("new"), b"1")
+        os.rename(there.at("new"), there.at("f"))
+
+    with meanwhile(replace):
+        sh(f"set -e; for i in $(seq {rounds(40)}); do touch f; chmod 640 f; chmod 644 f; done", cwd=here.path)
+
+
+# ---- outages ----
+
+
+@pytest.fixture
+def cluster(raftd, tmp_path, virtual_clock):
+    with servers.Cluster(raftd, 3, tmp_path, clock=virtual_clock) as cluster:
+        yield cluster
+
+
+@pytest.mark.parametrize("stopped", [2, 3], ids=["no quorum", "no member"])
+def test_a_descriptor_works_again_after_an_outage(cluster, mount_on, virtual_clock, stopped):
+    mount = mount_on(cluster[0], f"timeout={TIMEOUT}")
+    blocks = [bytes([letter]) * BLOCK for letter in b"abcd"]
+    with opened(mount.at("log"), REPLACE) as fd:
+        os.write(fd, blocks[0])
+        os.fsync(fd)
+        for node in cluster.nodes[-stopped:]:
+            node.kill9()
+        for block in blocks[1:3]:
+            os.write(fd, block)
+            virtual_clock.sleep(2 * TIMEOUT)
+        for call in lambda: os.close(os.dup(fd)), lambda: os.fsync(fd), lambda: os.write(fd, b"refused"):
+            assert refusal(call) in (errno.ETIMEDOUT, errno.EHOSTUNREACH)
+        for node in cluster.nodes[-stopped:]:
+            node.start(wait=False)
+        wait_until("the blocks are committed", lambda: mount.pending() <= {"delayed-invalidations"} and not refusal(lambda: os.fsync(fd)))
+        os.write(fd, blocks[3])
+    wait_until("the log is whole", lambda: read(mount.linearizable("log"))[: 4 * BLOCK] == b"".join(blocks))
+
+
+def test_writes_whose_close_has_failed_do_not_come_later(cluster, mount_on):
+    mount = mount_on(cluster[0], f"timeout={TIMEOUT}")
+    write(mount.at("f"), b"old")
+    fd = os.open(mount.at("f"), REPLACE)
+    for node in cluster.nodes:
+        node.kill9()
+    wait_until("the mount has noticed", lambda: b"unreachable" in read(mount.at(".status", "health")))
+    os.write(fd, b"x" * BLOCK)
+    assert refusal(lambda: os.close(fd)) == errno.EHOSTUNREACH
+    cluster.start()
+    mount.wait_idle()
+    assert read(mount.linearizable("f")) == b"old"
