@@ -5,7 +5,8 @@ The local file system decides what a call does. The mount may deviate from it on
 
 - A handle is *lost* once another client has moved or removed its file or directory, or one above it. A call through it may then fail.
   If the call succeeds, it must still do what it does locally.
-- The truncation or creation of an open with O_TRUNC is *deferred*. It is *overtaken* if another client writes or creates the file first.
+- The truncation or creation of an open with O_TRUNC is *deferred*. If another client writes or creates the file first, it is
+  *overtaken*, and happens only with the descriptor's first write.
 - A descriptor with O_TRUNC, or a write-only one with O_APPEND, is *fresh* for a second. Its first change may then act as if it had just
   been opened.
 - After a machine has removed an open file, its descriptors go on from content that one of them has seen.
@@ -64,6 +65,7 @@ class Handle:
     deferred: str | None = None
     parent: int | None = None  # of a deferred creation: a local descriptor of its directory
     is_overtaken: bool = False
+    replaces: bool = False  # its overtaken step was not committed, and is left to its first write
     may_be_overtaken: bool = False  # by a change that has left no trace
     may_be_unlinked_here: bool = False  # its machine has removed or replaced what had its name
 
@@ -386,16 +388,22 @@ class Oracle:
         return self._call(handle.user, call, handle.fd, *arguments)
 
     def _may_be_stale(self, handle):
-        return handle.is_lost or handle.is_overtaken or handle.may_be_overtaken
+        """A user whose rights may have shrunk since the open must not erase what another client wrote after that."""
+        is_overtaken = handle.is_overtaken or handle.may_be_overtaken or handle.replaces
+        now = self.tree.get(handle.path)
+        has_other_rights = not now or now._replace(content=None) != handle.at_open._replace(content=None)
+        return handle.is_lost or (is_overtaken and (handle.parent or has_other_rights))
 
     def _apply_deferred(self, handle):
         if handle.deferred == TRUNCATION:
             os.ftruncate(handle.local, 0)
+            for other in self.handles:
+                other.replaces &= not are_sharing(other, handle)
         elif handle.deferred == CREATION:
             calls.rename(At(self._local_path(f"deferred/{handle.number}")), At(os.path.basename(handle.name), handle.parent))
         if handle.deferred:
             self._note_write(handle.path)
-        handle.deferred, handle.may_be_overtaken = None, False
+        handle.deferred, handle.may_be_overtaken, handle.is_overtaken = None, False, False
 
     def _is_deferred_step_stored(self, handle):
         found = self._stored_tree().get(handle.path)
@@ -407,7 +415,7 @@ class Oracle:
             return
         if self._may_reopen(handle) and self.site.revision() != self._compared_revision:
             self._reopen(handle)
-        if not self._may_be_stale(handle) or self._is_deferred_step_stored(handle):
+        if not (handle.is_lost or handle.is_overtaken or handle.may_be_overtaken) or self._is_deferred_step_stored(handle):
             self._apply_deferred(handle)
         else:
             self._drop_deferred(handle)
@@ -416,7 +424,8 @@ class Oracle:
         for other in self.handles:  # its machine's descriptors may see the truncation all the same
             if handle.deferred and are_sharing(other, handle):
                 other.contents.insert(0, b"")
-        handle.is_overtaken |= bool(handle.deferred)
+        handle.is_overtaken |= handle.deferred == CREATION
+        handle.replaces |= handle.deferred == TRUNCATION
         handle.deferred = None
 
     def change(self, handle, call, *arguments):
@@ -427,9 +436,10 @@ class Oracle:
             self._drop_deferred(handle)
         elif self._may_reopen(handle):
             self._reopen(handle)
-        elif handle.is_overtaken or (handle.is_lost and not handle.path and not handle.may_be_unlinked_here):
+        elif (handle.is_overtaken and handle.parent) or (handle.is_lost and not handle.path and not handle.may_be_unlinked_here):
             self._expect(found, "ESTALE")
         if not has_failed(found):
+            self._choose_truncation(handle, call, arguments)
             self._apply_deferred(handle)
             sharing = [] if handle.path else [other for other in self.handles if are_sharing(other, handle)]
             alternatives = [content_after(old, handle.flags, call, arguments) for old in {c for other in sharing for c in other.contents}]
@@ -440,6 +450,17 @@ class Oracle:
                 other.contents[:0] = alternatives
             handle.is_fresh = False
         self._finish(handle.machine)
+
+    def _choose_truncation(self, handle, call, arguments):
+        """An overtaken truncation goes with a write. With ftruncate(2), it depends on its age and on whether the change left a trace."""
+        if call is not os.ftruncate and handle.replaces:
+            handle.deferred = TRUNCATION
+        elif call is os.ftruncate and (handle.deferred == TRUNCATION or handle.replaces) and handle.path:
+            stored = self._stored_tree().get(handle.path)
+            is_dropped = stored and stored.content != content_after(b"", handle.flags, call, arguments)
+            if handle.replaces or (is_dropped and (handle.is_overtaken or handle.may_be_overtaken)):
+                handle.deferred = None
+        handle.replaces = handle.is_overtaken = False
 
     def _may_reopen(self, handle):
         return handle.is_fresh and (handle.is_overtaken or (handle.is_lost and handle.path != handle.name))
