@@ -14,6 +14,7 @@ libfsd_pure_a_SOURCES = \
 	fsd/inode/ino.c fsd/inode/ino.h \
 	fsd/inode/listing.c fsd/inode/listing.h \
 	fsd/inode/listing_cache.c fsd/inode/listing_cache.h \
+	fsd/inode/name_lock.c fsd/inode/name_lock.h \
 	fsd/inode/page_reads.c fsd/inode/page_reads.h \
 	fsd/inode/read_reuse.h \
 	fsd/inode/sharing.c fsd/inode/sharing.h \

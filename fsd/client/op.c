@@ -61,29 +61,24 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     return op;
 }
 
-/* Whoever waits for this file is next. */
-static void end_turn(struct fs *fs, struct op *op, struct file *f)
+void op_end_turn(struct op *op, struct name_lock *l)
 {
-    struct op *next = TAILQ_FIRST(&f->waiters);
+    struct fs *fs = op->fs;
+    struct op *next = TAILQ_FIRST(&l->waiters);
 
-    INVARIANT(f->busy == op);
-    f->busy = next;
-    if (next) {
-        TAILQ_REMOVE(&f->waiters, next, wait.turn);
-        TAILQ_INSERT_TAIL(&fs->ops->runnable, next, wait.turn);
-        next->wait.runs = true;
-        next->wait.file = NULL;
-        next->wait.locked[next->wait.locked[0] != NULL] = f;
-        file_ref(f);
-        loop_timer_cancel(fs->loop, &next->call.timer);
-        loop_task_queue(fs->loop, &fs->ops->run);
+    INVARIANT(l->owner == op);
+    if (!next) {
+        name_lock_free(&fs->ops->names, l);
+        return;
     }
-    file_unref(&fs->table.files, f);
-}
-
-void op_end_turn(struct op *op, struct file *f)
-{
-    end_turn(op->fs, op, f);
+    l->owner = next;
+    TAILQ_REMOVE(&l->waiters, next, wait.turn);
+    TAILQ_INSERT_TAIL(&fs->ops->runnable, next, wait.turn);
+    next->wait.runs = true;
+    next->wait.awaited = NULL;
+    next->wait.locked[next->wait.locked[0] != NULL] = l;
+    loop_timer_cancel(fs->loop, &next->call.timer);
+    loop_task_queue(fs->loop, &fs->ops->run);
 }
 
 static void leave_queues(struct op *op)
@@ -97,12 +92,12 @@ static void leave_queues(struct op *op)
         TAILQ_REMOVE(&fs->ops->runnable, op, wait.turn);
     if (op->wait.listens)
         TAILQ_REMOVE(&fs->ops->listeners, op, wait.turn);
-    if (op->wait.file)
-        TAILQ_REMOVE(&op->wait.file->waiters, op, wait.turn);
+    if (op->wait.awaited)
+        TAILQ_REMOVE(&op->wait.awaited->waiters, op, wait.turn);
     if (op->wait.awaits_invalidation)
         TAILQ_REMOVE(&fs->ops->untold, op, wait.turn);
     op->wait.runs = op->wait.listens = op->wait.awaits_invalidation = false;
-    op->wait.file = NULL;
+    op->wait.awaited = NULL;
     loop_timer_cancel(fs->loop, &op->call.timer);
     loop_timer_cancel(fs->loop, &op->call.grace);
 }
@@ -111,7 +106,7 @@ void op_drop_turns(struct op *op)
 {
     for (int k = 1; k >= 0; k--) {
         if (op->wait.locked[k])
-            end_turn(op->fs, op, op->wait.locked[k]);
+            op_end_turn(op, op->wait.locked[k]);
         op->wait.locked[k] = NULL;
     }
 }
@@ -532,7 +527,7 @@ static void on_timer(void *arg)
         leave_queues(op);
         op->wait.pauses = false;
         op->wait.go(op);
-    } else if (op->wait.file || op->wait.listens) {
+    } else if (op->wait.awaited || op->wait.listens) {
         op_fail(op, ETIMEDOUT);
     } else if (op->wait.awaits_invalidation) {
         wait_for_kernel(op);
@@ -594,25 +589,47 @@ void op_note_write_result(struct op *op, int64_t rev)
 
 /* ---- turns ---- */
 
-void op_take_turn(struct op *op, struct file *f, op_go_fn go)
+struct op *op_with_turn(const struct fs *fs, struct slice key)
 {
-    if (f->busy == op) {
-        go(op);
-        return;
-    }
-    if (!f->busy) {
-        f->busy = op;
-        file_ref(f);
-        op->wait.locked[op->wait.locked[0] != NULL] = f;
+    const struct name_lock *l = name_lock_find(&fs->ops->names, key);
+
+    return l ? l->owner : NULL;
+}
+
+void op_take_turn(struct op *op, struct slice key, op_go_fn go)
+{
+    struct name_lock *l = name_lock_find(&op->fs->ops->names, key);
+
+    if (!l)
+        op->wait.locked[op->wait.locked[0] != NULL] = name_lock_new(&op->fs->ops->names, key, op);
+    if (!l || l->owner == op) {
         go(op);
         return;
     }
     op->wait.go = go;
-    op->wait.file = f;
-    TAILQ_INSERT_TAIL(&f->waiters, op, wait.turn);
+    op->wait.awaited = l;
+    TAILQ_INSERT_TAIL(&l->waiters, op, wait.turn);
     loop_timer_set(op->fs->loop, &op->call.timer, op->deadline_ns);
     if (op->req)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
+}
+
+static void on_file_turn(struct op *op)
+{
+    struct slice key = op->file ? file_key(op->file) : ino_key(op->ino);
+
+    if ((op->file && op->file->gone) || op_with_turn(op->fs, key) == op) {
+        op->wait.with_file(op);
+        return;
+    }
+    op_drop_turns(op); /* of the key before a rename */
+    op_take_turn(op, key, on_file_turn);
+}
+
+void op_take_file_turn(struct op *op, op_go_fn go)
+{
+    op->wait.with_file = go;
+    on_file_turn(op);
 }
 
 static void listen_to_watch(struct op *op, op_go_fn go)

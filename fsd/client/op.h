@@ -12,6 +12,7 @@
 #include "fsd/client/kernel_queue.h"
 #include "fsd/client/store.h"
 #include "fsd/client/subscriber.h"
+#include "fsd/inode/name_lock.h"
 
 #define OPS_MAX 4096u /* kernel requests in progress; further ones fail with EAGAIN */
 
@@ -48,12 +49,12 @@ struct op_call {
     struct buf offline_response; /* a response from the offline cache, delivered when the timer fires */
 };
 
-/* A wait for a turn on a file, for a revision, for an invalidation or for a timer. */
+/* A wait for a turn on a key, for a revision, for an invalidation or for a timer. */
 struct op_wait {
     op_go_fn go;          /* called when the wait ends */
     op_go_fn after_watch; /* fsd/tree/won_name.c */
-    struct file *file;    /* whose turn the op waits for */
-    struct file *locked[2];
+    op_go_fn with_file;   /* op_take_file_turn */
+    struct name_lock *awaited, *locked[2];
     TAILQ_ENTRY(op) turn;
     bool pauses, runs, listens; /* on a timer; in fs->ops->runnable; in fs->ops->listeners */
     bool for_closing;           /* the pause ends early when a closing commit ends (closing.h) */
@@ -136,6 +137,7 @@ struct op_queues {
     struct op_list runnable;  /* ready to continue, from the task `run` */
     struct op_list listeners; /* waiting for the watch to reach a revision */
     struct op_list untold;    /* waiting for a kernel invalidation, in order; woken by `told` */
+    struct name_locks names;
     struct kernel_queue kernel_queue;
     struct loop_task run;
     struct loop_wake *told;
@@ -183,11 +185,15 @@ void op_set_ino(struct op *op, struct ino *i);
 void op_set_parent(struct op *op, struct ino *i);
 void op_set_directory(struct op *op, struct ino *i); /* accepts NULL */
 void op_set_file(struct op *op, struct file *f);
-/* Calls go(op) once no other op works on the file. The turn ends with the op. At most two files, always in the same order. */
-void op_take_turn(struct op *op, struct file *f, op_go_fn go);
+/* Calls go(op) once no other op works on the key. The turn ends with the op. At most two keys, always in the same order. */
+void op_take_turn(struct op *op, struct slice key, op_go_fn go);
+/* Takes the turn on the key of op->file, or else of op->ino, and follows that through a rename. A removed file needs no turn. */
+void op_take_file_turn(struct op *op, op_go_fn go);
 void op_drop_turns(struct op *op);
-/* Ends a turn that was taken without op_take_turn. */
-void op_end_turn(struct op *op, struct file *f);
+/* Ends a turn that was taken with name_lock_new(). */
+void op_end_turn(struct op *op, struct name_lock *l);
+/* Returns the op that has the turn on the key, or NULL. */
+struct op *op_with_turn(const struct fs *fs, struct slice key);
 /* Returns true if the watch has not reached rev, and then calls go(op) when it advances. */
 bool op_awaits_rev(struct op *op, int64_t rev, op_go_fn go);
 /* Calls go(op) when the watch advances, comes or goes, or at the deadline. A signal does not end the wait. */

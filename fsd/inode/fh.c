@@ -43,7 +43,6 @@ struct file *file_get(struct file_table *t, struct slice key)
 
     if (!f) {
         f = mem_zero(sizeof *f);
-        TAILQ_INIT(&f->waiters);
         TAILQ_INIT(&f->handles);
         file_set_key(t, f, key);
     }
@@ -71,7 +70,7 @@ void file_unref(struct file_table *t, struct file *f)
     INVARIANT(f->refs > 0);
     if (--f->refs)
         return;
-    INVARIANT(TAILQ_EMPTY(&f->handles) && TAILQ_EMPTY(&f->waiters) && !f->busy);
+    INVARIANT(TAILQ_EMPTY(&f->handles));
     file_unlink(t, f);
     blob_unref(f->own);
     blob_unref(f->coming);

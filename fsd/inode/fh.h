@@ -28,14 +28,12 @@
 #define HELD_BYTES_MAX (4u * REQUEST_BYTES_MAX) /* uncommitted of one file, overwritten or not; beyond, it is committed */
 
 struct ino;
-struct op;
 struct fh;
 struct fh_ops;
 struct watch_reader;
 struct fs;
 struct lease_file;
 struct lock;
-TAILQ_HEAD(op_list, op);
 TAILQ_HEAD(fh_list, fh);
 
 #define FILE_NEVER_STORED (-1) /* no key has this create revision, so a commit finds out what has the name */
@@ -61,8 +59,6 @@ struct file {
     int64_t held_since_ns;  /* the first of them */
     struct blob *coming;    /* what a commit under way makes of it */
     struct blob *own;       /* gone: what the handles share; NULL: what they opened */
-    struct op *busy;        /* works on the key: the others wait */
-    struct op_list waiters;
     struct fh_list handles; /* that write */
     UT_hash_handle by_key;
     size_t key_len;

@@ -27,7 +27,7 @@ int64_t closing_wait_until_ns(const struct fs *fs, const struct ino *i, const st
     if (!i || !fs->ops->closings)
         return 0;
     for (const struct op *op = TAILQ_FIRST(&fs->ops->all); op != call; op = TAILQ_NEXT(op, link))
-        if (op->closing_until_ns > now && affects(op, i) && !(call && op->file && op->file->busy == call))
+        if (op->closing_until_ns > now && affects(op, i) && !(call && op->file && op_with_turn(fs, file_key(op->file)) == call))
             return op->closing_until_ns;
     return 0;
 }

@@ -36,7 +36,7 @@ static void on_timer(void *arg)
         int64_t at = f->held_since_ns + HOLD_NS;
         if (!fh)
             continue;
-        if (at <= now && f->busy) /* during an outage, commits would pile up */
+        if (at <= now && op_with_turn(fs, file_key(f))) /* during an outage, commits would pile up */
             at = now + BUSY_NS;
         if (at <= now)
             commit(fs, f, fh->ino, AT_PAUSE);

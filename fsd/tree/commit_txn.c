@@ -38,6 +38,7 @@ struct publication {
     int64_t attributes_rev; /* of its attribute key */
     int64_t began_ns;
     int64_t base_rev;   /* the value below was of that revision */
+    bool has_begun;
     bool was_pending;   /* at the start, so the file's inode may have taken another client's key for its own */
     bool was_staged;    /* at the start (staging.h) */
     bool overtaken;     /* somebody was faster */
@@ -72,7 +73,7 @@ static void publish_end(struct op *op)
     struct file *f = op->file;
     struct fh *fh;
 
-    if (f->busy == op) { /* else its turn never came */
+    if (p->has_begun) { /* else its turn never came */
         blob_unref(f->coming);
         f->coming = NULL;
         if (!p->error && p->change.replace)
@@ -692,6 +693,7 @@ static void begin(struct op *op)
     struct file *f = op->file;
     int error;
 
+    p->has_begun = true;
     if (op->req && op->fh && op->fh->lost && (error = fh_tell_error(op->fh))) { /* its write was dropped while it waited */
         finish(op, error);
         return;
@@ -740,7 +742,7 @@ static void begin_in_turn(struct op *op, void (*done)(struct op *op, int error),
     op->publication->error = ETIMEDOUT;
     op->publication->began_ns = loop_now_ns(op->fs->loop);
     op->attempts = 0;
-    op_take_turn(op, op->file, begin);
+    op_take_file_turn(op, begin);
 }
 
 void publish(struct op *op, void (*done)(struct op *op, int error))

@@ -424,7 +424,7 @@ static bool waits_for_staged(struct op *op, bool writes)
     op_set_file(op, f);
     op_drop_turns(op); /* a create has the file's turn, which the commit needs */
     staging_end(op->fs, f);
-    op_take_turn(op, f, open_in_turn);
+    op_take_file_turn(op, open_in_turn);
     return true;
 }
 
@@ -450,8 +450,9 @@ void op_open(struct op *op, bool just_read)
     }
     i = op->ino;
     f = i->view->local || writes || !i->linked ? state_file(fs, i) : NULL; /* the cluster may not know it yet */
-    if (writes && f && f->busy && f->busy != op) {
-        op_take_turn(op, f, open_in_turn); /* what is being committed is what it opens */
+    if (writes && !i->removed && op_with_turn(fs, ino_key(i)) && op_with_turn(fs, ino_key(i)) != op) {
+        op_set_file(op, NULL);
+        op_take_file_turn(op, open_in_turn); /* what is being committed is what it opens */
         return;
     }
     /* What is here needs no question: a file not in the store yet, one that the watch keeps true, and one that has no name but lives on
@@ -706,7 +707,7 @@ void fs_release(fuse_req_t req, fuse_ino_t id, struct fuse_file_info *fi)
     op_set_file(op, fh->file);
     if (commit_is_due(fs->options.commit, AT_RELEASE, fh, 0))
         closing_begin(op);
-    op_take_turn(op, fh->file, release_in_turn);
+    op_take_file_turn(op, release_in_turn);
 }
 
 /* ---- the mount ends ---- */

@@ -300,7 +300,7 @@ static void unmake(struct op *op)
 void op_unmake_file(struct op *op, int error)
 {
     op_removes(op, &(struct removal){.what = A_FILE_AS_MADE, .error = error});
-    op_take_turn(op, op->file, unmake);
+    op_take_file_turn(op, unmake);
 }
 
 /* ---- directories ---- */

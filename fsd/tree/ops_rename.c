@@ -392,45 +392,35 @@ static void on_source_published(struct op *op, int error)
         rename_read(op);
 }
 
-static void take_turns(struct op *op);
-
 static void begin(struct op *op)
 {
+    struct file_table *t = &op->fs->table.files;
     struct rename *m = rename_of(op);
 
-    /* While it waited, one may have been removed: others stand for the names now. */
-    if (!op->file->linked || !m->to_file->linked) {
-        op_drop_turns(op);
-        take_turns(op);
-    } else if (m->to_file->pending && rename_of(op)->flags) {
+    op->file = file_get(t, buf_slice(&op->key));
+    m->to_file = file_get(t, buf_slice(&m->to));
+    if (m->to_file->pending && rename_of(op)->flags)
         op_fail(op, rename_of(op)->flags & RENAME_NOREPLACE ? EEXIST : EBUSY);
-    } else if (file_needs_commit(op->file)) {
+    else if (file_needs_commit(op->file))
         publish(op, on_source_published); /* what was only here goes to the store first */
-    } else {
+    else
         rename_read(op);
-    }
 }
 
 static void take_second(struct op *op)
 {
     struct rename *m = rename_of(op);
 
-    op_take_turn(op, m->from_first ? m->to_file : op->file, begin);
+    op_take_turn(op, buf_slice(m->from_first ? &m->to : &op->key), begin);
 }
 
 /* In the order of the keys, so that two renames never wait for each other. */
 static void take_turns(struct op *op)
 {
-    struct file_table *t = &op->fs->table.files;
     struct rename *m = rename_of(op);
-    struct file *f = file_get(t, buf_slice(&op->key));
 
-    op_set_file(op, f);
-    file_unref(t, f);
-    file_unref(t, m->to_file);
-    m->to_file = file_get(t, buf_slice(&m->to));
     m->from_first = slice_compare(buf_slice(&op->key), buf_slice(&m->to)) < 0;
-    op_take_turn(op, m->from_first ? op->file : m->to_file, take_second);
+    op_take_turn(op, buf_slice(m->from_first ? &op->key : &m->to), take_second);
 }
 
 static void on_source_resolved(struct op *op)

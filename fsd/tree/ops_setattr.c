@@ -422,7 +422,7 @@ static void set_on_file(struct op *op)
         set_on_lost(op);
         return;
     }
-    if (has_name && staging_accepts(f, &s->change)) {
+    if (has_name && staging_accepts(op->fs, f, &s->change)) {
         set_on_staged(op, f);
         return;
     }
@@ -445,7 +445,7 @@ static void set_on_file(struct op *op)
     else if (s->change.set & TIMES || file_needs_commit(f) || exposes_old_content(op, f))
         publish(op, on_committed);
     else
-        op_take_turn(op, f, begin);
+        op_take_file_turn(op, begin);
 }
 
 static bool is_same_time(const struct timespec *a, const struct timespec *b)
@@ -461,7 +461,8 @@ static bool changes_nothing(struct op *op)
     const struct file *f = state_file(op->fs, op->ino);
     struct slice value;
 
-    if (!op->ino->attributes_known || !attr_belong(op->ino) || (f && (f->busy || file_differs(f) || file_needs_commit(f))))
+    if (!op->ino->attributes_known || !attr_belong(op->ino) || op_with_turn(op->fs, ino_key(op->ino)) ||
+        (f && (file_differs(f) || file_needs_commit(f))))
         return false;
     if (c->set == ATTRIBUTE_EXTENDED)
         return !c->remove && !(c->flags & XATTR_CREATE) && attributes_extended(blob_slice(a->bytes), c->name, &op->fs->arena, &value) &&

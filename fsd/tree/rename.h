@@ -23,7 +23,7 @@ struct rename {
     struct buf created;                      /* rename_inodes.c */
     struct buf unchecked;                    /* rename_check.c */
     bool has_moved_stamps;                   /* a move request does, and a transaction does not */
-    struct file **below;                     /* whose turns it has taken; counted */
+    struct name_lock **below;                /* the turns that it has taken on open files in a directory */
     size_t below_count, below_cap;
 };
 

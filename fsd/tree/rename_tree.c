@@ -14,12 +14,12 @@
 
 /* ---- open files in the directory ---- */
 
-static bool is_below(const struct op *op, const struct file *f)
+static bool is_below(const struct op *op, struct slice key)
 {
     const struct rename *m = rename_of(op);
 
-    return slice_has_prefix(file_key(f), buf_slice(&op->end)) ||
-           (rename_exchanges(op) && buf_len(&m->to_end) && slice_has_prefix(file_key(f), buf_slice(&m->to_end)));
+    return slice_has_prefix(key, buf_slice(&op->end)) ||
+           (rename_exchanges(op) && buf_len(&m->to_end) && slice_has_prefix(key, buf_slice(&m->to_end)));
 }
 
 /* Starts committing new files in the directory, and returns whether any commit is running there. The move would lose such a write. */
@@ -27,19 +27,19 @@ static bool has_work_below(const struct op *op)
 {
     struct fs *fs = op->fs;
     struct file *f, *next;
-    bool found = false;
+    struct name_lock *l, *after;
 
     HASH_ITER (by_key, fs->table.files.files, f, next) {
-        if (!is_below(op, f) || f->busy == op || (!file_needs_commit(f) && !f->busy))
-            continue;
-        found = true;
-        if (!f->busy) {
+        if (is_below(op, file_key(f)) && file_needs_commit(f) && !op_with_turn(fs, file_key(f))) {
             struct op *make = op_new(fs, NULL, "rename");
             op_set_file(make, f);
             publish(make, op_fail);
         }
     }
-    return found;
+    HASH_ITER (hh, fs->ops->names.by_key, l, after)
+        if (l->owner != op && is_below(op, name_lock_key(l)))
+            return true;
+    return false;
 }
 
 /* Blocks writes to the directory's files until they have their new keys. Returns false if a write is in progress. */
@@ -51,12 +51,10 @@ static bool lock_files_below(struct op *op)
     if (has_work_below(op))
         return false;
     HASH_ITER (by_key, op->fs->table.files.files, f, next) {
-        if (!is_below(op, f) || f->busy)
+        if (!is_below(op, file_key(f)) || op_with_turn(op->fs, file_key(f)))
             continue;
-        f->busy = op;
-        file_ref(f);
-        m->below = mem_grow(m->below, &m->below_cap, m->below_count + 1, sizeof(struct file *));
-        m->below[m->below_count++] = f;
+        m->below = mem_grow(m->below, &m->below_cap, m->below_count + 1, sizeof(struct name_lock *));
+        m->below[m->below_count++] = name_lock_new(&op->fs->ops->names, file_key(f), op);
     }
     return true;
 }

@@ -235,27 +235,19 @@ void op_enter(struct op *op, op_go_fn go)
 
 /* ---- turns ---- */
 
-/* While it waited the file may have been removed: then another one stands for the name now. */
 static void on_turn(struct op *op)
 {
-    op_go_fn go = op->resolving.named;
+    struct file *f = file_get(&op->fs->table.files, buf_slice(&op->key));
 
-    if (op->file->linked) {
-        go(op);
-        return;
-    }
-    op_drop_turns(op);
-    op_take_name(op, go);
+    op_set_file(op, f);
+    file_unref(&op->fs->table.files, f);
+    op->resolving.named(op);
 }
 
 void op_take_name(struct op *op, op_go_fn go)
 {
-    struct file *f = file_get(&op->fs->table.files, buf_slice(&op->key));
-
     op->resolving.named = go;
-    op_set_file(op, f);
-    file_unref(&op->fs->table.files, f);
-    op_take_turn(op, f, on_turn);
+    op_take_turn(op, buf_slice(&op->key), on_turn);
 }
 
 /*

@@ -49,9 +49,9 @@ static bool begins_staging(const struct file *f, const struct attributes_change 
     return c->set & ATTRIBUTE_MTIME && fh && fh->stages_at_mtime && !fh->failed && !TAILQ_NEXT(fh, link);
 }
 
-bool staging_accepts(const struct file *f, const struct attributes_change *c)
+bool staging_accepts(const struct fs *fs, const struct file *f, const struct attributes_change *c)
 {
-    if (!f || f->busy || c->set & ATTRIBUTE_EXTENDED || sets_current_time(c))
+    if (!f || op_with_turn(fs, file_key(f)) || c->set & ATTRIBUTE_EXTENDED || sets_current_time(c))
         return false;
     if (!f->is_staged)
         return begins_staging(f, c);

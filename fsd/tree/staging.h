@@ -21,7 +21,7 @@ bool staging_applies(const struct op *op, int flags, mode_t mode);
 void staging_begin(struct fh *fh, const struct fs_options *o);
 
 /* Returns whether the change can be part of the next commit of f, which may be NULL. */
-bool staging_accepts(const struct file *f, const struct attributes_change *c);
+bool staging_accepts(const struct fs *fs, const struct file *f, const struct attributes_change *c);
 /* Buffers op's change. Returns false if the caller has to commit it now: it narrows access, or does not come from the creator. */
 bool staging_add(struct op *op, struct file *f, const struct attributes_change *c);
 

@@ -1,0 +1,42 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * The locks under which the ops of one mount take turns on a key: to commit its file, or to create, remove or rename its name. A lock
+ * belongs to the key, whichever file has that, and exists only while an op owns it. fsd/client/op.h takes and passes them. Pure.
+ */
+#ifndef FSD_INODE_NAME_LOCK_H
+#define FSD_INODE_NAME_LOCK_H
+
+#include <stdint.h>
+#include <sys/queue.h>
+#include <uthash.h>
+
+#include "common/slice.h"
+
+struct op;
+TAILQ_HEAD(op_list, op);
+
+struct name_lock {
+    struct op *owner;
+    struct op_list waiters;
+    UT_hash_handle hh;
+    size_t key_len;
+    uint8_t key[];
+};
+
+struct name_locks {
+    struct name_lock *by_key;
+};
+
+/* Returns NULL if no op owns the key. */
+struct name_lock *name_lock_find(const struct name_locks *all, struct slice key);
+/* Locks a key that no op owns. */
+struct name_lock *name_lock_new(struct name_locks *all, struct slice key, struct op *owner);
+/* Unlocks a key for which no op waits. */
+void name_lock_free(struct name_locks *all, struct name_lock *l);
+
+static inline struct slice name_lock_key(const struct name_lock *l)
+{
+    return slice_of(l->key, l->key_len);
+}
+
+#endif
