@@ -9,6 +9,8 @@ libfsd_pure_a_SOURCES = \
 	fsd/inode/dir_identity.c fsd/inode/dir_identity.h \
 	fsd/inode/estale.c fsd/inode/estale.h \
 	fsd/inode/fh.c fsd/inode/fh.h \
+	fsd/inode/failure_reason.h \
+	fsd/inode/file.c fsd/inode/file.h \
 	fsd/inode/heard_changes.c fsd/inode/heard_changes.h \
 	fsd/inode/held_write.h \
 	fsd/inode/ino.c fsd/inode/ino.h \
@@ -57,6 +59,7 @@ libfsd_a_SOURCES = \
 	fsd/cache/cached_value.c fsd/cache/cached_value.h \
 	fsd/cache/events.c \
 	fsd/cache/listed_inodes.c fsd/cache/listed_inodes.h \
+	fsd/cache/open_files.c fsd/cache/open_files.h \
 	fsd/cache/readahead.c fsd/cache/readahead.h \
 	fsd/cache/revisions.c \
 	fsd/cache/state.c fsd/cache/state.h \

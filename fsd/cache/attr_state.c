@@ -74,7 +74,7 @@ struct ino *attr_take_file(struct fs *fs, struct ino *i, const Mvccpb__KeyValue 
 
     attributes_read(&a, kv, 0, &fs->arena);
     if (!i->view->rev)
-        state_identify(fs, ino_key(i), f.create_rev, attributes_id_of(&a, f.create_rev), rev);
+        state_identify(fs, ino_key(i), file_identity_of(file, &a), rev);
     if (i->removed)
         i = ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
     else if (i->lookups && i->linked && rev >= i->attributes_rev && attributes_are_of_link(&a, &f) != attr_is_link(i))
@@ -322,6 +322,7 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
 {
     struct attributes_file f = file_of(i);
     struct attributes a = {0};
+    struct file_identity identity;
 
     if (i->attributes_rev >= e->kv->mod_revision)
         return;
@@ -329,8 +330,9 @@ static void apply_event(struct fs *fs, struct ino *i, const Mvccpb__Event *e)
         attributes_read(&a, e->kv, 0, &fs->arena);
     if (i->kind == INO_FILE && ((a.mode & S_IFMT) == S_IFLNK) != attr_is_link(i))
         state_name_changed(fs, ino_key(i)); /* listings include the file type */
-    if (i->kind == INO_FILE && a.rev && a.create_rev == i->create_rev && ino_is_other_file(i, a.create_rev, a.file_id)) {
-        state_identify(fs, ino_key(i), a.create_rev, a.file_id, a.rev);
+    identity = (struct file_identity){a.create_rev, a.file_id};
+    if (i->kind == INO_FILE && a.rev && a.create_rev == i->create_rev && ino_is_other_file(i, identity)) {
+        state_identify(fs, ino_key(i), identity, a.rev);
         return;
     }
     i->attributes_known = a.rev && attributes_belong(&a, &f) && attributes_are_of_link(&a, &f) == attr_is_link(i);
@@ -509,7 +511,7 @@ static bool has_reader_that_asks(const struct ino *i)
 
 double state_attr_timeout(struct fs *fs, struct ino *i)
 {
-    const struct file *f = state_file(fs, i);
+    const struct file *f = open_file_of(fs, i);
     bool is_written = f && !TAILQ_EMPTY(&f->handles); /* a writer sees another size than the readers do */
 
     if (i->kind == INO_DIR)
@@ -546,7 +548,7 @@ static void note_reported_size(struct ino *i, uint64_t size)
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
     const struct attributes *stored = attr_belong(i) ? &i->attributes : &no_attributes;
-    const struct file *f = state_file(fs, i);
+    const struct file *f = open_file_of(fs, i);
     bool dir = i->kind == INO_DIR;
     int64_t ns = i->mod_time_ns ? i->mod_time_ns : fs->mounted_ns, awaited_ns = dir ? attr_awaited_ns(fs, i) : 0;
     struct stat a = {0};

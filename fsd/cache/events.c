@@ -41,11 +41,19 @@ static void forget_file(struct fs *fs, struct ino *i)
 static void forget_all(struct fs *fs)
 {
     struct ino *i, *next;
-    struct file *f, *next_file;
+    struct file *f;
+    struct fh *fh;
 
     state_drop_all(fs);
-    HASH_ITER (by_key, fs->table.files.files, f, next_file)
-        file_unlink(&fs->table.files, f); /* not even a fresh handle goes on, because its revisions may be reused */
+    LIST_FOREACH (f, &fs->table.files.all, link) {
+        if (file_has_name(f))
+            file_end(&fs->table.files, f, FILE_LOST);
+        TAILQ_FOREACH (fh, &f->handles, link) {
+            fh->blind = false; /* not even a fresh handle goes on, because its revisions may be reused */
+            fh->reason = (struct failure_reason){.cause = "the store was restored from a backup while the file was open",
+                                                 .remedy = "open the file again, and check its content"};
+        }
+    }
     HASH_ITER (by_id, fs->table.ids, i, next) {
         if (i->kind == INO_DIR)
             i->attributes_rev = i->mod_rev = i->mod_time_ns = i->identity.seen.rev = 0;

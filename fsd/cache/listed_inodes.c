@@ -92,7 +92,7 @@ static bool is_other_file(struct fs *fs, const struct ino *dir, const struct lis
         return c->create_rev &&
                attr_is_other_directory(fs, i, &first, listing_stamp(l, child_component(l, c), &stamp) ? &stamp : NULL, l->rev);
     if (!c->value && i->create_rev == c->create_rev && i->attributes_rev < l->rev &&
-        ino_is_other_file(i, c->create_rev, listed_file_id(fs, l, c)))
+        ino_is_other_file(i, (struct file_identity){c->create_rev, listed_file_id(fs, l, c)}))
         return true;
     return i->lookups && attr_is_link(i) != S_ISLNK(listed_type(fs, dir, l, c));
 }
@@ -143,6 +143,8 @@ struct ino *listed_inode(struct fs *fs, const struct ino *dir, const struct list
         listed_take_directory(fs, i, l, child_component(l, c), &kv);
     else if (!i->attributes_known && i->attributes_rev < l->rev)
         attr_take(fs, i, attributes_of(l, c, &stored), l->rev);
+    if (!c->dir && i->linked && view_is_writable(i->view) && i->attributes_rev)
+        open_file_observe(fs, key, ino_identity(i), i->attributes_rev);
     buf_fini(&name);
     return i;
 }

@@ -28,13 +28,6 @@ bool state_is_invalidated(const struct fs *fs, const struct ino *i)
     return notifier_is_done(fs->teller.notifier, i->notice);
 }
 
-struct file *state_file(const struct fs *fs, const struct ino *i)
-{
-    if (i->file || !i->linked || i->kind != INO_FILE || i->view->rev)
-        return i->file;
-    return file_find((struct file_table *)(uintptr_t)&fs->table.files, ino_key(i));
-}
-
 double fs_entry_timeout(const struct fs *fs, const struct ino *i)
 {
     return i->kind == INO_DIR && !fs->teller.can_expire ? DIR_CACHE_S : CACHE_S;
@@ -239,7 +232,7 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
 
 static void renew(struct fh *fh, const struct ino *now)
 {
-    if (fh->lost || fh->rev >= now->mod_rev)
+    if (fh->rev >= now->mod_rev)
         return;
     blob_unref(fh->value);
     fh->value = blob_ref(now->value);
@@ -267,7 +260,7 @@ bool state_catch_up(struct fs *fs, struct fh *fh)
 {
     struct ino *i = fh->ino, *now = i->retired ? i->heir : i;
 
-    if (!now || !now->linked || fh->lost || fh->rev >= now->mod_rev)
+    if (!now || !now->linked || fh->rev >= now->mod_rev)
         return true;
     if (!now->value)
         return false;
@@ -285,7 +278,7 @@ bool state_catch_up(struct fs *fs, struct fh *fh)
  * The name no longer stands for this file: whoever makes it anew shares nothing with its handles. The caller holds i: perhaps it was
  * there for those who left with it only.
  */
-static void take_off(struct fs *fs, struct ino *i)
+static void unname(struct fs *fs, struct ino *i)
 {
     struct ino *old;
 
@@ -297,33 +290,15 @@ static void take_off(struct fs *fs, struct ino *i)
         tell_attr(&fs->teller, old);
         ino_leave_heir(&fs->table, old);
     }
-    if (i->file && !i->file->gone && !file_goes_on(i->file, loop_now_ns(fs->loop)))
-        file_unlink(&fs->table.files, i->file);
     tell_attr(&fs->teller, i);
 }
 
-/* A file that was made here is in the store, by us or by somebody else: it is the one that the handles opened. */
-static void no_longer_pending(struct fs *fs, struct slice key, int64_t create_rev)
+static void take_off(struct fs *fs, struct ino *i)
 {
-    struct file *f = file_find(&fs->table.files, key);
+    struct file *f = open_file_of(fs, i);
 
-    if (!f || !f->pending)
-        return;
-    f->pending = false;
-    f->create_rev = create_rev;
-}
-
-/* Another client has created the key of a pending file, whose inodes must not become that client's file. The caller holds its inode. */
-static void note_creation(struct fs *fs, struct slice key)
-{
-    struct file *f = file_find(&fs->table.files, key);
-
-    if (!f || !f->pending || f->coming) /* the key may come from the commit in flight */
-        return;
-    f->pending = false;
-    f->create_rev = FILE_NEVER_STORED;
-    state_removed(fs, key);
-    expire_name(fs, key, true);
+    unname(fs, i);
+    open_file_lose(fs, f);
 }
 
 /* Also those who follow it from an inode of before. */
@@ -349,8 +324,10 @@ static bool is_recreated(const struct ino *i, const Mvccpb__KeyValue *kv)
  */
 static struct ino *successor(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
-    if (!kv_is_empty_marker(kv))
-        note_creation(fs, ino_key(i));
+    const struct file *f = file_find(&fs->table.files, ino_key(i));
+
+    if (file_is_pending(f) && !kv_is_empty_marker(kv)) /* its inodes must not become those of another client's file */
+        open_file_observe(fs, ino_key(i), FILE_IDENTITY_UNKNOWN, INT64_MAX);
     if (is_recreated(i, kv))
         take_off(fs, i);
     else if (i->linked && kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers))
@@ -375,7 +352,6 @@ static struct ino *learn(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *k
     reach_readers(fs, i, kv, b);
     if (!i->linked)
         i = ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
-    no_longer_pending(fs, ino_key(i), kv->create_revision);
     fill(fs, i, kv, b->len);
     i->page_rev = 0;
     ino_set_value(&fs->table, i, b);
@@ -417,7 +393,6 @@ static struct ino *learn_without_value(struct fs *fs, struct ino *i, const Mvccp
 {
     i = successor(fs, i, kv);
     ino_set_value(&fs->table, i, NULL);
-    no_longer_pending(fs, ino_key(i), kv->create_revision);
     fill(fs, i, kv, kv_size(kv));
     i->page_rev = 0;
     return i;
@@ -473,17 +448,15 @@ struct ino *state_replace(struct fs *fs, struct ino *i)
     return ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
 }
 
-void state_identify(struct fs *fs, struct slice key, int64_t create_rev, uint64_t file_id, int64_t rev)
+void state_identify(struct fs *fs, struct slice key, struct file_identity identity, int64_t rev)
 {
+    open_file_observe(fs, key, identity, rev);
     for (const struct view *view = NULL; (view = view_next(view));) {
         struct ino *i = ino_find(&fs->table, view, INO_FILE, key);
-        if (!i || i->mod_rev > rev || i->attributes_rev > rev || !ino_is_other_file(i, create_rev, file_id))
+        if (!i || i->mod_rev > rev || i->attributes_rev > rev || !ino_is_other_file(i, identity))
             continue;
         ino_hold(i);
-        if (i->file && i->file->create_rev == create_rev && i->file->file_id == file_id)
-            state_moved_elsewhere(fs, i); /* its fresh handles have gone on to the new file */
-        else
-            take_off(fs, i);
+        take_off(fs, i);
         if (view == VIEW_PLAIN)
             expire_name(fs, key, true);
         ino_release(&fs->table, i);
@@ -492,17 +465,13 @@ void state_identify(struct fs *fs, struct slice key, int64_t create_rev, uint64_
 
 void state_moved_elsewhere(struct fs *fs, struct ino *i)
 {
-    struct file *f = i->file;
-
     if (i->kind == INO_DIR) {
         i->known = i->marked = i->attributes_known = false;
         tell_listing(&fs->teller, i);
         return;
     }
     ino_hold(i);
-    i->file = NULL; /* it has moved, too */
-    take_off(fs, i);
-    i->file = f;
+    unname(fs, i); /* its file has moved, too */
     ino_release(&fs->table, i);
 }
 
@@ -532,7 +501,6 @@ static void note_commit(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv
 void state_committed(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, struct blob *value, const struct ino *from)
 {
     heard_note(&fs->store->heard, key, kv->mod_revision);
-    no_longer_pending(fs, key, kv->create_revision);
     if (kv->version == 1 && (!from || from->view != VIEW_PLAIN))
         state_key_changed(fs, key, kv->mod_revision); /* the kernel does not know that this name is the other one, too */
     for (const struct view *view = NULL; (view = view_next(view));) {
@@ -552,28 +520,10 @@ void state_removed(struct fs *fs, struct slice key)
         if (!i)
             continue;
         ino_hold(i);
-        if (!i->file && (i->file = state_file(fs, i)))
-            file_ref(i->file);
         take_off(fs, i);
         ino_release(&fs->table, i);
     }
-}
-
-void state_drop_creation(struct fs *fs, struct file *f)
-{
-    f->pending = f->is_exclusive = false;
-    if (!f->linked)
-        return; /* the inodes of its key belong to another file */
-    state_removed(fs, file_key(f));
-    state_name_changed(fs, file_key(f));
-    file_unlink(&fs->table.files, f);
-}
-
-void fs_file_removed(struct fs *fs, struct file *f, struct slice key)
-{
-    f->gone = true; /* before state_removed, which would otherwise treat its handles as those of a file removed on another node */
-    state_removed(fs, key);
-    file_mark_gone(&fs->table.files, f);
+    open_file_lose(fs, file_find(&fs->table.files, key));
 }
 
 static void directory_gone(struct fs *fs, const struct view *view, struct slice prefix)
@@ -634,17 +584,6 @@ void state_content_changed(struct fs *fs, struct slice key)
 
     if (i)
         tell_attr(&fs->teller, i);
-}
-
-void state_leave_file(struct fs *fs, struct file *f)
-{
-    for (const struct view *view = NULL; (view = view_next(view));) {
-        struct ino *i = ino_find(&fs->table, view, INO_FILE, file_key(f));
-        if (!i || i->file != f)
-            continue;
-        i->file = NULL;
-        file_unref(&fs->table.files, f);
-    }
 }
 
 /* ---- events ---- */

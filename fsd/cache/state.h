@@ -3,6 +3,7 @@
 #ifndef FSD_CACHE_STATE_H
 #define FSD_CACHE_STATE_H
 
+#include "fsd/cache/open_files.h"
 #include "fsd/client/subscriber.h"
 #include "fsd/fs.h"
 
@@ -27,7 +28,7 @@ void state_detach(struct fs *fs, struct ino *i);
 /* Retires i, which the caller holds, because its name now belongs to another file. Returns the new inode. */
 struct ino *state_replace(struct fs *fs, struct ino *i);
 /* Records which file has the key at revision rev, and detaches the inodes of any earlier file from the name. The caller holds its own. */
-void state_identify(struct fs *fs, struct slice key, int64_t create_rev, uint64_t file_id, int64_t rev);
+void state_identify(struct fs *fs, struct slice key, struct file_identity identity, int64_t rev);
 /* Forces a new lookup of i's name, because the key was renamed through another view. */
 void state_moved_elsewhere(struct fs *fs, struct ino *i);
 /* Applies this mount's own commit. from is the inode that it went through, which needs no invalidation, or NULL. */
@@ -36,8 +37,6 @@ void state_committed(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv
 void state_retire_readers(struct fs *fs, struct ino *i);
 /* Apply this mount's own removal of a key or a directory. */
 void state_removed(struct fs *fs, struct slice key);
-/* Takes the name from a file whose creation was not committed. The caller holds a reference to f. */
-void state_drop_creation(struct fs *fs, struct file *f);
 void state_directory_removed(struct fs *fs, struct slice prefix);
 /* Detaches a directory from its name, which another directory has taken. */
 void state_directory_replaced(struct fs *fs, struct ino *dir);
@@ -45,10 +44,6 @@ void state_directory_replaced(struct fs *fs, struct ino *dir);
 void state_absent(struct fs *fs, const struct view *view, struct slice key, struct slice prefix, int64_t rev);
 /* Invalidates the size that the kernel derived from a handle's writes. */
 void state_content_changed(struct fs *fs, struct slice key);
-/* Returns the local write state of the file, or NULL. Takes no reference. */
-struct file *state_file(const struct fs *fs, const struct ino *i);
-/* Called when the last writing handle has closed. */
-void state_leave_file(struct fs *fs, struct file *f);
 /* Invalidates the entry of a created or removed file or directory, and the listing of its parent. */
 void state_name_changed(struct fs *fs, struct slice key);
 /* Drops everything that the mount and the kernel have cached. */
@@ -67,8 +62,6 @@ bool state_is_invalidated(const struct fs *fs, const struct ino *i);
 
 /* Returns how long the kernel may cache a directory entry that leads to i. */
 double fs_entry_timeout(const struct fs *fs, const struct ino *i);
-/* Calls file_mark_gone(), and first detaches the inodes of key from their name. */
-void fs_file_removed(struct fs *fs, struct file *f, struct slice key);
 
 /* Applies watch events to the inodes and invalidates the kernel's caches. */
 extern const struct subscriber cache_subscriber;

@@ -290,11 +290,10 @@ void failures_record(struct fs *fs, const struct failed_call *call)
 
 void failures_record_commit(fuse_req_t req, const char *operation, const struct fh *fh, int error)
 {
-    failures_record(fs_of(req), &(struct failed_call){.uid = fuse_req_ctx(req)->uid,
-                                                      .operation = operation,
-                                                      .ino = fh->ino,
-                                                      .error = error,
-                                                      .reason = {.status = fh->commit_status, .is_write = true}});
+    struct failed_call call = {.uid = fuse_req_ctx(req)->uid, .operation = operation, .ino = fh->ino, .error = error, .reason = fh->reason};
+
+    call.reason.is_write = true;
+    failures_record(fs_of(req), &call);
 }
 
 bool failures_is_pending(const struct fs *fs, uid_t uid)

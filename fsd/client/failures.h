@@ -14,13 +14,6 @@
 
 #define FAILURE_USERS_MAX 64u
 
-/* What is known about a failure besides its errno. All fields may be zero. */
-struct failure_reason {
-    enum status status;         /* of the failed request; ignored unless it maps to the errno */
-    bool is_write;              /* the call changes the store */
-    const char *cause, *remedy; /* static texts that override the status */
-};
-
 struct failed_call {
     uid_t uid;
     const char *operation;

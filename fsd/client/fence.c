@@ -226,12 +226,12 @@ int32_t fence_holder(const struct op *op)
 
 struct file *fence_find_unwritten(struct fs *fs, const struct fence *f)
 {
-    struct file *file, *next;
+    struct file *file;
     const struct fh *fh;
 
     if (!f->is_active)
         return NULL;
-    HASH_ITER (by_key, fs->table.files.files, file, next)
+    LIST_FOREACH (file, &fs->table.files.all, link)
         TAILQ_FOREACH (fh, &file->handles, link)
             if (fh->wrote & FH_HELD && of_handle(fs, fh, fh->fence_epoch) == f)
                 return file;

@@ -616,9 +616,12 @@ void op_take_turn(struct op *op, struct slice key, op_go_fn go)
 
 static void on_file_turn(struct op *op)
 {
-    struct slice key = op->file ? file_key(op->file) : ino_key(op->ino);
+    struct slice key;
 
-    if ((op->file && op->file->gone) || op_with_turn(op->fs, key) == op) {
+    if (op->file && op->fh)
+        op_set_file(op, op->fh->file); /* a commit may have moved the handle meanwhile */
+    key = op->file ? file_key(op->file) : ino_key(op->ino);
+    if (file_is_removed(op->file) || op_with_turn(op->fs, key) == op) {
         op->wait.with_file(op);
         return;
     }

@@ -14,8 +14,7 @@ uint64_t commit_write_end(uint64_t offset, size_t size, size_t piece_bytes)
 bool commit_is_due(enum commit_mode mode, enum commit_moment at, const struct fh *fh, uint64_t write_end)
 {
     const struct file *f = fh->file;
-    /* Who has written was not who makes it anew, after somebody has removed it: that one's data may still come. */
-    bool promised = (fh->truncates && f->truncate) || (f->pending && !fh->committed);
+    bool promised = (fh->truncates && f->truncate) || file_is_pending(f);
 
     switch (at) {
     case AT_WRITE:

@@ -12,101 +12,27 @@
 
 #define REV_OVERTAKEN (-1)  /* no key has this revision */
 
-/* ---- files ---- */
-
-struct file *file_find(struct file_table *t, struct slice key)
+void fh_join(struct fh *fh, struct file *f)
 {
-    const void *bytes = key.len ? (const void *)key.data : ""; /* memcmp(3) takes no NULL, whatever the length */
-    struct file *f;
-
-    HASH_FIND(by_key, t->files, bytes, key.len, f);
-    return f;
+    fh->file = f;
+    file_ref(f);
+    TAILQ_INSERT_TAIL(&f->handles, fh, link);
 }
 
-void file_set_key(struct file_table *t, struct file *f, struct slice key)
-{
-    uint8_t *bytes = mem_alloc(key.len + 1);
-
-    file_unlink(t, f);
-    if (key.len)
-        memcpy(bytes, key.data, key.len);
-    free(f->key);
-    f->key = bytes;
-    f->key_len = key.len;
-    HASH_ADD_KEYPTR(by_key, t->files, f->key, f->key_len, f);
-    f->linked = true;
-}
-
-struct file *file_get(struct file_table *t, struct slice key)
-{
-    struct file *f = file_find(t, key);
-
-    if (!f) {
-        f = mem_zero(sizeof *f);
-        TAILQ_INIT(&f->handles);
-        file_set_key(t, f, key);
-    }
-    f->refs++;
-    return f;
-}
-
-void file_ref(struct file *f)
-{
-    f->refs++;
-}
-
-void file_unlink(struct file_table *t, struct file *f)
-{
-    if (!f->linked)
-        return;
-    HASH_DELETE(by_key, t->files, f);
-    f->linked = false;
-}
-
-void file_unref(struct file_table *t, struct file *f)
-{
-    if (!f)
-        return;
-    INVARIANT(f->refs > 0);
-    if (--f->refs)
-        return;
-    INVARIANT(TAILQ_EMPTY(&f->handles));
-    file_unlink(t, f);
-    blob_unref(f->own);
-    blob_unref(f->coming);
-    buf_fini(&f->held);
-    buf_fini(&f->attributes);
-    free(f->key);
-    free(f);
-}
-
-bool file_table_has_pending(struct file_table *t, struct slice prefix)
-{
-    struct file *f, *next;
-
-    HASH_ITER (by_key, t->files, f, next)
-        if (f->pending && slice_has_prefix(file_key(f), prefix))
-            return true;
-    return false;
-}
-
-void file_mark_gone(struct file_table *t, struct file *f)
+void file_mark_removed(struct file_table *t, struct file *f)
 {
     const struct fh *fh, *newest = NULL;
 
     TAILQ_FOREACH (fh, &f->handles, link) /* after a directory's rename all revisions are 0, and the last handle is the newest */
-        if (!fh->lost && (!newest || fh->rev >= newest->rev))
+        if (!newest || fh->rev >= newest->rev)
             newest = fh;
-    f->gone = true;
-    f->pending = f->is_exclusive = f->is_staged = false;
+    file_end(t, f, FILE_REMOVED);
+    f->is_exclusive = f->is_staged = false;
     if (newest) {
         blob_unref(f->own);
         f->own = blob_ref(newest->value); /* what is held comes on top of it */
     }
-    file_unlink(t, f);
 }
-
-/* ---- handles ---- */
 
 void fh_put(struct buf *value, uint64_t offset, struct slice data)
 {
@@ -179,24 +105,36 @@ void file_end_move(struct file *f, int64_t mod_rev)
         f->truncated_rev = mod_rev;
 }
 
-bool fh_is_fresh(const struct fh *fh, int64_t now_ns)
+void file_review_truncation(struct file *f)
 {
-    return fh->blind && !fh->committed && !fh->lost && now_ns - fh->opened_ns < FRESH_NS;
+    const struct fh *fh, *last = NULL;
+
+    TAILQ_FOREACH (fh, &f->handles, link)
+        last = fh->truncates ? fh : last;
+    f->truncate = f->truncate && last;
+    if (last && last->opened_ns != f->truncated_ns) {
+        f->truncated_rev = last->rev;
+        f->truncated_ns = last->opened_ns;
+    }
 }
 
-void file_lose_handles(struct file *f)
+bool fh_is_fresh(const struct fh *fh, int64_t now_ns)
+{
+    return fh->blind && (!fh->file->identity.create_rev || now_ns - fh->opened_ns < FRESH_NS);
+}
+
+void file_fail_held(struct file *f, int error)
 {
     struct fh *fh;
 
-    TAILQ_FOREACH(fh, &f->handles, link)
-    {
-        if (fh->wrote)
-            fh->error = ESTALE;
-        fh->wrote = 0;
-        fh->lost = true;
-    }
     buf_clear(&f->held);
-    file_truncated(f);
+    TAILQ_FOREACH (fh, &f->handles, link) {
+        if (fh->wrote & FH_HELD && fh->owes)
+            fh->error = error;
+        if (fh->awaits & FH_HELD)
+            fh->write_error = error;
+        fh->wrote &= ~(unsigned)FH_HELD;
+    }
 }
 
 bool file_truncates_with_data(const struct file *f)
@@ -209,54 +147,27 @@ bool file_truncates_with_data(const struct file *f)
     return false;
 }
 
-bool file_goes_on(struct file *f, int64_t now_ns)
-{
-    struct fh *fh;
-    bool any = false, truncated = f->truncate;
-
-    TAILQ_FOREACH(fh, &f->handles, link)
-    {
-        if (!fh_is_fresh(fh, now_ns) && fh->wrote)
-            return false;
-        any = any || fh_is_fresh(fh, now_ns);
-    }
-    if (!any)
-        return false;
-    f->truncate = false;
-    TAILQ_FOREACH(fh, &f->handles, link)
-    {
-        if (fh_is_fresh(fh, now_ns)) {
-            f->truncate = f->truncate || (fh->truncates && truncated);
-            continue;
-        }
-        fh->lost = true;
-        fh->truncates = false;
-    }
-    return true;
-}
-
-/* A handle that has lost the file must not attach the file that has its name now, which may be another user's. */
 int64_t file_new_lease(const struct file *f)
 {
     const struct fh *fh;
     int64_t lease = 0;
 
     TAILQ_FOREACH (fh, &f->handles, link)
-        if (fh->new_lease && !fh->lost)
+        if (fh->new_lease && (file_has_name(f) || fh->wrote))
             lease = fh->new_lease;
     return lease;
 }
 
 bool file_differs(const struct file *f)
 {
-    return f->truncate || buf_len(&f->held) || f->coming || (f->gone && f->own);
+    return f->truncate || buf_len(&f->held) || f->coming || f->own;
 }
 
 struct slice file_visible(const struct file *f, struct slice base, struct buf *scratch)
 {
     struct reader r = reader_of(buf_slice(&f->held));
 
-    if (f->gone && f->own)
+    if (f->own)
         base = blob_slice(f->own);
     if (f->coming)
         base = blob_slice(f->coming);
@@ -275,7 +186,7 @@ struct slice file_visible(const struct file *f, struct slice base, struct buf *s
 
 struct slice fh_visible(const struct fh *fh, struct buf *scratch)
 {
-    return fh->file && !fh->lost ? file_visible(fh->file, blob_slice(fh->value), scratch) : blob_slice(fh->value);
+    return fh->file ? file_visible(fh->file, blob_slice(fh->value), scratch) : blob_slice(fh->value);
 }
 
 void file_take_held(struct file *f, struct buf *ret_writes)
@@ -320,24 +231,27 @@ void file_drop_own_writes(struct fh *fh)
     fh->wrote &= ~(unsigned)FH_HELD;
 }
 
+void fh_settle(struct fh *fh, const struct fh *by, int error)
+{
+    if (fh->awaits & FH_FLYING)
+        fh->write_error = fh == by ? 0 : error;
+    fh->awaits &= ~(unsigned)FH_FLYING;
+    if (error && fh->wrote & FH_FLYING && fh->owes) {
+        fh->error = error;
+        fh->told = fh == by;
+    }
+    if (fh == by || fh->wrote & FH_FLYING)
+        fh->failed = error;
+    fh->wrote &= ~(unsigned)FH_FLYING;
+    fh->owes = fh->owes && fh->wrote;
+}
+
 void file_settle(struct file *f, const struct fh *by, int error)
 {
     struct fh *fh;
 
-    TAILQ_FOREACH(fh, &f->handles, link)
-    {
-        if (fh->awaits & FH_FLYING)
-            fh->write_error = fh == by ? 0 : error;
-        fh->awaits &= ~(unsigned)FH_FLYING;
-        if (error && fh->wrote & FH_FLYING && fh->owes) {
-            fh->error = error;
-            fh->told = fh == by;
-        }
-        if (fh == by || fh->wrote & FH_FLYING)
-            fh->failed = error;
-        fh->wrote &= ~(unsigned)FH_FLYING;
-        fh->owes = fh->owes && fh->wrote;
-    }
+    TAILQ_FOREACH (fh, &f->handles, link)
+        fh_settle(fh, by, error);
 }
 
 int fh_tell_error(struct fh *fh)
@@ -352,6 +266,6 @@ bool fh_made_in_vain(const struct fh *fh)
 {
     const struct file *f = fh->file;
 
-    return fh->made && fh->failed == EFBIG && !fh->wrote && f->linked && !f->pending && fh->rev == f->create_rev &&
+    return fh->made && fh->failed == EFBIG && !fh->wrote && f->state == FILE_STORED && fh->rev == f->identity.create_rev &&
            fh == TAILQ_FIRST(&f->handles) && !TAILQ_NEXT(fh, link);
 }

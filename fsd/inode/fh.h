@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Open handles, and what those that write share: a file. A handle reads one revision, its value. What is written is held in the
- * file, in order, until the commit policy (commit.h) says that it becomes a transaction, whoever wrote it: so all who write here
- * see one content, and nobody's older write lands over a newer one. A file stands for its key while somebody here has it
- * open for writing or works on its name; it goes with its last reference.
+ * Open handles, and what they write into their file (file.h). A handle reads one revision, its value. Writes are held in the file, in
+ * order, until the commit policy (commit.h) says that they become a transaction.
  *
  * Pure: nothing here asks the store or the kernel.
  */
@@ -13,12 +11,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 #include <sys/queue.h>
-#include <uthash.h>
 
 #include "common/buf.h"
 #include "common/limits.h"
 #include "common/slice.h"
 #include "common/status.h"
+#include "fsd/inode/failure_reason.h"
+#include "fsd/inode/file.h"
 #include "fsd/inode/held_write.h"
 #include "fsd/inode/page_reads.h"
 #include "fskeys/attributes.h"
@@ -34,64 +33,6 @@ struct watch_reader;
 struct fs;
 struct lease_file;
 struct lock;
-TAILQ_HEAD(fh_list, fh);
-
-#define FILE_NEVER_STORED (-1) /* no key has this create revision, so a commit finds out what has the name */
-
-struct file {
-    uint32_t refs;
-    bool linked;            /* its key leads here */
-    bool gone;              /* removed on this mount: its handles go on with a file of their own */
-    bool pending;           /* made here, not in the store yet */
-    bool asked;             /* a commit of a pending one was sent: it may be there all the same */
-    bool truncate;          /* opened with O_TRUNC, not committed yet */
-    bool is_staged;         /* attribute changes may wait for its next commit (fsd/tree/staging.h) */
-    bool is_exclusive;      /* created with O_EXCL, and this mount has yet to win the name in the store */
-    int64_t create_rev;     /* of the file that the handles opened; 0: pending; or FILE_NEVER_STORED */
-    uint64_t file_id;       /* of that file (attributes.h) */
-    int64_t attributes_rev; /* the mod revision of its attribute key, when that was last known to have this ID */
-    int64_t truncated_rev, truncated_ns; /* the revision that the last open with O_TRUNC saw, and the time of that open */
-    struct buf attributes; /* pending: those that it is to be made with (attributes.h); empty: the defaults */
-    struct buf held;        /* writes that wait (held_write.h) */
-    struct attributes_change held_change; /* of a staged file: commits together with `held` */
-    mode_t mode_before_change;            /* the committed mode when held_change got its mode */
-    int64_t rev_at_mtime;                 /* the file's revision when held_change got its mtime, which a later write supersedes */
-    int64_t held_since_ns;  /* the first of them */
-    struct blob *coming;    /* what a commit under way makes of it */
-    struct blob *own;       /* gone: what the handles share; NULL: what they opened */
-    struct fh_list handles; /* that write */
-    UT_hash_handle by_key;
-    size_t key_len;
-    uint8_t *key;
-};
-
-struct file_table {
-    struct file *files;
-};
-
-/* Found or made; one more reference. */
-struct file *file_get(struct file_table *t, struct slice key);
-struct file *file_find(struct file_table *t, struct slice key); /* or NULL; no reference */
-void file_ref(struct file *f);
-void file_unref(struct file_table *t, struct file *f); /* NULL is fine */
-/* The key no longer leads here; handles may go on. */
-void file_unlink(struct file_table *t, struct file *f);
-/* A rename: nobody else may stand for that key. */
-void file_set_key(struct file_table *t, struct file *f, struct slice key);
-/* Detaches f from its key after this mount has removed or replaced it. Its handles keep the last content. */
-void file_mark_gone(struct file_table *t, struct file *f);
-/* Returns whether a file below prefix was created on this mount and is not in the store yet. */
-bool file_table_has_pending(struct file_table *t, struct slice prefix);
-static inline struct slice file_key(const struct file *f)
-{
-    return slice_of(f->key, f->key_len);
-}
-
-/* Returns whether the file must commit before a rename or an attribute change, which would otherwise act on an incomplete file. */
-static inline bool file_needs_commit(const struct file *f)
-{
-    return f->pending || f->is_exclusive || f->held_change.set || (f->is_staged && buf_len(&f->held));
-}
 
 /* Writes of a handle: in file->held; in a commit under way. */
 enum { FH_HELD = 1, FH_FLYING = 2 };
@@ -102,9 +43,8 @@ struct fh {
     struct blob *value; /* what reads give: one revision; of those that write: the newest committed here */
     int64_t rev;        /* of value */
     bool writable, append, sync;
-    bool blind;         /* opened to replace the content or to append to it, not to read it */
+    bool blind;         /* opened to replace the content or to append to it, not to read it; cleared by its first commit */
     bool creates;       /* opened by a create request, for which the kernel has checked the directory */
-    bool is_displaced;  /* its file stands for a newer one by now, so it is lost once it is no longer fresh */
     struct ino *directory; /* of those that write: where it was opened; held; may be NULL */
     struct {
         mode_t mode;
@@ -113,8 +53,6 @@ struct fh {
     } opened; /* the file at the open (fsd/tree/late_open.h) */
     int64_t opened_ns;
     int64_t new_lease;  /* of a handle that opened a pending file: the next commit attaches the file to it; 0: none */
-    bool committed;     /* something that it wrote is in the store */
-    bool lost;          /* the file went elsewhere, and others go on with the one that has its name by now */
     bool cached;        /* reads go through the page cache: counted in ino->cached_readers */
     bool is_stream;     /* reads consume its content; `value` only gives it a size */
     bool has_invalidated; /* its open has invalidated the kernel's attributes */
@@ -135,7 +73,7 @@ struct fh {
     bool owes;          /* writes were answered that are not committed yet */
     int error;          /* one of those is lost: no write is taken any more, for none may come behind the gap */
     bool told;          /* ... and a call has said so */
-    enum status commit_status; /* the store's reason for `error`; ST_OK if there is none */
+    struct failure_reason reason; /* of its last failed commit, or of the loss of its file */
     const struct fh_ops *ops;
     union { /* the view's part; ops says which */
         struct watch_reader *watch_reader;
@@ -160,29 +98,30 @@ void file_drop_last(struct file *f, size_t len);
 void file_truncate(struct fh *fh);
 /* It is in the store: no handle that is open by now has to see to it any more, nor to one that comes later. */
 void file_truncated(struct file *f);
+/* Call it when a handle has left f. The truncation becomes that of the last remaining handle that has opened with O_TRUNC, if any. */
+void file_review_truncation(struct file *f);
 /*
- * Fresh is a blind handle that was opened a moment ago and has written nothing yet: it might as well have been opened a moment later. So its
- * first write goes to whatever has the name by then, and no shell fails because another node moves or removes the file just now.
+ * A blind handle is fresh for this long, or for ever if it has opened a file that was never stored. It might as well have been opened
+ * later, so its first commit may go to whatever has the name by then (fsd/tree/late_open.h).
  */
 #define FRESH_NS 1000000000LL
 bool fh_is_fresh(const struct fh *fh, int64_t now_ns);
-/* Returns whether the handle may no longer change its file, because that stands for another one. */
+/* Returns whether the handle can change no file any more. */
 static inline bool fh_is_lost(const struct fh *fh, int64_t now_ns)
 {
-    return fh->lost || (fh->is_displaced && !fh->wrote && !fh_is_fresh(fh, now_ns));
+    return fh->file->state == FILE_LOST && !fh_is_fresh(fh, now_ns);
 }
+/* Makes the handle a writer of f, with a reference. */
+void fh_join(struct fh *fh, struct file *f);
+/* Ends f as FILE_REMOVED. Its handles keep the last content. */
+void file_mark_removed(struct file_table *t, struct file *f);
 /* Records the revision that a rename moves. If the open that truncates f has not seen it, the truncation stays overtaken afterwards. */
 void file_begin_move(struct file *f, int64_t mod_rev);
 void file_end_move(struct file *f, int64_t mod_rev);
-/* Makes all handles lose the file. Their uncommitted writes fail with ESTALE. */
-void file_lose_handles(struct file *f);
+/* Drops the held writes, and gives their handles the error. */
+void file_fail_held(struct file *f, int error);
 /* Returns whether the commit in flight has writes of a handle that has opened the file with O_TRUNC. */
 bool file_truncates_with_data(const struct file *f);
-/*
- * It was removed or replaced elsewhere. True: it stands for the name all the same, for its fresh handles; the others have lost it. False: nobody
- * goes on, for none is fresh, or what one of the others wrote cannot be told from what they did.
- */
-bool file_goes_on(struct file *f, int64_t now_ns);
 /* Returns the lease that the next commit attaches the file to, or 0. */
 int64_t file_new_lease(const struct file *f);
 /* Has it a content that is not in the store, or not there yet? */
@@ -193,6 +132,7 @@ struct slice fh_visible(const struct fh *fh, struct buf *scratch);
 /* What is held goes on its way into *ret_writes, empty before; its end, an errno or 0, is told to the handles, but for by. */
 void file_take_held(struct file *f, struct buf *ret_writes);
 void file_settle(struct file *f, const struct fh *by, int error);
+void fh_settle(struct fh *fh, const struct fh *by, int error);
 /* Holds the acknowledged writes of a failed commit again, for the next one. Call it before file_settle(). */
 void file_keep_acknowledged(struct file *f, struct slice writes);
 /* Drops the held writes if they are all of this handle. */

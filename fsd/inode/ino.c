@@ -71,21 +71,21 @@ static void set_tag(struct ino *i, struct slice key)
 }
 
 /* The attributes stay the file's, because a call on a descriptor may use them before a lookup refreshes them. */
-static void set_identity(struct ino *i, int64_t create_rev, uint64_t file_id)
+static void set_identity(struct ino *i, struct file_identity identity)
 {
     if (i->attributes.create_rev == i->create_rev)
-        i->attributes.create_rev = create_rev;
-    i->create_rev = create_rev;
-    i->file_id = file_id;
+        i->attributes.create_rev = identity.create_rev;
+    i->create_rev = identity.create_rev;
+    i->file_id = identity.id;
 }
 
-void ino_set_identity(struct ino *i, int64_t create_rev, uint64_t file_id)
+void ino_set_identity(struct ino *i, struct file_identity identity)
 {
     struct ino *old;
 
-    set_identity(i, create_rev, file_id);
+    set_identity(i, identity);
     TAILQ_FOREACH (old, &i->retirees, retiree)
-        set_identity(old, create_rev, file_id);
+        set_identity(old, identity);
 }
 
 void ino_set_key(struct ino_table *t, struct ino *i, struct slice key)

@@ -42,7 +42,7 @@ struct ino {
     TAILQ_ENTRY(ino) retiree;
     uint64_t parent_id; /* a file: the directory in which the kernel has last got its name */
     bool removed;      /* the name is gone */
-    struct file *file; /* what handles have done to it, once one wrote; counted */
+    struct file *file; /* that it stands for, once a handle has opened it for writing (fsd/cache/open_files.h); counted */
     /* a file's state; of a directory mod_rev and mod_time_ns: when an entry last came or went */
     bool known; /* the fields below are what the watch keeps true; a directory: it is there */
     int64_t create_rev, mod_rev, version, lease;
@@ -143,7 +143,7 @@ void ino_unlink(struct ino_table *t, struct ino *i);
 /* It has another key now (a rename): the kernel's number goes with it. Nobody else may stand for that key. */
 void ino_set_key(struct ino_table *t, struct ino *i, struct slice key);
 /* Gives a file that this mount has moved its new identity. As with its key, its retired inodes follow. */
-void ino_set_identity(struct ino *i, int64_t create_rev, uint64_t file_id);
+void ino_set_identity(struct ino *i, struct file_identity identity);
 
 /* Its value at that revision, if it is here: what the table has let go whoever reads it still has. */
 const struct blob *ino_value_at(const struct ino *i, int64_t rev);
@@ -156,10 +156,16 @@ void ino_touch(struct ino_table *t, struct ino *i);
 void ino_leave_heir(struct ino_table *t, struct ino *i);
 void ino_set_heir(struct ino_table *t, struct ino *i, struct ino *heir);
 
-/* Returns whether the inode is known to stand for another file than the one with this create revision and ID. */
-static inline bool ino_is_other_file(const struct ino *i, int64_t create_rev, uint64_t file_id)
+static inline struct file_identity ino_identity(const struct ino *i)
 {
-    return i->create_rev && (i->create_rev != create_rev || (i->attributes_rev && i->file_id != file_id));
+    return (struct file_identity){i->create_rev, i->file_id};
+}
+
+/* Returns whether the inode is known to stand for another file. Its ID is known only with its attributes. */
+static inline bool ino_is_other_file(const struct ino *i, struct file_identity identity)
+{
+    identity.id = i->attributes_rev ? identity.id : i->file_id;
+    return i->create_rev && !file_identity_equal(ino_identity(i), identity);
 }
 
 /* st_ino: the same on every mount, another one for the linearizable twin. create_rev and file_id are 0 for directories. */

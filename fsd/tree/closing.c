@@ -15,7 +15,7 @@ static bool affects(const struct op *closing, const struct ino *i)
     if (i->view->rev)
         return false;
     if (closing->file && i->kind == INO_FILE && i->view->shows_tree)
-        return i->linked && state_file(closing->fs, i) == closing->file;
+        return i->linked && open_file_of(closing->fs, i) == closing->file;
     return !i->view->local;
 }
 

@@ -25,13 +25,23 @@ static struct fh *first_due(const struct fs *fs, const struct file *f, enum comm
     return NULL;
 }
 
+/* Returns the file after f, with a reference, and releases f. A commit can free a file. */
+static struct file *next_file(struct fs *fs, struct file *f)
+{
+    struct file *next = f ? LIST_NEXT(f, link) : LIST_FIRST(&fs->table.files.all);
+
+    if (next)
+        file_ref(next);
+    file_unref(&fs->table.files, f);
+    return next;
+}
+
 static void on_timer(void *arg)
 {
     struct fs *fs = arg;
-    struct file *f, *next;
     int64_t now = loop_now_ns(fs->loop), earliest = 0;
 
-    HASH_ITER (by_key, fs->table.files.files, f, next) {
+    for (struct file *f = NULL; (f = next_file(fs, f));) {
         const struct fh *fh = first_due(fs, f, AT_PAUSE);
         int64_t at = f->held_since_ns + HOLD_NS;
         if (!fh)
@@ -60,11 +70,10 @@ void commit_timer_start(struct fs *fs)
 
 void commit_timer_flush(struct fs *fs)
 {
-    struct file *f, *next;
     const struct fh *fh;
 
     loop_timer_cancel(fs->loop, &fs->tree->hold);
-    HASH_ITER (by_key, fs->table.files.files, f, next)
+    for (struct file *f = NULL; (f = next_file(fs, f));)
         if ((fh = first_due(fs, f, AT_RELEASE)))
             commit(fs, f, fh->ino, AT_RELEASE);
     while (!TAILQ_EMPTY(&fs->ops->all))

@@ -33,13 +33,12 @@
 struct publication {
     void (*done)(struct op *op, int error);
     struct commit_change change;
-    int64_t create_rev; /* of the file that was opened; 0: to be made */
-    uint64_t file_id;   /* of that file */
+    struct file_identity target; /* the file that the transaction writes; none: it creates one */
     int64_t attributes_rev; /* of its attribute key */
     int64_t began_ns;
     int64_t base_rev;   /* the value below was of that revision */
     bool has_begun;
-    bool was_pending;   /* at the start, so the file's inode may have taken another client's key for its own */
+    bool goes_on;       /* the target is not the file that the handles have opened (late_open.h) */
     bool was_staged;    /* at the start (staging.h) */
     bool overtaken;     /* somebody was faster */
     bool has_lost_rights; /* the open that truncates the file could now be denied, so it cannot count as a later one */
@@ -80,14 +79,14 @@ static void publish_end(struct op *op)
             file_truncated(f);
         TAILQ_FOREACH (fh, &f->handles, link)
             if (p->error && fh->wrote & FH_FLYING)
-                fh->commit_status = op->reason.status;
+                fh->reason = op->reason;
         if (keeps_writes(op)) {
             file_keep_acknowledged(f, buf_slice(&p->writes));
             f->held_since_ns = loop_now_ns(op->fs->loop);
             commit_timer_start(op->fs);
         }
         file_settle(f, op->fh, p->error);
-        if (!f->gone)
+        if (!file_is_removed(f))
             f->held_change.set = 0;
     }
     attributes_fini(&p->attributes);
@@ -108,17 +107,17 @@ static void finish(struct op *op, int error)
     done(op, error);
 }
 
-/* Returns the handle that the commit acts for, or NULL. A lost one may belong to an earlier file, in an earlier directory. */
-static const struct fh *acting_handle(const struct op *op)
+/* Returns the caller's handle, or else any of the file, or NULL. */
+static const struct fh *handle_of(const struct op *op)
 {
-    const struct fh *fh;
+    return op->fh ? op->fh : TAILQ_FIRST(&op->file->handles);
+}
 
-    if (op->fh)
-        return op->fh;
-    TAILQ_FOREACH (fh, &op->file->handles, link)
-        if (!fh_is_lost(fh, op->publication->began_ns))
-            return fh;
-    return TAILQ_FIRST(&op->file->handles);
+/* The call reports what an earlier commit, or a restore, has done to its handle. */
+static void take_reason(struct op *op)
+{
+    op->reason = op->fh->reason;
+    op->reason.is_write = true;
 }
 
 /* ---- a file that is gone lives on in its handles only: no store is asked ---- */
@@ -128,7 +127,7 @@ static void publish_locally(struct op *op)
     struct publication *p = op->publication;
     struct file *f = op->file;
 
-    const struct fh *any = acting_handle(op);
+    const struct fh *any = handle_of(op);
 
     buf_append_slice(&p->base, f->own ? blob_slice(f->own) : any ? blob_slice(any->value) : slice_of(NULL, 0));
     if (!commit_new_value(&p->change, buf_slice(&p->base), buf_slice(&p->writes), &p->value)) {
@@ -160,7 +159,7 @@ static bool is_patch(struct op *op, struct patch *ret_patch)
     int64_t now = loop_now_ns(op->fs->loop);
 
     buf_clear(&p->pieces);
-    if (!p->create_rev || p->change.replace || p->base_rev <= 0 || now < op->fs->tree->patches_from_ns)
+    if (!p->target.create_rev || p->change.replace || p->base_rev <= 0 || now < op->fs->tree->patches_from_ns)
         return false;
     *ret_patch = patch_between(buf_slice(&p->base), buf_slice(&p->value));
     patch_split(ret_patch, buf_slice(&p->base), PATCH_GAP_BYTES, &p->pieces);
@@ -170,7 +169,7 @@ static bool is_patch(struct op *op, struct patch *ret_patch)
 static void put_value(struct op *op)
 {
     const struct publication *p = op->publication;
-    int64_t new_lease = file_new_lease(op->file), lease = new_lease ? new_lease : p->create_rev ? LEASE_KEPT : 0;
+    int64_t new_lease = file_new_lease(op->file), lease = new_lease ? new_lease : p->target.create_rev ? LEASE_KEPT : 0;
     struct patch patch;
 
     op->call.uses_extension = is_patch(op, &patch);
@@ -195,7 +194,7 @@ static void bind_attributes(struct op *op)
 {
     struct buf *message = &op->file->attributes, bound = {0};
     struct attributes_stored kept = {.message = buf_slice(message)};
-    struct attributes_file from = {0}, to = {.create_rev = op->publication->create_rev};
+    struct attributes_file from = {0}, to = {.create_rev = op->publication->target.create_rev};
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
     struct attributes a;
 
@@ -206,8 +205,8 @@ static void bind_attributes(struct op *op)
     attributes_read(&a, &kv, 0, &op->fs->arena);
     from.create_rev = a.create_rev;
     INVARIANT(attributes_moved(&kept, &from, &to, &op->fs->arena, &bound));
-    op->publication->file_id = attributes_new_id();
-    attributes_set_file_id(&bound, op->publication->file_id);
+    op->publication->target.id = attributes_new_id();
+    attributes_set_file_id(&bound, op->publication->target.id);
     buf_fini(message);
     *message = bound;
 }
@@ -215,22 +214,22 @@ static void bind_attributes(struct op *op)
 /* Returns whether the commit leaves the file's key alone, and writes only its attribute key. */
 static bool keeps_value(const struct publication *p)
 {
-    return p->held_change.set && p->create_rev && !buf_len(&p->writes) && !p->change.replace && !p->change.resize;
+    return p->held_change.set && p->target.create_rev && !buf_len(&p->writes) && !p->change.replace && !p->change.resize;
 }
 
 /* Adds the buffered attribute changes of a staged file. */
 static int put_held_change(struct op *op)
 {
     struct publication *p = op->publication;
-    struct attributes_file file = {.create_rev = p->create_rev, .mod_rev = keeps_value(p) ? op->file->rev_at_mtime : 0};
+    struct attributes_file file = {.create_rev = p->target.create_rev, .mod_rev = keeps_value(p) ? op->file->rev_at_mtime : 0};
     struct buf name = {0};
     int error;
 
     /* If another client has changed the mode since, a delayed chmod must not grant what that client has denied. */
-    if (p->create_rev && p->attributes.set & ATTRIBUTE_MODE && p->attributes.mode != op->file->mode_before_change)
+    if (p->target.create_rev && p->attributes.set & ATTRIBUTE_MODE && p->attributes.mode != op->file->mode_before_change)
         p->held_change.mode &= p->attributes.mode | S_IFMT;
     error = attributes_change(&p->attributes, &p->held_change, &file, &op->fs->arena, &op->file->attributes);
-    if (error || !p->create_rev)
+    if (error || !p->target.create_rev)
         return error;
     attributes_key(false, file_key(op->file), &name);
     txn_if_mod(&op->request, buf_slice(&name), p->attributes.rev);
@@ -247,7 +246,7 @@ static void rebase_held_change(struct op *op, const Mvccpb__KeyValue *kv)
 /* A file that is created beside a directory of its name becomes %value in it, which is right only if it was opened there. */
 static bool needs_free_name(const struct op *op)
 {
-    const struct fh *fh = acting_handle(op);
+    const struct fh *fh = handle_of(op);
 
     return fh && fh->directory && ino_key(fh->directory).len <= op->file->key_len;
 }
@@ -264,11 +263,27 @@ static void require_no_directory(struct op *op)
     buf_fini(&end);
 }
 
-/* Another client has won the name. The handle keeps a file without a name, so that it can never change that client's file. */
-static void lose_name(struct op *op, int error)
+static void fail_stale(struct op *op, const char *cause)
 {
-    state_drop_creation(op->fs, op->file);
-    finish(op, error);
+    if (cause) {
+        op->reason.cause = cause;
+        op->reason.remedy = "open the file again by its full path, and repeat the write";
+    }
+    if (file_is_pending(op->file))
+        open_file_lose(op->fs, op->file);
+    finish(op, ESTALE);
+}
+
+/* Another client has won the name of an exclusive creation. Its handle must never change that client's file. */
+static void fail_exclusive(struct op *op)
+{
+    struct fh *fh;
+
+    open_file_lose(op->fs, op->file);
+    op->file->is_exclusive = false;
+    TAILQ_FOREACH (fh, &op->file->handles, link)
+        fh->blind = false;
+    finish(op, EEXIST);
 }
 
 static bool is_marker(const struct file *f)
@@ -276,41 +291,41 @@ static bool is_marker(const struct file *f)
     return f->key_len && f->key[f->key_len - 1] == '/';
 }
 
+static bool is_late_without_data(const struct op *op)
+{
+    const struct publication *p = op->publication;
+
+    return p->change.replace && p->began_ns - op->file->truncated_ns >= FRESH_NS && !file_truncates_with_data(op->file);
+}
+
+/* Returns whether the truncation must not erase a write that has come after its open. */
 static bool is_late_truncation(const struct op *op)
 {
     const struct publication *p = op->publication;
 
-    bool is_late = p->began_ns - op->file->truncated_ns >= FRESH_NS && !file_truncates_with_data(op->file);
-
-    return p->change.replace && !p->makes_empty && (p->has_lost_rights || is_late);
+    return !p->makes_empty && ((p->change.replace && p->has_lost_rights) || is_late_without_data(op));
 }
 
 /* Requires the file to be the one that was opened, in the state that the change is based on. A conflict first returns its attribute key. */
 static void add_conditions(struct op *op)
 {
     const struct publication *p = op->publication;
-    const struct fh *fh = acting_handle(op);
+    const struct fh *fh = handle_of(op);
     struct slice key = file_key(op->file);
     struct buf name = {0};
 
-    if (p->create_rev > 0 && is_late_truncation(op))
+    if (p->target.create_rev > 0 && is_late_truncation(op))
         txn_if_mod(&op->request, key, op->file->truncated_rev);
-    else if (p->create_rev > 0 && !(p->change.replace && (p->overtaken || p->base_rev == BASE_UNKNOWN)))
+    else if (p->target.create_rev > 0 && !(p->change.replace && (p->overtaken || p->base_rev == BASE_UNKNOWN)))
         txn_if_mod(&op->request, key, p->base_rev);
-    txn_if_create(&op->request, key, slice_of(NULL, 0), p->create_rev);
+    txn_if_create(&op->request, key, slice_of(NULL, 0), p->target.create_rev);
     attributes_key(false, key, &name);
-    if (p->create_rev)
+    if (p->target.create_rev)
         txn_if_mod(&op->request, buf_slice(&name), p->attributes_rev);
     txn_range(&op->request, TXN_ELSE, &(struct range_args){.key = buf_slice(&name)});
-    if (fh && fh->directory && !op->directory && (!p->create_rev || p->create_rev != op->file->create_rev || p->file_id != op->file->file_id))
+    if (fh && fh->directory && !op->directory && (!p->target.create_rev || !file_identity_equal(p->target, op->file->identity)))
         op_set_directory(op, fh->directory); /* it goes by the name, which must still be in the same directory */
     buf_fini(&name);
-}
-
-/* A resize is not among its handle's writes, so nothing drops it when the handle loses the file. */
-static bool is_lost_resize(const struct op *op, const struct commit_change *change, int64_t now_ns)
-{
-    return change->resize && op->fh && fh_is_lost(op->fh, now_ns);
 }
 
 static void send_transaction(struct op *op)
@@ -320,10 +335,6 @@ static void send_transaction(struct op *op)
     struct range_args after = {.key = key, .keys_only = true}, other = {.key = key};
     int error;
 
-    if (is_lost_resize(op, &p->change, p->began_ns)) {
-        finish(op, ESTALE);
-        return;
-    }
     if (!commit_new_value(&p->change, buf_slice(&p->base), buf_slice(&p->writes), &p->value)) {
         finish(op, EFBIG);
         return;
@@ -332,7 +343,7 @@ static void send_transaction(struct op *op)
     op->file->coming = blob_new(buf_slice(&p->value));
     buf_clear(&op->request);
     add_conditions(op);
-    if (op->file->is_exclusive || (!p->create_rev && needs_free_name(op)))
+    if (op->file->is_exclusive || (!p->target.create_rev && needs_free_name(op)))
         require_no_directory(op);
     if (p->held_change.set && (error = put_held_change(op))) {
         finish(op, error);
@@ -340,13 +351,13 @@ static void send_transaction(struct op *op)
     }
     if (p->makes_empty)
         bind_attributes(op);
-    if (p->makes_empty && p->create_rev)
+    if (p->makes_empty && p->target.create_rev)
         txn_if_value(&op->request, key, slice_of(NULL, 0));
     if (!keeps_value(p))
         put_value(op);
-    if (p->makes_empty || (!p->create_rev && buf_len(&op->file->attributes)))
+    if (p->makes_empty || (!p->target.create_rev && buf_len(&op->file->attributes)))
         attr_put(&op->request, INO_FILE, key, buf_slice(&op->file->attributes));
-    if (!p->create_rev || op->file->pending || p->makes_empty) /* the key of %empty is there before it */
+    if (!p->target.create_rev || file_is_pending(op->file) || p->makes_empty) /* the key of %empty is there before it */
         stamp_directory(op);
     p->spares_value = op->call.uses_extension && !p->lacked_rev && watch_keeps_value(op);
     other.keys_only = (p->change.replace && !is_marker(op->file)) || p->spares_value; /* etcd reports no size without the value */
@@ -357,14 +368,6 @@ static void send_transaction(struct op *op)
     txn_range(&op->request, TXN_ELSE, &other);
     op->file->asked = true;
     op_call(op, PATH_TXN, false, on_published);
-}
-
-static void go_on(struct op *op)
-{
-    if (op->file->linked)
-        send_transaction(op);
-    else
-        finish(op, ESTALE);
 }
 
 static void set_base(struct publication *p, int64_t rev, struct slice value)
@@ -381,17 +384,17 @@ static void await_base(struct op *op)
     struct publication *p = op->publication;
     const struct ino *i = cached_value_find(op->fs, file_key(op->file));
 
-    if (i && i->create_rev == p->create_rev && i->mod_rev >= p->lacked_rev)
+    if (i && i->create_rev == p->target.create_rev && i->mod_rev >= p->lacked_rev)
         set_base(p, i->mod_rev, blob_slice(i->value));
     else if (op_awaits_rev(op, p->lacked_rev, await_base))
         return;
-    go_on(op);
+    send_transaction(op);
 }
 
 /* The file that was opened is gone, and is made anew in its place: nobody is to read it who could not read that one. */
 static void take_over_attributes(struct op *op)
 {
-    const struct fh *any = acting_handle(op);
+    const struct fh *any = handle_of(op);
     const struct ino *i = op->ino ? op->ino : any ? any->ino : NULL;
     struct attributes_file then = {.create_rev = i ? i->create_rev : 0, .mod_rev = BASE_UNKNOWN}, now = {0};
 
@@ -403,7 +406,7 @@ static void take_over_attributes(struct op *op)
 /* What has expired must not come back as a file that stays. */
 static bool expires(const struct op *op)
 {
-    const struct fh *any = acting_handle(op);
+    const struct fh *any = handle_of(op);
     const struct ino *i = op->ino ? op->ino : any ? any->ino : NULL;
 
     return i && i->lease;
@@ -412,7 +415,7 @@ static bool expires(const struct op *op)
 /* Returns whether kv, with the attribute key `a`, is the file that the commit is for. */
 static bool is_same_file(const struct publication *p, const Mvccpb__KeyValue *kv, const struct attributes *a)
 {
-    return kv && kv->create_revision == p->create_rev && attributes_id_of(a, p->create_rev) == p->file_id;
+    return kv && file_identity_equal(file_identity_of(kv, a), p->target);
 }
 
 /* Returns whether the commit's %empty was removed, which leaves the empty marker kv. */
@@ -421,22 +424,17 @@ static bool is_removed_marker(const struct publication *p, const Mvccpb__KeyValu
     return kv && kv_is_empty_marker(kv) && !p->makes_empty && !is_same_file(p, kv, a);
 }
 
-/* Returns whether the commit may go to what has the name now: kv, or nothing, with the attribute key `a`. */
+/* Returns whether the commit's handles may go to what has the name instead of its target: kv, or nothing, with the attribute key `a`. */
 static bool may_go_on(struct op *op, const Mvccpb__KeyValue *kv, const struct attributes *a)
 {
     const struct publication *p = op->publication;
 
-    if (p->makes_empty && (kv || p->create_rev) && !(kv && kv_size(kv)))
-        return true; /* an empty marker is no file */
-    if (!kv && !p->create_rev && needs_free_name(op))
+    if (!kv && !p->target.create_rev && needs_free_name(op))
         return false; /* a directory has the name */
     if (!kv || is_removed_marker(p, kv, a))
-        return !expires(op) && late_open_creates_file(op->fs, op->file, p->began_ns);
-    if (attributes_are_of_link(a, &(struct attributes_file){kv->create_revision, kv->mod_revision}))
-        return false;
-    if (is_same_file(p, kv, a) && !p->makes_empty)
-        return true;
-    return late_open_takes_file(op->fs, op->file, attributes_of_key(a, kv), p->began_ns);
+        return !expires(op) && late_open_creates_file(op, p->began_ns);
+    return !attributes_are_of_link(a, &(struct attributes_file){kv->create_revision, kv->mod_revision}) &&
+           late_open_takes_file(op, attributes_of_key(a, kv), p->began_ns);
 }
 
 /* Another client has written the file since the open that truncates it. Other changes go on without the truncation. */
@@ -459,10 +457,34 @@ static void drop_truncation(struct op *op)
         finish(op, ESTALE);
     } else if (buf_len(&p->writes) || p->change.resize || p->held_change.set) {
         set_base(p, BASE_UNKNOWN, slice_of(NULL, 0));
-        go_on(op);
+        send_transaction(op);
     } else {
         finish(op, 0);
     }
+}
+
+/* Handles a conflict in which the key does not have the commit's target. Returns false if that has ended the commit or sent it again. */
+static bool change_target(struct op *op, const Mvccpb__KeyValue *kv, const struct attributes *a)
+{
+    struct publication *p = op->publication;
+    bool is_file = kv && !kv_is_empty_marker(kv);
+
+    if (p->makes_empty && (kv || p->target.create_rev) && !is_file)
+        return true; /* an empty marker is no file */
+    if (is_file || !file_is_pending(op->file))
+        open_file_lose(op->fs, op->file);
+    if (is_file && !op->file->identity.create_rev && is_late_without_data(op)) {
+        drop_truncation(op);
+        return false;
+    }
+    if (!may_go_on(op, kv, a)) {
+        fail_stale(op, NULL);
+        return false;
+    }
+    p->goes_on = true;
+    p->has_lost_rights = false;
+    p->change.replace = p->change.replace && late_open_truncates(op);
+    return true;
 }
 
 /* Somebody else was there. kv: what stands there now, or NULL; attributes: its attribute key, or NULL. */
@@ -470,28 +492,24 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
 {
     struct publication *p = op->publication;
     struct attributes a;
-    bool remakes_empty;
+    bool remakes_empty, is_link;
 
     attributes_read(&a, attributes, 0, &op->fs->arena);
     remakes_empty = is_removed_marker(p, kv, &a);
+    is_link = kv && attributes_are_of_link(&a, &(struct attributes_file){kv->create_revision, kv->mod_revision});
     if (op->file->is_exclusive) {
-        lose_name(op, EEXIST);
+        fail_exclusive(op);
         return;
     }
-    if (!may_go_on(op, kv, &a)) {
-        if (p->was_pending)
-            lose_name(op, ESTALE);
-        else
-            finish(op, ESTALE); /* removed, perhaps made anew: not the file that was opened */
-        return;
-    }
-    if (is_same_file(p, kv, &a))
+    if (is_same_file(p, kv, &a) && !is_link && !p->makes_empty && (p->goes_on || op->file->state != FILE_LOST))
         p->has_lost_rights = !late_open_keeps_rights(op->fs, op->file, attributes_of_key(&a, kv));
-    p->file_id = kv ? attributes_id_of(&a, kv->create_revision) : 0;
+    else if (!change_target(op, kv, &a))
+        return;
+    p->target.id = kv ? attributes_id_of(&a, kv->create_revision) : 0;
     p->attributes_rev = a.rev;
     p->makes_empty = p->makes_empty || remakes_empty;
     if (kv && is_late_truncation(op) && kv->mod_revision != op->file->truncated_rev) {
-        p->create_rev = kv->create_revision;
+        p->target.create_rev = kv->create_revision;
         drop_truncation(op);
         return;
     }
@@ -499,9 +517,9 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
         finish(op, EAGAIN);
         return;
     }
-    if ((!kv || remakes_empty) && p->create_rev)
+    if ((!kv || remakes_empty) && p->target.create_rev && op->file->identity.create_rev)
         take_over_attributes(op);
-    p->create_rev = kv ? kv->create_revision : 0;
+    p->target.create_rev = kv ? kv->create_revision : 0;
     p->makes_empty = p->makes_empty && !(kv && kv_size(kv));
     p->overtaken = true;
     if (kv && p->spares_value) {
@@ -510,7 +528,7 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
         return;
     }
     set_base(p, kv ? kv->mod_revision : 0, kv ? slice_of(kv->value.data, kv->value.len) : slice_of(NULL, 0));
-    go_on(op);
+    send_transaction(op);
 }
 
 /* ---- the connection broke: was it done? ---- */
@@ -524,7 +542,7 @@ static void on_outcome(struct op *op, enum status st, struct slice answer)
     const Mvccpb__KeyValue *kv = r && r->n_kvs ? r->kvs[0] : NULL;
     const struct publication *p = op->publication;
 
-    if (kv && kv->mod_revision > op->floor_rev && (!p->create_rev || kv->create_revision == p->create_rev) &&
+    if (kv && kv->mod_revision > op->floor_rev && (!p->target.create_rev || kv->create_revision == p->target.create_rev) &&
         slice_equal(slice_of(kv->value.data, kv->value.len), buf_slice(&p->value)))
         take_commit(op, kv);
     else
@@ -534,7 +552,7 @@ static void on_outcome(struct op *op, enum status st, struct slice answer)
 /* An appended line does not tell who appended it: only whole values do. */
 static bool shows_outcome(const struct publication *p)
 {
-    return p->change.replace || !p->create_rev;
+    return p->change.replace || !p->target.create_rev;
 }
 
 static void ask_outcome(struct op *op)
@@ -560,18 +578,18 @@ static void on_published(struct op *op, enum status st, struct slice answer)
         ask_outcome(op);
         return;
     }
-    if (p->was_pending && (st == ST_STALE || st == ST_NOT_FOUND)) { /* its directory was replaced, or is gone */
-        lose_name(op, ESTALE);
+    if (st == ST_STALE || st == ST_NOT_FOUND) {
+        fail_stale(op, op->reason.cause ? NULL : "another client has removed, moved or replaced the file's directory");
         return;
     }
     if (!r || !r->n_responses) {
-        finish(op, r ? EIO : st == ST_NOT_FOUND ? ESTALE : status_errno(st)); /* that one: its directory is gone */
+        finish(op, r ? EIO : status_errno(st));
         return;
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     kv = txn_kv(r, r->n_responses - 1);
     if (!r->succeeded) {
-        if (p->held_change.set && p->create_rev)
+        if (p->held_change.set && p->target.create_rev)
             rebase_held_change(op, txn_kv(r, 0));
         on_conflict(op, kv, txn_kv(r, 0));
         return;
@@ -594,29 +612,32 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
 {
     struct fs *fs = op->fs;
     struct publication *p = op->publication;
-    bool writes_attributes = p->makes_empty || p->held_change.set || (!p->create_rev && kv->version == 1);
-    struct blob *value;
+    bool writes_attributes = p->makes_empty || p->held_change.set || (!p->target.create_rev && kv->version == 1);
+    struct file_identity written = {kv->create_revision, p->target.id};
+    struct blob *value = blob_new(buf_slice(&p->value));
+    struct file *f = op->file;
     struct fh *fh;
-    bool has_moved_on;
 
     op_note_write_result(op, kv->mod_revision);
-    value = blob_new(buf_slice(&p->value));
-    has_moved_on = op->file->create_rev && (op->file->create_rev != kv->create_revision || op->file->file_id != p->file_id);
-    op->file->create_rev = kv->create_revision;
-    op->file->file_id = p->file_id;
-    op->file->attributes_rev = writes_attributes ? kv->mod_revision : p->attributes_rev;
-    op->file->is_exclusive = false;
-    TAILQ_FOREACH (fh, &op->file->handles, link) {
+    if (file_has_name(f))
+        file_set_stored(&fs->table.files, f, written, kv->mod_revision);
+    state_identify(fs, file_key(f), written, kv->mod_revision);
+    if (f->state == FILE_LOST && (p->goes_on || !f->identity.create_rev)) {
+        f = late_open_move(op, written, kv->mod_revision);
+        p->change.replace = false; /* the handles that stay keep their truncation */
+    } else {
+        file_ref(f);
+    }
+    f->attributes_rev = writes_attributes ? kv->mod_revision : p->attributes_rev;
+    f->is_exclusive = false;
+    TAILQ_FOREACH (fh, &f->handles, link) {
         fh->new_lease = 0;
-        if (fh->lost)
-            continue;
-        fh->committed = fh->committed || fh == op->fh || fh->wrote & FH_FLYING;
-        fh->is_displaced = !fh->committed && (fh->is_displaced || has_moved_on);
+        fh->blind = fh->blind && fh != op->fh && !(fh->wrote & FH_FLYING);
         blob_unref(fh->value);
         fh->value = blob_ref(value);
         fh->rev = kv->mod_revision;
     }
-    state_identify(fs, file_key(op->file), kv->create_revision, p->file_id, kv->mod_revision);
+    file_unref(&fs->table.files, f);
     state_committed(fs, file_key(op->file), kv, value, op->req && op->ino && op->ino->linked ? op->ino : NULL);
     blob_unref(value);
     if (writes_attributes)
@@ -631,12 +652,14 @@ static void guess_base(struct op *op)
 {
     struct publication *p = op->publication;
     const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, file_key(op->file));
-    const struct fh *fh = acting_handle(op);
+    const struct fh *fh = handle_of(op);
 
     const struct blob *value = NULL;
 
     p->base_rev = BASE_UNKNOWN;
-    if (i && (i->value || p->change.replace) && i->create_rev == p->create_rev && (!fh || !fh->value || i->mod_rev >= fh->rev)) {
+    if (op->file->state == FILE_LOST)
+        return;
+    if (i && (i->value || p->change.replace) && i->create_rev == p->target.create_rev && (!fh || !fh->value || i->mod_rev >= fh->rev)) {
         value = i->value;
         p->base_rev = i->mod_rev;
     } else if (fh && (fh->value || p->change.replace) && fh->rev) {
@@ -647,19 +670,18 @@ static void guess_base(struct op *op)
         buf_append_slice(&p->base, blob_slice(value));
 }
 
-/* The inode's attribute key is newer than the file's after a chmod, and saves a conflict. */
-static void take_identity(struct op *op)
+/* A lost file's identity must not be written, even if the store still has it. A lost creation needs no more than a free name. */
+static void choose_target(struct op *op)
 {
     struct publication *p = op->publication;
     const struct file *f = op->file;
-    const struct ino *opened = TAILQ_EMPTY(&f->handles) ? op->ino : NULL;
     const struct ino *i = op->ino && op->ino->linked ? op->ino : ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, file_key(f));
 
-    p->was_pending = f->pending;
-    p->create_rev = f->pending ? 0 : opened ? opened->create_rev : f->create_rev;
-    p->file_id = f->pending ? 0 : opened ? opened->file_id : f->file_id;
-    p->attributes_rev = opened ? opened->attributes.rev : f->attributes_rev;
-    if (i && i->create_rev == p->create_rev && i->file_id == p->file_id && i->attributes_rev >= p->attributes_rev) {
+    p->target = f->state == FILE_LOST && f->identity.create_rev ? FILE_IDENTITY_UNKNOWN : f->identity;
+    p->makes_empty = !p->target.create_rev && is_marker(f);
+    p->attributes_rev = f->attributes_rev;
+    /* The inode's attribute key is newer than the file's after a chmod, and saves a conflict. */
+    if (f->state == FILE_STORED && i && file_identity_equal(ino_identity(i), p->target) && i->attributes_rev >= p->attributes_rev) {
         p->attributes_rev = i->attributes.rev;
         p->has_lost_rights = !late_open_keeps_rights(op->fs, f, attr_belong(i) ? &i->attributes : NULL);
     }
@@ -680,10 +702,25 @@ static void take_held_change(struct op *op)
         return;
     TAILQ_FIRST(&f->handles)->stages_at_mtime = false;
     kv.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)buf_slice(&f->attributes).data, .len = buf_len(&f->attributes)};
-    if (f->pending)
+    if (!f->identity.create_rev)
         attributes_read_retained(&p->attributes, &kv, 0, &op->fs->arena);
     else
         attributes_copy(&p->attributes, &TAILQ_FIRST(&f->handles)->ino->attributes);
+}
+
+/* Returns the error that the caller's handle gets without a commit, or 0. */
+static int early_error(struct op *op)
+{
+    struct fh *fh = op->fh;
+    int error = fh ? fh->write_error : 0;
+
+    if (fh && !error && !fh->wrote && fh_is_lost(fh, op->publication->began_ns))
+        error = fh->error ? fh->error : ESTALE; /* the writes of the file's other handles may still go on */
+    if (!error)
+        return 0;
+    fh->write_error = 0;
+    take_reason(op);
+    return error;
 }
 
 /* Everything that this mount holds of the file, whoever wrote it. */
@@ -691,38 +728,32 @@ static void begin(struct op *op)
 {
     struct publication *p = op->publication;
     struct file *f = op->file;
-    int error;
+    int error = early_error(op);
 
+    if (error) {
+        finish(op, error);
+        return;
+    }
     p->has_begun = true;
-    if (op->req && op->fh && op->fh->lost && (error = fh_tell_error(op->fh))) { /* its write was dropped while it waited */
-        finish(op, error);
-        return;
-    }
-    if (op->fh && op->fh->write_error) {
-        op->reason.status = op->fh->commit_status;
-        error = op->fh->write_error;
-        op->fh->write_error = 0;
-        finish(op, error);
-        return;
-    }
     file_take_held(f, &p->writes);
     take_held_change(op);
-    p->change.replace = f->truncate;
-    p->makes_empty = f->pending && is_marker(f);
-    take_identity(op);
-    if (f->is_exclusive && !f->pending) {
-        lose_name(op, EEXIST); /* the watch has reported another client's file */
-    } else if (!buf_len(&p->writes) && !f->truncate && !f->pending && !p->change.resize && !p->held_change.set) {
+    p->change.replace = f->truncate && (f->state != FILE_LOST || late_open_truncates(op));
+    choose_target(op);
+    if (f->is_exclusive && !file_is_pending(f)) {
+        fail_exclusive(op); /* the watch has reported another client's file */
+    } else if (!buf_len(&p->writes) && !p->change.replace && !file_is_pending(f) && !p->change.resize && !p->held_change.set) {
         error = op->fh ? fh_tell_error(op->fh) : 0; /* somebody else's commit took it along */
         if (error)
-            op->reason.status = op->fh->commit_status;
+            take_reason(op);
         finish(op, error);
-    } else if (f->gone) {
+    } else if (file_is_removed(f)) {
         publish_locally(op);
-    } else if (!f->linked) {
-        finish(op, ESTALE); /* removed elsewhere, or replaced; or it was to be made, and somebody gave it up */
+    } else if (f->state == FILE_LOST && !late_open_may_begin(op, p->began_ns)) {
+        if (op->fh)
+            take_reason(op);
+        finish(op, ESTALE);
     } else {
-        if (p->create_rev)
+        if (p->target.create_rev)
             guess_base(op);
         send_transaction(op);
     }
@@ -730,10 +761,6 @@ static void begin(struct op *op)
 
 static void begin_in_turn(struct op *op, void (*done)(struct op *op, int error), const struct commit_change *change)
 {
-    if (is_lost_resize(op, change, loop_now_ns(op->fs->loop))) {
-        done(op, ESTALE);
-        return;
-    }
     op->publication = mem_zero(sizeof *op->publication);
     op->abort_commit = publish_end;
     op->reason.is_write = true;

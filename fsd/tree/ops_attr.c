@@ -97,7 +97,7 @@ static uint64_t size_without_name(const struct op *op)
     if (found)
         return blob_slice(found->value).len;
     /* The value is not always cached: a listing returns only the size. */
-    return i->file && i->file->gone && file_differs(i->file) ? written_size(i->file, i->value) : i->size;
+    return file_is_removed(i->file) && file_differs(i->file) ? written_size(i->file, i->value) : i->size;
 }
 
 /* Who was served a newer revision from a seat (ops_file.c) that others read through the cache. */
@@ -256,9 +256,9 @@ static bool may_lag(const struct fs *fs, const struct ino *i)
 /* A retired file stays what its readers opened; one that is only here, or gone, is what we say. */
 static bool is_known(const struct fs *fs, const struct ino *i)
 {
-    const struct file *f = state_file(fs, i);
+    const struct file *f = open_file_of(fs, i);
 
-    if (!i->view->shows_tree || !i->linked || (f && f->pending))
+    if (!i->view->shows_tree || !i->linked || (file_is_pending(f)))
         return !may_lag(fs, i);
     if (i->kind == INO_FILE)
         return i->known && i->attributes_known && (i->value || !has_others_revision(i));
@@ -379,19 +379,16 @@ static void resize(struct op *op, struct fh *fh, uint64_t size)
 {
     struct fs *fs = op->fs;
     struct ino *i = op->ino;
-    struct file *f = fh ? fh->file : state_file(fs, i);
+    struct file *f;
 
     state_retire_readers(fs, i);
-    if (!fh && !i->linked && !(f && f->gone)) {
+    if (!fh && !i->linked && !file_is_removed(i->file)) {
         op_fail(op, ESTALE); /* by its name, which leads to another one by now */
         return;
     }
-    if (f)
-        file_ref(f);
-    else
-        f = file_get(&fs->table.files, ino_key(i));
+    f = fh ? NULL : open_file_get(fs, i);
     op->fh = fh;
-    op_set_file(op, f);
+    op_set_file(op, fh ? fh->file : f);
     file_unref(&fs->table.files, f);
     publish_resize(op, size, on_resized);
 }
@@ -424,8 +421,6 @@ void tree_setattr(struct op *op, const struct stat *attr, int to_set, struct fh 
 
     if (!error && to_set & FUSE_SET_ATTR_SIZE)
         error = judge_size(op->ino, attr->st_size);
-    if (!error)
-        tree_detach_earlier_file(op->fs, op->ino);
     if (error == EFBIG && fh)
         fh->failed = EFBIG;
     if (error)

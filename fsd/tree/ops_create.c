@@ -157,7 +157,7 @@ static void make_dir(struct op *op)
 {
     struct slice marker = buf_slice(&op->end);
 
-    if (op->file->pending) {
+    if (file_is_pending(op->file)) {
         op_fail(op, EEXIST);
         return;
     }
@@ -221,7 +221,6 @@ static void reply_made(struct op *op)
         open_made(op);
 }
 
-static void make_in_turn(struct op *op);
 static void make_file(struct op *op);
 static void on_found(struct op *op, struct ino *i);
 
@@ -245,6 +244,7 @@ static void on_file_made(struct op *op, enum status st, struct slice answer)
     struct fs *fs = op->fs;
     Etcdserverpb__TxnResponse *r = op_linearizable_txn_or_fail(op, st, answer);
     const Mvccpb__KeyValue *kv;
+    struct file_identity made;
     struct blob *value;
 
     if (!r)
@@ -267,8 +267,8 @@ static void on_file_made(struct op *op, enum status st, struct slice answer)
         return;
     }
     op_name_changed(op, buf_slice(&op->key), op->rev);
-    if (opening_of(op)->marker_rev) /* an earlier %empty had the same create revision */
-        state_identify(fs, buf_slice(&op->key), kv->create_revision, opening_of(op)->marker_id, op->rev);
+    made = (struct file_identity){kv->create_revision, opening_of(op)->marker_rev ? opening_of(op)->marker_id : 0};
+    state_identify(fs, buf_slice(&op->key), made, op->rev);
     op_set_ino(op, ino_get(&fs->table, op->parent->view, INO_FILE, buf_slice(&op->key)));
     op_set_ino(op, state_take(fs, op->ino, kv, true, op->rev));
     value = blob_new(blob_slice(opening_of(op)->target));
@@ -332,31 +332,14 @@ static void attach(struct op *op, const struct ino *i)
     op_call(op, PATH_TXN, false, on_attached);
 }
 
-/* Handles of a removed file share op->file with the new one, and must not write it unless they may go on to it. */
-static void displace_earlier_handles(struct op *op)
-{
-    struct file *f = op->file;
-    Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
-    struct attributes a;
-    struct fh *fh;
-
-    if (TAILQ_EMPTY(&f->handles))
-        return;
-    kv.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)buf_slice(&f->attributes).data, .len = buf_len(&f->attributes)};
-    attributes_read(&a, &kv, 0, &op->fs->arena);
-    if (!late_open_takes_file(op->fs, f, &a, loop_now_ns(op->fs->loop)))
-        file_lose_handles(f);
-    TAILQ_FOREACH (fh, &f->handles, link)
-        fh->is_displaced = true;
-}
-
 static void make_pending(struct op *op)
 {
+    struct file *f = open_file_create(op->fs, buf_slice(&op->key), op->rev);
+
     opening_of(op)->is_creator = true;
-    op->file->pending = true;
-    op->file->asked = false;
-    attributes_to_make(op, &op->file->attributes);
-    displace_earlier_handles(op);
+    op_set_file(op, f);
+    file_unref(&op->fs->table.files, f);
+    attributes_to_make(op, &f->attributes);
     attr_await_entry(op->fs, ino_key(op->parent));
     op_name_changed(op, buf_slice(&op->key), 0);
     open_pending(op);
@@ -398,9 +381,6 @@ static void on_found(struct op *op, struct ino *i)
         attach(op, i);
     } else if (i) {
         op_open(op, true);
-    } else if (!op->file->linked) { /* it has stayed with the handles of the removed file */
-        op_drop_turns(op);
-        make_in_turn(op);
     } else if ((flags & O_TRUNC) && (flags & O_ACCMODE) != O_RDONLY) {
         make_pending(op);
     } else {
@@ -413,17 +393,17 @@ static void make(struct op *op)
 {
     struct opening *o = opening_of(op);
 
-    o->is_staged = o->wants_handle && !o->lease && !op_is_marker(op) && buf_len(&op->end) && TAILQ_EMPTY(&op->file->handles) &&
+    o->is_staged = o->wants_handle && !o->lease && !op_is_marker(op) && buf_len(&op->end) &&
                    staging_applies(op, o->fi.flags, o->mode);
-    if (op->file->pending && is_exclusive(op)) {
+    if (file_is_pending(op->file) && is_exclusive(op)) {
         op_fail(op, EEXIST);
-    } else if (op->file->pending && opening_of(op)->lease) {
+    } else if (file_is_pending(op->file) && opening_of(op)->lease) {
         op_set_ino(op, op_pending_ino(op, op->file));
         if (caller_may_attach(op, op->ino, opening_of(op)->fi.flags))
             open_pending(op);
         else
             op_fail(op, EACCES);
-    } else if (op->file->pending) {
+    } else if (file_is_pending(op->file)) {
         open_pending(op);
     } else if (may_delay_create(op)) {
         make_pending(op);

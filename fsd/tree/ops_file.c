@@ -35,7 +35,7 @@ static bool opens_blindly(int flags)
 /* Who watches a file by inotify watches its inode. So that stays the one of the name, and nobody reads through its cache (sharing.h). */
 static enum open_how judge_open(const struct fs *fs, const struct ino *i, int flags)
 {
-    const struct file *f = state_file(fs, i);
+    const struct file *f = open_file_of(fs, i);
     struct open_case c = {.writes = opening_changes(flags),
                           .is_watched = fs->options.inotify && !i->view->rev,
                           .linked = i->linked,
@@ -54,62 +54,14 @@ static bool joins_retired_readers(const struct fs *fs, const struct ino *i, int 
            notifier_is_done(fs->teller.notifier, i->grown);
 }
 
-static void take_identity(struct file *f, const struct ino *i)
-{
-    f->create_rev = f->pending ? 0 : i->create_rev ? i->create_rev : FILE_NEVER_STORED;
-    f->file_id = i->file_id;
-    f->attributes_rev = i->attributes.rev;
-}
-
-/* Handles of a file that was removed or replaced elsewhere share nothing with those of the new one, unless they may go on to it. */
-static void displace_handles(struct fs *fs, struct file *f, const struct ino *i)
-{
-    struct fh *fh;
-
-    if (!late_open_takes_file(fs, f, attr_belong(i) ? &i->attributes : NULL, loop_now_ns(fs->loop))) {
-        file_unlink(&fs->table.files, f);
-        return;
-    }
-    TAILQ_FOREACH (fh, &f->handles, link)
-        fh->is_displaced = true;
-    take_identity(f, i);
-}
-
-static void displace_if_other(struct fs *fs, const struct ino *i)
-{
-    struct file *f = file_find(&fs->table.files, ino_key(i));
-
-    if (f && !TAILQ_EMPTY(&f->handles) && !f->pending && (f->create_rev != i->create_rev || f->file_id != i->file_id))
-        displace_handles(fs, f, i);
-}
-
-void tree_detach_earlier_file(struct fs *fs, const struct ino *i)
-{
-    if (i && i->kind == INO_FILE && i->linked && !i->file && i->create_rev && i->attributes_rev)
-        displace_if_other(fs, i);
-}
-
-/* The file that a handle on this inode writes to. */
-static struct file *file_to_join(struct fs *fs, struct ino *i)
-{
-    if (!i->file) {
-        displace_if_other(fs, i);
-        i->file = file_get(&fs->table.files, ino_key(i));
-    }
-    return i->file;
-}
-
 static void join_file(struct fs *fs, struct fh *fh, bool truncate)
 {
     struct ino *i = fh->ino;
-    struct file *f = file_to_join(fs, i);
 
-    fh->file = f;
-    file_ref(f);
-    if (TAILQ_EMPTY(&f->handles))
-        take_identity(f, i);
-    TAILQ_INSERT_TAIL(&f->handles, fh, link);
-    fh->blind = fh->blind || f->pending; /* it has no content to read */
+    if (!i->file)
+        i->file = open_file_get(fs, i);
+    fh_join(fh, i->file);
+    fh->blind = fh->blind || file_is_pending(i->file); /* it has no content to read */
     late_open_begin(fs, fh);
     if (truncate)
         file_truncate(fh);
@@ -121,20 +73,23 @@ static struct blob *value_to_read(const struct ino *i)
     struct buf scratch = {0};
     struct blob *value;
 
-    if (i->linked || !i->file || !i->file->gone)
+    if (!file_is_removed(i->file))
         return blob_ref(i->value);
     value = blob_new(file_visible(i->file, blob_slice(i->value), &scratch));
     buf_fini(&scratch);
     return value;
 }
 
-/* seat: the kernel's inode, where the name leads to another one by now; else NULL. */
-static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct fuse_file_info *fi, int32_t pid)
+static struct fh *fh_open(struct op *op)
 {
+    struct fs *fs = op->fs;
+    struct opening *o = op->own;
+    struct fuse_file_info *fi = &o->fi;
+    struct ino *i = op->ino, *seat = o->seat;
     struct fh *fh = mem_zero(sizeof *fh);
 
     fh->ops = &tree_fh_ops;
-    fh->pid = pid;
+    fh->pid = op_pid(op);
     fh->writable = opening_changes(fi->flags);
     fh->append = fi->flags & O_APPEND;
     fh->opened_ns = loop_now_ns(fs->loop);
@@ -151,7 +106,7 @@ static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct
     i->cached_readers += fh->cached;
     if (fh->writable) {
         fh->value = blob_ref(i->value);
-        fh->kernel_ino = seat ? seat : i;
+        fh->kernel_ino = o->wants_handle ? i : ino_by_id(&fs->table, o->checked_ino);
         ino_hold(fh->kernel_ino);
         TAILQ_INSERT_TAIL(&fh->kernel_ino->writers, fh, ino_link);
         join_file(fs, fh, fi->flags & O_TRUNC);
@@ -166,26 +121,21 @@ static struct fh *fh_open(struct fs *fs, struct ino *i, struct ino *seat, struct
 static void leave_file(struct fs *fs, struct fh *fh)
 {
     struct file *f = fh->file;
-    const struct fh *other;
-    bool differed = file_differs(f), truncated = f->truncate;
+    bool differed = file_differs(f);
 
     TAILQ_REMOVE(&f->handles, fh, link);
     page_cache_note_writer(fh);
-    if (fh->truncates) { /* it could not be committed, or it was */
-        f->truncate = false;
-        TAILQ_FOREACH (other, &f->handles, link)
-            f->truncate = f->truncate || (other->truncates && truncated);
-    }
+    file_review_truncation(f);
     if (TAILQ_EMPTY(&f->handles)) {
         f->is_staged = f->is_exclusive = false;
         f->held_change.set = 0;
     }
-    if (TAILQ_EMPTY(&f->handles) && f->pending)
-        state_drop_creation(fs, f);
+    if (TAILQ_EMPTY(&f->handles) && file_is_pending(f))
+        open_file_lose(fs, f);
     if (differed)
         state_content_changed(fs, file_key(f)); /* what could not be committed is not there */
-    if (TAILQ_EMPTY(&f->handles) && !f->gone)
-        state_leave_file(fs, f);
+    if (TAILQ_EMPTY(&f->handles))
+        open_file_leave(fs, f);
     file_unref(&fs->table.files, f);
     TAILQ_REMOVE(&fh->kernel_ino->writers, fh, ino_link);
     ino_release(&fs->table, fh->kernel_ino);
@@ -247,15 +197,15 @@ static void reply_open(struct op *op)
         op_fail(op, EACCES);
         return;
     }
-    fh = fh_open(fs, i, o->seat, &o->fi, op_pid(op));
+    fh = fh_open(op);
     fh->creates = o->wants_handle;
     if (o->wants_handle)
         i->parent_id = op->parent->id;
-    fh->directory = fh->file ? ino_by_id(&fs->table, (o->wants_handle ? i : ino_by_id(&fs->table, o->checked_ino))->parent_id) : NULL;
+    fh->directory = fh->file ? ino_by_id(&fs->table, fh->kernel_ino->parent_id) : NULL;
     if (fh->directory)
         ino_hold(fh->directory);
     fh->made = o->made;
-    fh->new_lease = fh->file && fh->file->pending ? o->lease : 0;
+    fh->new_lease = file_is_pending(fh->file) ? o->lease : 0;
     if (o->is_staged)
         staging_begin(fh, &fs->options);
     fh->is_aside = op->via_other_view;
@@ -417,7 +367,7 @@ static void open_in_turn(struct op *op)
 /* Commits a staged file before another handle opens it. With commit=close, readers never see uncommitted writes anyway. */
 static bool waits_for_staged(struct op *op, bool writes)
 {
-    struct file *f = state_file(op->fs, op->ino);
+    struct file *f = open_file_of(op->fs, op->ino);
 
     if (!f || !f->is_staged || (!writes && op->fs->options.commit == COMMIT_CLOSE))
         return false;
@@ -449,7 +399,7 @@ void op_open(struct op *op, bool just_read)
         }
     }
     i = op->ino;
-    f = i->view->local || writes || !i->linked ? state_file(fs, i) : NULL; /* the cluster may not know it yet */
+    f = i->view->local || writes || !i->linked ? open_file_of(fs, i) : NULL; /* the cluster may not know it yet */
     if (writes && !i->removed && op_with_turn(fs, ino_key(i)) && op_with_turn(fs, ino_key(i)) != op) {
         op_set_file(op, NULL);
         op_take_file_turn(op, open_in_turn); /* what is being committed is what it opens */
@@ -458,7 +408,7 @@ void op_open(struct op *op, bool just_read)
     /* What is here needs no question: a file not in the store yet, one that the watch keeps true, and one that has no name but lives on
      * in handles. */
     is_known = i->known && (i->attributes_known || (i->id == o->checked_ino && !writes));
-    if ((f && f->pending) || !i->linked || (is_known && (o->fi.flags & O_TRUNC)) || (i->value && (is_known || just_read)))
+    if ((file_is_pending(f)) || !i->linked || (is_known && (o->fi.flags & O_TRUNC)) || (i->value && (is_known || just_read)))
         reply_open(op);
     else
         fetch_value(op);
@@ -631,7 +581,7 @@ static void sync_handle(fuse_req_t req, struct fuse_file_info *fi, enum commit_m
     } else if (!fh->is_aside) {
         reply_for_handle(req, what, fh, fh_tell_error(fh));
     } else if ((op = op_on_handle(req, fh, what))) {
-        op->reason = (struct failure_reason){.status = fh->commit_status, .is_write = true};
+        op->reason = fh->reason;
         op_done(op, fh_tell_error(fh)); /* its name, and what was written, are seen by the plain path, too */
     }
 }

@@ -54,7 +54,7 @@ static void take_file(struct op *op)
         return;
     }
     if (takes(op, A_FILE_AS_MADE))
-        txn_if_mod(&op->request, key, op->file->create_rev);
+        txn_if_mod(&op->request, key, op->file->identity.create_rev);
     else
         txn_if_there(&op->request, key);
     txn_delete(&op->request, TXN_THEN, key, slice_of(NULL, 0));
@@ -119,7 +119,7 @@ static int judge(const struct op *op, const Mvccpb__KeyValue *key, const Mvccpb_
     bool is_file = key && (kv_size(key) || !op_is_marker(op)), is_dir = marker || below;
 
     if (takes(op, A_FILE_AS_MADE))
-        return key && key->mod_revision == op->file->create_rev ? 0 : ESTALE;
+        return key && key->mod_revision == op->file->identity.create_rev ? 0 : ESTALE;
     if (takes(op, A_FILE))
         return is_dir ? EISDIR : is_file ? 0 : ENOENT;
     if (!is_dir)
@@ -144,7 +144,7 @@ static void forget(struct op *op)
         op_name_changed(op, buf_slice(&op->key), op->rev);
     }
     if (takes(op, A_FILE))
-        fs_file_removed(fs, op->file, buf_slice(&op->key));
+        open_file_remove(fs, op->file, buf_slice(&op->key));
     if (takes(op, A_FILE_AS_MADE)) {
         state_removed(fs, buf_slice(&op->key));
         state_name_changed(fs, buf_slice(&op->key)); /* the kernel did not ask for it */
@@ -182,7 +182,7 @@ static void on_asked(struct op *op, enum status st, struct slice answer)
     } else if (error && !op->linearizable) {
         op->linearizable = true; /* a refusal is what the cluster says, not one node of it */
         ask(op);
-    } else if (error == ENOENT && takes(op, A_FILE) && op->file->pending) {
+    } else if (error == ENOENT && takes(op, A_FILE) && file_is_pending(op->file)) {
         forget(op); /* made here, and it did not get into the store */
     } else {
         finish(op, error ? error : EAGAIN);
@@ -258,11 +258,11 @@ static void unlink_now(struct op *op)
     const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
 
     /* The delete event can arrive before the response. Open handles would then take it for a removal on another node. */
-    if (!TAILQ_EMPTY(&op->file->handles) || (i && (ino_is_open(i) || !TAILQ_EMPTY(&i->retirees)))) {
+    if (op->file || (i && (ino_is_open(i) || !TAILQ_EMPTY(&i->retirees)))) {
         watch_hold(op->fs);
         op->on_end = release_watch;
     }
-    if (op->file->pending && !op->file->asked)
+    if (file_is_pending(op->file) && !op->file->asked)
         forget(op); /* it never was in the store */
     else
         begin(op);
@@ -270,7 +270,6 @@ static void unlink_now(struct op *op)
 
 static void unlink_in_turn(struct op *op)
 {
-    tree_detach_earlier_file(op->fs, ino_find(&op->fs->table, op->parent->view, INO_FILE, buf_slice(&op->key)));
     if (buf_len(&op->key))
         op_take_name(op, unlink_now);
     else

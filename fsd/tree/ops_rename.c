@@ -33,15 +33,43 @@ static void move_inode(struct fs *fs, struct ino *i, const struct ino *parent, s
 {
     i->parent_id = parent->id;
     ino_set_key(&fs->table, i, key);
-    ino_set_identity(i, create_rev, i->file_id); /* the ID comes with the attributes */
+    ino_set_identity(i, (struct file_identity){create_rev, i->file_id}); /* the ID comes with the attributes */
 }
 
+/* A response may have made the file look lost while the rename was in flight. */
 static void move_file(struct fs *fs, struct file *f, const Mvccpb__KeyValue *kv, struct slice attributes)
 {
+    if (!f)
+        return;
     file_set_key(&fs->table.files, f, slice_of(kv->key.data, kv->key.len));
-    f->create_rev = kv->create_revision;
-    f->file_id = attributes_file_id(attributes);
+    file_set_stored(&fs->table.files, f, (struct file_identity){kv->create_revision, attributes_file_id(attributes)}, kv->mod_revision);
     file_end_move(f, kv->mod_revision);
+}
+
+/* Sets *held to the key's file unless it has one. */
+static void hold_file(struct fs *fs, struct file **held, struct slice key)
+{
+    struct file *f = file_find(&fs->table.files, key);
+
+    if (*held && *held != f)
+        open_file_lose(fs, f);
+    if (*held || !f)
+        return;
+    file_ref(f);
+    *held = f;
+}
+
+static void hold_files(struct op *op)
+{
+    hold_file(op->fs, &op->file, buf_slice(&op->key));
+    hold_file(op->fs, &rename_of(op)->to_file, buf_slice(&rename_of(op)->to));
+}
+
+static void release_files(struct op *op)
+{
+    op_set_file(op, NULL);
+    file_unref(&op->fs->table.files, rename_of(op)->to_file);
+    rename_of(op)->to_file = NULL;
 }
 
 /* kv: what stands at the new name; other: at the old one, after an exchange. */
@@ -51,10 +79,9 @@ static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__
     struct rename *m = rename_of(op);
     struct slice key = buf_slice(&op->key), to = buf_slice(&m->to);
 
-    if (other)
-        file_unlink(&fs->table.files, m->to_file);
-    else
-        fs_file_removed(fs, m->to_file, to);
+    hold_files(op);
+    if (!other)
+        open_file_remove(fs, m->to_file, to);
     for (const struct view *view = NULL; (view = view_next(view));) {
         struct ino *from = ino_find(&fs->table, view, INO_FILE, key);
         struct ino *target = other ? ino_find(&fs->table, view, INO_FILE, to) : NULL;
@@ -275,18 +302,14 @@ static bool leases_marker(const Mvccpb__KeyValue *file, struct slice new_key)
 
 void rename_identify(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes, int64_t rev)
 {
-    struct file *f = file_find(&fs->table.files, key);
-    int64_t create_rev = kv ? kv->create_revision : 0;
     struct attributes a;
-    uint64_t id;
+    struct file *f;
 
     attributes_read(&a, attributes, 0, &fs->arena);
-    id = attributes_id_of(&a, create_rev);
-    if (f && !f->pending && !TAILQ_EMPTY(&f->handles) && (f->create_rev != create_rev || f->file_id != id))
-        file_lose_handles(f);
+    state_identify(fs, key, file_identity_of(file_kv(kv), &a), rev);
+    f = file_find(&fs->table.files, key);
     if (f && kv)
         file_begin_move(f, kv->mod_revision);
-    state_identify(fs, key, create_rev, id, rev);
 }
 
 static void get_names(const struct op *op, struct sticky_name ret_names[2])
@@ -320,6 +343,8 @@ static void on_names_read(struct op *op, enum status st, struct slice answer)
     parent_marker_parse_reads(op, r, dirs + 2);
     rename_identify(op->fs, buf_slice(&op->key), txn_kv(r, 0), txn_kv(r, dirs), op->rev);
     rename_identify(op->fs, buf_slice(&m->to), txn_kv(r, 1), txn_kv(r, dirs + 1), op->rev);
+    release_files(op);
+    hold_files(op);
     from = file_kv(txn_kv(r, 0));
     to = file_kv(txn_kv(r, 1));
     from_dir = has_end ? txn_kv(r, 2) : NULL;
@@ -394,14 +419,12 @@ static void on_source_published(struct op *op, int error)
 
 static void begin(struct op *op)
 {
-    struct file_table *t = &op->fs->table.files;
     struct rename *m = rename_of(op);
 
-    op->file = file_get(t, buf_slice(&op->key));
-    m->to_file = file_get(t, buf_slice(&m->to));
-    if (m->to_file->pending && rename_of(op)->flags)
+    hold_files(op);
+    if (file_is_pending(m->to_file) && rename_of(op)->flags)
         op_fail(op, rename_of(op)->flags & RENAME_NOREPLACE ? EEXIST : EBUSY);
-    else if (file_needs_commit(op->file))
+    else if (op->file && file_needs_commit(op->file))
         publish(op, on_source_published); /* what was only here goes to the store first */
     else
         rename_read(op);

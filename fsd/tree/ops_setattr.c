@@ -28,7 +28,6 @@ struct setattr_state { /* op->own */
     struct attributes_change change;
     struct buf name, value; /* storage for the slices in change */
     void (*done)(struct op *op, int error);
-    int64_t target_create_rev; /* of the target file; 0 for a directory or if unknown */
     bool is_by_name;           /* the change is for whichever file has the name, because the kernel will not look it up again */
     /* the state that the change is based on, cached or just read */
     struct attributes_file file;
@@ -238,8 +237,7 @@ static bool take_file(struct op *op, const Mvccpb__KeyValue *kv)
 
     if (!kv)
         return false;
-    if (!s->is_by_name && ((s->target_create_rev && kv->create_revision != s->target_create_rev) ||
-                           ino_is_other_file(op->ino, kv->create_revision, attributes_id_of(&s->old, kv->create_revision))))
+    if (!s->is_by_name && ino_is_other_file(op->ino, file_identity_of(kv, &s->old)))
         return false;
     s->file = (struct attributes_file){kv->create_revision, kv->mod_revision};
     return true;
@@ -348,7 +346,6 @@ static void begin(struct op *op)
     const struct ino *i = op->ino->heir ? op->ino->heir : op->ino;
 
     op->attempts = 0;
-    s->target_create_rev = op->ino->kind == INO_FILE ? op->ino->create_rev : 0;
     if (!i->create_rev || !i->attributes_rev) {
         read_state(op);
         return;
@@ -382,7 +379,7 @@ static bool is_redundant_touch(const struct op *op, const struct file *f)
     TAILQ_FOREACH (fh, &f->handles, link)
         if (fh->made && loop_now_ns(op->fs->loop) - fh->opened_ns < JUST_CREATED_NS)
             return true;
-    return f->pending || buf_len(&f->held);
+    return file_is_pending(f) || buf_len(&f->held);
 }
 
 /* Returns whether the change would show the stored content to more users, although a truncation or write is about to replace it. */
@@ -410,9 +407,9 @@ static void set_on_file(struct op *op)
 {
     const struct setattr_state *s = state_of(op);
     struct ino *i = op->ino;
-    struct file *f = state_file(op->fs, i);
-    bool has_name = i->linked || i->heir, pending = f && f->pending, is_redundant = is_redundant_touch(op, f);
-    bool is_removed_here = i->file && i->file->gone;
+    struct file *f = open_file_of(op->fs, i);
+    bool has_name = i->linked || i->heir, pending = file_is_pending(f), is_redundant = is_redundant_touch(op, f);
+    bool is_removed_here = file_is_removed(i->file);
     struct fh *fh;
 
     if (f && s->change.set & (ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID))
@@ -434,15 +431,10 @@ static void set_on_file(struct op *op)
         finish(op, 0);
         return;
     }
-    if (f)
-        file_ref(f);
-    else
-        f = file_get(&op->fs->table.files, ino_key(i));
     op_set_file(op, f);
-    file_unref(&op->fs->table.files, f);
     if (is_redundant)
         publish(op, s->done); /* touch(1) must learn whether the file was created */
-    else if (s->change.set & TIMES || file_needs_commit(f) || exposes_old_content(op, f))
+    else if (f && (s->change.set & TIMES || file_needs_commit(f) || exposes_old_content(op, f)))
         publish(op, on_committed);
     else
         op_take_file_turn(op, begin);
@@ -458,7 +450,7 @@ static bool changes_nothing(struct op *op)
 {
     const struct attributes_change *c = &state_of(op)->change;
     const struct attributes *a = &op->ino->attributes;
-    const struct file *f = state_file(op->fs, op->ino);
+    const struct file *f = open_file_of(op->fs, op->ino);
     struct slice value;
 
     if (!op->ino->attributes_known || !attr_belong(op->ino) || op_with_turn(op->fs, ino_key(op->ino)) ||

@@ -14,7 +14,7 @@ struct rename {
     struct ino *from_parent; /* held */
     char *from_name;
     struct buf to, to_end;                   /* the key it gets; the prefix that has as a directory, empty for %value */
-    struct file *to_file;                    /* counted */
+    struct file *to_file;                    /* counted; may be NULL, as op->file may */
     bool from_first;                         /* turns are taken in the order of keys */
     struct blob *value, *other;              /* what is moved; in exchange for what */
     struct buf attributes, other_attributes; /* as they are kept from then on; empty: the defaults */

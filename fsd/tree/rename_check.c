@@ -65,7 +65,7 @@ static void find_suspects(struct op *op)
     struct ino *i, *next;
     struct file *f, *after;
 
-    HASH_ITER (by_key, op->fs->table.files.files, f, after)
+    HASH_ITER (by_key, op->fs->table.files.named, f, after)
         if (!TAILQ_EMPTY(&f->handles) && has_moved(op, file_key(f)))
             add_suspect(op, INO_FILE, file_key(f));
     HASH_ITER (by_id, op->fs->table.ids, i, next)

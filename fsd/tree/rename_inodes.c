@@ -89,7 +89,7 @@ static void move_keys(struct fs *fs, const struct view *view, struct slice from,
         replace_prefix(ino_key(i), from, to, &key);
         ino_set_key(&fs->table, i, buf_slice(&key));
     }
-    HASH_ITER (by_key, fs->table.files.files, f, after) {
+    HASH_ITER (by_key, fs->table.files.named, f, after) {
         if (!is_at(file_key(f), from))
             continue;
         replace_prefix(file_key(f), from, to, &key);
@@ -132,9 +132,9 @@ static void remove_target(struct fs *fs, struct slice name)
             state_directory_removed(fs, ino_key(i));
         ino_release(&fs->table, i);
     }
-    HASH_ITER (by_key, fs->table.files.files, f, after)
+    HASH_ITER (by_key, fs->table.files.named, f, after)
         if (is_at(file_key(f), name))
-            file_unlink(&fs->table.files, f); /* another client has removed or moved it, so its handles are stale */
+            file_end(&fs->table.files, f, FILE_LOST); /* another client has removed or moved it, so its handles are stale */
 }
 
 /* A transaction does not move stamps. */
@@ -152,10 +152,16 @@ static void refresh_identity(struct op *op, struct ino *dir)
     seen->is_made = seen->stamp_rev && (seen->is_made || is_top);
 }
 
+static struct file_identity moved_identity(const struct op *op, struct slice key, struct file_identity before)
+{
+    int64_t create_rev = create_rev_of(op, key);
+
+    return (struct file_identity){create_rev, create_rev == op->rev ? before.id : rename_of(op)->file_id};
+}
+
 static void refresh_ino(struct op *op, struct ino *i)
 {
     struct fs *fs = op->fs;
-    int64_t create_rev;
 
     i->attributes_known = false;
     if (i->kind == INO_DIR) {
@@ -163,8 +169,7 @@ static void refresh_ino(struct op *op, struct ino *i)
         tell_listing(&fs->teller, i);
         return;
     }
-    create_rev = create_rev_of(op, ino_key(i));
-    ino_set_identity(i, create_rev, create_rev == op->rev ? i->file_id : rename_of(op)->file_id);
+    ino_set_identity(i, moved_identity(op, ino_key(i), ino_identity(i)));
     i->mod_rev = op->rev;
     i->page_rev = 0;
     i->known = false;
@@ -182,11 +187,11 @@ static void refresh(struct op *op, struct slice name)
     HASH_ITER (by_id, fs->table.ids, i, next)
         if (i->view == op->parent->view && moves_with(i, name))
             refresh_ino(op, i);
-    HASH_ITER (by_key, fs->table.files.files, f, after) {
+    HASH_ITER (by_key, fs->table.files.named, f, after) {
         if (!is_at(file_key(f), name))
             continue;
-        f->create_rev = create_rev_of(op, file_key(f));
-        f->file_id = f->create_rev == op->rev ? f->file_id : rename_of(op)->file_id;
+        if (!file_is_pending(f))
+            file_set_stored(&fs->table.files, f, moved_identity(op, file_key(f), f->identity), op->rev);
         file_end_move(f, op->rev);
         TAILQ_FOREACH (fh, &f->handles, link)
             fh->rev = 0; /* the handle's content is no base for the next write */

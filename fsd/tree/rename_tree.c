@@ -29,7 +29,7 @@ static bool has_work_below(const struct op *op)
     struct file *f, *next;
     struct name_lock *l, *after;
 
-    HASH_ITER (by_key, fs->table.files.files, f, next) {
+    HASH_ITER (by_key, fs->table.files.named, f, next) {
         if (is_below(op, file_key(f)) && file_needs_commit(f) && !op_with_turn(fs, file_key(f))) {
             struct op *make = op_new(fs, NULL, "rename");
             op_set_file(make, f);
@@ -50,7 +50,7 @@ static bool lock_files_below(struct op *op)
 
     if (has_work_below(op))
         return false;
-    HASH_ITER (by_key, op->fs->table.files.files, f, next) {
+    HASH_ITER (by_key, op->fs->table.files.named, f, next) {
         if (!is_below(op, file_key(f)) || op_with_turn(op->fs, file_key(f)))
             continue;
         m->below = mem_grow(m->below, &m->below_cap, m->below_count + 1, sizeof(struct name_lock *));

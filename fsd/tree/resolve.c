@@ -237,10 +237,7 @@ void op_enter(struct op *op, op_go_fn go)
 
 static void on_turn(struct op *op)
 {
-    struct file *f = file_get(&op->fs->table.files, buf_slice(&op->key));
-
-    op_set_file(op, f);
-    file_unref(&op->fs->table.files, f);
+    op_set_file(op, file_find(&op->fs->table.files, buf_slice(&op->key)));
     op->resolving.named(op);
 }
 
@@ -278,7 +275,7 @@ static struct file *op_pending(struct op *op)
 
     if (fh && fh->directory && buf_len(&op->end) && slice_equal(ino_key(fh->directory), buf_slice(&op->end)))
         return NULL; /* it is %value in the directory that has this name */
-    return f && f->pending ? f : NULL;
+    return file_is_pending(f) ? f : NULL;
 }
 
 struct ino *op_pending_ino(struct op *op, struct file *f)

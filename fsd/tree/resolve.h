@@ -16,7 +16,7 @@ struct op *op_changing(fuse_req_t req, fuse_ino_t id, const char *what);
 void op_resolve(struct op *op, struct ino *parent, const char *name, op_go_fn go);
 /* Calls go if op->parent still exists; another client may have removed it. Use it after op_resolve(), before creating a child. */
 void op_enter(struct op *op, op_go_fn go);
-/* Sets op->file to the file of op->key, and calls go when no other op is working on it. */
+/* Calls go when no other op is working on op->key. op->file is then the file that this mount writes there, or NULL. */
 void op_take_name(struct op *op, op_go_fn go);
 /* Returns whether the state of op->key and op->end at op->rev may be cached. */
 bool op_is_fresh(const struct op *op);

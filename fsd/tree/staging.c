@@ -32,8 +32,8 @@ void staging_begin(struct fh *fh, const struct fs_options *o)
 {
     fh->stages_at_mtime = o->commit == COMMIT_AUTO && !o->batch_copies;
     fh->file->is_staged = !fh->stages_at_mtime;
-    fh->file->is_exclusive = fh->file->pending;
-    if (fh->file->pending)
+    fh->file->is_exclusive = file_is_pending(fh->file);
+    if (file_is_pending(fh->file))
         mark_dirty(fh);
 }
 

@@ -63,9 +63,6 @@ void fs_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t n
 
 /* ---- files ---- */
 
-/* Before a call changes i's file by its name: separates it from the handles of an earlier file of that name. Accepts NULL. */
-void tree_detach_earlier_file(struct fs *fs, const struct ino *i);
-
 /* op->own of an open, create, mknod, mkdir or symlink. */
 struct opening {
     struct fuse_file_info fi;

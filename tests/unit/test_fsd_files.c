@@ -9,6 +9,8 @@
 #include "fsd/inode/commit.h"
 #include "fsd/inode/fh.h"
 
+#define FIRST ((struct file_identity){.create_rev = 5})
+
 /* A file with two handles that write. */
 struct fixture {
     struct file_table table;
@@ -25,7 +27,7 @@ static void handle_init(struct fixture *x, struct fh *fh, const char *value)
 static void begin(struct fixture *x, const char *value)
 {
     *x = (struct fixture){0};
-    x->file = file_get(&x->table, slice_of_text("/k"));
+    x->file = file_new(&x->table, slice_of_text("/k"), FILE_STORED, FIRST, 5);
     handle_init(x, &x->a, value);
     handle_init(x, &x->b, value);
 }
@@ -37,7 +39,7 @@ static void end(struct fixture *x)
     blob_unref(x->a.value);
     blob_unref(x->b.value);
     file_unref(&x->table, x->file);
-    assert_null(x->table.files);
+    assert_true(!x->table.named && LIST_EMPTY(&x->table.all));
 }
 
 static void write_at(struct fh *fh, uint64_t off, const char *text)
@@ -184,9 +186,9 @@ static void a_file_that_is_gone_goes_on_with_what_it_was(void **state)
 
     (void)state;
     begin(&x, "opened");
-    x.file->gone = true;
-    file_unlink(&x.table, x.file);
+    file_mark_removed(&x.table, x.file);
     assert_reads(&x.a, "opened");
+    blob_unref(x.file->own);
     x.file->own = blob_new(slice_of_text("own"));
     assert_reads(&x.a, "own");
     write_at(&x.b, 3, "ed");
@@ -197,21 +199,20 @@ static void a_file_that_is_gone_goes_on_with_what_it_was(void **state)
 static void a_key_leads_to_one_file_until_it_is_unlinked_or_renamed(void **state)
 {
     struct file_table t = {0};
-    struct file *f = file_get(&t, slice_of_text("/k")), *other;
+    struct file *f = file_new(&t, slice_of_text("/k"), FILE_STORED, FIRST, 5), *other;
 
     (void)state;
-    assert_ptr_equal(file_get(&t, slice_of_text("/k")), f);
-    file_unref(&t, f);
+    assert_ptr_equal(file_find(&t, slice_of_text("/k")), f);
     file_set_key(&t, f, slice_of_text("/moved"));
     assert_null(file_find(&t, slice_of_text("/k")));
     assert_ptr_equal(file_find(&t, slice_of_text("/moved")), f);
-    file_unlink(&t, f);
-    other = file_get(&t, slice_of_text("/moved"));
-    assert_ptr_not_equal(other, f);
+    file_end(&t, f, FILE_LOST);
+    assert_null(file_find(&t, slice_of_text("/moved")));
+    other = file_new(&t, slice_of_text("/moved"), FILE_PENDING, (struct file_identity){0}, 6);
     file_unref(&t, f);
     assert_ptr_equal(file_find(&t, slice_of_text("/moved")), other);
     file_unref(&t, other);
-    assert_null(t.files);
+    assert_null(t.named);
 }
 
 /* ---- the policy ---- */
@@ -227,31 +228,23 @@ static void what_was_opened_blindly_a_moment_ago_might_have_been_opened_later(vo
     x.a.blind = x.b.blind = true;
     assert_true(fh_is_fresh(&x.a, 6));
     assert_false(fh_is_fresh(&x.a, 5 + FRESH_NS));
-    x.a.committed = true;
-    assert_false(fh_is_fresh(&x.a, 6));
+    x.file->identity = (struct file_identity){0};
+    assert_true(fh_is_fresh(&x.a, 5 + FRESH_NS));
     end(&x);
 }
 
-static void who_opened_a_file_a_moment_before_it_went_writes_the_next_one(void **state)
+static void only_a_fresh_handle_of_a_lost_file_may_write(void **state)
 {
     struct fixture x;
 
     (void)state;
     begin(&x, "old");
-    x.a.opened_ns = x.b.opened_ns = 5;
-    assert_false(file_goes_on(x.file, 6)); /* both want to read what is there, too */
-    assert_false(x.a.lost || x.b.lost);
     x.b.blind = true;
-    x.a.truncates = x.file->truncate = true;
-    x.a.wrote = FH_HELD;
-    assert_false(file_goes_on(x.file, 6)); /* what a wrote is for the file that went */
-    x.a.wrote = 0;
-    assert_true(file_goes_on(x.file, 6));
-    assert_true(x.a.lost && !x.b.lost);
-    assert_false(x.file->truncate);
-    assert_true(fh_is_fresh(&x.b, 6));
-    x.b.committed = true;
-    assert_false(file_goes_on(x.file, 6));
+    assert_false(fh_is_lost(&x.a, 1));
+    file_end(&x.table, x.file, FILE_LOST);
+    assert_true(fh_is_lost(&x.a, 1));
+    assert_false(fh_is_lost(&x.b, 1));
+    assert_true(fh_is_lost(&x.b, FRESH_NS));
     end(&x);
 }
 
@@ -297,7 +290,7 @@ static void the_policy_is_the_contracts(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        struct file f = {.truncate = rows[i].truncates, .pending = rows[i].pending};
+        struct file f = {.truncate = rows[i].truncates, .state = rows[i].pending ? FILE_PENDING : FILE_STORED};
         struct fh fh = {.file = &f,
                         .truncates = rows[i].truncates,
                         .append = rows[i].append,
@@ -311,21 +304,26 @@ static void the_policy_is_the_contracts(void **state)
 
 static void a_truncation_that_somebody_else_committed_is_kept(void **state)
 {
-    struct file f = {0};
+    struct file f = {.state = FILE_STORED};
     struct fh fh = {.file = &f, .truncates = true};
 
     (void)state;
     assert_false(commit_is_due(COMMIT_AUTO, AT_RELEASE, &fh, 0));
 }
 
-static void a_file_that_is_made_anew_is_not_committed_by_who_wrote_the_one_before(void **state)
+static void a_dropped_truncation_returns_with_the_first_write_of_its_handle(void **state)
 {
-    struct file f = {.pending = true, .truncate = true};
-    struct fh before = {.file = &f, .committed = true}, maker = {.file = &f, .truncates = true};
+    struct fixture x;
 
     (void)state;
-    assert_false(commit_is_due(COMMIT_AUTO, AT_RELEASE, &before, 0));
-    assert_true(commit_is_due(COMMIT_AUTO, AT_RELEASE, &maker, 0));
+    begin(&x, "old value");
+    file_truncate(&x.a);
+    x.file->truncate = false;
+    write_at(&x.b, 0, "B");
+    assert_reads(&x.a, "Bld value");
+    write_at(&x.a, 0, "A");
+    assert_reads(&x.b, "A");
+    end(&x);
 }
 
 static void a_truncation_is_committed_by_who_opened_with_it(void **state)
@@ -443,10 +441,10 @@ int main(void)
         cmocka_unit_test(a_file_that_is_gone_goes_on_with_what_it_was),
         cmocka_unit_test(a_key_leads_to_one_file_until_it_is_unlinked_or_renamed),
         cmocka_unit_test(what_was_opened_blindly_a_moment_ago_might_have_been_opened_later),
-        cmocka_unit_test(who_opened_a_file_a_moment_before_it_went_writes_the_next_one),
+        cmocka_unit_test(only_a_fresh_handle_of_a_lost_file_may_write),
         cmocka_unit_test(the_policy_is_the_contracts),
         cmocka_unit_test(a_truncation_that_somebody_else_committed_is_kept),
-        cmocka_unit_test(a_file_that_is_made_anew_is_not_committed_by_who_wrote_the_one_before),
+        cmocka_unit_test(a_dropped_truncation_returns_with_the_first_write_of_its_handle),
         cmocka_unit_test(a_truncation_is_committed_by_who_opened_with_it),
         cmocka_unit_test(a_change_replaces_merges_appends_and_resizes),
         cmocka_unit_test(a_value_beyond_the_bound_is_refused),

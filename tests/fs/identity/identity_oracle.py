@@ -6,7 +6,7 @@ The local file system decides what a call does. The mount may deviate from it on
 - A handle is *lost* once another client has moved or removed its file or directory, or one above it. A call through it may then fail.
   If the call succeeds, it must still do what it does locally.
 - The truncation or creation of an open with O_TRUNC is *deferred*. If another client writes or creates the file first, it is
-  *overtaken*, and happens only with the descriptor's first write.
+  *overtaken*, and happens only with the descriptor's first write. That write fails if the file is less private than the one opened.
 - A descriptor with O_TRUNC, or a write-only one with O_APPEND, is *fresh* for a second. Its first change may then act as if it had just
   been opened.
 - After a machine has removed an open file, its descriptors go on from content that one of them has seen.
@@ -67,6 +67,7 @@ class Handle:
     is_overtaken: bool = False
     replaces: bool = False  # its overtaken step was not committed, and is left to its first write
     may_be_overtaken: bool = False  # by a change that has left no trace
+    may_be_refused: bool = False  # an open of its name might have failed meanwhile, or found a less private file
     may_be_unlinked_here: bool = False  # its machine has removed or replaced what had its name
 
     def __repr__(self):
@@ -212,7 +213,12 @@ class Oracle:
             handle.is_overtaken = path in self.tree
         else:
             path = self._paths.get(os.fstat(handle.local).st_ino)
+        now = self.tree.get(path)
+        if (handle.deferred or handle.replaces) and now:
+            was = handle.at_open
+            handle.may_be_refused |= (now.uid, now.gid, now.mode) != (was.uid, was.gid, was.mode) or not was.mode & stat.S_IWUSR
         if path != handle.path:
+            handle.may_be_refused |= handle.deferred == CREATION
             if actor is handle.machine and handle.name == handle.path:
                 handle.name = path or handle.name
             handle.is_lost |= actor is not handle.machine or (handle.is_directory and handle.place.view != self._view)
@@ -246,7 +252,7 @@ class Oracle:
     def _commit_deferred(self, machine, *paths, but=None):
         for handle in list(self.handles):
             is_related = any(are_related(handle.name, path) for path in paths if path)
-            if handle.machine is machine and handle.deferred and handle is not but and is_related:
+            if handle.machine is machine and handle.deferred and not handle.replaces and handle is not but and is_related:
                 self.sync(handle)
 
     def _prepare(self, machine, user, places, may_be_behind=False):
@@ -388,11 +394,7 @@ class Oracle:
         return self._call(handle.user, call, handle.fd, *arguments)
 
     def _may_be_stale(self, handle):
-        """A user whose rights may have shrunk since the open must not erase what another client wrote after that."""
-        is_overtaken = handle.is_overtaken or handle.may_be_overtaken or handle.replaces
-        now = self.tree.get(handle.path)
-        has_other_rights = not now or now._replace(content=None) != handle.at_open._replace(content=None)
-        return handle.is_lost or (is_overtaken and (handle.parent or has_other_rights))
+        return handle.is_lost or (handle.may_be_refused and (handle.is_overtaken or handle.may_be_overtaken or handle.replaces))
 
     def _apply_deferred(self, handle):
         if handle.deferred == TRUNCATION:
@@ -403,7 +405,7 @@ class Oracle:
             calls.rename(At(self._local_path(f"deferred/{handle.number}")), At(os.path.basename(handle.name), handle.parent))
         if handle.deferred:
             self._note_write(handle.path)
-        handle.deferred, handle.may_be_overtaken, handle.is_overtaken = None, False, False
+        handle.deferred, handle.may_be_overtaken, handle.is_overtaken, handle.replaces = None, False, False, False
 
     def _is_deferred_step_stored(self, handle):
         found = self._stored_tree().get(handle.path)
@@ -415,7 +417,7 @@ class Oracle:
             return
         if self._may_reopen(handle) and self.site.revision() != self._compared_revision:
             self._reopen(handle)
-        if not (handle.is_lost or handle.is_overtaken or handle.may_be_overtaken) or self._is_deferred_step_stored(handle):
+        if not (handle.is_lost or handle.is_overtaken or handle.may_be_overtaken or handle.replaces) or self._is_deferred_step_stored(handle):
             self._apply_deferred(handle)
         else:
             self._drop_deferred(handle)
@@ -424,9 +426,8 @@ class Oracle:
         for other in self.handles:  # its machine's descriptors may see the truncation all the same
             if handle.deferred and are_sharing(other, handle):
                 other.contents.insert(0, b"")
-        handle.is_overtaken |= handle.deferred == CREATION
-        handle.replaces |= handle.deferred == TRUNCATION
-        handle.deferred = None
+        handle.replaces |= bool(handle.deferred)
+        handle.deferred = CREATION if handle.deferred == CREATION else None
 
     def change(self, handle, call, *arguments):
         """A write or a truncation."""
@@ -434,9 +435,9 @@ class Oracle:
         if has_failed(found):
             self._expect(found, "ESTALE" if self._may_be_stale(handle) else None)
             self._drop_deferred(handle)
-        elif self._may_reopen(handle):
+        elif self._may_reopen(handle) or (handle.deferred == CREATION and handle.is_overtaken and not handle.is_lost):
             self._reopen(handle)
-        elif (handle.is_overtaken and handle.parent) or (handle.is_lost and not handle.path and not handle.may_be_unlinked_here):
+        elif handle.is_lost and not handle.path and not handle.may_be_unlinked_here:
             self._expect(found, "ESTALE")
         if not has_failed(found):
             self._choose_truncation(handle, call, arguments)
@@ -453,14 +454,13 @@ class Oracle:
 
     def _choose_truncation(self, handle, call, arguments):
         """An overtaken truncation goes with a write. With ftruncate(2), it depends on its age and on whether the change left a trace."""
-        if call is not os.ftruncate and handle.replaces:
-            handle.deferred = TRUNCATION
-        elif call is os.ftruncate and (handle.deferred == TRUNCATION or handle.replaces) and handle.path:
+        if handle.replaces:
+            handle.deferred = handle.deferred or TRUNCATION
+        if call is os.ftruncate and handle.deferred == TRUNCATION and handle.path:
             stored = self._stored_tree().get(handle.path)
             is_dropped = stored and stored.content != content_after(b"", handle.flags, call, arguments)
-            if handle.replaces or (is_dropped and (handle.is_overtaken or handle.may_be_overtaken)):
+            if is_dropped and (handle.is_overtaken or handle.may_be_overtaken or handle.replaces):
                 handle.deferred = None
-        handle.replaces = handle.is_overtaken = False
 
     def _may_reopen(self, handle):
         return handle.is_fresh and (handle.is_overtaken or (handle.is_lost and handle.path != handle.name))
@@ -499,6 +499,7 @@ class Oracle:
             if not found and stored and stat.S_IMODE(stored.mode) == mode:  # otherwise it has changed in memory only
                 attempt(handle.user, os.fchmod, handle.local, mode)
         if not found:
+            handle.may_be_refused = True
             handle.at_open = handle.at_open._replace(mode=handle.at_open.mode | mode)
         self._finish(handle.machine)
 

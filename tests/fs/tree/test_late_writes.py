@@ -13,7 +13,7 @@ BLOCK = 4096
 TIMEOUT = 1.5
 
 
-@pytest.fixture(params=["truncation"])
+@pytest.fixture(params=["truncation", "creation"])
 def overtaken(request, pair, clock):  # noqa: F811
     """A descriptor as of `exec 3> out`, which another machine has overtaken."""
     here, there = pair
