@@ -28,7 +28,7 @@ struct setattr_state { /* op->own */
     struct attributes_change change;
     struct buf name, value; /* storage for the slices in change */
     void (*done)(struct op *op, int error);
-    bool is_by_name;           /* the change is for whichever file has the name, because the kernel will not look it up again */
+    bool is_by_name; /* the change is for whichever file has the name, because the kernel will not look it up again */
     /* the state that the change is based on, cached or just read */
     struct attributes_file file;
     struct attributes old;

@@ -33,8 +33,7 @@ static int64_t later_start(const struct fh *fh, const struct fh *other, int64_t 
 {
     bool is_other_thread = !fh->pid || other->pid != fh->pid;
 
-    return is_other_thread && other->pages.starting_until_ns > until_ns ? other->pages.starting_until_ns
-                                                                                                 : until_ns;
+    return is_other_thread && other->pages.starting_until_ns > until_ns ? other->pages.starting_until_ns : until_ns;
 }
 
 /* The writer of a generated file has no kernel_ino. */

@@ -11,7 +11,8 @@ from typing import NamedTuple
 
 from conftest import WAIT_SECONDS
 
-ENOENT, ENOTEMPTY = "No such file or directory", "Directory not empty"
+ENOENT, ENOTEMPTY, EEXIST = "No such file or directory", "Directory not empty", "File exists"
+WRITE_ERROR = "echo: write error"
 Script = tuple[int, str]  # a machine, and the body of a loop over $i; $D is the shared directory, $L a local one, $m the script's number
 
 
@@ -22,6 +23,7 @@ class Workload(NamedTuple):
     rounds: int = 100  # in the full tier
     check: str = ":"  # it must succeed; $TOTAL is the number of rounds of all writers, and $S/roundsN has those of one
     races: tuple[str, ...] = ()  # parts of the error messages that a local disk gives too
+    refused: tuple[str, ...] = ()  # parts of the messages of calls that may get ESTALE, since another machine replaces their file just then
 
 
 def everywhere(body, machines=3):
@@ -40,6 +42,7 @@ REPLACERS = everywhere(REPLACE, 2)
 INCREMENT = "n=$(cat $D/n) && echo $((n+1)) >$D/n"
 COUNTED = "[ $(cat $D/n) = $TOTAL ]"
 VIM = shutil.which("vim.tiny") or shutil.which("vim") or "vi"
+EXCHANGE = "python3 -ISc 'import ctypes, sys; _, a, b = map(str.encode, sys.argv); sys.exit(ctypes.CDLL(None).renameat2(-100, a, -100, b, 2))'"
 GIT = "git -c user.name=a -c user.email=a@b -c gc.auto=0 -c init.defaultBranch=main"
 # Every push that succeeds must stay in the branch.
 PUSH = (
@@ -85,6 +88,33 @@ WORKLOADS = {
         check="[ $(cat $D/log* | wc -l) = $((TOTAL - $(cat $S/rounds0))) ]",
         races=(ENOENT,),
     ),
+    "replace+echo": Workload(ONE_FILE, [*REPLACERS, (2, "echo $i >$D/f"), (0, "echo $i >$D/f"), (2, "echo $i >>$D/f")]),
+    "replace+touch": Workload(ONE_FILE, REPLACERS, ((2, "touch $D/f"),)),
+    "replace+chmod": Workload(ONE_FILE, REPLACERS, ((2, "chmod 644 $D/f; chmod 640 $D/f"), (2, "cp -p $L/src/f3 $D/f")), refused=("cp: ",)),
+    "mktemp+echo": Workload(
+        ONE_FILE,
+        [(0, "t=$(mktemp $D/.tXXXXXX) && echo $i >$t && mv $t $D/f"), (1, REPLACE)],
+        ((2, "echo $i >$D/f"),),
+        refused=(WRITE_ERROR,),  # the opened file has mode 0600, and its replacement 0644
+    ),
+    "rm+work": Workload(
+        ":",
+        [(0, "rm -rf $D/d"), (1, "mkdir -p $D/d/a && echo x >$D/d/a/f"), (2, "mkdir -p $D/d/b && touch $D/d/b/f")],
+        ((2, "find $D"), (0, "ls -lR $D")),
+        races=(ENOENT, ENOTEMPTY, EEXIST, "Is a directory"),
+        refused=(WRITE_ERROR, "touch: ", "find: ", "ls: "),  # in a directory that has been removed and made again
+    ),
+    "install": Workload(ONE_FILE, everywhere("install -m 644 $L/src/f3 $D/f"), races=(ENOENT, EEXIST), refused=("install: ",)),
+    "exchange": Workload(
+        "mkdir $D/d; echo 0 >$D/d/f",
+        [(0, f"mkdir $D/n && echo $i >$D/n/f && {EXCHANGE} $D/n $D/d && mv $D/n $D/old$i")],
+        ((1, "cat $D/d/f"), (2, "ls -l $D/d"), (2, "echo x >>$D/d/log")),
+        races=(f"log': {ENOENT}",),
+        refused=(WRITE_ERROR,),  # the log has moved away with its directory
+    ),
+    # The last writer waits for more than a second between its open and its write.
+    "flock+output": Workload(":", everywhere("flock $D/lock sh -c 'sleep 0.6; echo done' >$D/out"), rounds=2),
+    "flock+pid": Workload(":", everywhere("(flock 9 && echo $$ >&9 && sleep 0.6) 9>$D/lock"), rounds=2),
 }
 
 
@@ -131,11 +161,13 @@ class Run:
                 process.kill()
                 process.wait()
 
+    def _is_expected(self, line):
+        return any(part in line for part in (self.workload.refused if "Stale file handle" in line else self.workload.races))
+
     def foreign_errors(self):
-        """Counts the error messages that the workload does not give on a local disk."""
+        """Counts the error messages that the workload does not give on a local disk, except those of its `refused` calls."""
         lines = (self.scratch / "errors").read_text(errors="replace").splitlines()
-        is_race = lambda line: any(race in line for race in self.workload.races) and "Stale file handle" not in line  # noqa: E731
-        return collections.Counter(re.sub(r"\d+", "N", line) for line in lines if not is_race(line))
+        return collections.Counter(re.sub(r"\d+", "N", line) for line in lines if not self._is_expected(line))
 
     def check(self):
         total = sum(int((self.scratch / f"rounds{number}").read_text()) for number in range(len(self.workload.writers)))
