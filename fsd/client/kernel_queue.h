@@ -26,7 +26,10 @@ struct kernel_queue {
 
 /* Records that op, a request of the kernel, is failing because the store is unavailable. */
 void kernel_queue_note_timeout(struct op *op);
-/* Moves the deadline of a new op forward if its call was queued for this directory or file. */
+/*
+ * Moves the deadline of a new op forward if its call was queued for this directory or file. Not for a FLUSH: execve(2) sends one while it
+ * can hold the lock that a reader of /proc/PID/stat needs.
+ */
 void kernel_queue_enter(struct op *op, const struct ino *i);
 
 #endif

@@ -483,7 +483,6 @@ static struct op *op_on_handle(fuse_req_t req, struct fh *fh, const char *what)
     op->via_other_view = fh->is_aside;
     op_set_ino(op, fh->ino);
     op_set_file(op, fh->file);
-    kernel_queue_enter(op, fh->ino);
     return op;
 }
 
@@ -546,6 +545,7 @@ static void tree_write(fuse_req_t req, const struct fuse_file_info *fi, struct s
         return;
     }
     *(size_t *)op_own(op, sizeof size) = size;
+    kernel_queue_enter(op, fh->ino);
     publish(op, on_written);
 }
 
@@ -576,8 +576,11 @@ static void sync_handle(fuse_req_t req, struct fuse_file_info *fi, enum commit_m
     if (!fh->file) {
         fuse_reply_err(req, 0);
     } else if (commit_is_due(fs->options.commit, at, fh, 0)) {
-        if ((op = op_on_handle(req, fh, what)))
-            publish(op, at == AT_FLUSH ? op_unmake_file : op_done);
+        if (!(op = op_on_handle(req, fh, what)))
+            return;
+        if (at == AT_FSYNC)
+            kernel_queue_enter(op, fh->ino);
+        publish(op, at == AT_FLUSH ? op_unmake_file : op_done);
     } else if (!fh->is_aside) {
         reply_for_handle(req, what, fh, fh_tell_error(fh));
     } else if ((op = op_on_handle(req, fh, what))) {
