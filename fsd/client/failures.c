@@ -56,7 +56,8 @@ static const struct {
     {EINTR, "a signal interrupted the call while it was waiting", "check .status/health, and retry"},
     {EPERM, "raftfs does not support this change, or the caller is not the owner", "see EPERM under ERRORS in raftfs(8)"},
     {EROFS, "the path is in a read-only view", "change the file outside .revisions, .status and .watch"},
-    {ESTALE, "another client removed, renamed or replaced the file while it was open", "open the file again, and repeat the write"},
+    {ESTALE, "another client has removed, moved or replaced the file or directory while it was in use",
+     "open or enter it again by its full path, and repeat the call"},
     {ETIMEDOUT, "the call timed out", "check .status/health, and retry"},
     {EXDEV, "the rename crosses views, or is too large for one revision", "copy the files instead, as mv does"},
 };

@@ -104,6 +104,7 @@ def test_a_fresh_descriptor_does_not_append_to_a_lost_value(lossy, mount_on):  #
         with lossy.restoring():
             reuse_revision(lossy, last, b"reused")
         assert refusal(lambda: file.write(b"+")) == errno.ESTALE
+        assert "restored from a backup" in mount.last_error()["cause"]
     assert read(mount.linearizable("f")) == b"reused"
 
 

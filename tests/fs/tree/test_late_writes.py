@@ -76,6 +76,25 @@ def test_touch_and_chmod_succeed_while_another_machine_replaces_the_file(two):
         sh(f"set -e; for i in $(seq {rounds(40)}); do touch f; chmod 640 f; chmod 644 f; done", cwd=here.path)
 
 
+CAUSES = {
+    "moved": ("echo old > d/f", "mv d/f d/g", "removed, moved or replaced the file or"),
+    "wider": (":", "umask 0; echo other > d/f", "a wider mode"),
+    "directory": (":", "mv d e; mkdir d", "the file's directory"),
+}
+
+
+@pytest.mark.parametrize("change", CAUSES)
+def test_last_error_names_the_cause_of_estale(pair, clock, change):  # noqa: F811
+    here, there = pair
+    before, other, cause = CAUSES[change]
+    sh(f"mkdir d; {before}", cwd=here.path)
+    with opened(here.at("d", "f"), REPLACE) as fd:
+        clock.advance(IDLE_SECONDS)
+        sh(other, cwd=there.linearizable())
+        assert refusal(lambda: os.write(fd, b"mine")) == errno.ESTALE
+        assert cause in here.last_error()["cause"]
+
+
 # ---- outages ----
 
 
