@@ -440,6 +440,7 @@ void node_get_activity(const struct node *n, struct node_activity *ret_activity)
         .transfers_snapshot = !TAILQ_EMPTY(&n->snapshots->senders) || !TAILQ_EMPTY(&n->snapshots->receivers),
         .runs_storage_jobs = !TAILQ_EMPTY(&n->jobs),
         .applied_index = raft.applied,
+        .first_index = raft.first,
         .wal_bytes = wal.bytes,
         .wal_syncs = wal.syncs,
         .proposals_pending = n->requests->proposals_pending - n->requests->is_fencing, /* a fence only probes for the others */

@@ -383,7 +383,7 @@ enum status node_get_progress(const struct node *n, uint64_t member_id, struct r
 /* The background work that is pending, and counters since the start. */
 struct node_activity {
     bool writes_log, applies, writes_checkpoint, compacts, transfers_snapshot, runs_storage_jobs;
-    uint64_t applied_index, wal_bytes, wal_syncs;
+    uint64_t applied_index, first_index, wal_bytes, wal_syncs;
     unsigned proposals_pending;
     uint64_t proposals_failed; /* they timed out, or were dropped or canceled, before they were applied here */
     uint64_t reads_failed, leases_expired;

@@ -96,7 +96,8 @@ def test_a_member_that_was_sent_a_snapshot_is_equal(cluster):
     away = cluster.followers()[0]
     away.kill9()
     with Writers([node for node in cluster if node is not away], b"away/") as writers:
-        writers.wait_for_more(tiers.size(300, 600))
+        with servers.truncating_log(cluster.running()):
+            writers.wait_for_more(tiers.size(300, 600))
         away.start(wait=False)
         writers.wait_for_more(100)
     cluster.wait_ready()

@@ -86,10 +86,11 @@ def check_equal(cluster, prefix):
     assert len(kv.hashes(list(cluster), DEADLINE)) == 1, "members differ"
 
 
-def fall_behind(node, writers):
-    """Kill it, and let the others write until their log does not reach back to it."""
-    node.kill9()
-    writers.wait_for_more(PAST_THE_LOG, DEADLINE)
+def fall_behind(cluster, writers):
+    """Kills the last member, and lets the others write until their log does not reach back to it."""
+    cluster[2].kill9()
+    with servers.truncating_log(cluster.nodes[:2]):
+        writers.wait_for_more(PAST_THE_LOG, DEADLINE)
 
 
 def start_held(receiver):
@@ -111,7 +112,7 @@ def lead_with(cluster, node):
 def test_a_member_that_was_away_catches_up_while_writes_go_on_and_can_lead(cluster):
     behind = cluster[2]
     with Writers(cluster.nodes[:2], b"away/", is_paced=IS_PACED) as writers:
-        fall_behind(behind, writers)
+        fall_behind(cluster, writers)
         installed = count_in_log(behind, "snapshot installed")
         behind.hold_after(0)
         behind.start(wait=False)
@@ -151,7 +152,7 @@ def test_kill_in_the_middle_of_a_transfer(cluster, victim):
     behind = cluster[2]
     for i in range(rounds(tiers.size(1, 3))):
         with Writers(cluster.nodes[:2], b"kill/%d/" % i, is_paced=IS_PACED) as writers:
-            fall_behind(behind, writers)
+            fall_behind(cluster, writers)
             start_held(behind)
             killed = behind if victim == "receiver" else cluster.leader()
             killed.kill9()
@@ -178,7 +179,7 @@ def test_cut_off_in_the_middle_of_a_transfer(split_cluster, victim):
     behind = cluster[2]
     for i in range(rounds(tiers.size(1, 2))):
         with Writers(cluster.nodes[:2], b"cut/%d/" % i, is_paced=IS_PACED) as writers:
-            fall_behind(behind, writers)
+            fall_behind(cluster, writers)
             start_held(behind)
             cut = behind if victim == "receiver" else cluster.leader()
             cut.host.cut()
@@ -256,7 +257,8 @@ def test_a_watch_on_the_member_misses_nothing_and_never_goes_back(cluster):
         wait_for(lambda: watcher.failure or watcher.events, "the first event", cluster)
         behind.pause()
         behind.disconnect()  # the leader keeps its log for a member that is connected
-        writers.wait_for_more(PAST_THE_LOG, DEADLINE)
+        with servers.truncating_log(cluster.nodes[:2]):
+            writers.wait_for_more(PAST_THE_LOG, DEADLINE)
         behind.resume()
         wait_for(lambda: count_in_log(behind, "snapshot installed"), "an installation", cluster)
         writers.wait_for_more(50, DEADLINE)
@@ -295,10 +297,11 @@ def test_an_election_continues_on_a_member_whose_snapshot_lacks_the_history(clus
         behind.pause()
         behind.disconnect()
         installed = count_in_log(behind, "snapshot installed")
-        for i in range(2 * PAST_THE_LOG):
-            revision = kv.put(channel, b"key", b"%d" % i)
-            if i == PAST_THE_LOG:
-                channel.call(REVOKE, h2c.field(1, 1))
+        with servers.truncating_log(cluster.nodes[:2]):
+            for i in range(2 * PAST_THE_LOG):
+                revision = kv.put(channel, b"key", b"%d" % i)
+                if i == PAST_THE_LOG:
+                    channel.call(REVOKE, h2c.field(1, 1))
         channel.call(kv.COMPACT, h2c.field(1, revision) + h2c.field(2, 1))
         behind.resume()
         wait_for(lambda: count_in_log(behind, "snapshot installed") > installed, "an installation", cluster)

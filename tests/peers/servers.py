@@ -397,6 +397,14 @@ def wait_version_raised(nodes, level=None):
     wait_until("the cluster version is raised", lambda: all(raised.search(node.log_path.read_text()) for node in nodes))
 
 
+@contextlib.contextmanager
+def truncating_log(nodes, in_flight=10):
+    """Waits after the block until the logs no longer reach back to its start. Members truncate them at a tick, not at a write."""
+    last = max(node.counters()["applied_index"] for node in nodes) + in_flight
+    yield
+    wait_until("the logs are truncated", lambda: all(node.counters()["first_index"] > last for node in nodes))
+
+
 class Cluster:
     """N members that know each other from the start, named n0, n1, ...; each on its host, where hosts are given. kind: of Node."""
 

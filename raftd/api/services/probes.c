@@ -240,6 +240,7 @@ static void append_debug_vars(const struct api *a, struct buf *out)
 
     node_get_activity(a->node, &now);
     buf_printf(out, "{\"applied_index\":%" PRIu64, now.applied_index);
+    buf_printf(out, ",\"first_index\":%" PRIu64, now.first_index);
     buf_printf(out, ",\"wal_syncs\":%" PRIu64, now.wal_syncs);
     buf_printf(out, ",\"wal_written_bytes\":%" PRIu64, now.wal_bytes);
     buf_printf(out, ",\"index_visits\":%" PRIu64, mvcc_counters(node_store(a->node))->index_visits);

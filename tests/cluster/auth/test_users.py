@@ -164,12 +164,12 @@ def test_a_certificate_without_a_matching_user_is_denied(raftd, tmp_path):
 def test_users_survive_a_snapshot_transfer_and_a_restart(cluster, clock):
     leader, away, _ = cluster
     away.stop()
-    with as_user(leader, "root") as root:
+    with servers.truncating_log([leader]), as_user(leader, "root") as root:
         revoke(root, b"a")
         grant(root, b"b")
         for i in range(4 * COUNT):  # enough to truncate the log, which forces a snapshot
             kv.put(root, b"c", b"%d" % i)
-    clock.set_slowdown(1)  # the others dial it on a timer
+        clock.set_slowdown(1)  # timers truncate the log and dial the member
     start_again(away)
     assert "snapshot installed" in away.log_path.read_text()
     for _ in range(2):

@@ -107,7 +107,7 @@ def test_the_author_of_a_revision_is_stored_on_every_member(raftd, tmp_path):
             kv.put(channel, b"by socket", b"")
             channel.metadata["raftfs-acts-for"] = "bob"  # as a mount does
             kv.put(channel, b"for bob", b"")
-        with asked.channel() as channel:
+        with servers.truncating_log([asked]), asked.channel() as channel:
             kv.put(channel, b"by address", b"")
             for i in range(200):
                 kv.put(channel, b"many", b"%d" % i * 1000)

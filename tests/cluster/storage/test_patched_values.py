@@ -121,7 +121,8 @@ def test_the_base_is_removed_with_its_value(trio, values):
 def test_a_lagging_member_gets_the_value_by_snapshot(trio, values, compacts):
     away = trio.followers()[0]
     away.kill9()
-    values.change()
+    with servers.truncating_log(trio.running()):
+        values.change()
     if compacts:
         compact(trio.leader(), values.revision - CHANGES // 2, physical=True)
     away.start(wait=False)
