@@ -2,6 +2,7 @@
 /* Its segments, and where a record is. */
 #include <inttypes.h>
 
+#include "common/planted.h"
 #include "mvcc/store/internal.h"
 #include "mvcc/record/delta.h"
 #include "mvcc/segment/state_file.h"
@@ -166,7 +167,7 @@ static enum status read_change(struct mvcc *s, struct mvcc_position at, mvcc_rev
     enum status st = t ? ST_OK : read_segment(s, at, true);
     struct change c = {.is_corrupt = st == ST_CORRUPT || st == ST_NOT_FOUND};
 
-    if (c.is_corrupt && seg && at.main <= base)
+    if (c.is_corrupt && seg && at.main <= base && !PLANTED(dead_record_needed))
         st = segment_salvage(seg, at, &s->reader.scratch);
     if (st == ST_OK)
         c.record = t ? memtable_get(t, at.main, at.sub) : buf_slice(&s->reader.scratch).data;

@@ -29,6 +29,8 @@ static void step(struct fixture *fx, struct model *m, unsigned n)
     raft_index next = model_last(m) + 1;
     raft_term term = 1 + n / 9;
 
+    for (unsigned rolls = n % 4 == 1 ? 1 + n / 16 : 0; fx && rolls; rolls--)
+        wal_roll(fx->wal); /* as a scrub does; the second one leaves an empty file */
     switch (n % 6) {
     case 0:
     case 1:

@@ -6,6 +6,7 @@
 #include "raftd/node/services/scrub.h"
 
 #include "common/clock.h"
+#include "common/planted.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
 
@@ -59,7 +60,7 @@ static void scrub_step(void *arg)
         s->walk = mvcc_scrub_begin(n->state.store);
     }
     s->is_running = verify_batch(n);
-    if (!s->is_running)
+    if (!s->is_running && !PLANTED(scrub_keeps_log))
         replace_log(n);
     task_queue_at(&s->task, n->now_ns + (s->is_running ? BATCH_PAUSE_NS : n->options.scrub_ns));
 }
