@@ -6,9 +6,10 @@
 #include "common/clock.h"
 #include "common/planted.h"
 
-#define REVISION_INTERVAL_NS (300 * NS_PER_S) /* revision mode: the same interval as etcd */
-#define PERIOD_MAX_NS (3600 * NS_PER_S)       /* periodic mode: compact once per period, but at least hourly */
-#define SAMPLES_MIN 10u                       /* per period */
+#define REVISION_INTERVAL_NS (300 * NS_PER_S)      /* revision mode: the same interval as etcd */
+#define PERIOD_MAX_NS (3600 * NS_PER_S)            /* periodic mode: compact once per period, but at least hourly */
+#define SAMPLES_MIN 10u                            /* per period */
+#define OVERDUE_MAX_NS (NS_PER_S * 14 * 24 * 3600) /* a revision that seems to have expired longer ago suggests a wrong clock */
 
 static unsigned samples_per_period(const struct retention *r)
 {
@@ -25,7 +26,7 @@ static void add_sample(struct retention *r, mvcc_rev revision)
     r->since++;
 }
 
-enum age { AGE_UNKNOWN, AGE_RETAINED, AGE_EXPIRED };
+enum age { AGE_UNKNOWN, AGE_RETAINED, AGE_EXPIRED, AGE_IMPLAUSIBLE };
 
 static enum age age_of(const struct retention *r, const struct retention_history *h, mvcc_rev rev, int64_t wall_ns)
 {
@@ -33,31 +34,37 @@ static enum age age_of(const struct retention *r, const struct retention_history
 
     if (!h->time_fn(h->arg, rev, &time_ns) || time_ns > wall_ns)
         return AGE_UNKNOWN;
-    return time_ns <= wall_ns - r->time_ns ? AGE_EXPIRED : AGE_RETAINED;
+    if (wall_ns - time_ns < r->time_ns && !PLANTED(old_history_expires))
+        return AGE_RETAINED;
+    return wall_ns - time_ns - r->time_ns > OVERDUE_MAX_NS ? AGE_IMPLAUSIBLE : AGE_EXPIRED;
 }
 
 /*
  * Returns the newest expired revision up to `last`, or 0. A wrong clock may have left wrong times anywhere. So the search starts at the
  * oldest revision with growing steps, and ends at the first retained one: a time that is too old cannot expire the history before it.
+ * A revision of an implausible age expires only together with a later one.
  */
 static mvcc_rev find_expired(const struct retention *r, const struct retention_history *h, mvcc_rev last, int64_t wall_ns)
 {
-    mvcc_rev first = h->compact_rev > 1 ? h->compact_rev : 1, expired = first, end = first;
+    mvcc_rev first = h->compact_rev > 1 ? h->compact_rev : 1, expired = 0, old = first, end = first;
     enum age age = AGE_UNKNOWN;
 
     while (end < last && age != AGE_RETAINED) {
         end += end - first < last - end ? end - first + 1 : last - end;
         age = age_of(r, h, end, wall_ns);
         expired = age == AGE_EXPIRED ? end : expired;
+        old = age == AGE_EXPIRED || age == AGE_IMPLAUSIBLE ? end : old;
     }
-    while (end - expired > 1) {
-        mvcc_rev middle = expired + (end - expired) / 2;
-        if (age_of(r, h, middle, wall_ns) == AGE_EXPIRED)
-            expired = middle;
+    while (end - old > 1) {
+        mvcc_rev middle = old + (end - old) / 2;
+        age = age_of(r, h, middle, wall_ns);
+        expired = age == AGE_EXPIRED ? middle : expired;
+        if (age == AGE_EXPIRED || age == AGE_IMPLAUSIBLE)
+            old = middle;
         else
             end = middle;
     }
-    return expired > first ? expired : 0;
+    return expired;
 }
 
 /* A wall clock that is set forward after its first use here expires nothing. */

@@ -5,7 +5,7 @@
  *
  * Every member samples the revision by its monotonic clock, so that a new leader knows the age of revisions. Revisions from before the
  * first sample are judged by the times that are stored with them. That starts at the second sample, when the wall clock has had time to
- * be set.
+ * be set. A compaction cannot be undone, so an age far beyond the period is blamed on a wrong clock, and expires nothing.
  */
 #ifndef RAFTD_NODE_CORE_RETENTION_H
 #define RAFTD_NODE_CORE_RETENTION_H

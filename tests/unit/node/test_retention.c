@@ -93,6 +93,21 @@ static void wrong_clocks_neither_shorten_nor_stop_the_retention(void **state)
     assert_int_equal(run_after_start((struct stamps){WEEK, WEEK + HOUR, INT64_MAX / 2}, start, 5, WEEK, 0), expected);
 }
 
+static void an_implausible_age_expires_nothing(void **state)
+{
+    const int64_t start = 100 * (int64_t)WEEK, oldest = start - 24 * (int64_t)HOUR;
+    const struct stamps in_1970 = {oldest, oldest + HOUR, 1};
+    struct retention r = {.time_ns = WEEK * NS_PER_S};
+    struct retention_history years_ahead = {2 * start * NS_PER_S, oldest, time_of, &(struct stamps){0}};
+
+    (void)state;
+    for (int64_t up = 1, next_ns; up < WEEK; up += HOUR)
+        assert_int_equal(retention_due(&r, up * NS_PER_S, start, &years_ahead, &next_ns), 0);
+    assert_int_equal(run_after_start(in_1970, start, 5, oldest, 0), oldest);
+    assert_int_equal(run_after_start(in_1970, start + WEEK, 5, oldest, 0), start + 5 * HOUR);
+    assert_int_equal(run_after_start((struct stamps){0}, start, 1, -1, 0), start + HOUR - WEEK); /* never compacted before */
+}
+
 static void history_is_retained_by_revision_count(void **state)
 {
     struct retention r = {.revisions = 1000};
@@ -119,6 +134,7 @@ int main(void)
         cmocka_unit_test(history_is_retained_by_age),
         cmocka_unit_test(restarts_do_not_extend_the_retention),
         cmocka_unit_test(wrong_clocks_neither_shorten_nor_stop_the_retention),
+        cmocka_unit_test(an_implausible_age_expires_nothing),
         cmocka_unit_test(history_is_retained_by_revision_count),
         cmocka_unit_test(all_history_is_retained_by_default),
     };
