@@ -24,7 +24,9 @@ void mvcc_set_compacted(struct mvcc *s, mvcc_rev rev)
 
 struct mvcc_history_size mvcc_history_size(const struct mvcc *s)
 {
-    return (struct mvcc_history_size){.disk_bytes = s->history.bytes, .index_bytes = index_history_bytes(s->index)};
+    uint64_t gaps = s->gc.is_trimming ? index_gap_bytes(s->index) : 0; /* the trim's second pass frees them */
+
+    return (struct mvcc_history_size){.disk_bytes = s->history.bytes, .index_bytes = index_history_bytes(s->index) + gaps};
 }
 
 void mvcc_hold(struct mvcc *s, struct mvcc_hold *h, mvcc_rev rev)
@@ -99,9 +101,16 @@ bool mvcc_trim(struct mvcc *s, unsigned keys_max)
         buf_clear(&s->gc.trim_next);
         delta_chains_rewind(&s->chains);
     }
-    if (trim_chained(s, keys_max))
-        return true;
-    s->gc.is_trimming = !index_trim(s->index, buf_slice(&s->gc.trim_next), s->base, s->gc.seen_from, keys_max, &s->gc.trim_next);
+    if (s->gc.is_packing) {
+        s->gc.is_packing = !index_pack(s->index, &s->gc.trim_next, keys_max);
+    } else {
+        if (trim_chained(s, keys_max) ||
+            !index_trim(s->index, buf_slice(&s->gc.trim_next), s->base, s->gc.seen_from, keys_max, &s->gc.trim_next))
+            return true;
+        s->gc.is_packing = index_gap_bytes(s->index) > 0;
+        buf_clear(&s->gc.trim_next);
+    }
+    s->gc.is_trimming = s->gc.is_packing;
     return s->gc.is_trimming;
 }
 

@@ -9,6 +9,7 @@
 #include "mvcc/index/btree.h"
 
 #define SHARED_ROOM_MIN 6 /* slots of a neighbour: fewer are not worth moving keys */
+#define MERGED_SLOTS_MAX (SLOTS * 3 / 4) /* leaves room, so that the next keys do not split a merged leaf again */
 #define HEAD_WASTE_MAX 2  /* bytes that all heads of a leaf begin with: with more, too few tell its keys apart */
 
 /* ---- heads ---- */
@@ -456,14 +457,12 @@ static void drop_leaf(struct index *x, struct path *p)
         renew_least(p, d - 1, p->node[d - 1]->least[0]);
 }
 
-/* A leaf that has become small takes what the next one holds, if both are of one node. */
-static void merge_leaf(struct index *x, struct path *p)
+/* Merges the leaf in that slot with the next one, if both are small and have the same parent. */
+static void merge_with_next(struct index *x, struct inner *n, unsigned slot)
 {
-    struct inner *n = p->node[x->depth - 1];
-    unsigned slot = p->slot[x->depth - 1];
-    struct leaf *l = p->leaf, *next = l->next;
+    struct leaf *l = n->child[slot], *next = l->next;
 
-    if (slot + 1 == n->count || l->count + next->count > SLOTS / 2)
+    if (slot + 1 == n->count || l->count + next->count > MERGED_SLOTS_MAX)
         return;
     memcpy(l->keys + l->count, next->keys, next->count * sizeof *l->keys);
     l->alive |= next->alive << l->count;
@@ -473,6 +472,17 @@ static void merge_leaf(struct index *x, struct path *p)
     set_summary(n, slot, leaf_summary(l));
     inner_close(n, slot + 1);
     free_leaf(x, next);
+}
+
+/* A trim removes keys in order, so the leaf that is already small is usually the previous one. */
+static void merge_leaf(struct index *x, struct path *p)
+{
+    struct inner *n = p->node[x->depth - 1];
+    unsigned slot = p->slot[x->depth - 1];
+
+    merge_with_next(x, n, slot);
+    if (slot)
+        merge_with_next(x, n, slot - 1);
 }
 
 static void shrink_root(struct index *x)
@@ -603,4 +613,42 @@ bool index_trim(struct index *x, struct slice from, mvcc_rev base, mvcc_rev seen
         cursor_next(&c);
     }
     return true;
+}
+
+/* ---- packing ---- */
+
+static void move_key(struct index *x, struct keyindex *k)
+{
+    size_t size = KEY_HEAD_BYTES + k->key_len;
+    struct keyindex *copy = memcpy(key_pool_alloc(&x->keys, size), k, size);
+    struct path p;
+    bool equal;
+    unsigned at = index_locate(x, keyindex_key(k), &p, &equal);
+
+    p.leaf->keys[at] = copy;
+    if (!at)
+        renew_least(&p, x->depth, copy);
+    index_forget_recent(x, k);
+    key_pool_free(&x->keys, k, size);
+}
+
+uint64_t index_gap_bytes(const struct index *x)
+{
+    return key_pool_gap_bytes(&x->keys);
+}
+
+bool index_pack(struct index *x, struct buf *next, unsigned keys_max)
+{
+    struct cursor c = index_seek(x, buf_slice(next));
+
+    for (; cursor_key(&c) && keys_max; keys_max--, cursor_next(&c)) {
+        struct keyindex *k = c.leaf->keys[c.at];
+        if (key_pool_should_move(&x->keys, k, KEY_HEAD_BYTES + k->key_len))
+            move_key(x, k);
+    }
+    if (!cursor_key(&c))
+        return true;
+    buf_clear(next);
+    buf_append_slice(next, keyindex_key(cursor_key(&c)));
+    return false;
 }

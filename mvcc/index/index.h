@@ -68,6 +68,13 @@ void index_remove(struct index *x, struct slice key);
  * from *ret_next on. No cursor is valid after it.
  */
 bool index_trim(struct index *x, struct slice from, mvcc_rev base, mvcc_rev seen_from, unsigned keys_max, struct buf *ret_next);
+/* Returns the memory of the gaps that removed keys have left, or 0 if it is too little for index_pack to be worthwhile. */
+uint64_t index_gap_bytes(const struct index *x);
+/*
+ * Moves keys out of sparse pages, which frees those. Visits at most keys_max keys from *next on, and advances it. Returns true at the end.
+ * It invalidates pointers to keys.
+ */
+bool index_pack(struct index *x, struct buf *next, unsigned keys_max);
 /* fn is told of each version that is forgotten, whatever does it. */
 void index_on_forget(struct index *x, version_list_forget_fn fn, void *arg);
 

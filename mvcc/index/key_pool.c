@@ -19,6 +19,8 @@
 
 #define PAGE_BYTES 8192u
 #define USABLE_BYTES (PAGE_BYTES - 16u) /* leaves space for glibc's next chunk header; otherwise it would skip a page */
+#define GAP_PARTS 8u                    /* packing is worthwhile if gaps take more than this fraction of the pool */
+#define SPARSE_PARTS 16u                /* a page is sparse if gaps take more than this fraction of it */
 
 /* The header of a page. Offsets are in bytes from the start of the page. */
 struct pool_page {
@@ -61,6 +63,7 @@ void *key_pool_alloc(struct key_pool *p, size_t size)
     size = rounded(size);
     if (size > POOL_SLOT_BYTES_MAX) {
         p->bytes += size;
+        p->used_bytes += size;
         return mem_alloc(size);
     }
     page = LIST_FIRST(&p->partial[size / POOL_ALIGNMENT]);
@@ -73,6 +76,7 @@ void *key_pool_alloc(struct key_pool *p, size_t size)
     else
         page->unused = (uint16_t)(page->unused + size);
     page->used_count++;
+    p->used_bytes += size;
     if (is_full(page, size))
         LIST_REMOVE(page, link);
     return slot;
@@ -84,6 +88,7 @@ void key_pool_free(struct key_pool *p, void *slot, size_t size)
     struct pool_page *page;
 
     size = rounded(size);
+    p->used_bytes -= size;
     if (size > POOL_SLOT_BYTES_MAX) {
         p->bytes -= size;
         free(slot);
@@ -100,4 +105,21 @@ void key_pool_free(struct key_pool *p, void *slot, size_t size)
     LIST_REMOVE(page, link);
     p->bytes -= PAGE_BYTES;
     free(page);
+}
+
+uint64_t key_pool_gap_bytes(const struct key_pool *p)
+{
+    uint64_t gaps = p->bytes - p->used_bytes;
+
+    return gaps > p->bytes / GAP_PARTS + PAGE_BYTES ? gaps : 0;
+}
+
+/* Allocations fill the first page of the list. Every other sparse page loses its slots, unless it becomes the first in time. */
+bool key_pool_should_move(const struct key_pool *p, const void *slot, size_t size)
+{
+    const struct pool_page *page = (const void *)((const uint8_t *)slot - (uintptr_t)slot % PAGE_BYTES);
+
+    size = rounded(size);
+    return size <= POOL_SLOT_BYTES_MAX && page->used_count * size < USABLE_BYTES - USABLE_BYTES / SPARSE_PARTS &&
+           page != LIST_FIRST(&p->partial[size / POOL_ALIGNMENT]);
 }

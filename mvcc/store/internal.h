@@ -35,6 +35,7 @@ struct store_gc {
     mvcc_rev seen_from;              /* the store's base or the next revision: nobody looks at what was before it */
     bool is_trimming;                /* the index may still know of it, */
     struct buf trim_next;            /* from here on */
+    bool is_packing;                 /* the trim is in its second pass, which closes the gaps of the first (index_pack) */
     const struct slice *forgets_key; /* the index forgets versions of this key alone; NULL: of none that is in a chain */
     struct dead_set dead;                /* what is gone and in no segment yet */
     LIST_HEAD(, mvcc_hold) holds;

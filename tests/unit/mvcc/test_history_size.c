@@ -130,6 +130,32 @@ static void a_compaction_frees_the_estimated_part_of_the_index_for_good(void **s
     mvcc_close(s);
 }
 
+/* The remaining keys are spread over all pages and leaves of the index. */
+static void scattered_deletes_leave_no_gaps_in_the_index(void **state)
+{
+    struct mvcc *s = open_empty();
+    uint64_t compacted;
+
+    (void)state;
+    for (unsigned i = 0; i < 40000; i++)
+        write_key(s, "key", i, 1);
+    for (unsigned i = 0; i < 40000; i++)
+        if (i % 10)
+            write_key(s, "key", i, 0);
+    write_key(s, "key", 0, 1);
+    compact_to(s, mvcc_revision(s));
+    compacted = mvcc_index_bytes(s);
+    for (unsigned i = 0; i < 40000; i += 10)
+        write_key(s, "key", i, 0);
+    assert_int_equal(mvcc_revision(s), 1 + 40000 + 36000 + 1 + 4000); /* each key was found */
+    mvcc_close(s);
+    s = open_empty();
+    for (unsigned i = 0; i < 40000; i += 10)
+        write_key(s, "key", i, 1);
+    assert_in_range(compacted, 1, mvcc_index_bytes(s) * 3 / 2);
+    mvcc_close(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -138,6 +164,7 @@ int main(void)
         cmocka_unit_test(history_is_measured_in_bytes),
         cmocka_unit_test(deltas_become_history_with_their_value),
         cmocka_unit_test(a_compaction_frees_the_estimated_part_of_the_index_for_good),
+        cmocka_unit_test(scattered_deletes_leave_no_gaps_in_the_index),
     };
 
     packs_segments = true;

@@ -121,6 +121,9 @@ static void trimming_changes_no_valid_lookup(void **state)
             buf_clear(&next);
             while (!index_trim(x, buf_slice(&next), base, base, 1 + (unsigned)rng_below(&rng, 700), &next))
                 compare(x, rows, base, main, &rng);
+            buf_clear(&next);
+            while (!index_pack(x, &next, 700))
+                check_order(x);
             compare(x, rows, base, main, &rng);
             check_order(x);
         }
