@@ -53,6 +53,7 @@ libraftd_a_SOURCES = \
 	raftd/sandbox/sandbox_paths.c raftd/sandbox/sandbox_paths.h \
 	raftd/sandbox/syscall_filter.c raftd/sandbox/syscall_filter.h \
 	raftd/worker/commit_file.c raftd/worker/commit_file.h \
+	raftd/worker/metadata_scrub.c raftd/worker/metadata_scrub.h \
 	raftd/worker/node_work.c raftd/worker/node_work.h \
 	raftd/worker/storage_thread.c raftd/worker/storage_thread.h \
 	raftd/worker/version_keeper.c raftd/worker/version_keeper.h \

@@ -61,14 +61,11 @@ static void save_done(struct storage_job *job)
     peers_judge_again(r->peers);
 }
 
-static void save(struct roster *r)
+void roster_rewrite(struct roster *r)
 {
     struct save_job *j;
-    bool news = r->met.count != r->durable.count;
 
-    for (unsigned i = 0; i < r->met.count && !news; i++)
-        news = r->met.rows[i].id != r->durable.rows[i].id;
-    if (r->saving || !news)
+    if (r->saving)
         return;
     j = mem_zero(sizeof *j);
     j->job.run_fn = save_run;
@@ -77,6 +74,16 @@ static void save(struct roster *r)
     j->met = r->met;
     r->saving = true;
     storage_thread_submit(r->options.storage, &j->job);
+}
+
+static void save(struct roster *r)
+{
+    bool news = r->met.count != r->durable.count;
+
+    for (unsigned i = 0; i < r->met.count && !news; i++)
+        news = r->met.rows[i].id != r->durable.rows[i].id;
+    if (news)
+        roster_rewrite(r);
 }
 
 /* A member of now that has not published itself: nobody else remembers it. */

@@ -35,6 +35,8 @@ void roster_free(struct roster *r);
 
 /* The members are others than they were. */
 void roster_sync(struct roster *r);
+/* Writes the file member/met, unless a write is already in progress. */
+void roster_rewrite(struct roster *r);
 
 /* What peers.h asks. */
 enum peer_verdict roster_judge(struct roster *r, uint64_t member_id, uint64_t incarnation);

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -13,6 +14,7 @@
 
 #include "common/codec.h"
 #include "common/crc32c.h"
+#include "common/mem.h"
 #include "common/file.h"
 #include "common/rng.h"
 #include "raftd/state/members/cluster_version.h"
@@ -152,6 +154,18 @@ static enum status identity_read(int dir_fd, struct data_dir *d, struct error *r
     enum status st = small_file_read(dir_fd, "identity", data, sizeof data, &n, ret_error);
 
     return st == ST_OK ? identity_parse(d, data, n, ret_error) : st;
+}
+
+enum status data_dir_verify_identity(int member_fd, struct error *ret_error)
+{
+    struct data_dir *d = mem_zero(sizeof *d);
+    enum status st = identity_read(member_fd, d, ret_error);
+
+    members_fini(&d->initial);
+    free(d);
+    if (st == ST_NOT_FOUND)
+        return error_set(ret_error, ST_IO, "member/identity: missing");
+    return st == ST_BAD_ARGUMENT ? error_set(ret_error, ST_CORRUPT, "member/identity: corrupt: invalid format") : st;
 }
 
 enum status data_dir_begin(struct data_dir *d, uint64_t cluster_id, uint64_t member_id, const struct members *initial,

@@ -75,6 +75,8 @@ enum status data_dir_begin(struct data_dir *d, uint64_t cluster_id, uint64_t mem
 void data_dir_encode_identity(const struct data_dir *d, unsigned level, struct buf *out);
 /* ...and that file in place of the one that is there. Any thread. ST_NO_SPACE: that one stays. */
 enum status data_dir_write_identity(int member_fd, struct slice identity, struct error *ret_error) MUST_CHECK;
+/* Reads the identity of a running member again, on one thread at a time. Fails with ST_CORRUPT or ST_IO. */
+enum status data_dir_verify_identity(int member_fd, struct error *ret_error) MUST_CHECK;
 /*
  * The identity that is there wins over the one that flags say (etcd: initial flags are ignored on a restart), unless that is another
  * member of the same cluster: then the directory is a neighbour's copy, and two processes would vote as one member: ST_BAD_ARGUMENT.

@@ -17,6 +17,8 @@ enum status small_file_read(int dir_fd, const char *name, void *ret_data, size_t
 
     if (fd < 0 && errno == ENOENT)
         return ST_NOT_FOUND;
+    if (fd >= 0)
+        (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED); /* a scrub has to see the disk, not the page cache */
     n = fd < 0 ? -1 : read(fd, ret_data, size);
     if (n < 0)
         error_set(ret_error, ST_IO, "member/%s: cannot read the file: %s", name, strerror(errno));

@@ -58,6 +58,7 @@ static void on_tick(void *arg)
 
     voters_keeper_on_tick(&o->voters, loop_now_ns(o->loop));
     version_keeper_on_tick(&o->version, loop_now_ns(o->loop));
+    metadata_scrub_on_tick(&o->scrub, loop_now_ns(o->loop));
     storage_note_role(&o->files, o->node);
     quorum_monitor_on_tick(&o->quorum, o->node, o->peers, loop_now_ns(o->loop));
     loop_timer_set(o->loop, &o->tick, next);
@@ -252,6 +253,18 @@ static void on_persisted(void *arg)
     node_voters_kept(o->node);
 }
 
+static void on_metadata_corrupt(void *arg, enum metadata_file file)
+{
+    struct node_owner *o = arg;
+
+    if (file == METADATA_IDENTITY)
+        version_keeper_rewrite(&o->version);
+    else if (file == METADATA_MET)
+        roster_rewrite(o->roster);
+    else
+        o->dir->voters.is_unsaved = true; /* the next tick saves it */
+}
+
 static void on_commit_mark(void *arg, const struct commit_mark *mark)
 {
     struct node_owner *o = arg;
@@ -372,6 +385,11 @@ static void start_threads(struct node_owner *o)
                                        .arg = o};
     o->version = (struct version_keeper){
         .storage = o->metadata_thread, .dir = o->dir, .kept_fn = on_persisted, .fail_fn = node_owner_fail, .arg = o};
+    o->scrub = (struct metadata_scrub){.storage = o->metadata_thread,
+                                       .dir_fd = o->dir->member_fd,
+                                       .period_ns = o->conf->flags.scrub_ns,
+                                       .rewrite_fn = on_metadata_corrupt,
+                                       .arg = o};
     o->commit = (struct commit_file){.dir = o->dir, .written_fn = on_commit_mark_written, .arg = o};
     commit_file_start(&o->commit, o->loop);
     o->work = (struct node_work){.storage = o->storage, .done_fn = run_soon, .arg = o};

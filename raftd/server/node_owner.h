@@ -16,6 +16,7 @@
 #include "raftd/server/certificates.h"
 #include "raftd/server/quorum_monitor.h"
 #include "raftd/worker/commit_file.h"
+#include "raftd/worker/metadata_scrub.h"
 #include "raftd/worker/node_work.h"
 #include "raftd/worker/version_keeper.h"
 #include "raftd/worker/voters_keeper.h"
@@ -48,6 +49,7 @@ struct node_owner {
     struct storage_thread *metadata_thread;
     struct voters_keeper voters;
     struct version_keeper version;
+    struct metadata_scrub scrub;
     struct commit_file commit;
     struct quorum_monitor quorum;
     struct node_work work;

@@ -78,6 +78,14 @@ bool version_keeper_require(struct version_keeper *k, unsigned version)
     return false;
 }
 
+void version_keeper_rewrite(struct version_keeper *k)
+{
+    if (k->pending_version < k->dir->initial.level)
+        k->pending_version = k->dir->initial.level;
+    if (!k->is_saving && !k->is_disk_full)
+        save(k);
+}
+
 void version_keeper_on_tick(struct version_keeper *k, int64_t now_ns)
 {
     if (k->is_saving || !k->is_disk_full)

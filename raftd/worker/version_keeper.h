@@ -23,6 +23,8 @@ struct version_keeper {
 
 /* Returns true if at least this version is durable. Otherwise arranges to write it; kept_fn follows. Serves as the node's level_fn. */
 bool version_keeper_require(struct version_keeper *k, unsigned version);
+/* Replaces a corrupt identity file. */
+void version_keeper_rewrite(struct version_keeper *k);
 void version_keeper_on_tick(struct version_keeper *k, int64_t now_ns);
 
 #endif

@@ -57,6 +57,27 @@ def test_a_flipped_byte_in_most_logs_of_a_small_cluster_is_gone_after_a_scrub(ra
         assert all(kv.get(node, b"key") == VALUE and "quarantined" not in node.log_path.read_text() for node in cluster)
 
 
+def test_a_scrub_rewrites_the_files_that_no_peer_has(raftd, tmp_path):
+    with servers.Cluster(raftd, 2, tmp_path, flags=["--scrub-time=100ms"]) as cluster:
+        servers.wait_version_raised(list(cluster))
+        kv.put(cluster.leader(), b"key", VALUE)
+        cluster.wait_idle()
+        node = cluster[0]
+        intact = {name: (node.data_dir / "member" / name).read_bytes() for name in ("identity", "met")}
+        for name, offset in ("identity", 9), ("identity", 20), ("met", 20), ("voters", 20):
+            path = node.data_dir / "member" / name
+            corrupt = bytearray(intact.get(name, bytes(32)))  # voters is written only when their number changes
+            corrupt[offset] ^= 1
+            (tmp_path / "corrupt").write_bytes(corrupt)
+            (tmp_path / "corrupt").replace(path)
+            wait_until(f"{name} is rewritten", lambda path=path, corrupt=corrupt: path.read_bytes() != corrupt)
+            assert name not in intact or path.read_bytes() == intact[name]
+        assert has_logged(node, "storage.metadata_corrupt")
+        node.kill9()
+        node.start()
+        assert kv.get(node, b"key") == VALUE
+
+
 def test_an_idle_member_does_not_collect_files(raftd, tmp_path):
     with paced(servers.Node(raftd, tmp_path, flags=["--scrub-time=10ms"])) as node:
         kv.put(node, b"key", VALUE)
