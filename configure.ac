@@ -46,5 +46,9 @@ AS_IF([test -n "$SAN_CFLAGS"], [JEMALLOC_LIBS=]) # they have a malloc of their o
 RAFTFS_MOUNT_HELPER
 RAFTFS_PLANTED_BUGS
 
+# make does not notice changed flags, but every object depends on config.h.
+flags_checksum=`echo "$CC $CPPFLAGS $CFLAGS $LDFLAGS $LIBS $WARN_CFLAGS $HARD_CFLAGS $HARD_LDFLAGS $SAN_CFLAGS $LTO_FLAGS" | cksum`
+AC_DEFINE_UNQUOTED([BUILD_FLAGS_CHECKSUM], ["$flags_checksum"], [Changes with the compiler and its flags, so that make recompiles everything.])
+
 AC_CONFIG_FILES([Makefile])
 AC_OUTPUT
