@@ -32,7 +32,7 @@ def page(request):
     yield open_page
     own = request.path.stem.removeprefix("test_").replace("_", "-") + ".md"
     for found in opened:
-        if found.name == own and not request.node.has_failed:
+        if found.name == own and not request.node.has_failed and not request.node.is_skipped:
             assert not found.remaining, f"{own}:{found.remaining[0].line}: the test did not run this block"
 
 

@@ -17,7 +17,6 @@ def running(machines):
     return [machines[name].run("cat /run/app.workers").strip() for name in HOSTS]
 
 
-@pytest.mark.full
 @pytest.mark.parametrize("machines", [ADDRESSES], indirect=True, ids=["fleet"])
 def test_the_page(page, machines):
     if not shutil.which("git") or not shutil.which("ssh-keygen"):

@@ -49,8 +49,7 @@ def check_member_changes(manual, machines):
     manual.run(machines)
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("previous", [None, PREVIOUS_RELEASE])
+@pytest.mark.parametrize("previous", [None, pytest.param(PREVIOUS_RELEASE, marks=pytest.mark.full)])
 def test_a_cluster_is_set_up_changed_and_upgraded(page, machines, previous):
     manual, admin = page("manual-setup.md"), machines["admin"]
     for name in "abcd" if previous else "":

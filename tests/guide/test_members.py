@@ -44,7 +44,6 @@ def test_a_voter_that_only_its_peers_reach_is_not_replaced(machines):
     assert voters(a) == ["a", "b", "c"]
 
 
-@pytest.mark.full
 def test_machines_are_added_removed_and_replaced(page, machines):
     members, admin, a, d = page("members.md"), machines["admin"], machines["a"], machines["d"]
     init_cluster(machines)

@@ -1,13 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """doc/guide/security.md: users get and lose their rights, and a renewal and a new CA take effect without a restart."""
 
-import pytest
 from walkthrough import init_cluster, stored, wait_for
 
 SERVED_CERTIFICATE = "openssl s_client -connect 10.0.0.1:2379 -cert /etc/raftfs/root.pem -key /etc/raftfs/root.key | openssl x509"
 
 
-@pytest.mark.full
 def test_users_and_renewal(page, machines):
     security, a = page("security.md"), machines["a"]
     init_cluster(machines)

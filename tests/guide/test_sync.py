@@ -8,10 +8,9 @@ import pages
 import pytest
 
 
-@pytest.mark.full
 def test_the_page(page, machines):
     if not shutil.which("age") or not shutil.which("envsubst"):
-        pytest.skip("no age or envsubst: run scripts/install-deps --full-tests")
+        pytest.skip("no age or envsubst: run scripts/install-deps --quick-tests")
     host, sync = machines["a"], page("sync.md")
     host.run("systemd-sysusers raftd.conf\nsystemctl start raftd")
     assert sync.run(host, until="Sync one file").endswith("default.conf\nshop.conf\n")

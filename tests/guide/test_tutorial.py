@@ -2,10 +2,8 @@
 """The commands of tutorial.md print what the page shows."""
 
 import pages
-import pytest
 
 
-@pytest.mark.full
 def test_the_page(page, tried):
     tutorial = page("tutorial.md")
     for block in tutorial.remaining:

@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
 """The commands of upgrading.md work on a cluster from raftctl init. test_manual_setup.py runs them on the previous release."""
 
-import pytest
 from walkthrough import init_cluster, stored, voters
 
 
-@pytest.mark.full
 def test_the_members_and_the_data_remain(page, machines):
     init_cluster(machines)
     page("upgrading.md").run(machines)

@@ -61,6 +61,7 @@ def pytest_collection_finish():
 def pytest_runtest_makereport(item):
     report = (yield).get_result()
     item.has_failed = getattr(item, "has_failed", False) or report.failed
+    item.is_skipped = getattr(item, "is_skipped", False) or report.skipped
     if report.when != "teardown":
         return
     if hasattr(item, "clock"):
