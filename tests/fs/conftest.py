@@ -216,6 +216,13 @@ def etcd_cluster(tmp_path_factory):
         yield cluster
 
 
+def pytest_collection_modifyitems(items):
+    """A file that never mentions etcd is not about its differences from raftd, so only scripts/soak repeats it against etcd."""
+    for item in items:
+        if hasattr(item, "callspec") and "etcd" in item.callspec.params.values() and "etcd" not in item.path.read_text().lower():
+            item.add_marker(pytest.mark.soak)
+
+
 # A sanitizer has as much to say of a mount with either store: the other one is left to tests that need what only it does.
 IS_SANITIZED = servers.is_sanitized(mounts.find_raftfs() or os.devnull)
 

@@ -25,7 +25,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 def seeds(handful):
     first = tiers.seed()
-    return [first] if os.environ.get("RAFTFS_SEED") else list(range(first, first + rounds(handful)))
+    return [first] if os.environ.get("RAFTFS_SEED") and not os.environ.get("RAFTFS_ROUNDS") else list(range(first, first + rounds(handful)))
 
 
 def renameat2(old, new, flags):

@@ -2,8 +2,6 @@
 """The arm64 archive and the unit tests on Debian's arm64 kernel, in an emulated machine. qemu-user could not enforce seccomp."""
 
 import contextlib
-import os
-import pathlib
 import re
 import shutil
 import socket
@@ -23,7 +21,8 @@ pytestmark = pytest.mark.full
 HOST_ADDRESS, GUEST_ADDRESS = "10.84.0.1", "10.84.0.2"
 SHELL_PORT = 23
 EMULATED_SECONDS = 15 * PATIENCE_SECONDS
-SMALL_MODELS = "RAFTFS_OPERATIONS=2000 RAFTFS_SEEDS=4"  # emulated, the random models would take minutes
+# The tests of codecs, checksums and the WAL, where the architecture matters. Emulated, all unit tests would take 45 minutes.
+UNIT_TESTS = ("test_codecs", "test_common", "test_packed", "test_peer_frame", "test_snapshot_frame", "test_wal_damage", "test_wal_log")
 MODULES = ("virtio", "virtio_ring", "virtio_mmio", "failover", "net_failover", "virtio_net", "fuse")  # in the order of loading
 INIT = f"""#!/bin/busybox sh
 /bin/busybox --install -s /bin
@@ -58,7 +57,7 @@ class Guest(roots.Shell):
 
 def unit_tests():
     """scripts/stages archives builds them from the objects of the archive's programs."""
-    return sorted(path for path in roots.release_file("work/arm64/build").glob("test_*") if os.access(path, os.X_OK))
+    return [roots.release_file("work/arm64/build") / name for name in UNIT_TESTS]
 
 
 def make_initramfs(kernel, directory):
@@ -72,7 +71,6 @@ def make_initramfs(kernel, directory):
         shutil.copy(library, tree / "lib", follow_symlinks=False)
     for program in unit_tests():
         shutil.copy(program, tree / "tests")
-    shutil.copytree(pathlib.Path(__file__).parents[2] / "etc", tree / "tmp/etc")  # test_run reads the units
     shutil.copy(roots.release_file("raftfs-*-linux-arm64.tar.gz"), tree / "tmp/raftfs.tar.gz")
     (tree / "init").write_text(INIT)
     (tree / "init").chmod(0o755)
@@ -145,6 +143,5 @@ def test_raftd_supports_the_64_kib_pages_of_red_hat(guest):
 
 
 def test_the_unit_tests_pass(guest):
-    assert unit_tests(), "run scripts/stages archives"
-    results = {program.name: guest.attempt(f"cd /tmp; {SMALL_MODELS} /tests/{program.name}") for program in unit_tests()}
+    results = {program.name: guest.attempt(f"cd /tmp; /tests/{program.name}") for program in unit_tests()}
     assert {name: output[-2000:] for name, (status, output) in results.items() if status} == {}

@@ -15,6 +15,7 @@ import tiers
 
 MARKERS = {
     "full": "only in scripts/test --full: a longer or larger variant, or a check of process memory",
+    "soak": "only in scripts/soak: a repetition that rarely finds a fault",
     "real_clock": "only in scripts/test --full, alone and on the real clock: the test needs a machine that keeps up",
     "benchmark": "only in make bench-limits: the test is about speed alone",
 }
@@ -23,7 +24,7 @@ MARKERS = {
 def pytest_configure(config):
     for name, meaning in MARKERS.items():
         config.addinivalue_line("markers", f"{name}: {meaning}")
-    if tiers.TIER in (tiers.QUICK, tiers.FULL):
+    if tiers.TIER in (tiers.QUICK, tiers.FULL, tiers.SOAK):
         clocks.default = clocks.Clock()
 
 
@@ -33,6 +34,9 @@ def tiers_of(item):
     found = {tiers.BENCH} if "speed" in item.fixturenames else set()
     if item.get_closest_marker("real_clock"):
         return found | {tiers.REAL_CLOCK}
+    found.add(tiers.SOAK)
+    if item.get_closest_marker("soak"):
+        return found
     return found | ({tiers.FULL} if item.get_closest_marker("full") else {tiers.QUICK, tiers.FULL})
 
 
@@ -133,4 +137,4 @@ def speed():
 @pytest.fixture
 def memory():
     """Limits on the memory of a whole process."""
-    return Limits(tiers.TIER in (tiers.FULL, tiers.REAL_CLOCK))
+    return Limits(tiers.TIER in (tiers.FULL, tiers.SOAK, tiers.REAL_CLOCK))

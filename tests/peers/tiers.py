@@ -1,12 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The tier that a test run belongs to, from RAFTFS_TIER. HACKING.md describes the tiers, and harness.py selects their tests."""
+"""The tier that a test run belongs to, from RAFTFS_TIER. tests/README.md describes the tiers, and harness.py selects their tests."""
 
 import os
-import random
 
 import pytest
 
-QUICK, FULL, REAL_CLOCK, BENCH = TIERS = "quick", "full", "real-clock", "bench"
+QUICK, FULL, SOAK, REAL_CLOCK, BENCH = TIERS = "quick", "full", "soak", "real-clock", "bench"
 TIER = os.environ.get("RAFTFS_TIER") or QUICK
 if TIER not in TIERS:
     raise pytest.UsageError(f"RAFTFS_TIER={TIER}: use one of {', '.join(TIERS)}")
@@ -26,7 +25,7 @@ def variants(values, quick):
 
 
 def seed(fixed=1):
-    """Returns RAFTFS_SEED, or else the fixed seed in the quick tier and a fresh one in the others. A failed test shows it."""
-    chosen = int(os.environ.get("RAFTFS_SEED") or size(fixed, random.SystemRandom().randrange(1, 1 << 31)))
+    """Returns RAFTFS_SEED, which scripts/soak sets, or else the fixed seed. A failed test shows it."""
+    chosen = int(os.environ.get("RAFTFS_SEED") or fixed)
     print(f"RAFTFS_SEED={chosen}")
     return chosen
