@@ -2,8 +2,8 @@
 # Tests with processes and mounts: every file of pytest is one test of make check, run by tests/run-pytest (C unit tests stand with
 # the room they test). What they need and a machine does not have skips them, with the reason.
 TEST_EXTENSIONS = .py
-PY_LOG_COMPILER = $(SHELL) $(top_srcdir)/tests/run-pytest
-LOG_COMPILER = $(top_srcdir)/tests/isolate
+PY_LOG_COMPILER = $(top_srcdir)/tests/timed $(SHELL) $(top_srcdir)/tests/run-pytest
+LOG_COMPILER = $(top_srcdir)/tests/timed $(top_srcdir)/tests/isolate
 AM_TESTS_ENVIRONMENT = top_builddir='$(abs_top_builddir)'; export top_builddir; PYTHON='$(PYTHON)'; export PYTHON;
 
 pytest_files = \
@@ -218,7 +218,7 @@ pytest_files = \
 	tests/fs/views/test_watchers.py \
 	tests/fs/test_write.py \
 	tests/rounds/test_judge.py
-TESTS += tests/sim/test_sim $(pytest_files)
+TESTS += tests/sim/test_sim tests/sim/test_few_seeds.sh $(pytest_files)
 # Enough to see that a release is whole, once all of them have passed in the tree: what looks at files, and one of each kind.
 release_programs = tests/scenarios/run test_node test_mvcc
 release_tests = $(CHECKS) $(release_programs) tests/cluster/test_replication.py tests/compat/test_client.py tests/fs/test_embedded.py
@@ -239,10 +239,29 @@ longest_tests = tests/packages/test_debian.py tests/sync/test_faults_enospc.py t
 	tests/fs/tree/test_content.py tests/sync/test_mixed_fleets.py tests/scripts/test_checks
 
 # For scripts/check, which builds only the programs that it runs and shows how many are done.
-selected-test-programs: $(filter $(check_PROGRAMS),$(TESTS))
+SELECTED = $(TESTS)
+selected-test-programs: $(filter $(check_PROGRAMS),$(TESTS:tests/sim/test_few_seeds.sh=tests/sim/test_sim))
 list-tests:
-	@echo $(filter $(TESTS),$(longest_tests)) $(filter-out $(longest_tests),$(TESTS))
+	@echo $(filter $(SELECTED),$(longest_tests)) $(filter-out $(longest_tests),$(SELECTED))
 .PHONY: selected-test-programs list-tests
+
+# What scripts/test runs: every C test, with fewer seeds for the simulator, and the main paths of the three programs.
+main_tests = $(filter-out tests/sim/test_sim,$(filter $(check_PROGRAMS),$(TESTS))) tests/sim/test_few_seeds.sh \
+	$(filter tests/scripts/unit_tests_missing.sh,$(TESTS)) \
+	tests/guide/test_readme.py tests/guide/test_tutorial.py tests/setup/test_setup_commands.py tests/ui/test_serving.py \
+	tests/compat/test_gateway.py tests/compat/test_malformed.py \
+	tests/cluster/test_replication.py tests/cluster/test_crash.py tests/cluster/test_membership.py tests/cluster/auth/test_users.py \
+	tests/cluster/tls/test_tls_refusals.py \
+	tests/fs/test_write.py tests/fs/test_two_mounts.py tests/fs/tree/test_rename.py tests/fs/locks/test_locks.py \
+	tests/fs/views/test_lease_view.py tests/fs/views/test_revisions.py tests/fs/test_embedded.py tests/fs/identity/test_races.py \
+	tests/sync/test_sync.py tests/sync/test_waves.py tests/sync/test_undo.py tests/sync/test_signatures.py
+# What scripts/test --all adds.
+other_tests = $(filter-out $(main_tests),$(TESTS))
+
+# $(call tests_at,PATH...) selects the tests that are one of these files or in one of these folders. A C test is also found by its source.
+test_paths = $(1) $(1).c $(foreach source,$($(subst /,_,$(1))_SOURCES),$(if $(filter test_%,$(notdir $(source))),$(source)))
+tests_below = $(strip $(foreach test,$(TESTS),$(if $(filter $(1) $(1)/%,$(call test_paths,$(test))),$(test))))
+tests_at = $(sort $(foreach path,$(1),$(or $(call tests_below,$(path)),$(error no local.mk lists a test at $(path)))))
 
 # What the gate runs under ASan and UBSan, beside the fuzzers: the code that reads requests, peer frames, options, names and files.
 input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tests/compat/test_misuse.py tests/compat/test_streams.py \
@@ -296,7 +315,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/rounds/conftest.py tests/rounds/faults.py tests/rounds/nemesis.py \
 	tests/rounds/go/go.mod tests/rounds/go/go.sum tests/rounds/go/grpc.go tests/rounds/go/history.go tests/rounds/go/judge.go \
 	tests/rounds/go/load.go tests/rounds/go/main.go tests/rounds/go/model.go tests/rounds/go/mount.go tests/rounds/go/mounts.go \
-	tests/isolate tests/run-pytest tests/unit/temp_dir.h
+	tests/README.md tests/failed-seeds tests/isolate tests/run-pytest tests/timed tests/unit/temp_dir.h
 
 include tests/bench/local.mk
 include tests/generator/local.mk
@@ -445,7 +464,7 @@ planted-bugs: tests/sim/test_sim test_alone test_cluster_version test_compact te
 	test_rollback test_snapshot test_snapshot_trust
 	$(srcdir)/tests/sim/hunt tests/sim/test_sim $(HUNT_SECONDS)
 .PHONY: planted-bugs
-dist_noinst_SCRIPTS += tests/sim/hunt
+dist_noinst_SCRIPTS += tests/sim/hunt tests/sim/test_few_seeds.sh
 
 .PHONY: fuzz fuzz-requests
 # Fuzz targets: with --enable-fuzzers for a fuzzer, else as tests over their corpus.

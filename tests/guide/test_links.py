@@ -13,7 +13,7 @@ FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
 CODE_SPAN = re.compile(r"`[^`\n]*`")
 LINK = re.compile(r"\]\(([^)\s]+)[^)]*\)|^\[[^]]+\]: +(\S+)", re.MULTILINE)
 HEADING = re.compile(r"^#+ +(.*\S)", re.MULTILINE)
-PAGE_DIRECTORIES = ("doc", "examples", "tests")  # a search of the whole tree would enter build directories and mounts
+PAGE_DIRECTORIES = ("doc", "examples", "scripts", "tests")  # a search of the whole tree would enter build directories and mounts
 
 
 def without_blocks(path):

@@ -70,25 +70,44 @@ expect pytest 0 '^skipped 3: they need peers.*: a b$'
 expect all_skipped 1 '^skipped 1: no etcd here$'
 expect unbuilt 1 'cannot compile'
 
-# A stage of scripts/stages fails at its first failing command, and no later stage runs.
-cp "$src/scripts/stages" "$dir/scripts"
-printf '#!/bin/sh\necho "3 passed, 0 failed, 1 skipped"\n' >"$dir/scripts/test"
-printf '#!/bin/sh\nexit 1\n' >"$dir/scripts/install-deps"
-chmod 755 "$dir/scripts/test" "$dir/scripts/install-deps"
-if [ "$("$dir/scripts/stages" quick quick+quick | tail -n 1)" != '9 passed, 0 failed, 3 skipped' ]; then
-    echo "stages does not add up the counts"
-    failed=1
-fi
-if "$dir/scripts/stages" lint quick >"$dir/out" 2>&1 || [ "$(cat "$dir/out")" != "$(printf '== lint\nstages: the stage lint failed')" ]; then
-    echo "stages did not stop at the first failure:"
+play costs PASS 'COST 12.5 30'
+expect costs 0 '^cost: *12.5 s of CPU in *30 s: t$'
+play timed_skip SKIP 'no root\n\nCOST 0.0 0'
+expect timed_skip 1 '^skipped 1: t: no root$'
+
+# The shell counts until its limit of one CPU second ends it.
+status=0
+"$src/tests/timed" sh -c '(ulimit -t 1; while :; do :; done); printf unfinished; exit 77' >"$dir/out" 2>&1 || status=$?
+if [ $status != 77 ] || ! grep -qE '^COST (0\.[5-9]|[1-9]\.[0-9]) [0-9]+$' "$dir/out"; then
+    echo "tests/timed lost the status ($status) or the CPU time:"
     cat "$dir/out"
     failed=1
 fi
-for group in lint+quick quick+lint; do
-    if "$dir/scripts/stages" $group >"$dir/out" 2>&1 || ! grep -q 'the stage lint failed' "$dir/out" || ! grep -q 'quick passed' "$dir/out"; then
-        echo "stages $group did not report both results:"
-        cat "$dir/out"
-        failed=1
-    fi
+
+# A stage of scripts/stages fails at its first failing command. The later stages still run, and the command fails.
+cp "$src/scripts/stages" "$dir/scripts"
+printf '#!/bin/sh\necho "cost: 1.0 s of CPU in 2 s: t"\necho "3 passed, 0 failed, 1 skipped"\n' >"$dir/scripts/test"
+printf '#!/bin/sh\nexit 1\n' >"$dir/scripts/install-deps"
+chmod 755 "$dir/scripts/test" "$dir/scripts/install-deps"
+
+# expect_stages STAGES STATUS LINE...: the summary has those lines.
+expect_stages() {
+    stages=$1 expected=$2 status=0
+    shift 2
+    # shellcheck disable=SC2086 # several words
+    "$dir/scripts/stages" $stages >"$dir/out" 2>&1 || status=$?
+    for line; do
+        if [ "$status" != "$expected" ] || ! sed -n '/^== summary$/,$p' "$dir/out" | grep -qx -- "$line"; then
+            echo "stages $stages: status $status, expected $expected and the line \"$line\":"
+            cat "$dir/out"
+            failed=1
+        fi
+    done
+}
+
+expect_stages 'main quick+main' 0 '== all stages passed in .*' '9 passed, 0 failed, 3 skipped' 'cost: 1.0 s of CPU in 2 s: t'
+for stages in 'lint main' 'main lint' lint+main main+lint; do
+    expect_stages "$stages" 1 '== failed stages: lint' '3 passed, 0 failed, 1 skipped'
 done
+expect_stages 'lint+packages main+fuzz main' 1 '== failed stages: lint packages fuzz' '6 passed, 0 failed, 2 skipped'
 exit $failed

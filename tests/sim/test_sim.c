@@ -23,7 +23,7 @@
 #include "common/planted.h"
 #include "tests/sim/workers.h"
 
-#define QUICK_SEEDS 100 /* scripts/test --full adds fresh ones */
+#define QUICK_SEEDS 100 /* scripts/soak runs fresh ones */
 #define REPLAYED_SEEDS 6
 
 #define EVENT_TEXT(name, text) text,

@@ -1,0 +1,26 @@
+# SPDX-License-Identifier: Apache-2.0
+name: Soak
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  soak:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180 # with the builds, and the trial that starts last
+    container: # as in ci.yml
+      image: golang:1.26-bookworm
+      options: --privileged --init
+    env:
+      GIT_CONFIG_COUNT: 1
+      GIT_CONFIG_KEY_0: safe.directory
+      GIT_CONFIG_VALUE_0: "*"
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      # Hosted runners set CI, which makes a peer that cannot be built a failure. This image has no micromamba for those of Kubernetes.
+      - run: CI= scripts/soak 60
