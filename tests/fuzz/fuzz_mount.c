@@ -67,6 +67,23 @@ uint64_t __wrap_notifier_queue(struct notifier *n, enum notice_kind kind, uint64
     return all.noticed + all.notice_count;
 }
 
+void __wrap_notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino);
+void __wrap_notifier_deliver(struct notifier *n, enum notice_kind kind, uint64_t ino)
+{
+    (void)n;
+    notify_kernel(all.session, kind, ino, slice_of(NULL, 0));
+    fuzz_kernel_take(all.kernel);
+}
+
+uint64_t __wrap_notifier_flush_attributes(struct notifier *n);
+uint64_t __wrap_notifier_flush_attributes(struct notifier *n)
+{
+    for (size_t i = 0; i < all.notice_count; i++)
+        if (all.notices[i].kind == NOTICE_ATTR || all.notices[i].kind == NOTICE_LISTING)
+            __wrap_notifier_deliver(n, NOTICE_ATTR, all.notices[i].ino);
+    return all.noticed;
+}
+
 bool __wrap_notifier_is_done(const struct notifier *n, uint64_t number);
 bool __wrap_notifier_is_done(const struct notifier *n, uint64_t number)
 {
