@@ -9,6 +9,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -25,6 +26,7 @@
 #define LEAVE_NS (5 * TIMEOUT_NS)
 #define IDLE_NS (20 * NS_PER_MS)
 #define NAME_BYTES 256
+#define NOTIFIER_COUNT 2 /* for invalidations and for extensions; here they share one queue */
 
 struct notice {
     enum notice_kind kind;
@@ -33,13 +35,18 @@ struct notice {
     uint8_t name[NAME_BYTES];
 };
 
+struct waiter {
+    struct loop_wake *wake;
+    uint64_t awaited;
+    bool is_waiting;
+};
+
 static struct {
     struct fuzz_kernel *kernel;
     struct notice *notices;
     size_t notice_count, notice_cap;
     uint64_t noticed; /* sequence number of the last delivered notification */
-    uint64_t awaited;
-    struct loop_wake *wake; /* signaled when `awaited` is delivered; NULL: no waiter */
+    struct waiter waiters[NOTIFIER_COUNT];
     void *session;
 } all;
 
@@ -91,21 +98,27 @@ bool __wrap_notifier_is_done(const struct notifier *n, uint64_t number)
     return number <= all.noticed;
 }
 
-static void wake_waiter(void)
+static void wake_waiters(void)
 {
-    if (all.wake && all.awaited <= all.noticed)
-        loop_wake_send(all.wake);
-    if (all.awaited <= all.noticed)
-        all.wake = NULL;
+    for (struct waiter *w = all.waiters; w < all.waiters + NOTIFIER_COUNT; w++)
+        if (w->is_waiting && w->awaited <= all.noticed) {
+            w->is_waiting = false;
+            loop_wake_send(w->wake);
+        }
 }
 
 void __wrap_notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake);
 void __wrap_notifier_await(struct notifier *n, uint64_t number, struct loop_wake *wake)
 {
+    struct waiter *w = all.waiters;
+
     (void)n;
-    all.awaited = number;
-    all.wake = wake;
-    wake_waiter();
+    while (w->wake && w->wake != wake) {
+        w++;
+        INVARIANT(w < all.waiters + NOTIFIER_COUNT);
+    }
+    *w = (struct waiter){.wake = wake, .awaited = number, .is_waiting = true};
+    wake_waiters();
 }
 
 void __wrap_notifier_stop(struct notifier *n);
@@ -123,7 +136,7 @@ static void deliver_notices(void)
     }
     all.noticed += all.notice_count;
     all.notice_count = 0;
-    wake_waiter();
+    wake_waiters();
 }
 
 /* ---- network, log, guard ---- */
@@ -221,6 +234,7 @@ void __wrap_loop_run(struct loop *l)
 {
     static const int64_t pauses[] = {1, 10, 50, 100, 400, 1000, 5000};
 
+    fuzz_kernel_take(all.kernel); /* the reply to INIT does not pass write_reply() */
     iterate(l);
     while (reader_left(&outside.in)) {
         uint8_t how = draw_u8(&outside.in);
@@ -235,8 +249,10 @@ void __wrap_loop_run(struct loop *l)
         if (how % 4)
             iterate(l);
     }
-    for (int64_t end = outside.now_ns + LEAVE_NS; !fuzz_kernel_leave(all.kernel); loop_run_once(l, -1))
-        INVARIANT(outside.now_ns < end); /* every request has a deadline */
+    for (int64_t end = outside.now_ns + LEAVE_NS; !fuzz_kernel_leave(all.kernel); loop_run_once(l, -1)) {
+        INVARIANT(outside.now_ns < end); /* every request has a deadline, or waits for a notification */
+        deliver_notices();
+    }
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
@@ -253,7 +269,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     outside.now_ns = 1000 * NS_PER_S;
     all.kernel = NULL;
     all.noticed = 0;
-    all.wake = NULL;
+    memset(all.waiters, 0, sizeof all.waiters);
     c.fs.prefix = prefixes[draw_below(&outside.in, 3)];
     c.fs.commit = modes[draw_below(&outside.in, 3)];
     c.fs.timeout_ns = TIMEOUT_NS;
