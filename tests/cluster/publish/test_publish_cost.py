@@ -94,15 +94,16 @@ def test_a_rollback_restores_values_and_not_digests(node, tmp_path, pass_deadlin
 
 
 def test_a_call_reads_one_batch(node, tmp_path):
-    """Deleted keys count too, so a page can be empty."""
+    """At an old revision, the keys of later ones count too, so a page can be empty."""
     count = 2 * BATCH_KEYS + 1
-    first = raftctl.revision(raftctl.run(node, "publish", fill(tmp_path / "many", {f"{i}": "1" for i in range(count)}), "/app"))
-    last = fill(tmp_path / "last", {"z": "z" * 100})
-    raftctl.run(node, "publish", last, "/app")
-    assert not raftctl.run(node, "diff", last, "/app")
+    one, z = fill(tmp_path / "one", {"z": "z" * 100}), {b"/app/z": (100, hashlib.sha256(b"z" * 100).digest())}
+    before = raftctl.revision(raftctl.run(node, "publish", one, "/app"))
+    many = raftctl.revision(raftctl.run(node, "publish", fill(tmp_path / "many", {f"{i}": "1" for i in range(count)}), "/app"))
+    raftctl.run(node, "publish", one, "/app")
+    assert not raftctl.run(node, "diff", one, "/app") and not raftctl.run(node, "diff", before, "/app")
     with node.channel() as channel:
-        assert [len(page) for page in pages(channel, APP, first)] == [BATCH_KEYS, BATCH_KEYS, 1]
-        assert pages(channel, APP) == [{}, {}, {b"/app/z": (100, hashlib.sha256(b"z" * 100).digest())}]
+        assert [len(page) for page in pages(channel, APP, many)] == [BATCH_KEYS, BATCH_KEYS, 1]
+        assert pages(channel, APP, before) == [{}, {}, z] and pages(channel, APP) == [z]
         for i in range(4):
             kv.put(channel, b"/large/%d" % i, bytes(1 << 20))
         assert max(map(len, pages(channel, b"/large/"))) == 1
