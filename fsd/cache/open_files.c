@@ -93,10 +93,27 @@ void open_file_lose(struct fs *fs, struct file *f)
     file_unref(&fs->table.files, f);
 }
 
+/* Returns whether another client has taken the name of f before its creation, and f's first write would go to that client's file. */
+static bool is_overtaken_creation(const struct file *f)
+{
+    const struct fh *fh;
+
+    if (f->state != FILE_LOST || f->identity.create_rev || f->is_exclusive)
+        return false;
+    TAILQ_FOREACH (fh, &f->handles, link)
+        if (!fh->blind)
+            return false;
+    return !TAILQ_EMPTY(&f->handles);
+}
+
 void open_file_remove(struct fs *fs, struct file *f, struct slice key)
 {
     struct file_table *t = &fs->table.files;
+    struct file *other;
 
+    LIST_FOREACH (other, &t->all, link)
+        if (is_overtaken_creation(other) && slice_equal(file_key(other), key))
+            file_mark_removed(t, other);
     f = f ? f : file_find(t, key);
     if (f)
         file_mark_removed(t, f);

@@ -52,6 +52,14 @@ def test_a_close_without_a_write_is_no_error(overtaken, pair, keys):  # noqa: F8
     assert keys.get(b"out") == b"of the other machine;" and not pair[0].last_error()
 
 
+@pytest.mark.parametrize("change, left", [("rm out", None), ("echo new > new; mv new out", b"new\n")], ids=["removed", "replaced"])
+def test_the_first_write_does_not_undo_what_this_mount_did_to_the_name(overtaken, pair, keys, change, left):  # noqa: F811
+    sh(change, cwd=pair[0].path)
+    os.write(overtaken, b"mine;")
+    assert os.fstat(overtaken).st_size == len(b"mine;")
+    assert keys.get(b"out") == left
+
+
 @pytest.mark.parametrize("knows", [True, False])
 def test_setting_the_times_of_a_replaced_file_succeeds_and_spares_the_new_one(pair, knows):  # noqa: F811
     here, there = pair
