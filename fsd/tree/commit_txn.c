@@ -748,6 +748,9 @@ static void begin(struct op *op)
         finish(op, error);
     } else if (file_is_removed(f)) {
         publish_locally(op);
+    } else if (f->state == FILE_LOST && !f->identity.create_rev && is_late_without_data(op) && !buf_len(&p->writes) && !p->change.resize &&
+               !p->held_change.set) {
+        drop_truncation(op); /* the other client's file may be gone again, and must not come back empty */
     } else if (f->state == FILE_LOST && !late_open_may_begin(op, p->began_ns)) {
         if (op->fh)
             take_reason(op);

@@ -60,6 +60,14 @@ def test_the_first_write_does_not_undo_what_this_mount_did_to_the_name(overtaken
     assert keys.get(b"out") == left
 
 
+def test_a_close_without_a_write_does_not_bring_a_removed_file_back(overtaken, pair, keys):  # noqa: F811
+    os.unlink(pair[1].linearizable("out"))
+    os.dup2(null := os.open(os.devnull, os.O_RDONLY), overtaken)
+    os.close(null)
+    pair[0].wait_idle(ignore=["delayed-invalidations"])
+    assert keys.get(b"out") is None
+
+
 @pytest.mark.parametrize("knows", [True, False])
 def test_setting_the_times_of_a_replaced_file_succeeds_and_spares_the_new_one(pair, knows):  # noqa: F811
     here, there = pair
