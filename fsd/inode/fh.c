@@ -220,13 +220,20 @@ void file_keep_acknowledged(struct file *f, struct slice writes)
             fh->wrote = FH_HELD;
 }
 
-void file_drop_own_writes(struct fh *fh)
+bool file_holds_other_writes(const struct fh *fh)
 {
     const struct fh *other;
 
     TAILQ_FOREACH (other, &fh->file->handles, link)
         if (other != fh && other->wrote & FH_HELD)
-            return;
+            return true;
+    return false;
+}
+
+void file_drop_own_writes(struct fh *fh)
+{
+    if (file_holds_other_writes(fh))
+        return;
     buf_clear(&fh->file->held);
     fh->wrote &= ~(unsigned)FH_HELD;
 }

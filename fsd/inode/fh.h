@@ -135,6 +135,8 @@ void file_settle(struct file *f, const struct fh *by, int error);
 void fh_settle(struct fh *fh, const struct fh *by, int error);
 /* Holds the acknowledged writes of a failed commit again, for the next one. Call it before file_settle(). */
 void file_keep_acknowledged(struct file *f, struct slice writes);
+/* Returns whether the handle's file holds writes of another handle. */
+bool file_holds_other_writes(const struct fh *fh);
 /* Drops the held writes if they are all of this handle. */
 void file_drop_own_writes(struct fh *fh);
 /* The errno with which fsync(2) or close(2) tells, once, that a write is lost; 0: none is, or somebody was told. */

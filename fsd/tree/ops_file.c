@@ -625,10 +625,12 @@ static void release_in_turn(struct op *op)
 {
     if (op->fh->failed)
         file_drop_own_writes(op->fh); /* close(2) has just reported that they are lost */
-    if (commit_is_due(op->fs->options.commit, AT_RELEASE, op->fh, 0))
-        publish_last(op, on_released);
-    else
+    if (!commit_is_due(op->fs->options.commit, AT_RELEASE, op->fh, 0))
         on_released(op, 0);
+    else if (file_holds_other_writes(op->fh) && !fence_of_op(op))
+        publish(op, on_released); /* those must outlast an outage */
+    else
+        publish_last(op, on_released);
 }
 
 /* Released while its turn did not come, or while its commit was under way: the handle goes all the same. */

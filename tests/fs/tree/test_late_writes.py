@@ -153,3 +153,20 @@ def test_writes_whose_close_has_failed_do_not_come_later(cluster, mount_on):
     cluster.start()
     mount.wait_idle()
     assert read(mount.linearizable("f")) == b"old"
+
+
+def test_the_failed_close_of_one_descriptor_spares_the_writes_of_another(cluster, mount_on):
+    mount = mount_on(cluster[0], f"timeout={TIMEOUT},commit=close")
+    write(mount.at("f"), b"old")
+    with opened(mount.at("f"), os.O_WRONLY) as stays:
+        leaves = os.open(mount.at("f"), os.O_WRONLY)
+        for node in cluster.nodes:
+            node.kill9()
+        wait_until("the mount has noticed", lambda: b"unreachable" in read(mount.at(".status", "health")))
+        os.write(stays, b"kept")
+        os.pwrite(leaves, b"more", len(b"kept"))
+        assert refusal(lambda: os.close(leaves)) == errno.EHOSTUNREACH
+        assert refusal(lambda: os.fsync(stays)) in (errno.ETIMEDOUT, errno.EHOSTUNREACH)  # its turn comes after the release
+        cluster.start()
+        wait_until("the descriptor works again", lambda: not refusal(lambda: os.fsync(stays)))
+        assert read(mount.linearizable("f")).startswith(b"kept")
