@@ -63,7 +63,7 @@ static bool keeps_writes(const struct op *op)
     const struct publication *p = op->publication;
     bool is_outage = p->error == ETIMEDOUT || p->error == EHOSTUNREACH || p->error == EAGAIN;
 
-    return is_outage && !p->change.is_last && !p->was_staged && (!op->call.fences || fence_of_op(op));
+    return is_outage && !p->change.is_last && !p->was_staged && !p->held_change.set && (!op->call.fences || fence_of_op(op));
 }
 
 static void publish_end(struct op *op)

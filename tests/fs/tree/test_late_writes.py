@@ -170,3 +170,17 @@ def test_the_failed_close_of_one_descriptor_spares_the_writes_of_another(cluster
         cluster.start()
         wait_until("the descriptor works again", lambda: not refusal(lambda: os.fsync(stays)))
         assert read(mount.linearizable("f")).startswith(b"kept")
+
+
+def test_a_copy_whose_times_were_lost_in_an_outage_reports_that(cluster, mount_on):
+    mount = mount_on(cluster[0], f"timeout={TIMEOUT},commit=close")
+    with opened(mount.at("f"), os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600) as fd:
+        os.write(fd, b"copy")
+        for node in cluster.nodes:
+            node.kill9()
+        wait_until("the mount has noticed", lambda: b"unreachable" in read(mount.at(".status", "health")))
+        os.utime(fd, (5, 5))
+        refusal(lambda: os.close(os.open(mount.at("f"), os.O_WRONLY)))  # a second descriptor starts the commit
+        cluster.start()
+        mount.wait_idle()
+        assert refusal(lambda: os.write(fd, b"more")) in (errno.ETIMEDOUT, errno.EHOSTUNREACH)
