@@ -96,6 +96,9 @@ static uint64_t size_without_name(const struct op *op)
             found = fh;
     if (found)
         return blob_slice(found->value).len;
+    TAILQ_FOREACH (fh, &i->writers, ino_link)
+        if (fh->ino == i && fh->file != i->file) /* it has gone on to another file (late_open.h) */
+            return written_size(fh->file, fh->value);
     /* The value is not always cached: a listing returns only the size. */
     return file_is_removed(i->file) && file_differs(i->file) ? written_size(i->file, i->value) : i->size;
 }

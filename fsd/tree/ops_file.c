@@ -54,13 +54,31 @@ static bool joins_retired_readers(const struct fs *fs, const struct ino *i, int 
            notifier_is_done(fs->teller.notifier, i->grown);
 }
 
-static void join_file(struct fs *fs, struct fh *fh, bool truncate)
+/*
+ * An inode whose creation another client has overtaken has no name, but /dev/stdout still leads to it. Returns the file that the calling
+ * user's descriptor of op->ino writes, if this open is blind. Returns NULL for any other open.
+ */
+static struct file *reopened_file(const struct op *op)
+{
+    const struct opening *o = op->own;
+    const struct file *f = op->ino->file;
+    const struct fh *fh;
+
+    if (!f || f->state != FILE_LOST || f->identity.create_rev || f->is_exclusive || !opens_blindly(o->fi.flags))
+        return NULL;
+    TAILQ_FOREACH (fh, &op->ino->writers, ino_link)
+        if (fh->uid == fuse_req_ctx(op->req)->uid && (fh->blind || fh->file != f))
+            return fh->file;
+    return NULL;
+}
+
+static void join_file(struct fs *fs, struct fh *fh, struct file *reopened, bool truncate)
 {
     struct ino *i = fh->ino;
 
     if (!i->file)
         i->file = open_file_get(fs, i);
-    fh_join(fh, i->file);
+    fh_join(fh, reopened ? reopened : i->file);
     fh->blind = fh->blind || file_is_pending(i->file); /* it has no content to read */
     late_open_begin(fs, fh);
     if (truncate)
@@ -108,8 +126,8 @@ static struct fh *fh_open(struct op *op)
         fh->value = blob_ref(i->value);
         fh->kernel_ino = o->wants_handle ? i : ino_by_id(&fs->table, o->checked_ino);
         ino_hold(fh->kernel_ino);
+        join_file(fs, fh, reopened_file(op), fi->flags & O_TRUNC);
         TAILQ_INSERT_TAIL(&fh->kernel_ino->writers, fh, ino_link);
-        join_file(fs, fh, fi->flags & O_TRUNC);
     } else {
         fh->value = value_to_read(i);
         TAILQ_INSERT_TAIL(&fh->ino->readers, fh, link);
@@ -233,11 +251,12 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
     const struct opening *o = op->own;
     const struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
+    bool has_content = i->value || (i->file && i->file->own) || reopened_file(op);
     struct stale_open c = {.attempt = estale_attempt(open_retries_find(retries, ino_key(i), op_pid(op), now), i->id, op_pid(op)),
                            .is_deleted = is_deleted,
                            .writes = opening_changes(o->fi.flags),
                            .is_blind = opens_blindly(o->fi.flags),
-                           .has_content = is_deleted ? (o->seat ? o->seat : i)->value != NULL : i->value || (i->file && i->file->own),
+                           .has_content = is_deleted ? (o->seat ? o->seat : i)->value != NULL : has_content,
                            .accepts_writers = i->file || (i->retired && !i->removed),
                            .needs_newest = i->retired && !i->removed && (!i->view->local || !ino_is_open(i))};
     enum stale_action action = estale_decide(&c);

@@ -3,10 +3,11 @@
 
 import errno
 import os
+import subprocess
 
 import pytest
 import servers
-from conftest import meanwhile, read, refusal, rounds, sh, wait_until, write
+from conftest import WAIT_SECONDS, meanwhile, read, refusal, rounds, sh, wait_until, write
 from tree.test_replaced import IDLE_SECONDS, REPLACE, opened, pair  # noqa: F401
 
 BLOCK = 4096
@@ -43,6 +44,13 @@ def test_other_calls_before_the_first_write_erase_nothing(overtaken, pair, keys)
     assert keys.get(b"out") == b"of the other machine;appended;"
     os.write(overtaken, b"mine;")
     assert keys.get(b"out") == b"mine;"
+
+
+def test_a_child_reaches_the_file_through_dev_stdout(overtaken, pair, keys):  # noqa: F811
+    script = "printf 'one;' > /dev/stdout; printf 'first;'; mv out moved; printf 'second;' >> /dev/stdout"
+    script += "; stat -Lc %s /dev/fd/3 3>&1 >&2"
+    child = subprocess.run(["sh", "-ec", script], cwd=pair[0].path, stdout=overtaken, stderr=subprocess.PIPE, timeout=WAIT_SECONDS)
+    assert (keys.get(b"out"), keys.get(b"moved"), child.stderr) == (None, b"first;second;", b"13\n")
 
 
 def test_a_close_without_a_write_is_no_error(overtaken, pair, keys):  # noqa: F811
