@@ -41,7 +41,8 @@ PR_SET_PDEATHSIG = 1
 # Below the kernel's range for outgoing connections, so that a port stays free while its node is down; above those that take_port is asked for.
 PORTS = range(25000, 32000)
 # It begins with the words, for a log can have lines of megabytes.
-FINDING = re.compile(r"(ERROR: \w+Sanitizer|WARNING: ThreadSanitizer|runtime error: |invariant broken: |a system call was refused ).*")
+# UBSan writes "FILE:LINE:COLUMN: runtime error". Go writes "panic: runtime error", as a removed etcd can while it stops.
+FINDING = re.compile(r"(ERROR: \w+Sanitizer|WARNING: ThreadSanitizer|(?<!panic: )runtime error: |invariant broken: |a system call was refused ).*")
 
 # Of a raftd whose open files or system calls a test looks at: others of its user may not, unless it says so.
 LOOKED_INTO = [] if os.geteuid() == 0 else ["--sandbox=false"]
