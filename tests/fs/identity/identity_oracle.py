@@ -7,6 +7,7 @@ The local file system decides what a call does. The mount may deviate from it on
   If the call succeeds, it must still do what it does locally.
 - The truncation or creation of an open with O_TRUNC is *deferred*. If another client writes or creates the file first, it is
   *overtaken*, and happens only with the descriptor's first write. That write fails if the file is less private than the one opened.
+  Before it, fchmod(2) can fail after an overtaken creation.
 - A descriptor with O_TRUNC, or a write-only one with O_APPEND, is *fresh* for a second. Its first change may then act as if it had just
   been opened.
 - After a machine has removed an open file, its descriptors go on from content that one of them has seen.
@@ -491,7 +492,8 @@ class Oracle:
         found = self._use(handle, os.fchmod, mode)
         if handle.deferred and self._is_deferred_step_stored(handle):
             self._apply_deferred(handle)
-        if not self._may_be_stale(handle) and handle.path and not handle.may_ignore_fchmod:
+        has_lost_name = handle.deferred == CREATION and (handle.is_overtaken or handle.may_be_overtaken)
+        if not (self._may_be_stale(handle) or has_lost_name) and handle.path and not handle.may_ignore_fchmod:
             self._expect(found, attempt(handle.user, os.fchmod, handle.local, mode))
         else:
             self._expect(found, None, "ESTALE", "EPERM", *["ENOENT"] * handle.is_directory)
