@@ -102,7 +102,7 @@ WORKLOADS = {
         [(0, "rm -rf $D/d"), (1, "mkdir -p $D/d/a && echo x >$D/d/a/f"), (2, "mkdir -p $D/d/b && touch $D/d/b/f")],
         ((2, "find $D"), (0, "ls -lR $D")),
         races=(ENOENT, ENOTEMPTY, EEXIST, "Is a directory"),
-        refused=(WRITE_ERROR, "touch: ", "find: ", "ls: "),  # in a directory that has been removed and made again
+        refused=(WRITE_ERROR, "mkdir: ", "touch: ", "find: ", "ls: "),  # in a directory that has been removed and made again
     ),
     "install": Workload(ONE_FILE, everywhere("install -m 644 $L/src/f3 $D/f"), races=(ENOENT, EEXIST), refused=("install: ",)),
     "exchange": Workload(
@@ -139,7 +139,7 @@ class Run:
         machine, body = script
         loop = f"i=1; while {condition}; do {body}; i=$((i+1)); done; echo $((i-1)) >$S/rounds$m"
         environment = self._environment(self.directories[machine], number)
-        with open(self.scratch / "errors", "a") as errors:
+        with open(self.scratch / f"errors{number}", "a") as errors:  # one for each, since programs write a message in pieces
             return subprocess.Popen(["bash", "-c", loop], env=environment, stdout=subprocess.DEVNULL, stderr=errors)
 
     @contextlib.contextmanager
@@ -166,7 +166,7 @@ class Run:
 
     def foreign_errors(self):
         """Counts the error messages that the workload does not give on a local disk, except those of its `refused` calls."""
-        lines = (self.scratch / "errors").read_text(errors="replace").splitlines()
+        lines = [line for path in self.scratch.glob("errors*") for line in path.read_text(errors="replace").splitlines()]
         return collections.Counter(re.sub(r"\d+", "N", line) for line in lines if not self._is_expected(line))
 
     def check(self):
