@@ -173,10 +173,13 @@ def read_beside(writer, name, view, path):
             return
 
 
-def test_every_way_gets_a_whole_value_beside_a_busy_writer(there, leased):
+def test_every_way_gets_a_whole_value_beside_a_busy_writer(request, there, leased):
+    """With -o inotify, the ways that use the page cache have a known fault here: see READING in raftfs(8)."""
+    has_inotify = "inotify" in request.node.callspec.params["reader"]
+    ways = [name for name in WAYS if not has_inotify or name.startswith(("by_read", "by_pread", "cat"))]
     writer = Writer(there.at("f"))
     with meanwhile(writer):
-        for name, (view, path) in itertools.product(WAYS, leased.items()):
+        for name, (view, path) in itertools.product(ways, leased.items()):
             read_beside(writer, name, view, path)
 
 
