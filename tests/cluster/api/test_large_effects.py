@@ -169,8 +169,17 @@ def test_a_full_index_takes_no_new_keys_until_a_compaction(raftd, tmp_path):
         assert b"index_full" in channel.call("/raftfs.Cluster/Report")
         channel.call(*heavy.range_delete(b"/a/"))
         raftctl.run(node, "rm", "/dir/only")
-        channel.call(kv.COMPACT, field(1, kv.revision(channel)) + field(2, 1))
-        kv.put(channel, long, b"1")
+
+        def takes_key():
+            try:
+                kv.put(channel, long, b"1")
+            except h2c.CallFailed as error:
+                if "the index of keys and leases" not in str(error):
+                    raise
+                return False
+            return True
+
+        wait_until("the member has compacted by itself", takes_key)
 
 
 def test_moves_that_build_on_each_other_stay_within_the_index(raftd, tmp_path):
