@@ -27,6 +27,15 @@ def fill(channel: h2c.Channel, directory: bytes, count: int, lease: int = 0) -> 
         channel.call(kv.TXN, b"".join(field(2, field(2, put)) for put in puts))
 
 
+def compact(channel: h2c.Channel, revision: int, physical: bool = True) -> None:
+    """A member whose index is nearly full compacts by itself, and may be faster."""
+    try:
+        channel.call(kv.COMPACT, field(1, revision) + field(2, int(physical)))
+    except h2c.CallFailed as error:
+        if "has been compacted" not in str(error):
+            raise
+
+
 def fill_index(channel: h2c.Channel, prefix: bytes = b"/full/") -> None:
     """Adds ever shorter keys until the index has no space even for a short one."""
     for length in 500_000, 20_000, 1000, 0:

@@ -334,7 +334,7 @@ def test_a_member_with_a_full_index_can_delete_all_keys(raftd, disk_path, name):
                 for i in itertools.count(step=128):
                     channel.call(kv.TXN, b"".join(field(2, field(2, field(1, b"/a/%d" % k + name))) for k in range(i, i + 128)))
             channel.call(*heavy.range_delete(b"/a/"))
-            channel.call(kv.COMPACT, field(1, kv.put(channel, b"/a/0" + name, b"")) + field(2, 1))
+            heavy.compact(channel, kv.put(channel, b"/a/0" + name, b""))
         node.wait_idle()
         node.kill9()
         node.start()

@@ -98,7 +98,7 @@ def test_one_user_cannot_use_up_the_index_or_its_reserve(node):
         assert gauge(node, INDEX) < 1.25 * LIMIT
         heavy.fill(modest, b"/modest/", 1000, heavy.grant(modest))
         kv.put(root, b"/new", b"1")
-        root.call(kv.COMPACT, field(1, kv.revision(root)))
+        heavy.compact(root, kv.revision(root), physical=False)
         kv.put(greedy, b"/greedy/own", b"3")
         with index_full():
             kv.put(greedy, b"/greedy/" + b"more" * 100, b"1")
@@ -280,7 +280,7 @@ def test_a_member_whose_keys_exceed_its_memory_sheds_only_large_clients(raftd, t
         with node.channel() as operator:
             operator.call(*heavy.range_delete(b"/full/"))
             operator.call(kv.DELETE, field(1, "last"))  # a compaction keeps the changes of its own revision
-            operator.call(kv.COMPACT, field(1, kv.revision(operator)) + field(2, 1))
+            heavy.compact(operator, kv.revision(operator))
         wait_until("the index is small again", lambda: gauge(node, INDEX) < LIMIT)
         kv.put(node, b"key", b"1")
         assert modest.message()[11]
