@@ -300,7 +300,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/compat/go/users.go tests/compat/go/watch.go \
 	tests/fs/identity/identity_draw.py tests/fs/identity/identity_oracle.py tests/fs/identity/identity_site.py tests/fs/identity/identity_tree.py \
 	tests/fs/access/access_model.py tests/fs/conftest.py tests/fs/random_calls.py tests/fs/views/stop_at_notice.c tests/fs/tree/workloads.py tests/fs/restoring.py tests/fs/timers.py tests/cluster/server/signal_at_log_line.c \
-	tests/fs/mounting/selinux_preload.c tests/peers/clock_preload.c tests/peers/sparse_log_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/waiting.py tests/peers/web.py \
+	tests/fs/mounting/selinux_preload.c tests/peers/clock_preload.c tests/peers/sparse_log_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/tolerances.py tests/peers/waiting.py tests/peers/web.py \
 	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/cgroups.py tests/peers/pki.py tests/peers/tls_setups.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/heavy.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
 	tests/peers/etcd-3.5.21/etcd/main.go \
 	tests/peers/etcd-3.5.21/go.mod tests/peers/etcd-3.5.21/go.sum \

@@ -12,6 +12,7 @@ import clocks
 import programs
 import pytest
 import tiers
+import tolerances
 
 MARKERS = {
     "full": "only in scripts/test --full: a longer or larger variant, or a check of process memory",
@@ -75,7 +76,9 @@ def pytest_runtest_makereport(item):
 
 
 def pytest_terminal_summary(terminalreporter):
-    """Writes the lines that scripts/summary reads."""
+    """Writes the lines that scripts/summary and scripts/soak read."""
+    for line in tolerances.report():
+        terminalreporter.write_line(line)
     if getattr(terminalreporter.config, "are_all_in_other_tiers", False):
         terminalreporter.write_line("SKIPPED files whose tests are all in other tiers")
     for report in terminalreporter.stats.get("skipped", []):
