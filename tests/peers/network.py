@@ -6,6 +6,7 @@
         network.hosts[0].cut()
         network.drop([(network.hosts[1], network.hosts[2])])    # one way between two; needs iptables(8)
     network.hosts[0].reject([network.hosts[1]])             # a firewall that answers; needs it, too
+    network.hosts[0].limit(4)                               # 4 Mbit/s each way; needs tc(8) and the kernel's tbf
 
 A cut is silent: packets vanish, nobody is told, as behind a switch that lost power. The namespaces have no names; they go with the
 processes that hold them, and these with the test run.
@@ -38,6 +39,19 @@ def why_not():
 def why_not_one_way():
     """Why a network cannot be cut between two hosts, or in one direction, here; None if it can."""
     return why_not() or (None if shutil.which("iptables-restore") else "cutting one way needs iptables(8)")
+
+
+def why_not_limited():
+    """Returns why a link's rate cannot be limited here, or None."""
+    if reason := why_not():
+        return reason
+    done = subprocess.run(["unshare", "-n", *_tbf("lo", 1, 100)], capture_output=True, text=True, check=False)
+    return f"limiting a link needs tc(8) and tbf: {done.stderr.strip()}" if done.returncode else None
+
+
+def _tbf(device, mbit_per_s, queue_ms):
+    burst_bytes = max(4000, int(mbit_per_s * 1250))  # 10 ms of the line, so that a late timer costs no bandwidth
+    return f"tc qdisc replace dev {device} root tbf rate {mbit_per_s}mbit burst {burst_bytes} latency {queue_ms}ms".split()
 
 
 class _Namespace:
@@ -90,6 +104,17 @@ class Host:
     def ip_batch(self, *commands):
         """Runs commands of ip(8) on this host."""
         self._namespace.ip_batch(*commands)
+
+    def limit(self, mbit_per_s, queue_ms=200):
+        """Limits this host's link in each direction. A packet that would wait longer than queue_ms is dropped."""
+        self._namespace.run(*_tbf("eth0", mbit_per_s, queue_ms))
+        self._switch.run(*_tbf(self._port, mbit_per_s, queue_ms))
+
+    def traffic(self):
+        """Returns the bytes that this host has received and sent on its link, with the packets' headers."""
+        with open(f"/proc/{self._namespace.holder.pid}/net/dev", encoding="ascii") as table:
+            fields = next(line for line in table if "eth0:" in line).split(":")[1].split()
+        return int(fields[0]), int(fields[8])
 
     def cut(self):
         self._switch.ip("link", "set", self._port, "nomaster")
