@@ -224,7 +224,7 @@ void attr_directory_of(const struct fs *fs, struct slice file, struct buf *ret_p
 
     buf_clear(ret_prefix);
     buf_append_slice(ret_prefix, file);
-    if (file.len && file.data[file.len - 1] == '/')
+    if (slice_ends_with_slash(file))
         return;
     buf_append_byte(ret_prefix, '/');
     dir = ino_find((struct ino_table *)(uintptr_t)&fs->table, VIEW_PLAIN, INO_DIR, buf_slice(ret_prefix));
@@ -357,7 +357,7 @@ void attr_on_event(struct fs *fs, const Mvccpb__Event *e)
             adopt_stamp(fs, e->kv, buf_slice(&key));
         }
     } else if (attributes_owner(slice_of(e->kv->key.data, e->kv->key.len), &directory, &component)) {
-        bool dir = component.len && component.data[component.len - 1] == '/';
+        bool dir = slice_ends_with_slash(component);
         buf_append_slice(&key, directory);
         buf_append_slice(&key, component);
         heard_note(&fs->store->heard, buf_slice(&key), e->kv->mod_revision);

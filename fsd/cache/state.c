@@ -41,7 +41,7 @@ static struct ino *parent_and_name(struct fs *fs, struct slice key, struct buf *
     struct slice root = buf_slice(&fs->root), parent = ns_parent(key, root);
     struct slice component = slice_of(key.data + parent.len, key.len - parent.len);
 
-    if (component.len && component.data[component.len - 1] == '/')
+    if (slice_ends_with_slash(component))
         component.len--;
     buf_clear(ret_name);
     ns_name_of(component, parent.len == root.len, ret_name);
@@ -72,7 +72,7 @@ static void expire_name(struct fs *fs, struct slice key, bool listing)
 {
     struct buf name = {0};
     struct ino *parent = parent_and_name(fs, key, &name), *dir;
-    bool is_dir = key.len && key.data[key.len - 1] == '/';
+    bool is_dir = slice_ends_with_slash(key);
 
     dir = is_dir ? known_dir(fs, key) : dir_of_value(fs, key);
     if (parent && (parent->lookups || parent->id == INO_ROOT)) {
@@ -670,7 +670,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     bool replaced = replaces(e, i, removes);
     bool gone = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
     bool came = !gone && kv->create_revision == kv->mod_revision;
-    bool marker = key.len && key.data[key.len - 1] == '/';
+    bool marker = slice_ends_with_slash(key);
     bool ours = i && i->create_rev == kv->create_revision && i->mod_rev >= kv->mod_revision;
 
     if (!slice_has_prefix(key, buf_slice(&fs->root)))

@@ -97,7 +97,7 @@ static inline uint64_t kv_size(const Mvccpb__KeyValue *kv)
 /* Returns whether the key only marks a directory. With a value, the marker is also the file %empty. */
 static inline bool kv_is_empty_marker(const Mvccpb__KeyValue *kv)
 {
-    return kv->key.len && kv->key.data[kv->key.len - 1] == '/' && !kv_size(kv);
+    return slice_ends_with_slash(slice_of(kv->key.data, kv->key.len)) && !kv_size(kv);
 }
 static inline struct slice child_component(const struct listing *l, const struct child *c)
 {

@@ -288,7 +288,7 @@ static void fail_exclusive(struct op *op)
 
 static bool is_marker(const struct file *f)
 {
-    return f->key_len && f->key[f->key_len - 1] == '/';
+    return slice_ends_with_slash(file_key(f));
 }
 
 static bool is_late_without_data(const struct op *op)

@@ -32,7 +32,7 @@ static void add_pending(struct op *op)
     HASH_ITER(by_key, op->fs->table.files.named, f, next)
     {
         struct slice key = file_key(f);
-        bool empty_name = key.len && key.data[key.len - 1] == '/'; /* %empty in the directory of that key */
+        bool empty_name = slice_ends_with_slash(key); /* %empty in the directory of that key */
         if (!file_is_pending(f) || !slice_equal(empty_name ? key : ns_parent(key, root), prefix))
             continue;
         listing_add_pending(op->listing.list, fs_is_top(op->fs, op->parent), slice_of(key.data + prefix.len, key.len - prefix.len));

@@ -297,7 +297,7 @@ static const Mvccpb__KeyValue *file_kv(const Mvccpb__KeyValue *kv)
 /* The end of the lease would delete the directory's marker, and with it the directory's mode. */
 static bool leases_marker(const Mvccpb__KeyValue *file, struct slice new_key)
 {
-    return file->lease && new_key.data[new_key.len - 1] == '/';
+    return file->lease && slice_ends_with_slash(new_key);
 }
 
 void rename_identify(struct fs *fs, struct slice key, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes, int64_t rev)

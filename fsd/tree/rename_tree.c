@@ -137,7 +137,7 @@ void rename_tree(struct op *op, const Mvccpb__KeyValue *from, const Mvccpb__KeyV
         op_fail(op, EINVAL); /* another mount has moved one into the other */
         return;
     }
-    if (key.data[key.len - 1] == '/' || target.data[target.len - 1] == '/') {
+    if (slice_ends_with_slash(key) || slice_ends_with_slash(target)) {
         op_fail(op, EXDEV); /* the key is the marker of its parent directory */
         return;
     }

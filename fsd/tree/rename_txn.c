@@ -120,7 +120,7 @@ static void compare_tree(struct op *op, const struct tree *t)
 
 static bool is_marker(const Mvccpb__KeyValue *kv)
 {
-    return kv->key.data[kv->key.len - 1] == '/';
+    return slice_ends_with_slash(slice_of(kv->key.data, kv->key.len));
 }
 
 /* key: the new one of kv. old: what stands there, or NULL. */

@@ -77,7 +77,7 @@ void op_name_changed(struct op *op, struct slice key, int64_t rev)
     listing_changed(fs, ns_parent(key, buf_slice(&fs->root)));
     /* The key is %value, or %empty, in the directory of that name. */
     buf_append_slice(&own, key);
-    if (!key.len || key.data[key.len - 1] != '/')
+    if (!slice_ends_with_slash(key))
         buf_append_byte(&own, '/');
     listing_changed(fs, buf_slice(&own));
     buf_fini(&own);
@@ -261,9 +261,7 @@ void op_if_no_file(struct op *op)
 
 bool op_is_marker(const struct op *op)
 {
-    struct slice key = buf_slice(&op->key);
-
-    return key.len && key.data[key.len - 1] == '/';
+    return slice_ends_with_slash(buf_slice(&op->key));
 }
 
 /* ---- what stands there ---- */

@@ -20,7 +20,7 @@ static void add_reads(struct op *op, bool is_dir, struct slice key, bool seriali
     if (is_dir)
         ns_prefix_end(key, &other);
     first.end = buf_slice(&other);
-    first.keys_only = is_dir || key.data[key.len - 1] != '/'; /* an empty marker is no file */
+    first.keys_only = is_dir || !slice_ends_with_slash(key); /* an empty marker is no file */
     txn_range(&op->request, TXN_THEN, &first);
     attributes_key(is_dir, key, &other);
     txn_range(&op->request, TXN_THEN, &(struct range_args){.key = buf_slice(&other), .serializable = serializable});
