@@ -88,25 +88,17 @@ void advice_for_denial(struct advice *a, struct slice user, enum advice_permissi
     escape_shell_word(is_cut ? slice_of_text("KEY") : key, &a->remedy);
 }
 
-/* Matches OpenSSL's texts for a chain that ends at no trusted CA. */
-static bool is_untrusted(const char *tls_failure)
+void advice_for_connection(struct advice *a, enum dial_failure kind, const char *failures, const struct missing_tls_options *missing)
 {
-    return strstr(tls_failure, "issuer certificate") || strstr(tls_failure, "self-signed") || strstr(tls_failure, "first certificate");
-}
-
-void advice_for_connection(struct advice *a, const char *failures, const struct missing_tls_options *missing)
-{
-    const char *tls_failure = strstr(failures, "TLS: ");
-
     advice_set(a, "cannot connect to the store: ", "");
     buf_append_text(&a->cause, *failures ? failures : "no response");
-    if (!tls_failure)
+    if (!dial_failure_is_tls(kind))
         buf_append_text(&a->remedy, "check that the member is running and listens for clients at that URL");
-    else if (is_untrusted(tls_failure) && missing->ca)
+    else if (kind == DIAL_UNTRUSTED && missing->ca)
         buf_printf(&a->remedy, "the system's CAs did not issue the member's certificate, so give the cluster's CA with %s", missing->ca);
-    else if (is_untrusted(tls_failure))
+    else if (kind == DIAL_UNTRUSTED)
         buf_append_text(&a->remedy, "check that the cacert file holds the CA that issued the member's certificate");
-    else if (missing->cert && !strstr(tls_failure, "mismatch"))
+    else if (missing->cert && kind != DIAL_WRONG_HOST)
         buf_printf(&a->remedy, "check the member's TLS options; if it requires a client certificate, give one with %s", missing->cert);
     else
         buf_append_text(&a->remedy, "check the URL, and the certificates of the client and the member");

@@ -5,6 +5,7 @@
 
 #include "common/buf.h"
 #include "common/status.h"
+#include "net/socket/dialer.h"
 
 /* Two phrases, each on one line and without a final period. Initialize the struct with zeros. */
 struct advice {
@@ -27,7 +28,7 @@ void advice_for_denial(struct advice *a, struct slice user, enum advice_permissi
 struct missing_tls_options {
     const char *ca, *cert;
 };
-/* Explains why there is no connection. `failures` is the text of grpc_channel_list_failures. */
-void advice_for_connection(struct advice *a, const char *failures, const struct missing_tls_options *missing);
+/* Explains why there is no connection, from the results of grpc_channel_main_failure and grpc_channel_list_failures. */
+void advice_for_connection(struct advice *a, enum dial_failure kind, const char *failures, const struct missing_tls_options *missing);
 
 #endif

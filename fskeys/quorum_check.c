@@ -210,7 +210,7 @@ static bool poll_probe(struct probe *p, bool is_late)
         return false;
     grpc_channel_list_failures(p->channel, &failure);
     /* A running member may require a client certificate. With authentication, raftd also delays its rejection until it has a quorum. */
-    if (strstr(buf_text(&failure), "TLS: ") || (is_late && grpc_channel_is_connected(p->channel))) {
+    if (dial_failure_is_tls(grpc_channel_main_failure(p->channel)) || (is_late && grpc_channel_is_connected(p->channel))) {
         p->finding = RUNNING;
     } else if (buf_len(&failure) && (is_late || grpc_channel_is_refused(p->channel))) {
         p->finding = UNREACHABLE;

@@ -479,7 +479,7 @@ static enum status explain_connection(const struct client *c, enum status st, st
     struct advice a = {0};
 
     grpc_channel_list_failures(c->channel, &failures);
-    advice_for_connection(&a, buf_text(&failures), &missing);
+    advice_for_connection(&a, grpc_channel_main_failure(c->channel), buf_text(&failures), &missing);
     if (!grpc_channel_has_failure(c->channel, DIAL_REFUSED) && !c->endpoints[0].is_unix) /* TLS may be the cause */
         append_unused_defaults(c->conf, &a.remedy);
     else if (strcmp(c->conf->endpoints, DEFAULT_ENDPOINT) == 0)

@@ -116,7 +116,7 @@ void failures_explain_connection(const struct fs *fs, struct advice *ret_advice)
     grpc_channel_list_failures(fs->channel, &text);
     if (!buf_len(&text))
         buf_printf(&text, "%s: no response", fs->endpoint);
-    advice_for_connection(ret_advice, buf_text(&text), &fs->failures->missing_tls);
+    advice_for_connection(ret_advice, grpc_channel_main_failure(fs->channel), buf_text(&text), &fs->failures->missing_tls);
     buf_fini(&text);
 }
 

@@ -113,6 +113,7 @@ static void print_health(const struct status_query *t, struct buf *out)
     grpc_channel_list_failures(t->fs->channel, &failures);
     health_append(&(struct health_facts){.is_connected = grpc_channel_is_connected(t->fs->channel),
                                          .connect_failures = buf_text(&failures),
+                                         .has_tls_failure = dial_failure_is_tls(grpc_channel_main_failure(t->fs->channel)),
                                          .is_responding = grpc_channel_heard_ns(t->fs->channel) >= t->begin_ns,
                                          .login = identity_result(t->fs, NULL),
                                          .is_login_refused = identity_is_refused(t->fs),

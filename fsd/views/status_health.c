@@ -55,7 +55,7 @@ static const char *cause(const struct health_facts *f)
 void health_append(const struct health_facts *f, struct buf *out)
 {
     escape_name(slice_of_text(f->is_connected ? cause(f) : "unreachable"), out);
-    if (!f->is_connected && strstr(f->connect_failures, ": TLS: ")) { /* the member is up, and a certificate is the cause */
+    if (!f->is_connected && f->has_tls_failure) { /* the member is up, and a certificate is the cause */
         buf_append_text(out, ": ");
         escape_name(slice_of_text(f->connect_failures), out);
     }

@@ -10,6 +10,7 @@
 struct health_facts {
     bool is_connected;
     const char *connect_failures; /* why there is no connection; never NULL */
+    bool has_tls_failure;         /* among those failures */
     bool is_responding;           /* the member has sent something since the check began */
     enum status login;            /* the result of the last authentication */
     bool is_login_refused;

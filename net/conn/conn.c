@@ -47,7 +47,7 @@ static void conn_end(struct conn *c)
 
     c->tls = NULL;
     conn_fini(c);
-    c->is_local_revoked = tls && tls_is_local_revoked(tls);
+    c->tls_failure = tls ? tls_failure_kind(tls) : TLS_FAILURE_NONE;
     c->closed_fn(c->arg, why);
     tls_free(tls);
 }

@@ -31,7 +31,7 @@ struct conn {
     bool deaf;       /* set by the protocol: nothing is read until it has said more */
     bool allows_half_close; /* set by the protocol: the end of the input sets heard_all and calls fill_fn, and does not close */
     const char *why; /* of closing */
-    bool is_local_revoked; /* valid in closed_fn: the peer has rejected the local certificate as revoked */
+    enum tls_failure tls_failure; /* valid in closed_fn */
     /* Bytes that arrived. */
     void (*data_fn)(void *arg, struct slice bytes);
     /* Append what is to be sent until out holds CONN_WRITE_BYTES_MAX: what is left is asked for in the next round. */

@@ -36,6 +36,23 @@ static void adopt_next_endpoints(struct grpc_channel *c)
 
 /* ---- its end ---- */
 
+static enum dial_failure dial_failure_of(enum tls_failure failure)
+{
+    switch (failure) {
+    case TLS_FAILURE_NONE:
+        return DIAL_OTHER;
+    case TLS_FAILURE_LOCAL_REVOKED:
+        return DIAL_REVOKED;
+    case TLS_FAILURE_WRONG_HOST:
+        return DIAL_WRONG_HOST;
+    case TLS_FAILURE_UNTRUSTED:
+        return DIAL_UNTRUSTED;
+    case TLS_FAILURE_OTHER:
+        break;
+    }
+    return DIAL_TLS;
+}
+
 static void on_conn_closed(void *arg, const char *why)
 {
     struct grpc_channel *c = arg;
@@ -52,7 +69,7 @@ static void on_conn_closed(void *arg, const char *why)
         grpc_cancel(c->probing);
     c->probing = NULL;
     loop_timer_cancel(c->options.loop, &c->timer);
-    dialer_redial(c->dialer, c->conn.is_local_revoked ? DIAL_REVOKED : DIAL_OTHER, text);
+    dialer_redial(c->dialer, dial_failure_of(c->conn.tls_failure), text);
     c->at = dialer_next_endpoint(c->dialer);
     adopt_next_endpoints(c);
     request_connection_lost(c);
@@ -366,6 +383,11 @@ void grpc_channel_reconnect(struct grpc_channel *c)
 bool grpc_channel_has_failure(const struct grpc_channel *c, enum dial_failure kind)
 {
     return dialer_has_failure(c->dialer, kind);
+}
+
+enum dial_failure grpc_channel_main_failure(const struct grpc_channel *c)
+{
+    return dialer_main_failure(c->dialer);
 }
 
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out)

@@ -77,6 +77,8 @@ void grpc_channel_set_endpoints(struct grpc_channel *c, const struct url *endpoi
 void grpc_channel_reconnect(struct grpc_channel *c);
 /* Returns whether the last failure of any endpoint is of that kind. */
 bool grpc_channel_has_failure(const struct grpc_channel *c, enum dial_failure kind);
+/* Returns the most specific of the endpoints' last failures. */
+enum dial_failure grpc_channel_main_failure(const struct grpc_channel *c);
 /* Why there is no connection: "URL: why" of each endpoint that was tried, with semicolons. */
 void grpc_channel_list_failures(const struct grpc_channel *c, struct buf *out);
 

@@ -283,6 +283,16 @@ bool dialer_has_failure(const struct dialer *d, enum dial_failure kind)
     return false;
 }
 
+enum dial_failure dialer_main_failure(const struct dialer *d)
+{
+    enum dial_failure kind = DIAL_OTHER;
+
+    for (unsigned i = 0; i < d->count; i++)
+        if (d->targets[i].failure_kind > kind)
+            kind = d->targets[i].failure_kind;
+    return kind;
+}
+
 void dialer_list_failures(const struct dialer *d, struct buf *out)
 {
     for (unsigned i = 0; i < d->count; i++) {

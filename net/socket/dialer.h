@@ -20,12 +20,20 @@
 #define DIALER_INTERVAL_NS (NS_PER_S / 4)
 #define DIALER_ATTEMPT_NS (2 * NS_PER_S)
 
-/* Why the last attempt at an endpoint failed. */
+/* Why the last attempt at an endpoint failed, from the least to the most specific. */
 enum dial_failure {
     DIAL_OTHER,
-    DIAL_REFUSED, /* nothing listens there */
-    DIAL_REVOKED, /* the server reports that the client's certificate is revoked */
+    DIAL_REFUSED,    /* nothing listens there */
+    DIAL_TLS,        /* a TLS failure other than the following ones */
+    DIAL_REVOKED,    /* the server reports that the client's certificate is revoked */
+    DIAL_WRONG_HOST, /* the server's certificate is for other hosts */
+    DIAL_UNTRUSTED,  /* no trusted CA has signed the server's certificate */
 };
+
+static inline bool dial_failure_is_tls(enum dial_failure kind)
+{
+    return kind >= DIAL_TLS;
+}
 
 struct dialer;
 
@@ -48,6 +56,8 @@ bool dialer_is_resolving(const struct dialer *d);
 unsigned dialer_next_endpoint(const struct dialer *d);
 /* Returns whether the last failure of any endpoint is of that kind. */
 bool dialer_has_failure(const struct dialer *d, enum dial_failure kind);
+/* Returns the most specific of the endpoints' last failures, or DIAL_OTHER if there is none. */
+enum dial_failure dialer_main_failure(const struct dialer *d);
 /* Appends "URL: reason" for each endpoint that has failed, separated by semicolons. */
 void dialer_list_failures(const struct dialer *d, struct buf *out);
 

@@ -42,7 +42,7 @@ struct tls {
     const struct principal *client;
     void (*worker_done_fn)(void *arg);
     void *arg;
-    bool is_local_revoked;
+    enum tls_failure failure;
     char why[TLS_ERROR_BYTES];
 };
 
@@ -144,7 +144,10 @@ static enum status fail(struct tls *t)
     for (size_t i = 0; i < sizeof reasons / sizeof *reasons; i++)
         if (ERR_GET_LIB(code) == ERR_LIB_SSL && ERR_GET_REASON(code) == reasons[i].reason)
             text = reasons[i].text;
-    t->is_local_revoked |= ERR_GET_LIB(code) == ERR_LIB_SSL && ERR_GET_REASON(code) == SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED;
+    if (ERR_GET_LIB(code) == ERR_LIB_SSL && ERR_GET_REASON(code) == SSL_R_SSLV3_ALERT_CERTIFICATE_REVOKED)
+        t->failure = TLS_FAILURE_LOCAL_REVOKED;
+    else if (t->failure == TLS_FAILURE_NONE)
+        t->failure = TLS_FAILURE_OTHER;
     if (!*t->why && text)
         snprintf(t->why, sizeof t->why, "TLS: %s", text);
     else if (!*t->why)
@@ -166,26 +169,40 @@ static const char *check_allowed_names(const struct tls_options *o, X509 *certif
     return NULL;
 }
 
-/* Explains an X509_V_ERR_ code to an operator. */
-static const char *explain_verify_error(int error)
+static enum tls_failure failure_of_verify_error(int error)
 {
     switch (error) {
+    case X509_V_OK:
+        return TLS_FAILURE_NONE;
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
     case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
     case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
     case X509_V_ERR_CERT_SIGNATURE_FAILURE:
+        return TLS_FAILURE_UNTRUSTED;
+    case X509_V_ERR_HOSTNAME_MISMATCH:
+    case X509_V_ERR_IP_ADDRESS_MISMATCH:
+        return TLS_FAILURE_WRONG_HOST;
+    default:
+        return TLS_FAILURE_OTHER;
+    }
+}
+
+/* Explains an X509_V_ERR_ code to an operator. */
+static const char *explain_verify_error(int error)
+{
+    if (failure_of_verify_error(error) == TLS_FAILURE_UNTRUSTED)
         return "it is not signed by a trusted CA; check the local CA file";
+    if (failure_of_verify_error(error) == TLS_FAILURE_WRONG_HOST)
+        return "the URL's host is not among its subject alternative names; use another URL or reissue it";
+    switch (error) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
         return "it or its CA is past its end date; renew it";
     case X509_V_ERR_CERT_NOT_YET_VALID:
         return "it or its CA has a start date in the future; check the clocks";
     case X509_V_ERR_CERT_REVOKED:
         return "it or its CA was revoked; issue a new one";
-    case X509_V_ERR_HOSTNAME_MISMATCH:
-    case X509_V_ERR_IP_ADDRESS_MISMATCH:
-        return "the URL's host is not among its subject alternative names; use another URL or reissue it";
     case X509_V_ERR_INVALID_PURPOSE:
         return "it lacks the extended key usage serverAuth or clientAuth; reissue it";
     case X509_V_ERR_EE_KEY_TOO_SMALL:
@@ -249,6 +266,7 @@ int tls_verify_peer(X509_STORE_CTX *store, void *unused)
         X509_STORE_CTX_set_error(store, X509_V_ERR_CERT_REVOKED);
         return 0;
     }
+    t->failure = failure_of_verify_error(error);
     X509_STORE_CTX_set_error(store, why && error == X509_V_OK ? X509_V_ERR_CERT_REJECTED : error); /* selects the alert */
     if (error != X509_V_OK) /* OpenSSL's reason stays in the text, because operators search for it */
         snprintf(t->why, sizeof t->why, "TLS: the remote certificate was rejected: %s (%s)", explain_verify_error(error), why);
@@ -532,9 +550,9 @@ bool tls_is_eof(const struct tls *t)
     return t->eof;
 }
 
-bool tls_is_local_revoked(const struct tls *t)
+enum tls_failure tls_failure_kind(const struct tls *t)
 {
-    return t->is_local_revoked;
+    return tls_is_on_worker(t) ? TLS_FAILURE_NONE : t->failure; /* a worker may be writing it */
 }
 
 const char *tls_error_text(const struct tls *t)

@@ -16,6 +16,15 @@
 
 #define TLS_ERROR_BYTES 320 /* of tls_error_text, with the NUL */
 
+/* Why a connection has failed, for callers that act on it. tls_error_text has the details. */
+enum tls_failure {
+    TLS_FAILURE_NONE,
+    TLS_FAILURE_OTHER,
+    TLS_FAILURE_LOCAL_REVOKED, /* the peer reports that the local certificate is revoked */
+    TLS_FAILURE_WRONG_HOST,    /* the server's certificate is for other hosts */
+    TLS_FAILURE_UNTRUSTED,     /* no trusted CA has signed the peer's certificate */
+};
+
 struct tls;
 
 /* Creates a filter. A client passes the host name or address that the server's certificate must match; a server passes NULL. */
@@ -51,8 +60,7 @@ enum status tls_encrypt(struct tls *t, struct buf *plain, bool is_last) MUST_CHE
 bool tls_is_open(const struct tls *t); /* the handshake is complete and nothing has failed */
 bool tls_is_eof(const struct tls *t);  /* the peer has sent close_notify */
 const char *tls_error_text(const struct tls *t);
-/* Returns whether the connection has failed because the peer reports that the local certificate is revoked. */
-bool tls_is_local_revoked(const struct tls *t);
+enum tls_failure tls_failure_kind(const struct tls *t);
 /* Returns the common name of the peer's certificate if extracts_common_name is set, else an empty slice. The filter owns it. */
 struct slice tls_name(const struct tls *t);
 /* Returns whether the client of an open connection must not be served as usual (see tls_exception and restricted_name). Accepts NULL. */

@@ -52,8 +52,9 @@ def test_a_tls_failure_is_reported_in_one_line(raftfs, raftd, ca, tmp_path, refu
     good = options_of(ca, alice)
     with servers.Node(raftd, tmp_path, ca=ca) as node:
         url = node.client_url
-        assert "it is not signed by a trusted CA" in refusal(raftfs, options_of(stranger, alice), url, directory)
-        assert "requires a client certificate" in refusal(raftfs, [f"cacert={ca.cert}"], url, directory)
+        wrong_ca = refusal(raftfs, options_of(stranger, alice), url, directory)
+        assert "it is not signed by a trusted CA" in wrong_ca and "check that the cacert file holds" in wrong_ca
+        assert "requires a client certificate, give one with" in refusal(raftfs, [f"cacert={ca.cert}"], url, directory)
         assert "does not trust the CA of the local certificate" in refusal(raftfs, options_of(ca, stranger.issue("alice")), url, directory)
         trusted_by_the_system = {**os.environ, "SSL_CERT_FILE": str(ca.cert)}
         assert "requires a client certificate" in refusal(raftfs, [], url, directory, trusted_by_the_system)

@@ -164,6 +164,7 @@ static void redial_connects_again_and_records_the_reason(void **state)
     }
     f.fd = -1;
     assert_true(dialer_has_failure(f.dialer, DIAL_REVOKED));
+    assert_int_equal(dialer_main_failure(f.dialer), DIAL_REVOKED);
     assert_false(dialer_has_failure(f.dialer, DIAL_REFUSED));
     dialer_list_failures(f.dialer, &failures);
     assert_non_null(strstr(buf_text(&failures), "it says nothing"));

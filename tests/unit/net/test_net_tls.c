@@ -207,6 +207,7 @@ static void the_client_verifies_the_host(void **state)
         handshake(&t, hosts[i]);
         assert_int_equal(t.client.status, ST_IO);
         assert_non_null(strstr(tls_error_text(t.client.tls), "mismatch"));
+        assert_int_equal(tls_failure_kind(t.client.tls), TLS_FAILURE_WRONG_HOST);
         assert_int_equal(t.server.status, ST_IO);
         assert_false(tls_is_open(t.client.tls));
         disconnect(&t);
