@@ -16,7 +16,6 @@ import servers
 import syncing
 from admin import Admin
 from conftest import put
-from h2c import field
 from syncing import fill, texts
 from waiting import wait_until
 
@@ -375,7 +374,7 @@ def test_a_rollback_needs_neither_history_nor_room_in_the_index(raftd, start, tm
                 publisher = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
                 stack.callback(publisher.kill)
                 publisher.stdout.readline()
-                channel.call(kv.COMPACT, field(1, put(node, b"/elsewhere", b"")) + field(2, 1))
+                heavy.compact(channel, put(node, b"/elsewhere", b""))
                 heavy.fill_index(channel)
             assert "rolled back in revision" in end(publisher)[1]
         assert not raftctl.run(node, "diff", "--brief", tmp_path / "old", "/app")

@@ -328,7 +328,7 @@ def test_compacting_a_long_history_does_not_kill_a_member(raftd, disk_path):
     with cgroups.limited_cluster(raftd, 1, disk_path, 128 * MIB, ["--max-txn-ops=1000"]) as cluster, cluster[0].channel() as channel:
         for _ in range(6000):
             channel.call(kv.TXN, puts)
-        channel.call(kv.COMPACT, field(1, kv.revision(channel)) + field(2, 1))
+        heavy.compact(channel, kv.revision(channel))
         cluster.wait_idle()
         assert kv.get(channel, b"999") is not None
 
