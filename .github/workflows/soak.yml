@@ -23,4 +23,4 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       # Hosted runners set CI, which makes a peer that cannot be built a failure. This image has no micromamba for those of Kubernetes.
-      - run: CI= scripts/soak 60
+      - run: CI='' scripts/soak 60
