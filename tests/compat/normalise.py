@@ -7,6 +7,8 @@ as they are. tests/compat/test_etcdctl.py compares the ids themselves, once.
 
 import re
 
+from tolerances import Tolerance
+
 RULES = [
     # when and where in the client's source a warning was logged, and the name of a client's target, new with each
     (r'"ts":"[^"]*"', '"ts":TIME'),
@@ -63,7 +65,8 @@ def normalise(text, step_line, ports, ids):
     for number, name in ids.items():
         text = re.sub(rf"\b({number}|0*{number:x})\b", name, text)
     for pattern, replacement in RULES:
-        text = re.sub(pattern, replacement, text, flags=re.MULTILINE)
+        text, uses = re.subn(pattern, replacement, text, flags=re.MULTILINE)
+        Tolerance(f"etcdctl: {pattern} is hidden").count(uses)
     masked = STATUS_COLUMNS if "status" in step_line else HASH_COLUMNS if "hashkv" in step_line else HEALTH_COLUMNS
     if "-w table" in step_line:
         # The width of a column is that of its widest cell, masked or not.

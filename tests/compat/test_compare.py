@@ -7,12 +7,14 @@ A failure is reduced to the fewest steps that reproduce it; RAFTFS_STEPS replays
 
 import contextlib
 import os
+import re
 import subprocess
 
 import programs
 import pytest
 import tiers
 from conftest import raftd_or_skip, reference_or_skip, start_patient
+from tolerances import Tolerance
 
 import servers
 
@@ -44,6 +46,8 @@ def compare(directory, seed, steps, way):
         done = subprocess.run(command, capture_output=True, text=True, errors="replace", timeout=ROUND_SECONDS, check=False)
     for node in etcd, raftd:
         node.wipe()
+    for uses, reason in re.findall(r"^tolerated (\d+) (.*)", done.stdout, re.MULTILINE):
+        Tolerance(f"compare: {reason}").count(int(uses))
     output, _, found = done.stdout.partition("different after ")
     assert found or done.returncode == 0, done.stdout + done.stderr
     return found and as_steps(found), output

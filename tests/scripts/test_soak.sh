@@ -22,6 +22,7 @@ echo 'all tests/sim/test_sim test_generator test_compact:;@:' >build/Makefile
 cat >tests/run-pytest <<'END'
 #!/bin/sh
 echo "${RAFTFS_TIER-} ${RAFTFS_SEED-} $*" >>calls
+echo "TOLERATED 2 trial: a late reply"
 case $1 in *bad.py) exit 1 ;; *skipped.py) exit 77 ;; esac
 END
 chmod 755 tests/run-pytest
@@ -45,6 +46,7 @@ scripts/soak 0 tests/fs/test_bad.py >out 2>&1 || true
 ! scripts/soak --repeat tests/fs/test_bad.py 1 tests/fs/test_skipped.py 2 store 3 >out 2>&1 || fail "a later trial hid the alarm"
 [ "$(tail -n 1 out)" = '1 passed, 1 failed, 1 skipped' ] || fail "an alarm stopped the later trials"
 grep -q '^time: .* store$' out || fail "the summary names no trials"
+grep -q '^tolerated  *6 times: trial: a late reply$' out || fail "the summary does not add up the uses of an exception"
 scripts/soak 0 >out 2>&1 || fail "the default trials failed"
 for arguments in '' soon '1 typo' '--repeat store' '--repeat tests/fs/test_skipped.py 1'; do
     # shellcheck disable=SC2086 # several words

@@ -113,9 +113,7 @@ func (s *asked) ask(c call) (a answer) {
 		s.tokens[request.Name] = a.responses[0].(*pb.AuthenticateResponse).Token
 	}
 	for _, response := range a.responses {
-		for _, difference := range differences {
-			difference.hide(c.request, response)
-		}
+		hideDifferences(c.request, response)
 	}
 	return a
 }
@@ -264,4 +262,5 @@ func compare(etcd, raftd, seed, which string) {
 		p.ask([]call{c})
 	}
 	fmt.Printf("%d requests, and equal answers\n", p.calls)
+	printUses()
 }

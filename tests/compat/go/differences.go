@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -78,9 +79,36 @@ func isIdle(txn *pb.TxnRequest) bool {
 	return len(txn.Compare) == 0 && !slices.ContainsFunc(txn.Success, hasWork) && !slices.ContainsFunc(txn.Failure, hasWork)
 }
 
+// How many responses each difference has changed, and how many each excuse has accepted.
+var (
+	differenceUses = make([]atomic.Int64, len(differences))
+	excuseUses     = make([]atomic.Int64, len(excuses))
+)
+
+// printUses writes the lines that test_compare.py reads.
+func printUses() {
+	for i, difference := range differences {
+		fmt.Println("tolerated", differenceUses[i].Load(), difference.reason)
+	}
+	for i, excuse := range excuses {
+		fmt.Println("tolerated", excuseUses[i].Load(), excuse.reason)
+	}
+}
+
+func hideDifferences(request, response proto.Message) {
+	for i, difference := range differences {
+		before := proto.Clone(response)
+		difference.hide(request, response)
+		if !proto.Equal(before, response) {
+			differenceUses[i].Add(1)
+		}
+	}
+}
+
 func isExcused(c call, etcd, raftd answer) bool {
-	for _, excuse := range excuses {
+	for i, excuse := range excuses {
 		if excuse.isValid(c, etcd.refusal(), raftd.refusal()) {
+			excuseUses[i].Add(1)
 			return true
 		}
 	}

@@ -28,13 +28,33 @@ import stat
 import identity_tree as calls
 from identity_site import LEASES, LINEARIZABLE, OUTSIDE, RESTRICTED, TOP, TREE, Machine
 from identity_tree import At, attempt, has_failed
+from tolerances import Tolerance
 
 PROMISES = IDENTITY, ORDER, MODES = "identity", "order", "modes"
 CREATION, TRUNCATION = "creation", "truncation"
 DENIALS = {"EACCES", "EPERM"}
-LOST_DIRECTORY_ERRORS = {"ESTALE", "ENOENT"} | DENIALS  # the kernel checks the modes first
 FRESH_SECONDS = 1
 MARKER, VALUE = "%empty", "%value"
+
+BEHIND_FAILS = Tolerance("identity: a call fails on stale caches")
+LOST_DIRECTORY_FAILS = Tolerance("identity: a call in a lost directory gets ESTALE or ENOENT")
+LOST_DIRECTORY_DENIES = Tolerance("identity: a call in a lost directory is denied")  # the kernel checks the modes first
+RETURNED_DIRECTORY_FAILS = Tolerance("identity: a call in a lost directory that has returned gets another error")
+CHMOD_IS_SKIPPED = Tolerance("identity: chmod in a lost directory finds that mode in a stale cache")
+LEASED_MARKER = Tolerance("identity: a file with a lease cannot be renamed to a marker")
+FOREIGN_LEASE = Tolerance("identity: a restricted store user cannot rename the files of another's lease")
+OLD_ATTRIBUTES = Tolerance("identity: a recreated file has its old owner or mode")
+CALLS_ON_FILES = "write", "fsync", "close"
+LOST_IS_STALE = {call: Tolerance(f"identity: {call} of a lost file gets ESTALE") for call in CALLS_ON_FILES}
+OVERTAKEN_IS_STALE = {call: Tolerance(f"identity: {call} of an overtaken file gets ESTALE") for call in CALLS_ON_FILES}
+STEP_IS_DROPPED = Tolerance("identity: a deferred truncation or creation is not committed")
+FTRUNCATE_KEEPS = Tolerance("identity: ftruncate drops an overtaken truncation")
+REOPENS = Tolerance("identity: a descriptor acts as if it had just been opened")
+REOPENS_REMOVED = Tolerance("identity: a descriptor goes on to a file that its machine then removes")
+FCHMOD_FAILS = {error: Tolerance(f"identity: fchmod of a moved or replaced file gets {error}") for error in ("ESTALE", "EPERM", "ENOENT")}
+FCHMOD_IN_MEMORY = Tolerance("identity: fchmod of a moved or replaced file is not stored")
+OLD_CONTENT = Tolerance("identity: a descriptor reads other content than the newest")
+DIRECTORY_VANISHES = Tolerance("identity: a published directory disappears with its last key")
 
 
 class Violation(AssertionError):
@@ -275,14 +295,14 @@ class Oracle:
         found = self._call(user, call, *(self._mounted(machine, user, place) for place in places), *arguments)
         if call is calls.echo and has_failed(found):
             machine.wait_idle()  # for the close
-        if has_failed(found) and (is_behind or (is_lost and (found in LOST_DIRECTORY_ERRORS or self._are_back(places)))):
+        if has_failed(found) and (BEHIND_FAILS.accepts(is_behind) or (is_lost and self._is_lost_directory_error(found, places))):
             pass
         elif refusal:
             self._expect(found, *refusal)
-        elif call is calls.rename and found in self._lease_errors(machine, places):
+        elif call is calls.rename and self._is_lease_error(found, machine, places):
             pass
         elif call is calls.chmod and is_lost and is_behind and self._stored_tree() == self.tree:
-            pass  # the cached file has that mode already
+            CHMOD_IS_SKIPPED.count()
         else:
             self._repeat_locally(machine, user, call, places, arguments, found)
         if call is calls.echo and is_behind and not is_lost and not has_failed(found):
@@ -302,13 +322,18 @@ class Oracle:
         if places[0].view == LEASES:
             self.leases[machine, user].add(os.stat(self._local(places[0]).path, dir_fd=self._local(places[0]).dir_fd).st_ino)
 
-    def _are_back(self, places):
-        return all(place.directory.path == place.directory.name for place in places if place.is_lost)
+    def _is_lost_directory_error(self, error, places):
+        return (
+            LOST_DIRECTORY_FAILS.accepts(error in ("ESTALE", "ENOENT"))
+            or LOST_DIRECTORY_DENIES.accepts(error in DENIALS)
+            or RETURNED_DIRECTORY_FAILS.accepts(all(place.directory.path == place.directory.name for place in places if place.is_lost))
+        )
 
     def _adopt_recreated(self, path, is_allowed):
         """A write that creates a removed file again may give it the owner and the mode that it had."""
         found = self._stored_tree().get(path)
         if path not in self.tree and found and is_allowed(found._replace(content=None)):
+            OLD_ATTRIBUTES.count(found != self._local_tree().get(path, found)._replace(content=found.content))
             os.chown(self._local_path(path), found.uid, found.gid)
             os.chmod(self._local_path(path), stat.S_IMODE(found.mode))
 
@@ -325,11 +350,11 @@ class Oracle:
         found = {inode for inode, path in self._paths.items() for place in places if f"{path}/".startswith(f"{place.path}/")}
         return {owner for (owner, _), inodes in self.leases.items() if inodes & found}
 
-    def _lease_errors(self, machine, places):
-        """A marker cannot have a lease, and a restricted store user cannot rename the files of another store user's lease."""
+    def _is_lease_error(self, error, machine, places):
         owners = self.lease_owners(places)
-        has_marker = any(place.name.endswith(MARKER) for place in places)
-        return ["EPERM"] * bool(owners and has_marker) + ["EACCES"] * bool(owners - {machine} and machine.kind == RESTRICTED)
+        if error == "EPERM":
+            return LEASED_MARKER.accepts(owners and any(place.name.endswith(MARKER) for place in places))
+        return FOREIGN_LEASE.accepts(error == "EACCES" and owners - {machine} and machine.kind == RESTRICTED)
 
     def _lease_refusal(self, machine, user, place):
         """Returns the errors of an open below keys/ that the tree would allow. The end of a lease deletes its files."""
@@ -397,6 +422,11 @@ class Oracle:
     def _may_be_stale(self, handle):
         return handle.is_lost or (handle.may_be_refused and (handle.is_overtaken or handle.may_be_overtaken or handle.replaces))
 
+    def _expect_success_or_stale(self, found, handle, call):
+        tolerance = (LOST_IS_STALE if handle.is_lost else OVERTAKEN_IS_STALE).get(call)
+        if not (tolerance and tolerance.accepts(found == "ESTALE" and self._may_be_stale(handle))):
+            self._expect(found, None)
+
     def _apply_deferred(self, handle):
         if handle.deferred == TRUNCATION:
             os.ftruncate(handle.local, 0)
@@ -421,6 +451,7 @@ class Oracle:
         if not (handle.is_lost or handle.is_overtaken or handle.may_be_overtaken or handle.replaces) or self._is_deferred_step_stored(handle):
             self._apply_deferred(handle)
         else:
+            STEP_IS_DROPPED.count()
             self._drop_deferred(handle)
 
     def _drop_deferred(self, handle):
@@ -434,7 +465,7 @@ class Oracle:
         """A write or a truncation."""
         found = self._use(handle, call, *arguments)
         if has_failed(found):
-            self._expect(found, "ESTALE" if self._may_be_stale(handle) else None)
+            self._expect_success_or_stale(found, handle, "write")
             self._drop_deferred(handle)
         elif self._may_reopen(handle) or (handle.deferred == CREATION and handle.is_overtaken and not handle.is_lost):
             self._reopen(handle)
@@ -460,7 +491,7 @@ class Oracle:
         if call is os.ftruncate and handle.deferred == TRUNCATION and handle.path:
             stored = self._stored_tree().get(handle.path)
             is_dropped = stored and stored.content != content_after(b"", handle.flags, call, arguments)
-            if is_dropped and (handle.is_overtaken or handle.may_be_overtaken or handle.replaces):
+            if is_dropped and FTRUNCATE_KEEPS.accepts(handle.is_overtaken or handle.may_be_overtaken or handle.replaces):
                 handle.deferred = None
 
     def _may_reopen(self, handle):
@@ -469,7 +500,7 @@ class Oracle:
     def _reopen(self, handle):
         """The first change of a fresh descriptor has succeeded, although its file has changed."""
         place = Place(os.path.basename(handle.name), directory=handle.place.directory) if handle.place.directory else Place(handle.name)
-        if handle.may_be_unlinked_here and self._stored_tree() == self.tree:  # it went on to the file that its machine then removed
+        if REOPENS_REMOVED.accepts(handle.may_be_unlinked_here and self._stored_tree() == self.tree):
             os.close(handle.local)
             handle.local, handle.path, handle.deferred = os.open(self._root, os.O_TMPFILE | os.O_RDWR), None, None
             return
@@ -477,7 +508,7 @@ class Oracle:
         if has_failed(local):
             self._fail(f"the write has succeeded, but an open fails with {local}")
         is_other_file = not os.path.sameopenfile(handle.local, local)
-        handle.may_ignore_fchmod |= is_other_file
+        handle.may_ignore_fchmod |= REOPENS.accepts(is_other_file)
         os.close(handle.local)
         handle.local = local
         self._adopt_recreated(handle.name, lambda entry: entry.is_as_private_as(handle.at_open))
@@ -498,22 +529,28 @@ class Oracle:
         else:
             self._expect(found, None, "ESTALE", "EPERM", *["ENOENT"] * handle.is_directory)
             stored = self._stored_tree().get(handle.path)
-            if not found and stored and stat.S_IMODE(stored.mode) == mode:  # otherwise it has changed in memory only
+            if found:
+                FCHMOD_FAILS[found].count()
+            elif stored and stat.S_IMODE(stored.mode) == mode:
                 attempt(handle.user, os.fchmod, handle.local, mode)
+            elif stored:
+                FCHMOD_IN_MEMORY.count()
         if not found:
             handle.may_be_refused = True
             handle.at_open = handle.at_open._replace(mode=handle.at_open.mode | mode)
         self._finish(handle.machine)
 
     def read(self, handle):
-        self._expect(self._use(handle, calls.read), *handle.contents)
+        found = self._use(handle, calls.read)
+        self._expect(found, *handle.contents)
+        OLD_CONTENT.count(found != handle.contents[-1])
         self._finish(handle.machine)
 
     def sync(self, handle):
         if handle.deferred and handle.name.endswith(MARKER):  # an empty %empty is no file
             self.change(handle, calls.write, b"marker;", 0)
         found = self._use(handle, os.fsync)
-        self._expect(found, None, *["ESTALE"] * self._may_be_stale(handle))
+        self._expect_success_or_stale(found, handle, "fsync")
         (self._drop_deferred if has_failed(found) else self._end_deferral)(handle)
         self._finish(handle.machine)
 
@@ -525,7 +562,7 @@ class Oracle:
                 other.place = Place(other.name, other.place.view)
         found = self._use(handle, os.close)
         handle.fd = -1
-        self._expect(found, None, *["ESTALE"] * self._may_be_stale(handle))
+        self._expect_success_or_stale(found, handle, "close")
         if handle.deferred:
             handle.machine.wait_idle()
         self._end_deferral(handle)
@@ -559,7 +596,7 @@ class Oracle:
                 os.rename(self._local_path(f"{path}/{VALUE}"), self._local_path("value"))
                 os.rmdir(self._local_path(path))
                 os.rename(self._local_path("value"), self._local_path(path))
-            if not os.path.isdir(self._local_path(path)):
+            if DIRECTORY_VANISHES.accepts(not os.path.isdir(self._local_path(path))):
                 vanished += [handle for handle in self.handles if handle.is_directory and handle.path == path]
         self._finish(None)
         for handle in vanished:

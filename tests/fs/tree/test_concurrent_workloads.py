@@ -38,7 +38,7 @@ def wait_equal(run):
 
 def prepare(name, mounts, scratch, put=None):
     """With put(key, value), an etcd client makes the directory and all that it can of the workload's files."""
-    run = Run(WORKLOADS[name], [mount.at(name) for mount in mounts], scratch / name)
+    run = Run(name, [mount.at(name) for mount in mounts], scratch / name)
     model = scratch / name / "model"
     model.mkdir(parents=True)
     if put:
@@ -65,7 +65,7 @@ def judge(run):
 @pytest.mark.full
 @pytest.mark.parametrize("name", WORKLOADS)
 def test_on_a_local_disk(disk_path, tmp_path, name):
-    run = Run(WORKLOADS[name], [disk_path] * 3, tmp_path)
+    run = Run(name, [disk_path] * 3, tmp_path)
     run.set_up(disk_path)
     with run.running(rounds_of(run.workload)):
         pass

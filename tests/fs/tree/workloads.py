@@ -10,6 +10,7 @@ import subprocess
 from typing import NamedTuple
 
 from conftest import WAIT_SECONDS
+from tolerances import Tolerance
 
 ENOENT, ENOTEMPTY, EEXIST = "No such file or directory", "Directory not empty", "File exists"
 WRITE_ERROR = "echo: write error"
@@ -121,8 +122,10 @@ WORKLOADS = {
 class Run:
     """One run of a workload. `directories` has the shared directory of each machine, and `scratch` is a new local one."""
 
-    def __init__(self, workload, directories, scratch):
-        self.workload, self.directories, self.scratch = workload, directories, scratch
+    def __init__(self, name, directories, scratch):
+        self.workload, self.directories, self.scratch = WORKLOADS[name], directories, scratch
+        self._races = {part: Tolerance(f'workload {name}: "{part}"') for part in self.workload.races}
+        self._refused = {part: Tolerance(f'workload {name}: ESTALE with "{part}"') for part in self.workload.refused}
         self._writers, self._readers = [], []
 
     def _environment(self, directory, number):
@@ -162,7 +165,8 @@ class Run:
                 process.wait()
 
     def _is_expected(self, line):
-        return any(part in line for part in (self.workload.refused if "Stale file handle" in line else self.workload.races))
+        tolerances = self._refused if "Stale file handle" in line else self._races
+        return any(tolerance.accepts(part in line) for part, tolerance in tolerances.items())
 
     def foreign_errors(self):
         """Counts the error messages that the workload does not give on a local disk, except those of its `refused` calls."""
