@@ -17,6 +17,7 @@ libfsd_pure_a_SOURCES = \
 	fsd/inode/listing.c fsd/inode/listing.h \
 	fsd/inode/listing_cache.c fsd/inode/listing_cache.h \
 	fsd/inode/name_lock.c fsd/inode/name_lock.h \
+	fsd/inode/page_pin.h \
 	fsd/inode/page_reads.c fsd/inode/page_reads.h \
 	fsd/inode/read_reuse.h \
 	fsd/inode/sharing.c fsd/inode/sharing.h \
@@ -86,6 +87,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/ops_setattr.c \
 	fsd/tree/ops_xattr.c \
 	fsd/tree/page_cache.c fsd/tree/page_cache.h \
+	fsd/tree/watched_file.c fsd/tree/watched_file.h \
 	fsd/tree/parent_marker.c \
 	fsd/tree/rename.h \
 	fsd/tree/rename_check.c \

@@ -545,7 +545,7 @@ static void note_reported_size(struct ino *i, uint64_t size)
         i->kernel_size = (struct size_range){size, size}; /* the kernel has no such inode yet */
 }
 
-void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
+void state_fill_newest_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
     const struct attributes *stored = attr_belong(i) ? &i->attributes : &no_attributes;
     const struct file *f = open_file_of(fs, i);
@@ -558,7 +558,6 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
     a.st_mode &= ~permitted_denied_modes(fs, i);
     a.st_nlink = i->removed ? 0 : 1; /* subdirectories are not counted */
     a.st_size = dir ? 0 : (off_t)state_size(fs, i);
-    note_reported_size(i, (uint64_t)a.st_size);
     a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     a.st_blksize = IO_BYTES;
     ns = awaited_ns > ns ? awaited_ns : ns;
@@ -573,4 +572,14 @@ void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
         fill_held_change(&f->held_change, permitted_denied_modes(fs, i), &a);
     view_ops_of(fs, i->view)->adjust_attr(fs, i, &a);
     *ret_attr = a;
+}
+
+void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
+{
+    state_fill_newest_attr(fs, i, ret_attr);
+    if (ino_has_old_pin(i)) {
+        ret_attr->st_size = (off_t)i->pin->value->len;
+        ret_attr->st_mtim = i->pin->attr.st_mtim; /* the kernel drops its pages when this changes */
+    }
+    note_reported_size(i, (uint64_t)ret_attr->st_size);
 }

@@ -59,7 +59,9 @@ void attr_fill_owner(const struct fs *fs, const struct ino *i, const struct attr
 uint64_t state_size(const struct fs *fs, const struct ino *i);
 /* Returns how long the kernel may cache the attributes, in seconds. */
 double state_attr_timeout(struct fs *fs, struct ino *i);
-/* Fills the attributes for a reply, and notes that the kernel may have this size from now on. */
+/* Fills the attributes that stat(2) shows. */
+void state_fill_newest_attr(struct fs *fs, struct ino *i, struct stat *ret_attr);
+/* Fills the attributes for a reply, with the size and mtime of a pin, and notes that the kernel may have this size from now on. */
 void state_fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr);
 
 /* ---- transaction builders. key is a file's key or a directory's prefix. Nothing is added if it has no attribute key. ---- */

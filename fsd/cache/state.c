@@ -30,6 +30,8 @@ bool state_is_invalidated(const struct fs *fs, const struct ino *i)
 
 double fs_entry_timeout(const struct fs *fs, const struct ino *i)
 {
+    if (ino_has_old_pin(i)) /* only its lookup tells a stat(2) from an fstat(2) */
+        return 0;
     return i->kind == INO_DIR && !fs->teller.can_expire ? DIR_CACHE_S : CACHE_S;
 }
 
@@ -159,8 +161,12 @@ void state_retire_readers(struct fs *fs, struct ino *i)
 
 static void fill(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, uint64_t size)
 {
-    if (i->mod_rev && i->mod_rev != kv->mod_revision)
+    if (i->mod_rev && i->mod_rev != kv->mod_revision) {
+        i->changed_before_ns = i->changed_ns;
         i->changed_ns = loop_now_ns(fs->loop);
+    }
+    if (i->pin && i->pin->rev == i->mod_rev && i->mod_rev != kv->mod_revision && i->view->local)
+        expire_name(fs, ino_key(i), false); /* see fs_entry_timeout() */
     if (size < i->size)
         tell_shrinking(&fs->teller, i);
     if (kv->mod_time)
@@ -201,6 +207,8 @@ static void let_grow(struct fs *fs, struct ino *i, struct blob *value, int64_t r
         fh->value = blob_ref(value);
         fh->rev = rev;
     }
+    if (i->pin && i->pin->rev < rev && slice_has_prefix(blob_slice(value), blob_slice(i->pin->value)))
+        page_pin_move(i->pin, value, rev);
     if (!i->cached_readers)
         return;
     if (notifier_is_done(fs->teller.notifier, i->grown))
@@ -260,6 +268,8 @@ bool state_catch_up(struct fs *fs, struct fh *fh)
 {
     struct ino *i = fh->ino, *now = i->retired ? i->heir : i;
 
+    if (ino_has_old_pin(i))
+        page_pin_drop(&i->pin);
     if (!now || !now->linked || fh->rev >= now->mod_rev)
         return true;
     if (!now->value)
@@ -330,8 +340,8 @@ static struct ino *successor(struct fs *fs, struct ino *i, const Mvccpb__KeyValu
         open_file_observe(fs, ino_key(i), FILE_IDENTITY_UNKNOWN, INT64_MAX);
     if (is_recreated(i, kv))
         take_off(fs, i);
-    else if (i->linked && kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers))
-        retire(fs, i, true);
+    else if (i->linked && kv->mod_revision > fs_watch_rev(fs) && !TAILQ_EMPTY(&i->readers) && !fs->options.inotify)
+        retire(fs, i, true); /* which would end the inotify watches on the file */
     return i->linked ? i : ino_get(&fs->table, i->view, INO_FILE, ino_key(i));
 }
 

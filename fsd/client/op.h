@@ -127,6 +127,7 @@ struct op {
 };
 
 #define OP_ERRNO_COUNT 134 /* Linux has none above EHWPOISON */
+#define OP_STALE_SLOTS 251u
 
 /* All ops of a mount. */
 struct op_queues {
@@ -143,6 +144,10 @@ struct op_queues {
     struct loop_wake *told;
     uint64_t started;                /* for requests of the kernel */
     uint64_t failed[OP_ERRNO_COUNT]; /* of those, by errno */
+    struct stale_reply {
+        int32_t pid;
+        int64_t at_ns;
+    } stale_replies[OP_STALE_SLOTS]; /* the kernel retries a system call after its first ESTALE only */
 };
 
 /* A local source of responses for reads while the store is unavailable. */
@@ -242,5 +247,11 @@ static inline int32_t op_pid(const struct op *op)
 
 /* Wakes the ops that wait for a revision, and fails those that a restore has overtaken. */
 extern const struct subscriber op_subscriber;
+
+/* Returns the slot for the last ESTALE of op's caller. It may hold that of another process. */
+static inline struct stale_reply *op_last_stale(const struct op *op)
+{
+    return &op->fs->ops->stale_replies[(uint32_t)op_pid(op) % OP_STALE_SLOTS];
+}
 
 #endif

@@ -103,7 +103,7 @@ void ino_set_key(struct ino_table *t, struct ino *i, struct slice key)
     i->linked = true;
 }
 
-static struct ino *ino_new(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key)
+static struct ino *ino_new_unlinked(struct ino_table *t, const struct view *view, enum ino_kind kind)
 {
     struct ino *i = mem_zero(sizeof *i);
 
@@ -116,6 +116,13 @@ static struct ino *ino_new(struct ino_table *t, const struct view *view, enum in
         past_of(view)->inodes++;
     i->kind = kind;
     HASH_ADD(by_id, t->ids, id, sizeof i->id, i);
+    return i;
+}
+
+static struct ino *ino_new(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key)
+{
+    struct ino *i = ino_new_unlinked(t, view, kind);
+
     ino_set_key(t, i, key);
     return i;
 }
@@ -195,12 +202,31 @@ struct ino *ino_get(struct ino_table *t, const struct view *view, enum ino_kind 
     return i ? i : ino_new(t, view, kind, key);
 }
 
+struct ino *ino_new_private(struct ino_table *t, struct ino *heir)
+{
+    struct ino *i = ino_new_unlinked(t, heir->view, INO_FILE);
+
+    set_tag(i, ino_key(heir));
+    i->retired = i->follows = i->is_private = true;
+    i->create_rev = heir->create_rev;
+    i->mod_rev = heir->mod_rev;
+    i->version = heir->version;
+    i->lease = heir->lease;
+    i->create_time_ns = heir->create_time_ns;
+    i->mod_time_ns = heir->mod_time_ns;
+    i->size = heir->size;
+    ino_set_heir(t, i, heir);
+    ino_set_value(t, i, heir->value);
+    return i;
+}
+
 static void maybe_free(struct ino_table *t, struct ino *i)
 {
     struct ino *tree_dir = i->tree_dir;
 
     if (i->lookups || i->holds)
         return;
+    ino_leave_heir(t, i); /* a private inode may never have been opened */
     ino_free(t, i);
     if (tree_dir && !--tree_dir->holds && !tree_dir->lookups)
         ino_free(t, tree_dir);

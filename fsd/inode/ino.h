@@ -18,6 +18,7 @@
 #include "fsd/inode/dir_identity.h"
 #include "fsd/inode/fh.h"
 #include "fsd/inode/listing_cache.h"
+#include "fsd/inode/page_pin.h"
 #include "fsd/inode/read_reuse.h"
 #include "fskeys/attributes.h"
 #include "fskeys/view.h"
@@ -38,6 +39,7 @@ struct ino {
     bool retired;             /* stays what its readers opened; the name has another number */
     struct ino *heir;         /* of a retired one: the inode that the name leads to since; held */
     bool follows;             /* ... and its readers see what is appended there */
+    bool is_private;          /* a retired one that was made for one reader (fsd/tree/watched_file.h) */
     struct ino_list retirees; /* whose heir this is */
     TAILQ_ENTRY(ino) retiree;
     uint64_t parent_id; /* a file: the directory in which the kernel has last got its name */
@@ -66,6 +68,8 @@ struct ino {
     uint64_t extension;       /* the last notice that raises the kernel's size (fsd/tree/sized_reply.h) */
     uint64_t direct_notices;  /* the number of invalidations that have bypassed the teller's queue */
     int64_t changed_ns;       /* when the inode last went from one revision to another; 0: never */
+    int64_t changed_before_ns; /* the previous changed_ns */
+    struct page_pin *pin;     /* or NULL */
     bool has_pages;           /* a page read has been served since the pages were last dropped by tell_shrinking() */
     int64_t timed_out_ns;     /* of the last call that held its lock in the kernel (fsd/client/kernel_queue.h); 0: none */
     bool met;                 /* the kernel has opened it: notices about it arrive */
@@ -102,6 +106,17 @@ static inline bool ino_is_open(const struct ino *i)
     return !TAILQ_EMPTY(&i->readers) || !TAILQ_EMPTY(&i->writers);
 }
 
+static inline bool ino_has_old_pin(const struct ino *i)
+{
+    return i->pin && i->pin->rev != i->mod_rev;
+}
+
+/* Returns whether the inode receives every change of its file. */
+static inline bool ino_is_current(const struct ino *i)
+{
+    return i->linked || (i->is_private && i->heir);
+}
+
 /* Returns one of the handles that read through the page cache, which all have the same revision, or NULL. */
 static inline const struct fh *ino_cached_reader(const struct ino *i)
 {
@@ -130,6 +145,8 @@ void ino_table_fini(struct ino_table *t);
 struct ino *ino_by_id(struct ino_table *t, uint64_t id);
 struct ino *ino_find(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key); /* or NULL */
 struct ino *ino_get(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key);  /* found or made */
+/* Returns a new private inode with the content of heir, but without its attributes. */
+struct ino *ino_new_private(struct ino_table *t, struct ino *heir);
 
 /* The tree as of a revision. It is there for as long as inodes of it are: the caller is to make one. */
 const struct view *ino_view_at(struct ino_table *t, int64_t rev);

@@ -19,6 +19,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+/* Handles with direct I/O share an inode across revisions. A file that has not changed for this long is unlikely to change in a splice. */
+#define CALM_NS 1000000000LL
+
 /* The kernel may ignore a reply that has a size, or apply it late. So raftfs knows only a range for an inode's size in the kernel. */
 struct size_range {
     uint64_t least, most;
@@ -36,6 +39,8 @@ struct page_reads {
     bool has_grown;            /* it has moved to a larger revision since the kernel's size was last extended for it */
     int64_t starting_until_ns; /* see page_cache_blocked_until(); 0: it has got going, or its open is still blocked */
     bool is_blocked;           /* its open waits for other handles */
+    bool has_read_pages;       /* of a pinned inode (fsd/tree/watched_file.h) */
+    bool has_looked_up;        /* its thread has looked the name up since the open, so a getattr may be for the name */
     uint64_t invalidations;    /* tell_count() of its inode at the open */
     uint64_t refused_from, refused_to;
     int32_t refused_pid;

@@ -34,6 +34,16 @@ enum open_how {
 };
 enum open_how sharing_open(const struct open_case *c);
 
+/* A reader's open of an inode that inotify may watch (fsd/tree/watched_file.h). */
+struct watched_case {
+    bool is_exec;
+    bool has_writers, has_readers;
+    bool has_same_pin;  /* the inode is pinned to the revision that the new reader gets */
+    bool may_be_larger; /* the kernel's size may exceed that revision's */
+    bool is_busy;       /* the file has changed twice in a short time */
+};
+bool sharing_needs_private_inode(const struct watched_case *c);
+
 /* ---- changes to an open file ---- */
 
 enum change_how {
@@ -57,7 +67,7 @@ enum change_how sharing_change(bool cached, bool only_grows);
 #define OPEN_RETRY_NS 1000000000LL /* a retry is no longer expected after this time */
 
 struct open_retries {
-    struct {
+    struct open_retry {
         int64_t at_ns;
         uint64_t ino; /* that got ESTALE; 0: unused */
         int32_t pid;
@@ -68,6 +78,8 @@ struct open_retries {
 void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, bool writes, int64_t now_ns);
 /* Returns the inode for which this process got ESTALE, or 0. */
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
+/* Returns whether this process got ESTALE for an open that only reads. */
+bool open_retries_has_reader(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
 /* Returns whether the retry of a writer is expected. */
 bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns);
 void open_retries_remove(struct open_retries *s, struct slice key, int32_t pid);

@@ -41,16 +41,9 @@ static struct ino *placeholder(struct fs *fs, bool is_dir)
     return i;
 }
 
-/* Nothing reads the size in a reply to the thread, but a change of the kernel's size would disturb a splice or a mapping in progress. */
 static void fill_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
-    const struct fh *fh;
-
     state_fill_attr(fs, i, ret_attr);
-    TAILQ_FOREACH (fh, &i->readers, link)
-        if (fh->pages.is_trusted || fh == TAILQ_FIRST(&i->readers))
-            ret_attr->st_size = (off_t)blob_slice(fh->value).len;
-    size_range_include(&i->kernel_size, (uint64_t)ret_attr->st_size);
     if (i->kind == INO_FILE) /* keep the type that the kernel knows */
         ret_attr->st_mode = (ret_attr->st_mode & ~(mode_t)S_IFMT) | (i->told_link ? S_IFLNK : S_IFREG);
 }

@@ -14,6 +14,7 @@
 #include "fsd/tree/page_cache.h"
 #include "fsd/tree/setattr.h"
 #include "fsd/tree/tree.h"
+#include "fsd/tree/watched_file.h"
 
 #define BLOCK_BYTES 512 /* of st_blocks */
 #define IO_BYTES 4096
@@ -125,7 +126,7 @@ static uint64_t visible_size(struct op *op)
         return written_size(writer->file, size_base(op, writer));
     if (op->fh && !op->fh->cached)
         return blob_slice(op->fh->value).len;
-    if (!i->linked && (!i->cached_readers || reads_past_the_cache(op)))
+    if (!ino_is_current(i) && (!i->cached_readers || reads_past_the_cache(op)))
         return size_without_name(op);
     renew_readers(op);
     return state_size(op->fs, i);
@@ -150,10 +151,13 @@ static void reply_attr(struct op *op, bool keep)
     const struct fh *grown = NULL;
     struct stat a;
 
-    state_fill_attr(op->fs, op->ino, &a);
-    if (op->ino->kind == INO_FILE) {
+    state_fill_newest_attr(op->fs, op->ino, &a);
+    if (op->ino->pin && (!keep || watched_file_reports_pin(op))) {
+        state_fill_attr(op->fs, op->ino, &a);
+        page_cache_note_size(op, (uint64_t)a.st_size);
+    } else if (op->ino->kind == INO_FILE) {
         a.st_size = (off_t)(op->ino->view->shows_tree ? visible_size(op) : generated_size(op));
-        grown = page_cache_note_size(op, (uint64_t)a.st_size);
+        grown = watched_file_keeps_pin(op, &a) ? NULL : page_cache_note_size(op, (uint64_t)a.st_size);
         a.st_blocks = (a.st_size + BLOCK_BYTES - 1) / BLOCK_BYTES;
     }
     if (grown && !op->fh) { /* with a handle, the kernel needs the size for a seek */
@@ -172,9 +176,12 @@ static void ask_attr(struct op *op);
 static void take_file(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__KeyValue *attributes)
 {
     struct fs *fs = op->fs;
-    struct ino *now = attr_take_file(fs, op->ino->heir ? op->ino->heir : op->ino, kv, attributes, op->rev);
+    struct ino *named = op->ino->heir ? op->ino->heir : op->ino, *now;
 
+    ino_hold(named); /* an heir loses its retirees, and their holds, if its file was replaced */
+    now = attr_take_file(fs, named, kv, attributes, op->rev);
     ino_hold(now);
+    ino_release(&fs->table, named);
     if (now != op->ino && now->create_rev == op->ino->create_rev && !op->ino->removed)
         attr_inherit(op->ino, now);
     ino_release(&fs->table, now); /* what nobody uses goes */
@@ -208,8 +215,8 @@ static void on_attr(struct op *op, enum status st, struct slice answer)
     else
         state_absent(fs, i->view, ino_key(i), slice_of(NULL, 0), op->rev);
     /* The kernel looks the name up again. But fstat(2) has none: who has it open hears of what he has. */
-    if (i->identity.is_replaced)
-        op->resolving.found(op, i); /* this may be the fstat(2) in opendir(3) */
+    if (i->identity.is_replaced || (watched_file_is(fs, i) && !i->view->local))
+        op->resolving.found(op, i); /* this may be the fstat(2) in opendir(3), or precede an open that needs the kernel's one retry */
     else if ((i->removed && !ino_is_open(i)) || (i->kind == INO_DIR && !kv && !i->view->local && !fs_is_top(fs, i)))
         op_fail(op, ESTALE);
     else
@@ -251,7 +258,7 @@ static void ask_attr(struct op *op)
 /* Returns whether a retired inode may lack appended data that no event will bring. Without the store, a plain one keeps what it has. */
 static bool may_lag(const struct fs *fs, const struct ino *i)
 {
-    if (!i->heir || !i->follows)
+    if (!i->heir || !i->follows || (i->is_private && !ino_is_open(i)))
         return false;
     return !i->view->local || ((!i->heir->known || i->heir->mod_rev != i->mod_rev) && grpc_channel_is_connected(fs->channel));
 }
@@ -385,6 +392,7 @@ static void resize(struct op *op, struct fh *fh, uint64_t size)
     struct file *f;
 
     state_retire_readers(fs, i);
+    page_pin_drop(&i->pin);
     if (!fh && !i->linked && !file_is_removed(i->file)) {
         op_fail(op, ESTALE); /* by its name, which leads to another one by now */
         return;

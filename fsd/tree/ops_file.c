@@ -23,6 +23,7 @@
 #include "fsd/tree/setattr.h"
 #include "fsd/tree/staging.h"
 #include "fsd/tree/tree.h"
+#include "fsd/tree/watched_file.h"
 
 /* To replace the content or to append to it, not to read it. */
 static bool opens_blindly(int flags)
@@ -37,7 +38,7 @@ static enum open_how judge_open(const struct fs *fs, const struct ino *i, int fl
 {
     const struct file *f = open_file_of(fs, i);
     struct open_case c = {.writes = opening_changes(flags),
-                          .is_watched = fs->options.inotify && !i->view->rev,
+                          .is_watched = watched_file_is(fs, i),
                           .linked = i->linked,
                           .known = i->value && notifier_is_done(fs->teller.notifier, i->grown),
                           .awaited = open_retries_pending(&fs->tree->sent_back, ino_key(i), loop_now_ns(fs->loop)),
@@ -172,6 +173,7 @@ void fh_close(struct fs *fs, struct fh *fh)
         leave_file(fs, fh);
     else
         TAILQ_REMOVE(&i->readers, fh, link);
+    watched_file_close(fs, i);
     if (TAILQ_EMPTY(&i->readers))
         ino_leave_heir(&fs->table, i);
     blob_unref(fh->value);
@@ -190,6 +192,7 @@ static void reply_create(struct op *op, struct opening *o)
     struct ino *i = op->ino;
     struct fuse_entry_param e = {.ino = i->id};
 
+    page_pin_drop(&i->pin); /* this reply cannot wait for the kernel's size to be extended */
     state_fill_attr(fs, i, &e.attr);
     if (i->known && op_is_fresh(op) && !o->lease) /* no change invalidates the name below .leases */
         e.entry_timeout = fs_entry_timeout(fs, i);
@@ -209,6 +212,10 @@ static void reply_open(struct op *op)
     struct opening *o = op->own;
     struct fh *fh;
 
+    if (!o->wants_handle && !opening_changes(o->fi.flags) && watched_file_diverts(op, o->fi.flags & OPENED_BY_EXEC)) {
+        op_fail(op, ESTALE);
+        return;
+    }
     open_retries_remove(&fs->tree->sent_back, ino_key(i), op_pid(op));
     /* The kernel has checked only the inode that it named, and takes the file of a create request for a new one. */
     if ((o->wants_handle ? !o->made && !o->is_creator : i->id != o->checked_ino) && !caller_may_open(op, i, o->fi.flags)) {
@@ -464,7 +471,7 @@ void fh_take_newest(struct fh *fh)
 {
     struct ino *i = fh->ino;
 
-    if (!i->linked || !i->value || i->mod_rev <= fh->rev)
+    if (!ino_is_current(i) || !i->value || i->mod_rev <= fh->rev)
         return;
     blob_unref(fh->value);
     fh->value = blob_ref(i->value);

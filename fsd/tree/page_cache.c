@@ -6,12 +6,10 @@
 #include "common/clock.h"
 #include "fsd/cache/state.h"
 #include "fsd/tree/tree.h"
+#include "fsd/tree/watched_file.h"
 
-/* Handles with direct I/O share an inode across revisions. A file that has not changed for this long is unlikely to change in a splice. */
-#define CALM_NS NS_PER_S
 #define STARTING_NS (100 * NS_PER_MS) /* a process that opens a file and does nothing delays other opens no longer */
 #define BLOCKED_NS_MAX (2 * STARTING_NS)
-#define OPENED_BY_EXEC 0x20 /* the kernel's __FMODE_EXEC */
 
 static uint64_t size_of(const struct fh *fh)
 {
@@ -26,6 +24,8 @@ static const struct fh *page_owner(const struct fh *fh)
 
 bool page_cache_may_extend(const struct fh *fh)
 {
+    if (fh->ino->pin && !fh->writable && fh->ino->pin->rev != fh->rev)
+        return false;
     return size_of(fh) && !fh->blind && !fh->truncates && page_owner(fh)->value == fh->value;
 }
 
@@ -66,10 +66,12 @@ int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh)
     return until_ns > now ? until_ns : 0;
 }
 
-void page_cache_begin(const struct fs *fs, struct fh *fh)
+void page_cache_begin(struct fs *fs, struct fh *fh)
 {
-    if (!fh->writable && !fh->cached)
+    if (!fh->writable && !fh->cached) {
         fh_take_newest(fh); /* the kernel's size may be that of the write that it has waited for */
+        watched_file_open(fs, fh);
+    }
     if (fs->splices_pages && (fh->truncates || (!fh->writable && !fh->cached)))
         fh->pages.starting_until_ns = loop_now_ns(fs->loop) + STARTING_NS;
 }
@@ -143,6 +145,7 @@ const struct fh *page_cache_note_size(struct op *op, uint64_t size)
 void page_cache_note_writer(const struct fh *fh)
 {
     opened_inode(fh)->kernel_size = (struct size_range){0, UINT64_MAX};
+    page_pin_drop(&opened_inode(fh)->pin);
 }
 
 static bool is_calm(const struct fs *fs, const struct fh *fh)
@@ -155,7 +158,20 @@ static bool is_calm(const struct fs *fs, const struct fh *fh)
 
 static bool is_exact(const struct fs *fs, const struct fh *fh)
 {
-    return fh->ino->kernel_size.least >= size_of(fh) && is_undisturbed(fh) && (fh->cached || is_calm(fs, fh));
+    const struct ino *i = fh->ino;
+
+    if (i->pin && i->kernel_size.least == i->pin->value->len && i->kernel_size.most == i->pin->value->len)
+        return true;
+    return i->kernel_size.least >= size_of(fh) && is_undisturbed(fh) && (fh->cached || is_calm(fs, fh));
+}
+
+/* A READ shows that the kernel has stored the reply to the handle's fstat(2). */
+static void confirm_pinned_size(const struct fh *fh)
+{
+    struct ino *i = fh->ino;
+
+    if (i->pin && !i->pin->has_moved && fh->seen && is_undisturbed(fh))
+        i->kernel_size.most = i->pin->value->len;
 }
 
 static void note_pages(const struct fh *owner, uint64_t end)
@@ -196,8 +212,9 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
     struct fh *fh = fh_of(fi);
     struct page_read_case c = {.offset = (uint64_t)off, .bytes = size, .pid = fuse_req_ctx(req)->pid, .is_stream = fh->is_stream};
     struct fuse_file_info owner = *fi;
-    const struct blob *coming;
+    const struct blob *content;
 
+    confirm_pinned_size(fh);
     if (fi->lock_owner) { /* the kernel names the caller only if it reads into the caller's memory */
         page_cache_settle(fs, fh);
         return false;
@@ -207,14 +224,16 @@ bool page_cache_read(fuse_req_t req, const struct fuse_file_info *fi, size_t siz
         fuse_reply_err(req, EINVAL);
         return true;
     }
+    if (fh->ino->pin)
+        watched_file_read_pages(fh, c.offset);
     owner.fh = (uintptr_t)page_owner(fh);
     note_pages(fh_of(&owner), c.offset + c.bytes);
-    coming = coming_content(fh_of(&owner));
-    if (!coming) {
+    content = fh->ino->pin ? fh->ino->pin->value : coming_content(fh_of(&owner));
+    if (!content) {
         fh->ops->read(req, &owner, size, off);
         return true;
     }
     fh->begun = true;
-    reply_part(req, coming, &c);
+    reply_part(req, content, &c);
     return true;
 }

@@ -5,6 +5,8 @@
 
 #include "fsd/client/op.h"
 
+#define OPENED_BY_EXEC 0x20 /* the kernel's __FMODE_EXEC */
+
 /* Returns whether the handle has content to read, and raising the kernel's size to that content's harms no other handle. */
 bool page_cache_may_extend(const struct fh *fh);
 /*
@@ -14,7 +16,7 @@ bool page_cache_may_extend(const struct fh *fh);
  */
 int64_t page_cache_blocked_until(const struct fs *fs, const struct fh *fh);
 /* Makes later opens wait for this handle, whose own open no longer waits. */
-void page_cache_begin(const struct fs *fs, struct fh *fh);
+void page_cache_begin(struct fs *fs, struct fh *fh);
 /* Records that no open has to wait for the handle any more. */
 void page_cache_settle(struct fs *fs, struct fh *fh);
 /* Call it just before the reply to an open or create. It sets fi->keep_cache. */

@@ -18,6 +18,7 @@
 #include "fsd/offline/staleness.h"
 #include "fsd/tree/list_ahead.h"
 #include "fsd/tree/tree.h"
+#include "fsd/tree/watched_file.h"
 
 /* A key travels twice in some requests, beside a value. */
 #define KEY_USED_BYTES_MAX (KEY_BYTES_MAX / 4)
@@ -417,15 +418,17 @@ void fs_count_lookup(struct fs *fs, struct ino *i)
 
 void op_reply_entry(struct op *op, struct ino *i, bool keep)
 {
-    struct fuse_entry_param e = {.ino = i->id};
+    struct fuse_entry_param e = {0};
 
+    i = watched_file_look_up(op, i);
+    e.ino = i->id;
     state_fill_attr(op->fs, i, &e.attr);
-    if (keep) {
+    if (keep && !i->is_private) {
         e.entry_timeout = fs_name_timeout(op->fs, i);
         e.attr_timeout = state_attr_timeout(op->fs, i);
     } else if (!i->view->local && i->read_reuse.unchecked_pid != op_pid(op)) {
         i->read_reuse.by_lookup = (struct reusable_read){loop_now_ns(op->fs->loop), op_pid(op)};
-        e.attr_timeout = i->read_reuse.may_skip_getattr ? TICK_S : 0;
+        e.attr_timeout = i->read_reuse.may_skip_getattr && !i->pin ? TICK_S : 0;
     }
     if (op->parent)
         i->parent_id = op->parent->id;

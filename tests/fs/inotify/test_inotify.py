@@ -311,6 +311,21 @@ def test_a_watch_on_a_single_file(here, there):
         assert watcher.until(("gone", "")) == [("gone", "")]
 
 
+def test_readers_of_different_revisions_can_each_start_over(here, there):
+    """A daemon keeps its descriptor, and reads it again after each event."""
+    write(there.at("f"), b"first")
+    here.wait_idle()
+    with watching(here.at("f")) as watcher, contextlib.ExitStack() as stack:
+        readers = []
+        for content in b"the second", b"third", b"third, and more":
+            readers.append(stack.enter_context(open(here.at("f"), "rb")))
+            readers[-1].read()
+            write(there.at("f"), content)
+            assert watcher.until(("close", "")) == [("modify", ""), ("close", "")]
+        for reader in readers:
+            assert os.pread(reader.fileno(), os.fstat(reader.fileno()).st_size, 0) == content
+
+
 def test_a_reader_gets_the_content_that_matches_its_fstat_size(here, there):
     """This holds even if another process has seen the newer file since."""
     for _ in range(rounds(tiers.size(4, 10))):

@@ -173,13 +173,10 @@ def read_beside(writer, name, view, path):
             return
 
 
-def test_every_way_gets_a_whole_value_beside_a_busy_writer(request, there, leased):
-    """With -o inotify, the ways that use the page cache have a known fault here: see READING in raftfs(8)."""
-    has_inotify = "inotify" in request.node.callspec.params["reader"]
-    ways = [name for name in WAYS if not has_inotify or name.startswith(("by_read", "by_pread", "cat"))]
+def test_every_way_gets_a_whole_value_beside_a_busy_writer(there, leased):
     writer = Writer(there.at("f"))
     with meanwhile(writer):
-        for name, (view, path) in itertools.product(ways, leased.items()):
+        for name, (view, path) in itertools.product(WAYS, leased.items()):
             read_beside(writer, name, view, path)
 
 
@@ -196,12 +193,30 @@ def test_a_writer_on_the_same_mount_shows_no_empty_file(store, mount_on, clock, 
 
 @pytest.mark.parametrize("replaces", [False, True])
 @pytest.mark.parametrize("view", ["plain", "linearizable"])
-def test_readers_of_all_ways_do_not_disturb_each_other(mount, there, view, replaces):
+@pytest.mark.parametrize("options", tiers.variants(["rw", "inotify", "inotify,default_permissions"], ["rw", "inotify"]))
+def test_readers_of_all_ways_do_not_disturb_each_other(store, mount_on, there, options, view, replaces):
+    mount = mount_on(store.followers()[0], options)
     path = mount.at("f") if view == "plain" else mount.linearizable("f")
     write(mount.at("f"), value(0))
     writer = Writer(there.at("f"), replaces)
     with meanwhile(writer), concurrent.futures.ThreadPoolExecutor(4) as pool:
         list(pool.map(lambda name: read_beside(writer, name, view, path), 4 * list(WAYS)))
+
+
+@pytest.mark.parametrize("way", [by_sendfile, by_splice])
+@pytest.mark.parametrize("view", ["", ".linearizable"])
+def test_a_slow_reader_keeps_its_value_while_others_read_newer_ones(reader, there, view, way):
+    for old, new in (2, 1), (4, 3), (0, 6):
+        write(there.at(name := f"f{old}"), value(old))
+        reader.wait_idle(ignore=["delayed-invalidations"])
+        with open(path := reader.at(view, name), "rb") as file:
+            write(there.at(name), value(new))
+            reader.wait_idle(ignore=["delayed-invalidations"])
+            others = sh(f"ls -l > /dev/null; stat -c %s {name}; busybox cat {name}", cwd=os.path.dirname(path)).stdout
+            assert others == f"{len(value(new))}\n{value(new).decode()}"
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                assert pool.submit(WAYS["by_mmap"], path).result() == value(new)
+            assert way(file.fileno()) == value(old)
 
 
 @pytest.mark.parametrize("has_watch", [True, False])
@@ -225,6 +240,14 @@ def test_tail_follows_in_every_view(store, mount_on, there, tmp_path, view, has_
             expected += b"%d\n" % number
             if number % 2 == 0:
                 read(path)
+
+
+def test_a_reader_sees_the_size_of_a_newer_value_by_name(reader, there, leased):
+    for number, path in enumerate(leased.values(), 1):
+        with open(path, "rb"):
+            write(there.at("f"), value(number))
+            reader.wait_idle(ignore=["delayed-invalidations"])
+            assert os.stat(path).st_size == len(value(number))
 
 
 def test_a_change_does_not_reach_what_waits_in_a_pipe(reader, there, leased):

@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/tree/watched_file.h"
+
+#include "common/mem.h"
+#include "fsd/cache/attr_state.h"
+#include "fsd/tree/tree.h"
+
+/* ---- private inodes ---- */
+
+bool watched_file_diverts(struct op *op, bool is_exec)
+{
+    struct open_retries *retries = &op->fs->tree->sent_back;
+    const struct ino *i = op->ino;
+    int64_t now = loop_now_ns(op->fs->loop);
+    struct stale_reply *last = op_last_stale(op);
+    struct watched_case c;
+
+    if (last->pid == op_pid(op) && now - last->at_ns < OPEN_RETRY_NS) {
+        last->pid = 0;
+        return false;
+    }
+    if (!watched_file_is(op->fs, i) || !i->linked || !i->value || !op_pid(op) || open_retries_find(retries, ino_key(i), op_pid(op), now))
+        return false;
+    c = (struct watched_case){.is_exec = is_exec,
+                              .has_writers = !TAILQ_EMPTY(&i->writers),
+                              .has_readers = !TAILQ_EMPTY(&i->readers),
+                              .has_same_pin = i->pin && i->pin->rev == i->mod_rev,
+                              .may_be_larger = i->kernel_size.most > i->size,
+                              .is_busy = i->changed_before_ns && now - i->changed_before_ns < CALM_NS};
+    if (!sharing_needs_private_inode(&c))
+        return false;
+    open_retries_add(retries, ino_key(i), op_pid(op), i->id, false, now);
+    return true;
+}
+
+struct ino *watched_file_look_up(struct op *op, struct ino *i)
+{
+    struct fs *fs = op->fs;
+    struct fh *fh;
+
+    if (!watched_file_is(fs, i) || !op_pid(op))
+        return i;
+    TAILQ_FOREACH (fh, &i->readers, link)
+        fh->pages.has_looked_up |= fh->pid == op_pid(op);
+    if (op->is_counted || !i->linked || !i->mod_rev || !i->value || attr_is_link(i) ||
+        !open_retries_has_reader(&fs->tree->sent_back, ino_key(i), op_pid(op), loop_now_ns(fs->loop)))
+        return i;
+    op_set_ino(op, ino_new_private(&fs->table, i));
+    attr_inherit(op->ino, i);
+    return op->ino;
+}
+
+/* ---- the pin ---- */
+
+void watched_file_open(struct fs *fs, struct fh *fh)
+{
+    struct ino *i = fh->ino;
+
+    if (i->pin && i->pin->rev != fh->rev)
+        page_pin_drop(&i->pin); /* this reader could not be diverted */
+    if (i->pin || !watched_file_is(fs, i) || !i->linked || !fh->value || !TAILQ_EMPTY(&i->writers))
+        return;
+    i->pin = mem_zero(sizeof *i->pin);
+    page_pin_move(i->pin, fh->value, fh->rev);
+    state_fill_newest_attr(fs, i, &i->pin->attr);
+}
+
+void watched_file_close(struct fs *fs, struct ino *i)
+{
+    if (!i->pin || !TAILQ_EMPTY(&i->readers))
+        return;
+    if (i->size < i->pin->value->len)
+        tell_shrinking(&fs->teller, i);
+    page_pin_drop(&i->pin);
+}
+
+static void take_pinned(struct fh *fh)
+{
+    blob_unref(fh->value);
+    fh->value = blob_ref(fh->ino->pin->value);
+    fh->rev = fh->ino->pin->rev;
+}
+
+/* The kernel names a handle for a seek, but not for fstat(2). */
+static struct fh *calling_reader(const struct op *op)
+{
+    struct fh *fh, *last = NULL;
+
+    TAILQ_FOREACH (fh, &op->ino->readers, link)
+        if (op->fh ? fh == op->fh : fh->pid == op_pid(op))
+            last = fh;
+    return last;
+}
+
+static bool is_new(const struct op *op, const struct fh *fh)
+{
+    return loop_now_ns(op->fs->loop) - fh->opened_ns < FRESH_NS;
+}
+
+/* A reader that has been told of a newer revision expects that one. A reader that uses read(2) needs no pin. */
+static bool is_needed_by_others(const struct op *op)
+{
+    const struct fh *fh;
+
+    TAILQ_FOREACH (fh, &op->ino->readers, link)
+        if (fh->pid != op_pid(op) && !fh->told_newer && (fh->pages.has_read_pages || !fh->begun || is_new(op, fh)))
+            return true;
+    return false;
+}
+
+bool watched_file_reports_pin(struct op *op)
+{
+    const struct page_pin *pin = op->ino->pin;
+    struct fh *fh = ino_has_old_pin(op->ino) ? calling_reader(op) : NULL;
+
+    if (!fh || op->fh)
+        return fh && fh->rev == pin->rev;
+    if (fh->begun || fh->pages.has_looked_up || !is_new(op, fh))
+        return false;
+    take_pinned(fh);
+    fh->seen = true;
+    fh->pages.has_grown = false;
+    return true;
+}
+
+/* The kernel checks permissions against the last attributes that it has not ignored. */
+static bool has_same_permissions(const struct stat *a, const struct stat *b)
+{
+    return a->st_mode == b->st_mode && a->st_uid == b->st_uid && a->st_gid == b->st_gid;
+}
+
+bool watched_file_keeps_pin(struct op *op, const struct stat *attr)
+{
+    struct ino *i = op->ino;
+    const struct fh *fh = i->pin ? calling_reader(op) : NULL;
+    struct blob *value = op->fh ? op->fh->value : i->value;
+    int64_t rev = op->fh ? op->fh->rev : i->mod_rev;
+
+    if (!i->pin)
+        return false;
+    if (i->pin->rev == rev) {
+        i->pin->attr = *attr;
+        return false;
+    }
+    if (!op->fh && (!fh || (fh->begun && !fh->pages.has_read_pages && is_needed_by_others(op))) &&
+        has_same_permissions(attr, &i->pin->attr)) {
+        tell_attr_now(&op->fs->teller, i); /* the kernel passes an overtaken reply to its caller, but does not store it */
+        return true;
+    }
+    if (value && i->linked) {
+        page_pin_move(i->pin, value, rev);
+        i->pin->attr = *attr;
+    } else {
+        page_pin_drop(&i->pin);
+    }
+    return false;
+}
+
+void watched_file_read_pages(struct fh *fh, uint64_t offset)
+{
+    if (!fh->begun || (!offset && fh->told_newer && fh->ino->pin->rev > fh->rev)) {
+        take_pinned(fh);
+        fh->told_newer = false;
+    }
+    fh->pages.has_read_pages = true;
+}
