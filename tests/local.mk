@@ -24,6 +24,7 @@ pytest_files = \
 	tests/fs/tree/test_concurrent_workloads.py \
 	tests/fs/tree/test_content.py \
 	tests/cluster/storage/test_compaction.py \
+	tests/cluster/storage/test_failed_sync.py \
 	tests/cluster/api/test_cold_reads.py \
 	tests/compat/test_etcdctl.py \
 	tests/cluster/test_divergence.py \

@@ -36,6 +36,7 @@ struct disk_ops {
     void (*free)(struct disk *d);
 };
 
+/* DISK_READ_ONLY reads from the disk itself: after a failed sync, the page cache keeps data that no later sync will store. */
 enum { DISK_CREATE = 1, DISK_EXCLUSIVE = 2, DISK_READ_ONLY = 4 };
 
 struct disk {

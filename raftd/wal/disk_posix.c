@@ -36,6 +36,12 @@ bool disk_is_full(int error)
     return error == -ENOSPC || error == -EDQUOT;
 }
 
+/* A read-only file system may refuse a sync. */
+static bool is_read_only_error(int error)
+{
+    return error == EINVAL || error == EROFS;
+}
+
 static int posix_open(struct disk *d, const char *name, int flags, struct disk_file **ret_file)
 {
     /* Not blocking: a FIFO under the name of a segment must not hang the start. */
@@ -54,6 +60,11 @@ static int posix_open(struct disk *d, const char *name, int flags, struct disk_f
     if (fstat(fd, &st) < 0 || !S_ISREG(st.st_mode) || (((struct posix_disk *)d)->is_sticky && st.st_uid != geteuid())) {
         close(fd);
         return -EPERM; /* raftd has not created this file */
+    }
+    if (flags & DISK_READ_ONLY && !file_sync_and_evict(fd) && !is_read_only_error(errno)) {
+        int error = errno;
+        close(fd);
+        return -error;
     }
     f = mem_alloc(sizeof *f);
     f->base.ops = &posix_ops;
@@ -226,7 +237,7 @@ static int sync_parent(int fd)
 
     if (parent < 0) /* the sandbox denies the parent of --wal-dir */
         return errno == EACCES && syncfs(fd) == 0 ? 0 : errno;
-    if (fsync(parent) < 0 && errno != EINVAL && errno != EROFS) /* a mount point on a read-only file system */
+    if (fsync(parent) < 0 && !is_read_only_error(errno))
         error = errno;
     close(parent);
     return error;
@@ -245,10 +256,11 @@ enum status disk_posix_open(const char *path, struct disk **ret_disk, struct err
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory; the log cannot be a file or a symbolic link", path);
     if (fd < 0)
         return error_set(ret_error, ST_IO, "cannot open the log directory %s: %s", path, strerror(errno));
-    error = sync_parent(fd);
+    /* The last process may have ended between the rename of a new segment and the sync of its name. */
+    error = fsync(fd) < 0 && !is_read_only_error(errno) ? errno : sync_parent(fd);
     if (error) {
         close(fd);
-        return error_set(ret_error, ST_IO, "%s: cannot sync the parent directory: %s", path,
+        return error_set(ret_error, ST_IO, "%s: cannot sync the directory or its parent: %s", path,
                          strerror(error));
     }
     d = mem_alloc(sizeof *d);

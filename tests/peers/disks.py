@@ -22,6 +22,7 @@ import tiers
 from waiting import wait_until
 
 EXT4_IOC_SHUTDOWN = 0x8004587D  # _IOR('X', 125, u32)
+FIBMAP = 1
 NO_LOG_FLUSH = 2
 MIB = 1 << 20
 
@@ -102,6 +103,38 @@ class Disk:
 
     def __exit__(self, *_):
         self.unmount()
+
+
+class ThinDisk(Disk):
+    """A disk whose pool can run out of space. The file system then accepts a write, and the next sync fails."""
+
+    def __init__(self, directory, where, mib):
+        self.pool = pathlib.Path(directory) / "pool"
+        self.pool.mkdir()
+        _run("mount", "-t", "tmpfs", "-o", f"size={mib + 1}m", "pool", str(self.pool))
+        try:
+            super().__init__(self.pool, where, mib)
+        except NoDisk:
+            _run("umount", str(self.pool))
+            raise
+
+    @contextlib.contextmanager
+    def exhausted_for(self, path):
+        """Meanwhile the blocks of that file after its last data cannot be written. The journal keeps its blocks."""
+        page, block = os.statvfs(self.pool).f_bsize, os.statvfs(self.where).f_bsize
+        _run("fallocate", "--length", str(self.image.stat().st_size), str(self.image))
+        with open(path, "rb") as file:
+            unused = (len(file.read().rstrip(b"\0")) + 4 * page) // block
+            (physical,) = struct.unpack("i", fcntl.ioctl(file, FIBMAP, struct.pack("i", unused)))
+        assert physical
+        _run("fallocate", "--punch-hole", "--offset", str(physical * block), "--length", str(4 * page), str(self.image))
+        _run("fallocate", "--length", str(os.statvfs(self.pool).f_bavail * page), str(self.pool / "filler"))
+        yield
+        (self.pool / "filler").unlink()
+
+    def __exit__(self, *_):
+        self.unmount()
+        _run("umount", "--lazy", str(self.pool))
 
 
 def _mount_tmpfs(directory):
