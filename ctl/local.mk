@@ -89,6 +89,7 @@ libctl_a_SOURCES = \
 	ctl/admin/lease_commands.c \
 	ctl/admin/leases.c ctl/admin/leases.h \
 	ctl/admin/lock_commands.c \
+	ctl/admin/machine_group.c ctl/admin/machine_group.h \
 	ctl/admin/member_commands.c \
 	ctl/admin/members.c ctl/admin/members.h \
 	ctl/admin/removal.c ctl/admin/removal.h \
@@ -97,6 +98,8 @@ libctl_a_SOURCES = \
 	ctl/admin/runner.c ctl/admin/runner.h \
 	ctl/admin/user_clean.c \
 	ctl/admin/user_commands.c \
+	ctl/admin/user_hosts.c ctl/admin/user_hosts.h \
+	ctl/admin/user_revoke.c \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \
 	ctl/sync/agenda.c ctl/sync/agenda.h \

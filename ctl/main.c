@@ -52,6 +52,7 @@ static const struct {
     {&member_transfer_command, NULL},
     {&user_add_command, NULL},
     {&user_grant_command, NULL},
+    {&user_revoke_command, NULL},
     {&user_list_command, NULL},
     {&user_passwd_command, NULL},
     {&user_remove_command, NULL},

@@ -7,6 +7,7 @@
 #define CERT_MACHINE_BEGIN CERT_KEY_BEGIN "machine/"       /* followed by a machine's name; the value is a raftfs.MachineRecord */
 #define CERT_DENIED_BEGIN CERT_KEY_BEGIN "denied/"         /* followed by a key ID; the value is the machine's name */
 #define CERT_INVITATION_BEGIN CERT_KEY_BEGIN "invitation/" /* followed by a machine's name */
+#define CERT_GROUP_BEGIN CERT_KEY_BEGIN "group/"           /* followed by a machine group's name; the value is a raftfs.GroupRecord */
 #define CERT_ROTATION_KEY CERT_KEY_BEGIN "rotation"
 #define CERT_KEY_END "\0cert;" /* the first key after those with CERT_KEY_BEGIN */
 #define CERT_DENIED_END CERT_KEY_BEGIN "denied0"

@@ -22,6 +22,7 @@ extern const struct command member_transfer_command;
 
 extern const struct command user_add_command;
 extern const struct command user_grant_command;
+extern const struct command user_revoke_command;
 extern const struct command user_list_command;
 extern const struct command user_passwd_command;
 extern const struct command user_remove_command;

@@ -4,12 +4,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "common/escape.h"
+#include "ctl/admin/machine_group.h"
 #include "ctl/admin/runner.h"
+#include "ctl/admin/user_hosts.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/registry.h"
-#include "ctl/rollout/fleet.h"
-#include "ctl/tree/path.h"
 #include "proto/certificates.h"
 #include "proto/signer.pb-c.h"
 
@@ -138,39 +137,6 @@ void removal_warn_of_unknown_keys(const char *machine)
     fprintf(stderr, "raftctl: warning: %s never reported its keys, so its certificates stay valid until raftctl rotate-ca\n", machine);
 }
 
-/* A voter syncs as root, so only its name identifies it. A host of one file has the name MACHINE:FILE. */
-static bool is_host_of(const struct host *h, const char *user, const char *member)
-{
-    struct slice name = h->name;
-
-    return slice_is(h->user, user) || (member && slice_is(h->user, USER_ADMIN_ROLE) && slice_is(slice_cut_at(&name, ':'), member));
-}
-
-/* A report that stayed would fail every publish --wait. `member` may be NULL. A failure must not keep the keys from being denied. */
-static void forget_hosts(struct client *c, const char *user, const char *member)
-{
-    struct buf name = {0};
-    struct error why;
-    struct fleet f;
-    enum status st = fleet_read(&f, c, slice_of_text("/"), FLEET_RANGE, &why);
-
-    for (const struct host *h = f.hosts; st == ST_OK && h < f.hosts + f.count; h++) {
-        bool is_forgotten = false;
-        st = is_host_of(h, user, member) ? fleet_forget_listed(c, h, &is_forgotten, &why) : ST_OK;
-        if (!is_forgotten)
-            continue;
-        buf_clear(&name);
-        escape_name(h->name, &name);
-        buf_append_text(&name, " from the hosts of ");
-        key_to_shell_path(h->prefix, &name);
-        fprintf(stderr, "raftctl: removed %s\n", buf_text(&name));
-    }
-    if (st != ST_OK)
-        fprintf(stderr, "raftctl: warning: its hosts may still be listed; remove them with raftctl rollout --forget: %s\n", why.text);
-    fleet_fini(&f);
-    buf_fini(&name);
-}
-
 /* The keys come last, because the client may be using one of them. */
 static enum status withdraw(struct client *c, const char *machine, struct error *ret_error)
 {
@@ -180,7 +146,7 @@ static enum status withdraw(struct client *c, const char *machine, struct error 
     buf_printf(&user, CERT_USER_BEGIN "%s", machine);
     st = user_remove(c, buf_text(&user), ret_error);
     if (st == ST_OK || st == ST_USER_NOT_FOUND)
-        forget_hosts(c, buf_text(&user), machine);
+        user_hosts_forget(c, slice_of_text("/"), buf_slice(&user), machine);
     buf_fini(&user);
     return st == ST_OK || st == ST_USER_NOT_FOUND ? deny_keys(c, machine, RECORD_DELETED, ret_error) : st;
 }
@@ -218,6 +184,82 @@ static enum status check_successor(struct client *c, const char *machine, struct
 static bool uses_cluster_ca(const struct client *c)
 {
     return slice_has_prefix(slice_of_text(c->conf->ca_file), slice_of_text(CLIENT_DIR "/"));
+}
+
+/* ---- machine groups ---- */
+
+/* Fails if the name is that of a group with machines, because revoking its invitation has not withdrawn them. */
+static enum status check_no_group(struct client *c, const char *name, struct error *ret_error)
+{
+    struct machine_group g;
+    enum status st = machine_group_read(&g, c, name, ret_error);
+
+    if (st == ST_OK && buf_len(&g.users))
+        st =
+            error_set(ret_error, ST_BAD_ARGUMENT,
+                      "%s is a machine group, and its machines keep their access; to withdraw them all, run raftctl user remove --group %s",
+                      name, name);
+    machine_group_fini(&g);
+    return st;
+}
+
+/* Marks the group as withdrawn, so that a later invitation finishes the removal, and lets no further machine begin to join. */
+static enum status close_group(struct client *c, const char *name, struct error *ret_error)
+{
+    Raftfs__GroupRecord record;
+    struct machine_group g;
+    bool is_revoked = false;
+    enum status st = machine_group_read(&g, c, name, ret_error);
+
+    raftfs__group_record__init(&record);
+    record.is_withdrawn = true;
+    registry_update(&g.registry, REGISTRY_GROUPS, name, g.record, &record);
+    if (st == ST_OK)
+        st = g.exists ? registry_commit(&g.registry, ret_error) : error_set(ret_error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, name);
+    machine_group_fini(&g);
+    return st == ST_OK ? revoke_invitation(c, name, &is_revoked, ret_error) : st;
+}
+
+/* Reads the reports once for all machines. */
+static enum status remove_machines(struct client *c, struct slice users, struct error *ret_error)
+{
+    enum status st = ST_OK;
+
+    for (struct slice rest = users; st == ST_OK && rest.len;) {
+        const char *user = options_next_value(&rest);
+        bool is_revoked = false;
+        st = revoke_invitation(c, user + strlen(CERT_USER_BEGIN), &is_revoked, ret_error);
+        if (st == ST_OK)
+            st = user_remove(c, user, ret_error);
+        st = st == ST_USER_NOT_FOUND ? ST_OK : st;
+    }
+    if (st == ST_OK)
+        user_hosts_forget(c, slice_of_text("/"), users, NULL);
+    for (struct slice rest = users; st == ST_OK && rest.len;)
+        st = deny_keys(c, options_next_value(&rest) + strlen(CERT_USER_BEGIN), RECORD_DELETED, ret_error);
+    return st;
+}
+
+enum status removal_remove_group(struct client *c, const char *name, struct error *ret_error)
+{
+    struct machine_group g;
+    struct error inner;
+    enum status st = close_group(c, name, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    st = machine_group_read(&g, c, name, &inner);
+    if (st == ST_OK)
+        st = machine_group_delete_roles(&g, &inner);
+    if (st == ST_OK)
+        st = remove_machines(c, buf_slice(&g.users), &inner);
+    registry_delete(&g.registry, REGISTRY_GROUPS, name);
+    if (st == ST_OK)
+        st = registry_commit(&g.registry, &inner);
+    machine_group_fini(&g);
+    return st == ST_OK
+               ? st
+               : error_set(ret_error, st, "machines of the group %s may still have access; repeat the command: %s", name, inner.text);
 }
 
 /* ---- members ---- */
@@ -338,7 +380,7 @@ static enum status remove_non_member(struct client *c, const char *machine, stru
         return st;
     if (is_member_role(role))
         return withdraw(c, machine, ret_error);
-    return is_revoked ? ST_OK : ST_MEMBER_NOT_FOUND;
+    return is_revoked ? check_no_group(c, machine, ret_error) : ST_MEMBER_NOT_FOUND;
 }
 
 enum status removal_remove_member(struct client *c, const char *name_or_id, struct error *ret_error)
@@ -399,7 +441,7 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
     if (st == ST_OK)
         st = user_remove(c, user, ret_error);
     if ((st == ST_OK || st == ST_USER_NOT_FOUND) && *user)
-        forget_hosts(c, user, NULL);
+        user_hosts_forget(c, slice_of_text("/"), slice_of_text(user), NULL);
     if (!machine || (st != ST_OK && st != ST_USER_NOT_FOUND))
         return st;
     if (role != RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN) {
@@ -413,4 +455,29 @@ enum status removal_remove_user(struct client *c, const char *user, struct error
     if (st == ST_OK && uses_cluster_ca(c))
         removal_warn_of_unknown_keys(machine);
     return is_revoked ? ST_OK : st;
+}
+
+enum status removal_remove_named(struct client *c, const char *name, struct buf *user, struct error *ret_error)
+{
+    struct slice group = slice_of_text(name);
+    struct error why;
+    bool exists = false;
+    enum status st = user_exists(c, name, &exists, ret_error);
+
+    if (st == ST_OK && !exists && *name)
+        st = user_hosts_find_machine(c, name, user, ret_error);
+    if (st != ST_OK)
+        return st;
+    exists |= buf_len(user) > 0;
+    if (!buf_len(user))
+        buf_append_text(user, name);
+    st = removal_remove_user(c, buf_text(user), ret_error);
+    slice_strip_prefix(&group, slice_of_text(CERT_USER_BEGIN));
+    if (!exists && (st == ST_OK || st == ST_USER_NOT_FOUND) && check_no_group(c, (const char *)group.data, &why) != ST_OK) {
+        *ret_error = why;
+        return why.status;
+    }
+    if (exists && st == ST_OK && check_no_group(c, (const char *)group.data, &why) == ST_BAD_ARGUMENT)
+        fprintf(stderr, "raftctl: warning: %s\n", why.text);
+    return st;
 }

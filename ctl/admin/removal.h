@@ -16,6 +16,10 @@
 
 enum status removal_remove_member(struct client *c, const char *name_or_id, struct error *ret_error) MUST_CHECK;
 enum status removal_remove_user(struct client *c, const char *user, struct error *ret_error) MUST_CHECK;
+/* Removes the user of that name or, if there is none, the user of that machine or host. Puts the user's name into the empty `user`. */
+enum status removal_remove_named(struct client *c, const char *name, struct buf *user, struct error *ret_error) MUST_CHECK;
+/* Removes the invitation, the roles, the machines and the record of a machine group, in that order. */
+enum status removal_remove_group(struct client *c, const char *name, struct error *ret_error) MUST_CHECK;
 
 /* Gets the role of a machine, which is UNKNOWN without a record. */
 enum status removal_get_role(struct client *c, const char *machine, Raftfs__MachineRecord__Role *ret_role,

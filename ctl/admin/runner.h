@@ -22,6 +22,7 @@ struct admin_args {
 #define ADMIN_SWITCH(name, field, help) {name, OPTION_BOOL, offsetof(struct admin_args, field), "false", 0, 0, help}
 /* clang-format on */
 #define ADMIN_JSON_OPTION ADMIN_SWITCH("json", is_json, "Print JSON instead of a table.")
+#define ADMIN_GROUP_OPTION ADMIN_SWITCH("group", is_group, "NAME is a machine group, from raftctl invite --uses.")
 extern const struct option_row admin_json_rows[1];
 
 /* Prints a line in which control characters are escaped, because it contains names from the store or the command line. */

@@ -134,10 +134,15 @@ static enum status change_password(struct command_call *call, struct error *ret_
 static enum status remove_user(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    enum status st = removal_remove_user(call->client, a->words[0], ret_error);
+    struct buf user = {0};
+    enum status st = a->is_group ? removal_remove_group(call->client, a->words[0], ret_error)
+                                 : removal_remove_named(call->client, a->words[0], &user, ret_error);
 
-    if (st == ST_OK)
-        admin_print("user %s was removed", a->words[0]);
+    if (st == ST_OK && a->is_group)
+        admin_print("machine group %s was removed", a->words[0]);
+    else if (st == ST_OK)
+        admin_print("user %s was removed", buf_text(&user));
+    buf_fini(&user);
     return st;
 }
 
@@ -235,7 +240,7 @@ const struct command user_add_command = {
 
 static const struct option_row user_grant_rows[] = {
     ADMIN_SWITCH("read-write", is_read_write, "Allow writing, too."),
-    ADMIN_SWITCH("group", is_group, "NAME is a machine group, from raftctl invite --uses."),
+    ADMIN_GROUP_OPTION,
 };
 const struct command user_grant_command = {
     .name = "user grant",
@@ -268,12 +273,15 @@ const struct command user_passwd_command = {
     .run_fn = change_password,
 };
 
+static const struct option_row user_remove_rows[] = {ADMIN_GROUP_OPTION};
 const struct command user_remove_command = {
     .name = "user remove",
     .arguments = "NAME",
-    .summary = "Remove a user.",
-    .details = "Its rights are removed too. Its files stay, and so does what raftctl user clean deletes.",
+    .summary = "Remove a user, a machine or a machine group.",
+    .details = "NAME is a user, or else a machine or a host that raftctl rollout shows.\n"
+               "Its rights are removed too. Its files stay, and so does what raftctl user clean deletes.",
     .example = "raftctl user remove deploy",
     COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(user_remove_rows),
     .run_fn = remove_user,
 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/admin/users.h"
 
+#include "common/options.h"
 #include "ctl/client/rpc.h"
 #include "ctl/rollout/report.h"
 #include "fskeys/ns.h"
@@ -41,7 +42,7 @@ static enum status add_without_password(struct client *c, const char *name, stru
 /* A user that was deleted with etcdctl leaves its role behind, and a new user of that name must not inherit those rights. */
 static enum status add_user(struct client *c, const struct user_spec *spec, const char *role, struct error *ret_error)
 {
-    enum status st = send_names(c, RPC_ROLE_DELETE, role, "", ST_ROLE_NOT_FOUND, ret_error);
+    enum status st = role_delete(c, role, ret_error);
 
     if (st != ST_OK)
         return st;
@@ -50,21 +51,49 @@ static enum status add_user(struct client *c, const struct user_spec *spec, cons
     return send_names(c, RPC_USER_ADD, spec->name, spec->password, ST_USER_EXISTS, ret_error);
 }
 
-static enum status grant_prefix(struct client *c, const char *role, struct slice prefix, bool is_read_only, struct error *ret_error)
+enum status role_grant_range(struct client *c, const char *role, struct slice key, struct slice end, bool is_read_only,
+                             struct error *ret_error)
 {
-    struct buf request = {0}, end = {0};
+    struct buf request = {0};
     size_t permission;
     enum status st;
 
-    ns_prefix_end(prefix, &end);
     wire_text(&request, 1, role);
     permission = wire_open(&request, 2);
     wire_uint(&request, 1, is_read_only ? AUTHPB__PERMISSION__TYPE__READ : AUTHPB__PERMISSION__TYPE__READWRITE);
-    wire_bytes(&request, 2, prefix);
-    wire_bytes(&request, 3, buf_slice(&end));
+    wire_bytes(&request, 2, key);
+    wire_bytes(&request, 3, end);
     wire_close(&request, permission);
     st = rpc_send(c, RPC_ROLE_GRANT_PERMISSION, buf_slice(&request), ret_error);
     buf_fini(&request);
+    return st;
+}
+
+enum status role_revoke_range(struct client *c, const char *role, struct slice key, struct slice end, struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    wire_text(&request, 1, role);
+    wire_bytes(&request, 2, key);
+    wire_bytes(&request, 3, end);
+    st = rpc_send(c, RPC_ROLE_REVOKE_PERMISSION, buf_slice(&request), ret_error);
+    buf_fini(&request);
+    return st;
+}
+
+enum status role_delete(struct client *c, const char *role, struct error *ret_error)
+{
+    return send_names(c, RPC_ROLE_DELETE, role, "", ST_ROLE_NOT_FOUND, ret_error);
+}
+
+static enum status grant_prefix(struct client *c, const char *role, struct slice prefix, bool is_read_only, struct error *ret_error)
+{
+    struct buf end = {0};
+    enum status st;
+
+    ns_prefix_end(prefix, &end);
+    st = role_grant_range(c, role, prefix, buf_slice(&end), is_read_only, ret_error);
     buf_fini(&end);
     return st;
 }
@@ -100,7 +129,7 @@ static enum status grant_rights(struct client *c, const struct user_spec *spec, 
     return st;
 }
 
-static void name_group_role(const struct user_spec *spec, struct buf *role)
+void role_name_for_group(const struct user_spec *spec, struct buf *role)
 {
     buf_clear(role);
     buf_printf(role, GROUP_ROLE_PREFIX "%s:%s:", spec->group, spec->is_read_only ? "r" : "rw");
@@ -119,7 +148,7 @@ static enum status call_with_name(struct client *c, enum rpc_method method, cons
     return st;
 }
 
-static enum status list_role(struct client *c, const char *role, user_right_fn fn, void *arg, struct error *ret_error)
+enum status role_list_rights(struct client *c, const char *role, user_right_fn fn, void *arg, struct error *ret_error)
 {
     const Etcdserverpb__AuthRoleGetResponse *r = NULL;
     struct arena arena;
@@ -145,7 +174,7 @@ enum status user_list_rights(struct client *c, const char *name, user_right_fn f
     arena_init(&arena);
     st = call_with_name(c, RPC_USER_GET, name, &arena, &r, ret_error);
     for (size_t i = 0; st == ST_OK && i < r->n_roles; i++)
-        st = list_role(c, r->roles[i], fn, arg, ret_error);
+        st = role_list_rights(c, r->roles[i], fn, arg, ret_error);
     if (st == ST_OK && !r->n_roles)
         fn(arg, NULL, NULL);
     arena_fini(&arena);
@@ -161,7 +190,7 @@ enum status user_is_in_group(struct client *c, const struct user_spec *spec, boo
     enum status st;
 
     arena_init(&arena);
-    name_group_role(spec, &role);
+    role_name_for_group(spec, &role);
     st = call_with_name(c, RPC_USER_GET, spec->name, &arena, &r, ret_error);
     for (size_t i = 0; st == ST_OK && i < r->n_roles; i++)
         is_found |= slice_is(buf_slice(&role), r->roles[i]);
@@ -189,7 +218,7 @@ static void find_write(void *arg, const char *role, const Authpb__Permission *p)
 static enum status extend_role(struct client *c, const char *role, struct slice prefix, bool is_read_only, struct error *ret_error)
 {
     struct write_search write = {.prefix = prefix};
-    enum status st = list_role(c, role, find_write, &write, ret_error);
+    enum status st = role_list_rights(c, role, find_write, &write, ret_error);
 
     return st == ST_OK ? grant_directory(c, role, prefix, is_read_only && !write.is_found, ret_error) : st;
 }
@@ -199,7 +228,7 @@ enum status user_ensure_group(struct client *c, const struct user_spec *spec, st
     struct buf role = {0};
     enum status st;
 
-    name_group_role(spec, &role);
+    role_name_for_group(spec, &role);
     st = send_names(c, RPC_ROLE_ADD, buf_text(&role), "", ST_ROLE_EXISTS, ret_error);
     for (struct slice rest = spec->prefix; st == ST_OK && rest.len;)
         st = extend_role(c, buf_text(&role), slice_cut_at(&rest, ','), spec->is_read_only, ret_error);
@@ -207,33 +236,39 @@ enum status user_ensure_group(struct client *c, const struct user_spec *spec, st
     return st;
 }
 
-/* A group has one role for each set of rights that it was invited with. */
-static enum status extend_group(struct client *c, const struct user_spec *spec, struct error *ret_error)
+enum status role_list_for_group(struct client *c, const char *group, struct buf *roles, struct error *ret_error)
 {
     const Etcdserverpb__AuthRoleListResponse *r = NULL;
-    struct buf begin = {0};
     struct arena arena;
-    bool is_found = false;
     enum status st;
 
     arena_init(&arena);
-    buf_printf(&begin, GROUP_ROLE_PREFIX "%s:", spec->group);
     st = call_with_name(c, RPC_ROLE_LIST, "", &arena, &r, ret_error);
-    for (size_t i = 0; st == ST_OK && i < r->n_roles; i++)
-        if (slice_has_prefix(slice_of_text(r->roles[i]), buf_slice(&begin))) {
-            is_found = true;
-            st = extend_role(c, r->roles[i], spec->prefix, spec->is_read_only, ret_error);
-        }
-    if (st == ST_OK && !is_found)
-        st = error_set(ret_error, ST_USER_NOT_FOUND, "there is no machine group \"%s\"; raftctl invite --uses creates one", spec->group);
+    for (size_t i = 0; st == ST_OK && i < r->n_roles; i++) {
+        struct slice rest = slice_of_text(r->roles[i]);
+        if (slice_strip_prefix(&rest, slice_of_text(GROUP_ROLE_PREFIX)) && slice_is(slice_cut_at(&rest, ':'), group) && rest.len)
+            buf_append(roles, r->roles[i], strlen(r->roles[i]) + 1);
+    }
     arena_fini(&arena);
-    buf_fini(&begin);
+    return st;
+}
+
+static enum status extend_group(struct client *c, const struct user_spec *spec, struct error *ret_error)
+{
+    struct buf roles = {0};
+    enum status st = role_list_for_group(c, spec->group, &roles, ret_error);
+
+    if (st == ST_OK && !buf_len(&roles))
+        st = error_set(ret_error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, spec->group);
+    for (struct slice rest = buf_slice(&roles); st == ST_OK && rest.len;)
+        st = extend_role(c, options_next_value(&rest), spec->prefix, spec->is_read_only, ret_error);
+    buf_fini(&roles);
     return st;
 }
 
 static enum status explain_missing(enum status st, const char *name, struct error *ret_error)
 {
-    return st == ST_USER_NOT_FOUND ? error_set(ret_error, st, "there is no user \"%s\"; see raftctl user list", name) : st;
+    return st == ST_USER_NOT_FOUND ? error_set(ret_error, st, USER_MISSING_FORMAT, name) : st;
 }
 
 enum status user_grant(struct client *c, const struct user_spec *spec, struct error *ret_error)
@@ -275,7 +310,7 @@ enum status user_ensure(struct client *c, const struct user_spec *spec, struct e
     if (st == ST_OK && spec->is_admin)
         st = grant_role(c, spec->name, USER_ADMIN_ROLE, ret_error);
     if (st == ST_OK && spec->group) {
-        name_group_role(spec, &role);
+        role_name_for_group(spec, &role);
         st = send_names(c, RPC_USER_GRANT_ROLE, spec->name, buf_text(&role), ST_OK, ret_error);
     } else if (st == ST_OK && spec->prefix.len) {
         st = grant_rights(c, spec, buf_text(&role), ret_error);
@@ -308,7 +343,7 @@ enum status user_remove(struct client *c, const char *name, struct error *ret_er
     buf_printf(&role, USER_OWN_ROLE_PREFIX "%s", name);
     st = send_names(c, RPC_USER_DELETE, name, "", ST_OK, ret_error);
     if (st == ST_OK)
-        st = send_names(c, RPC_ROLE_DELETE, buf_text(&role), "", ST_ROLE_NOT_FOUND, ret_error);
+        st = role_delete(c, buf_text(&role), ret_error);
     else if (st == ST_BAD_AUTH_MANAGEMENT)
         error_set(ret_error, st, "user \"%s\" cannot be removed while authentication is enabled", name);
     buf_fini(&role);

@@ -11,6 +11,8 @@
 
 #define USER_ADMIN_ROLE "root"
 #define USER_OWN_ROLE_PREFIX "user:"
+#define USER_MISSING_FORMAT "there is no user \"%s\"; see raftctl user list"
+#define GROUP_MISSING_FORMAT "there is no machine group \"%s\"; raftctl invite --uses creates one"
 
 struct user_spec {
     const char *name;
@@ -43,6 +45,18 @@ enum status user_exists(struct client *c, const char *name, bool *ret_exists, st
 enum status user_set_password(struct client *c, const char *name, const char *password, struct error *ret_error) MUST_CHECK;
 /* Deletes the user and its own role. Fails with ST_USER_NOT_FOUND. */
 enum status user_remove(struct client *c, const char *name, struct error *ret_error) MUST_CHECK;
+
+/* A missing role has no rights, and deleting it succeeds. */
+enum status role_list_rights(struct client *c, const char *role, user_right_fn fn, void *arg, struct error *ret_error) MUST_CHECK;
+enum status role_delete(struct client *c, const char *role, struct error *ret_error) MUST_CHECK;
+/* Replaces the role's right on the same range. */
+enum status role_grant_range(struct client *c, const char *role, struct slice key, struct slice end, bool is_read_only,
+                             struct error *ret_error) MUST_CHECK;
+enum status role_revoke_range(struct client *c, const char *role, struct slice key, struct slice end, struct error *ret_error) MUST_CHECK;
+/* A group has one role for each set of rights that it was invited with. */
+void role_name_for_group(const struct user_spec *spec, struct buf *role);
+/* Appends the roles of a group, each followed by a NUL. */
+enum status role_list_for_group(struct client *c, const char *group, struct buf *roles, struct error *ret_error) MUST_CHECK;
 
 enum status users_are_enforced(struct client *c, bool *ret_enforced, struct error *ret_error) MUST_CHECK;
 /* Enables authentication, which needs the user root with the root role. Succeeds if it is already enabled. */

@@ -15,6 +15,7 @@ static const struct {
     [REGISTRY_MACHINES] = {CERT_MACHINE_BEGIN, sizeof CERT_MACHINE_BEGIN - 1, &raftfs__machine_record__descriptor},
     [REGISTRY_DENIED] = {CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1, NULL},
     [REGISTRY_INVITATIONS] = {CERT_INVITATION_BEGIN, sizeof CERT_INVITATION_BEGIN - 1, &raftfs__invitation_record__descriptor},
+    [REGISTRY_GROUPS] = {CERT_GROUP_BEGIN, sizeof CERT_GROUP_BEGIN - 1, &raftfs__group_record__descriptor},
     [REGISTRY_ROTATION] = {CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1, NULL},
 };
 

@@ -10,7 +10,7 @@
 #include "ctl/client/key_set.h"
 #include "proto/certificates.pb-c.h"
 
-enum registry_table { REGISTRY_MACHINES, REGISTRY_DENIED, REGISTRY_INVITATIONS, REGISTRY_ROTATION };
+enum registry_table { REGISTRY_MACHINES, REGISTRY_DENIED, REGISTRY_INVITATIONS, REGISTRY_GROUPS, REGISTRY_ROTATION };
 
 struct registry {
     struct client *client;
@@ -22,7 +22,7 @@ struct registry {
 void registry_init(struct registry *r, struct client *client);
 void registry_fini(struct registry *r);
 
-/* ret_record is the address of a pointer to a MachineRecord or an InvitationRecord, which is NULL if the key does not exist. */
+/* ret_record is the address of a pointer to the table's type of record, which is NULL if the key does not exist. */
 enum status registry_get(struct registry *r, enum registry_table table, const char *name, void *ret_record,
                          struct error *ret_error) MUST_CHECK;
 enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret_denied, struct error *ret_error) MUST_CHECK;

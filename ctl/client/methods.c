@@ -44,6 +44,7 @@ const struct rpc_method_row rpc_methods[] = {
     [RPC_ROLE_GET] = {AUTH "RoleGet", &etcdserverpb__auth_role_get_response__descriptor, RPC_NEEDS_ROOT},
     [RPC_ROLE_LIST] = {AUTH "RoleList", &etcdserverpb__auth_role_list_response__descriptor, RPC_NEEDS_ROOT},
     [RPC_ROLE_DELETE] = {AUTH "RoleDelete", NULL, RPC_NEEDS_ROOT},
+    [RPC_ROLE_REVOKE_PERMISSION] = {AUTH "RoleRevokePermission", NULL, RPC_NEEDS_ROOT},
     [RPC_ROLE_GRANT_PERMISSION] = {AUTH "RoleGrantPermission", NULL, RPC_NEEDS_ROOT},
 };
 

@@ -1,0 +1,172 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl user revoke. It changes the roles that raftctl manages, and then reads all rights again to see whether any access is left. */
+#include "ctl/admin/commands.h"
+#include "ctl/admin/machine_group.h"
+#include "ctl/admin/runner.h"
+#include "ctl/admin/user_hosts.h"
+#include "ctl/admin/users.h"
+#include "ctl/rollout/report.h"
+#include "ctl/tree/path.h"
+#include "fskeys/ns.h"
+#include "proto/fields.h"
+
+struct directory_range {
+    struct buf prefix, end;
+};
+
+struct revocation {
+    struct client *client;
+    struct directory_range files, reports;
+    struct buf path;
+    bool keeps_read, has_changed;
+    const char *holder; /* whose rights are being checked */
+    enum status st;     /* the first failure */
+    struct error *error;
+};
+
+static bool is_endless(const Authpb__Permission *p)
+{
+    return p->range_end.len == 1 && !p->range_end.data[0];
+}
+
+static bool lies_within(const Authpb__Permission *p, const struct directory_range *d)
+{
+    return slice_has_prefix(slice_of_field(p->key), buf_slice(&d->prefix)) && !is_endless(p) &&
+           slice_compare(slice_of_field(p->range_end), buf_slice(&d->end)) <= 0;
+}
+
+static bool overlaps(const Authpb__Permission *p, const struct directory_range *d)
+{
+    return lies_within(p, d) || (slice_compare(slice_of_field(p->key), buf_slice(&d->end)) < 0 &&
+                                 (is_endless(p) || slice_compare(slice_of_field(p->range_end), buf_slice(&d->prefix)) > 0));
+}
+
+static bool is_unwanted(const struct revocation *r, const Authpb__Permission *p)
+{
+    return p && !(r->keeps_read && p->permtype == AUTHPB__PERMISSION__TYPE__READ);
+}
+
+static void revoke_right(void *arg, const char *role, const Authpb__Permission *p)
+{
+    struct revocation *r = arg;
+
+    if (r->st != ST_OK || !is_unwanted(r, p) || !(lies_within(p, &r->files) || (!r->keeps_read && lies_within(p, &r->reports))))
+        return;
+    r->has_changed = true;
+    if (r->keeps_read && p->permtype == AUTHPB__PERMISSION__TYPE__READWRITE)
+        r->st = role_grant_range(r->client, role, slice_of_field(p->key), slice_of_field(p->range_end), true, r->error);
+    else
+        r->st = role_revoke_range(r->client, role, slice_of_field(p->key), slice_of_field(p->range_end), r->error);
+}
+
+static void check_right(void *arg, const char *role, const Authpb__Permission *p)
+{
+    struct revocation *r = arg;
+
+    if (r->st != ST_OK || !role)
+        return;
+    if (strcmp(role, USER_ADMIN_ROLE) == 0)
+        r->st = error_set(r->error, ST_BAD_ARGUMENT, "%s has the root role, which may do everything; remove the user instead", r->holder);
+    else if (is_unwanted(r, p) && overlaps(p, &r->files))
+        r->st = error_set(r->error, ST_BAD_ARGUMENT,
+                          "%s can still %s %s, because the role %s has a right on \"%.*s\"; revoke that right too (see raftctl user list)",
+                          r->holder, p->permtype == AUTHPB__PERMISSION__TYPE__READ ? "read" : "write", buf_text(&r->path), role,
+                          (int)p->key.len, p->key.len ? (const char *)p->key.data : "");
+}
+
+static void note_status(struct revocation *r, enum status st)
+{
+    if (r->st == ST_OK && st != ST_USER_NOT_FOUND) /* a machine that is joining has no user yet */
+        r->st = st;
+}
+
+/* Each name in `roles` and `users` is followed by a NUL. */
+static enum status revoke_and_check(struct revocation *r, const char *name, struct slice roles, struct slice users)
+{
+    r->holder = name;
+    for (struct slice rest = roles; r->st == ST_OK && rest.len;)
+        note_status(r, role_list_rights(r->client, options_next_value(&rest), revoke_right, r, r->error));
+    for (struct slice rest = roles; r->st == ST_OK && rest.len;)
+        note_status(r, role_list_rights(r->client, options_next_value(&rest), check_right, r, r->error));
+    for (struct slice rest = users; r->st == ST_OK && rest.len;) {
+        r->holder = options_next_value(&rest);
+        note_status(r, user_list_rights(r->client, r->holder, check_right, r, r->error));
+    }
+    if (r->st == ST_OK && !r->keeps_read)
+        user_hosts_forget(r->client, buf_slice(&r->files.prefix), users, NULL);
+    if (r->st == ST_OK && !r->has_changed) /* PATH may be mistyped */
+        return error_set(r->error, ST_NOT_FOUND, "%s has no such right on %s; see raftctl user list", name, buf_text(&r->path));
+    return r->st;
+}
+
+static enum status revoke_from_group(struct revocation *r, const char *name)
+{
+    struct machine_group g;
+    enum status st = machine_group_read(&g, r->client, name, r->error);
+
+    if (st == ST_OK)
+        st = g.exists ? revoke_and_check(r, name, buf_slice(&g.roles), buf_slice(&g.users))
+                      : error_set(r->error, ST_USER_NOT_FOUND, GROUP_MISSING_FORMAT, name);
+    machine_group_fini(&g);
+    return st;
+}
+
+static enum status revoke_from_user(struct revocation *r, const char *name)
+{
+    struct buf role = {0};
+    bool exists = false;
+    enum status st = user_exists(r->client, name, &exists, r->error);
+
+    buf_printf(&role, USER_OWN_ROLE_PREFIX "%s%c", name, 0);
+    if (st == ST_OK)
+        st = exists ? revoke_and_check(r, name, buf_slice(&role), slice_of(name, strlen(name) + 1))
+                    : error_set(r->error, ST_USER_NOT_FOUND, USER_MISSING_FORMAT, name);
+    buf_fini(&role);
+    return st;
+}
+
+static enum status run_revoke(struct command_call *call, struct error *ret_error)
+{
+    const struct admin_args *a = call->conf;
+    struct revocation r = {.client = call->client, .keeps_read = a->is_read_only, .error = ret_error};
+    enum status st = path_to_prefix(a->words[1], &r.files.prefix, ret_error);
+    bool is_enforced = false;
+
+    if (st == ST_OK) {
+        buf_append_text(&r.reports.prefix, ROLLOUT_KEY_BEGIN);
+        buf_append_slice(&r.reports.prefix, buf_slice(&r.files.prefix));
+        ns_prefix_end(buf_slice(&r.files.prefix), &r.files.end);
+        ns_prefix_end(buf_slice(&r.reports.prefix), &r.reports.end);
+        key_to_path(buf_slice(&r.files.prefix), &r.path);
+        st = (a->is_group ? revoke_from_group : revoke_from_user)(&r, a->words[0]);
+    }
+    if (st == ST_OK)
+        st = users_are_enforced(r.client, &is_enforced, ret_error);
+    if (st == ST_OK && !is_enforced)
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       "the right is revoked, but every client has full access until you run etcdctl auth enable");
+    if (st == ST_OK)
+        admin_print("%s %s may no longer %s %s", a->is_group ? "the machines of the group" : "user", a->words[0],
+                    r.keeps_read ? "write" : "read or write", buf_text(&r.path));
+    buf_fini(&r.files.prefix);
+    buf_fini(&r.files.end);
+    buf_fini(&r.reports.prefix);
+    buf_fini(&r.reports.end);
+    buf_fini(&r.path);
+    return st;
+}
+
+static const struct option_row rows[] = {
+    ADMIN_SWITCH("keep-read", is_read_only, "Revoke only the right to write."),
+    ADMIN_GROUP_OPTION,
+};
+const struct command user_revoke_command = {
+    .name = "user revoke",
+    .arguments = "NAME PATH",
+    .summary = "Revoke the rights of a user or a machine group on a directory.",
+    .details = "The command fails if another right, such as one on a parent directory, still gives access to PATH.",
+    .example = "raftctl user revoke --group web /certificates",
+    COMMAND_CONF(struct admin_args),
+    COMMAND_ROWS(rows),
+    .run_fn = run_revoke,
+};
