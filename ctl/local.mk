@@ -161,6 +161,7 @@ libctl_a_SOURCES = \
 	ctl/setup/enroll.c ctl/setup/enroll.h \
 	ctl/setup/grant.c ctl/setup/grant.h \
 	ctl/setup/endpoints.c ctl/setup/endpoints.h \
+	ctl/setup/group_rights.c ctl/setup/group_rights.h \
 	ctl/setup/host.c ctl/setup/host.h \
 	ctl/setup/import.c ctl/setup/import.h \
 	ctl/setup/init.c \
@@ -178,6 +179,7 @@ libctl_a_SOURCES = \
 	ctl/setup/renew_program.c \
 	ctl/setup/renewal.c ctl/setup/renewal.h \
 	ctl/setup/replace.c \
+	ctl/setup/rights_list.c ctl/setup/rights_list.h \
 	ctl/setup/rotate.c \
 	ctl/setup/signer.c \
 	ctl/setup/signer_call.c ctl/setup/signer_call.h

@@ -13,6 +13,7 @@
 #include "ctl/admin/users.h"
 #include "ctl/certs/registry.h"
 #include "ctl/setup/commands.h"
+#include "ctl/setup/group_rights.h"
 #include "ctl/tree/path.h"
 #include "proto/certificates.h"
 #include "proto/wire.h"
@@ -113,6 +114,20 @@ static enum status finish_removal(const struct invite *v, struct client *c, stru
     return st == ST_OK && !has_user ? removal_remove_user(c, v->host.user, ret_error) : st;
 }
 
+static enum status finish_group_removal(const struct invite *v, struct client *c, struct error *ret_error)
+{
+    const Raftfs__GroupRecord *group = NULL;
+    struct registry registry;
+    enum status st;
+
+    registry_init(&registry, c);
+    st = registry_get(&registry, REGISTRY_GROUPS, v->host.name, &group, ret_error);
+    if (group && group->is_withdrawn)
+        st = removal_remove_group(c, v->host.name, ret_error);
+    registry_fini(&registry);
+    return st;
+}
+
 static bool has_expired(const Raftfs__InvitationRecord *record)
 {
     struct identity id;
@@ -120,7 +135,7 @@ static bool has_expired(const Raftfs__InvitationRecord *record)
     return !identity_read(slice_of_field(record->certificate), &id) || clock_wall_ns() / NS_PER_S > id.expires_s;
 }
 
-static enum status check_records(const struct invite *v, struct registry *registry, struct error *ret_error)
+static enum status check_records(const struct invite *v, struct registry *registry, bool *ret_is_open, struct error *ret_error)
 {
     const Raftfs__InvitationRecord *earlier = NULL;
     const Raftfs__MachineRecord *machine = NULL;
@@ -138,6 +153,26 @@ static enum status check_records(const struct invite *v, struct registry *regist
         return error_set(ret_error, ST_USER_EXISTS,
                          "the open invitation for %s has restricted rights; repeat --prefix %s%s, or run raftctl invitations revoke %s",
                          name, strchr(earlier->prefix, ',') ? "for each of " : "", earlier->prefix, name);
+    if (earlier && !earlier->is_granted && !earlier->uses_max && !v->has_prefix && strcmp(earlier->prefix, "/") != 0)
+        fprintf(stderr, "raftctl: warning: the expired invitation for %s was restricted to %s, and this one gives all keys\n", name,
+                earlier->prefix);
+    *ret_is_open = earlier && earlier->use_count < earlier->uses_max && !has_expired(earlier);
+    return st;
+}
+
+/* An invitation without --uses is checked too, because it replaces that of the group. */
+static enum status prepare_group(const struct invite *v, struct client *c, bool has_open_invitation, struct error *ret_error)
+{
+    const struct user_spec spec = {
+        .group = v->host.name, .prefix = buf_slice(&v->prefix), .has_commas = true, .is_read_only = is_read_only(v)};
+    struct machine_group g;
+    enum status st = machine_group_read(&g, c, spec.group, ret_error);
+
+    if (st == ST_OK && !v->has_prefix)
+        st = group_rights_check_unrestricted(&g, ret_error);
+    if (st == ST_OK && v->arguments.uses)
+        st = group_rights_set(&g, &spec, has_open_invitation, ret_error);
+    machine_group_fini(&g);
     return st;
 }
 
@@ -163,6 +198,7 @@ static enum status store_invitation(struct invite *v, struct client *c, struct e
 {
     Raftfs__InvitationRecord record;
     struct registry registry;
+    bool is_open = false;
     enum status st;
 
     raftfs__invitation_record__init(&record);
@@ -175,7 +211,9 @@ static enum status store_invitation(struct invite *v, struct client *c, struct e
     record.used_by = field_of_text(record.uses_max ? "a group" : "");
     registry_init(&registry, c);
     registry_update(&registry, REGISTRY_INVITATIONS, v->host.name, NULL, &record);
-    st = check_records(v, &registry, ret_error);
+    st = check_records(v, &registry, &is_open, ret_error);
+    if (st == ST_OK && !is_voter(v))
+        st = prepare_group(v, c, is_open, ret_error);
     if (st == ST_OK)
         st = registry_list(&registry, REGISTRY_INVITATIONS, delete_if_expired, &(struct sweep){&registry, v->host.name, 0}, ret_error);
     if (st == ST_OK)
@@ -197,16 +235,12 @@ static enum status prepare_cluster(struct client *c, void *arg, struct error *re
         st = cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error);
     if (st == ST_OK)
         st = finish_removal(v, c, ret_error);
+    if (st == ST_OK)
+        st = finish_group_removal(v, c, ret_error);
     if (st == ST_OK && !v->arguments.uses)
         st = check_user(v, c, &has_user, ret_error);
     if (st == ST_OK)
         st = store_invitation(v, c, ret_error);
-    if (st == ST_OK && v->arguments.uses)
-        st = user_ensure_group(
-            c,
-            &(struct user_spec){
-                .group = v->host.name, .prefix = buf_slice(&v->prefix), .has_commas = true, .is_read_only = is_read_only(v)},
-            ret_error);
     if (st == ST_OK && has_user && !is_voter(v))
         fprintf(stderr, "raftctl: the user %s already exists, and keeps any rights that it has on other prefixes%s\n", v->host.user,
                 v->arguments.is_mount_only ? "; earlier machines with this name keep their access until you remove that user" : "");

@@ -6,17 +6,8 @@
 #include "ctl/admin/users.h"
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/credentials.h"
+#include "ctl/setup/rights_list.h"
 #include "ctl/tree/path.h"
-
-static void add_prefix(void *arg, const char *role, const Authpb__Permission *p)
-{
-    struct buf *prefixes = arg;
-
-    (void)role;
-    if (p && p->key.len && p->key.data[0] == '/' && !memchr(p->key.data, 0, p->key.len))
-        buf_printf(prefixes, "%c%.*s%c", p->permtype == AUTHPB__PERMISSION__TYPE__READ ? 'r' : 'w', (int)p->key.len,
-                   (const char *)p->key.data, 0);
-}
 
 void machine_rights_read(const char *endpoints, struct machine_rights *ret_rights)
 {
@@ -27,19 +18,9 @@ void machine_rights_read(const char *endpoints, struct machine_rights *ret_right
 
     r.has_joined = credentials_read_identity(&r.identity);
     r.is_known = r.has_joined && client_open(&client, &conf, &ignored) == ST_OK &&
-                 user_list_rights(&client, r.identity.common_name, add_prefix, &r.prefixes, &ignored) == ST_OK;
+                 user_list_rights(&client, r.identity.common_name, rights_list_add, &r.prefixes, &ignored) == ST_OK;
     client_close(&client);
     *ret_rights = r;
-}
-
-static bool is_covered(struct slice right, struct slice rights)
-{
-    while (rights.len) {
-        struct slice other = slice_cut_at(&rights, 0);
-        if ((other.data[0] == 'w' || right.data[0] == 'r') && slice_has_prefix(slice_behind(right, 1), slice_behind(other, 1)))
-            return true;
-    }
-    return false;
 }
 
 static void warn(const struct machine_rights *before, const struct machine_rights *now, struct slice right)
@@ -69,7 +50,7 @@ void machine_rights_warn_of_loss(const char *endpoints, const struct machine_rig
                 before->identity.machine, id.machine);
     for (struct slice rest = buf_slice(&before->prefixes); before->is_known && now.is_known && rest.len;) {
         struct slice right = slice_cut_at(&rest, 0);
-        if (!is_covered(right, buf_slice(&now.prefixes)))
+        if (!rights_list_covers(buf_slice(&now.prefixes), right))
             warn(before, &now, right);
     }
     buf_fini(&now.prefixes);

@@ -9,7 +9,7 @@ struct machine_rights {
     struct identity identity;
     bool has_joined;
     bool is_known;       /* the store has listed the rights */
-    struct buf prefixes; /* each starts with 'r' or 'w', and ends with a NUL */
+    struct buf prefixes; /* see rights_list.h */
 };
 
 /* Reads the rights of the installed certificate, in one attempt. Blocks. The caller frees ret_rights->prefixes. */

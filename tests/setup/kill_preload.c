@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Kills the process just before its step number $KILL_AT_STEP. A step replaces a file, opens a connection or starts a program. */
+/*
+ * Kills the process just before its step number $KILL_AT_STEP. A step replaces a file, opens a connection or starts a program. With
+ * $KILL_COUNTS_SENDS, each send(2) is a step too.
+ */
 #define _GNU_SOURCE 1
 #include <dlfcn.h>
 #include <signal.h>
@@ -35,6 +38,13 @@ int connect(int fd, const void *address, unsigned len);
 int connect(int fd, const void *address, unsigned len)
 {
     return NEXT(connect)(fd, address, len);
+}
+
+ssize_t send(int fd, const void *data, size_t len, int flags);
+ssize_t send(int fd, const void *data, size_t len, int flags)
+{
+    steps_left += steps_left > 0 && !getenv("KILL_COUNTS_SENDS");
+    return NEXT(send)(fd, data, len, flags);
 }
 
 int posix_spawnp(pid_t *pid, const char *file, const posix_spawn_file_actions_t *actions, const posix_spawnattr_t *attributes,
