@@ -357,6 +357,7 @@ static void close_session(struct mount *m, struct guard *guard)
     loop_timer_cancel(fs->loop, &end);
     fs_close_handles(fs);
     history_stop(fs);
+    notify_kernel_end();
     fuse_session_unmount(fs->session);
     guard_abort(guard);
     replay_stop(fs);

@@ -11,8 +11,10 @@
 #include <string.h>
 #include <sys/queue.h>
 #include <sys/uio.h>
+#include <time.h>
 #include <uthash.h>
 
+#include "common/clock.h"
 #include "common/invariant.h"
 #include "common/mem.h"
 #include "fsd/fs.h"
@@ -21,6 +23,11 @@
 #ifndef FUSE_EXPIRE_ONLY
 #define FUSE_EXPIRE_ONLY 1u /* protocol 7.38 */
 #endif
+#define END_WAIT_MS_MAX 250u /* a write that takes longer is blocked in the kernel, and no longer needs its descriptor */
+
+/* Of notify_kernel, on all threads. A process serves one mount. */
+static atomic_uint running_calls;
+static atomic_bool has_ended;
 
 struct notice {
     STAILQ_ENTRY(notice) link;
@@ -90,10 +97,8 @@ static void extend(struct fuse_session *session, uint64_t ino, struct slice argu
 }
 
 /* Errors mean that the kernel does not know it, or that the mount is gone: both are fine. */
-void notify_kernel(void *arg, enum notice_kind kind, uint64_t ino, struct slice name)
+static void write_notice(struct fuse_session *session, enum notice_kind kind, uint64_t ino, struct slice name)
 {
-    struct fuse_session *session = arg;
-
     switch (kind) {
     case NOTICE_ATTR:
         fuse_lowlevel_notify_inval_inode(session, ino, -1, 0); /* never waits for pages */
@@ -111,6 +116,21 @@ void notify_kernel(void *arg, enum notice_kind kind, uint64_t ino, struct slice 
         extend(session, ino, name);
         break;
     }
+}
+
+void notify_kernel(void *arg, enum notice_kind kind, uint64_t ino, struct slice name)
+{
+    atomic_fetch_add(&running_calls, 1);
+    if (!atomic_load(&has_ended))
+        write_notice(arg, kind, ino, name);
+    atomic_fetch_sub(&running_calls, 1);
+}
+
+void notify_kernel_end(void)
+{
+    atomic_store(&has_ended, true);
+    for (unsigned ms = 0; atomic_load(&running_calls) && ms < END_WAIT_MS_MAX; ms++)
+        nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
 }
 
 static struct notice *take_first(struct notifier *n)

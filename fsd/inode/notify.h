@@ -49,5 +49,10 @@ void notifier_stop(struct notifier *n);
 
 /* deliver to the kernel; arg is the session. */
 void notify_kernel(void *arg, enum notice_kind kind, uint64_t ino, struct slice name);
+/*
+ * Makes notify_kernel do nothing from now on, and waits briefly for calls in progress. Call it before the session's descriptor is closed,
+ * because another thread could open a file with the same number.
+ */
+void notify_kernel_end(void);
 
 #endif
