@@ -282,6 +282,12 @@ sanitizer_tests = $(check_PROGRAMS) tests/examples/test_three_node.sh $(filter-o
 
 # Those in which threads meet, for a build with --enable-sanitizer=thread.
 threaded_tests = test_password test_wal_threads test_mvcc test_net_loop test_net_resolver
+# The stage threads also runs these, which reach the threads of raftd and raftfs. A report in a process's log fails its test.
+threaded_process_tests = tests/cluster/test_replication.py tests/cluster/test_snapshot.py tests/cluster/test_hash.py \
+	tests/cluster/test_names.py tests/cluster/api/test_cold_reads.py tests/cluster/auth/test_users.py tests/cluster/server/test_metrics.py \
+	tests/cluster/storage/test_compaction.py tests/cluster/storage/test_own_backups.py tests/cluster/tls/test_tls_refusals.py \
+	tests/cluster/tls/test_tls_renewal.py tests/cluster/tls/test_tls_revocation.py \
+	tests/fs/test_two_mounts.py tests/fs/client/test_keep.py tests/fs/inotify/test_inotify.py tests/fs/views/test_following.py
 check-threads: $(threaded_tests)
 	for test in $(threaded_tests); do ./$$test || exit 1; done
 .PHONY: check-threads
