@@ -588,3 +588,4 @@ tests_fuzz_fuzz_transfer_SOURCES = tests/fuzz/fuzz_transfer.c $(drawn_store) $(f
 tests_fuzz_fuzz_transfer_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_transfer_LDADD = $(mvcc_libs)
 EXTRA_DIST += tests/cluster/server/block_at_log_line.c tests/peers/scraping.py
+pytest_files += tests/fs/tree/test_future_times.py

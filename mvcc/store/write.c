@@ -15,6 +15,7 @@ void mvcc_begin(struct mvcc *s, uint64_t index, uint64_t term, int64_t time_ns)
     INVARIANT(!s->txn.writing && index == s->applied_index + 1);
     s->txn.writing = true;
     s->txn.subs = 0;
+    s->txn.corrects_times = false;
     s->applied_index = index;
     s->txn.previous_term = s->applied_term;
     s->applied_term = term;
@@ -36,6 +37,12 @@ void mvcc_outlast_all(struct mvcc *s)
     INVARIANT(s->txn.writing && !s->txn.subs);
     if (s->txn.write_time_ns <= s->last_time_ns)
         s->txn.write_time_ns = s->last_time_ns + 1;
+}
+
+void mvcc_correct_future_times(struct mvcc *s)
+{
+    INVARIANT(s->txn.writing && !s->txn.subs);
+    s->txn.corrects_times = true;
 }
 
 void mvcc_cancel(struct mvcc *s)
@@ -94,6 +101,8 @@ static int64_t next_time(const struct mvcc *s, const struct known_times *old)
 {
     int64_t earliest = old->mod_ns + (old->main <= s->revision);
 
+    if (s->txn.corrects_times && old->mod_ns > s->txn.write_time_ns + MVCC_TIME_AHEAD_MAX_NS)
+        return s->txn.write_time_ns;
     return s->txn.write_time_ns > earliest || PLANTED(time_follows_clock) ? s->txn.write_time_ns : earliest;
 }
 
@@ -243,7 +252,7 @@ enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *pat
         kv.value = buf_slice(&stored);
         if (k && flags & RECORD_PATCH && store_chains_deltas(s))
             delta_chains_add(&s->chains, key, (struct mvcc_position){k->main, k->sub}, (struct mvcc_position){kv.mod_rev, s->txn.subs},
-                       record_bytes(&kv));
+                             record_bytes(&kv));
         add_record(s, &kv, flags);
     }
     buf_fini(&stored);

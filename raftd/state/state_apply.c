@@ -87,6 +87,8 @@ enum apply_progress state_apply_command(struct state *s, const struct raft_entry
         mvcc_resume(s->store);
     } else {
         mvcc_begin(s->store, e->index, e->term, c->time_ns);
+        if (s->members.level >= LEVEL_0_7)
+            mvcc_correct_future_times(s->store);
         buf_clear(&s->author);
         author_encode(c->principal, &s->author);
         mvcc_set_author(s->store, buf_slice(&s->author));

@@ -32,13 +32,15 @@
  * 7: release 0.5. Range deletes skip the certificate records, and a change of users ends only the logins that it concerns.
  *    Commands can carry ceilings for the growth of the index.
  * 8: release 0.6. Every write of a command passes one check of size, reserved keys, authority and lease.
+ * 9: release 0.7. A key's time returns to the clock if it is far ahead (mvcc_correct_future_times).
  */
 #define LEVEL_0_2 4u
 #define LEVEL_0_3 5u
 #define LEVEL_0_4 6u
 #define LEVEL_0_5 7u
 #define LEVEL_0_6 8u
-#define LEVEL_NOW LEVEL_0_6
+#define LEVEL_0_7 9u
+#define LEVEL_NOW LEVEL_0_7
 
 /* Returns the store format that every program of this cluster version can read. */
 static inline enum mvcc_format level_store_format(unsigned level)
