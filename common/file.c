@@ -29,6 +29,13 @@ bool file_write_all(int fd, const void *data, size_t len)
     return true;
 }
 
+int file_create_fresh(int dir_fd, const char *name)
+{
+    if (unlinkat(dir_fd, name, 0) < 0 && errno != ENOENT)
+        return -1;
+    return openat(dir_fd, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR);
+}
+
 bool file_sync_and_evict(int fd)
 {
     if (fsync(fd) < 0)

@@ -11,6 +11,11 @@
 
 /* write(2) may take part of it, or be interrupted: it goes on with the rest. False: an error, in errno; part of it may be written. */
 bool file_write_all(int fd, const void *data, size_t len);
+/*
+ * Removes the name, and creates a file with mode 0600, open for reading and writing. So it never writes through a link or into a file that
+ * the directory's owner has put there. Returns -1 with errno.
+ */
+int file_create_fresh(int dir_fd, const char *name);
 /* Syncs a file and drops it from the page cache, so that the next read comes from the disk. Returns false with errno. */
 bool file_sync_and_evict(int fd);
 /* readdir(3) without . and .., which tells the end of a directory from one that cannot be read: NULL, and errno is 0, or says why. */

@@ -36,15 +36,32 @@ enum status output_file_validate(const char *path, struct error *ret_error)
     return error_set(ret_error, ST_BAD_ARGUMENT, "%s: refusing to replace a link, pipe or device; specify a regular file", path);
 }
 
+static const char *last_name(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return slash ? slash + 1 : path;
+}
+
 enum status output_file_open(struct output_file *f, const char *path, struct error *ret_error)
 {
     struct buf part = {0};
 
     buf_printf(&part, "%s" OUTPUT_FILE_SUFFIX, path);
     *f = (struct output_file){.path = path, .part = mem_text(buf_text(&part))};
+    f->dir_fd = open(dirname((char *)part.data), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    f->fd = f->dir_fd < 0 ? -1 : file_create_fresh(f->dir_fd, last_name(f->part));
     buf_fini(&part);
-    f->fd = open(f->part, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
     return f->fd < 0 ? output_file_fail(f, errno, ret_error) : ST_OK;
+}
+
+/* The mode comes first: root may lack CAP_FOWNER. */
+bool output_file_keep_access(const struct output_file *f)
+{
+    struct stat old;
+
+    return fstatat(f->dir_fd, last_name(f->path), &old, 0) == 0 && fchmod(f->fd, old.st_mode & ACCESSPERMS) == 0 &&
+           (fchown(f->fd, old.st_uid, old.st_gid) == 0 || errno == EPERM);
 }
 
 enum status output_file_note_verified(struct output_file *f, enum status st, const struct backup_info *info, const struct error *why,
@@ -82,25 +99,30 @@ enum status output_file_verify_backup(struct output_file *f, struct error *ret_e
     return st;
 }
 
+static bool has_own_part(const struct output_file *f)
+{
+    struct stat own, named;
+
+    return fstat(f->fd, &own) == 0 && lstat(f->part, &named) == 0 && own.st_dev == named.st_dev && own.st_ino == named.st_ino;
+}
+
 enum status output_file_commit(struct output_file *f, struct error *ret_error)
 {
-    char *copy = mem_text(f->path);
-    int dir = open(dirname(copy), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool ok = fsync(f->fd) == 0 && rename(f->part, f->path) == 0 && dir >= 0 && fsync(dir) == 0;
-    enum status st = ok ? ST_OK : output_file_fail(f, errno, ret_error);
-
-    f->is_committed = ok;
-    if (dir >= 0)
-        close(dir);
-    free(copy);
-    return st;
+    if (fsync(f->fd) < 0)
+        return output_file_fail(f, errno, ret_error);
+    if (!has_own_part(f))
+        return error_set(ret_error, ST_IO, "%s: another process has replaced or removed the file; try again when it has ended", f->part);
+    f->is_committed = rename(f->part, f->path) == 0 && fsync(f->dir_fd) == 0;
+    return f->is_committed ? ST_OK : output_file_fail(f, errno, ret_error);
 }
 
 void output_file_close(struct output_file *f)
 {
-    if (f->fd >= 0 && !f->is_committed)
-        unlink(f->part);
+    if (f->fd >= 0 && !f->is_committed && has_own_part(f))
+        unlinkat(f->dir_fd, last_name(f->part), 0);
     if (f->fd >= 0)
         close(f->fd);
+    if (f->dir_fd >= 0)
+        close(f->dir_fd);
     free(f->part);
 }

@@ -15,7 +15,8 @@ struct backup_info;
 struct output_file {
     const char *path;
     char *part;
-    int fd; /* open for reading and writing; -1 if opening failed */
+    int fd;     /* open for reading and writing; -1 if opening failed */
+    int dir_fd; /* stays the same if another user replaces a directory of the path */
     bool is_committed;
     /* Of a verified backup. */
     int64_t revision;
@@ -25,8 +26,10 @@ struct output_file {
 
 /* Rejects a path that exists and is not a regular file, such as /dev/stdout, because the new file would replace it. */
 enum status output_file_validate(const char *path, struct error *ret_error) MUST_CHECK;
-/* Creates or truncates FILE.part. Call output_file_close even after a failure. */
+/* Creates FILE.part in place of anything with that name. Call output_file_close even after a failure. */
 enum status output_file_open(struct output_file *f, const char *path, struct error *ret_error) MUST_CHECK;
+/* Gives FILE.part the mode of FILE and, if this user may, its owner. Returns false with errno. */
+bool output_file_keep_access(const struct output_file *f);
 /* Turns the errno of a failed write into ST_IO with a message. */
 enum status output_file_fail(const struct output_file *f, int error, struct error *ret_error);
 /*

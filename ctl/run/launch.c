@@ -3,7 +3,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <glob.h>
 #include <grp.h>
 #include <libgen.h>
@@ -20,11 +19,11 @@
 #include "common/mem.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/manager.h"
+#include "ctl/sync/walk.h"
 #include "net/socket/unix_packet.h"
 
 #define DEFAULT_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 #define MOUNT_ARGUMENTS 4 /* -o OPTIONS WHAT WHERE */
-#define OPEN_DIRS_MAX 8
 
 /* The state of the child between fork and exec. It frees nothing. */
 static struct {
@@ -124,10 +123,14 @@ static enum status prepare_mount(struct error *ret_error)
     return st;
 }
 
-static int change_owner(const char *path, const struct stat *file, int kind, struct FTW *position)
+/* Uses descriptors, because the earlier owner could replace a directory of a path by a link. It is a callback of walk_each. */
+static bool change_owner(void *arg, int dir_fd, const char *name)
 {
-    (void)file, (void)kind, (void)position;
-    return lchown(path, child.uid, child.gid);
+    struct stat s;
+
+    return fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0 &&
+           (!S_ISDIR(s.st_mode) || walk_each(dir_fd, name, change_owner, arg) || errno == EACCES) &&
+           fchownat(dir_fd, name, child.uid, child.gid, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
 /*
@@ -142,8 +145,7 @@ static enum status prepare_state_dir(const char *dir, struct error *ret_error)
 
     if (st != ST_OK)
         return st;
-    if (!realpath(dir, real) || stat(real, &s) < 0 ||
-        (s.st_uid != child.uid && nftw(real, change_owner, OPEN_DIRS_MAX, FTW_PHYS | FTW_DEPTH) != 0 && errno != EPERM))
+    if (!realpath(dir, real) || stat(real, &s) < 0 || (s.st_uid != child.uid && !change_owner(NULL, AT_FDCWD, real) && errno != EPERM))
         return fail("set the owner of", dir, ret_error);
     return ST_OK;
 }

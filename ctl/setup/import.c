@@ -186,10 +186,17 @@ static enum status restore(const char *backup, const struct host *host, int64_t 
 
 static enum status move_into_place(struct error *ret_error)
 {
-    if (nftw(WORK_DATA, change_owner, OPEN_DIRS_MAX, FTW_PHYS | FTW_DEPTH) != 0 || chown(MACHINE_DATA_DIR, raftd_uid, raftd_gid) < 0 ||
+    if (nftw(WORK_DATA, change_owner, OPEN_DIRS_MAX, FTW_PHYS | FTW_DEPTH) != 0 ||
         rename(WORK_DATA "/member", MACHINE_DATA_DIR "/member") < 0)
         return error_set(ret_error, ST_IO, "cannot move the imported data to " MACHINE_DATA_DIR "/member: %s", strerror(errno));
     return machine_sync_dir(MACHINE_DATA_DIR, ret_error);
+}
+
+/* The data directory belongs to root during the import, so that the user raftd cannot put a link in the place of WORK_DIR. */
+static bool make_work_dir(void)
+{
+    return (mkdir(MACHINE_DATA_DIR, 0700) == 0 || errno == EEXIST) && chown(MACHINE_DATA_DIR, 0, 0) == 0 &&
+           chmod(MACHINE_DATA_DIR, 0700) == 0 && remove_work_dir() && mkdir(WORK_DIR, 0700) == 0;
 }
 
 enum status import_data(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error)
@@ -198,7 +205,9 @@ enum status import_data(const char *source, const struct host *host, int64_t bum
     struct buf shown = {0};
     enum status st = machine_find_account(&raftd_uid, &raftd_gid, ret_error);
 
-    if (st == ST_OK && ((mkdir(MACHINE_DATA_DIR, 0700) < 0 && errno != EEXIST) || !remove_work_dir() || mkdir(WORK_DIR, 0700) < 0))
+    if (st != ST_OK)
+        return st;
+    if (!make_work_dir())
         st = error_set(ret_error, ST_IO, WORK_DIR ": cannot create an empty directory: %s", strerror(errno));
     if (st == ST_OK && is_store)
         st = export_store(source, ret_error);
@@ -208,6 +217,8 @@ enum status import_data(const char *source, const struct host *host, int64_t bum
         st = move_into_place(ret_error);
     if (!remove_work_dir())
         fprintf(stderr, "raftctl: warning: cannot remove " WORK_DIR ": %s\n", strerror(errno));
+    if (chown(MACHINE_DATA_DIR, raftd_uid, raftd_gid) < 0 && st == ST_OK)
+        st = error_set(ret_error, ST_IO, MACHINE_DATA_DIR ": cannot give the directory to the user raftd: %s", strerror(errno));
     escape_name(slice_of_text(source), &shown);
     if (st == ST_OK)
         printf("copied the data of %s, which you can delete when you no longer need it\n", buf_text(&shown));

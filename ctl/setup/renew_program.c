@@ -2,8 +2,6 @@
 /* raftctl renew-certificate. It needs only the files of raftctl certificate, and runs as any user who may replace them. */
 #include <errno.h>
 #include <stdio.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 #include "common/file.h"
 #include "ctl/admin/runner.h"
@@ -36,16 +34,13 @@ static enum status read_file(const char *path, struct buf *content, struct error
     return st;
 }
 
-/* Keeps the owner and the mode, so that the program can still read the file. The mode comes first: root may lack CAP_FOWNER. */
+/* Keeps the owner and the mode, so that the program can still read the file. */
 static enum status replace_file(const char *path, struct slice content, struct error *ret_error)
 {
     struct output_file file;
-    struct stat old;
     enum status st = output_file_open(&file, path, ret_error);
 
-    if (st == ST_OK &&
-        (stat(path, &old) < 0 || fchmod(file.fd, old.st_mode & ACCESSPERMS) < 0 ||
-         (fchown(file.fd, old.st_uid, old.st_gid) < 0 && errno != EPERM) || !file_write_all(file.fd, content.data, content.len)))
+    if (st == ST_OK && (!output_file_keep_access(&file) || !file_write_all(file.fd, content.data, content.len)))
         st = output_file_fail(&file, errno, ret_error);
     if (st == ST_OK)
         st = output_file_commit(&file, ret_error);

@@ -56,7 +56,7 @@ static void begin(struct offline_file *f)
 {
     if (f->fd >= 0)
         close(f->fd);
-    f->fd = openat(f->dir_fd, NAME_NEW, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    f->fd = file_create_fresh(f->dir_fd, NAME_NEW);
     if (f->fd < 0)
         stop_writing(f, "write");
 }

@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/log.h"
@@ -32,6 +33,8 @@ void logging_set_format(const struct conf *conf)
 /* Returns a descriptor, or -1 with errno set. systemd connects standard error to its journal. */
 static int open_output(const char *name)
 {
+    struct stat s;
+    bool may_follow;
     int fd;
 
     if (strcmp(name, "stdout") == 0 || strcmp(name, "/dev/stdout") == 0)
@@ -43,7 +46,9 @@ static int open_output(const char *name)
         errno = EMFILE;
         return -1;
     }
-    fd = open(name, O_WRONLY | O_CREAT | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, 0600);
+    /* A link of another user could make root append to any file. */
+    may_follow = geteuid() != 0 || (lstat(name, &s) == 0 && S_ISLNK(s.st_mode) && s.st_uid == 0);
+    fd = open(name, O_WRONLY | O_CREAT | O_APPEND | O_NONBLOCK | O_NOCTTY | O_CLOEXEC | (may_follow ? 0 : O_NOFOLLOW), 0600);
     if (fd >= 0)
         files[file_count++] = mem_text(name);
     return fd;

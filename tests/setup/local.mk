@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 # The tests of ctl/setup. tests/local.mk lists test_certificates.py and test_setup_commands.py.
 pytest_files += tests/setup/test_access.py tests/setup/test_install.py tests/setup/test_agent.py tests/setup/test_endpoints.py tests/setup/test_run.py
-pytest_files += tests/setup/test_groups.py tests/setup/test_old_kernel.py tests/setup/test_private_files.py
+pytest_files += tests/setup/test_foreign_links.py tests/setup/test_groups.py tests/setup/test_old_kernel.py tests/setup/test_private_files.py
 EXTRA_DIST += tests/peers/old_fuse_preload.c tests/peers/old_kernel.c tests/peers/old_kernel.py
 pytest_files += tests/setup/test_trial_1.py tests/setup/test_trial_2.py tests/setup/test_trial_3.py tests/setup/test_trial_4.py
 
