@@ -182,6 +182,7 @@ libctl_a_SOURCES = \
 	ctl/setup/rights_list.c ctl/setup/rights_list.h \
 	ctl/setup/rotate.c \
 	ctl/setup/signer.c \
+	ctl/setup/socket_ban.c ctl/setup/socket_ban.h \
 	ctl/setup/signer_call.c ctl/setup/signer_call.h
 
 libctl_a_SOURCES += \

@@ -11,6 +11,7 @@
 #include "ctl/setup/credentials.h"
 #include "ctl/setup/member_config.h"
 #include "ctl/setup/renewal.h"
+#include "ctl/setup/socket_ban.h"
 #include "proto/certificates.h"
 
 static const struct option_row renew_rows[] = {
@@ -41,6 +42,8 @@ static enum status run_renew(struct command_call *call, struct error *ret_error)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--watch keeps the lifetime; to change it, run raftctl renew without --watch");
     if (access(MACHINE_CLIENT_CA, F_OK) < 0)
         return error_set(ret_error, ST_NOT_FOUND, MACHINE_CLIENT_CA " is missing; set up this machine with raftctl init or raftctl join");
+    if (a->is_watching && socket_ban_start(ret_error) != ST_OK)
+        return ret_error->status;
     if (a->is_watching)
         agent_run(AGENT_ENDPOINTS | AGENT_CERTIFICATES);
     st = renewal_run(&options, ret_error);

@@ -17,6 +17,7 @@
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/commands.h"
 #include "ctl/setup/grant.h"
+#include "ctl/setup/socket_ban.h"
 #include "proto/certificates.h"
 #include "proto/certificates.pb-c.h"
 #include "proto/fields.h"
@@ -77,12 +78,14 @@ static enum status check_ca(struct error *ret_error)
 static enum status run_signer(struct command_call *call, struct error *ret_error)
 {
     struct client_conf conf = cluster_client_conf(HOST_LOCAL_URL, true);
-    enum status st = check_ca(ret_error);
+    enum status st = socket_ban_start(ret_error);
     struct error last = {0};
     pthread_t thread;
     int error;
 
     (void)call;
+    if (st == ST_OK)
+        st = check_ca(ret_error);
     if (st != ST_OK)
         return st;
     INVARIANT(prctl(PR_SET_DUMPABLE, 0) == 0); /* the agent has the same user, and could otherwise reach the key through /proc */

@@ -109,8 +109,7 @@ enum status url_parse(const char *text, struct url *ret_url, struct error *ret_e
     return ST_OK;
 }
 
-enum status url_parse_list(const char *text, struct url *ret_urls, unsigned max, unsigned *ret_count,
-                           struct error *ret_error)
+enum status url_parse_list(const char *text, struct url *ret_urls, unsigned max, unsigned *ret_count, struct error *ret_error)
 {
     unsigned count = 0;
     bool more = *text != 0;
@@ -144,8 +143,7 @@ void url_format(const struct url *url, char *ret_text, size_t cap)
     if (url->is_unix)
         snprintf(ret_text, cap, "%s://%s", url->tls ? "unixs" : "unix", url->path);
     else
-        snprintf(ret_text, cap, "%s://%s%s%s:%u", url->tls ? "https" : "http", v6 ? "[" : "", url->host, v6 ? "]" : "",
-                 url->port);
+        snprintf(ret_text, cap, "%s://%s%s%s:%u", url->tls ? "https" : "http", v6 ? "[" : "", url->host, v6 ? "]" : "", url->port);
 }
 
 /* getaddrinfo's number: 0, or what gai_strerror tells. */
@@ -217,8 +215,17 @@ bool url_is_local(const struct url *url)
     return ntohl(((struct sockaddr_in *)&address)->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
 }
 
+static enum status (*resolver_fn)(const struct url *url, struct url_addresses *ret_addresses, struct error *ret_error);
+
+void url_set_resolver(enum status (*resolve_fn)(const struct url *url, struct url_addresses *ret_addresses, struct error *ret_error))
+{
+    resolver_fn = resolve_fn;
+}
+
 enum status url_resolve(const struct url *url, struct url_addresses *ret_addresses, struct error *ret_error)
 {
+    if (resolver_fn && !url->is_unix)
+        return resolver_fn(url, ret_addresses, ret_error);
     return find_addresses(url, 0, ST_UNREACHABLE, ret_addresses, ret_error);
 }
 

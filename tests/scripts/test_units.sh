@@ -35,8 +35,9 @@ said=$(for unit in "$src"/etc/*.service.in "$src"/etc/*.mount "$src"/etc/*.targe
     done
     # Through a Unix socket, root can have systemd run any command.
     if grep -q '^ProtectSystem=' "$unit" && ! grep -q '^User=' "$unit"; then
-        grep '^RestrictAddressFamilies=AF' "$unit" | grep -qv AF_UNIX || echo "$unit: the service can leave its sandbox"
+        grep -qx Environment=RAFTFS_FORBID_UNIX_SOCKETS=yes "$unit" || echo "$unit: the service can leave its sandbox"
     fi
+    ! grep '^RestrictAddressFamilies=' "$unit" | grep -qv AF_UNIX || echo "$unit: the service cannot resolve .local names"
 done)
 [ -z "$said" ] || { echo "$said"; exit 1; }
 

@@ -5,6 +5,6 @@ pytest_files += tests/setup/test_foreign_links.py tests/setup/test_groups.py tes
 EXTRA_DIST += tests/peers/old_fuse_preload.c tests/peers/old_kernel.c tests/peers/old_kernel.py
 pytest_files += tests/setup/test_trial_1.py tests/setup/test_trial_2.py tests/setup/test_trial_3.py tests/setup/test_trial_4.py
 
-EXTRA_DIST += tests/setup/conftest.py tests/setup/kill_preload.c
+EXTRA_DIST += tests/setup/conftest.py tests/setup/kill_preload.c tests/setup/mdns_preload.c
 EXTRA_DIST += tests/setup/trial/__init__.py tests/setup/trial/checks.py tests/setup/trial/inventory.py tests/setup/trial/lab.py \
 	tests/setup/trial/pause_preload.c tests/setup/trial/procedures.py tests/setup/trial/seeds.py tests/setup/trial/workload.py

@@ -2,8 +2,10 @@
 """The agent, the limits of the signer, extra names, the certificates of programs, and groups of hosts."""
 
 import json
+import pathlib
 import re
 
+import preload
 import programs
 import pytest
 from test_certificates import DAY, MOUNT_ONLY, calendar, check_one_new_ca, read, renew_all, set_up  # noqa: F401
@@ -50,6 +52,17 @@ def test_an_expired_machine_finds_a_signer_through_a_member_without_one(calendar
     forget = f"sed -i '/^RAFTFS_ALL/d; s|^ETCDCTL_ENDPOINTS=.*|ETCDCTL_ENDPOINTS=https://10.0.0.2:2379|' {DEFAULTS}"
     assert "10.0.0.1" in admin.run(f"{forget}\nraftctl endpoints 10.0.0.2")
     renew_all([admin], lambda: admin.run(f"{forget}\nsed -i '/^#/d' {DEFAULTS}\nsystemctl start raftfs-renew"))
+
+
+def test_an_agent_without_unix_sockets_renews_through_a_local_name(calendar, machines, tmp_path):  # noqa: F811
+    a, b = set_up(machines, b=MOUNT_ONLY)
+    library = preload.build(pathlib.Path(__file__).with_name("mdns_preload.c"), tmp_path)
+    a.run("raftctl renew --san a.local")
+    b.run(f"systemctl stop raftfs-renew\nsed -i '/^#/d; s/10.0.0.1/a.local/' {DEFAULTS}")
+    calendar.skip(200 * DAY)
+    variables = f"RAFTFS_FORBID_UNIX_SOCKETS=yes LD_PRELOAD={library} ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0"
+    renew_all([b], lambda: b.run(f"{variables} raftctl renew --watch 2>agent.log &"))
+    b.run("grep 'no Unix sockets' agent.log")
 
 
 def test_the_agent_follows_members_that_have_no_watch(machines):
