@@ -183,6 +183,7 @@ libctl_a_SOURCES = \
 	ctl/setup/rotate.c \
 	ctl/setup/signer.c \
 	ctl/setup/socket_ban.c ctl/setup/socket_ban.h \
+	ctl/setup/uptime.c ctl/setup/uptime.h \
 	ctl/setup/signer_call.c ctl/setup/signer_call.h
 
 libctl_a_SOURCES += \

@@ -9,7 +9,8 @@
 #define CERT_INVITATION_BEGIN CERT_KEY_BEGIN "invitation/" /* followed by a machine's name */
 #define CERT_GROUP_BEGIN CERT_KEY_BEGIN "group/"           /* followed by a machine group's name; the value is a raftfs.GroupRecord */
 #define CERT_ROTATION_KEY CERT_KEY_BEGIN "rotation"
-#define CERT_KEY_END "\0cert;" /* the first key after those with CERT_KEY_BEGIN */
+#define CERT_UPTIME_KEY CERT_KEY_BEGIN "uptime" /* the value is a raftfs.FleetUptime */
+#define CERT_KEY_END "\0cert;"                  /* the first key after those with CERT_KEY_BEGIN */
 #define CERT_DENIED_END CERT_KEY_BEGIN "denied0"
 
 #define CERT_REQUEST_PATH "/raftfs.Certificates/Request"

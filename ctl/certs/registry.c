@@ -16,6 +16,7 @@ static const struct {
     [REGISTRY_DENIED] = {CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1, NULL},
     [REGISTRY_INVITATIONS] = {CERT_INVITATION_BEGIN, sizeof CERT_INVITATION_BEGIN - 1, &raftfs__invitation_record__descriptor},
     [REGISTRY_GROUPS] = {CERT_GROUP_BEGIN, sizeof CERT_GROUP_BEGIN - 1, &raftfs__group_record__descriptor},
+    [REGISTRY_UPTIME] = {CERT_UPTIME_KEY, sizeof CERT_UPTIME_KEY - 1, &raftfs__fleet_uptime__descriptor},
     [REGISTRY_ROTATION] = {CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1, NULL},
 };
 

@@ -10,7 +10,7 @@
 #include "ctl/client/key_set.h"
 #include "proto/certificates.pb-c.h"
 
-enum registry_table { REGISTRY_MACHINES, REGISTRY_DENIED, REGISTRY_INVITATIONS, REGISTRY_GROUPS, REGISTRY_ROTATION };
+enum registry_table { REGISTRY_MACHINES, REGISTRY_DENIED, REGISTRY_INVITATIONS, REGISTRY_GROUPS, REGISTRY_UPTIME, REGISTRY_ROTATION };
 
 struct registry {
     struct client *client;

@@ -19,6 +19,7 @@
 
 struct grant {
     struct client *client;
+    struct uptime_meter *meter;
     struct arena arena;
     struct registry registry;
     struct registry claim; /* of an invitation; it is committed first */
@@ -207,6 +208,24 @@ static void describe_applicant(struct grant *g, Raftfs__MachineRecord *record)
     }
 }
 
+static bool is_recent(int64_t stamp_s, int64_t now_s)
+{
+    return stamp_s && stamp_s <= now_s && stamp_s > now_s - SEEN_STEP_S;
+}
+
+/* Keeps recent times, so that most reports write nothing. */
+static enum status stamp_record(struct grant *g, const Raftfs__MachineRecord *old, Raftfs__MachineRecord *record, struct error *ret_error)
+{
+    bool is_host = g->terms.role == ROLE_MOUNT_ONLY;
+    enum status st = is_host ? uptime_note_report(g->meter, g->client, ret_error) : ST_OK;
+    bool keeps = old && is_recent(old->seen_s, g->now_s) && (!is_host || is_recent(old->seen_uptime_s, g->meter->uptime_s));
+
+    record->seen_s = keeps ? old->seen_s : g->now_s;
+    if (is_host)
+        record->seen_uptime_s = keeps ? old->seen_uptime_s : g->meter->uptime_s;
+    return st;
+}
+
 /* Machines that share a name would otherwise overwrite each other's dates with every report. */
 static bool is_redundant_report(const struct grant *g, const Raftfs__MachineRecord *old, const Raftfs__MachineRecord *record)
 {
@@ -242,7 +261,8 @@ static enum status commit_record(struct grant *g, bool denies_other_keys, struct
                              "more than %d keys (RECORD_KEYS_MAX) use the name %s; invite each machine under its own name", RECORD_KEYS_MAX,
                              g->host.name);
     }
-    record.seen_s = old && old->seen_s <= g->now_s && old->seen_s > g->now_s - SEEN_STEP_S ? old->seen_s : g->now_s;
+    if (st == ST_OK)
+        st = stamp_record(g, old, &record, ret_error);
     record.lifetime_max_s = g->lifetime_max_s;
     if (old && registry_is_shared_name(&record) && old->lifetime_max_s > record.lifetime_max_s)
         record.lifetime_max_s = old->lifetime_max_s;
@@ -607,7 +627,7 @@ static Raftfs__SignerResponse__Outcome outcome_of(enum status st)
 
 enum status grant_request(struct grantor *grantor, struct slice request, struct buf *out, struct error *ret_error)
 {
-    struct grant g = {.client = grantor->client, .now_s = clock_wall_ns() / NS_PER_S};
+    struct grant g = {.client = grantor->client, .meter = grantor->meter, .now_s = clock_wall_ns() / NS_PER_S};
     uint8_t digest[DIGEST_SHA256_BYTES];
     enum status st = credentials_load(&g.own, ret_error);
 

@@ -4,11 +4,13 @@
 #define CTL_SETUP_GRANT_H
 
 #include "ctl/client/client.h"
+#include "ctl/setup/uptime.h"
 
 struct grantor {
     struct client *client;    /* with the root role */
     int64_t skips_store_ns;   /* until this monotonic time, because a read has just failed */
     struct error store_error; /* of that read */
+    struct uptime_meter *meter;
 };
 
 /* Blocks, and appends the signed response, also for a request that fails. It appends nothing if the CA's key is unusable. */

@@ -36,9 +36,9 @@ static bool is_new(const struct error *error, struct error *last)
 }
 
 /* Returns when a call to raftd has failed. Each call delivers the previous response. */
-static void serve(struct client *client, struct error *last, struct error *ret_error)
+static void serve(struct client *client, struct uptime_meter *meter, struct error *last, struct error *ret_error)
 {
-    struct grantor grantor = {.client = client};
+    struct grantor grantor = {.client = client, .meter = meter};
     struct buf sent = {0}, received = {0}, response = {0};
 
     while (client_call(client, CERT_NEXT_PATH, buf_slice(&sent), &received, ret_error) == ST_OK) {
@@ -80,6 +80,7 @@ static enum status run_signer(struct command_call *call, struct error *ret_error
     struct client_conf conf = cluster_client_conf(HOST_LOCAL_URL, true);
     enum status st = socket_ban_start(ret_error);
     struct error last = {0};
+    struct uptime_meter meter = {0};
     pthread_t thread;
     int error;
 
@@ -97,7 +98,7 @@ static enum status run_signer(struct command_call *call, struct error *ret_error
     do {
         struct client client;
         if (client_open(&client, &conf, ret_error) == ST_OK)
-            serve(&client, &last, ret_error);
+            serve(&client, &meter, &last, ret_error);
         client_close(&client);
         if (is_new(ret_error, &last))
             log_warning("signer.waiting", "waiting for raftd: %s", ret_error->text);

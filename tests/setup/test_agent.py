@@ -139,7 +139,7 @@ def test_a_program_renews_through_a_rotation_until_its_user_is_removed(calendar,
     assert "does not exist" in refusal(admin, renew("app") + " --force")
 
 
-def test_the_hosts_of_a_group_join_alone_and_are_removed_when_silent(calendar, machines):  # noqa: F811
+def test_the_hosts_of_a_group_join_alone_and_are_removed_when_silent(calendar, clock, machines):  # noqa: F811
     a, admin = set_up(machines, admin=MOUNT_ONLY)
     b, c, d = (machines[name] for name in "bcd")
     join, get = "ssh a cat group | raftctl join", "ETCDCTL_COMMAND_TIMEOUT=2s raftctl get /app/limit"
@@ -155,13 +155,18 @@ def test_the_hosts_of_a_group_join_alone_and_are_removed_when_silent(calendar, m
     for machine in c, admin:
         machine.run("systemctl stop raftfs-renew")
     assert a.run("raftctl user prune web --silent 1h") == ""
-    calendar.skip(3 * DAY)
-    b.run("raftctl renew")
-    assert a.run("raftctl user prune web --silent 2d") == ""  # by this clock, the last report is in the future
-    assert a.run(f"{calendar.raftctl} user prune web") == ""
-    assert a.run(f"{calendar.raftctl} user prune web --silent 2d --dry-run") == f"would remove {host_name(c)}\n"
+    calendar.skip(4 * DAY)
+    for outage in 0, 4 * DAY:  # first only the wall clock has jumped
+        clock.advance(outage)
+        wait_for(b, "raftctl renew")
+        assert "kept 1 silent machine" in a.run(f"{calendar.raftctl} user prune web --silent 1h")
+    for _ in range(8):
+        clock.advance(3600)
+        wait_for(b, "raftctl renew")
+    assert a.run("raftctl user prune web --silent 10h") == ""
+    assert a.run("raftctl user prune web --silent 1h --dry-run") == f"would remove {host_name(c)}\n"
     c.run(get)
-    assert f"removed {host_name(c)}" in a.run(f"{calendar.raftctl} user prune web --silent 2d")
+    assert f"removed {host_name(c)}" in a.run("raftctl user prune web --silent 1h")
     assert "revoked" in refusal(c, get)
     for machine in b, admin:
         machine.run(get)
