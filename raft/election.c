@@ -17,7 +17,7 @@ static void reset(struct raft *r, raft_term term)
     r->election_elapsed = r->heartbeat_elapsed = 0;
     r->election_timeout = r->options.election_ticks + (unsigned)rng_below(&r->rng, r->options.election_ticks);
     r->transferee = 0;
-    r->gives_way = false;
+    r->gives_way = r->commit_awaits_link = false;
     r->newest.from = r->pull.from = r->asked.from = 0;
     r->uncommitted_bytes = 0;
     if (!PLANTED(reads_outlive_term))

@@ -94,6 +94,7 @@ void raft_on_heartbeat(struct raft *r, const struct raft_message *m)
         answer->hint_index = raft_log_last(&r->log);
     }
     raft_commit_to(r, m->commit);
+    r->commit_awaits_link = m->transfer;
     if (m->hint_index > r->everywhere)
         r->everywhere = m->hint_index;
     raft_answer_heartbeat(r, m->from, m->context);

@@ -102,6 +102,7 @@ struct progress {
     raft_index match, next;
     enum raft_progress_state state;
     bool paused;            /* RAFT_PROBE: one append is out, wait for its answer or a heartbeat's */
+    bool is_tentative;      /* its probe was empty, and a full disk may drop entries: the window is one append until it takes some */
     bool active;            /* heard from in the last election_ticks */
     bool unfit;             /* it said last that it could not take the lead */
     unsigned silent;        /* ticks since then, of a leader */
@@ -161,6 +162,8 @@ struct raft {
     enum raft_fitness fitness;
     unsigned election_elapsed, heartbeat_elapsed; /* ticks */
     unsigned election_timeout;                    /* ticks, drawn anew each time */
+    unsigned leader_silent;                       /* ticks since the last whole message of the leader */
+    bool commit_awaits_link;                      /* as of the leader's last tick or heartbeat (raft_awaits_link) */
     unsigned early_tries;                         /* elections given up before their time, since a leader was there */
     raft_id gone;                                 /* the last leader, if its process has ended, until it or another is heard, or a vote is repeated at once */
     bool gives_way;                               /* a candidate: another one of this term has the greater id, and may win */
@@ -253,6 +256,8 @@ void raft_on_append_response(struct raft *r, const struct raft_message *m);
 void raft_on_heartbeat_response(struct raft *r, const struct raft_message *m);
 /* One more tick without hearing of them, but for those that were heard of: is it still a quorum? */
 bool raft_hears_quorum(struct raft *r);
+/* Counts the progress of slow transfers as a sign of life, and sets commit_awaits_link. */
+void raft_watch_links(struct raft *r);
 /* How many entries from `next` on make one message. */
 size_t raft_count_for_message(const struct raft *r, raft_index next);
 /* Appends for whoever can take some: into the ready batch. */

@@ -3,6 +3,9 @@
 #include "common/planted.h"
 #include "raft/internal.h"
 
+/* A probe is repeated with every heartbeat and may be rejected, so larger entries wait until an empty one has been accepted. */
+#define PROBE_BYTES_MAX 1024u
+
 /*
  * A candidate asks when its own vote is durable, so whoever got an answer may say at once what it likes. One whose own vote is enough
  * leads before any disk knows of the term. After a crash it would lead that term once more, with other entries: so it says
@@ -133,6 +136,7 @@ void raft_send_heartbeats(struct raft *r, uint64_t round, bool only_voters)
         m->commit = p->match < r->log.commit && !PLANTED(heartbeat_commit_unbounded) ? p->match : r->log.commit;
         m->context = round;
         m->hint_index = everywhere;
+        m->transfer = r->commit_awaits_link;
     }
 }
 
@@ -163,6 +167,18 @@ void raft_maybe_commit(struct raft *r)
     r->log.commit = reached;
 }
 
+void raft_watch_links(struct raft *r)
+{
+    r->commit_awaits_link = false;
+    for (unsigned i = 0; i < r->members.count; i++) {
+        struct raft_link link = raft_get_link(r, r->members.ids[i]);
+        if (link.is_advancing || link.is_receiving)
+            raft_progress_heard(&r->progress[i]);
+        if (link.is_advancing && r->log.commit < r->log.stored && raft_conf_is_voter(&r->conf, r->members.ids[i]))
+            r->commit_awaits_link = true;
+    }
+}
+
 bool raft_hears_quorum(struct raft *r)
 {
     bool active[RAFT_MEMBERS_MAX];
@@ -174,7 +190,7 @@ bool raft_hears_quorum(struct raft *r)
         else
             p->active = false;
         active[i] = p->active || r->members.ids[i] == r->options.id;
-        if (!active[i] && p->state == RAFT_REPLICATE)
+        if (!active[i] && p->state == RAFT_REPLICATE && !raft_get_link(r, r->members.ids[i]).is_slow)
             raft_progress_probe(p); /* nobody takes what is streamed, and nothing is to be kept for it */
     }
     return raft_conf_has_quorum(&r->conf, &r->members, active);
@@ -242,6 +258,10 @@ static bool send_append(struct raft *r, struct progress *p, raft_id to, bool wit
     if (p->next <= r->log.snapshot_index && !ask_at_the_beginning(r, p, to))
         return false;
     count = with_entries ? count_for_message(r, p->next, &bytes) : 0;
+    if (p->state == RAFT_PROBE && bytes > PROBE_BYTES_MAX && !PLANTED(probe_carries_bulk)) {
+        count = 0;
+        p->is_tentative = true;
+    }
     m = raft_emit(r, &r->out, RAFT_MSG_APPEND, to);
     m->index = p->next - 1;
     m->log_term = raft_log_term(&r->log, m->index);
@@ -257,6 +277,18 @@ static bool send_append(struct raft *r, struct progress *p, raft_id to, bool wit
     return p->state == RAFT_REPLICATE;
 }
 
+/* Sends entries until the window or the transport's queue is full. Returns false if the stream has ended. */
+static bool stream_entries(struct raft *r, struct progress *p, raft_id to)
+{
+    size_t unsent = raft_get_link(r, to).unsent_bytes, before = p->inflight_bytes;
+
+    while (p->next <= raft_log_last(&r->log) && !raft_progress_is_full(p, &r->options) &&
+           unsent + p->inflight_bytes - before < RAFT_LINK_UNSENT_BYTES_MAX)
+        if (!send_append(r, p, to, true))
+            return false;
+    return true;
+}
+
 static void fill_one(struct raft *r, struct progress *p, raft_id to)
 {
     if (p->state == RAFT_PROBE && !p->paused) {
@@ -265,9 +297,8 @@ static void fill_one(struct raft *r, struct progress *p, raft_id to)
     }
     if (p->state != RAFT_REPLICATE)
         return;
-    while (p->next <= raft_log_last(&r->log) && !raft_progress_is_full(p, &r->options))
-        if (!send_append(r, p, to, true))
-            return;
+    if (p->next <= raft_log_last(&r->log) && !stream_entries(r, p, to))
+        return;
     /* Nothing to carry the news that more is committed: an append of its own, so that followers apply without delay. */
     if (p->sent_commit < r->log.commit && p->next > raft_log_last(&r->log))
         send_append(r, p, to, false);
@@ -335,6 +366,7 @@ void raft_on_heartbeat_response(struct raft *r, const struct raft_message *m)
 {
     int slot = raft_slot(r, m->from);
     struct progress *p;
+    bool may_be_lost;
 
     if (r->role != RAFT_LEADER || slot < 0)
         return;
@@ -344,9 +376,10 @@ void raft_on_heartbeat_response(struct raft *r, const struct raft_message *m)
     if (!PLANTED(probe_never_repeated))
         p->paused = false;
     /* It lives, but an answer was lost: let one append through, its answer tells where the follower stands. */
-    if (p->state == RAFT_REPLICATE && p->match < raft_log_last(&r->log) && raft_progress_is_full(p, &r->options))
+    may_be_lost = p->state == RAFT_REPLICATE && p->match < raft_log_last(&r->log) && !raft_get_link(r, m->from).is_sending;
+    if (may_be_lost && raft_progress_is_full(p, &r->options))
         raft_progress_free_inflight(p, &r->options, p->inflight[p->inflight_from].last);
-    if (p->state == RAFT_REPLICATE && p->match < raft_log_last(&r->log) && p->next > raft_log_last(&r->log))
+    if (may_be_lost && p->next > raft_log_last(&r->log))
         send_append(r, p, m->from, false);
     if (m->context > p->read_round && m->context <= r->read_round) {
         p->read_round = PLANTED(late_answer_confirms_all) ? r->read_round : m->context;

@@ -9,6 +9,7 @@ libraft_a_SOURCES = \
 	raft/follower.c \
 	raft/internal.h \
 	raft/leader.c \
+	raft/link.h \
 	raft/log.c \
 	raft/progress.c \
 	raft/pull.c \

@@ -39,6 +39,7 @@ bool raft_progress_accept(struct progress *p, raft_index index)
 
     if (news) {
         p->match = index;
+        p->is_tentative &= p->state != RAFT_REPLICATE;
         p->paused = false;
     }
     if (p->next <= index)
@@ -67,7 +68,7 @@ bool raft_progress_reject(struct progress *p, raft_index rejected, raft_index ag
 
 bool raft_progress_is_full(const struct progress *p, const struct raft_options *o)
 {
-    return p->inflight_count >= o->inflight_messages_max ||
+    return p->inflight_count >= (p->is_tentative ? 1 : o->inflight_messages_max) ||
            (p->inflight_count > 0 && p->inflight_bytes >= o->inflight_bytes_max && !PLANTED(inflight_unbounded));
 }
 

@@ -127,7 +127,7 @@ void raft_on_pull_response(struct raft *r, const struct raft_message *m)
 
 void raft_on_pull(struct raft *r, const struct raft_message *m)
 {
-    if (!r->options.pull_log || raft_in_lease(r))
+    if (!r->options.pull_log || raft_in_lease(r) || raft_get_link(r, m->from).is_slow)
         return;
     r->asked.from = m->from;
     r->asked.behind = m->index;

@@ -132,7 +132,7 @@ static void on_leader_message(struct raft *r, const struct raft_message *m)
     if (r->role != RAFT_FOLLOWER)
         raft_become_follower(r, r->term, m->from);
     r->leader = m->from;
-    r->election_elapsed = r->early_tries = 0;
+    r->election_elapsed = r->early_tries = r->leader_silent = 0;
     r->gone = 0;
     if (m->type == RAFT_MSG_APPEND)
         raft_on_append(r, m);
@@ -267,6 +267,7 @@ static void tick_leader(struct raft *r)
         r->election_elapsed = 0;
         r->transferee = 0; /* it did not come to pass */
     }
+    raft_watch_links(r);
     if (!raft_hears_quorum(r) && r->options.check_quorum && !PLANTED(no_check_quorum)) {
         raft_trace(r, "%llx stepped down because no quorum responded", (unsigned long long)r->options.id);
         raft_become_follower(r, r->term, 0);
@@ -279,10 +280,24 @@ static void tick_leader(struct raft *r)
     }
 }
 
+/*
+ * Returns whether part of a large message has arrived from the leader, or from the member whose log is being fetched. That replaces lost
+ * heartbeats only for a while, because the send queue of a leader outlasts its leadership.
+ */
+static bool is_receiving_log(const struct raft *r)
+{
+    if (!r->leader)
+        return r->pull.from && raft_get_link(r, r->pull.from).is_receiving;
+    return r->leader_silent < RAFT_LINK_STALL_ELECTIONS * r->options.election_ticks && raft_get_link(r, r->leader).is_receiving;
+}
+
 void raft_tick(struct raft *r)
 {
+    r->leader_silent++;
     if (r->role == RAFT_LEADER) {
         tick_leader(r);
+    } else if (is_receiving_log(r)) {
+        r->election_elapsed = 0;
     } else if (++r->election_elapsed >= r->election_timeout) {
         r->election_elapsed = 0;
         if (!raft_may_campaign(r))
@@ -444,6 +459,21 @@ bool raft_has_contact(const struct raft *r, unsigned ticks)
     for (unsigned i = 0; i < r->members.count; i++)
         is_recent[i] = (r->progress[i].active && r->progress[i].silent < ticks) || r->members.ids[i] == r->options.id;
     return raft_conf_has_quorum(&r->conf, &r->members, is_recent);
+}
+
+struct raft_link raft_get_link(const struct raft *r, raft_id id)
+{
+    return r->options.link_fn && id != r->options.id ? r->options.link_fn(r->options.link_arg, id) : (struct raft_link){0};
+}
+
+bool raft_awaits_link(const struct raft *r)
+{
+    struct raft_link link;
+
+    if (!r->leader)
+        return false;
+    link = raft_get_link(r, r->leader);
+    return r->commit_awaits_link || link.is_advancing || link.is_receiving;
 }
 
 const struct raft_conf *raft_get_conf(const struct raft *r)

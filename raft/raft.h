@@ -26,6 +26,7 @@
 #include "common/invariant.h"
 #include "common/limits.h"
 #include "common/status.h"
+#include "raft/link.h"
 
 typedef uint64_t raft_id;    /* a member; 0 is nobody */
 typedef uint64_t raft_term;  /* 0 before the first election */
@@ -101,6 +102,9 @@ struct raft_options {
      */
     enum status (*judge_conf_fn)(void *arg, const struct raft_entry *e);
     void *judge_conf_arg;
+    /* Returns the state of the link to a member. It must not call the core. NULL: all zeros. */
+    struct raft_link (*link_fn)(void *arg, raft_id id);
+    void *link_arg;
     uint64_t random_seed;        /* of the election timeouts */
     size_t message_bytes_max;    /* entries in one message (always at least one entry), with RAFT_ENTRY_OVERHEAD_BYTES each */
     unsigned inflight_messages_max;
@@ -138,7 +142,7 @@ enum raft_message_type {
     RAFT_MSG_VOTE = 5,                 /* index, log_term: the candidate's last entry; transfer flag */
     RAFT_MSG_VOTE_RESPONSE = 6,        /* reject: commit, with hint_term the term of that entry */
     RAFT_MSG_SNAPSHOT = 7,             /* leader -> follower: a snapshot at (index, log_term) or later follows by other means */
-    RAFT_MSG_HEARTBEAT = 8,            /* commit; context: a ReadIndex round, 0 none */
+    RAFT_MSG_HEARTBEAT = 8,            /* commit; context: a ReadIndex round, 0 none; transfer: raft_awaits_link of the leader */
     RAFT_MSG_HEARTBEAT_RESPONSE = 9,   /* context; reject: this voter could not take the lead now. Answers a refused TIMEOUT_NOW, too */
     RAFT_MSG_TRANSFER_LEADER = 13,     /* follower -> leader: context is the transferee */
     RAFT_MSG_TIMEOUT_NOW = 14,         /* leader -> transferee: campaign at once */
@@ -163,6 +167,9 @@ enum raft_message_type {
     /* Between any two owners, for the cluster report (raftd/report/collector.h). */
     RAFT_MSG_SUMMARY = 48,             /* context: the number of the round */
     RAFT_MSG_SUMMARY_RESPONSE = 49,    /* context: the request's; one entry: a raftfs.MemberSummary */
+    /* Between transports (doc/formats/peer.md). */
+    RAFT_MSG_PING = 50,
+    RAFT_MSG_RECEIPT = 51,             /* index: the bytes received on this connection */
 };
 
 struct raft_message {
@@ -331,6 +338,10 @@ struct raft_status {
 void raft_get_status(const struct raft *r, struct raft_status *ret_status);
 /* Returns whether this leader received messages from a quorum, or this follower from its leader, within the last `ticks` ticks. */
 bool raft_has_contact(const struct raft *r, unsigned ticks);
+/* Returns the state of the link to a member. */
+struct raft_link raft_get_link(const struct raft *r, raft_id id);
+/* Returns whether this member's commit index or proposals wait for a slow transfer that has advanced in the last tick. */
+bool raft_awaits_link(const struct raft *r);
 const struct raft_conf *raft_get_conf(const struct raft *r);
 
 /* A leader's view of a member (a learner too); ST_NOT_FOUND if it is none of ours, ST_NOT_LEADER on others. */
