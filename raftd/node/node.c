@@ -247,6 +247,7 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         stall_on_tick(n);
         fitness_on_tick(n);
         raft_tick(n->raft);
+        requests_on_heartbeat(n);
         n->next_tick_ns += n->options.tick_ns;
         snapshots_on_tick(n);
         space_on_heartbeat(n);

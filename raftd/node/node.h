@@ -7,7 +7,8 @@
  *
  * A write: node_propose -> log of a quorum -> applied here -> done_fn with the answer. A linearizable read: node_read ->
  * ReadIndex -> applied that far -> done_fn, which then reads the store. Both give up at their deadline (etcd: 5 s + 2
- * election timeouts): ST_TIMEOUT then means that the outcome is unknown.
+ * election timeouts): ST_TIMEOUT then means that the outcome is unknown. The node's own timeout restarts while a slow transfer that
+ * requests wait for makes progress; the caller's deadline never moves.
  */
 #ifndef RAFTD_NODE_NODE_H
 #define RAFTD_NODE_NODE_H
@@ -191,6 +192,8 @@ struct node_options {
     bool (*level_fn)(void *arg, unsigned level);
     /* Since when we are connected to a member without a break, by the clock of now_ns; INT64_MAX: we are not. NULL: to nobody. */
     int64_t (*connected_fn)(void *arg, uint64_t member_id);
+    /* Returns the state of the link to a member. May be NULL. */
+    struct raft_link (*link_fn)(void *arg, uint64_t member_id);
     /* The leader has changed; 0: there is none. May be NULL. */
     void (*leader_fn)(void *arg, uint64_t leader);
     /*
@@ -434,5 +437,7 @@ void node_get_header(const struct node *n, struct kv_header *ret_header);
 int64_t node_election_timeout_ns(const struct node *n);
 /* etcd: 5 s + 2 election timeouts */
 int64_t node_request_timeout_ns(const struct node *n);
+/* Returns when a request that has waited since start_ns times out, unless a slow transfer makes further progress. */
+int64_t node_request_expiry_ns(const struct node *n, int64_t start_ns);
 
 #endif

@@ -48,7 +48,7 @@ static void begin_read(struct identity *i)
     enum status st;
 
     i->reads_begun++;
-    st = node_read(a->node, loop_now_ns(a->loop) + node_request_timeout_ns(a->node), on_read, i, &i->read);
+    st = node_read(a->node, INT64_MAX, on_read, i, &i->read);
     if (st != ST_OK)
         end_read(i, st);
 }

@@ -152,12 +152,11 @@ static void serve_queue(struct api *a, enum limiter_queue queue)
  */
 static void expire_queued(struct api *a, enum limiter_queue queue)
 {
-    int64_t latest = loop_now_ns(a->loop) - node_request_timeout_ns(a->node);
     struct limiter_item *item;
     struct raft_status raft;
 
     node_get_raft_status(a->node, &raft);
-    while ((item = limiter_oldest(a->limiter, queue)) && item->queued_ns < latest) {
+    while ((item = limiter_oldest(a->limiter, queue)) && node_request_expiry_ns(a->node, item->queued_ns) < loop_now_ns(a->loop)) {
         struct grpc_call *call = deferred_of(item)->call;
         grpc_call_set_data(call, NULL);
         deferred_free(deferred_of(item));

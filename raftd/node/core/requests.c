@@ -12,6 +12,9 @@
 #include "raftd/node/internal.h"
 #include "raftd/state/commands/command_table.h"
 
+/* On a link that is never idle, this ends the wait for a proposal that was lost. NODE_BUSY_BYTES need a third of it at 1 Mbit/s. */
+#define LINK_WAIT_NS_MAX (900 * NS_PER_S)
+
 #define REQUEST_LISTS 11 /* whose requests expire in requests_expire; leadership transfers expire separately */
 static void requests_get_lists(struct requests *q, struct request_list *ret_lists[REQUEST_LISTS])
 {
@@ -35,7 +38,7 @@ void requests_init(struct node *n)
     q->earliest_deadline_ns = INT64_MAX;
     /* Unique over restarts of this member: a start nobody had before. */
     q->next_id = PLANTED(request_ids_repeat) ? 0 : rng_next(&n->rng);
-    q->next_context = rng_next(&n->rng) | 1;
+    q->next_context = rng_next(&n->rng) >> 1 | 1; /* it never wraps */
 }
 
 void request_move(struct request_list *to, struct node_request *r)
@@ -47,14 +50,34 @@ void request_move(struct request_list *to, struct node_request *r)
         TAILQ_INSERT_TAIL(to, r, link);
 }
 
+void requests_on_heartbeat(struct node *n)
+{
+    if (raft_awaits_link(n->raft) && !PLANTED(request_counts_duration))
+        n->requests->link_progress_ns = n->now_ns;
+}
+
+int64_t node_request_expiry_ns(const struct node *n, int64_t start_ns)
+{
+    int64_t waited_ns = n->requests->link_progress_ns > start_ns ? n->requests->link_progress_ns - start_ns : 0;
+
+    return start_ns + (waited_ns < LINK_WAIT_NS_MAX ? waited_ns : LINK_WAIT_NS_MAX) + node_request_timeout_ns(n);
+}
+
+static void update_deadline(const struct node *n, struct node_request *r)
+{
+    int64_t expiry_ns = node_request_expiry_ns(n, r->start_ns);
+
+    r->deadline_ns = r->caller_deadline_ns < expiry_ns ? r->caller_deadline_ns : expiry_ns;
+}
+
 struct node_request *request_new(struct node *n, int64_t deadline_ns, node_done_fn done_fn, void *arg, struct request_list *list)
 {
     struct requests *q = n->requests;
     struct node_request *r = mem_zero(sizeof *r);
-    int64_t now_ns = node_clock(n);
-    int64_t latest = now_ns + node_request_timeout_ns(n);
 
-    r->deadline_ns = deadline_ns < latest ? deadline_ns : latest;
+    r->start_ns = node_clock(n);
+    r->caller_deadline_ns = deadline_ns;
+    update_deadline(n, r);
     r->done_fn = done_fn;
     r->arg = arg;
     if (r->deadline_ns < q->earliest_deadline_ns)
@@ -227,7 +250,7 @@ void requests_on_applied(struct node *n, raft_index applied)
 {
     struct node_request *r;
 
-    /* Read points never go down, so the list is in order. */
+    /* The list is in ascending order. */
     while ((r = TAILQ_FIRST(&n->requests->reached)) && (r->index <= applied || PLANTED(read_before_applied)))
         request_finish(n, r, ST_OK, slice_of(NULL, 0));
 }
@@ -239,6 +262,8 @@ static int64_t part_expired(struct node *n, struct request_list *list, int64_t e
 
     while (r) {
         struct node_request *next = TAILQ_NEXT(r, link);
+        if (list != &n->requests->undecided) /* no transfer decides those */
+            update_deadline(n, r);
         if (r->deadline_ns <= n->now_ns)
             request_move(&n->requests->ending, r);
         else if (r->deadline_ns < earliest)

@@ -14,7 +14,8 @@
 
 struct node_request {
     uint64_t id; /* identifies its entry; 0 if it has none */
-    int64_t deadline_ns;
+    int64_t start_ns, caller_deadline_ns;
+    int64_t deadline_ns; /* the caller's, or the node's own timeout if that is earlier */
     node_done_fn done_fn;
     void *arg;
     struct raft_entry *entry;               /* a write */
@@ -24,11 +25,13 @@ struct node_request {
     raft_term term;                         /* in which Raft last accepted it */
     int64_t taken_ns;                       /* when Raft last accepted it */
     raft_index index;                       /* a read: its read index, once known */
+    uint64_t read_context;                  /* a read: of the first ReadIndex request that was sent for it */
     raft_id heir;                           /* a leadership transfer: the transferee */
     int64_t lease;                          /* a lease request: the lease ID */
     enum lease_question question;
     bool is_proposal;          /* it was created by request_new_write */
     bool is_read;              /* it was created by node_read */
+    bool skips_expiries;       /* a read that need not wait for the lease expiries in flight */
     bool allows_deferred;      /* node_allow_deferred */
     struct request_list *list; /* that contains it */
     TAILQ_ENTRY(node_request) link;
@@ -51,6 +54,7 @@ struct requests {
     size_t queued_bytes;        /* of writes */
     size_t queued_operations;   /* of transactions */
     int64_t earliest_deadline_ns;
+    int64_t link_progress_ns; /* when raft_awaits_link was last true */
     uint64_t reads_failed;
     bool stopping;
     bool leader_was_lost;       /* since the last completed request; selects the error text of a timeout */
@@ -93,6 +97,7 @@ struct requests {
 void requests_init(struct node *n);
 void requests_fini(struct node *n);
 void requests_on_applied(struct node *n, raft_index applied);
+void requests_on_heartbeat(struct node *n);
 void requests_expire(struct node *n);
 /* Returns the earliest deadline. */
 int64_t requests_deadline_ns(const struct node *n);

@@ -94,6 +94,8 @@ static struct raft_options core_options(struct node *n, const struct mvcc_checkp
         .conf = n->state.members.conf,
         .judge_conf_fn = changes_judge,
         .judge_conf_arg = n,
+        .link_fn = n->options.link_fn,
+        .link_arg = n->options.arg,
         .step_down_on_removal = true,
         .election_ticks = n->options.election_ticks,
         .heartbeat_ticks = 1,

@@ -253,6 +253,15 @@ static void on_confirmed(void *arg, enum status st, struct slice answer)
     batch_free(q);
 }
 
+/* A renewal must not wait for the expiries of other leases, which may be queued behind bulk data. serve_batch handles its own expiry. */
+static bool has_renewal(struct slice rows)
+{
+    for (size_t end = ROW_BYTES; end <= rows.len; end += ROW_BYTES)
+        if (rows.data[end - 1] == LEASE_RENEW)
+            return !PLANTED(keep_alive_awaits_expiry);
+    return false;
+}
+
 static void receive_requests(struct node *n, raft_id from, struct slice rows)
 {
     struct lease_batch *q;
@@ -266,7 +275,7 @@ static void receive_requests(struct node *n, raft_id from, struct slice rows)
     if (PLANTED(lease_renewed_unconfirmed))
         on_confirmed(q, ST_OK, slice_of(NULL, 0));
     else /* bypass the request limit, so that other requests cannot block a renewal */
-        request_new(n, INT64_MAX, on_confirmed, q, &n->requests->reading);
+        request_new(n, INT64_MAX, on_confirmed, q, &n->requests->reading)->skips_expiries = has_renewal(rows);
 }
 
 void renewals_on_message(struct node *n, const struct raft_message *m)

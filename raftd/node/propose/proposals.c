@@ -165,22 +165,42 @@ static void send_writes(struct node *n)
     /* Without a leader, the writes stay queued until their deadline. */
 }
 
+/* While due leases wait for their expiry to be proposed, only the reads that skip expiries may start. Returns the next one from `r` on. */
+static struct node_request *next_startable(struct node_request *r, bool has_backlog)
+{
+    while (r && has_backlog && !r->skips_expiries)
+        r = TAILQ_NEXT(r, link);
+    return r;
+}
+
+static void attach_reads(struct requests *q, bool has_backlog)
+{
+    struct node_request *r, *next = TAILQ_FIRST(&q->reading);
+
+    while ((r = next_startable(next, has_backlog))) {
+        next = TAILQ_NEXT(r, link);
+        r->read_context = q->read_context;
+        request_move(&q->asked, r);
+    }
+}
+
 /* A read that arrives while a ReadIndex request is in flight waits for the next one: the earlier index could be stale. */
 static void send_reads(struct node *n)
 {
     struct requests *q = n->requests;
-    struct node_request *r;
+    bool has_backlog;
 
     if (q->read_context && n->now_ns < q->read_retry_at_ns) {
-        while (PLANTED(read_joins_attempt) && (r = TAILQ_FIRST(&q->reading)))
-            request_move(&q->asked, r);
+        if (PLANTED(read_joins_attempt))
+            attach_reads(q, false);
         return;
     }
     if (TAILQ_EMPTY(&q->reading) && TAILQ_EMPTY(&q->asked)) {
         q->read_context = 0;
         return;
     }
-    if (lessor_has_backlog(n))
+    has_backlog = lessor_has_backlog(n);
+    if (has_backlog && !next_startable(TAILQ_FIRST(&q->reading), true))
         return;
     if (!PLANTED(read_context_reused) || !q->read_context)
         q->read_context = q->next_context++;
@@ -189,8 +209,7 @@ static void send_reads(struct node *n)
         return;
     }
     q->read_retry_at_ns = n->now_ns + READ_RETRY_NS;
-    while ((r = TAILQ_FIRST(&q->reading)))
-        request_move(&q->asked, r);
+    attach_reads(q, has_backlog);
 }
 
 void requests_send_expiries(struct node *n)
@@ -237,22 +256,40 @@ void requests_on_leader(struct node *n, raft_id before, raft_id now)
     if (!now)
         return;
     q->read_context = 0; /* the old leader will not answer the ReadIndex request */
+    while ((r = TAILQ_FIRST(&q->asked)))
+        request_move(&q->reading, r);
     renewals_retry(n);
     while ((r = TAILQ_FIRST(&q->reached))) /* their index may never be committed (lessor_read_index) */
         request_move(&q->reading, r);
     n->options.work_fn(n->options.arg);
 }
 
+/* Keeps the list in ascending order. */
+static void await_index(struct requests *q, struct node_request *r, raft_index index)
+{
+    struct node_request *before = TAILQ_LAST(&q->reached, request_list);
+
+    while (before && before->index > index)
+        before = TAILQ_PREV(before, request_list, link);
+    request_move(NULL, r);
+    r->index = index;
+    r->list = &q->reached;
+    if (before)
+        TAILQ_INSERT_AFTER(&q->reached, before, r, link);
+    else
+        TAILQ_INSERT_HEAD(&q->reached, r, link);
+}
+
+/* A response serves the reads that began before its request was sent, even after a retry: a round trip may exceed READ_RETRY_NS. */
 void requests_on_read_state(struct node *n, const struct raft_read_state *state)
 {
     struct requests *q = n->requests;
     struct node_request *r;
 
-    if (state->context != q->read_context || !q->read_context)
-        return; /* the answer to an abandoned request */
-    q->read_context = 0;
-    while ((r = TAILQ_FIRST(&q->asked))) {
-        r->index = lessor_read_index(n, state->index);
-        request_move(&q->reached, r);
-    }
+    if (state->context >= q->next_context || (state->context != q->read_context && PLANTED(late_read_index_dropped)))
+        return; /* the request was sent before a restart */
+    if (state->context == q->read_context)
+        q->read_context = 0;
+    while ((r = TAILQ_FIRST(&q->asked)) && r->read_context <= state->context)
+        await_index(q, r, r->skips_expiries ? state->index : lessor_read_index(n, state->index));
 }
