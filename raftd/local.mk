@@ -9,6 +9,8 @@ peer_libs = libpeer.a $(raft_libs) $(net_libs)
 libpeer_a_SOURCES = \
 	raftd/peer/ask.c raftd/peer/ask.h \
 	raftd/peer/dial_list.c raftd/peer/dial_list.h \
+	raftd/peer/exchange.c raftd/peer/exchange.h \
+	raftd/peer/flow.c raftd/peer/flow.h \
 	raftd/peer/frame.c raftd/peer/frame.h \
 	raftd/peer/link.c raftd/peer/link.h \
 	raftd/peer/peers.c raftd/peer/peers.h \

@@ -151,6 +151,19 @@ bool resolver_recall(const struct url *url, struct url_addresses *ret_addresses)
     return r != NULL;
 }
 
+bool resolver_use_recalled(struct resolver_wait *w, const struct url *url)
+{
+    struct url_addresses found;
+
+    if (!resolver_recall(url, &found))
+        return false;
+    resolver_cancel(w);
+    w->found = found;
+    w->port = url->port;
+    resolver_next(w);
+    return true;
+}
+
 bool resolver_has_next(const struct resolver_wait *w)
 {
     return w->told < w->found.count;

@@ -52,5 +52,7 @@ void resolver_cancel(struct resolver_wait *w);
 
 /* Gets the addresses from this process's last successful lookup of the URL's host, however old. Returns false if there are none. */
 bool resolver_recall(const struct url *url, struct url_addresses *ret_addresses);
+/* Stops waiting, and calls found_fn with the first of those addresses. Returns false, and changes nothing, if there are none. */
+bool resolver_use_recalled(struct resolver_wait *w, const struct url *url);
 
 #endif

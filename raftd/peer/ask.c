@@ -55,7 +55,7 @@ static bool wait_for_answer(struct question *q, int fd, int64_t until_ns)
     int64_t left = until_ns - clock_monotonic_ns();
 
     link_start(&q->link, l, fd, q->tls, true, left);
-    for (; !q->answered && !q->closed && left > 0; left = until_ns - clock_monotonic_ns())
+    for (; !q->answered && !q->closed && left > 0; left = until_ns + link_handshake_ns(&q->link) - clock_monotonic_ns())
         loop_run_once(l, (int)(left / NS_PER_MS) + 1);
     link_close(&q->link);
     loop_free(l);
@@ -84,7 +84,7 @@ static enum status ask_one(struct tls_context *tls, const char *host, const stru
 enum status peer_ask(const struct url *url, struct tls_context *tls, unsigned level, int64_t wait_ns, struct buf *in, struct slice *ret_payload,
                      struct error *ret_error)
 {
-    int64_t until_ns = clock_monotonic_ns() + wait_ns;
+    int64_t until_ns;
     struct url_addresses a;
     enum status st, answer = ST_UNREACHABLE;
     struct buf question = {0};
@@ -92,6 +92,7 @@ enum status peer_ask(const struct url *url, struct tls_context *tls, unsigned le
     if (url->tls && !tls)
         return error_set(ret_error, ST_UNREACHABLE, PEER_NO_TLS_TEXT);
     st = url_resolve(url, &a, ret_error);
+    until_ns = clock_monotonic_ns() + wait_ns; /* a slow name server must not use up the member's time */
     frame_append_question(&question, level);
     for (unsigned i = 0; st == ST_OK && answer != ST_OK && i < a.count; i++)
         answer = ask_one(url->tls ? tls : NULL, url->host, &a, i, buf_slice(&question), until_ns, in, ret_error);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What members say to each other, as bytes. A connection carries frames one way, from the member that dialled; the
+ * What members say to each other, as bytes. doc/formats/peer.md says which connection carries which frames; the
  * first frame each way is a greeting. All numbers little-endian.
  *
  *     frame      4 length of the payload, 4 CRC-32C of the payload, payload

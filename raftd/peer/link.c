@@ -11,6 +11,8 @@
 #include "raftd/peer/frame.h"
 
 #define IDLE_OUTPUT_BYTES (256u * 1024u) /* a round of entries: members are few, and growing anew each round costs */
+#define HANDSHAKE_ROUND_TRIPS 8          /* twice those of TCP, TLS and the greetings */
+#define HANDSHAKE_NS_MAX (5 * NS_PER_S)
 
 /* Explains bytes that are not a frame. */
 static const char *explain_invalid(struct slice bytes)
@@ -54,6 +56,7 @@ static void on_data(void *arg, struct slice bytes)
     struct link_socket *s = arg;
     size_t taken;
 
+    s->received_bytes += bytes.len;
     if (buf_len(&s->in)) {
         buf_append_slice(&s->in, bytes);
         buf_consume(&s->in, take_frames(s, buf_slice(&s->in)));
@@ -71,6 +74,14 @@ static void on_open(void *arg)
         s->open_fn(s->arg);
 }
 
+static void on_flushed(void *arg)
+{
+    struct link_socket *s = arg;
+
+    if (s->flushed_fn)
+        s->flushed_fn(s->arg);
+}
+
 static void on_closed(void *arg, const char *why)
 {
     struct link_socket *s = arg;
@@ -81,15 +92,36 @@ static void on_closed(void *arg, const char *why)
 
 void link_start(struct link_socket *s, struct loop *l, int fd, struct tls *tls, bool connecting, int64_t dead_ns)
 {
-    unsigned dead_ms = (unsigned)(dead_ns / NS_PER_MS);
-
-    s->conn = (struct conn){.tls = tls, .data_fn = on_data, .open_fn = on_open, .closed_fn = on_closed, .arg = s};
+    s->conn = (struct conn){.tls = tls, .data_fn = on_data, .open_fn = on_open, .flushed_fn = on_flushed, .closed_fn = on_closed, .arg = s};
     conn_start(&s->conn, l, fd, connecting);
     s->conn.mute = true; /* what is to be sent is there already */
     s->conn.idle_bytes = IDLE_OUTPUT_BYTES;
+    link_set_timeout(s, dead_ns);
+}
+
+void link_set_timeout(struct link_socket *s, int64_t dead_ns)
+{
+    unsigned dead_ms = (unsigned)(dead_ns / NS_PER_MS);
+
     /* Without it a connection through a broken network is retried for a quarter of an hour (tcp(7)). Unix sockets refuse
      * the option and do not need it. */
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &dead_ms, sizeof dead_ms);
+    (void)setsockopt(s->conn.fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &dead_ms, sizeof dead_ms);
+}
+
+int64_t link_handshake_ns(const struct link_socket *s)
+{
+    struct tcp_info info;
+    int64_t ns;
+
+    if (getsockopt(s->conn.fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) != 0)
+        return 0;
+    ns = (int64_t)(info.tcpi_rtt / 1000) * NS_PER_MS * HANDSHAKE_ROUND_TRIPS;
+    return ns < HANDSHAKE_NS_MAX ? ns : HANDSHAKE_NS_MAX;
+}
+
+uint64_t link_unacknowledged_bytes(const struct link_socket *s)
+{
+    return buf_len(&s->conn.out) + s->conn.sent - conn_taken(&s->conn);
 }
 
 void link_flush_later(struct link_socket *s)

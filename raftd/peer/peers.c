@@ -18,62 +18,19 @@
 #include "net/socket/socket.h"
 #include "raftd/peer/frame.h"
 #include "raftd/peer/dial_list.h"
+#include "raftd/peer/exchange.h"
 #include "raftd/peer/link.h"
 
 #define REDIAL_FIRST_NS (5 * NS_PER_MS) /* by then a process that ended has closed all it had, and the others need to know */
 #define REDIAL_MAX_NS (1000 * NS_PER_MS)
 #define DIAL_TIMEOUT_NS_MIN (1000 * NS_PER_MS)
+#define LOOKUP_WAIT_NS (250 * NS_PER_MS)           /* then the last known addresses are dialled */
 #define REMOVED_TEXT "the member has been permanently removed from the cluster" /* etcd's */
 #define TOO_OLD_TEXT "the cluster version is too new for this raftd; upgrade the member"
-#define PEERS_MAX (MEMBERS_MAX + PEER_STRANGERS_MAX)
 
 /* Who joins, or begins again without a store, knows the founders only: all others may be strangers, and any of them the leader. */
 _Static_assert(PEER_STRANGERS_MAX >= MEMBERS_MAX - 1, "a member must be able to accept any leader that is not in its member list yet");
 _Static_assert(PEER_MET_MAX >= PEERS_MAX, "the incarnations of all connected peers must fit");
-
-/* A member we dial. */
-struct peer {
-    struct peers *peers;
-    uint64_t id;
-    bool stranger;   /* no member that we know: it goes with its guest */
-    struct dial_list dialed;
-    unsigned next_url;
-    unsigned refusing_since; /* next_url, when all that were tried from then on refused */
-    struct resolver_wait address; /* of the URL that is tried */
-    struct link_socket link;
-    bool greeted;    /* the other side has answered our greeting: it takes messages */
-    int64_t dialled_ns, greeted_ns;
-    bool other_greeting; /* it refused the one that we thought it understands */
-    bool told_down;  /* logged, until it is up again */
-    struct loop_timer timer; /* the next attempt, or the end of this one */
-    int64_t redial_ns;
-    struct peer_traffic traffic;
-};
-
-/* A connection that somebody dialled to us. */
-struct guest {
-    struct peers *peers;
-    uint64_t id; /* 0 until it greeted */
-    uint64_t incarnation;
-    struct greeting *waits; /* what it said, until it can be judged; or NULL */
-    struct link_socket link;
-    char from[PRINCIPAL_TEXT_BYTES];
-    uint64_t place;  /* the same without the port, as a number */
-    bool dead; /* freed by the timer, outside its own callbacks */
-    struct loop_timer timer;
-    TAILQ_ENTRY(guest) list_link;
-};
-
-struct peers {
-    struct peers_options options;
-    struct resolver *resolver;
-    struct url urls[MEMBER_URLS_MAX];
-    struct peer *list[PEERS_MAX];
-    unsigned count;
-    TAILQ_HEAD(, guest) guests; /* oldest first */
-    unsigned guest_count;
-    struct log_limit refusals;
-};
 
 /* Who is refused comes again each second, until somebody acts. */
 static bool refusal_is_news(struct peers *p, uint64_t id, bool by_us, struct slice why)
@@ -87,12 +44,15 @@ static int64_t dial_timeout_ns(const struct peers_options *o)
     return o->dead_ns / 2 > DIAL_TIMEOUT_NS_MIN ? o->dead_ns / 2 : DIAL_TIMEOUT_NS_MIN;
 }
 
-static struct peer *peers_find(struct peers *p, uint64_t id)
+/* Restarts the timer of a handshake, if the line's round trips explain the delay. */
+static bool extend_handshake(const struct peers_options *o, const struct link_socket *link, struct loop_timer *timer, int64_t start_ns)
 {
-    for (unsigned i = 0; i < p->count; i++)
-        if (p->list[i]->id == id)
-            return p->list[i];
-    return NULL;
+    int64_t end_ns = start_ns + dial_timeout_ns(o) + link_handshake_ns(link);
+
+    if (end_ns <= loop_now_ns(o->loop))
+        return false;
+    loop_timer_set(o->loop, timer, end_ns);
+    return true;
 }
 
 /* ---- dialling ---------------------------------------------------------------------------------- */
@@ -114,7 +74,7 @@ static struct guest *guest_find(struct peers *p, uint64_t id);
 /* Whoever is heard is there, whatever refuses us: a firewall, or a proxy that ended. */
 static bool peer_is_gone(const struct peer *peer)
 {
-    return peer->next_url >= peer->refusing_since + peer->dialed.count && !guest_find(peer->peers, peer->id);
+    return peer->next_url >= peer->refusing_since + peer->dialed.count && !peer->guest;
 }
 
 /* The connection, or an attempt. */
@@ -143,7 +103,16 @@ static void peer_on_closed(void *arg, const char *why)
 {
     struct peer *peer = arg;
 
+    peer->is_unresponsive = false;
     peer_lose(peer, why, peer->link.conn.refused);
+}
+
+/* Ends a connection, or an attempt, that has been silent for too long. */
+static void peer_time_out(struct peer *peer, const char *why)
+{
+    peer->is_unresponsive = peer->link.conn.fd >= 0 && !peer->link.conn.connecting && !socket_is_unacknowledged(peer->link.conn.fd);
+    link_close(&peer->link);
+    peer_lose(peer, why, false);
 }
 
 static bool is_understood(const struct greeting *g)
@@ -160,6 +129,8 @@ static bool peer_on_frame(void *arg, struct slice payload)
     struct greeting g;
     char text[MEMBER_URL_BYTES_MAX + 1];
 
+    if (peer->greeted)
+        return peers_take_frame(peer->peers, peer->id, NULL, payload);
     if (frame_kind(payload) == FRAME_REFUSAL) {
         struct slice why = frame_refusal_text(payload);
         url_format(peer_url(peer), text, sizeof text);
@@ -179,7 +150,7 @@ static bool peer_on_frame(void *arg, struct slice payload)
         o->dismissed_fn(o->arg, peer->id, reason, text);
         return false;
     }
-    if (peer->greeted || frame_decode_greeting(payload, &g) != ST_OK || !is_understood(&g) ||
+    if (frame_decode_greeting(payload, &g) != ST_OK || !is_understood(&g) ||
         g.cluster_id != o->cluster_id || g.from != peer->id)
         return false;
     if (g.level < o->levels_fn(o->arg).in_force) {
@@ -196,6 +167,9 @@ static bool peer_on_frame(void *arg, struct slice payload)
         return false;
     }
     peer->greeted = true;
+    peer->sends_receipts = peer->is_unresponsive = false;
+    peer->link.frame_bytes_max = PEER_FRAME_BYTES_MAX;
+    peer_ping(peer);
     peer->greeted_ns = loop_now_ns(o->loop);
     peer->redial_ns = REDIAL_FIRST_NS;
     resolver_cancel(&peer->address); /* who is lost later is looked for anew */
@@ -230,6 +204,7 @@ static void peer_on_open(void *arg)
     struct greeting g = greeting_to(peer->peers, peer->id, is_ready != peer->other_greeting);
 
     frame_append_greeting(&peer->link.conn.out, &g);
+    peer->flow = (struct outflow){.queued = buf_len(&peer->link.conn.out)};
     link_flush_later(&peer->link);
 }
 
@@ -247,6 +222,8 @@ static void peer_on_address(void *arg, const struct sockaddr_storage *address, s
         peer_lose(peer, PEER_NO_TLS_TEXT, false);
         return;
     }
+    if (!address && resolver_use_recalled(&peer->address, url))
+        return;
     if (!address || socket_connect_start(address, len, &fd, &error) != ST_OK) {
         peer_lose(peer, address ? error.text : why, false);
         return;
@@ -254,6 +231,7 @@ static void peer_on_address(void *arg, const struct sockaddr_storage *address, s
     tls = url->tls ? tls_new(o->tls, url->host) : NULL;
     peer->link = (struct link_socket){.frame_fn = peer_on_frame,
                                       .open_fn = peer_on_open,
+                                      .flushed_fn = peer_on_flushed,
                                       .closed_fn = peer_on_closed,
                                       .frame_bytes_max = PEER_GREETING_BYTES_MAX,
                                       .arg = peer};
@@ -265,10 +243,13 @@ static void peer_on_address(void *arg, const struct sockaddr_storage *address, s
 static void peer_dial(struct peer *peer)
 {
     struct loop *loop = peer->peers->options.loop;
+    struct url_addresses known;
+    int64_t wait_ns;
 
     if (!peer->dialed.count)
         return; /* until it dials us, or gets one */
-    loop_timer_set(loop, &peer->timer, loop_now_ns(loop) + dial_timeout_ns(&peer->peers->options));
+    wait_ns = resolver_recall(peer_url(peer), &known) ? LOOKUP_WAIT_NS : dial_timeout_ns(&peer->peers->options);
+    loop_timer_set(loop, &peer->timer, loop_now_ns(loop) + wait_ns);
     if (resolver_has_next(&peer->address))
         resolver_next(&peer->address);
     else
@@ -287,14 +268,15 @@ static void peer_on_timer(void *arg)
 {
     struct peer *peer = arg;
 
-    if (peer->link.conn.fd < 0 && !peer->address.name) {
+    if (peer->link.conn.fd >= 0) {
+        if (peer->link.conn.connecting || !extend_handshake(&peer->peers->options, &peer->link, &peer->timer, peer->dialled_ns))
+            peer_time_out(peer, "connection timed out");
+    } else if (!peer->address.name) {
         peer_dial(peer);
-        return;
+    } else if (!resolver_use_recalled(&peer->address, peer_url(peer))) {
+        resolver_cancel(&peer->address); /* the lookup continues, and a later attempt recalls its result */
+        peer_time_out(peer, "DNS lookup timed out");
     }
-    if (peer->link.conn.fd < 0)
-        resolver_cancel(&peer->address);
-    link_close(&peer->link);
-    peer_lose(peer, "connection timed out", false);
 }
 
 /* From now on it is dialled there. */
@@ -317,6 +299,7 @@ static struct peer *peer_new(struct peers *p, uint64_t id)
     INVARIANT(p->count < PEERS_MAX);
     peer->peers = p;
     peer->id = id;
+    peer->guest = guest_find(p, id);
     peer->link.conn.fd = -1;
     peer->address = (struct resolver_wait){.found_fn = peer_on_address, .arg = peer};
     peer->redial_ns = REDIAL_FIRST_NS;
@@ -364,47 +347,6 @@ const struct peer_traffic *peers_traffic(struct peers *p, uint64_t member_id)
     return peer ? &peer->traffic : NULL;
 }
 
-static bool is_queue_full(const struct peers *p, size_t queued)
-{
-    size_t total = 0, max = p->options.queue_bytes_max;
-
-    for (unsigned i = 0; max && queued > max / p->count && i < p->count; i++)
-        total += buf_len(&p->list[i]->link.conn.out);
-    return queued > PEER_QUEUE_BYTES_MAX || total > max;
-}
-
-/* Queues a Raft message or, if that is NULL, a snapshot message. Drops it if the peer cannot take a frame now. */
-static void send_frame(struct peers *p, raft_id to, const struct raft_message *m, const struct snapshot_message *snapshot)
-{
-    struct peer *peer = peers_find(p, to);
-    size_t queued = peer ? buf_len(&peer->link.conn.out) : 0;
-
-    if (!peer)
-        return;
-    if (!peer->greeted || is_queue_full(p, queued)) {
-        peer->traffic.dropped++;
-        if (peer->greeted)
-            p->options.unreachable_fn(p->options.arg, peer->id);
-        return;
-    }
-    link_flush_later(&peer->link);
-    if (m)
-        frame_append_message(&peer->link.conn.out, m);
-    else
-        frame_append_snapshot(&peer->link.conn.out, snapshot);
-    peer_traffic_on_sent(&peer->traffic, buf_len(&peer->link.conn.out) - queued, peer->link.conn.fd, loop_now_ns(p->options.loop));
-}
-
-void peers_send(struct peers *p, const struct raft_message *m)
-{
-    send_frame(p, m->to, m, NULL);
-}
-
-void peers_send_snapshot(struct peers *p, const struct snapshot_message *m)
-{
-    send_frame(p, m->to, NULL, m);
-}
-
 /* ---- being dialled ------------------------------------------------------------------------------- */
 
 /* Out of its own callbacks: the timer is how a guest leaves. */
@@ -423,6 +365,8 @@ static void guest_free(struct guest *guest)
     link_close(&guest->link);
     TAILQ_REMOVE(&p->guests, guest, list_link);
     p->guest_count--;
+    if (peer)
+        peer->guest = NULL;
     free(guest->waits);
     free(guest);
     if (peer && peer->stranger)
@@ -440,6 +384,8 @@ static void guest_on_timer(void *arg)
 {
     struct guest *guest = arg;
 
+    if (!guest->dead && extend_handshake(&guest->peers->options, &guest->link, &guest->timer, guest->accepted_ns))
+        return;
     if (!guest->dead && guest->link.conn.finishing)
         log_tls_refusal(guest, guest->link.conn.why);
     else if (!guest->dead)
@@ -547,6 +493,7 @@ static void guest_welcome(struct guest *guest, const struct greeting *g)
     }
     meet_stranger(p, g);
     dial_list_announce(&peers_find(p, g->from)->dialed, g->url_count ? g->urls[0] : "");
+    peers_find(p, g->from)->guest = guest;
     guest->id = g->from;
     guest->incarnation = g->incarnation;
     guest->link.frame_bytes_max = PEER_FRAME_BYTES_MAX;
@@ -706,31 +653,6 @@ void peers_keep(struct peers *p, const uint64_t *member_ids, unsigned count)
     peers_judge_again(p);
 }
 
-/* Nobody speaks for another, nor to another: what claims to is dropped. False: the frame is damaged. */
-static bool guest_take(struct guest *guest, struct slice payload)
-{
-    const struct peers_options *o = &guest->peers->options;
-    struct peer *peer = peers_find(guest->peers, guest->id);
-    struct snapshot_message snapshot;
-    struct raft_message m;
-
-    if (peer)
-        peer->traffic.received_bytes += FRAME_HEADER_BYTES + payload.len;
-    if (frame_kind(payload) == FRAME_SNAPSHOT) {
-        if (frame_decode_snapshot(payload, &snapshot) != ST_OK)
-            return false;
-        if (snapshot.from == guest->id && snapshot.to == o->member_id)
-            o->snapshot_fn(o->arg, &snapshot);
-        return true;
-    }
-    if (frame_decode_message(payload, &m) != ST_OK)
-        return false;
-    if (m.from == guest->id && m.to == o->member_id)
-        o->message_fn(o->arg, &m);
-    frame_free_message(&m);
-    return true;
-}
-
 static bool guest_on_frame(void *arg, struct slice payload)
 {
     struct guest *guest = arg;
@@ -739,7 +661,7 @@ static bool guest_on_frame(void *arg, struct slice payload)
         return true;
     if (!guest->id)
         return guest_greet(guest, payload);
-    if (guest_take(guest, payload))
+    if (peers_take_frame(guest->peers, guest->id, guest, payload))
         return true;
     log_error("peer.invalid_message", "closing a peer connection that sent an invalid message peer=%" PRIx64 " from=%s", guest->id,
               guest->from);
@@ -754,6 +676,7 @@ void peers_accept(struct peers *p, int fd, struct tls_context *tls)
     if (p->guest_count >= p->count + PEER_GUESTS_MAX)
         guest_free(guest_find(p, 0)); /* members are fewer, and they greet at once */
     guest->peers = p;
+    guest->accepted_ns = loop_now_ns(p->options.loop);
     guest->link.conn.fd = -1;
     TAILQ_INSERT_TAIL(&p->guests, guest, list_link);
     p->guest_count++;
@@ -769,6 +692,30 @@ void peers_accept(struct peers *p, int fd, struct tls_context *tls)
     link_start(&guest->link, p->options.loop, fd, tls ? tls_new(tls, NULL) : NULL, false, p->options.dead_ns);
 }
 
+/* ---- progress ---- */
+
+/* Silence is counted in ticks, so a pause of this process ends no connection. */
+static void on_tick(void *arg)
+{
+    struct peers *p = arg;
+
+    for (unsigned i = 0; i < p->count; i++) {
+        struct peer *peer = p->list[i];
+        if (peer->greeted && !peer_tick(peer))
+            peer_time_out(peer, "no response to pings");
+        if (peer->guest && !peer->guest->dead && !guest_tick(peer->guest))
+            guest_leave_later(peer->guest);
+    }
+    loop_timer_set(p->options.loop, &p->tick, loop_now_ns(p->options.loop) + peers_tick_ns(p));
+}
+
+bool peers_is_unresponsive(struct peers *p, uint64_t member_id)
+{
+    const struct peer *peer = peers_find(p, member_id);
+
+    return peer && peer->is_unresponsive;
+}
+
 /* ---- life ------------------------------------------------------------------------------------------ */
 
 struct peers *peers_new(const struct peers_options *options)
@@ -781,6 +728,8 @@ struct peers *peers_new(const struct peers_options *options)
     p->options.urls = p->urls;
     p->resolver = resolver_new(options->loop, url_resolve);
     TAILQ_INIT(&p->guests);
+    loop_timer_init(&p->tick, on_tick, p);
+    on_tick(p);
     return p;
 }
 
@@ -792,6 +741,7 @@ void peers_free(struct peers *p)
         guest_free(TAILQ_FIRST(&p->guests));
     while (p->count)
         peer_free(p->list[0]);
+    loop_timer_cancel(p->options.loop, &p->tick);
     resolver_free(p->resolver);
     free(p);
 }

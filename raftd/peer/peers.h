@@ -8,6 +8,9 @@
  * move its bytes is given up after dead_ns (TCP's own patience is minutes), so that a healed network is used again at once. Messages
  * that cannot be sent are dropped: consensus repeats what matters.
  *
+ * Urgent messages (flow.h) travel in the other direction of the member's own connection, where no bulk data is queued. So do the
+ * receipts by which a dialer sees progress. Both start with the dialer's first ping, which releases up to 0.6.0 neither send nor answer.
+ *
  * A member whose process has ended is told from one that is only slow or cut off: its machine closes both connections, and refuses new
  * ones at each of its addresses. A stopped process, or a network that is broken, refuses nothing.
  */
@@ -66,6 +69,8 @@ struct peers_options {
     void (*unreachable_fn)(void *arg, uint64_t member_id);
     /* Its process has ended. Called again as long as that seems so. */
     void (*gone_fn)(void *arg, uint64_t member_id);
+    /* A send queue has fallen below half of RAFT_LINK_UNSENT_BYTES_MAX. */
+    void (*drained_fn)(void *arg);
     void *arg;
 };
 
@@ -83,6 +88,11 @@ void peers_keep(struct peers *p, const uint64_t *member_ids, unsigned count);
 void peers_judge_again(struct peers *p);
 /* Since when a member takes what we send, without a break; INT64_MAX: it does not. */
 int64_t peers_connected_since(const struct peers *p, uint64_t member_id);
+/* Returns whether a member's port accepts connections on which it then stays silent, as a stopped process does. */
+bool peers_is_unresponsive(struct peers *p, uint64_t member_id);
+struct raft_link peers_get_link(struct peers *p, uint64_t member_id);
+/* Returns the bytes per second of a link that holds its member back, or 0. */
+uint64_t peers_limiting_rate(struct peers *p, uint64_t member_id);
 /* Returns NULL for an unknown member, and for this one. */
 const struct peer_traffic *peers_traffic(struct peers *p, uint64_t member_id);
 

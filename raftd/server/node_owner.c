@@ -107,6 +107,13 @@ static int64_t connected_since(void *arg, uint64_t member_id)
     return peers_connected_since(o->peers, member_id);
 }
 
+static struct raft_link get_link(void *arg, uint64_t member_id)
+{
+    struct node_owner *o = arg;
+
+    return o->peers ? peers_get_link(o->peers, member_id) : (struct raft_link){0};
+}
+
 /* If the store is corrupt, the previous list stays in use until the repair. */
 static void load_deny_list(struct node_owner *o)
 {
@@ -466,6 +473,7 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .voters_fn = on_voters,
         .level_fn = on_cluster_version,
         .connected_fn = connected_since,
+        .link_fn = get_link,
         .leader_fn = on_leader,
         .damaged_fn = on_corruption,
         .event_fn = on_event,

@@ -38,6 +38,13 @@ static void on_gone(void *arg, uint64_t member_id)
     node_owner_run_soon(t->owner);
 }
 
+static void on_drained(void *arg)
+{
+    struct peer_transport *t = arg;
+
+    node_owner_run_soon(t->owner);
+}
+
 static struct peer_levels get_versions(void *arg)
 {
     const struct peer_transport *t = arg;
@@ -123,6 +130,7 @@ enum status peer_transport_open(struct peer_transport *t, struct error *ret_erro
         .snapshot_fn = on_snapshot,
         .unreachable_fn = on_unreachable,
         .gone_fn = on_gone,
+        .drained_fn = on_drained,
         .arg = t,
     };
     enum status st = roster_open(&roster, &t->roster, ret_error);

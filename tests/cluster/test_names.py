@@ -112,3 +112,14 @@ def test_any_address_of_a_name_will_do(cluster):
     for node in cluster:
         node.start(wait=False)
     cluster.wait_ready()
+
+
+def test_members_reconnect_while_lookups_hang(cluster):
+    """The member that restarts has no earlier result, so it gets a hosts file of its own."""
+    node = cluster.followers()[0]
+    own = shutil.copytree(node.etc, node.directory / "own")
+    forget_names(cluster)
+    node.kill9()
+    node.etc = own
+    node.start(wait=False)
+    cluster.wait_ready()
