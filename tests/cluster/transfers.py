@@ -9,7 +9,7 @@
     cluster[2].release()
 
 A relay owns the member's advertised peer port while the member runs. It holds a transfer by dropping its data frames
-(doc/formats/snapshot.md). All other frames pass, and the leader sends the dropped ones again after each election timeout.
+(doc/formats/snapshot.md). All other frames pass. The end of a hold closes the connections, so that the leader sends the dropped ones again.
 """
 
 import concurrent.futures
@@ -39,6 +39,7 @@ class _Relay:
     def __init__(self, host, address, target, admits):
         self._target, self._admits = target, admits
         self._connections = set()
+        self._half_open = set()
         with concurrent.futures.ThreadPoolExecutor(1) as pool:  # entering a host moves only the calling thread
             pool.submit(self._listen, host, address).result()
 
@@ -59,24 +60,31 @@ class _Relay:
     def _forward_frames(self, peer):
         with contextlib.suppress(OSError), peer, peer.makefile("rb") as frames, socket.create_connection(self._target) as member:
             member.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             responder = threading.Thread(target=self._forward_responses, args=[member, peer], daemon=True)
             responder.start()
             try:
                 while len(header := frames.read(FRAME_HEADER.size)) == FRAME_HEADER.size:
                     payload = frames.read(FRAME_HEADER.unpack(header)[0])
-                    if self._admits(payload):
+                    if peer not in self._half_open and self._admits(payload):
                         member.sendall(header + payload)
             finally:
                 _shut_down(member)
                 responder.join()
         self._connections.discard(peer)
 
-    @staticmethod
-    def _forward_responses(member, peer):
+    def _forward_responses(self, member, peer):
         with contextlib.suppress(OSError):
             while data := member.recv(1 << 16):
-                peer.sendall(data)
+                if peer not in self._half_open:
+                    peer.sendall(data)
         _shut_down(peer)
+
+    def connection_count(self):
+        return len(self._connections)
+
+    def go_half_open(self):
+        self._half_open = self._connections.copy()
 
     def disconnect(self):
         _shut_down(*self._connections.copy())
@@ -138,6 +146,8 @@ class Receiver(servers.Node):
         """Lets `byte_count` more snapshot bytes pass, rounded up to a chunk. A shorter snapshot is held before its last message."""
         with self._lock:
             self._bytes_left = byte_count
+            if self._is_held.is_set() and self._relay:
+                self.disconnect()
             self._is_held.clear()
 
     def wait_held(self, seconds=PATIENCE_SECONDS):
@@ -150,6 +160,13 @@ class Receiver(servers.Node):
     def disconnect(self):
         """Closes the connections that the other members have opened to this one."""
         self._relay.disconnect()
+
+    def connection_count(self):
+        return self._relay.connection_count()
+
+    def go_half_open(self):
+        """Keeps the current connections to this member open, but discards their data."""
+        self._relay.go_half_open()
 
 
 def last_is_receiver(program, directory, name, *arguments, **options):

@@ -6,7 +6,7 @@
  * Sending (leader). The core's announcement makes a sender; SNAPSHOT_TRANSFERS_MAX of them work, others wait. It offers, hears what
  * the receiver holds already, and sends what is behind that: nothing comes twice, whoever sent it and however often it was cut short. History is
  * append-only, so nothing is frozen: records up to the revision of the moment go out in chunks, at most SNAPSHOT_WINDOW of them
- * unanswered, so that appends and heartbeats on the same link never wait behind more than that. When all are out and the log
+ * unanswered, which bounds the memory on both sides. When all are out and the log
  * position they stand for has fallen behind, the end is moved on to now and only what is new is sent, so that the log kept for
  * the receiver is short however large the store and however many writes come (a snapshot that is older than the log when it arrives
  * is of no use, and the next one would not be either: hashicorp/raft 212). The log behind the position is pinned
@@ -26,7 +26,7 @@
  * The leader ends a transfer when one of those it named loses its trust. Whose data is wrong never comes to others by what was kept of it.
  *
  * Wire and disk are drawn in doc/formats/snapshot.md.
- * Whatever goes wrong (a lost link, a silent or restarted side, a newer leader) ends the transfer; the core announces again, and it
+ * Whatever goes wrong (a link that stays down, a silent or restarted side, a newer leader) ends the transfer; the core announces again, and it
  * goes on. What cannot be written or does not follow is thrown away: then it starts from nothing. A full disk is no such thing: a member
  * that is short of space takes no snapshot (the last space is the log's), keeps the segments it has, and goes on when there is some.
  */

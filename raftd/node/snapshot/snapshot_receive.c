@@ -708,14 +708,16 @@ void receivers_on_tick(struct node *n)
     }
     if (r->stage == RECEIVER_TAKES) {
         raft_get_status(n->raft, &st);
-        if (st.hard.term != r->term || st.leader != r->from) {
-            receiver_discard(n, r, false, "the leader changed");
+        if (st.hard.term != r->term) { /* a term has one leader, even if its heartbeats are late */
+            receiver_discard(n, r, false, "the sender's term has ended");
             return;
         }
         if (space_is_short_on_disk(n)) { /* what is left is the log's */
             receiver_refuse(n, r, false, SHORT_OF_SPACE);
             return;
         }
+        if (raft_get_link(n->raft, r->from).is_receiving && !PLANTED(snapshot_counts_duration))
+            r->silent_ticks = 0;
         if (++r->silent_ticks > SILENCE_ELECTIONS * n->options.election_ticks) {
             receiver_discard(n, r, false, "timed out waiting for the sender");
             return;

@@ -20,6 +20,8 @@
 #define RESEND_ELECTIONS 1
 #define SILENCE_ELECTIONS 4
 #define PAUSE_ELECTIONS 1
+/* Chunks that a connection has delivered only wait for the receiver's disk. Sending them again is a last resort. */
+#define RESEND_DELIVERED_ELECTIONS 30
 /* How often the end is moved on. Each time is shorter by as much as sending is quicker than writing; if it is not, enough is enough. */
 #define EXTENSIONS_MAX 16
 /* A transfer rests only while it has sent so many times what was written meanwhile: it must come to an end. */
@@ -61,6 +63,7 @@ struct snapshot_sender {
     uint32_t crc;
     bool ended; /* the END is out */
     bool sent; /* something, since the last tick */
+    bool was_cut; /* the transport may have lost the unanswered chunks */
     unsigned silent_ticks, stalled_ticks, pause_ticks;
     unsigned rest_ticks;  /* owed to those who write */
     unsigned quiet_ticks; /* in which nobody's write ended */
@@ -360,7 +363,10 @@ void snapshots_on_unreachable(struct node *n, raft_id id)
 {
     struct snapshot_sender *s = sender_find(n, id);
 
-    if (s)
+    /* A new transfer would repeat a whole revision, or the whole compacted base. So this one waits for the next connection. */
+    if (s && s->begun)
+        s->was_cut = true;
+    else if (s)
         sender_fail(n, s, "the receiver is unreachable");
 }
 
@@ -368,6 +374,7 @@ void snapshots_on_unreachable(struct node *n, raft_id id)
  * While clients write, the transfer rests for twice as long as it kept members and disks busy: so writes have two thirds of their time. That
  * no write ended within a tick does not say that nobody writes: it may be what held them up. A chunk counts until its answer comes,
  * which is when the receiver's disk is done with it. If they write so much that the end would run away, it does not rest.
+ * Nor does it on a slow link, which leaves the members and disks idle anyway.
  */
 static void sender_take_rest(struct node *n, struct snapshot_sender *s)
 {
@@ -378,7 +385,7 @@ static void sender_take_rest(struct node *n, struct snapshot_sender *s)
     others_write = s->quiet_ticks < n->options.election_ticks;
     s->sent = false;
     s->applied = apply_bytes(n);
-    if (!leads || !others_write)
+    if (!leads || !others_write || raft_get_link(n->raft, s->to).is_slow)
         s->rest_ticks = 0;
     else if (was_busy && s->rest_ticks < REST_ELECTIONS_MAX * n->options.election_ticks)
         s->rest_ticks += REST_TICKS;
@@ -403,8 +410,24 @@ static void show_life(struct node *n, const struct snapshot_sender *s)
     n->options.send_snapshot_fn(n->options.arg, &m);
 }
 
+static void sender_on_stall(struct node *n, struct snapshot_sender *s, bool is_reliable)
+{
+    bool is_delivered = is_reliable && s->begun && !s->was_cut;
+
+    s->was_cut &= !is_reliable;
+    if (s->answered == s->next || (is_delivered && s->stalled_ticks < RESEND_DELIVERED_ELECTIONS * n->options.election_ticks)) {
+        show_life(n, s);
+        return;
+    }
+    s->stalled_ticks = 0;
+    for (uint64_t number = s->answered; number < s->next; number++)
+        send_chunk(n, s, number);
+}
+
 static void sender_on_tick(struct node *n, struct snapshot_sender *s)
 {
+    struct raft_link link = PLANTED(snapshot_window_repeated) ? (struct raft_link){0} : raft_get_link(n->raft, s->to);
+
     if (s->stage == SENDER_PAUSES && --s->pause_ticks == 0) {
         raft_snapshot_sent(n->raft, s->to, 0);
         sender_free(n, s);
@@ -413,17 +436,14 @@ static void sender_on_tick(struct node *n, struct snapshot_sender *s)
     if (s->stage != SENDER_SENDS)
         return;
     sender_take_rest(n, s);
+    if (link.is_sending)
+        return; /* the transport ends a connection that makes no progress */
     if (++s->silent_ticks > SILENCE_ELECTIONS * n->options.election_ticks) {
-        sender_fail(n, s, "timed out waiting for the receiver");
+        sender_fail(n, s, s->was_cut ? "the receiver is unreachable" : "timed out waiting for the receiver");
         return;
     }
-    if (++s->stalled_ticks < RESEND_ELECTIONS * n->options.election_ticks)
-        return;
-    s->stalled_ticks = 0;
-    if (s->answered == s->next)
-        show_life(n, s);
-    for (uint64_t number = s->answered; number < s->next; number++)
-        send_chunk(n, s, number);
+    if (++s->stalled_ticks % (RESEND_ELECTIONS * n->options.election_ticks) == 0)
+        sender_on_stall(n, s, link.is_reliable);
 }
 
 void snapshots_on_tick(struct node *n)
