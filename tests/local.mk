@@ -66,6 +66,7 @@ pytest_files = \
 	tests/cluster/api/test_crowds.py \
 	tests/cluster/test_disk_faults.py \
 	tests/cluster/node/test_failover.py \
+	tests/cluster/node/test_slow_links.py \
 	tests/cluster/storage/test_history_pressure.py \
 	tests/cluster/storage/test_latent_damage.py \
 	tests/cluster/storage/test_quota_recovery.py \

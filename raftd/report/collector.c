@@ -66,6 +66,7 @@ static void add_followers(const struct collector *c, struct arena *a, Raftfs__Me
         raftfs__follower_progress__init(f);
         f->id = report_id(a, id);
         f->match_index = progress.match;
+        f->slow_link_rate = peers_limiting_rate(c->peers, id);
     }
 }
 
@@ -145,7 +146,7 @@ static void poll_member(struct collector *c, const struct member *m, uint64_t se
     } else if (!members_are_linked(node_members(c->node), self, m->id)) {
         add_member(c, m, STATE_UNKNOWN); /* the leader's summary covers it */
     } else if (!is_connected(c, m->id)) {
-        add_member(c, m, STATE_UNREACHABLE);
+        add_member(c, m, peers_is_unresponsive(c->peers, m->id) ? STATE_UNRESPONSIVE : STATE_UNREACHABLE);
     } else if (c->report->is_limited) {
         add_member(c, m, STATE_UP);
     } else {

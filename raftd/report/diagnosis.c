@@ -9,6 +9,7 @@
 #include "proto/fields.h"
 
 #define NAMES_SHOWN_MAX 5u
+#define BYTES_PER_MBIT 125000
 #define QUOTA_PARTS 10u
 #define INDEX_FULL_PARTS 50u
 #define INDEX_PARTS 5u /* the last of them is a warning */
@@ -81,7 +82,8 @@ static void correct_member(struct arena *a, Raftfs__MemberReport *m, const Raftf
     uint64_t index = m->summary ? m->summary->applied_index : progress ? progress->match_index : commit_index;
 
     m->lag = commit_index > index ? commit_index - index : 0;
-    if (progress && (is_unreachable || is_unknown)) {
+    m->slow_link_rate = progress ? progress->slow_link_rate : 0;
+    if (progress && (is_unreachable || is_unknown || m->slow_link_rate)) {
         m->is_indirect = is_unreachable;
         m->state = report_text(a, STATE_UP);
     } else if (!*m->name && (is_unreachable || is_unknown)) {
@@ -232,6 +234,12 @@ static bool check_lag(const struct subject *s)
     return s->member->lag > REPORT_LAG_ENTRIES_MAX;
 }
 
+static bool check_slow_link(const struct subject *s)
+{
+    buf_printf(s->detail, "%.1f Mbit/s", (double)s->member->slow_link_rate / BYTES_PER_MBIT);
+    return s->member->slow_link_rate;
+}
+
 static bool check_recovering(const struct subject *s)
 {
     return s->summary->is_recovering;
@@ -356,6 +364,8 @@ static const struct rule {
     {"disk_stalled", SEVERITY_WARNING, check_stalled, "log writes have stalled on", "Check the disk's latency and the kernel log there."},
     {"member_recovering", SEVERITY_WARNING, check_recovering, "a repair of corrupt data is in progress on",
      "Keep the other members running until it ends, and check the disk."},
+    {"slow_link", SEVERITY_WARNING, check_slow_link, "the link from the leader holds back",
+     "Wait until the transfer has ended. If this persists, write less or add bandwidth."},
     {"member_lagging", SEVERITY_WARNING, check_lag, "replication is behind on",
      "Wait while the lag shrinks. Otherwise check the disk and the network there."},
     {"low_space", SEVERITY_WARNING, check_space, "space is low on",

@@ -135,6 +135,11 @@ static void the_leader_vouches_for_members_that_the_reporter_cannot_ask(void **s
     lose(3, STATE_UNREACHABLE);
     let_leader_reach(3, 1);
     assert_string_equal(verdict(), "warning 1 peer_link_down member_lagging");
+    begin(3, 0);
+    lose(3, STATE_UNRESPONSIVE);
+    let_leader_reach(3, 1);
+    nodes[1]->summary->followers[0]->slow_link_rate = 125000;
+    assert_string_equal(verdict(), "warning 1 slow_link member_lagging");
     begin(3, 2);
     lose(4, STATE_UNKNOWN);
     lose(5, STATE_UNKNOWN);
