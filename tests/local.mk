@@ -366,6 +366,8 @@ tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/lease_trials.c \
 	tests/sim/latent.c \
 	tests/sim/leases.c \
+	tests/sim/line_trials.c \
+	tests/sim/lines.c tests/sim/lines.h \
 	tests/sim/member.c tests/sim/member.h \
 	tests/sim/notes.c tests/sim/notes.h \
 	tests/sim/operator.c \

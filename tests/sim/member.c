@@ -229,10 +229,13 @@ void member_publish(struct sim_member *m)
 
 /* ---- the callbacks of the node ---- */
 
-static void send_frame(struct sim_member *m, uint64_t to, struct buf *frame)
+static void send_frame(struct sim_member *m, uint64_t to, enum flow_class class, struct buf *frame)
 {
     INVARIANT(to >= 1 && to <= m->cluster->count);
-    world_send(m->world, m->number, (unsigned)to - 1, buf_slice(frame));
+    if (m->cluster->lines.step_bytes)
+        lines_send(m->cluster, m->number, (unsigned)to - 1, class, buf_slice(frame));
+    else
+        world_send(m->world, m->number, (unsigned)to - 1, buf_slice(frame));
     buf_fini(frame);
 }
 
@@ -244,7 +247,7 @@ static void send_fn(void *arg, const struct raft_message *message)
     INVARIANT(message->from == m->number + 1);
     rules_on_send(m, message);
     frame_append_message(&frame, message);
-    send_frame(m, message->to, &frame);
+    send_frame(m, message->to, flow_class_of_message(message), &frame);
 }
 
 static void send_snapshot_fn(void *arg, const struct snapshot_message *message)
@@ -252,7 +255,7 @@ static void send_snapshot_fn(void *arg, const struct snapshot_message *message)
     struct buf frame = {0};
 
     frame_append_snapshot(&frame, message);
-    send_frame(arg, message->to, &frame);
+    send_frame(arg, message->to, flow_class_of_snapshot(message), &frame);
 }
 
 static void ignore(void *arg)
@@ -296,6 +299,13 @@ static int64_t connected_fn(void *arg, uint64_t id)
     unsigned i = (unsigned)id - 1;
 
     return i < m->cluster->count && m->cluster->members[i].node && world_connects(m->world, m->number, i) ? 0 : INT64_MAX;
+}
+
+static struct raft_link link_fn(void *arg, uint64_t id)
+{
+    const struct sim_member *m = arg;
+
+    return lines_get_link(m->cluster, m->number, (unsigned)id - 1);
 }
 
 /* The node uses only the difference of two readings, so each batch of a command takes 1 ms, and a long one makes its client pause. */
@@ -442,6 +452,7 @@ static enum status open_node(struct sim_member *m, struct error *ret_error)
     o.restored_fn = restored_fn;
     o.members_fn = members_fn;
     o.connected_fn = connected_fn;
+    o.link_fn = link_fn;
     o.stopwatch_ns_fn = stopwatch_ns_fn;
     o.apply_step_fn = apply_step_fn;
     o.admit_commit_fn = admit_commit_fn;
@@ -684,6 +695,7 @@ void cluster_fini(struct cluster *c)
         unsynced_free(m->unsynced);
         temp_dir_remove(m->dir);
     }
+    lines_stop(c);
     members_fini(&c->initial);
     rules_fini(&c->rules);
     history_fini(&c->history);

@@ -16,6 +16,7 @@
 #include "raftd/worker/voters_keeper.h"
 #include "tests/sim/damage.h"
 #include "tests/sim/history.h"
+#include "tests/sim/lines.h"
 #include "tests/sim/rules.h"
 #include "tests/unit/memory_disk.h"
 #include "tests/unit/unsynced.h"
@@ -115,6 +116,7 @@ struct cluster {
     unsigned slow_disk;          /* of a thousand WAL syncs, so many take long... */
     unsigned late_news;          /* ...and so many are reported late to the node */
     int64_t outage_ns;           /* the longest duration of a fault */
+    struct lines lines;
     struct rules rules;
     struct history history;
     void (*ran_fn)(void *arg, struct sim_member *m); /* called after each run of a node */

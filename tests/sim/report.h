@@ -35,6 +35,7 @@ void sim_fail(const char *format, ...) PRINTF_LIKE(1, 2) __attribute__((noreturn
     X(JOINT_COMMITS, "commits in a joint configuration")                                                                                   \
     X(CHECKPOINTS, "checkpoints")                                                                                                          \
     X(SNAPSHOTS, "installed snapshots")                                                                                                    \
+    X(SLOW_SNAPSHOTS, "snapshots on a slow line")                                                                                          \
     X(COMPACTIONS, "compactions")                                                                                                          \
     X(REWRITES, "segment rewrites")                                                                                                        \
     X(CORRUPTIONS, "corruptions")                                                                                                          \

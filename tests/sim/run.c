@@ -24,12 +24,17 @@ static void start_phase(struct run *run)
 
 static void live(struct run *run, int64_t ticks)
 {
+    struct world *w = &run->world;
+
+    if (world_chance(w, 100))
+        lines_start(&run->cluster, (size_t)world_between(w, 600, 3000), w->delay_ns);
     clients_start(run);
     holders_start(run);
     publishers_start(run);
     operator_start(run);
     faults_start(run);
-    world_run(&run->world, ticks * run->world.tick_ns);
+    world_run(w, ticks * w->tick_ns);
+    lines_stop(&run->cluster);
 }
 
 static void storm(struct run *run)

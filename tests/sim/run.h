@@ -18,6 +18,8 @@
 
 /* `dir` is an empty directory for the members' files. */
 void run_seed(uint64_t seed, bool is_fleet, const char *dir);
+/* line_trials.c: a run on slow lines, without other faults */
+void line_trials_run(uint64_t seed, const char *dir);
 
 /* ---- for the parts of a run ---- */
 

@@ -166,7 +166,7 @@ bool world_is_awake(const struct world *w, unsigned node)
 
 /* ---- the network ---- */
 
-static void post(struct world *w, int64_t delay_ns, unsigned from, unsigned to, struct slice frame)
+void world_post(struct world *w, int64_t delay_ns, unsigned from, unsigned to, struct slice frame)
 {
     struct message *m = mem_alloc(sizeof *m + frame.len);
 
@@ -179,14 +179,14 @@ static void post(struct world *w, int64_t delay_ns, unsigned from, unsigned to, 
 void world_send(struct world *w, unsigned from, unsigned to, struct slice frame)
 {
     if (w->cut[from][to] && world_chance(w, 500)) /* the sender notices */
-        post(w, 0, to, from, slice_of(NULL, 0));
+        world_post(w, 0, to, from, slice_of(NULL, 0));
     if (w->cut[from][to] || world_chance(w, w->loss))
         return;
     if (world_chance(w, w->late))
-        post(w, world_between(w, 0, w->late_ns), from, to, frame);
+        world_post(w, world_between(w, 0, w->late_ns), from, to, frame);
     for (unsigned copies = 1 + world_chance(w, w->repeat); copies; copies--) {
         int64_t most = world_chance(w, 50) ? w->delay_tail_ns : w->delay_ns;
-        post(w, world_between(w, most / 10, most), from, to, frame);
+        world_post(w, world_between(w, most / 10, most), from, to, frame);
     }
 }
 
@@ -204,7 +204,7 @@ void world_refuse(struct world *w, unsigned node, unsigned nodes)
 {
     for (unsigned i = 0; i < nodes; i++)
         if (i != node && world_connects(w, i, node))
-            post(w, world_between(w, w->delay_ns, 3 * w->delay_ns), node, i, slice_of(NULL, 0));
+            world_post(w, world_between(w, w->delay_ns, 3 * w->delay_ns), node, i, slice_of(NULL, 0));
 }
 
 void world_end_faults(struct world *w)

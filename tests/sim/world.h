@@ -70,6 +70,8 @@ void world_set_up(struct world *w, unsigned node, bool is_up);
 bool world_is_awake(const struct world *w, unsigned node);
 
 void world_send(struct world *w, unsigned from, unsigned to, struct slice frame);
+/* Delivers a frame after exactly that delay. */
+void world_post(struct world *w, int64_t delay_ns, unsigned from, unsigned to, struct slice frame);
 /* Loses all messages that are in transit. */
 void world_drop_messages(struct world *w);
 /* A process has ended, and its machine has not: the connections of all nodes that reach it fail. */

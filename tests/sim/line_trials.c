@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * A run on slow lines (lines.h), with raftd's default timers. One value needs up to twice the request timeout on its line. No request may
+ * fail, no data may cross a line twice, and the leader must stay.
+ */
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/codec.h"
+#include "common/mem.h"
+#include "proto/wire.h"
+#include "raftd/node/internal.h"
+#include "tests/sim/run.h"
+
+#define ELECTION_TICKS 10
+#define VALUES 2
+#define VALUE_TICKS_MAX 140
+#define OVERHEAD_BYTES 45000 /* on one line, for small entries and probes; less than any value */
+#define SETTLE_TICKS 100     /* for the round trips around a transfer */
+#define HEAL_TICKS (7 * ELECTION_TICKS)
+#define TTL_S 4
+
+enum { KEPT_LEASE = 1, ABANDONED_LEASE };
+enum { PUT_KEY = 1, PUT_VALUE, GRANT_TTL = 1, GRANT_ID }; /* proto/rpc.proto */
+
+struct trial {
+    struct cluster *cluster;
+    struct sim_member *leader;
+    raft_term term;
+    size_t step_bytes, value_bytes;
+    int64_t delay_ns;
+    unsigned pending; /* writes and reads */
+    bool keeps_lease, is_renewing;
+};
+
+static struct raft_status status_of(const struct sim_member *m)
+{
+    struct raft_status st;
+
+    node_get_raft_status(m->node, &st);
+    return st;
+}
+
+static void on_done(void *arg, enum status st, struct slice answer)
+{
+    struct trial *t = arg;
+
+    (void)answer;
+    t->pending--;
+    SIM_CHECK(st == ST_OK, "slow requests: a request fails although every link works: %s", status_text(st));
+}
+
+static void on_renewed(void *arg, enum status st, struct slice answer)
+{
+    struct trial *t = arg;
+
+    t->is_renewing = false;
+    SIM_CHECK(st == ST_OK && get_le64(answer.data), "keep-alives: a renewal fails although every link works: %s",
+              st == ST_OK ? "the lease has expired" : status_text(st));
+}
+
+static void propose(struct trial *t, struct sim_member *m, enum command_kind kind, struct buf *request)
+{
+    enum status st = node_propose(m->node, NULL, kind, buf_slice(request), INT64_MAX, on_done, t, NULL);
+
+    SIM_ASSERT(st == ST_OK, "unprovoked error: member %u responds: %s", m->number, status_text(st));
+    t->pending++;
+    buf_fini(request);
+    member_run(m);
+}
+
+static void put(struct trial *t, struct sim_member *m, size_t bytes)
+{
+    uint8_t key = SIM_ODD_KEY, *value = mem_zero(bytes);
+    struct buf request = {0};
+
+    wire_bytes(&request, PUT_KEY, slice_of(&key, 1));
+    wire_bytes(&request, PUT_VALUE, slice_of(value, bytes));
+    free(value);
+    propose(t, m, COMMAND_PUT, &request);
+}
+
+static void grant(struct trial *t, int64_t id)
+{
+    struct buf request = {0};
+
+    wire_int(&request, GRANT_TTL, TTL_S);
+    wire_int(&request, GRANT_ID, id);
+    propose(t, t->leader, COMMAND_LEASE_GRANT, &request);
+}
+
+static void read_through(struct trial *t, struct sim_member *m)
+{
+    INVARIANT(node_read(m->node, INT64_MAX, on_done, t, NULL) == ST_OK);
+    t->pending++;
+    member_run(m);
+}
+
+/* Lets one tick pass. */
+static void step(struct trial *t)
+{
+    struct sim_member *m = cluster_draw(t->cluster);
+
+    if (t->keeps_lease && !t->is_renewing) {
+        INVARIANT(node_request_lease(m->node, LEASE_RENEW, KEPT_LEASE, member_now(m) + TTL_S * NS_PER_S, on_renewed, t, NULL) == ST_OK);
+        t->is_renewing = true;
+        world_trace(m->world, "%u gets a keep-alive", m->number);
+        member_run(m);
+    }
+    world_run(m->world, m->world->tick_ns);
+    SIM_CHECK(status_of(t->leader).role == RAFT_LEADER && status_of(t->leader).hard.term == t->term,
+              "no election: member %u loses its leadership although the links of a quorum work", t->leader->number);
+}
+
+static bool is_settled(const struct trial *t)
+{
+    for (const struct sim_member *m = t->cluster->members; m < t->cluster->members + t->cluster->count; m++)
+        if (m->node && mvcc_revision(m->store) != mvcc_revision(t->leader->store))
+            return false;
+    return !t->pending && (t->keeps_lease || !t->is_renewing);
+}
+
+static void check_traffic(const struct trial *t, unsigned values)
+{
+    for (unsigned from = 0; from < t->cluster->count; from++)
+        for (unsigned to = 0; to < t->cluster->count; to++) {
+            uint64_t bytes = t->cluster->lines.all[from][to].bulk_bytes;
+            SIM_CHECK(bytes <= values * t->value_bytes + OVERHEAD_BYTES, "sent once: member %u sends %llu bytes for %u values of %zu", from,
+                      NUMBER(bytes), values, t->value_bytes);
+        }
+}
+
+/* Waits until all requests have ended and all members have caught up. Each line may have carried that many values. */
+static void settle(struct trial *t, unsigned values, size_t ticks, const char *what)
+{
+    for (size_t i = 0; !is_settled(t); i++) {
+        SIM_ASSERT(i < ticks, "progress: %s takes more than %zu ticks", what, ticks);
+        step(t);
+        check_traffic(t, values);
+    }
+}
+
+/* Half as much again as the bytes need, because heartbeats and keep-alives take a part of so narrow a line. */
+static size_t ticks_for(const struct trial *t, unsigned values)
+{
+    return values * t->value_bytes / t->step_bytes * 3 / 2 + SETTLE_TICKS;
+}
+
+static struct sim_member *draw_follower(const struct trial *t)
+{
+    struct cluster *c = t->cluster;
+
+    return &c->members[(t->leader->number + 1 + rng_below(&c->world->rng, c->count - 1)) % c->count];
+}
+
+static void write_large_values(struct trial *t)
+{
+    grant(t, KEPT_LEASE);
+    grant(t, ABANDONED_LEASE);
+    settle(t, 0, SETTLE_TICKS, "a grant");
+    lines_start(t->cluster, t->step_bytes, t->delay_ns);
+    t->keeps_lease = true;
+    for (unsigned i = 0; i < VALUES; i++)
+        put(t, cluster_draw(t->cluster), t->value_bytes);
+    for (int64_t left = world_between(t->cluster->world, 0, VALUE_TICKS_MAX); left; left--)
+        step(t);
+    put(t, cluster_draw(t->cluster), 1);
+    read_through(t, cluster_draw(t->cluster));
+    settle(t, VALUES, ticks_for(t, VALUES + 1), "writing on slow lines"); /* one more for the way to the leader */
+    t->keeps_lease = false;
+    settle(t, VALUES, SETTLE_TICKS, "a keep-alive");
+}
+
+/* The member gets the values that it has missed from the log, or all values in a snapshot. */
+static void catch_up(struct trial *t)
+{
+    struct sim_member *m = draw_follower(t);
+    bool needs_snapshot = world_chance(m->world, 500);
+    unsigned values = needs_snapshot ? 2 * VALUES : VALUES;
+
+    lines_stop(t->cluster);
+    member_crash(m, MEMBER_KILLED);
+    for (unsigned i = 0; i < VALUES; i++)
+        put(t, t->leader, t->value_bytes);
+    settle(t, VALUES, SETTLE_TICKS, "writing on a fast network");
+    if (needs_snapshot)
+        raft_compact(t->leader->node->raft, status_of(t->leader).applied);
+    lines_start(t->cluster, t->step_bytes, t->delay_ns);
+    member_start(m);
+    read_through(t, m);
+    settle(t, values, ticks_for(t, values), "catching up on a slow line");
+    SIM_COUNT(SLOW_SNAPSHOTS, m->process.installed);
+}
+
+static void heal_half_open(struct trial *t)
+{
+    t->cluster->lines.all[t->leader->number][draw_follower(t)->number].is_half_open = true;
+    put(t, t->leader, 1);
+    settle(t, 2 * VALUES, HEAL_TICKS, "replacing a half-open connection");
+}
+
+static bool is_ready(struct run *run, struct sim_member *m)
+{
+    return node_members(m->node)->level == LEVEL_NOW && cluster_leader(&run->cluster, 0);
+}
+
+static void ignore(void *arg, struct sim_member *m)
+{
+    (void)arg, (void)m;
+}
+
+static void start_cluster(struct run *run, const char *dir)
+{
+    struct world *w = &run->world;
+    struct cluster *c = &run->cluster;
+
+    w->tick_ns = NS_PER_S / ELECTION_TICKS;
+    cluster_init(c, w, world_chance(w, 200) ? 5 : 3, 0, dir);
+    c->ran_fn = c->crash_fn = ignore;
+    c->is_faultless = true;
+    c->old_program = LEVEL_NOW;
+    c->segment_bytes = RAFT_MESSAGE_BYTES_MAX;
+    c->options =
+        (struct node_options){.tick_ns = w->tick_ns,
+                              .election_ticks = ELECTION_TICKS,
+                              .bounds = NODE_BOUNDS,
+                              .limits = KV_LIMITS,
+                              .message_bytes_max = OVERHEAD_BYTES,
+                              .snapshot_chunk_bytes = OVERHEAD_BYTES,
+                              .inflight_messages_max = 8,
+                              .window_bytes_max = RAFT_WINDOW_BYTES_MAX,
+                              .store_options = {.step_bytes = 1, .cache_bits = 5, .memtable_bytes = 1u << 20, .seal_entries = 500}};
+    for (struct sim_member *m = c->members; m < c->members + c->count; m++) {
+        m->snapshot_count = SNAPSHOT_COUNT_DEFAULT;
+        m->snapshot_catchup = SNAPSHOT_CATCHUP_DEFAULT;
+        member_start(m);
+    }
+    run->deadline_ns = 4 * SETTLE_TICKS * w->tick_ns;
+    progress_await(run, is_ready, "join a new cluster");
+}
+
+void line_trials_run(uint64_t seed, const char *dir)
+{
+    struct run *run = mem_zero(sizeof *run);
+    struct world *w = &run->world;
+    struct trial t = {.cluster = &run->cluster};
+
+    world_init(w, seed);
+    t.step_bytes = (size_t)world_between(w, 1200, 2000);
+    t.value_bytes = t.step_bytes * (size_t)world_between(w, 4 * ELECTION_TICKS, VALUE_TICKS_MAX);
+    t.delay_ns = world_between(w, 0, 200 * NS_PER_MS);
+    start_cluster(run, dir);
+    t.leader = cluster_leader(t.cluster, 0);
+    t.term = status_of(t.leader).hard.term;
+    write_large_values(&t);
+    catch_up(&t);
+    heal_half_open(&t);
+    cluster_fini(t.cluster);
+    world_fini(w);
+    free(run);
+}
