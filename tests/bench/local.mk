@@ -63,3 +63,8 @@ bench-reload: all
 bench-fairness: all
 	$(srcdir)/tests/bench/fairness.py $(FAIRNESSFLAGS) $(builddir)
 .PHONY: bench-fairness
+
+# A join, a publication and a sync on links of 1 to 20 Mbit/s, beside etcd.
+bench-links: all
+	$(srcdir)/tests/bench/links.py $(builddir) $(LINKSFLAGS)
+.PHONY: bench-links

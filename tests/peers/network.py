@@ -16,7 +16,9 @@ import ctypes
 import os
 import shutil
 import subprocess
+import sys
 
+import delay_line
 import servers
 from waiting import wait_until
 
@@ -89,6 +91,8 @@ class Host:
         self._namespace = _Namespace()
         self.address = f"10.83.0.{number + 1}"
         self._refused = frozenset()
+        self._bridge = "bridge"
+        self._delay_line = None
         switch.ip_batch(
             f"link add {self._port} type veth peer name eth0 netns {self._namespace.holder.pid}", f"link set {self._port} master bridge up"
         )
@@ -110,6 +114,20 @@ class Host:
         self._namespace.run(*_tbf("eth0", mbit_per_s, queue_ms))
         self._switch.run(*_tbf(self._port, mbit_per_s, queue_ms))
 
+    def delay(self, one_way_ms):
+        """Delays this host's packets in each direction. Call it at most once."""
+        self._bridge, near, far = (f"{self._port}{part}" for part in ("bridge", "near", "far"))
+        self._switch.ip_batch(
+            f"link add {self._bridge} up type bridge",
+            *(f"tuntap add {tap} mode tap" for tap in (near, far)),
+            *(f"link set {device} master {self._bridge} up" for device in (near, self._port)),
+            f"link set {far} master bridge up",
+        )
+        command = ["nsenter", f"--net={self._switch.path}", sys.executable, delay_line.__file__, near, far, str(one_way_ms / 1000)]
+        self._delay_line = subprocess.Popen(command, stdout=subprocess.PIPE, preexec_fn=servers.die_with_parent)
+        if not self._delay_line.stdout.readline():
+            raise OSError("the delay line did not start; it needs /dev/net/tun")
+
     def traffic(self):
         """Returns the bytes that this host has received and sent on its link, with the packets' headers."""
         with open(f"/proc/{self._namespace.holder.pid}/net/dev", encoding="ascii") as table:
@@ -120,7 +138,7 @@ class Host:
         self._switch.ip("link", "set", self._port, "nomaster")
 
     def heal(self):
-        self._switch.ip("link", "set", self._port, "master", "bridge")
+        self._switch.ip("link", "set", self._port, "master", self._bridge)
 
     def refuse(self, senders):
         """From now on what these hosts send does not arrive here, and what all others send does."""
@@ -139,6 +157,9 @@ class Host:
         self._namespace.run("iptables-restore", stdin="\n".join(["*filter", *rules, "COMMIT", ""]))
 
     def close(self):
+        if self._delay_line:
+            self._delay_line.kill()
+            self._delay_line.communicate()
         self._namespace.close()
 
 
