@@ -32,34 +32,48 @@ enum change_how sharing_change(bool cached, bool only_grows)
     return only_grows ? CHANGE_GROWS : CHANGE_NEW_INODE;
 }
 
-static unsigned slot_of(struct slice key)
+static uint64_t hash_of(struct slice key)
 {
-    uint64_t hash = hash_bytes(HASH_BASIS, key.data, key.len);
+    return hash_bytes(HASH_BASIS, key.data, key.len);
+}
 
-    return (unsigned)((hash ^ hash >> 32) % OPEN_RETRY_BUCKETS);
+/* Removes the expired entries and the one that r replaces. Then adds r, unless `limit` entries remain. */
+static bool add_retry(struct open_retries *s, const struct open_retry *r, unsigned limit, int64_t now_ns)
+{
+    for (unsigned n = s->count; n--;) {
+        struct open_retry *old = &s->entries[n];
+        if (old->until_ns <= now_ns || (old->pid == r->pid && (r->pid || old->key_hash == r->key_hash)))
+            *old = s->entries[--s->count];
+    }
+    if (s->count >= limit)
+        return false;
+    s->entries[s->count++] = *r;
+    return true;
 }
 
 void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, bool writes, int64_t now_ns)
 {
-    unsigned slot = slot_of(key), oldest = 0;
+    struct open_retry r = {.until_ns = now_ns + OPEN_RETRY_NS, .key_hash = hash_of(key), .ino = ino, .pid = pid};
 
-    open_retries_remove(s, key, pid);
-    for (unsigned n = 1; n < OPEN_RETRY_WAYS; n++)
-        if (s->slots[slot][n].at_ns < s->slots[slot][oldest].at_ns)
-            oldest = n;
-    s->slots[slot][oldest].at_ns = now_ns;
-    s->slots[slot][oldest].ino = ino;
-    s->slots[slot][oldest].pid = pid;
-    s->slots[slot][oldest].writes = writes;
+    r.writes = writes || (!pid && open_retries_pending(s, key, now_ns));
+    if (!add_retry(s, &r, OPEN_RETRIES_MAX, now_ns))
+        s->entries[(r.key_hash + (uint32_t)pid) % OPEN_RETRIES_MAX] = r;
+}
+
+bool open_retries_divert(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns)
+{
+    struct open_retry r = {.until_ns = now_ns + DIVERTED_RETRY_NS, .key_hash = hash_of(key), .ino = ino, .pid = pid, .is_diverted = true};
+
+    return add_retry(s, &r, OPEN_RETRIES_MAX / 2, now_ns);
 }
 
 static const struct open_retry *find_retry(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
 {
-    unsigned slot = slot_of(key);
+    uint64_t hash = hash_of(key);
 
-    for (unsigned n = 0; n < OPEN_RETRY_WAYS; n++)
-        if (s->slots[slot][n].ino && s->slots[slot][n].pid == pid && now_ns - s->slots[slot][n].at_ns < OPEN_RETRY_NS)
-            return &s->slots[slot][n];
+    for (const struct open_retry *r = s->entries; r < s->entries + s->count; r++)
+        if (r->pid == pid && r->key_hash == hash && now_ns < r->until_ns)
+            return r;
     return NULL;
 }
 
@@ -70,31 +84,33 @@ uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32
     return r ? r->ino : 0;
 }
 
-bool open_retries_has_reader(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
+bool open_retries_is_diverted(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)
 {
     const struct open_retry *r = find_retry(s, key, pid, now_ns);
 
-    return r && !r->writes;
+    return r && r->is_diverted;
+}
+
+void open_retries_cancel_diversion(struct open_retries *s, int32_t pid)
+{
+    for (unsigned n = s->count; n--;)
+        if (s->entries[n].pid == pid && s->entries[n].is_diverted)
+            s->entries[n] = s->entries[--s->count];
 }
 
 bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns)
 {
-    unsigned slot = slot_of(key);
+    uint64_t hash = hash_of(key);
 
-    for (unsigned n = 0; n < OPEN_RETRY_WAYS; n++)
-        if (s->slots[slot][n].ino && s->slots[slot][n].writes && now_ns - s->slots[slot][n].at_ns < OPEN_RETRY_NS)
+    for (const struct open_retry *r = s->entries; r < s->entries + s->count; r++)
+        if (r->writes && r->key_hash == hash && now_ns < r->until_ns)
             return true;
     return false;
 }
 
-void open_retries_remove(struct open_retries *s, struct slice key, int32_t pid)
+void open_retries_remove(struct open_retries *s, int32_t pid)
 {
-    unsigned slot = slot_of(key);
-
-    for (unsigned n = 0; n < OPEN_RETRY_WAYS; n++) {
-        if (!pid || s->slots[slot][n].pid != pid)
-            continue;
-        s->slots[slot][n].ino = 0;
-        s->slots[slot][n].at_ns = 0;
-    }
+    for (unsigned n = s->count; pid && n--;)
+        if (s->entries[n].pid == pid)
+            s->entries[n] = s->entries[--s->count];
 }

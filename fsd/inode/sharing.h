@@ -62,26 +62,34 @@ enum change_how sharing_change(bool cached, bool only_grows);
  * Callers from another PID namespace (raftfs in a container, its mount used outside) all have pid 0. They count as one caller, whose
  * entry remains until it expires.
  */
-#define OPEN_RETRY_BUCKETS 256u /* by key hash; a collision only causes needless direct I/O */
-#define OPEN_RETRY_WAYS 4u
+#define OPEN_RETRIES_MAX 1024u     /* threads between their two attempts */
 #define OPEN_RETRY_NS 1000000000LL /* a retry is no longer expected after this time */
+/* The cause of a diversion (fsd/tree/watched_file.h) lasts, so even a slow retry must not be taken for a first attempt. */
+#define DIVERTED_RETRY_NS (60 * OPEN_RETRY_NS)
 
+/* Has at most one entry for each thread, and one for each key with pid 0. */
 struct open_retries {
+    unsigned count;
     struct open_retry {
-        int64_t at_ns;
-        uint64_t ino; /* that got ESTALE; 0: unused */
+        int64_t until_ns;
+        uint64_t key_hash;
+        uint64_t ino; /* that got ESTALE */
         int32_t pid;
-        bool writes;
-    } slots[OPEN_RETRY_BUCKETS][OPEN_RETRY_WAYS];
+        bool writes, is_diverted;
+    } entries[OPEN_RETRIES_MAX];
 };
 
+/* If the table is full, this replaces another entry. */
 void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, bool writes, int64_t now_ns);
+/* Adds a reader that is to get a private inode. Returns false if half of the table is in use. */
+bool open_retries_divert(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
 /* Returns the inode for which this process got ESTALE, or 0. */
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
-/* Returns whether this process got ESTALE for an open that only reads. */
-bool open_retries_has_reader(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
+bool open_retries_is_diverted(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
+/* Call it when a lookup of this process finds nothing or fails. Its next lookup may be for an inotify watch. */
+void open_retries_cancel_diversion(struct open_retries *s, int32_t pid);
 /* Returns whether the retry of a writer is expected. */
 bool open_retries_pending(const struct open_retries *s, struct slice key, int64_t now_ns);
-void open_retries_remove(struct open_retries *s, struct slice key, int32_t pid);
+void open_retries_remove(struct open_retries *s, int32_t pid);
 
 #endif

@@ -314,7 +314,7 @@ void op_detect_lease_path(struct op *op)
 
     if (!op->ino->lease || open_retries_find(lookups, ino_key(op->ino), op_pid(op), loop_now_ns(op->fs->loop)) != op->ino->id)
         return;
-    open_retries_remove(lookups, ino_key(op->ino), op_pid(op));
+    open_retries_remove(lookups, op_pid(op));
     op->via_other_view = true;
 }
 

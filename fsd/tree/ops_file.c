@@ -216,7 +216,7 @@ static void reply_open(struct op *op)
         op_fail(op, ESTALE);
         return;
     }
-    open_retries_remove(&fs->tree->sent_back, ino_key(i), op_pid(op));
+    open_retries_remove(&fs->tree->sent_back, op_pid(op));
     /* The kernel has checked only the inode that it named, and takes the file of a create request for a new one. */
     if ((o->wants_handle ? !o->made && !o->is_creator : i->id != o->checked_ino) && !caller_may_open(op, i, o->fi.flags)) {
         op_fail(op, EACCES);

@@ -258,7 +258,7 @@ static void set_on_lost(struct op *op)
         set_in_memory(op, NULL); /* as touch(1) does to a replaced file on a disk */
     } else if (i->kind == INO_FILE && !s->is_by_name && !handle_of_caller(op) &&
                estale_attempt(earlier, i->id, op_pid(op)) == ATTEMPT_OTHER_INODE) {
-        open_retries_remove(retries, ino_key(i), op_pid(op));
+        open_retries_remove(retries, op_pid(op));
         s->is_by_name = true;
         read_state(op);
     } else {

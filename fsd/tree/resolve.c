@@ -473,6 +473,7 @@ static void on_looked_up(struct op *op, struct ino *i)
         op_reply_entry(op, i, op_is_fresh(op));
     } else if (op_is_fresh(op) && !view_checks_lookups(op->fs, op->parent->view)) {
         teller_note(&op->fs->teller, op->resolving.name_hash);
+        open_retries_cancel_diversion(&op->fs->tree->sent_back, op_pid(op));
         fuse_reply_entry(op->req, &nothing); /* that nothing is there is kept, too */
         op_end(op);
     } else if (read_reuse_was_unchecked(&op->parent->read_reuse, op_pid(op))) {
@@ -603,6 +604,7 @@ static void note_failure(struct op *op, int error)
     struct fs *fs = op->fs;
     struct ino *i;
 
+    open_retries_cancel_diversion(&fs->tree->sent_back, op_pid(op));
     if (error != ETIMEDOUT && error != EHOSTUNREACH)
         return;
     i = ino_find(&fs->table, op->parent->view, INO_FILE, buf_slice(&op->key));

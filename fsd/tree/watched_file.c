@@ -15,7 +15,7 @@ bool watched_file_diverts(struct op *op, bool is_exec)
     struct stale_reply *last = op_last_stale(op);
     struct watched_case c;
 
-    if (last->pid == op_pid(op) && now - last->at_ns < OPEN_RETRY_NS) {
+    if (last->pid == op_pid(op) && now - last->at_ns < DIVERTED_RETRY_NS) {
         last->pid = 0;
         return false;
     }
@@ -27,10 +27,7 @@ bool watched_file_diverts(struct op *op, bool is_exec)
                               .has_same_pin = i->pin && i->pin->rev == i->mod_rev,
                               .may_be_larger = i->kernel_size.most > i->size,
                               .is_busy = i->changed_before_ns && now - i->changed_before_ns < CALM_NS};
-    if (!sharing_needs_private_inode(&c))
-        return false;
-    open_retries_add(retries, ino_key(i), op_pid(op), i->id, false, now);
-    return true;
+    return sharing_needs_private_inode(&c) && open_retries_divert(retries, ino_key(i), op_pid(op), i->id, now);
 }
 
 struct ino *watched_file_look_up(struct op *op, struct ino *i)
@@ -43,7 +40,7 @@ struct ino *watched_file_look_up(struct op *op, struct ino *i)
     TAILQ_FOREACH (fh, &i->readers, link)
         fh->pages.has_looked_up |= fh->pid == op_pid(op);
     if (op->is_counted || !i->linked || !i->mod_rev || !i->value || attr_is_link(i) ||
-        !open_retries_has_reader(&fs->tree->sent_back, ino_key(i), op_pid(op), loop_now_ns(fs->loop)))
+        !open_retries_is_diverted(&fs->tree->sent_back, ino_key(i), op_pid(op), loop_now_ns(fs->loop)))
         return i;
     op_set_ino(op, ino_new_private(&fs->table, i));
     attr_inherit(op->ino, i);

@@ -13,6 +13,7 @@ import threading
 import pytest
 import tiers
 from conftest import WAIT_SECONDS, meanwhile, read, rounds, sh, wait_until, write
+from gateway import Gateway
 
 MODIFY, CLOSE_WRITE, MOVED_FROM, MOVED_TO, CREATE, DELETE, DELETE_SELF, ISDIR = 0x2, 0x8, 0x40, 0x80, 0x100, 0x200, 0x400, 0x40000000
 ATTRIB = 0x4
@@ -324,6 +325,21 @@ def test_readers_of_different_revisions_can_each_start_over(here, there):
             assert watcher.until(("close", "")) == [("modify", ""), ("close", "")]
         for reader in readers:
             assert os.pread(reader.fileno(), os.fstat(reader.fileno()).st_size, 0) == content
+
+
+def test_a_slow_store_does_not_fail_an_open_beside_a_reader_of_an_old_revision(store, mount_on, there, clock):
+    class SlowCalls(list):
+        def append(self, path):
+            if path.endswith("KV/Txn"):
+                clock.advance(1.1)
+
+    write(there.at("f"), b"old")
+    with Gateway(store.leader().client_port) as gateway:
+        here = mount_on(None, "inotify", source=gateway.url, clock=clock)
+        with open(here.linearizable("f"), "rb"):
+            write(there.at("f"), b"newer")
+            gateway.calls = SlowCalls()
+            assert read(here.linearizable("f")) == b"newer"
 
 
 def test_a_reader_gets_the_content_that_matches_its_fstat_size(here, there):

@@ -203,6 +203,15 @@ def test_readers_of_all_ways_do_not_disturb_each_other(store, mount_on, there, o
         list(pool.map(lambda name: read_beside(writer, name, view, path), 4 * list(WAYS)))
 
 
+@pytest.mark.parametrize("options", ["rw", "inotify"])
+def test_many_readers_of_one_busy_file_get_no_estale(store, mount_on, there, clock, options):
+    write(there.at("f"), value(0))
+    path = mount_on(store.followers()[0], options, clock=clock).linearizable("f")
+    with clock.slowed(), meanwhile(Writer(there.at("f"))), concurrent.futures.ThreadPoolExecutor(24) as pool:
+        for content in pool.map(WAYS["by_read"], [path] * 300):
+            number_of(content)
+
+
 @pytest.mark.parametrize("way", [by_sendfile, by_splice])
 @pytest.mark.parametrize("view", ["", ".linearizable"])
 def test_a_slow_reader_keeps_its_value_while_others_read_newer_ones(reader, there, view, way):

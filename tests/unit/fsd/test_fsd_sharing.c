@@ -92,7 +92,7 @@ static void open_it(struct model *m, struct slice key, bool writes)
         for (unsigned others = 0; others < 3; others++) /* readers that open in between do not block the writer */
             open_it(m, key, false);
         open_it(m, key, true);
-        open_retries_remove(&m->sent_back, key, 7);
+        open_retries_remove(&m->sent_back, 7);
         break;
     }
     assert_true(!m->writers || !m->cached);
@@ -156,9 +156,9 @@ static void an_estale_retry_is_expected_until_it_is_served(void **state)
     assert_int_equal(open_retries_find(&s, key, 7, NS_PER_S), 100);
     assert_true(open_retries_pending(&s, key, NS_PER_S));
     assert_false(open_retries_pending(&s, key, NS_PER_S + OPEN_RETRY_NS)); /* the callers never retry */
-    open_retries_remove(&s, key, 7);
+    open_retries_remove(&s, 7);
     assert_true(open_retries_pending(&s, key, NS_PER_S));
-    open_retries_remove(&s, key, 8);
+    open_retries_remove(&s, 8);
     assert_false(open_retries_pending(&s, key, NS_PER_S));
     assert_int_equal(open_retries_find(&s, key, 8, NS_PER_S), 0);
     open_retries_add(&s, key, 9, 300, false, NS_PER_S); /* a reader can share any inode */
@@ -174,11 +174,43 @@ static void a_retry_without_pid_is_expected_until_a_timeout(void **state)
     assert_int_equal(open_retries_find(&s, key, 0, 0), 0);
     assert_false(open_retries_pending(&s, key, 0));
     open_retries_add(&s, key, 0, 100, true, NS_PER_S);
-    open_retries_remove(&s, key, 0); /* one caller has retried; another retry may still arrive */
+    open_retries_remove(&s, 0); /* one caller has retried; another retry may still arrive */
     assert_int_equal(open_retries_find(&s, key, 0, NS_PER_S), 100);
     assert_true(open_retries_pending(&s, key, NS_PER_S));
     assert_int_equal(open_retries_find(&s, key, 7, NS_PER_S), 0);
     assert_int_equal(open_retries_find(&s, key, 0, NS_PER_S + OPEN_RETRY_NS), 0);
+}
+
+static void many_threads_can_retry_one_file(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    for (int32_t pid = 1; pid <= (int32_t)OPEN_RETRIES_MAX; pid++)
+        open_retries_add(&s, key, pid, 100, false, 0);
+    assert_false(open_retries_divert(&s, key, INT32_MAX, 100, 0));
+    for (int32_t pid = 1; pid <= (int32_t)OPEN_RETRIES_MAX; pid++)
+        assert_int_equal(open_retries_find(&s, key, pid, 0), 100);
+    open_retries_add(&s, key, INT32_MAX, 200, false, 0);
+    assert_int_equal(open_retries_find(&s, key, INT32_MAX, 0), 200);
+    assert_true(open_retries_divert(&s, key, 7, 100, OPEN_RETRY_NS));
+}
+
+/* The retry for a removed file ends at its lookup. A watch that the thread adds next must not get a private inode. */
+static void only_a_diverted_reader_gets_a_private_inode(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    open_retries_add(&s, key, 7, 100, false, 0);
+    assert_false(open_retries_is_diverted(&s, key, 7, 0));
+    assert_true(open_retries_divert(&s, key, 7, 200, 0));
+    assert_true(open_retries_is_diverted(&s, key, 7, DIVERTED_RETRY_NS - 1));
+    assert_false(open_retries_is_diverted(&s, slice_of_text("/other"), 7, 0));
+    open_retries_cancel_diversion(&s, 7);
+    assert_false(open_retries_is_diverted(&s, key, 7, 0));
 }
 
 static void attempts_are_classified_by_inode_and_pid(void **state)
@@ -287,6 +319,8 @@ int main(void)
         cmocka_unit_test(no_interleaving_mixes_revisions),
         cmocka_unit_test(an_estale_retry_is_expected_until_it_is_served),
         cmocka_unit_test(a_retry_without_pid_is_expected_until_a_timeout),
+        cmocka_unit_test(many_threads_can_retry_one_file),
+        cmocka_unit_test(only_a_diverted_reader_gets_a_private_inode),
         cmocka_unit_test(attempts_are_classified_by_inode_and_pid),
         cmocka_unit_test(only_the_first_attempt_is_retried),
         cmocka_unit_test(the_second_attempt_gets_the_current_file),
