@@ -264,23 +264,38 @@ static void renew_retired(struct fs *fs, struct ino *i, const struct ino *now)
     i->page_rev = 0;
 }
 
+/* A splice asks for no attributes, so the kernel's pages and size have to fit the reader's new content. */
+static void renew_reader(struct fs *fs, struct fh *fh, const struct ino *now)
+{
+    struct ino *i = fh->ino;
+    bool is_behind = fh->rev < now->mod_rev;
+
+    if (fh->cached && is_behind)
+        renew_retired(fs, i, now);
+    renew(fh, now);
+    if (!fh->value || (!fh->cached && i->cached_readers))
+        return;
+    if (!fh->cached && i->has_pages && (is_behind || (i->pin && i->pin->rev < fh->rev)))
+        tell_pages(&fs->teller, i);
+    if (i->pin && i->pin->rev < fh->rev)
+        page_pin_move(i->pin, fh->value, fh->rev);
+    if (i->kernel_size.least < fh->value->len && (is_behind || TAILQ_EMPTY(&i->writers)))
+        tell_size(&fs->teller, i, fh->value);
+}
+
 bool state_catch_up(struct fs *fs, struct fh *fh)
 {
     struct ino *i = fh->ino, *now = i->retired ? i->heir : i;
 
-    if (ino_has_old_pin(i))
-        page_pin_drop(&i->pin);
-    if (!now || !now->linked || fh->rev >= now->mod_rev)
+    if (!now || !now->linked)
         return true;
-    if (!now->value)
+    if (!now->value && fh->rev < now->mod_rev)
         return false;
-    if (fh->file)
+    if (!fh->file)
+        renew_reader(fs, fh, now);
+    else if (fh->rev < now->mod_rev)
         TAILQ_FOREACH (fh, &fh->file->handles, link)
             renew(fh, now);
-    else if (fh->cached)
-        renew_retired(fs, i, now);
-    else
-        renew(fh, now);
     return true;
 }
 

@@ -138,6 +138,24 @@ uint64_t tell_pages(struct teller *t, struct ino *i)
     return i->notice = queue(t, NOTICE_LISTING, i->id, slice_of(NULL, 0));
 }
 
+uint64_t tell_extension(struct notifier *n, struct ino *i, const struct blob *value)
+{
+    struct notice_extension e = {.size = value->len, .last_byte = value->data[value->len - 1]};
+
+    i->direct_notices++;
+    size_range_include(&i->kernel_size, e.size);
+    i->kernel_size.least = e.size;
+    return notifier_queue(n, NOTICE_EXTEND, i->id, slice_of(&e, sizeof e));
+}
+
+void tell_size(struct teller *t, struct ino *i, const struct blob *value)
+{
+    uint64_t number = tell_extension(t->notifier, i, value);
+
+    if (number > t->last)
+        t->last = number;
+}
+
 void tell_listing(struct teller *t, struct ino *dir)
 {
     listing_cache_drop(&t->table->kept, dir);

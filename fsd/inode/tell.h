@@ -54,4 +54,9 @@ void tell_listing(struct teller *t, struct ino *dir);
 /* is_dir: a directory may stand on the name, and somebody in it. */
 void tell_name(struct teller *t, const struct ino *dir, struct slice name, bool is_dir);
 
+/* Queues a notice that raises the kernel's size to that of value, which is not empty. Returns its number. */
+uint64_t tell_extension(struct notifier *n, struct ino *i, const struct blob *value);
+/* Queues an extension after the teller's other notices. */
+void tell_size(struct teller *t, struct ino *i, const struct blob *value);
+
 #endif

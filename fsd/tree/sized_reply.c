@@ -44,13 +44,7 @@ static bool is_too_small(const struct fh *fh)
 
 static void extend(struct sized_replies *all, const struct fh *fh)
 {
-    struct notice_extension e = {.size = fh->value->len, .last_byte = fh->value->data[fh->value->len - 1]};
-    struct ino *i = fh->ino;
-
-    i->extension = notifier_queue(all->notifier, NOTICE_EXTEND, i->id, slice_of(&e, sizeof e));
-    i->direct_notices++;
-    size_range_include(&i->kernel_size, e.size);
-    i->kernel_size.least = e.size;
+    fh->ino->extension = tell_extension(all->notifier, fh->ino, fh->value);
 }
 
 static void enqueue(struct sized_replies *all, struct sized_reply *r, const struct ino *i)

@@ -5,6 +5,7 @@ import concurrent.futures
 import contextlib
 import ctypes
 import errno
+import fcntl
 import itertools
 import mmap
 import os
@@ -226,6 +227,22 @@ def test_a_slow_reader_keeps_its_value_while_others_read_newer_ones(reader, ther
             with concurrent.futures.ThreadPoolExecutor(1) as pool:
                 assert pool.submit(WAYS["by_mmap"], path).result() == value(new)
             assert way(file.fileno()) == value(old)
+
+
+@pytest.mark.parametrize("view", ["", ".linearizable"])
+def test_a_splice_after_a_lock_gets_the_whole_new_value(reader, there, view):
+    changes = [(value(2), value(5)), (value(5), value(2)), (value(0), value(6)), (b"1\n", b"1\n2\n")]
+    for number, ((old, new), has_read) in enumerate(itertools.product(changes, [False, True])):
+        write(there.at(name := f"f{number}"), old)
+        reader.wait_idle(ignore=["delayed-invalidations"])
+        with open(reader.at(view, name), "rb", buffering=0) as file, open(reader.at(view, name), "rb") as other:
+            if has_read:
+                assert by_sendfile(file.fileno()) == old
+                file.seek(0)
+            write(there.at(name), new)
+            fcntl.flock(file, fcntl.LOCK_SH)
+            assert by_sendfile(file.fileno()) == new, number
+            assert by_sendfile(other.fileno()) in (old, new), number
 
 
 @pytest.mark.parametrize("has_watch", [True, False])
