@@ -4,6 +4,8 @@
 
 #include <errno.h>
 #include <linux/sockios.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -13,6 +15,7 @@
 #include "net/socket/socket.h"
 
 #define TLS_HANDSHAKE_RECORD 0x16
+#define SHORT_QUEUE_BYTES (32 * 1024)
 #define IDLE_OUTPUT_BYTES (32u * 1024u) /* one round's answers: there may be CONNS_MAX connections */
 
 /* With TLS the scratch memory holds what came and, before it, what that says, which may be a record more. */
@@ -112,6 +115,21 @@ static bool has_parted(struct conn *c)
     return c->heard_all;
 }
 
+/* Writes about CONN_WRITE_BYTES_MAX at most, so that other connections get their turn. Returns false if the socket is dead. */
+static bool fill_and_write(struct conn *c)
+{
+    uint64_t end = c->sent + CONN_WRITE_BYTES_MAX;
+
+    do {
+        if (!c->mute && is_open(c) && buf_len(&c->out) < c->fill_bytes)
+            c->fill_fn(c->arg, &c->out);
+        c->more = !c->mute && buf_len(&c->out) >= c->fill_bytes;
+        if (!write_out(c))
+            return false;
+    } while (c->more && is_open(c) && !conn_has_output(c) && c->sent < end);
+    return true;
+}
+
 static void conn_flush(void *arg)
 {
     struct conn *c = arg;
@@ -120,11 +138,7 @@ static void conn_flush(void *arg)
     if (c->fd < 0)
         return;
     if (!c->connecting) {
-        if (!c->mute && is_open(c) && buf_len(&c->out) < CONN_WRITE_BYTES_MAX)
-            c->fill_fn(c->arg, &c->out);
-        /* A large answer goes out over many rounds: others have their turn between its parts. */
-        c->more = !c->mute && buf_len(&c->out) >= CONN_WRITE_BYTES_MAX;
-        alive = write_out(c);
+        alive = fill_and_write(c);
         if (c->flushed_fn)
             c->flushed_fn(c->arg);
     }
@@ -280,12 +294,19 @@ void conn_start(struct conn *c, struct loop *l, int fd, bool connecting)
     c->refused = c->closing = c->finishing = c->parted = c->heard_all = c->mute = c->more = c->deaf = false;
     c->sent = 0;
     c->idle_bytes = IDLE_OUTPUT_BYTES;
+    c->fill_bytes = CONN_WRITE_BYTES_MAX;
     buf_init(&c->out);
     if (c->tls)
         attach_tls(c);
     loop_task_init(&c->flush, LOOP_FLUSH, conn_flush, c);
     c->watch = loop_watch_new(l, fd, on_ready, c);
     loop_watch_want(c->watch, connecting ? LOOP_WRITE : LOOP_READ);
+}
+
+void conn_shorten_queue(struct conn *c)
+{
+    if (setsockopt(c->fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){SHORT_QUEUE_BYTES}, sizeof(int)) == 0)
+        c->fill_bytes = SHORT_QUEUE_BYTES;
 }
 
 void conn_flush_later(struct conn *c)

@@ -19,6 +19,7 @@ struct conn {
     struct loop_task flush;
     struct buf out;
     size_t idle_bytes; /* that out may keep while there is nothing to send; a protocol with few connections may set more */
+    size_t fill_bytes; /* CONN_WRITE_BYTES_MAX, or less after conn_shorten_queue */
     const size_t *turn_bytes; /* that are read in a turn of the loop, at most: the protocol's to change. NULL: as many as there is room for */
     bool connecting, closing;
     bool refused;    /* a dialled one: nobody listens there, says the other side's kernel, or a firewall */
@@ -34,7 +35,7 @@ struct conn {
     enum tls_failure tls_failure; /* valid in closed_fn */
     /* Bytes that arrived. */
     void (*data_fn)(void *arg, struct slice bytes);
-    /* Append what is to be sent until out holds CONN_WRITE_BYTES_MAX: what is left is asked for in the next round. */
+    /* Append what is to be sent until out holds fill_bytes. The conn calls it again for the rest. */
     void (*fill_fn)(void *arg, struct buf *out);
     void (*flushed_fn)(void *arg); /* called after each attempt to write `out`; may be NULL */
     /* A dialled one is connected; one with TLS has shaken hands, and nothing was asked of fill_fn before. May be NULL; frees nothing. */
@@ -47,6 +48,11 @@ struct conn {
 
 /* The callbacks and arg are set before; fd becomes the conn's. */
 void conn_start(struct conn *c, struct loop *l, int fd, bool connecting);
+/*
+ * Limits the output that waits in `out` and in the kernel to about a second of a 1 Mbit/s link. The protocol can then send a small message
+ * ahead of the rest of a large one. The bytes in flight are not limited. It does nothing on a Unix socket.
+ */
+void conn_shorten_queue(struct conn *c);
 /* There is something to send. */
 void conn_flush_later(struct conn *c);
 /* why: a text that stays. What was to be sent is tried once. */

@@ -16,6 +16,7 @@
 #define POOL_BUFFER_BYTES_MAX 4096u /* with their buffers, unless these are larger */
 #define POOL_MEMORY_PARTS 32u       /* they take at most one of these parts of the memory for connections */
 #define WORTHY_BYTES 1024u          /* of an answer, in one frame */
+#define INTERLEAVED_BYTES 4096u     /* a response with more unsent bytes takes turns with the others */
 #define IDLE_STREAM_BYTES 256u      /* that a stream keeps when all is sent: thousands take turns with memory that is in the cache */
 #define RETURNED_BYTES (2u << 20)   /* of a long answer that was sent, go back to the kernel together; a multiple of any page size */
 
@@ -319,7 +320,7 @@ int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t
 
     (void)session;
     (void)frame;                                  /* never padded: nobody here asks for it */
-    if (buf_len(sc->fill) >= CONN_WRITE_BYTES_MAX) /* nghttp2 would hand over all that a large window has room for */
+    if (buf_len(sc->fill) >= sc->conn.fill_bytes) /* nghttp2 would hand over all that a large window has room for */
         return NGHTTP2_ERR_WOULDBLOCK;
     p = buf_reserve(sc->fill, GRPC_HTTP2_HEAD_BYTES + len);
     p = put_bytes(p, frame_head, GRPC_HTTP2_HEAD_BYTES);
@@ -346,12 +347,26 @@ static void submit_headers(struct grpc_call *call, const char *http_status, bool
     buf_fini(&message);
 }
 
+/* By default, nghttp2 finishes the response with the lowest stream ID first (RFC 9218). On a slow link, that would block all others. */
+static void interleave_if_large(const struct grpc_call *call)
+{
+#if NGHTTP2_VERSION_NUM >= 0x013100
+    static const nghttp2_extpri incremental = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
+
+    if (buf_len(&call->out) > INTERLEAVED_BYTES && call->sc->conn.fill_bytes < CONN_WRITE_BYTES_MAX)
+        (void)nghttp2_session_change_extpri_stream_priority(call->sc->session, call->stream, &incremental, 1);
+#else
+    (void)call;
+#endif
+}
+
 void call_wake(struct grpc_call *call)
 {
     if (call->http) {
         http_output_wake(call->http);
         return;
     }
+    interleave_if_large(call);
     if (!call->responded) {
         submit_headers(call, "200", call->finished && !buf_len(&call->out));
     } else if (call->deferred) {

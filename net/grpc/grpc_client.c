@@ -119,7 +119,7 @@ static void on_conn_fill(void *arg, struct buf *out)
     const uint8_t *bytes;
     ssize_t n = 1;
 
-    while (buf_len(out) < CONN_WRITE_BYTES_MAX && (n = nghttp2_session_mem_send(c->session, &bytes)) > 0) {
+    while (buf_len(out) < c->conn.fill_bytes && (n = nghttp2_session_mem_send(c->session, &bytes)) > 0) {
         buf_append(out, bytes, (size_t)n);
         c->counters.sent_bytes += (size_t)n;
     }
@@ -286,6 +286,7 @@ static void on_found(void *arg, int fd, unsigned endpoint)
                             .closed_fn = on_conn_closed,
                             .arg = c};
     conn_start(&c->conn, c->options.loop, fd, true);
+    conn_shorten_queue(&c->conn); /* also on loopback, which may lead to a tunnel */
     loop_timer_set(c->options.loop, &c->timer, loop_now_ns(c->options.loop) + timeout_ns);
 }
 

@@ -13,6 +13,7 @@
 #include "net/conn/sniff.h"
 #include "net/grpc/grpc_server_internal.h"
 #include "net/grpc/http_internal.h"
+#include "net/socket/socket.h"
 
 #define STREAM_WINDOW_BYTES (1 << 20)
 #define CONN_WINDOW_BYTES (16 << 20)
@@ -309,6 +310,8 @@ static void choose_protocol(struct server_conn *sc, struct slice bytes)
         http1_conn_receive(sc->http1, bytes);
     } else {
         sc->conn.allows_half_close = false;
+        if (!socket_is_local(sc->conn.fd))
+            conn_shorten_queue(&sc->conn);
         take_http2(sc, slice_of(word, sc->heard));
         take_http2(sc, bytes);
     }
@@ -361,14 +364,14 @@ static void on_conn_fill(void *arg, struct buf *out)
     if (!sc->chosen)
         return;
     sc->fill = out;
-    while (buf_len(out) < CONN_WRITE_BYTES_MAX && (n = nghttp2_session_mem_send(sc->session, &bytes)) > 0)
+    while (buf_len(out) < sc->conn.fill_bytes && (n = nghttp2_session_mem_send(sc->session, &bytes)) > 0)
         buf_append(out, bytes, (size_t)n);
     sc->fill = NULL;
     bound_frames(sc);
     if (n < 0) {
         sc->conn.mute = true;
         conn_close_later(&sc->conn, nghttp2_strerror((int)n));
-    } else if ((sc->verdict && !n && buf_len(out) < CONN_WRITE_BYTES_MAX) ||
+    } else if ((sc->verdict && !n && buf_len(out) < sc->conn.fill_bytes) ||
                (!nghttp2_session_want_read(sc->session) && !nghttp2_session_want_write(sc->session))) {
         server_conn_finish(sc);
     }
