@@ -30,6 +30,7 @@
 struct fs_options {
     const char *prefix;
     int64_t timeout_ns;
+    int64_t idle_timeout_ns; /* as in struct grpc_timeout; 0 if the user has set -o timeout */
     int64_t max_staleness_ns; /* 0: no bound */
     enum commit_mode commit;
     uid_t uid;

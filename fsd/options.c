@@ -44,6 +44,7 @@ static enum status parse_seconds(const char *name, const char *value, int max, i
 
 static enum status set_timeout(struct mount_conf *c, const char *value, struct error *ret_error)
 {
+    c->fs.idle_timeout_ns = 0;
     return parse_seconds("timeout", value, TIMEOUT_SECONDS_MAX, &c->fs.timeout_ns, ret_error);
 }
 
@@ -429,6 +430,7 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
 
     *c = (struct mount_conf){.fs = {.prefix = "/",
                                     .timeout_ns = TIMEOUT_DEFAULT_NS,
+                                    .idle_timeout_ns = TIMEOUT_DEFAULT_NS,
                                     .uid = getuid(),
                                     .gid = getgid(),
                                     .umask = UMASK_DEFAULT}};

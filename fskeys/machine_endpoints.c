@@ -110,7 +110,7 @@ static void on_probed(void *arg, enum status st, struct slice message, struct sl
     struct endpoint_tracker *t = arg;
 
     (void)message, (void)text;
-    if (st != ST_OK || !uses_fallback(t))
+    if (st != ST_OK || !uses_fallback(t) || grpc_channel_is_transferring(t->channel)) /* keep-alives would wait for its end */
         return;
     grpc_channel_set_endpoints(t->channel, t->endpoints.list, t->endpoints.count);
     grpc_channel_reconnect(t->channel);

@@ -39,6 +39,7 @@ libnet_a_SOURCES = \
 	net/grpc/grpc_memory.c \
 	net/grpc/grpc_client.c net/grpc/grpc_client.h \
 	net/grpc/grpc_client_internal.h \
+	net/grpc/grpc_progress.c \
 	net/grpc/grpc_request.c \
 	net/grpc/grpc_requests.c \
 	net/grpc/grpc_server.c net/grpc/grpc_server.h \

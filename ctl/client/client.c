@@ -36,7 +36,7 @@ static const struct option_row rows[] = {
     {"dial-timeout", OPTION_DURATION, offsetof(struct client_conf, connect_timeout_ns), "2s", CLIENT_NS_MIN, CLIENT_NS_MAX,
      "Timeout for the handshake with a member."},
     {"command-timeout", OPTION_DURATION, offsetof(struct client_conf, timeout_ns), "5s", CLIENT_NS_MIN, CLIENT_NS_MAX,
-     "Timeout for each request."},
+     "Deadline for each request. The default does not end a transfer that makes progress."},
     {"", OPTION_HEADING, 0, NULL, 0, 0, "Authentication"},
     {"user", OPTION_TEXT, offsetof(struct client_conf, user), "", 0, 0, "NAME[:PASSWORD]\tUser to log in as."},
     {"password", OPTION_TEXT, offsetof(struct client_conf, password), "", 0, 0, "The user's password. Without one, raftctl prompts."},
@@ -149,6 +149,7 @@ enum status client_parse(const struct option_table *table, void *conf, int argc,
             variables[kept++] = variables[i];
     variables[kept] = NULL;
     st = options_parse(table, conf, argc, argv, variables, texts, ret_warnings, ret_error);
+    ((struct client_conf *)conf)->counts_silence = st == ST_OK && !options_given(table, argc, argv, variables, "command-timeout");
     return st == ST_OK ? apply_defaults(table, conf, argc, argv, variables, ret_error) : st;
 }
 
@@ -398,6 +399,16 @@ void client_close(struct client *c)
 
 /* ---- requests ---- */
 
+struct grpc_timeout client_timeout(const struct client *c, int64_t start_ns)
+{
+    return (struct grpc_timeout){start_ns + c->conf->timeout_ns, c->conf->counts_silence ? c->conf->timeout_ns : 0};
+}
+
+bool client_has_timed_out(const struct client *c, int64_t start_ns)
+{
+    return loop_now_ns(c->loop) >= grpc_channel_expiry_ns(c->channel, client_timeout(c, start_ns));
+}
+
 struct call {
     bool is_done, can_resend;
     enum status status;
@@ -541,12 +552,13 @@ static bool can_resend(void *arg)
     return call->can_resend;
 }
 
-static void call_once(struct client *c, const char *path, struct slice request, int64_t deadline_ns, struct call *call)
+static void call_once(struct client *c, const char *path, struct slice request, struct grpc_timeout timeout, struct call *call)
 {
+    timeout.deadline_ns = grpc_channel_expiry_ns(c->channel, timeout); /* an earlier attempt may have made progress */
     call->is_done = false;
     buf_clear(call->response);
     buf_clear(&call->text);
-    grpc_request_set_resendable(grpc_unary(c->channel, path, request, deadline_ns, on_done, call), can_resend);
+    grpc_request_set_resendable(grpc_unary_start(c->channel, UNARY_PLAIN, path, request, timeout, on_done, call), can_resend);
     while (!call->is_done)
         loop_run_once(c->loop, -1);
 }
@@ -554,13 +566,13 @@ static void call_once(struct client *c, const char *path, struct slice request, 
 /* A member that has never caught up is silent at first, and later rejects calls with ST_NO_LEADER, without executing them. */
 static void call_with_failover(struct client *c, const char *path, struct slice request, struct call *call)
 {
-    int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
+    int64_t start_ns = clock_monotonic_ns();
     bool is_repeatable = strcmp(path, PATH_RANGE) == 0 || strcmp(path, rpc_methods[RPC_AUTHENTICATE].path) == 0;
 
     for (unsigned attempts = 1;; attempts++) {
         call->can_resend = is_repeatable && attempts < c->endpoint_count;
-        call_once(c, path, request, deadline_ns, call);
-        if (attempts >= c->endpoint_count || clock_monotonic_ns() >= deadline_ns)
+        call_once(c, path, request, client_timeout(c, start_ns), call);
+        if (attempts >= c->endpoint_count || client_has_timed_out(c, start_ns))
             return;
         if (call->status == ST_NO_LEADER)
             grpc_channel_reconnect(c->channel); /* the channel leaves a learner by itself */

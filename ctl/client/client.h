@@ -21,6 +21,7 @@ struct client_conf {
     bool allows_expired;                 /* an expired certificate may connect, to request its renewal */
     bool awaits_lookups;                 /* client_open waits for host name lookups for as long as the resolver takes */
     bool uses_defaults;                  /* the endpoints came from CLIENT_DEFAULTS_FILE */
+    bool counts_silence;                 /* a transfer that makes progress extends timeout_ns; set unless the user has given it */
     int64_t connect_timeout_ns, timeout_ns;
     int64_t idle_probe_ns; /* how long a member may be silent while only streams wait; 0: 10 s */
 };
@@ -70,6 +71,11 @@ bool client_await_connection(struct client *c, int64_t timeout_ns);
 void client_follow_members(struct client *c);
 /* Returns whether the client has no connection, and a member has refused this machine's own certificate as that of a removed machine. */
 bool client_is_withdrawn(const struct client *c);
+
+/* Returns the timeout of a request or a wait that starts at start_ns. */
+struct grpc_timeout client_timeout(const struct client *c, int64_t start_ns);
+/* Returns whether that timeout has expired. */
+bool client_has_timed_out(const struct client *c, int64_t start_ns);
 
 /*
  * Sends a unary request and waits. The response replaces the contents of ret_response. The next endpoint gets the request if a member

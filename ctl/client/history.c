@@ -31,7 +31,7 @@ static void request_progress(void *arg)
 
     if (r->is_done)
         return;
-    if (now - r->progress_ns > r->client->conf->timeout_ns) {
+    if (client_has_timed_out(r->client, r->progress_ns)) {
         r->is_done = true;
         r->status = ST_DEADLINE;
         return;

@@ -26,6 +26,7 @@ static enum status open_source(struct report_source *s, int64_t login_timeout_ns
     enum status st;
 
     report_source_close(s);
+    s->conf.counts_silence = false; /* the report must not wait for the transfers between members */
     s->conf.timeout_ns = login_timeout_ns < timeout_ns ? login_timeout_ns : timeout_ns;
     st = client_open(&s->client, &s->conf, ret_error);
     s->conf.timeout_ns = timeout_ns;

@@ -117,9 +117,9 @@ static unsigned watch_attributes_below(struct trigger *t, struct slice prefix)
 
 static void await_created(struct trigger *t, struct client *c, unsigned count)
 {
-    int64_t deadline_ns = clock_monotonic_ns() + c->conf->timeout_ns;
+    int64_t start_ns = clock_monotonic_ns();
 
-    while (t->stream && t->created_count < count && loop_now_ns(c->loop) < deadline_ns)
+    while (t->stream && t->created_count < count && !client_has_timed_out(c, start_ns))
         loop_run_once(c->loop, WAIT_STEP_MS);
     if (t->stream && t->created_count < count) {
         trigger_cancel(t);

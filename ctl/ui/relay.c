@@ -79,9 +79,9 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
 static void send_unary(struct relayed_call *c)
 {
     struct client *client = c->relay->client;
-    int64_t deadline_ns = loop_now_ns(client->loop) + client->conf->timeout_ns;
+    struct grpc_timeout timeout = client_timeout(client, loop_now_ns(client->loop));
 
-    c->request = grpc_unary(client->channel, c->route->method, buf_slice(&c->message), deadline_ns, on_done, c);
+    c->request = grpc_unary_start(client->channel, UNARY_PLAIN, c->route->method, buf_slice(&c->message), timeout, on_done, c);
 }
 
 static void on_message(struct grpc_call *call, struct slice message, void *service_arg)

@@ -16,6 +16,7 @@
 #include "fsd/client/watch.h"
 
 #define PAUSE_FIRST_NS (10 * NS_PER_MS)
+#define EXTENDED_RETRIES_MAX 8u
 #define PAUSE_MAX_NS (320 * NS_PER_MS)
 /*
  * A signal need not be meant as the end of the call: shells get SIGCHLD, Go programs SIGURG all the time. A store that is well
@@ -51,6 +52,7 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     op->has_caller = req != NULL;
     op->caller_uid = req ? fuse_req_ctx(req)->uid : 0;
     op->deadline_ns = loop_now_ns(fs->loop) + fs->options.timeout_ns;
+    op->idle_timeout_ns = fs->options.idle_timeout_ns;
     op->floor_rev = fs->store->seen_rev;
     op->fence_epoch = fs->fences->epoch;
     loop_timer_init(&op->call.timer, on_timer, op);
@@ -59,6 +61,11 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     fs->ops->count++;
     fs->ops->started += req != NULL;
     return op;
+}
+
+int64_t op_expiry_ns(const struct op *op)
+{
+    return grpc_channel_expiry_ns(op->fs->channel, (struct grpc_timeout){op->deadline_ns, op->idle_timeout_ns});
 }
 
 void op_end_turn(struct op *op, struct name_lock *l)
@@ -344,7 +351,7 @@ static bool is_refusal(enum status st)
 static bool is_worth_repeating(struct op *op, enum status st)
 {
     /* The response gets as much time as the pause. Otherwise the last retry would turn a rejection into an unknown outcome. */
-    if (loop_now_ns(op->fs->loop) + 2 * next_pause_ns(op) >= op->deadline_ns)
+    if (loop_now_ns(op->fs->loop) + 2 * next_pause_ns(op) >= op_expiry_ns(op))
         return false;
     switch (st) {
     case ST_NOT_FOR_LEARNER:
@@ -372,12 +379,16 @@ static void on_answer(void *arg, enum status st, struct slice message, struct sl
     op->call.rpc = NULL;
     loop_timer_cancel(fs->loop, &op->call.timer);
     if (is_worth_repeating(op, st)) {
+        if (++op->call.retries == EXTENDED_RETRIES_MAX) { /* its own transfers must not keep a rejected call alive */
+            op->deadline_ns = op_expiry_ns(op);
+            op->idle_timeout_ns = 0;
+        }
         op->call.resent = !op->call.repeatable && (op->call.resent || !is_refusal(st));
         repeat_later(op);
         return;
     }
     /* It was sent before, or the connection broke since: the store may have done it, so the caller must not read that it was refused. */
-    if (st != ST_OK && !op->call.repeatable && (op->call.resent || (st == ST_UNREACHABLE && loop_now_ns(fs->loop) < op->deadline_ns)))
+    if (st != ST_OK && !op->call.repeatable && (op->call.resent || (st == ST_UNREACHABLE && loop_now_ns(fs->loop) < op_expiry_ns(op))))
         st = ST_TIMEOUT_CONNECTION;
     if (st == ST_PERMISSION_DENIED)
         roles_refresh_if_due(fs);
@@ -453,13 +464,10 @@ static bool is_in_linearizable_view(const struct op *op)
 
 static struct grpc_request *start_rpc(struct op *op)
 {
-    struct grpc_channel *c = op->fs->channel;
+    enum unary_kind kind = !op->call.repeatable ? UNARY_ONCE : is_in_linearizable_view(op) ? UNARY_GATED : UNARY_PLAIN;
+    struct grpc_timeout timeout = {op_expiry_ns(op), op->idle_timeout_ns};
 
-    if (!op->call.repeatable)
-        return grpc_unary_once(c, op->call.path, buf_slice(&op->request), op->deadline_ns, on_answer, op);
-    if (is_in_linearizable_view(op))
-        return grpc_unary_gated(c, op->call.path, buf_slice(&op->request), op->deadline_ns, on_answer, op);
-    return grpc_unary(c, op->call.path, buf_slice(&op->request), op->deadline_ns, on_answer, op);
+    return grpc_unary_start(op->fs->channel, kind, op->call.path, buf_slice(&op->request), timeout, on_answer, op);
 }
 
 static void send_request(struct op *op)
@@ -494,7 +502,7 @@ bool op_pause(struct op *op, op_go_fn go)
     repeat_later(op);
     if (op->req)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
-    return op->call.timer.at_ns < op->deadline_ns;
+    return op->call.timer.at_ns < op_expiry_ns(op);
 }
 
 void op_pause_until(struct op *op, int64_t at_ns, op_go_fn go)
@@ -520,6 +528,14 @@ static void fail_after_restore(struct op *op)
     on_answer(op, ST_STALE, slice_of(NULL, 0), slice_of_text(op->reason.cause));
 }
 
+static void time_out_if_due(struct op *op)
+{
+    if (loop_now_ns(op->fs->loop) < op_expiry_ns(op))
+        loop_timer_set(op->fs->loop, &op->call.timer, op_expiry_ns(op));
+    else
+        op_fail(op, ETIMEDOUT);
+}
+
 /* Pauses end here; whoever still waits for its turn has waited long enough. */
 static void on_timer(void *arg)
 {
@@ -530,7 +546,7 @@ static void on_timer(void *arg)
         op->wait.pauses = false;
         op->wait.go(op);
     } else if (op->wait.awaited || op->wait.listens) {
-        op_fail(op, ETIMEDOUT);
+        time_out_if_due(op);
     } else if (op->wait.awaits_invalidation) {
         wait_for_kernel(op);
     } else if (op->wait.pauses) {

@@ -38,9 +38,14 @@ int lease_error(enum status st)
     }
 }
 
+struct grpc_timeout store_timeout(const struct fs *fs)
+{
+    return (struct grpc_timeout){loop_now_ns(fs->loop) + fs->options.timeout_ns, fs->options.idle_timeout_ns};
+}
+
 struct grpc_request *store_call(struct fs *fs, const char *path, struct slice request, grpc_done_fn done, void *arg)
 {
-    return grpc_unary(fs->channel, path, request, loop_now_ns(fs->loop) + fs->options.timeout_ns, done, arg);
+    return grpc_unary_start(fs->channel, UNARY_PLAIN, path, request, store_timeout(fs), done, arg);
 }
 
 void store_pack(const ProtobufCMessage *message, struct buf *out)

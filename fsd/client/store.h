@@ -37,6 +37,8 @@ bool store_may_recover(enum status st);
 /* Maps the status of a request to the Lease service to 0 or an errno. */
 int lease_error(enum status st);
 
+/* Returns the mount's timeout for a request that starts now. */
+struct grpc_timeout store_timeout(const struct fs *fs);
 /* Sends one request with the mount's timeout. Unlike an op, it is not retried. */
 struct grpc_request *store_call(struct fs *fs, const char *path, struct slice request, grpc_done_fn done, void *arg);
 /* Appends the encoded message to out. */

@@ -366,7 +366,8 @@ static void request_page(void *arg)
     struct buf request = {0};
 
     request_range(&request, &a);
-    c->call = grpc_unary(fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(fs->loop) + PAGE_TIMEOUT_NS, on_page, c);
+    c->call = grpc_unary_start(fs->channel, UNARY_PLAIN, PATH_RANGE, buf_slice(&request),
+                               (struct grpc_timeout){loop_now_ns(fs->loop) + PAGE_TIMEOUT_NS, PAGE_TIMEOUT_NS}, on_page, c);
     buf_fini(&request);
 }
 

@@ -436,7 +436,7 @@ static void begin(struct op *op)
     }
     if (l && l->count > LONG_LISTING)
         op->deadline_ns = loop_now_ns(op->fs->loop) + op->fs->options.timeout_ns;
-    if (l && loop_now_ns(op->fs->loop) < op->deadline_ns) { /* another call is fetching it, and drops it on failure */
+    if (l && loop_now_ns(op->fs->loop) < op_expiry_ns(op)) { /* another call is fetching it, and drops it on failure */
         dir_take(d, l);
         op_pause(op, begin);
         return;

@@ -169,8 +169,7 @@ static void find_successor(struct lease_file *f)
     lease_name_key(lease_path_of(f->ino).name, &key);
     a.key = buf_slice(&key);
     request_range(&request, &a);
-    f->call = grpc_unary_gated(f->fs->channel, PATH_RANGE, buf_slice(&request), loop_now_ns(f->fs->loop) + f->fs->options.timeout_ns,
-                               on_successor, f);
+    f->call = grpc_unary_start(f->fs->channel, UNARY_GATED, PATH_RANGE, buf_slice(&request), store_timeout(f->fs), on_successor, f);
     buf_fini(&key);
     buf_fini(&request);
 }
@@ -211,11 +210,12 @@ static void on_renewal(void *arg)
     if (!f->is_holder)
         return;
     loop_timer_set(f->fs->loop, &f->renew, loop_now_ns(f->fs->loop) + RENEW_NS);
-    if (f->call)
-        return;
     r.id = f->id;
     store_pack(&r.base, &request);
-    f->call = store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), on_held, f);
+    if (!f->call)
+        f->call = store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), on_held, f);
+    else if (grpc_channel_is_transferring(f->fs->channel)) /* the last response may be queued behind a large one */
+        store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), ignore_response, f->fs);
     buf_fini(&request);
 }
 

@@ -395,6 +395,8 @@ static void status_open(struct op *op, const struct fuse_file_info *fi)
     t->file = file_named(ino_key(op->ino));
     t->cluster = t->user = ST_UNREACHABLE;
     t->begin_ns = loop_now_ns(op->fs->loop);
+    if (t->file->needs == NEED_CLUSTER)
+        op->idle_timeout_ns = 0;
     if (t->file->needs == NEED_CLUSTER && op->deadline_ns > loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS)
         op->deadline_ns = loop_now_ns(op->fs->loop) + POLL_TIMEOUT_NS;
     if (t->file->needs == NEED_REPORT) /* the member may wait for a silent peer for longer than -o timeout */

@@ -10,6 +10,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "net/grpc/grpc_client_internal.h"
+#include "net/grpc/grpc_text.h"
 #include "net/socket/socket.h"
 
 #define STREAM_WINDOW_BYTES (4 << 20)
@@ -17,6 +18,7 @@
 #define ACKS_MAX 64u /* unsent answers to PING and SETTINGS */
 #define CLOSE_REASON_BYTES 480u
 #define LATELY_NS (100 * NS_PER_MS)
+#define TRANSFER_PATIENCE_NS (4 * NS_PER_S) /* on a congested link, a lost packet stops a transfer for seconds */
 #define SILENT_TEXT "the member stopped responding"
 
 static void on_found(void *arg, int fd, unsigned endpoint);
@@ -65,6 +67,7 @@ static void on_conn_closed(void *arg, const char *why)
     nghttp2_session_del(c->session);
     c->session = NULL;
     loop_timer_cancel(c->options.loop, &c->silence);
+    progress_stop(c);
     if (c->probing)
         grpc_cancel(c->probing);
     c->probing = NULL;
@@ -103,6 +106,7 @@ static void on_conn_data(void *arg, struct slice bytes)
     n = nghttp2_session_mem_recv(c->session, bytes.data, bytes.len);
     c->heard_ns = loop_now_ns(c->options.loop);
     c->counters.received_bytes += bytes.len;
+    progress_note_bytes(c, bytes.len);
     if (n < 0) {
         c->conn.mute = true;
         conn_close_later(&c->conn, nghttp2_strerror((int)n));
@@ -123,6 +127,7 @@ static void on_conn_fill(void *arg, struct buf *out)
         buf_append(out, bytes, (size_t)n);
         c->counters.sent_bytes += (size_t)n;
     }
+    progress_note_bytes(c, buf_len(out));
     if (n < 0 || (!nghttp2_session_want_read(c->session) && !nghttp2_session_want_write(c->session))) {
         c->conn.mute = true;
         conn_close_later(&c->conn, n < 0 ? nghttp2_strerror((int)n) : "the HTTP/2 session ended");
@@ -192,6 +197,7 @@ static void on_silence(void *arg)
     int64_t now = loop_now_ns(c->options.loop);
     int64_t until = c->heard_ns + (somebody_waits(c) ? c->options.patience_ns : c->options.idle_patience_ns);
 
+    until = grpc_channel_expiry_ns(c, (struct grpc_timeout){until, c->probing ? TRANSFER_PATIENCE_NS : 0});
     if (now < until) {
         loop_timer_set(c->options.loop, &c->silence, until);
     } else if (!c->probing) {
@@ -233,6 +239,8 @@ static int on_frame_recv(nghttp2_session *session, const nghttp2_frame *frame, v
     (void)session;
     if (frame->hd.type == NGHTTP2_SETTINGS && !(frame->hd.flags & NGHTTP2_FLAG_ACK) && !c->connected)
         on_settled(c);
+    if (frame->hd.type == NGHTTP2_PING && memcmp(frame->ping.opaque_data, GRPC_PROGRESS_PING, sizeof frame->ping.opaque_data) == 0)
+        c->progress.last_ns = loop_now_ns(c->options.loop);
     if (frame->hd.type == NGHTTP2_GOAWAY)
         channel_maybe_leave(c);
     if ((frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA) && frame->hd.flags & NGHTTP2_FLAG_END_STREAM)
@@ -311,6 +319,7 @@ struct grpc_channel *grpc_channel_new(const struct grpc_channel_options *options
     loop_task_init(&c->deliver, LOOP_WORK, request_deliver, c);
     loop_timer_init(&c->timer, on_unsettled, c);
     loop_timer_init(&c->silence, on_silence, c);
+    loop_timer_init(&c->progress.timer, progress_sample, c);
     buf_append_slice(&c->probe, options->probe);
     INVARIANT(nghttp2_session_callbacks_new(&c->callbacks) == 0 && nghttp2_option_new(&c->option) == 0);
     request_set_callbacks(c->callbacks);
@@ -331,6 +340,7 @@ void grpc_channel_free(struct grpc_channel *c)
     loop_task_cancel(c->options.loop, &c->deliver);
     loop_timer_cancel(c->options.loop, &c->timer);
     loop_timer_cancel(c->options.loop, &c->silence);
+    progress_stop(c);
     dialer_free(c->dialer);
     grpc_channel_set_token(c, slice_of(NULL, 0));
     buf_fini(&c->token);

@@ -13,6 +13,9 @@
  *
  * A busy server is silent too, and leaving it fails the calls that it is working on. So the channel stays for such calls
  * (grpc_request_set_resendable) while the server's machine acknowledges what it is sent. It leaves when a call times out or is canceled.
+ *
+ * A transfer is data that a slow link holds back: the channel's own link, or by the server's report (GRPC_PROGRESS_PING) one between
+ * members. Its progress is a sign of life, and extends the timeouts that allow it.
  */
 #ifndef NET_GRPC_GRPC_CLIENT_H
 #define NET_GRPC_GRPC_CLIENT_H
@@ -31,6 +34,11 @@
 
 struct grpc_channel;
 struct grpc_request;
+
+/* Expires at deadline_ns, but not before idle_ns have passed since a transfer last made progress. With idle_ns 0, it is a plain deadline. */
+struct grpc_timeout {
+    int64_t deadline_ns, idle_ns;
+};
 
 struct grpc_channel_options {
     struct loop *loop;
@@ -62,6 +70,10 @@ bool grpc_channel_is_refused(const struct grpc_channel *c);
 bool grpc_channel_is_resolving(const struct grpc_channel *c);
 /* When the server last said something. */
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c);
+/* Returns when the timeout expires if there is no further progress. */
+int64_t grpc_channel_expiry_ns(const struct grpc_channel *c, struct grpc_timeout t);
+/* Returns whether a transfer has made progress in the last 2 s. */
+bool grpc_channel_is_transferring(const struct grpc_channel *c);
 /* Returns when the certificate for the next connection expires, in Unix time; 0 if the channel has none. */
 int64_t grpc_channel_certificate_expiry_s(const struct grpc_channel *c);
 /* Totals over all connections of the channel. The bytes are those of HTTP/2, before encryption. */
@@ -91,7 +103,7 @@ void grpc_channel_set_token(struct grpc_channel *c, struct slice token);
 #define GRPC_TOKEN_RESENDS_MAX 4u
 void grpc_channel_await_token(struct grpc_channel *c, bool awaits);
 /*
- * Closes or opens the gate, which is open at first. Calls of grpc_unary_once and grpc_unary_gated are sent only while it is open. An
+ * Closes or opens the gate, which is open at first. Calls of the kinds UNARY_ONCE and UNARY_GATED are sent only while it is open. An
  * owner that closes it from on_state, when a connection is lost, can examine the next server before these calls reach it.
  */
 void grpc_channel_set_gate(struct grpc_channel *c, bool is_open);
@@ -110,15 +122,18 @@ typedef void (*grpc_done_fn)(void *arg, enum status st, struct slice message, st
  */
 struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                 grpc_done_fn done_fn, void *arg);
-/* Sends a unary call without the channel's token, as etcd rejects even Authenticate if it carries an expired one. */
-struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
-                                              grpc_done_fn done_fn, void *arg);
-/* Sends a unary call when the gate is open. */
-struct grpc_request *grpc_unary_gated(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
-                                      grpc_done_fn done_fn, void *arg);
-/* As grpc_unary, for what must not be done twice: it is sent only to a server that was heard a moment ago, or answers the probe. */
-struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
-                                     grpc_done_fn done_fn, void *arg);
+
+enum unary_kind {
+    UNARY_PLAIN,
+    UNARY_GATED,         /* is sent when the gate is open */
+    UNARY_ONCE,          /* must not be done twice: it is gated, and sent only to a server that has responded a moment ago */
+    UNARY_WITHOUT_TOKEN, /* etcd rejects even Authenticate if it carries an expired token */
+    UNARY_NEEDS_LEADER,  /* carries etcd's require-leader metadata */
+};
+
+/* The general form of grpc_unary. Only a plain deadline is sent to the server. */
+struct grpc_request *grpc_unary_start(struct grpc_channel *c, enum unary_kind kind, const char *path, struct slice message,
+                                      struct grpc_timeout timeout, grpc_done_fn done_fn, void *arg);
 
 /*
  * A stream of messages both ways; message_fn for each that arrives, done_fn once at the end (message empty). No deadline. led: a member of a

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What the two files of the gRPC client share. grpc_client.c: the channel and its connection. grpc_request.c: requests,
+ * What the files of the gRPC client share. grpc_client.c: the channel and its connection. grpc_request.c: requests,
  * on that connection or waiting for one. A request is in its channel's list `active` until its result stands, then in
  * `ended` until the end of the round, when done_fn hears it.
  */
@@ -34,7 +34,8 @@ struct grpc_request {
     int http_status;
     int grpc_code;       /* -1: none arrived */
     struct buf text;
-    int64_t deadline_ns;
+    int64_t begun_ns;
+    struct grpc_timeout timeout;
     struct loop_timer timer;
     grpc_message_fn message_fn;
     grpc_done_fn done_fn;
@@ -45,6 +46,17 @@ struct grpc_request {
     TAILQ_ENTRY(grpc_request) link;
 };
 TAILQ_HEAD(request_list, grpc_request);
+
+struct flow_sample {
+    uint64_t bytes; /* received, or acknowledged by the server's kernel */
+    bool has_backlog;
+};
+
+struct channel_progress {
+    int64_t last_ns; /* when a transfer last made progress; 0: never */
+    struct flow_sample input, output;
+    struct loop_timer timer;
+};
 
 struct grpc_channel {
     struct grpc_channel_options options;
@@ -73,6 +85,7 @@ struct grpc_channel {
     bool is_overdue;             /* the server has not answered the probe, and the channel stays for a call */
     int64_t heard_ns;            /* when the server last said something */
     struct loop_timer silence;   /* when it will have been silent for too long */
+    struct channel_progress progress;
     struct request_list active;
     struct request_list ended;
     struct loop_task deliver;
@@ -88,6 +101,15 @@ bool channel_is_heard(const struct grpc_channel *c);
 /* A call waits, for an answer or for a server that is heard. */
 void channel_expect_answer(struct grpc_channel *c);
 void channel_probe(struct grpc_channel *c);
+
+/* ---- grpc_progress.c ---- */
+
+/* Records that the connection has received or queued that many bytes at once. */
+void progress_note_bytes(struct grpc_channel *c, size_t bytes);
+/* The callback of progress.timer. */
+void progress_sample(void *arg);
+/* Call it when the connection ends. */
+void progress_stop(struct grpc_channel *c);
 
 /* ---- grpc_request.c ---- */
 

@@ -128,10 +128,29 @@ static bool waits_at_gate(const struct grpc_request *r)
     return r->stream < 0 && r->is_gated && r->channel->is_gate_closed;
 }
 
+/* The server's own timeout ends a call that was sent. One that was not must not wait for an endless series of later transfers. */
+static bool can_be_extended(const struct grpc_request *r)
+{
+    const struct grpc_request *sent;
+
+    if (r->stream >= 0)
+        return true;
+    TAILQ_FOREACH (sent, &r->channel->active, link)
+        if (sent->stream >= 0 && !sent->is_stream && sent->begun_ns < r->timeout.deadline_ns)
+            return true;
+    return false;
+}
+
 static void on_deadline(void *arg)
 {
     struct grpc_request *r = arg;
+    struct loop *l = r->channel->options.loop;
+    int64_t expiry_ns = grpc_channel_expiry_ns(r->channel, r->timeout);
 
+    if (loop_now_ns(l) < expiry_ns && can_be_extended(r)) {
+        loop_timer_set(l, &r->timer, expiry_ns);
+        return;
+    }
     if (waits_at_gate(r) && r->channel->connected) { /* the server is reachable, but has not responded to the owner */
         request_end(r, ST_DEADLINE);
         return;
@@ -214,12 +233,12 @@ static void request_submit(struct grpc_request *r)
         set_value(&nv[1], "https", false);
     set_value(&nv[2], r->path, false);
     set_value(&nv[3], c->authority, false);
-    if (r->led) { /* a stream: it has no deadline */
+    if (r->led) {
         nv[6] = has_leader;
-    } else if (r->deadline_ns == INT64_MAX) {
+    } else if (r->timeout.deadline_ns == INT64_MAX || r->timeout.idle_ns) {
         count--;
     } else {
-        grpc_timeout_format(r->deadline_ns - loop_now_ns(c->options.loop), timeout);
+        grpc_timeout_format(r->timeout.deadline_ns - loop_now_ns(c->options.loop), timeout);
         set_value(&nv[6], timeout, true);
     }
     r->token = c->token_count;
@@ -303,7 +322,8 @@ static struct grpc_request *request_new(struct grpc_channel *c, const char *path
     r->acts_for = c->acts_for ? mem_text(c->acts_for) : NULL;
     r->stream = -1;
     r->grpc_code = -1;
-    r->deadline_ns = deadline_ns;
+    r->begun_ns = loop_now_ns(c->options.loop);
+    r->timeout.deadline_ns = deadline_ns;
     r->done_fn = done_fn;
     r->arg = arg;
     loop_timer_init(&r->timer, on_deadline, r);
@@ -324,13 +344,13 @@ static void append_frame(struct buf *out, struct slice message)
     buf_commit(out, GRPC_FRAME_BYTES + message.len);
 }
 
-enum unary_kind { UNARY_PLAIN, UNARY_GATED, UNARY_ONCE, UNARY_WITHOUT_TOKEN };
-
-static struct grpc_request *unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
-                                  enum unary_kind kind, grpc_done_fn done_fn, void *arg)
+struct grpc_request *grpc_unary_start(struct grpc_channel *c, enum unary_kind kind, const char *path, struct slice message,
+                                      struct grpc_timeout timeout, grpc_done_fn done_fn, void *arg)
 {
-    struct grpc_request *r = request_new(c, path, deadline_ns, done_fn, arg);
+    struct grpc_request *r = request_new(c, path, timeout.deadline_ns, done_fn, arg);
 
+    r->timeout.idle_ns = timeout.idle_ns;
+    r->led = kind == UNARY_NEEDS_LEADER;
     append_frame(&r->out, message);
     r->once = kind == UNARY_ONCE;
     r->is_gated = kind == UNARY_ONCE || kind == UNARY_GATED;
@@ -342,25 +362,7 @@ static struct grpc_request *unary(struct grpc_channel *c, const char *path, stru
 struct grpc_request *grpc_unary(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
                                 grpc_done_fn done_fn, void *arg)
 {
-    return unary(c, path, message, deadline_ns, UNARY_PLAIN, done_fn, arg);
-}
-
-struct grpc_request *grpc_unary_gated(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
-                                      grpc_done_fn done_fn, void *arg)
-{
-    return unary(c, path, message, deadline_ns, UNARY_GATED, done_fn, arg);
-}
-
-struct grpc_request *grpc_unary_once(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
-                                     grpc_done_fn done_fn, void *arg)
-{
-    return unary(c, path, message, deadline_ns, UNARY_ONCE, done_fn, arg);
-}
-
-struct grpc_request *grpc_unary_without_token(struct grpc_channel *c, const char *path, struct slice message, int64_t deadline_ns,
-                                              grpc_done_fn done_fn, void *arg)
-{
-    return unary(c, path, message, deadline_ns, UNARY_WITHOUT_TOKEN, done_fn, arg);
+    return grpc_unary_start(c, UNARY_PLAIN, path, message, (struct grpc_timeout){.deadline_ns = deadline_ns}, done_fn, arg);
 }
 
 void grpc_request_set_resendable(struct grpc_request *r, bool (*can_resend_fn)(void *arg))

@@ -377,6 +377,7 @@ void requests_take_data(struct grpc_call *call, struct slice data)
         call->begun_ns = loop_now_ns(sc->server->options.loop);
         server_conn_watch_patience(sc);
     }
+    call_note_arrival(call, data.len);
     call_input_grow(call, data.data, data.len);
     if (is_too_much(sc))
         call_refuse_excess(call, "grpc: too much data in incomplete requests");

@@ -12,6 +12,7 @@
 #include "common/mem.h"
 #include "net/conn/sniff.h"
 #include "net/grpc/grpc_server_internal.h"
+#include "net/grpc/grpc_text.h"
 #include "net/grpc/http_internal.h"
 #include "net/socket/socket.h"
 
@@ -19,7 +20,9 @@
 #define CONN_WINDOW_BYTES (16 << 20)
 #define HANDSHAKE_NS (10 * NS_PER_S) /* of TLS */
 #define PREFACE_NS (5 * NS_PER_S)   /* to say hello */
-#define REQUEST_NS (60 * NS_PER_S)  /* to say what one wants: a request of full size at 50 KB/s */
+#define REQUEST_NS (60 * NS_PER_S)  /* for a request to arrive, or its next REQUEST_STEP_BYTES */
+#define REQUEST_STEP_BYTES 65536u
+#define REPORT_NS (500 * NS_PER_MS) /* between two reports of progress, and before the first */
 #define NOTICE_NS (200 * NS_PER_MS)  /* between the two goodbyes, unless the client is quicker */
 #define PARTING_NS (100 * NS_PER_MS) /* for a client that has everything to close */
 #define TAKING_NS (30 * NS_PER_S)    /* for one to take its last answers, or any of them before it may ask more */
@@ -175,6 +178,33 @@ void server_conn_watch_patience(struct server_conn *sc)
         loop_timer_set(sc->server->options.loop, &sc->patience, loop_now_ns(sc->server->options.loop) + REQUEST_NS);
 }
 
+/* During a shutdown, the acknowledgment of a PING has another meaning. */
+void grpc_call_report_progress(struct grpc_call *call)
+{
+    struct server_conn *sc = call->sc;
+    int64_t now = loop_now_ns(call->server->options.loop);
+
+    if (!sc || call->http || now - call->begun_ns < REPORT_NS || now - sc->reported_at_ns < REPORT_NS || sc->noticed)
+        return;
+    sc->reported_at_ns = now;
+    (void)nghttp2_submit_ping(sc->session, NGHTTP2_FLAG_NONE, (const uint8_t *)GRPC_PROGRESS_PING);
+    conn_flush_later(&sc->conn);
+}
+
+/* Behind a proxy, the client's own socket does not show how its request advances. */
+void call_note_arrival(struct grpc_call *call, size_t len)
+{
+    if (call->body_bytes % REQUEST_STEP_BYTES < len)
+        call->advanced_ns = loop_now_ns(call->server->options.loop);
+    if (!call->method->client_streams)
+        grpc_call_report_progress(call);
+}
+
+int64_t call_arrival_deadline_ns(const struct grpc_call *call)
+{
+    return (call->advanced_ns > call->begun_ns ? call->advanced_ns : call->begun_ns) + REQUEST_NS;
+}
+
 static void look_for_dawdlers(struct server_conn *sc)
 {
     struct loop *l = sc->server->options.loop;
@@ -182,11 +212,15 @@ static void look_for_dawdlers(struct server_conn *sc)
 
     TAILQ_FOREACH(call, &sc->calls, link)
     {
+        int64_t deadline_ns = call_arrival_deadline_ns(call);
         if (!call_awaits_client(call))
             continue;
-        if (call->begun_ns + REQUEST_NS > loop_now_ns(l)) {
-            loop_timer_set(l, &sc->patience, call->begun_ns + REQUEST_NS);
-            return;
+        if (deadline_ns > loop_now_ns(l)) {
+            if (!sc->patience.heap_slot || deadline_ns < sc->patience.at_ns)
+                loop_timer_set(l, &sc->patience, deadline_ns);
+            if (!call->advanced_ns) /* the later calls have later deadlines */
+                return;
+            continue;
         }
         if (!call->headers_done) { /* and until they end nothing else can come */
             server_conn_tell_misuse(sc, "incomplete request headers timed out");

@@ -168,6 +168,8 @@ struct slice grpc_call_metadata(const struct grpc_call *call, const char *name);
 
 /* grpc-timeout as an instant of loop_now_ns; INT64_MAX without one. */
 int64_t grpc_call_deadline_ns(const struct grpc_call *call);
+/* Notifies the client that the call waits for a transfer that makes progress. A connection gets at most two such reports a second. */
+void grpc_call_report_progress(struct grpc_call *call);
 bool grpc_call_is_canceled(const struct grpc_call *call);
 
 /*

@@ -66,6 +66,7 @@ struct server_conn {
     struct loop_timer patience;
     struct loop_timer silence; /* for clients who said hello */
     int64_t heard_at_ns;       /* the last byte */
+    int64_t reported_at_ns;    /* the last GRPC_PROGRESS_PING */
     bool is_asked;             /* whether it is there, and it has not said anything since */
     struct call_list calls;    /* all, in the order they came */
     unsigned call_count;
@@ -119,6 +120,7 @@ struct grpc_call {
     struct call_user *user; /* NULL: nobody in particular, and the connection's principal holds */
     nghttp2_rcbuf *meta[META_COUNT];
     int64_t begun_ns; /* to arrive: the request, or the latest message of a stream */
+    int64_t advanced_ns; /* when another REQUEST_STEP_BYTES of it had arrived; or 0 */
     int64_t deadline_ns;
     struct loop_timer timer;
     char *text; /* NULL: the table's */
@@ -275,6 +277,10 @@ void server_conn_judge(struct server_conn *sc, const char *what);
 void server_conn_tell_misuse(struct server_conn *sc, const char *what);
 /* A request has begun: it may take its time, but not for ever. */
 void server_conn_watch_patience(struct server_conn *sc);
+/* Records that len bytes of the call's request have arrived, which body_bytes already includes. */
+void call_note_arrival(struct grpc_call *call, size_t len);
+/* Returns when the call's incomplete request times out. */
+int64_t call_arrival_deadline_ns(const struct grpc_call *call);
 /* All is said. The client closes when it has it; one that does not is left when its kernel has it. */
 void server_conn_finish(struct server_conn *sc);
 void server_conn_settled(struct server_conn *sc);

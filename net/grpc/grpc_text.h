@@ -12,6 +12,9 @@
 #define GRPC_FRAME_BYTES 5 /* 1 format, 4 length big-endian */
 enum { GRPC_PLAIN = 0, GRPC_PACKED = 1 }; /* formats; packed: as the header grpc-encoding says */
 
+/* The payload of a PING by which raftd reports that a call waits for a transfer that makes progress. Other clients just acknowledge it. */
+#define GRPC_PROGRESS_PING "progress"
+
 /* "100m" -> nanoseconds; -1 if it is no timeout. */
 int64_t grpc_timeout_parse(struct slice text);
 /* What is wrong with one that is none, as gRPC's own servers say it. */

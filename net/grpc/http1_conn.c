@@ -8,7 +8,7 @@
 #include "net/grpc/http_internal.h"
 #include "net/http/http1_parser.h"
 
-#define REQUEST_TIMEOUT_NS (60 * NS_PER_S) /* for a head, a body, or one message of a stream to arrive */
+#define REQUEST_TIMEOUT_NS (60 * NS_PER_S) /* for a head, or a body that no call reads, to arrive */
 #define IDLE_TIMEOUT_NS (300 * NS_PER_S)   /* for the next request to start, and for the last response to be read */
 
 struct http1_conn {
@@ -153,7 +153,7 @@ static int64_t deadline_ns(const struct http1_conn *c)
     const struct grpc_call *call = c->call;
 
     if (call)
-        return call_awaits_client(call) ? call->begun_ns + REQUEST_TIMEOUT_NS : INT64_MAX;
+        return call_awaits_client(call) ? call_arrival_deadline_ns(call) : INT64_MAX;
     return c->since_ns + (c->in_body || buf_len(&c->in) ? REQUEST_TIMEOUT_NS : IDLE_TIMEOUT_NS);
 }
 
