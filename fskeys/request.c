@@ -209,8 +209,9 @@ const Mvccpb__KeyValue *txn_kv(const Etcdserverpb__TxnResponse *r, size_t n)
     return range && range->n_kvs ? range->kvs[0] : NULL;
 }
 
-void request_watch(struct buf *out, struct slice key, struct slice end, int64_t rev, bool of_tree)
+void request_watch(struct buf *out, struct slice key, struct slice end, int64_t rev, unsigned flags)
 {
+    bool of_tree = flags & WATCH_OF_TREE;
     size_t opened = wire_open(out, 1);
 
     wire_bytes(out, 1, key);
@@ -222,6 +223,7 @@ void request_watch(struct buf *out, struct slice key, struct slice end, int64_t 
     wire_bool(out, 1005, of_tree);
     wire_bool(out, 1006, of_tree);
     wire_bool(out, 1008, of_tree);
+    wire_bool(out, 1009, !(flags & WATCH_LARGE_VALUES));
     wire_close(out, opened);
 }
 

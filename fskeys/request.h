@@ -77,11 +77,18 @@ const Etcdserverpb__RangeResponse *txn_answer(const Etcdserverpb__TxnResponse *r
 /* The first kv that the n-th operation of a branch, a range, gave; NULL if none. */
 const Mvccpb__KeyValue *txn_kv(const Etcdserverpb__TxnResponse *r, size_t n);
 
-/*
- * A watch of [key, end) from rev on. of_tree: raftd may tell what has changed of a value, and not all of it (mvccpb.Part), and tells when a file's attributes have
- * changed and the file has not, by the event of the key that keeps them.
- */
-void request_watch(struct buf *out, struct slice key, struct slice end, int64_t rev, bool of_tree);
+enum {
+    WATCH_OF_TREE = 1,     /* raftd may send deltas (mvccpb.Part), and the event of an attribute key whose file has not changed */
+    WATCH_LARGE_VALUES = 2 /* without it, raftd sends only the size of a large value */
+};
+
+/* A watch of [key, end) from rev on. */
+void request_watch(struct buf *out, struct slice key, struct slice end, int64_t rev, unsigned flags);
+/* Returns whether raftd has left the value out of an event. */
+static inline bool kv_lacks_value(const Mvccpb__KeyValue *kv)
+{
+    return kv->value_size && !kv->value.len && !kv->part;
+}
 /* On its stream: up to which revision has everything been told? */
 void request_watch_progress(struct buf *out);
 

@@ -63,7 +63,7 @@ static void hold_name(struct reporter *r, struct slice alive_key, int64_t rev)
     r->claim_rev = r->claim_rev && r->claim_rev < rev ? r->claim_rev : rev; /* a restore reuses revisions */
     r->has_name = r->has_reported = true;
     buf_clear(&r->alias);
-    request_watch(&request, alive_key, NO_END, rev + 1, false);
+    request_watch(&request, alive_key, NO_END, rev + 1, 0);
     r->watch = grpc_stream_open(r->client->channel, PATH_WATCH, false, on_alive_event, on_watch_end, r);
     grpc_stream_send(r->watch, buf_slice(&request));
     buf_fini(&request);

@@ -613,6 +613,13 @@ void state_content_changed(struct fs *fs, struct slice key)
 
 /* ---- events ---- */
 
+static struct ino *learn_size(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
+{
+    if (i->cached_readers)
+        retire(fs, i, false);
+    return learn_without_value(fs, i, kv);
+}
+
 /* What has changed of a file: the rest is here if somebody follows it. Else it is read when somebody asks. */
 static struct ino *learn_part(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv)
 {
@@ -621,11 +628,8 @@ static struct ino *learn_part(struct fs *fs, struct ino *i, const Mvccpb__KeyVal
     Mvccpb__KeyValue whole = *kv;
     struct buf value = {0};
 
-    if (!before || !patch_fits(&patch, before->len)) {
-        if (i->cached_readers)
-            retire(fs, i, false);
-        return learn_without_value(fs, i, kv);
-    }
+    if (!before || !patch_fits(&patch, before->len))
+        return learn_size(fs, i, kv);
     buf_append_slice(&value, blob_slice(before));
     patch_apply(&patch, &value, 0);
     whole.value = (ProtobufCBinaryData){.data = value.data, .len = buf_len(&value)};
@@ -646,7 +650,7 @@ static void on_put(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv, boo
         take_off(fs, i);
         expire_name(fs, ino_key(i), true);
     } else {
-        i = kv->part ? learn_part(fs, i, kv) : learn(fs, i, kv);
+        i = kv->part ? learn_part(fs, i, kv) : kv_lacks_value(kv) ? learn_size(fs, i, kv) : learn(fs, i, kv);
         i->known = i->view->local;
         tell_attr(&fs->teller, i);
     }

@@ -35,7 +35,7 @@ void restore_check_record_event(struct restore_check *p, const Mvccpb__Event *e)
     if (e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE)
         record(p, RESTORE_PROBE_DELETE, e->kv);
     else
-        record(p, e->kv->part ? RESTORE_PROBE_DELTA : RESTORE_PROBE_PUT, e->kv);
+        record(p, e->kv->part || kv_lacks_value(e->kv) ? RESTORE_PROBE_DELTA : RESTORE_PROBE_PUT, e->kv);
 }
 
 void restore_check_request(const struct restore_check *p, struct buf *out)

@@ -15,6 +15,7 @@
 #include "fsd/client/failures.h"
 #include "fsd/client/history.h"
 #include "fsd/client/identity.h"
+#include "fsd/client/large_values.h"
 #include "fsd/client/op.h"
 #include "fsd/client/roles.h"
 #include "fsd/client/store.h"
@@ -41,6 +42,7 @@ struct fs_watch {
     bool awaits_history; /* it resumes when the history is verified */
     unsigned holds;      /* renames and unlinks in progress that delay events */
     struct buf held;     /* the delayed responses: 8 bytes of length, message, ... */
+    struct large_values values;
     struct loop_task catch_up;
     struct loop_timer retry, tick;
 };
@@ -51,6 +53,13 @@ static int64_t progress_every_ns(const struct fs *fs)
     int64_t max = fs->options.max_staleness_ns / 4;
 
     return max && max < PROGRESS_NS ? max : PROGRESS_NS;
+}
+
+/* The next stream delivers the delayed responses again. */
+static void drop_held(struct fs *fs)
+{
+    buf_fini(&fs->watch->held);
+    large_values_release(&fs->watch->values, INT64_MAX);
 }
 
 static void retry_later(struct fs *fs)
@@ -235,9 +244,11 @@ static void hear_refusal(struct fs *fs, struct slice reason)
     buf_fini(&text);
 }
 
-static void take_message(struct fs *fs, struct slice message)
+/* Returns false if the response has to wait for values. */
+static bool take_message(struct fs *fs, struct slice message)
 {
     Etcdserverpb__WatchResponse *r = etcdserverpb__watch_response__unpack(&fs->arena.allocator, message.len, message.data);
+    bool is_taken = true;
 
     if (!r || r->canceled) {
         if (!r)
@@ -247,10 +258,14 @@ static void take_message(struct fs *fs, struct slice message)
         else
             hear_refusal(fs, slice_of_text(r->cancel_reason));
         watch_again(fs);
-    } else {
+    } else if (!fs->watch->stream || large_values_complete(&fs->watch->values, r)) {
         take(fs, r);
+        large_values_release(&fs->watch->values, fs->watch->rev);
+    } else {
+        is_taken = false;
     }
     arena_reset(&fs->arena);
+    return is_taken;
 }
 
 /*
@@ -262,10 +277,8 @@ static void on_message(void *arg, struct slice message)
     struct fs *fs = arg;
     uint8_t *p;
 
-    if (!fs->watch->holds && !fs->ops->count && !buf_len(&fs->watch->held)) {
-        take_message(fs, message);
+    if (!fs->watch->holds && !fs->ops->count && !buf_len(&fs->watch->held) && take_message(fs, message))
         return;
-    }
     p = buf_reserve(&fs->watch->held, 8 + message.len);
     put_bytes(put_le64(p, message.len), message.data, message.len);
     buf_commit(&fs->watch->held, 8 + message.len);
@@ -290,14 +303,18 @@ static void catch_up(void *arg)
 {
     struct fs *fs = arg;
     struct buf waiting = fs->watch->held;
-    struct reader r = reader_of(buf_slice(&waiting));
 
-    if (fs->watch->holds)
-        return; /* the next one began already */
+    if (fs->watch->holds || fs->watch->values.running)
+        return; /* the end of either queues this task again */
     fs->watch->held = (struct buf){0};
-    while (reader_left(&r)) {
+    while (buf_len(&waiting)) {
+        struct reader r = reader_of(buf_slice(&waiting));
         uint64_t len = read_le64(&r);
-        take_message(fs, read_slice(&r, len));
+        if (!take_message(fs, read_slice(&r, len))) {
+            fs->watch->held = waiting;
+            return;
+        }
+        buf_consume(&waiting, 8 + len);
     }
     buf_fini(&waiting);
 }
@@ -318,11 +335,11 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
 }
 
 /* Everything behind rev; 0: from now on. */
-static void add_watch(struct fs *fs, struct slice key, struct slice end, int64_t rev, bool of_tree)
+static void add_watch(struct fs *fs, struct slice key, struct slice end, int64_t rev, unsigned flags)
 {
     struct buf request = {0};
 
-    request_watch(&request, key, end, rev ? rev + 1 : 0, of_tree);
+    request_watch(&request, key, end, rev ? rev + 1 : 0, flags);
     grpc_stream_send(fs->watch->stream, buf_slice(&request));
     fs->watch->uncreated++;
     buf_fini(&request);
@@ -335,6 +352,7 @@ static void open_watch(struct fs *fs)
     /* etcd sends no progress while a watch starts in the future, so the tree's watch would never be known to have caught up. */
     int64_t attributes_rev = fs->watch->rev && fs->watch->rev < fs->watch->attributes_rev ? fs->watch->rev : fs->watch->attributes_rev;
 
+    drop_held(fs);
     fs->watch->was_cut = false;
     fs->watch->repeated_rev = fs->watch->attributes_rev;
     fs->watch->stream = grpc_stream_open(fs->channel, PATH_WATCH, fs->options.max_staleness_ns > 0, on_message, on_done, fs);
@@ -344,15 +362,15 @@ static void open_watch(struct fs *fs)
     fs->watch->tree_id = -1;
     fs->watch->is_new = !fs->watch->rev;
     fs_root_range(fs, &key, &end);
-    add_watch(fs, key, buf_slice(&end), fs->watch->rev, true);
+    add_watch(fs, key, buf_slice(&end), fs->watch->rev, WATCH_OF_TREE | (fs->keep ? WATCH_LARGE_VALUES : 0));
     attributes_below(root, &name);
     ns_prefix_end(buf_slice(&name), &end);
-    add_watch(fs, buf_slice(&name), buf_slice(&end), attributes_rev, false);
+    add_watch(fs, buf_slice(&name), buf_slice(&end), attributes_rev, 0);
     if (root.len) { /* the root's own, and its stamp: beside those below it */
         attributes_key(true, root, &name);
-        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), attributes_rev, false);
+        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), attributes_rev, 0);
         attributes_stamp_key(root, &name);
-        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), attributes_rev, false);
+        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), attributes_rev, 0);
     }
     buf_fini(&name);
     buf_fini(&end);
@@ -397,6 +415,7 @@ const struct subscriber watch_subscriber = {
 void fs_watch_init(struct fs *fs)
 {
     fs->watch = mem_zero(sizeof *fs->watch);
+    fs->watch->values = (struct large_values){.fs = fs, .on_fetched = &fs->watch->catch_up};
     loop_timer_init(&fs->watch->retry, on_retry, fs);
     loop_timer_init(&fs->watch->tick, on_progress_time, fs);
     loop_task_init(&fs->watch->catch_up, LOOP_FLUSH, catch_up, fs); /* after the responses, which LOOP_WORK delivers */
@@ -420,5 +439,5 @@ void watch_stop(struct fs *fs)
     loop_timer_cancel(fs->loop, &fs->watch->tick);
     loop_task_cancel(fs->loop, &fs->watch->catch_up);
     stop(fs);
-    buf_clear(&fs->watch->held);
+    drop_held(fs);
 }

@@ -289,7 +289,7 @@ static void wait_for(struct lock *l, const struct wait_queue_entry *blocker, int
         lock_release(l, EDEADLK);
         return;
     }
-    request_watch(&request, blocker->key, slice_of(NULL, 0), rev + 1, false);
+    request_watch(&request, blocker->key, slice_of(NULL, 0), rev + 1, 0);
     l->watch = grpc_stream_open(l->all->fs->channel, PATH_WATCH, true, on_watch, on_watch_end, l);
     grpc_stream_send(l->watch, buf_slice(&request));
     buf_fini(&request);

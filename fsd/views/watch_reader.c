@@ -424,7 +424,7 @@ static void start_history(struct watch_reader *f)
     struct slice key;
 
     topic_range(fs, f->topic, &key, &end);
-    request_watch(&request, key, buf_slice(&end), f->buffer.rev ? f->buffer.rev : 1, true);
+    request_watch(&request, key, buf_slice(&end), f->buffer.rev ? f->buffer.rev : 1, WATCH_OF_TREE);
     f->history = grpc_stream_open(fs->channel, PATH_WATCH, false, on_history, on_history_end, f);
     grpc_stream_send(f->history, buf_slice(&request));
     f->settling = (struct watch_progress){0};

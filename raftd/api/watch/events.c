@@ -13,6 +13,7 @@
 enum { WATCH_EVENTS = 11, EVENT_TYPE = 1, EVENT_KV = 2, EVENT_PREV = 3, EVENT_FILE_ID = 1000 };
 
 #define SHARED_BYTES 65536u /* a new shared buffer starts beyond this size, because one unsent event keeps its whole buffer alive */
+#define SMALL_VALUE_BYTES_MAX 4096u
 #define COUNTED_BYTES 512u
 
 /* ---- encoding ---- */
@@ -22,6 +23,13 @@ static bool can_send_delta(const struct mvcc_kv *kv, unsigned extras)
     if (kv->part_of == kv->mod_rev)
         return false; /* the delta's base was written in the same transaction, so no revision shows it */
     return extras & KV_PARTS && (extras & KV_PIECES || !kv->part.overwrites.len);
+}
+
+static bool is_large(const struct mvcc_kv *kv, unsigned extras)
+{
+    size_t bytes = kv->part_of && can_send_delta(kv, extras) ? kv->part.bytes.len + kv->part.overwrites.len : kv->value_len;
+
+    return bytes > SMALL_VALUE_BYTES_MAX && kv->key.len && kv->key.data[0];
 }
 
 /* The attribute key's own event comes on another watch, which is too late: a mount would show the new file through the old inode. */
@@ -43,14 +51,14 @@ static uint64_t written_file_id(struct event_encoder *encoder, const struct mvcc
 
 static void encode_event(struct event_encoder *encoder, struct buf *out, unsigned format, const struct mvcc_event *e)
 {
-    unsigned extras = format & ~(unsigned)(WANTS_PREV | WANTS_NO_VALUES);
+    unsigned extras = format & ~(unsigned)(WANTS_PREV | WANTS_NO_VALUES | WANTS_SMALL_VALUES);
     bool has_values = !(format & WANTS_NO_VALUES);
     struct mvcc_kv kv = e->kv, prev;
     size_t opened = wire_open(out, WATCH_EVENTS);
     enum status st;
 
     wire_uint(out, EVENT_TYPE, e->is_delete);
-    if (!has_values) {
+    if (!has_values || (format & WANTS_SMALL_VALUES && is_large(&kv, extras))) {
         kv.value.len = 0;
         kv.part_of = 0;
     } else if (kv.part_of && !can_send_delta(&kv, extras)) {

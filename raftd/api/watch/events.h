@@ -14,8 +14,8 @@
 struct node;
 
 /* A watch's event format is the extras of kv_encode plus these bits. */
-enum { WANTS_PREV = 16, WANTS_NO_VALUES = 32 };
-#define EVENT_FORMATS 64
+enum { WANTS_PREV = 16, WANTS_NO_VALUES = 32, WANTS_SMALL_VALUES = 64 };
+#define EVENT_FORMATS 128
 
 /* Consecutive encoded events of one format. */
 struct shared_events {

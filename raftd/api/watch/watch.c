@@ -161,7 +161,8 @@ static void set_filters(struct watch *w, const Etcdserverpb__WatchCreateRequest 
     w->start_rev = r->start_revision;
     w->fragment = r->fragment;
     w->format = (r->attributes ? KV_ATTRIBUTES : 0) | (r->authors ? KV_AUTHORS : 0) | (r->parts ? KV_PARTS : 0) |
-                (r->pieces ? KV_PIECES : 0) | (r->prev_kv ? WANTS_PREV : 0) | (r->keys_only ? WANTS_NO_VALUES : 0);
+                (r->pieces ? KV_PIECES : 0) | (r->prev_kv ? WANTS_PREV : 0) | (r->keys_only ? WANTS_NO_VALUES : 0) |
+                (r->small_values ? WANTS_SMALL_VALUES : 0);
     w->progress_notify = r->progress_notify;
 }
 

@@ -1,0 +1,131 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/client/large_values.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+#include "proto/attributes.h"
+
+struct value_fetch {
+    struct large_values *all;
+    struct buf key;
+    int64_t last_rev;                      /* of the response's last event, or of the requested one */
+    struct grpc_request *stream;           /* NULL: it has ended */
+    Etcdserverpb__WatchResponse *response; /* or NULL */
+    size_t bytes;                          /* of the response */
+    LIST_ENTRY(value_fetch) link;
+};
+
+static struct slice key_of(const Mvccpb__KeyValue *kv)
+{
+    return slice_of(kv->key.data, kv->key.len);
+}
+
+static void end_fetch(struct value_fetch *f)
+{
+    f->stream = NULL;
+    if (!--f->all->running)
+        loop_task_queue(f->all->fs->loop, f->all->on_fetched);
+}
+
+static void on_message(void *arg, struct slice message)
+{
+    struct value_fetch *f = arg;
+    Etcdserverpb__WatchResponse *r = etcdserverpb__watch_response__unpack(NULL, message.len, message.data);
+
+    if (r && !r->canceled && !r->n_events) {
+        etcdserverpb__watch_response__free_unpacked(r, NULL);
+        return;
+    }
+    for (size_t i = 0; r && i < r->n_events; i++)
+        if (r->events[i]->kv && r->events[i]->kv->mod_revision > f->last_rev)
+            f->last_rev = r->events[i]->kv->mod_revision;
+    f->response = r;
+    f->bytes = message.len;
+    f->all->bytes += f->bytes;
+    grpc_cancel(f->stream);
+    end_fetch(f);
+}
+
+static void on_end(void *arg, enum status st, struct slice message, struct slice text)
+{
+    (void)st, (void)message, (void)text;
+    end_fetch(arg);
+}
+
+static void start_fetch(struct large_values *v, const Mvccpb__KeyValue *kv)
+{
+    struct value_fetch *f = mem_alloc(sizeof *f);
+    struct buf request = {0};
+
+    *f = (struct value_fetch){.all = v, .last_rev = kv->mod_revision};
+    buf_append_slice(&f->key, key_of(kv));
+    LIST_INSERT_HEAD(&v->fetches, f, link);
+    v->running++;
+    request_watch(&request, key_of(kv), slice_of(NULL, 0), kv->mod_revision, WATCH_OF_TREE | WATCH_LARGE_VALUES);
+    f->stream = grpc_stream_open(v->fs->channel, PATH_WATCH, false, on_message, on_end, f);
+    grpc_stream_send(f->stream, buf_slice(&request));
+    buf_fini(&request);
+}
+
+/* A file that replaces another gets a new inode, which has nothing cached. */
+static bool is_needed(struct fs *fs, const Mvccpb__Event *e)
+{
+    for (const struct view *view = NULL; (view = view_next(view));) {
+        const struct ino *i = ino_find(&fs->table, view, INO_FILE, key_of(e->kv));
+        if (!i || i->mod_rev >= e->kv->mod_revision || (i->create_rev && i->create_rev != e->kv->create_revision))
+            continue;
+        if (e->file_id > FILE_ID_UNCHANGED && e->file_id != i->file_id)
+            continue;
+        if (i->value || i->file || ino_is_open(i) || !TAILQ_EMPTY(&i->retirees))
+            return true;
+    }
+    return false;
+}
+
+/* Returns false if the event needs a new fetch. A running fetch of the key may bring it too. */
+static bool complete_event(const struct large_values *v, Mvccpb__Event *e)
+{
+    const struct value_fetch *f;
+    bool is_covered = false;
+
+    LIST_FOREACH (f, &v->fetches, link) {
+        if (!slice_equal(buf_slice(&f->key), key_of(e->kv)))
+            continue;
+        is_covered |= f->stream || f->last_rev >= e->kv->mod_revision;
+        for (size_t i = 0; f->response && i < f->response->n_events; i++) {
+            Mvccpb__KeyValue *kv = f->response->events[i]->kv;
+            if (kv && kv->mod_revision == e->kv->mod_revision && kv->version == e->kv->version && slice_equal(key_of(kv), key_of(e->kv)))
+                e->kv = kv;
+        }
+    }
+    return is_covered;
+}
+
+bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *r)
+{
+    for (size_t i = 0; i < r->n_events && v->running < LARGE_VALUE_FETCHES_MAX; i++) {
+        Mvccpb__Event *e = r->events[i];
+        if (e->kv && kv_lacks_value(e->kv) && is_needed(v->fs, e) && !complete_event(v, e) && v->bytes < LARGE_VALUE_BYTES_MAX)
+            start_fetch(v, e->kv);
+    }
+    return !v->running;
+}
+
+void large_values_release(struct large_values *v, int64_t rev)
+{
+    for (struct value_fetch *f = LIST_FIRST(&v->fetches), *next; f; f = next) {
+        next = LIST_NEXT(f, link);
+        if (f->last_rev > rev)
+            continue;
+        if (f->stream)
+            grpc_cancel(f->stream);
+        v->running -= f->stream != NULL;
+        v->bytes -= f->bytes;
+        if (f->response)
+            etcdserverpb__watch_response__free_unpacked(f->response, NULL);
+        LIST_REMOVE(f, link);
+        buf_fini(&f->key);
+        free(f);
+    }
+}

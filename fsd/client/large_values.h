@@ -1,0 +1,31 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Fetches the values that raftd has left out of watch events, for the files that are open or cached. The watch waits meanwhile, so the
+ * subscribers get those events complete and in order.
+ *
+ * A fetch is a watch on one key, which ends with its first response. Unlike a Range, it returns an append as a delta. If it fails, as after
+ * a compaction, the event stays without its value, and the next open reads the file.
+ */
+#ifndef FSD_CLIENT_LARGE_VALUES_H
+#define FSD_CLIENT_LARGE_VALUES_H
+
+#include "fsd/fs.h"
+
+#define LARGE_VALUE_FETCHES_MAX 32u       /* at a time */
+#define LARGE_VALUE_BYTES_MAX (32u << 20) /* fetched for one watch response; its further events stay without their values */
+
+/* Set the first two fields, and zero the others. */
+struct large_values {
+    struct fs *fs;
+    struct loop_task *on_fetched; /* is queued when the last running fetch ends */
+    unsigned running;
+    size_t bytes;
+    LIST_HEAD(, value_fetch) fetches;
+};
+
+/* Puts the needed values into r's events, where they are valid until the next release. Returns false if some must be fetched first. */
+bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *r);
+/* Frees or cancels the fetches that have nothing after rev. */
+void large_values_release(struct large_values *v, int64_t rev);
+
+#endif
