@@ -38,6 +38,7 @@
 #include "fsd/tree/tree.h"
 #include "fsd/views/leases.h"
 #include "fsd/views/watch_reader.h"
+#include "fskeys/failover.h"
 #include "fskeys/fuse_module.h"
 #include "fskeys/machine_endpoints.h"
 #include "net/socket/sd_notify.h"
@@ -62,6 +63,7 @@ struct mount {
     char *path;  /* of the directory, with -o inotify; else NULL */
     struct loop_watch *fuse_watch;
     struct endpoint_tracker *tracker; /* NULL: the endpoints are fixed */
+    struct failover *failover;
 
     /* Storage for the subjects that allocate none themselves. They are reached through fs. */
     struct store_state store;
@@ -168,6 +170,29 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
         log_warning("mount.connection_lost", "lost the connection to the store; serving cached data while reconnecting next=%s",
                     fs->endpoint);
     history_on_connection(fs, connected);
+}
+
+static void on_moved(void *arg)
+{
+    const struct fs *fs = arg;
+
+    log_warning("mount.member_left", "the member cannot serve linearizable reads, so the mount moves to one that can; see raftctl status "
+                "endpoint=%s", fs->endpoint);
+}
+
+static void open_channel(struct mount *m, const struct grpc_channel_options *options)
+{
+    struct fs *fs = &m->fs;
+
+    url_format(&options->endpoints[0], fs->endpoint, sizeof fs->endpoint);
+    fs->channel = grpc_channel_new(options);
+    m->tracker = m->conf->follows_members ? endpoint_tracker_new(fs->loop, fs->channel, options->tls) : NULL;
+    m->failover = failover_new(&(struct failover_options){.loop = fs->loop,
+                                                          .channel = fs->channel,
+                                                          .key = buf_slice(&fs->root),
+                                                          .timeout_ns = fs->options.timeout_ns,
+                                                          .moved_fn = on_moved,
+                                                          .arg = fs});
 }
 
 /* libfuse prints what goes wrong; it belongs into the one line that we say. */
@@ -465,9 +490,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     signal(SIGPIPE, SIG_IGN);
     fs_begin(&m);
     channel.loop = fs->loop;
-    url_format(&c->endpoints[0], fs->endpoint, sizeof fs->endpoint);
-    fs->channel = grpc_channel_new(&channel);
-    m.tracker = c->follows_members ? endpoint_tracker_new(fs->loop, fs->channel, channel.tls) : NULL;
+    open_channel(&m, &channel);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++) /* unmount: a mount without its daemon helps nobody */
         signals[i] = loop_signal_new(fs->loop, numbers[i], on_signal, &m);
     if (channel.tls)
@@ -490,6 +513,7 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     offline_cache_stop(fs);
     identity_stop(fs);
     failures_stop(fs);
+    failover_free(m.failover);
     endpoint_tracker_free(m.tracker);
     grpc_channel_free(fs->channel);
     tls_context_free(channel.tls);

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # How files map to keys: names, attributes and the requests that read and write them. Also explains failed requests.
-# Shared by raftfs and raftctl. Only fuse_module.c, machine_endpoints.c, private_store.c and quorum_check.c do I/O.
+# Shared by raftfs and raftctl. Only failover.c, fuse_module.c, machine_endpoints.c, private_store.c and quorum_check.c do I/O.
 noinst_LIBRARIES += libfskeys.a
 fskeys_libs = libfskeys.a $(proto_libs) $(net_libs)
 libfskeys_a_SOURCES = \
@@ -8,6 +8,7 @@ libfskeys_a_SOURCES = \
 	fskeys/attributes.c fskeys/attributes.h \
 	fskeys/author.c fskeys/author.h \
 	fskeys/blob.h \
+	fskeys/failover.c fskeys/failover.h \
 	fskeys/fuse_module.c fskeys/fuse_module.h \
 	fskeys/holder.c fskeys/holder.h \
 	fskeys/machine_endpoints.c fskeys/machine_endpoints.h \

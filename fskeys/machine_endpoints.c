@@ -8,8 +8,8 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/text_file.h"
+#include "fskeys/failover.h"
 #include "fskeys/request.h"
-#include "proto/wire.h"
 
 #define TICK_NS NS_PER_S
 #define PROBE_NS (5 * NS_PER_S) /* the timeout of a probe, and the shortest time between two */
@@ -110,13 +110,12 @@ static void on_probed(void *arg, enum status st, struct slice message, struct sl
     struct endpoint_tracker *t = arg;
 
     (void)message, (void)text;
-    if (st != ST_OK || !uses_fallback(t) || grpc_channel_is_transferring(t->channel)) /* keep-alives would wait for its end */
-        return;
+    if (!current_check_passed(st) || !uses_fallback(t) || grpc_channel_is_transferring(t->channel))
+        return; /* keep-alives would have to wait for the end of a transfer */
     grpc_channel_set_endpoints(t->channel, t->endpoints.list, t->endpoints.count);
     grpc_channel_reconnect(t->channel);
 }
 
-/* The probe is a linearizable MemberList, which needs no permission on any key. */
 static void start_probe(struct endpoint_tracker *t)
 {
     struct buf request = {0};
@@ -128,8 +127,8 @@ static void start_probe(struct endpoint_tracker *t)
                                                                .tls = t->tls,
                                                                .message_bytes_max = RESPONSE_BYTES_MAX,
                                                                .connect_timeout_ns = PROBE_NS});
-    wire_bool(&request, 1, true);
-    grpc_unary(t->probe, PATH_MEMBERS, buf_slice(&request), t->probe_end_ns, on_probed, t);
+    current_check_request(&request, slice_of(NULL, 0));
+    grpc_unary(t->probe, PATH_RANGE, buf_slice(&request), t->probe_end_ns, on_probed, t);
     buf_fini(&request);
 }
 

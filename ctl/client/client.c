@@ -360,6 +360,7 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
     options.endpoints = c->endpoints;
     options.endpoint_count = c->endpoint_count;
     c->channel = grpc_channel_new(&options);
+    c->failover = failover_new(&(struct failover_options){.loop = c->loop, .channel = c->channel, .timeout_ns = conf->timeout_ns});
     while (conf->awaits_lookups && grpc_channel_is_resolving(c->channel))
         loop_run_once(c->loop, CHANNEL_POLL_MS);
     return log_in(c, ret_error);
@@ -381,6 +382,12 @@ void client_follow_members(struct client *c)
         c->tracker = endpoint_tracker_new(c->loop, c->channel, c->tls);
 }
 
+void client_stay(struct client *c)
+{
+    failover_free(c->failover);
+    c->failover = NULL;
+}
+
 bool client_is_withdrawn(const struct client *c)
 {
     return c->conf->uses_defaults && c->channel && !grpc_channel_is_connected(c->channel) &&
@@ -389,6 +396,7 @@ bool client_is_withdrawn(const struct client *c)
 
 void client_close(struct client *c)
 {
+    client_stay(c);
     endpoint_tracker_free(c->tracker);
     if (c->channel)
         grpc_channel_free(c->channel);
@@ -563,18 +571,37 @@ static void call_once(struct client *c, const char *path, struct slice request, 
         loop_run_once(c->loop, -1);
 }
 
+static bool is_read_only(const char *path, struct slice request)
+{
+    Etcdserverpb__TxnRequest *txn = strcmp(path, PATH_TXN) == 0 ? etcdserverpb__txn_request__unpack(NULL, request.len, request.data) : NULL;
+    bool only_reads = txn && !txn->n_failure;
+
+    for (size_t i = 0; only_reads && i < txn->n_success; i++)
+        only_reads = txn->success[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
+    if (txn)
+        etcdserverpb__txn_request__free_unpacked(txn, NULL);
+    return only_reads || strcmp(path, PATH_RANGE) == 0 || strcmp(path, PATH_MEMBERS) == 0;
+}
+
+static bool is_broken_member(enum status st)
+{
+    return status_grpc_code(st) == GRPC_DATA_LOSS || st == ST_DAMAGED_HERE || st == ST_MEMBER_TOO_SMALL;
+}
+
 /* A member that has never caught up is silent at first, and later rejects calls with ST_NO_LEADER, without executing them. */
 static void call_with_failover(struct client *c, const char *path, struct slice request, struct call *call)
 {
     int64_t start_ns = clock_monotonic_ns();
-    bool is_repeatable = strcmp(path, PATH_RANGE) == 0 || strcmp(path, rpc_methods[RPC_AUTHENTICATE].path) == 0;
+    bool is_repeatable = is_read_only(path, request) || strcmp(path, rpc_methods[RPC_AUTHENTICATE].path) == 0;
 
+    if (c->failover)
+        failover_set_key(c->failover, c->scope);
     for (unsigned attempts = 1;; attempts++) {
         call->can_resend = is_repeatable && attempts < c->endpoint_count;
         call_once(c, path, request, client_timeout(c, start_ns), call);
         if (attempts >= c->endpoint_count || client_has_timed_out(c, start_ns))
             return;
-        if (call->status == ST_NO_LEADER)
+        if (call->status == ST_NO_LEADER || (is_repeatable && is_broken_member(call->status)))
             grpc_channel_reconnect(c->channel); /* the channel leaves a learner by itself */
         else if (call->status != ST_NOT_FOR_LEARNER && !(call->status == ST_UNREACHABLE && is_repeatable))
             return;

@@ -9,6 +9,7 @@
 #include "common/options.h"
 #include "ctl/client/methods.h"
 #include "fskeys/advice.h"
+#include "fskeys/failover.h"
 #include "fskeys/machine_endpoints.h"
 #include "fskeys/quorum_check.h"
 #include "net/grpc/grpc_client.h"
@@ -49,6 +50,7 @@ struct client {
     struct tls_context *tls;
     struct grpc_channel *channel;
     struct endpoint_tracker *tracker;
+    struct failover *failover; /* NULL after client_stay */
     struct url endpoints[MACHINE_ENDPOINTS_MAX];
     unsigned endpoint_count;
     unsigned connected;          /* index in endpoints */
@@ -69,6 +71,8 @@ void client_close(struct client *c);
 bool client_await_connection(struct client *c, int64_t timeout_ns);
 /* Makes a long-lived client follow changes of this machine's endpoints, unless the user has given others. */
 void client_follow_members(struct client *c);
+/* Keeps the client on its member from now on, even if that is not current (fskeys/failover.h). */
+void client_stay(struct client *c);
 /* Returns whether the client has no connection, and a member has refused this machine's own certificate as that of a removed machine. */
 bool client_is_withdrawn(const struct client *c);
 
@@ -79,7 +83,7 @@ bool client_has_timed_out(const struct client *c, int64_t start_ns);
 
 /*
  * Sends a unary request and waits. The response replaces the contents of ret_response. The next endpoint gets the request if a member
- * rejects it as a learner or for lack of a leader. It also gets a Range or a login if a member falls silent or disconnects.
+ * rejects it as a learner or for lack of a leader. It also gets a read or a login if a member falls silent, disconnects or cannot serve.
  */
 enum status client_call(struct client *c, const char *path, struct slice request, struct buf *ret_response,
                         struct error *ret_error) MUST_CHECK;

@@ -26,6 +26,7 @@
 #define LIST_PAUSE_MAX_NS (10 * NS_PER_S)
 #define REPORT_PAUSE_MAX_NS (60 * NS_PER_S)
 #define RETRIES_PER_LIFETIME 20
+#define WATCHED_LIST_NS (60 * NS_PER_S)  /* a member that has fallen behind keeps the watch, but fails this linearizable read */
 #define UNWATCHED_LIST_NS (2 * NS_PER_S) /* while there is no watch, or the local member is out of use */
 #define UNWATCHED_REPORT_S 60            /* a member of 0.4.0 has no watch, so only a report reveals a rotation */
 
@@ -207,7 +208,7 @@ static void notice_events(struct agent *a)
     }
     if (is_due(a) || llabs(clock_wall_ns() / NS_PER_S - a->reported_s) >= (a->watch ? REPORT_INTERVAL_S : UNWATCHED_REPORT_S))
         a->report.is_wanted = true;
-    if (clock_monotonic_ns() - a->listed_ns >= UNWATCHED_LIST_NS && (!a->watch || member_link_uses_fallback(&a->link)))
+    if (clock_monotonic_ns() - a->listed_ns >= (a->watch && !member_link_uses_fallback(&a->link) ? WATCHED_LIST_NS : UNWATCHED_LIST_NS))
         a->list.is_wanted = true;
 }
 

@@ -46,6 +46,8 @@ static int64_t due_ns(const struct agenda *a, const struct situation *s, enum sy
         return only_if(is_following || is_offline, s->deadline_ns);
     case ACTION_ANSWER:
         return only_if(is_following && s->has_ticket, NOW);
+    case ACTION_CONFIRM:
+        return only_if(is_following, s->confirm_ns);
     case ACTION_RENDER:
         return only_if(is_offline && (s->is_requested || !a->has_rendered), NOW);
     case ACTION_CONNECT:

@@ -42,6 +42,7 @@ enum sync_action {
     ACTION_RECHECK, /* ask the store whether the trial goes on */
     ACTION_RETURN,  /* to the proven version, at the trial's deadline */
     ACTION_ANSWER,  /* a ticket */
+    ACTION_CONFIRM, /* that the member is current, which a quiet watch does not show */
     ACTION_RENDER,  /* the tree that was fetched last, without the store */
     ACTION_CONNECT,
     ACTION_WAIT,
@@ -58,7 +59,7 @@ struct situation {
     bool needs_repair;        /* files are modified, and an update would restore them */
     bool has_ticket;          /* that is not answered yet */
     bool has_new_certificate; /* since the cluster refused one */
-    int64_t scan_ns, health_ns, report_ns, recheck_ns, deadline_ns;
+    int64_t scan_ns, health_ns, report_ns, recheck_ns, deadline_ns, confirm_ns;
 };
 
 /*

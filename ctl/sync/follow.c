@@ -15,6 +15,7 @@
 #include "common/log.h"
 #include "common/rng.h"
 #include "ctl/client/rotation.h"
+#include "ctl/client/rpc.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/sync/agenda.h"
 #include "ctl/sync/build.h"
@@ -45,6 +46,7 @@ struct follower {
     struct agenda agenda;
     int64_t certificate_ns; /* the time of the certificate when the last connection was opened */
     int64_t signers_ns;     /* the time of the allowed signers at the last report, which depends on them */
+    int64_t confirmed_ns;   /* when a linearizable read last succeeded */
     int64_t report_retry_at_ns;
     bool has_news;                           /* for a report */
     enum status store_status, report_status; /* the failures that were logged last */
@@ -364,6 +366,7 @@ static enum status update_and_report(struct follower *f, bool is_probe, struct e
     if (st != ST_OK || !result.version.read_rev)
         return st;
     f->update = result;
+    f->confirmed_ns = clock_monotonic_ns();
     if (f->store_status != ST_OK)
         log_notice("sync.resumed", "the store is available again");
     log_update(f, old_rev);
@@ -509,6 +512,18 @@ static enum status connect_store(struct follower *f, struct error *ret_error)
     return st;
 }
 
+static enum status confirm_member(struct follower *f, struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    current_check_request(&request, update_prefix(f->updater));
+    st = rpc_send(f->client, RPC_RANGE, buf_slice(&request), ret_error);
+    buf_fini(&request);
+    f->confirmed_ns = clock_monotonic_ns();
+    return current_check_passed(st) || st == ST_TOO_MANY_REQUESTS || st == ST_LEADER_CHANGED ? ST_OK : st;
+}
+
 static void close_client(struct follower *f)
 {
     trigger_cancel(&f->trigger);
@@ -567,6 +582,7 @@ static struct situation observe(const struct follower *f)
                               .health_ns = health_due_ns(f->options->health, u->mirror),
                               .report_ns = f->has_news || f->signers_ns != change_time_ns(u->trust.allowed_signers) ? 0 : report_ns,
                               .recheck_ns = trial_recheck_ns(&u->trial, &u->unproven),
+                              .confirm_ns = f->confirmed_ns + CURRENT_CHECK_INTERVAL_NS,
                               .deadline_ns = trial_deadline_ns(f)};
 }
 
@@ -600,6 +616,8 @@ static enum status step(struct follower *f, struct error *ret_error)
         return recheck(f, ret_error);
     case ACTION_ANSWER:
         return candidate_of(f) ? answer_roll_call(f, ret_error) : answer_prepare(f, ret_error);
+    case ACTION_CONFIRM:
+        return confirm_member(f, ret_error);
     case ACTION_CONNECT:
         return connect_store(f, ret_error);
     case ACTION_SCAN:

@@ -123,6 +123,7 @@ static enum status serve(struct client *client, uint16_t port, struct error *ret
         return error_set(ret_error, st, "--port: %s", why.text);
     make_base(&ui.base);
     client_follow_members(client);
+    failover_check_regularly(client->failover);
     relay_init(&ui.relay, client);
     ui.server = grpc_server_new(&(struct grpc_server_options){.loop = client->loop,
                                                               .methods = ui.relay.methods,

@@ -17,6 +17,7 @@
 #define CONN_WINDOW_BYTES (32 << 20)
 #define ACKS_MAX 64u /* unsent answers to PING and SETTINGS */
 #define CLOSE_REASON_BYTES 480u
+#define STAKE_BYTES 16384u /* a smaller message is cheap to repeat */
 #define LATELY_NS (100 * NS_PER_MS)
 #define TRANSFER_PATIENCE_NS (4 * NS_PER_S) /* on a congested link, a lost packet stops a transfer for seconds */
 #define SILENT_TEXT "the member stopped responding"
@@ -90,7 +91,7 @@ void channel_maybe_leave(struct grpc_channel *c)
         return;
     /* Streams have no end of their own: they are opened again elsewhere. */
     TAILQ_FOREACH(r, &c->active, link)
-    if (r->stream >= 0 && !r->is_stream)
+    if (r->stream >= 0 && !r->is_stream && !r->is_check)
         return;
     conn_close_later(&c->conn, c->is_learner ? "the member is a learner" : "the member is shutting down");
 }
@@ -177,15 +178,45 @@ static bool somebody_waits(const struct grpc_channel *c)
     return false;
 }
 
+static bool is_owners_call(const struct grpc_request *r)
+{
+    return !r->is_stream && !r->is_check && r != r->channel->probing;
+}
+
+static bool cannot_be_resent(const struct grpc_request *r)
+{
+    return r->stream >= 0 && r->can_resend_fn && !r->can_resend_fn(r->arg);
+}
+
+int64_t grpc_channel_oldest_call_ns(const struct grpc_channel *c)
+{
+    const struct grpc_request *r;
+
+    TAILQ_FOREACH (r, &c->active, link)
+        if (is_owners_call(r))
+            return r->begun_ns;
+    return INT64_MAX;
+}
+
+bool grpc_channel_has_stake(const struct grpc_channel *c)
+{
+    const struct grpc_request *r;
+
+    TAILQ_FOREACH (r, &c->active, link)
+        if ((grpc_channel_is_transferring(c) && r->out_sent + buf_len(&r->in) >= STAKE_BYTES) || cannot_be_resent(r))
+            return true;
+    return false;
+}
+
 static bool is_worth_staying(const struct grpc_channel *c)
 {
     const struct grpc_request *r;
     bool has_stake = false;
 
     TAILQ_FOREACH (r, &c->active, link) {
-        if (r->stream >= 0 && r->can_resend_fn && !r->can_resend_fn(r->arg))
+        if (cannot_be_resent(r))
             has_stake = true;
-        else if (!r->is_stream && r != c->probing && c->options.fails_over && c->options.endpoint_count > 1)
+        else if (is_owners_call(r) && c->options.fails_over && c->options.endpoint_count > 1)
             return false;
     }
     return has_stake && !socket_is_unacknowledged(c->conn.fd);
@@ -223,6 +254,7 @@ static void on_conn_open(void *arg)
 static void on_settled(struct grpc_channel *c)
 {
     c->connected = true;
+    c->counters.connections++;
     dialer_reset_backoff(c->dialer);
     loop_timer_cancel(c->options.loop, &c->timer);
     c->heard_ns = loop_now_ns(c->options.loop);
@@ -389,6 +421,34 @@ void grpc_channel_reconnect(struct grpc_channel *c)
 {
     c->leaving |= c->connected;
     channel_maybe_leave(c);
+}
+
+void grpc_channel_move(struct grpc_channel *c, unsigned endpoint, const char *why)
+{
+    const struct url *target = &c->endpoints[endpoint], *list = c->next_endpoints ? c->next_endpoints : c->endpoints;
+    unsigned count = c->next_endpoints ? c->next_endpoint_count : c->options.endpoint_count, first = c->next_endpoints ? 0 : endpoint;
+    struct url *rotated = mem_alloc(count * sizeof *rotated);
+
+    while (first < count && (list[first].port != target->port || strcmp(list[first].host, target->host) != 0))
+        first++;
+    for (unsigned i = 0; i < count; i++)
+        rotated[i] = list[(first + i) % count];
+    grpc_channel_set_endpoints(c, rotated, count);
+    free(rotated);
+    conn_close_later(&c->conn, why);
+}
+
+struct grpc_channel *grpc_channel_new_sibling(const struct grpc_channel *c, unsigned endpoint)
+{
+    struct grpc_channel *sibling = grpc_channel_new(&(struct grpc_channel_options){.loop = c->options.loop,
+                                                                                   .endpoints = &c->endpoints[endpoint],
+                                                                                   .endpoint_count = 1,
+                                                                                   .tls = c->options.tls,
+                                                                                   .message_bytes_max = c->options.message_bytes_max,
+                                                                                   .connect_timeout_ns = c->options.connect_timeout_ns});
+
+    grpc_channel_set_token(sibling, buf_slice(&c->token));
+    return sibling;
 }
 
 bool grpc_channel_has_failure(const struct grpc_channel *c, enum dial_failure kind)

@@ -76,9 +76,13 @@ int64_t grpc_channel_expiry_ns(const struct grpc_channel *c, struct grpc_timeout
 bool grpc_channel_is_transferring(const struct grpc_channel *c);
 /* Returns when the certificate for the next connection expires, in Unix time; 0 if the channel has none. */
 int64_t grpc_channel_certificate_expiry_s(const struct grpc_channel *c);
+/* Returns whether a call failed because its server cannot serve now, so that another one might. */
+bool grpc_is_unserved(enum status st);
 /* Totals over all connections of the channel. The bytes are those of HTTP/2, before encryption. */
 struct grpc_channel_counters {
     uint64_t requests, received_bytes, sent_bytes;
+    uint64_t connections;
+    uint64_t unserved; /* calls that ended with a status of grpc_is_unserved */
 };
 const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c);
 /* Returns the channel's endpoints. *ret_current is the index of the one that is in use or being tried. */
@@ -87,6 +91,14 @@ const struct url *grpc_channel_endpoints(const struct grpc_channel *c, unsigned 
 void grpc_channel_set_endpoints(struct grpc_channel *c, const struct url *endpoints, unsigned count);
 /* Ends the connection as after a GOAWAY: unary calls finish first, new ones wait for the next connection, and streams fail. */
 void grpc_channel_reconnect(struct grpc_channel *c);
+/* Ends the connection and its calls now, and tries that endpoint first. `why` must be a constant. */
+void grpc_channel_move(struct grpc_channel *c, unsigned endpoint, const char *why);
+/* Opens a separate channel to one of c's endpoints, with c's TLS context and current token. */
+struct grpc_channel *grpc_channel_new_sibling(const struct grpc_channel *c, unsigned endpoint);
+/* Returns when the oldest unfinished unary call began, or INT64_MAX. Probes and checks do not count. */
+int64_t grpc_channel_oldest_call_ns(const struct grpc_channel *c);
+/* Returns whether ending the connection would fail a call that cannot be resent, or would repeat a transfer. */
+bool grpc_channel_has_stake(const struct grpc_channel *c);
 /* Returns whether the last failure of any endpoint is of that kind. */
 bool grpc_channel_has_failure(const struct grpc_channel *c, enum dial_failure kind);
 /* Returns the most specific of the endpoints' last failures. */
@@ -128,7 +140,7 @@ enum unary_kind {
     UNARY_GATED,         /* is sent when the gate is open */
     UNARY_ONCE,          /* must not be done twice: it is gated, and sent only to a server that has responded a moment ago */
     UNARY_WITHOUT_TOKEN, /* etcd rejects even Authenticate if it carries an expired token */
-    UNARY_NEEDS_LEADER,  /* carries etcd's require-leader metadata */
+    UNARY_CHECK,         /* examines the server: it carries etcd's require-leader metadata, and neither holds nor ends a connection */
 };
 
 /* The general form of grpc_unary. Only a plain deadline is sent to the server. */

@@ -22,7 +22,7 @@ struct grpc_request {
     bool omits_token;
     enum status rejection; /* for its token, while it waits to be sent again; else ST_OK */
     unsigned resends;      /* after such rejections */
-    bool is_stream, led;
+    bool is_stream, led, is_check;
     bool has_end; /* grpc_stream_end */
     bool once;           /* waits for a server that is heard */
     bool is_gated;       /* waits while the channel's gate is closed */

@@ -44,6 +44,12 @@ static void reset_stream(struct grpc_request *r)
     conn_flush_later(&c->conn);
 }
 
+bool grpc_is_unserved(enum status st)
+{
+    return st == ST_DEADLINE || st == ST_NOT_FOR_LEARNER || status_grpc_code(st) == GRPC_UNAVAILABLE ||
+           status_grpc_code(st) == GRPC_DATA_LOSS;
+}
+
 /* done_fn is called at the end of the round, so never from within a call of the owner. */
 static void request_end(struct grpc_request *r, enum status st)
 {
@@ -53,6 +59,7 @@ static void request_end(struct grpc_request *r, enum status st)
         return;
     if (st == ST_NOT_FOR_LEARNER && c->connected && c->options.endpoint_count > 1)
         c->leaving = c->is_learner = true;
+    c->counters.unserved += grpc_is_unserved(st) && st != ST_UNREACHABLE;
     r->ended = true;
     r->status = st;
     unlink_stream(r);
@@ -350,7 +357,7 @@ struct grpc_request *grpc_unary_start(struct grpc_channel *c, enum unary_kind ki
     struct grpc_request *r = request_new(c, path, timeout.deadline_ns, done_fn, arg);
 
     r->timeout.idle_ns = timeout.idle_ns;
-    r->led = kind == UNARY_NEEDS_LEADER;
+    r->led = r->is_check = kind == UNARY_CHECK;
     append_frame(&r->out, message);
     r->once = kind == UNARY_ONCE;
     r->is_gated = kind == UNARY_ONCE || kind == UNARY_GATED;

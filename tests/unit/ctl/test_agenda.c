@@ -21,6 +21,7 @@ static struct fixture following(void)
                                       .health_ns = AGENDA_NEVER,
                                       .report_ns = AGENDA_NEVER,
                                       .recheck_ns = AGENDA_NEVER,
+                                      .confirm_ns = AGENDA_NEVER,
                                       .deadline_ns = AGENDA_NEVER}};
 
     agenda_updated(&f.agenda, START_NS, false);

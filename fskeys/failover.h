@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Moves a channel away from a member that responds but cannot serve, because it is cut off from its peers, has a full disk or is being
+ * repaired. The channel itself leaves only a member that is silent.
+ *
+ * A member is current if a linearizable read, the check, has just succeeded on it. The connected member is checked when a call has waited
+ * for a second or has failed as unserved. If the check is late or fails, other endpoints get it too, over connections of their own. The
+ * channel moves when one of them has been current for a second, and its own member still is not. So it stays where it is during an
+ * election or without a quorum, and serializable reads go on.
+ *
+ * While the check is only late, the channel stays for a call that cannot be resent, and for a transfer.
+ */
+#ifndef FSKEYS_FAILOVER_H
+#define FSKEYS_FAILOVER_H
+
+#include "common/clock.h"
+#include "net/grpc/grpc_client.h"
+
+#define CURRENT_CHECK_INTERVAL_NS (5 * NS_PER_S) /* for a client that only waits for changes */
+
+struct failover_options {
+    struct loop *loop;
+    struct grpc_channel *channel; /* must outlive the failover */
+    struct slice key;             /* that the check reads; copied. A denial passes the check too, but the member logs it. */
+    int64_t timeout_ns;           /* of the owner's calls */
+    void (*moved_fn)(void *arg);  /* is called before the connection ends; may be NULL */
+    void *arg;
+};
+
+struct failover *failover_new(const struct failover_options *options);
+/* Accepts NULL. */
+void failover_free(struct failover *f);
+/* Replaces the key of the options. */
+void failover_set_key(struct failover *f, struct slice key);
+/* Adds a check every CURRENT_CHECK_INTERVAL_NS, for an owner that keeps streams open and makes no checks of its own. */
+void failover_check_regularly(struct failover *f);
+
+/* Appends the request of a check, for PATH_RANGE. An empty key stands for "/". */
+void current_check_request(struct buf *out, struct slice key);
+
+/* raftd and etcd deny a linearizable read only after they have caught up. */
+static inline bool current_check_passed(enum status st)
+{
+    return st == ST_OK || st == ST_PERMISSION_DENIED;
+}
+
+#endif
