@@ -504,8 +504,6 @@ static enum status connect_store(struct follower *f, struct error *ret_error)
     f->trigger = (struct trigger){.candidate = -1};
     f->prepared.plan_id = 0; /* a restore reuses the IDs */
     f->updater->is_continuous = false;
-    if (f->updater->repair == REPAIR_IF_WRITTEN)
-        f->updater->repair = REPAIR_ALWAYS;
     f->updater->trust.scope = (struct signed_scope){0}; /* the user may have lost the permission */
     f->updater->mirror->pulse.loop = f->client->loop;
     f->agenda.state = SYNC_CONNECTED;

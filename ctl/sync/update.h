@@ -17,7 +17,7 @@ struct update_request {
 
 /* What an update does with local changes if the published files are those of the current version. */
 enum repair {
-    REPAIR_ALWAYS,     /* after a start, a new connection, SIGHUP or --repair */
+    REPAIR_ALWAYS,     /* after a start, a restore, SIGHUP or --repair */
     REPAIR_IF_WRITTEN, /* only if the store has written one of the host's files again; set by each update that succeeds */
     REPAIR_NEVER,      /* after a return without the store's tree */
 };
