@@ -48,6 +48,7 @@
 #define PATIENCE_ALONE_NS (2 * NS_PER_S) /* where there is none */
 #define PATIENCE_IDLE_NS (10 * NS_PER_S) /* where nobody waits but for changes, and nothing is kept */
 #define FIRST_WATCH_NS_MAX (1 * NS_PER_S)
+#define FIRST_POLL_NS_MAX (5 * NS_PER_S) /* enough for a failover */
 #define KEEP_WAIT_NS_MAX (10 * NS_PER_S) /* for the previous mount to release the -o keep directory */
 #define KEEP_RETRY_NS (10 * NS_PER_MS)
 #define ANSWER_BYTES_MAX (512u << 20)
@@ -267,6 +268,16 @@ static void await_watch(const struct mount *m)
         loop_run_once(fs->loop, 1);
 }
 
+/* With -o max_staleness, reads fail until the first poll has confirmed the mount. */
+static void await_confirmation(const struct mount *m)
+{
+    const struct fs *fs = &m->fs;
+    int64_t until = loop_now_ns(fs->loop) + (offline_cache_has_tree(fs) ? FIRST_WATCH_NS_MAX : FIRST_POLL_NS_MAX);
+
+    while (fs->store->is_stale && !offline_cache_is_serving(fs) && !m->ending && loop_now_ns(fs->loop) < until)
+        loop_run_once(fs->loop, 1);
+}
+
 static void on_root_attributes(struct op *op, struct ino *root)
 {
     (void)root;
@@ -451,6 +462,7 @@ static void serve(struct mount *m, int ready_fd)
     history_start(fs);
     watch_start(fs);
     await_watch(m);
+    await_confirmation(m);
     prefetch_root_attributes(m);
     loop_watch_want(m->fuse_watch, LOOP_READ);
     if (ready_fd >= 0)

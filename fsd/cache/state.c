@@ -20,7 +20,7 @@
 
 bool state_is_fresh(const struct fs *fs, const struct view *view, struct slice name, int64_t rev)
 {
-    return view->rev || (view->local && fs_watch_is_up(fs) && heard_allows(&fs->store->heard, name, rev));
+    return view->rev || (view->local && fs_watch_is_up(fs) && !fs->store->is_stale && heard_allows(&fs->store->heard, name, rev));
 }
 
 bool state_is_invalidated(const struct fs *fs, const struct ino *i)

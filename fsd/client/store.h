@@ -20,6 +20,7 @@ struct store_state {
     int64_t seen_rev;                          /* the highest revision of any response or event; reads never return an older one */
     int64_t fresh_ns;                          /* wall clock time at which plain reads were last known to be up to date */
     bool reports_sizes;                        /* the store reports the size of a value that it omits, as raftd does */
+    bool is_stale;                             /* -o max_staleness is exceeded, so nothing is cached */
     bool is_limited;                           /* the store user may not read all keys of the mount */
     const struct key_permissions *permissions; /* the store user's key permissions; NULL if unknown */
     struct restore_check past;

@@ -8,6 +8,7 @@
 #include "fsd/client/store.h"
 #include "fsd/client/watch.h"
 #include "fsd/offline/offline_cache.h"
+#include "fskeys/failover.h"
 
 static void log_exceeded(struct fs *fs, const char *cause)
 {
@@ -21,10 +22,11 @@ static void on_timer(void *arg)
 {
     struct fs *fs = arg;
 
-    fs->staleness->is_exceeded = true;
-    log_exceeded(fs, "no watch response within -o max_staleness");
+    fs->store->is_stale = true;
+    log_exceeded(fs, "no linearizable read has confirmed the data within -o max_staleness");
     state_drop_all(fs);
-    watch_again(fs);
+    if (!grpc_channel_is_transferring(fs->channel)) /* the watch itself may be stuck */
+        watch_again(fs);
 }
 
 /*
@@ -35,12 +37,12 @@ static void check_cache_age(struct fs *fs)
 {
     struct staleness *s = fs->staleness;
     int64_t now_ns = loop_now_ns(fs->loop), left_ns = offline_cache_time_left_ns(fs);
-    bool was_exceeded = s->is_exceeded;
+    bool was_exceeded = fs->store->is_stale;
 
     if (left_ns != OFFLINE_AGE_UNKNOWN && now_ns + left_ns < s->cache_deadline_ns)
         s->cache_deadline_ns = now_ns + left_ns;
-    s->is_exceeded = left_ns == OFFLINE_AGE_UNKNOWN || now_ns >= s->cache_deadline_ns;
-    if (!s->is_exceeded) {
+    fs->store->is_stale = left_ns == OFFLINE_AGE_UNKNOWN || now_ns >= s->cache_deadline_ns;
+    if (!fs->store->is_stale) {
         loop_timer_set(fs->loop, &s->timer, s->cache_deadline_ns);
         return;
     }
@@ -63,6 +65,8 @@ void staleness_start(struct fs *fs)
     if (offline_cache_has_tree(fs)) {
         fs->staleness->cache_deadline_ns = deadline_ns;
         check_cache_age(fs);
+    } else {
+        fs->store->is_stale = true; /* the member may have been behind for days */
     }
 }
 
@@ -74,17 +78,39 @@ void staleness_stop(struct fs *fs)
     fs->staleness->poll = NULL;
 }
 
-static void update_fresh_time(struct fs *fs)
+static void extend_bound(struct fs *fs, int64_t until_ns)
 {
     struct staleness *s = fs->staleness;
 
-    if (!s->known_ns || !watch_is_at(fs, s->known_rev))
-        return;
-    offline_cache_set_fresh_time(fs, s->known_ns);
-    s->known_ns = 0;
+    if (s->was_logged)
+        log_notice("mount.staleness_recovered", "the store is available again; plain reads resume endpoint=%s", fs->endpoint);
+    fs->store->is_stale = s->was_logged = false;
+    s->cache_deadline_ns = 0;
+    loop_timer_set(fs->loop, &s->timer, until_ns);
 }
 
-/* ST_PERMISSION_DENIED also proves that the cluster has responded. */
+static void update_fresh_time(struct fs *fs)
+{
+    struct staleness *s = fs->staleness;
+    int64_t until_ns = s->known.monotonic_ns + fs->options.max_staleness_ns;
+
+    if (!s->known.wall_ns || !watch_is_at(fs, s->known.rev))
+        return;
+    offline_cache_set_fresh_time(fs, s->known.wall_ns);
+    s->known.wall_ns = 0;
+    if (until_ns > loop_now_ns(fs->loop) && fs_watch_is_up(fs))
+        extend_bound(fs, until_ns);
+}
+
+/* A watch that always lags a little would never reach the newest result, so an earlier one is kept while it can still be of use. */
+static bool replaces_known(const struct fs *fs)
+{
+    const struct staleness *s = fs->staleness;
+    int64_t max_ns = fs->options.max_staleness_ns;
+
+    return !s->known.wall_ns || s->known.rev == s->sent.rev || (max_ns && loop_now_ns(fs->loop) - s->known.monotonic_ns >= max_ns);
+}
+
 static void on_poll_response(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct fs *fs = arg;
@@ -98,9 +124,10 @@ static void on_poll_response(void *arg, enum status st, struct slice message, st
     if (r && r->header && r->header->revision < s->seen_rev) {
         history_discard(fs);
     } else if ((r && r->header) || st == ST_PERMISSION_DENIED) {
-        s->known_rev = r ? r->header->revision : 0;
-        s->known_ns = s->poll_ns;
-        (void)watch_has_heard(fs, s->known_rev); /* requests progress if the watch is behind */
+        s->sent.rev = r ? r->header->revision : 0;
+        if (replaces_known(fs))
+            s->known = s->sent;
+        (void)watch_has_heard(fs, s->known.rev); /* requests progress if the watch is behind */
         update_fresh_time(fs);
     }
     if (r)
@@ -110,14 +137,14 @@ static void on_poll_response(void *arg, enum status st, struct slice message, st
 static void poll_revision(struct fs *fs)
 {
     struct staleness *s = fs->staleness;
-    struct range_args a = {.count_only = true};
+    struct slice key;
     struct buf request = {0}, end = {0};
 
     if (s->poll || !grpc_channel_is_connected(fs->channel))
         return;
-    fs_root_range(fs, &a.key, &end); /* only the first key is read */
-    request_range(&request, &a);
-    s->poll_ns = clock_wall_ns();
+    fs_root_range(fs, &key, &end); /* only the first key is read */
+    current_check_request(&request, key);
+    s->sent = (struct poll_result){.wall_ns = clock_wall_ns(), .monotonic_ns = loop_now_ns(fs->loop)};
     s->seen_rev = fs->store->seen_rev;
     s->poll = store_call(fs, PATH_RANGE, buf_slice(&request), on_poll_response, fs);
     buf_fini(&request);
@@ -126,23 +153,19 @@ static void poll_revision(struct fs *fs)
 
 const struct failure_reason staleness_reason = {.cause = "the store has not confirmed the mount's data within -o max_staleness",
                                                 .remedy =
-                                                    "check .status/health; reads resume when the mount reaches a member that has a leader"};
+                                                    "check .status/health; reads resume when the mount reaches a member that is current"};
 
 bool staleness_rejects_read(const struct fs *fs, const struct view *view)
 {
-    return fs->staleness->is_exceeded && view->local;
+    return fs->store->is_stale && view->local;
 }
 
-static void on_heartbeat(struct fs *fs)
+static void on_established(struct fs *fs)
 {
-    if (fs->options.max_staleness_ns) {
-        if (fs->staleness->was_logged)
-            log_notice("mount.staleness_recovered", "the store is available again; plain reads resume endpoint=%s", fs->endpoint);
-        fs->staleness->is_exceeded = fs->staleness->was_logged = false;
-        fs->staleness->cache_deadline_ns = 0;
-        loop_timer_set(fs->loop, &fs->staleness->timer, loop_now_ns(fs->loop) + fs->options.max_staleness_ns);
-    }
-    update_fresh_time(fs);
+    if (!fs->options.max_staleness_ns)
+        return;
+    poll_revision(fs);
+    (void)watch_has_heard(fs, fs->staleness->known.rev);
 }
 
 static void on_tick(struct fs *fs)
@@ -154,11 +177,12 @@ static void on_tick(struct fs *fs)
 
 static void on_restore(struct fs *fs)
 {
-    fs->staleness->seen_rev = fs->staleness->known_ns = 0;
+    fs->staleness->seen_rev = fs->staleness->known.wall_ns = 0;
 }
 
 const struct subscriber staleness_subscriber = {
-    .on_heartbeat = on_heartbeat,
+    .on_established = on_established,
+    .on_heartbeat = update_fresh_time,
     .on_tick = on_tick,
     .on_restore = on_restore,
 };
