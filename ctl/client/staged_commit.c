@@ -7,6 +7,7 @@
 #include "common/limits.h"
 #include "common/progress.h"
 #include "ctl/client/interrupt.h"
+#include "ctl/client/lease_keeper.h"
 #include "ctl/client/rpc.h"
 #include "ctl/client/txn_batch.h"
 #include "fskeys/request.h"
@@ -18,7 +19,6 @@
 #include "raftd/state/members/cluster_version.h"
 
 #define CHUNK_BYTES (1u << 20) /* halved until the members accept it */
-#define RENEW_NS (STAGING_TTL_S * NS_PER_S / 6)
 #define ROLLBACK_GRACE_S (30 * 24 * 3600ll) /* how long a rollback stays possible after its deadline, for example during an alarm */
 #define RECORD_OVERHEAD_BYTES 128u          /* what a member stores with each key, with a typical author */
 #define COMMIT_BYTES_PER_S (4u << 20)       /* the slowest commit that the client waits for */
@@ -62,7 +62,8 @@ struct upload {
     Etcdserverpb__StatusResponse status;
     Raftfs__Step *largest;
     size_t largest_bytes, largest_extra_bytes, chunk_bytes;
-    int64_t lease, renewed_ns;
+    int64_t lease;
+    struct lease_keeper keeper;
     uint32_t chunk_count;
     struct progress progress;
 };
@@ -174,23 +175,12 @@ static enum status check_space(struct upload *u, struct error *ret_error)
 
 /* ---- the upload ---- */
 
-/* Grants the lease, or renews it when that is due. Setting the TTL again renews it without a stream. */
+/* The lease is renewed during the requests too, because one chunk can take a minute to reach the members over slow links. */
 static enum status keep_lease(struct upload *u, struct error *ret_error)
 {
-    Etcdserverpb__LeaseGrantRequest request = ETCDSERVERPB__LEASE_GRANT_REQUEST__INIT;
-    const Etcdserverpb__LeaseGrantResponse *response = NULL;
-    int64_t now_ns = loop_now_ns(u->client->loop);
-    enum status st;
+    enum status st = u->lease ? ST_OK : lease_keeper_grant(&u->keeper, u->client, STAGING_TTL_S, ret_error);
 
-    if (u->lease && now_ns - u->renewed_ns < RENEW_NS)
-        return ST_OK;
-    request.id = u->lease;
-    request.ttl = STAGING_TTL_S;
-    request.change = u->lease != 0;
-    st = call(u->client, RPC_LEASE_GRANT, &request.base, &u->arena, &response, ret_error);
-    if (response && !u->lease)
-        u->lease = response->id;
-    u->renewed_ns = now_ns;
+    u->lease = u->keeper.id;
     return st;
 }
 
@@ -314,6 +304,7 @@ static enum status upload_and_commit(struct upload *u, int64_t *ret_rev, struct 
     is_uploaded = st == ST_OK;
     if (is_uploaded)
         st = commit(u, &chunks, ret_rev, ret_error);
+    lease_keeper_stop(&u->keeper);
     progress_end(&u->progress);
     if (st == ST_OK)
         return ST_OK;
