@@ -177,7 +177,7 @@ static void on_moved(void *arg)
 {
     const struct fs *fs = arg;
 
-    log_warning("mount.member_left", "the member cannot serve linearizable reads, so the mount moves to one that can; see raftctl status "
+    log_warning("mount.member_left", "the member is behind or has no space, so the mount moves to another; see raftctl status "
                 "endpoint=%s", fs->endpoint);
 }
 

@@ -16,6 +16,7 @@
 #define PAUSE_NS (500 * NS_PER_MS)          /* between two checks of a member */
 #define CHECK_TIMEOUT_MIN_NS (5 * NS_PER_S) /* a short timeout of the owner must not condemn a member */
 #define SEARCH_NS_MAX (30 * NS_PER_S)       /* then the next endpoints get their turn */
+#define SPACE_SEARCH_NS_MAX (5 * NS_PER_S)  /* the quota may be exceeded on all members for days */
 #define CANDIDATES_MAX 4u
 
 struct checked_member {
@@ -30,13 +31,14 @@ struct checked_member {
 
 struct failover {
     struct failover_options options;
-    struct buf request;
+    struct buf key;
     bool checks_regularly;
     struct loop_timer timer;
     struct grpc_channel_counters seen; /* when the last suspicion began or ended */
     int64_t cleared_ns;
     int64_t suspected_ns; /* 0: the member is not suspected */
     bool has_failed_call; /* was the reason for that */
+    bool checks_space;    /* that call was rejected for lack of space */
     struct checked_member own, candidates[CANDIDATES_MAX];
     unsigned candidate_count, skipped;
     int64_t search_ns; /* when the candidates were chosen */
@@ -45,6 +47,12 @@ struct failover {
 void current_check_request(struct buf *out, struct slice key)
 {
     request_range(out, &(struct range_args){.key = key.len ? key : slice_of_text("/"), .count_only = true});
+}
+
+/* Without conditions, the else branch never runs. */
+void space_check_request(struct buf *out, struct slice key)
+{
+    txn_put(out, TXN_ELSE, key.len ? key : slice_of_text("/"), slice_of(NULL, 0), 0);
 }
 
 /* ---- checks ---- */
@@ -62,12 +70,15 @@ static void on_checked(void *arg, enum status st, struct slice message, struct s
 static void check_if_due(const struct failover *f, struct checked_member *m, int64_t now_ns)
 {
     int64_t timeout_ns = m == &f->own && f->options.timeout_ns > CHECK_TIMEOUT_MIN_NS ? f->options.timeout_ns : CHECK_TIMEOUT_MIN_NS;
+    struct buf request = {0};
 
     if (m->check || now_ns - m->sent_ns < PAUSE_NS)
         return;
     m->sent_ns = now_ns;
-    m->check = grpc_unary_start(m->channel, UNARY_CHECK, PATH_RANGE, buf_slice(&f->request),
+    (f->checks_space ? space_check_request : current_check_request)(&request, buf_slice(&f->key));
+    m->check = grpc_unary_start(m->channel, UNARY_CHECK, f->checks_space ? PATH_TXN : PATH_RANGE, buf_slice(&request),
                                 (struct grpc_timeout){now_ns + timeout_ns, timeout_ns}, on_checked, m);
+    buf_fini(&request);
 }
 
 static bool rejects_token(enum status st)
@@ -78,6 +89,8 @@ static bool rejects_token(enum status st)
 /* A rejected token shows only that the member has a leader. The call that failed may have been the login. */
 static bool is_cleared(const struct failover *f)
 {
+    if (f->own.has_result && f->own.result == ST_NO_SPACE)
+        return loop_now_ns(f->options.loop) - f->suspected_ns >= SPACE_SEARCH_NS_MAX;
     return f->own.has_result && !grpc_is_unserved(f->own.result) && !(rejects_token(f->own.result) && f->has_failed_call);
 }
 
@@ -141,8 +154,9 @@ static void suspect_if_due(struct failover *f, int64_t now_ns)
     const struct grpc_channel_counters *counters = grpc_channel_counters(f->options.channel);
 
     f->has_failed_call = counters->unserved != f->seen.unserved;
+    f->checks_space = counters->no_space != f->seen.no_space;
     f->seen = *counters;
-    if (f->has_failed_call || grpc_channel_oldest_call_ns(f->options.channel) <= now_ns - SLOW_CALL_NS ||
+    if (f->checks_space || f->has_failed_call || grpc_channel_oldest_call_ns(f->options.channel) <= now_ns - SLOW_CALL_NS ||
         (f->checks_regularly && now_ns - f->cleared_ns >= CURRENT_CHECK_INTERVAL_NS))
         f->suspected_ns = now_ns;
 }
@@ -161,7 +175,7 @@ static void examine(struct failover *f, int64_t now_ns)
         return;
     if (f->options.moved_fn)
         f->options.moved_fn(f->options.arg);
-    grpc_channel_move(c, better->endpoint, "the member cannot serve linearizable reads");
+    grpc_channel_move(c, better->endpoint, "the member cannot serve requests");
     end_suspicion(f);
 }
 
@@ -198,8 +212,8 @@ struct failover *failover_new(const struct failover_options *options)
 
 void failover_set_key(struct failover *f, struct slice key)
 {
-    buf_clear(&f->request);
-    current_check_request(&f->request, key);
+    buf_clear(&f->key);
+    buf_append_slice(&f->key, key);
 }
 
 void failover_check_regularly(struct failover *f)
@@ -213,6 +227,6 @@ void failover_free(struct failover *f)
         return;
     end_suspicion(f);
     loop_timer_cancel(f->options.loop, &f->timer);
-    buf_fini(&f->request);
+    buf_fini(&f->key);
     free(f);
 }

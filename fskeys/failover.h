@@ -8,6 +8,8 @@
  * channel moves when one of them has been current for a second, and its own member still is not. So it stays where it is during an
  * election or without a quorum, and serializable reads go on.
  *
+ * A member with a full disk rejects writes long before it falls behind. After such a rejection, the check is a write without an effect.
+ *
  * While the check is only late, the channel stays for a call that cannot be resent, and for a transfer.
  */
 #ifndef FSKEYS_FAILOVER_H
@@ -37,6 +39,8 @@ void failover_check_regularly(struct failover *f);
 
 /* Appends the request of a check, for PATH_RANGE. An empty key stands for "/". */
 void current_check_request(struct buf *out, struct slice key);
+/* Appends a request for PATH_TXN that changes nothing, but that a member without space rejects. */
+void space_check_request(struct buf *out, struct slice key);
 
 /* raftd and etcd deny a linearizable read only after they have caught up. */
 static inline bool current_check_passed(enum status st)

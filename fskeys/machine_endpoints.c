@@ -118,6 +118,7 @@ static void on_probed(void *arg, enum status st, struct slice message, struct sl
 
 static void start_probe(struct endpoint_tracker *t)
 {
+    bool checks_space = grpc_channel_counters(t->channel)->no_space > 0; /* that may be why the channel has left */
     struct buf request = {0};
 
     t->probe_end_ns = loop_now_ns(t->loop) + PROBE_NS;
@@ -127,8 +128,8 @@ static void start_probe(struct endpoint_tracker *t)
                                                                .tls = t->tls,
                                                                .message_bytes_max = RESPONSE_BYTES_MAX,
                                                                .connect_timeout_ns = PROBE_NS});
-    current_check_request(&request, slice_of(NULL, 0));
-    grpc_unary(t->probe, PATH_RANGE, buf_slice(&request), t->probe_end_ns, on_probed, t);
+    (checks_space ? space_check_request : current_check_request)(&request, slice_of(NULL, 0));
+    grpc_unary(t->probe, checks_space ? PATH_TXN : PATH_RANGE, buf_slice(&request), t->probe_end_ns, on_probed, t);
     buf_fini(&request);
 }
 

@@ -83,6 +83,7 @@ struct grpc_channel_counters {
     uint64_t requests, received_bytes, sent_bytes;
     uint64_t connections;
     uint64_t unserved; /* calls that ended with a status of grpc_is_unserved */
+    uint64_t no_space; /* calls that ended with ST_NO_SPACE */
 };
 const struct grpc_channel_counters *grpc_channel_counters(const struct grpc_channel *c);
 /* Returns the channel's endpoints. *ret_current is the index of the one that is in use or being tried. */

@@ -60,6 +60,7 @@ static void request_end(struct grpc_request *r, enum status st)
     if (st == ST_NOT_FOR_LEARNER && c->connected && c->options.endpoint_count > 1)
         c->leaving = c->is_learner = true;
     c->counters.unserved += grpc_is_unserved(st) && st != ST_UNREACHABLE;
+    c->counters.no_space += st == ST_NO_SPACE;
     r->ended = true;
     r->status = st;
     unlink_stream(r);
