@@ -15,8 +15,7 @@ const struct ino *cached_value_find(struct fs *fs, struct slice key)
 
 bool cached_value_can_omit(struct op *op, const struct view *view, struct slice key)
 {
-    const struct ino *i =
-        view == VIEW_LINEARIZABLE && op->fs->store->reports_sizes && !op->needs_value ? cached_value_find(op->fs, key) : NULL;
+    const struct ino *i = !view->rev && op->fs->store->reports_sizes && !op->needs_value ? cached_value_find(op->fs, key) : NULL;
 
     op->omits_value = i && i->value->len >= OMITTED_BYTES_MIN;
     return op->omits_value;

@@ -112,6 +112,17 @@ bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *
     return !v->running;
 }
 
+void large_values_skip(struct large_values *v, int64_t rev)
+{
+    struct value_fetch *f;
+
+    LIST_FOREACH (f, &v->fetches, link)
+        if (f->stream && f->last_rev == rev) {
+            grpc_cancel(f->stream);
+            end_fetch(f);
+        }
+}
+
 void large_values_release(struct large_values *v, int64_t rev)
 {
     for (struct value_fetch *f = LIST_FIRST(&v->fetches), *next; f; f = next) {

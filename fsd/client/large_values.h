@@ -25,6 +25,8 @@ struct large_values {
 
 /* Puts the needed values into r's events, where they are valid until the next release. Returns false if some must be fetched first. */
 bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *r);
+/* Ends the running fetches of a revision that this mount has written. Its event can arrive before its response. */
+void large_values_skip(struct large_values *v, int64_t rev);
 /* Frees or cancels the fetches that have nothing after rev. */
 void large_values_release(struct large_values *v, int64_t rev);
 

@@ -407,7 +407,13 @@ static void on_history_verified(struct fs *fs)
     on_retry(fs);
 }
 
+static void on_own_write(const struct op *op, int64_t rev)
+{
+    large_values_skip(&op->fs->watch->values, rev);
+}
+
 const struct subscriber watch_subscriber = {
+    .on_own_write = on_own_write,
     .on_restore = on_restore,
     .on_history_verified = on_history_verified,
 };
