@@ -150,6 +150,9 @@ pytest_files = \
 	tests/fs/tree/test_attributes.py \
 	tests/fs/mounting/test_boot.py \
 	tests/fs/client/test_waiting_calls.py \
+	tests/fs/client/test_slow_links.py \
+	tests/fs/client/test_unfit_members.py \
+	tests/fs/client/test_large_values.py \
 	tests/fs/locks/test_byte_locks.py \
 	tests/fs/client/test_clock_control.py \
 	tests/fs/tree/test_clocks.py \

@@ -392,6 +392,20 @@ def test_local_changes_are_reported_and_healed_by_the_next_publication(node, pub
     wait_with(clock, "the edit is undone", lambda: states(node) == {"host": "applied"})
 
 
+def test_local_changes_outlast_a_restart_of_the_member(node, publish, start):
+    publish({"limit": "1"})
+    host = start(node, "host")
+    wait_states(node, {"host": "applied"})
+    (host.dir / "limit").write_text("emergency")
+    node.stop()
+    node.start()
+    host.wait_logged("sync.resumed")
+    assert texts(host.dir) == {"limit": "emergency"}
+    wait_states(node, {"host": "modified"})
+    publish({"limit": "2"})
+    host.wait_for({"limit": "2"})
+
+
 def test_repair_restores_the_files_and_reloads(node, publish, start, tmp_path, clock):
     publish({"limit": "1"})
     host = start(node, "host", "--repair", COUNT_RELOADS, target=fill(tmp_path / "etc", {}) / "app", clock=clock)

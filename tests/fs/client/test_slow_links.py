@@ -1,0 +1,156 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clients with default timeouts, behind links on which one file takes longer than those timeouts and than a lock's lease."""
+
+import concurrent.futures
+import contextlib
+import errno
+import fcntl
+import os
+import random
+import subprocess
+
+import kv
+import mounts
+import network
+import programs
+import pytest
+import raftctl
+import servers
+import syncing
+from conftest import ETCD, PATIENT, read, refusal, wait_until, write
+
+LARGE = random.Random(1).randbytes(1_400_000)  # 12 s at 1 Mbit/s
+ONCE = 1.5 * len(LARGE)  # with headers and retransmissions
+RELEASE = "8b91541"
+STORES = ["raftd", pytest.param(f"raftd-{RELEASE}", marks=pytest.mark.full), pytest.param(ETCD, marks=pytest.mark.full)]
+
+
+@pytest.fixture
+def net():
+    if reason := network.why_not_limited():
+        pytest.skip(reason)
+    with network.Network(3) as made:
+        yield made
+
+
+class Site:
+    """A host behind a link of 1 Mbit/s to a member. The test itself reaches the member without a limit."""
+
+    def __init__(self, program, net, directory):
+        self.host = net.hosts[1]
+        self.host.limit(1)
+        self.node = servers.Node(program, directory, host=net.hosts[0])
+        self.url = f"http://{net.hosts[0].address}:{self.node.client_port}"
+        self.node.flags = ["--listen-client-urls", f"{self.node.client_url},{self.url}"]
+
+    def mount(self, raftfs, *options):
+        return mounts.Mount(raftfs, self.url, ["prefix=/app/", *options], host=self.host)
+
+    def raftctl(self, *words):
+        return run_raftctl(self.url, *words, preexec_fn=self.host.enter)
+
+
+@pytest.fixture
+def site(request, raftd, net, tmp_path):
+    name = getattr(request, "param", "raftd")
+    made = Site(raftd if name == "raftd" else programs.peer(name), net, tmp_path)
+    with made.node:
+        yield made
+
+
+def run_raftctl(url, *words, **options):
+    return subprocess.run([raftctl.find(), *words, f"--endpoints={url}"], capture_output=True, timeout=240, check=False, **options)
+
+
+def put(node, name, value):
+    node.call(kv.PUT, kv.put_message(b"/app/" + name, value))
+
+
+def get(node, name):
+    with node.channel(servers.PATIENCE_SECONDS) as channel:
+        return kv.get(channel, b"/app/" + name)
+
+
+def tree_of(directory, names):
+    syncing.fill(directory, {})
+    for name in names:
+        (directory / name).write_bytes(LARGE)
+    return directory
+
+
+@contextlib.contextmanager
+def keeping_a_lock(mount):
+    with open(mount.at("lock"), "wb", buffering=0) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+        lock.write(b"fails with ENOLCK if the lock was lost")
+    assert "lock_lost" not in mount.log() and "connection_lost" not in mount.log()
+
+
+@pytest.mark.parametrize("site", STORES, indirect=True)
+def test_a_mount_transfers_each_file_once_and_keeps_its_lock(site, raftfs):
+    put(site.node, b"in/down", LARGE)
+    with site.mount(raftfs, "commit=close") as mount, keeping_a_lock(mount), concurrent.futures.ThreadPoolExecutor() as pool:
+        download = pool.submit(read, mount.at("in/down"))
+        write(mount.at("up"), LARGE)
+        assert download.result() == LARGE
+        assert mount.counters()["store_sent_bytes"] < ONCE
+    assert get(site.node, b"up") == LARGE
+
+
+@pytest.mark.full
+def test_small_calls_overtake_a_download(site, raftfs):
+    put(site.node, b"in/large", LARGE)
+    with site.mount(raftfs, "max_staleness=6") as mount, concurrent.futures.ThreadPoolExecutor() as pool:
+        download = pool.submit(read, mount.at("in/large"))
+        wait_until("the download runs", lambda: site.host.traffic()[0] > 50_000)
+        write(mount.at("small"), b"x")
+        assert site.host.traffic()[0] < len(LARGE)
+        assert download.result() == LARGE and site.host.traffic()[0] < ONCE
+        assert "staleness_exceeded" not in mount.log()
+
+
+@pytest.mark.full
+def test_uploads_that_share_the_link_for_over_a_minute(site, raftfs):
+    with site.mount(raftfs, "commit=close") as mount, keeping_a_lock(mount), concurrent.futures.ThreadPoolExecutor(6) as pool:
+        list(pool.map(lambda n: write(mount.at(f"f{n}"), LARGE), range(6)))
+    assert [get(site.node, b"f%d" % n) == LARGE for n in range(6)] == [True] * 6
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("site", STORES, indirect=True)
+def test_publish_sync_and_save(site, tmp_path):
+    for words in ("publish", tree_of(tmp_path / "tree", "f"), "/app"), ("sync", "--once", "/app", tmp_path / "copy"):
+        done = site.raftctl(*words)
+        assert done.returncode == 0, done
+    assert read(tmp_path / "copy/f") == LARGE and max(site.host.traffic()) < ONCE
+    done = site.raftctl("snapshot", "save", tmp_path / "backup")
+    assert done.returncode == 0, done
+
+
+@pytest.mark.full
+def test_a_timeout_that_the_user_has_set_is_a_deadline(site, raftfs):
+    put(site.node, b"large", LARGE)
+    done = site.raftctl("get", "/app/large", "--command-timeout=5s")
+    assert done.returncode == 1 and b"timed out" in done.stderr, done
+    with site.mount(raftfs, "timeout=5") as mount:
+        assert refusal(lambda: read(mount.at("large"))) == errno.ETIMEDOUT
+
+
+@pytest.mark.full
+def test_a_transfer_that_stops_times_out(site, raftfs):
+    put(site.node, b"large", LARGE)
+    with site.mount(raftfs) as mount, concurrent.futures.ThreadPoolExecutor() as pool:
+        download = pool.submit(read, mount.at("large"))
+        wait_until("the download runs", lambda: site.host.traffic()[0] > 200_000)
+        site.host.cut()
+        assert refusal(download.result) in (errno.ETIMEDOUT, errno.EHOSTUNREACH)
+
+
+@pytest.mark.full
+def test_a_mount_of_the_last_release_accepts_reports_of_progress(site):
+    with site.mount(programs.peer(f"raftfs-{RELEASE}"), PATIENT) as mount:
+        write(mount.at("f"), LARGE[:400_000])
+        put(site.node, b"f", LARGE[-20_000:])
+        wait_until("the new value", lambda: read(mount.at("f")) == LARGE[-20_000:])
+        assert "connection_lost" not in mount.log()

@@ -1,0 +1,131 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Clients of a member that responds but cannot serve. Each has that member as its first endpoint."""
+
+import contextlib
+import errno
+import fcntl
+
+import disks
+import kv
+import mounts
+import network
+import programs
+import pytest
+import raftctl
+import servers
+import syncing
+from conftest import read, refusal, sh, wait_until, write
+
+
+def endpoints(cluster, first):
+    return ",".join(node.client_url for node in sorted(cluster, key=lambda node: node is not first))
+
+
+def put(node, key, value):
+    node.call(kv.PUT, kv.put_message(key.encode(), value), servers.PATIENCE_SECONDS)
+
+
+@pytest.fixture
+def cluster(program, tmp_path):
+    """Of raftd or etcd. Clients reach a member by its Unix socket, even if it is cut off."""
+    if reason := network.why_not():
+        pytest.skip(reason)
+    with network.Network(3) as net, servers.Cluster(program, 3, tmp_path, hosts=net.hosts) as made:
+        yield made
+
+
+def test_clients_leave_a_member_that_is_cut_off(cluster, mount_on, prefix):
+    unfit, healthy = cluster.followers()
+    source = endpoints(cluster, unfit)
+    put(unfit, f"{prefix}f", b"old")
+    idle, holder = mount_on(None, source=source), mount_on(None, source=source)
+    assert read(idle.at("f")) == b"old"
+    with open(holder.at("lock"), "wb", buffering=0) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        unfit.host.cut()
+        put(healthy, f"{prefix}f", b"new")
+        assert raftctl.run(source, "get", f"{prefix}f") == "new"
+        for mount in idle, holder:
+            wait_until(mount.log_tail, lambda mount=mount: read(mount.at("f")) == b"new")
+        lock.write(b"fails with ENOLCK if the lock was lost")
+    assert "mount.member_left" in idle.log()
+
+
+@pytest.mark.full
+def test_a_mount_stays_if_no_member_is_current(cluster, mount_on, prefix):
+    put(cluster[0], f"{prefix}f", b"old")
+    mount = mount_on(None, "timeout=6", source=cluster.endpoints())
+    for node in cluster:
+        node.host.cut()
+    for _ in range(2):
+        assert refusal(lambda: read(mount.linearizable("f"))) == errno.ETIMEDOUT
+    assert read(mount.at("f")) == b"old" and "connection_lost" not in mount.log()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("program", ["raftd"], indirect=True)
+def test_a_user_with_one_prefix_logs_in_elsewhere(cluster, raftfs, tmp_path):
+    unfit, healthy = cluster.followers()
+    put(healthy, "/app/f", b"old")
+    for words in (
+        "user add root:secret",
+        "user grant-role root root",
+        "user add app:secret",
+        "role add app",
+        "role grant-permission app read --prefix /app/",
+        "user grant-role app app",
+        "auth enable",
+    ):
+        sh(f"{programs.any_etcdctl()} --endpoints={healthy.client_url} {words}")
+    (tmp_path / "login").write_text("secret\n")
+    (tmp_path / "login").chmod(0o600)
+    source, options = endpoints(cluster, unfit), ["prefix=/app/", "user=app", f"credentials={tmp_path}/login", "wait=60"]
+    with mounts.Mount(raftfs, source, options) as before:
+        unfit.host.cut()
+        assert raftctl.run(source, "get", "/app/f", "--user=app:secret") == "old"
+        with mounts.Mount(raftfs, source, options) as after:
+            assert read(before.linearizable("f")) == read(after.linearizable("f")) == b"old"
+
+
+@pytest.fixture
+def small_disk(raftd, tmp_path):
+    """Yields a cluster, and the disk of its first member, which is a follower."""
+    made = servers.Cluster(raftd, 3, tmp_path)
+    try:
+        disk = disks.Disk(tmp_path, made[0].data_dir, 120)
+    except disks.NoDisk as reason:
+        pytest.skip(str(reason))
+    with disk, made:
+        if made.leader() is made[0]:
+            made[0].stop()
+            made[0].start()
+        yield made, disk
+
+
+@pytest.mark.full
+def test_a_follower_with_a_full_disk(small_disk, mount_on, prefix, tmp_path):
+    cluster, disk = small_disk
+    put(cluster[0], f"{prefix}app/f", b"old")
+    bounded = mount_on(cluster[0], "max_staleness=3")
+    reader, writer = (mount_on(None, source=cluster.endpoints()) for _ in range(2))
+    with (
+        contextlib.closing(syncing.Sync(cluster, tmp_path, "moving", path=f"{prefix}app")) as moving,
+        contextlib.closing(syncing.Sync(cluster[0], tmp_path, "stuck", path=f"{prefix}app")) as stuck,
+    ):
+        for sync in moving, stuck:
+            sync.wait_for({"f": "old"})
+        assert read(bounded.at("app/f")) == read(reader.at("app/f")) == b"old"
+        disk.fill(leave=0)
+        wait_until("writes are rejected", lambda: refusal(lambda: write(writer.at("w"), b"x")) == errno.ENOSPC)
+        wait_until(writer.log_tail, lambda: not refusal(lambda: write(writer.at("w"), b"x")))
+        for _ in range(40):  # more than the follower's log has space for
+            put(cluster[1], "filler", bytes(1 << 20))
+        put(cluster[1], f"{prefix}app/f", b"new")
+        wait_until("reads fail", lambda: refusal(lambda: read(bounded.at("app/f"))) == errno.ESTALE)
+        assert refusal(lambda: read(mount_on(cluster[0], "max_staleness=1000").at("app/f"))) == errno.ESTALE
+        wait_until(reader.log_tail, lambda: read(reader.at("app/f")) == b"new")
+        moving.wait_for({"f": "new"})
+        stuck.wait_logged("sync.store_failed")
+        disk.empty()
+        wait_until("reads resume", lambda: not refusal(lambda: read(bounded.at("app/f"))))
+        assert read(bounded.at("app/f")) == b"new"
