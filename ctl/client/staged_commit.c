@@ -18,7 +18,7 @@
 #include "raftd/state/kv/kv_budget.h"
 #include "raftd/state/members/cluster_version.h"
 
-#define CHUNK_BYTES (1u << 20) /* halved until the members accept it */
+#define CHUNK_BYTES (1u << 20)              /* halved until the members accept it */
 #define ROLLBACK_GRACE_S (30 * 24 * 3600ll) /* how long a rollback stays possible after its deadline, for example during an alarm */
 #define RECORD_OVERHEAD_BYTES 128u          /* what a member stores with each key, with a typical author */
 #define COMMIT_BYTES_PER_S (4u << 20)       /* the slowest commit that the client waits for */

@@ -123,7 +123,8 @@ static void authenticate(struct identity *i, struct slice password)
     r.name = (char *)(uintptr_t)i->conf.user;
     r.password = (char *)(uintptr_t)buf_text(&text);
     store_pack(&r.base, &request);
-    i->call = grpc_unary_start(fs->channel, UNARY_WITHOUT_TOKEN, PATH_AUTHENTICATE, buf_slice(&request), store_timeout(fs), on_authenticated, i);
+    i->call =
+        grpc_unary_start(fs->channel, UNARY_WITHOUT_TOKEN, PATH_AUTHENTICATE, buf_slice(&request), store_timeout(fs), on_authenticated, i);
     credentials_wipe(&request);
     credentials_wipe(&text);
 }

@@ -63,11 +63,6 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     return op;
 }
 
-int64_t op_expiry_ns(const struct op *op)
-{
-    return grpc_channel_expiry_ns(op->fs->channel, (struct grpc_timeout){op->deadline_ns, op->idle_timeout_ns});
-}
-
 void op_end_turn(struct op *op, struct name_lock *l)
 {
     struct fs *fs = op->fs;
@@ -596,13 +591,6 @@ void op_call(struct op *op, const char *path, bool repeatable, op_then_fn then)
     send_request(op);
     if (op->req)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
-}
-
-void op_note_write_result(struct op *op, int64_t rev)
-{
-    if (op->change && rev)
-        NOTIFY_SUBSCRIBERS(op->fs, on_own_write, op, rev);
-    op->change = 0;
 }
 
 /* ---- turns ---- */

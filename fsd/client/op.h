@@ -43,7 +43,7 @@ struct op_call {
     unsigned fences;     /* the number of its caller's locks that a write depends on (fence.h) */
     struct op_guard guard;
     op_then_fn then;
-    int64_t pause_ns;            /* before the retry */
+    int64_t pause_ns; /* before the retry */
     unsigned retries;
     struct loop_timer timer;     /* for the retry, or for the deadline while waiting for a turn */
     struct loop_timer grace;     /* limits the wait for a response after an interrupt */
@@ -92,17 +92,17 @@ struct op {
     const char *what; /* the call, for the log */
     TAILQ_ENTRY(op) link;
     int64_t deadline_ns, idle_timeout_ns; /* as in struct grpc_timeout; see op_expiry_ns */
-    int64_t closing_until_ns; /* of a closing commit: other calls wait for it until then; else 0 (closing.h) */
-    uint64_t fence_epoch;     /* at the start (fence.h) */
-    int64_t floor_rev;        /* newest revision seen at the start; a read with an older response is retried */
-    int64_t rev;              /* of the last response */
-    bool predates_restore;    /* what it knows may be of a lost history, so its current or next request fails with ST_STALE */
-    bool linearizable;        /* its reads must be linearizable */
-    bool omits_value;         /* the request omits the value (fsd/cache/cached_value.h) */
-    bool needs_value;         /* the omitted value was not cached */
-    bool is_counted;          /* the lookup count for its reply has been taken */
-    bool via_other_view;      /* it came through a view other than the plain tree */
-    uint64_t change;          /* the number of its write in flight (op_queues.writes), or 0 */
+    int64_t closing_until_ns;             /* of a closing commit: other calls wait for it until then; else 0 (closing.h) */
+    uint64_t fence_epoch;                 /* at the start (fence.h) */
+    int64_t floor_rev;                    /* newest revision seen at the start; a read with an older response is retried */
+    int64_t rev;                          /* of the last response */
+    bool predates_restore;                /* what it knows may be of a lost history, so its current or next request fails with ST_STALE */
+    bool linearizable;                    /* its reads must be linearizable */
+    bool omits_value;                     /* the request omits the value (fsd/cache/cached_value.h) */
+    bool needs_value;                     /* the omitted value was not cached */
+    bool is_counted;                      /* the lookup count for its reply has been taken */
+    bool via_other_view;                  /* it came through a view other than the plain tree */
+    uint64_t change;                      /* the number of its write in flight (op_queues.writes), or 0 */
     unsigned attempts;
     struct buf request;       /* the next one */
     struct ino *ino, *parent; /* held; may be NULL */
@@ -186,9 +186,9 @@ void op_log_failure(struct op *op, enum status st, struct slice text);
 void op_fail_denied(struct op *op, bool is_write);
 void op_end(struct op *op);
 /* Returns when op times out, unless a transfer makes further progress. */
-int64_t op_expiry_ns(const struct op *op);        /* frees an op that has replied */
-void op_abort_all(struct fs *fs);  /* at unmount: ends the ops that the kernel waits for */
-void op_force_abort_all(void *fs); /* also ends background ops */
+int64_t op_expiry_ns(const struct op *op); /* frees an op that has replied */
+void op_abort_all(struct fs *fs);          /* at unmount: ends the ops that the kernel waits for */
+void op_force_abort_all(void *fs);         /* also ends background ops */
 void op_set_ino(struct op *op, struct ino *i);
 void op_set_parent(struct op *op, struct ino *i);
 void op_set_directory(struct op *op, struct ino *i); /* accepts NULL */

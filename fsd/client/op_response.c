@@ -93,3 +93,10 @@ bool op_is_behind(struct op *op, const struct view *view, const Etcdserverpb__Re
     fs_note_revision(op->fs, h);
     return false;
 }
+
+void op_note_write_result(struct op *op, int64_t rev)
+{
+    if (op->change && rev)
+        NOTIFY_SUBSCRIBERS(op->fs, on_own_write, op, rev);
+    op->change = 0;
+}

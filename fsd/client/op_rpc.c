@@ -82,3 +82,8 @@ void op_add_conditions(struct op *op)
     if (op->call.guard.count && !op->call.repeatable)
         op->call.then = on_guarded_write;
 }
+
+int64_t op_expiry_ns(const struct op *op)
+{
+    return grpc_channel_expiry_ns(op->fs->channel, (struct grpc_timeout){op->deadline_ns, op->idle_timeout_ns});
+}
