@@ -44,12 +44,12 @@ CHMOD_IS_SKIPPED = Tolerance("identity: chmod in a lost directory finds that mod
 LEASED_MARKER = Tolerance("identity: a file with a lease cannot be renamed to a marker")
 FOREIGN_LEASE = Tolerance("identity: a restricted store user cannot rename the files of another's lease")
 OLD_ATTRIBUTES = Tolerance("identity: a recreated file has its old owner or mode")
-CALLS_ON_FILES = "write", "fsync", "close"
+CALLS_ON_FILES = "write", "fsync"
 LOST_IS_STALE = {call: Tolerance(f"identity: {call} of a lost file gets ESTALE") for call in CALLS_ON_FILES}
 OVERTAKEN_IS_STALE = {call: Tolerance(f"identity: {call} of an overtaken file gets ESTALE") for call in CALLS_ON_FILES}
 STEP_IS_DROPPED = Tolerance("identity: a deferred truncation or creation is not committed")
 FTRUNCATE_KEEPS = Tolerance("identity: ftruncate drops an overtaken truncation")
-REOPENS = Tolerance("identity: a descriptor acts as if it had just been opened")
+REOPENS = Tolerance("identity: a descriptor goes on to the file that now has its name")
 REOPENS_REMOVED = Tolerance("identity: a descriptor goes on to a file that its machine then removes")
 FCHMOD_FAILS = {error: Tolerance(f"identity: fchmod of a moved or replaced file gets {error}") for error in ("ESTALE", "EPERM", "ENOENT")}
 FCHMOD_IN_MEMORY = Tolerance("identity: fchmod of a moved or replaced file is not stored")
@@ -423,8 +423,8 @@ class Oracle:
         return handle.is_lost or (handle.may_be_refused and (handle.is_overtaken or handle.may_be_overtaken or handle.replaces))
 
     def _expect_success_or_stale(self, found, handle, call):
-        tolerance = (LOST_IS_STALE if handle.is_lost else OVERTAKEN_IS_STALE).get(call)
-        if not (tolerance and tolerance.accepts(found == "ESTALE" and self._may_be_stale(handle))):
+        tolerance = (LOST_IS_STALE if handle.is_lost else OVERTAKEN_IS_STALE)[call]
+        if not tolerance.accepts(found == "ESTALE" and self._may_be_stale(handle)):
             self._expect(found, None)
 
     def _apply_deferred(self, handle):
@@ -562,7 +562,7 @@ class Oracle:
                 other.place = Place(other.name, other.place.view)
         found = self._use(handle, os.close)
         handle.fd = -1
-        self._expect_success_or_stale(found, handle, "close")
+        self._expect(found, None)
         if handle.deferred:
             handle.machine.wait_idle()
         self._end_deferral(handle)
