@@ -42,9 +42,12 @@ def slow_members(node):
 def test_a_learner_gets_each_byte_once(raftd, tmp_path, hosts, is_old):
     """A learner of the previous release gives up a snapshot after a second without a heartbeat, so it gets a faster line."""
     program = releases.program("raftd", releases.PREVIOUS) if is_old else raftd
-    with servers.Node(raftd, tmp_path, host=hosts[0]) as leader, contextlib.closing(
-        servers.Node(program, tmp_path, "far", host=hosts[1])
-    ) as node:
+    node = servers.Node(program, tmp_path, "far", host=hosts[1])
+    with servers.Node(program, tmp_path, host=hosts[0]) as leader, contextlib.closing(node):
+        if is_old:
+            leader.stop()
+            leader.program, leader.flags = raftd, ["--hold-cluster-version"]
+            leader.start()
         with servers.truncating_log([leader], in_flight=1):
             kv.put(leader, b"large", VALUE)
         hosts[1].limit(50 if is_old else 1)
