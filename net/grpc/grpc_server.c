@@ -179,7 +179,7 @@ void server_conn_watch_patience(struct server_conn *sc)
 }
 
 /* During a shutdown, the acknowledgment of a PING has another meaning. */
-void grpc_call_report_progress(struct grpc_call *call)
+static void report_progress(struct grpc_call *call)
 {
     struct server_conn *sc = call->sc;
     int64_t now = loop_now_ns(call->server->options.loop);
@@ -191,13 +191,24 @@ void grpc_call_report_progress(struct grpc_call *call)
     conn_flush_later(&sc->conn);
 }
 
+void grpc_server_report_progress(struct grpc_server *s)
+{
+    struct server_conn *sc;
+    struct grpc_call *call;
+
+    TAILQ_FOREACH(sc, &s->conns, link)
+        TAILQ_FOREACH(call, &sc->calls, link)
+            if (call->half_closed && !call->responded && call->deadline_ns == INT64_MAX)
+                report_progress(call);
+}
+
 /* Behind a proxy, the client's own socket does not show how its request advances. */
 void call_note_arrival(struct grpc_call *call, size_t len)
 {
     if (call->body_bytes % REQUEST_STEP_BYTES < len)
         call->advanced_ns = loop_now_ns(call->server->options.loop);
     if (!call->method->client_streams)
-        grpc_call_report_progress(call);
+        report_progress(call);
 }
 
 int64_t call_arrival_deadline_ns(const struct grpc_call *call)

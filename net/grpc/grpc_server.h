@@ -112,6 +112,8 @@ void grpc_server_accept_on(struct grpc_server *s, int fd, const struct grpc_port
  * its client has its last answer. grpc_server_free ends what is left.
  */
 void grpc_server_drain(struct grpc_server *s);
+/* Sends GRPC_PROGRESS_PING to the clients that wait for a response without a deadline. Each gets at most two a second. */
+void grpc_server_report_progress(struct grpc_server *s);
 /* While it drains: did clients take something since this was asked last? */
 bool grpc_server_gets_on(struct grpc_server *s);
 void grpc_server_free(struct grpc_server *s);
@@ -168,8 +170,6 @@ struct slice grpc_call_metadata(const struct grpc_call *call, const char *name);
 
 /* grpc-timeout as an instant of loop_now_ns; INT64_MAX without one. */
 int64_t grpc_call_deadline_ns(const struct grpc_call *call);
-/* Notifies the client that the call waits for a transfer that makes progress. A connection gets at most two such reports a second. */
-void grpc_call_report_progress(struct grpc_call *call);
 bool grpc_call_is_canceled(const struct grpc_call *call);
 
 /*

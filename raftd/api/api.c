@@ -213,6 +213,7 @@ static void pass_door(struct grpc_call *call, struct slice message, struct api *
     const struct api_method *row = api_method_of(call);
     enum status st = has_too_many_parts(a, row, message) ? ST_TOO_MANY_OPS : admit(a, row, call);
 
+    progress_reports_note_request(a);
     if (grpc_call_is_paused(call))
         return;
     if (st != ST_OK) {
@@ -315,6 +316,7 @@ struct api *api_new(struct loop *l, struct node *n)
     wait_queues_init(a);
     require_leader_init(a);
     catch_up_gate_init(a);
+    progress_reports_init(a);
     return a;
 }
 
@@ -380,6 +382,7 @@ void api_free(struct api *a)
     etcd_spools_fini(a);
     api_hash_fini(a);
     api_relay_fini(a);
+    progress_reports_fini(a);
     catch_up_gate_fini(a);
     require_leader_fini(a);
     wait_queues_fini(a);

@@ -19,6 +19,7 @@ libapi_a_SOURCES = \
 	raftd/api/core/rate_limit.c raftd/api/core/rate_limit.h \
 	raftd/api/core/reply.c raftd/api/core/reply.h \
 	raftd/api/core/catch_up_gate.c raftd/api/core/catch_up_gate.h \
+	raftd/api/core/progress_reports.c raftd/api/core/progress_reports.h \
 	raftd/api/core/require_leader.c raftd/api/core/require_leader.h \
 	raftd/api/dispatch/deferred.c raftd/api/dispatch/deferred.h \
 	raftd/api/dispatch/long_range.c raftd/api/dispatch/long_range.h \

@@ -16,6 +16,7 @@
 #include "raftd/api/core/limiter.h"
 #include "raftd/api/core/prefetcher.h"
 #include "raftd/api/core/catch_up_gate.h"
+#include "raftd/api/core/progress_reports.h"
 #include "raftd/api/core/require_leader.h"
 
 struct response_budget {
@@ -57,6 +58,7 @@ struct api {
     struct prefetcher prefetcher;
     struct require_leader require_leader;
     struct catch_up_gate catch_up_gate;
+    struct progress_reports progress_reports;
 
     struct identity *identity;
     struct api_credentials *credentials;

@@ -129,6 +129,22 @@ def test_publish_sync_and_save(site, tmp_path):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_slow_links_between_the_members(raftd, raftfs, net, tmp_path, role):
+    with servers.Cluster(raftd, 3, tmp_path, hosts=net.hosts) as cluster:
+        servers.wait_version_raised(cluster)
+        member = cluster.leader() if role == "leader" else cluster.followers()[0]
+        source = ",".join(node.client_url for node in sorted(cluster, key=lambda node: node is not member))
+        for host in net.hosts:
+            host.limit(1)
+        with mounts.Mount(raftfs, source, ["prefix=/app/", "commit=close"]) as mount, keeping_a_lock(mount):
+            write(mount.at("f"), LARGE)
+            done = run_raftctl(source, "publish", tree_of(tmp_path / "tree", "f"), "/app/published")
+            assert done.returncode == 0, done
+        assert get(member, b"f") == get(member, b"published/f") == LARGE
+
+
+@pytest.mark.full
 def test_a_timeout_that_the_user_has_set_is_a_deadline(site, raftfs):
     put(site.node, b"large", LARGE)
     done = site.raftctl("get", "/app/large", "--command-timeout=5s")
