@@ -95,15 +95,6 @@ static bool write_sealed(struct conn *c)
     return alive;
 }
 
-static bool write_out(struct conn *c)
-{
-    bool alive = c->tls ? write_sealed(c) : write_bytes(c, &c->out);
-
-    if (!buf_len(&c->out) && c->out.cap > c->idle_bytes)
-        buf_fini(&c->out);
-    return alive;
-}
-
 /* Closing now could take back what is on its way: the kernel answers what still comes with a reset. */
 static bool has_parted(struct conn *c)
 {
@@ -124,9 +115,11 @@ static bool fill_and_write(struct conn *c)
         if (!c->mute && is_open(c) && buf_len(&c->out) < c->fill_bytes)
             c->fill_fn(c->arg, &c->out);
         c->more = !c->mute && buf_len(&c->out) >= c->fill_bytes;
-        if (!write_out(c))
+        if (!(c->tls ? write_sealed(c) : write_bytes(c, &c->out)))
             return false;
     } while (c->more && is_open(c) && !conn_has_output(c) && c->sent < end);
+    if (!buf_len(&c->out) && c->out.cap > c->idle_bytes)
+        buf_fini(&c->out);
     return true;
 }
 
