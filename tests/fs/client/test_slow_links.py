@@ -5,7 +5,6 @@ import concurrent.futures
 import contextlib
 import errno
 import fcntl
-import os
 import random
 import subprocess
 
@@ -96,6 +95,26 @@ def test_a_mount_transfers_each_file_once_and_keeps_its_lock(site, raftfs):
         assert download.result() == LARGE
         assert mount.counters()["store_sent_bytes"] < ONCE
     assert get(site.node, b"up") == LARGE
+
+
+@pytest.mark.full
+def test_a_router_that_queues_for_seconds(site, raftfs):
+    site.host.limit(1, queue_ms=2000)
+    test_a_mount_transfers_each_file_once_and_keeps_its_lock(site, raftfs)
+
+
+@pytest.mark.full
+def test_a_running_sync_downloads_a_publication_once(site, tmp_path):
+    put(site.node, b"old", b"")
+    command = [raftctl.find(), "sync", "/app", tmp_path / "copy", f"--endpoints={site.url}"]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, preexec_fn=site.host.enter) as sync:
+        try:
+            wait_until("the host reports", lambda: list(syncing.states(site.node).values()) == ["applied"])
+            raftctl.run(site.node, "publish", tree_of(tmp_path / "tree", ["old", "f"]), "/app", "--wait")
+        finally:
+            sync.terminate()
+        assert b"store_failed" not in sync.stderr.read()
+    assert read(tmp_path / "copy/f") == LARGE and site.host.traffic()[0] < len(LARGE) + ONCE
 
 
 @pytest.mark.full
