@@ -222,7 +222,8 @@ enum status contact_store(struct fs *fs, const struct mount_conf *c, const bool 
     bool is_alone = c->endpoint_count == 1, met_learner = st == ST_NOT_FOR_LEARNER;
 
     /* Only -o wait= waits for the promotion of a learner that is the one endpoint. */
-    while (store_may_recover(st) && !(met_learner && is_alone && !c->wait_ns) && !*ending && loop_now_ns(fs->loop) < until) {
+    while ((store_may_recover(st) || store_may_fail_over(fs, st)) && !(met_learner && is_alone && !c->wait_ns) && !*ending &&
+           loop_now_ns(fs->loop) < until) {
         int64_t again_ns = loop_now_ns(fs->loop) + RETRY_MS * NS_PER_MS;
         do
             loop_run_once(fs->loop, RETRY_MS);

@@ -48,4 +48,10 @@ static inline bool current_check_passed(enum status st)
     return st == ST_OK || st == ST_PERMISSION_DENIED;
 }
 
+/* Returns whether a read was rejected for a fault of the member itself, so that only another member can serve it. */
+static inline bool status_blames_member(enum status st)
+{
+    return status_grpc_code(st) == GRPC_DATA_LOSS || st == ST_DAMAGED_HERE || st == ST_MEMBER_TOO_SMALL;
+}
+
 #endif

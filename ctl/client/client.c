@@ -583,11 +583,6 @@ static bool is_read_only(const char *path, struct slice request)
     return only_reads || strcmp(path, PATH_RANGE) == 0 || strcmp(path, PATH_MEMBERS) == 0;
 }
 
-static bool is_broken_member(enum status st)
-{
-    return status_grpc_code(st) == GRPC_DATA_LOSS || st == ST_DAMAGED_HERE || st == ST_MEMBER_TOO_SMALL;
-}
-
 /* A member that has never caught up is silent at first, and later rejects calls with ST_NO_LEADER, without executing them. */
 static void call_with_failover(struct client *c, const char *path, struct slice request, struct call *call)
 {
@@ -601,7 +596,7 @@ static void call_with_failover(struct client *c, const char *path, struct slice 
         call_once(c, path, request, client_timeout(c, start_ns), call);
         if (attempts >= c->endpoint_count || client_has_timed_out(c, start_ns))
             return;
-        if (call->status == ST_NO_LEADER || (is_repeatable && is_broken_member(call->status)))
+        if (call->status == ST_NO_LEADER || (is_repeatable && status_blames_member(call->status)))
             grpc_channel_reconnect(c->channel); /* the channel leaves a learner by itself */
         else if (call->status != ST_NOT_FOR_LEARNER && !(call->status == ST_UNREACHABLE && is_repeatable))
             return;

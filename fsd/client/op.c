@@ -362,7 +362,7 @@ static bool is_worth_repeating(struct op *op, enum status st)
     case ST_STOPPED:
         return may_be_sent_again(op);
     default:
-        return false;
+        return op->call.repeatable && store_may_fail_over(op->fs, st);
     }
 }
 

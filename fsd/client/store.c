@@ -3,6 +3,8 @@
 
 #include <errno.h>
 
+#include "fskeys/failover.h"
+
 void fs_root_range(const struct fs *fs, struct slice *ret_key, struct buf *ret_end)
 {
     static const uint8_t first[1] = {1};
@@ -20,6 +22,14 @@ bool fs_is_top(const struct fs *fs, const struct ino *dir)
 bool store_may_recover(enum status st)
 {
     return status_errno(st) == ETIMEDOUT || status_errno(st) == EHOSTUNREACH || st == ST_NOT_FOR_LEARNER;
+}
+
+bool store_may_fail_over(const struct fs *fs, enum status st)
+{
+    unsigned count, current;
+
+    grpc_channel_endpoints(fs->channel, &count, &current);
+    return count > 1 && status_blames_member(st);
 }
 
 int lease_error(enum status st)

@@ -35,6 +35,8 @@ bool fs_is_top(const struct fs *fs, const struct ino *dir);
 
 /* Returns whether waiting may help: the store is unreachable or has no quorum, or the member is a learner. */
 bool store_may_recover(enum status st);
+/* Returns whether the member has rejected a read for its own fault, and the mount has another endpoint to move to. */
+bool store_may_fail_over(const struct fs *fs, enum status st);
 /* Maps the status of a request to the Lease service to 0 or an errno. */
 int lease_error(enum status st);
 

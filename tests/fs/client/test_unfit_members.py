@@ -15,6 +15,9 @@ import raftctl
 import servers
 import syncing
 from conftest import read, refusal, sh, wait_until, write
+from gateway import Gateway
+
+DATA_LOSS = 15
 
 
 def endpoints(cluster, first):
@@ -85,6 +88,37 @@ def test_a_user_with_one_prefix_logs_in_elsewhere(cluster, raftfs, tmp_path):
         assert raftctl.run(source, "get", "/app/f", "--user=app:secret") == "old"
         with mounts.Mount(raftfs, source, options) as after:
             assert read(before.linearizable("f")) == read(after.linearizable("f")) == b"old"
+
+
+@pytest.mark.full
+def test_reads_outlast_a_member_that_reports_corruption(raftd_cluster, mount_on, prefix):
+    node = raftd_cluster.leader()
+    put(node, f"{prefix}f", b"value")
+    with Gateway(node.client_port) as unfit:
+        source = f"{unfit.url},{node.client_url}"
+        mount = mount_on(None, source=source)
+        rejection = DATA_LOSS, "etcdserver: corrupt cluster"
+        with unfit.refusing("KV/Range", *rejection), unfit.refusing("KV/Txn", *rejection):
+            assert read(mount.at("f")) == read(mount_on(None, source=source).at("f")) == b"value"
+            assert raftctl.run(source, "get", f"{prefix}f") == "value"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("program", ["raftd"], indirect=True)
+def test_clients_pass_over_a_member_that_repairs_itself(cluster, mount_on, prefix):
+    unfit = cluster.followers()[0]
+    for value in b"a byte of this flips", b"value":
+        put(unfit, f"{prefix}f", value)
+    cluster.wait_idle()
+    unfit.kill9()
+    for log in unfit.files("member/wal/*.wal"):
+        log.write_bytes(log.read_bytes().replace(b"this flips", b"This flips"))
+    unfit.host.cut()  # so that the repair does not end
+    unfit.start(wait=False)
+    wait_until(unfit.log_tail, lambda: unfit.files("member/repairing") and unfit.can_connect())
+    assert "no leader" in raftctl.refusal(unfit, "get", f"{prefix}f")  # from now on, it rejects calls instead of holding them
+    write(mount_on(None, source=endpoints(cluster, unfit)).at("f"), b"new")
+    assert raftctl.run(endpoints(cluster, unfit), "get", f"{prefix}f") == "new"
 
 
 @pytest.fixture
