@@ -109,9 +109,13 @@ static enum fault find_fault(const struct participant *p, bool is_late)
 
 void participant_judge(struct participant *p, bool is_late)
 {
+    if (p->role == ROLE_GONE && p->is_exposed && p->seen) { /* its ticket still admits it, and the candidate may have cut it off */
+        p->role = ROLE_ADMITTED;
+        p->is_named = false;
+    }
     if (!participant_is_judged(p))
         return;
-    if (!p->seen && !p->is_exposed) { /* an ephemeral host has ended, or an operator has retired it */
+    if (!p->seen && (!p->is_exposed || p->has_joined)) { /* an ephemeral host has ended, or an operator has retired it */
         p->role = ROLE_GONE;
         return;
     }

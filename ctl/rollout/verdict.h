@@ -28,7 +28,7 @@ enum role {
     ROLE_ADMITTED,
     ROLE_FAILED,
     ROLE_UNCHANGED, /* its files stay the same, so it can prove nothing */
-    ROLE_GONE,      /* its report has vanished before it was admitted, so it is no longer judged */
+    ROLE_GONE,      /* its report has vanished, but not while it loaded the candidate, so it is no longer judged */
 };
 
 enum fault { FAULT_NONE, FAULT_REJECTED, FAULT_UNHEALTHY, FAULT_MISSING, FAULT_SILENT, FAULT_LEFT };
