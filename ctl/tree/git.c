@@ -484,6 +484,24 @@ void git_commit_fini(struct git_commit *c)
     buf_fini(&c->ambiguous_name);
 }
 
+enum status git_find_ancestry(const char *dir, const char *id, struct slice other, enum git_ancestry *ret_ancestry, struct error *ret_error)
+{
+    struct reader r = {.dir = dir, .error = ret_error};
+    struct buf text = {0};
+    enum status st = ST_OK;
+
+    (void)split_existing(&r);
+    buf_append_slice(&text, other);
+    if (strspn(buf_text(&text), HEX_DIGITS) == other.len &&
+        run(&r, WORDS("merge-base", "--is-ancestor", buf_text(&text), id), NULL) == ST_OK)
+        *ret_ancestry = GIT_CONTAINS;
+    else if ((st = r.git.has_hung ? ST_IO : run(&r, WORDS("rev-parse", "--is-shallow-repository"), &text)) == ST_OK)
+        *ret_ancestry = slice_is(buf_slice(&text), "true") ? GIT_SHALLOW : GIT_LACKS;
+    buf_fini(&text);
+    buf_fini(&r.cwd);
+    return st;
+}
+
 /* ---- the working tree ---- */
 
 /* `real` is an absolute path without links. */

@@ -22,6 +22,11 @@ enum status tree_read_git(struct tree *t, const char *dir, const char *ref, cons
                           struct error *ret_error) MUST_CHECK;
 void git_commit_fini(struct git_commit *c);
 
+enum git_ancestry { GIT_CONTAINS, GIT_LACKS, GIT_SHALLOW /* the clone has too little history to tell */ };
+/* Finds out whether the commit `id` of the repository of `dir` contains `other`, which may be any text. */
+enum status git_find_ancestry(const char *dir, const char *id, struct slice other, enum git_ancestry *ret_ancestry,
+                              struct error *ret_error) MUST_CHECK;
+
 /*
  * Lists the untracked files that git ignores at or below `path`. Each is relative to `path`, and followed by a NUL; a nested repository ends
  * with '/'. Outside a working tree the list is empty, and git is not run.
