@@ -206,8 +206,15 @@ static void warn_if_out_of_date(struct slice prefix, struct slice file)
     buf_fini(&why);
 }
 
-/* *ret_verdict is how the directory will be, or NULL if its signature file will match, or that of a parent will take its place. */
-static enum status predict(const struct changes *ch, struct client *c, struct slice key, bool is_nested, const char **ret_verdict,
+struct prediction {
+    const struct changes *changes; /* NULL: none */
+    int64_t rev;                   /* that they apply to; 0: the current one */
+    bool is_nested;                /* the signature of a parent takes the place of a missing one */
+    bool is_quiet;
+};
+
+/* *ret_verdict is how the directory of the signature file `key` will be, or NULL if it will have a matching signature. */
+static enum status predict(const struct prediction *p, struct client *c, struct slice key, const char **ret_verdict,
                            struct error *ret_error)
 {
     const Mvccpb__KeyValue *kv = NULL;
@@ -217,23 +224,25 @@ static enum status predict(const struct changes *ch, struct client *c, struct sl
     struct manifest m;
     struct listing l;
     struct error ignored; /* hosts reject such a tree for its own sake */
-    enum status st = listing_read(&l, c, prefix, 0, ret_error);
+    enum status st = listing_read(&l, c, prefix, p->rev, ret_error);
 
     store_view_init(&v, c);
     v.rev = l.version.read_rev;
     manifest_init(&m);
     if (st == ST_OK && (st = listing_read_marker_sizes(&l, c, ret_error)) == ST_OK) {
-        candidate_predict(&l, prefix, &ch->steps);
+        if (p->changes)
+            candidate_predict(&l, prefix, &p->changes->steps);
         kv = key_set_find(&l.keys, key);
     }
     if (kv && !key_is_candidate(kv))
         st = store_view_get(&v, key, &kv, ret_error);
-    *ret_verdict = kv ? "altered" : is_nested ? NULL : "unsigned";
+    *ret_verdict = kv ? "altered" : p->is_nested ? NULL : "unsigned";
     if (st == ST_OK && kv && signature_parse(value_of(kv), &s) && manifest_list(&m, &l, prefix, &ignored) == ST_OK) {
         st = digests_fill(&m, &(struct digest_source){c, v.rev, l.keys.is_raftd, NULL}, ret_error);
         if (st == ST_OK && signature_covers(&s, &m)) {
             *ret_verdict = NULL;
-            warn_if_out_of_date(prefix, value_of(kv));
+            if (!p->is_quiet)
+                warn_if_out_of_date(prefix, value_of(kv));
         }
     }
     manifest_fini(&m);
@@ -248,7 +257,9 @@ static enum status tolerate(enum status st)
     return st == ST_PERMISSION_DENIED || st == ST_COMPACTED ? ST_OK : st;
 }
 
-enum status signing_warn(const struct changes *ch, bool is_signed, struct client *c, struct error *ret_error)
+/* Prints warnings if ret_first is NULL. */
+static enum status check_signatures(const struct changes *ch, bool is_signed, struct client *c, struct buf *ret_first,
+                                    struct error *ret_error)
 {
     struct buf path = {0};
     struct key_set found;
@@ -272,7 +283,12 @@ enum status signing_warn(const struct changes *ch, bool is_signed, struct client
                     CHECKED_SIGNATURES_MAX);
             break;
         }
-        st = predict(ch, c, key, is_covered || has_signed_parent(&found, key), &verdict, ret_error);
+        st = predict(&(struct prediction){ch, 0, is_covered || has_signed_parent(&found, key), ret_first != NULL}, c, key, &verdict,
+                     ret_error);
+        if (st == ST_OK && verdict && ret_first) {
+            buf_append_slice(ret_first, parent_prefix(key));
+            break;
+        }
         buf_clear(&path);
         key_to_path(parent_prefix(key), &path);
         if (st == ST_OK && verdict)
@@ -284,5 +300,28 @@ enum status signing_warn(const struct changes *ch, bool is_signed, struct client
     }
     key_set_fini(&found);
     buf_fini(&path);
+    return st;
+}
+
+enum status signing_warn(const struct changes *ch, bool is_signed, struct client *c, struct error *ret_error)
+{
+    return check_signatures(ch, is_signed, c, NULL, ret_error);
+}
+
+enum status signing_find_broken(const struct changes *ch, struct client *c, struct buf *ret_prefix, struct error *ret_error)
+{
+    return check_signatures(ch, false, c, ret_prefix, ret_error);
+}
+
+enum status signing_is_altered(struct client *c, struct slice prefix, int64_t rev, bool *ret_is_altered, struct error *ret_error)
+{
+    const char *verdict = NULL;
+    struct buf key = {0};
+    enum status st =
+        predict(&(struct prediction){.rev = rev, .is_nested = true, .is_quiet = true}, c, signature_key(prefix, &key), &verdict, ret_error);
+
+    if (st == ST_OK)
+        *ret_is_altered = verdict != NULL;
+    buf_fini(&key);
     return st;
 }

@@ -19,5 +19,10 @@ enum status signing_keep_stored(struct tree *t, struct listing *current, struct 
  * ch->directory. It checks no keys, and skips the directories that the user may not read.
  */
 enum status signing_warn(const struct changes *ch, bool is_signed, struct client *c, struct error *ret_error) MUST_CHECK;
+/* Appends the prefix of the first directory that signing_warn would name for unsigned changes, if there is one. */
+enum status signing_find_broken(const struct changes *ch, struct client *c, struct buf *ret_prefix, struct error *ret_error) MUST_CHECK;
+/* Finds out whether the directory has a signature file at `rev` that does not match its files. */
+enum status signing_is_altered(struct client *c, struct slice prefix, int64_t rev, bool *ret_is_altered,
+                               struct error *ret_error) MUST_CHECK;
 
 #endif
