@@ -112,6 +112,16 @@ static const Raftfs__Note *decode(const Mvccpb__KeyValue *kv, struct arena *aren
     return m;
 }
 
+bool note_decode(const Mvccpb__KeyValue *stamp, struct arena *arena, struct note *ret_note)
+{
+    const Raftfs__Note *m = decode(stamp, arena);
+
+    if (m)
+        *ret_note = (struct note){slice_of_field(m->message), slice_of_field(m->commit), m->rollback_of, m->revert_of,
+                                  slice_of_field(m->pending_key)};
+    return m != NULL;
+}
+
 int64_t note_find_rolled_back(const struct listing *l, int64_t rev)
 {
     struct arena arena;
@@ -205,13 +215,12 @@ enum status note_find_last(const struct listing *l, struct client *c, struct sli
 
 void note_history_take(struct note_history *h, const Mvccpb__Event *e)
 {
-    const Raftfs__Note *m = decode(e->kv, &h->arena);
+    struct note n;
 
-    if (!m || m->pending_key.len) /* the published directory has the message */
+    if (!note_decode(e->kv, &h->arena, &n) || n.pending_key.len) /* the published directory has the message */
         return;
     h->list = mem_grow(h->list, &h->cap, h->count + 1, sizeof *h->list);
-    h->list[h->count++] = (struct revision_note){
-        e->kv->mod_revision, {.message = slice_of_field(m->message), .commit = slice_of_field(m->commit), .rollback_of = m->rollback_of}};
+    h->list[h->count++] = (struct revision_note){e->kv->mod_revision, n};
 }
 
 static void on_event(void *arg, const Mvccpb__Event *e)

@@ -13,6 +13,7 @@
 #include "ctl/tree/listing.h"
 
 #define NOTE_MESSAGE_BYTES_MAX 16384u
+#define NOTE_COMMIT_DIGITS 12 /* that lists show of a commit ID */
 
 /* Any part may be empty. */
 struct note {
@@ -28,6 +29,8 @@ enum status note_check_message(const char *message, struct error *ret_error) MUS
 void note_add(const struct note *n, struct slice directory, struct changes *ch);
 /* Works as note_add for several distinct directories. */
 void note_add_each(const struct note *n, const struct slice *directories, size_t count, struct changes *ch);
+/* Returns false if the stamp has no note. The texts are allocated in the arena. */
+bool note_decode(const Mvccpb__KeyValue *stamp, struct arena *arena, struct note *ret_note);
 /* Returns a publication that the revision `rev` contains and that, by a note of the tree, was rolled back later; or 0. */
 int64_t note_find_rolled_back(const struct listing *l, int64_t rev);
 /* Returns whether a note of the tree says that a revision which `rev` contains was reverted later. */

@@ -8,6 +8,7 @@
 #include "ctl/config/pending_state.h"
 #include "ctl/rollout/candidate.h"
 #include "ctl/rollout/overview.h"
+#include "ctl/rollout/record_text.h"
 #include "ctl/rollout/roster.h"
 #include "ctl/rollout/waves.h"
 #include "ctl/sign/allowed_signers.h"
@@ -39,6 +40,32 @@ static void try_rollout(struct slice bytes)
     INVARIANT(waves_parse(buf_text(&text), &options, &error) != ST_OK || (options.count && options.count <= WAVES_MAX));
     buf_fini(&text);
     listing_fini(&l);
+}
+
+/* Whatever a writer stores as the records, they stay bounded, can be written again, and print no control character. */
+static void try_records(struct slice bytes)
+{
+    Mvccpb__KeyValue kv = {.value = field_of_slice(bytes), .mod_revision = 100};
+    struct buf encoded = {0}, text = {0};
+    struct records rs, again;
+
+    records_init(&rs, slice_of_text("/app/"));
+    records_init(&again, rs.prefix);
+    records_decode(&rs, &kv);
+    records_describe_rollout(&rs, &text);
+    records_publish(&rs, records_add(&rs, &(struct record){.id = THIS_REV, .message = bytes, .error = bytes}), THIS_REV);
+    records_encode(&rs, &encoded);
+    kv = (Mvccpb__KeyValue){.value = field_of_slice(buf_slice(&encoded)), .mod_revision = 101};
+    records_decode(&again, &kv);
+    INVARIANT(again.count == rs.count && again.count <= RECORDS_MAX && records_find_rev(&again, again.live_rev));
+    for (size_t i = 0; i < again.count; i++)
+        record_describe(&again.list[i], &text);
+    for (size_t i = text.start; i < text.end; i++)
+        INVARIANT(text.data[i] >= ' ' || text.data[i] == '\n');
+    records_fini(&rs);
+    records_fini(&again);
+    buf_fini(&encoded);
+    buf_fini(&text);
 }
 
 static void try_roster(struct slice bytes)
@@ -220,6 +247,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     arena_init(&arena);
     try_rollout(input);
     try_roster(input);
+    try_records(input);
     try_report(input, &arena);
     try_attributes(input, &arena);
     try_note(input);
