@@ -321,17 +321,20 @@ void driver_add_promotion(const struct driver *d, struct changes *ch)
 
     plan_key(d->roster->prefix, PART_DRIVER, &key);
     step_list_if_rev(&ch->head, buf_slice(&key), NO_END, d->driver_rev);
-    plan_key(d->roster->prefix, PART_PLAN, &key);
-    step_list_if_rev(&ch->head, buf_slice(&key), NO_END, d->plan.id);
-    step_list_delete(&ch->head, buf_slice(&key));
+    plan_add_deletion(PART_PLAN, d->plan.id, ch);
     buf_fini(&key);
 }
 
 enum status driver_stop(struct driver *d, struct error *ret_error)
 {
     int64_t rev = 0;
-    enum status st = plan_delete(d->client, d->roster->prefix, PART_DRIVER, d->driver_rev, &rev, ret_error);
+    struct changes ch;
+    enum status st;
 
+    changes_init(&ch, d->roster->prefix, false);
+    plan_add_deletion(PART_DRIVER, d->driver_rev, &ch);
+    st = changes_commit(&ch, d->client, &rev, ret_error);
+    changes_fini(&ch);
     if (rev)
         lease_keeper_revoke(&d->lease);
     if (st == ST_OK)

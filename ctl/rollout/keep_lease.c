@@ -2,10 +2,9 @@
 #include "ctl/rollout/keep_lease.h"
 
 #include "ctl/client/store_view.h"
+#include "ctl/rollout/plan.h"
 #include "proto/fields.h"
 #include "proto/wire.h"
-
-#define TTL_S 9000000000 /* the longest that etcd's API allows */
 
 static int64_t lease_id(const struct client *c)
 {
@@ -36,7 +35,7 @@ static enum status create(struct client *c, struct error *ret_error)
     int64_t rev = 0;
     enum status st;
 
-    wire_int(&request, 1, TTL_S);
+    wire_int(&request, 1, ENDLESS_TTL_S);
     wire_int(&request, 2, lease_id(c));
     st = rpc_send(c, RPC_LEASE_GRANT, buf_slice(&request), ret_error);
     buf_clear(&request);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "ctl/rollout/json_fields.h"
+#include "ctl/rollout/plan_store.h"
 #include "ctl/tree/path.h"
 
 #define NO_END slice_of(NULL, 0)
@@ -25,35 +26,6 @@ static enum status put_lock(const struct lease_keeper *lease, struct client *c, 
     buf_fini(&value);
     buf_fini(&request);
     return st;
-}
-
-/* Lists the staging keys at and below the directory, without their values. */
-static enum status list_staged(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
-{
-    struct buf key = {0};
-    enum status st;
-
-    k->is_keys_only = true;
-    buf_append(&key, STAGING_BEGIN, sizeof STAGING_BEGIN - 1);
-    buf_append_slice(&key, prefix);
-    st = listing_read_prefix(k, c, buf_slice(&key), ret_error);
-    buf_fini(&key);
-    return st;
-}
-
-/* Lists the locks that overlap with that of the directory, among other staging keys. */
-static enum status list_others(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
-{
-    struct buf key = {0};
-    enum status st = list_staged(k, c, prefix, ret_error);
-
-    while ((st == ST_OK || st == ST_PERMISSION_DENIED) && prefix.len > 1) {
-        prefix = parent_prefix(prefix);
-        plan_key(prefix, PART_LOCK, &key);
-        st = key_set_read(k, c, buf_slice(&key), NO_END, ret_error);
-    }
-    buf_fini(&key);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
 static enum status describe(struct client *c, struct slice key, int64_t rev, struct buf *out, struct error *ret_error)
@@ -95,7 +67,7 @@ static enum status find_holder(const struct lease_keeper *lease, struct client *
     st = key_set_read(&k, c, key, NO_END, ret_error);
     oldest = k.count ? k.list[0] : NULL;
     if (st == ST_OK && oldest && oldest->lease == lease->id)
-        st = list_others(&k, c, prefix, ret_error);
+        st = plan_list_overlapping(&k, c, prefix, PART_LOCK, ret_error);
     for (size_t i = 0; oldest && i < k.count; i++)
         if (staging_is_lock(key_of(k.list[i])) && k.list[i]->create_revision < oldest->create_revision)
             oldest = k.list[i];
@@ -131,7 +103,7 @@ enum status lock_note_revert(struct client *c, struct slice prefix, struct slice
     enum status st;
 
     key_set_init(&k);
-    st = list_others(&k, c, prefix, ret_error);
+    st = plan_list_overlapping(&k, c, prefix, PART_LOCK, ret_error);
     for (size_t i = 0; st == ST_OK && i < k.count; i++) {
         struct slice directory;
         if (!staging_is_lock(key_of(k.list[i])) || !staging_parse(key_of(k.list[i]), &directory))
@@ -160,7 +132,7 @@ enum status lock_read_reverts(struct client *c, struct slice prefix, int64_t rev
     enum status st;
 
     key_set_init(&k);
-    st = list_staged(&k, c, prefix, ret_error);
+    st = plan_list_staged(&k, c, prefix, ret_error);
     for (size_t i = 0; st == ST_OK && i < k.count; i++)
         if (plan_is_revert_key(key_of(k.list[i])) && k.list[i]->mod_revision > rev)
             st = key_set_read(notes, c, key_of(k.list[i]), NO_END, ret_error);

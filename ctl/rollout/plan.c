@@ -16,6 +16,22 @@ void plan_key(struct slice prefix, enum plan_part part, struct buf *ret_key)
     staging_key(prefix, 0, part, ret_key);
 }
 
+bool plan_key_parse(struct slice key, enum plan_part part, struct slice *ret_prefix)
+{
+    struct buf expected = {0};
+    struct slice prefix;
+    bool is_part;
+
+    if (!staging_parse(key, &prefix))
+        return false;
+    plan_key(prefix, part, &expected);
+    is_part = slice_equal(key, buf_slice(&expected));
+    if (is_part)
+        *ret_prefix = prefix;
+    buf_fini(&expected);
+    return is_part;
+}
+
 static int64_t hash_of(struct slice name)
 {
     uint8_t digest[DIGEST_SHA256_BYTES];

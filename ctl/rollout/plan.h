@@ -15,8 +15,9 @@
 #define CANDIDATE_BYTES_MAX (256u << 20) /* of the encoded changes, which each host holds in memory */
 #define CANDIDATE_CHUNK_BYTES (256u << 10)
 #define PLAN_HOLD_S_MAX 86400
+#define ENDLESS_TTL_S 9000000000 /* the longest that etcd's API allows */
 
-enum plan_part { PART_PLAN = 1, PART_DRIVER, PART_PROGRESS, PART_LOCK = STAGING_LOCK_NUMBER /* lock.h */ };
+enum plan_part { PART_PLAN = 1, PART_DRIVER, PART_PROGRESS, PART_LOCK = STAGING_LOCK_NUMBER /* lock.h */, PART_RECORDS /* records.h */ };
 
 struct plan {
     int64_t id, lease, time_ns; /* from the key; id is 0 if there is no plan */
@@ -39,6 +40,8 @@ struct plan_progress {
 void plan_key(struct slice prefix, enum plan_part part, struct buf *ret_key);
 void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key);
 void plan_revert_key(struct slice prefix, struct slice reverted, struct buf *ret_key); /* lock.h */
+/* Returns false unless the key is that part of some directory. *ret_prefix points into the key. */
+bool plan_key_parse(struct slice key, enum plan_part part, struct slice *ret_prefix);
 bool plan_is_ticket_key(struct slice key);
 bool plan_is_revert_key(struct slice key);
 

@@ -4,7 +4,6 @@
 #include <inttypes.h>
 
 #include "ctl/rollout/candidate.h"
-#include "ctl/tree/changes.h"
 #include "ctl/tree/path.h"
 
 #define NO_END slice_of(NULL, 0)
@@ -78,6 +77,60 @@ enum status plan_check_none(struct client *c, struct slice prefix, struct error 
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
+enum status plan_list_staged(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
+{
+    struct buf key = {0};
+    enum status st;
+
+    k->is_keys_only = true;
+    buf_append(&key, STAGING_BEGIN, sizeof STAGING_BEGIN - 1);
+    buf_append_slice(&key, prefix);
+    st = listing_read_prefix(k, c, buf_slice(&key), ret_error);
+    buf_fini(&key);
+    return st;
+}
+
+enum status plan_list_overlapping(struct key_set *k, struct client *c, struct slice prefix, enum plan_part part, struct error *ret_error)
+{
+    struct buf key = {0};
+    enum status st = plan_list_staged(k, c, prefix, ret_error);
+
+    while ((st == ST_OK || st == ST_PERMISSION_DENIED) && prefix.len > 1) {
+        prefix = parent_prefix(prefix);
+        plan_key(prefix, part, &key);
+        st = key_set_read(k, c, buf_slice(&key), NO_END, ret_error);
+    }
+    buf_fini(&key);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+enum status plan_find_running(struct client *c, struct slice prefix, struct buf *ret_directory, struct buf *ret_text,
+                              struct error *ret_error)
+{
+    struct slice directory;
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    st = plan_list_overlapping(&k, c, prefix, PART_PLAN, ret_error);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
+        struct stored_plan s;
+        if (!plan_key_parse(key_of(k.list[i]), PART_PLAN, &directory) ||
+            (buf_len(ret_directory) && buf_len(ret_directory) <= directory.len))
+            continue;
+        st = stored_plan_read(&s, c, directory, ret_error);
+        if (st == ST_OK && s.is_current && !s.plan.is_check_only) {
+            buf_clear(ret_directory);
+            buf_clear(ret_text);
+            buf_append_slice(ret_directory, directory);
+            stored_plan_describe(&s, directory, ret_text);
+        }
+        stored_plan_fini(&s);
+    }
+    key_set_fini(&k);
+    return st;
+}
+
 enum status plan_read_chunks(struct client *c, struct slice prefix, int64_t lease, uint32_t first, uint32_t count, int64_t rev,
                              struct buf *out, struct error *ret_error)
 {
@@ -132,6 +185,17 @@ enum status plan_read_candidate(struct client *c, struct slice prefix, int64_t i
     key_set_fini(&k);
     buf_fini(&key);
     return st;
+}
+
+void plan_add_deletion(enum plan_part part, int64_t rev, struct changes *ch)
+{
+    struct buf key = {0};
+
+    plan_key(ch->directory, part, &key);
+    step_list_if_rev(&ch->head, buf_slice(&key), NO_END, rev);
+    plan_key(ch->directory, PART_PLAN, &key);
+    step_list_delete(&ch->head, buf_slice(&key));
+    buf_fini(&key);
 }
 
 enum status plan_delete(struct client *c, struct slice prefix, enum plan_part part, int64_t rev, int64_t *ret_rev, struct error *ret_error)
