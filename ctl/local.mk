@@ -57,6 +57,7 @@ libctl_a_SOURCES = \
 	ctl/rollout/roster.c ctl/rollout/roster.h \
 	ctl/rollout/waves.c ctl/rollout/waves.h \
 	ctl/rollout/fleet.c ctl/rollout/fleet.h \
+	ctl/rollout/record_store.c ctl/rollout/record_store.h \
 	ctl/rollout/record_text.c ctl/rollout/record_text.h \
 	ctl/rollout/records.c ctl/rollout/records.h \
 	ctl/rollout/report.c ctl/rollout/report.h \

@@ -8,6 +8,7 @@
 #include "ctl/admin/holder_cells.h"
 #include "ctl/admin/leases.h"
 #include "ctl/admin/runner.h"
+#include "ctl/rollout/plan.h"
 #include "proto/attributes.h"
 
 #define ID_DIGITS 16
@@ -84,6 +85,14 @@ static enum status add_key_row(struct store_view *v, struct table *t, struct lea
     return st;
 }
 
+/* The lease of a directory's records has no holder, and never ends. */
+static bool holds_only_records(const Etcdserverpb__LeaseTimeToLiveResponse *lease)
+{
+    struct slice directory;
+
+    return lease->n_keys == 1 && plan_key_parse(slice_of_field(lease->keys[0]), PART_RECORDS, &directory);
+}
+
 static enum status add_lease(struct store_view *v, struct table *t, int64_t id, const Mvccpb__KeyValue *name_key, struct error *ret_error)
 {
     struct lease_row row = {.name_key = name_key, .holder_key = name_key};
@@ -93,6 +102,8 @@ static enum status add_lease(struct store_view *v, struct table *t, int64_t id, 
 
     if (st != ST_OK || row.lease->ttl < 0) /* it may have ended meanwhile */
         return st;
+    if (holds_only_records(row.lease))
+        return ST_OK;
     for (size_t i = 0; st == ST_OK && i < row.lease->n_keys; i++)
         if (!lease_name_is_key(slice_of_field(row.lease->keys[i])))
             st = add_key_row(v, t, row, slice_of_field(row.lease->keys[i]), ret_error);

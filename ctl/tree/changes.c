@@ -175,14 +175,21 @@ static enum status add_rollback(const struct changes *ch, struct txn_batch *batc
     return ST_OK;
 }
 
-static enum status commit_txn(const struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
+static enum status commit_txn(const struct changes *ch, struct leased_put *extra, struct client *c, int64_t *ret_rev,
+                              struct error *ret_error)
 {
     struct txn_batch batch = {.key = ch->permitted, .is_dry_run = ch->is_dry_run};
     enum status st = ch->confirm_seconds ? add_rollback(ch, &batch, ret_error) : ST_OK;
 
     add_steps(ch, &batch);
+    if (extra) {
+        txn_if_mod(&batch.conditions, extra->key, extra->old_rev);
+        txn_put(&batch.writes, TXN_THEN, extra->key, extra->value, extra->lease);
+    }
     if (st == ST_OK)
         st = txn_batch_commit(&batch, c, ret_rev, ret_error);
+    if (extra)
+        extra->is_written = st == ST_OK && *ret_rev;
     txn_batch_fini(&batch);
     return st;
 }
@@ -208,7 +215,16 @@ static enum status commit_staged(struct changes *ch, struct client *c, int64_t *
 {
     struct staged_commit s = {ch->directory, &ch->head, &ch->steps, &ch->rollback, ch->confirm_seconds, ch->is_dry_run, ch->is_rollback};
 
+    ch->was_staged = true;
+    if (ch->extra && !ch->extra->old_rev && rpc_revoke_lease(c, ch->extra->lease, NULL) == ST_OK)
+        ch->extra->lease = 0;
     return staged_commit_run(&s, c, ret_rev, ret_error);
+}
+
+static bool may_be_about_extra(enum status st)
+{
+    return status_has_rule(st, RETRY_SMALLER) || st == ST_INDEX_FULL || st == ST_NO_SPACE || st == ST_CHUNK_LIMIT || st == ST_LEASE_LIMIT ||
+           st == ST_LEASE_NOT_FOUND || st == ST_PERMISSION_DENIED;
 }
 
 enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
@@ -217,7 +233,8 @@ enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_re
 
     if (needs_staging(ch) && staged_commit_is_supported(c))
         return commit_staged(ch, c, ret_rev, ret_error);
-    st = commit_txn(ch, c, ret_rev, ret_error);
-    return status_has_rule(st, RETRY_SMALLER) && ch->steps.count && staged_commit_is_supported(c) ? commit_staged(ch, c, ret_rev, ret_error)
-                                                                                                  : st;
+    st = commit_txn(ch, ch->extra, c, ret_rev, ret_error);
+    if (status_has_rule(st, RETRY_SMALLER) && ch->steps.count && staged_commit_is_supported(c))
+        return commit_staged(ch, c, ret_rev, ret_error);
+    return ch->extra && may_be_about_extra(st) ? commit_txn(ch, NULL, c, ret_rev, ret_error) : st;
 }

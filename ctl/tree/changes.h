@@ -9,6 +9,14 @@
 #include "ctl/client/key_set.h"
 #include "ctl/client/step_list.h"
 
+/* A put with a lease, which requires that the key still has the mod revision old_rev. Only a transaction can carry it. */
+struct leased_put {
+    struct slice key, value;
+    int64_t old_rev;
+    int64_t lease;   /* that of a new key is revoked and set to 0 before a staged commit, so that a killed upload leaves nothing */
+    bool is_written; /* set by changes_commit */
+};
+
 struct changes {
     struct slice directory;     /* the prefix that holds everything that `steps` and `rollback` touch */
     struct slice permitted;     /* a key or prefix that the user may write; by default the directory */
@@ -17,6 +25,8 @@ struct changes {
     struct step_list rollback;  /* runs after confirm_seconds unless the revision is confirmed (proto/pending.h) */
     int64_t confirm_seconds;    /* 0: no rollback */
     const struct key_set *base; /* set by changes_require_unchanged */
+    struct leased_put *extra;   /* may be NULL; it is left out of a staged commit, and if the store refuses it */
+    bool was_staged;            /* set by changes_commit */
     bool is_dry_run;            /* check sizes, permissions and free space, and change nothing */
     bool is_rollback;           /* see struct staged_commit */
 };
@@ -28,8 +38,8 @@ void changes_fini(struct changes *ch);
 void changes_require_unchanged(struct changes *ch, const struct key_set *base, struct slice from, struct slice end);
 
 /*
- * Commits the changes; call it once. Blocks. *ret_rev is the new revision, the current one after a dry run, or 0 if a required condition
- * failed and nothing changed. The error message says if the outcome is unknown.
+ * Commits the changes; do not repeat that if was_staged. Blocks. *ret_rev is the new revision, the current one after a dry run, or 0 if a
+ * required condition failed and nothing changed. The error message says if the outcome is unknown.
  */
 enum status changes_commit(struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
 

@@ -109,6 +109,22 @@ void listing_narrow(struct listing *l, struct slice prefix)
     l->keys.count = kept;
 }
 
+/* The stamp that holds the note of a publication. A rollback can leave it as it is. */
+static bool is_note(const Mvccpb__KeyValue *kv)
+{
+    struct slice directory, component;
+
+    return kv->value.len && attributes_stamp_owner(key_of(kv), &directory, &component);
+}
+
+bool listing_has_write(const struct listing *l, int64_t rev)
+{
+    for (size_t i = 0; i < l->keys.count; i++)
+        if (l->keys.list[i]->mod_revision == rev && !is_note(l->keys.list[i]))
+            return true;
+    return l->version.changed_rev == rev;
+}
+
 void listing_fini(struct listing *l)
 {
     key_set_fini(&l->keys);

@@ -31,6 +31,8 @@ enum status listing_read_comparable(struct listing *l, struct client *c, struct 
 enum status listing_read_marker_sizes(struct listing *l, struct client *c, struct error *ret_error) MUST_CHECK;
 /* Drops the files outside a subdirectory. The attribute keys and the version stay. */
 void listing_narrow(struct listing *l, struct slice prefix);
+/* Returns whether the tree still has something that the revision `rev` wrote. */
+bool listing_has_write(const struct listing *l, int64_t rev);
 void listing_fini(struct listing *l);
 
 /* Appends the keys that start with `prefix` to a set. */

@@ -285,6 +285,8 @@ def test_locks_leases_attributes_and_unconfirmed_publishes(browser, cluster, tmp
     (tmp_path / "tree").mkdir()
     (tmp_path / "tree/conf").write_text("1")
     raftctl.run(cluster, "publish", tmp_path / "tree", "/app", "--confirm=1h")
+    browser.open(page(cluster[0], "#/activity"))
+    browser.wait_text("#leases", "No leases")  # that of the records is left out
     with mounts.Mount(mounts.find_raftfs(), cluster.endpoints()) as mount, open(mount.at("job"), "w") as file:
         os.fsync(file.fileno())  # commits the new file
         os.chmod(mount.at("job"), 0o640)
@@ -292,7 +294,6 @@ def test_locks_leases_attributes_and_unconfirmed_publishes(browser, cluster, tmp
         fcntl.flock(file, fcntl.LOCK_EX)
         with subprocess.Popen(["flock", "--shared", mount.at("job"), "true"]):
             try:
-                browser.open(page(cluster[0], "#/activity"))
                 browser.wait_texts("#locks .badge", ["held", "waiting"])
                 browser.wait_text("#locks", "/job", "exclusive", "shared", f"PID {os.getpid()}")
                 browser.wait_text("#leases", "lock session")

@@ -5,7 +5,7 @@ import { fromText } from "./bytes.js";
 import { h } from "./dom.js";
 import { formatCount, formatDuration, formatLease } from "./format.js";
 import { prefixRange } from "./ranges.js";
-import { LEASE_NAMES, LOCKS, locksOf } from "./records.js";
+import { LEASE_NAMES, LOCKS, STAGING, locksOf } from "./records.js";
 import { readKey, readLease, readPage, viewer } from "./store.js";
 import { author, badge, bytesText, empty, keyName, muted, name, none, note, table, time } from "./widgets.js";
 
@@ -56,6 +56,13 @@ async function readLeaseRow(id, nameRecord, signal) {
   ];
 }
 
+// Each published directory has a lease that only holds its records (doc/formats/rollouts.md).
+async function withoutRecordLeases(ids, signal) {
+  const { records } = await readPage([prefixRange(STAGING)], NAMES_MAX, signal);
+  const hidden = new Set(records.filter((record) => /\0[0]{23}6$/.test(record.key)).map((record) => record.lease));
+  return ids.filter((id) => !hidden.has(id));
+}
+
 // Returns the function that reads the leases. A viewer that may not read all keys sees only the leases that it has named.
 export function leasesReader(signal) {
   let listed = [];
@@ -65,6 +72,7 @@ export function leasesReader(signal) {
     const names = new Map(visible.map((record) => [record.lease, record]));
     if (viewer.readsAll && listed.length <= RELISTED_LEASES_MAX) {
       listed = ((await call("leases", {}, signal, { needsLeader: true })).leases ?? []).map((lease) => BigInt(lease.ID));
+      if (listed.length) listed = await withoutRecordLeases(listed, signal);
       listed.sort((a, b) => (a < b ? -1 : 1));
     }
     const ids = [...new Set([...names.keys(), ...listed])];

@@ -7,6 +7,7 @@ export const ATTRIBUTES = "\0attr:";
 export const LOCKS = "\0lock:";
 export const LEASE_NAMES = "\0lease:";
 export const PENDING = "\0pending:";
+export const STAGING = "\0stage:";
 export const ROLLOUTS = "rollout:";
 
 const milliseconds = (nanoseconds) => (nanoseconds ? Number(BigInt(nanoseconds) / 1_000_000n) : null);
