@@ -57,8 +57,10 @@ libctl_a_SOURCES = \
 	ctl/rollout/roster.c ctl/rollout/roster.h \
 	ctl/rollout/waves.c ctl/rollout/waves.h \
 	ctl/rollout/fleet.c ctl/rollout/fleet.h \
+	ctl/rollout/abort.c ctl/rollout/abort.h \
 	ctl/rollout/record_store.c ctl/rollout/record_store.h \
 	ctl/rollout/record_text.c ctl/rollout/record_text.h \
+	ctl/rollout/recording.c ctl/rollout/recording.h \
 	ctl/rollout/records.c ctl/rollout/records.h \
 	ctl/rollout/report.c ctl/rollout/report.h \
 	ctl/rollout/publication.c ctl/rollout/publication.h \
