@@ -82,7 +82,8 @@ libctl_a_SOURCES = \
 	ctl/config/log.c \
 	ctl/config/pending_state.c ctl/config/pending_state.h \
 	ctl/config/publish.c \
-	ctl/config/revert.c \
+	ctl/config/revert.c ctl/config/revert.h \
+	ctl/config/revert_checks.c ctl/config/revert_checks.h \
 	ctl/config/rollback.c ctl/config/rollback.h \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \
 	ctl/config/text_diff.c ctl/config/text_diff.h \

@@ -1,0 +1,222 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/config/revert_checks.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "ctl/config/rollback_history.h"
+#include "ctl/rollout/plan_store.h"
+#include "ctl/rollout/publication.h"
+#include "ctl/sign/signing.h"
+#include "ctl/tree/path.h"
+#include "proto/attributes.h"
+
+/* ---- one revision ---- */
+
+/* Appends the first file that has changed again since the revision, if there is one. */
+static void describe_outdated(const struct undo *u, struct buf *out)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < u->count; i++) {
+        int64_t rev;
+        if (!undo_is_outdated(u, &u->list[i], &rev) || count++)
+            continue;
+        key_to_path(u->list[i].key, out);
+        if (rev)
+            buf_printf(out, " was changed again by revision %" PRId64, rev);
+        else
+            buf_append_text(out, " was removed later");
+    }
+    if (count > 1)
+        buf_printf(out, ", and %zu more", count - 1);
+}
+
+/* Advises --force only if the hosts would accept its result. */
+static enum status refuse(struct undo *u, struct client *c, const char *problem, const char *effect, struct error *ret_error)
+{
+    struct buf broken = {0}, path = {0};
+    struct changes ch;
+    enum status st;
+
+    undo_build(u, true, &ch);
+    st = signing_find_broken(&ch, c, &broken, ret_error);
+    if (st == ST_OK && buf_len(&broken)) {
+        key_to_shell_path(buf_slice(&broken), &path);
+        st = error_set(ret_error, ST_STALE,
+                       "%s: nothing was reverted. The directory is signed, so hosts accept only a whole version: run raftctl undo %s for "
+                       "the previous publication, or raftctl revert --to %" PRId64 " %s",
+                       problem, buf_text(&path), u->rev - 1, buf_text(&path));
+    } else if (st == ST_OK) {
+        st = error_set(ret_error, ST_STALE, "%s: nothing was reverted; use --force to %s", problem, effect);
+    }
+    changes_fini(&ch);
+    buf_fini(&broken);
+    buf_fini(&path);
+    return st;
+}
+
+static enum status read_one(struct undo *u, const struct revert_request *q, struct client *c, struct error *ret_error)
+{
+    struct buf problem = {0};
+    bool is_rollback = false;
+    enum status st = undo_read(u, c, q->key, q->rev, ret_error);
+
+    if (st == ST_OK && !u->count)
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", q->rev);
+    if (st != ST_OK || q->is_forced)
+        return st;
+    st = rollback_history_find(c, q->key, q->rev, &is_rollback, ret_error);
+    if (is_rollback)
+        buf_printf(&problem, "revision %" PRId64 " is the rollback of a publication that failed or was not confirmed", q->rev);
+    else
+        describe_outdated(u, &problem);
+    if (st == ST_OK && buf_len(&problem))
+        st = refuse(u, c, buf_text(&problem), is_rollback ? "restore the publication" : "overwrite the later changes", ret_error);
+    buf_fini(&problem);
+    return st;
+}
+
+/* ---- all revisions since one ---- */
+
+/* A mistyped revision must not delete the whole directory. */
+static enum status read_since(struct undo *u, const struct revert_request *q, struct client *c, int64_t rev, int64_t current_rev,
+                              struct error *ret_error)
+{
+    enum status st = undo_read_since(u, c, q->key, rev, current_rev, ret_error);
+    struct listing then;
+
+    if (st != ST_OK || q->is_forced || key_set_find(u->before, q->key) || key_set_has_prefix(u->before, u->top) || !u->count)
+        return st;
+    st = listing_read(&then, c, u->top, rev, ret_error);
+    if (st == ST_OK && then.first_file == then.keys.count)
+        st = error_set(ret_error, ST_NOT_FOUND,
+                       "that path did not exist in revision %" PRId64 ", so nothing was reverted; use --force to delete it", rev);
+    listing_fini(&then);
+    return st;
+}
+
+/* Raises *last_rev to the mod revision that a key has at `rev`. A user may have permission for only the file, or only the directory. */
+static enum status read_mod_rev(struct client *c, struct slice key, int64_t rev, int64_t *last_rev, struct error *ret_error)
+{
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    k.rev = rev;
+    k.is_keys_only = true;
+    st = key_set_read(&k, c, key, slice_of(NULL, 0), ret_error);
+    if (k.count && k.list[0]->mod_revision > *last_rev)
+        *last_rev = k.list[0]->mod_revision;
+    key_set_fini(&k);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+/* Finds the oldest revision that is not compacted, by bisection. */
+static enum status find_oldest(const struct revert_request *q, struct client *c, struct slice top, int64_t current_rev, int64_t *ret_rev,
+                               struct error *ret_error)
+{
+    int64_t compacted = q->rev, readable = current_rev, ignored = 0;
+
+    while (compacted + 1 < readable) {
+        int64_t middle = compacted + (readable - compacted) / 2;
+        enum status st = read_mod_rev(c, top, middle, &ignored, ret_error);
+        if (st == ST_OK)
+            st = read_mod_rev(c, q->key, middle, &ignored, ret_error);
+        if (st != ST_OK && st != ST_COMPACTED)
+            return st;
+        *(st == ST_OK ? &readable : &compacted) = middle;
+    }
+    *ret_rev = readable;
+    return ST_OK;
+}
+
+/* Finds the last write to the path up to `rev`, or 0 if it did not exist. */
+static enum status find_last_write(const struct revert_request *q, struct client *c, struct slice top, int64_t rev, int64_t *ret_rev,
+                                   struct error *ret_error)
+{
+    struct buf attributes = {0};
+    struct listing l;
+    enum status st = listing_read(&l, c, top, rev, ret_error);
+
+    *ret_rev = st == ST_OK && l.first_file < l.keys.count ? l.version.changed_rev : 0;
+    attributes_key(false, q->key, &attributes);
+    if (st == ST_OK || st == ST_PERMISSION_DENIED)
+        st = read_mod_rev(c, q->key, rev, ret_rev, ret_error);
+    if (st == ST_OK && *ret_rev)
+        st = read_mod_rev(c, buf_slice(&attributes), rev, ret_rev, ret_error);
+    listing_fini(&l);
+    buf_fini(&attributes);
+    return st;
+}
+
+/* A compaction keeps the files that were current at its revision. If none was written after the wanted revision, they are the wanted ones. */
+static enum status read_since_compacted(struct undo *u, const struct revert_request *q, struct client *c, int64_t current_rev,
+                                        struct error *ret_error)
+{
+    int64_t oldest = 0, written = 0;
+    enum status st = find_oldest(q, c, u->top, current_rev, &oldest, ret_error);
+
+    if (st == ST_OK)
+        st = find_last_write(q, c, u->top, oldest, &written, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (!written || written > q->rev)
+        return error_set(ret_error, ST_COMPACTED,
+                         "cannot revert to revision %" PRId64 ": it has been compacted, and the path was changed before revision %" PRId64
+                         ", the oldest one left. Revert to that one, run raftctl undo PATH for the previous publication, or publish the "
+                         "old files again",
+                         q->rev, oldest);
+    fprintf(stderr,
+            "note: revision %" PRId64 " has been compacted, so its files are taken from revision %" PRId64
+            "; none was written in between, but a key that an etcd client deleted then stays deleted\n",
+            q->rev, oldest);
+    undo_fini(u);
+    return read_since(u, q, c, oldest, current_rev, ret_error);
+}
+
+enum status revert_read(struct undo *u, const struct revert_request *q, struct client *c, int64_t current_rev, struct error *ret_error)
+{
+    enum status st = q->is_to ? read_since(u, q, c, q->rev, current_rev, ret_error) : read_one(u, q, c, ret_error);
+
+    if (st != ST_COMPACTED)
+        return st;
+    if (q->is_to)
+        return read_since_compacted(u, q, c, current_rev, ret_error);
+    return error_set(ret_error, st,
+                     "cannot revert revision %" PRId64
+                     ": the history before it has been compacted; publish the old files again, or take them from a backup",
+                     q->rev);
+}
+
+/* ---- rollouts in waves ---- */
+
+/*
+ * A candidate has no revision, so the newest line of raftctl log is the last good change. Without --wait, every release has let a revert
+ * end the waves, and scripts rely on that.
+ */
+enum status revert_check_waves(const struct revert_request *q, const struct changes *ch, struct client *c, struct error *ret_error)
+{
+    struct buf directory = {0}, text = {0}, path = {0};
+    struct publication changed = {0};
+    enum status st = q->is_to || q->is_forced ? ST_OK : plan_find_running(c, ch->directory, &directory, &text, ret_error);
+
+    if (st == ST_OK && buf_len(&directory))
+        publication_of_changes(&changed, ch);
+    if (changed.count && publication_touches(&changed, buf_slice(&directory))) {
+        key_to_shell_path(buf_slice(&directory), &path);
+        buf_printf(&text, ". Revision %" PRId64 " is an earlier change", q->rev);
+        if (q->waits)
+            st = error_set(ret_error, ST_BUSY, "%s, so nothing was reverted; to stop the rollout, run raftctl undo %s", buf_text(&text),
+                           buf_text(&path));
+        else
+            fprintf(stderr, "raftctl: warning: %s, and reverting it also stops the rollout; raftctl undo %s would stop only that\n",
+                    buf_text(&text), buf_text(&path));
+    }
+    publication_fini(&changed);
+    buf_fini(&directory);
+    buf_fini(&text);
+    buf_fini(&path);
+    return st;
+}
