@@ -15,12 +15,13 @@
 #include "ctl/client/key_set.h"
 #include "ctl/client/table.h"
 #include "ctl/config/rollback_history.h"
+#include "ctl/rollout/record_store.h"
+#include "ctl/rollout/record_text.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/path_history.h"
 #include "fskeys/author.h"
 
-#define COMMIT_DIGITS 12
 #define SUBJECT_BYTES_MAX 200
 
 struct log_conf {
@@ -122,7 +123,7 @@ static void append_note(struct note n, struct buf *out)
     while (len && len < subject.len && (subject.data[len] & 0xc0) == 0x80) /* not inside a character */
         len--;
     buf_append_text(out, n.commit.len || subject.len ? "\t" : "");
-    escape_name(slice_of(n.commit.data, n.commit.len < COMMIT_DIGITS ? n.commit.len : COMMIT_DIGITS), out);
+    escape_name(slice_of(n.commit.data, n.commit.len < NOTE_COMMIT_DIGITS ? n.commit.len : NOTE_COMMIT_DIGITS), out);
     buf_append_text(out, n.commit.len && subject.len ? " " : "");
     escape_name(slice_of(subject.data, len), out);
     buf_append_text(out, rest.len || len < subject.len ? " ..." : "");
@@ -269,6 +270,30 @@ static void report_no_match(const char *path)
     buf_fini(&text);
 }
 
+/* Waves change no file, and a compaction removes the changes. The records have both. */
+static enum status mention_records(struct client *c, const char *path, bool is_log_empty, struct error *ret_error)
+{
+    struct buf prefix = {0}, text = {0};
+    struct records rs;
+    enum status st = path_to_prefix(path, &prefix, ret_error);
+
+    if (st == ST_OK) {
+        st = records_read(&rs, c, buf_slice(&prefix), 0, ret_error);
+        records_describe_rollout(&rs, &text);
+        if (is_log_empty && rs.count) {
+            buf_append_text(&text, "for the earlier publications, run raftctl rollout --history ");
+            key_to_shell_path(rs.prefix, &text);
+            buf_append_byte(&text, '\n');
+        }
+        records_fini(&rs);
+    }
+    fflush(stdout);
+    fputs(buf_text(&text), stderr);
+    buf_fini(&prefix);
+    buf_fini(&text);
+    return st;
+}
+
 static enum status read_entries(struct client *c, struct slice key, struct entries *e, struct error *ret_error)
 {
     struct path_query p = {.key = key, .first_rev = 1, .change_fn = on_change, .stamp_fn = on_stamp, .arg = e};
@@ -303,6 +328,8 @@ static enum status run_log(struct command_call *call, struct error *ret_error)
         print_entries(&entries, conf->limit, conf->is_json);
     if (st == ST_OK && !entries.count)
         report_no_match(conf->words[0]);
+    if (st == ST_OK && !conf->is_json)
+        st = mention_records(call->client, conf->words[0], !entries.count, ret_error);
     free(entries.list);
     note_history_fini(&entries.notes);
     arena_fini(&entries.arena);

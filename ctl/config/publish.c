@@ -17,6 +17,7 @@
 #include "ctl/rollout/host_notes.h"
 #include "ctl/rollout/keep_lease.h"
 #include "ctl/rollout/procedure.h"
+#include "ctl/rollout/record_text.h"
 #include "ctl/rollout/return_check.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/listing.h"
@@ -34,11 +35,13 @@ struct publish_conf {
     const char *message, *waves, *key; /* NULL: not given */
     struct slice canaries, delete_limits;
     int64_t soak_ns, hold_ns, max_failed;
-    bool is_dry_run, waits, is_check_only;
+    bool is_dry_run, waits, is_check_only, is_ff_only;
 };
 
 static const struct option_row rows[] = {
     SOURCE_OPTIONS(struct publish_conf),
+    {"ff-only", OPTION_BOOL, offsetof(struct publish_conf, is_ff_only), "false", 0, 0,
+     "With --git, refuse a commit that does not contain the live one."},
     {"message", OPTION_TEXT, offsetof(struct publish_conf, message), NULL, 0, 0,
      "Why the change is made, for raftctl log. With --git, it replaces the commit's subject."},
     {"sign", OPTION_TEXT, offsetof(struct publish_conf, key), NULL, 0, 0,
@@ -74,6 +77,8 @@ struct publisher {
     struct delete_guard guard;
     struct tree tree;
     bool is_done, has_checked_signatures;
+    int64_t compared_rev; /* the live publication whose commit was checked last */
+    struct recording recording;
     struct rollout_options options;
     struct rollout rollout; /* used if conf->waits */
 };
@@ -151,7 +156,7 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
     if (st != ST_OK)
         return st;
     note_add(&note, ch->directory, ch);
-    st = p->conf->waits ? rollout_commit(&p->rollout, ch, &rev, ret_error) : changes_commit(ch, p->client, &rev, ret_error);
+    st = p->conf->waits ? rollout_commit(&p->rollout, ch, &rev, ret_error) : recording_commit(&p->recording, ch, &rev, ret_error);
     p->is_done = rev != 0;
     if (rev && p->conf->is_dry_run)
         summary_print(&d->summary);
@@ -175,6 +180,41 @@ static enum status print_unchanged(struct publisher *p, const struct listing *cu
     return st;
 }
 
+static enum status compare_commit(struct publisher *p, const struct record *live, struct error *ret_error)
+{
+    const char *id = buf_text(&p->source.commit.id);
+    enum git_ancestry ancestry = GIT_CONTAINS;
+    struct buf text = {0};
+    enum status st = git_find_ancestry(p->conf->words[0], id, live->commit, &ancestry, ret_error);
+
+    buf_printf(&text, "commit %.*s %s not contain the live one, ", NOTE_COMMIT_DIGITS, id, ancestry == GIT_SHALLOW ? "may" : "does");
+    record_describe(live, &text);
+    if (ancestry != GIT_CONTAINS && p->conf->is_ff_only)
+        st = error_set(ret_error, ST_STALE, "--ff-only: %s; nothing was published. %s", buf_text(&text),
+                       ancestry == GIT_SHALLOW ? "This clone is shallow; run git fetch --unshallow" : "Fetch and merge that commit first");
+    else if (ancestry == GIT_LACKS)
+        fprintf(stderr, "raftctl: warning: %s, so publishing it discards that change; --ff-only refuses such a commit\n", buf_text(&text));
+    buf_fini(&text);
+    return st;
+}
+
+/* It runs again after each conflict and each wait for the lock, because another commit may be live then. */
+static enum status check_ancestry(struct publisher *p, struct error *ret_error)
+{
+    struct records rs;
+    enum status st = records_read(&rs, p->client, buf_slice(&p->prefix), 0, ret_error);
+    const struct record *live = records_find_rev(&rs, rs.live_rev);
+
+    if (rs.is_denied && p->conf->is_ff_only)
+        st = error_set(ret_error, ST_PERMISSION_DENIED,
+                       "--ff-only: this user may not read the records; on etcd, add the grant under USERS in raftfs(8)");
+    if (st == ST_OK && live && live->commit.len && live->rev != p->compared_rev)
+        st = compare_commit(p, live, ret_error);
+    p->compared_rev = rs.live_rev;
+    records_fini(&rs);
+    return st;
+}
+
 static enum status publish_diff(struct publisher *p, struct listing *current, struct tree_diff *d, struct changes *ch,
                                 struct error *ret_error)
 {
@@ -184,6 +224,8 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
     /* Even if there is no difference: the files may be about to be rolled back. */
     enum status st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), ch->is_dry_run, &p->pending, ret_error);
 
+    if (st == ST_OK && change.count && conf->source.ref)
+        st = check_ancestry(p, ret_error);
     if (st == ST_OK && change.count && !p->has_checked_signatures) {
         st = signing_warn(ch, conf->key != NULL, p->client, ret_error);
         if (st == ST_OK)
@@ -240,8 +282,12 @@ static enum status publish(struct publisher *p, struct error *ret_error)
     if (st == ST_OK)
         st = client_open(p->client, &p->conf->client, ret_error);
     p->client->scope = buf_slice(&p->prefix);
+    p->recording = (struct recording){.client = p->client, .prefix = buf_slice(&p->prefix), .record = record_begin(ACTION_PUBLISH)};
+    p->recording.record.message = note_of(p).message;
+    p->recording.record.commit = note_of(p).commit;
+    p->recording.record.confirm_s = confirm_seconds(p->conf);
     if (p->conf->waits)
-        rollout_init(&p->rollout, p->client, buf_slice(&p->prefix), &p->options);
+        rollout_init(&p->rollout, p->client, buf_slice(&p->prefix), &p->options, &p->recording);
     while (st == ST_OK && !p->is_done && (!deadline_ns || loop_now_ns(p->client->loop) < deadline_ns)) {
         st = try_publish(p, ret_error);
         if (!deadline_ns) /* the first attempt may have waited for the user, or for its turn */
@@ -288,6 +334,8 @@ static enum status run_publish(struct command_call *call, struct error *ret_erro
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--check-only asks the hosts, and --dry-run does not; give one of them");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
+    if (conf->is_ff_only && !conf->source.ref)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--ff-only compares commits, so it needs --git; add --git HEAD");
     if (conf->key && !*conf->key) /* probably an unset variable */
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--sign is empty; give the file of an SSH key");
     st = path_to_prefix(conf->words[1], &p.prefix, ret_error);

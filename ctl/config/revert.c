@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raftctl revert: undoes a revision, or all since one, with a new revision, which can itself be reverted. */
-#include "ctl/config/commands.h"
+#include "ctl/config/revert.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "ctl/config/commands.h"
+#include "ctl/config/revert_checks.h"
 #include "ctl/config/rollback.h"
-#include "ctl/config/rollback_history.h"
 #include "ctl/rollout/hidden_parents.h"
 #include "ctl/rollout/host_notes.h"
 #include "ctl/rollout/lock.h"
@@ -18,107 +19,75 @@
 #include "ctl/tree/undo.h"
 #include "proto/attributes.h"
 
-struct revert_conf {
-    struct client_conf client;
-    const char *words[2];     /* REVISION, PATH */
-    const char *message, *to; /* `to` is NULL, or replaces the first word */
-    int64_t wait_timeout_ns;
-    bool is_forced, is_dry_run, waits;
-};
-
-static const struct option_row rows[] = {
-    {"to", OPTION_TEXT, offsetof(struct revert_conf, to), NULL, 0, 0,
-     "REVISION\tUndo all later revisions, so that PATH is as it was then. PATH is the only argument."},
-    {"message", OPTION_TEXT, offsetof(struct revert_conf, message), "", 0, 0, "Why the revision is undone, for raftctl log."},
-    {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0,
-     "Revert even if files have changed again, or if the revision is an automatic rollback."},
-    {"wait", OPTION_BOOL, offsetof(struct revert_conf, waits), "false", 0, 0,
-     "Wait for the hosts, and name those that fail. The revert stays in any case."},
-    {"wait-timeout", OPTION_DURATION, offsetof(struct revert_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
-     "How long to wait for the hosts."},
-    {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry_run), "false", 0, 0,
-     "Check and print the changes without committing them."},
-};
-
 struct reverter {
-    const struct revert_conf *conf;
+    const struct revert_request *q;
     struct client *client;
-    struct buf key; /* a file, or a directory with or without its trailing '/' */
-    int64_t rev;
     bool is_confined; /* see struct undo */
-    bool is_done, has_checked_signatures, has_checked_parents;
+    bool is_done, has_warned, has_checked_parents;
     struct key_set pending; /* the rollback keys, as read before the files */
     struct fleet fleet;     /* as read for the notes; empty if the user may not read it */
+    struct recording recording;
+    struct records earlier; /* at the revision that the files are taken from */
     struct rollout_options options;
     struct buf directory; /* of the rollout; empty until that has begun */
     struct rollout rollout;
 };
 
-/* Fails with ST_STALE, naming the first such file, if files have changed again since the revision. */
-static enum status check_unchanged(const struct undo *u, struct error *ret_error)
-{
-    struct buf message = {0};
-    size_t count = 0;
+/* ---- the record ---- */
 
-    for (size_t i = 0; i < u->count; i++) {
-        int64_t rev;
-        if (!undo_is_outdated(u, &u->list[i], &rev) || count++)
-            continue;
-        key_to_path(u->list[i].key, &message);
-        if (rev)
-            buf_printf(&message, " was changed again by revision %" PRId64, rev);
-        else
-            buf_append_text(&message, " was removed later");
-    }
-    if (count > 1)
-        buf_printf(&message, ", and %zu more", count - 1);
-    if (count)
-        error_set(ret_error, ST_STALE, "%s: nothing was reverted; use --force to overwrite the later changes", buf_text(&message));
-    buf_fini(&message);
-    return count ? ST_STALE : ST_OK;
+/* Returns whether the revert brings back a whole earlier version of the directory. */
+static bool is_whole(const struct reverter *r, const struct undo *u, const struct records *rs)
+{
+    return slice_has_prefix(rs->prefix, u->top) && (r->q->is_to || r->q->rev == rs->live_rev || r->q->rev == rs->last_rev);
 }
 
-static enum status check_not_rollback(const struct reverter *r, struct error *ret_error)
+static enum status check_still_live(const struct reverter *r, struct records *rs, struct error *ret_error)
 {
-    bool is_rollback = false;
-    enum status st = rollback_history_find(r->client, buf_slice(&r->key), r->rev, &is_rollback, ret_error);
+    const struct record *last = records_last_rollout(rs);
 
-    if (st == ST_OK && is_rollback)
-        st = error_set(ret_error, ST_STALE,
-                       "revision %" PRId64 " is the rollback of a publication that failed or was not confirmed: nothing was reverted; use "
-                       "--force to restore the publication",
-                       r->rev);
+    if (rs->live_rev == r->q->undone_rev && !(last && last->id > rs->last_rev && last->outcome == RECORD_RUNNING))
+        return ST_OK;
+    return error_set(ret_error, ST_STALE,
+                     "another publication, rollback or undo came first, so nothing was undone; see raftctl rollout PATH --history");
+}
+
+/* The record goes to the highest published directory that the revert restores as a whole, or else to the nearest one around its files. */
+static enum status choose_records(struct reverter *r, const struct undo *u, struct slice directory, struct error *ret_error)
+{
+    struct recording *g = &r->recording;
+    enum status st = ST_OK;
+
+    for (bool is_last = false; st == ST_OK && !is_last; directory = parent_prefix(directory)) {
+        struct records rs;
+        st = records_read(&rs, r->client, directory, 0, ret_error);
+        if (st == ST_OK && r->q->undone_rev)
+            st = check_still_live(r, &rs, ret_error);
+        if (rs.count && (!g->prefix.len || is_whole(r, u, &rs))) {
+            g->prefix = directory;
+            g->sets_live = is_whole(r, u, &rs);
+            g->record.before_rev = rs.live_rev;
+        }
+        is_last = rs.is_denied || directory.len == 1 || (g->prefix.len && directory.len <= u->top.len);
+        records_fini(&rs);
+    }
     return st;
 }
 
-/* ---- finding what to undo ---- */
-
-static enum status read_one(const struct reverter *r, struct undo *u, struct error *ret_error)
+/* A publication after read_rev may have changed other files, so it makes the revert of a whole version start again. */
+static enum status prepare_record(struct reverter *r, const struct undo *u, struct changes *ch, int64_t read_rev, struct error *ret_error)
 {
-    enum status st = undo_read(u, r->client, buf_slice(&r->key), r->rev, ret_error);
+    struct recording *g = &r->recording;
+    enum status st;
 
-    if (st == ST_OK && !u->count)
-        st = error_set(ret_error, ST_NOT_FOUND,
-                       "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", r->rev);
-    if (st == ST_OK && !r->conf->is_forced)
-        st = check_not_rollback(r, ret_error);
-    return st == ST_OK && !r->conf->is_forced ? check_unchanged(u, ret_error) : st;
-}
-
-/* A mistyped revision must not delete the whole directory. */
-static enum status read_since(const struct reverter *r, struct undo *u, int64_t current_rev, struct error *ret_error)
-{
-    enum status st = undo_read_since(u, r->client, buf_slice(&r->key), r->rev, current_rev, ret_error);
-    struct listing then;
-
-    if (st != ST_OK || r->conf->is_forced || key_set_find(u->before, buf_slice(&r->key)) || key_set_has_prefix(u->before, u->top) ||
-        !u->count)
+    *g = (struct recording){.client = r->client, .record = record_begin(r->q->undone_rev ? ACTION_UNDO : ACTION_REVERT)};
+    g->record.message = slice_of_text(r->q->message);
+    st = choose_records(r, u, r->q->undone_rev ? u->top : ch->directory, ret_error);
+    if (st != ST_OK || !g->sets_live)
         return st;
-    st = listing_read(&then, r->client, u->top, r->rev, ret_error);
-    if (st == ST_OK && then.first_file == then.keys.count)
-        st = error_set(ret_error, ST_NOT_FOUND,
-                       "that path did not exist in revision %" PRId64 ", so nothing was reverted; use --force to delete it", r->rev);
-    listing_fini(&then);
+    records_require_unchanged(g->prefix, read_rev, ch);
+    records_fini(&r->earlier);
+    st = records_read(&r->earlier, r->client, g->prefix, u->before->rev, ret_error);
+    g->restored = records_find_rev(&r->earlier, r->earlier.live_rev);
     return st;
 }
 
@@ -132,7 +101,7 @@ static void begin_rollout(struct reverter *r, struct slice directory)
         rollout_fini(&r->rollout);
     buf_clear(&r->directory);
     buf_append_slice(&r->directory, directory);
-    rollout_init(&r->rollout, r->client, buf_slice(&r->directory), &r->options);
+    rollout_init(&r->rollout, r->client, buf_slice(&r->directory), &r->options, &r->recording);
 }
 
 static bool deletes_own_stamp(const struct changes *ch)
@@ -152,7 +121,7 @@ static bool deletes_own_stamp(const struct changes *ch)
 /* The note keeps a host from going back to the reverted version by itself. A directory that vanishes gets it only if a host needs it. */
 static enum status add_notes(struct reverter *r, struct changes *ch, struct error *ret_error)
 {
-    const struct note note = {.message = slice_of_text(r->conf->message), .revert_of = r->rev + (r->conf->to != NULL)};
+    const struct note note = {.message = slice_of_text(r->q->message), .revert_of = r->q->rev + r->q->is_to};
     bool vanishes = deletes_own_stamp(ch);
     enum status st;
 
@@ -172,33 +141,35 @@ static enum status stop_rollbacks(struct reverter *r, const struct undo *u, stru
     struct error why;
     enum status st;
 
-    if (!u->same_count || r->conf->is_dry_run)
+    if (!u->same_count || r->q->is_dry_run)
         return ST_OK;
     fflush(stdout);
-    st = rollback_supersede(r->client, u->top, &r->pending, r->rev, &why);
+    st = rollback_supersede(r->client, u->top, &r->pending, r->q->rev, &why);
     if (st == ST_OK)
-        st = lock_note_revert(r->client, u->top, buf_slice(&r->key), &why);
+        st = lock_note_revert(r->client, u->top, r->q->key, &why);
     return st == ST_OK ? st : error_set(ret_error, st, "the files are reverted, but a rollback may change them again: %s", why.text);
 }
 
 /* *ret_rev stays 0 after a conflict with a concurrent change. */
 static enum status commit(struct reverter *r, struct changes *ch, size_t count, int64_t *ret_rev, struct error *ret_error)
 {
-    enum status st = r->has_checked_signatures ? ST_OK : signing_warn(ch, false, r->client, ret_error);
+    enum status st = r->has_warned ? ST_OK : revert_check_waves(r->q, ch, r->client, ret_error);
 
-    r->has_checked_signatures = true;
+    if (st == ST_OK && !r->has_warned)
+        st = signing_warn(ch, false, r->client, ret_error);
+    r->has_warned = true;
     if (st == ST_OK)
         st = add_notes(r, ch, ret_error);
     if (st != ST_OK)
         return st;
-    if (!r->conf->waits)
-        return changes_commit(ch, r->client, ret_rev, ret_error);
+    if (!r->q->waits)
+        return recording_commit(&r->recording, ch, ret_rev, ret_error);
     begin_rollout(r, ch->directory);
-    rollout_prepare_revert(&r->rollout, &(struct rollout_change){ch, NULL, count, slice_of_text(r->conf->message)});
+    rollout_prepare_revert(&r->rollout, &(struct rollout_change){ch, NULL, count, slice_of_text(r->q->message)});
     return rollout_commit(&r->rollout, ch, ret_rev, ret_error);
 }
 
-static enum status apply(struct reverter *r, struct undo *u, struct error *ret_error)
+static enum status apply(struct reverter *r, struct undo *u, int64_t read_rev, struct error *ret_error)
 {
     struct summary summary = {0};
     struct changes ch;
@@ -206,26 +177,29 @@ static enum status apply(struct reverter *r, struct undo *u, struct error *ret_e
     enum status st;
 
     u->is_confined = r->is_confined;
-    undo_build(u, r->conf->is_dry_run, &ch);
-    st = commit(r, &ch, u->count, &rev, ret_error);
+    undo_build(u, r->q->is_dry_run, &ch);
+    st = prepare_record(r, u, &ch, read_rev, ret_error);
+    if (st == ST_OK)
+        st = commit(r, &ch, u->count, &rev, ret_error);
     /* The user may write the file, but perhaps not its directory's stamp. A full store may have no room for a new one. */
     if ((st == ST_PERMISSION_DENIED || st == ST_INDEX_FULL || st == ST_NO_SPACE) && !r->is_confined) {
         r->is_confined = true;
         st = ST_OK;
-    } else if (st == ST_PERMISSION_DENIED && *r->conf->message) {
+    } else if (st == ST_PERMISSION_DENIED && *r->q->message) {
         struct error denial = *ret_error;
 
         error_set(ret_error, st, "%s; --message also needs write permission on the directory of the files", denial.text);
     }
     r->is_done = rev != 0;
-    if (rev && r->conf->is_dry_run) {
+    if (rev && r->q->is_dry_run) {
         undo_summarize(u, r->client, &summary);
         summary_print(&summary);
+        fputs(r->q->explanation, stdout);
     } else if (rev) {
-        printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
+        printf("revision %" PRId64 ": %zu change%s undone\n%s", rev, u->count, u->count == 1 ? "" : "s", r->q->explanation);
         host_notes_warn_vanished(&r->fleet, &ch, r->client);
         st = stop_rollbacks(r, u, ret_error);
-        if (st == ST_OK && r->conf->waits)
+        if (st == ST_OK && r->q->waits)
             st = rollout_conclude(&r->rollout, ret_error);
     }
     changes_fini(&ch);
@@ -240,17 +214,8 @@ static enum status wait_unchanged(struct reverter *r, const struct undo *u, stru
     enum status st = listing_read(&l, r->client, u->top, 0, ret_error);
     struct slice directory = st == ST_OK && l.first_file == l.keys.count ? parent_prefix(u->top) : u->top;
 
-    if (directory.len < u->top.len) {
-        listing_fini(&l);
-        st = listing_read(&l, r->client, directory, 0, ret_error);
-    }
-    begin_rollout(r, directory);
-    if (st == ST_OK)
-        st = rollout_observe(&r->rollout, &l, ret_error);
-    if (st == ST_OK)
-        st = rollout_conclude(&r->rollout, ret_error);
     listing_fini(&l);
-    return st;
+    return st == ST_OK ? rollout_wait(r->client, directory, &r->options, ret_error) : st;
 }
 
 /* Only a write ends a rollout in waves, so its hosts would keep their candidate in silence. */
@@ -272,13 +237,37 @@ static enum status warn_of_waves(struct reverter *r, struct slice prefix, struct
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
+/* The files are as wanted, but the records may still name another publication as the live one. */
+static enum status conclude_unchanged(struct reverter *r, const struct undo *u, int64_t rev, struct error *ret_error)
+{
+    struct recording *g = &r->recording;
+    struct changes ch;
+    enum status st;
+
+    changes_init(&ch, u->top, r->q->is_dry_run);
+    st = prepare_record(r, u, &ch, rev, ret_error);
+    if (st == ST_OK && g->sets_live && r->earlier.live_rev != g->record.before_rev)
+        st = recording_commit(g, &ch, &rev, ret_error);
+    changes_fini(&ch);
+    r->is_done = rev != 0;
+    if (st != ST_OK || !rev)
+        return st;
+    if (!r->q->is_dry_run)
+        printf("revision %" PRId64 ": nothing to change\n", rev);
+    fputs(r->q->explanation, stdout);
+    st = stop_rollbacks(r, u, ret_error);
+    if (st == ST_OK)
+        st = warn_of_waves(r, u->top, ret_error);
+    return st == ST_OK && r->q->waits && !r->q->is_dry_run ? wait_unchanged(r, u, ret_error) : st;
+}
+
 static enum status read_pending(struct reverter *r, struct error *ret_error)
 {
     struct buf prefix = {0};
     struct slice top = {0};
     enum status st;
 
-    buf_append_slice(&prefix, buf_slice(&r->key));
+    buf_append_slice(&prefix, r->q->key);
     if (!slice_ends_with_slash(buf_slice(&prefix)))
         buf_append_byte(&prefix, '/');
     key_set_fini(&r->pending);
@@ -300,29 +289,15 @@ static enum status try_revert(struct reverter *r, struct error *ret_error)
     enum status st = read_pending(r, ret_error);
 
     if (st == ST_OK)
-        st = read_current_revision(r->client, buf_slice(&r->key), &newest, ret_error);
-    if (st == ST_OK && r->rev > newest)
-        st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, r->rev,
+        st = read_current_revision(r->client, r->q->key, &newest, ret_error);
+    if (st == ST_OK && r->q->rev > newest)
+        st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, r->q->rev,
                        newest);
     if (st != ST_OK)
         return st;
-    st = r->conf->to ? read_since(r, &u, newest, ret_error) : read_one(r, &u, ret_error);
-    if (st == ST_COMPACTED)
-        error_set(ret_error, st,
-                  "cannot revert %srevision %" PRId64 ": %s has been compacted; publish the old files again, or take them from a backup",
-                  r->conf->to ? "to " : "", r->rev, r->conf->to ? "it" : "the history before it");
-    if (st == ST_OK && u.count) {
-        st = apply(r, &u, ret_error);
-    } else if (st == ST_OK) {
-        r->is_done = true;
-        if (!r->conf->is_dry_run)
-            printf("revision %" PRId64 ": nothing to change\n", newest);
-        st = stop_rollbacks(r, &u, ret_error);
-        if (st == ST_OK)
-            st = warn_of_waves(r, u.top, ret_error);
-        if (st == ST_OK && r->conf->waits && !r->conf->is_dry_run)
-            st = wait_unchanged(r, &u, ret_error);
-    }
+    st = revert_read(&u, r->q, r->client, newest, ret_error);
+    if (st == ST_OK)
+        st = u.count ? apply(r, &u, newest, ret_error) : conclude_unchanged(r, &u, newest, ret_error);
     undo_fini(&u);
     return st;
 }
@@ -330,7 +305,7 @@ static enum status try_revert(struct reverter *r, struct error *ret_error)
 static enum status revert(struct reverter *r, struct error *ret_error)
 {
     enum status st = try_revert(r, ret_error); /* a large one must not use up the time for a retry */
-    int64_t deadline_ns = loop_now_ns(r->client->loop) + r->conf->client.timeout_ns;
+    int64_t deadline_ns = loop_now_ns(r->client->loop) + r->client->conf->timeout_ns;
 
     while (st == ST_OK && !r->is_done)
         st = loop_now_ns(r->client->loop) < deadline_ns
@@ -342,7 +317,45 @@ static enum status revert(struct reverter *r, struct error *ret_error)
     return st;
 }
 
+enum status revert_run(const struct revert_request *q, struct client *c, struct error *ret_error)
+{
+    struct reverter r = {
+        .q = q, .client = c, .options = {.waves.answer_ns = q->wait_timeout_ns, .is_dry_run = q->is_dry_run, .is_revert = true}};
+    enum status st;
+
+    key_set_init(&r.pending);
+    records_init(&r.earlier, q->key);
+    st = revert(&r, ret_error);
+    records_fini(&r.earlier);
+    key_set_fini(&r.pending);
+    fleet_fini(&r.fleet);
+    buf_fini(&r.directory);
+    return st;
+}
+
 /* ---- the command ---- */
+
+struct revert_conf {
+    struct client_conf client;
+    const char *words[2];     /* REVISION, PATH */
+    const char *message, *to; /* `to` is NULL, or replaces the first word */
+    int64_t wait_timeout_ns;
+    bool is_forced, is_dry_run, waits;
+};
+
+static const struct option_row rows[] = {
+    {"to", OPTION_TEXT, offsetof(struct revert_conf, to), NULL, 0, 0,
+     "REVISION\tUndo all later revisions, so that PATH is as it was then. PATH is the only argument."},
+    {"message", OPTION_TEXT, offsetof(struct revert_conf, message), "", 0, 0, "Why the revision is undone, for raftctl log."},
+    {"force", OPTION_BOOL, offsetof(struct revert_conf, is_forced), "false", 0, 0,
+     "Revert even if files have changed again, if the revision is an automatic rollback, or during waves."},
+    {"wait", OPTION_BOOL, offsetof(struct revert_conf, waits), "false", 0, 0,
+     "Wait for the hosts, and name those that fail. The revert stays in any case."},
+    {"wait-timeout", OPTION_DURATION, offsetof(struct revert_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
+     "How long to wait for the hosts."},
+    {"dry-run", OPTION_BOOL, offsetof(struct revert_conf, is_dry_run), "false", 0, 0,
+     "Check and print the changes without committing them."},
+};
 
 static enum status parse_revision(const char *text, int64_t *ret_rev, struct error *ret_error)
 {
@@ -360,29 +373,31 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
 {
     const struct revert_conf *conf = call->conf;
     const char *path = conf->words[conf->to ? 0 : 1];
-    struct reverter r = {.conf = conf, .client = call->client};
+    struct revert_request q = {.is_to = conf->to != NULL,
+                               .message = conf->message,
+                               .wait_timeout_ns = conf->wait_timeout_ns,
+                               .is_forced = conf->is_forced,
+                               .is_dry_run = conf->is_dry_run,
+                               .waits = conf->waits,
+                               .explanation = ""};
+    struct buf key = {0};
     enum status st;
 
     if (conf->to && conf->words[1])
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "with --to, PATH is the only argument, for example: raftctl revert --to 42 /app");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
-    r.options = (struct rollout_options){.waves.answer_ns = conf->wait_timeout_ns, .is_dry_run = conf->is_dry_run, .is_revert = true};
-    key_set_init(&r.pending);
-    st = parse_revision(conf->to ? conf->to : conf->words[0], &r.rev, ret_error);
+    st = parse_revision(conf->to ? conf->to : conf->words[0], &q.rev, ret_error);
     if (st == ST_OK)
         st = note_check_message(conf->message, ret_error);
     if (st == ST_OK)
-        st = path_to_key(path ? path : "/", &r.key, ret_error);
+        st = path_to_key(path ? path : "/", &key, ret_error);
     if (st == ST_OK)
         st = client_open(call->client, &conf->client, ret_error);
-    call->client->scope = buf_slice(&r.key);
+    call->client->scope = q.key = buf_slice(&key);
     if (st == ST_OK)
-        st = revert(&r, ret_error);
-    key_set_fini(&r.pending);
-    fleet_fini(&r.fleet);
-    buf_fini(&r.key);
-    buf_fini(&r.directory);
+        st = revert_run(&q, call->client, ret_error);
+    buf_fini(&key);
     return st;
 }
 

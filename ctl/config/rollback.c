@@ -6,6 +6,7 @@
 
 #include "ctl/client/staged_commit.h"
 #include "ctl/config/pending_state.h"
+#include "ctl/rollout/record_store.h"
 #include "ctl/tree/path.h"
 #include "fskeys/reserved_ranges.h"
 #include "proto/pending.h"
@@ -100,10 +101,22 @@ void rollback_discard(struct client *c, const Mvccpb__KeyValue *pending)
     arena_fini(&arena);
 }
 
+static bool on_cancel(void *pending, struct records *rs)
+{
+    struct record *r = records_find_rev(rs, ((const Mvccpb__KeyValue *)pending)->mod_revision);
+
+    if (r)
+        r->confirm_s = 0;
+    return r != NULL;
+}
+
+/* A revision writes the records of one directory, so those of further directories follow. */
 enum status rollback_cancel(struct client *c, struct slice prefix, Mvccpb__KeyValue *const *pending, size_t count, bool is_dry_run,
                             int64_t *ret_rev, struct error *ret_error)
 {
+    struct record_edit edit = {prefix, on_cancel, pending[0]};
     struct changes ch;
+    int64_t seconds;
     enum status st;
 
     changes_init(&ch, prefix, is_dry_run);
@@ -111,7 +124,13 @@ enum status rollback_cancel(struct client *c, struct slice prefix, Mvccpb__KeyVa
         step_list_if_rev(&ch.head, key_of(pending[i]), slice_of(NULL, 0), pending[i]->mod_revision);
         step_list_delete(&ch.head, key_of(pending[i]));
     }
-    st = changes_commit(&ch, c, ret_rev, ret_error);
+    (void)pending_parse(key_of(pending[0]), &edit.prefix, &seconds);
+    st = records_commit(&edit, &ch, c, ret_rev, ret_error);
+    for (size_t i = 1; st == ST_OK && *ret_rev && !is_dry_run && i < count; i++) {
+        edit.arg = pending[i];
+        if (pending_parse(key_of(pending[i]), &edit.prefix, &seconds))
+            records_update(&edit, c);
+    }
     changes_fini(&ch);
     return st;
 }

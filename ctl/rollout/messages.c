@@ -186,6 +186,15 @@ void narrate_losses(struct narrator *n)
     buf_fini(&text);
 }
 
+void narrate_second_attempts(struct narrator *n)
+{
+    for (const struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++)
+        if (p->role == ROLE_FAILED)
+            narrate_line(n, "warning", p,
+                         "failed in the waves, and tries the change again now that it is published; it is not judged, so check it with "
+                         "raftctl rollout");
+}
+
 void narrate_slow_host(const struct narrator *n, int64_t waited_ns, bool needs_final_health, struct buf *out)
 {
     for (const struct participant *p = n->roster->hosts; waited_ns >= SLOW_ANSWER_NS && p < n->roster->hosts + n->roster->count; p++)

@@ -30,6 +30,8 @@ void narrate_weaknesses(struct narrator *n, bool has_waves);
 void narrate_lost_originals(struct narrator *n);
 /* Names the hosts that have turned out not to be covered since the last call. */
 void narrate_losses(struct narrator *n);
+/* Names the hosts that have failed in the waves, because the publication reaches them too. */
+void narrate_second_attempts(struct narrator *n);
 /* After a long wait, appends the first host that has not answered to the text of a status line. A log then gets a new line. */
 void narrate_slow_host(const struct narrator *n, int64_t waited_ns, bool needs_final_health, struct buf *out);
 void narrate_waves(struct narrator *n, const struct waves *w, int64_t now_ns, int64_t soak_left_s);

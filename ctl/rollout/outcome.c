@@ -72,10 +72,39 @@ void outcome_blame(struct rollout *r, const char *change)
             first = p;
     if (count > 1)
         buf_printf(&r->reason, "%zu hosts have failed: ", count);
-    if (first)
+    if (first) {
         narrate_fault(&r->narrator, first, change, &r->reason);
+        buf_clear(&r->failed_host);
+        buf_append_slice(&r->failed_host, first->name);
+    }
     if (buf_len(&r->reason) > REASON_BYTES_MAX)
         r->reason.end = r->reason.start + REASON_BYTES_MAX;
+}
+
+void outcome_note_failure(struct rollout *r)
+{
+    for (const struct participant *p = r->roster.hosts; !buf_len(&r->failure) && p < r->roster.hosts + r->roster.count; p++)
+        if (p->role == ROLE_FAILED) {
+            buf_append_slice(&r->failed_host, p->name);
+            narrate_fault(&r->narrator, p, "the change", &r->failure);
+        }
+}
+
+/* The reason of a revert only counts the hosts. */
+static void explain_in_record(struct rollout *r)
+{
+    bool has_reason = buf_len(&r->reason) && !(r->options->is_revert && buf_len(&r->failure));
+
+    r->recording->record.host = buf_slice(&r->failed_host);
+    r->recording->record.error = buf_slice(has_reason ? &r->reason : &r->failure);
+}
+
+static void end_record(struct rollout *r, enum record_outcome outcome)
+{
+    if (!r->recording)
+        return;
+    explain_in_record(r);
+    recording_end(r->recording, outcome);
 }
 
 /* The message has the reason, the present state, and the next step. */
@@ -149,6 +178,8 @@ enum status outcome_stop(struct rollout *r, struct error *ret_error)
 
     buf_append_text(&state, "nothing was published");
     if (st == ST_OK)
+        end_record(r, RECORD_STOPPED);
+    if (st == ST_OK)
         st = fail_after_return(r, &state, ret_error);
     else
         st = fail(r, "nothing was published, but the store cannot end the rollout, so its hosts return only after --hold",
@@ -178,6 +209,22 @@ void outcome_mark_rollback(const struct rollout *r, struct changes *ch)
     buf_fini(&lock);
 }
 
+static bool is_touched(const void *publication, struct slice directory)
+{
+    return publication_touches(publication, directory);
+}
+
+/* A later publication is a whole version, which may share files with this one. Rolling those back would leave a mix of two versions. */
+static enum status find_successor(struct rollout *r, struct changes *rollback, struct error *ret_error)
+{
+    const struct successor_query q = {r->prefix, r->publication.rev, is_touched, &r->publication, rollback};
+    struct buf directory = {0};
+    enum status st = records_find_successor(&q, r->client, &r->successor_rev, &directory, ret_error);
+
+    buf_fini(&directory);
+    return st;
+}
+
 /* It is repeated after a conflict with another writer. */
 static enum status poll_rollback(void *arg, struct poll *p, struct error *ret_error)
 {
@@ -194,13 +241,18 @@ static enum status poll_rollback(void *arg, struct poll *p, struct error *ret_er
     key_set_fini(&reverts);
     if (st == ST_OK && live.live_count) {
         outcome_mark_rollback(r, &ch);
-        st = changes_commit(&ch, r->client, &r->rollback_rev, ret_error);
+        explain_in_record(r);
+        st = find_successor(r, &ch, ret_error);
+        if (st == ST_OK && !r->successor_rev)
+            st = recording_commit_rollback(r->recording, &ch, &r->rollback_rev, ret_error);
         changes_fini(&ch);
+    } else if (st == ST_OK) {
+        st = find_successor(r, NULL, ret_error);
     }
     if (r->rollback_rev)
         printf("revision %" PRId64 ": %zu change%s undone\n", r->rollback_rev, live.live_count, live.live_count == 1 ? "" : "s");
     r->wanted_rev = r->rollback_rev ? r->rollback_rev : live.read_rev;
-    p->is_done = r->rollback_rev || !live.live_count;
+    p->is_done = r->rollback_rev || r->successor_rev || !live.live_count;
     if (st == ST_OK && !p->is_done && is_late(r, p))
         return error_set(ret_error, ST_STALE, "other clients keep changing the files");
     return st;
@@ -213,13 +265,20 @@ static enum status roll_back(struct rollout *r, struct error *ret_error)
 
     if (st != ST_OK) {
         fprintf(stderr, "raftctl: cannot roll back: %s\n", ret_error->text);
-        buf_printf(&state, "Undo it with raftctl revert %" PRId64, r->publication.rev);
-        st = fail(r, "the rollback has failed, so the change may still be published", buf_text(&state), ret_error);
+        if (!status_has_rule(st, RETRY_OUTCOME_UNKNOWN))
+            end_record(r, RECORD_FAILED);
+        st = fail(r, "the rollback has failed, so the change may still be published",
+                  "If raftctl rollout shows it as live, run raftctl undo", ret_error);
+    } else if (r->successor_rev) {
+        end_record(r, RECORD_SUPERSEDED);
+        buf_printf(&state, "revision %" PRId64 " was published since, so nothing was rolled back", r->successor_rev);
+        st = fail(r, buf_text(&state), "Check the hosts with raftctl rollout", ret_error);
     } else {
         if (r->rollback_rev)
             buf_printf(&state, "rolled back in revision %" PRId64, r->rollback_rev);
         else
             buf_append_text(&state, "its files have been replaced already");
+        end_record(r, r->rollback_rev ? RECORD_ROLLED_BACK : RECORD_SUPERSEDED);
         st = fail_after_return(r, &state, ret_error);
     }
     buf_fini(&state);
@@ -265,6 +324,21 @@ static enum status check_files(struct rollout *r, struct poll *p, struct error *
     return ST_STALE;
 }
 
+/* An undo ends the wait, even for a host that hangs. */
+static enum status check_not_undone(struct rollout *r, struct error *ret_error)
+{
+    struct buf reason = {0}, path = {0};
+    enum status st = r->publication.is_saved ? recording_check_aborted(r->recording, &reason, ret_error) : ST_OK;
+
+    key_to_shell_path(r->prefix, &path);
+    if (buf_len(&reason))
+        st = error_set(ret_error, ST_STALE, "revision %" PRId64 " is no longer in effect: %s; see raftctl rollout %s --history",
+                       r->publication.rev, buf_text(&reason), buf_text(&path));
+    buf_fini(&reason);
+    buf_fini(&path);
+    return st;
+}
+
 static bool has_proof(const struct rollout *r)
 {
     for (const struct participant *p = r->roster.hosts; p < r->roster.hosts + r->roster.count; p++)
@@ -286,6 +360,7 @@ static enum status poll_verdict(void *arg, struct poll *p, struct error *ret_err
         participant_judge(h, is_late(r, p));
         unanswered += participant_is_judged(h) && !participant_has_answered(h, true);
     }
+    outcome_note_failure(r);
     snprintf(change, sizeof change, "revision %" PRId64, r->publication.rev);
     failed = participants_count(r->roster.hosts, r->roster.count, ROLE_FAILED);
     gone = participants_count(r->roster.hosts, r->roster.count, ROLE_GONE);
@@ -303,7 +378,7 @@ static enum status poll_verdict(void *arg, struct poll *p, struct error *ret_err
         return ST_OK;
     if (unanswered)
         show_progress(r);
-    return unanswered ? ST_OK : check_files(r, p, ret_error);
+    return unanswered ? check_not_undone(r, ret_error) : check_files(r, p, ret_error);
 }
 
 /*
@@ -342,14 +417,22 @@ enum status outcome_judge(struct rollout *r, struct error *ret_error)
 
     r->wanted_rev = r->publication.rev;
     st = wait_for(r, r->options->waves.answer_ns, poll_verdict, ret_error);
-    if (st == ST_OK && !buf_len(&r->reason))
-        return conclude(r, ret_error);
-    if (st == ST_STALE)
+    if (st == ST_OK && !buf_len(&r->reason)) {
+        st = conclude(r, ret_error);
+        end_record(r, st == ST_OK ? RECORD_APPLIED : RECORD_FAILED);
         return st;
+    }
+    if (st == ST_STALE) {
+        buf_append_text(&r->reason, ret_error->text);
+        end_record(r, RECORD_SUPERSEDED);
+        return st;
+    }
     if (st != ST_OK)
         buf_printf(&r->reason, "cannot follow the hosts: %.*s", REASON_BYTES_MAX, ret_error->text);
     if (st == ST_OK && r->publication.is_saved)
         return roll_back(r, ret_error);
+    if (st == ST_OK)
+        end_record(r, RECORD_FAILED);
     return fail(r, r->options->is_revert ? "the revert stays in effect" : "the revision stays published",
                 "Check the hosts with raftctl rollout", ret_error);
 }

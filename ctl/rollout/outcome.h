@@ -9,6 +9,8 @@
 bool outcome_is_interrupted(struct rollout *r, struct poll *p);
 /* Sets the reason from a host that has failed, unless that has been named already. `change` is what it may have rejected. */
 void outcome_blame(struct rollout *r, const char *change);
+/* Keeps the first host that has failed for the record. Call it after each judgment, because the next report replaces its error. */
+void outcome_note_failure(struct rollout *r);
 /* Ends the waves for r->reason, waits for the hosts, and fails with the one message. */
 enum status outcome_stop(struct rollout *r, struct error *ret_error);
 /* Waits for the verdict on r->publication. If a host fails, it rolls back what was saved, waits for the hosts, and fails likewise. */

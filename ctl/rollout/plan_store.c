@@ -197,20 +197,3 @@ void plan_add_deletion(enum plan_part part, int64_t rev, struct changes *ch)
     step_list_delete(&ch->head, buf_slice(&key));
     buf_fini(&key);
 }
-
-enum status plan_delete(struct client *c, struct slice prefix, enum plan_part part, int64_t rev, int64_t *ret_rev, struct error *ret_error)
-{
-    struct buf key = {0};
-    struct changes ch;
-    enum status st;
-
-    changes_init(&ch, prefix, false);
-    plan_key(prefix, part, &key);
-    step_list_if_rev(&ch.head, buf_slice(&key), NO_END, rev);
-    plan_key(prefix, PART_PLAN, &key);
-    step_list_delete(&ch.head, buf_slice(&key));
-    st = changes_commit(&ch, c, ret_rev, ret_error);
-    changes_fini(&ch);
-    buf_fini(&key);
-    return st;
-}

@@ -42,8 +42,5 @@ enum status plan_read_candidate(struct client *c, struct slice prefix, int64_t i
                                 struct error *ret_error) MUST_CHECK;
 /* Makes the changes delete the plan of their directory, and fail unless the key `part` has the mod revision `rev`. Then revoke its lease. */
 void plan_add_deletion(enum plan_part part, int64_t rev, struct changes *ch);
-/* Deletes the plan, unless the key `part` has another mod revision than `rev`; then *ret_rev is 0. Revoke its lease afterwards. */
-enum status plan_delete(struct client *c, struct slice prefix, enum plan_part part, int64_t rev, int64_t *ret_rev,
-                        struct error *ret_error) MUST_CHECK;
 
 #endif

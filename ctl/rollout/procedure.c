@@ -1,10 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/rollout/procedure.h"
 
-#include <limits.h>
-#include <pwd.h>
 #include <stdio.h>
-#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
@@ -18,23 +15,17 @@
 #define SLOW_POLL_NS (250 * NS_PER_MS)
 #define WHAT_MESSAGE_BYTES 200 /* of the message, in the plan and the lock */
 
-void rollout_init(struct rollout *r, struct client *c, struct slice prefix, const struct rollout_options *options)
+void rollout_init(struct rollout *r, struct client *c, struct slice prefix, const struct rollout_options *options,
+                  struct recording *recording)
 {
-    const struct passwd *account = getpwuid(geteuid());
-    char host[HOST_NAME_MAX + 1] = "";
-
-    *r = (struct rollout){
-        .client = c, .prefix = prefix, .options = options, .narrator = {.roster = &r->roster, .is_revert = options->is_revert}};
+    *r = (struct rollout){.client = c,
+                          .prefix = prefix,
+                          .options = options,
+                          .recording = recording,
+                          .narrator = {.roster = &r->roster, .is_revert = options->is_revert}};
     c->is_pinned = true;
     r->driver = (struct driver){.client = c, .roster = &r->roster};
     roster_init(&r->roster, prefix, NULL);
-    gethostname(host, sizeof host - 1);
-    if (account)
-        escape_name(slice_of_text(account->pw_name), &r->by);
-    else
-        buf_printf(&r->by, "%ju", (uintmax_t)geteuid());
-    buf_append_byte(&r->by, '@');
-    escape_name(slice_of_text(host), &r->by);
 }
 
 void rollout_fini(struct rollout *r)
@@ -44,7 +35,8 @@ void rollout_fini(struct rollout *r)
     lease_keeper_revoke(&r->lock);
     roster_fini(&r->roster);
     publication_fini(&r->publication);
-    buf_fini(&r->by);
+    buf_fini(&r->failed_host);
+    buf_fini(&r->failure);
     buf_fini(&r->what);
     buf_fini(&r->digest);
     buf_fini(&r->reason);
@@ -293,7 +285,9 @@ static void explain_stop(struct rollout *r)
         buf_append_text(&r->reason, " is still failing with the change, so it proves nothing (--canary chooses another host)");
     else
         buf_printf(&r->reason, " %s, and no other host has proven the change",
-                   unproven->role == ROLE_FAILED ? "has failed" : "is not in the waves");
+                   unproven->role == ROLE_FAILED ? "has failed"
+                   : unproven->is_exposed        ? "is missing"
+                                                 : "is not in the waves");
 }
 
 static enum status write_changes(struct rollout *r, struct error *ret_error)
@@ -318,6 +312,8 @@ static enum status poll_waves(void *arg, struct poll *p, struct error *ret_error
 
     if (st == ST_OK && !p->is_done)
         st = driver_check(&r->driver, &r->reason, ret_error);
+    if (st == ST_OK && !buf_len(&r->reason) && w->phase == WAVE_PREPARING) /* an undo may have come before the plan */
+        st = recording_check_aborted(r->recording, &r->reason, ret_error);
     p->is_done = buf_len(&r->reason) > 0;
     if (st != ST_OK || p->is_done)
         return st;
@@ -327,6 +323,7 @@ static enum status poll_waves(void *arg, struct poll *p, struct error *ret_error
         old = w->phase;
         waves_step(w, old == WAVE_APPLYING ? loop_now_ns(r->client->loop) : p->start_ns);
     } while (w->phase != old && w->phase < last);
+    outcome_note_failure(r);
     if (w->phase == WAVE_STOPPED)
         explain_stop(r);
     else if (r->options->mode == ROLLOUT_WAVES)
@@ -386,10 +383,25 @@ static enum status run_waves(struct rollout *r, struct error *ret_error)
     return buf_len(&r->reason) ? stop(r, ret_error) : ST_OK;
 }
 
-static enum status prove(struct rollout *r, const struct rollout_change *change, const struct plan *running, struct error *ret_error)
+/* The record comes first, so that an undo during a long upload stops this rollout, and not the last good publication. */
+static enum status start_waves(struct rollout *r, const struct rollout_change *change, bool is_resumed, struct error *ret_error)
 {
     const struct step_list *steps = &change->changes->steps;
     int64_t base_rev = change->current->version.read_rev;
+    enum status st;
+
+    if (r->options->mode == ROLLOUT_WAVES)
+        recording_begin_waves(r->recording, is_resumed);
+    st = is_resumed ? driver_resume(&r->driver, steps, base_rev, ret_error) : driver_start(&r->driver, steps, base_rev, ret_error);
+    if (st != ST_OK && !is_resumed && !status_has_rule(st, RETRY_OUTCOME_UNKNOWN)) {
+        r->recording->record.error = slice_of_text(ret_error->text);
+        recording_end(r->recording, RECORD_STOPPED);
+    }
+    return st;
+}
+
+static enum status prove(struct rollout *r, const struct rollout_change *change, const struct plan *running, struct error *ret_error)
+{
     enum status st = running->id ? driver_take_over(&r->driver, running, ret_error) : list_hosts(r, ret_error);
 
     if (st == ST_OK && running->id) {
@@ -402,7 +414,7 @@ static enum status prove(struct rollout *r, const struct rollout_change *change,
         st = assign_roles(r, running->id != 0, ret_error);
     if (st != ST_OK || r->options->is_dry_run)
         return st;
-    st = running->id ? driver_resume(&r->driver, steps, base_rev, ret_error) : driver_start(&r->driver, steps, base_rev, ret_error);
+    st = start_waves(r, change, running->id != 0, ret_error);
     return st == ST_OK ? run_waves(r, ret_error) : st;
 }
 
@@ -424,7 +436,7 @@ static enum status describe(struct rollout *r, const struct rollout_change *chan
     buf_clear(&r->digest);
     for (size_t i = 0; bytes && r->options->mode == ROLLOUT_WAVES && i < sizeof sha256; i++)
         buf_printf(&r->digest, "%02x", sha256[i]);
-    r->driver.plan = (struct plan){.by = buf_slice(&r->by),
+    r->driver.plan = (struct plan){.by = r->recording->record.by,
                                    .what = buf_slice(&r->what),
                                    .digest = buf_slice(&r->digest),
                                    .hold_s = r->options->mode == ROLLOUT_CHECK ? LOCK_TTL_S : r->options->hold_s,
@@ -446,6 +458,17 @@ static enum status check_unchanged(struct rollout *r, const struct listing *base
     return st;
 }
 
+static enum status observe(struct rollout *r, const struct listing *current, struct error *ret_error)
+{
+    enum status st;
+
+    roster_fini(&r->roster);
+    roster_init(&r->roster, r->prefix, NULL);
+    publication_of_listing(&r->publication, current);
+    st = roster_poll(&r->roster, r->client, ret_error);
+    return st == ST_OK ? check_hosts(r, ret_error) : st;
+}
+
 enum status rollout_prepare(struct rollout *r, const struct rollout_change *change, bool *ret_is_ready, struct error *ret_error)
 {
     bool has_candidate = change->changes && r->options->mode != ROLLOUT_WAIT;
@@ -455,6 +478,8 @@ enum status rollout_prepare(struct rollout *r, const struct rollout_change *chan
     if (st == ST_OK && !r->options->is_dry_run)
         st = take_turn(&t, ret_error);
     buf_fini(&t.holder);
+    r->recording->record.lease = r->lock.id;
+    r->recording->record.outcome = RECORD_RUNNING;
     *ret_is_ready = st == ST_OK && !t.has_waited;
     if (*ret_is_ready && (has_candidate || !change->changes))
         st = check_unchanged(r, change->current, ret_is_ready, ret_error);
@@ -462,24 +487,13 @@ enum status rollout_prepare(struct rollout *r, const struct rollout_change *chan
         return st;
     publication_fini(&r->publication);
     if (!change->changes)
-        return rollout_observe(r, change->current, ret_error);
+        return observe(r, change->current, ret_error);
     publication_of_changes(&r->publication, change->changes);
     r->roster.publication = &r->publication;
     if (has_candidate)
         return prove(r, change, &t.running, ret_error);
     st = list_hosts(r, ret_error);
     return st == ST_OK ? prepare_return(r, change->changes, ret_error) : st;
-}
-
-enum status rollout_observe(struct rollout *r, const struct listing *current, struct error *ret_error)
-{
-    enum status st;
-
-    roster_fini(&r->roster);
-    roster_init(&r->roster, r->prefix, NULL);
-    publication_of_listing(&r->publication, current);
-    st = roster_poll(&r->roster, r->client, ret_error);
-    return st == ST_OK ? check_hosts(r, ret_error) : st;
 }
 
 void rollout_prepare_revert(struct rollout *r, const struct rollout_change *change)
@@ -509,7 +523,7 @@ enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_r
     if (r->driver.driver_rev)
         driver_add_promotion(&r->driver, ch);
     if (is_sent)
-        st = changes_commit(ch, r->client, ret_rev, ret_error);
+        st = recording_commit(r->recording, ch, ret_rev, ret_error);
     r->publication.rev = *ret_rev;
     if (*ret_rev)
         lease_keeper_revoke(&r->driver.lease);
@@ -548,5 +562,22 @@ enum status rollout_conclude(struct rollout *r, struct error *ret_error)
         narrate_gaps(&r->narrator, false);
     if (!r->driver.plan.id && r->publication.is_saved)
         narrate_weaknesses(&r->narrator, false);
+    narrate_second_attempts(&r->narrator);
     return outcome_judge(r, ret_error);
+}
+
+enum status rollout_wait(struct client *c, struct slice prefix, const struct rollout_options *options, struct error *ret_error)
+{
+    struct rollout r;
+    struct listing l;
+    enum status st = listing_read(&l, c, prefix, 0, ret_error);
+
+    rollout_init(&r, c, prefix, options, NULL);
+    if (st == ST_OK)
+        st = observe(&r, &l, ret_error);
+    if (st == ST_OK)
+        st = rollout_conclude(&r, ret_error);
+    rollout_fini(&r);
+    listing_fini(&l);
+    return st;
 }

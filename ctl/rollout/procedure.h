@@ -15,8 +15,9 @@
 
 #include "ctl/rollout/rollout.h"
 
-/* `prefix` ends with '/', and holds everything that the changes touch. */
-void rollout_init(struct rollout *r, struct client *c, struct slice prefix, const struct rollout_options *options);
+/* `prefix` ends with '/', and holds everything that the changes touch. The caller owns the recording. */
+void rollout_init(struct rollout *r, struct client *c, struct slice prefix, const struct rollout_options *options,
+                  struct recording *recording);
 void rollout_fini(struct rollout *r);
 
 /* What a command is about to commit. */
@@ -39,9 +40,10 @@ enum status rollout_prepare(struct rollout *r, const struct rollout_change *chan
 void rollout_prepare_revert(struct rollout *r, const struct rollout_change *change);
 /* Works as changes_commit. After waves, a conflict ends the rollout. */
 enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_rev, struct error *ret_error) MUST_CHECK;
-/* Replaces those two steps for a command that only waits for the tree as it is, without the lock. */
-enum status rollout_observe(struct rollout *r, const struct listing *current, struct error *ret_error) MUST_CHECK;
 /* Waits for the hosts, and prints the result. If one fails, it rolls the commit back, unless that is a revert. */
 enum status rollout_conclude(struct rollout *r, struct error *ret_error) MUST_CHECK;
+
+/* Replaces all of these steps for a command that only waits until the hosts run the tree as it is. It takes no lock. */
+enum status rollout_wait(struct client *c, struct slice prefix, const struct rollout_options *options, struct error *ret_error) MUST_CHECK;
 
 #endif

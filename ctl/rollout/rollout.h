@@ -5,6 +5,7 @@
 
 #include "ctl/rollout/driver.h"
 #include "ctl/rollout/messages.h"
+#include "ctl/rollout/recording.h"
 
 enum rollout_mode {
     ROLLOUT_WAIT,  /* publish, and judge the hosts */
@@ -26,7 +27,8 @@ struct rollout {
     struct client *client;
     struct slice prefix;
     const struct rollout_options *options;
-    struct buf by, what, digest; /* see struct plan */
+    struct recording *recording; /* NULL: the command only waits */
+    struct buf what, digest;     /* see struct plan */
     struct lease_keeper lock;
     bool is_lock_denied;
     struct publication publication;
@@ -34,10 +36,12 @@ struct rollout {
     struct narrator narrator;
     struct driver driver;
     struct waves waves;
-    struct buf reason;    /* why it fails; empty as long as it does not */
-    int64_t since_ns;     /* the beginning of the current wait */
-    int64_t wanted_rev;   /* that the hosts must reach */
-    int64_t rollback_rev; /* 0: the publication has not been rolled back */
+    struct buf reason;               /* why it fails; empty as long as it does not */
+    struct buf failed_host, failure; /* the first host that has failed, and why */
+    int64_t since_ns;                /* the beginning of the current wait */
+    int64_t wanted_rev;              /* that the hosts must reach */
+    int64_t rollback_rev;            /* 0: the publication has not been rolled back */
+    int64_t successor_rev;           /* the later publication that has canceled the rollback; 0: none */
 };
 
 #endif

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl rollout: lists the hosts that sync a directory, waits for them, or forgets retired ones. */
+/* raftctl rollout: lists the hosts that sync a directory, waits for them, forgets retired ones, or lists its records. */
 #include "ctl/sync/commands.h"
 
 #include <stdio.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "ctl/rollout/abort.h"
 #include "ctl/rollout/overview.h"
 #include "ctl/rollout/procedure.h"
+#include "ctl/rollout/record_text.h"
 #include "ctl/tree/path.h"
 
 #define SUBDIRECTORIES_SHOWN_MAX 20
@@ -17,12 +19,14 @@ struct rollout_conf {
     const char *words[1]; /* PATH */
     const char *forget;
     int64_t wait_timeout_ns;
-    bool waits, forgets_missing, is_json, is_metrics, aborts;
+    bool waits, forgets_missing, is_json, is_metrics, aborts, is_history;
 };
 
 static const struct option_row rows[] = {
     {"json", OPTION_BOOL, offsetof(struct rollout_conf, is_json), "false", 0, 0, "Print the list as JSON."},
     {"metrics", OPTION_BOOL, offsetof(struct rollout_conf, is_metrics), "false", 0, 0, "Print it as metrics for Prometheus."},
+    {"history", OPTION_BOOL, offsetof(struct rollout_conf, is_history), "false", 0, 0,
+     "List the last publications and rollouts instead, each with its outcome."},
     {"abort", OPTION_BOOL, offsetof(struct rollout_conf, aborts), "false", 0, 0,
      "End the rollout in waves, so that its hosts return to the proven version."},
     {"wait", OPTION_BOOL, offsetof(struct rollout_conf, waits), "false", 0, 0, "Wait until all hosts have applied the current revision."},
@@ -56,36 +60,67 @@ static enum status print_hosts(const struct rollout_conf *conf, struct client *c
     return st;
 }
 
-/* The user of a subdirectory may end only its part of a rollout, and the lease may have ended already. */
-static enum status release_subdirectories(struct client *c, int64_t lease, struct error *ret_error)
+static enum status print_history(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
-    struct error why;
-    enum status st = rpc_revoke_lease(c, lease, &why);
+    struct records rs;
+    enum status st = records_read(&rs, c, c->scope, 0, ret_error);
 
-    if (st == ST_OK || st == ST_PERMISSION_DENIED || st == ST_LEASE_NOT_FOUND)
-        return ST_OK;
-    return error_set(ret_error, st, "the rollout has ended, but hosts of subdirectories may still have its change: %s; run --abort again",
-                     why.text);
+    if (rs.is_denied)
+        st = client_explain_denial(c, ADVICE_READ, c->scope, ret_error);
+    else if (st == ST_OK && (rs.count || conf->is_json))
+        records_print(&rs, conf->is_json);
+    else if (st == ST_OK)
+        fputs("raftctl: this PATH has no records; give the PATH of a publish command\n", stderr);
+    records_fini(&rs);
+    return st;
 }
 
-/* A process that died after it had deleted the plan has left the lease, which is revoked too. */
-static enum status abort_waves(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
+/* These lines go to standard error, because scripts read the table. */
+static enum status mention_records(struct client *c, struct error *ret_error)
 {
-    struct stored_plan s;
-    int64_t rev = 0;
-    enum status st = stored_plan_read(&s, c, c->scope, ret_error);
+    struct buf text = {0};
+    struct records rs;
+    enum status st = records_read(&rs, c, c->scope, 0, ret_error);
+    const struct record *live = records_find_rev(&rs, rs.live_rev);
 
-    if (st == ST_OK && s.plan_rev)
-        st = plan_delete(c, c->scope, PART_PLAN, s.plan_rev, &rev, ret_error);
-    if (st == ST_OK && s.lease && (rev || !s.plan_rev))
-        st = release_subdirectories(c, s.lease, ret_error);
-    if (st == ST_OK && rev) {
-        puts("the rollout is aborted, and its hosts return to the proven version");
-    } else if (st == ST_OK) {
-        st = error_set(ret_error, ST_NOT_FOUND, "no rollout of %s is in progress; to undo one that was promoted, use raftctl revert",
-                       conf->words[0]);
+    if (live) {
+        buf_append_text(&text, "live: ");
+        record_describe(live, &text);
+        buf_append_text(&text, live->confirm_s ? ", not confirmed yet\n" : "\n");
     }
-    stored_plan_fini(&s);
+    records_describe_rollout(&rs, &text);
+    fputs(buf_text(&text), stderr);
+    records_fini(&rs);
+    buf_fini(&text);
+    return st;
+}
+
+static enum status abort_rollout(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
+{
+    const struct record *live;
+    struct buf text = {0};
+    struct records rs;
+    bool is_aborted = false;
+    enum status st = abort_waves(c, c->scope, &is_aborted, ret_error);
+
+    if (st != ST_OK || is_aborted)
+        return st;
+    st = records_read(&rs, c, c->scope, 0, ret_error);
+    live = records_find_rev(&rs, rs.live_rev);
+    if (live && live->outcome == RECORD_RUNNING)
+        buf_append_text(&text, "--abort ends only waves, and the running rollout is published already");
+    else
+        buf_printf(&text, "no rollout of %s is in progress", conf->words[0]);
+    if (live) {
+        buf_append_text(&text, "; to undo ");
+        record_describe(live, &text);
+        buf_append_text(&text, ", run raftctl undo ");
+        key_to_shell_path(c->scope, &text);
+    }
+    if (st == ST_OK)
+        st = error_set(ret_error, ST_NOT_FOUND, "%s", buf_text(&text));
+    records_fini(&rs);
+    buf_fini(&text);
     return st;
 }
 
@@ -134,23 +169,6 @@ static void mention_subdirectories(struct client *c)
     buf_fini(&path);
 }
 
-static enum status wait_for_hosts(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
-{
-    const struct rollout_options options = {.waves.answer_ns = conf->wait_timeout_ns};
-    struct rollout r;
-    struct listing l;
-    enum status st = listing_read(&l, c, c->scope, 0, ret_error);
-
-    rollout_init(&r, c, c->scope, &options);
-    if (st == ST_OK)
-        st = rollout_observe(&r, &l, ret_error);
-    if (st == ST_OK)
-        st = rollout_conclude(&r, ret_error);
-    rollout_fini(&r);
-    listing_fini(&l);
-    return st;
-}
-
 static enum status run(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
     bool forgets = *conf->forget || conf->forgets_missing;
@@ -159,9 +177,11 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
     enum status st;
 
     if (conf->aborts)
-        return abort_waves(conf, c, ret_error);
+        return abort_rollout(conf, c, ret_error);
+    if (conf->is_history)
+        return print_history(conf, c, ret_error);
     if (conf->waits)
-        return wait_for_hosts(conf, c, ret_error);
+        return rollout_wait(c, c->scope, &(struct rollout_options){.waves.answer_ns = conf->wait_timeout_ns}, ret_error);
     st = fleet_read_version(c, c->scope, 0, &version, ret_error);
     if (st != ST_OK)
         return st;
@@ -170,9 +190,10 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
         st = forgets ? forget_hosts(conf, c, &f, ret_error) : print_hosts(conf, c, &f, &version, ret_error);
     fleet_fini(&f);
     fflush(stdout);
-    if (st == ST_OK && !forgets && !conf->is_json && !conf->is_metrics)
-        mention_subdirectories(c);
-    return st;
+    if (st != ST_OK || forgets || conf->is_json || conf->is_metrics)
+        return st;
+    mention_subdirectories(c);
+    return mention_records(c, ret_error);
 }
 
 static enum status run_rollout(struct command_call *call, struct error *ret_error)
@@ -184,6 +205,8 @@ static enum status run_rollout(struct command_call *call, struct error *ret_erro
     if (conf->is_json + conf->is_metrics + conf->aborts + conf->waits + (*conf->forget || conf->forgets_missing) > 1)
         return error_set(ret_error, ST_NOT_UNDERSTOOD,
                          "--metrics, --abort, --json, --wait and --forget exclude each other; give one of them");
+    if (conf->is_history && (conf->is_metrics || conf->aborts || conf->waits || *conf->forget || conf->forgets_missing))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--history only lists the records; combine it with no other option than --json");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
     st = path_to_prefix(conf->words[0], &prefix, ret_error);

@@ -12,6 +12,7 @@ COMPACT = "/etcdserverpb.KV/Compact"
 STATUS = "/etcdserverpb.Maintenance/Status"
 HASH_KV = "/etcdserverpb.Maintenance/HashKV"
 WATCH = "/etcdserverpb.Watch/Watch"
+RECORDS_END = b"/\0%024x" % 6  # of the staging key that holds the records of a published directory
 PAGE = 2000
 
 

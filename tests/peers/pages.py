@@ -41,6 +41,8 @@ VARYING = {
     r"^(the hosts check the change|wave \d+ of \d+:|waiting\b).*": "",  # progress lines, which a terminal erases
     r"\d{4}-\d\d-\d\d[ T][\d:+-]+": "TIME",
     r"(?<=revision )\d+|\d+(?= +TIME)": "REVISION",  # in a sentence, or in the column before a time
+    r"(?<=revert --to )\d+": "REVISION",
+    r"(?<= by )\S+@\S+": "ACCOUNT",
     r"\buid \d+": "UID",
     r"/\S+(?=/raftfs-tutorial/)": "CLONE",
     r"(?<=before its first wave: )(\d+ hosts have failed: )?host \S+": "FASTEST_HOST",  # all hosts check a change at the same time

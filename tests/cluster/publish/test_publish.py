@@ -416,8 +416,8 @@ def test_a_rollback_removes_a_new_directory(node, tmp_path, pass_deadline, mode,
 
 
 def everything(channel):
-    """Returns all keys and values, including those that mounts hide, but without the notes in the stamps of directories."""
-    found = (item for first in (b"\0", b"/") for item in kv.scan(channel, first).items())
+    """Returns all keys and values, including those that mounts hide, but without the notes and the records of directories."""
+    found = (item for first in (b"\0", b"/") for item in kv.scan(channel, first).items() if not item[0].endswith(kv.RECORDS_END))
     return {key: b"" if key.startswith(b"\0attr:") and key.endswith(b"\1") else value for key, (value, _) in found}
 
 

@@ -57,8 +57,14 @@ def publish(node, tmp_path, files, *options):
     return raftctl.revision(raftctl.run(node, "publish", fill(tmp_path / "made", files), "/app", *options))
 
 
+def chunks(channel):
+    return [key for key in kv.scan(channel, STAGE) if not key.endswith(kv.RECORDS_END)]
+
+
 def has_garbage(channel):
-    return bool(kv.scan(channel, STAGE)) or 2 in h2c.parse(channel.call(LEASE + "LeaseLeases", b""))
+    """Only the records of a directory stay, with their lease."""
+    leases = h2c.parse(channel.call(LEASE + "LeaseLeases", b"")).get(2, [])
+    return bool(chunks(channel)) or len(leases) != len(kv.scan(channel, STAGE))
 
 
 def log_in(node, name):
@@ -73,7 +79,7 @@ def test_it_is_one_revision_and_can_be_reverted(node, tmp_path):
         assert values(channel, first) == OLD and not values(channel, first - 1)
         before = everything(channel)
         assert len(raftctl.run(node, "publish", "--dry-run", fill(tmp_path / "dry", NEW), "/app").splitlines()) == 81
-        assert kv.revision(channel) == first
+        assert kv.revision(channel) == first + 1, "only its record follows"
         second = publish(node, tmp_path, NEW)
         assert values(channel, second) == NEW and values(channel, second - 1) == OLD
         assert {revision for _, revision in kv.scan(channel, APP + b"d2/").values()} == {first}
@@ -86,9 +92,9 @@ def test_it_is_one_revision_and_can_be_reverted(node, tmp_path):
 
 def test_only_the_changes_are_sent(node, tmp_path):
     first = publish(node, tmp_path, OLD)
-    assert publish(node, tmp_path, {**OLD, "d0/0": "new"}) == first + 2, "one chunk and the commit"
+    assert publish(node, tmp_path, {**OLD, "d0/0": "new"}) == first + 3, "the first record, one chunk and the commit"
     with node.channel() as channel:
-        (chunk,) = kv.pages(channel, STAGE, first + 1)
+        _, chunk = kv.pages(channel, STAGE, first + 2)
         assert len(chunk) < 150
 
 
@@ -183,7 +189,7 @@ def test_the_permission_on_the_directory_suffices(node, tmp_path, pass_deadline)
     raftctl.run(node, "revert", publish(node, tmp_path, NEW, "--user=alice:alice"), "/app", "--user=alice:alice")
     publish(node, tmp_path, NEW, CONFIRM, "--user=alice:alice")
     with log_in(node, b"root") as root, log_in(node, b"bob") as bob:
-        chunk = min(kv.scan(root, STAGE))
+        chunk = min(chunks(root))
         for attempt in (kv.get, kv.delete, lambda channel, key: kv.put(channel, key, b"")):
             with pytest.raises(h2c.CallFailed):
                 attempt(bob, chunk)
