@@ -84,6 +84,7 @@ libctl_a_SOURCES = \
 	ctl/config/publish.c \
 	ctl/config/revert.c ctl/config/revert.h \
 	ctl/config/revert_checks.c ctl/config/revert_checks.h \
+	ctl/config/undo_command.c \
 	ctl/config/rollback.c ctl/config/rollback.h \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \
 	ctl/config/text_diff.c ctl/config/text_diff.h \

@@ -63,6 +63,7 @@ static const struct {
     {&ls_command, NULL},
     {&rm_command, NULL},
     {&publish_command, "Publish and distribute configuration"},
+    {&undo_command, NULL},
     {&confirm_command, NULL},
     {&diff_command, NULL},
     {&log_command, NULL},

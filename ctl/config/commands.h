@@ -10,6 +10,7 @@ extern const struct command confirm_command;
 extern const struct command diff_command;
 extern const struct command log_command;
 extern const struct command revert_command;
+extern const struct command undo_command;
 extern const struct command verify_command;
 
 #endif

@@ -2,12 +2,15 @@
 """Fixtures and helpers for the tests of raftctl sync."""
 
 import contextlib
+import json
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 import tempfile
 
+import h2c
 import kv
 import network
 import preload
@@ -116,6 +119,38 @@ def mounts():
         yield stack
 
 
+@pytest.fixture
+def begin(node):
+    """begin(*words) starts raftctl with pipes, and kills it when the test ends."""
+    with contextlib.ExitStack() as stack:
+
+        def run(*words, **how):
+            command = raftctl.command(node, *words)
+            process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **how))
+            stack.callback(process.kill)
+            return process
+
+        yield run
+
+
+@contextlib.contextmanager
+def paused(host):
+    host.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        host.process.send_signal(signal.SIGCONT)
+
+
+def records(store, *options, path="/app"):
+    """Returns the rows of raftctl rollout --history, the newest first."""
+    return json.loads(raftctl.run(store, "rollout", path, "--history", "--json", *options))
+
+
+def wait_soaking(publisher):
+    assert any("soaking, " in line for line in publisher.stderr)
+
+
 def visible(directory):
     """Returns {path: text} without the state directories."""
     found = syncing.describe(directory).items()
@@ -133,6 +168,11 @@ def refusal(store, directory, *options, path="/app", **how):
 def put(node, key, value):
     with node.channel() as channel:
         return kv.put(channel, key, value)
+
+
+def compact(node):
+    with node.channel() as channel:
+        channel.call(kv.COMPACT, h2c.field(1, kv.put(channel, b"/elsewhere", b"")))
 
 
 def restore(node, backup, wait=True):

@@ -1,14 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Nothing undoes a revert automatically: neither the command itself, nor another rollback, nor a host."""
 
-import contextlib
-import signal
-import subprocess
-
 import pytest
 import raftctl
 import servers
-from conftest import wait_states
+from conftest import paused, wait_states
 from syncing import fill, texts
 from waiting import wait_until
 
@@ -20,28 +16,6 @@ FAILING_RELOAD = "--reload=test ! -e fail"
 def node(raftd, tmp_path, clock):
     with servers.Node(raftd, tmp_path, clock=clock) as node:
         yield node
-
-
-@pytest.fixture
-def begin(node):
-    with contextlib.ExitStack() as stack:
-
-        def run(*words):
-            command = raftctl.command(node, *words)
-            process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True))
-            stack.callback(process.kill)
-            return process
-
-        yield run
-
-
-@contextlib.contextmanager
-def paused(host):
-    host.process.send_signal(signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        host.process.send_signal(signal.SIGCONT)
 
 
 def stored(node, name="limit"):

@@ -1,0 +1,301 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl undo: reads the records of a directory, and then aborts its waves, or reverts it to the version before the live publication. */
+#include "ctl/config/commands.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "ctl/config/revert.h"
+#include "ctl/rollout/abort.h"
+#include "ctl/rollout/procedure.h"
+#include "ctl/rollout/record_text.h"
+#include "ctl/sign/signing.h"
+#include "ctl/tree/note.h"
+#include "ctl/tree/path.h"
+
+#define EDITS_NAMED_MAX 10
+
+struct undo_conf {
+    struct client_conf client;
+    const char *words[1]; /* PATH */
+    const char *message;
+    int64_t wait_timeout_ns;
+    bool is_dry_run, waits;
+};
+
+static const struct option_row rows[] = {
+    {"message", OPTION_TEXT, offsetof(struct undo_conf, message), "", 0, 0, "Why the publication is undone, for its record."},
+    {"wait", OPTION_BOOL, offsetof(struct undo_conf, waits), "false", 0, 0,
+     "Wait for the hosts, and name those that fail. The undo stays in any case."},
+    {"wait-timeout", OPTION_DURATION, offsetof(struct undo_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
+     "How long to wait for the hosts."},
+    {"dry-run", OPTION_BOOL, offsetof(struct undo_conf, is_dry_run), "false", 0, 0, "Print what would be undone, and change nothing."},
+};
+
+struct undoer {
+    const struct undo_conf *conf;
+    struct client *client;
+    struct slice prefix;
+    const char *path; /* as a word of a command */
+    struct records records;
+    const struct record *live;
+    int64_t target_rev; /* whose files come back */
+    struct buf explanation;
+};
+
+static void add_line(struct undoer *u, const char *label, const struct record *r)
+{
+    buf_append_text(&u->explanation, label);
+    record_describe(r, &u->explanation);
+    buf_append_byte(&u->explanation, '\n');
+}
+
+static enum status refer_to(struct slice directory, const char *reason, struct error *ret_error)
+{
+    struct buf path = {0};
+
+    key_to_shell_path(directory, &path);
+    error_set(ret_error, ST_BUSY,
+              "%s, so nothing was undone; run raftctl undo %s , or choose a version with raftctl revert --to REVISION PATH", reason,
+              buf_text(&path));
+    buf_fini(&path);
+    return ST_BUSY;
+}
+
+/* ---- a running rollout ---- */
+
+/* Waves that end meanwhile must not turn the command into the undo of the last good publication. */
+static enum status stop_waves(struct undoer *u, const struct record *rollout, struct error *ret_error)
+{
+    bool is_aborted = true;
+    enum status st = ST_OK;
+
+    if (u->conf->is_dry_run)
+        puts("the rollout in waves would be aborted");
+    else
+        st = abort_waves(u->client, u->prefix, &is_aborted, ret_error);
+    if (!is_aborted)
+        return error_set(ret_error, ST_STALE, "the waves have just ended, so nothing was undone; see raftctl rollout %s --history",
+                         u->path);
+    if (rollout && !rollout->rev && (rollout->outcome == RECORD_RUNNING || rollout->outcome == RECORD_ABANDONED))
+        add_line(u, "undone: ", rollout);
+    return st;
+}
+
+/* *ret_is_running is also true while the publisher of a failed rollout waits for its hosts to return. */
+static enum status stop_rollout(struct undoer *u, bool *ret_is_running, struct error *ret_error)
+{
+    const struct record *r = records_last_rollout(&u->records);
+    struct buf directory = {0}, text = {0};
+    enum status st = plan_find_running(u->client, u->prefix, &directory, &text, ret_error);
+    bool is_newest = r && r == &u->records.list[u->records.count - 1];
+
+    *ret_is_running = buf_len(&directory) || (is_newest && !r->rev && r->outcome == RECORD_RUNNING);
+    if (st == ST_OK && buf_len(&directory) && buf_len(&directory) != u->prefix.len) {
+        st = refer_to(buf_slice(&directory), buf_text(&text), ret_error);
+    } else if (st == ST_OK && *ret_is_running) {
+        st = stop_waves(u, r, ret_error);
+    } else if (st == ST_OK && is_newest && (r->outcome == RECORD_STOPPED || r->outcome == RECORD_ROLLED_BACK)) {
+        st = records_has_publisher(&u->records, r, u->client, ret_is_running, ret_error);
+        if (*ret_is_running)
+            puts("the rollout has failed already, and its hosts return to the proven version");
+    }
+    buf_fini(&directory);
+    buf_fini(&text);
+    return st;
+}
+
+/* ---- the live publication ---- */
+
+static void append_files(const struct undo *edits, struct buf *out)
+{
+    for (size_t i = 0; i < edits->count && i < EDITS_NAMED_MAX; i++) {
+        buf_append_text(out, i ? ", " : "");
+        key_to_path(edits->list[i].key, out);
+    }
+    if (edits->count > EDITS_NAMED_MAX)
+        buf_printf(out, " and %zu more", edits->count - EDITS_NAMED_MAX);
+}
+
+/* Explains which files have changed between two revisions. Returns their number in *ret_count. */
+static enum status explain_edits(struct undoer *u, const char *label, int64_t from_rev, int64_t to_rev, size_t *ret_count,
+                                 struct error *ret_error)
+{
+    struct undo edits;
+    enum status st = undo_read_since(&edits, u->client, u->prefix, from_rev, to_rev, ret_error);
+
+    *ret_count = st == ST_OK ? edits.count : 0;
+    if (*ret_count) {
+        buf_printf(&u->explanation, "%s: the edits after revision %" PRId64 " to ", label, from_rev);
+        append_files(&edits, &u->explanation);
+        buf_append_byte(&u->explanation, '\n');
+    }
+    undo_fini(&edits);
+    return st;
+}
+
+/* The version before is what the live publication has replaced, unless edits had left that without a valid signature. */
+static enum status choose_target(struct undoer *u, const struct record *previous, struct error *ret_error)
+{
+    bool was_altered = false, is_altered;
+    size_t count;
+    enum status st = signing_is_altered(u->client, u->prefix, u->target_rev, &was_altered, ret_error);
+
+    is_altered = was_altered;
+    if (st == ST_OK && previous)
+        st = explain_edits(u, was_altered ? "discarded" : "kept", previous->rev, u->target_rev, &count, ret_error);
+    if (st == ST_OK && previous && was_altered)
+        st = signing_is_altered(u->client, u->prefix, u->target_rev = previous->rev, &is_altered, ret_error);
+    if (st != ST_OK && st != ST_COMPACTED)
+        return st;
+    return is_altered ? error_set(ret_error, ST_STALE,
+                                  "the files before revision %" PRId64 " do not match their signature, so nothing was undone; publish the "
+                                  "wanted version with --sign. raftctl rollout %s --history lists the commits",
+                                  u->live->rev, u->path)
+                      : ST_OK;
+}
+
+static enum status find_target(struct undoer *u, struct error *ret_error)
+{
+    const struct record *previous;
+    struct records then;
+    struct listing l;
+    enum status st = listing_read(&l, u->client, u->prefix, u->target_rev = u->live->rev - 1, ret_error);
+
+    if (st == ST_OK && l.first_file == l.keys.count)
+        st = error_set(ret_error, ST_NOT_FOUND,
+                       "revision %" PRId64 " is the first version of %s, so nothing was undone; publish a correction instead", u->live->rev,
+                       u->path);
+    listing_fini(&l);
+    if (st != ST_OK)
+        return st;
+    st = records_read(&then, u->client, u->prefix, u->target_rev, ret_error);
+    previous = records_find_rev(&then, then.live_rev);
+    add_line(u, "undone: ", u->live);
+    if (previous)
+        add_line(u, "live: ", previous);
+    else
+        buf_printf(&u->explanation, "live: the files of revision %" PRId64 "\n", u->target_rev);
+    if (st == ST_OK)
+        st = choose_target(u, previous, ret_error);
+    records_fini(&then);
+    return st;
+}
+
+/* A publication of a parent or a subdirectory is no edit: discarding it would undo two publications at once. */
+static enum status check_later_edits(struct undoer *u, struct error *ret_error)
+{
+    struct buf directory = {0}, reason = {0};
+    int64_t rev = 0;
+    size_t count;
+    enum status st = explain_edits(u, "discarded", u->live->rev, u->records.keys.rev, &count, ret_error);
+
+    if (count)
+        st = records_find_successor(&(struct successor_query){.prefix = u->prefix, .rev = u->live->rev}, u->client, &rev, &directory,
+                                    ret_error);
+    if (rev) {
+        buf_printf(&reason, "the last publication of these files is revision %" PRId64 " of ", rev);
+        key_to_path(buf_slice(&directory), &reason);
+        st = refer_to(buf_slice(&directory), buf_text(&reason), ret_error);
+    }
+    buf_fini(&directory);
+    buf_fini(&reason);
+    return st;
+}
+
+static enum status undo_publication(struct undoer *u, struct error *ret_error)
+{
+    const struct undo_conf *conf = u->conf;
+    enum status st = find_target(u, ret_error);
+
+    if (st == ST_OK)
+        st = check_later_edits(u, ret_error);
+    if (st == ST_COMPACTED)
+        return error_set(ret_error, st,
+                         "cannot undo revision %" PRId64 ": the history before it has been compacted; publish the old files again. "
+                         "raftctl rollout %s --history lists the commits",
+                         u->live->rev, u->path);
+    if (st != ST_OK)
+        return st;
+    if (!conf->is_dry_run)
+        buf_printf(&u->explanation, "to redo: raftctl revert --to %" PRId64 " %s\n", u->records.keys.rev, u->path);
+    return revert_run(&(struct revert_request){.key = u->prefix,
+                                               .rev = u->target_rev,
+                                               .is_to = true,
+                                               .message = conf->message,
+                                               .wait_timeout_ns = conf->wait_timeout_ns,
+                                               .is_dry_run = conf->is_dry_run,
+                                               .waits = conf->waits,
+                                               .undone_rev = u->live->rev,
+                                               .explanation = buf_text(&u->explanation)},
+                      u->client, ret_error);
+}
+
+/* ---- the command ---- */
+
+static enum status undo(struct undoer *u, struct error *ret_error)
+{
+    bool is_running = false;
+    enum status st = records_read(&u->records, u->client, u->prefix, 0, ret_error);
+
+    u->live = records_find_rev(&u->records, u->records.live_rev);
+    if (u->records.is_denied)
+        return client_explain_denial(u->client, ADVICE_READ_WRITE, u->prefix, ret_error);
+    if (st == ST_OK)
+        st = stop_rollout(u, &is_running, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (!is_running && !u->live)
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "%s has no record of a live publication, so nothing was undone; give the PATH of the publish command, or find a "
+                         "revision with raftctl log, and run raftctl revert --to REVISION PATH",
+                         u->path);
+    if (!is_running)
+        return undo_publication(u, ret_error);
+    if (u->live)
+        add_line(u, "live: ", u->live);
+    fputs(buf_text(&u->explanation), stdout);
+    if (!u->conf->waits || u->conf->is_dry_run)
+        return ST_OK;
+    return rollout_wait(u->client, u->prefix, &(struct rollout_options){.waves.answer_ns = u->conf->wait_timeout_ns, .is_revert = true},
+                        ret_error);
+}
+
+static enum status run_undo(struct command_call *call, struct error *ret_error)
+{
+    const struct undo_conf *conf = call->conf;
+    struct buf prefix = {0}, path = {0};
+    enum status st = note_check_message(conf->message, ret_error);
+
+    if (!conf->waits && command_has_option(call, "wait-timeout"))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
+    if (st == ST_OK)
+        st = path_to_prefix(conf->words[0], &prefix, ret_error);
+    if (st == ST_OK)
+        st = client_open(call->client, &conf->client, ret_error);
+    if (st == ST_OK) {
+        struct undoer u = {.conf = conf, .client = call->client, .prefix = buf_slice(&prefix)};
+
+        key_to_shell_path(u.prefix, &path);
+        u.path = buf_text(&path);
+        u.client->scope = u.prefix;
+        st = undo(&u, ret_error);
+        records_fini(&u.records);
+        buf_fini(&u.explanation);
+    }
+    buf_fini(&prefix);
+    buf_fini(&path);
+    return st;
+}
+
+const struct command undo_command = {
+    .name = "undo",
+    .arguments = "PATH",
+    .summary = "Stop the running rollout, or bring back the previous publication.",
+    .details = "It needs no signing key, and discards the edits since the last publication. Each further undo goes back one more.",
+    .example = "raftctl undo /app --wait",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct undo_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_undo,
+};

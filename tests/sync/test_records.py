@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The records of a directory say what is live, what is running, and why a rollout has failed."""
+
+import json
+
+import h2c
+import kv
+import pytest
+import raftctl
+import servers
+from admin import Admin
+from conftest import CHECK, compact, paused, records, wait_soaking, wait_states
+from signatures import attempt
+from syncing import fill
+from waiting import wait_until
+
+RECORDS_MAX = 32
+RECORDS_KEY = b"\0stage:/app" + kv.RECORDS_END
+
+
+@pytest.fixture
+def node(raftd, tmp_path, clock):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"], clock=clock) as node:
+        yield node
+
+
+def outcomes(node):
+    return [(row["outcome"], row["live"]) for row in records(node)]
+
+
+def stored_key(node):
+    with node.channel() as channel:
+        (found,) = kv.pages(channel, RECORDS_KEY)
+    return h2c.parse(found)
+
+
+@pytest.mark.parametrize(("mode", "outcome"), [("--wait", "rolled-back"), ("--waves=1", "stopped")])
+def test_a_failure_outlives_compaction(node, publish, start, tmp_path, mode, outcome):
+    good = publish({"limit": "1"}, "--message=First\n\nDetails")
+    assert stored_key(node)[3] == [good] and json.loads(raftctl.run(node, "leases", "--json")) == []
+    start(node, "a", CHECK)
+    wait_states(node, {"a": "applied"})
+    assert attempt(node, "publish", fill(tmp_path / "next", {"limit": "broken"}), "/app", mode, "--message=Größe\x1b").returncode == 1
+    compact(node)
+    failed, live = records(node)
+    assert (failed["outcome"], failed["host"], failed["before"], failed["message"]) == (outcome, "a", good, "Größe\\033")
+    assert "broken" in failed["error"] and "@" in failed["by"] and failed["time"] and not failed["live"]
+    assert (live["revision"], live["live"], live["message"]) == (good, True, "First")
+    listed = attempt(node, "rollout", "/app")
+    assert len(listed.stdout.splitlines()) == 2 and f"live: revision {good} (First)" in listed.stderr
+    assert all(failed["error"] in said for said in (listed.stderr, attempt(node, "log", "/app").stderr))
+
+
+def test_the_oldest_are_dropped_but_not_the_live_one(node, publish):
+    live = publish({"limit": "1"})
+    revision = raftctl.revision(raftctl.run(node, "put", "/app/limit", "2"))
+    for _ in range(RECORDS_MAX + 1):
+        revision = raftctl.revision(raftctl.run(node, "revert", revision, "/app/limit"))
+    rows = records(node)
+    assert (len(rows), rows[0]["revision"], rows[-1]["revision"], rows[-1]["live"]) == (RECORDS_MAX, revision, live, True)
+
+
+def test_a_dead_publisher_shows_and_its_successor_keeps_the_record(node, publish, start, begin, tmp_path, clock):
+    publish({"limit": "1"})
+    start(node, "a")
+    wait_states(node, {"a": "applied"})
+    words = "publish", fill(tmp_path / "next", {"limit": "2"}), "/app", "--waves=1", "--hold=1h"
+    wait_soaking(publisher := begin(*words, "--soak=1d"))
+    assert outcomes(node) == [("running", False), ("published", True)]
+    publisher.kill()
+    clock.advance(16)
+    wait_until("its lock has expired", lambda: outcomes(node)[0] == ("abandoned", False))
+    raftctl.run(node, *words, "--soak=0s")
+    assert outcomes(node) == [("applied", True), ("published", False)]
+
+
+def test_abort_names_a_rollout_that_it_cannot_end(node, publish, start, begin, tmp_path):
+    publish({"limit": "1"})
+    host = start(node, "a")
+    wait_states(node, {"a": "applied"})
+    with paused(host):
+        begin("publish", fill(tmp_path / "next", {"limit": "2"}), "/app", "--wait").stdout.readline()
+        said = raftctl.refusal(node, "rollout", "/app", "--abort")
+    assert "is published already" in said and said.endswith("raftctl undo /app/")
+
+
+def test_the_deadline_and_the_confirmation(node, publish, clock):
+    publish({"limit": "1"}, "--confirm=1h")
+    assert records(node)[0]["unconfirmed"]
+    raftctl.run(node, "confirm")
+    raftctl.run(node, "put", "/app/limit", "edited")
+    publish({"limit": "2"}, "--confirm=1h")
+    clock.set_wall_ahead(7200)
+    clock.advance(7200)
+    wait_until("the cluster rolls back", lambda: raftctl.run(node, "get", "/app/limit") == "edited")
+    assert outcomes(node) == [("rolled-back", False), ("published", True)]
+
+
+def test_a_staged_commit_is_recorded_and_undone(node, publish):
+    first, second = (publish(dict.fromkeys("ab", digit * 1_000_000)) for digit in "12")
+    undo = raftctl.revision(raftctl.run(node, "undo", "/app"))
+    assert [(row["revision"], row["live"]) for row in records(node)] == [(undo, False), (second, False), (first, True)]
+
+
+def test_they_have_the_permissions_of_the_directory(node, publish):
+    users = {"root": ["--admin"], "ann": ["/app"], "bob": ["/app"], "host": ["/app", "--read-only"], "other": ["/other"]}
+    for name, rights in users.items():
+        Admin(node)("user", "add", name, *rights, stdin=b"secret")
+    node.call("/etcdserverpb.Auth/AuthEnable")
+    publish({"limit": "1"}, "--user=ann:secret")
+    publish({"limit": "2"}, "--user=bob:secret")
+    assert "permission denied" in raftctl.refusal(node, "undo", "/app", "--user=host:secret")
+    assert "permission denied" in raftctl.refusal(node, "rollout", "/app", "--history", "--user=other:secret")
+    raftctl.run(node, "undo", "/app", "--user=ann:secret")
+    assert [row["user"] for row in records(node, "--user=host:secret")] == ["ann", "bob", "ann"]
+
+
+@pytest.mark.parametrize("value", [b"\xff\n[", b'{"live":999,"last":999}\n{"id":999,"revision":"x"}'])
+def test_corrupt_records_stop_neither_undo_nor_publish(node, publish, value):
+    first = publish({"limit": "1"})
+    publish({"limit": "2"})
+    node.call(kv.PUT, h2c.field(1, RECORDS_KEY) + h2c.field(2, value) + h2c.field(3, stored_key(node)[6][0]))
+    raftctl.run(node, "undo", "/app")
+    assert raftctl.run(node, "get", "/app/limit") == "1"
+    publish({"limit": "3"})
+    assert records(node)[0]["before"] == first
