@@ -48,7 +48,7 @@ const struct local_change *changes_plan(const struct manifest *current, struct m
         bool must_go = S_ISDIR(old->mode) && e && is_forced; /* even with foreign entries, because a file takes its name */
         if (is_own(old) && (!e || S_ISDIR(e->mode) != S_ISDIR(old->mode)))
             add(next, old, S_ISDIR(old->mode) && !must_go ? CHANGE_RMDIR : CHANGE_REMOVE, must_go);
-        if (next->is_return && !e && old->original && (is_own(old) || !old->found.mode))
+        if (next->is_return && !e && old->original && !old->is_proven && (is_own(old) || !old->found.mode))
             manifest_add_change(next, (struct local_change){.path = old->path, .kind = CHANGE_RESTORE, .original = old->original});
     }
     for (size_t i = 1; i < next->count; i++) {

@@ -4,10 +4,10 @@
 #include "common/clock.h"
 #include "ctl/config/rollback.h"
 #include "ctl/rollout/plan_store.h"
+#include "ctl/rollout/record_store.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "fskeys/reserved_ranges.h"
-#include "proto/attributes.h"
 #include "proto/pending.h"
 
 #define NO_END slice_of(NULL, 0)
@@ -49,18 +49,10 @@ static enum status read_candidate(struct unproven *u, struct client *c, struct s
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-/* The stamp that holds the note of a publication. A rollback can leave it as it is. */
-static bool is_note(const Mvccpb__KeyValue *kv)
-{
-    struct slice directory, component;
-
-    return kv->value.len && attributes_stamp_owner(key_of(kv), &directory, &component);
-}
-
-static bool has_key_of(const struct listing *l, int64_t rev, bool counts_notes)
+static bool has_key_of(const struct listing *l, int64_t rev)
 {
     for (size_t i = 0; i < l->keys.count; i++)
-        if (l->keys.list[i]->mod_revision == rev && (counts_notes || !is_note(l->keys.list[i])))
+        if (l->keys.list[i]->mod_revision == rev)
             return true;
     return false;
 }
@@ -100,7 +92,7 @@ static enum status read_pending(struct unproven *u, struct client *c, struct sli
         struct slice directory;
         int64_t seconds;
         if (!pending_parse(key_of(kv), &directory, &seconds) || (u->marker.rev && u->marker.rev < kv->mod_revision) ||
-            !pending_key_concerns(key_of(kv), prefix) || !has_key_of(l, kv->mod_revision, true))
+            !pending_key_concerns(key_of(kv), prefix) || !has_key_of(l, kv->mod_revision))
             continue;
         buf_clear(&u->marker.key);
         buf_append_slice(&u->marker.key, key_of(kv));
@@ -154,17 +146,12 @@ enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_
     return st;
 }
 
-bool unproven_is_kept(const struct listing *l, int64_t rev)
-{
-    return l->version.changed_rev == rev || has_key_of(l, rev, false);
-}
-
 enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev, int64_t at, bool *ret_was_kept, struct error *ret_error)
 {
     struct listing l;
     enum status st = listing_read(&l, c, prefix, at, ret_error);
 
-    *ret_was_kept = st == ST_OK && unproven_is_kept(&l, rev);
+    *ret_was_kept = st == ST_OK && listing_has_write(&l, rev);
     listing_fini(&l);
     return st == ST_COMPACTED ? ST_OK : st;
 }
@@ -189,5 +176,24 @@ enum status unproven_was_replaced(struct client *c, struct slice prefix, const s
     if (st == ST_OK && k.count && k.list[0]->author) /* a rollback by the cluster has none */
         st = unproven_was_kept(c, prefix, rev, last->mod_revision - 1, ret_was_replaced, ret_error);
     key_set_fini(&k);
+    return st;
+}
+
+/* The record of a rollout is written before its plans, and no other rollout of these files can begin until it ends. */
+enum status unproven_was_promoted(struct client *c, struct slice prefix, int64_t plan_id, bool *ret_was_promoted, struct error *ret_error)
+{
+    bool was_promoted = false, is_last = false;
+    enum status st = ST_OK;
+
+    for (; st == ST_OK && !is_last; prefix = parent_prefix(prefix)) {
+        struct records rs;
+        st = records_read(&rs, c, prefix, 0, ret_error);
+        for (const struct record *r = rs.list; r < rs.list + rs.count; r++)
+            was_promoted |= r->id < plan_id && plan_id < r->rev && !r->undone_rev;
+        is_last = was_promoted || rs.is_denied || prefix.len == 1;
+        records_fini(&rs);
+    }
+    if (st == ST_OK)
+        *ret_was_promoted = was_promoted;
     return st;
 }

@@ -37,9 +37,7 @@ enum status unproven_read(struct unproven *u, struct client *c, struct slice pre
 void unproven_drop_marker(struct unproven *u);
 /* Reads the keys again, linearizably. */
 enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_unchanged, struct error *ret_error) MUST_CHECK;
-/* Returns whether the tree still has a key that the revision `rev` wrote. */
-bool unproven_is_kept(const struct listing *l, int64_t rev);
-/* Calls unproven_is_kept for the tree at the revision `at`. A compacted tree has no key. */
+/* Calls listing_has_write for the tree at the revision `at`. A compacted tree has no key. */
 enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev, int64_t at, bool *ret_was_kept,
                               struct error *ret_error) MUST_CHECK;
 /*
@@ -47,6 +45,9 @@ enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev
  * nor a revert of it.
  */
 enum status unproven_was_replaced(struct client *c, struct slice prefix, const struct listing *l, int64_t rev, bool *ret_was_replaced,
+                                  struct error *ret_error) MUST_CHECK;
+/* Finds out whether a record that the user may read says that the candidate of a plan was published, and was not undone. */
+enum status unproven_was_promoted(struct client *c, struct slice prefix, int64_t plan_id, bool *ret_was_promoted,
                                   struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -129,6 +129,44 @@ static enum status render_and_deploy(struct updater *u, struct build *b, const c
     return st;
 }
 
+static bool ends_trial(const struct updater *u)
+{
+    return u->trial.id && !u->unproven.marker.rev && u->mirror->current.rev != u->trial.proven_rev;
+}
+
+static void unmark_proven(struct manifest *current)
+{
+    for (size_t i = 0; i < current->count; i++)
+        current->entries[i].is_proven = false;
+}
+
+/*
+ * Any write ends a trial, and may delete files of its own. What --force has replaced comes back only for the files that the trial has
+ * added, and only if its version was not published.
+ */
+static enum status mark_proven(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
+{
+    struct mirror *m = u->mirror;
+    struct manifest proven;
+    bool has_originals = false, was_promoted = false;
+    enum status st = ST_OK;
+
+    for (size_t i = 1; i < m->current.count; i++)
+        has_originals |= m->current.entries[i].original != 0;
+    if (!has_originals || !ends_trial(u) || note_reverts(l, u->trial.proven_rev))
+        return ST_OK;
+    if (u->trial.is_candidate)
+        st = unproven_was_promoted(u->client, update_prefix(u), u->trial.id, &was_promoted, ret_error);
+    b->is_store_error = st != ST_OK;
+    manifest_init(&proven);
+    if (st == ST_OK && !u->trial.is_first && !walk_list(m->state_fd, MIRROR_PROVEN, &m->pulse, &proven))
+        st = mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
+    for (size_t i = 1; st == ST_OK && i < m->current.count; i++)
+        m->current.entries[i].is_proven = was_promoted || manifest_find(&proven, m->current.entries[i].path);
+    manifest_fini(&proven);
+    return st;
+}
+
 /*
  * After a failed reload, sync goes back only to a version that is worth it: not to one that the service was failing on, and not to one
  * that is being rolled back or reverted. A retry does not count the harm of its own first attempt.
@@ -136,12 +174,11 @@ static enum status render_and_deploy(struct updater *u, struct build *b, const c
 static enum deploy_mode choose_mode(struct updater *u, const struct listing *l, int64_t rev)
 {
     const struct mirror *m = u->mirror;
-    bool ends_trial = u->trial.id && !u->unproven.marker.rev && m->current.rev != u->trial.proven_rev;
 
     if (rev != u->tried_rev)
         u->was_failing = u->request.is_unhealthy || m->machine.needs_reload;
     u->tried_rev = rev;
-    if (ends_trial || note_find_rolled_back(l, m->current.rev))
+    if (ends_trial(u) || note_find_rolled_back(l, m->current.rev))
         return DEPLOY_RETURN;
     if (note_reverts(l, m->current.rev))
         return DEPLOY_REVERT;
@@ -300,6 +337,8 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
         st = join_history(u, l, b, &r->has_found_restore, ret_error);
     if (st == ST_OK)
         st = check_kept(u, l, b, ret_error);
+    if (st == ST_OK)
+        st = mark_proven(u, l, b, ret_error);
     mode = choose_mode(u, l, b->plan->rev);
     b->is_on_trial = u->trial.id && m->current.rev != u->trial.proven_rev;
     was_rendered = u->is_rendered;
@@ -350,7 +389,7 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
     struct error ignored; /* the rejection is reported, and the deadline or the retry brings another attempt */
 
     if (is_rejected && u->trial.id && m->current.rev != u->trial.proven_rev &&
-        (u->trial.is_candidate || (m->current.rev == u->trial.id && !unproven_is_kept(l, u->trial.id)))) {
+        (u->trial.is_candidate || (m->current.rev == u->trial.id && !listing_has_write(l, u->trial.id)))) {
         (void)!trial_return(&u->trial, m, &u->trust, &u->reload, &ignored);
         u->repair = REPAIR_NEVER;
         return;
@@ -378,6 +417,7 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     manifest_init(&plan);
     plan.rev = r->rev;
     st = apply(u, l, &b, r, ret_error);
+    unmark_proven(&u->mirror->current);
     manifest_fini(&plan);
     trust_end_update(&u->trust, u->mirror, st == ST_OK || u->mirror->current.rev == r->rev, !u->unproven.marker.rev);
     r->is_switched = st == ST_OK && b.is_changed;

@@ -7,6 +7,8 @@ import shutil
 import stat
 import subprocess
 
+import h2c
+import kv
 import raftctl
 import servers
 from waiting import wait_until
@@ -47,6 +49,13 @@ def hosts(store, *options):
 
 def states(store, *options):
     return {name: row["state"] for name, row in hosts(store, *options).items()}
+
+
+def end_lease(channel, directory, name):
+    """Does what the --ttl of a host at or below the directory would."""
+    for found in map(h2c.parse, list(kv.pages(channel, f"rollout:{directory}/".encode()))):
+        if found[1][0].endswith(f"/{name}/alive".encode()):
+            channel.call("/etcdserverpb.Lease/LeaseRevoke", h2c.field(1, found[6][0]))
 
 
 class Sync:

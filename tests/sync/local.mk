@@ -12,6 +12,6 @@ EXTRA_DIST += tests/sync/observer.py tests/sync/trial.py tests/sync/trial_draw.p
 EXTRA_DIST += tests/sync/trial_signer.py tests/sync/trial_undo.py
 pytest_files += tests/sync/test_signatures.py tests/sync/test_signed_property.py
 pytest_files += tests/sync/test_return_check.py
-pytest_files += tests/sync/test_records.py tests/sync/test_undo_command.py
+pytest_files += tests/sync/test_records.py tests/sync/test_second_operator.py tests/sync/test_undo_command.py
 pytest_files += tests/sync/test_allowed_signers.py tests/sync/test_expiry.py tests/sync/test_signed_checks.py tests/sync/test_signing_keys.py
 EXTRA_DIST += tests/sync/signatures.py tests/sync/wall_time.c

@@ -261,11 +261,8 @@ class Host:
         self.end_lease()
 
     def end_lease(self):
-        """Does what the --ttl would."""
         with self.fleet.channel() as channel:
-            for found in map(h2c.parse, list(kv.pages(channel, f"rollout:{self.fleet.root}/".encode()))):
-                if found[1][0].endswith(f"/{self.name}/alive".encode()):
-                    channel.call("/etcdserverpb.Lease/LeaseRevoke", h2c.field(1, found[6][0]))
+            syncing.end_lease(channel, self.fleet.root, self.name)
 
     def report(self):
         with self.fleet.channel() as channel:
