@@ -371,6 +371,8 @@ class Trial:
             p.victim.recover()
             p.reconnected += [p.victim] * (p.fault != draw.FREEZE)
         require(oracle.judge_log(p, self.ctl))
+        if self.programs[draw.CURRENT] == raftctl.find():  # the releases that test the oracle have no records
+            require(oracle.judge_record(p, self.ctl))
         stored = self.stored() if self.rival else p.stored
         if p.change.confirm and p.has_any(stored):
             stored = self.decide(p)
@@ -412,15 +414,24 @@ def start_node(raftd, directory, clock):
     return servers.Node(raftd, directory, flags=["--bcrypt-cost=4"], clock=clock)
 
 
-def run_seeds(raftd, directory, clock, mode, count):
-    """Runs `count` seeds, or RAFTFS_ROUNDS, from tiers.seed() on. Old syncs take part if their releases are built."""
-    programs = {release: servers.find_peer(name) for release, name in PEERS.items()} | {draw.CURRENT: raftctl.find()}
+def run_each(raftd, directory, clock, make, count):
+    """Runs make(node, home, seed) for `count` seeds, or RAFTFS_ROUNDS, from tiers.seed() on."""
     first = tiers.seed()
     with start_node(raftd, directory, clock) as node:
         for seed in range(first, first + int(os.environ.get("RAFTFS_ROUNDS") or count)):
             try:
-                scenario = draw.draw(seed, mode, all(programs.values()))
-                Trial(node, directory / f"seed{seed}", draw.draw_way_back(scenario) if seed % 4 else scenario, programs).run()
+                make(node, directory / f"seed{seed}", seed).run()
             except AssertionError as error:
                 error.add_note(f"to repeat this seed: RAFTFS_SEED={seed} RAFTFS_ROUNDS=1")
                 raise
+
+
+def run_seeds(raftd, directory, clock, mode, count):
+    """Old syncs take part if their releases are built."""
+    programs = {release: servers.find_peer(name) for release, name in PEERS.items()} | {draw.CURRENT: raftctl.find()}
+
+    def make(node, home, seed):
+        scenario = draw.draw(seed, mode, all(programs.values()))
+        return Trial(node, home, draw.draw_way_back(scenario) if seed % 4 else scenario, programs)
+
+    run_each(raftd, directory, clock, make, count)

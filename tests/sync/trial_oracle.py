@@ -11,6 +11,7 @@ import math
 import re
 import signal
 
+from tolerances import Tolerance
 from trial_draw import (
     APP,
     CHECK_ONLY,
@@ -45,6 +46,28 @@ from trial_fleet import has_flaw
 HOST = r"\bh\d+\b"
 ALL_BACK = "hosts are back on the proven version"
 NONE_LOADED = "no host has loaded"
+
+
+class Excuses:
+    """The reasons for which the oracle accepts one kind of finding. Call it with a condition for each; it counts the first that holds."""
+
+    def __init__(self, finding, reasons):
+        self._tolerances = {reason: Tolerance(f"sync: {finding} ({reason.replace('_', ' ')})") for reason in reasons.split()}
+
+    def __call__(self, **conditions):
+        assert conditions.keys() == self._tolerances.keys()
+        return any(self._tolerances[reason].accepts(holds) for reason, holds in conditions.items())
+
+
+WIDE_REACH = Excuses("a bad change passes the first wave", "flaw_cannot_show canary_lacks_flaw all_missing")
+WORSE_OFF = Excuses("a host becomes unhealthy", "no_health_command no_soak not_covered")
+GOOD_FAILS = Excuses("a good change fails", "fault picky_host missing_host obstructed_host no_proof")
+NOT_RETURNED = Excuses("a host does not return", "unreachable wait_was_cut stranded")
+GIVEN_UP = Excuses("publish gives up on a host", "unreachable wait_was_cut stranded old_release rejects_other_write")
+STAYS_PUBLISHED = Excuses("a failed change stays published", "overwritten missing_host")
+CHECK_RELOADS = Excuses("a host reloads during --check-only", "repair_after_crash")
+UNCOVERED = Excuses("a host is not covered", "missing_or_picky cannot_check struck obstructed edited fails_again short_timeout")
+NOT_CONVERGED = Excuses("a host lacks the store's files", "unreachable rejects obstructed distrusts dead_service dead_on_old_release")
 
 
 class Publication:
@@ -147,12 +170,13 @@ def judge_reach(p):
     for path, group in groups.items():
         limit = math.ceil(len(group) * int(first[:-1]) / 100) if first.endswith("%") else int(first)
         exposed = [host for host in group if any(map(host.plan.uses, p.change.configs))]
-        if exposed != group or not shows_flaw(p, group) or all(host.plan.condition == MISSING for host in group):
-            continue
-        if len(loaded := [host for host in group if host in reached]) > limit:
-            yield f"Reach: {loaded} of /{path} loaded the change, but the first wave admits {limit}"
-        if loaded := [host for host in outside if host in reached]:
-            yield f"Reach: {loaded} loaded a change that the hosts of /{path} should have stopped"
+        loaded, beyond = ([host for host in hosts if host in reached] for hosts in (group, outside))
+        if (len(loaded) > limit or beyond) and not WIDE_REACH(
+            flaw_cannot_show=not shows_flaw(p, group),
+            canary_lacks_flaw=exposed != group,
+            all_missing=all(host.plan.condition == MISSING for host in group),
+        ):
+            yield f"Reach: {loaded + beyond} loaded the change, but the first wave admits {limit} of /{path}"
     checkers = [host for host in p.users if host.plan.release == CURRENT and host.plan.has_check and host not in outside]
     rejecters = [host for host in checkers if host.plan.condition != MISSING and has_flaw(host.share_of(p.wanted), INVALID)]
     if rejecters and reached:
@@ -160,8 +184,11 @@ def judge_reach(p):
 
 
 def worse_off(p):
-    excused = p.named("not covered") + p.named("not in the waves") * (p.change.flaw == LATE)  # no soak follows their reload
-    return [h for h in p.users if h in p.healthy_before and not h.service.is_healthy() and h not in excused and not p.is_noted_as_blind(h)]
+    def is_excused(host):
+        has_no_soak = p.change.flaw == LATE and host in p.named("not in the waves")
+        return WORSE_OFF(no_health_command=p.is_noted_as_blind(host), no_soak=has_no_soak, not_covered=host in p.named("not covered"))
+
+    return [host for host in p.users if host in p.healthy_before and not host.service.is_healthy() and not is_excused(host)]
 
 
 def judge_files(p):
@@ -188,34 +215,39 @@ def must_succeed(p):
     conditions = {host.plan.condition for host in p.fleet.hosts}
     # An older sync rejects the change only as a canary, which leaves its group without proof.
     is_tolerated = p.change.max_failed and all(host.plan.release == CURRENT for host in p.users if host.plan.condition == PICKY)
-    is_blocked = PICKY in conditions and not is_tolerated or MISSING in conditions and p.change.mode == WAIT
-    is_blocked |= any(host.is_obstructed for host in p.fleet.hosts)
     well_paths = {host.plan.path for host in p.users if host in p.healthy_before}
     has_proof = all(host.plan.path in well_paths for host in p.users if host.plan.condition == ILL)
     is_harmless = p.change.fault != FREEZE and p.fault in (None, CRASH, NUDGE, KILL, COMPACT, SECOND_PUBLISHER)
-    return p.change.flaw == GOOD and is_harmless and has_proof and not is_blocked
+    return p.change.flaw == GOOD and not GOOD_FAILS(
+        fault=not is_harmless,
+        picky_host=PICKY in conditions and not is_tolerated,
+        missing_host=MISSING in conditions and p.change.mode == WAIT,
+        obstructed_host=any(host.is_obstructed for host in p.fleet.hosts),
+        no_proof=not has_proof,
+    )
 
 
 def judge_return(p):
+    def reasons(host):
+        return {"unreachable": not host.is_reachable, "wait_was_cut": not p.waits_for_returns, "stranded": p.is_stranded(host)}
+
     unreturned = p.named("not returned")
-    waits = p.waits_for_returns
     for host in p.users:
         if not p.has_any(p.disks[host], host):
             continue
         if host not in unreturned:
             claim = "says that the hosts are back" if ALL_BACK in p.error else "does not name it"
             yield f"Truth: {host} still has {p.disks[host]}, but publish {claim}"
-        if waits and host.is_reachable and not p.is_stranded(host):
+        if not NOT_RETURNED(**reasons(host)):
             yield f"Return: {host} still has {p.disks[host]}"
     loaded = [host for host in p.users if any(p.has_any(files, host) for files in p.loads(host))]
     if loaded and NONE_LOADED in p.error:
         yield f"Truth: {loaded} loaded the change, but publish says that no host has"
     if (ALL_BACK in p.error) == bool(unreturned) and (unreturned or loaded):
         yield f"Truth: the error does not agree with the list of hosts that have not returned, {unreturned}"
-    doubtful = [host for host in unreturned if p.written and host.service.is_dead]  # they reject the other writer's revision too
-    doubtful += filter(p.is_stranded, unreturned)
-    if waits and (hosts := [host for host in unreturned if host.is_reachable and host.plan.release == CURRENT and host not in doubtful]):
-        yield f"Return: publish gave up on {hosts}, which are reachable"
+    for host in unreturned:
+        if not GIVEN_UP(**reasons(host), old_release=host.plan.release != CURRENT, rejects_other_write=p.written and host.service.is_dead):
+            yield f"Return: publish gave up on {host}, which is reachable"
 
 
 def judge_failure(p):
@@ -226,7 +258,7 @@ def judge_failure(p):
     says_undone = "nothing was published" in p.error or "rolled back in revision" in p.error
     if p.has_any(p.stored):
         misses_host = p.change.mode == WAIT and any(host.plan.condition == MISSING for host in p.fleet.hosts)
-        is_incomplete = p.fault == OVERWRITE or misses_host  # no host has failed
+        is_incomplete = STAYS_PUBLISHED(overwritten=p.fault == OVERWRITE, missing_host=misses_host)  # no host has failed
         if says_undone or not is_incomplete or worse_off(p):
             yield f"{'Truth' if says_undone else 'Return'}: publish failed, but the store has {p.stored}"
         return
@@ -241,7 +273,7 @@ def judge_failure(p):
 def judge_check_only(p):
     lines = {name: verb for verb, name in re.findall(rf"^(change|reject) +({HOST}) ", p.out, re.MULTILINE)}
     for host in p.fleet.hosts:
-        if p.loads(host) and not (host.is_edited and host is p.victim) or p.has_any(p.disks[host], host):
+        if p.loads(host) and not CHECK_RELOADS(repair_after_crash=host.is_edited and host is p.victim) or p.has_any(p.disks[host], host):
             yield f"Reach: --check-only changed {host}"
         if host.plan.release != CURRENT or host.plan.condition == MISSING or host in p.named("not in the waves") + p.named("not covered"):
             continue
@@ -256,12 +288,15 @@ def judge_check_only(p):
 
 
 def may_be_uncovered(p, host):
-    is_outside = p.change.mode == CHECK_ONLY and (host.plan.release != CURRENT or not is_below(host.plan.path, APP))
-    is_struck = host is p.victim and p.fault not in (CRASH, NUDGE)
-    is_hurried = p.change.max_failed and p.change.fault == FREEZE  # the short --wait-timeout can hit any host
-    fails_again = host not in p.healthy_before and any(has_flaw(files, INVALID, FATAL, HANG) for files in p.loads(host))
-    is_unfit = host.plan.condition in (MISSING, PICKY) or host.is_obstructed or host.is_edited and host not in p.users
-    return is_unfit or is_outside or is_struck or is_hurried or fails_again
+    return UNCOVERED(
+        missing_or_picky=host.plan.condition in (MISSING, PICKY),
+        cannot_check=p.change.mode == CHECK_ONLY and (host.plan.release != CURRENT or not is_below(host.plan.path, APP)),
+        struck=host is p.victim and p.fault not in (CRASH, NUDGE),
+        obstructed=host.is_obstructed,
+        edited=host.is_edited and host not in p.users,
+        fails_again=host not in p.healthy_before and any(has_flaw(files, INVALID, FATAL, HANG) for files in p.loads(host)),
+        short_timeout=p.change.max_failed and p.change.fault == FREEZE,  # it can hit any host
+    )
 
 
 def judge_excuses(p):
@@ -304,16 +339,29 @@ def judge_log(p, ctl):
         yield f"Truth: revert would publish the rejected change again by undoing the rollback {rollback}"
 
 
+def judge_record(p, ctl):
+    """Judges the record of a publish command that has exited by itself, after it has published or has begun its waves."""
+    texts = {"rolled back in revision": {"rolled-back"}, "the rollout stopped": {"stopped", "aborted"}, "stays published": {"failed"}}
+    expected = {"applied"} if p.status == 0 else next((outcomes for text, outcomes in texts.items() if text in p.error), None)
+    if expected and p.status >= 0 and p.change.mode in (WAIT, WAVES):
+        row = json.loads(ctl("rollout", p.fleet.key(APP), "--history", "--json").stdout)[0]
+        if row["outcome"] not in expected or row["live"] != (row["outcome"] in ("applied", "failed")):
+            yield f"Truth: the record is {row}"
+
+
 def judge_convergence(p, stored):
     """Must come true in the end, unless a change that a host cannot take has stayed published."""
     for host in p.fleet.hosts:
         expected, service = host.share_of(stored), host.service
         is_stuck = service.is_dead and not host.plan.can_restart
-        if not host.is_reachable or service.rejects(expected) or is_stuck and host.plan.release != CURRENT:
-            continue
-        if host.is_obstructed or host.distrusts_store and (p.is_stranded(host) or p.change.mode in REVERTS):
-            continue
-        if host.disk() != expected or service.files != expected and not is_stuck:
+        if not host.disk() == service.files == expected and not NOT_CONVERGED(
+            unreachable=not host.is_reachable,
+            rejects=service.rejects(expected),
+            obstructed=host.is_obstructed,
+            distrusts=host.distrusts_store and (p.is_stranded(host) or p.change.mode in REVERTS),
+            dead_service=is_stuck and host.disk() == expected,
+            dead_on_old_release=is_stuck and host.plan.release != CURRENT,
+        ):
             yield f"{'Return' if p.status else 'Success'}: {host} has {host.disk()} and runs {service.files}, instead of {expected}"
 
 

@@ -12,9 +12,14 @@ import re
 
 from trial_draw import CHECK_ONLY, CRASH, CURRENT, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS, is_below
 from trial_fleet import PACKAGE, has_flaw
-from trial_oracle import HOST
+from trial_oracle import HOST, Excuses
 
 PROMISES = "Disk", "Way back", "Revert", "Offline", "Rights"
+
+OTHER_DISK = Excuses("a host's directory is not as before", "other_write stranded lost repair_at_restart repair_by_other_write")
+STAYS_OFFLINE = Excuses("a host that is cut off keeps the change", "stranded")
+REVERT_FAILS = Excuses("a host fails a revert", "missing lost obstructed distrusts cannot_load")
+NOT_HEALED = Excuses("a revert does not heal a host", "unreachable obstructed distrusts edited old_release_switches_back")
 
 
 def difference(before, now):
@@ -29,15 +34,19 @@ def difference(before, now):
 def is_comparable(p, host):
     """Another writer's file stays. A sync that restarts, reconnects or gets SIGHUP repairs edits, whatever the rollout does."""
     foreign = [*p.written, *[RIVAL] * (p.fault == SECOND_PUBLISHER)]
-    is_repaired = host.is_edited and (host in p.reconnected or host is p.victim and p.fault in (CRASH, NUDGE))
-    is_repaired |= host.is_edited and any(is_below(name, host.plan.path) for name in foreign)  # that revision renders again
-    return host.process and not any(map(host.plan.uses, foreign)) and not is_repaired and not p.is_stranded(host)
+    return not OTHER_DISK(
+        other_write=any(map(host.plan.uses, foreign)),
+        stranded=p.is_stranded(host),
+        lost=not host.process,
+        repair_at_restart=host.is_edited and (host in p.reconnected or host is p.victim and p.fault in (CRASH, NUDGE)),
+        repair_by_other_write=host.is_edited and any(is_below(name, host.plan.path) for name in foreign),  # that revision renders again
+    )
 
 
 def judge_disks(p, hosts, trees=None):
     for host in hosts:
         now = trees[host] if trees else host.tree()
-        if is_comparable(p, host) and now != p.trees_before[host]:
+        if now != p.trees_before[host] and is_comparable(p, host):
             yield f"Disk: {host} has {difference(p.trees_before[host], now)}"
 
 
@@ -98,7 +107,7 @@ def judge_sick_canary(p, host):
 
 def judge_deadline(p, host):
     """Must come true once the host's deadline has passed."""
-    if (now := host.tree()) != p.trees_before[host] and not p.is_stranded(host):
+    if (now := host.tree()) != p.trees_before[host] and not STAYS_OFFLINE(stranded=p.is_stranded(host)):
         promise = "Offline" if p.has_any(host.disk(), host) else "Disk"
         yield f"{promise}: {host} is cut off, and after its deadline it has {difference(p.trees_before[host], now)}"
 
@@ -107,9 +116,13 @@ def judge_deadline(p, host):
 
 
 def may_fail_revert(p, host):
-    is_struck = host is p.victim and p.fault == LOSE
-    distrusts = host.plan.verifies and p.change.key_event
-    return host.plan.condition == MISSING or is_struck or host.is_obstructed or distrusts or host.service.has_failed_to_load
+    return REVERT_FAILS(
+        missing=host.plan.condition == MISSING,
+        lost=host is p.victim and p.fault == LOSE,
+        obstructed=host.is_obstructed,
+        distrusts=host.plan.verifies and p.change.key_event,
+        cannot_load=host.service.has_failed_to_load,
+    )
 
 
 def judge_revert(p):
@@ -138,7 +151,11 @@ def judge_healing(p, good_trees):
         return {name: entry for name, entry in tree.items() if entry[1] != PACKAGE.encode()}
 
     for host in p.users:
-        is_doubtful = bool(host.is_obstructed or host.plan.verifies and p.change.key_event or host.is_edited)
-        is_doubtful |= host.plan.release != CURRENT and host.service.has_failed_to_load  # it switches back
-        if host.is_reachable and not is_doubtful and (now := published(host.tree())) != published(good_trees[host]):
+        if (now := published(host.tree())) != published(good_trees[host]) and not NOT_HEALED(
+            unreachable=not host.is_reachable,
+            obstructed=host.is_obstructed,
+            distrusts=host.plan.verifies and p.change.key_event,
+            edited=host.is_edited,
+            old_release_switches_back=host.plan.release != CURRENT and host.service.has_failed_to_load,
+        ):
             yield f"Revert: {host} has {difference(published(good_trees[host]), now)}"
