@@ -41,7 +41,7 @@ def test_the_page(page, machines):
     wait_for(ci, "raftctl rollout /app --wait")
     assert "host web3 " in refusal(ci, f"echo 0 >app/workers\n{SIGNED_WAVES} --canary web3 --max-failed 1")
 
-    print(guide.run(machines))
+    print(guide.run(machines, until="In an emergency"))
     assert machines["cloud1"].run("cat /run/app.workers") == "30\n"
     machines.power_off("cloud1")
     output = ci.run(f"echo 40 >app/workers\n{SIGNED_WAVES}")
@@ -52,3 +52,8 @@ def test_the_page(page, machines):
     assert "ci.pem" in ci.run("raftctl renew-certificate ci ~/secrets --force")
     a.run("rm -r secrets\nraftctl certificate ci secrets --renewable\nscp secrets/ci.pem secrets/ci.key ci:secrets/")
     assert ci.run("raftctl get /app/workers") == "40\n"
+
+    print(guide.run(machines, until="Hold one host"))
+    assert running(machines) == ["30"] * 4
+    print(guide.run(machines))
+    assert running(machines) == ["25"] * 4 and ci.run("raftctl rollout /app").count(" oncall@example.com ") == 4
