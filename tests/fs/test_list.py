@@ -158,7 +158,7 @@ def test_what_is_cached_costs_at_most_a_call(store, prefix, counted):
 
 # ---- a listing that takes long ----
 
-NAMES = 6000  # five pages; the first four have more names than FETCHED_ONCE
+NAMES = 6000  # five pages; the first four have more names than LONG_LISTING
 LISTING_CALLS = 5  # the pages
 
 
@@ -201,7 +201,7 @@ def test_a_listing_may_take_longer_than_the_timeout(slow, clock):
         assert clock.now() - begun > 3
 
 
-def test_a_long_listing_is_fetched_once_for_all_who_read_it(slow, clock):
+def test_a_long_listing_is_fetched_once_for_all_who_read_it(store, slow, clock):
     mount, proxy = slow()
     before = proxy.calls
     with clock.slowed(10), proxy.holding(5) as wait_for_call:  # the mount's probes of a silent store would count as calls
@@ -216,7 +216,9 @@ def test_a_long_listing_is_fetched_once_for_all_who_read_it(slow, clock):
     for listing in listings:
         assert len(listing.communicate()[0].split()) == NAMES
         assert listing.returncode == 0
-    assert proxy.calls - before < 2 * LISTING_CALLS
+    # etcd lists no sizes, so each reader also fetches the values of its first entries.
+    size_calls = len([*listings, waits]) if "etcd" in store[0].program else 0
+    assert proxy.calls - before - size_calls < 2 * LISTING_CALLS
 
 
 def test_a_long_listing_can_be_interrupted(slow):
