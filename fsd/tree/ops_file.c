@@ -290,7 +290,8 @@ static bool is_sent_back(struct op *op)
         ino_hold(i);
         o->seat = i;
         op->on_end = release_seat;
-        tell_attr_now(&fs->teller, i);
+        if (page_cache_has_own_size(i, op_pid(op)))
+            tell_attr_now(&fs->teller, i);
     }
     op_set_ino(op, ino_get(&fs->table, i->view, INO_FILE, ino_key(i)));
     return false;

@@ -94,7 +94,9 @@ static bool needs_invalidation(const struct fs *fs, const struct fh *fh)
 
     if (!i->view->shows_tree || fh->creates)
         return false;
-    if (!fh->cached || i->kernel_size.least < size_of(fh))
+    if (!fh->cached)
+        return fh->writable || page_cache_has_own_size(i, fh->pid);
+    if (i->kernel_size.least < size_of(fh))
         return true;
     return i->cached_readers == 1 && (!fh->pages.is_trusted || !state_is_invalidated(fs, i));
 }

@@ -7,6 +7,15 @@
 
 #define OPENED_BY_EXEC 0x20 /* the kernel's __FMODE_EXEC */
 
+/*
+ * Returns whether a process that reads i with direct I/O is told its own size. An unknown one gets that of the page cache readers, and an
+ * invalidation for its sake would only make the kernel ignore the size that those are being told.
+ */
+static inline bool page_cache_has_own_size(const struct ino *i, int32_t pid)
+{
+    return pid || !i->cached_readers;
+}
+
 /* Returns whether the handle has content to read, and raising the kernel's size to that content's harms no other handle. */
 bool page_cache_may_extend(const struct fh *fh);
 /*
