@@ -11,8 +11,10 @@ if TIER not in TIERS:
     raise pytest.UsageError(f"RAFTFS_TIER={TIER}: use one of {', '.join(TIERS)}")
 
 
-def size(quick, full):
+def size(quick, full, soak=None):
     """Chooses a size or a number of rounds. The quick one must still reach the behaviour under test."""
+    if TIER == SOAK and soak is not None:
+        return soak
     return quick if TIER == QUICK else full
 
 

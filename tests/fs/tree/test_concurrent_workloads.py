@@ -17,6 +17,7 @@ from tree.workloads import WORKLOADS, Run
 
 DESCRIBE = "find . -printf '%p %y %m\\n' | sort; find . -type f | sort | xargs -r md5sum"
 QUICK_SHARE = 16  # the quick tier runs one in so many rounds
+FULL_SHARE = 4
 REVISIONS_PER_RESTART = 30
 ORIGINS = ["mkdir", "etcd client"]
 QUICK_RESTARTS = ["mkdir-lock", "flock"]
@@ -25,7 +26,7 @@ ENDLESS = [name for name in WORKLOADS if name != "rm"]  # those that can run for
 
 
 def rounds_of(workload):
-    return tiers.size(max(workload.rounds // QUICK_SHARE, 1), workload.rounds)
+    return tiers.size(max(workload.rounds // QUICK_SHARE, 1), max(workload.rounds // FULL_SHARE, 1), soak=workload.rounds)
 
 
 def describe(directory):

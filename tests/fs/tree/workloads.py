@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import subprocess
+import sys
 from typing import NamedTuple
 
 from conftest import WAIT_SECONDS
@@ -43,7 +44,8 @@ REPLACERS = everywhere(REPLACE, 2)
 INCREMENT = "n=$(cat $D/n) && echo $((n+1)) >$D/n"
 COUNTED = "[ $(cat $D/n) = $TOTAL ]"
 VIM = shutil.which("vim.tiny") or shutil.which("vim") or "vi"
-EXCHANGE = "python3 -ISc 'import ctypes, sys; _, a, b = map(str.encode, sys.argv); sys.exit(ctypes.CDLL(None).renameat2(-100, a, -100, b, 2))'"
+RENAMEAT2 = "import ctypes, sys; _, a, b = map(str.encode, sys.argv); sys.exit(ctypes.CDLL(None).renameat2(-100, a, -100, b, 2))"
+EXCHANGE = f"{sys.executable} -ISc '{RENAMEAT2}'"
 GIT = "git -c user.name=a -c user.email=a@b -c gc.auto=0 -c init.defaultBranch=main"
 # Every push that succeeds must stay in the branch.
 PUSH = (
