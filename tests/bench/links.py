@@ -4,12 +4,13 @@
 
     tests/bench/links.py build
 
-join         A learner behind the link starts, until it has the leader's revision.
+join         A learner behind the link starts, until it has the leader's revision. Both servers keep a short log, so it gets a
+             snapshot, as in a cluster that has run for a while.
 publication  Three sites have one such link each. raftctl publish runs at the leader's, whose link carries two copies. It ends when all
              members have the files. etcd gets one etcdctl put for each file.
 sync         raftctl sync --once behind the link. etcd gets one etcdctl get --prefix.
 
-Servers and raftctl have their default settings. Each run has its own network namespaces and is bound by its link, so several run at once.
+All other settings of raftfs are the defaults. Each run has its own network namespaces and is bound by its link, so several run at once.
 """
 
 import argparse
@@ -33,8 +34,10 @@ import servers
 from report import machine, table
 
 BYTES_PER_MBIT = 125_000
-PATIENCE = 4  # times the line's time; then a run has failed
+PATIENCE = 3  # times the line's time; then a run has failed
 POLL_SECONDS = 0.1
+SHORT_LOG = ("--snapshot-count=10", "--snapshot-catchup-entries=10")
+TRUNCATING_WRITES = 120  # etcd truncates its log every 100 entries
 
 
 class Site(servers.Node):
@@ -77,9 +80,9 @@ class Run:
                 print(f"{self.task}, {self.mbit_per_s} Mbit/s: {error} {getattr(error, 'stderr', '')}", file=sys.stderr)
                 return None
 
-    def start_cluster(self, size: int) -> servers.Cluster:
+    def start_cluster(self, size: int, flags: tuple[str, ...] = ()) -> servers.Cluster:
         program = servers.find_peer("etcd-3.7.1") if self.is_etcd else self.options.build / "raftd/raftd"
-        cluster = self.stack.enter_context(servers.Cluster(str(program), size, self.directory, hosts=self.hosts, kind=Site))
+        cluster = self.stack.enter_context(servers.Cluster(str(program), size, self.directory, flags, hosts=self.hosts, kind=Site))
         if not self.is_etcd:
             servers.wait_version_raised(cluster, servers.LEVEL)
         return cluster
@@ -120,9 +123,11 @@ class Run:
 
     def join(self) -> float:
         self.shape(self.hosts[1], 1)
-        (leader,) = self.start_cluster(1)
+        (leader,) = self.start_cluster(1, SHORT_LOG)
         for path in self.make_files().iterdir():  # after raftctl publish, the history would also hold the uploaded chunks
             kv.put(leader, f"/app/{path.name}".encode(), path.read_bytes())
+        for _ in range(TRUNCATING_WRITES):
+            kv.put(leader, b"small", b"")
         node = self.stack.enter_context(contextlib.closing(Site(leader.program, self.directory, "new", host=self.hosts[1])))
         node.state = "existing"
         members.let_in(leader, node, learner=True)
@@ -157,7 +162,7 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--queue-ms", type=int, default=200, help="of each link; default: %(default)s")
     parser.add_argument("--seconds", type=float, default=16, help="that the files need on the line; default: %(default)s")
     parser.add_argument("--file-bytes", type=int, default=1_400_000, help="default: %(default)s")
-    parser.add_argument("--jobs", type=int, default=6, help="runs at once; default: %(default)s")
+    parser.add_argument("--jobs", type=int, default=8, help="runs at once; default: %(default)s")
     return parser.parse_args()
 
 
