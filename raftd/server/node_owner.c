@@ -418,10 +418,11 @@ static struct node_bounds bounds_of(const struct memory_plan *memory)
     return bounds;
 }
 
-static enum status open_node(struct node_owner *o, struct error *ret_error)
+static struct node_options node_options_of(struct node_owner *o)
 {
     const struct conf_flags *f = &o->conf->flags;
-    struct node_options options = {
+
+    return (struct node_options){
         .cluster_id = o->dir->cluster_id,
         .member_id = o->dir->member_id,
         .initial = &o->dir->initial,
@@ -485,6 +486,11 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
         .stopwatch_ns_fn = clock_monotonic_ns,
         .arg = o,
     };
+}
+
+static enum status open_node(struct node_owner *o, struct error *ret_error)
+{
+    struct node_options options = node_options_of(o);
     enum status st = storage_open_node(&o->files, &options, &o->node, ret_error);
 
     o->work.node = o->node;
