@@ -144,7 +144,9 @@ static void list_members(struct agent *a)
 
 static bool is_due(const struct agent *a)
 {
-    return clock_wall_ns() / NS_PER_S >= a->mount.due_s;
+    int64_t now_s = clock_wall_ns() / NS_PER_S;
+
+    return now_s >= a->mount.due_s || now_s < a->mount.begins_s;
 }
 
 static void read_certificate(struct agent *a)

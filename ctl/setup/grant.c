@@ -364,6 +364,9 @@ static enum status find_invitation(struct grant *g, struct registry *registry, R
 
     if (g->now_s > id->expires_s)
         return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation for %s has expired" NEW_INVITATION, id->machine);
+    if (g->now_s < id->begins_s)
+        return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation for %s is not valid yet, so a clock was wrong" NEW_INVITATION,
+                         id->machine);
     if (is_reissuing(g) && !tls_has_issuer(presented, slice_of_field(g->response.rotation->certificate)))
         return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation is from the CA that is being replaced" NEW_INVITATION);
     st = registry_get(registry, REGISTRY_INVITATIONS, id->machine, &v, ret_error);

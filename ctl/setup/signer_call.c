@@ -24,6 +24,7 @@ struct exchange {
     struct buf request; /* a raftfs.Relayed */
     uint8_t digest[DIGEST_SHA256_BYTES];
     const Raftfs__SignerResponse *response; /* the last one */
+    const char *reason; /* why the last response was of no use */
 };
 
 static char **list_ids(struct slice bundle, struct arena *arena, size_t *ret_count)
@@ -75,6 +76,23 @@ static enum status encode_request(struct exchange *x, struct error *ret_error)
     return ST_OK;
 }
 
+static bool is_valid_now(struct slice certificate)
+{
+    int64_t now_s = clock_wall_ns() / NS_PER_S;
+    struct identity id;
+
+    return identity_read(certificate, &id) && id.begins_s <= now_s && now_s <= id.expires_s;
+}
+
+/* A machine without a valid certificate has nothing to lose, and the wrong clock may be its own. */
+static bool would_invalidate(const struct signer_call *call, const Raftfs__SignerResponse *r)
+{
+    for (size_t i = 0; !call->request.invitation.len && i < r->n_certificates; i++)
+        if (is_valid_now(buf_slice(&call->credentials->pairs[i].certificate)) && !is_valid_now(slice_of_field(r->certificates[i])))
+            return true;
+    return false;
+}
+
 static enum status decode_response(struct exchange *x, struct slice bytes, struct error *ret_error)
 {
     const Raftfs__Relayed *relayed = proto_unpack_masked(&raftfs__relayed__descriptor, bytes, x->arena);
@@ -86,7 +104,12 @@ static enum status decode_response(struct exchange *x, struct slice bytes, struc
         (r->n_certificates && r->n_certificates != x->call->certificate_count) ||
         !envelope_is_from_ca(&e, buf_slice(&x->call->credentials->ca.certificate)))
         return error_set(ret_error, ST_UNREACHABLE, "no trusted CA has signed the response; see the log of raftfs-signer on the voters");
+    if (would_invalidate(x->call, r)) {
+        x->reason = "the new certificate is not valid by this machine's clock, so the current one stays; compare the clock with the voters'";
+        return error_set(ret_error, ST_UNREACHABLE, "%s", x->reason);
+    }
     x->response = r;
+    x->reason = r->reason;
     if (r->outcome == RAFTFS__SIGNER_RESPONSE__OUTCOME__GRANTED)
         return ST_OK;
     if (r->outcome == RAFTFS__SIGNER_RESPONSE__OUTCOME__RETRY)
@@ -110,8 +133,8 @@ static enum status call_member(struct exchange *x, struct client *client, struct
     client->conf = own;
     if (st == ST_OK)
         st = decode_response(x, buf_slice(&bytes), ret_error);
-    else if (x->response) /* what a signer has said is the better explanation */
-        st = error_set(ret_error, ST_UNREACHABLE, "%s", x->response->reason);
+    else if (x->reason) /* what a signer has said is the better explanation */
+        st = error_set(ret_error, ST_UNREACHABLE, "%s", x->reason);
     else
         st = error_set(ret_error, ST_UNREACHABLE, "cannot reach raftfs-signer.service on any voter: %s", error.text);
     buf_fini(&bytes);

@@ -52,10 +52,11 @@ struct tls_context {
 
 void tls_limit_resumption(SSL *ssl, const STACK_OF(X509) * chain)
 {
-    int64_t end_s = INT64_MAX;
+    int64_t now_s = clock_wall_ns() / NS_PER_S, end_s = INT64_MAX;
 
     for (int i = 0; i < sk_X509_num(chain); i++) {
-        int64_t own_end_s = tls_time_s(X509_get0_notAfter(sk_X509_value(chain, i)));
+        const X509 *certificate = sk_X509_value(chain, i);
+        int64_t own_end_s = tls_is_valid_at(certificate, now_s) ? tls_time_s(X509_get0_notAfter(certificate)) : INT64_MIN;
         end_s = own_end_s < end_s ? own_end_s : end_s;
     }
     INVARIANT(SSL_SESSION_set1_ticket_appdata(SSL_get_session(ssl), &end_s, sizeof end_s) == 1);

@@ -29,7 +29,7 @@ struct tls_deny_list;
  */
 enum tls_exception {
     TLS_EXCEPT_NOTHING,
-    TLS_EXCEPT_EXPIRED, /* so that a machine can renew its certificate; only for the cluster's own CA (names.h) */
+    TLS_EXCEPT_EXPIRED, /* or not valid yet, so that a machine can renew its certificate; only for the cluster's own CA (names.h) */
     TLS_EXCEPT_DENIED,  /* so that a member can learn of its removal */
 };
 
@@ -103,7 +103,7 @@ const char *tls_context_check_revocation(const struct tls_context *c, const stru
 bool tls_context_is_retired(const struct tls_context *c, const struct ssl_st *ssl);
 /* Returns whether a server has agreed on this exception with its client. May run on any thread. */
 bool tls_has_exception(const struct ssl_st *ssl, enum tls_exception exception);
-/* Prevents the resumption of the session once a certificate of its verified chain has expired. May run on any thread. */
+/* Prevents the resumption of the session once a certificate of its verified chain is out of date. May run on any thread. */
 void tls_limit_resumption(struct ssl_st *ssl, const struct stack_st_X509 *chain);
 /* Returns the current set. A caller that keeps it takes a reference. */
 struct tls_revoked *tls_context_revoked(const struct tls_context *c);

@@ -214,15 +214,23 @@ static const char *explain_verify_error(int error)
     }
 }
 
-/* Returns the time for which the chain is verified. An expired certificate that is excepted must have been valid at its end. */
-static int64_t choose_verification_time(struct tls *t, const X509 *leaf)
+static int ignore_leaf_dates(int is_ok, X509_STORE_CTX *store)
 {
-    int64_t now_s = clock_wall_ns() / NS_PER_S, end_s = tls_time_s(X509_get0_notAfter(leaf));
+    int error = X509_STORE_CTX_get_error(store);
 
-    if (now_s <= end_s || !tls_has_exception(t->ssl, TLS_EXCEPT_EXPIRED) || !tls_is_cluster_ca(X509_get_issuer_name(leaf)))
-        return now_s;
+    return is_ok ||
+           (X509_STORE_CTX_get_error_depth(store) == 0 && (error == X509_V_ERR_CERT_HAS_EXPIRED || error == X509_V_ERR_CERT_NOT_YET_VALID));
+}
+
+/* An issuer with a wrong clock can give a certificate any dates, even ones at which its CA is not valid. */
+static void apply_date_exception(struct tls *t, X509_STORE_CTX *store, int64_t now_s)
+{
+    const X509 *leaf = X509_STORE_CTX_get0_cert(store);
+
+    if (tls_is_valid_at(leaf, now_s) || !tls_has_exception(t->ssl, TLS_EXCEPT_EXPIRED) || !tls_is_cluster_ca(X509_get_issuer_name(leaf)))
+        return;
     t->is_restricted = true; /* tls_limit_resumption keeps a later connection from skipping this */
-    return end_s;
+    X509_STORE_CTX_set_verify_cb(store, ignore_leaf_dates);
 }
 
 /* Returns false if the deny list forbids the connection. */
@@ -241,6 +249,7 @@ static bool check_deny_list(struct tls *t, const X509 *leaf)
 static int verify_chain(struct tls *t, X509_STORE_CTX *store)
 {
     X509 *leaf = X509_STORE_CTX_get0_cert(store);
+    int64_t now_s = clock_wall_ns() / NS_PER_S;
     int error;
 
     /* As in etcd, every certificate that was presented counts, also one that the verified path does not need. */
@@ -248,7 +257,8 @@ static int verify_chain(struct tls *t, X509_STORE_CTX *store)
         return X509_V_ERR_CERT_REVOKED;
     if (tls_context_options(t->context)->skips_peer_verify)
         return X509_V_OK;
-    error = tls_chain_verify(store, t->host != NULL, t->revoked, choose_verification_time(t, leaf));
+    apply_date_exception(t, store, now_s);
+    error = tls_chain_verify(store, t->host != NULL, t->revoked, now_s);
     if (error != X509_V_OK || !t->host || tls_is_for_host(leaf, t->host))
         return error;
     return tls_is_address(t->host) ? X509_V_ERR_IP_ADDRESS_MISMATCH : X509_V_ERR_HOSTNAME_MISMATCH;

@@ -192,6 +192,8 @@ static bool issue(const struct tls_subject *subject, X509 *issuer, EVP_PKEY *iss
         if (issuer) {
             add_extension(x, issuer, NID_authority_key_identifier, "keyid,issuer");
             add_extension(x, issuer, NID_ext_key_usage, subject->host_count ? "serverAuth,clientAuth" : "clientAuth");
+        } else { /* no renewal would correct the date from a clock that is ahead */
+            set_time(X509_getm_notBefore(x), 0, 0);
         }
         add_hosts(x, subject->hosts, subject->host_count);
         is_issued = sign(x, issuer ? issuer : x, issuer ? issuer_key : own.key, out);

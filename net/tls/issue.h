@@ -26,7 +26,7 @@ struct tls_subject {
     int64_t lifetime_s; /* from now */
 };
 
-/* Creates the self-signed certificate of a CA. Returns false if the key or the name is invalid. */
+/* Creates the self-signed certificate of a CA, which is valid from 1970 on. Returns false if the key or the name is invalid. */
 bool tls_issue_ca(const struct tls_subject *subject, struct buf *ret_certificate) MUST_CHECK;
 /* Creates a certificate that the CA signs. Returns false if an input is invalid, or if no certificate in `cas` matches the key. */
 bool tls_issue(const struct tls_subject *subject, struct slice cas, struct slice ca_key, struct buf *ret_certificate) MUST_CHECK;

@@ -337,6 +337,7 @@ static enum status load_part(struct tls_material *m, enum tls_part part, bool is
 
     ERR_clear_error();
     m->sources[part].retry_s = is_renewal ? a.retry_s : NEVER;
+    m->sources[part].rejected_s = st == ST_OK ? INT64_MIN : now_s;
     m->sources[part].is_unreadable = st == ST_IO;
     if (st != ST_OK) {
         tls_file_fini(&a.file);
@@ -395,7 +396,7 @@ static bool refresh_part(struct tls_material *m, enum tls_part part, int64_t now
     bool has_changed = update_versions(m, part), was_unreadable = source->is_unreadable;
     struct error error;
 
-    if (!has_changed && !was_unreadable && now_s < source->retry_s)
+    if (!has_changed && !was_unreadable && source->rejected_s <= now_s && now_s < source->retry_s)
         return false;
     if (load_part(m, part, true, now_s, &error) == ST_OK)
         return true;

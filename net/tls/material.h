@@ -36,6 +36,7 @@ struct tls_material {
     struct tls_source {
         struct tls_file_version versions[2]; /* of the part's files, when they were last read */
         int64_t retry_s;                     /* wall clock time at which unchanged files are read again */
+        int64_t rejected_s;                  /* they are also read again if the clock is set back before this time */
         bool is_unreadable;
     } sources[TLS_PART_COUNT];
     int64_t lists_checked_s; /* lists that expired before this time have been reported */
