@@ -11,12 +11,14 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
 
+#define HOST_BYTES 72
 #define NS_PER_MS 1000000
 #define NS_PER_S 1000000000
 /* The test process reads the clock at this interval, and event loops wake up at it to notice an advance. */
@@ -32,9 +34,12 @@ struct shared_clock {
     _Atomic int64_t advanced_ns;
     _Atomic int64_t slowdown; /* the clock runs this many times slower than real time; 0 stops the keeper thread */
     _Atomic int64_t wall_ahead_ns;
+    _Atomic int64_t skew_ns; /* is added on the machine whose host name is skewed_host */
+    char skewed_host[HOST_BYTES];
 };
 
 static struct shared_clock *shared;
+static char host[HOST_BYTES];
 static int (*next_clock_gettime)(clockid_t, struct timespec *);
 static int (*next_cond_timedwait)(pthread_cond_t *, pthread_mutex_t *, const struct timespec *);
 
@@ -66,6 +71,7 @@ __attribute__((constructor)) static void open_shared_clock(void)
         perror(path);
         abort();
     }
+    gethostname(host, sizeof host);
     shared = bytes;
 }
 
@@ -123,7 +129,7 @@ int clock_gettime(clockid_t id, struct timespec *ret_time)
     else if (id == CLOCK_MONOTONIC_RAW) /* raftd must not take an advance for a time in which it was stopped */
         ns = shared_clock_elapsed(shared);
     else if (id == CLOCK_REALTIME)
-        ns = real_ns(id) + shared->wall_ahead_ns;
+        ns = real_ns(id) + shared->wall_ahead_ns + (strcmp(host, shared->skewed_host) == 0 ? shared->skew_ns : 0);
     else
         return next_clock_gettime(id, ret_time);
     *ret_time = timespec_of(ns);

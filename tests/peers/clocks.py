@@ -33,7 +33,8 @@ default = None  # set by harness.py; None is the real clock
 
 
 class _Shared(ctypes.Structure):
-    _fields_ = [(name, ctypes.c_int64) for name in ("real_ns", "elapsed_ns", "advanced_ns", "slowdown", "wall_ahead_ns")]
+    _fields_ = [(name, ctypes.c_int64) for name in ("real_ns", "elapsed_ns", "advanced_ns", "slowdown", "wall_ahead_ns", "skew_ns")]
+    _fields_ += [("skewed_host", ctypes.c_char * 72)]
 
 
 @functools.cache
@@ -92,6 +93,15 @@ class Clock:
     def set_wall_ahead(self, seconds):
         """Sets the wall clock ahead by `seconds`. advance() does not change the wall clock."""
         self._shared.wall_ahead_ns = int(seconds * NS_PER_S)
+
+    @contextlib.contextmanager
+    def skewed(self, host, seconds):
+        """Sets the wall clock of one machine (machines.py) ahead of the others, or behind them."""
+        self._shared.skewed_host, self._shared.skew_ns = host.encode(), int(seconds * NS_PER_S)
+        try:
+            yield
+        finally:
+            self._shared.skew_ns = 0
 
     def advance_wall(self, seconds):
         self._shared.wall_ahead_ns += int(seconds * NS_PER_S)
