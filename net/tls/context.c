@@ -255,8 +255,8 @@ static void use_cas(const struct tls_context *c, SSL_CTX *ssl)
         (void)SSL_CTX_set_default_verify_paths(ssl);
     for (int i = 0; i < sk_X509_num(cas); i++) {
         INVARIANT(X509_STORE_add_cert(SSL_CTX_get_cert_store(ssl), sk_X509_value(cas, i)) == 1);
-        if (o->is_server) /* a client with several certificates chooses by these names */
-            INVARIANT(SSL_CTX_add_client_CA(ssl, sk_X509_value(cas, i)) == 1);
+        /* A client with several certificates chooses by a server's list. A client's own list serves only has_retired_ca. */
+        INVARIANT(SSL_CTX_add_client_CA(ssl, sk_X509_value(cas, i)) == 1);
     }
 }
 
@@ -429,6 +429,20 @@ void tls_context_refresh(struct tls_context *c)
     tls_context_check_connections(c);
 }
 
+bool tls_context_follow_cas(struct tls_context *c)
+{
+    const STACK_OF(X509) *cas = c->material.parts[TLS_CAS].certificates;
+    bool has_cluster_ca = false;
+
+    for (int i = 0; !c->options.is_server && !has_cluster_ca && i < sk_X509_num(cas); i++)
+        has_cluster_ca = tls_is_cluster_ca(X509_get_subject_name(sk_X509_value(cas, i)));
+    if (has_cluster_ca && tls_material_refresh_cas(&c->material)) {
+        INVARIANT(rebuild_ssl(c));
+        tls_context_check_connections(c);
+    }
+    return has_cluster_ca;
+}
+
 /* Returns whether a CA of the cluster has left the CA file since `old` was built. */
 static bool has_retired_ca(const struct tls_context *c, const SSL_CTX *old)
 {
@@ -444,15 +458,22 @@ static bool has_retired_ca(const struct tls_context *c, const SSL_CTX *old)
 }
 
 /* A holder of the old CA's key can forge any issuer name, so only the signature shows that a connection may outlast the rotation. */
-bool tls_context_is_retired(const struct tls_context *c, const SSL *ssl)
+static bool has_current_issuer(const struct tls_context *c, X509 *certificate)
 {
     const STACK_OF(X509) *cas = c->material.parts[TLS_CAS].certificates;
-    bool is_retired = has_retired_ca(c, SSL_get_SSL_CTX(ssl));
+    bool is_found = false;
 
-    for (int i = 0; is_retired && i < sk_X509_num(cas); i++)
-        is_retired = !tls_is_issued_by(SSL_get0_peer_certificate(ssl), sk_X509_value(cas, i));
+    for (int i = 0; !is_found && i < sk_X509_num(cas); i++)
+        is_found = tls_is_issued_by(certificate, sk_X509_value(cas, i));
     ERR_clear_error();
-    return is_retired;
+    return is_found;
+}
+
+/* A server also checks the certificate that it has presented, because the client would end that connection less gracefully. */
+bool tls_context_is_retired(const struct tls_context *c, const SSL *ssl)
+{
+    return has_retired_ca(c, SSL_get_SSL_CTX(ssl)) && (!has_current_issuer(c, SSL_get0_peer_certificate(ssl)) ||
+                                                       (c->options.is_server && !has_current_issuer(c, SSL_get_certificate(ssl))));
 }
 
 void tls_context_check_connections(struct tls_context *c)
@@ -466,7 +487,7 @@ void tls_context_check_connections(struct tls_context *c)
             why = TLS_DENIED_TEXT;
         if (why)
             subscriber->revoked_fn(subscriber->arg, why);
-        else if (!tls_context_is_retired(c, subscriber->ssl))
+        else if (!c->options.is_server || !tls_context_is_retired(c, subscriber->ssl)) /* filter.c checks a client */
             continue;
         else if (subscriber->retired_fn)
             subscriber->retired_fn(subscriber->retired_arg);
@@ -482,6 +503,9 @@ const char *tls_context_check_revocation(const struct tls_context *c, const SSL 
 
     if (leaf && tls_material_awaits_lists(&c->material))
         return "TLS: all certificates are rejected until the revocation file can be read";
+    /* A member has the deny list itself, which is never older than the file. */
+    if (leaf && !c->options.deny_list && tls_removed_keys_have(buf_slice(&c->material.parts[TLS_CAS].removed_keys), leaf))
+        return TLS_DENIED_TEXT;
     if (!leaf || !tls_revoked_has_lists(r))
         return NULL;
     if (tls_revoked_has(r, leaf) || tls_revoked_has_any(r, SSL_get_peer_cert_chain(ssl)) ||

@@ -7,7 +7,8 @@
  * revocation list applies to the next connection; open connections stay, unless their certificate is revoked. A file that cannot be
  * used is reported to problem_fn once, and its previous version stays in use.
  *
- * A server also ends a client's connection when the cluster's own CA (names.h) that certified it leaves the CA file.
+ * A connection also ends when the cluster's own CA (names.h) that certified either side leaves the CA file. A client refuses the removed
+ * keys of its CA file (deny_list.h), also on an open connection.
  */
 #ifndef NET_TLS_CONTEXT_H
 #define NET_TLS_CONTEXT_H
@@ -99,8 +100,10 @@ struct tls_subscriber {
 
 /* Checks a finished handshake against the current revocation lists. Returns NULL, or why the connection must end. */
 const char *tls_context_check_revocation(const struct tls_context *c, const struct ssl_st *ssl);
-/* Returns whether the cluster's CA has been replaced since the handshake began, and no current CA has signed the client's certificate. */
+/* Returns whether the cluster's CA has been replaced since the handshake began, and the connection depends on the old one. */
 bool tls_context_is_retired(const struct tls_context *c, const struct ssl_st *ssl);
+/* Reloads a client's CA file if the cluster maintains it. Returns false for any other context. */
+bool tls_context_follow_cas(struct tls_context *c);
 /* Returns whether a server has agreed on this exception with its client. May run on any thread. */
 bool tls_has_exception(const struct ssl_st *ssl, enum tls_exception exception);
 /* Prevents the resumption of the session once a certificate of its verified chain is out of date. May run on any thread. */

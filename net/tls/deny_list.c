@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "net/tls/deny_list.h"
 
+#include <inttypes.h>
 #include <openssl/x509.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
 
-#include "common/buf.h"
 #include "common/codec.h"
 #include "common/mem.h"
 #include "net/tls/digest.h"
@@ -74,4 +75,31 @@ bool tls_deny_list_has(struct tls_deny_list *l, const X509 *certificate)
     has = buf_len(&l->ids) && bsearch(&id, l->ids.data, buf_len(&l->ids) / sizeof id, sizeof id, compare_ids);
     pthread_mutex_unlock(&l->lock);
     return has;
+}
+
+/* ---- the removed keys of a CA file ---- */
+
+struct slice tls_removed_key_of(struct slice line)
+{
+    line = slice_trim(line);
+    return slice_strip_prefix(&line, slice_of_text(TLS_REMOVED_KEY_BEGIN)) && line.len == TLS_KEY_ID_DIGITS ? line : slice_of(NULL, 0);
+}
+
+void tls_removed_keys_parse(struct slice text, struct buf *ids)
+{
+    while (text.len)
+        buf_append_slice(ids, tls_removed_key_of(slice_cut_at(&text, '\n')));
+}
+
+bool tls_removed_keys_have(struct slice ids, const X509 *certificate)
+{
+    char id[TLS_KEY_ID_DIGITS + 1];
+
+    if (!ids.len)
+        return false;
+    snprintf(id, sizeof id, "%016" PRIx64, key_id_of(certificate));
+    for (; ids.len >= TLS_KEY_ID_DIGITS; ids = slice_behind(ids, TLS_KEY_ID_DIGITS))
+        if (slice_has_prefix(ids, slice_of_text(id)))
+            return true;
+    return false;
 }

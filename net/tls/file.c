@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/file.h"
+#include "net/tls/deny_list.h"
 #include "net/tls/pem.h"
 
 #define READ_BYTES 16384u
@@ -105,6 +106,7 @@ void tls_file_parse(struct slice content, struct tls_file *ret_file)
     struct tls_pem_block block;
 
     INVARIANT(file.certificates && file.lists);
+    tls_removed_keys_parse(content, &file.removed_keys);
     for (;;) {
         bool is_der = skip_to_der(&content);
         struct slice skipped = content;
@@ -169,5 +171,6 @@ void tls_file_fini(struct tls_file *file)
     sk_X509_pop_free(file->certificates, X509_free);
     sk_X509_CRL_pop_free(file->lists, X509_CRL_free);
     EVP_PKEY_free(file->key);
+    buf_fini(&file->removed_keys);
     *file = (struct tls_file){0};
 }

@@ -9,8 +9,8 @@
 #include <openssl/x509.h>
 #include <stdbool.h>
 
+#include "common/buf.h"
 #include "common/error.h"
-#include "common/slice.h"
 
 #define TLS_FILE_BYTES_MAX (256u << 20)
 
@@ -18,7 +18,8 @@
 struct tls_file {
     STACK_OF(X509) * certificates;
     STACK_OF(X509_CRL) * lists;
-    EVP_PKEY *key; /* the first one; NULL: none */
+    EVP_PKEY *key;           /* the first one; NULL: none */
+    struct buf removed_keys; /* see deny_list.h */
     bool has_encrypted_key;
     bool may_hide_list; /* data was skipped that may be a revocation list in an unsupported form */
     unsigned damaged;   /* number of blocks that are cut short or cannot be decoded */

@@ -20,6 +20,8 @@
 #define ENCRYPT_BYTES (8u * TLS_RECORD_BYTES_MAX) /* plaintext per call of tls_encrypt */
 #define ENCRYPT_OVERHEAD_BYTES 512u               /* record headers and tags for ENCRYPT_BYTES */
 #define OUTPUT_BYTES_MAX (2 * ENCRYPT_BYTES)      /* bounds TLS-level replies that the peer provokes and does not read */
+#define RECHECK_NS NS_PER_S                       /* between two looks of a client at its CA file */
+#define RETIRED_GRACE_NS (60 * NS_PER_S)          /* a member ends such a connection earlier, and without failing a call */
 
 /* A handshake step on a worker thread. The worker owns the whole filter except `output`, which the loop keeps sending. */
 struct handshake {
@@ -43,6 +45,7 @@ struct tls {
     void (*worker_done_fn)(void *arg);
     void *arg;
     enum tls_failure failure;
+    int64_t checked_ns, trusted_ns; /* when a client last checked its server, and when that last had a current CA */
     char why[TLS_ERROR_BYTES];
 };
 
@@ -412,11 +415,32 @@ static enum status finish_handshake(struct tls *t)
     if (certificate && o->extracts_common_name)
         (void)tls_common_name(certificate, &t->name);
     t->open = true;
+    t->checked_ns = t->trusted_ns = clock_monotonic_ns();
     if (certificate && t->subscriber.revoked_fn) {
         t->subscriber.ssl = t->ssl;
         tls_context_subscribe(t->context, &t->subscriber);
     }
     return ST_OK;
+}
+
+/* A server that is no longer trusted may never close the connection. The check precedes the use of its data, so it needs no timer. */
+static enum status recheck_server(struct tls *t)
+{
+    int64_t now_ns = clock_monotonic_ns();
+    const char *why;
+
+    if (now_ns - t->checked_ns < RECHECK_NS)
+        return ST_OK;
+    t->checked_ns = now_ns;
+    if (!tls_context_follow_cas(t->context))
+        return ST_OK;
+    if (!tls_context_is_retired(t->context, t->ssl))
+        t->trusted_ns = now_ns;
+    why = now_ns - t->trusted_ns > RETIRED_GRACE_NS ? TLS_RETIRED_TEXT : tls_context_check_revocation(t->context, t->ssl);
+    if (!why)
+        return ST_OK;
+    snprintf(t->why, sizeof t->why, "%s", why);
+    return fail(t);
 }
 
 /* Decrypts all complete records. */
@@ -442,6 +466,8 @@ enum status tls_finish_receive(struct tls *t, uint8_t *ret_plain, size_t capacit
     *ret_len = 0;
     if (st == ST_OK && t->is_handshake_done && !t->open)
         st = finish_handshake(t);
+    if (st == ST_OK && t->open && t->host)
+        st = recheck_server(t);
     if (st == ST_OK && t->open)
         st = read_plain(t, ret_plain, capacity, ret_len);
     t->in = (struct slice){0};

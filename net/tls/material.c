@@ -419,6 +419,14 @@ bool tls_material_refresh(struct tls_material *m)
     return has_new_pair || has_new_cas || has_new_lists;
 }
 
+bool tls_material_refresh_cas(struct tls_material *m)
+{
+    if (!refresh_part(m, TLS_CAS, clock_wall_ns() / NS_PER_S))
+        return false;
+    rebuild_revoked(m);
+    return true;
+}
+
 void tls_material_fini(struct tls_material *m)
 {
     for (enum tls_part part = TLS_PAIR; part < TLS_PART_COUNT; part++)

@@ -46,6 +46,8 @@ struct tls_material {
 enum status tls_material_load(struct tls_material *m, struct error *ret_error) MUST_CHECK;
 /* Reads the files that have changed. Returns true if a part was replaced. */
 bool tls_material_refresh(struct tls_material *m);
+/* Reads only the CA file, if it has changed. Returns true if the CAs were replaced. */
+bool tls_material_refresh_cas(struct tls_material *m);
 /* True while certificates are required and no version of a revocation file has been read. The owner must then refuse all of them. */
 bool tls_material_awaits_lists(const struct tls_material *m);
 void tls_material_fini(struct tls_material *m);
