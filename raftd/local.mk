@@ -63,7 +63,6 @@ libraftd_a_SOURCES = \
 	raftd/backup/backup_files.c raftd/backup/backup_files.h \
 	raftd/backup/backups.c raftd/backup/backups.h \
 	raftd/cluster/join.c raftd/cluster/join.h \
-	raftd/cluster/machines.c raftd/cluster/machines.h \
 	raftd/cluster/publish.c raftd/cluster/publish.h \
 	raftd/cluster/roster.c raftd/cluster/roster.h \
 	raftd/metrics/member_metrics.c raftd/metrics/member_metrics.h \

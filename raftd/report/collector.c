@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/certificates.h"
-#include "raftd/cluster/machines.h"
+#include "raftd/state/members/machines.h"
 
 #define ID_BASE 16
 #define STRAY_GONE_NS (5 * NS_PER_S) /* a rejected peer dials again every second */
@@ -160,14 +160,18 @@ static void add_machine(void *arg, const char *name, const Raftfs__MachineRecord
 {
     struct collector *c = arg;
 
-    report_check_machine(&c->arena, c->report, name, record);
+    report_check_machine(&c->arena, c->report, name, record, c->removed_digest);
 }
 
 static void add_machines(struct collector *c)
 {
     struct mvcc *store = node_store(c->node);
     mvcc_rev created, modified;
+    struct removed_keys removed = {0};
 
+    if (machines_read_removed(store, &removed) == ST_OK) /* the node reports a corrupt record itself */
+        c->removed_digest = removed.digest;
+    buf_fini(&removed.ids);
     machines_for_each(store, add_machine, c);
     c->report->is_rotating_ca = mvcc_revisions(store, slice_of(CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1), &created, &modified);
 }

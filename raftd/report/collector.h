@@ -40,6 +40,7 @@ struct collector {
     Raftfs__ClusterReport *report; /* NULL: no round is in progress */
     uint64_t round;
     unsigned awaited_count;
+    uint32_t removed_digest; /* of the removed members' keys */
     int64_t work_ns;         /* the CPU time that starting the round took */
     int64_t paused_until_ns; /* no round ends earlier */
     struct stray_peer strays[STRAYS_MAX];

@@ -13,6 +13,7 @@
 #define QUOTA_PARTS 10u
 #define INDEX_FULL_PARTS 50u
 #define INDEX_PARTS 5u /* the last of them is a warning */
+#define CONVERGENCE_REMEDY "Upgrade raftfs there, check that raftfs-renew runs, and read its log. If a machine is gone, remove it."
 #define MEMORY_REMEDY "Add memory, or delete keys (raftctl du counts them)."
 
 /* ---- the leader, the members' states and the totals ---- */
@@ -462,7 +463,8 @@ static bool has_member_for(const Raftfs__ClusterReport *r, const char *name, con
     return false;
 }
 
-void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char *name, const Raftfs__MachineRecord *record)
+void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char *name, const Raftfs__MachineRecord *record,
+                          uint32_t removed_digest)
 {
     Raftfs__MachineReport m;
 
@@ -471,11 +473,13 @@ void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char 
     m.is_overdue = machine_is_overdue(record, r->time);
     m.is_stranded = record->role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY && !has_member_for(r, name, record->address);
     m.is_missing = record->is_missing;
+    m.has_replaced_ca = record->has_replaced_ca;
+    m.lacks_removed_keys = removed_digest && record->removed_digest != removed_digest;
     r->machine_count++;
     keep_earliest(&r->certificate_expiry_time, record->expires_s);
     if (!m.is_overdue)
         keep_earliest(&r->renewed_expiry_time, record->expires_s);
-    if (!m.is_overdue && !m.is_stranded && !m.is_missing)
+    if (!m.is_overdue && !m.is_stranded && !m.is_missing && !m.has_replaced_ca && !m.lacks_removed_keys)
         return;
     m.name = report_text(a, name);
     r->machines = field_grow(a, r->machines, r->n_machines);
@@ -494,7 +498,9 @@ static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
     static const struct rule overdue_rule = {
         "renewal_failing", SEVERITY_WARNING, NULL, "certificates are not being renewed on",
         "Read the log of raftfs-renew there. If a machine is gone, run raftctl member remove or raftctl user remove."};
-    struct name_list stranded = {0}, missing = {0}, overdue = {0};
+    static const struct rule replaced_rule = {"replaced_ca_trusted", SEVERITY_WARNING, NULL, "a replaced CA may still be trusted on",
+                                              CONVERGENCE_REMEDY};
+    struct name_list stranded = {0}, missing = {0}, overdue = {0}, replaced = {0};
     struct buf detail = {0};
 
     for (size_t i = 0; i < r->n_machines; i++) {
@@ -502,17 +508,33 @@ static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
         buf_clear(&detail);
         if (m->certificate_expiry_time > r->time)
             buf_printf(&detail, "%s left", units_format_seconds(m->certificate_expiry_time - r->time).text);
+        if (m->has_replaced_ca)
+            name_list_add(&replaced, m->name, "");
         if (m->is_stranded)
             name_list_add(&stranded, m->name, "");
         else if (m->is_missing)
             name_list_add(&missing, m->name, "");
-        else
+        else if (m->is_overdue)
             name_list_add(&overdue, m->name, buf_len(&detail) ? buf_text(&detail) : "expired");
     }
+    name_list_finish(&replaced, a, r, &replaced_rule);
     name_list_finish(&stranded, a, r, &stranded_rule);
     name_list_finish(&missing, a, r, &missing_rule);
     name_list_finish(&overdue, a, r, &overdue_rule);
     buf_fini(&detail);
+}
+
+/* A notice, because it follows every removal of a member for a moment, and machines that only mount may be off for long. */
+static void check_removed_keys(struct arena *a, Raftfs__ClusterReport *r)
+{
+    static const struct rule rule = {"removed_member_trusted", SEVERITY_NOTICE, NULL, "a removed member may still be trusted on",
+                                     CONVERGENCE_REMEDY};
+    struct name_list names = {0};
+
+    for (size_t i = 0; i < r->n_machines; i++)
+        if (r->machines[i]->lacks_removed_keys)
+            name_list_add(&names, r->machines[i]->name, "");
+    name_list_finish(&names, a, r, &rule);
 }
 
 /* ---- checks of the whole cluster ---- */
@@ -589,6 +611,7 @@ void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
     check_machines(a, r);
     check_authority(a, r);
     apply_rules(a, r, SEVERITY_NOTICE);
+    check_removed_keys(a, r);
     add_cluster_notices(a, r);
     r->health =
         r->n_problems && !report_is(r->problems[0]->severity, SEVERITY_NOTICE) ? r->problems[0]->severity : report_text(a, HEALTH_OK);

@@ -21,7 +21,8 @@ static inline bool machine_is_overdue(const Raftfs__MachineRecord *record, int64
 }
 
 /* Adds a machine to the totals of a report that has all its members, and lists the machine if it has a problem. */
-void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char *name, const Raftfs__MachineRecord *record);
+void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char *name, const Raftfs__MachineRecord *record,
+                          uint32_t removed_digest);
 /* Completes a report that has its reporter, alarms and members: sorts the members, and sets the leader, totals, problems and health. */
 void report_diagnose(struct arena *a, Raftfs__ClusterReport *r);
 

@@ -2,7 +2,7 @@
 #include "raftd/server/monitoring.h"
 
 #include "common/clock.h"
-#include "raftd/cluster/machines.h"
+#include "raftd/state/members/machines.h"
 
 /* Returns 0 if there is no backup. */
 static int64_t newest_backup_ns(const struct backups *b)

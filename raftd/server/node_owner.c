@@ -11,7 +11,7 @@
 #include "common/rng.h"
 #include "common/strict_json.h"
 #include "mvcc/counters.h"
-#include "raftd/cluster/machines.h"
+#include "raftd/state/members/machines.h"
 #include "raftd/config/memory_limit.h"
 #include "raftd/server/allocator.h"
 #include "raftd/server/events.h"

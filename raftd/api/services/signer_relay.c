@@ -2,7 +2,7 @@
 /*
  * raftfs.Certificates (proto/certificates.proto): passes requests for certificates to the signer on this machine, which polls for them.
  * The bodies are opaque and stay in memory, so a renewal needs no quorum. The signer authenticates each request itself.
- * A watch notifies the agent of a machine when the members or the CA rotation change.
+ * A watch notifies the agent of a machine when the members, the removed keys or the CA rotation change.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +18,8 @@
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/services/services.h"
+#include "raftd/state/members/machines.h"
+#include "raftd/state/state.h"
 
 #define CALLS_MAX 256u       /* waiting, per method */
 #define SOURCE_CALLS_MAX 16u /* of those, from one address */
@@ -56,7 +58,21 @@ struct signer_relay {
     Raftfs__ClusterMarks marks;
     uint64_t generation;
     struct loop_timer marks_timer; /* runs while there are watches */
+    struct removed_keys removed;
+    uint64_t removed_version; /* the state's deny_list_changes when they were read; 0: never */
 };
+
+/* Returns whether the list is current. */
+static bool update_removed_keys(struct api *a)
+{
+    const struct state *state = node_state(a->node);
+    struct signer_relay *r = a->relay;
+
+    if (r->removed_version != state->deny_list_changes && !state_is_applying(state) &&
+        machines_read_removed(node_store(a->node), &r->removed) == ST_OK)
+        r->removed_version = state->deny_list_changes;
+    return r->removed_version == state->deny_list_changes;
+}
 
 /* ---- waiting calls ---- */
 
@@ -79,6 +95,10 @@ static void relay_call_reply(struct relay_call *c, uint64_t id, struct slice bod
 
     wire_uint(response, 1, id);
     wire_bytes(response, 2, body);
+    if (id && update_removed_keys(a)) {
+        wire_bytes(response, 3, buf_slice(&a->relay->removed.ids));
+        wire_bool(response, 4, true);
+    }
     relay_call_free(a, &c->pending);
     api_reply(call, buf_slice(response));
 }
@@ -212,7 +232,10 @@ static void update_marks(struct api *a)
         digest = crc32c(digest, numbers, sizeof numbers);
         digest = digest_texts(digest_texts(digest, m->peer_urls, m->peer_url_count), m->client_urls, m->client_url_count);
     }
-    r->generation += digest != r->marks.members_digest || revision != r->marks.rotation_revision;
+    update_removed_keys(a);
+    r->generation +=
+        digest != r->marks.members_digest || revision != r->marks.rotation_revision || r->removed.digest != r->marks.removed_digest;
+    r->marks.removed_digest = r->removed.digest;
     r->marks.members_digest = digest;
     r->marks.rotation_revision = revision;
 }
@@ -289,5 +312,6 @@ void api_relay_init(struct api *a)
 void api_relay_fini(struct api *a)
 {
     loop_timer_cancel(a->loop, &a->relay->marks_timer);
+    buf_fini(&a->relay->removed.ids);
     free(a->relay);
 }
