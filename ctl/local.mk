@@ -154,6 +154,7 @@ libctl_a_SOURCES = \
 	ctl/status/survey.c ctl/status/survey.h \
 	ctl/certs/applicant.c ctl/certs/applicant.h \
 	ctl/certs/bundle.c ctl/certs/bundle.h \
+	ctl/certs/convergence.c ctl/certs/convergence.h \
 	ctl/certs/envelope.c ctl/certs/envelope.h \
 	ctl/certs/identity.c ctl/certs/identity.h \
 	ctl/certs/registry.c ctl/certs/registry.h \

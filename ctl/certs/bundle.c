@@ -50,6 +50,20 @@ struct slice bundle_find_for_key(struct slice bundle, struct slice key)
     return tls_get_key_id(key, id) ? bundle_find(bundle, id) : slice_of(NULL, 0);
 }
 
+char **bundle_list_ids(struct slice bundle, struct arena *arena, size_t *ret_count)
+{
+    struct bundle_entry ca;
+    char **list = NULL;
+    size_t count = 0;
+
+    while (bundle_next(&bundle, &ca)) {
+        list = field_grow(arena, list, count);
+        list[count++] = memcpy(arena_alloc(arena, sizeof ca.id), ca.id, sizeof ca.id);
+    }
+    *ret_count = count;
+    return list;
+}
+
 bool bundle_overlaps(struct slice a, struct slice b)
 {
     struct bundle_entry entry;

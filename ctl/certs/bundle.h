@@ -4,6 +4,7 @@
 #define CTL_CERTS_BUNDLE_H
 
 #include "net/tls/issue.h"
+#include "proto/fields.h"
 
 struct bundle_entry {
     struct slice certificate;
@@ -15,6 +16,8 @@ bool bundle_next(struct slice *rest, struct bundle_entry *ret_entry);
 /* Both return the CA's certificate, or an empty slice. */
 struct slice bundle_find(struct slice bundle, const char *id);
 struct slice bundle_find_for_key(struct slice bundle, struct slice key);
+/* Lists the key IDs in the bundle's order. The arena owns the list. */
+char **bundle_list_ids(struct slice bundle, struct arena *arena, size_t *ret_count);
 /* Returns whether the bundles have a CA in common. */
 bool bundle_overlaps(struct slice a, struct slice b);
 

@@ -117,6 +117,7 @@ enum status registry_get_rotation(struct registry *r, struct slice bundle, Raftf
         rotation = envelope_decode(value_of(r->read.list[0]), &raftfs__rotation__descriptor, &r->read.arena, &e);
     if (rotation && !envelope_is_from_ca(&e, bundle))
         rotation = NULL;
+    r->has_ignored_rotation = r->read.count && !rotation;
     if (rotation && (rotation->phase < RAFTFS__ROTATION__PHASE__TRUST || rotation->phase > RAFTFS__ROTATION__PHASE__RETIRE))
         return error_set(ret_error, ST_BAD_MESSAGE, "the CA rotation is in an unknown phase; install the same release on all voters");
     *ret_rotation = rotation;

@@ -16,7 +16,8 @@ struct registry {
     struct client *client;
     struct key_set read;
     struct buf compares, changes;
-    bool has_conflict; /* the last commit has failed because a key had changed */
+    bool has_ignored_rotation; /* see registry_get_rotation */
+    bool has_conflict;         /* the last commit has failed because a key had changed */
 };
 
 void registry_init(struct registry *r, struct client *client);

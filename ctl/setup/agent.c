@@ -14,7 +14,9 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rng.h"
+#include "ctl/certs/convergence.h"
 #include "ctl/client/retry.h"
+#include "ctl/client/rotation.h"
 #include "ctl/setup/credentials.h"
 #include "ctl/setup/endpoints.h"
 #include "ctl/setup/renewal.h"
@@ -40,11 +42,11 @@ struct agent {
     unsigned duties;
     struct member_link link;
     struct grpc_request *watch;
-    uint32_t members_digest;
+    uint32_t members_digest, removed_digest;
     int64_t rotation_revision;
     struct task list, report;
     int64_t listed_ns, reported_s;
-    int64_t certificate_change_ns, endpoints_change_ns;
+    int64_t certificate_change_ns, client_ca_change_ns, member_ca_change_ns, endpoints_change_ns;
     struct identity mount;
     bool is_left_to_signer; /* this is a voter, and the CA's key is hidden from this process */
     struct rng rng;
@@ -88,11 +90,12 @@ static void on_marks(void *arg, struct slice message)
 
     if (!marks || marks->members_digest != a->members_digest)
         task_hasten(&a->list);
-    if (!marks || marks->rotation_revision != a->rotation_revision)
+    if (!marks || marks->rotation_revision != a->rotation_revision || marks->removed_digest != a->removed_digest)
         task_hasten(&a->report);
     if (!marks)
         return;
     a->members_digest = marks->members_digest;
+    a->removed_digest = marks->removed_digest;
     a->rotation_revision = marks->rotation_revision;
     raftfs__cluster_marks__free_unpacked(marks, NULL);
 }
@@ -160,19 +163,48 @@ static void read_certificate(struct agent *a)
         log_info("agent.left_to_signer", "raftfs-signer.service renews the certificates of this voter; see the log of that service");
 }
 
+static bool lacks_removed_keys(const struct agent *a)
+{
+    struct buf bundle = {0};
+    struct error ignored;
+    bool lacks = a->watch && a->removed_digest && machine_read(MACHINE_CLIENT_CA, &bundle, &ignored) == ST_OK &&
+                 convergence_digest_removed_keys(buf_slice(&bundle)) != a->removed_digest;
+
+    buf_fini(&bundle);
+    return lacks;
+}
+
+/* The endpoints that the administrator has chosen may all be replicas, and the last list may come from a member that was removed. */
+static void list_signer_endpoints(struct agent *a, struct buf *out)
+{
+    struct machine_endpoints all, listed;
+    struct error ignored;
+
+    if (machine_endpoints_read(&all, &ignored) != ST_OK)
+        all.count = 0;
+    if (url_parse_list(buf_text(&a->link.listed), listed.list, MACHINE_ENDPOINTS_MAX, &listed.count, &ignored) != ST_OK)
+        listed.count = 0;
+    for (unsigned i = 0; i < listed.count; i++)
+        machine_endpoints_add(&all, &listed.list[i]);
+    rotation_format(&all, out);
+}
+
 static void report(struct agent *a)
 {
-    struct renewal_options options = {0};
+    struct renewal_options options = {.is_service = true};
+    struct buf endpoints = {0};
     struct error error = {0};
     int64_t pause_max_ns;
 
-    if (member_link_is_connected(&a->link)) /* endpoints that the administrator has chosen may all be replicas */
-        options = (struct renewal_options){.client = &a->link.client, .endpoints = buf_text(&a->link.listed)};
-    options.is_service = true;
+    if (member_link_is_connected(&a->link))
+        options.client = &a->link.client;
+    list_signer_endpoints(a, &endpoints);
+    options.endpoints = buf_len(&endpoints) ? buf_text(&endpoints) : NULL;
     a->report.is_wanted = false;
     a->reported_s = clock_wall_ns() / NS_PER_S;
     if (renewal_run(&options, &error) == ST_OK)
         error = (struct error){0};
+    buf_fini(&endpoints);
     if (task_has_news(&a->report, &error)) {
         if (*error.text)
             log_warning("agent.renewal_failed", "cannot renew or report the certificates: %s", error.text);
@@ -181,7 +213,7 @@ static void report(struct agent *a)
     }
     read_certificate(a);
     pause_max_ns = a->mount.lifetime_s * NS_PER_S / RETRIES_PER_LIFETIME;
-    if (*error.text || is_due(a)) /* the signer's clock may be behind */
+    if (*error.text || is_due(a) || lacks_removed_keys(a)) /* the signer's clock or its member may be behind */
         task_retry(&a->report, &a->rng, pause_max_ns < REPORT_PAUSE_MAX_NS ? pause_max_ns : REPORT_PAUSE_MAX_NS);
     else
         a->report.backoff.delay_ns = 0;
@@ -204,6 +236,8 @@ static void notice_events(struct agent *a)
         read_certificate(a);
         task_hasten(&a->report);
     }
+    a->report.is_wanted |= has_changed(MACHINE_CLIENT_CA, &a->client_ca_change_ns);
+    a->report.is_wanted |= has_changed(MACHINE_CA, &a->member_ca_change_ns);
     if (has_changed(CLIENT_DEFAULTS_FILE, &a->endpoints_change_ns)) {
         a->list.is_wanted = true;
         a->list.backoff.due_ns = 0;

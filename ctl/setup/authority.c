@@ -4,9 +4,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "ctl/certs/bundle.h"
+#include "ctl/certs/convergence.h"
 #include "proto/certificates.h"
-#include "proto/fields.h"
 
 #define CA_LIFETIME_S (36500 * DAY_S) /* a rotation needs every machine, so no expiry forces one */
 
@@ -38,15 +37,24 @@ enum status authority_load(struct key_pair *ca, struct error *ret_error)
     return authority_check_machine(buf_slice(&ca->certificate), ret_error);
 }
 
-bool authority_self_sign(struct key_pair *ca)
+bool authority_sign_successor(struct key_pair *ca, struct slice predecessor)
 {
+    const struct lineage lineage = lineage_of(predecessor);
+    const char *host = lineage.name;
     char id[TLS_KEY_ID_BYTES], name[sizeof CERT_CA_NAME_BEGIN + TLS_KEY_ID_BYTES];
 
     if (!tls_get_key_id(buf_slice(&ca->key), id))
         return false;
     snprintf(name, sizeof name, CERT_CA_NAME_BEGIN "%s", id);
-    return tls_issue_ca(&(struct tls_subject){.common_name = name, .key = buf_slice(&ca->key), .lifetime_s = CA_LIFETIME_S},
-                        &ca->certificate);
+    return tls_issue_ca(
+        &(struct tls_subject){
+            .common_name = name, .hosts = &host, .host_count = 1, .key = buf_slice(&ca->key), .lifetime_s = CA_LIFETIME_S},
+        &ca->certificate);
+}
+
+bool authority_self_sign(struct key_pair *ca)
+{
+    return authority_sign_successor(ca, buf_slice(&ca->key));
 }
 
 enum status authority_load_or_create(struct key_pair *ca, struct error *ret_error)
@@ -69,18 +77,13 @@ enum status authority_load_or_create(struct key_pair *ca, struct error *ret_erro
 
 char **authority_list_others(struct slice bundle, const char *id, struct arena *arena, size_t *ret_count)
 {
-    struct tls_description d;
-    struct bundle_entry ca;
-    char **list = NULL;
-    size_t count = 0;
+    struct buf related = {0};
+    char **list;
 
-    while (bundle_next(&bundle, &ca))
-        if (strcmp(ca.id, id) != 0 && tls_describe(ca.certificate, &d) &&
-            slice_has_prefix(slice_of_text(d.common_name), slice_of_text(CERT_CA_NAME_BEGIN))) {
-            list = field_grow(arena, list, count);
-            list[count++] = memcpy(arena_alloc(arena, sizeof ca.id), ca.id, sizeof ca.id);
-        }
-    *ret_count = count;
+    convergence_select_cas(bundle, bundle_find(bundle, id), &related);
+    bundle_remove(&related, id);
+    list = bundle_list_ids(buf_slice(&related), arena, ret_count);
+    buf_fini(&related);
     return list;
 }
 

@@ -19,12 +19,11 @@ void key_pair_fini(struct key_pair *pair);
 enum status authority_load(struct key_pair *ca, struct error *ret_error) MUST_CHECK;
 /* Reads this machine's CA, and creates the parts that are missing. Writes nothing. */
 enum status authority_load_or_create(struct key_pair *ca, struct error *ret_error) MUST_CHECK;
-/* Creates the certificate of a new CA for ca->key. Returns false if the key is invalid. */
+/* Creates the certificate of a cluster's first CA for ca->key. Returns false if the key is invalid. */
 bool authority_self_sign(struct key_pair *ca) MUST_CHECK;
-/*
- * Lists the key IDs of the bundle's CAs that raftctl has created, apart from `id`. The operator may have added other CAs. The arena owns
- * the list.
- */
+/* Creates the certificate for ca->key, in the lineage (convergence.h) of the CA that it replaces. Returns false if the key is invalid. */
+bool authority_sign_successor(struct key_pair *ca, struct slice predecessor) MUST_CHECK;
+/* Lists the key IDs of the bundle's other CAs that belong to the cluster of the CA `id`. The arena owns the list. */
 char **authority_list_others(struct slice bundle, const char *id, struct arena *arena, size_t *ret_count);
 /* Fails if a CA file of this machine has none of the CAs in `certificate`. */
 enum status authority_check_machine(struct slice certificate, struct error *ret_error) MUST_CHECK;

@@ -4,7 +4,7 @@
 
 #include <unistd.h>
 
-#include "ctl/certs/bundle.h"
+#include "ctl/certs/convergence.h"
 #include "net/tls/message.h"
 
 #define LOCK_FILE CLIENT_DIR "/.certificates.lock"
@@ -24,6 +24,8 @@ enum status credentials_load(struct credentials *c, struct error *ret_error)
         st = machine_read(MACHINE_CA_KEY, &c->ca.key, ret_error);
     if (st == ST_OK)
         st = machine_read(MACHINE_CLIENT_CA, &c->ca.certificate, ret_error);
+    if (st == ST_OK)
+        st = machine_read(MACHINE_CA, &c->member_cas, ret_error);
     for (size_t i = 0; st == ST_OK && i < KIND_COUNT; i++) {
         st = machine_read(credential_files[i].key, &c->pairs[i].key, ret_error);
         if (st == ST_OK)
@@ -40,6 +42,7 @@ void credentials_fini(struct credentials *c)
         key_pair_fini(&c->pairs[i]);
     key_pair_fini(&c->ca);
     key_pair_fini(&c->next_ca);
+    buf_fini(&c->member_cas);
 }
 
 bool credentials_read_identity(struct identity *ret_identity)
@@ -98,14 +101,15 @@ enum status credentials_lock(int *ret_fd, struct error *ret_error)
     return machine_wait_for_lock(LOCK_FILE, ret_fd, ret_error);
 }
 
-static enum status update_bundle(const char *path, const Raftfs__Rotation *rotation, bool *has_changed, struct error *ret_error)
+/* raftd reads the removed keys from the store, and they would only make invitations larger. */
+static enum status update_bundle(const char *path, const Raftfs__SignerResponse *response, bool *has_changed, struct error *ret_error)
 {
     struct buf bundle = {0};
     enum status st = machine_read(path, &bundle, ret_error);
-    bool differs = buf_len(&bundle) && bundle_add(&bundle, slice_of_field(rotation->certificate));
+    bool differs = buf_len(&bundle) && convergence_set_cas(&bundle, response);
 
-    for (size_t i = 0; rotation->phase == RAFTFS__ROTATION__PHASE__RETIRE && i < rotation->n_retired_ids; i++)
-        differs |= bundle_remove(&bundle, rotation->retired_ids[i]);
+    if (buf_len(&bundle) && strcmp(path, MACHINE_CLIENT_CA) == 0)
+        differs |= convergence_set_removed_keys(&bundle, response);
     if (st == ST_OK && differs)
         st = machine_write(path, buf_slice(&bundle), MACHINE_PUBLIC, ret_error);
     *has_changed |= differs;
@@ -113,14 +117,15 @@ static enum status update_bundle(const char *path, const Raftfs__Rotation *rotat
     return st;
 }
 
-static enum status follow_rotation(const struct credentials *c, const Raftfs__Rotation *rotation, bool *has_changed,
-                                   struct error *ret_error)
+static enum status install_trust(const struct credentials *c, const Raftfs__SignerResponse *response, bool *has_changed,
+                                 struct error *ret_error)
 {
-    enum status st = update_bundle(MACHINE_CA, rotation, has_changed, ret_error);
+    const Raftfs__Rotation *rotation = response->rotation;
+    enum status st = update_bundle(MACHINE_CA, response, has_changed, ret_error);
 
     if (st == ST_OK) /* second, because the machine reports this file */
-        st = update_bundle(MACHINE_CLIENT_CA, rotation, has_changed, ret_error);
-    if (st != ST_OK || rotation->phase < RAFTFS__ROTATION__PHASE__REISSUE || !has_id(&c->next_ca.key, rotation->id))
+        st = update_bundle(MACHINE_CLIENT_CA, response, has_changed, ret_error);
+    if (st != ST_OK || !rotation || rotation->phase < RAFTFS__ROTATION__PHASE__REISSUE || !has_id(&c->next_ca.key, rotation->id))
         return st;
     *has_changed = true;
     st = machine_write(MACHINE_CA_KEY, buf_slice(&c->next_ca.key), MACHINE_ROOT, ret_error);
@@ -143,7 +148,7 @@ static enum status install_ca_key(const struct credentials *c, const char *path,
 enum status credentials_install(const struct credentials *c, const Raftfs__SignerResponse *response, bool *has_changed,
                                 struct error *ret_error)
 {
-    enum status st = response->rotation ? follow_rotation(c, response->rotation, has_changed, ret_error) : ST_OK;
+    enum status st = install_trust(c, response, has_changed, ret_error);
 
     INVARIANT(response->n_certificates <= KIND_COUNT);
     if (st == ST_OK && response->ca_key.len)

@@ -19,6 +19,7 @@ struct credentials {
     struct key_pair pairs[KIND_COUNT];
     struct key_pair ca;      /* the bundle of all trusted CAs and, on a voter, the key of the current one */
     struct key_pair next_ca; /* on a voter during a rotation; the certificate is empty until the machine trusts it */
+    struct buf member_cas;   /* the bundle that raftd trusts */
 };
 
 enum status credentials_load(struct credentials *c, struct error *ret_error) MUST_CHECK;

@@ -2,11 +2,12 @@
 #include "ctl/setup/grant.h"
 
 #include "common/clock.h"
+#include "common/crc32c.h"
 #include "common/log.h"
 #include "common/units.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/applicant.h"
-#include "ctl/certs/bundle.h"
+#include "ctl/certs/convergence.h"
 #include "ctl/certs/registry.h"
 #include "ctl/setup/cluster.h"
 #include "ctl/setup/credentials.h"
@@ -78,6 +79,23 @@ static ProtobufCBinaryData move_to_arena(struct grant *g, struct buf *b)
 
     buf_fini(b);
     return field_of_slice(copy);
+}
+
+/* A rotation that this signer cannot verify may have replaced its CA, and a machine that dropped the new CA would be locked out. */
+static void state_trust(struct grant *g, const Raftfs__Relayed *relayed)
+{
+    if (!g->registry.has_ignored_rotation)
+        g->response.current_ca = field_of_slice(bundle_find_for_key(buf_slice(&g->own.ca.certificate), g->ca_key));
+    g->response.removed_keys = relayed->removed_keys;
+    g->response.has_removed_keys = relayed->has_removed_keys;
+}
+
+static bool has_outdated_trust(const struct grant *g)
+{
+    const Raftfs__SignerResponse *r = &g->response;
+
+    return convergence_has_replaced_ca(g->applicant.request, r) ||
+           (r->has_removed_keys && g->applicant.request->removed_digest != crc32c(0, r->removed_keys.data, r->removed_keys.len));
 }
 
 static enum status issue_certificates(struct grant *g, struct error *ret_error)
@@ -202,7 +220,11 @@ static void describe_applicant(struct grant *g, Raftfs__MachineRecord *record)
         record->expires_s = id->expires_s < record->expires_s ? id->expires_s : record->expires_s;
         record->overdue_s = id->overdue_s < record->overdue_s ? id->overdue_s : record->overdue_s;
     }
-    if (g->response.rotation && !g->applicant.request->invitation.len) {
+    if (g->applicant.request->invitation.len) /* the machine's first report describes its files */
+        return;
+    record->has_replaced_ca = convergence_has_replaced_ca(g->applicant.request, &g->response);
+    record->removed_digest = g->applicant.request->removed_digest;
+    if (g->response.rotation) {
         record->rotation_id = g->response.rotation->id;
         record->rotation_phase = applicant_get_phase(&g->applicant, g->response.rotation);
     }
@@ -230,6 +252,7 @@ static enum status stamp_record(struct grant *g, const Raftfs__MachineRecord *ol
 static bool is_redundant_report(const struct grant *g, const Raftfs__MachineRecord *old, const Raftfs__MachineRecord *record)
 {
     return old && !old->is_missing && registry_is_shared_name(old) && old->n_key_ids == record->n_key_ids &&
+           old->has_replaced_ca == record->has_replaced_ca && old->removed_digest == record->removed_digest &&
            record->overdue_s <= old->overdue_s && g->now_s < record->overdue_s;
 }
 
@@ -331,7 +354,8 @@ static enum status grant_renewal(struct grant *g, struct error *ret_error)
         st = check_membership(g, ret_error);
     if (st == ST_OK)
         st = commit_record(g, false, ret_error);
-    if (st == ST_NO_SPACE && needs_certificates(g)) /* a full store must not let certificates expire; the next report shows the error */
+    /* A full store must not keep a machine's files outdated. The next report shows the error. */
+    if (st == ST_NO_SPACE && (needs_certificates(g) || has_outdated_trust(g)))
         st = ST_OK;
     if (st == ST_OK && needs_certificates(g))
         st = issue_certificates(g, ret_error);
@@ -597,7 +621,7 @@ static enum status grant_program(struct grant *g, struct error *ret_error)
 
 /* ---- one request ---- */
 
-static enum status decide(struct grant *g, struct grantor *grantor, struct slice request, struct error *ret_error)
+static enum status decide(struct grant *g, struct grantor *grantor, const Raftfs__Relayed *relayed, struct error *ret_error)
 {
     bool has_store = clock_monotonic_ns() >= grantor->skips_store_ns;
     enum status st;
@@ -608,11 +632,12 @@ static enum status decide(struct grant *g, struct grantor *grantor, struct slice
         grantor->skips_store_ns = clock_monotonic_ns() + SKIP_STORE_NS;
         has_store = false;
     }
-    st = applicant_authenticate(request, buf_slice(&g->issuers), &g->arena, &g->applicant, ret_error);
+    st = applicant_authenticate(slice_of_field(relayed->body), buf_slice(&g->issuers), &g->arena, &g->applicant, ret_error);
     if (st != ST_OK) /* without the store, the issuers may be incomplete */
         return has_store ? st : ST_UNREACHABLE;
     if (!has_store)
         return grant_without_store(g, &grantor->store_error, ret_error);
+    state_trust(g, relayed);
     if (g->applicant.request->is_program)
         return grant_program(g, ret_error);
     return g->applicant.request->invitation.len ? grant_join(g, ret_error) : grant_renewal(g, ret_error);
@@ -628,7 +653,7 @@ static Raftfs__SignerResponse__Outcome outcome_of(enum status st)
                                                                : RAFTFS__SIGNER_RESPONSE__OUTCOME__REFUSED;
 }
 
-enum status grant_request(struct grantor *grantor, struct slice request, struct buf *out, struct error *ret_error)
+enum status grant_request(struct grantor *grantor, const Raftfs__Relayed *relayed, struct buf *out, struct error *ret_error)
 {
     struct grant g = {.client = grantor->client, .meter = grantor->meter, .now_s = clock_wall_ns() / NS_PER_S};
     uint8_t digest[DIGEST_SHA256_BYTES];
@@ -639,12 +664,12 @@ enum status grant_request(struct grantor *grantor, struct slice request, struct 
     registry_init(&g.claim, g.client);
     raftfs__signer_response__init(&g.response);
     if (st == ST_OK)
-        st = decide(&g, grantor, request, ret_error);
+        st = decide(&g, grantor, relayed, ret_error);
     if (st != ST_OK) {
         raftfs__signer_response__init(&g.response);
         g.response.reason = ret_error->text;
     }
-    digest_sha256(request, digest);
+    digest_sha256(slice_of_field(relayed->body), digest);
     g.response.request_digest = field_of_slice(slice_of(digest, sizeof digest));
     g.response.outcome = outcome_of(st);
     if (!envelope_encode(&g.response.base, &g.ca_key, 1, out)) {

@@ -5,6 +5,7 @@
 
 #include "ctl/client/client.h"
 #include "ctl/setup/uptime.h"
+#include "proto/certificates.pb-c.h"
 
 struct grantor {
     struct client *client;    /* with the root role */
@@ -14,6 +15,6 @@ struct grantor {
 };
 
 /* Blocks, and appends the signed response, also for a request that fails. It appends nothing if the CA's key is unusable. */
-enum status grant_request(struct grantor *grantor, struct slice request, struct buf *out, struct error *ret_error) MUST_CHECK;
+enum status grant_request(struct grantor *grantor, const Raftfs__Relayed *relayed, struct buf *out, struct error *ret_error) MUST_CHECK;
 
 #endif

@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "common/escape.h"
-#include "ctl/certs/bundle.h"
+#include "ctl/certs/convergence.h"
 #include "ctl/setup/agent.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/commands.h"
@@ -12,6 +12,7 @@
 #include "ctl/setup/member_config.h"
 #include "ctl/setup/renewal.h"
 #include "ctl/setup/socket_ban.h"
+#include "net/tls/deny_list.h"
 #include "proto/certificates.h"
 
 static const struct option_row renew_rows[] = {
@@ -109,6 +110,19 @@ static enum status issue(const char *user, const struct setup_arguments *a, stru
     return st;
 }
 
+static enum status add_removed_keys(struct buf *bundle, struct error *ret_error)
+{
+    struct buf own = {0}, ids = {0};
+    enum status st = machine_read(MACHINE_CLIENT_CA, &own, ret_error);
+
+    tls_removed_keys_parse(buf_slice(&own), &ids);
+    convergence_set_removed_keys(bundle,
+                                 &(Raftfs__SignerResponse){.removed_keys = field_of_slice(buf_slice(&ids)), .has_removed_keys = true});
+    buf_fini(&own);
+    buf_fini(&ids);
+    return st;
+}
+
 static enum status run_certificate(struct command_call *call, struct error *ret_error)
 {
     const struct setup_arguments *a = call->conf;
@@ -124,6 +138,8 @@ static enum status run_certificate(struct command_call *call, struct error *ret_
     if (!*dir)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "DIR is empty; give the directory for the files");
     st = authority_load(&ca, ret_error);
+    if (st == ST_OK)
+        st = add_removed_keys(&ca.certificate, ret_error);
     if (st == ST_OK)
         st = read_existing(dir, user, &ca, &pair.key, ret_error);
     has_key = buf_len(&pair.key) > 0;

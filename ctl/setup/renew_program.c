@@ -5,6 +5,7 @@
 
 #include "common/file.h"
 #include "ctl/admin/runner.h"
+#include "ctl/certs/convergence.h"
 #include "ctl/data/output_file.h"
 #include "ctl/setup/commands.h"
 #include "ctl/setup/signer_call.h"
@@ -65,8 +66,8 @@ static enum status renew(struct program *p, const struct arguments *a, struct er
     call.request.is_forced = a->is_forced;
     arena_init(&arena);
     st = signer_call(&call, &arena, &response, ret_error);
-    if (st == ST_OK && response->ca_bundle.len && !slice_equal(slice_of_field(response->ca_bundle), buf_slice(&p->own.ca.certificate)))
-        st = replace_file(call.cluster.ca_file, slice_of_field(response->ca_bundle), ret_error);
+    if (st == ST_OK && convergence_update_program(&p->own.ca.certificate, response))
+        st = replace_file(call.cluster.ca_file, buf_slice(&p->own.ca.certificate), ret_error);
     if (st == ST_OK && response->n_certificates)
         st = replace_file(call.cluster.cert_file, slice_of_field(response->certificates[0]), ret_error);
     arena_fini(&arena);

@@ -5,6 +5,7 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "ctl/certs/bundle.h"
 #include "ctl/certs/registry.h"
 #include "ctl/client/retry.h"
 #include "ctl/client/rpc.h"
@@ -134,14 +135,15 @@ static enum status start(struct step *s, struct error *ret_error)
 {
     size_t kept = s->rotation ? s->rotation->n_retired_ids : 0;
     char old_id[TLS_KEY_ID_BYTES], id[TLS_KEY_ID_BYTES];
+    struct slice old = bundle_find_for_key(buf_slice(&s->own.ca.certificate), buf_slice(&s->own.ca.key));
     struct key_pair next = {0};
     Raftfs__Rotation rotation;
     enum status st;
 
-    if (!tls_get_key_id(buf_slice(&s->own.ca.key), old_id))
+    if (!tls_get_key_id(old, old_id))
         return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
     tls_make_key(&next.key);
-    INVARIANT(authority_self_sign(&next) && tls_get_key_id(buf_slice(&next.key), id));
+    INVARIANT(authority_sign_successor(&next, old) && tls_get_key_id(buf_slice(&next.key), id));
     raftfs__rotation__init(&rotation);
     rotation.phase = RAFTFS__ROTATION__PHASE__TRUST;
     rotation.id = id;

@@ -20,7 +20,6 @@
 #include "ctl/setup/socket_ban.h"
 #include "proto/certificates.h"
 #include "proto/certificates.pb-c.h"
-#include "proto/fields.h"
 #include "proto/wire.h"
 
 #define TIMEOUT_NS (3 * NS_PER_S) /* raftd responds to CERT_NEXT_PATH within 1 s */
@@ -49,7 +48,7 @@ static void serve(struct client *client, struct uptime_meter *meter, struct erro
         }
         buf_clear(&sent);
         buf_clear(&response);
-        if (next->id && grant_request(&grantor, slice_of_field(next->body), &response, ret_error) != ST_OK && is_new(ret_error, last))
+        if (next->id && grant_request(&grantor, next, &response, ret_error) != ST_OK && is_new(ret_error, last))
             log_warning("signer.refused", "refused a request: %s", ret_error->text);
         wire_uint(&sent, 1, next->id);
         wire_bytes(&sent, 2, buf_slice(&response));

@@ -5,7 +5,7 @@
 #include <sys/random.h>
 
 #include "common/clock.h"
-#include "ctl/certs/bundle.h"
+#include "ctl/certs/convergence.h"
 #include "ctl/client/retry.h"
 #include "ctl/client/rotation.h"
 #include "net/tls/digest.h"
@@ -24,21 +24,27 @@ struct exchange {
     struct buf request; /* a raftfs.Relayed */
     uint8_t digest[DIGEST_SHA256_BYTES];
     const Raftfs__SignerResponse *response; /* the last one */
-    const char *reason; /* why the last response was of no use */
+    const char *reason;                     /* why the last response was of no use */
 };
 
-static char **list_ids(struct slice bundle, struct arena *arena, size_t *ret_count)
+static void describe_trust(const struct credentials *own, struct arena *arena, Raftfs__SignerRequest *r)
 {
+    struct slice bundle = buf_slice(&own->ca.certificate);
+    struct buf held = {0}, related = {0};
     struct bundle_entry ca;
-    char **list = NULL;
-    size_t count = 0;
 
-    while (bundle_next(&bundle, &ca)) {
-        list = field_grow(arena, list, count);
-        list[count++] = memcpy(arena_alloc(arena, sizeof ca.id), ca.id, sizeof ca.id);
-    }
-    *ret_count = count;
-    return list;
+    credentials_append_held_cas(own, &held);
+    for (struct slice rest = bundle; bundle_next(&rest, &ca);)
+        if (tls_has_issuer(buf_slice(&own->pairs[KIND_MOUNT].certificate), ca.certificate)) {
+            convergence_select_cas(bundle, ca.certificate, &related);
+            convergence_select_cas(buf_slice(&own->member_cas), ca.certificate, &related);
+        }
+    r->held_ids = bundle_list_ids(buf_slice(&held), arena, &r->n_held_ids);
+    r->trusted_ids = bundle_list_ids(bundle, arena, &r->n_trusted_ids);
+    r->cluster_ids = bundle_list_ids(buf_slice(&related), arena, &r->n_cluster_ids);
+    r->removed_digest = convergence_digest_removed_keys(bundle);
+    buf_fini(&held);
+    buf_fini(&related);
 }
 
 static enum status encode_request(struct exchange *x, struct error *ret_error)
@@ -48,7 +54,7 @@ static enum status encode_request(struct exchange *x, struct error *ret_error)
     ProtobufCBinaryData certificates[KIND_COUNT];
     struct slice keys[KIND_COUNT + 1];
     uint8_t nonce[NONCE_BYTES];
-    struct buf held = {0}, body = {0};
+    struct buf body = {0};
     bool ok;
 
     r.sets_sans = x->call->sans != NULL;
@@ -62,13 +68,10 @@ static enum status encode_request(struct exchange *x, struct error *ret_error)
     keys[r.n_certificates] = x->call->invitation_key;
     INVARIANT(getrandom(nonce, sizeof nonce, 0) == sizeof nonce);
     r.nonce = field_of_slice(slice_of(nonce, sizeof nonce));
-    credentials_append_held_cas(own, &held);
-    r.held_ids = list_ids(buf_slice(&held), x->arena, &r.n_held_ids);
-    r.trusted_ids = list_ids(buf_slice(&own->ca.certificate), x->arena, &r.n_trusted_ids);
+    describe_trust(own, x->arena, &r);
     ok = envelope_encode(&r.base, keys, r.n_certificates + (r.invitation.len > 0), &body);
     digest_sha256(buf_slice(&body), x->digest);
     wire_bytes(&x->request, 2, buf_slice(&body));
-    buf_fini(&held);
     buf_fini(&body);
     if (!ok)
         return error_set(ret_error, ST_BAD_ARGUMENT,
@@ -105,7 +108,8 @@ static enum status decode_response(struct exchange *x, struct slice bytes, struc
         !envelope_is_from_ca(&e, buf_slice(&x->call->credentials->ca.certificate)))
         return error_set(ret_error, ST_UNREACHABLE, "no trusted CA has signed the response; see the log of raftfs-signer on the voters");
     if (would_invalidate(x->call, r)) {
-        x->reason = "the new certificate is not valid by this machine's clock, so the current one stays; compare the clock with the voters'";
+        x->reason =
+            "the new certificate is not valid by this machine's clock, so the current one stays; compare the clock with the voters'";
         return error_set(ret_error, ST_UNREACHABLE, "%s", x->reason);
     }
     x->response = r;

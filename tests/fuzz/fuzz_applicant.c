@@ -4,7 +4,7 @@
  * text in a CA file.
  */
 #include "ctl/certs/applicant.h"
-#include "ctl/certs/bundle.h"
+#include "ctl/certs/convergence.h"
 #include "ctl/setup/authority.h"
 #include "tests/fuzz/fuzz.h"
 
@@ -57,6 +57,20 @@ static void try_sans(const char *sans)
     buf_fini(&lists[1]);
 }
 
+/* Whatever the file and the list of removed keys contain, one update is enough. */
+static void try_convergence(struct slice input)
+{
+    const Raftfs__SignerResponse response = {
+        .current_ca = field_of_slice(buf_slice(&ca.certificate)), .removed_keys = field_of_slice(input), .has_removed_keys = true};
+    struct buf bundle = {0};
+
+    buf_append_slice(&bundle, input);
+    convergence_set_removed_keys(&bundle, &response);
+    INVARIANT(!convergence_set_removed_keys(&bundle, &response));
+    INVARIANT(convergence_update_program(&bundle, &response) && bundle_find(buf_slice(&bundle), ca_id).len);
+    buf_fini(&bundle);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     Raftfs__SignerRequest *r;
@@ -72,6 +86,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     r = raftfs__signer_request__unpack(&arena.allocator, size, data);
     if (r)
         try_signed(r, &arena);
+    try_convergence(slice_of(data, size));
     buf_append(&bundle, data, size);
     try_sans(buf_text(&bundle));
     INVARIANT(bundle_add(&bundle, buf_slice(&ca.certificate)) && bundle_remove(&bundle, ca_id));

@@ -79,7 +79,7 @@ def check_one_new_ca(shells, old):
     assert bundle != old
     for machine in shells:
         machine.run("test ! -e /etc/raftd/ca-next.key\nopenssl verify -no_check_time -CAfile /etc/raftfs/ca.pem /etc/raft*/*.pem")
-        machine.run("test ! -e /etc/raftd/ca.pem || cmp /etc/raft{d,fs}/ca.pem")
+        machine.run("test ! -e /etc/raftd/ca.pem || grep -v '^# raftfs removed key' /etc/raftfs/ca.pem | cmp /etc/raftd/ca.pem")
 
 
 def pem_bytes(text):

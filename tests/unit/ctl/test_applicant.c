@@ -3,7 +3,7 @@
 #include "tests/unit/check.h"
 
 #include "ctl/certs/applicant.h"
-#include "ctl/certs/bundle.h"
+#include "ctl/certs/convergence.h"
 #include "ctl/setup/authority.h"
 #include "net/tls/message.h"
 #include "proto/certificates.h"
@@ -182,6 +182,76 @@ static void an_edited_ca_file_keeps_its_other_text(void **state)
     buf_fini(&expected);
 }
 
+/* Letters name the CAs. A, B and C are a cluster's, in this order. X and Y are other clusters'. A, B and X state no lineage. O is not raftctl's. */
+static struct key_pair cas['Z'];
+
+static void make_cas(void)
+{
+    for (const char *name = "ABXO"; *name; name++) {
+        struct key_pair *ca = &cas[(int)*name];
+        tls_make_key(&ca->key);
+        assert_true(tls_issue_ca(
+            &(struct tls_subject){.common_name = *name == 'O' ? "company" : CERT_CA_NAME_BEGIN "1", .key = buf_slice(&ca->key)},
+            &ca->certificate));
+    }
+    tls_make_key(&cas['C'].key);
+    tls_make_key(&cas['Y'].key);
+    assert_true(authority_sign_successor(&cas['C'], buf_slice(&cas['B'].certificate)) && authority_self_sign(&cas['Y']));
+}
+
+static struct buf join_cas(const char *names)
+{
+    struct buf bundle = {0};
+
+    for (; *names; names++)
+        buf_append_slice(&bundle, buf_slice(&cas[(int)*names].certificate));
+    return bundle;
+}
+
+static void a_ca_file_converges_on_the_current_cas_and_keeps_foreign_ones(void **state)
+{
+    static const struct {
+        const char *before;
+        int current, phase; /* of the rotation from B to C */
+        const char *after;
+    } cases[] = {{"AB", 'B', 0, "B"},   {"OYABX", 'B', 0, "OYBX"}, {"ABX", 'B', 1, "BCX"}, {"BCX", 'C', 2, "BCX"}, {"BCX", 'C', 3, "CX"},
+                 {"CXB", 'C', 0, "CX"}, {"BC", 'B', 0, "B"},       {"A", 'C', 0, "C"},     {"C", 'C', 2, "C"},     {"ABC", 0, 0, "ABC"}};
+    char old_id[TLS_KEY_ID_BYTES], id[TLS_KEY_ID_BYTES], *retired = old_id;
+
+    (void)state;
+    make_cas();
+    assert_true(tls_get_key_id(buf_slice(&cas['B'].key), old_id) && tls_get_key_id(buf_slice(&cas['C'].key), id));
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        Raftfs__Rotation rotation = {.phase = (Raftfs__Rotation__Phase)cases[i].phase,
+                                     .id = id,
+                                     .certificate = field_of_slice(buf_slice(&cas['C'].certificate)),
+                                     .retired_ids = &retired,
+                                     .n_retired_ids = 1};
+        const Raftfs__SignerResponse response = {.current_ca = field_of_slice(buf_slice(&cas[cases[i].current].certificate)),
+                                                 .rotation = cases[i].phase ? &rotation : NULL};
+        struct buf bundle = join_cas(cases[i].before), expected = join_cas(cases[i].after);
+        assert_int_equal(convergence_set_cas(&bundle, &response), strcmp(cases[i].before, cases[i].after) != 0);
+        assert_false(convergence_set_cas(&bundle, &response));
+        assert_string_equal(buf_text(&bundle), buf_text(&expected));
+        buf_fini(&bundle);
+        buf_fini(&expected);
+    }
+}
+
+static void only_key_ids_reach_a_ca_file(void **state)
+{
+    Raftfs__SignerResponse response = {.removed_keys = field_of_slice(slice_of_text("\n-----BEGIN CERT0123456789abcdef01"))};
+    struct buf bundle = {0};
+
+    (void)state;
+    buf_append_text(&bundle, "# ours\n-----BEGIN\n# raftfs removed key ffffffffffffffff\r\nend");
+    assert_false(convergence_set_removed_keys(&bundle, &response));
+    response.has_removed_keys = true;
+    assert_true(convergence_set_removed_keys(&bundle, &response));
+    assert_string_equal(buf_text(&bundle), "# ours\n# raftfs removed key 0123456789abcdef\n-----BEGIN\nend");
+    buf_fini(&bundle);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -192,6 +262,8 @@ int main(void)
         cmocka_unit_test(a_certificate_is_due_at_half_of_its_lifetime_or_at_a_new_address),
         cmocka_unit_test(only_the_recipient_decrypts),
         cmocka_unit_test(an_edited_ca_file_keeps_its_other_text),
+        cmocka_unit_test(a_ca_file_converges_on_the_current_cas_and_keeps_foreign_ones),
+        cmocka_unit_test(only_key_ids_reach_a_ca_file),
     };
 
     return cmocka_run_group_tests(tests, make_pairs, NULL);
