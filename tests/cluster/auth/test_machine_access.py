@@ -3,6 +3,7 @@
 
 import hashlib
 import json
+import re
 import ssl
 import subprocess
 import time
@@ -134,6 +135,26 @@ def test_an_expired_certificate_or_an_invitation_can_only_request_a_certificate(
     assert "expired" in refusal(member, ca.client("web", **EXPIRED), REQUEST, b"")
 
 
+@pytest.mark.parametrize("days", [-900, 900])
+def test_a_certificate_from_a_wrong_clock_can_only_request_a_certificate(member, ca, days):
+    context = ca.client("web", RENEWAL, begin=days * pki.DAY, end=(days + 1) * pki.DAY)
+    assert "no CA service runs" in refusal(member, context, REQUEST, b"")
+    assert "can only request" in refusal(member, context)
+    assert "can only request" in refusal(member, Resuming(member, context))
+
+
+def test_a_renewal_that_a_wrong_clock_has_rejected_is_read_again(member, ca, clock):
+    def presented():
+        return Resuming(member, ca.client("web", end=20 * pki.DAY)).certificate
+
+    old = presented()
+    clock.set_wall_ahead(10 * pki.DAY)
+    ca.issue(member.name, end=5 * pki.DAY)
+    assert presented() == old
+    clock.set_wall_ahead(0)
+    assert presented() != old
+
+
 def test_another_ca_makes_no_exception_for_expired_certificates(raftd, tmp_path, ca):
     own = Authority(tmp_path, "company CA")
     with Member(raftd, tmp_path, ca=own) as node:
@@ -151,11 +172,30 @@ class Resuming:
         self.context, self.session = context, None
         with connect(node, self) as channel:
             failure(lambda: kv.get(channel, b"k"))  # a ticket arrives before the first response
-            self.session = self.socket.session
+            self.session, self.certificate = self.socket.session, self.socket.getpeercert(binary_form=True)
 
     def wrap_socket(self, sock, server_hostname):
         self.socket = self.context.wrap_socket(sock, server_hostname=server_hostname, session=self.session)
         return self.socket
+
+
+def test_the_signer_learns_the_newest_keys_of_removed_members(member, clock):
+    def deny(name, *numbers):
+        member.call(kv.TXN, b"".join(field(2, field(2, kv.put_message(DENIED + b"%016x" % number, name))) for number in numbers))
+
+    def relayed():
+        with member.channel() as signer, member.channel() as machine:
+            signer.call(NEXT)
+            with clock.slowed():
+                machine.send(REQUEST, b"")
+                return h2c.parse(signer.call(NEXT))[3][0]
+
+    deny(b"replica", 1, 2)
+    deny(b"host", 3)
+    assert relayed() == b"%016x%016x" % (1, 2)
+    for first in range(10, 10 + 2048, 128):
+        deny(b"many", *range(first, first + 128))
+    assert {int(key, 16) for key in re.findall(b".{16}", relayed())} == set(range(10, 10 + 2048))
 
 
 def test_a_denied_key_loses_its_connections_and_stays_out(member, ca):

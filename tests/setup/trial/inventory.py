@@ -6,15 +6,21 @@ import dataclasses
 VOTER, REPLICA, MOUNT = "voter", "replica", "mount-only"
 NAMES = "abcd"
 SAME_CA, NEW_CA = "same-ca", "new-ca"
+PHASES = (1, 2, 3)  # of a rotation
 BUDGET = 4  # a sequence ends when the costs of its steps reach it
 # How often each step is drawn, and its cost, which follows its CPU time.
 STEPS = {
     "join": (3, 2),
+    "group": (3, 3),
     "remove": (5, 1),
     "move": (4, 2),
     "renew": (1, 1),
     "rotate": (3, 2),
-    "expiry": (4, 1),
+    "join_in_rotation": (4, 3),
+    "miss_rotation": (3, 3),
+    "expiry": (3, 1),
+    "jump": (5, 1),
+    "outage": (2, 2),
     "backup": (4, 0),
     "restore": (4, 3),
     "crash": (2, 2),
@@ -57,6 +63,7 @@ class Inventory:
     machines: dict = dataclasses.field(default_factory=dict)
     serials: dict = dataclasses.field(default_factory=dict)  # of the machines that the store knows; a restore forgets the newer ones
     removals: list = dataclasses.field(default_factory=list)  # whose keys must be refused
+    ca: str = ""  # names the CA after the last complete rotation
     backup: Backup | None = None
     is_rotation_due: bool = False  # the operator has begun one, and has not seen it end
     has_rotation_stopped: bool = False  # in this cluster, and not only before a restore
@@ -93,17 +100,25 @@ class Inventory:
 def possible_steps(inventory):
     """Maps each kind of step to its possible arguments. Every step leaves a quorum."""
     names, on = inventory.names(), inventory.names(is_on=True)
-    spare = [name for name in NAMES if name not in names][:1]
+    unused = [name for name in NAMES if name not in names]
+    spare = unused[:1]
     are_voters_on = set(inventory.voters()) <= set(on)
     running_voters = inventory.names(VOTER, is_on=True)
+    phases = PHASES if on == names else ()
+    group_events = [("outage", 4), ("outage", 3650), ("jump", running_voters[0], 500), ("rotate", running_voters[0])]
     losses = [None, None, *inventory.names(VOTER)]
     return {
         "join": [(name, role) for name in spare for role in ((VOTER, REPLICA, MOUNT) if are_voters_on else (MOUNT,))],
+        "group": [(tuple(unused[:2]), *event) for event in group_events if unused],
         "remove": [(name,) for name in names if inventory.has_quorum(name, is_removed=True) and (are_voters_on or name not in on)],
         "move": [(name,) for name in inventory.names(VOTER, REPLICA)],
         "renew": [(name,) for name in on],
         "rotate": [(name,) for name in running_voters],
+        "join_in_rotation": [(name, role, phase) for name in spare for role in (VOTER, REPLICA, MOUNT) for phase in phases],
+        "miss_rotation": [(name, phase) for name in on if inventory.has_quorum(name) for phase in phases],
         "expiry": [()],
+        "jump": [(name, sign * days) for name in on for sign in (1, -1) for days in (200, 500, 4000)],
+        "outage": [(4,), (3650,)],
         "backup": [(name,) for name in running_voters],
         "restore": [
             (name, ca, lost)

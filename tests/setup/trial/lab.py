@@ -7,6 +7,7 @@ between jumps therefore grows until a slow machine finishes its requests within 
 """
 
 import concurrent.futures
+import contextlib
 import dataclasses
 import pathlib
 import shlex
@@ -22,7 +23,7 @@ import preload
 import pytest
 from waiting import PATIENCE_SECONDS
 
-OUTSIDER = "admin"  # the machine that is never in the cluster
+OUTSIDER = "admin"  # the machine that is not in the inventory
 OFFLINE_CACHE = "/var/lib/raftfs.kept"
 STEADY_UNITS = ("raftd", "raftfs-signer")
 JUMP_SECONDS = 61
@@ -42,6 +43,11 @@ class Clocks:
     def set_wall_ahead(self, seconds):
         self.steady.set_wall_ahead(seconds)
         self.hurried.set_wall_ahead(seconds)
+
+    @contextlib.contextmanager
+    def skewed(self, name, seconds):
+        with self.steady.skewed(name, seconds), self.hurried.skewed(name, seconds):
+            yield
 
     def close(self):
         self.steady.close()

@@ -1,19 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """The operator's steps. Each does what the guide says, and then what the product prints. The comments name the sections of the guide."""
 
+import functools
 import re
 import shutil
 
-from . import checks
-from .inventory import MOUNT, NEW_CA, REPLICA, VOTER, Backup, Removal
-from .lab import copy
+from tolerances import Tolerance
 
-PAST_EXPIRY_SECONDS = 366 * 86400
+from . import checks, withdrawn
+from .inventory import MOUNT, NEW_CA, REPLICA, VOTER, Backup, Removal
+from .lab import OUTSIDER, copy
+from .workload import repeat
+
+DAY = 86400
+LIFETIME_DAYS = 365
 HEALTHY_SECONDS = 6  # a voter counts for a change of the members when it has been connected for so long
 SETTINGS = ("/etc/raftd", "/etc/raftfs")
 ETCDCTL = "(set -a; . /etc/raftfs/raftctl.env; etcdctl --insecure-skip-tls-verify {})"  # Go programs keep the real clock
 # A graceful stop would wait for its clients, for up to 2 seconds.
-MOVE_DATA_AWAY = "{ kill -KILL $(</run/raftd.pid) || true; } && systemctl stop raftd && rm -rf /var/lib/raftd/member"
+MOVE_DATA_AWAY = "{ kill -KILL $(cat /run/raftd.pid) || true; } && systemctl stop raftd && rm -rf /var/lib/raftd/member"
 # What an error of raftctl join may advise, and how to do that.
 JOIN_ADVICE = {
     "/var/lib/raftd/member away": MOVE_DATA_AWAY,
@@ -21,6 +26,10 @@ JOIN_ADVICE = {
     "unmount it": "systemctl stop mnt-raftfs.mount",
 }
 RESTART_MOUNT = "systemctl restart mnt-raftfs.mount"
+NEEDS_HELP = {text: Tolerance(f"setup: join needs help: {text}") for text in (*JOIN_ADVICE, RESTART_MOUNT)}
+NEEDS_ENDPOINTS = Tolerance("setup: a machine that knows no running voter needs raftctl endpoints")
+NEEDS_MOVE = Tolerance("setup: a member that moved while it was off needs raftctl member move")
+UNKNOWN_KEYS = Tolerance("setup: a restored cluster does not refuse keys that are newer than its backup")
 
 
 class Operator:
@@ -38,13 +47,31 @@ class Operator:
         """members.md: Add a member, a replica, or a machine that only mounts."""
         self._invite(name, role)
 
-    def remove(self, name):
+    def group(self, names, event, *arguments):
+        """security.md: Machines that join by themselves. They outlast another step and the daily prune, and are then withdrawn together."""
+        lab, i = self.lab, self.inventory
+        lab.run(i.admin(), f"raftctl invite web --mount-only --read-write --uses 5 --valid 90d >{lab.safe}/group")
+        for name in names:
+            lab.run(name, f"raftctl join {lab.safe}/group")
+            i.add(name, MOUNT)
+        getattr(self, event)(*arguments)
+        repeat(lab, i.admin(), "hurried raftctl user prune web --silent 3d")
+        self.bring_machines_back()
+        withdrawn.check(lab, i)
+        lab.run(i.admin(), "raftctl user remove --group web")
+        for name in names:
+            del i.serials[name]
+            i.removals.append(self._retire(name))
+        result = lab.attempt(OUTSIDER, f"rm -rf {' '.join(SETTINGS)} && hurried raftctl join --no-mount --timeout 1ms {lab.safe}/group")
+        assert "installed" not in result.output, f"the invitation of a withdrawn group still works:\n{result.output}"
+
+    def remove(self, name, erases=True):
         """members.md: Remove a member. security.md: Withdraw access."""
         self._let_voters_settle()
         knows_keys = self.inventory.knows_keys(name)
         self._withdraw(name, self.inventory.machines[name].role)
-        removal = self._retire(name)
-        if knows_keys:
+        removal = self._retire(name, erases)
+        if not UNKNOWN_KEYS.accepts(not knows_keys):
             self.inventory.removals.append(removal)
 
     def move(self, name):
@@ -69,10 +96,34 @@ class Operator:
             self._save_settings(name)  # it prints: replace your copies
         self.inventory.is_rotation_due = self.inventory.has_rotation_stopped = bool(absent)
 
+    def join_in_rotation(self, name, role, phase):
+        self._hold_rotation(phase)
+        self.join(name, role)
+        self._finish_rotation()
+
+    def miss_rotation(self, name, phase):
+        """The machine fails after that phase, and is removed as rotate-ca advises. Later it joins again, with its old files."""
+        role = self.inventory.machines[name].role
+        self._hold_rotation(phase)
+        self.off(name)
+        self.remove(name, erases=False)
+        self._finish_rotation()
+        self.join(name, role)
+
     def expiry(self):
-        self.lab.pass_time(PAST_EXPIRY_SECONDS)
-        for machine in self.inventory.machines.values():
-            machine.has_expired = True
+        self._pass_days(LIFETIME_DAYS + 1)
+
+    def jump(self, name, days):
+        """One machine's clock is wrong, while every machine tries to renew: its agent on the open connection, and a command on a new one."""
+        running = self.inventory.names(is_on=True)
+        with self.lab.clocks.skewed(name, days * DAY):
+            for command in "touch /etc/raftfs/mount.pem", "hurried raftctl renew --timeout 1ms":
+                for other in running:
+                    self.lab.attempt(other, command)
+                self.lab.clocks.hurried.advance(1)
+
+    def outage(self, days):
+        self.crash(*self.inventory.names(is_on=True), days=days)
 
     def backup(self, name):
         """backup.md: Save and verify a backup."""
@@ -104,9 +155,10 @@ class Operator:
             self._save_settings(name)
         checks.check_status_warns(lab, i)
 
-    def crash(self, *names):
+    def crash(self, *names, days=0):
         for name in names:
             self.lab.power_off(name)
+        self._pass_days(days)
         for name in names:
             self.lab.boot(name)
 
@@ -156,14 +208,38 @@ class Operator:
     def _follow_advice(self, name, fault):
         """Returns the output of what it has tried. Advice counts only if its cause has happened: other faults must end by themselves."""
         lab, machine, tried = self.lab, self.inventory.machines[name], ""
-        if machine.role != VOTER and self._knows_no_voter(name):  # production.md: Failover
+        if machine.role != VOTER and NEEDS_ENDPOINTS.accepts(self._knows_no_voter(name)):  # production.md: Failover
             tried += lab.attempt(name, f"hurried raftctl endpoints {lab.addresses[self.inventory.admin()]}").output
-        if machine.has_moved and "raftctl member move" in fault + lab.journal(name):
+        if NEEDS_MOVE.accepts(machine.has_moved and "raftctl member move" in fault + lab.journal(name)):
             result = lab.attempt(name, "raftctl member move")
             machine.has_moved, tried = not result, tried + result.output
         return tried
 
     # ---- parts of steps ----
+
+    def _pass_days(self, days):
+        self.lab.pass_time(days * DAY)
+        for machine in self.inventory.machines.values():
+            machine.has_expired |= days > LIFETIME_DAYS
+
+    def _hold_rotation(self, phase):
+        """Rotates until all machines of the inventory have completed the phase. A further machine without an agent holds it there."""
+        lab, admin = self.lab, self.inventory.admin()
+
+        def find_fault(number):
+            output = lab.attempt(admin, "raftctl rotate-ca --timeout 100ms").output
+            return "" if re.search(f"phase {number} .*: waiting for slow;", output) else output
+
+        lab.run(admin, f"raftctl invite slow --mount-only >{lab.safe}/invitation")
+        lab.run(OUTSIDER, f"rm -rf {' '.join(SETTINGS)} && raftctl join --no-mount {lab.safe}/invitation && systemctl stop raftfs-renew")
+        for number in range(1, phase + 1):
+            if number > 1:
+                lab.run(OUTSIDER, "raftctl renew")
+            lab.wait_for(functools.partial(find_fault, number))
+
+    def _finish_rotation(self):
+        self.lab.run(self.inventory.admin(), "raftctl user remove mount-slow")
+        self.rotate(self.inventory.admin())
 
     def _knows_no_voter(self, name):
         known = re.findall(r"//([\d.]+):", self.lab.path(name, "/etc/raftfs/raftctl.env").read_text())
@@ -177,7 +253,7 @@ class Operator:
         if machine.role != REPLICA or machine.has_other_ca or not i.knows_keys(name):
             self._invite(name, machine.role)
             return
-        if self._knows_no_voter(name):
+        if NEEDS_ENDPOINTS.accepts(self._knows_no_voter(name)):
             lab.run(name, f"raftctl endpoints {lab.addresses[i.admin()]}")
         self._let_voters_settle()
         lab.run(name, "raftctl member rejoin")
@@ -198,8 +274,9 @@ class Operator:
         while not (result := lab.attempt(name, join)):
             advice = next((text for text in unused if text in result.output), None)
             assert advice, f"{name} cannot join, and gets no new advice:\n{result.output}"
+            NEEDS_HELP[advice].count()
             lab.run(name, unused.pop(advice))
-        if RESTART_MOUNT in result.output:
+        if NEEDS_HELP[RESTART_MOUNT].accepts(RESTART_MOUNT in result.output):
             lab.run(name, RESTART_MOUNT)
         self.inventory.add(name, role)
         self._wait_until_working([name])
@@ -210,16 +287,17 @@ class Operator:
             self.lab.run(self.inventory.admin(other_than=name), f"raftctl {command}")
             del self.inventory.serials[name]
 
-    def _retire(self, name):
+    def _retire(self, name, erases=True):
         """Keeps the machine's own keys for the checks, and erases its disk with the CA's key."""
         i = self.inventory
         machine = i.machines.pop(name)
         removal = Removal(name, machine.role, machine.serial)
         self.lab.power_off(name)
-        self._copy_settings(name, checks.keys_of(self.lab, removal))
-        for key in checks.keys_of(self.lab, removal).glob("**/ca*.key"):
+        self._copy_settings(name, withdrawn.keys_of(self.lab, removal))
+        for key in withdrawn.keys_of(self.lab, removal).glob("**/ca*.key"):
             key.unlink()
-        self.lab.erase(name)
+        if erases:
+            self.lab.erase(name)
         i.backup.later_removals.append(removal)
         return removal
 
@@ -249,5 +327,5 @@ class Operator:
         for removal in i.backup.later_removals:
             if removal.name != restored:
                 self._withdraw(removal.name, removal.role)
-                if i.backup.serials.get(removal.name) == removal.serial:
+                if not UNKNOWN_KEYS.accepts(i.backup.serials.get(removal.name) != removal.serial):
                     i.removals.append(removal)

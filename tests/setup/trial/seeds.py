@@ -10,13 +10,13 @@ import machines
 import pytest
 import tiers
 
-from . import checks
+from . import checks, withdrawn
 from .inventory import MOUNT, REPLICA, VOTER, Inventory, draw_steps
 from .lab import Clocks, Lab
 from .procedures import Operator
 from .workload import Workload
 
-QUICK_SEEDS = (1, 3)
+QUICK_SEEDS = (1, 47)
 FULL_SEED_COUNT = 200
 PROGRAM_COUNT = 4  # test_trial_1.py and so on, which run in parallel
 # The machines that join a.
@@ -73,6 +73,7 @@ class Trial:
             operator = Operator(lab, inventory, Workload(lab, inventory, random.Random(f"workload {seed}")))
             lab.load(saved, inventory.machines)
             operator.bring_machines_back()
+            withdrawn.note_ca(lab, inventory)
             operator.backup("a")
             for step in draw_steps(rng, inventory):
                 take_step(operator, *step)
@@ -88,7 +89,7 @@ def take_step(operator, kind, *arguments):
     if kind == "restore":
         operator.workload.check_restore()
     operator.workload.check_mounts()
-    for check in checks.check_members, checks.check_removed_keys, checks.check_status:
+    for check in checks.check_members, withdrawn.check, checks.check_status:
         check(operator.lab, operator.inventory)
 
 

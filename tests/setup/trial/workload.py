@@ -6,6 +6,8 @@ Each backup has its own directory in the store, so that it never waits for the l
 
 import shlex
 
+from tolerances import Tolerance
+
 from .inventory import VOTER
 from .lab import OFFLINE_CACHE
 
@@ -13,6 +15,9 @@ MOUNT_POINT = "/mnt/raftfs"
 VALUE = f"{MOUNT_POINT}/trial/value"
 CONFLICT = 75  # the exit status of flock for a lock that is held
 WRITTEN, FENCED, GONE = "written", "No locks available", "gone"
+LOST_MOUNT = Tolerance("setup: a lock's holder outlives its mount")
+LOST_LOCK = Tolerance("setup: a lock of the backup ends in a restore")
+LOST_PUBLISHER = Tolerance("setup: a publisher on another machine need not notice a restore")
 # A holder has a lock and a lease, and writes a file for each line that it gets. Relative paths keep it on the mount that it began with.
 HOLDER = """
 cd {mount} && exec 8>>{lock} && flock 8 && mkdir -p .leases/{name} && exec 9<>.leases/{name}/hold &&
@@ -46,7 +51,7 @@ class Holder:
         def find_fault():
             output = self._lab.run(self._machine, f"echo >/run/{self._name}.in && cat /run/{self._name}.out")
             outcomes.extend(outcome for outcome in (WRITTEN, FENCED) if outcome in output)
-            outcomes.extend([GONE] if "not connected" in output else [])
+            outcomes.extend([GONE] if LOST_MOUNT.accepts("not connected" in output) else [])
             return "" if outcomes else f"{self._name} cannot write on {self._machine}: {output}"
 
         if not self._is_running(inventory):
@@ -187,7 +192,7 @@ class Workload:
             repeat(lab, admin, f"! [ -e {MOUNT_POINT}/{self._late.alive} ]")
             self._late.end(i)
         was_free = self._is_free(self._keeper.lock)
-        if self._keeper.write(i) != WRITTEN:
+        if LOST_LOCK.accepts(self._keeper.write(i) != WRITTEN):
             return
         assert not was_free, "the keeper's lock has had a second holder"
         lab.wait_for(lambda: "" if self._is_free(f"{self._directory}/backup.lock") else "the backup's lock is still held")
@@ -207,7 +212,7 @@ class Workload:
         if self._publisher == admin:  # elsewhere it may never find the new cluster
             repeat(lab, admin, "cat /run/publisher && [ -s /run/publisher.status ]")
             assert lab.attempt(admin, "grep -vx 0 /run/publisher.status"), "a lost publication has succeeded"
-        elif self._publisher in self._running():
+        elif LOST_PUBLISHER.accepts(self._publisher in self._running()):
             lab.attempt(self._publisher, "pkill -KILL -f '^raftctl publish'")
         lab.run(admin, self._publish(fixed))
         for name in self._hosts:
