@@ -462,7 +462,8 @@ enum status client_explain_denial(const struct client *c, enum advice_permission
     if (key.len) {
         advice_for_denial(&a, buf_slice(&user), permission, key);
     } else {
-        advice_set(&a, "permission denied", "check the user's roles with raftctl user list; snapshot save needs the root role");
+        advice_set(&a, "permission denied",
+                   "an administrator can check the user's rights with raftctl user list, and add one with raftctl user grant");
         if (buf_len(&user))
             buf_printf(&a.cause, " for user \"%s\"", buf_text(&user));
     }

@@ -18,6 +18,7 @@
 #include "common/progress.h"
 #include "common/units.h"
 #include "ctl/client/client.h"
+#include "ctl/client/rpc.h"
 #include "ctl/data/output_file.h"
 #include "fskeys/request.h"
 #include "net/tls/digest.h"
@@ -228,6 +229,8 @@ static enum status download_file(struct download *s, struct error *ret_error)
     progress_end(&s->progress);
     if (s->write_error)
         st = output_file_fail(&s->file, s->write_error, ret_error);
+    else if (s->status == ST_PERMISSION_DENIED)
+        st = error_set(ret_error, s->status, RPC_NEEDS_ROOT_TEXT);
     else
         st = client_explain(s->client, s->status, buf_slice(&s->text), ret_error);
     if (st == ST_OK && !digest_matches(s))

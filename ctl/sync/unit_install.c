@@ -213,6 +213,7 @@ enum status unit_install(const struct unit_install *i, const struct command_call
         st = translate(i, call, &text, ret_error);
     if (st == ST_OK)
         st = client_open(w.client, call->conf, ret_error);
+    w.client->scope = i->prefix;
     if (st == ST_OK)
         st = read_current_revision(w.client, i->prefix, &w.start_rev, ret_error);
     if (st == ST_OK)

@@ -112,3 +112,9 @@ def test_an_interrupted_removal_of_a_group_can_be_repeated(machines, killed_at):
         if not was_killed:
             break
     assert step > 10
+
+
+def test_a_host_without_rights_is_told_which_it_needs(fleet):
+    _, b, _ = fleet
+    assert "needs read permission on the keys with prefix /other/" in refusal(b, "raftctl sync /other /srv/other --install other")
+    assert "needs the root role" in refusal(b, "raftctl snapshot save backup")
