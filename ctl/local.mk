@@ -129,7 +129,8 @@ libctl_a_SOURCES = \
 	ctl/sync/rewind.c ctl/sync/rewind.h \
 	ctl/sync/settings.c ctl/sync/settings.h \
 	ctl/sync/unit_install.c ctl/sync/unit_install.h \
-	ctl/sync/exchange.c ctl/sync/in_place.c ctl/sync/switch.h ctl/sync/unit_command.c \
+	ctl/sync/exchange.c ctl/sync/in_place.c ctl/sync/switch.h ctl/sync/unit_command.c ctl/sync/unit_command.h \
+	ctl/sync/unit_release.c ctl/sync/unit_release.h \
 	ctl/sync/hook.c ctl/sync/hook.h \
 	ctl/sync/mirror.c ctl/sync/mirror.h \
 	ctl/sync/reporter.c ctl/sync/reporter.h \

@@ -91,6 +91,11 @@ static enum status run_parsed(const struct command *c, const char *const *words,
 
     while (words[count])
         count++;
+    if (c->lone_option && command_has_option(call, c->lone_option)) {
+        if (count)
+            return error_set(ret_error, ST_NOT_UNDERSTOOD, "too many arguments: with --%s, omit %s", c->lone_option, c->arguments);
+        s = (struct syntax){0};
+    }
     if (count < s.min || count > s.max)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "too %s arguments: raftctl %s takes %s, for example: %s",
                          count < s.min ? "few" : "many", c->name, c->arguments ? c->arguments : "only options", c->example);

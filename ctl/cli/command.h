@@ -28,11 +28,12 @@ struct command_call {
 };
 
 struct command {
-    const char *name;      /* one or two words */
-    const char *arguments; /* such as "NAME [PATH]"; gives their number, and PATH is a key. NULL: none */
-    const char *summary;   /* one sentence, for the list of commands */
-    const char *details;   /* follow the summary in --help; may be NULL */
-    const char *example;   /* a shell command */
+    const char *name;        /* one or two words */
+    const char *arguments;   /* such as "NAME [PATH]"; gives their number, and PATH is a key. NULL: none */
+    const char *summary;     /* one sentence, for the list of commands */
+    const char *details;     /* follow the summary in --help; may be NULL */
+    const char *example;     /* a shell command */
+    const char *lone_option; /* with this option, the command takes no arguments; may be NULL */
     enum command_kind kind;
     /* The conf struct starts with a struct client_conf or, in a local command, with what raftd_options fill. */
     size_t conf_size, words_offset;

@@ -11,7 +11,6 @@
 #include "ctl/sync/rewind.h"
 #include "ctl/sync/shelf.h"
 
-#define ADDED "added"
 #define LIFTED "lifted"
 
 static enum status fail_rename(struct mirror *m, struct error *ret_error)
@@ -112,9 +111,9 @@ static enum status keep_foreign(struct mirror *m, struct manifest *manifest, str
         return mirror_fail(m, "rename the files of", MIRROR_BUILD, ret_error);
     if (manifest->layout != LAYOUT_EXCHANGE || !m->options.is_forced) /* a shared DIR has the files of packages */
         return mirror_keep(m, MIRROR_BUILD, MIRROR_ORIGINAL, ret_error);
-    st = rewind_needs(m, ADDED) ? rewind_drop(m, ret_error) : ST_OK;
-    rewind_note_tree(m, ADDED);
-    return st == ST_OK ? mirror_replace(m, MIRROR_BUILD, ADDED, ret_error) : st;
+    st = rewind_needs(m, MIRROR_ADDED) ? rewind_drop(m, ret_error) : ST_OK;
+    rewind_note_tree(m, MIRROR_ADDED);
+    return st == ST_OK ? mirror_replace(m, MIRROR_BUILD, MIRROR_ADDED, ret_error) : st;
 }
 
 static bool switch_back(struct mirror *m)

@@ -11,6 +11,7 @@
 #include "ctl/sync/machine.h"
 #include "ctl/sync/walk.h"
 
+#define MIRROR_ADDED "added"
 #define MIRROR_BUILD "build"
 #define MIRROR_CANDIDATE "candidate" /* a fetched tree that is only checked, and must not be rendered after a restart */
 #define MIRROR_COMMITTING "committing"

@@ -18,6 +18,7 @@
 #include "ctl/sync/install.h"
 #include "ctl/sync/shelf.h"
 #include "ctl/sync/unit_install.h"
+#include "ctl/sync/unit_release.h"
 #include "ctl/tree/path.h"
 
 #define DAY_NS (86400 * NS_PER_S)
@@ -28,11 +29,12 @@ struct sync_conf {
     const char *words[2]; /* PATH, DIR */
     const char *render, *reload, *name, *owner, *chmod, *state_dir;
     struct slice checks, health_checks;
-    const char *check, *health;              /* each runs all of those commands */
-    const char *allowed_signers, *unit_name; /* NULL: not given */
+    const char *check, *health;                                 /* each runs all of those commands */
+    const char *allowed_signers, *unit_name, *uninstalled_name; /* NULL: not given */
     int64_t settle_ns, exec_timeout_ns, health_interval_ns, ttl_ns;
     bool is_once, is_forced, is_in_place, repairs, reports, is_ephemeral;
-    bool has_settle; /* the option was given */
+    bool is_released; /* clean up after this sync, instead of running it */
+    bool has_settle;  /* the option was given */
 };
 
 static const struct option_row rows[] = {
@@ -55,6 +57,8 @@ static const struct option_row rows[] = {
     {"once", OPTION_BOOL, offsetof(struct sync_conf, is_once), "false", 0, 0, "Sync the current revision and exit, without a report."},
     {"install", OPTION_TEXT, offsetof(struct sync_conf, unit_name), NULL, 0, 0,
      "NAME\tRun this command as the service raftfs-sync@NAME, now and at each boot. Wait for its first version, and exit."},
+    {"uninstall", OPTION_TEXT, offsetof(struct sync_conf, uninstalled_name), NULL, 0, 0,
+     "NAME\tWithout PATH and DIR: remove the service raftfs-sync@NAME, its state and its report. The files stay."},
     {"in-place", OPTION_BOOL, offsetof(struct sync_conf, is_in_place), "false", 0, 0,
      "Keep DIR itself and the files of others in it, and replace each file by a rename."},
     {"owner", OPTION_TEXT, offsetof(struct sync_conf, owner), "", 0, 0,
@@ -215,6 +219,8 @@ static enum status parse_owner(const char *text, struct owner *ret_owner, struct
     return st;
 }
 
+static const struct command release_command;
+
 static enum status check_and_sync(struct command_call *call, struct error *ret_error)
 {
     struct sync_conf *conf = call->conf;
@@ -244,15 +250,17 @@ static enum status check_and_sync(struct command_call *call, struct error *ret_e
     if (!*host || strchr(host, '/') || strlen(host) > NAME_LEN_MAX)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--name \"%.80s\": give a name of 1 to %u bytes without a slash", host,
                          NAME_LEN_MAX);
-    st = parse_owner(conf->owner, &options.owner, ret_error);
+    st = parse_owner(conf->is_released ? "" : conf->owner, &options.owner, ret_error); /* a retired service may have no user any more */
     if (st == ST_OK)
         st = chmod_validate(&options.chmod, ret_error);
     if (st == ST_OK)
         st = path_to_prefix(conf->words[0], &prefix, ret_error);
     options.prefix = buf_slice(&prefix);
-    if (st == ST_OK && conf->unit_name)
+    if (st == ST_OK && conf->is_released)
+        st = unit_release(&options, slice_of_text(host), &(struct hook){"reload", conf->reload, conf->exec_timeout_ns}, call, ret_error);
+    else if (st == ST_OK && conf->unit_name)
         st = unit_install(&(struct unit_install){conf->unit_name, conf->words[0], conf->words[1], options.prefix, slice_of_text(host),
-                                                 conf->exec_timeout_ns},
+                                                 conf->exec_timeout_ns, conf->allowed_signers, &release_command},
                           call, ret_error);
     else if (st == ST_OK)
         st = sync_target(conf, host, &options, ret_error);
@@ -282,6 +290,10 @@ static enum status run_sync(struct command_call *call, struct error *ret_error)
     struct buf check = {0}, health = {0};
     enum status st;
 
+    if (!conf->words[0] && conf->unit_name)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--install and --uninstall exclude each other; keep one");
+    if (!conf->words[0])
+        return unit_uninstall(conf->uninstalled_name, &release_command, ret_error);
     conf->check = join_commands(conf->checks, &check);
     conf->health = join_commands(conf->health_checks, &health);
     st = check_and_sync(call, ret_error);
@@ -289,6 +301,23 @@ static enum status run_sync(struct command_call *call, struct error *ret_error)
     buf_fini(&health);
     return st;
 }
+
+static enum status run_release(struct command_call *call, struct error *ret_error)
+{
+    ((struct sync_conf *)call->conf)->is_released = true;
+    return run_sync(call, ret_error);
+}
+
+/* Not in the list of commands: it gets its arguments from the settings of a unit. */
+static const struct command release_command = {
+    .name = "sync",
+    .arguments = "PATH DIR",
+    .example = "raftctl sync /app /etc/app",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct sync_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_release,
+};
 
 const struct command sync_command = {
     .name = "sync",
@@ -298,6 +327,7 @@ const struct command sync_command = {
                "each new version, switches to it, reloads the service, and reports the result to raftctl rollout. DIR stays\n"
                "usable while the cluster is down. If PATH is one file, DIR is the local file.",
     .example = "raftctl sync /app /etc/app --check 'app --verify' --reload 'systemctl reload app' --install app",
+    .lone_option = "uninstall",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct sync_conf),
     COMMAND_ROWS(rows),

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* raftctl sync-unit: reads a settings file, and becomes the raftctl sync that it describes. */
-#include "ctl/sync/commands.h"
+#include "ctl/sync/unit_command.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -10,6 +10,7 @@
 
 #include "common/escape.h"
 #include "common/mem.h"
+#include "ctl/sync/commands.h"
 #include "ctl/sync/settings.h"
 
 struct unit_conf {
@@ -92,16 +93,47 @@ static void print_command(struct slice arguments)
     buf_fini(&line);
 }
 
+/* Leaves the first *count places empty, and adds the arguments to *count. The caller frees the result. */
+static char **make_argv(struct buf *arguments, int *count)
+{
+    char **argv = mem_zero((buf_len(arguments) + (size_t)*count + 1) * sizeof *argv);
+
+    for (size_t at = arguments->start; at < arguments->end; at += strlen(argv[(*count)++]) + 1)
+        argv[*count] = (char *)arguments->data + at;
+    return argv;
+}
+
+static enum status read_arguments(const char *path, struct buf *arguments, struct error *ret_error)
+{
+    enum status st = export_settings(path, ret_error);
+
+    return st == ST_OK ? settings_arguments(path, get_variable, arguments, ret_error) : st;
+}
+
+enum status unit_command_run(const struct command *c, const char *path, struct error *ret_error)
+{
+    struct buf arguments = {0};
+    enum status st = read_arguments(path, &arguments, ret_error);
+    int argc = 1, exit_status;
+    char verb[] = "sync", **argv = make_argv(&arguments, &argc);
+
+    argv[0] = verb;
+    if (st == ST_OK && chdir("/") < 0) /* where the unit runs */
+        st = error_set(ret_error, ST_IO, "cannot change to the directory /: %s", strerror(errno));
+    if (st == ST_OK)
+        st = command_run(c, argc, argv, &exit_status, ret_error);
+    free(argv);
+    buf_fini(&arguments);
+    return st;
+}
+
 /* A new process image parses the options and the environment like any other, and shows them in ps. */
 static enum status exec_sync(struct buf *arguments, struct error *ret_error)
 {
-    char program[PATH_MAX] = "", verb[] = "sync", **argv = mem_zero((buf_len(arguments) + 3) * sizeof *argv);
-    size_t count = 0;
+    char program[PATH_MAX] = "", verb[] = "sync", **argv = make_argv(arguments, &(int){2});
 
-    argv[count++] = program;
-    argv[count++] = verb;
-    for (size_t at = arguments->start; at < arguments->end; at += strlen(argv[count++]) + 1)
-        argv[count] = (char *)arguments->data + at;
+    argv[0] = program;
+    argv[1] = verb;
     if (readlink("/proc/self/exe", program, sizeof program - 1) > 0)
         execv(program, argv);
     free(argv);
@@ -112,10 +144,8 @@ static enum status run_unit(struct command_call *call, struct error *ret_error)
 {
     const struct unit_conf *conf = call->conf;
     struct buf arguments = {0};
-    enum status st = export_settings(conf->words[0], ret_error);
+    enum status st = read_arguments(conf->words[0], &arguments, ret_error);
 
-    if (st == ST_OK)
-        st = settings_arguments(conf->words[0], get_variable, &arguments, ret_error);
     if (st == ST_OK && conf->is_dry_run)
         print_command(buf_slice(&arguments));
     else if (st == ST_OK)

@@ -11,9 +11,16 @@ struct unit_install {
     struct slice prefix;    /* of `path` */
     struct slice host;      /* the start of the name that the unit will report under */
     int64_t exec_timeout_ns;
+    const char *allowed_signers;   /* may be NULL */
+    const struct command *release; /* has the options of sync, and calls unit_release */
 };
 
-/* Blocks. Nothing changes unless the store accepts this machine. After a later failure the unit stays enabled, so that it can recover. */
+/*
+ * Blocks. Nothing changes unless the first checks pass. After a later failure, a unit that was running gets its settings back; any other
+ * stays enabled, so that it can recover.
+ */
 enum status unit_install(const struct unit_install *i, const struct command_call *call, struct error *ret_error) MUST_CHECK;
+/* Disables the unit, runs `release` with its settings, and deletes them last, so that it can be repeated. Blocks. */
+enum status unit_uninstall(const char *name, const struct command *release, struct error *ret_error) MUST_CHECK;
 
 #endif

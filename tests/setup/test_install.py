@@ -37,6 +37,7 @@ def test_the_unit_runs_the_options_of_the_command_line(host):
     host.run(f"echo ZONE=east >>{SETTINGS}")
     assert "app.env.old" in host.run("raftctl sync /app/limit /srv/limit --install app")
     host.run(f"grep -x 2 /srv/limit\ngrep ZONE=east {SETTINGS}.old")
+    assert "my app" not in host.run("raftctl rollout /app --json\nls -A | grep sync || true")
 
 
 def test_the_unit_gets_the_options_that_variables_have_set(host):
@@ -56,6 +57,7 @@ def test_a_sync_that_does_not_work_fails_the_installation(host):
     host.run("test ! -e /etc/raftfs/sync")
     assert "does not stay up" in refusal(host, "raftctl sync /app /srv/app --allowed-signers missing --install app")
     assert "health check failed" in refusal(host, "raftctl sync /app /srv/app --health false --install app")
+    host.run("raftctl sync --uninstall app")
     assert "check failed" in refusal(host, "raftctl sync /app /srv/other --check 'grep -x 2 limit' --install app")
     host.run("raftctl put /app/limit 2")
     wait_for(host, "grep -x 2 /srv/other/limit")
@@ -64,3 +66,31 @@ def test_a_sync_that_does_not_work_fails_the_installation(host):
 def test_the_report_of_another_sync_on_the_host_proves_nothing(host):
     host.run("raftctl sync /app /srv/first --install first")
     assert "health check failed" in refusal(host, "raftctl sync /app /srv/second --health false --install second")
+
+
+def test_a_working_unit_survives_settings_that_do_not_work(host):
+    host.run(f"raftctl put /db/key 1\nraftctl sync /app /srv/app --install app\ncp {SETTINGS} before\ntouch /srv/taken")
+    for arguments in "/ap /srv/app", "/app /svr/app", "/app /srv/app --allowed-signers missing":
+        assert "keeps running as it is" in refusal(host, f"raftctl sync {arguments} --install app")
+    for limit, arguments in enumerate(("/db /srv/db --check false", "/db /srv/app --health false", "/app /srv/taken"), 2):
+        assert "previous settings again" in refusal(host, f"raftctl sync {arguments} --install app")
+        host.run(f"cmp {SETTINGS} before\nraftctl put /app/limit {limit}")
+        wait_for(host, f"grep -x {limit} /srv/app/limit")
+        assert "/srv" not in host.run("raftctl rollout /db --json || true")
+
+
+def test_uninstall_releases_the_files_and_the_report(host):
+    host.run("mkdir /srv/etc\necho packaged >/srv/etc/limit\nraftctl put /new/limit 2")
+    host.run("raftctl sync /app /srv/etc --in-place --force --name first --install app\nraftctl sync /app/limit /srv/file --install file")
+    successor = "raftctl sync /new /srv/etc --in-place --force --once"
+    assert "/app" in refusal(host, successor)
+    for arguments, status in ("../app", 2), ("app /app /srv/etc", 2), ("app --install app", 2), ("ap", 1):
+        refusal(host, f"raftctl sync --uninstall {arguments}", status)
+    assert "had replaced are in" in host.run("raftctl sync --uninstall app")
+    listed = host.run("raftctl rollout /app --json")
+    assert "first" not in listed and "a:limit" in listed
+    host.run(f"grep -x 1 /srv/etc/limit\ngrep -r packaged /srv/.etc.sync*/original\n{successor}\ngrep -x 2 /srv/etc/limit")
+
+    host.run("printf 'ETCDCTL_ENDPOINTS=127.0.0.1:1\\nETCDCTL_COMMAND_TIMEOUT=1s\\n' >>/etc/raftfs/sync/file.env")
+    assert "rollout --forget" in host.run("raftctl sync --uninstall file")
+    assert host.run("ls /etc/raftfs/sync\ntest ! -e /srv/.file.sync\ncat /srv/file") == "1"
