@@ -42,17 +42,17 @@ struct mvcc_position {
 
 struct mvcc_kv {
     struct slice key;
-    struct slice value; /* empty where the query did not ask for values */
-    uint64_t value_len; /* always filled */
-    struct patch part;  /* of an event whose value is not here: what has changed of it, */
-    mvcc_rev part_of;   /* since that revision; 0: the value is here */
+    struct slice value;    /* empty where the query did not ask for values */
+    uint64_t value_len;    /* always filled */
+    struct patch part;     /* of an event whose value is not here: what has changed of it, */
+    mvcc_rev part_of;      /* since that revision; 0: the value is here */
     mvcc_rev create_rev, mod_rev;
     int64_t version;
-    int64_t lease;                       /* 0: none */
+    int64_t lease;         /* 0: none */
     int64_t create_time_ns, mod_time_ns; /* wall clock of the commits; see mvcc_begin */
-    struct slice author;                 /* of mod_rev, as mvcc_set_author was told */
-    bool group;                          /* stands for all keys that begin with `key` (see mvcc_query.delimiter) */
-    bool group_is_key;                   /* one of them is `key` itself */
+    struct slice author;   /* of mod_rev, as mvcc_set_author was told */
+    bool group;            /* stands for all keys that begin with `key` (see mvcc_query.delimiter) */
+    bool group_is_key;     /* one of them is `key` itself */
 };
 
 /* ---- spans of keys -------------------------------------------------------------------------------- */
@@ -79,16 +79,16 @@ bool mvcc_span_is_empty(const struct mvcc_span *span);
 enum mvcc_format { MVCC_FORMAT_0_1, MVCC_FORMAT_0_2, MVCC_FORMAT_0_3 };
 
 struct mvcc_options {
-    const char *dir;          /* made with mode 0700 if missing; segments and nothing else */
-    uint64_t memtable_bytes;  /* seal when the memtable holds so many; MEMTABLE_BYTES */
-    uint64_t seal_entries;    /* or when so many entries were applied, whether they changed anything or not; SEAL_ENTRIES_MAX */
-    uint64_t spill_bytes;     /* the records of one revision beyond this size wait for the flush in a file; 0: in memory */
+    const char *dir;       /* made with mode 0700 if missing; segments and nothing else */
+    uint64_t memtable_bytes; /* seal when the memtable holds so many; MEMTABLE_BYTES */
+    uint64_t seal_entries;   /* or when so many entries were applied, whether they changed anything or not; SEAL_ENTRIES_MAX */
+    uint64_t spill_bytes;    /* the records of one revision beyond this size wait for the flush in a file; 0: in memory */
     uint64_t index_bytes_max; /* mvcc_open fails with ST_OVER_MEMORY if the index needs more; 0: no limit */
-    uint64_t step_bytes;      /* a value in parts: reading one more costs as much as so many bytes; 0: PATCH_STEP_BYTES */
-    unsigned cache_bits;      /* the caches of keys and of their times have 2^cache_bits slots; 0: the default */
-    enum mvcc_format format;  /* see mvcc_raise_format */
-    bool no_sync;             /* tests only: sealed files are not synced */
-    bool only_looks;          /* opening changes nothing on the disk, and nothing may be flushed: for reading a stopped member's files */
+    uint64_t step_bytes;     /* a value in parts: reading one more costs as much as so many bytes; 0: PATCH_STEP_BYTES */
+    unsigned cache_bits;     /* the caches of keys and of their times have 2^cache_bits slots; 0: the default */
+    enum mvcc_format format; /* see mvcc_raise_format */
+    bool no_sync;          /* tests only: sealed files are not synced */
+    bool only_looks;       /* opening changes nothing on the disk, and nothing may be flushed: for reading a stopped member's files */
     /* How much of the store opening has read: told after each segment; may be NULL. */
     void (*progress_fn)(void *arg, uint64_t records, uint64_t whole);
     void *progress_arg;
@@ -98,7 +98,8 @@ struct mvcc_options {
  * Reads the segments' keys into the index; removes files of seals that never ended. ST_CORRUPT with file and
  * place for damage or a gap between segments; ST_BAD_ARGUMENT for a newer format.
  */
-enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error) MUST_CHECK;
+enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store,
+                      struct error *ret_error) MUST_CHECK;
 /*
  * These two are the halves of mvcc_open, and fail like it. The first verifies the segments' keys, and needs no memory for them. Until the
  * second has succeeded, the store only tells its base and its checkpoint with the pieces, and can be closed.
@@ -128,14 +129,14 @@ mvcc_rev mvcc_compact_revision(const struct mvcc *s); /* -1: never compacted */
 
 struct mvcc_query {
     struct mvcc_span span;
-    mvcc_rev rev;             /* 0: now, inside a write with its changes so far */
-    bool is_held;             /* who asks holds rev (mvcc_hold), and reads there whatever is compacted */
-    int64_t limit;            /* emit at most so many; 0: all */
-    bool values;              /* read values, too */
-    bool count_only;          /* emit nothing */
-    bool no_count;            /* the count is not needed: stop with the last one emitted */
-    bool descending;          /* emit from the end of the span */
-    int64_t visit_max;        /* a slice of a long walk: stop after so many keys of the index; 0: go to the end */
+    mvcc_rev rev;          /* 0: now, inside a write with its changes so far */
+    bool is_held;          /* who asks holds rev (mvcc_hold), and reads there whatever is compacted */
+    int64_t limit;         /* emit at most so many; 0: all */
+    bool values;           /* read values, too */
+    bool count_only;       /* emit nothing */
+    bool no_count;         /* the count is not needed: stop with the last one emitted */
+    bool descending;       /* emit from the end of the span */
+    int64_t visit_max;     /* a slice of a long walk: stop after so many keys of the index; 0: go to the end */
     uint64_t visit_bytes_max; /* with visit_max: stop as well after so many bytes of keys and values that were read */
     /*
      * Listing a directory: with grouped set, keys that hold `delimiter` at or behind offset group_offset are emitted
@@ -149,9 +150,9 @@ struct mvcc_query {
 };
 
 struct mvcc_range_result {
-    int64_t count;   /* keys in the span at rev, whatever the limit */
-    bool more;       /* the limit cut something off */
-    mvcc_rev rev;    /* the revision that was read */
+    int64_t count; /* keys in the span at rev, whatever the limit */
+    bool more;     /* the limit cut something off */
+    mvcc_rev rev;  /* the revision that was read */
     int64_t visited; /* keys of the index, */
     uint64_t bytes;  /* and bytes of keys and values: what it took */
     /*
@@ -182,7 +183,8 @@ typedef void (*mvcc_place_fn)(void *arg, struct slice key, struct mvcc_position 
 int64_t mvcc_foresee(struct mvcc *s, const struct mvcc_query *query, mvcc_place_fn place_fn, void *arg);
 
 /* One key. ST_NOT_FOUND; else as mvcc_range. */
-enum status mvcc_get(struct mvcc *s, struct slice key, mvcc_rev rev, bool value, struct mvcc_kv *ret_kv) MUST_CHECK;
+enum status mvcc_get(struct mvcc *s, struct slice key, mvcc_rev rev, bool value,
+                     struct mvcc_kv *ret_kv) MUST_CHECK;
 
 /* Those of a key, without its record. False: it is not there. */
 bool mvcc_revisions(const struct mvcc *s, struct slice key, mvcc_rev *ret_create, mvcc_rev *ret_mod);
@@ -202,10 +204,10 @@ enum status mvcc_check_rev(const struct mvcc *s, mvcc_rev rev) MUST_CHECK;
 enum status mvcc_revision_time(struct mvcc *s, mvcc_rev rev, int64_t *ret_time_ns) MUST_CHECK;
 
 struct mvcc_event {
-    bool is_delete; /* then kv holds the key, mod_rev and mod_time_ns only */
+    bool is_delete;    /* then kv holds the key, mod_rev and mod_time_ns only */
     struct mvcc_kv kv;
-    int64_t sub;  /* sub-revision */
-    bool is_last; /* of its revision */
+    int64_t sub;       /* sub-revision */
+    bool is_last;      /* of its revision */
 };
 /* May read the store meanwhile: the event's bytes stay. But for mvcc_history. */
 typedef bool (*mvcc_event_fn)(const struct mvcc_event *event, void *arg);
@@ -402,17 +404,17 @@ void mvcc_rewrite_free(struct mvcc_rewrite *r); /* NULL is fine */
  */
 struct mvcc_weighing;
 struct mvcc_weighing *mvcc_weigh_begin(struct mvcc *s);
-bool mvcc_weigh(struct mvcc_weighing *w);                     /* a slice; true: it was the last */
+bool mvcc_weigh(struct mvcc_weighing *w); /* a slice; true: it was the last */
 void mvcc_weigh_end(struct mvcc *s, struct mvcc_weighing *w); /* and frees it */
-void mvcc_weigh_free(struct mvcc_weighing *w);                /* NULL is fine */
+void mvcc_weigh_free(struct mvcc_weighing *w); /* NULL is fine */
 
 /* ---- looking at it ------------------------------------------------------------------------------------ */
 
 struct mvcc_stats {
-    int64_t keys;      /* alive */
-    int64_t revisions; /* in the index, tombstones included */
+    int64_t keys;            /* alive */
+    int64_t revisions;       /* in the index, tombstones included */
     uint64_t index_bytes, memtable_bytes, disk_bytes;
-    uint64_t frozen_bytes; /* of memtable_bytes: being sealed */
+    uint64_t frozen_bytes;   /* of memtable_bytes: being sealed */
     unsigned segments;
 };
 void mvcc_get_stats(const struct mvcc *s, struct mvcc_stats *ret_stats);
@@ -431,7 +433,7 @@ struct mvcc_hasher {
     mvcc_rev base; /* what was overwritten or deleted at or before it does not count */
     mvcc_rev main; /* the next record */
     int64_t sub;
-    uint32_t crc;         /* of those before it; once done: the hash */
+    uint32_t crc;  /* of those before it; once done: the hash */
     uint64_t value_bytes; /* that were read for those */
 };
 

@@ -38,7 +38,7 @@ struct store_gc {
     struct buf trim_next;            /* from here on */
     bool is_packing;                 /* the trim is in its second pass, which closes the gaps of the first (index_pack) */
     const struct slice *forgets_key; /* the index forgets versions of this key alone; NULL: of none that is in a chain */
-    struct dead_set dead;            /* what is gone and in no segment yet */
+    struct dead_set dead;                /* what is gone and in no segment yet */
     LIST_HEAD(, mvcc_hold) holds;
     struct mvcc_rewrite *rewrite; /* under way */
     uint64_t room_bytes;          /* of the disk; */
@@ -140,7 +140,7 @@ struct change {
     struct mvcc_kv kv;
     int64_t sub;
     uint32_t flags;
-    bool is_hidden;  /* overwritten or deleted at or before the base, or the deletion; its value may be missing */
+    bool is_hidden; /* overwritten or deleted at or before the base, or the deletion; its value may be missing */
     bool is_corrupt; /* only if it is hidden: `record` is what segment_salvage has found */
 };
 /*

@@ -252,7 +252,7 @@ enum status mvcc_patch(struct mvcc *s, struct slice key, const struct patch *pat
         kv.value = buf_slice(&stored);
         if (k && flags & RECORD_PATCH && store_chains_deltas(s))
             delta_chains_add(&s->chains, key, (struct mvcc_position){k->main, k->sub}, (struct mvcc_position){kv.mod_rev, s->txn.subs},
-                             record_bytes(&kv));
+                       record_bytes(&kv));
         add_record(s, &kv, flags);
     }
     buf_fini(&stored);

@@ -109,7 +109,8 @@ enum status url_parse(const char *text, struct url *ret_url, struct error *ret_e
     return ST_OK;
 }
 
-enum status url_parse_list(const char *text, struct url *ret_urls, unsigned max, unsigned *ret_count, struct error *ret_error)
+enum status url_parse_list(const char *text, struct url *ret_urls, unsigned max, unsigned *ret_count,
+                           struct error *ret_error)
 {
     unsigned count = 0;
     bool more = *text != 0;
@@ -143,7 +144,8 @@ void url_format(const struct url *url, char *ret_text, size_t cap)
     if (url->is_unix)
         snprintf(ret_text, cap, "%s://%s", url->tls ? "unixs" : "unix", url->path);
     else
-        snprintf(ret_text, cap, "%s://%s%s%s:%u", url->tls ? "https" : "http", v6 ? "[" : "", url->host, v6 ? "]" : "", url->port);
+        snprintf(ret_text, cap, "%s://%s%s%s:%u", url->tls ? "https" : "http", v6 ? "[" : "", url->host, v6 ? "]" : "",
+                 url->port);
 }
 
 /* getaddrinfo's number: 0, or what gai_strerror tells. */

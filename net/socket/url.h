@@ -34,7 +34,8 @@ struct url_addresses {
 enum status url_parse(const char *text, struct url *ret_url, struct error *ret_error) MUST_CHECK;
 
 /* URLs separated by commas, perhaps with blanks around them; at most max; ST_LIMIT beyond. */
-enum status url_parse_list(const char *text, struct url *ret_urls, unsigned max, unsigned *ret_count, struct error *ret_error) MUST_CHECK;
+enum status url_parse_list(const char *text, struct url *ret_urls, unsigned max, unsigned *ret_count,
+                           struct error *ret_error) MUST_CHECK;
 
 /* scheme://host:port or unix://path, the canonical spelling. */
 void url_format(const struct url *url, char *ret_text, size_t cap);
@@ -43,8 +44,8 @@ void url_format(const struct url *url, char *ret_text, size_t cap);
  * The address of an IP address, "localhost" or a Unix path, at once. ST_BAD_ARGUMENT: it is a name. Addresses to listen on are no names, as
  * with etcd: these do not resolve quickly or surely at start.
  */
-enum status url_address(const struct url *url, struct sockaddr_storage *ret_address, socklen_t *ret_len,
-                        struct error *ret_error) MUST_CHECK;
+enum status url_address(const struct url *url, struct sockaddr_storage *ret_address, socklen_t *ret_len, struct error *ret_error)
+    MUST_CHECK;
 /* Is it reached on this machine alone: a Unix socket, localhost, 127.0.0.1? */
 bool url_is_local(const struct url *url);
 /* All of a name, too. Blocks, for seconds when no name server answers: never on a loop (net/socket/resolver.h). ST_UNREACHABLE says why not. */

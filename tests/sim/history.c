@@ -299,7 +299,7 @@ static void check_write(const struct timeline *t, const struct op *op, size_t nu
 static void check_read(const struct timeline *t, const struct op *op, size_t number)
 {
     SIM_ASSERT(op->rev <= t->last, "reads: read %zu saw revision %lld; the store ends at %lld", number, (long long)op->rev,
-               (long long)t->last);
+              (long long)t->last);
     for (unsigned k = 0; k < SIM_KEYS; k++)
         SIM_CHECK(t->at[op->rev].id[k] == op->seen[k] && t->at[op->rev].rev[k] == op->seen_rev[k],
                   "reads: read %zu of key %u at revision %lld saw the value of revision %lld instead of %lld", number, k,
@@ -340,8 +340,8 @@ static void check_keys(const struct timeline *t, struct mvcc *store, mvcc_rev re
         enum status st = mvcc_get(store, slice_of(name, sim_key(k, name)), rev, true, &kv);
         SIM_CHECK(st == ST_OK || st == ST_NOT_FOUND, "unprovoked error: key %u at revision %lld: %s", k, (long long)rev, status_text(st));
         SIM_CHECK(kv.mod_rev == t->at[rev].rev[k] && (st == ST_OK ? sim_value_id(t->history, kv.value) : 0) == t->at[rev].id[k],
-                  "equal state: a store has key %u of revision %lld at revision %lld, and it was changed at %lld", k, (long long)kv.mod_rev,
-                  (long long)rev, (long long)t->at[rev].rev[k]);
+                  "equal state: a store has key %u of revision %lld at revision %lld, and it was changed at %lld", k, (long long)kv.mod_rev, (long long)rev,
+                  (long long)t->at[rev].rev[k]);
     }
 }
 
