@@ -59,11 +59,11 @@ class Excuses:
         return any(self._tolerances[reason].accepts(holds) for reason, holds in conditions.items())
 
 
-WIDE_REACH = Excuses("a bad change passes the first wave", "flaw_cannot_show canary_lacks_flaw all_missing")
-WORSE_OFF = Excuses("a host becomes unhealthy", "no_health_command no_soak not_covered")
+WIDE_REACH = Excuses("a bad change passes the first wave", "flaw_cannot_show canary_lacks_flaw")
+WORSE_OFF = Excuses("a host becomes unhealthy", "no_health_command no_soak")
 GOOD_FAILS = Excuses("a good change fails", "fault picky_host missing_host obstructed_host no_proof")
 NOT_RETURNED = Excuses("a host does not return", "unreachable wait_was_cut stranded")
-GIVEN_UP = Excuses("publish gives up on a host", "unreachable wait_was_cut stranded old_release rejects_other_write")
+GIVEN_UP = Excuses("publish gives up on a host", "unreachable wait_was_cut stranded rejects_other_write")
 STAYS_PUBLISHED = Excuses("a failed change stays published", "overwritten missing_host")
 CHECK_RELOADS = Excuses("a host reloads during --check-only", "repair_after_crash")
 UNCOVERED = Excuses("a host is not covered", "missing_or_picky cannot_check struck obstructed edited fails_again short_timeout")
@@ -174,7 +174,6 @@ def judge_reach(p):
         if (len(loaded) > limit or beyond) and not WIDE_REACH(
             flaw_cannot_show=not shows_flaw(p, group),
             canary_lacks_flaw=exposed != group,
-            all_missing=all(host.plan.condition == MISSING for host in group),
         ):
             yield f"Reach: {loaded + beyond} loaded the change, but the first wave admits {limit} of /{path}"
     checkers = [host for host in p.users if host.plan.release == CURRENT and host.plan.has_check and host not in outside]
@@ -186,7 +185,7 @@ def judge_reach(p):
 def worse_off(p):
     def is_excused(host):
         has_no_soak = p.change.flaw == LATE and host in p.named("not in the waves")
-        return WORSE_OFF(no_health_command=p.is_noted_as_blind(host), no_soak=has_no_soak, not_covered=host in p.named("not covered"))
+        return WORSE_OFF(no_health_command=p.is_noted_as_blind(host), no_soak=has_no_soak)
 
     return [host for host in p.users if host in p.healthy_before and not host.service.is_healthy() and not is_excused(host)]
 
@@ -246,7 +245,7 @@ def judge_return(p):
     if (ALL_BACK in p.error) == bool(unreturned) and (unreturned or loaded):
         yield f"Truth: the error does not agree with the list of hosts that have not returned, {unreturned}"
     for host in unreturned:
-        if not GIVEN_UP(**reasons(host), old_release=host.plan.release != CURRENT, rejects_other_write=p.written and host.service.is_dead):
+        if not GIVEN_UP(**reasons(host), rejects_other_write=p.written and host.service.is_dead):
             yield f"Return: publish gave up on {host}, which is reachable"
 
 

@@ -16,10 +16,10 @@ from trial_oracle import HOST, Excuses
 
 PROMISES = "Disk", "Way back", "Revert", "Offline", "Rights"
 
-OTHER_DISK = Excuses("a host's directory is not as before", "other_write stranded lost repair_at_restart repair_by_other_write")
+OTHER_DISK = Excuses("a host's directory is not as before", "other_write stranded repair_at_restart repair_by_other_write")
 STAYS_OFFLINE = Excuses("a host that is cut off keeps the change", "stranded")
 REVERT_FAILS = Excuses("a host fails a revert", "missing lost obstructed distrusts cannot_load")
-NOT_HEALED = Excuses("a revert does not heal a host", "unreachable obstructed distrusts edited old_release_switches_back")
+NOT_HEALED = Excuses("a revert does not heal a host", "obstructed distrusts edited old_release_switches_back")
 
 
 def difference(before, now):
@@ -37,7 +37,6 @@ def is_comparable(p, host):
     return not OTHER_DISK(
         other_write=any(map(host.plan.uses, foreign)),
         stranded=p.is_stranded(host),
-        lost=not host.process,
         repair_at_restart=host.is_edited and (host in p.reconnected or host is p.victim and p.fault in (CRASH, NUDGE)),
         repair_by_other_write=host.is_edited and any(is_below(name, host.plan.path) for name in foreign),  # that revision renders again
     )
@@ -152,7 +151,6 @@ def judge_healing(p, good_trees):
 
     for host in p.users:
         if (now := published(host.tree())) != published(good_trees[host]) and not NOT_HEALED(
-            unreachable=not host.is_reachable,
             obstructed=host.is_obstructed,
             distrusts=host.plan.verifies and p.change.key_event,
             edited=host.is_edited,
