@@ -63,7 +63,7 @@ static enum status commit(struct change *ch, int64_t *ret_rev, struct error *ret
 
 static enum status apply(struct change *ch, struct client *c, plan_fn plan, const char *result, struct error *ret_error)
 {
-    int64_t deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns, rev = 0;
+    int64_t deadline_ns = 0, rev = 0;
     enum status st;
 
     do {
@@ -74,6 +74,8 @@ static enum status apply(struct change *ch, struct client *c, plan_fn plan, cons
         store_view_fini(&ch->view);
         buf_fini(&ch->txn);
         buf_fini(&ch->parent_ops);
+        if (!deadline_ns) /* a slow upload must not use up the time for a retry */
+            deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns;
     } while (st == ST_OK && !rev && loop_now_ns(c->loop) < deadline_ns);
     if (st == ST_OK && !rev)
         return error_set(ret_error, ST_BUSY, "%s: other clients kept changing it, so nothing was changed; retry", ch->args->words[0]);
