@@ -55,7 +55,7 @@
 #define REQUESTS_PER_ROUND 64
 #define LOOK_NS 30000 /* for the next request */
 #define LOOK_REST 64  /* requests */
-#define END_NS_MAX (30 * NS_PER_S) /* for committing what is held, whatever the timeout: service managers kill after 90 s */
+#define END_NS_MAX (30 * NS_PER_S) /* for the last commits, unless they make progress: service managers kill after 90 s */
 
 struct mount {
     struct fs fs;
@@ -65,6 +65,7 @@ struct mount {
     struct loop_watch *fuse_watch;
     struct endpoint_tracker *tracker; /* NULL: the endpoints are fixed */
     struct failover *failover;
+    struct loop_timer end; /* limits the last commits */
 
     /* Storage for the subjects that allocate none themselves. They are reached through fs. */
     struct store_state store;
@@ -370,6 +371,17 @@ static void fs_end(struct fs *fs)
     fs_watch_fini(fs);
 }
 
+static void abort_stalled_commits(void *arg)
+{
+    struct mount *m = arg;
+    int64_t expiry_ns = grpc_channel_expiry_ns(m->fs.channel, (struct grpc_timeout){.idle_ns = m->fs.options.idle_timeout_ns});
+
+    if (loop_now_ns(m->fs.loop) < expiry_ns)
+        loop_timer_set(m->fs.loop, &m->end, expiry_ns);
+    else
+        op_force_abort_all(&m->fs);
+}
+
 /*
  * Nobody is answered any more, but for those that wait already. What handles still hold is committed. A notice to the kernel may wait for a
  * caller whom nobody will answer: the connection ends before we wait for that notice.
@@ -377,7 +389,6 @@ static void fs_end(struct fs *fs)
 static void close_session(struct mount *m, struct guard *guard)
 {
     struct fs *fs = &m->fs;
-    struct loop_timer end;
 
     staleness_stop(fs);
     watch_stop(fs);
@@ -387,10 +398,10 @@ static void close_session(struct mount *m, struct guard *guard)
     sized_replies_abort(fs);
     offline_cache_stop(fs); /* the next mount needs its directory, and the commits below can take long */
     locks_release_all(fs);
-    loop_timer_init(&end, op_force_abort_all, fs);
-    loop_timer_set(fs->loop, &end, loop_now_ns(fs->loop) + END_NS_MAX);
+    loop_timer_init(&m->end, abort_stalled_commits, m);
+    loop_timer_set(fs->loop, &m->end, loop_now_ns(fs->loop) + END_NS_MAX);
     commit_timer_flush(fs);
-    loop_timer_cancel(fs->loop, &end);
+    loop_timer_cancel(fs->loop, &m->end);
     fs_close_handles(fs);
     history_stop(fs);
     notify_kernel_end();
