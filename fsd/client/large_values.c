@@ -4,15 +4,20 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "fsd/client/store.h"
 #include "proto/attributes.h"
+
+#define PREFETCHED_BYTES_MAX 65536u /* a larger value would delay the earlier events by more than the round trip that it saves */
 
 struct value_fetch {
     struct large_values *all;
     struct buf key;
+    int64_t first_rev;
     int64_t last_rev;                      /* of the response's last event, or of the requested one */
-    struct grpc_request *stream;           /* NULL: it has ended */
+    struct grpc_request *stream;           /* the watch or the Range; NULL: the fetch has ended */
     Etcdserverpb__WatchResponse *response; /* or NULL */
-    size_t bytes;                          /* of the response */
+    Etcdserverpb__RangeResponse *range;    /* replaces it if the watch has failed; or NULL */
+    size_t bytes;                          /* of either */
     LIST_ENTRY(value_fetch) link;
 };
 
@@ -28,12 +33,39 @@ static void end_fetch(struct value_fetch *f)
         loop_task_queue(f->all->fs->loop, f->all->on_fetched);
 }
 
+static void on_range(void *arg, enum status st, struct slice message, struct slice text)
+{
+    struct value_fetch *f = arg;
+
+    (void)text;
+    f->range = st == ST_OK ? etcdserverpb__range_response__unpack(NULL, message.len, message.data) : NULL;
+    if (f->range && f->range->n_kvs && f->range->kvs[0]->mod_revision > f->last_rev)
+        f->last_rev = f->range->kvs[0]->mod_revision; /* or each event in between would download it again */
+    f->bytes = message.len;
+    f->all->bytes += f->bytes;
+    end_fetch(f);
+}
+
+/* A Range outlasts an expired token and the limit on watches, and finds a compacted revision's value while it is the newest. */
+static void fall_back_to_range(struct value_fetch *f, bool is_compacted)
+{
+    struct buf request = {0};
+
+    request_range(&request, &(struct range_args){.key = buf_slice(&f->key), .rev = is_compacted ? 0 : f->last_rev, .serializable = true});
+    f->stream = store_call(f->all->fs, PATH_RANGE, buf_slice(&request), on_range, f);
+    buf_fini(&request);
+}
+
 static void on_message(void *arg, struct slice message)
 {
     struct value_fetch *f = arg;
     Etcdserverpb__WatchResponse *r = etcdserverpb__watch_response__unpack(NULL, message.len, message.data);
 
-    if (r && !r->canceled && !r->n_events) {
+    if (r && !r->n_events) {
+        if (r->canceled) {
+            grpc_cancel(f->stream);
+            fall_back_to_range(f, r->compact_revision != 0);
+        }
         etcdserverpb__watch_response__free_unpacked(r, NULL);
         return;
     }
@@ -49,8 +81,13 @@ static void on_message(void *arg, struct slice message)
 
 static void on_end(void *arg, enum status st, struct slice message, struct slice text)
 {
+    struct value_fetch *f = arg;
+
     (void)st, (void)message, (void)text;
-    end_fetch(arg);
+    if (grpc_channel_is_connected(f->all->fs->channel))
+        fall_back_to_range(f, false);
+    else
+        end_fetch(f);
 }
 
 static void start_fetch(struct large_values *v, const Mvccpb__KeyValue *kv)
@@ -58,7 +95,7 @@ static void start_fetch(struct large_values *v, const Mvccpb__KeyValue *kv)
     struct value_fetch *f = mem_alloc(sizeof *f);
     struct buf request = {0};
 
-    *f = (struct value_fetch){.all = v, .last_rev = kv->mod_revision};
+    *f = (struct value_fetch){.all = v, .first_rev = kv->mod_revision, .last_rev = kv->mod_revision};
     buf_append_slice(&f->key, key_of(kv));
     LIST_INSERT_HEAD(&v->fetches, f, link);
     v->running++;
@@ -83,6 +120,11 @@ static bool is_needed(struct fs *fs, const Mvccpb__Event *e)
     return false;
 }
 
+static bool is_same_revision(const Mvccpb__KeyValue *a, const Mvccpb__KeyValue *b)
+{
+    return a->mod_revision == b->mod_revision && a->version == b->version && slice_equal(key_of(a), key_of(b));
+}
+
 /* Returns false if the event needs a new fetch. A running fetch of the key may bring it too. */
 static bool complete_event(const struct large_values *v, Mvccpb__Event *e)
 {
@@ -92,10 +134,12 @@ static bool complete_event(const struct large_values *v, Mvccpb__Event *e)
     LIST_FOREACH (f, &v->fetches, link) {
         if (!slice_equal(buf_slice(&f->key), key_of(e->kv)))
             continue;
-        is_covered |= f->stream || f->last_rev >= e->kv->mod_revision;
+        is_covered |= f->first_rev <= e->kv->mod_revision && (f->stream || f->last_rev >= e->kv->mod_revision);
+        if (f->range && f->range->n_kvs && is_same_revision(f->range->kvs[0], e->kv) && kv_lacks_value(e->kv))
+            e->kv->value = f->range->kvs[0]->value;
         for (size_t i = 0; f->response && i < f->response->n_events; i++) {
             Mvccpb__KeyValue *kv = f->response->events[i]->kv;
-            if (kv && kv->mod_revision == e->kv->mod_revision && kv->version == e->kv->version && slice_equal(key_of(kv), key_of(e->kv)))
+            if (kv && is_same_revision(kv, e->kv))
                 e->kv = kv;
         }
     }
@@ -110,6 +154,22 @@ bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *
             start_fetch(v, e->kv);
     }
     return !v->running;
+}
+
+bool large_values_prefetch(struct large_values *v, struct slice message)
+{
+    Etcdserverpb__WatchResponse *r;
+    size_t n = 0;
+
+    if (v->running == LARGE_VALUE_FETCHES_MAX || v->bytes >= LARGE_VALUE_BYTES_MAX)
+        return false;
+    r = etcdserverpb__watch_response__unpack(&v->fs->arena.allocator, message.len, message.data);
+    while (r && n < r->n_events && r->events[n]->kv && r->events[n]->kv->value_size <= PREFETCHED_BYTES_MAX)
+        n++;
+    if (r && n == r->n_events)
+        (void)large_values_complete(v, r);
+    arena_reset(&v->fs->arena);
+    return true;
 }
 
 void large_values_skip(struct large_values *v, int64_t rev)
@@ -135,6 +195,8 @@ void large_values_release(struct large_values *v, int64_t rev)
         v->bytes -= f->bytes;
         if (f->response)
             etcdserverpb__watch_response__free_unpacked(f->response, NULL);
+        if (f->range)
+            etcdserverpb__range_response__free_unpacked(f->range, NULL);
         LIST_REMOVE(f, link);
         buf_fini(&f->key);
         free(f);

@@ -4,7 +4,7 @@
  * subscribers get those events complete and in order.
  *
  * A fetch is a watch on one key, which ends with its first response. Unlike a Range, it returns an append as a delta. If it fails, as after
- * a compaction, the event stays without its value, and the next open reads the file.
+ * a compaction, a Range follows. If that lacks the revision too, the event stays without its value, and the next open reads the file.
  */
 #ifndef FSD_CLIENT_LARGE_VALUES_H
 #define FSD_CLIENT_LARGE_VALUES_H
@@ -25,6 +25,8 @@ struct large_values {
 
 /* Puts the needed values into r's events, where they are valid until the next release. Returns false if some must be fetched first. */
 bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *r);
+/* Starts the fetches for a later response, so that they share a round trip with the running ones. Returns false at the limits. */
+bool large_values_prefetch(struct large_values *v, struct slice message);
 /* Ends the running fetches of a revision that this mount has written. Its event can arrive before its response. */
 void large_values_skip(struct large_values *v, int64_t rev);
 /* Frees or cancels the fetches that have nothing after rev. */

@@ -26,6 +26,7 @@
 #define RETRY_NS (200 * NS_PER_MS)
 #define PROGRESS_NS (5 * NS_PER_S)
 #define FORBIDDEN_RETRY_NS (3 * NS_PER_S)
+#define PREFETCHED_RESPONSES_MAX (4 * LARGE_VALUE_FETCHES_MAX)
 
 struct fs_watch {
     struct grpc_request *stream; /* or NULL */
@@ -299,6 +300,19 @@ void watch_release(struct fs *fs)
         loop_task_queue(fs->loop, &fs->watch->catch_up);
 }
 
+static void prefetch_values(struct fs *fs)
+{
+    struct slice rest = buf_slice(&fs->watch->held);
+
+    for (unsigned n = 0; n < PREFETCHED_RESPONSES_MAX && rest.len; n++) {
+        struct reader r = reader_of(rest);
+        uint64_t len = read_le64(&r);
+        if (!large_values_prefetch(&fs->watch->values, read_slice(&r, len)))
+            return;
+        rest = slice_behind(rest, 8 + len);
+    }
+}
+
 static void catch_up(void *arg)
 {
     struct fs *fs = arg;
@@ -312,6 +326,7 @@ static void catch_up(void *arg)
         uint64_t len = read_le64(&r);
         if (!take_message(fs, read_slice(&r, len))) {
             fs->watch->held = waiting;
+            prefetch_values(fs);
             return;
         }
         buf_consume(&waiting, 8 + len);

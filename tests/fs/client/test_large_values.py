@@ -3,11 +3,12 @@
 
 import os
 import random
-import signal
 
 import pytest
 import tiers
 from conftest import read, wait_until, write
+from gateway import Gateway
+from timers import paused
 
 LARGE = random.Random(1).randbytes(200_000)
 
@@ -71,15 +72,58 @@ def test_a_reader_follows_appends_of_any_size_as_deltas(store, mount_on, there, 
         assert reader.read() == b"".join(pieces)
 
 
-def test_a_value_that_is_compacted_before_its_fetch(store, mount_on, keys):
+@pytest.mark.parametrize("is_last", [False, True])
+def test_a_value_that_is_compacted_before_its_fetch(store, mount_on, keys, is_last):
     mount = mount_on(store.leader())
     write(mount.at("f"), b"old")
     with open(mount.at("f"), "rb", buffering=0) as reader:
-        mount.process.send_signal(signal.SIGSTOP)
-        try:
-            keys.put(b"f", LARGE)
-            keys.compact(keys.put(b"later", b""))
-        finally:
-            mount.process.send_signal(signal.SIGCONT)
+        with paused(mount):
+            revision = keys.put(b"f", LARGE)
+            keys.compact(revision if is_last else keys.put(b"later", b""))
         mount.wait_idle()
         assert read(mount.at("f")) == LARGE and reader.read() == b"old"
+
+
+def test_the_fetches_of_several_changes_share_a_round_trip(store, mount_on, keys):
+    names = [f"f{n}" for n in range(8)]
+    with Gateway(store.leader().client_port) as gateway:
+        mount = mount_on(None, source=gateway.url)
+        for name in names:
+            write(mount.at(name), b"old")
+        with gateway.holding("Watch/Watch"):
+            gateway.refuse("Watch/Watch", grpc_code=14)  # ends the first fetch, which is sent alone
+            with paused(mount):
+                for name in names:
+                    keys.put(name.encode(), LARGE[:5000])
+            wait_until("two more fetches wait", lambda: sum(path.endswith("/Watch") for path in gateway.calls) >= 4)
+        gateway.cut()  # it releases the calls in any order
+        wait_until("the new values", lambda: all(read(mount.at(name)) == LARGE[:5000] for name in names))
+
+
+@pytest.mark.parametrize("fault", ["compaction", "rejection"])
+def test_a_reader_follows_an_append_whose_fetch_fails(store, mount_on, keys, fault):
+    keys.put(b"log", b"old")
+    with Gateway(store.leader().client_port) as gateway:
+        mount = mount_on(None, source=gateway.url)
+        with open(mount.at("log"), "rb", buffering=0) as reader:
+            assert reader.read() == b"old"
+            if fault == "rejection":
+                gateway.refuse("Watch/Watch", grpc_code=14)
+            with paused(mount):
+                keys.put(b"log", b"old" + LARGE)
+                if fault == "compaction":
+                    keys.compact(keys.put(b"later", b""))
+            mount.wait_idle()
+            assert reader.read() == LARGE
+
+
+def test_a_reader_follows_the_appends_of_its_own_mount_and_another(two):
+    here, there = two
+    write(here.at("log"), b"")
+    there.wait_idle()
+    with open(here.at("log"), "rb", buffering=0) as reader:
+        for n in range(20):
+            with open((here.at, there.at, here.linearizable)[n % 3]("log"), "ab") as writer:
+                writer.write(LARGE[n * 10_000 :][:10_000])
+        here.wait_idle()
+        assert reader.read() == LARGE
