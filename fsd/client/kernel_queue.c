@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fsd/client/kernel_queue.h"
 
+#include <errno.h>
+
 #include "common/clock.h"
 #include "fsd/client/op.h"
 #include "fsd/client/process.h"
@@ -55,4 +57,21 @@ void kernel_queue_enter(struct op *op, const struct ino *i)
         deadline_ns = now + LAST_CHANCE_NS;
     if (deadline_ns < op->deadline_ns)
         op->deadline_ns = deadline_ns;
+    op->idle_timeout_ns = 0;
+}
+
+void kernel_queue_note_result(const struct op *op, enum status st)
+{
+    int64_t last_chance_ns = loop_now_ns(op->fs->loop) + LAST_CHANCE_NS;
+    struct op *waiter;
+
+    if (status_errno(st) != ETIMEDOUT || !grpc_channel_is_transferring(op->fs->channel))
+        return;
+    for (size_t n = 0; n < sizeof op->wait.locked / sizeof(struct name_lock *) && op->wait.locked[n]; n++)
+        TAILQ_FOREACH (waiter, &op->wait.locked[n]->waiters, wait.turn) {
+            if (waiter->idle_timeout_ns && waiter->deadline_ns < last_chance_ns)
+                waiter->deadline_ns = last_chance_ns;
+            waiter->idle_timeout_ns = 0;
+            loop_timer_set(op->fs->loop, &waiter->call.timer, waiter->deadline_ns);
+        }
 }

@@ -11,6 +11,8 @@
 
 #include <stdint.h>
 
+#include "common/status.h"
+
 #define KERNEL_QUEUE_CALLERS 256u /* the oldest is forgotten */
 
 struct ino;
@@ -31,5 +33,7 @@ void kernel_queue_note_timeout(struct op *op);
  * can hold the lock that a reader of /proc/PID/stat needs.
  */
 void kernel_queue_enter(struct op *op, const struct ino *i);
+/* Call it when op's request ends. After a timeout, the progress of other transfers no longer extends the ops that wait for its keys. */
+void kernel_queue_note_result(const struct op *op, enum status st);
 
 #endif

@@ -51,7 +51,8 @@ struct op *op_new(struct fs *fs, fuse_req_t req, const char *what)
     op->what = what;
     op->has_caller = req != NULL;
     op->caller_uid = req ? fuse_req_ctx(req)->uid : 0;
-    op->deadline_ns = loop_now_ns(fs->loop) + fs->options.timeout_ns;
+    op->begun_ns = loop_now_ns(fs->loop);
+    op->deadline_ns = op->begun_ns + fs->options.timeout_ns;
     op->idle_timeout_ns = fs->options.idle_timeout_ns;
     op->floor_rev = fs->store->seen_rev;
     op->fence_epoch = fs->fences->epoch;
@@ -385,6 +386,7 @@ static void on_answer(void *arg, enum status st, struct slice message, struct sl
     /* It was sent before, or the connection broke since: the store may have done it, so the caller must not read that it was refused. */
     if (st != ST_OK && !op->call.repeatable && (op->call.resent || (st == ST_UNREACHABLE && loop_now_ns(fs->loop) < op_expiry_ns(op))))
         st = ST_TIMEOUT_CONNECTION;
+    kernel_queue_note_result(op, st);
     if (st == ST_PERMISSION_DENIED)
         roles_refresh_if_due(fs);
     if (st == ST_NOT_FOUND) /* a proxy's word: a key that is not there is an answer without it */
@@ -507,12 +509,6 @@ void op_pause_until(struct op *op, int64_t at_ns, op_go_fn go)
     loop_timer_set(op->fs->loop, &op->call.timer, at_ns);
     if (op->req)
         fuse_req_interrupt_func(op->req, on_interrupt, op);
-}
-
-void op_try_again(struct op *op, op_go_fn go)
-{
-    op->deadline_ns = loop_now_ns(op->fs->loop) + op->fs->options.timeout_ns;
-    op_pause(op, go);
 }
 
 static void fail_after_restore(struct op *op)

@@ -91,6 +91,7 @@ struct op {
     fuse_req_t req;   /* NULL for a background op */
     const char *what; /* the call, for the log */
     TAILQ_ENTRY(op) link;
+    int64_t begun_ns;
     int64_t deadline_ns, idle_timeout_ns; /* as in struct grpc_timeout; see op_expiry_ns */
     int64_t closing_until_ns;             /* of a closing commit: other calls wait for it until then; else 0 (closing.h) */
     uint64_t fence_epoch;                 /* at the start (fence.h) */
@@ -184,9 +185,9 @@ void op_fail_status(struct op *op, enum status st);
 void op_log_failure(struct op *op, enum status st, struct slice text);
 /* Fails with EACCES because the store user is known to lack the permission. */
 void op_fail_denied(struct op *op, bool is_write);
-void op_end(struct op *op);
+void op_end(struct op *op); /* frees an op that has replied */
 /* Returns when op times out, unless a transfer makes further progress. */
-int64_t op_expiry_ns(const struct op *op); /* frees an op that has replied */
+int64_t op_expiry_ns(const struct op *op);
 void op_abort_all(struct fs *fs);          /* at unmount: ends the ops that the kernel waits for */
 void op_force_abort_all(void *fs);         /* also ends background ops */
 void op_set_ino(struct op *op, struct ino *i);

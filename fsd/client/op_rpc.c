@@ -83,6 +83,12 @@ void op_add_conditions(struct op *op)
         op->call.then = on_guarded_write;
 }
 
+void op_try_again(struct op *op, op_go_fn go)
+{
+    op->deadline_ns = loop_now_ns(op->fs->loop) + op->fs->options.timeout_ns;
+    op_pause(op, go);
+}
+
 int64_t op_expiry_ns(const struct op *op)
 {
     return grpc_channel_expiry_ns(op->fs->channel, (struct grpc_timeout){op->deadline_ns, op->idle_timeout_ns});

@@ -37,12 +37,17 @@ static uint64_t hash_of(struct slice key)
     return hash_bytes(HASH_BASIS, key.data, key.len);
 }
 
-/* Removes the expired entries and the one that r replaces. Then adds r, unless `limit` entries remain. */
+/*
+ * Removes the expired entries and the one that r replaces. Then adds r, unless `limit` entries remain. While there is space, an expired
+ * entry stays for a while, because its thread may be waiting for the store.
+ */
 static bool add_retry(struct open_retries *s, const struct open_retry *r, unsigned limit, int64_t now_ns)
 {
+    int64_t expired_ns = s->count < OPEN_RETRIES_MAX / 4 ? now_ns - DIVERTED_RETRY_NS : now_ns;
+
     for (unsigned n = s->count; n--;) {
         struct open_retry *old = &s->entries[n];
-        if (old->until_ns <= now_ns || (old->pid == r->pid && (r->pid || old->key_hash == r->key_hash)))
+        if (old->until_ns <= expired_ns || (old->pid == r->pid && (r->pid || old->key_hash == r->key_hash)))
             *old = s->entries[--s->count];
     }
     if (s->count >= limit)
@@ -65,6 +70,15 @@ bool open_retries_divert(struct open_retries *s, struct slice key, int32_t pid, 
     struct open_retry r = {.until_ns = now_ns + DIVERTED_RETRY_NS, .key_hash = hash_of(key), .ino = ino, .pid = pid, .is_diverted = true};
 
     return add_retry(s, &r, OPEN_RETRIES_MAX / 2, now_ns);
+}
+
+void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid, int64_t begun_ns, int64_t now_ns)
+{
+    for (struct open_retry *r = s->entries; r < s->entries + s->count; r++) {
+        if (r->pid != pid || r->is_diverted || begun_ns >= r->until_ns || (!pid && r->key_hash != hash_of(key)))
+            continue;
+        r->until_ns = now_ns + (r->until_ns - begun_ns < OPEN_RETRY_NS ? r->until_ns - begun_ns : OPEN_RETRY_NS);
+    }
 }
 
 static const struct open_retry *find_retry(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns)

@@ -83,6 +83,8 @@ struct open_retries {
 void open_retries_add(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, bool writes, int64_t now_ns);
 /* Adds a reader that is to get a private inode. Returns false if half of the table is in use. */
 bool open_retries_divert(struct open_retries *s, struct slice key, int32_t pid, uint64_t ino, int64_t now_ns);
+/* Call it after a lookup of key that began at begun_ns. The time that a thread waits for the store does not count against its retry. */
+void open_retries_postpone(struct open_retries *s, struct slice key, int32_t pid, int64_t begun_ns, int64_t now_ns);
 /* Returns the inode for which this process got ESTALE, or 0. */
 uint64_t open_retries_find(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);
 bool open_retries_is_diverted(const struct open_retries *s, struct slice key, int32_t pid, int64_t now_ns);

@@ -259,7 +259,7 @@ static enum stale_action decide_stale(struct op *op, bool is_deleted)
     const struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
     bool has_content = i->value || (i->file && i->file->own) || reopened_file(op);
-    struct stale_open c = {.attempt = estale_attempt(open_retries_find(retries, ino_key(i), op_pid(op), now), i->id, op_pid(op)),
+    struct stale_open c = {.attempt = estale_attempt(open_retries_find(retries, ino_key(i), op_pid(op), op->begun_ns), i->id, op_pid(op)),
                            .is_deleted = is_deleted,
                            .writes = opening_changes(o->fi.flags),
                            .is_blind = opens_blindly(o->fi.flags),

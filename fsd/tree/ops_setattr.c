@@ -252,7 +252,7 @@ static void set_on_lost(struct op *op)
     struct open_retries *retries = &op->fs->tree->setattr_retries;
     struct ino *i = op->ino;
     int64_t now = loop_now_ns(op->fs->loop);
-    uint64_t earlier = open_retries_find(retries, ino_key(i), op_pid(op), now);
+    uint64_t earlier = open_retries_find(retries, ino_key(i), op_pid(op), op->begun_ns);
 
     if (i->kind == INO_FILE && ino_is_open(i) && !(s->change.set & ~(unsigned)TIMES)) {
         set_in_memory(op, NULL); /* as touch(1) does to a replaced file on a disk */

@@ -420,6 +420,8 @@ void op_reply_entry(struct op *op, struct ino *i, bool keep)
 {
     struct fuse_entry_param e = {0};
 
+    open_retries_postpone(&op->fs->tree->sent_back, ino_key(i), op_pid(op), op->begun_ns, loop_now_ns(op->fs->loop));
+    open_retries_postpone(&op->fs->tree->setattr_retries, ino_key(i), op_pid(op), op->begun_ns, loop_now_ns(op->fs->loop));
     i = watched_file_look_up(op, i);
     e.ino = i->id;
     state_fill_attr(op->fs, i, &e.attr);

@@ -19,7 +19,8 @@ bool watched_file_diverts(struct op *op, bool is_exec)
         last->pid = 0;
         return false;
     }
-    if (!watched_file_is(op->fs, i) || !i->linked || !i->value || !op_pid(op) || open_retries_find(retries, ino_key(i), op_pid(op), now))
+    if (!watched_file_is(op->fs, i) || !i->linked || !i->value || !op_pid(op) ||
+        open_retries_find(retries, ino_key(i), op_pid(op), op->begun_ns))
         return false;
     c = (struct watched_case){.is_exec = is_exec,
                               .has_writers = !TAILQ_EMPTY(&i->writers),

@@ -213,6 +213,21 @@ static void only_a_diverted_reader_gets_a_private_inode(void **state)
     assert_false(open_retries_is_diverted(&s, key, 7, 0));
 }
 
+static void a_slow_lookup_does_not_expire_a_retry(void **state)
+{
+    static struct open_retries s;
+    struct slice key = slice_of_text("/k");
+
+    (void)state;
+    open_retries_add(&s, key, 7, 100, false, 0);
+    open_retries_add(&s, key, 8, 100, false, 5 * OPEN_RETRY_NS);
+    open_retries_postpone(&s, key, 7, 0, 9 * OPEN_RETRY_NS);
+    assert_int_equal(open_retries_find(&s, key, 7, 9 * OPEN_RETRY_NS), 100);
+    assert_int_equal(open_retries_find(&s, key, 7, 10 * OPEN_RETRY_NS), 0);
+    open_retries_postpone(&s, key, 8, 6 * OPEN_RETRY_NS, 9 * OPEN_RETRY_NS); /* began too late to be the retry */
+    assert_int_equal(open_retries_find(&s, key, 8, 9 * OPEN_RETRY_NS), 0);
+}
+
 static void attempts_are_classified_by_inode_and_pid(void **state)
 {
     (void)state;
@@ -321,6 +336,7 @@ int main(void)
         cmocka_unit_test(a_retry_without_pid_is_expected_until_a_timeout),
         cmocka_unit_test(many_threads_can_retry_one_file),
         cmocka_unit_test(only_a_diverted_reader_gets_a_private_inode),
+        cmocka_unit_test(a_slow_lookup_does_not_expire_a_retry),
         cmocka_unit_test(attempts_are_classified_by_inode_and_pid),
         cmocka_unit_test(only_the_first_attempt_is_retried),
         cmocka_unit_test(the_second_attempt_gets_the_current_file),
