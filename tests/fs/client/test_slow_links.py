@@ -5,9 +5,12 @@ import concurrent.futures
 import contextlib
 import errno
 import fcntl
+import os
 import random
 import subprocess
+import threading
 
+import certificates
 import kv
 import mounts
 import network
@@ -21,7 +24,7 @@ from conftest import ETCD, PATIENT, read, refusal, wait_until, write
 LARGE = random.Random(1).randbytes(1_400_000)  # 12 s at 1 Mbit/s
 ONCE = 1.5 * len(LARGE)  # with headers and retransmissions
 RELEASE = "8b91541"
-STORES = ["raftd", pytest.param(f"raftd-{RELEASE}", marks=pytest.mark.full), pytest.param(ETCD, marks=pytest.mark.full)]
+STORES = ["tls", *(pytest.param(name, marks=pytest.mark.full) for name in ("raftd", f"raftd-{RELEASE}", ETCD))]
 
 
 @pytest.fixture
@@ -35,24 +38,30 @@ def net():
 class Site:
     """A host behind a link of 1 Mbit/s to a member. The test itself reaches the member without a limit."""
 
-    def __init__(self, program, net, directory):
+    def __init__(self, program, net, directory, has_tls):
         self.host = net.hosts[1]
         self.host.limit(1)
         self.node = servers.Node(program, directory, host=net.hosts[0])
-        self.url = f"http://{net.hosts[0].address}:{self.node.client_port}"
+        self.url = f"{'https' if has_tls else 'http'}://{net.hosts[0].address}:{self.node.client_port}"
         self.node.flags = ["--listen-client-urls", f"{self.node.client_url},{self.url}"]
+        self.tls_options = []
+        if has_tls:
+            ca = certificates.Authority(directory / "ca")
+            pair = ca.issue("member", hosts=[f"IP:{net.hosts[0].address}"])
+            self.node.flags += [f"--cert-file={pair.cert}", f"--key-file={pair.key}"]
+            self.tls_options = [f"cacert={ca.cert}"]
 
     def mount(self, raftfs, *options):
-        return mounts.Mount(raftfs, self.url, ["prefix=/app/", *options], host=self.host)
+        return mounts.Mount(raftfs, self.url, ["prefix=/app/", *self.tls_options, *options], host=self.host)
 
-    def raftctl(self, *words):
-        return run_raftctl(self.url, *words, preexec_fn=self.host.enter)
+    def raftctl(self, *words, **options):
+        return run_raftctl(self.url, *words, *(f"--{option}" for option in self.tls_options), preexec_fn=self.host.enter, **options)
 
 
 @pytest.fixture
 def site(request, raftd, net, tmp_path):
     name = getattr(request, "param", "raftd")
-    made = Site(raftd if name == "raftd" else programs.peer(name), net, tmp_path)
+    made = Site(raftd if name in ("raftd", "tls") else programs.peer(name), net, tmp_path, name == "tls")
     with made.node:
         yield made
 
@@ -75,6 +84,24 @@ def tree_of(directory, names):
     for name in names:
         (directory / name).write_bytes(LARGE)
     return directory
+
+
+@contextlib.contextmanager
+def repeating(action):
+    """Calls the action five times a second on another thread."""
+    done = threading.Event()
+
+    def repeat():
+        while not done.wait(0.2):
+            action()
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        result = pool.submit(repeat)
+        try:
+            yield
+        finally:
+            done.set()
+        result.result()
 
 
 @contextlib.contextmanager
@@ -189,3 +216,73 @@ def test_a_mount_of_the_last_release_accepts_reports_of_progress(site):
         put(site.node, b"f", LARGE[-20_000:])
         wait_until("the new value", lambda: read(mount.at("f")) == LARGE[-20_000:])
         assert "connection_lost" not in mount.log()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("options", [(), ("inotify",)])
+def test_a_file_that_is_replaced_during_each_download_can_be_opened(site, raftfs, options):
+    content = LARGE[:200_000]
+    with mounts.Mount(raftfs, site.node.client_url, ["prefix=/app/", PATIENT]) as near, site.mount(raftfs, *options) as far:
+
+        def replace():
+            write(near.at("new"), content)
+            os.rename(near.at("new"), near.at("f"))
+
+        replace()
+        with repeating(replace):
+            assert read(far.at("f")) == read(far.linearizable("f")) == content
+
+
+@pytest.mark.full
+def test_a_put_is_retried_after_a_conflict_during_its_upload(site):
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        upload = pool.submit(site.raftctl, "put", "/app/f", input=LARGE[:800_000])
+        wait_until("the upload runs", lambda: site.host.traffic()[1] > 50_000)
+        put(site.node, b"f", b"other")
+        assert upload.result().returncode == 0, upload.result().stderr
+    assert get(site.node, b"f") == LARGE[:800_000]
+
+
+@pytest.mark.full
+def test_a_mount_that_is_stopped_finishes_its_uploads(site, raftfs):
+    with site.mount(raftfs, "commit=close") as mount:
+        descriptors = [os.open(mount.at(f"f{n}"), os.O_WRONLY | os.O_CREAT) for n in range(3)]
+        for fd in descriptors:
+            os.write(fd, LARGE)
+        mount.process.terminate()
+        mount.process.wait(120)
+        for fd in descriptors:
+            with contextlib.suppress(OSError):
+                os.close(fd)
+    assert [get(site.node, b"f%d" % n) == LARGE for n in range(3)] == [True] * 3
+
+
+@pytest.mark.full
+def test_calls_fail_without_a_quorum_while_a_download_runs(raftd, raftfs, net, tmp_path):
+    cluster = servers.Cluster(raftd, 2, tmp_path, hosts=net.hosts)
+    member, host = cluster[0], net.hosts[2]
+    url = f"http://{member.host.address}:{member.client_port}"
+    member.flags += ["--listen-client-urls", f"{member.client_url},{url}"]
+    with cluster, concurrent.futures.ThreadPoolExecutor(8) as pool:
+        for name in b"a/large", b"b/large", b"f":
+            put(member, name, LARGE if b"/" in name else b"")
+        host.limit(1)
+        with mounts.Mount(raftfs, url, ["prefix=/app/"], host=host) as mount:
+            cluster[1].kill9()
+            downloads = [pool.submit(read, mount.at(name, "large")) for name in "ab"]
+            calls = [lambda: read(mount.linearizable("f")), *[lambda: write(mount.at("f"), b"x")] * 5]
+            assert set(pool.map(refusal, calls)) == {errno.ETIMEDOUT}
+            assert not any(download.done() for download in downloads)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("site", ["tls"], indirect=True)
+def test_the_offline_cache_gets_large_files_that_were_never_opened(site, raftfs, tmp_path):
+    put(site.node, b"before", LARGE)
+    with site.mount(raftfs, f"keep={tmp_path}/keep") as mount:
+        put(site.node, b"after", LARGE[:100_000])
+        wait_until("the download ends", lambda: site.host.traffic()[0] > len(LARGE))
+        mount.wait_idle()
+        assert site.host.traffic()[0] < ONCE and "connection_lost" not in mount.log()
+        site.node.kill9()
+        assert read(mount.at("before")) == LARGE and read(mount.at("after")) == LARGE[:100_000]
