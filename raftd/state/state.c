@@ -11,6 +11,7 @@
 #include "raftd/state/kv/kv_commit.h"
 #include "raftd/state/kv/kv_move.h"
 #include "raftd/state/lease/lease_image.h"
+#include "raftd/state/members/cluster_version.h"
 
 static void on_key_changed(void *arg, const struct mvcc_kv *kv, bool is_delete)
 {
@@ -79,11 +80,25 @@ void state_replace_store(struct state *s, struct mvcc *store, const struct lease
 
 /* ---- metadata ---- */
 
-void state_encode(const struct state *s, struct buf *out)
+static void encode_at_level(const struct state *s, unsigned level, struct buf *out)
 {
-    members_encode(&s->members, out);
+    struct members members = s->members; /* borrows its lists */
+
+    members.level = level;
+    members_encode(&members, out);
     leases_encode_summary(state_leases(s), out);
     auth_encode(&s->auth, out);
+}
+
+void state_encode(const struct state *s, struct buf *out)
+{
+    encode_at_level(s, s->members.level, out);
+}
+
+void state_encode_for_backup(const struct state *s, struct buf *out)
+{
+    /* Version 9 stores nothing new, and raftctl 0.6.0 refuses even to save a backup that names it. A hold would keep the lower version. */
+    encode_at_level(s, s->members.level == LEVEL_0_7 && !s->members.hold.is_on ? LEVEL_0_6 : s->members.level, out);
 }
 
 /* The caller frees the table. Fails with ST_CORRUPT if it is empty. */
