@@ -20,11 +20,13 @@ struct undo_conf {
     const char *words[1]; /* PATH */
     const char *message;
     int64_t wait_timeout_ns;
-    bool is_dry_run, waits;
+    bool is_forced, is_dry_run, waits;
 };
 
 static const struct option_row rows[] = {
     {"message", OPTION_TEXT, offsetof(struct undo_conf, message), "", 0, 0, "Why the publication is undone, for its record."},
+    {"force", OPTION_BOOL, offsetof(struct undo_conf, is_forced), "false", 0, 0,
+     "Undo the live publication even if a later rollout has failed or was aborted."},
     {"wait", OPTION_BOOL, offsetof(struct undo_conf, waits), "false", 0, 0,
      "Wait for the hosts, and name those that fail. The undo stays in any case."},
     {"wait-timeout", OPTION_DURATION, offsetof(struct undo_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
@@ -95,7 +97,7 @@ static enum status stop_rollout(struct undoer *u, bool *ret_is_running, struct e
         st = refer_to(buf_slice(&directory), buf_text(&text), ret_error);
     } else if (st == ST_OK && *ret_is_running) {
         st = stop_waves(u, r, ret_error);
-    } else if (st == ST_OK && is_newest && (r->outcome == RECORD_STOPPED || r->outcome == RECORD_ROLLED_BACK)) {
+    } else if (st == ST_OK && is_newest && !u->conf->is_forced && (r->outcome == RECORD_STOPPED || r->outcome == RECORD_ROLLED_BACK)) {
         st = records_has_publisher(&u->records, r, u->client, ret_is_running, ret_error);
         if (*ret_is_running)
             puts("the rollout has failed already, and its hosts return to the proven version");
@@ -203,6 +205,22 @@ static enum status check_later_edits(struct undoer *u, struct error *ret_error)
     return st;
 }
 
+/* The operator probably means the newest change, and may not know that it has ended. The live publication is then the good one. */
+static enum status check_newest_stayed(struct undoer *u, struct error *ret_error)
+{
+    const struct record *r = &u->records.list[u->records.count - 1];
+    struct buf text = {0};
+
+    if (u->conf->is_forced || r == u->live || (r->rev && r->outcome != RECORD_ROLLED_BACK))
+        return ST_OK;
+    record_describe(u->live, &text);
+    error_set(ret_error, ST_STALE,
+              "the last change of %s has ended as %s and is not live, so nothing was undone; add --force to undo the live publication, %s",
+              u->path, record_outcome_name(r->outcome), buf_text(&text));
+    buf_fini(&text);
+    return ST_STALE;
+}
+
 static enum status undo_publication(struct undoer *u, struct error *ret_error)
 {
     const struct undo_conf *conf = u->conf;
@@ -215,6 +233,8 @@ static enum status undo_publication(struct undoer *u, struct error *ret_error)
                          "cannot undo revision %" PRId64 ": the history before it has been compacted; publish the old files again. "
                          "raftctl rollout %s --history lists the commits",
                          u->live->rev, u->path);
+    if (st == ST_OK)
+        st = check_newest_stayed(u, ret_error);
     if (st != ST_OK)
         return st;
     if (!conf->is_dry_run)

@@ -78,10 +78,22 @@ def test_it_stops_waves_and_changes_no_file(node, publish, start, begin, tmp_pat
     host = start(node, "a")
     wait_states(node, {"a": "applied"})
     wait_soaking(publisher := begin("publish", fill(tmp_path / "next", {"limit": "3"}), "/app", "--waves=1", "--soak=1d"))
-    assert "run raftctl undo /app/" in raftctl.refusal(node, "revert", good, "/app", "--wait")
+    last = raftctl.run(node, "log", "/app", "--limit=1").partition(" ")[0]  # as in the tutorial of 0.6.0
+    assert "run raftctl undo /app/" in raftctl.refusal(node, "revert", last, "/app", "--wait")
     assert "is an earlier change" in attempt(node, "revert", good, "--dry-run").stderr
     assert "the rollout is aborted" in undo(node, "--wait") and texts(host.dir) == {"limit": "2"}
     assert (publisher.wait(), limit(node), records(node)[0]["outcome"]) == (1, "2", "aborted")
+    assert "has ended as aborted" in raftctl.refusal(node, "undo", "/app") and limit(node) == "2"
+
+
+@pytest.mark.parametrize("mode", ["--wait", "--waves=1"])
+def test_it_spares_the_good_publication_after_a_failed_rollout(node, publish, start, tmp_path, mode):
+    *_, good = (publish({"limit": text}) for text in "012")
+    start(node, "a", "--check=! grep 3 limit")
+    wait_states(node, {"a": "applied"})
+    assert attempt(node, "publish", fill(tmp_path / "next", {"limit": "3"}), "/app", mode).returncode == 1
+    assert f"add --force to undo the live publication, revision {good} " in raftctl.refusal(node, "undo", "/app")
+    assert [limit(node), undo(node, "--force") and limit(node), undo(node) and limit(node)] == ["2", "1", "0"]
 
 
 def test_it_ends_a_publisher_that_waits_for_a_hanging_host(node, publish, start, begin, tmp_path):

@@ -29,7 +29,7 @@ ROUNDS = 3
 # Why a command of the second operator may fail.
 REFUSALS = {
     "publish": "is rolling out",
-    "undo": "is the first version|have just ended|came first",
+    "undo": "is the first version|have just ended|came first|is not live",
     "revert": "is the rollback of|was changed again|was removed later",
     "rollout": "no rollout of|is published already",
 }
@@ -108,7 +108,7 @@ class TeamTrial(Trial):
         elif kind == REVERT_TO:
             self.operate("revert", f"--to={self.rng.choice(sorted(self.printed))}", self.path)
         else:
-            self.operate(*(["undo", self.path] if kind == UNDO else ["rollout", self.path, "--abort"]))
+            self.operate(*(["undo", self.path, *self.rng.choice([[], ["--force"]])] if kind == UNDO else ["rollout", self.path, "--abort"]))
 
     def publish_first_version(self):
         for _ in range(2):
@@ -175,6 +175,6 @@ class TeamTrial(Trial):
             for change in self.scenario.changes:
                 self.roll_out(change)
                 while has_flaw(self.files_at(0), draw.INVALID, draw.SICK):  # an act has brought a bad version back
-                    self.note("undo", self.must("undo", self.path))
+                    self.note("undo", self.must("undo", self.path, "--force"))
                 self.eventually(self.judge_hosts)
             require(self.judge_versions())
