@@ -43,12 +43,22 @@ bool staging_has_number(struct slice key, uint32_t number)
     return has_digits(key, digits);
 }
 
-bool staging_is_lock(struct slice key)
+static bool is_fixed_key(struct slice key, uint32_t number)
 {
     char digits[SUFFIX_BYTES];
 
-    snprintf(digits, sizeof digits, "%024x", STAGING_LOCK_NUMBER);
+    snprintf(digits, sizeof digits, "%024" PRIx32, number);
     return has_digits(key, digits);
+}
+
+bool staging_is_lock(struct slice key)
+{
+    return is_fixed_key(key, STAGING_LOCK_NUMBER);
+}
+
+bool staging_is_records(struct slice key)
+{
+    return is_fixed_key(key, STAGING_RECORDS_NUMBER);
 }
 
 Raftfs__Chunks *staging_parse_rollback(struct slice value, struct arena *arena)

@@ -29,7 +29,8 @@
  */
 #define STAGING_EXTRA_BYTES 65536u
 
-#define STAGING_LOCK_NUMBER 5u /* with the lease 0: the lock of a directory's rollouts (doc/formats/rollouts.md) */
+#define STAGING_LOCK_NUMBER 5u    /* with the lease 0: the lock of a directory's rollouts (doc/formats/rollouts.md) */
+#define STAGING_RECORDS_NUMBER 6u /* with the lease 0: the records of its publications */
 
 /* Builds the key of a chunk. `directory` ends with '/'. */
 void staging_key(struct slice directory, int64_t lease, uint32_t number, struct buf *ret_key);
@@ -38,6 +39,7 @@ bool staging_parse(struct slice key, struct slice *ret_directory);
 /* Returns whether the key is a staging key with this number. */
 bool staging_has_number(struct slice key, uint32_t number);
 bool staging_is_lock(struct slice key);
+bool staging_is_records(struct slice key);
 /* Returns the chunks that the value of a pending key refers to, or NULL if the value is a transaction or is malformed. */
 Raftfs__Chunks *staging_parse_rollback(struct slice value, struct arena *arena);
 

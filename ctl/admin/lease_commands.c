@@ -8,8 +8,8 @@
 #include "ctl/admin/holder_cells.h"
 #include "ctl/admin/leases.h"
 #include "ctl/admin/runner.h"
-#include "ctl/rollout/plan.h"
 #include "proto/attributes.h"
+#include "proto/staging.h"
 
 #define ID_DIGITS 16
 
@@ -85,12 +85,10 @@ static enum status add_key_row(struct store_view *v, struct table *t, struct lea
     return st;
 }
 
-/* The lease of a directory's records has no holder, and never ends. */
+/* The lease of a directory's records has no holder, and never ends. etcd and raftd before 0.7.0 list it. */
 static bool holds_only_records(const Etcdserverpb__LeaseTimeToLiveResponse *lease)
 {
-    struct slice directory;
-
-    return lease->n_keys == 1 && plan_key_parse(slice_of_field(lease->keys[0]), PART_RECORDS, &directory);
+    return lease->n_keys == 1 && staging_is_records(slice_of_field(lease->keys[0]));
 }
 
 static enum status add_lease(struct store_view *v, struct table *t, int64_t id, const Mvccpb__KeyValue *name_key, struct error *ret_error)

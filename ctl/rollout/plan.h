@@ -17,7 +17,13 @@
 #define PLAN_HOLD_S_MAX 86400
 #define ENDLESS_TTL_S 9000000000 /* the longest that etcd's API allows */
 
-enum plan_part { PART_PLAN = 1, PART_DRIVER, PART_PROGRESS, PART_LOCK = STAGING_LOCK_NUMBER /* lock.h */, PART_RECORDS /* records.h */ };
+enum plan_part {
+    PART_PLAN = 1,
+    PART_DRIVER,
+    PART_PROGRESS,
+    PART_LOCK = STAGING_LOCK_NUMBER,       /* lock.h */
+    PART_RECORDS = STAGING_RECORDS_NUMBER, /* records.h */
+};
 
 struct plan {
     int64_t id, lease, time_ns; /* from the key; id is 0 if there is no plan */

@@ -102,13 +102,22 @@ def test_a_staged_commit_is_recorded_and_undone(node, publish):
     assert [(row["revision"], row["live"]) for row in records(node)] == [(undo, False), (second, False), (first, True)]
 
 
-def test_they_have_the_permissions_of_the_directory(node, publish):
+@pytest.fixture
+def team(node, publish):
+    """ann and then bob have published /app."""
     users = {"root": ["--admin"], "ann": ["/app"], "bob": ["/app"], "host": ["/app", "--read-only"], "other": ["/other"]}
     for name, rights in users.items():
         Admin(node)("user", "add", name, *rights, stdin=b"secret")
     node.call("/etcdserverpb.Auth/AuthEnable")
     publish({"limit": "1"}, "--user=ann:secret")
     publish({"limit": "2"}, "--user=bob:secret")
+
+
+def test_their_lease_is_not_listed_and_denies_no_list(node, team):
+    assert json.loads(raftctl.run(node, "leases", "--json", "--user=other:secret")) == []
+
+
+def test_they_have_the_permissions_of_the_directory(node, team):
     assert "permission denied" in raftctl.refusal(node, "undo", "/app", "--user=host:secret")
     assert "permission denied" in raftctl.refusal(node, "rollout", "/app", "--history", "--user=other:secret")
     raftctl.run(node, "undo", "/app", "--user=ann:secret")

@@ -7,6 +7,7 @@
 #include "proto/election.pb-c.h"
 #include "proto/lock.pb-c.h"
 #include "proto/reserved.h"
+#include "proto/staging.h"
 #include "raftd/api/access/denials.h"
 #include "raftd/api/access/identity.h"
 #include "raftd/api/access/parent_reads.h"
@@ -196,6 +197,16 @@ enum status api_may_read_lease(struct api *a, struct access_request *q)
     return st;
 }
 
+bool api_hides_lease(struct api *a, int64_t id)
+{
+    const struct leases *leases = node_leases(a->node);
+    struct chunk_table_cursor place = lease_keys(leases, id);
+    struct slice key;
+
+    return lease_next_key(leases, id, &place, &key) && family_of(key) && staging_is_records(key) &&
+           !lease_next_key(leases, id, &place, &key);
+}
+
 enum status api_may_list_leases(struct api *a, struct access_request *q)
 {
     const struct leases *leases = node_leases(a->node);
@@ -207,7 +218,8 @@ enum status api_may_list_leases(struct api *a, struct access_request *q)
         return ST_OK;
     q->is_probe = st == ST_OK; /* any lease of another user denies it, and clients then list only the named leases */
     while (st == ST_OK && (lease = leases_next_by_end(leases, &place)))
-        st = may_use_lease(a, q, AUTH_READ, lease->id);
+        if (!api_hides_lease(a, lease->id))
+            st = may_use_lease(a, q, AUTH_READ, lease->id);
     return st;
 }
 

@@ -30,4 +30,10 @@ api_authorizer api_may_range, api_may_digest, api_may_put, api_may_delete, api_m
 api_authorizer api_may_grant_lease, api_may_renew_lease, api_may_revoke_lease, api_may_read_lease, api_may_list_leases;
 api_authorizer api_may_lock, api_may_campaign, api_may_read_leader;
 
+/*
+ * Returns whether the list of all leases omits this one, because it holds only the records of a published directory. Such a lease never
+ * ends, so it would deny the list to the users of other directories for ever.
+ */
+bool api_hides_lease(struct api *a, int64_t id);
+
 #endif

@@ -6,6 +6,7 @@
 #include "common/codec.h"
 #include "common/mem.h"
 #include "proto/wire.h"
+#include "raftd/api/access/authorize.h"
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
 #include "raftd/api/dispatch/deferred.h"
@@ -236,7 +237,7 @@ static bool is_listed(const struct listing *l, int64_t id)
 {
     const struct lease *lease = l->user ? leases_find(node_leases(l->api->node), id) : NULL;
 
-    return !l->user || (lease && lease->user == l->user);
+    return l->user ? lease && lease->user == l->user : !api_hides_lease(l->api, id);
 }
 
 static void list_batch(void *arg)

@@ -62,9 +62,7 @@ def chunks(channel):
 
 
 def has_garbage(channel):
-    """Only the records of a directory stay, with their lease."""
-    leases = h2c.parse(channel.call(LEASE + "LeaseLeases", b"")).get(2, [])
-    return bool(chunks(channel)) or len(leases) != len(kv.scan(channel, STAGE))
+    return bool(chunks(channel)) or 2 in h2c.parse(channel.call(LEASE + "LeaseLeases", b""))
 
 
 def log_in(node, name):
