@@ -8,6 +8,8 @@
 #include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
 #include "ctl/client/txn_batch.h"
+#include "ctl/rollout/plan_store.h"
+#include "ctl/rollout/record_store.h"
 #include "proto/reserved.h"
 #include "proto/wire.h"
 
@@ -40,11 +42,18 @@ static void flush(struct cleaner *c)
     c->batch_keys = 0;
 }
 
+static bool is_author(const Mvccpb__KeyValue *kv, struct slice user)
+{
+    if (user.len > AUTHOR_NAME_BYTES_MAX) /* as authors are stored */
+        user.len = AUTHOR_NAME_BYTES_MAX;
+    return user.len && slice_equal(user_of(kv), user);
+}
+
 static void on_key(void *arg, Mvccpb__KeyValue *kv)
 {
     struct cleaner *c = arg;
 
-    if (!kv->author || kv->author->who_case != MVCCPB__AUTHOR__WHO_USER || !slice_equal(slice_of_field(kv->author->user), c->user))
+    if (!is_author(kv, c->user))
         return;
     txn_if_mod(&c->batch.conditions, slice_of_field(kv->key), kv->mod_revision);
     txn_batch_delete(&c->batch, slice_of_field(kv->key), slice_of(NULL, 0));
@@ -56,8 +65,6 @@ static enum status clean_family(struct client *client, const struct key_family *
 {
     struct cleaner c = {.client = client, .user = user, .prefix = f->prefix, .batch.key = f->prefix, .error = ret_error};
 
-    if (c.user.len > AUTHOR_NAME_BYTES_MAX) /* as authors are stored */
-        c.user.len = AUTHOR_NAME_BYTES_MAX;
     do {
         struct store_view v;
         enum status st;
@@ -77,17 +84,55 @@ static enum status clean_family(struct client *client, const struct key_family *
     return c.st;
 }
 
+static enum status list_leases(struct client *c, struct slice user, struct arena *arena, Etcdserverpb__LeaseLeasesResponse **ret_list,
+                               struct error *ret_error)
+{
+    struct buf request = {0};
+    enum status st;
+
+    wire_bytes(&request, LEASE_LIST_USER, user);
+    st = rpc_call(c, RPC_LEASE_LIST, buf_slice(&request), arena, ret_list, ret_error);
+    buf_fini(&request);
+    return st;
+}
+
+static bool has_lease(const Etcdserverpb__LeaseLeasesResponse *r, int64_t id)
+{
+    for (size_t i = 0; r->is_filtered && i < r->n_leases; i++)
+        if (r->leases[i]->id == id)
+            return true;
+    return false;
+}
+
+/* The records of a directory belong to all its publishers, although they count against the limits of the first and the last one. */
+static enum status keep_records(struct client *c, struct slice user, struct error *ret_error)
+{
+    Etcdserverpb__LeaseLeasesResponse *r = NULL;
+    struct slice directory;
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    k.has_authors = true;
+    st = list_leases(c, user, &k.arena, &r, ret_error);
+    if (st == ST_OK)
+        st = plan_list_staged(&k, c, slice_of_text("/"), ret_error);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++)
+        if (plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory) && (is_author(k.list[i], user) || has_lease(r, k.list[i]->lease)))
+            st = records_take_over(c, directory, ret_error);
+    key_set_fini(&k);
+    return st;
+}
+
 static enum status revoke_leases(struct client *c, struct slice user, struct error *ret_error)
 {
     Etcdserverpb__LeaseLeasesResponse *r = NULL;
-    struct buf request = {0};
     struct arena arena;
     size_t count = 0;
     enum status st;
 
     arena_init(&arena);
-    wire_bytes(&request, LEASE_LIST_USER, user);
-    st = rpc_call(c, RPC_LEASE_LIST, buf_slice(&request), &arena, &r, ret_error);
+    st = list_leases(c, user, &arena, &r, ret_error);
     while (st == ST_OK && r->is_filtered && count < r->n_leases) { /* an older member lists the leases of all users */
         st = rpc_revoke_lease(c, r->leases[count]->id, ret_error);
         st = st == ST_LEASE_NOT_FOUND ? ST_OK : st;
@@ -96,7 +141,6 @@ static enum status revoke_leases(struct client *c, struct slice user, struct err
     if (count)
         admin_print("leases: %zu revoked", count);
     arena_fini(&arena);
-    buf_fini(&request);
     return st;
 }
 
@@ -111,6 +155,8 @@ static enum status clean_user(struct command_call *call, struct error *ret_error
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "user \"%s\" still exists, and its programs would lose their locks; remove the user first, or add --force",
                          a->words[0]);
+    if (st == ST_OK)
+        st = keep_records(call->client, user, ret_error);
     for (const struct key_family *f = key_families; st == ST_OK && f < key_families + FAMILY_COUNT; f++)
         if (f->user_keys_max)
             st = clean_family(call->client, f, user, ret_error);

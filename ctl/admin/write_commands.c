@@ -9,6 +9,7 @@
 #include "common/limits.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/runner.h"
+#include "ctl/rollout/record_store.h"
 #include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
 #include "fskeys/reserved_ranges.h"
@@ -18,8 +19,9 @@
 
 struct change {
     const struct admin_args *args;
-    struct slice value; /* put */
-    mode_t mode;        /* put: including the file type; 0: keep it */
+    struct slice value;   /* put */
+    mode_t mode;          /* put: including the file type; 0: keep it */
+    struct slice removed; /* rm: the prefix of the directory, in the view; empty for a file */
     struct store_view view;
     struct buf txn;
     /* Updates of the parent directory. They are left out if the user may not write them, or if the store is full and only deletes. */
@@ -71,6 +73,8 @@ static enum status apply(struct change *ch, struct client *c, plan_fn plan, cons
         st = plan(ch, ret_error);
         if (st == ST_OK)
             st = commit(ch, &rev, ret_error);
+        if (rev && ch->removed.len)
+            records_remove(c, ch->removed, rev);
         store_view_fini(&ch->view);
         buf_fini(&ch->txn);
         buf_fini(&ch->parent_ops);
@@ -296,6 +300,7 @@ static enum status plan_rm(struct change *ch, struct error *ret_error)
     if (e.parent.len > 1 && name.len > e.parent.len)
         keep_parent(ch, e.parent, name);
     stamp_directory(ch, e.parent);
+    ch->removed = e.kind == ENTRY_DIR ? e.key : slice_of(NULL, 0);
     if (e.kind == ENTRY_DIR)
         return delete_directory(ch, e.key, ret_error);
     txn_if_mod(&ch->txn, e.key, e.kv->mod_revision);

@@ -337,3 +337,62 @@ enum status records_commit(const struct record_edit *e, struct changes *ch, stru
         *ret_rev = rev;
     return st;
 }
+
+/* ---- removed users and directories ---- */
+
+/* The records then look as if they had no lease, so the attempt grants one. */
+static bool on_take_over(void *ret_old_lease, struct records *rs)
+{
+    *(int64_t *)ret_old_lease = rs->lease;
+    rs->lease = 0;
+    return true;
+}
+
+static enum status revoke_lease(struct client *c, int64_t lease, struct error *ret_error)
+{
+    enum status st = rpc_revoke_lease(c, lease, ret_error);
+
+    return st == ST_LEASE_NOT_FOUND ? ST_OK : st;
+}
+
+enum status records_take_over(struct client *c, struct slice prefix, struct error *ret_error)
+{
+    struct listing l;
+    int64_t old_lease = 0;
+    enum status st = listing_read(&l, c, prefix, 0, ret_error);
+
+    if (st == ST_OK && l.first_file < l.keys.count && records_update(&(struct record_edit){prefix, on_take_over, &old_lease}, c))
+        st = revoke_lease(c, old_lease, ret_error);
+    listing_fini(&l);
+    return st;
+}
+
+/* A listing of keys is not enough, because etcd leaves their leases out. A later publication keeps its records. */
+static enum status remove_if_older(struct client *c, struct slice key, int64_t rev, struct error *ret_error)
+{
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    st = key_set_read(&k, c, key, NONE, ret_error);
+    if (st == ST_OK && k.count && k.list[0]->mod_revision < rev)
+        st = revoke_lease(c, k.list[0]->lease, ret_error);
+    key_set_fini(&k);
+    return st;
+}
+
+void records_remove(struct client *c, struct slice prefix, int64_t rev)
+{
+    struct key_set k;
+    struct error why;
+    enum status st;
+
+    key_set_init(&k);
+    st = plan_list_staged(&k, c, prefix, &why);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++)
+        if (staging_is_records(key_of(k.list[i])))
+            st = remove_if_older(c, key_of(k.list[i]), rev, &why);
+    if (st != ST_OK && (st != ST_PERMISSION_DENIED || k.count))
+        fprintf(stderr, "raftctl: warning: the directory is removed, but its records may remain: %s\n", why.text);
+    key_set_fini(&k);
+}

@@ -47,6 +47,11 @@ enum status records_commit(const struct record_edit *e, struct changes *ch, stru
 /* Writes only the records. Returns their revision, or 0 if it has not written them. */
 int64_t records_update(const struct record_edit *e, struct client *c);
 
+/* Makes this client the author of the records and the grantor of their lease, unless the directory no longer exists. */
+enum status records_take_over(struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
+/* Deletes the records at and below a directory that the revision `rev` has removed, with their leases. Prints a warning if that fails. */
+void records_remove(struct client *c, struct slice prefix, int64_t rev);
+
 /* Returns a record that this process begins now. Its text `by` is in static memory. */
 struct record record_begin(enum record_action action);
 

@@ -5,11 +5,12 @@ import json
 
 import h2c
 import kv
+import programs
 import pytest
 import raftctl
 import servers
 from admin import Admin
-from conftest import CHECK, compact, paused, records, wait_soaking, wait_states
+from conftest import CHECK, compact, paused, records, restore, wait_soaking, wait_states
 from signatures import attempt
 from syncing import fill
 from waiting import wait_until
@@ -133,3 +134,42 @@ def test_corrupt_records_stop_neither_undo_nor_publish(node, publish, value):
     assert raftctl.run(node, "get", "/app/limit") == "1"
     publish({"limit": "3"})
     assert records(node)[0]["before"] == first
+
+
+@pytest.mark.parametrize("name", ["ann", "bob"])
+def test_they_outlive_their_first_and_their_last_publisher(node, team, name):
+    before = records(node, "--user=host:secret")
+    Admin(node)("user", "clean", name, "--force", "--user=root:secret")
+    assert records(node, "--user=host:secret") == before
+    raftctl.run(node, "undo", "/app", "--user=ann:secret")
+    assert records(node, "--user=host:secret")[0]["action"] == "undo"
+    raftctl.run(node, "rm", "--recursive", "/app", "--user=bob:secret")
+    assert records(node, "--user=host:secret") == []
+
+
+@pytest.mark.parametrize("peer", [None, *(pytest.param(name, marks=pytest.mark.full) for name in ("etcd-3.7.1", "raftd-8b91541"))])
+def test_they_go_with_their_directory(raftd, tmp_path, peer):
+    paths = "/app", "/app", "/app/web", "/apple"
+    with servers.Node(programs.peer(peer) if peer else raftd, tmp_path) as node:
+        for number, path in enumerate(paths):
+            raftctl.run(node, "publish", fill(tmp_path / "source", {"limit": str(number)}), path)
+            if number == 1:
+                assert raftctl.run(node, "undo", path) and raftctl.run(node, "get", "/app/limit") == "0"
+        lease = stored_key(node)[6][0]
+        removal = raftctl.revision(raftctl.run(node, "rm", "--recursive", "/app"))
+        assert [len(records(node, path=path)) for path in paths[1:]] == [0, 0, 1]
+        with pytest.raises(h2c.CallFailed, match="lease not found"):
+            node.call("/etcdserverpb.Lease/LeaseRevoke", h2c.field(1, lease))
+        assert raftctl.run(node, "revert", removal) and raftctl.run(node, "get", "/app/limit") == "0"
+
+
+def test_they_are_in_a_backup(node, publish, tmp_path):
+    publish({"limit": "1"})
+    publish({"limit": "2"})
+    before = records(node)
+    raftctl.run(node, "snapshot", "save", tmp_path / "backup")
+    node.kill9()
+    restore(node, tmp_path / "backup")
+    assert records(node) == before
+    publish({"limit": "3"})
+    assert [raftctl.run(node, "undo", "/app") and raftctl.run(node, "get", "/app/limit") for _ in range(2)] == ["2", "1"]
