@@ -355,7 +355,6 @@ class Trial:
             self.fleet.serve_until("the cluster rolls back", lambda: self.stored() == p.before)
         if locked_out:
             locked_out.recover()
-            p.reconnected.append(locked_out)
         return self.stored()
 
     def settle(self, p):
@@ -369,7 +368,7 @@ class Trial:
             self.leave_cut_off(p)
         if p.victim:
             p.victim.recover()
-            p.reconnected += [p.victim] * (p.fault != draw.FREEZE)
+            p.has_recovered = True
         require(oracle.judge_log(p, self.ctl))
         if self.programs[draw.CURRENT] == raftctl.find():  # the releases that test the oracle have no records
             require(oracle.judge_record(p, self.ctl))

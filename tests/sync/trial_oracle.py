@@ -81,7 +81,7 @@ class Publication:
         self.first_load = {host: len(host.service.loads) for host in fleet.hosts}
         self.disks_before = {host: host.disk() for host in fleet.hosts}
         self.trees_before = {host: host.tree() for host in fleet.hosts}
-        self.reconnected = []  # after the exit of publish
+        self.has_recovered = False  # the victim, after the exit of publish
         self.must_name_parent = False  # the root has hosts that are hidden from the publisher's user
         self.hidden = []  # those hosts, if publish has said so
         self.said_before_switch = None  # the standard error at the first reload

@@ -10,7 +10,7 @@ Rights:   Signatures and narrow rights weaken no other check, or publish names t
 
 import re
 
-from trial_draw import CHECK_ONLY, CRASH, CURRENT, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS, is_below
+from trial_draw import CHECK_ONLY, CRASH, CURRENT, CUT, LATE, LOSE, MISSING, NUDGE, RIVAL, SECOND_PUBLISHER, SIGNALS, is_below
 from trial_fleet import PACKAGE, has_flaw
 from trial_oracle import HOST, Excuses
 
@@ -32,12 +32,15 @@ def difference(before, now):
 
 
 def is_comparable(p, host):
-    """Another writer's file stays. A sync that restarts, reconnects or gets SIGHUP repairs edits, whatever the rollout does."""
+    """Another writer's file stays. A sync that restarts or gets SIGHUP repairs edits, whatever the rollout does."""
     foreign = [*p.written, *[RIVAL] * (p.fault == SECOND_PUBLISHER)]
+    repairs = [CRASH, NUDGE]
+    if p.has_recovered:
+        repairs += [LOSE] if host.plan.release == CURRENT else [LOSE, CUT]  # until 0.6.0, a reconnection repaired edits too
     return not OTHER_DISK(
         other_write=any(map(host.plan.uses, foreign)),
         stranded=p.is_stranded(host),
-        repair_at_restart=host.is_edited and (host in p.reconnected or host is p.victim and p.fault in (CRASH, NUDGE)),
+        repair_at_restart=host.is_edited and host is p.victim and p.fault in repairs,
         repair_by_other_write=host.is_edited and any(is_below(name, host.plan.path) for name in foreign),  # that revision renders again
     )
 
