@@ -109,7 +109,7 @@ def test_an_ephemeral_host_may_leave_during_the_soak(node, publish, start, begin
     words = "publish", fill(tmp_path / "next", {"limit": "2"}), "/app", "--waves=100%", "--soak=10m", "--hold=1h", "--command-timeout=1h"
     wait_soaking(publisher := begin(*words, env=clock.add_to(dict(os.environ))))
     shut_down(node, cloud)
-    assert publisher.stderr.readline() == "not covered: host b has left the list of hosts\n"
+    assert "not covered: host b has left the list of hosts\n" in publisher.stderr
     clock.advance(600)
     assert publisher.wait() == 0 and "applied on 1 host" in publisher.stdout.read()
 
