@@ -12,6 +12,7 @@
 #define KEY_ID_DIGITS 16u
 #define KEY_ID_BASE 16
 #define GROUP_SUFFIX_DIGITS 8u /* of its key ID end the name of a machine of a group */
+#define MEMBER_KEYS_MAX 9u     /* 3, and those that the member has replaced */
 
 struct denial {
     uint64_t id;
@@ -108,7 +109,23 @@ static bool is_same_removal(const struct denial *a, const struct denial *b)
     return a->rev == b->rev && a->name_digest == b->name_digest;
 }
 
-/* A denial records no role. But one transaction denies the 2 or 3 keys of a member, and a machine that only mounts has a single key. */
+/* Appends the keys of the removals that have denied from `min` to `max` keys. */
+static void append_removals(const struct walk *w, size_t min, size_t max, struct buf *ids)
+{
+    for (size_t first = 0, end = 0; first < w->denial_count; first = end) {
+        while (end < w->denial_count && is_same_removal(&w->denials[first], &w->denials[end]))
+            end++;
+        if (end - first < min || end - first > max)
+            continue;
+        for (size_t i = first; i < end && buf_len(ids) / KEY_ID_DIGITS < REMOVED_KEYS_MAX; i++)
+            buf_printf(ids, "%016" PRIx64, w->denials[i].id);
+    }
+}
+
+/*
+ * A denial records no role. But one transaction denies the keys of a member, and a machine that only mounts has a single key. A large removal
+ * is probably that of hosts with a shared name, so it must not push a member out of the list.
+ */
 enum status machines_read_removed(struct mvcc *store, struct removed_keys *keys)
 {
     struct walk w = {.prefix = slice_of(CERT_DENIED_BEGIN, sizeof CERT_DENIED_BEGIN - 1)};
@@ -121,11 +138,8 @@ enum status machines_read_removed(struct mvcc *store, struct removed_keys *keys)
     if (w.denial_count)
         qsort(w.denials, w.denial_count, sizeof *w.denials, compare_newest_first);
     buf_clear(&keys->ids);
-    for (size_t i = 0; i < w.denial_count && buf_len(&keys->ids) / KEY_ID_DIGITS < REMOVED_KEYS_MAX; i++) {
-        const struct denial *d = &w.denials[i];
-        if ((i > 0 && is_same_removal(d, d - 1)) || (i + 1 < w.denial_count && is_same_removal(d, d + 1)))
-            buf_printf(&keys->ids, "%016" PRIx64, d->id);
-    }
+    append_removals(&w, 2, MEMBER_KEYS_MAX, &keys->ids);
+    append_removals(&w, MEMBER_KEYS_MAX + 1, SIZE_MAX, &keys->ids);
     keys->digest = crc32c(0, buf_text(&keys->ids), buf_len(&keys->ids));
     free(w.denials);
     return ST_OK;

@@ -195,7 +195,9 @@ def test_the_signer_learns_the_newest_keys_of_removed_members(member, clock):
     assert relayed() == b"%016x%016x" % (1, 2)
     for first in range(10, 10 + 2048, 128):
         deny(b"many", *range(first, first + 128))
-    assert {int(key, 16) for key in re.findall(b".{16}", relayed())} == set(range(10, 10 + 2048))
+    deny(b"voter", 4, 5, 6)
+    keys = [int(key, 16) for key in re.findall(b".{16}", relayed())]
+    assert (keys[:6], len(keys)) == ([4, 5, 6, 1, 2, first], 2048)
 
 
 def test_a_denied_key_loses_its_connections_and_stays_out(member, ca):
