@@ -14,6 +14,7 @@
 #define FILE_MODE 0666
 #define BLOCK_BYTES 512 /* of st_blocks */
 #define IO_BYTES 4096
+#define CLOCK_SKEW_MAX_NS (60 * NS_PER_S)
 
 int64_t attr_commit_ns(const struct fs *fs, const Mvccpb__KeyValue *kv)
 {
@@ -545,6 +546,14 @@ static void note_reported_size(struct ino *i, uint64_t size)
         i->kernel_size = (struct size_range){size, size}; /* the kernel has no such inode yet */
 }
 
+/* Attributes that were written under a wrong clock must not hold the time through later writes. */
+static int64_t change_time_ns(const struct ino *i, const struct attributes *stored, int64_t mod_ns)
+{
+    bool is_wrong = stored->rev && stored->rev < i->mod_rev && stored->time_ns - mod_ns > CLOCK_SKEW_MAX_NS;
+
+    return stored->time_ns > mod_ns && !is_wrong ? stored->time_ns : mod_ns;
+}
+
 void state_fill_newest_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
 {
     const struct attributes *stored = attr_belong(i) ? &i->attributes : &no_attributes;
@@ -562,7 +571,7 @@ void state_fill_newest_attr(struct fs *fs, struct ino *i, struct stat *ret_attr)
     a.st_blksize = IO_BYTES;
     ns = awaited_ns > ns ? awaited_ns : ns;
     a.st_mtim = time_of(ns);
-    a.st_ctim = time_of(stored->time_ns > ns ? stored->time_ns : ns);
+    a.st_ctim = time_of(change_time_ns(i, stored, ns));
     a.st_atim = time_of(i->create_time_ns ? i->create_time_ns : ns); /* reading and writing do not change it */
     if (stored->set & ATTRIBUTE_MTIME && stored->mtime_rev >= i->mod_rev && !awaited_ns && !(f && file_differs(f)))
         a.st_mtim = stored->mtime;

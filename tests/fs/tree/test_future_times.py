@@ -20,7 +20,9 @@ def test_a_write_corrects_a_time_that_is_far_ahead(raftd, tmp_path, mount_on, cl
             return (root / ".linearizable/file").stat().st_mtime_ns
 
         wrong = write(30 * DAY)
+        (root / "file").chmod(0o600)
         assert wrong / 1e9 > time.time() + 29 * DAY
         assert write(30 * DAY - 30) > wrong
         assert write(0) / 1e9 < time.time() + DAY
         assert (root / "file").stat().st_mtime < time.time() + DAY
+        assert (root / "file").stat().st_ctime < time.time() + DAY
