@@ -2,6 +2,7 @@
 #include "ctl/sync/trust.h"
 
 #include <fcntl.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -207,7 +208,7 @@ bool trust_may_remove_first(const struct trust *t, struct mirror *m)
     struct stat s;
 
     if (!t->allowed_signers ||
-        (fstatat(m->state_fd, FIRST, &s, AT_SYMLINK_NOFOLLOW) == 0 && clock_wall_ns() / NS_PER_S - s.st_mtime <= FIRST_REMOVABLE_S))
+        (fstatat(m->state_fd, FIRST, &s, AT_SYMLINK_NOFOLLOW) == 0 && llabs(clock_wall_ns() / NS_PER_S - s.st_mtime) <= FIRST_REMOVABLE_S))
         return true;
     log_warning("sync.removal_refused",
                 "keeping the first version, because its rollback is unsigned and came more than an hour later; publish a signed version");

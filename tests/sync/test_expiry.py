@@ -120,15 +120,15 @@ def test_publish_refuses_a_certificate_that_is_out_of_date(node, ca, tmp_path):
     assert "no such file" in raftctl.refusal(node, "verify", "/app", ca.verify)
 
 
-@pytest.mark.parametrize("is_late", [False, True])
-def test_an_unsigned_rollback_removes_a_first_version_only_while_that_is_new(node, publish, start, tmp_path, clock, expire, is_late):
-    key = Key(tmp_path, "key")
+@pytest.mark.parametrize(("installed", "now"), [(0, 0), (0, 7200), (7200, 0)])
+def test_an_unsigned_rollback_removes_a_first_version_only_while_that_is_new(node, publish, start, tmp_path, clock, installed, now):
+    key, is_late = Key(tmp_path, "key"), installed != now
+    clock.set_wall_ahead(installed)
     revision = publish({"limit": "1"}, key.sign)
     host = start(node, "a", key.verify, clock=clock)
     wait_row(node, "a", "applied", "key")
     host.kill9()
-    if is_late:
-        expire()
+    clock.set_wall_ahead(now)
     raftctl.run(node, "rm", "-r", "/app")
     put(node, STAMP, field(1, b"/app/") + field(4, revision))  # the note of a rollback
     host.start()
