@@ -7,22 +7,46 @@
 #include "ctl/setup/rights_list.h"
 #include "ctl/tree/path.h"
 
-/* Lists what the group's latest invitation gives now. Without a record, any of its roles may be the latest; the last one is taken. */
-static enum status read_latest(const struct machine_group *g, struct buf *rights, struct error *ret_error)
+static enum status read_role(const struct machine_group *g, const char *prefix, bool is_read_only, struct buf *rights,
+                             struct error *ret_error)
 {
     struct buf role = {0};
-    enum status st = ST_OK;
+    enum status st;
 
-    if (g->record)
-        role_name_for_group(
-            &(struct user_spec){.group = g->name, .prefix = slice_of_text(g->record->prefix), .is_read_only = g->record->read_only}, &role);
-    for (struct slice rest = buf_slice(&g->roles); !g->record && rest.len;) {
-        buf_clear(&role);
-        buf_append_text(&role, options_next_value(&rest));
-    }
-    if (buf_len(&role))
-        st = role_list_rights(g->registry.client, buf_text(&role), rights_list_add, rights, ret_error);
+    role_name_for_group(&(struct user_spec){.group = g->name, .prefix = slice_of_text(prefix), .is_read_only = is_read_only}, &role);
+    st = role_list_rights(g->registry.client, buf_text(&role), rights_list_add, rights, ret_error);
     buf_fini(&role);
+    return st;
+}
+
+/* Any of the roles may be the latest, so a restricted one is assumed if there is one. */
+static enum status guess_latest(const struct machine_group *g, struct buf *rights, struct error *ret_error)
+{
+    enum status st = ST_OK;
+    bool is_restricted = false;
+
+    for (struct slice rest = buf_slice(&g->roles); st == ST_OK && !is_restricted && rest.len;) {
+        buf_clear(rights);
+        st = role_list_rights(g->registry.client, options_next_value(&rest), rights_list_add, rights, ret_error);
+        is_restricted = !rights_list_covers(buf_slice(rights), slice_of_text("r/"));
+    }
+    return st;
+}
+
+/* Lists what the group's latest invitation gives now. The invitation itself comes first, because release 0.6.0 writes no record. */
+static enum status read_latest(const struct machine_group *g, struct buf *rights, struct error *ret_error)
+{
+    const Raftfs__InvitationRecord *v = NULL;
+    struct registry registry;
+    enum status st;
+
+    registry_init(&registry, g->registry.client);
+    st = registry_get(&registry, REGISTRY_INVITATIONS, g->name, &v, ret_error);
+    if (v && v->uses_max)
+        st = read_role(g, v->prefix, v->read_only, rights, ret_error);
+    else if (st == ST_OK)
+        st = g->record ? read_role(g, g->record->prefix, g->record->read_only, rights, ret_error) : guess_latest(g, rights, ret_error);
+    registry_fini(&registry);
     return st;
 }
 

@@ -100,6 +100,16 @@ def test_a_group_of_release_0_6_is_guarded_and_removed(machines):
 
 
 @pytest.mark.full
+def test_the_latest_invitation_of_release_0_6_decides_among_several_roles(machines):
+    (a,), old = set_up(machines), programs.peer("raftctl-8b91541")
+    invite = "invite {} --mount-only --uses 5".format
+    a.run(f"{old} {invite('narrowed')} --read-write\n{old} {invite('narrowed')} --prefix /app\nraftctl invitations revoke narrowed")
+    assert "restricted rights (/app" in refusal(a, f"raftctl {invite('narrowed')}")
+    a.run(f"{old} {invite('widened')} --prefix /app\n{old} {invite('widened')} --prefix /")
+    assert a.run(f"raftctl {invite('widened')} 2>&1 >group") == ""
+
+
+@pytest.mark.full
 def test_an_interrupted_removal_of_a_group_can_be_repeated(machines, killed_at):
     (a,), b = set_up(machines), machines["b"]
     a.run("export KILL_COUNTS_SENDS=1")
