@@ -167,26 +167,16 @@ static void copy_removed_keys(struct slice bundle, struct buf *out)
 
 /* ---- programs ---- */
 
-/*
- * Only certificates and key IDs are kept, because root may have read the file through a link of the program's user. Without current_ca, as
- * from release 0.6.0, only a plain copy of the signer's CAs drops a replaced one.
- */
+/* The file does not say which CAs an earlier renewal has copied, so keeping any would keep one that the voters have withdrawn. */
 bool convergence_update_program(struct buf *bundle, const Raftfs__SignerResponse *response)
 {
-    struct slice own = buf_slice(bundle), offered = slice_of_field(response->ca_bundle);
-    struct slice current = bundle_find_for_key(offered, slice_of_field(response->current_ca));
-    struct bundle_entry ca;
     struct buf text = {0};
 
-    copy_removed_keys(own, &text);
-    if (current.len || !offered.len) {
-        while (bundle_next(&own, &ca))
-            bundle_add(&text, ca.certificate);
-        convergence_set_cas(&text, response);
-    }
-    while (bundle_next(&offered, &ca))
-        if (!current.len || !is_related(ca.certificate, current))
-            bundle_add(&text, ca.certificate);
+    if (!response->ca_bundle.len)
+        return false;
+    copy_removed_keys(buf_slice(bundle), &text);
+    buf_append_slice(&text, slice_of_field(response->ca_bundle));
+    convergence_set_cas(&text, response); /* the signer's own file may be behind */
     convergence_set_removed_keys(&text, response);
     return replace_text(bundle, &text);
 }

@@ -25,7 +25,7 @@ void convergence_select_cas(struct slice bundle, struct slice current, struct bu
 /* Both return whether the bundle has changed. They leave alone what the response does not state. */
 bool convergence_set_cas(struct buf *bundle, const Raftfs__SignerResponse *response);
 bool convergence_set_removed_keys(struct buf *bundle, const Raftfs__SignerResponse *response);
-/* Does both for a program. It also adds the other CAs that the signer trusts, and drops text that is no certificate. */
+/* Replaces a program's bundle by the CAs that the signer trusts, and then does both. */
 bool convergence_update_program(struct buf *bundle, const Raftfs__SignerResponse *response);
 /* Returns the digest of the bundle's removed keys, as in raftfs.ClusterMarks. */
 uint32_t convergence_digest_removed_keys(struct slice bundle);

@@ -608,7 +608,8 @@ static enum status grant_program(struct grant *g, struct error *ret_error)
     for (struct slice rest = bundle; bundle_next(&rest, &ca);)
         bundle_add(&text, ca.certificate);
     g->response.ca_bundle = move_to_arena(g, &text);
-    if (!g->applicant.request->is_forced && g->now_s < id->due_s && tls_has_issuer(subject.key, bundle_find_for_key(bundle, key)))
+    if (!g->applicant.request->is_forced && id->begins_s <= g->now_s && g->now_s < id->due_s &&
+        tls_has_issuer(subject.key, bundle_find_for_key(bundle, key)))
         return ST_OK;
     buf_init(&text);
     if (!tls_issue(&subject, bundle, key, &text))

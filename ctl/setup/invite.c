@@ -184,11 +184,13 @@ struct sweep {
     unsigned count;
 };
 
+/* A group's invitation stays while it has uses left: this clock may be wrong, and machines depend on it for months. */
 static void delete_if_expired(void *arg, const char *name, const void *record)
 {
+    const Raftfs__InvitationRecord *v = record;
     struct sweep *s = arg;
 
-    if (s->count < EXPIRED_DELETES_MAX && strcmp(name, s->kept_name) != 0 && has_expired(record)) {
+    if (s->count < EXPIRED_DELETES_MAX && strcmp(name, s->kept_name) != 0 && v->use_count >= v->uses_max && has_expired(v)) {
         registry_delete(s->registry, REGISTRY_INVITATIONS, name);
         s->count++;
     }

@@ -60,8 +60,9 @@ static void try_sans(const char *sans)
 /* Whatever the file and the list of removed keys contain, one update is enough. */
 static void try_convergence(struct slice input)
 {
+    const ProtobufCBinaryData current = field_of_slice(buf_slice(&ca.certificate));
     const Raftfs__SignerResponse response = {
-        .current_ca = field_of_slice(buf_slice(&ca.certificate)), .removed_keys = field_of_slice(input), .has_removed_keys = true};
+        .ca_bundle = current, .current_ca = current, .removed_keys = field_of_slice(input), .has_removed_keys = true};
     struct buf bundle = {0};
 
     buf_append_slice(&bundle, input);

@@ -5,7 +5,7 @@ import json
 
 import programs
 import pytest
-from test_certificates import DAY, MOUNT_ONLY, POWER_OFF, calendar, certificate, check_one_new_ca, read, renew_all, set_up  # noqa: F401
+from test_certificates import DAY, MOUNT_ONLY, POWER_OFF, Calendar, calendar, certificate, check_one_new_ca, read, renew_all, set_up  # noqa: F401
 from waiting import wait_until
 from walkthrough import install, on_first_member, refusal, stored, wait_for
 
@@ -69,16 +69,23 @@ def test_another_clusters_ca_stays_and_a_replaced_one_cannot_come_back(machines)
     a, b = set_up(machines, b=REPLICA)
     install(machines, "c")
     machines["c"].run("raftctl init")
-    foreign, renew = read(machines["c"], CA), "raftctl renew-certificate app tls"
+    foreign = read(machines["c"], CA)
     b.run(f"cp {CA} old.pem\nssh c cat {CA} >>/etc/raftd/ca.pem")
-    a.run(f"raftctl user add app /app --no-password\nraftctl certificate app tls --renewable\nssh c cat {CA} >>tls/ca.pem")
-    a.run(f"raftctl rotate-ca  # fails\n{renew}\nraftctl rotate-ca --programs-ready\n{renew}")
-    assert a.run("cat tls/ca.pem") == read(b, "/etc/raftd/ca.pem") == read(a, CA) + foreign
+    a.run("raftctl rotate-ca")
+    assert read(b, "/etc/raftd/ca.pem") == read(a, CA) + foreign
     b.run("mount --bind /etc/raftd/ca.pem /etc/raftd/ca.pem\ncat old.pem >>/etc/raftd/ca.pem")  # a mount point cannot be replaced
     wait_for_problem(a, "replaced_ca_trusted", "b")
     b.run("umount -l /etc/raftd/ca.pem")
     wait_for_problem(a, "replaced_ca_trusted", "")
     assert read(b, "/etc/raftd/ca.pem") == read(a, CA) + foreign
+
+
+def test_a_program_follows_the_cas_that_the_operator_adds_and_deletes(machines):
+    (a,), renew = set_up(machines), f"raftctl renew-certificate app tls\ncmp tls/ca.pem {CA}"
+    a.run(f"raftctl user add app /app --no-password\nraftctl certificate app tls --renewable\ncp {CA} {CA}.saved")
+    a.run(f"openssl req -x509 -newkey ed25519 -nodes -keyout company.key -subj /CN=company >>{CA}\n{renew}")
+    assert a.run("cat tls/ca.pem").count("BEGIN") == 2
+    a.run(f"mv {CA}.saved {CA}\n{renew}")
 
 
 def serve_other_data(b, c, raftctl="raftctl"):
@@ -149,3 +156,15 @@ def test_a_cluster_recovers_from_a_rotation_under_a_wrong_clock(calendar, machin
     for machine in shells:
         wait_for(machine, GET)
     wait_for(a, "raftctl status")
+
+
+def test_commands_under_a_clock_that_is_ahead_do_no_lasting_harm(clock, machines):
+    (a,), wrong = set_up(machines), Calendar(clock)
+    a.run(f"raftctl user add app /app --no-password\nraftctl invite web {MOUNT_ONLY} --uses 5 --valid 90d >group")
+    wrong.skip(100 * DAY)
+    a.run(f"{wrong.raftctl} invite other {MOUNT_ONLY} >other")
+    wrong.skip(YEARS)
+    a.run(f"{wrong.raftctl} certificate app tls --renewable")
+    assert a.run("raftctl renew-certificate app tls") == "wrote tls/app.pem\n"
+    a.run("raftctl get /app/limit --cert tls/app.pem --key tls/app.key")
+    machines["b"].run("ssh a cat group | raftctl join --no-mount")
