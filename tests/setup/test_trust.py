@@ -133,7 +133,9 @@ def test_a_client_leaves_a_server_of_a_replaced_ca(calendar, clock, machines):  
 @pytest.mark.parametrize("seconds", [YEARS, -YEARS])
 def test_a_host_keeps_its_certificate_while_the_voters_clock_is_wrong(calendar, clock, machines, seconds):  # noqa: F811
     a, b = set_up(machines, b=MOUNT_ONLY)
-    renew_all([b], lambda: calendar.skip(200 * DAY))  # the agent has its connection now
+    b.run(f"echo '# raftfs removed key {'0' * 16}' >>{CA}")
+    wait_until("the agent has connected and reported", lambda: "removed key" not in read(b, CA))
+    renew_all([b], lambda: calendar.skip(200 * DAY))
     good = certificate(b)
     with clock.skewed("a", seconds):
         wait_for(b, "touch /etc/raftfs/mount.pem; grep 'compare the clock' ../raftfs-renew.log")
