@@ -100,7 +100,8 @@ void renewals_send(struct node *n)
     raft_get_status(n->raft, &st);
     if (!st.leader)
         return;
-    n->lessor->ask_again_ns = n->now_ns + RETRY_NS;
+    if (TAILQ_EMPTY(&q->asked_leases)) /* new requests must not postpone the retry of older ones */
+        n->lessor->ask_again_ns = n->now_ns + RETRY_NS;
     while (!TAILQ_EMPTY(&q->asking_leases)) {
         buf_clear(&rows);
         while (!TAILQ_EMPTY(&q->asking_leases) && buf_len(&rows) < ROWS_MAX * ROW_BYTES) {

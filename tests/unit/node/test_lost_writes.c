@@ -122,6 +122,31 @@ static void a_lost_proposal_is_resent_to_the_same_leader(void **state)
     node_cluster_fini(&c);
 }
 
+static void keep_alive(unsigned node, enum status *ret)
+{
+    *ret = ST_COUNT;
+    assert_int_equal(node_request_lease(c.nodes[node].node, LEASE_RENEW, 1, INT64_MAX, on_done, ret, NULL), ST_OK);
+}
+
+static void a_lost_keep_alive_is_resent_while_others_arrive(void **state)
+{
+    enum status lost, other = ST_OK;
+    unsigned follower;
+
+    (void)state;
+    begin(LEVEL_0_2);
+    follower = (node_cluster_elect(&c) + 1) % NODES;
+    keep_alive(follower, &lost);
+    lose_a_step_of(follower);
+    for (unsigned i = 0; i < ENOUGH; i++) {
+        if (other == ST_OK)
+            keep_alive(follower, &other);
+        node_cluster_step(&c);
+    }
+    assert_int_equal(lost, ST_OK);
+    node_cluster_fini(&c);
+}
+
 /* The round trip takes longer than a member's initial timeout for detecting a lost write. */
 static void a_lost_proposal_is_resent_over_a_slow_link(void **state)
 {
@@ -226,6 +251,7 @@ int main(void)
         cmocka_unit_test(writes_in_flight_when_the_leader_dies_are_applied_once),
         cmocka_unit_test(a_lost_proposal_is_resent_to_the_same_leader),
         cmocka_unit_test(a_lost_proposal_is_resent_over_a_slow_link),
+        cmocka_unit_test(a_lost_keep_alive_is_resent_while_others_arrive),
         cmocka_unit_test(a_lost_membership_change_is_resent),
         cmocka_unit_test(a_resent_write_keeps_its_principal),
         cmocka_unit_test(a_lost_write_times_out_with_older_members),
