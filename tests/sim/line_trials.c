@@ -20,7 +20,7 @@
 #define HEAL_TICKS (7 * ELECTION_TICKS)
 #define TTL_S 4
 
-enum { KEPT_LEASE = 1, ABANDONED_LEASE };
+enum { KEPT_LEASE = 1, ABANDONED_LEASE, INHERITED_LEASE /* its first keep-alive in a term may wait in the log */ };
 enum { PUT_KEY = 1, PUT_VALUE, GRANT_TTL = 1, GRANT_ID }; /* proto/rpc.proto */
 
 struct trial {
@@ -30,6 +30,7 @@ struct trial {
     size_t step_bytes, value_bytes;
     int64_t delay_ns;
     unsigned pending; /* writes and reads */
+    int64_t lease;    /* that gets the keep-alives */
     bool keeps_lease, is_renewing;
 };
 
@@ -101,8 +102,9 @@ static void step(struct trial *t)
 {
     struct sim_member *m = cluster_draw(t->cluster);
 
-    if (t->keeps_lease && !t->is_renewing) {
-        INVARIANT(node_request_lease(m->node, LEASE_RENEW, KEPT_LEASE, member_now(m) + TTL_S * NS_PER_S, on_renewed, t, NULL) == ST_OK);
+    if (t->keeps_lease && !t->is_renewing && m->node) {
+        int64_t deadline_ns = t->lease == INHERITED_LEASE ? INT64_MAX : member_now(m) + TTL_S * NS_PER_S;
+        INVARIANT(node_request_lease(m->node, LEASE_RENEW, t->lease, deadline_ns, on_renewed, t, NULL) == ST_OK);
         t->is_renewing = true;
         world_trace(m->world, "%u gets a keep-alive", m->number);
         member_run(m);
@@ -199,6 +201,59 @@ static void heal_half_open(struct trial *t)
     settle(t, 2 * VALUES, HEAL_TICKS, "replacing a half-open connection");
 }
 
+static void await_next_leader(struct trial *t)
+{
+    for (unsigned i = 0; !(t->leader = cluster_leader(t->cluster, 0)) || status_of(t->leader).hard.term == t->term; i++) {
+        SIM_ASSERT(i < SETTLE_TICKS, "progress: an election takes more than %u ticks", i);
+        world_run(t->cluster->world, t->cluster->world->tick_ns);
+    }
+    t->term = status_of(t->leader).hard.term;
+}
+
+/* The next leader cannot commit in its term until a member has caught up on a large value. */
+static void fail_over_with_backlog(struct trial *t)
+{
+    struct cluster *c = t->cluster;
+
+    for (unsigned i = 1; i <= c->count / 2; i++)
+        member_crash(&c->members[(t->leader->number + i) % c->count], MEMBER_KILLED);
+    put(t, t->leader, t->value_bytes);
+    settle(t, 2 * VALUES, SETTLE_TICKS, "writing on a fast network");
+    member_crash(t->leader, MEMBER_KILLED);
+    lines_start(c, t->step_bytes, 0);
+    for (unsigned i = 1; i <= c->count / 2; i++)
+        member_start(&c->members[(t->leader->number + i) % c->count]);
+    await_next_leader(t);
+}
+
+/* After one or two failovers, a lease outlasts the bulk data that its first keep-alive waits for. */
+static void inherit_lease(struct trial *t)
+{
+    struct sim_member *old = t->leader;
+
+    lines_stop(t->cluster);
+    t->lease = INHERITED_LEASE;
+    grant(t, t->lease);
+    settle(t, 2 * VALUES, SETTLE_TICKS, "a grant");
+    member_crash(old, MEMBER_KILLED);
+    member_start(old);
+    await_next_leader(t);
+    put(t, t->leader, 1);
+    settle(t, 2 * VALUES, SETTLE_TICKS, "a failover");
+    if (world_chance(t->cluster->world, 500)) {
+        fail_over_with_backlog(t);
+    } else {
+        lines_start(t->cluster, t->step_bytes, t->delay_ns);
+        put(t, t->leader, t->value_bytes);
+    }
+    t->keeps_lease = true;
+    settle(t, 1, ticks_for(t, 1), "writing after a failover");
+    for (unsigned i = 0; i < TTL_S * ELECTION_TICKS; i++)
+        step(t);
+    t->keeps_lease = false;
+    settle(t, 1, SETTLE_TICKS, "a keep-alive");
+}
+
 static bool is_ready(struct run *run, struct sim_member *m)
 {
     return node_members(m->node)->level == LEVEL_NOW && cluster_leader(&run->cluster, 0);
@@ -243,7 +298,7 @@ void line_trials_run(uint64_t seed, const char *dir)
 {
     struct run *run = mem_zero(sizeof *run);
     struct world *w = &run->world;
-    struct trial t = {.cluster = &run->cluster};
+    struct trial t = {.cluster = &run->cluster, .lease = KEPT_LEASE};
 
     world_init(w, seed);
     t.step_bytes = (size_t)world_between(w, 1200, 2000);
@@ -255,6 +310,7 @@ void line_trials_run(uint64_t seed, const char *dir)
     write_large_values(&t);
     catch_up(&t);
     heal_half_open(&t);
+    inherit_lease(&t);
     cluster_fini(t.cluster);
     world_fini(w);
     free(run);
