@@ -16,6 +16,8 @@
 #include "common/limits.h"
 #include "common/mem.h"
 
+#define LAST_RESULTS_MAX ((size_t)MEMBERS_MAX * MEMBER_URLS_MAX) /* 2.4 KiB each */
+
 /* What a thread and the loop share; whoever lets go of it last frees it. */
 struct lookup {
     atomic_int holders;
@@ -43,23 +45,32 @@ struct resolver {
     unsigned count;
 };
 
-/* The last successful lookup of each name, by any resolver. A new name replaces the one that was added first. */
+/* The last successful lookup of each name, by any resolver. In a full list, a new name replaces the one that was added first. */
 static struct {
     pthread_mutex_t lock;
     struct last_result {
         char host[sizeof((struct url *)0)->host];
         struct url_addresses found;
-    } list[RESOLVER_NAMES_MAX];
-    unsigned next;
+    } *list;
+    size_t count, cap, oldest;
 } last = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* The caller holds last.lock. */
 static struct last_result *find_last_result(const char *host)
 {
-    for (struct last_result *r = last.list; r < last.list + RESOLVER_NAMES_MAX; r++)
-        if (r->found.count && strcmp(r->host, host) == 0)
-            return r;
+    for (size_t i = 0; i < last.count; i++)
+        if (last.list[i].found.count && strcmp(last.list[i].host, host) == 0)
+            return &last.list[i];
     return NULL;
+}
+
+/* The caller holds last.lock, and fills in the result. */
+static struct last_result *add_last_result(void)
+{
+    if (last.count == LAST_RESULTS_MAX)
+        return &last.list[last.oldest++ % LAST_RESULTS_MAX];
+    last.list = mem_grow(last.list, &last.cap, last.count + 1, sizeof *last.list);
+    return &last.list[last.count++];
 }
 
 static void remember(const struct lookup *l)
@@ -69,7 +80,7 @@ static void remember(const struct lookup *l)
     pthread_mutex_lock(&last.lock);
     r = find_last_result(l->url.host);
     if (!r)
-        r = &last.list[last.next++ % RESOLVER_NAMES_MAX];
+        r = add_last_result();
     memcpy(r->host, l->url.host, sizeof r->host);
     r->found = l->found;
     pthread_mutex_unlock(&last.lock);

@@ -5,8 +5,8 @@
  * its own for as long. Who asks for a name that is being looked up waits for the same lookup, so at most one thread a name is under way,
  * and RESOLVER_NAMES_MAX of them. resolver_find always starts or joins a lookup.
  *
- * A lookup runs to its end even if its resolver is freed, and the process remembers the last addresses of RESOLVER_NAMES_MAX names
- * (resolver_recall). So a client that reconnects after each timeout also succeeds if every lookup takes longer than that timeout.
+ * A lookup runs to its end even if its resolver is freed, and the process remembers the last addresses of as many names as a cluster
+ * can have (resolver_recall). So a client that reconnects after each timeout also succeeds if every lookup takes longer than that timeout.
  *
  * A name may have several addresses. Who connects tries one after the other: resolver_find gives the first, resolver_next the others.
  */

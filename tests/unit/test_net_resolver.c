@@ -247,6 +247,25 @@ static void names_under_way_have_a_limit(void **state)
     wait_for(f, &askers[RESOLVER_NAMES_MAX], 2);
 }
 
+static void the_names_of_the_largest_cluster_are_remembered(void **state)
+{
+    const unsigned count = MEMBERS_MAX * MEMBER_URLS_MAX;
+    struct url_addresses found;
+    struct url url = {0};
+    char text[40];
+
+    for (unsigned i = 0; i <= count; i++) {
+        struct asker a = {0};
+        snprintf(text, sizeof text, "member-%u:1", i);
+        ask(*state, &a, text);
+        wait_for(*state, &a, 1);
+    }
+    for (unsigned i = 0; i <= count; i++) {
+        snprintf(url.host, sizeof url.host, "member-%u", i);
+        assert_int_equal(resolver_recall(&url, &found), i > 0);
+    }
+}
+
 static void on_found_cancel_other(void *arg, const struct sockaddr_storage *address, socklen_t len, const char *why)
 {
     (void)address;
@@ -295,6 +314,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_lookup_that_hangs_holds_nobody_up, set_up, tear_down),
         cmocka_unit_test_setup_teardown(who_has_cancelled_hears_nothing, set_up, tear_down),
         cmocka_unit_test_setup_teardown(names_under_way_have_a_limit, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_names_of_the_largest_cluster_are_remembered, set_up, tear_down),
         cmocka_unit_test_setup_teardown(one_who_hears_may_cancel_another, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_resolver_may_go_while_a_lookup_is_under_way, set_up, tear_down),
     };
