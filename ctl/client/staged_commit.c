@@ -19,6 +19,7 @@
 #include "raftd/state/members/cluster_version.h"
 
 #define CHUNK_BYTES (1u << 20)              /* halved until the members accept it */
+#define CHEAP_PROBE_BYTES (64u << 10)       /* half a second at 1 Mbit/s */
 #define ROLLBACK_GRACE_S (30 * 24 * 3600ll) /* how long a rollback stays possible after its deadline, for example during an alarm */
 #define RECORD_OVERHEAD_BYTES 128u          /* what a member stores with each key, with a typical author */
 #define COMMIT_BYTES_PER_S (4u << 20)       /* the slowest commit that the client waits for */
@@ -62,6 +63,7 @@ struct upload {
     Etcdserverpb__StatusResponse status;
     Raftfs__Step *largest;
     size_t largest_bytes, largest_extra_bytes, chunk_bytes;
+    bool upload_checks_size; /* of the largest step, which the probe then leaves out */
     int64_t lease;
     struct lease_keeper keeper;
     uint32_t chunk_count;
@@ -99,6 +101,20 @@ static void encode_chunk(Raftfs__Step **steps, size_t count, struct buf *ret_chu
     append_message(&chunk.base, ret_chunk);
 }
 
+/* A probe crosses every link, like the upload. That is too costly for a large step which only an unusually low limit would reject. */
+static bool is_worth_probing(size_t step_bytes)
+{
+    return step_bytes <= CHEAP_PROBE_BYTES || step_bytes > REQUEST_BYTES_MAX - STAGING_EXTRA_BYTES;
+}
+
+static void explain_if_too_large(const Raftfs__Step *step, enum status st, struct error *ret_error)
+{
+    if (step && step->n_success && (st == ST_REQUEST_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE)) {
+        const Raftfs__Write *w = step->success[0];
+        txn_batch_explain_large_value(slice_of(w->key.data, w->key.len), w->value.len, ret_error);
+    }
+}
+
 /* Sends the largest step as a dry run, so that the store checks its size, the user's permission and the alarms. */
 static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_error)
 {
@@ -107,15 +123,13 @@ static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_e
     enum status st;
 
     staging_key(u->s->directory, 0, 0, &key);
-    encode_chunk(&u->largest, u->largest != NULL, &chunk);
-    txn_batch_put(&batch, buf_slice(&key), slice_behind(buf_slice(&chunk), u->largest_extra_bytes));
+    u->upload_checks_size = !u->s->is_dry_run && !is_worth_probing(u->largest_bytes);
+    encode_chunk(&u->largest, u->largest && !u->upload_checks_size, &chunk);
+    txn_batch_put(&batch, buf_slice(&key), slice_behind(buf_slice(&chunk), u->upload_checks_size ? 0 : u->largest_extra_bytes));
     st = txn_batch_commit(&batch, u->client, ret_rev, ret_error);
     if (st == ST_PERMISSION_DENIED)
         st = client_explain_denial(u->client, ADVICE_READ_WRITE, u->s->directory, ret_error);
-    if (u->largest && (st == ST_REQUEST_TOO_LARGE || st == ST_MESSAGE_TOO_LARGE)) {
-        const Raftfs__Write *w = u->largest->success[0];
-        txn_batch_explain_large_value(slice_of(w->key.data, w->key.len), w->value.len, ret_error);
-    }
+    explain_if_too_large(u->largest, st, ret_error);
     txn_batch_fini(&batch);
     buf_fini(&key);
     buf_fini(&chunk);
@@ -184,18 +198,43 @@ static enum status keep_lease(struct upload *u, struct error *ret_error)
     return st;
 }
 
+static bool needs_size_check(const struct upload *u, Raftfs__Step **steps, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (steps[i] == u->largest)
+            return u->upload_checks_size && !u->largest_extra_bytes;
+    return false;
+}
+
+/* The store grants the extra bytes of a chunk only to a plain put. A transaction has the ordinary limit. */
+static enum status send_chunk(struct upload *u, struct slice key, struct slice chunk, bool checks_size, struct error *ret_error)
+{
+    Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
+    struct buf request = {0};
+    enum status st;
+
+    put.key = field_of_slice(key);
+    put.value = field_of_slice(chunk);
+    put.lease = u->lease;
+    if (checks_size)
+        txn_put(&request, TXN_THEN, key, chunk, u->lease);
+    else
+        append_message(&put.base, &request);
+    st = rpc_call(u->client, checks_size ? RPC_TXN : RPC_PUT, buf_slice(&request), &u->arena, NULL, ret_error);
+    buf_fini(&request);
+    return st;
+}
+
 static enum status put_chunk(struct upload *u, Raftfs__Step **steps, size_t count, struct error *ret_error)
 {
-    Etcdserverpb__PutRequest request = ETCDSERVERPB__PUT_REQUEST__INIT;
     struct buf key = {0}, chunk = {0};
     enum status st;
 
     staging_key(u->s->directory, u->lease, u->chunk_count, &key);
     encode_chunk(steps, count, &chunk);
-    request.key = field_of_slice(buf_slice(&key));
-    request.value = field_of_slice(buf_slice(&chunk));
-    request.lease = u->lease;
-    st = call(u->client, RPC_PUT, &request.base, &u->arena, NULL, ret_error);
+    st = send_chunk(u, buf_slice(&key), buf_slice(&chunk), needs_size_check(u, steps, count), ret_error);
+    if (count == 1)
+        explain_if_too_large(steps[0], st, ret_error);
     if (st == ST_OK) {
         u->chunk_count++;
         u->sent_bytes += buf_len(&chunk);

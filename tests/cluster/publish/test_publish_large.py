@@ -105,6 +105,16 @@ def test_a_file_above_the_limit_is_named_before_any_upload(node, tmp_path):
         assert kv.revision(channel) == 1 and not has_garbage(channel)
 
 
+@pytest.mark.parametrize("size", [200_000, 1_000_000], ids=["within the extra bytes of a chunk", "beyond them"])
+def test_the_upload_enforces_a_lowered_limit(raftd, tmp_path, size):
+    with servers.Node(raftd, tmp_path, flags=["--max-request-bytes=200000"]) as node, node.channel() as channel:
+        servers.wait_version_raised([node])
+        made = fill(tmp_path / "made", {"a": "1", "huge": "1" * size, "z": "1"})
+        for options in ([], ["--dry-run"]):
+            assert raftctl.refusal(node, "publish", made, "/app", *options).startswith(f"/app/huge: the file has {size} bytes")
+        assert kv.get(channel, APP + b"a") is None and not has_garbage(channel)
+
+
 def test_the_largest_file_can_be_restored(raftd, tmp_path, clock, pass_deadline):  # noqa: F811
     """One file is the largest that can be published, and the other the largest that any client can write."""
     name, limit = "long/" * 100 + "file", 1572864
