@@ -92,7 +92,8 @@ struct raft_link flow_describe(const struct outflow *out, const struct inflow *i
 {
     return (struct raft_link){.unsent_bytes = unsent_bytes,
                               .is_reliable = true,
-                              .is_sending = out->confirmed<out->bulk_end, .is_slow = out->slow_ticks> 0,
+                              .is_sending = out->confirmed < out->bulk_end,
+                              .is_slow = out->slow_ticks != 0,
                               .is_advancing = out->slow_ticks && !out->silent_ticks,
                               .is_receiving = in->partial_ticks >= FLOW_SLOW_TICKS && !in->silent_ticks};
 }

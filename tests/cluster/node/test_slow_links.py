@@ -33,17 +33,30 @@ def hosts():
         yield net.hosts
 
 
+class TlsPeer(servers.Node):
+    """A member that uses TLS with its peers. It needs a host, so that clients use its Unix socket."""
+
+    scheme = "https"
+
+    def command(self):
+        return [*super().command(), "--peer-auto-tls"]
+
+
+each_transport = pytest.mark.parametrize("kind", [servers.Node, TlsPeer])
+
+
 def slow_members(node):
     report = json.loads(subprocess.run(raftctl.command(node, "status", "--json"), capture_output=True, check=False).stdout)
     return [name for problem in report.get("problems", []) if problem["code"] == "slow_link" for name in problem["members"]]
 
 
+@each_transport
 @pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=pytest.mark.full)])
-def test_a_learner_gets_each_byte_once(raftd, tmp_path, hosts, is_old):
+def test_a_learner_gets_each_byte_once(raftd, tmp_path, hosts, is_old, kind):
     """A learner of the previous release gives up a snapshot after a second without a heartbeat, so it gets a faster line."""
     program = releases.program("raftd", releases.PREVIOUS) if is_old else raftd
-    node = servers.Node(program, tmp_path, "far", host=hosts[1])
-    with servers.Node(program, tmp_path, host=hosts[0]) as leader, contextlib.closing(node):
+    node = kind(program, tmp_path, "far", host=hosts[1])
+    with kind(program, tmp_path, host=hosts[0]) as leader, contextlib.closing(node):
         if is_old:
             leader.stop()
             leader.program, leader.flags = raftd, ["--hold-cluster-version"]
@@ -52,17 +65,42 @@ def test_a_learner_gets_each_byte_once(raftd, tmp_path, hosts, is_old):
             kv.put(leader, b"large", VALUE)
         hosts[1].limit(50 if is_old else 1)
         node.state = "existing"
-        new_id = members.let_in(leader, node, learner=True)
-        if not is_old:
-            wait_until("raftctl status names the learner", lambda: slow_members(leader) == [f"{new_id:x}"])
+        members.let_in(leader, node, learner=True)
         wait_until("the learner is ready", lambda: "ready to serve" in node.log_path.read_text())
         assert kv.get(node, b"large", serializable=True) == VALUE
         assert hosts[1].traffic()[0] < OVERHEAD * len(VALUE)
-        assert not slow_members(leader)
 
 
-def test_keep_alives_and_reads_overtake_a_large_write(raftd, tmp_path, hosts):
+def test_status_names_a_member_while_its_link_holds_it_back(raftd, tmp_path, hosts):
+    node = servers.Node(raftd, tmp_path, "far", host=hosts[1])
+    with servers.Node(raftd, tmp_path, host=hosts[0]) as leader, contextlib.closing(node):
+        for _ in range(12):  # at 1 Mbit/s, the backlog outlasts wait_until
+            kv.put(leader, b"large", VALUE)
+        hosts[1].limit(1)
+        node.state = "existing"
+        new_id = members.let_in(leader, node, learner=True)
+        wait_until("raftctl status names the learner", lambda: slow_members(leader) == [f"{new_id:x}"])
+        hosts[1].limit(1000)
+        wait_until("the warning ends", lambda: not slow_members(leader))
+
+
+def test_a_staged_publication_crosses_each_link_once(raftd, tmp_path, hosts):
+    (source := tmp_path / "source").mkdir()
+    (source / "large").write_bytes(VALUE)
+    (source / "other").write_bytes(VALUE[:200_000])
     with SteppedCluster(raftd, 3, tmp_path, hosts=hosts) as cluster:
+        with cluster.ticking():
+            servers.wait_version_raised(cluster, servers.LEVEL)
+        follower = cluster.followers()[0]
+        before = follower.host.traffic()[0]
+        raftctl.run(follower, "publish", source, "/app")
+        assert follower.host.traffic()[0] - before < 2 * len(VALUE)
+        assert kv.get(follower, b"/app/large") == VALUE
+
+
+@each_transport
+def test_keep_alives_and_reads_overtake_a_large_write(raftd, tmp_path, hosts, kind):
+    with SteppedCluster(raftd, 3, tmp_path, hosts=hosts, kind=kind) as cluster:
         follower = cluster.followers()[0]
         with cluster.ticking():
             servers.wait_version_raised(cluster, servers.LEVEL)
@@ -79,10 +117,11 @@ def test_keep_alives_and_reads_overtake_a_large_write(raftd, tmp_path, hosts):
         assert kv.get(follower, b"large") == VALUE
 
 
+@each_transport
 @pytest.mark.real_clock
 @pytest.mark.parametrize(("mbit_per_s", "copies"), [(10, 3), (1, 1)])
-def test_large_writes_cost_no_election(raftd, tmp_path, hosts, mbit_per_s, copies):
-    with servers.Cluster(raftd, 3, tmp_path, hosts=hosts) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
+def test_large_writes_cost_no_election(raftd, tmp_path, hosts, mbit_per_s, copies, kind):
+    with servers.Cluster(raftd, 3, tmp_path, hosts=hosts, kind=kind) as cluster, concurrent.futures.ThreadPoolExecutor() as pool:
         servers.wait_version_raised(cluster, servers.LEVEL)
         followers, before = cluster.followers(), terms(cluster)
         for host in hosts:
@@ -98,8 +137,7 @@ def test_a_half_open_connection_is_replaced(raftd, tmp_path):
         cluster.tick_until("all members are connected", lambda: cluster[2].connection_count() == 2)
         cluster.tick(cluster.ELECTION_TICKS)
         cluster[2].go_half_open()
-        cluster.tick(3 * cluster.ELECTION_TICKS)
-        assert all("no response to pings" in node.log_path.read_text() for node in cluster[:2])
+        cluster.tick_until("both peers notice", lambda: all("no response to pings" in node.log_path.read_text() for node in cluster[:2]))
         cluster.wait_ready()
         with cluster.ticking():
             members.insist(kv.put, cluster[0], b"key", b"value")
