@@ -19,6 +19,7 @@
 #define SETTLE_TICKS 100     /* for the round trips around a transfer */
 #define HEAL_TICKS (7 * ELECTION_TICKS)
 #define TTL_S 4
+#define KEEP_ALIVES_PER_TICK 8
 
 enum { KEPT_LEASE = 1, ABANDONED_LEASE, INHERITED_LEASE /* its first keep-alive in a term may wait in the log */ };
 enum { PUT_KEY = 1, PUT_VALUE, GRANT_TTL = 1, GRANT_ID }; /* proto/rpc.proto */
@@ -226,6 +227,28 @@ static void fail_over_with_backlog(struct trial *t)
     await_next_leader(t);
 }
 
+static void ignore_result(void *arg, enum status st, struct slice answer)
+{
+    (void)arg, (void)st, (void)answer;
+}
+
+/* The leader serves a limited number of batches at a time, so keep-alives that wait behind bulk data must share them. */
+static void send_many_keep_alives(struct trial *t)
+{
+    const unsigned count = 3 * ELECTION_TICKS * KEEP_ALIVES_PER_TICK;
+    struct sim_member *m = t->leader;
+    raft_index before = status_of(m).last;
+
+    for (unsigned i = 1; i <= count; i++) {
+        INVARIANT(node_request_lease(m->node, LEASE_RENEW, t->lease, member_now(m) + NS_PER_S, ignore_result, NULL, NULL) == ST_OK);
+        member_run(m);
+        if (i % KEEP_ALIVES_PER_TICK == 0)
+            step(t);
+    }
+    SIM_CHECK(status_of(m).last - before < count / 2, "keep-alives: %u of them take %llu entries", count,
+              NUMBER(status_of(m).last - before));
+}
+
 /* After one or two failovers, a lease outlasts the bulk data that its first keep-alive waits for. */
 static void inherit_lease(struct trial *t)
 {
@@ -245,6 +268,7 @@ static void inherit_lease(struct trial *t)
     } else {
         lines_start(t->cluster, t->step_bytes, t->delay_ns);
         put(t, t->leader, t->value_bytes);
+        send_many_keep_alives(t);
     }
     t->keeps_lease = true;
     settle(t, 1, ticks_for(t, 1), "writing after a failover");

@@ -87,6 +87,14 @@ static void append_row(struct buf *rows, uint64_t request, int64_t number, uint8
     buf_commit(rows, ROW_BYTES);
 }
 
+/* While responses wait for a slow link, new requests join the next retry. One message each would soon reach the leader's MESSAGES_MAX. */
+static bool awaits_slow_link(const struct requests *q)
+{
+    const struct node_request *r = TAILQ_FIRST(&q->asked_leases);
+
+    return r && r->start_ns < q->link_progress_ns;
+}
+
 void renewals_send(struct node *n)
 {
     struct requests *q = n->requests;
@@ -98,7 +106,7 @@ void renewals_send(struct node *n)
     if (TAILQ_EMPTY(&q->asking_leases) || !command_is_enabled(&n->state, command_row_of(COMMAND_LEASE_KEEP_ALIVE)))
         return;
     raft_get_status(n->raft, &st);
-    if (!st.leader)
+    if (!st.leader || awaits_slow_link(q))
         return;
     if (TAILQ_EMPTY(&q->asked_leases)) /* new requests must not postpone the retry of older ones */
         n->lessor->ask_again_ns = n->now_ns + RETRY_NS;
