@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/mem.h"
+#include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
 #include "mvcc/store/internal.h"
 #include "raftd/node/internal.h"
@@ -42,6 +43,19 @@ static bool flip_value(const char *path, struct slice value)
     return is_unique;
 }
 
+/* A delta from an older format is in no chain, and needs its base until a rewrite drops that. This overwrites the read buffer. */
+static bool is_base_of_delta(struct mvcc *s, const struct segment *seg, struct mvcc_position base)
+{
+    struct mvcc_position at = base;
+    struct change c;
+    struct delta d;
+
+    while (store_next(s, &at, segment_meta(seg)->next_rev - 1, s->base - 1, &c) == ST_OK)
+        if (record_is_delta(c.record) && delta_decode(c.record, &d) && d.before.main == base.main && d.before.sub == base.sub)
+            return true;
+    return false;
+}
+
 /* Chooses a record that was replaced at or before the base, so that no hold can keep it after a restart. */
 static bool flip_dead_record(struct sim_member *m)
 {
@@ -52,9 +66,11 @@ static bool flip_dead_record(struct sim_member *m)
 
     while (mvcc_is_trimmed(s) && !s->gc.rewrite && store_next(s, &at, s->base - 1, s->base - 1, &c) == ST_OK) {
         const struct segment *seg = segment_set_find(&s->segments, c.kv.mod_rev);
+        struct mvcc_position found = {c.kv.mod_rev, c.sub};
         if (!seg || !c.is_hidden || c.kv.value.len < 8 || segment_meta(seg)->format != SEGMENT_FORMAT_CHUNKED ||
-            delta_chains_find(&s->chains, c.kv.key, (struct mvcc_position){c.kv.mod_rev, c.sub}))
+            delta_chains_find(&s->chains, c.kv.key, found) || is_base_of_delta(s, seg, found))
             continue;
+        INVARIANT(store_next(s, &found, s->base - 1, s->base - 1, &c) == ST_OK);
         segment_path(s->dir, segment_meta(seg)->sequence, path);
         if (!flip_value(path, c.kv.value))
             continue;
