@@ -5,9 +5,11 @@
 #include "ctl/admin/runner.h"
 #include "ctl/admin/user_hosts.h"
 #include "ctl/admin/users.h"
+#include "ctl/certs/identity.h"
 #include "ctl/rollout/report.h"
 #include "ctl/tree/path.h"
 #include "fskeys/ns.h"
+#include "proto/certificates.h"
 #include "proto/fields.h"
 
 struct directory_range {
@@ -18,6 +20,7 @@ struct revocation {
     struct client *client;
     struct directory_range files, reports;
     struct buf path;
+    struct slice users; /* that lose the right; each name is followed by a NUL */
     bool keeps_read, has_changed;
     const char *holder; /* whose rights are being checked */
     enum status st;     /* the first failure */
@@ -74,6 +77,43 @@ static void check_right(void *arg, const char *role, const Authpb__Permission *p
                           (int)p->key.len, p->key.len ? (const char *)p->key.data : "");
 }
 
+static bool affects_machine(const struct revocation *r, const char *machine)
+{
+    for (struct slice rest = r->users; rest.len;) {
+        struct slice user = slice_cut_at(&rest, 0);
+        if (slice_strip_prefix(&user, slice_of_text(CERT_USER_BEGIN)) && slice_is(user, machine))
+            return true;
+    }
+    return false;
+}
+
+/* A group's invitation, and its copy under the name of a joining machine, only assign the group's role. */
+static bool grants_own_rights(const Raftfs__InvitationRecord *v, const char *machine)
+{
+    struct identity id;
+
+    return !v->is_granted && !v->uses_max && identity_read(slice_of_field(v->certificate), &id) && strcmp(id.machine, machine) == 0;
+}
+
+/* An expired invitation counts too, because this machine's clock may be wrong. */
+static void check_invitation(void *arg, const char *machine, const void *record)
+{
+    const Raftfs__InvitationRecord *v = record;
+    struct revocation *r = arg;
+    struct slice revoked = buf_slice(&r->files.prefix);
+
+    if ((r->keeps_read && v->read_only) || !affects_machine(r, machine) || !grants_own_rights(v, machine))
+        return;
+    for (struct slice rest = slice_of_text(v->prefix); r->st == ST_OK && rest.len;) {
+        struct slice prefix = slice_cut_at(&rest, ',');
+        if (slice_has_prefix(prefix, revoked) || slice_has_prefix(revoked, prefix))
+            r->st = error_set(r->error, ST_BAD_ARGUMENT,
+                              "nothing was revoked, because an unused invitation gives access to %s; "
+                              "first run raftctl invitations revoke %s",
+                              buf_text(&r->path), machine);
+    }
+}
+
 static void note_status(struct revocation *r, enum status st)
 {
     if (r->st == ST_OK && st != ST_USER_NOT_FOUND) /* a machine that is joining has no user yet */
@@ -83,7 +123,13 @@ static void note_status(struct revocation *r, enum status st)
 /* Each name in `roles` and `users` is followed by a NUL. */
 static enum status revoke_and_check(struct revocation *r, const char *name, struct slice roles, struct slice users)
 {
+    struct registry registry;
+
     r->holder = name;
+    r->users = users;
+    registry_init(&registry, r->client);
+    note_status(r, registry_list(&registry, REGISTRY_INVITATIONS, check_invitation, r, r->error));
+    registry_fini(&registry);
     for (struct slice rest = roles; r->st == ST_OK && rest.len;)
         note_status(r, role_list_rights(r->client, options_next_value(&rest), revoke_right, r, r->error));
     for (struct slice rest = roles; r->st == ST_OK && rest.len;)

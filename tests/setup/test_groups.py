@@ -75,6 +75,32 @@ def test_a_revocation_ends_the_access_or_names_what_is_left(fleet):
     assert "/db" not in a.run("raftctl user list")
 
 
+def test_the_open_invitation_of_a_group_brings_no_revoked_right_back(machines):
+    (a,) = set_up(machines)
+    a.run(f"raftctl put /db/key 1\nraftctl invite web --prefix /db {MOUNT_ONLY} --uses 5 >group")
+    machines["b"].run(f"{JOIN}\nraftctl get /db/key")
+    a.run("raftctl user revoke --group web /db")
+    for name in "cb":
+        machines[name].run(f"{JOIN}\n{GET}")
+        assert "denied" in refusal(machines[name], "raftctl get /db/key")
+
+
+@pytest.mark.parametrize("in_group", [False, True])
+def test_a_revocation_fails_while_an_invitation_would_undo_it(machines, in_group):
+    (a,), b = set_up(machines), machines["b"]
+    a.run(INVITE if in_group else f"raftctl invite b {MOUNT_ONLY} >group")
+    b.run(JOIN)
+    name = host_name(b) if in_group else "b"
+    holder = "--group web" if in_group else "mount-b"
+    a.run(f"raftctl put /db/key 1\nraftctl user grant {holder} /db --read-write\nraftctl user grant {holder} /d")
+    for prefix in "/", "/db/part", "/db":
+        a.run(f"raftctl invite {name} {MOUNT_ONLY} --prefix {prefix} >again")
+        assert f"invitations revoke {name}" in refusal(a, f"raftctl user revoke {holder} /db")
+    a.run(f"raftctl user revoke {holder} /d\nraftctl user revoke {holder} /db --keep-read")
+    a.run(f"raftctl invite other --mount-only >other\nraftctl invitations revoke {name}\nraftctl user revoke {holder} /db")
+    assert "denied" in refusal(b, "raftctl get /db/key")
+
+
 def test_a_repeated_invitation_names_every_change_of_rights(fleet):
     a, b, c = fleet
     a.run("raftctl invitations revoke web")
