@@ -25,7 +25,9 @@
 #define UNIT_NAME_LEN_MAX 100
 #define POLL_NS (200 * NS_PER_MS)
 #define FETCH_WAIT_NS (60 * NS_PER_S)
-#define COMMAND_COUNT 5 /* that can precede a final report: render, check, reload, and the health command twice */
+#define FETCH_BYTES_PER_S 62500 /* half of 1 Mbit/s, which allows for protocol overhead and other traffic */
+#define FETCH_BYTES_PER_KEY 256 /* an estimate for its metadata */
+#define COMMAND_COUNT 5         /* that can precede a final report: render, check, reload, and the health command twice */
 
 /* ---- the settings ---- */
 
@@ -201,6 +203,34 @@ static enum status read_report(struct waiter *w, struct slice prefix, struct sli
     return st;
 }
 
+/* Lists the directory or file PATH without values. Call key_set_fini even after a failure. */
+static enum status list_path(const struct waiter *w, struct key_set *keys, struct error *ret_error)
+{
+    struct slice prefix = w->install->prefix;
+    enum status st;
+
+    key_set_init(keys);
+    keys->is_keys_only = true;
+    st = listing_read_prefix(keys, w->client, prefix, ret_error);
+    if (st == ST_OK && !keys->count && prefix.len > 1)
+        st = key_set_read(keys, w->client, slice_of(prefix.data, prefix.len - 1), slice_of(NULL, 0), ret_error);
+    return st;
+}
+
+/* Sets the deadline to when PATH would have arrived on the slowest supported link. etcd lists no sizes, so only its keys count. */
+static enum status extend_deadline(const struct waiter *w, int64_t *deadline_ns, struct error *ret_error)
+{
+    struct key_set keys;
+    enum status st = list_path(w, &keys, ret_error);
+    uint64_t bytes = 0;
+
+    for (size_t n = 0; n < keys.count; n++)
+        bytes += FETCH_BYTES_PER_KEY + keys.list[n]->key.len + value_size_of(keys.list[n]);
+    *deadline_ns = clock_monotonic_ns() + (int64_t)(bytes / FETCH_BYTES_PER_S) * NS_PER_S;
+    key_set_fini(&keys);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st; /* the directory is empty, and the user may not read a file of its name */
+}
+
 /* Every step that the settings can make fail precedes the final report, so a service that is active after that report has stayed up. */
 static enum status await_version(struct waiter *w, struct error *ret_error)
 {
@@ -208,6 +238,7 @@ static enum status await_version(struct waiter *w, struct error *ret_error)
     struct slice key = slice_of(i->prefix.data, i->prefix.len - 1), parent = key.len ? parent_prefix(key) : key;
     int64_t deadline_ns = clock_monotonic_ns() + FETCH_WAIT_NS + COMMAND_COUNT * i->exec_timeout_ns, rev = 0;
     enum status st = ST_OK;
+    bool is_extended = false;
 
     while (st == ST_OK && !rev) {
         retry_pause(w->client->loop, POLL_NS);
@@ -216,8 +247,12 @@ static enum status await_version(struct waiter *w, struct error *ret_error)
             st = read_report(w, parent, slice_behind(key, parent.len), &rev, ret_error);
         if (st == ST_OK)
             st = manager_check_active(w->unit, ret_error);
-        if (st == ST_OK && !rev && clock_monotonic_ns() > deadline_ns)
-            st = error_set(ret_error, ST_TIMEOUT, "%s is running, but has reported no version; see its log", w->unit);
+        if (st != ST_OK || rev || clock_monotonic_ns() <= deadline_ns)
+            continue;
+        if (is_extended)
+            return error_set(ret_error, ST_TIMEOUT, "%s is running, but has reported no version; see its log", w->unit);
+        st = extend_deadline(w, &deadline_ns, ret_error);
+        is_extended = true;
     }
     if (st == ST_OK)
         printf("%s is enabled, and runs revision %" PRId64 "\n", w->unit, rev);
@@ -228,15 +263,9 @@ static enum status await_version(struct waiter *w, struct error *ret_error)
 
 static enum status check_published(const struct waiter *w, struct error *ret_error)
 {
-    struct slice prefix = w->install->prefix;
     struct key_set keys;
-    enum status st;
+    enum status st = list_path(w, &keys, ret_error);
 
-    key_set_init(&keys);
-    keys.is_keys_only = true;
-    st = listing_read_prefix(&keys, w->client, prefix, ret_error);
-    if (st == ST_OK && !keys.count && prefix.len > 1)
-        st = key_set_read(&keys, w->client, slice_of(prefix.data, prefix.len - 1), slice_of(NULL, 0), ret_error);
     if ((st == ST_OK || st == ST_PERMISSION_DENIED) && !keys.count)
         st = error_set(ret_error, ST_NOT_FOUND, "%s is not in the store; check PATH, or publish it", w->install->path);
     key_set_fini(&keys);

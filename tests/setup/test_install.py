@@ -3,9 +3,12 @@
 
 import shlex
 
+import network
 import pytest
+from test_certificates import set_up
 from test_run import remove_systemd, start
-from walkthrough import install, refusal, wait_for
+from waiting import wait_until
+from walkthrough import install, refusal, succeeds, wait_for
 
 SETTINGS = "/etc/raftfs/sync/app.env"
 # Each has characters that a settings file must quote.
@@ -77,6 +80,21 @@ def test_a_working_unit_survives_settings_that_do_not_work(host):
         host.run(f"cmp {SETTINGS} before\nraftctl put /app/limit {limit}")
         wait_for(host, f"grep -x {limit} /srv/app/limit")
         assert "/srv" not in host.run("raftctl rollout /db --json || true")
+
+
+@pytest.mark.full
+def test_a_replacement_waits_for_a_large_tree_on_a_slow_link(machines):
+    """The tree needs 72 seconds, and the fixed part of the wait is one minute."""
+    if reason := network.why_not_limited():
+        pytest.skip(reason)
+    a, b = set_up(machines, b="--mount-only")
+    a.run("mkdir large\nhead -c 9000000 /dev/urandom | split -b 500000 - large/\nraftctl publish large /large")
+    b.run("raftctl sync /app /srv/app --install app")
+    machines.hosts["b"].limit(1)
+    b.run("{ raftctl sync /large /srv/large --exec-timeout 10ms --install app || true; touch ended; } >install.log 2>&1 &")
+    wait_until("the installation ends", lambda: succeeds(b, "test -e ended"), 600)
+    assert "is enabled, and runs revision" in b.run("cat install.log")
+    assert b.run("cat /srv/large/* | cksum") == a.run("cat large/* | cksum")
 
 
 def test_uninstall_releases_the_files_and_the_report(host):
