@@ -13,6 +13,9 @@
 #include "ctl/run/units.h"
 #include "ctl/setup/machine.h"
 
+/* It completes the sandbox of systemd, which raftctl run does not build. */
+#define SANDBOX_VARIABLE "RAFTFS_FORBID_UNIX_SOCKETS=yes"
+
 static struct lifecycle running(void)
 {
     struct lifecycle l = {0};
@@ -116,7 +119,7 @@ static void assert_setting(struct slice file, const char *key, const char *expec
     struct buf found = {0};
 
     for (struct text_lines lines = {.rest = file}; text_next_line(&lines, &line);)
-        if (text_setting(line, &name, &value) && slice_is(name, key))
+        if (text_setting(line, &name, &value) && slice_is(name, key) && !slice_is(value, SANDBOX_VARIABLE))
             buf_printf(&found, "%s%.*s", buf_len(&found) ? " " : "", (int)value.len, (const char *)value.data);
     assert_string_equal(buf_text(&found), expected ? expected : "");
     buf_fini(&found);
