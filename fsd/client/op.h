@@ -188,8 +188,8 @@ void op_fail_denied(struct op *op, bool is_write);
 void op_end(struct op *op); /* frees an op that has replied */
 /* Returns when op times out, unless a transfer makes further progress. */
 int64_t op_expiry_ns(const struct op *op);
-void op_abort_all(struct fs *fs);          /* at unmount: ends the ops that the kernel waits for */
-void op_force_abort_all(void *fs);         /* also ends background ops */
+void op_abort_all(struct fs *fs);  /* at unmount: ends the ops that the kernel waits for */
+void op_force_abort_all(void *fs); /* also ends background ops */
 void op_set_ino(struct op *op, struct ino *i);
 void op_set_parent(struct op *op, struct ino *i);
 void op_set_directory(struct op *op, struct ino *i); /* accepts NULL */
