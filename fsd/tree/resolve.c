@@ -570,6 +570,18 @@ static bool is_known_absent(struct op *op)
     return op_is_fresh(op);
 }
 
+/* The retry of an open gets no further one. If its file is replaced in between, only the old content fits the kernel's inode. */
+static bool retry_lacks_value(struct op *op)
+{
+    struct fs *fs = op->fs;
+    const struct ino *i;
+
+    if (!open_retries_find(&fs->tree->sent_back, buf_slice(&op->key), op_pid(op), loop_now_ns(fs->loop)))
+        return false;
+    i = ino_find(&fs->table, op->parent->view, INO_FILE, buf_slice(&op->key));
+    return !i || !i->value;
+}
+
 static void look_up(struct op *op);
 
 static void on_listed_ahead(struct op *op, int error)
@@ -588,6 +600,8 @@ static void look_up(struct op *op)
     if (f) {
         op_set_ino(op, op_pending_ino(op, f));
         op_reply_entry(op, op->ino, false);
+    } else if (retry_lacks_value(op)) {
+        ask_for_name(op);
     } else if (is_known_in_the_past(op) || is_listed(op) || is_told(op)) {
         op_reply_entry(op, op->ino, op->ino->known);
     } else if (is_known_absent(op)) {
