@@ -16,7 +16,8 @@ def test_a_failed_keep_alive_is_repeated_long_before_the_next_is_due(node, start
 
     put(node, b"/app/limit", b"1")
     with gateway.Gateway(node.client_port) as proxy:
-        start(proxy.url, "host", f"--ttl={TTL}s", clock=clock).wait_logged("sync.applied")
+        # The jumps of the clock must not time out the periodic read, since sync would then reconnect with a new lease.
+        start(proxy.url, "host", f"--ttl={TTL}s", "--command-timeout=24h", clock=clock).wait_logged("sync.applied")
         wait_until("the lease is granted", lambda: any(path.endswith("LeaseGrant") for path in proxy.calls))
         with proxy.refusing(KEEP_ALIVE, UNAVAILABLE, "etcdserver: no leader"):
             wait_until("a keep-alive is due", lambda: keep_alives() or clock.advance(TTL / 30))
