@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client cli tree rollout sign config data certs admin status setup sync run ui
+ctl_layers = client cli tree rollout sign config data certs admin status setup sync/disk sync/state sync/prepare sync/switch sync/store sync/follow sync/commands run ui
 ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs) $(SECCOMP_LIBS)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
@@ -109,36 +109,42 @@ libctl_a_SOURCES = \
 	ctl/admin/user_revoke.c \
 	ctl/admin/users.c ctl/admin/users.h \
 	ctl/admin/write_commands.c \
-	ctl/sync/agenda.c ctl/sync/agenda.h \
-	ctl/sync/health.c ctl/sync/health.h \
-	ctl/sync/trial.c ctl/sync/trial.h \
-	ctl/sync/unproven.c ctl/sync/unproven.h \
-	ctl/sync/boot.c ctl/sync/boot.h \
-	ctl/sync/rights.c ctl/sync/rights.h \
-	ctl/sync/shelf.c ctl/sync/shelf.h \
-	ctl/sync/build.c ctl/sync/build.h \
-	ctl/sync/changes.c ctl/sync/changes.h \
-	ctl/sync/check.c ctl/sync/check.h \
-	ctl/sync/deploy.c ctl/sync/deploy.h \
-	ctl/sync/follow.c ctl/sync/follow.h \
-	ctl/sync/install.c ctl/sync/install.h \
-	ctl/sync/machine.c ctl/sync/machine.h \
-	ctl/sync/monitor.c ctl/sync/monitor.h \
-	ctl/sync/ran.c ctl/sync/ran.h \
-	ctl/sync/render.c ctl/sync/render.h \
-	ctl/sync/rewind.c ctl/sync/rewind.h \
-	ctl/sync/settings.c ctl/sync/settings.h \
-	ctl/sync/unit_install.c ctl/sync/unit_install.h \
-	ctl/sync/exchange.c ctl/sync/in_place.c ctl/sync/switch.h ctl/sync/unit_command.c ctl/sync/unit_command.h \
-	ctl/sync/unit_release.c ctl/sync/unit_release.h \
-	ctl/sync/hook.c ctl/sync/hook.h \
-	ctl/sync/mirror.c ctl/sync/mirror.h \
-	ctl/sync/reporter.c ctl/sync/reporter.h \
-	ctl/sync/trigger.c ctl/sync/trigger.h \
-	ctl/sync/trust.c ctl/sync/trust.h \
-	ctl/sync/update.c ctl/sync/update.h \
-	ctl/sync/walk.c ctl/sync/walk.h \
-	ctl/sync/commands.h ctl/sync/pulse.h ctl/sync/rollout_command.c ctl/sync/sync_command.c \
+	ctl/sync/commands/commands.h \
+	ctl/sync/commands/rollout_command.c \
+	ctl/sync/commands/sync_command.c \
+	ctl/sync/commands/unit_command.c ctl/sync/commands/unit_command.h \
+	ctl/sync/commands/unit_install.c ctl/sync/commands/unit_install.h \
+	ctl/sync/commands/unit_release.c ctl/sync/commands/unit_release.h \
+	ctl/sync/commands/unit_settings.c ctl/sync/commands/unit_settings.h \
+	ctl/sync/disk/boot_id.c ctl/sync/disk/boot_id.h \
+	ctl/sync/disk/loop_yield.h \
+	ctl/sync/disk/rights.c ctl/sync/disk/rights.h \
+	ctl/sync/disk/walk.c ctl/sync/disk/walk.h \
+	ctl/sync/follow/agenda.c ctl/sync/follow/agenda.h \
+	ctl/sync/follow/deploy.c ctl/sync/follow/deploy.h \
+	ctl/sync/follow/follow.c ctl/sync/follow/follow.h \
+	ctl/sync/follow/health.c ctl/sync/follow/health.h \
+	ctl/sync/follow/trial.c ctl/sync/follow/trial.h \
+	ctl/sync/follow/update.c ctl/sync/follow/update.h \
+	ctl/sync/prepare/build.c ctl/sync/prepare/build.h \
+	ctl/sync/prepare/changes.c ctl/sync/prepare/changes.h \
+	ctl/sync/prepare/check.c ctl/sync/prepare/check.h \
+	ctl/sync/prepare/hook.c ctl/sync/prepare/hook.h \
+	ctl/sync/prepare/render.c ctl/sync/prepare/render.h \
+	ctl/sync/state/kept_tree.c ctl/sync/state/kept_tree.h \
+	ctl/sync/state/local_edits.c ctl/sync/state/local_edits.h \
+	ctl/sync/state/machine.c ctl/sync/state/machine.h \
+	ctl/sync/state/mirror.c ctl/sync/state/mirror.h \
+	ctl/sync/state/past_signatures.c ctl/sync/state/past_signatures.h \
+	ctl/sync/state/rewind.c ctl/sync/state/rewind.h \
+	ctl/sync/store/reporter.c ctl/sync/store/reporter.h \
+	ctl/sync/store/trigger.c ctl/sync/store/trigger.h \
+	ctl/sync/store/trust.c ctl/sync/store/trust.h \
+	ctl/sync/store/unproven.c ctl/sync/store/unproven.h \
+	ctl/sync/switch/exchange.c \
+	ctl/sync/switch/in_place.c \
+	ctl/sync/switch/install.c ctl/sync/switch/install.h \
+	ctl/sync/switch/switch.h \
 	ctl/data/check.c ctl/data/check.h \
 	ctl/data/check_keys.c ctl/data/check_keys.h \
 	ctl/data/export.c ctl/data/export.h \

@@ -17,7 +17,7 @@
 #include "ctl/data/save.h"
 #include "ctl/run/commands.h"
 #include "ctl/status/status.h"
-#include "ctl/sync/commands.h"
+#include "ctl/sync/commands/commands.h"
 #include "ctl/setup/commands.h"
 #include "ctl/ui/commands.h"
 

@@ -19,7 +19,7 @@
 #include "common/mem.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/manager.h"
-#include "ctl/sync/walk.h"
+#include "ctl/sync/disk/walk.h"
 #include "net/socket/unix_packet.h"
 
 #define DEFAULT_PATH "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"

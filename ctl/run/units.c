@@ -7,7 +7,7 @@
 
 #include "common/mem.h"
 #include "ctl/setup/machine.h"
-#include "ctl/sync/settings.h"
+#include "ctl/sync/commands/unit_settings.h"
 
 #define SUFFIX ".service"
 #define INSTANCE_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789:_.-\\"

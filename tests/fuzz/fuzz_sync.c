@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes the files of raftctl sync: the input is used as a settings file, and as a manifest. */
-#include "ctl/sync/changes.h"
-#include "ctl/sync/settings.h"
+#include "ctl/sync/prepare/changes.h"
+#include "ctl/sync/commands/unit_settings.h"
 #include "tests/fuzz/fuzz.h"
 
 static struct settings file;

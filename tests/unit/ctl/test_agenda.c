@@ -3,7 +3,7 @@
 #include "tests/unit/check.h"
 
 #include "common/clock.h"
-#include "ctl/sync/agenda.h"
+#include "ctl/sync/follow/agenda.h"
 
 #define START_NS (1000 * NS_PER_S)
 #define SETTLE_NS (500 * NS_PER_MS)

@@ -1,0 +1,231 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl rollout: lists the hosts that sync a directory, waits for them, forgets retired ones, or lists its records. */
+#include "ctl/sync/commands/commands.h"
+
+#include <stdio.h>
+
+#include "common/clock.h"
+#include "common/escape.h"
+#include "ctl/rollout/abort.h"
+#include "ctl/rollout/overview.h"
+#include "ctl/rollout/procedure.h"
+#include "ctl/rollout/record_text.h"
+#include "ctl/tree/path.h"
+
+#define SUBDIRECTORIES_SHOWN_MAX 20
+
+struct rollout_conf {
+    struct client_conf client;
+    const char *words[1]; /* PATH */
+    const char *forget;
+    int64_t wait_timeout_ns;
+    bool waits, forgets_missing, is_json, is_metrics, aborts, is_history;
+};
+
+static const struct option_row rows[] = {
+    {"json", OPTION_BOOL, offsetof(struct rollout_conf, is_json), "false", 0, 0, "Print the list as JSON."},
+    {"metrics", OPTION_BOOL, offsetof(struct rollout_conf, is_metrics), "false", 0, 0, "Print it as metrics for Prometheus."},
+    {"history", OPTION_BOOL, offsetof(struct rollout_conf, is_history), "false", 0, 0,
+     "List the last publications and rollouts instead, each with its outcome."},
+    {"abort", OPTION_BOOL, offsetof(struct rollout_conf, aborts), "false", 0, 0,
+     "End the rollout in waves, so that its hosts return to the proven version."},
+    {"wait", OPTION_BOOL, offsetof(struct rollout_conf, waits), "false", 0, 0, "Wait until all hosts have applied the current revision."},
+    {"wait-timeout", OPTION_DURATION, offsetof(struct rollout_conf, wait_timeout_ns), "5m", CLIENT_NS_MIN, CLIENT_NS_MAX,
+     "Time after which --wait fails."},
+    {"forget", OPTION_TEXT, offsetof(struct rollout_conf, forget), "", 0, 0, "HOST\tRemove a retired host from the list."},
+    {"forget-missing", OPTION_BOOL, offsetof(struct rollout_conf, forgets_missing), "false", 0, 0,
+     "Remove all hosts that are no longer running from the list."},
+};
+
+/* A user who may not read the plan still gets the hosts. */
+static enum status print_hosts(const struct rollout_conf *conf, struct client *c, const struct fleet *f, const struct tree_version *tree,
+                               struct error *ret_error)
+{
+    struct stored_plan s;
+    enum status st = stored_plan_read(&s, c, c->scope, ret_error);
+    struct overview o = {c->scope, f, tree, s.is_current ? &s : NULL, clock_wall_ns() / NS_PER_S};
+    struct buf text = {0};
+
+    if (st == ST_PERMISSION_DENIED)
+        st = ST_OK;
+    if (st == ST_OK && conf->is_metrics)
+        overview_metrics(&o, &text);
+    else if (st == ST_OK && (f->count || conf->is_json))
+        overview_table(&o, conf->is_json, &text);
+    else if (st == ST_OK)
+        fputs("raftctl: no host syncs this PATH; start raftctl sync with the same one, or name the directory of a synced file\n", stderr);
+    fputs(buf_text(&text), stdout);
+    buf_fini(&text);
+    stored_plan_fini(&s);
+    return st;
+}
+
+static enum status print_history(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
+{
+    struct records rs;
+    enum status st = records_read(&rs, c, c->scope, 0, ret_error);
+
+    if (rs.is_denied)
+        st = client_explain_denial(c, ADVICE_READ, c->scope, ret_error);
+    else if (st == ST_OK && (rs.count || conf->is_json))
+        records_print(&rs, conf->is_json);
+    else if (st == ST_OK)
+        fputs("raftctl: this PATH has no records; give the PATH of a publish command\n", stderr);
+    records_fini(&rs);
+    return st;
+}
+
+/* These lines go to standard error, because scripts read the table. */
+static enum status mention_records(struct client *c, struct error *ret_error)
+{
+    struct buf text = {0};
+    struct records rs;
+    enum status st = records_read(&rs, c, c->scope, 0, ret_error);
+    const struct record *live = records_find_rev(&rs, rs.live_rev);
+
+    if (live) {
+        buf_append_text(&text, "live: ");
+        record_describe(live, &text);
+        buf_append_text(&text, live->confirm_s ? ", not confirmed yet\n" : "\n");
+    }
+    records_describe_rollout(&rs, &text);
+    fputs(buf_text(&text), stderr);
+    records_fini(&rs);
+    buf_fini(&text);
+    return st;
+}
+
+static enum status abort_rollout(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
+{
+    const struct record *live;
+    struct buf text = {0};
+    struct records rs;
+    bool is_aborted = false;
+    enum status st = abort_waves(c, c->scope, &is_aborted, ret_error);
+
+    if (st != ST_OK || is_aborted)
+        return st;
+    st = records_read(&rs, c, c->scope, 0, ret_error);
+    live = records_find_rev(&rs, rs.live_rev);
+    if (live && live->outcome == RECORD_RUNNING)
+        buf_append_text(&text, "--abort ends only waves, and the running rollout is published already");
+    else
+        buf_printf(&text, "no rollout of %s is in progress", conf->words[0]);
+    if (live) {
+        buf_append_text(&text, "; to undo ");
+        record_describe(live, &text);
+        buf_append_text(&text, ", run raftctl undo ");
+        key_to_shell_path(c->scope, &text);
+    }
+    if (st == ST_OK)
+        st = error_set(ret_error, ST_NOT_FOUND, "%s", buf_text(&text));
+    records_fini(&rs);
+    buf_fini(&text);
+    return st;
+}
+
+static enum status forget_hosts(const struct rollout_conf *conf, struct client *c, const struct fleet *f, struct error *ret_error)
+{
+    struct buf name = {0};
+    bool is_found = false;
+    enum status st = ST_OK;
+
+    for (size_t i = 0; st == ST_OK && i < f->count; i++) {
+        const struct host *h = &f->hosts[i];
+        bool is_named = slice_is(h->name, conf->forget);
+        if (!is_named && (h->is_alive || !conf->forgets_missing))
+            continue;
+        is_found |= is_named;
+        st = fleet_forget(c, c->scope, h->name, ret_error);
+        buf_clear(&name);
+        escape_name(h->name, &name);
+        if (st == ST_OK)
+            printf("%s: forgotten%s\n", buf_text(&name), h->is_alive ? "; if it is still running, its next report lists it again" : "");
+    }
+    buf_fini(&name);
+    if (st == ST_OK && *conf->forget && !is_found)
+        st = error_set(ret_error, ST_NOT_FOUND, "no host named \"%s\" syncs %s; run raftctl rollout without --forget for the list",
+                       conf->forget, conf->words[0]);
+    return st;
+}
+
+/* The list has the hosts of one directory, so that the metrics of two directories never count a host twice. */
+static void mention_subdirectories(struct client *c)
+{
+    struct buf path = {0};
+    struct error ignored; /* the hosts have been printed */
+    struct fleet f;
+
+    if (fleet_read(&f, c, c->scope, FLEET_BELOW, &ignored) == ST_OK)
+        for (size_t i = 0, shown = 0; i < f.count && shown < SUBDIRECTORIES_SHOWN_MAX; i++) {
+            if (slice_equal(f.hosts[i].prefix, i ? f.hosts[i - 1].prefix : c->scope))
+                continue;
+            buf_clear(&path);
+            key_to_shell_path(f.hosts[i].prefix, &path);
+            fprintf(stderr, "other hosts sync a subdirectory: raftctl rollout %s\n", buf_text(&path));
+            shown++;
+        }
+    fleet_fini(&f);
+    buf_fini(&path);
+}
+
+static enum status run(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
+{
+    bool forgets = *conf->forget || conf->forgets_missing;
+    struct tree_version version;
+    struct fleet f;
+    enum status st;
+
+    if (conf->aborts)
+        return abort_rollout(conf, c, ret_error);
+    if (conf->is_history)
+        return print_history(conf, c, ret_error);
+    if (conf->waits)
+        return rollout_wait(c, c->scope, &(struct rollout_options){.waves.answer_ns = conf->wait_timeout_ns}, ret_error);
+    st = fleet_read_version(c, c->scope, 0, &version, ret_error);
+    if (st != ST_OK)
+        return st;
+    st = fleet_read(&f, c, c->scope, FLEET_EXACT, ret_error);
+    if (st == ST_OK)
+        st = forgets ? forget_hosts(conf, c, &f, ret_error) : print_hosts(conf, c, &f, &version, ret_error);
+    fleet_fini(&f);
+    fflush(stdout);
+    if (st != ST_OK || forgets || conf->is_json || conf->is_metrics)
+        return st;
+    mention_subdirectories(c);
+    return mention_records(c, ret_error);
+}
+
+static enum status run_rollout(struct command_call *call, struct error *ret_error)
+{
+    const struct rollout_conf *conf = call->conf;
+    struct buf prefix = {0};
+    enum status st;
+
+    if (conf->is_json + conf->is_metrics + conf->aborts + conf->waits + (*conf->forget || conf->forgets_missing) > 1)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--metrics, --abort, --json, --wait and --forget exclude each other; give one of them");
+    if (conf->is_history && (conf->is_metrics || conf->aborts || conf->waits || *conf->forget || conf->forgets_missing))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--history only lists the records; combine it with no other option than --json");
+    if (!conf->waits && command_has_option(call, "wait-timeout"))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
+    st = path_to_prefix(conf->words[0], &prefix, ret_error);
+    if (st == ST_OK)
+        st = client_open(call->client, &conf->client, ret_error);
+    call->client->scope = buf_slice(&prefix);
+    if (st == ST_OK)
+        st = run(conf, call->client, ret_error);
+    buf_fini(&prefix);
+    return st;
+}
+
+const struct command rollout_command = {
+    .name = "rollout",
+    .arguments = "PATH",
+    .summary = "List the hosts that sync PATH, and the revisions that they run.",
+    .example = "raftctl rollout /app",
+    .kind = COMMAND_CONNECTS_ITSELF,
+    COMMAND_CONF(struct rollout_conf),
+    COMMAND_ROWS(rows),
+    .run_fn = run_rollout,
+};

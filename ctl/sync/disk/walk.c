@@ -1,0 +1,443 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/disk/walk.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "common/file.h"
+
+#define READ_BYTES 65536
+
+int walk_open_dir(int parent_fd, const char *name)
+{
+    return openat(parent_fd, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+}
+
+int walk_open_file(int dir_fd, const char *name)
+{
+    return openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+}
+
+void walk_close(int fd)
+{
+    int error = errno;
+
+    if (fd >= 0)
+        close(fd);
+    errno = error;
+}
+
+int walk_open_parent(int root_fd, const char *path, const char **ret_name)
+{
+    int fd = fcntl(root_fd, F_DUPFD_CLOEXEC, 0);
+
+    for (const char *slash; fd >= 0 && (slash = strchr(path, '/')); path = slash + 1) {
+        char name[PATH_MAX];
+        int parent_fd = fd;
+        snprintf(name, sizeof name, "%.*s", (int)(slash - path), path);
+        fd = walk_open_dir(parent_fd, name);
+        walk_close(parent_fd);
+    }
+    *ret_name = path;
+    return fd;
+}
+
+bool walk_exists(int dir_fd, const char *name)
+{
+    struct stat s;
+
+    return fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+{
+    int fd = walk_open_dir(parent_fd, name), error;
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    const struct dirent *d = NULL;
+
+    while (dir && (d = file_next(dir)) && visit_fn(arg, fd, d->d_name))
+        continue;
+    error = errno;
+    if (dir)
+        closedir(dir);
+    else
+        walk_close(fd);
+    errno = error;
+    return dir && !d && !error;
+}
+
+/* ---- hiding ---- */
+
+bool walk_is_hidden(const char *path)
+{
+    size_t len = strlen(path);
+
+    return len >= strlen(WALK_HIDDEN_SUFFIX) && strcmp(path + len - strlen(WALK_HIDDEN_SUFFIX), WALK_HIDDEN_SUFFIX) == 0;
+}
+
+bool walk_can_hide(const char *path)
+{
+    const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
+
+    return strchr(name, '.') && !walk_is_hidden(name) && strlen(name) + strlen(WALK_HIDDEN_SUFFIX) <= NAME_MAX &&
+           strlen(path) + strlen(WALK_HIDDEN_SUFFIX) < PATH_MAX;
+}
+
+const char *walk_stored_name(const char *path, bool is_hidden, char ret_path[PATH_MAX])
+{
+    if (!is_hidden)
+        return path;
+    snprintf(ret_path, PATH_MAX, "%s" WALK_HIDDEN_SUFFIX, path);
+    return ret_path;
+}
+
+static bool hide_entry(void *arg, int dir_fd, const char *name)
+{
+    static char hidden[PATH_MAX]; /* not on the stack of a recursive walk */
+
+    pulse_beat(arg);
+    if (!file_is_mount_point(dir_fd, name) && !walk_each(dir_fd, name, hide_entry, arg) && errno == ENOTDIR && walk_can_hide(name))
+        renameat(dir_fd, name, dir_fd, walk_stored_name(name, true, hidden));
+    return true;
+}
+
+void walk_hide(int parent_fd, const char *name, const struct pulse *pulse)
+{
+    struct pulse copy = *pulse;
+
+    walk_each(parent_fd, name, hide_entry, &copy);
+}
+
+/* ---- copying and moving ---- */
+
+bool walk_copy_bytes(int from_fd, int to_fd, const struct pulse *pulse)
+{
+    static uint8_t bytes[READ_BYTES];
+    ssize_t n;
+
+    while ((n = read(from_fd, bytes, sizeof bytes)) > 0 && file_write_all(to_fd, bytes, (size_t)n))
+        pulse_beat(pulse);
+    return n == 0;
+}
+
+static bool flush_parent(struct place p)
+{
+    const char *name;
+    int fd = walk_open_parent(p.dir_fd, p.name, &name);
+    bool is_ok = fd >= 0 && fsync(fd) == 0;
+
+    walk_close(fd);
+    return is_ok;
+}
+
+bool walk_copy_file(struct place from, struct place to, const struct pulse *pulse)
+{
+    static char target[PATH_MAX];
+    const struct place copy = {to.dir_fd, WALK_HIDDEN_SUFFIX};
+    int from_fd = -1, fd = -1, error;
+    struct stat s;
+    bool is_ok = fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) == 0;
+
+    unlinkat(copy.dir_fd, copy.name, 0);
+    if (is_ok && S_ISLNK(s.st_mode)) {
+        memset(target, 0, sizeof target);
+        is_ok = readlinkat(from.dir_fd, from.name, target, sizeof target - 1) > 0 && symlinkat(target, copy.dir_fd, copy.name) == 0;
+    } else {
+        errno = !is_ok ? ENOENT : S_ISREG(s.st_mode) ? EBUSY : EXDEV;
+        is_ok = is_ok && S_ISREG(s.st_mode) && !file_is_mount_point(from.dir_fd, from.name) &&
+                (from_fd = walk_open_file(from.dir_fd, from.name)) >= 0 &&
+                (fd = openat(copy.dir_fd, copy.name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR)) >= 0 &&
+                walk_copy_bytes(from_fd, fd, pulse);
+    }
+    if (is_ok && fd >= 0) /* a user who may write to either directory can have put another file under the name meanwhile */
+        is_ok = rights_clone((struct place){from_fd, ""}, (struct place){fd, ""}) &&
+                futimens(fd, (struct timespec[]){s.st_atim, s.st_mtim}) == 0 && fsync(fd) == 0;
+    else if (is_ok)
+        is_ok = rights_clone(from, copy) &&
+                utimensat(copy.dir_fd, copy.name, (struct timespec[]){s.st_atim, s.st_mtim}, AT_SYMLINK_NOFOLLOW) == 0;
+    is_ok = is_ok && renameat(copy.dir_fd, copy.name, to.dir_fd, to.name) == 0 && flush_parent(to);
+    error = errno;
+    if (!is_ok)
+        unlinkat(copy.dir_fd, copy.name, 0);
+    walk_close(from_fd);
+    walk_close(fd);
+    errno = error;
+    return is_ok;
+}
+
+struct mover {
+    int to_fd;
+    const struct pulse *pulse;
+};
+
+static bool move_entry(void *arg, int dir_fd, const char *name)
+{
+    const struct mover *m = arg;
+
+    pulse_beat(m->pulse);
+    return walk_move((struct place){dir_fd, name}, (struct place){m->to_fd, name}, m->pulse);
+}
+
+bool walk_move(struct place from, struct place to, const struct pulse *pulse)
+{
+    struct mover m = {.to_fd = -1, .pulse = pulse};
+    struct stat s;
+    bool is_ok;
+
+    if (renameat(from.dir_fd, from.name, to.dir_fd, to.name) == 0)
+        return true;
+    if ((errno != EXDEV && errno != ENOTEMPTY && errno != EEXIST) || fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        return false;
+    if (!S_ISDIR(s.st_mode))
+        return walk_copy_file(from, to, pulse) && unlinkat(from.dir_fd, from.name, 0) == 0;
+    errno = EBUSY;
+    is_ok = !file_is_mount_point(from.dir_fd, from.name) &&
+            (mkdirat(to.dir_fd, to.name, S_IRWXU) == 0 ? rights_clone(from, to) : errno == EEXIST) &&
+            (m.to_fd = walk_open_dir(to.dir_fd, to.name)) >= 0 && walk_each(from.dir_fd, from.name, move_entry, &m) &&
+            fsync(m.to_fd) == 0 && unlinkat(from.dir_fd, from.name, AT_REMOVEDIR) == 0;
+    walk_close(m.to_fd);
+    return is_ok;
+}
+
+/* ---- removing ---- */
+
+struct remover {
+    const struct pulse *pulse;
+    int error; /* the first one */
+};
+
+/* Goes on after an error, so that one entry of another user does not keep the others on the disk. */
+static bool remove_entry(void *arg, int dir_fd, const char *name)
+{
+    struct remover *r = arg;
+    bool is_removed;
+
+    pulse_beat(r->pulse);
+    is_removed = unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT || (errno == EISDIR && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0);
+    if (!is_removed && (errno == ENOTEMPTY || errno == EEXIST)) { /* a mount point gives EBUSY */
+        bool is_open =
+            faccessat(dir_fd, name, R_OK | W_OK | X_OK, AT_EACCESS) == 0 || fchmodat(dir_fd, name, S_IRWXU, AT_SYMLINK_NOFOLLOW) == 0;
+        is_removed = is_open && walk_each(dir_fd, name, remove_entry, r) && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0;
+    }
+    if (!is_removed && !r->error)
+        r->error = errno;
+    return true;
+}
+
+bool walk_remove(int parent_fd, const char *name, const struct pulse *pulse)
+{
+    struct remover r = {.pulse = pulse};
+
+    remove_entry(&r, parent_fd, name);
+    errno = r.error;
+    return !r.error;
+}
+
+/* ---- scanning and listing ---- */
+
+struct scanner {
+    struct manifest *manifest;
+    const struct pulse *pulse;
+    struct scan *scan;
+    struct buf path; /* of the current directory, with a '/' unless it is the root */
+    unsigned depth;
+};
+
+/* Computes the digest of a file's contents, or of a link's target. */
+static bool hash_entry(struct scanner *w, int dir_fd, const char *name, mode_t mode, uint8_t ret_sha256[DIGEST_SHA256_BYTES])
+{
+    static uint8_t bytes[READ_BYTES]; /* not on the stack of a recursive walk */
+    struct digest *d = digest_new_sha256();
+    int fd = S_ISLNK(mode) ? -1 : walk_open_file(dir_fd, name);
+    ssize_t n = S_ISLNK(mode) ? readlinkat(dir_fd, name, (char *)bytes, sizeof bytes) : -1;
+
+    if (n > 0)
+        digest_add(d, slice_of(bytes, (size_t)n));
+    for (; fd >= 0 && (n = read(fd, bytes, sizeof bytes)) > 0; pulse_beat(w->pulse))
+        digest_add(d, slice_of(bytes, (size_t)n));
+    digest_end(d, ret_sha256);
+    digest_free(d);
+    walk_close(fd);
+    return n >= 0;
+}
+
+static bool has_owner(const struct owner *o, const struct stat *s)
+{
+    return !o || ((o->uid == NO_UID || o->uid == s->st_uid) && (o->gid == NO_GID || o->gid == s->st_gid));
+}
+
+/*
+ * A directory may inherit the set-group-ID bit. With an ACL, the group bits are its mask, which setfacl(1) adjusts. In a directory that was
+ * handed over, sync needs the group bits, and cannot change them.
+ */
+static bool has_mode(const struct manifest_entry *e, const struct stat *s)
+{
+    mode_t ignored = (S_ISDIR(e->mode) ? S_ISGID & ~e->mode : 0) | (e->rights & RIGHTS_HAS_ACL || rights_are_handed_over(s) ? S_IRWXG : 0);
+
+    return !(((e->mode & ~e->withheld) ^ s->st_mode) & ~ignored);
+}
+
+static bool is_intact(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
+{
+    uint8_t sha256[DIGEST_SHA256_BYTES];
+
+    if (e->is_shared || !has_owner(w->scan->owner, s))
+        return e->is_shared && S_ISDIR(s->st_mode);
+    if (S_ISDIR(s->st_mode))
+        return has_mode(e, s);
+    if (!has_mode(e, s) || e->identity.size != s->st_size)
+        return false;
+    if (w->scan->skips_contents)
+        return s->st_nlink == 1 && file_identity_matches(&e->identity, s);
+    if (file_identity_matches(&e->identity, s))
+        return true;
+    if (!hash_entry(w, dir_fd, name, e->mode, sha256)) /* its mode may deny sync itself */
+        return errno == EACCES && e->identity.inode == s->st_ino && e->identity.mtime_ns == file_identity_of(s).mtime_ns;
+    if (memcmp(sha256, e->sha256, sizeof sha256) != 0)
+        return false;
+    e->identity = file_identity_of(s);
+    return true;
+}
+
+static void compare_entry(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
+{
+    e->found = (struct file_access){s->st_mode, s->st_uid, s->st_gid};
+    if (S_ISDIR(s->st_mode) || (file_identity_matches(&e->identity, s) ? !e->rights : !w->scan->skips_contents))
+        e->rights = rights_digest((struct place){dir_fd, name});
+    e->is_intact = is_intact(w, e, dir_fd, name, s);
+    w->scan->intact_count += e->is_intact;
+}
+
+/* Appends the real name to w->path, and returns whether `name` is a hidden one. */
+static bool append_name(struct scanner *w, const char *name, bool finds_hidden)
+{
+    bool is_hidden = finds_hidden && walk_is_hidden(name) && strlen(name) > strlen(WALK_HIDDEN_SUFFIX);
+
+    buf_append(&w->path, name, strlen(name) - (is_hidden ? strlen(WALK_HIDDEN_SUFFIX) : 0));
+    return is_hidden;
+}
+
+/* What cannot be read, or has just been removed, is not intact. That must not keep an update from replacing it. */
+static bool scan_entry(void *arg, int dir_fd, const char *name)
+{
+    struct scanner *w = arg;
+    size_t dir_len = buf_len(&w->path);
+    struct manifest_entry *e;
+    struct stat s;
+    bool is_ok = true, is_hidden = append_name(w, name, w->scan->finds_hidden);
+
+    pulse_beat(w->pulse);
+    w->scan->found_count++;
+    e = manifest_find(w->manifest, buf_text(&w->path));
+    if (e && e->found.mode) /* it exists under both names */
+        e = NULL;
+    if (!e && w->scan->removes_foreign) {
+        is_ok = walk_remove(dir_fd, name, w->pulse);
+    } else if (!e) {
+        if (!w->scan->foreign_count++)
+            buf_append_slice(&w->scan->first_foreign, buf_slice(&w->path));
+    } else if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0) {
+        e->is_hidden |= is_hidden;
+        compare_entry(w, e, dir_fd, name, &s);
+        buf_append_byte(&w->path, '/');
+        is_ok = !S_ISDIR(s.st_mode) || walk_each(dir_fd, name, scan_entry, w) || errno == EACCES || errno == ENOENT;
+    } else {
+        is_ok = errno == EACCES || errno == ENOENT;
+    }
+    w->path.end = w->path.start + dir_len;
+    return is_ok;
+}
+
+bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct pulse *pulse, struct scan *s)
+{
+    struct scanner w = {.manifest = m, .pulse = pulse, .scan = s};
+    struct stat root;
+    bool is_ok;
+
+    for (size_t i = 0; i < m->count; i++) {
+        m->entries[i].is_intact = false;
+        m->entries[i].is_hidden &= !s->finds_hidden;
+        m->entries[i].found = (struct file_access){0};
+    }
+    if (fstatat(parent_fd, name, &root, AT_SYMLINK_NOFOLLOW) < 0)
+        return errno == ENOENT;
+    s->found_count++;
+    if (m->count)
+        compare_entry(&w, m->entries, parent_fd, name, &root);
+    is_ok = walk_each(parent_fd, name, scan_entry, &w);
+    buf_fini(&w.path);
+    return is_ok;
+}
+
+static bool list_entry(void *arg, int dir_fd, const char *name)
+{
+    struct scanner *w = arg;
+    size_t dir_len = buf_len(&w->path);
+    struct manifest_entry *e;
+    struct stat s;
+    bool is_ok, is_hidden;
+
+    pulse_beat(w->pulse);
+    if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        return false;
+    is_hidden = append_name(w, w->manifest->count ? name : "", !S_ISDIR(s.st_mode));
+    e = manifest_add(w->manifest, w->manifest->count ? buf_text(&w->path) : MANIFEST_ROOT, s.st_mode & (S_IFMT | ACCESSPERMS));
+    if (S_ISDIR(s.st_mode)) {
+        e->mode |= S_IRWXU | (s.st_mode & S_ISVTX);
+        buf_append_text(&w->path, w->depth ? "/" : "");
+        errno = ENAMETOOLONG;
+        is_ok = w->depth++ <= MANIFEST_DEPTH_MAX && walk_each(dir_fd, name, list_entry, w);
+        w->depth--;
+    } else {
+        e->identity = file_identity_of(&s);
+        e->is_hidden = is_hidden;
+        errno = EINVAL;
+        is_ok = w->depth && (S_ISREG(s.st_mode) || S_ISLNK(s.st_mode)) && hash_entry(w, dir_fd, name, s.st_mode, e->sha256);
+    }
+    w->path.end = w->path.start + dir_len;
+    return is_ok;
+}
+
+bool walk_list(int parent_fd, const char *name, const struct pulse *pulse, struct manifest *m)
+{
+    struct scanner w = {.manifest = m, .pulse = pulse};
+    bool is_ok = list_entry(&w, parent_fd, name);
+
+    if (is_ok)
+        manifest_sort(m);
+    buf_fini(&w.path);
+    return is_ok;
+}
+
+/* ---- flushing ---- */
+
+struct flush {
+    int fd, error;
+};
+
+static void *run_syncfs(void *arg)
+{
+    struct flush *f = arg;
+
+    f->error = syncfs(f->fd) < 0 ? errno : 0;
+    return NULL;
+}
+
+/* syncfs can take longer than the lease lasts, so it runs on a thread. */
+bool walk_syncfs(int fd, const struct pulse *pulse)
+{
+    struct flush f = {.fd = fd};
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, run_syncfs, &f) != 0)
+        run_syncfs(&f);
+    else
+        while (pthread_tryjoin_np(thread, NULL) == EBUSY)
+            pulse_pause(pulse);
+    errno = f.error;
+    return !f.error;
+}

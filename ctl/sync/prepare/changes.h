@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which operations turn a shared directory from one version into the next. Pure: it needs both manifests freshly scanned. */
+#ifndef CTL_SYNC_PREPARE_CHANGES_H
+#define CTL_SYNC_PREPARE_CHANGES_H
+
+#include "ctl/tree/manifest.h"
+
+/* Marks the directories of `next` that exist without sync having created them. */
+void changes_mark_shared(const struct manifest *current, struct manifest *next);
+/* Returns the entry of `current` that can stay for `e`, or NULL. */
+const struct manifest_entry *changes_find_kept(const struct manifest *current, const struct manifest_entry *e);
+/* Replaces next->changes: removals come first, deepest first. Returns the first change that displaces something foreign, or NULL. */
+const struct local_change *changes_plan(const struct manifest *current, struct manifest *next, bool is_forced);
+
+#endif

@@ -1,0 +1,186 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/prepare/check.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#define VIEW "view"
+
+struct view {
+    struct mirror *mirror;
+    const struct manifest *plan;
+    struct buf real;     /* the entry that is being added; the view has it at the same path below `root` */
+    struct buf root;     /* the path of view/ */
+    struct slice except; /* in a directory above DIR: the name that leads to DIR */
+    bool binds_foreign;  /* otherwise foreign entries are symbolic links, which would point to themselves once DIR is covered */
+    struct buf mounts;   /* see struct hook_call */
+    int error;           /* of the first entry that could not be created */
+};
+
+/* Returns the path in the view for v->real. */
+static const char *in_view(struct view *v, char ret_path[PATH_MAX])
+{
+    if (snprintf(ret_path, PATH_MAX, "%s%s", buf_text(&v->root), buf_text(&v->real)) >= PATH_MAX)
+        v->error = ENAMETOOLONG;
+    return ret_path;
+}
+
+static void add_mount(struct view *v, const char *source, const char *target)
+{
+    buf_append(&v->mounts, source, strlen(source) + 1);
+    buf_append(&v->mounts, target, strlen(target) + 1);
+}
+
+static void graft(struct view *v, int dir_fd, const char *name, bool binds)
+{
+    char path[PATH_MAX], target[PATH_MAX] = "";
+    bool is_link = readlinkat(dir_fd, name, target, sizeof target - 1) > 0;
+    struct stat s;
+    int result;
+
+    in_view(v, path);
+    if (v->error)
+        return;
+    if (is_link || !binds || fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0) {
+        result = symlink(is_link ? target : buf_text(&v->real), path);
+    } else {
+        result = S_ISDIR(s.st_mode) ? mkdir(path, S_IRWXU) : mknod(path, S_IFREG | S_IRUSR, 0);
+        add_mount(v, buf_text(&v->real), path);
+    }
+    if (result < 0)
+        v->error = errno;
+}
+
+static bool is_foreign(struct view *v)
+{
+    const char *dir = mirror_dir(v->mirror), *path = buf_text(&v->real) + (dir[1] ? strlen(dir) : 0) + 1;
+    const struct manifest_entry *old = manifest_find(&v->mirror->current, path);
+
+    return !manifest_find(v->plan, path) && (!old || old->is_shared);
+}
+
+static bool add_entry(void *arg, int dir_fd, const char *name)
+{
+    struct view *v = arg;
+    size_t len = buf_len(&v->real);
+
+    pulse_beat(&v->mirror->pulse);
+    buf_printf(&v->real, "/%s", name);
+    if (!mirror_is_state_name(name) && (v->except.len ? !slice_is(v->except, name) : is_foreign(v)))
+        graft(v, dir_fd, name, v->binds_foreign && !v->except.len);
+    v->real.end = v->real.start + len;
+    return !v->error;
+}
+
+/* The service cannot rely on listing a directory that sync cannot read, so that is no error. */
+static void add_entries(struct view *v)
+{
+    walk_each(AT_FDCWD, buf_len(&v->real) ? buf_text(&v->real) : "/", add_entry, v);
+}
+
+/* Leaves the path of DIR in v->real. */
+static void add_ancestors(struct view *v)
+{
+    char path[PATH_MAX];
+
+    for (struct slice rest = slice_of_text(mirror_dir(v->mirror) + 1); rest.len && !v->error;) {
+        v->except = slice_cut_at(&rest, '/');
+        if (mkdir(in_view(v, path), ACCESSPERMS & ~(mode_t)(S_IWGRP | S_IWOTH)) < 0)
+            v->error = errno;
+        add_entries(v);
+        buf_append_byte(&v->real, '/');
+        buf_append_slice(&v->real, v->except);
+    }
+    v->except = slice_of(NULL, 0);
+}
+
+static void add_foreign(struct view *v)
+{
+    size_t len = buf_len(&v->real);
+
+    for (size_t i = 0; i < v->plan->count && !v->error; i++) {
+        const struct manifest_entry *e = &v->plan->entries[i];
+        if (!S_ISDIR(e->mode) || !S_ISDIR(e->found.mode))
+            continue;
+        if (i)
+            buf_printf(&v->real, "/%s", e->path);
+        add_entries(v);
+        v->real.end = v->real.start + len;
+    }
+}
+
+/* `dir` is the new version in the view. */
+static enum status run_in_view(const struct hook *check, struct view *v, const char *dir, struct error *ret_error)
+{
+    struct mirror *m = v->mirror;
+    const struct manifest_entry *last = &v->plan->entries[v->plan->count - 1];
+    bool can_mount = hook_can_mount(m), covers_file = m->layout == LAYOUT_FILE && S_ISREG(last->mode) && S_ISREG(last->found.mode);
+    bool is_temporary = can_mount && !v->plan->entries[0].found.mode; /* DIR is needed as a mount point */
+    struct hook_call call = {.dir = dir, .rev = v->plan->rev, .runs_in_dir = true};
+    struct buf file = {0};
+    enum status st;
+
+    v->binds_foreign = can_mount && !covers_file;
+    if (mirror_is_shared(m))
+        add_foreign(v);
+    errno = v->error;
+    if (v->error)
+        return mirror_fail(m, "create", VIEW, ret_error);
+    if (is_temporary && mkdir(mirror_dir(m), S_IRWXU) < 0)
+        return error_set(ret_error, ST_IO, "cannot create %s: %s", mirror_dir(m), strerror(errno));
+    buf_printf(&file, "%s/%s", dir, last->path);
+    if (can_mount)
+        add_mount(v, covers_file ? buf_text(&file) : dir, covers_file ? buf_text(&m->path) : mirror_dir(m));
+    buf_append_byte(&v->real, '/');
+    if (v->binds_foreign && slice_has_prefix(buf_slice(&v->root), buf_slice(&v->real))) /* the mount covers the state directory */
+        call.dir = mirror_dir(m);
+    call.mounts = buf_slice(&v->mounts);
+    st = hook_run(check, m, &call, ret_error);
+    if (is_temporary)
+        rmdir(mirror_dir(m));
+    buf_fini(&file);
+    return st;
+}
+
+static enum status verify_build(struct mirror *m, struct manifest *plan, struct error *ret_error)
+{
+    struct scan s = {.removes_foreign = true};
+
+    if (!walk_scan(m->state_fd, MIRROR_BUILD, plan, &m->pulse, &s))
+        return mirror_fail(m, "clean", MIRROR_BUILD, ret_error);
+    for (size_t i = 0; i < plan->count; i++)
+        if (!plan->entries[i].is_intact)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "the check changed or removed %.300s; make --check work on a copy",
+                             plan->entries[i].path);
+    return ST_OK;
+}
+
+enum status check_run(const struct hook *check, struct mirror *m, struct manifest *plan, struct error *ret_error)
+{
+    struct view v = {.mirror = m, .plan = plan};
+    enum status st = mirror_discard(m, VIEW, ret_error);
+    struct error ignored;
+    char dir[PATH_MAX];
+
+    if (st != ST_OK)
+        return st;
+    buf_printf(&v.root, "%s/" VIEW, buf_text(&m->state_path));
+    add_ancestors(&v);
+    in_view(&v, dir);
+    errno = v.error;
+    if (v.error || renameat(m->state_fd, MIRROR_BUILD, AT_FDCWD, dir) < 0) {
+        st = mirror_fail(m, "create", VIEW, ret_error);
+    } else {
+        st = run_in_view(check, &v, dir, ret_error);
+        if (renameat(AT_FDCWD, dir, m->state_fd, MIRROR_BUILD) < 0 && st == ST_OK)
+            st = mirror_fail(m, "rename", VIEW, ret_error);
+    }
+    (void)!mirror_discard(m, VIEW, &ignored); /* or before the next check */
+    buf_fini(&v.real);
+    buf_fini(&v.root);
+    buf_fini(&v.mounts);
+    return st == ST_OK ? verify_build(m, plan, ret_error) : st;
+}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs the operator's commands. Nothing from the store is ever part of a command line or of the environment. */
+#ifndef CTL_SYNC_PREPARE_HOOK_H
+#define CTL_SYNC_PREPARE_HOOK_H
+
+#include "ctl/sync/state/mirror.h"
+
+struct hook {
+    const char *name;    /* for error messages */
+    const char *command; /* for /bin/sh; empty: succeed */
+    int64_t timeout_ns;
+};
+
+struct hook_call {
+    const char *dir; /* of the version */
+    int64_t rev;
+    bool runs_in_dir;    /* otherwise it runs in sync's working directory */
+    const char *output;  /* the directory for a render command, whose messages go only to standard error; otherwise NULL */
+    const char *log;     /* the file of the state directory for its messages; NULL: MIRROR_OUTPUT */
+    struct slice mounts; /* to bind in a mount namespace of the command: sources and targets in turn, each with a NUL */
+};
+
+/* Runs the command and waits. After a failure, the error has the end of its output. At the timeout its process group is killed. */
+enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_call *call, struct error *ret_error) MUST_CHECK;
+/* Returns whether this process may give a command a mount namespace. */
+bool hook_can_mount(struct mirror *m);
+/* Makes the kernel reap the orphans that a container's first process inherits. hook_run reaps them itself while it waits. */
+void hook_reap_orphans(void);
+/* Terminates the running command, if any. Safe in a signal handler. */
+void hook_terminate(void);
+
+#endif

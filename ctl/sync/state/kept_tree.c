@@ -1,0 +1,216 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/state/kept_tree.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+static const char *name_manifest(const char *name, char ret_name[NAME_MAX])
+{
+    snprintf(ret_name, NAME_MAX, "%s.manifest", name);
+    return ret_name;
+}
+
+bool shelf_load(struct mirror *m, const char *name, struct scan *s, struct manifest *ret_list)
+{
+    char file[NAME_MAX];
+    struct error ignored;
+
+    s->finds_hidden = true;
+    if (mirror_load(m, name_manifest(name, file), ret_list, &ignored) != ST_OK ||
+        (ret_list->count && !walk_scan(m->state_fd, name, ret_list, &m->pulse, s)))
+        manifest_clear(ret_list);
+    buf_fini(&s->first_foreign);
+    return ret_list->count > 0;
+}
+
+enum status shelf_save(struct mirror *m, const char *name, const struct manifest *list, struct error *ret_error)
+{
+    char file[NAME_MAX];
+
+    name_manifest(name, file);
+    return list ? mirror_save(m, file, list, ret_error) : mirror_discard(m, file, ret_error);
+}
+
+bool shelf_has_manifest(struct mirror *m, const char *name)
+{
+    char file[NAME_MAX];
+
+    return walk_exists(m->state_fd, name_manifest(name, file));
+}
+
+/* ---- renaming entries ---- */
+
+/* Keeps the directory of the last entry open. */
+struct cursor {
+    int root_fd, dir_fd;
+    const char *path, *name; /* of that entry */
+};
+
+static void cursor_move(struct cursor *c, const char *path)
+{
+    size_t len = c->path ? (size_t)(c->name - c->path) : 0;
+
+    if (c->path && c->dir_fd >= 0 && strncmp(c->path, path, len) == 0 && !strchr(path + len, '/')) {
+        c->name = path + len;
+    } else {
+        walk_close(c->dir_fd);
+        c->dir_fd = walk_open_parent(c->root_fd, path, &c->name);
+    }
+    c->path = path;
+}
+
+static void cursor_close(struct cursor *c)
+{
+    walk_close(c->dir_fd);
+    walk_close(c->root_fd);
+}
+
+/*
+ * Renames the entry from its stored name in one directory to the name for `hides` in another. A rename sets the change time, so an entry that
+ * was as recorded gets the new one; any other loses its inode.
+ */
+static bool rename_entry(struct manifest_entry *e, const struct cursor *from, const struct cursor *to, bool hides)
+{
+    char old_name[PATH_MAX], new_name[PATH_MAX];
+    const char *source = walk_stored_name(from->name, e->is_hidden, old_name), *target = walk_stored_name(to->name, hides, new_name);
+    struct stat s;
+    bool is_same;
+
+    if (from->dir_fd < 0 || fstatat(from->dir_fd, source, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        return false;
+    is_same = S_ISDIR(e->mode) ? s.st_ino == e->identity.inode : file_identity_matches(&e->identity, &s);
+    errno = ENOENT;
+    if (S_ISDIR(s.st_mode) != S_ISDIR(e->mode) || renameat(from->dir_fd, source, to->dir_fd, target) < 0)
+        return false;
+    e->is_hidden = hides;
+    if (!is_same)
+        e->identity.inode = 0;
+    else if (!S_ISDIR(e->mode) && fstatat(to->dir_fd, target, &s, AT_SYMLINK_NOFOLLOW) == 0)
+        e->identity.ctime_ns = file_identity_of(&s).ctime_ns;
+    return true;
+}
+
+/* Returns the number of renames. errno is the last error, or 0. */
+static size_t rename_all(struct mirror *m, const char *name, struct manifest *list, bool hides)
+{
+    struct cursor c = {.root_fd = walk_open_dir(m->state_fd, name), .dir_fd = -1};
+    size_t count = 0;
+    int error = 0;
+
+    for (size_t i = 0; c.root_fd >= 0 && i < list->count; i++) {
+        struct manifest_entry *e = &list->entries[i];
+        if (e->is_hidden == hides || S_ISDIR(e->mode) || !walk_can_hide(e->path))
+            continue;
+        cursor_move(&c, e->path);
+        if (rename_entry(e, &c, &c, hides))
+            count++;
+        else if (errno != ENOENT)
+            error = errno;
+        pulse_beat(&m->pulse);
+    }
+    cursor_close(&c);
+    errno = error;
+    return count;
+}
+
+bool shelf_hide(struct mirror *m, const char *name, struct manifest *list)
+{
+    return mirror_hides(m) && rename_all(m, name, list, true);
+}
+
+bool shelf_reveal(struct mirror *m, const char *name, struct manifest *list, bool flushes)
+{
+    size_t count = rename_all(m, name, list, false);
+
+    return !errno && (!count || !flushes || walk_syncfs(m->state_fd, &m->pulse));
+}
+
+void shelf_hide_all(struct mirror *m)
+{
+    static const char *const names[] = {MIRROR_PREVIOUS, MIRROR_SOURCE, MIRROR_PROVEN};
+    struct manifest list;
+    struct error ignored;
+
+    manifest_init(&list);
+    for (size_t i = 0; mirror_hides(m) && i < sizeof names / sizeof *names; i++) {
+        if (!shelf_load(m, names[i], &(struct scan){.skips_contents = true}, &list))
+            walk_hide(m->state_fd, names[i], &m->pulse);
+        else if (shelf_hide(m, names[i], &list))
+            (void)!shelf_save(m, names[i], &list, &ignored);
+    }
+    manifest_fini(&list);
+}
+
+/* ---- reusing entries ---- */
+
+/* The copy of a link does not keep its modification time. */
+static bool is_equal(const struct manifest_entry *a, const struct manifest_entry *b)
+{
+    return a->found.mode == b->found.mode && a->found.uid == b->found.uid && a->found.gid == b->found.gid && a->rights == b->rights &&
+           a->withheld == b->withheld && a->revoked == b->revoked && (S_ISLNK(a->mode) || a->identity.mtime_ns == b->identity.mtime_ns) &&
+           memcmp(a->sha256, b->sha256, sizeof a->sha256) == 0;
+}
+
+static void exclude_parent(struct manifest *plan, const char *path)
+{
+    struct manifest_entry *parent = manifest_find_parent(plan, path);
+
+    if (parent)
+        parent->is_reused = false;
+}
+
+static void exclude_parents_of_removed(struct manifest *plan, const struct manifest *old)
+{
+    for (size_t i = 1; i < old->count; i++)
+        if (!manifest_find(plan, old->entries[i].path))
+            exclude_parent(plan, old->entries[i].path);
+}
+
+void shelf_plan(struct mirror *m, const char *name, const struct manifest *old, struct manifest *plan)
+{
+    struct scan s = {.skips_contents = true};
+    struct manifest list;
+
+    manifest_init(&list);
+    if (shelf_load(m, name, &s, &list) && s.foreign_count)
+        manifest_clear(&list);
+    exclude_parents_of_removed(plan, &list);
+    exclude_parents_of_removed(plan, old);
+    plan->entries[0].is_reused = false;
+    for (struct manifest_entry *e = plan->entries + plan->count - 1; e > plan->entries; e--) { /* contents before their directory */
+        const struct manifest_entry *stored = e->is_reused ? manifest_find(&list, e->path) : NULL;
+        e->is_reused = stored && stored->is_intact && is_equal(stored, manifest_find(old, e->path));
+        if (e->is_reused)
+            manifest_adopt(e, stored);
+        else
+            exclude_parent(plan, e->path);
+    }
+    manifest_fini(&list);
+}
+
+bool shelf_take(struct mirror *m, const char *name, struct manifest *plan, int build_fd)
+{
+    struct cursor from = {.root_fd = walk_open_dir(m->state_fd, name), .dir_fd = -1}, to = {.root_fd = build_fd, .dir_fd = -1};
+    struct error ignored;
+    bool is_ok = shelf_save(m, name, NULL, &ignored) == ST_OK;
+
+    for (struct manifest_entry *e = plan->entries; is_ok && e < plan->entries + plan->count; e++) {
+        if (!e->is_reused || manifest_find_parent(plan, e->path)->is_reused)
+            continue;
+        cursor_move(&from, e->path);
+        cursor_move(&to, e->path);
+        is_ok = rename_entry(e, &from, &to, false);
+        pulse_beat(&m->pulse);
+    }
+    cursor_close(&from);
+    walk_close(to.dir_fd);
+    for (size_t i = 0; i < plan->count; i++)
+        if (plan->entries[i].is_hidden)
+            exclude_parent(plan, plan->entries[i].path);
+    is_ok = is_ok && shelf_reveal(m, MIRROR_BUILD, plan, false);
+    for (size_t i = 0; i < plan->count; i++)
+        is_ok = is_ok && !plan->entries[i].is_hidden && plan->entries[i].identity.inode;
+    return is_ok;
+}

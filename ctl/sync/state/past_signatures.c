@@ -1,0 +1,84 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/state/past_signatures.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/log.h"
+#include "common/text_file.h"
+#include "ctl/tree/signature.h"
+#include "proto/fields.h"
+
+#define RAN "signatures"
+#define RAN_PARTIAL "signatures.tmp"
+#define RECENT_MAX 2
+#define RAN_BYTES_MAX ((RECENT_MAX + 2) * (size_t)SIGNATURE_BYTES_MAX)
+
+Raftfs__SyncSignatures *ran_load(struct mirror *m, struct arena *arena)
+{
+    int fd = walk_open_file(m->state_fd, RAN);
+    Raftfs__SyncSignatures *ran = NULL;
+    struct buf bytes = {0};
+
+    if (fd >= 0 && text_file_read(fd, RAN_BYTES_MAX, &bytes))
+        ran = raftfs__sync_signatures__unpack(&arena->allocator, buf_len(&bytes), buf_slice(&bytes).data);
+    if (!ran) {
+        ran = arena_alloc(arena, sizeof *ran);
+        raftfs__sync_signatures__init(ran);
+    }
+    walk_close(fd);
+    buf_fini(&bytes);
+    return ran;
+}
+
+static void save(struct mirror *m, const Raftfs__SyncSignatures *ran)
+{
+    struct buf bytes = {0};
+    struct error error;
+    int fd;
+
+    buf_commit(&bytes, raftfs__sync_signatures__pack(ran, buf_reserve(&bytes, raftfs__sync_signatures__get_packed_size(ran))));
+    fd = openat(m->state_fd, RAN_PARTIAL, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    if (fd < 0 || !file_write_all(fd, buf_slice(&bytes).data, buf_len(&bytes)) || fsync(fd) < 0 ||
+        renameat(m->state_fd, RAN_PARTIAL, m->state_fd, RAN) < 0 || fsync(m->state_fd) < 0) {
+        mirror_fail(m, "write", RAN, &error);
+        log_warning("sync.signature_lost",
+                    "cannot return to this version once its signature expires; free space, and send SIGHUP why=\"%s\"", error.text);
+    }
+    walk_close(fd);
+    buf_fini(&bytes);
+}
+
+void ran_add(struct mirror *m, struct slice file, int64_t verified_s, bool is_proven)
+{
+    Raftfs__SyncSignature added = RAFTFS__SYNC_SIGNATURE__INIT, *list[RECENT_MAX + 1] = {&added};
+    Raftfs__SyncSignatures next = RAFTFS__SYNC_SIGNATURES__INIT;
+    const Raftfs__SyncSignatures *old;
+    bool has_proven = is_proven, is_unchanged = false;
+    struct arena arena;
+
+    arena_init(&arena);
+    old = ran_load(m, &arena);
+    added.file = field_of_slice(file);
+    added.verified = verified_s;
+    added.proven = is_proven;
+    next.list = list;
+    next.n_list = 1;
+    for (size_t i = 0; i < old->n_list; i++) {
+        Raftfs__SyncSignature *s = old->list[i];
+        if (slice_equal(slice_of_field(s->file), file)) {
+            is_unchanged = i == 0 && (s->proven || !is_proven);
+            added.verified = s->verified;
+            added.proven |= s->proven && !has_proven;
+            has_proven |= added.proven;
+        } else if (next.n_list < RECENT_MAX || (s->proven && !has_proven)) {
+            list[next.n_list++] = s;
+            has_proven |= s->proven;
+        }
+    }
+    if (!is_unchanged)
+        save(m, &next);
+    arena_fini(&arena);
+}

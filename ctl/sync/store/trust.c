@@ -1,0 +1,239 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/store/trust.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "ctl/rollout/candidate.h"
+#include "ctl/sign/ssh_keygen.h"
+#include "ctl/sync/state/past_signatures.h"
+#include "fskeys/ns.h"
+#include "proto/fields.h"
+
+#define VERIFIED "signed.manifest"
+#define FIRST "first"
+#define FIRST_REMOVABLE_S 3600
+
+enum status trust_check_setup(const struct trust *t, struct error *ret_error)
+{
+    struct verification ignored;
+    enum status st;
+
+    if (!t->allowed_signers)
+        return ST_OK;
+    st = verification_run(&(struct signer_policy){.allowed_signers = t->allowed_signers}, slice_of(NULL, 0), &ignored, ret_error);
+    return st == ST_OK ? ssh_keygen_probe(ret_error) : st;
+}
+
+/* ---- comparing a plan with the signed manifest ---- */
+
+/* Appends what precedes the paths of the directory `prefix` in the signed manifest: nothing, or its own path and a '/'. */
+static void append_base(const struct manifest *files, struct slice prefix, struct buf *out)
+{
+    struct buf top = {0};
+
+    ns_path_of(files->prefix, slice_of_text("/"), &top);
+    ns_path_of(prefix, slice_of_text("/"), out);
+    buf_consume(out, buf_len(&top) - strlen(MANIFEST_EMPTY_NAME));
+    out->end -= strlen(MANIFEST_EMPTY_NAME);
+    buf_fini(&top);
+}
+
+/* The file %value of a subdirectory is a key outside its prefix, which a sync of that subdirectory does not install. */
+static size_t count_below(const struct manifest *files, struct slice base)
+{
+    size_t count = 0;
+
+    for (size_t i = 1; i < files->count; i++) {
+        struct slice path = slice_of_text(files->entries[i].path);
+        count += slice_strip_prefix(&path, base) && !slice_is(path, "%value");
+    }
+    return count;
+}
+
+static const struct manifest_entry *find_signed(const struct manifest *files, struct slice base, const char *path, struct buf *scratch)
+{
+    bool is_root = strcmp(path, MANIFEST_ROOT) == 0;
+
+    buf_clear(scratch);
+    buf_append(scratch, base.data, base.len - (is_root && base.len));
+    buf_append_text(scratch, is_root && base.len ? "" : path);
+    return manifest_find(files, buf_text(scratch));
+}
+
+/* A file of the store gets the signed digest, which the build enforces. The others have their contents already. */
+static bool bind_entry(struct manifest_entry *e, const struct manifest_entry *signed_entry)
+{
+    if (!signed_entry || e->mode != manifest_installed_mode(signed_entry->mode))
+        return false;
+    if (e->kv && key_is_candidate(e->kv))
+        digest_sha256(value_of(e->kv), e->sha256);
+    else if (e->kv)
+        memcpy(e->sha256, signed_entry->sha256, sizeof e->sha256);
+    return S_ISDIR(e->mode) || memcmp(e->sha256, signed_entry->sha256, sizeof e->sha256) == 0;
+}
+
+/* The plan may come from another listing than the signed manifest did. It must have the same entries: all of them, if is_whole. */
+static enum status bind_plan(struct manifest *plan, struct slice prefix, bool is_whole, const struct manifest *files,
+                             struct error *ret_error)
+{
+    struct buf base = {0}, scratch = {0};
+    bool is_equal = slice_has_prefix(prefix, files->prefix);
+
+    if (is_equal)
+        append_base(files, prefix, &base);
+    is_equal = is_equal && (!is_whole || plan->count == 1 + count_below(files, buf_slice(&base)));
+    for (size_t i = 0; is_equal && i < plan->count; i++)
+        is_equal = (i < 2 || strcmp(plan->entries[i - 1].path, plan->entries[i].path) < 0) &&
+                   bind_entry(&plan->entries[i], find_signed(files, buf_slice(&base), plan->entries[i].path, &scratch));
+    buf_fini(&base);
+    buf_fini(&scratch);
+    if (!is_equal)
+        return signed_tree_fail_altered(prefix, "its files are not those of the signed directory; publish all of that with --sign",
+                                        ret_error);
+    manifest_adopt_signature(plan, files);
+    return ST_OK;
+}
+
+/* ---- verifying ---- */
+
+static bool has_news(const struct manifest *files, const struct manifest *known)
+{
+    if (files->count != known->count || !slice_equal(files->signature, known->signature))
+        return true;
+    for (size_t i = 0; i < files->count; i++)
+        if (files->entries[i].mod_rev != known->entries[i].mod_rev || files->entries[i].mod_time_ns != known->entries[i].mod_time_ns)
+            return true;
+    return false;
+}
+
+/* Release 0.5.0 kept no list of signatures, so the one that it verified last becomes the first. `known` is VERIFIED, and owns the result. */
+static struct signer_policy load_policy(const struct trust *t, struct mirror *m, struct manifest *known)
+{
+    struct signer_policy p = {.allowed_signers = t->allowed_signers, .ran = ran_load(m, &known->arena)};
+    struct stat s;
+
+    if (!p.ran->n_list && known->signature.len && m->current.signer.len && fstatat(m->state_fd, VERIFIED, &s, AT_SYMLINK_NOFOLLOW) == 0) {
+        ran_add(m, known->signature, s.st_mtime, true);
+        p.ran = ran_load(m, &known->arena);
+    }
+    return p;
+}
+
+enum status trust_verify(struct trust *t, const struct trust_query *q, struct build *b, struct error *ret_error)
+{
+    struct manifest known;
+    struct signed_query query = {.client = b->client,
+                                 .prefix = q->prefix,
+                                 .listing = q->listing,
+                                 .lease = q->lease,
+                                 .known = &known,
+                                 .doubts_known = !b->is_continuous};
+    int64_t start_s = clock_wall_ns() / NS_PER_S;
+    struct signed_tree tree;
+    struct error ignored; /* without the file, sync reads more, and does not render without the store */
+    enum status st;
+
+    if (!t->allowed_signers)
+        return ST_OK;
+    manifest_init(&known);
+    (void)!mirror_load(b->mirror, VERIFIED, &known, &ignored);
+    query.policy = load_policy(t, b->mirror, &known);
+    query.policy.accepts_checks = q->is_check_only && q->lease; /* only a candidate, and not the tree of the store */
+    st = signed_tree_read(&tree, &query, ret_error);
+    b->is_store_error = tree.is_store_error;
+    if (st == ST_OK)
+        st = bind_plan(b->plan, q->prefix, true, &tree.files, ret_error);
+    if (!q->is_check_only)
+        t->scope = tree.scope;
+    if (st == ST_OK && !q->is_check_only && has_news(&tree.files, &known))
+        mirror_cache(b->mirror, VERIFIED, &tree.files);
+    if (st == ST_OK && !q->is_check_only) {
+        memcpy(t->signature, tree.files.signature.data, tree.files.signature.len);
+        t->signature_len = tree.files.signature.len;
+        t->verified_s = start_s;
+    }
+    signed_tree_fini(&tree);
+    manifest_fini(&known);
+    return st;
+}
+
+void trust_end_update(struct trust *t, struct mirror *m, bool has_run, bool is_proven)
+{
+    if (has_run && t->signature_len)
+        ran_add(m, slice_of(t->signature, t->signature_len), t->verified_s, is_proven);
+    t->signature_len = 0;
+}
+
+enum status trust_check_return(const struct trust *t, struct mirror *m, const struct manifest *version, bool is_trial,
+                               struct error *ret_error)
+{
+    struct signer_policy policy = {.allowed_signers = t->allowed_signers};
+    struct verification v = {.result = SIGNATURE_CORRUPT};
+    struct arena arena;
+    enum status st;
+
+    if (!t->allowed_signers || !version->count || (is_trial && !version->signature.len))
+        return ST_OK;
+    arena_init(&arena);
+    policy.ran = ran_load(m, &arena);
+    st = version->signer.len ? verification_run(&policy, version->signature, &v, ret_error) : ST_OK;
+    arena_fini(&arena);
+    if (st != ST_OK || v.result == SIGNATURE_TRUSTED)
+        return is_trial ? ST_OK : st;
+    return error_set(ret_error, ST_PERMISSION_DENIED, "the key that signed the proven version is no longer allowed");
+}
+
+enum status trust_note_first(const struct trust *t, struct mirror *m, struct error *ret_error)
+{
+    const struct timespec now = {.tv_sec = clock_wall_ns() / NS_PER_S};
+    enum status st = ST_OK;
+    int fd;
+
+    if (!t->allowed_signers)
+        return ST_OK;
+    unlinkat(m->state_fd, FIRST, 0); /* it may belong to an earlier user ID of the container */
+    fd = openat(m->state_fd, FIRST, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, S_IRUSR | S_IWUSR);
+    if (fd < 0 || futimens(fd, (const struct timespec[]){now, now}) < 0)
+        st = mirror_fail(m, "write", FIRST, ret_error);
+    walk_close(fd);
+    return st;
+}
+
+bool trust_may_remove_first(const struct trust *t, struct mirror *m)
+{
+    struct stat s;
+
+    if (!t->allowed_signers ||
+        (fstatat(m->state_fd, FIRST, &s, AT_SYMLINK_NOFOLLOW) == 0 && llabs(clock_wall_ns() / NS_PER_S - s.st_mtime) <= FIRST_REMOVABLE_S))
+        return true;
+    log_warning("sync.removal_refused",
+                "keeping the first version, because its rollback is unsigned and came more than an hour later; publish a signed version");
+    return false;
+}
+
+enum status trust_verify_source(const struct trust *t, struct mirror *m, struct slice prefix, struct manifest *source,
+                                struct error *ret_error)
+{
+    struct manifest files;
+    enum status st;
+
+    manifest_set_signer(source, slice_of(NULL, 0));
+    if (!t->allowed_signers)
+        return ST_OK;
+    manifest_init(&files);
+    st = mirror_load(m, VERIFIED, &files, ret_error);
+    if (st == ST_OK && !files.count)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "the fetched tree was never verified, so sync needs the store to render it");
+    if (st == ST_OK) {
+        const struct signer_policy policy = load_policy(t, m, &files);
+        st = signed_tree_reverify(&files, &policy, ret_error);
+    }
+    if (st == ST_OK && bind_plan(source, prefix, m->layout != LAYOUT_FILE, &files, ret_error) != ST_OK)
+        st = error_set(ret_error, ST_BAD_ARGUMENT, "the fetched tree is not the last verified one, so sync needs the store to render it");
+    manifest_fini(&files);
+    return st;
+}
