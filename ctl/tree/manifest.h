@@ -52,7 +52,7 @@ struct manifest_entry {
     bool is_intact;             /* the last scan found the entry as it was written */
     bool is_proven;             /* no version that the update undoes has added it, so its removal does not bring back the original */
     bool is_hidden;             /* in the state directory: the file has its hidden name (walk.h) */
-    bool is_reused;             /* of a planned entry: the build does not create it, because DIR keeps it or a shelf supplies it */
+    bool is_reused;             /* of a planned entry: the build does not create it, because DIR keeps it or a kept tree supplies it */
 };
 
 struct manifest {

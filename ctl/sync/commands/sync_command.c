@@ -104,12 +104,12 @@ static enum status sync_once(const struct sync_conf *conf, struct updater *u, st
 
     (void)!install_resume(u->mirror, &u->reload, &warning); /* even if the store is down */
     st = client_open(u->client, &conf->client, ret_error);
-    u->mirror->pulse.loop = u->client->loop;
+    u->mirror->yield.loop = u->client->loop;
     if (st == ST_OK)
         st = update_find_layout(u, &key, ret_error);
     if (st == ST_OK)
         st = update_run(u, &update, ret_error);
-    u->mirror->pulse.loop = NULL;
+    u->mirror->yield.loop = NULL;
     client_close(u->client);
     if (u->mirror->state_fd >= 0 && mirror_tidy(u->mirror, &warning) != ST_OK)
         fprintf(stderr, "raftctl: warning: %s; remove it by hand\n", warning.text);
@@ -178,7 +178,7 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
     hook_reap_orphans();
     st = mirror_open(&mirror, options, ret_error);
     if (st == ST_OK)
-        shelf_hide_all(&mirror);
+        kept_tree_hide_all(&mirror);
     if (st == ST_OK)
         st = conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, host, &u, ret_error);
     unproven_fini(&u.unproven);

@@ -85,7 +85,7 @@ static enum status remove_state(struct mirror *m, const struct hook *reload, str
 
     if (st != ST_OK && m->machine.phase != PHASE_IDLE) /* the target may have half of a version */
         return st;
-    if (!walk_each(m->state_fd, ".", remove_unless_foreign, &m->pulse))
+    if (!walk_each(m->state_fd, ".", remove_unless_foreign, &m->yield))
         return mirror_fail(m, "empty", "", ret_error);
     admin_print("%s stays as it is, and is no longer synced", buf_text(&m->path));
     if (rmdir(buf_text(&m->state_path)) < 0)

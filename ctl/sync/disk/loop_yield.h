@@ -8,24 +8,24 @@
 #include "common/clock.h"
 #include "net/event/loop.h"
 
-#define PULSE_NS (20 * NS_PER_MS)
+#define LOOP_YIELD_NS (20 * NS_PER_MS)
 
-struct pulse {
+struct loop_yield {
     struct loop *loop; /* NULL while there is no client */
 };
 
 /* Cheap enough to call for each file. */
-static inline void pulse_beat(const struct pulse *p)
+static inline void loop_yield_if_due(const struct loop_yield *p)
 {
-    if (p->loop && clock_monotonic_ns() - loop_now_ns(p->loop) >= PULSE_NS)
+    if (p->loop && clock_monotonic_ns() - loop_now_ns(p->loop) >= LOOP_YIELD_NS)
         loop_run_once(p->loop, 0);
 }
 
 /* Sleeps for a moment, between two polls. */
-static inline void pulse_pause(const struct pulse *p)
+static inline void loop_yield_pause(const struct loop_yield *p)
 {
-    nanosleep(&(struct timespec){.tv_nsec = PULSE_NS / 10}, NULL);
-    pulse_beat(p);
+    nanosleep(&(struct timespec){.tv_nsec = LOOP_YIELD_NS / 10}, NULL);
+    loop_yield_if_due(p);
 }
 
 #endif

@@ -99,28 +99,28 @@ static bool hide_entry(void *arg, int dir_fd, const char *name)
 {
     static char hidden[PATH_MAX]; /* not on the stack of a recursive walk */
 
-    pulse_beat(arg);
+    loop_yield_if_due(arg);
     if (!file_is_mount_point(dir_fd, name) && !walk_each(dir_fd, name, hide_entry, arg) && errno == ENOTDIR && walk_can_hide(name))
         renameat(dir_fd, name, dir_fd, walk_stored_name(name, true, hidden));
     return true;
 }
 
-void walk_hide(int parent_fd, const char *name, const struct pulse *pulse)
+void walk_hide(int parent_fd, const char *name, const struct loop_yield *yield)
 {
-    struct pulse copy = *pulse;
+    struct loop_yield copy = *yield;
 
     walk_each(parent_fd, name, hide_entry, &copy);
 }
 
 /* ---- copying and moving ---- */
 
-bool walk_copy_bytes(int from_fd, int to_fd, const struct pulse *pulse)
+bool walk_copy_bytes(int from_fd, int to_fd, const struct loop_yield *yield)
 {
     static uint8_t bytes[READ_BYTES];
     ssize_t n;
 
     while ((n = read(from_fd, bytes, sizeof bytes)) > 0 && file_write_all(to_fd, bytes, (size_t)n))
-        pulse_beat(pulse);
+        loop_yield_if_due(yield);
     return n == 0;
 }
 
@@ -134,7 +134,7 @@ static bool flush_parent(struct place p)
     return is_ok;
 }
 
-bool walk_copy_file(struct place from, struct place to, const struct pulse *pulse)
+bool walk_copy_file(struct place from, struct place to, const struct loop_yield *yield)
 {
     static char target[PATH_MAX];
     const struct place copy = {to.dir_fd, WALK_HIDDEN_SUFFIX};
@@ -151,7 +151,7 @@ bool walk_copy_file(struct place from, struct place to, const struct pulse *puls
         is_ok = is_ok && S_ISREG(s.st_mode) && !file_is_mount_point(from.dir_fd, from.name) &&
                 (from_fd = walk_open_file(from.dir_fd, from.name)) >= 0 &&
                 (fd = openat(copy.dir_fd, copy.name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, S_IRUSR | S_IWUSR)) >= 0 &&
-                walk_copy_bytes(from_fd, fd, pulse);
+                walk_copy_bytes(from_fd, fd, yield);
     }
     if (is_ok && fd >= 0) /* a user who may write to either directory can have put another file under the name meanwhile */
         is_ok = rights_clone((struct place){from_fd, ""}, (struct place){fd, ""}) &&
@@ -171,20 +171,20 @@ bool walk_copy_file(struct place from, struct place to, const struct pulse *puls
 
 struct mover {
     int to_fd;
-    const struct pulse *pulse;
+    const struct loop_yield *yield;
 };
 
 static bool move_entry(void *arg, int dir_fd, const char *name)
 {
     const struct mover *m = arg;
 
-    pulse_beat(m->pulse);
-    return walk_move((struct place){dir_fd, name}, (struct place){m->to_fd, name}, m->pulse);
+    loop_yield_if_due(m->yield);
+    return walk_move((struct place){dir_fd, name}, (struct place){m->to_fd, name}, m->yield);
 }
 
-bool walk_move(struct place from, struct place to, const struct pulse *pulse)
+bool walk_move(struct place from, struct place to, const struct loop_yield *yield)
 {
-    struct mover m = {.to_fd = -1, .pulse = pulse};
+    struct mover m = {.to_fd = -1, .yield = yield};
     struct stat s;
     bool is_ok;
 
@@ -193,7 +193,7 @@ bool walk_move(struct place from, struct place to, const struct pulse *pulse)
     if ((errno != EXDEV && errno != ENOTEMPTY && errno != EEXIST) || fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return false;
     if (!S_ISDIR(s.st_mode))
-        return walk_copy_file(from, to, pulse) && unlinkat(from.dir_fd, from.name, 0) == 0;
+        return walk_copy_file(from, to, yield) && unlinkat(from.dir_fd, from.name, 0) == 0;
     errno = EBUSY;
     is_ok = !file_is_mount_point(from.dir_fd, from.name) &&
             (mkdirat(to.dir_fd, to.name, S_IRWXU) == 0 ? rights_clone(from, to) : errno == EEXIST) &&
@@ -206,7 +206,7 @@ bool walk_move(struct place from, struct place to, const struct pulse *pulse)
 /* ---- removing ---- */
 
 struct remover {
-    const struct pulse *pulse;
+    const struct loop_yield *yield;
     int error; /* the first one */
 };
 
@@ -216,7 +216,7 @@ static bool remove_entry(void *arg, int dir_fd, const char *name)
     struct remover *r = arg;
     bool is_removed;
 
-    pulse_beat(r->pulse);
+    loop_yield_if_due(r->yield);
     is_removed = unlinkat(dir_fd, name, 0) == 0 || errno == ENOENT || (errno == EISDIR && unlinkat(dir_fd, name, AT_REMOVEDIR) == 0);
     if (!is_removed && (errno == ENOTEMPTY || errno == EEXIST)) { /* a mount point gives EBUSY */
         bool is_open =
@@ -228,9 +228,9 @@ static bool remove_entry(void *arg, int dir_fd, const char *name)
     return true;
 }
 
-bool walk_remove(int parent_fd, const char *name, const struct pulse *pulse)
+bool walk_remove(int parent_fd, const char *name, const struct loop_yield *yield)
 {
-    struct remover r = {.pulse = pulse};
+    struct remover r = {.yield = yield};
 
     remove_entry(&r, parent_fd, name);
     errno = r.error;
@@ -241,7 +241,7 @@ bool walk_remove(int parent_fd, const char *name, const struct pulse *pulse)
 
 struct scanner {
     struct manifest *manifest;
-    const struct pulse *pulse;
+    const struct loop_yield *yield;
     struct scan *scan;
     struct buf path; /* of the current directory, with a '/' unless it is the root */
     unsigned depth;
@@ -257,7 +257,7 @@ static bool hash_entry(struct scanner *w, int dir_fd, const char *name, mode_t m
 
     if (n > 0)
         digest_add(d, slice_of(bytes, (size_t)n));
-    for (; fd >= 0 && (n = read(fd, bytes, sizeof bytes)) > 0; pulse_beat(w->pulse))
+    for (; fd >= 0 && (n = read(fd, bytes, sizeof bytes)) > 0; loop_yield_if_due(w->yield))
         digest_add(d, slice_of(bytes, (size_t)n));
     digest_end(d, ret_sha256);
     digest_free(d);
@@ -330,13 +330,13 @@ static bool scan_entry(void *arg, int dir_fd, const char *name)
     struct stat s;
     bool is_ok = true, is_hidden = append_name(w, name, w->scan->finds_hidden);
 
-    pulse_beat(w->pulse);
+    loop_yield_if_due(w->yield);
     w->scan->found_count++;
     e = manifest_find(w->manifest, buf_text(&w->path));
     if (e && e->found.mode) /* it exists under both names */
         e = NULL;
     if (!e && w->scan->removes_foreign) {
-        is_ok = walk_remove(dir_fd, name, w->pulse);
+        is_ok = walk_remove(dir_fd, name, w->yield);
     } else if (!e) {
         if (!w->scan->foreign_count++)
             buf_append_slice(&w->scan->first_foreign, buf_slice(&w->path));
@@ -352,9 +352,9 @@ static bool scan_entry(void *arg, int dir_fd, const char *name)
     return is_ok;
 }
 
-bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct pulse *pulse, struct scan *s)
+bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct loop_yield *yield, struct scan *s)
 {
-    struct scanner w = {.manifest = m, .pulse = pulse, .scan = s};
+    struct scanner w = {.manifest = m, .yield = yield, .scan = s};
     struct stat root;
     bool is_ok;
 
@@ -381,7 +381,7 @@ static bool list_entry(void *arg, int dir_fd, const char *name)
     struct stat s;
     bool is_ok, is_hidden;
 
-    pulse_beat(w->pulse);
+    loop_yield_if_due(w->yield);
     if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return false;
     is_hidden = append_name(w, w->manifest->count ? name : "", !S_ISDIR(s.st_mode));
@@ -402,9 +402,9 @@ static bool list_entry(void *arg, int dir_fd, const char *name)
     return is_ok;
 }
 
-bool walk_list(int parent_fd, const char *name, const struct pulse *pulse, struct manifest *m)
+bool walk_list(int parent_fd, const char *name, const struct loop_yield *yield, struct manifest *m)
 {
-    struct scanner w = {.manifest = m, .pulse = pulse};
+    struct scanner w = {.manifest = m, .yield = yield};
     bool is_ok = list_entry(&w, parent_fd, name);
 
     if (is_ok)
@@ -428,7 +428,7 @@ static void *run_syncfs(void *arg)
 }
 
 /* syncfs can take longer than the lease lasts, so it runs on a thread. */
-bool walk_syncfs(int fd, const struct pulse *pulse)
+bool walk_syncfs(int fd, const struct loop_yield *yield)
 {
     struct flush f = {.fd = fd};
     pthread_t thread;
@@ -437,7 +437,7 @@ bool walk_syncfs(int fd, const struct pulse *pulse)
         run_syncfs(&f);
     else
         while (pthread_tryjoin_np(thread, NULL) == EBUSY)
-            pulse_pause(pulse);
+            loop_yield_pause(yield);
     errno = f.error;
     return !f.error;
 }

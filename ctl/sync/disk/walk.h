@@ -41,21 +41,21 @@ struct scan {
  * Compares the directory `name` with a manifest, and sets `found`, is_intact and `rights` of each entry. It reads only the files whose identity has
  * changed, and records the new identity of those that are intact. A missing directory has no entries.
  */
-bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct pulse *pulse, struct scan *s);
+bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct loop_yield *yield, struct scan *s);
 /* Fills an empty manifest with the directory `name`, under the real names. Fails with EINVAL for a special file, and ENAMETOOLONG for too many levels. */
-bool walk_list(int parent_fd, const char *name, const struct pulse *pulse, struct manifest *m);
+bool walk_list(int parent_fd, const char *name, const struct loop_yield *yield, struct manifest *m);
 /* Removes as much as possible of `name` and everything below it, if it exists. It does not enter a mount point. */
-bool walk_remove(int parent_fd, const char *name, const struct pulse *pulse);
+bool walk_remove(int parent_fd, const char *name, const struct loop_yield *yield);
 /* Hides the files below `name`, as far as possible. It does not enter a mount point. */
-void walk_hide(int parent_fd, const char *name, const struct pulse *pulse);
+void walk_hide(int parent_fd, const char *name, const struct loop_yield *yield);
 /*
  * Renames an entry like mv(1): it copies where rename(2) fails with EXDEV, as between file systems and for a directory of a container's image.
  * A file always appears complete, and is on disk before its source goes. An interrupted call can be repeated, also in the other direction.
  */
-bool walk_move(struct place from, struct place to, const struct pulse *pulse);
+bool walk_move(struct place from, struct place to, const struct loop_yield *yield);
 /* Copies a file or a link with its attributes, through the temporary name WALK_HIDDEN_SUFFIX in to.dir_fd. */
-bool walk_copy_file(struct place from, struct place to, const struct pulse *pulse);
-bool walk_copy_bytes(int from_fd, int to_fd, const struct pulse *pulse);
+bool walk_copy_file(struct place from, struct place to, const struct loop_yield *yield);
+bool walk_copy_bytes(int from_fd, int to_fd, const struct loop_yield *yield);
 /* Calls visit_fn for each entry of a directory, until it returns false. */
 bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg);
 
@@ -72,6 +72,6 @@ const char *walk_stored_name(const char *path, bool is_hidden, char ret_path[PAT
 /* Closes the descriptor unless it is negative, and keeps errno. */
 void walk_close(int fd);
 /* Flushes the file system of `fd` to disk. */
-bool walk_syncfs(int fd, const struct pulse *pulse);
+bool walk_syncfs(int fd, const struct loop_yield *yield);
 
 #endif

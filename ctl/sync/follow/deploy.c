@@ -46,7 +46,7 @@ static enum status lock_dir(struct mirror *m, const struct manifest *plan, int64
     int64_t deadline_ns = clock_monotonic_ns() + LOCK_TIMEOUTS * timeout_ns;
     struct stat s;
 
-    for (;; pulse_pause(&m->pulse)) { /* the holder may remove a DIR that it has created */
+    for (;; loop_yield_pause(&m->yield)) { /* the holder may remove a DIR that it has created */
         if (!create_dir(m, plan->entries[0].mode) || (*ret_fd = walk_open_dir(AT_FDCWD, mirror_dir(m))) < 0)
             return error_set(ret_error, ST_IO, "cannot create or open the directory %s: %s", mirror_dir(m), strerror(errno));
         if ((flock(*ret_fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) && fstat(*ret_fd, &s) == 0 && s.st_nlink)
@@ -75,7 +75,7 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
     struct scan s = {.skips_contents = true};
     enum status st = mirror_scan(m, ret_error);
 
-    if (st == ST_OK && !copy_found(&m->current, plan) && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->pulse, &s))
+    if (st == ST_OK && !copy_found(&m->current, plan) && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->yield, &s))
         st = error_set(ret_error, ST_IO, "cannot list %s: %s", mirror_dir(m), strerror(errno));
     buf_fini(&s.first_foreign);
     if (mirror_is_shared(m))
@@ -205,7 +205,7 @@ static enum status rewind_to_plan(struct build *b, const struct hook *reload, bo
     manifest_init(&earlier);
     manifest_init(&last);
     probe.is_sparse = true;
-    probe.shelf = NULL;
+    probe.kept = NULL;
     st = build_run(&probe, ret_error);
     b->is_store_error = probe.is_store_error;
     *ret_is_rewound = st == ST_OK && !manifest_has_same_source(b->plan, &b->mirror->current) && rewind_load(b->mirror, &earlier, &last) &&
@@ -287,7 +287,7 @@ enum status deploy_run(struct build *b, enum deploy_mode mode, const struct hook
     b->old = &m->current;
     b->old_fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
     b->is_old_intact = m->is_intact;
-    b->shelf = mirror_is_shared(m) || mode == DEPLOY_CHECK_ONLY || rewind_needs(m, MIRROR_PREVIOUS) ? NULL : MIRROR_PREVIOUS;
+    b->kept = mirror_is_shared(m) || mode == DEPLOY_CHECK_ONLY || rewind_needs(m, MIRROR_PREVIOUS) ? NULL : MIRROR_PREVIOUS;
     b->is_sparse = mirror_is_shared(m) && !*check->command;
     if (st == ST_OK && mode == DEPLOY_RETURN && rewind_exists(m))
         st = rewind_to_plan(b, reload, &is_rewound, ret_error);

@@ -36,7 +36,7 @@ struct follower {
     struct trigger trigger;
     struct slice possible_file;  /* see update_find_layout */
     struct slice directory_host; /* the name in the reports, unless PATH is one file */
-    struct monitor monitor;
+    struct local_edits monitor;
     struct update update; /* the last one */
     struct {
         int64_t plan_id, ticket_rev;
@@ -142,7 +142,7 @@ static void return_to_proven(struct follower *f, enum departure departure, const
     else
         log_warning("sync.return_failed", "cannot return to the proven version; sync will retry why=\"%s\"", error.text);
     f->options->health->result = HEALTH_UNKNOWN;
-    monitor_reset(&f->monitor, u->mirror);
+    local_edits_reset(&f->monitor, u->mirror);
     tidy(f);
 }
 
@@ -250,7 +250,7 @@ static enum status write_report(struct follower *f, struct error *ret_error)
     r.error = buf_slice(&error);
     r.file = slice_behind(m->options.prefix, update_prefix(f->updater).len);
     r.file.len -= r.file.len > 0; /* the final '/' */
-    pulse_beat(&m->pulse);
+    loop_yield_if_due(&m->yield);
     st = reporter_send(f->options->reporter, &r, ret_error);
     buf_fini(&dir);
     buf_fini(&error);
@@ -375,9 +375,9 @@ static enum status update_and_report(struct follower *f, bool is_probe, struct e
     f->trigger.candidate = candidate_of(f);
     f->trigger.call = (struct ticket){TICKET_PREPARE, f->updater->unproven.plan_to_check, f->updater->unproven.ticket.rev};
     f->prepared.ticket_rev = 0;
-    monitor_reset(&f->monitor, m);
+    local_edits_reset(&f->monitor, m);
     if (f->update.rejection.status != ST_OK || f->update.has_kept_changes)
-        monitor_poll(&f->monitor, m);
+        local_edits_poll(&f->monitor, m);
     if (f->update.is_switched || f->update.rejection.status != ST_OK || candidate_of(f) || f->options->health->result != HEALTH_OK)
         check_health(f, f->update.is_switched);
     limit_timeouts(f);
@@ -420,7 +420,7 @@ static void scan(struct follower *f)
 {
     struct mirror *m = f->updater->mirror;
 
-    if (!monitor_poll(&f->monitor, m))
+    if (!local_edits_poll(&f->monitor, m))
         return;
     f->has_news = true;
     if (buf_len(&f->monitor.paths))
@@ -505,7 +505,7 @@ static enum status connect_store(struct follower *f, struct error *ret_error)
     f->prepared.plan_id = 0; /* a restore reuses the IDs */
     f->updater->is_continuous = false;
     f->updater->trust.scope = (struct signed_scope){0}; /* the user may have lost the permission */
-    f->updater->mirror->pulse.loop = f->client->loop;
+    f->updater->mirror->yield.loop = f->client->loop;
     f->agenda.state = SYNC_CONNECTED;
     return st;
 }
@@ -527,7 +527,7 @@ static void close_client(struct follower *f)
     trigger_cancel(&f->trigger);
     if (f->options->reporter)
         reporter_stop(f->options->reporter);
-    f->updater->mirror->pulse.loop = NULL;
+    f->updater->mirror->yield.loop = NULL;
     client_close(f->client);
 }
 

@@ -76,7 +76,7 @@ static enum status keep_signature(struct mirror *m, struct error *ret_error)
     unlinkat(m->state_fd, TRIAL_MANIFEST, 0);
     if (!m->current.signature.len)
         return ST_OK;
-    ran_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
+    past_signatures_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
     return mirror_save(m, TRIAL_MANIFEST, &m->current, ret_error);
 }
 
@@ -126,7 +126,7 @@ static enum status install_copy(const struct trial *t, struct mirror *m, const s
     if (st == ST_OK)
         st = trust_check_return(trust, m, &proven, true, ret_error);
     if (st == ST_OK &&
-        (!walk_list(m->state_fd, MIRROR_PROVEN, &m->pulse, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, MIRROR_PROVEN)) < 0))
+        (!walk_list(m->state_fd, MIRROR_PROVEN, &m->yield, &list) || (b.rendered_fd = walk_open_dir(m->state_fd, MIRROR_PROVEN)) < 0))
         st = mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
     list.rev = t->proven_rev;
     if (*t->proven_signer)

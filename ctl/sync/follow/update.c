@@ -159,7 +159,7 @@ static enum status mark_proven(struct updater *u, const struct listing *l, struc
         st = unproven_was_promoted(u->client, update_prefix(u), u->trial.id, &was_promoted, ret_error);
     b->is_store_error = st != ST_OK;
     manifest_init(&proven);
-    if (st == ST_OK && !u->trial.is_first && !walk_list(m->state_fd, MIRROR_PROVEN, &m->pulse, &proven))
+    if (st == ST_OK && !u->trial.is_first && !walk_list(m->state_fd, MIRROR_PROVEN, &m->yield, &proven))
         st = mirror_fail(m, "read", MIRROR_PROVEN, ret_error);
     for (size_t i = 1; st == ST_OK && i < m->current.count; i++)
         m->current.entries[i].is_proven = was_promoted || manifest_find(&proven, m->current.entries[i].path);
@@ -400,7 +400,7 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
     else if (failed_rev && !m->current.is_first)
         (void)!deploy_rewind(m, failed_rev, &u->trust, false, &u->reload, &ignored);
     if (m->current.rev < failed_rev && m->current.signature.len)
-        ran_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
+        past_signatures_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
 }
 
 static enum status update_from(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)

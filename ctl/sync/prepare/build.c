@@ -208,7 +208,7 @@ static enum status create_file(struct builder *w, struct manifest_entry *e, cons
 
     if (fd < 0)
         return fail(w, "create", e);
-    if (!(c.fd < 0 ? file_write_all(fd, c.value.data, c.value.len) : walk_copy_bytes(c.fd, fd, &w->mirror->pulse)) ||
+    if (!(c.fd < 0 ? file_write_all(fd, c.value.data, c.value.len) : walk_copy_bytes(c.fd, fd, &w->mirror->yield)) ||
         (mtime_ns && futimens(fd, times) < 0))
         st = fail(w, "write", e);
     else
@@ -274,7 +274,7 @@ static bool create_root(struct builder *w)
     if (stat(buf_text(&m->parent), &s) < 0)
         return false;
     parent.found = (struct file_access){s.st_mode, s.st_uid, s.st_gid};
-    is_ok = walk_remove(m->state_fd, STAND_IN, &m->pulse) && mkdirat(m->state_fd, STAND_IN, (s.st_mode & ALLPERMS) | S_IRWXU) == 0 &&
+    is_ok = walk_remove(m->state_fd, STAND_IN, &m->yield) && mkdirat(m->state_fd, STAND_IN, (s.st_mode & ALLPERMS) | S_IRWXU) == 0 &&
             inherit(w, &parent, (struct place){AT_FDCWD, buf_text(&m->parent)}, (struct place){m->state_fd, STAND_IN}) &&
             (fd = walk_open_dir(m->state_fd, STAND_IN)) >= 0 && mkdirat(fd, name, root->mode & ALLPERMS) == 0 &&
             renameat(fd, name, m->state_fd, w->name) == 0;
@@ -329,10 +329,10 @@ static enum status create_from_local(struct builder *w)
     const struct manifest *plan = w->build->plan;
     enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < plan->count; i++, pulse_beat(&w->mirror->pulse))
+    for (size_t i = 0; st == ST_OK && i < plan->count; i++, loop_yield_if_due(&w->mirror->yield))
         if (S_ISDIR(plan->entries[i].mode) && !plan->entries[i].is_reused)
             st = create_dir(w, &plan->entries[i]);
-    for (size_t i = 0; st == ST_OK && i < plan->count; i++, pulse_beat(&w->mirror->pulse))
+    for (size_t i = 0; st == ST_OK && i < plan->count; i++, loop_yield_if_due(&w->mirror->yield))
         if (!S_ISDIR(plan->entries[i].mode) && !plan->entries[i].is_reused)
             st = copy_or_queue(w, &plan->entries[i]);
     return st;
@@ -348,7 +348,7 @@ static enum status read_batch(struct builder *w, struct manifest_entry *const *b
 
     for (size_t i = 0; i < count; i++)
         keys[i] = key_of(batch[i]->kv);
-    pulse_beat(&w->mirror->pulse);
+    loop_yield_if_due(&w->mirror->yield);
     values->rev = w->build->read_rev;
     st = key_set_read_each(values, w->build->client, keys, count, w->error);
     if (st == ST_COMPACTED) {
@@ -378,7 +378,7 @@ static enum status fetch_files(struct builder *w)
         key_set_init(&values);
         st = read_batch(w, batch, count, &values);
         for (size_t i = 0; st == ST_OK && i < count; i++) {
-            pulse_beat(&w->mirror->pulse);
+            loop_yield_if_due(&w->mirror->yield);
             st = store_value(w, batch[i], value_of(key_set_find(&values, key_of(batch[i]->kv))));
         }
         key_set_fini(&values);
@@ -404,9 +404,9 @@ static enum status flush(struct builder *w)
         if (fd < 0 || fsync(fd) < 0)
             st = fail(w, "flush", e);
         walk_close(fd);
-        pulse_beat(&w->mirror->pulse);
+        loop_yield_if_due(&w->mirror->yield);
     }
-    if (st == ST_OK && w->unflushed_count > WALK_FSYNCS_MAX && !walk_syncfs(w->fd, &w->mirror->pulse))
+    if (st == ST_OK && w->unflushed_count > WALK_FSYNCS_MAX && !walk_syncfs(w->fd, &w->mirror->yield))
         st = fail(w, "flush", plan->entries);
     return st;
 }
@@ -418,15 +418,15 @@ static size_t mark_reused(const struct build *b)
     size_t count = 0;
 
     for (struct manifest_entry *e = plan->entries + 1; e < plan->entries + plan->count; e++) {
-        const struct manifest_entry *old = b->is_sparse || b->shelf ? find_unchanged(b, e) : NULL;
+        const struct manifest_entry *old = b->is_sparse || b->kept ? find_unchanged(b, e) : NULL;
         e->is_reused = old != NULL;
         if (old && b->is_sparse)
             manifest_adopt(e, old);
         for (struct manifest_entry *up = e; !old && (up = manifest_find_parent(plan, up->path)) && up->is_reused;)
             up->is_reused = false;
     }
-    if (b->shelf)
-        shelf_plan(b->mirror, b->shelf, b->old, plan);
+    if (b->kept)
+        kept_tree_plan(b->mirror, b->kept, b->old, plan);
     for (size_t i = 0; i < plan->count; i++)
         count += !plan->entries[i].is_reused;
     return count;
@@ -446,7 +446,7 @@ static enum status build_tree(struct builder *w)
     if (st == ST_OK)
         st = fetch_files(w);
     w->build->is_changed = st == ST_OK && !adopt_all(w->build, find_same_value);
-    if (w->build->is_changed && w->build->shelf && !shelf_take(m, w->build->shelf, w->build->plan, w->fd)) {
+    if (w->build->is_changed && w->build->kept && !kept_tree_take(m, w->build->kept, w->build->plan, w->fd)) {
         w->has_reuse_failed = true;
         return ST_STALE;
     }
@@ -459,7 +459,7 @@ static enum status try_build(struct build *b, bool *ret_has_reuse_failed, struct
     enum status st = ST_OK;
     mode_t old_umask;
 
-    if (!walk_remove(w.mirror->state_fd, w.name, &w.mirror->pulse))
+    if (!walk_remove(w.mirror->state_fd, w.name, &w.mirror->yield))
         st = mirror_discard(w.mirror, w.name, ret_error);
     if (st != ST_OK || adopt_all(b, find_unchanged))
         return st;
@@ -471,11 +471,11 @@ static enum status try_build(struct build *b, bool *ret_has_reuse_failed, struct
     free(w.missing);
     walk_close(w.fd);
     if (st != ST_OK || !b->is_changed) /* frees a full disk */
-        walk_remove(w.mirror->state_fd, w.name, &w.mirror->pulse);
+        walk_remove(w.mirror->state_fd, w.name, &w.mirror->yield);
     return st;
 }
 
-/* The state of a shelf must never stop an update. shelf_plan overwrites the identities that a copy of rendered files needs. */
+/* The state of a kept tree must never stop an update. kept_tree_plan overwrites the identities that a copy of rendered files needs. */
 enum status build_run(struct build *b, struct error *ret_error)
 {
     size_t bytes = b->plan->count * sizeof *b->plan->entries;
@@ -487,11 +487,11 @@ enum status build_run(struct build *b, struct error *ret_error)
         if (walk_is_hidden(b->plan->entries[i].path))
             return error_set(ret_error, ST_BAD_ARGUMENT, "%.300s: sync reserves names that end with " WALK_HIDDEN_SUFFIX "; rename it",
                              b->plan->entries[i].path);
-    planned = b->shelf ? memcpy(mem_alloc(bytes), b->plan->entries, bytes) : NULL;
+    planned = b->kept ? memcpy(mem_alloc(bytes), b->plan->entries, bytes) : NULL;
     st = try_build(b, &has_reuse_failed, ret_error);
     if (planned && has_reuse_failed) {
         memcpy(b->plan->entries, planned, bytes);
-        b->shelf = NULL;
+        b->kept = NULL;
         b->fetched_count = 0;
         st = try_build(b, &has_reuse_failed, ret_error);
     }
@@ -504,7 +504,7 @@ enum status build_run(struct build *b, struct error *ret_error)
 /* Includes the files that were changed locally, since the service has been running on them. They get no digest. */
 static void list_present(struct mirror *m, int dir_fd, bool is_spare, struct manifest *ret_list)
 {
-    for (size_t i = 0; i < m->current.count; i++, pulse_beat(&m->pulse)) {
+    for (size_t i = 0; i < m->current.count; i++, loop_yield_if_due(&m->yield)) {
         const struct manifest_entry *e = &m->current.entries[i];
         const char *name;
         int parent_fd = replaces(e) ? walk_open_parent(dir_fd, e->path, &name) : -1;
@@ -534,7 +534,7 @@ enum status build_copy(struct mirror *m, const char *name, bool is_spare, bool *
         list_present(m, b.old_fd, is_spare, &list);
     *ret_has_copy = list.count > 0;
     if (*ret_has_copy && (st = build_run(&b, ret_error)) == ST_OK && is_spare)
-        st = shelf_save(m, name, &list, ret_error);
+        st = kept_tree_save(m, name, &list, ret_error);
     walk_close(b.old_fd);
     manifest_fini(&list);
     buf_fini(&s.first_foreign);
@@ -546,7 +546,7 @@ void build_spare(struct mirror *m)
     struct error ignored;
     bool has_copy;
 
-    if (m->layout == LAYOUT_EXCHANGE && m->stored.phase == PHASE_IDLE && !shelf_has_manifest(m, MIRROR_PREVIOUS) &&
+    if (m->layout == LAYOUT_EXCHANGE && m->stored.phase == PHASE_IDLE && !kept_tree_has_manifest(m, MIRROR_PREVIOUS) &&
         !rewind_needs(m, MIRROR_PREVIOUS))
         (void)!build_copy(m, MIRROR_PREVIOUS, true, &has_copy, &ignored);
 }

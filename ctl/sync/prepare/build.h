@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Builds one version of the tree in the mirror's build/ directory. A file that the old version has is taken from a shelf (kept_tree.h) or copied,
+ * Builds one version of the tree in the mirror's build/ directory. A file that the old version has is taken from a kept tree (kept_tree.h) or copied,
  * because programs such as cron distrust a file with two hard links. Every entry is created exclusively, in a directory that the build has
  * just created, so no path can lead through a symbolic link.
  *
@@ -26,7 +26,7 @@ struct build {
     bool keeps_changes;    /* DIR stays as it is if it has this version. deploy_run clears this if it has another */
     bool is_source;        /* the tree stays in the state directory, and gets no --owner */
     bool is_sparse;        /* leave out the entries that stay in place */
-    const char *shelf;     /* from which to take unchanged entries, or NULL */
+    const char *kept;      /* from which to take unchanged entries, or NULL */
     const char *copy_name; /* NULL, or the name to build instead of build/, with hidden files */
     /* Results. */
     size_t fetched_count;
@@ -38,7 +38,7 @@ struct build {
 /* Builds the plan, and flushes it to disk. */
 enum status build_run(struct build *b, struct error *ret_error) MUST_CHECK;
 /*
- * Copies the current version as it is in DIR now to `name` in the state directory. A spare is a shelf with the owners and rights of DIR; any
+ * Copies the current version as it is in DIR now to `name` in the state directory. A spare is a kept tree with the owners and rights of DIR; any
  * other copy has the published modes. *ret_has_copy is false if DIR does not exist.
  */
 enum status build_copy(struct mirror *m, const char *name, bool is_spare, bool *ret_has_copy, struct error *ret_error) MUST_CHECK;

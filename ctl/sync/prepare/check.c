@@ -67,7 +67,7 @@ static bool add_entry(void *arg, int dir_fd, const char *name)
     struct view *v = arg;
     size_t len = buf_len(&v->real);
 
-    pulse_beat(&v->mirror->pulse);
+    loop_yield_if_due(&v->mirror->yield);
     buf_printf(&v->real, "/%s", name);
     if (!mirror_is_state_name(name) && (v->except.len ? !slice_is(v->except, name) : is_foreign(v)))
         graft(v, dir_fd, name, v->binds_foreign && !v->except.len);
@@ -149,7 +149,7 @@ static enum status verify_build(struct mirror *m, struct manifest *plan, struct 
 {
     struct scan s = {.removes_foreign = true};
 
-    if (!walk_scan(m->state_fd, MIRROR_BUILD, plan, &m->pulse, &s))
+    if (!walk_scan(m->state_fd, MIRROR_BUILD, plan, &m->yield, &s))
         return mirror_fail(m, "clean", MIRROR_BUILD, ret_error);
     for (size_t i = 0; i < plan->count; i++)
         if (!plan->entries[i].is_intact)

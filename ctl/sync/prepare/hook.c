@@ -217,7 +217,7 @@ static pid_t spawn(const struct hook *h, struct mirror *m, const struct hook_cal
 }
 
 /* Returns false if the command was killed at the timeout. It also reaps orphans, which a container's first process inherits. */
-static bool wait_for_exit(const struct hook *h, const struct pulse *pulse, pid_t pid, int *ret_status)
+static bool wait_for_exit(const struct hook *h, const struct loop_yield *yield, pid_t pid, int *ret_status)
 {
     int64_t deadline_ns = clock_monotonic_ns() + h->timeout_ns;
     bool is_in_time = true;
@@ -233,8 +233,8 @@ static bool wait_for_exit(const struct hook *h, const struct pulse *pulse, pid_t
             kill(-pid, SIGKILL);
         }
         if (!ended)
-            sigtimedwait(&child, NULL, &(struct timespec){.tv_nsec = PULSE_NS});
-        pulse_beat(pulse);
+            sigtimedwait(&child, NULL, &(struct timespec){.tv_nsec = LOOP_YIELD_NS});
+        loop_yield_if_due(yield);
     }
     INVARIANT(ended == pid);
     pthread_sigmask(SIG_SETMASK, &old_mask, NULL);
@@ -298,7 +298,7 @@ enum status hook_run(const struct hook *h, struct mirror *m, const struct hook_c
     if (pid < 0) {
         st = error_set(ret_error, ST_IO, "cannot start the %s: %s", h->name, strerror(errno));
     } else {
-        bool is_in_time = wait_for_exit(h, &m->pulse, pid, &status);
+        bool is_in_time = wait_for_exit(h, &m->yield, pid, &status);
         running_pid = 0;
         if (!is_in_time || status)
             st = fail(h, is_in_time, status, fd, ret_error);

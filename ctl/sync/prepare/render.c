@@ -11,7 +11,7 @@ bool render_load(struct mirror *m, struct manifest *ret_source)
 {
     struct scan s = {.removes_foreign = true};
 
-    return shelf_load(m, MIRROR_SOURCE, &s, ret_source) && s.intact_count == ret_source->count;
+    return kept_tree_load(m, MIRROR_SOURCE, &s, ret_source) && s.intact_count == ret_source->count;
 }
 
 enum status render_forget(struct mirror *m, struct error *ret_error)
@@ -31,12 +31,12 @@ enum status render_fetch(struct build *b, bool is_check_only, struct error *ret_
     b->old_fd = walk_open_dir(m->state_fd, MIRROR_SOURCE);
     b->rendered_fd = -1;
     b->is_source = true;
-    b->shelf = is_check_only ? NULL : MIRROR_SOURCE;
+    b->kept = is_check_only ? NULL : MIRROR_SOURCE;
     st = build_run(b, ret_error);
     if (st == ST_OK && b->is_changed)
         st = mirror_replace(m, MIRROR_BUILD, is_check_only ? MIRROR_CANDIDATE : MIRROR_SOURCE, ret_error);
     if (st == ST_OK && !is_check_only && (b->is_changed || b->fetched_count || old.rev != b->plan->rev))
-        st = shelf_save(m, MIRROR_SOURCE, b->plan, ret_error);
+        st = kept_tree_save(m, MIRROR_SOURCE, b->plan, ret_error);
     walk_close(b->old_fd);
     b->old = NULL;
     manifest_fini(&old);
@@ -55,14 +55,14 @@ static enum status name_single_file(struct mirror *m, struct manifest *output, s
     is_ok = fd >= 0 && renameat(fd, output->entries[1].path, fd, buf_text(&m->name)) == 0;
     walk_close(fd);
     manifest_clear(output);
-    return is_ok && walk_list(m->state_fd, MIRROR_RENDERED, &m->pulse, output) ? ST_OK
+    return is_ok && walk_list(m->state_fd, MIRROR_RENDERED, &m->yield, output) ? ST_OK
                                                                                : mirror_fail(m, "rename", MIRROR_RENDERED, ret_error);
 }
 
 /* No output is more likely a mistake in the command than a wish for an empty directory. */
 static enum status list_output(struct mirror *m, struct manifest *output, struct error *ret_error)
 {
-    if (!walk_list(m->state_fd, MIRROR_RENDERED, &m->pulse, output))
+    if (!walk_list(m->state_fd, MIRROR_RENDERED, &m->yield, output))
         return errno == EINVAL ? error_set(ret_error, ST_BAD_ARGUMENT, "the render command may create only files, directories and links")
                                : mirror_fail(m, "read", MIRROR_RENDERED, ret_error);
     if (output->count == 1)
@@ -79,11 +79,11 @@ static enum status run_revealed(const struct hook *render, struct mirror *m, con
     enum status st;
 
     manifest_init(&list);
-    shelf_load(m, name, &(struct scan){.skips_contents = true}, &list);
-    st =
-        shelf_reveal(m, name, &list, false) ? hook_run(render, m, call, ret_error) : mirror_fail(m, "rename the files of", name, ret_error);
-    if (shelf_hide(m, name, &list))
-        (void)!shelf_save(m, name, &list, &ignored); /* or the next update reads the files */
+    kept_tree_load(m, name, &(struct scan){.skips_contents = true}, &list);
+    st = kept_tree_reveal(m, name, &list, false) ? hook_run(render, m, call, ret_error)
+                                                 : mirror_fail(m, "rename the files of", name, ret_error);
+    if (kept_tree_hide(m, name, &list))
+        (void)!kept_tree_save(m, name, &list, &ignored); /* or the next update reads the files */
     manifest_fini(&list);
     return st;
 }

@@ -12,20 +12,20 @@ static const char *name_manifest(const char *name, char ret_name[NAME_MAX])
     return ret_name;
 }
 
-bool shelf_load(struct mirror *m, const char *name, struct scan *s, struct manifest *ret_list)
+bool kept_tree_load(struct mirror *m, const char *name, struct scan *s, struct manifest *ret_list)
 {
     char file[NAME_MAX];
     struct error ignored;
 
     s->finds_hidden = true;
     if (mirror_load(m, name_manifest(name, file), ret_list, &ignored) != ST_OK ||
-        (ret_list->count && !walk_scan(m->state_fd, name, ret_list, &m->pulse, s)))
+        (ret_list->count && !walk_scan(m->state_fd, name, ret_list, &m->yield, s)))
         manifest_clear(ret_list);
     buf_fini(&s->first_foreign);
     return ret_list->count > 0;
 }
 
-enum status shelf_save(struct mirror *m, const char *name, const struct manifest *list, struct error *ret_error)
+enum status kept_tree_save(struct mirror *m, const char *name, const struct manifest *list, struct error *ret_error)
 {
     char file[NAME_MAX];
 
@@ -33,7 +33,7 @@ enum status shelf_save(struct mirror *m, const char *name, const struct manifest
     return list ? mirror_save(m, file, list, ret_error) : mirror_discard(m, file, ret_error);
 }
 
-bool shelf_has_manifest(struct mirror *m, const char *name)
+bool kept_tree_has_manifest(struct mirror *m, const char *name)
 {
     char file[NAME_MAX];
 
@@ -108,26 +108,26 @@ static size_t rename_all(struct mirror *m, const char *name, struct manifest *li
             count++;
         else if (errno != ENOENT)
             error = errno;
-        pulse_beat(&m->pulse);
+        loop_yield_if_due(&m->yield);
     }
     cursor_close(&c);
     errno = error;
     return count;
 }
 
-bool shelf_hide(struct mirror *m, const char *name, struct manifest *list)
+bool kept_tree_hide(struct mirror *m, const char *name, struct manifest *list)
 {
     return mirror_hides(m) && rename_all(m, name, list, true);
 }
 
-bool shelf_reveal(struct mirror *m, const char *name, struct manifest *list, bool flushes)
+bool kept_tree_reveal(struct mirror *m, const char *name, struct manifest *list, bool flushes)
 {
     size_t count = rename_all(m, name, list, false);
 
-    return !errno && (!count || !flushes || walk_syncfs(m->state_fd, &m->pulse));
+    return !errno && (!count || !flushes || walk_syncfs(m->state_fd, &m->yield));
 }
 
-void shelf_hide_all(struct mirror *m)
+void kept_tree_hide_all(struct mirror *m)
 {
     static const char *const names[] = {MIRROR_PREVIOUS, MIRROR_SOURCE, MIRROR_PROVEN};
     struct manifest list;
@@ -135,10 +135,10 @@ void shelf_hide_all(struct mirror *m)
 
     manifest_init(&list);
     for (size_t i = 0; mirror_hides(m) && i < sizeof names / sizeof *names; i++) {
-        if (!shelf_load(m, names[i], &(struct scan){.skips_contents = true}, &list))
-            walk_hide(m->state_fd, names[i], &m->pulse);
-        else if (shelf_hide(m, names[i], &list))
-            (void)!shelf_save(m, names[i], &list, &ignored);
+        if (!kept_tree_load(m, names[i], &(struct scan){.skips_contents = true}, &list))
+            walk_hide(m->state_fd, names[i], &m->yield);
+        else if (kept_tree_hide(m, names[i], &list))
+            (void)!kept_tree_save(m, names[i], &list, &ignored);
     }
     manifest_fini(&list);
 }
@@ -168,13 +168,13 @@ static void exclude_parents_of_removed(struct manifest *plan, const struct manif
             exclude_parent(plan, old->entries[i].path);
 }
 
-void shelf_plan(struct mirror *m, const char *name, const struct manifest *old, struct manifest *plan)
+void kept_tree_plan(struct mirror *m, const char *name, const struct manifest *old, struct manifest *plan)
 {
     struct scan s = {.skips_contents = true};
     struct manifest list;
 
     manifest_init(&list);
-    if (shelf_load(m, name, &s, &list) && s.foreign_count)
+    if (kept_tree_load(m, name, &s, &list) && s.foreign_count)
         manifest_clear(&list);
     exclude_parents_of_removed(plan, &list);
     exclude_parents_of_removed(plan, old);
@@ -190,11 +190,11 @@ void shelf_plan(struct mirror *m, const char *name, const struct manifest *old, 
     manifest_fini(&list);
 }
 
-bool shelf_take(struct mirror *m, const char *name, struct manifest *plan, int build_fd)
+bool kept_tree_take(struct mirror *m, const char *name, struct manifest *plan, int build_fd)
 {
     struct cursor from = {.root_fd = walk_open_dir(m->state_fd, name), .dir_fd = -1}, to = {.root_fd = build_fd, .dir_fd = -1};
     struct error ignored;
-    bool is_ok = shelf_save(m, name, NULL, &ignored) == ST_OK;
+    bool is_ok = kept_tree_save(m, name, NULL, &ignored) == ST_OK;
 
     for (struct manifest_entry *e = plan->entries; is_ok && e < plan->entries + plan->count; e++) {
         if (!e->is_reused || manifest_find_parent(plan, e->path)->is_reused)
@@ -202,14 +202,14 @@ bool shelf_take(struct mirror *m, const char *name, struct manifest *plan, int b
         cursor_move(&from, e->path);
         cursor_move(&to, e->path);
         is_ok = rename_entry(e, &from, &to, false);
-        pulse_beat(&m->pulse);
+        loop_yield_if_due(&m->yield);
     }
     cursor_close(&from);
     walk_close(to.dir_fd);
     for (size_t i = 0; i < plan->count; i++)
         if (plan->entries[i].is_hidden)
             exclude_parent(plan, plan->entries[i].path);
-    is_ok = is_ok && shelf_reveal(m, MIRROR_BUILD, plan, false);
+    is_ok = is_ok && kept_tree_reveal(m, MIRROR_BUILD, plan, false);
     for (size_t i = 0; i < plan->count; i++)
         is_ok = is_ok && !plan->entries[i].is_hidden && plan->entries[i].identity.inode;
     return is_ok;

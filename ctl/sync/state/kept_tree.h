@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A shelf is a tree in the state directory that outlasts an update: NAME/, with the manifest NAME.manifest. A missing or outdated manifest
+ * A kept tree is a tree in the state directory that outlasts an update: NAME/, with the manifest NAME.manifest. A missing or outdated manifest
  * only costs copies. Hiding renames the files of a tree as walk.h describes, unless --state-dir keeps them away from the service.
  *
- * A build can take the unchanged parts of a shelf, which are on disk already and have one hard link each:
+ * A build can take the unchanged parts of a kept tree, which are on disk already and have one hard link each:
  *
- *     shelf_plan(m, name, old, plan);     create the other entries in build/     shelf_take(m, name, plan, build_fd);
+ *     kept_tree_plan(m, name, old, plan);     create the other entries in build/     kept_tree_take(m, name, plan, build_fd);
  *
  * A directory moves only if everything below it is unchanged. So a program that still has it open never finds an unchecked file there.
  */
@@ -14,28 +14,28 @@
 
 #include "ctl/sync/state/mirror.h"
 
-/* Loads the manifest, and scans the shelf with `s`. Returns false, and an empty manifest, if either fails. */
-bool shelf_load(struct mirror *m, const char *name, struct scan *s, struct manifest *ret_list);
+/* Loads the manifest, and scans the kept tree with `s`. Returns false, and an empty manifest, if either fails. */
+bool kept_tree_load(struct mirror *m, const char *name, struct scan *s, struct manifest *ret_list);
 /* Writes the manifest or, if `list` is NULL, removes it. */
-enum status shelf_save(struct mirror *m, const char *name, const struct manifest *list, struct error *ret_error) MUST_CHECK;
+enum status kept_tree_save(struct mirror *m, const char *name, const struct manifest *list, struct error *ret_error) MUST_CHECK;
 /* Hides the trees that a crash or release 0.4.0 has left with their real names. */
-void shelf_hide_all(struct mirror *m);
-bool shelf_has_manifest(struct mirror *m, const char *name);
+void kept_tree_hide_all(struct mirror *m);
+bool kept_tree_has_manifest(struct mirror *m, const char *name);
 
 /* Hides the files of `list` in the tree `name`, as far as possible. Their identities stay valid. Returns whether it has renamed any. */
-bool shelf_hide(struct mirror *m, const char *name, struct manifest *list);
+bool kept_tree_hide(struct mirror *m, const char *name, struct manifest *list);
 /* Gives the hidden files of `list` their real names. Returns false after an error, which is in errno. */
-bool shelf_reveal(struct mirror *m, const char *name, struct manifest *list, bool flushes);
+bool kept_tree_reveal(struct mirror *m, const char *name, struct manifest *list, bool flushes);
 
 /*
- * The caller has set is_reused for the entries that the scanned version `old` has unchanged. This clears it unless the shelf has the same,
+ * The caller has set is_reused for the entries that the scanned version `old` has unchanged. This clears it unless the kept tree has the same,
  * untouched. The entries that keep it get their digests and identities.
  */
-void shelf_plan(struct mirror *m, const char *name, const struct manifest *old, struct manifest *plan);
+void kept_tree_plan(struct mirror *m, const char *name, const struct manifest *old, struct manifest *plan);
 /*
  * Call it last: the owner of a moved directory may have it open, and could redirect later writes in build/. Afterwards, the directories
  * without is_reused are those that need a flush.
  */
-bool shelf_take(struct mirror *m, const char *name, struct manifest *plan, int build_fd);
+bool kept_tree_take(struct mirror *m, const char *name, struct manifest *plan, int build_fd);
 
 #endif

@@ -9,14 +9,14 @@
 #define PATHS_BYTES_MAX 400
 #define PATH_BYTES_MAX 200
 
-static void schedule(struct monitor *w, size_t entry_count)
+static void schedule(struct local_edits *w, size_t entry_count)
 {
     int64_t delay_ns = (int64_t)entry_count * POLL_NS_PER_ENTRY;
 
     w->due_ns = clock_monotonic_ns() + (delay_ns < POLL_MIN_NS ? POLL_MIN_NS : delay_ns > POLL_MAX_NS ? POLL_MAX_NS : delay_ns);
 }
 
-void monitor_reset(struct monitor *w, const struct mirror *m)
+void local_edits_reset(struct local_edits *w, const struct mirror *m)
 {
     buf_clear(&w->paths);
     schedule(w, m->current.count);
@@ -46,7 +46,7 @@ static void list_paths(const struct mirror *m, struct scan *s, struct buf *out)
         buf_printf(out, " and %zu more", unlisted);
 }
 
-bool monitor_poll(struct monitor *w, struct mirror *m)
+bool local_edits_poll(struct local_edits *w, struct mirror *m)
 {
     struct scan s = {0};
     struct buf paths = {0};

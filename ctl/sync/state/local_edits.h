@@ -6,14 +6,14 @@
 #include "ctl/sync/state/mirror.h"
 
 /* Initialize with zeros. */
-struct monitor {
+struct local_edits {
     struct buf paths; /* the first few that differ from the current version, as valid UTF-8; empty if none does */
     int64_t due_ns;   /* of the next poll */
 };
 
 /* Starts again after an update. */
-void monitor_reset(struct monitor *w, const struct mirror *m);
+void local_edits_reset(struct local_edits *w, const struct mirror *m);
 /* Returns whether `paths` has changed. */
-bool monitor_poll(struct monitor *w, struct mirror *m);
+bool local_edits_poll(struct local_edits *w, struct mirror *m);
 
 #endif

@@ -183,7 +183,7 @@ enum status mirror_keep(struct mirror *m, const char *from, const char *to, stru
     enum status st = ST_OK;
 
     mirror_number_name(to, mirror_find_unused(m, to, 1), &name);
-    if (!walk_move((struct place){m->state_fd, from}, (struct place){m->state_fd, buf_text(&name)}, &m->pulse))
+    if (!walk_move((struct place){m->state_fd, from}, (struct place){m->state_fd, buf_text(&name)}, &m->yield))
         st = mirror_fail(m, "rename", from, ret_error);
     buf_fini(&name);
     return st;
@@ -216,9 +216,9 @@ static bool hide_leftover(void *arg, int dir_fd, const char *name)
 void mirror_hide_leftovers(struct mirror *m, bool includes_build)
 {
     if (mirror_hides(m) && includes_build)
-        walk_hide(m->state_fd, MIRROR_BUILD, &m->pulse);
+        walk_hide(m->state_fd, MIRROR_BUILD, &m->yield);
     if (mirror_hides(m))
-        walk_each(m->state_fd, ".", hide_leftover, &m->pulse);
+        walk_each(m->state_fd, ".", hide_leftover, &m->yield);
 }
 
 struct tidier {
@@ -231,7 +231,7 @@ static bool remove_trash(void *arg, int dir_fd, const char *name)
 {
     struct tidier *t = arg;
 
-    if (is_trash(name) && !walk_remove(dir_fd, name, &t->mirror->pulse))
+    if (is_trash(name) && !walk_remove(dir_fd, name, &t->mirror->yield))
         t->status = mirror_fail(t->mirror, "remove", name, t->error);
     return true;
 }
@@ -402,7 +402,7 @@ enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_e
         m->current.entries[i].is_hidden = false;
     }
     s->owner = &m->options.owner;
-    is_ok = walk_scan(AT_FDCWD, has_parent ? mirror_dir(m) : "", &m->current, &m->pulse, s);
+    is_ok = walk_scan(AT_FDCWD, has_parent ? mirror_dir(m) : "", &m->current, &m->yield, s);
     m->is_empty = s->found_count <= 1;
     m->is_intact = is_ok && m->current.count && s->intact_count == m->current.count && (is_shared || !s->foreign_count);
     if (is_ok)
@@ -508,7 +508,7 @@ static size_t count_differences(struct mirror *m, struct manifest *manifest)
 {
     struct scan s = {0};
 
-    walk_scan(AT_FDCWD, buf_text(&m->path), manifest, &m->pulse, &s);
+    walk_scan(AT_FDCWD, buf_text(&m->path), manifest, &m->yield, &s);
     buf_fini(&s.first_foreign);
     return manifest->count - s.intact_count + s.foreign_count;
 }
@@ -722,7 +722,7 @@ static enum status move_state(struct mirror *m, struct error *ret_error)
     buf_printf(&partial, "%s/.partial.%s", buf_text(&m->state_parent), strrchr(buf_text(&to), '/') + 1);
     if (choose_state_path(m, false) && (st = lock_state(m, ret_error)) == ST_OK &&
         (st = claim_partial(buf_text(&partial), ret_error)) == ST_OK &&
-        !walk_move((struct place){AT_FDCWD, buf_text(&m->state_path)}, (struct place){AT_FDCWD, buf_text(&partial)}, &m->pulse))
+        !walk_move((struct place){AT_FDCWD, buf_text(&m->state_path)}, (struct place){AT_FDCWD, buf_text(&partial)}, &m->yield))
         st = error_set(ret_error, ST_IO, "cannot move %s to --state-dir: %s", buf_text(&m->state_path), strerror(errno));
     if (st == ST_OK && rename(buf_text(&partial), buf_text(&to)) < 0 && errno != ENOENT)
         st = error_set(ret_error, ST_IO, "cannot create %s: %s", buf_text(&to), strerror(errno));

@@ -42,7 +42,7 @@ struct mirror {
     struct buf parent, name;     /* the two parts of `path` */
     struct buf state_parent;     /* --state-dir, resolved; or empty */
     int state_fd;
-    struct pulse pulse;
+    struct loop_yield yield;
     struct manifest current; /* the last version that was committed; empty before the first */
     struct manifest next;    /* the version that is being installed, unless the machine is idle */
     struct machine machine;

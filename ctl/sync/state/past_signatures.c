@@ -16,7 +16,7 @@
 #define RECENT_MAX 2
 #define RAN_BYTES_MAX ((RECENT_MAX + 2) * (size_t)SIGNATURE_BYTES_MAX)
 
-Raftfs__SyncSignatures *ran_load(struct mirror *m, struct arena *arena)
+Raftfs__SyncSignatures *past_signatures_load(struct mirror *m, struct arena *arena)
 {
     int fd = walk_open_file(m->state_fd, RAN);
     Raftfs__SyncSignatures *ran = NULL;
@@ -51,7 +51,7 @@ static void save(struct mirror *m, const Raftfs__SyncSignatures *ran)
     buf_fini(&bytes);
 }
 
-void ran_add(struct mirror *m, struct slice file, int64_t verified_s, bool is_proven)
+void past_signatures_add(struct mirror *m, struct slice file, int64_t verified_s, bool is_proven)
 {
     Raftfs__SyncSignature added = RAFTFS__SYNC_SIGNATURE__INIT, *list[RECENT_MAX + 1] = {&added};
     Raftfs__SyncSignatures next = RAFTFS__SYNC_SIGNATURES__INIT;
@@ -60,7 +60,7 @@ void ran_add(struct mirror *m, struct slice file, int64_t verified_s, bool is_pr
     struct arena arena;
 
     arena_init(&arena);
-    old = ran_load(m, &arena);
+    old = past_signatures_load(m, &arena);
     added.file = field_of_slice(file);
     added.verified = verified_s;
     added.proven = is_proven;

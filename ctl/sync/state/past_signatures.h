@@ -10,8 +10,8 @@
 #include "proto/sync.pb-c.h"
 
 /* Reads the list from the state directory into the arena. A missing or corrupt file gives an empty list. */
-Raftfs__SyncSignatures *ran_load(struct mirror *m, struct arena *arena);
+Raftfs__SyncSignatures *past_signatures_load(struct mirror *m, struct arena *arena);
 /* Puts a signature first in the stored list. One that is listed already keeps its time. Logs a failure. */
-void ran_add(struct mirror *m, struct slice file, int64_t verified_s, bool is_proven);
+void past_signatures_add(struct mirror *m, struct slice file, int64_t verified_s, bool is_proven);
 
 #endif

@@ -115,7 +115,7 @@ bool rewind_load(struct mirror *m, struct manifest *ret_earlier, struct manifest
 enum status rewind_uncommit(struct mirror *m, const char *to, struct error *ret_error)
 {
     char tree[NAME_MAX];
-    enum status st = shelf_save(m, MIRROR_PREVIOUS, NULL, ret_error);
+    enum status st = kept_tree_save(m, MIRROR_PREVIOUS, NULL, ret_error);
 
     if (st == ST_OK && find_tree(m, tree))
         st = mirror_replace(m, tree, to, ret_error);

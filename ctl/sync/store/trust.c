@@ -113,12 +113,12 @@ static bool has_news(const struct manifest *files, const struct manifest *known)
 /* Release 0.5.0 kept no list of signatures, so the one that it verified last becomes the first. `known` is VERIFIED, and owns the result. */
 static struct signer_policy load_policy(const struct trust *t, struct mirror *m, struct manifest *known)
 {
-    struct signer_policy p = {.allowed_signers = t->allowed_signers, .ran = ran_load(m, &known->arena)};
+    struct signer_policy p = {.allowed_signers = t->allowed_signers, .ran = past_signatures_load(m, &known->arena)};
     struct stat s;
 
     if (!p.ran->n_list && known->signature.len && m->current.signer.len && fstatat(m->state_fd, VERIFIED, &s, AT_SYMLINK_NOFOLLOW) == 0) {
-        ran_add(m, known->signature, s.st_mtime, true);
-        p.ran = ran_load(m, &known->arena);
+        past_signatures_add(m, known->signature, s.st_mtime, true);
+        p.ran = past_signatures_load(m, &known->arena);
     }
     return p;
 }
@@ -164,7 +164,7 @@ enum status trust_verify(struct trust *t, const struct trust_query *q, struct bu
 void trust_end_update(struct trust *t, struct mirror *m, bool has_run, bool is_proven)
 {
     if (has_run && t->signature_len)
-        ran_add(m, slice_of(t->signature, t->signature_len), t->verified_s, is_proven);
+        past_signatures_add(m, slice_of(t->signature, t->signature_len), t->verified_s, is_proven);
     t->signature_len = 0;
 }
 
@@ -179,7 +179,7 @@ enum status trust_check_return(const struct trust *t, struct mirror *m, const st
     if (!t->allowed_signers || !version->count || (is_trial && !version->signature.len))
         return ST_OK;
     arena_init(&arena);
-    policy.ran = ran_load(m, &arena);
+    policy.ran = past_signatures_load(m, &arena);
     st = version->signer.len ? verification_run(&policy, version->signature, &v, ret_error) : ST_OK;
     arena_fini(&arena);
     if (st != ST_OK || v.result == SIGNATURE_TRUSTED)

@@ -43,7 +43,7 @@ static bool exchange(struct mirror *m)
 static bool return_lifted(struct mirror *m)
 {
     return !walk_exists(m->state_fd, LIFTED) ||
-           walk_move((struct place){m->state_fd, LIFTED}, (struct place){AT_FDCWD, buf_text(&m->path)}, &m->pulse);
+           walk_move((struct place){m->state_fd, LIFTED}, (struct place){AT_FDCWD, buf_text(&m->path)}, &m->yield);
 }
 
 /* overlayfs cannot rename a directory of a container's image. Moving its entries out and back makes it a directory of the container. */
@@ -53,7 +53,7 @@ static bool lift(struct mirror *m)
 
     if (errno != EXDEV || fstatfs(m->state_fd, &fs) < 0 || fs.f_type != OVERLAYFS_SUPER_MAGIC)
         return false;
-    return walk_move((struct place){AT_FDCWD, buf_text(&m->path)}, (struct place){m->state_fd, LIFTED}, &m->pulse) && return_lifted(m);
+    return walk_move((struct place){AT_FDCWD, buf_text(&m->path)}, (struct place){m->state_fd, LIFTED}, &m->yield) && return_lifted(m);
 }
 
 enum status exchange_switch(struct mirror *m, struct error *ret_error)
@@ -65,7 +65,7 @@ enum status exchange_switch(struct mirror *m, struct error *ret_error)
     if (st == ST_OK)
         st = flush_parent(m, ret_error);
     if (st == ST_OK)
-        shelf_hide(m, MIRROR_BUILD, &m->current);
+        kept_tree_hide(m, MIRROR_BUILD, &m->current);
     return st;
 }
 
@@ -85,7 +85,7 @@ static bool is_switched(struct mirror *m)
     if (is_next_root(m, m->state_fd, MIRROR_BUILD) || !walk_exists(m->state_fd, MIRROR_BUILD))
         return false;
     /* DIR was removed, or the inode numbers have changed, as in a copy of the parent. */
-    walk_scan(m->state_fd, MIRROR_BUILD, &m->next, &m->pulse, &s);
+    walk_scan(m->state_fd, MIRROR_BUILD, &m->next, &m->yield, &s);
     buf_fini(&s.first_foreign);
     return s.intact_count < m->next.count;
 }
@@ -94,7 +94,7 @@ static bool is_switched(struct mirror *m)
 static bool scan_build(struct mirror *m, struct manifest *manifest)
 {
     struct scan s = {.skips_contents = true, .finds_hidden = true};
-    bool is_own = walk_scan(m->state_fd, MIRROR_BUILD, manifest, &m->pulse, &s) && !s.foreign_count;
+    bool is_own = walk_scan(m->state_fd, MIRROR_BUILD, manifest, &m->yield, &s) && !s.foreign_count;
 
     buf_fini(&s.first_foreign);
     return is_own;
@@ -107,7 +107,7 @@ static enum status keep_foreign(struct mirror *m, struct manifest *manifest, str
 
     if (scan_build(m, manifest))
         return ST_OK;
-    if (!shelf_reveal(m, MIRROR_BUILD, manifest, false))
+    if (!kept_tree_reveal(m, MIRROR_BUILD, manifest, false))
         return mirror_fail(m, "rename the files of", MIRROR_BUILD, ret_error);
     if (manifest->layout != LAYOUT_EXCHANGE || !m->options.is_forced) /* a shared DIR has the files of packages */
         return mirror_keep(m, MIRROR_BUILD, MIRROR_ORIGINAL, ret_error);
@@ -123,7 +123,7 @@ static bool switch_back(struct mirror *m)
     if (!walk_exists(m->state_fd, MIRROR_BUILD))
         return renameat(AT_FDCWD, path, m->state_fd, MIRROR_BUILD) == 0;
     scan_build(m, &m->current);
-    if (!shelf_reveal(m, MIRROR_BUILD, &m->current, true))
+    if (!kept_tree_reveal(m, MIRROR_BUILD, &m->current, true))
         return false;
     return renameat2(m->state_fd, MIRROR_BUILD, AT_FDCWD, path, walk_exists(AT_FDCWD, path) ? RENAME_EXCHANGE : 0) == 0;
 }
@@ -143,7 +143,7 @@ static enum status restore_original(struct mirror *m, struct error *ret_error)
 
     mirror_number_name(MIRROR_ORIGINAL, m->next.entries[0].original, &name);
     if (walk_exists(m->state_fd, buf_text(&name)) &&
-        !walk_move((struct place){m->state_fd, buf_text(&name)}, (struct place){AT_FDCWD, buf_text(&m->path)}, &m->pulse) &&
+        !walk_move((struct place){m->state_fd, buf_text(&name)}, (struct place){AT_FDCWD, buf_text(&m->path)}, &m->yield) &&
         errno != ENOTEMPTY && errno != EEXIST)
         st = fail_rename(m, ret_error);
     buf_fini(&name);
@@ -162,9 +162,9 @@ enum status exchange_commit(struct mirror *m, struct error *ret_error)
     if (m->next.is_none || rewind_needs(m, MIRROR_PREVIOUS))
         return mirror_discard(m, MIRROR_BUILD, ret_error);
     rewind_note_tree(m, MIRROR_PREVIOUS);
-    shelf_hide(m, MIRROR_BUILD, &m->current); /* after a switch by release 0.4.0 */
+    kept_tree_hide(m, MIRROR_BUILD, &m->current); /* after a switch by release 0.4.0 */
     st = mirror_replace(m, MIRROR_BUILD, MIRROR_PREVIOUS, ret_error);
     if (st == ST_OK)
-        (void)!shelf_save(m, MIRROR_PREVIOUS, &m->current, &ignored);
+        (void)!kept_tree_save(m, MIRROR_PREVIOUS, &m->current, &ignored);
     return st;
 }

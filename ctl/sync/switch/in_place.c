@@ -18,7 +18,7 @@
 
 struct site {
     const struct local_change *change;
-    const struct pulse *pulse;
+    const struct loop_yield *yield;
     int state_fd;
     int dir_fd; /* the parent of the change's path in DIR */
     const char *name;
@@ -58,7 +58,7 @@ static void name_kept(struct mirror *m, const struct local_change *c, struct buf
 
 static bool move_over(const struct site *s, const char *from)
 {
-    return walk_move((struct place){s->state_fd, from}, (struct place){s->dir_fd, s->name}, s->pulse);
+    return walk_move((struct place){s->state_fd, from}, (struct place){s->dir_fd, s->name}, s->yield);
 }
 
 static bool move_in(const struct site *s, const char *from)
@@ -75,7 +75,7 @@ static bool move_in(const struct site *s, const char *from)
 
 static bool move_out(const struct site *s, const char *to)
 {
-    return walk_move((struct place){s->dir_fd, s->name}, (struct place){s->state_fd, to}, s->pulse) || errno == ENOENT;
+    return walk_move((struct place){s->dir_fd, s->name}, (struct place){s->state_fd, to}, s->yield) || errno == ENOENT;
 }
 
 /* Where the file can be neither linked nor copied, it is absent until its successor arrives. */
@@ -84,7 +84,7 @@ static bool save_file(const struct site *s, const char *to)
     if (linkat(s->dir_fd, s->name, s->state_fd, to, 0) == 0)
         return true;
     if (errno == EXDEV)
-        return walk_copy_file((struct place){s->dir_fd, s->name}, (struct place){s->state_fd, to}, s->pulse);
+        return walk_copy_file((struct place){s->dir_fd, s->name}, (struct place){s->state_fd, to}, s->yield);
     return errno != ENOSPC && errno != EDQUOT && move_out(s, to);
 }
 
@@ -201,7 +201,7 @@ static enum status run_changes(struct mirror *m, bool is_revert, struct error *r
 {
     size_t count = m->next.change_count;
     int root_fd = walk_open_dir(AT_FDCWD, buf_text(m->next.layout == LAYOUT_FILE ? &m->parent : &m->path));
-    struct site s = {.pulse = &m->pulse, .state_fd = m->state_fd};
+    struct site s = {.yield = &m->yield, .state_fd = m->state_fd};
     enum status st = ST_OK;
 
     for (size_t n = 0; n < count && (st == ST_OK || is_revert); n++) {
@@ -218,9 +218,9 @@ static enum status run_changes(struct mirror *m, bool is_revert, struct error *r
         if (s.dir_fd < 0 || !(is_revert ? undo(&s) : apply(&s)) || (count <= WALK_FSYNCS_MAX && fsync(s.dir_fd) < 0))
             st = fail_change(m, s.change, ret_error);
         walk_close(s.dir_fd);
-        pulse_beat(&m->pulse);
+        loop_yield_if_due(&m->yield);
     }
-    if (st == ST_OK && count > WALK_FSYNCS_MAX && root_fd >= 0 && !walk_syncfs(root_fd, &m->pulse))
+    if (st == ST_OK && count > WALK_FSYNCS_MAX && root_fd >= 0 && !walk_syncfs(root_fd, &m->yield))
         st = mirror_fail(m, "flush", "", ret_error);
     walk_close(root_fd);
     buf_fini(&s.saved);
@@ -287,7 +287,7 @@ enum status in_place_uncommit(struct mirror *m, struct error *ret_error)
     struct buf saved = {0}, name = {0};
     enum status st = rewind_uncommit(m, SAVED, ret_error);
 
-    for (size_t i = 0; st == ST_OK && i < m->next.change_count; i++, pulse_beat(&m->pulse)) {
+    for (size_t i = 0; st == ST_OK && i < m->next.change_count; i++, loop_yield_if_due(&m->yield)) {
         const struct local_change *c = &m->next.changes[i];
         name_saved(i, &saved);
         buf_clear(&name);
