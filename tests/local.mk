@@ -299,6 +299,7 @@ check-threads: $(threaded_tests)
 # Files, never a directory: of one, make dist also takes what a build has left there (the tests' own logs).
 EXTRA_DIST += $(pytest_files) \
 	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/publish.py tests/bench/report.py \
+	tests/bench/glusterfs.py \
 	tests/bench/trees.py tests/bench/latency.py tests/bench/moosefs.py tests/bench/publish_memory.py tests/bench/replicas.py \
 	tests/bench/dead_keys.py tests/bench/fairness.py tests/bench/fleet.py tests/bench/growth.py \
 	tests/bench/links.py tests/peers/delay_line.py \

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Benchmarks commands on a tree of small files, comparing raftfs programs and MooseFS in one run.
+"""Benchmarks commands on a tree of small files, comparing raftfs programs, GlusterFS and MooseFS in one run.
 
+    tests/isolate tests/bench/trees.py --glusterfs build/raftd/raftd raftfs=build/fsd/raftfs
     tests/isolate tests/bench/trees.py --moosefs build/raftd/raftd raftfs=build/fsd/raftfs
     tests/bench/trees.py --round-trip-ms 3 build/raftd/raftd 0.3.0=~/.cache/raftfs-peers/raftfs-d41f0b5 now=build/fsd/raftfs
 
@@ -21,6 +22,7 @@ import tempfile
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "peers"))
+import glusterfs
 import latency
 import moosefs
 import mounts
@@ -32,6 +34,10 @@ STEPS = [
     ("cp -a", 'cp -a "$source" copy', 'diff -r --no-dereference "$source" copy'),
     ("tar x", 'mkdir unpacked && tar -C unpacked -xf "$archive"', 'tar -C unpacked --compare -f "$archive"'),
     ("idle rsync -a", 'rsync -a --itemize-changes "$source"/ copy', "true"),
+    ("ls -lR", "ls -lR copy >/dev/null", "true"),
+    ("grep -r", 'grep -r "no such text" copy; test $? = 1', "true"),
+    ("200 times echo >", "for i in $(seq 200); do echo $i >limit; done", "grep -qx 200 limit"),
+    ("100 times sed -i", 'for i in $(seq 100); do sed -i "s/.*/$i/" limit; done', "grep -qx 100 limit"),
     ("rm -r", "rm -r copy", "test ! -e copy"),
 ]
 
@@ -44,6 +50,7 @@ def arguments() -> argparse.Namespace:
     either = parser.add_mutually_exclusive_group()
     either.add_argument("--round-trip-ms", type=float, default=0, help="the delay that a relay adds between raftfs and raftd")
     either.add_argument("--moosefs", action="store_true", help=f"also measure MooseFS (Debian: {moosefs.PACKAGES})")
+    either.add_argument("--glusterfs", action="store_true", help=f"three members, beside GlusterFS (Debian: {glusterfs.PACKAGES})")
     parser.add_argument("raftd", metavar="RAFTD")
     parser.add_argument("programs", nargs="+", metavar="NAME=RAFTFS")
     return parser.parse_args()
@@ -83,7 +90,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="raftfs-bench-", dir=options.data) as directory, contextlib.ExitStack() as stack:
         variables = {"source": os.path.abspath(options.source), "archive": os.path.join(directory, "tree.tar")}
         run('tar -C "$source" -cf "$archive" .', directory, variables)
-        cluster = stack.enter_context(servers.Cluster(os.path.abspath(options.raftd), 1, directory))
+        members = glusterfs.COPIES if options.glusterfs else 1
+        cluster = stack.enter_context(servers.Cluster(os.path.abspath(options.raftd), members, directory))
         servers.wait_version_raised(cluster)
         url = cluster.leader().client_url
         if options.round_trip_ms:
@@ -94,6 +102,8 @@ def main() -> None:
         }
         if options.moosefs:
             systems["MooseFS"] = stack.enter_context(moosefs.serving(pathlib.Path(directory, "moosefs")))
+        if options.glusterfs:
+            systems["GlusterFS"] = stack.enter_context(glusterfs.serving(pathlib.Path(directory, "glusterfs")))
         for turn in range(options.rounds):
             for step, command, check in STEPS:
                 for name, new_mount in systems.items():
