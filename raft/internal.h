@@ -290,6 +290,7 @@ void raft_note_newer_log(struct raft *r, const struct raft_message *m);
 /* Whose log to fetch: 0 if nobody's is newer, or no quorum answered. */
 raft_id raft_pull_source(const struct raft *r);
 void raft_pull(struct raft *r, raft_id from);
+void raft_on_late_pull_response(struct raft *r, const struct raft_message *m);
 void raft_on_pull(struct raft *r, const struct raft_message *m);
 void raft_on_pull_response(struct raft *r, const struct raft_message *m);
 void raft_fill_pull_response(struct raft *r);

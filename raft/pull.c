@@ -91,12 +91,25 @@ static void ask_lower(struct raft *r, const struct raft_message *m)
         ask(r, m->from, behind);
 }
 
+/*
+ * On a slow link the election can end before the response has arrived. Keeping its entries saves the leader from sending them again.
+ * They only extend the log and are not acknowledged, so the term of the message does not matter.
+ */
+void raft_on_late_pull_response(struct raft *r, const struct raft_message *m)
+{
+    if (r->options.pull_log && r->role == RAFT_FOLLOWER && !m->reject && raft_entries_make_sense(m) &&
+        m->index == raft_log_last(&r->log) && m->log_term == raft_log_last_term(&r->log))
+        raft_merge_entries(r, m);
+}
+
 void raft_on_pull_response(struct raft *r, const struct raft_message *m)
 {
     raft_index last_new = m->index + m->entry_count;
 
-    if (!may_pull(r) || m->from != r->pull.from || m->index != r->pull.behind)
+    if (!may_pull(r) || m->from != r->pull.from || m->index != r->pull.behind) {
+        raft_on_late_pull_response(r, m);
         return;
+    }
     if (m->reject) {
         ask_lower(r, m);
         return;

@@ -121,6 +121,8 @@ static void answer_older_term(struct raft *r, const struct raft_message *m)
         answer->index = UINT64_MAX; /* says nothing of the log */
     } else if (m->type == RAFT_MSG_PRE_VOTE) {
         raft_emit(r, &r->out, RAFT_MSG_PRE_VOTE_RESPONSE, m->from)->reject = true;
+    } else if (m->type == RAFT_MSG_PULL_RESPONSE) {
+        raft_on_late_pull_response(r, m);
     }
 }
 

@@ -280,6 +280,27 @@ static void become_one_that_pulls(const char *terms)
     assert_int_equal(c.pool[0].index, 2);
 }
 
+static void a_response_after_the_election_only_extends_the_log(void **state)
+{
+    struct raft_message late = {.type = RAFT_MSG_PULL_RESPONSE, .from = 3, .term = 3, .index = 1, .log_term = 1, .commit = 4};
+    struct raft_status st;
+
+    (void)state;
+    become_one_that_pulls("13");
+    hear((struct raft_message){.type = RAFT_MSG_HEARTBEAT, .from = 3, .term = 4}, "");
+    hear(late, "222");
+    raft_get_status(c.nodes[0].raft, &st);
+    assert_int_equal(st.last, 2);
+    late.index = 2;
+    late.log_term = 3;
+    hear(late, "333");
+    raft_get_status(c.nodes[0].raft, &st);
+    assert_int_equal(st.last, 5);
+    assert_int_equal(st.hard.commit, 0);
+    assert_int_equal(st.leader, 3);
+    cluster_fini(&c);
+}
+
 static void an_older_log_replaces_nothing(void **state)
 {
     struct raft_message late = {.type = RAFT_MSG_PULL_RESPONSE, .from = 3, .term = 3, .index = 1};
@@ -557,6 +578,7 @@ int main(void)
         cmocka_unit_test(without_that_rule_nobody_is_elected),
         cmocka_unit_test(a_hub_replaces_what_was_never_committed),
         cmocka_unit_test(an_older_log_replaces_nothing),
+        cmocka_unit_test(a_response_after_the_election_only_extends_the_log),
         cmocka_unit_test(who_replaces_what_it_told_a_leader_enters_a_later_term),
         cmocka_unit_test(in_a_chain_one_leads_and_leadership_does_not_go_to_and_fro),
         cmocka_unit_test(of_two_candidates_that_split_the_votes_the_greater_one_asks_again_first),
