@@ -475,10 +475,12 @@ void wal_make_spare(struct wal *w)
 /* Hand it to the writer, or be the writer. */
 static void queue_done(struct wal *w, bool is_awaited)
 {
+    bool wakes = is_awaited || w->is_idle;
+
     w->is_awaited |= is_awaited;
-    if (is_awaited || w->is_idle)
-        pthread_cond_signal(&w->arrived);
     pthread_mutex_unlock(&w->lock);
+    if (wakes)
+        pthread_cond_signal(&w->arrived); /* after the unlock, or the writer would wake only to wait for the lock */
     if (w->options.synchronous && !w->options.stepped)
         write_incoming(w);
 }
