@@ -70,10 +70,14 @@ void ns_name_of(struct slice component, bool top, struct buf *ret_name)
     size_t start = buf_len(ret_name);
     bool dots = is_text(component, ".") || is_text(component, "..") || (top && view_named(component));
     bool is_escape = looks_like_escape(component, top);
+    size_t plain_len = 0;
 
     if (!component.len)
         buf_append_text(ret_name, "%empty");
-    for (size_t i = 0; i < component.len; i++) {
+    while (!dots && plain_len < component.len && component.data[plain_len] && component.data[plain_len] != '%')
+        plain_len++;
+    buf_append(ret_name, component.data, plain_len);
+    for (size_t i = plain_len; i < component.len; i++) {
         struct slice rest = slice_of(component.data + i, component.len - i);
         uint8_t b = *rest.data;
         if (b == 0)

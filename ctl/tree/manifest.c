@@ -55,6 +55,8 @@ void manifest_add_change(struct manifest *m, struct local_change change)
 
 struct manifest_entry *manifest_add(struct manifest *m, const char *path, mode_t mode)
 {
+    if (!m->last_found)
+        m->last_found = memset(arena_alloc(&m->arena, sizeof *m->last_found), 0, sizeof *m->last_found);
     m->entries = mem_grow(m->entries, &m->cap, m->count + 1, sizeof *m->entries);
     m->entries[m->count] = (struct manifest_entry){.path = copy_path(m, path), .mode = mode};
     return &m->entries[m->count++];
@@ -65,11 +67,30 @@ static int compare_entries(const void *a, const void *b)
     return strcmp(((const struct manifest_entry *)a)->path, ((const struct manifest_entry *)b)->path);
 }
 
+static struct manifest_entry *find_near(const struct manifest *m, const char *path, size_t at)
+{
+    const size_t nearby[] = {at + 1, at, at - 1};
+
+    for (size_t i = 0; i < sizeof nearby / sizeof *nearby; i++)
+        if (nearby[i] < m->count && strcmp(m->entries[nearby[i]].path, path) == 0)
+            return &m->entries[nearby[i]];
+    return NULL;
+}
+
 struct manifest_entry *manifest_find(const struct manifest *m, const char *path)
 {
-    if (!m->count || strcmp(path, MANIFEST_ROOT) == 0)
-        return m->count ? m->entries : NULL;
-    return bsearch(&(struct manifest_entry){.path = path}, m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);
+    struct manifest_entry *e;
+
+    if (!m->count)
+        return NULL;
+    e = find_near(m, path, *m->last_found);
+    if (!e && strcmp(path, MANIFEST_ROOT) == 0)
+        e = m->entries;
+    if (!e)
+        e = bsearch(&(struct manifest_entry){.path = path}, m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);
+    if (e)
+        *m->last_found = (size_t)(e - m->entries);
+    return e;
 }
 
 struct manifest_entry *manifest_find_parent(const struct manifest *m, const char *path)
@@ -95,7 +116,12 @@ void manifest_adopt(struct manifest_entry *e, const struct manifest_entry *old)
 
 void manifest_sort(struct manifest *m)
 {
-    qsort(m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);
+    size_t sorted_count = 2;
+
+    while (sorted_count < m->count && compare_entries(&m->entries[sorted_count - 1], &m->entries[sorted_count]) <= 0)
+        sorted_count++;
+    if (sorted_count < m->count)
+        qsort(m->entries + 1, m->count - 1, sizeof *m->entries, compare_entries);
 }
 
 void manifest_set_signer(struct manifest *m, struct slice signer)
@@ -167,23 +193,41 @@ bool file_identity_matches(const struct file_identity *i, const struct stat *s)
 struct planner {
     struct manifest *manifest;
     const struct key_set *keys;
-    size_t root_len; /* of the directory's own path in a mount, with its '/' */
+    struct key_set attributes; /* borrows the keys before the first file, which are fewer to search */
+    size_t root_len;           /* of the directory's own path in a mount, with its '/' */
     struct arena scratch;
     struct buf path, key;
+    struct slice dir;    /* the last key of set_path, up to its last '/' */
+    struct buf dir_path; /* in a mount, with a final '/' */
 };
 
 /* Sets p->path to the key's path below the directory. Names are those of a mount of "/", as for raftctl publish. */
 static void set_path(struct planner *p, struct slice key)
 {
+    const uint8_t *name = (const uint8_t *)memrchr(key.data, '/', key.len) + 1;
+    struct slice dir = slice_of(key.data, (size_t)(name - key.data));
+
+    if (!slice_equal(dir, p->dir)) {
+        p->dir = dir;
+        buf_clear(&p->dir_path);
+        ns_path_of(dir, slice_of_text("/"), &p->dir_path);
+        p->dir_path.end -= strlen(MANIFEST_EMPTY_NAME);
+    }
     buf_clear(&p->path);
-    ns_path_of(key, slice_of_text("/"), &p->path);
+    buf_append_slice(&p->path, buf_slice(&p->dir_path));
+    ns_name_of(slice_of(name, key.len - dir.len), dir.len == 1, &p->path);
     buf_consume(&p->path, p->root_len);
 }
 
-static mode_t stored_mode(struct planner *p, struct slice key, bool is_dir)
+/* `kv` is NULL for a directory without a marker. */
+static mode_t stored_mode(struct planner *p, struct slice key, const Mvccpb__KeyValue *kv, bool is_dir)
 {
+    struct entry e = {.key = key, .kv = kv};
+
     arena_reset(&p->scratch);
-    return entry_of_key(p->keys, key, is_dir, &p->scratch).mode;
+    attributes_key(is_dir, key, &p->key);
+    entry_set_attributes(&e, is_dir, key_set_find(&p->attributes, buf_slice(&p->key)), &p->scratch);
+    return e.mode;
 }
 
 static void plan_dir(struct planner *p, struct slice prefix)
@@ -193,52 +237,68 @@ static void plan_dir(struct planner *p, struct slice prefix)
     set_path(p, prefix);
     if (!is_root)
         p->path.end -= strlen("/" MANIFEST_EMPTY_NAME);
-    manifest_add(p->manifest, is_root ? MANIFEST_ROOT : buf_text(&p->path), stored_mode(p, prefix, true));
+    manifest_add(p->manifest, is_root ? MANIFEST_ROOT : buf_text(&p->path), stored_mode(p, prefix, key_set_find(p->keys, prefix), true));
 }
 
-static void plan_file(struct planner *p, const Mvccpb__KeyValue *kv)
+static bool is_also_dir(struct planner *p, size_t at)
 {
+    struct slice key = key_of(p->keys->list[at]);
+
+    if (at + 1 == p->keys->count || !slice_has_prefix(key_of(p->keys->list[at + 1]), key))
+        return false;
+    buf_clear(&p->key);
+    buf_append_slice(&p->key, key);
+    buf_append_byte(&p->key, '/');
+    return key_set_has_prefix(p->keys, buf_slice(&p->key));
+}
+
+/* p->path is the path of the key with this index. */
+static void plan_file(struct planner *p, size_t at)
+{
+    const Mvccpb__KeyValue *kv = p->keys->list[at];
     struct manifest_entry *e;
 
-    set_path(p, key_of(kv));
-    buf_clear(&p->key);
-    buf_append_slice(&p->key, key_of(kv));
-    buf_append_byte(&p->key, '/');
-    if (key_set_has_prefix(p->keys, buf_slice(&p->key))) /* the directory gets the name, so no path leads through a link */
+    if (is_also_dir(p, at)) /* the directory gets the name, so no path leads through a link */
         buf_append_text(&p->path, "/%value");
-    e = manifest_add(p->manifest, buf_text(&p->path), stored_mode(p, key_of(kv), false));
+    e = manifest_add(p->manifest, buf_text(&p->path), stored_mode(p, key_of(kv), kv, false));
     e->kv = kv;
     e->mod_rev = kv->mod_revision;
     e->mod_time_ns = kv->mod_time;
 }
 
 /* Adds the file of a key, and the directories that the previous key is not in. */
-static enum status plan_key(struct planner *p, const Mvccpb__KeyValue *kv, struct slice previous, struct error *ret_error)
+static enum status plan_key(struct planner *p, size_t at, struct slice previous, struct error *ret_error)
 {
+    const Mvccpb__KeyValue *kv = p->keys->list[at];
     struct slice key = key_of(kv);
     unsigned depth = 0;
+    bool is_new_dir;
 
     set_path(p, key);
-    for (size_t i = p->manifest->prefix.len; i < key.len; i++)
+    is_new_dir = !slice_has_prefix(previous, p->dir);
+    for (size_t i = p->manifest->prefix.len; is_new_dir && i < key.len; i++)
         depth += key.data[i] == '/';
     if (depth > MANIFEST_DEPTH_MAX || buf_len(&p->path) + sizeof "/%value" > PATH_MAX)
         return error_set(ret_error, ST_NAME_TOO_LONG, "%.100s...: the path has more than %d levels or %d bytes; remove or rename it",
                          buf_text(&p->path), MANIFEST_DEPTH_MAX, PATH_MAX);
-    for (size_t i = p->manifest->prefix.len; i < key.len; i++)
+    for (size_t i = p->manifest->prefix.len; is_new_dir && i < key.len; i++)
         if (key.data[i] == '/' && !slice_has_prefix(previous, slice_of(key.data, i + 1)))
             plan_dir(p, slice_of(key.data, i + 1));
+    if (is_new_dir)
+        set_path(p, key);
     if (key_is_file(kv) && !signature_is_key(key))
-        plan_file(p, kv);
+        plan_file(p, at);
     return ST_OK;
 }
 
 enum status manifest_list(struct manifest *m, const struct listing *l, struct slice prefix, struct error *ret_error)
 {
-    struct planner p = {.manifest = m, .keys = &l->keys};
+    struct planner p = {.manifest = m, .keys = &l->keys, .attributes = {.list = l->keys.list, .count = l->first_file}};
     struct slice previous = prefix;
     enum status st = ST_OK;
 
     m->prefix = arena_copy(&m->arena, prefix);
+    m->entries = mem_grow(m->entries, &m->cap, 1 + l->keys.count - l->first_file, sizeof *m->entries);
     arena_init(&p.scratch);
     set_path(&p, prefix);
     p.root_len = buf_len(&p.path) - strlen(MANIFEST_EMPTY_NAME);
@@ -248,13 +308,14 @@ enum status manifest_list(struct manifest *m, const struct listing *l, struct sl
         if (!slice_has_prefix(key_of(kv), prefix) || (i > l->first_file && slice_compare(previous, key_of(kv)) >= 0))
             st = error_set(ret_error, ST_BAD_MESSAGE, "the store listed keys out of order; check that the endpoint is raftd or etcd");
         else
-            st = plan_key(&p, kv, previous, ret_error);
+            st = plan_key(&p, i, previous, ret_error);
         previous = key_of(kv);
     }
     manifest_sort(m);
     arena_fini(&p.scratch);
     buf_fini(&p.path);
     buf_fini(&p.key);
+    buf_fini(&p.dir_path);
     return st;
 }
 

@@ -62,6 +62,7 @@ struct manifest {
     uint64_t cluster_id;            /* that rev belongs to; 0: unknown */
     struct manifest_entry *entries; /* the root, then the others sorted by path, so that a directory precedes its contents */
     size_t count, cap;
+    size_t *last_found;     /* the index at which manifest_find looks first; any value is valid */
     struct slice signer;    /* safe to print; empty unless the version was verified. A plan then has the signed digests */
     struct slice signature; /* the signature file that covers it, if it was verified */
     bool is_first;          /* DIR had no version before this revision, or before its candidate */
@@ -105,7 +106,7 @@ mode_t manifest_installed_mode(mode_t stored);
 /* Works as manifest_list, but gives the modes that sync installs. */
 enum status manifest_plan(struct manifest *m, const struct listing *l, struct slice prefix, struct error *ret_error) MUST_CHECK;
 
-/* Returns NULL if there is no such entry. */
+/* Returns NULL if there is no such entry. Lookups in ascending or descending order take constant time. */
 struct manifest_entry *manifest_find(const struct manifest *m, const char *path);
 struct manifest_entry *manifest_find_parent(const struct manifest *m, const char *path);
 /* Gives `e` the digest of `old`, and what that knows about its local entry. */
