@@ -4,6 +4,7 @@
 import os
 import random
 import shutil
+import subprocess
 
 import kv
 import pytest
@@ -120,6 +121,40 @@ DAMAGE = {
 def test_changes_to_the_previous_version_are_not_installed(node, previous, tmp_path, damage):
     DAMAGE[damage](previous / "dir/sub/file")
     assert_synced(node, tmp_path)
+
+
+@pytest.mark.parametrize("damage", DAMAGE)
+def test_a_running_sync_notices_changes_to_the_previous_version(node, publish, start, tmp_path, damage):
+    publish(KEPT | {"limit": "1"})
+    host = start(node, "host")
+    host.wait_logged("sync.applied", 1)
+    publish(KEPT | {"limit": "2"})
+    host.wait_logged("sync.applied", 2)
+    DAMAGE[damage](host.state / "previous/dir/sub/file")
+    publish(KEPT | {"limit": "3"})
+    host.wait_logged("sync.applied", 3)
+    assert describe(host.dir) == describe(tmp_path / "source") and (host.dir / "dir/sub/file").stat().st_nlink == 1
+
+
+def test_a_directory_that_replaces_a_displaced_file_during_the_reload_is_kept(node, previous, tmp_path):
+    top = previous.with_name("build") / "top"
+    assert_synced(node, tmp_path, f"--reload=rm {top} && mkdir {top} && echo mine > {top}/mine")
+    assert (previous.with_name("original") / "top/mine").read_text() == "mine\n"
+
+
+@pytest.mark.skipif(not shutil.which("strace"), reason="needs strace")
+@pytest.mark.parametrize(
+    ("name", "options", "calls"),
+    [("untouched", [], 2), ("untouched.conf", [], 8), ("untouched.conf", ["--state-dir=state"], 2), ("untouched.conf", ["--in-place"], 1)],
+)
+def test_the_system_calls_for_an_unchanged_file(node, publish, tmp_path, name, options, calls):
+    command = ["strace", "-o", "calls", "-e", "trace=%file,connect", *raftctl.command(node, "sync", "/app", "app", "--once", *options)]
+    environment = os.environ | {"ASAN_OPTIONS": "detect_leaks=0"}  # LeakSanitizer cannot run under strace
+    for text in "123":
+        publish(files := {f"dir/{name}": "same", "limit": text, f"only-{text}": ""})
+        subprocess.run(command, cwd=tmp_path, env=environment, check=True)
+    update = (tmp_path / "calls").read_text().partition("connect(")[2]
+    assert texts(tmp_path / "app") == files and sum(name in line for line in update.splitlines()) == calls
 
 
 @needs_root

@@ -53,13 +53,13 @@ bool walk_exists(int dir_fd, const char *name)
     return fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+static bool each_dirent(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const struct dirent *d), void *arg)
 {
     int fd = walk_open_dir(parent_fd, name), error;
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     const struct dirent *d = NULL;
 
-    while (dir && (d = file_next(dir)) && visit_fn(arg, fd, d->d_name))
+    while (dir && (d = file_next(dir)) && visit_fn(arg, fd, d))
         continue;
     error = errno;
     if (dir)
@@ -68,6 +68,29 @@ bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int 
         walk_close(fd);
     errno = error;
     return dir && !d && !error;
+}
+
+struct name_visitor {
+    bool (*visit_fn)(void *arg, int dir_fd, const char *name);
+    void *arg;
+};
+
+static bool visit_name(void *arg, int dir_fd, const struct dirent *d)
+{
+    const struct name_visitor *v = arg;
+
+    return v->visit_fn(v->arg, dir_fd, d->d_name);
+}
+
+bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
+{
+    return each_dirent(parent_fd, name, visit_name, &(struct name_visitor){visit_fn, arg});
+}
+
+/* Some file systems do not report the type. */
+static bool may_be_dir(const struct dirent *d)
+{
+    return d->d_type == DT_DIR || d->d_type == DT_UNKNOWN;
 }
 
 /* ---- hiding ---- */
@@ -91,16 +114,19 @@ const char *walk_stored_name(const char *path, bool is_hidden, char ret_path[PAT
 {
     if (!is_hidden)
         return path;
-    snprintf(ret_path, PATH_MAX, "%s" WALK_HIDDEN_SUFFIX, path);
+    memcpy(mempcpy(ret_path, path, strnlen(path, PATH_MAX - sizeof WALK_HIDDEN_SUFFIX)), WALK_HIDDEN_SUFFIX, sizeof WALK_HIDDEN_SUFFIX);
     return ret_path;
 }
 
-static bool hide_entry(void *arg, int dir_fd, const char *name)
+static bool hide_entry(void *arg, int dir_fd, const struct dirent *d)
 {
     static char hidden[PATH_MAX]; /* not on the stack of a recursive walk */
+    const char *name = d->d_name;
+    bool is_file =
+        !may_be_dir(d) || (!file_is_mount_point(dir_fd, name) && !each_dirent(dir_fd, name, hide_entry, arg) && errno == ENOTDIR);
 
     loop_yield_if_due(arg);
-    if (!file_is_mount_point(dir_fd, name) && !walk_each(dir_fd, name, hide_entry, arg) && errno == ENOTDIR && walk_can_hide(name))
+    if (is_file && walk_can_hide(name))
         renameat(dir_fd, name, dir_fd, walk_stored_name(name, true, hidden));
     return true;
 }
@@ -109,7 +135,7 @@ void walk_hide(int parent_fd, const char *name, const struct loop_yield *yield)
 {
     struct loop_yield copy = *yield;
 
-    walk_each(parent_fd, name, hide_entry, &copy);
+    each_dirent(parent_fd, name, hide_entry, &copy);
 }
 
 /* ---- copying and moving ---- */
@@ -322,8 +348,9 @@ static bool append_name(struct scanner *w, const char *name, bool finds_hidden)
 }
 
 /* What cannot be read, or has just been removed, is not intact. That must not keep an update from replacing it. */
-static bool scan_entry(void *arg, int dir_fd, const char *name)
+static bool scan_entry(void *arg, int dir_fd, const struct dirent *d)
 {
+    const char *name = d->d_name;
     struct scanner *w = arg;
     size_t dir_len = buf_len(&w->path);
     struct manifest_entry *e;
@@ -340,11 +367,14 @@ static bool scan_entry(void *arg, int dir_fd, const char *name)
     } else if (!e) {
         if (!w->scan->foreign_count++)
             buf_append_slice(&w->scan->first_foreign, buf_slice(&w->path));
+    } else if (w->scan->skips_files && !may_be_dir(d)) {
+        e->is_hidden |= is_hidden;
+        e->found.mode = DTTOIF((mode_t)d->d_type);
     } else if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0) {
         e->is_hidden |= is_hidden;
         compare_entry(w, e, dir_fd, name, &s);
         buf_append_byte(&w->path, '/');
-        is_ok = !S_ISDIR(s.st_mode) || walk_each(dir_fd, name, scan_entry, w) || errno == EACCES || errno == ENOENT;
+        is_ok = !S_ISDIR(s.st_mode) || each_dirent(dir_fd, name, scan_entry, w) || errno == EACCES || errno == ENOENT;
     } else {
         is_ok = errno == EACCES || errno == ENOENT;
     }
@@ -368,7 +398,7 @@ bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct
     s->found_count++;
     if (m->count)
         compare_entry(&w, m->entries, parent_fd, name, &root);
-    is_ok = walk_each(parent_fd, name, scan_entry, &w);
+    is_ok = each_dirent(parent_fd, name, scan_entry, &w);
     buf_fini(&w.path);
     return is_ok;
 }

@@ -28,6 +28,7 @@ struct scan {
     /* Inputs. */
     bool removes_foreign;      /* remove the entries that the manifest lacks */
     bool skips_contents;       /* read no file; one that was touched or linked is then not intact */
+    bool skips_files;          /* find only the name and the type of a file; it is then not intact */
     bool finds_hidden;         /* a file may have its hidden name; sets is_hidden */
     const struct owner *owner; /* that entries must have, or NULL */
     /* Results. */

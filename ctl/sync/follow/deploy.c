@@ -57,14 +57,14 @@ static enum status lock_dir(struct mirror *m, const struct manifest *plan, int64
     }
 }
 
-/* Takes what DIR has at the paths of the plan from the scan of the current version. Returns false if the plan has other paths. */
-static bool copy_found(const struct manifest *current, struct manifest *plan)
+/* Takes what DIR has at the paths of the plan from the scan of the current version. Returns false if that scan cannot tell. */
+static bool copy_found(const struct mirror *m, struct manifest *plan)
 {
     for (size_t i = 0; i < plan->count; i++) {
-        const struct manifest_entry *old = manifest_find(current, plan->entries[i].path);
-        if (!old)
+        const struct manifest_entry *old = manifest_find(&m->current, plan->entries[i].path);
+        if (!old && (m->has_foreign || !m->current.count))
             return false;
-        plan->entries[i].found = old->found;
+        plan->entries[i].found = old ? old->found : (struct file_access){0};
     }
     return true;
 }
@@ -75,7 +75,7 @@ static enum status inspect(struct mirror *m, struct manifest *plan, struct error
     struct scan s = {.skips_contents = true};
     enum status st = mirror_scan(m, ret_error);
 
-    if (st == ST_OK && !copy_found(&m->current, plan) && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->yield, &s))
+    if (st == ST_OK && !copy_found(m, plan) && !walk_scan(AT_FDCWD, mirror_dir(m), plan, &m->yield, &s))
         st = error_set(ret_error, ST_IO, "cannot list %s: %s", mirror_dir(m), strerror(errno));
     buf_fini(&s.first_foreign);
     if (mirror_is_shared(m))

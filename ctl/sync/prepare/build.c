@@ -284,6 +284,7 @@ static bool create_root(struct builder *w)
 
 static enum status create_dir(struct builder *w, struct manifest_entry *e)
 {
+    loop_yield_if_due(&w->mirror->yield);
     if (e != w->build->plan->entries && mkdirat(w->fd, e->path, e->mode & ALLPERMS) < 0)
         return fail(w, "create", e);
     return finish_entry(w, e, e->path);
@@ -306,6 +307,7 @@ static enum status copy_or_queue(struct builder *w, struct manifest_entry *e)
     const struct manifest_entry *old = b->rendered_fd < 0 ? find_unchanged(b, e) : NULL;
     enum status st = ST_STALE;
 
+    loop_yield_if_due(&w->mirror->yield);
     if (old)
         manifest_adopt(e, old);
     if (old || b->rendered_fd >= 0)
@@ -329,10 +331,10 @@ static enum status create_from_local(struct builder *w)
     const struct manifest *plan = w->build->plan;
     enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < plan->count; i++, loop_yield_if_due(&w->mirror->yield))
+    for (size_t i = 0; st == ST_OK && i < plan->count; i++)
         if (S_ISDIR(plan->entries[i].mode) && !plan->entries[i].is_reused)
             st = create_dir(w, &plan->entries[i]);
-    for (size_t i = 0; st == ST_OK && i < plan->count; i++, loop_yield_if_due(&w->mirror->yield))
+    for (size_t i = 0; st == ST_OK && i < plan->count; i++)
         if (!S_ISDIR(plan->entries[i].mode) && !plan->entries[i].is_reused)
             st = copy_or_queue(w, &plan->entries[i]);
     return st;

@@ -12,14 +12,22 @@ static const char *name_manifest(const char *name, char ret_name[NAME_MAX])
     return ret_name;
 }
 
-bool kept_tree_load(struct mirror *m, const char *name, struct scan *s, struct manifest *ret_list)
+static bool load_manifest(struct mirror *m, const char *name, struct manifest *ret_list)
 {
     char file[NAME_MAX];
     struct error ignored;
 
+    if (strcmp(name, MIRROR_PREVIOUS) != 0 || !m->previous.count)
+        return mirror_load(m, name_manifest(name, file), ret_list, &ignored) == ST_OK;
+    manifest_clear(ret_list);
+    manifest_swap(ret_list, &m->previous);
+    return true;
+}
+
+bool kept_tree_load(struct mirror *m, const char *name, struct scan *s, struct manifest *ret_list)
+{
     s->finds_hidden = true;
-    if (mirror_load(m, name_manifest(name, file), ret_list, &ignored) != ST_OK ||
-        (ret_list->count && !walk_scan(m->state_fd, name, ret_list, &m->yield, s)))
+    if (!load_manifest(m, name, ret_list) || (ret_list->count && !walk_scan(m->state_fd, name, ret_list, &m->yield, s)))
         manifest_clear(ret_list);
     buf_fini(&s->first_foreign);
     return ret_list->count > 0;
@@ -29,8 +37,33 @@ enum status kept_tree_save(struct mirror *m, const char *name, const struct mani
 {
     char file[NAME_MAX];
 
+    if (strcmp(name, MIRROR_PREVIOUS) == 0)
+        manifest_clear(&m->previous);
     name_manifest(name, file);
     return list ? mirror_save(m, file, list, ret_error) : mirror_discard(m, file, ret_error);
+}
+
+/* Hiding sets the change time of a file. Without it, the manifest on disk still describes the tree. */
+void kept_tree_save_previous(struct mirror *m)
+{
+    char file[NAME_MAX];
+    bool has_hidden = false;
+
+    for (size_t i = 0; i < m->current.count && !has_hidden; i++)
+        has_hidden = m->current.entries[i].is_hidden;
+    manifest_clear(&m->previous);
+    name_manifest(MIRROR_PREVIOUS, file);
+    if (has_hidden || linkat(m->state_fd, MIRROR_MANIFEST, m->state_fd, file, 0) < 0)
+        mirror_cache(m, file, &m->current);
+}
+
+void kept_tree_remember(struct mirror *m, struct manifest *list)
+{
+    struct stat s;
+
+    if (list->count && fstatat(m->state_fd, MIRROR_PREVIOUS, &s, AT_SYMLINK_NOFOLLOW) == 0 && s.st_ino == list->entries[0].identity.inode)
+        manifest_swap(&m->previous, list);
+    manifest_clear(list);
 }
 
 bool kept_tree_has_manifest(struct mirror *m, const char *name)

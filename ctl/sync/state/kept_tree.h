@@ -18,6 +18,10 @@
 bool kept_tree_load(struct mirror *m, const char *name, struct scan *s, struct manifest *ret_list);
 /* Writes the manifest or, if `list` is NULL, removes it. */
 enum status kept_tree_save(struct mirror *m, const char *name, const struct manifest *list, struct error *ret_error) MUST_CHECK;
+/* Makes the current manifest that of previous/, without a flush. Call it during the commit that has moved the current version there. */
+void kept_tree_save_previous(struct mirror *m);
+/* Empties `list`. If it describes previous/, the next kept_tree_load gets it from memory. */
+void kept_tree_remember(struct mirror *m, struct manifest *list);
 /* Hides the trees that a crash or release 0.4.0 has left with their real names. */
 void kept_tree_hide_all(struct mirror *m);
 bool kept_tree_has_manifest(struct mirror *m, const char *name);

@@ -45,7 +45,7 @@ bool mirror_is_shared(const struct mirror *m)
 
 bool mirror_is_state_name(const char *name)
 {
-    return fnmatch(".*" STATE_SUFFIX, name, 0) == 0 || (*name == '.' && fnmatch("*" STATE_SUFFIX "-????????", name, 0) == 0);
+    return *name == '.' && (fnmatch(".*" STATE_SUFFIX, name, 0) == 0 || fnmatch("*" STATE_SUFFIX "-????????", name, 0) == 0);
 }
 
 static bool is_below(struct buf *path, struct buf *dir)
@@ -403,6 +403,7 @@ enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_e
     }
     s->owner = &m->options.owner;
     is_ok = walk_scan(AT_FDCWD, has_parent ? mirror_dir(m) : "", &m->current, &m->yield, s);
+    m->has_foreign = s->foreign_count > 0;
     m->is_empty = s->found_count <= 1;
     m->is_intact = is_ok && m->current.count && s->intact_count == m->current.count && (is_shared || !s->foreign_count);
     if (is_ok)
@@ -742,6 +743,7 @@ enum status mirror_open(struct mirror *m, const struct mirror_options *options, 
     *m = (struct mirror){.options = *options, .state_fd = -1};
     manifest_init(&m->current);
     manifest_init(&m->next);
+    manifest_init(&m->previous);
     if (*options->target != '/' && !getcwd(cwd, sizeof cwd))
         return error_set(ret_error, ST_IO, "cannot find the working directory: %s; give DIR as an absolute path", strerror(errno));
     if (*options->target != '/')
@@ -773,6 +775,7 @@ void mirror_close(struct mirror *m)
     walk_close(m->state_fd);
     manifest_fini(&m->current);
     manifest_fini(&m->next);
+    manifest_fini(&m->previous);
     buf_fini(&m->given);
     buf_fini(&m->path);
     buf_fini(&m->state_path);

@@ -43,11 +43,13 @@ struct mirror {
     struct buf state_parent;     /* --state-dir, resolved; or empty */
     int state_fd;
     struct loop_yield yield;
-    struct manifest current; /* the last version that was committed; empty before the first */
-    struct manifest next;    /* the version that is being installed, unless the machine is idle */
+    struct manifest current;  /* the last version that was committed; empty before the first */
+    struct manifest next;     /* the version that is being installed, unless the machine is idle */
+    struct manifest previous; /* empty, or a cache of previous.manifest (kept_tree.h) */
     struct machine machine;
     struct machine stored; /* what the state directory says */
     bool is_intact;        /* as of the last scan: DIR has the current version */
+    bool has_foreign;      /* as of the last scan: DIR has entries that the current version lacks */
     bool is_empty;         /* as of the last scan: DIR is missing or has no entries */
 };
 

@@ -93,7 +93,7 @@ static bool is_switched(struct mirror *m)
 /* Returns whether build/ has only entries of the manifest. */
 static bool scan_build(struct mirror *m, struct manifest *manifest)
 {
-    struct scan s = {.skips_contents = true, .finds_hidden = true};
+    struct scan s = {.skips_contents = true, .skips_files = true, .finds_hidden = true};
     bool is_own = walk_scan(m->state_fd, MIRROR_BUILD, manifest, &m->yield, &s) && !s.foreign_count;
 
     buf_fini(&s.first_foreign);
@@ -153,7 +153,6 @@ static enum status restore_original(struct mirror *m, struct error *ret_error)
 enum status exchange_commit(struct mirror *m, struct error *ret_error)
 {
     enum status st = keep_foreign(m, &m->current, ret_error);
-    struct error ignored;
 
     if (st == ST_OK && m->next.is_none && m->next.entries[0].original)
         st = restore_original(m, ret_error);
@@ -165,6 +164,6 @@ enum status exchange_commit(struct mirror *m, struct error *ret_error)
     kept_tree_hide(m, MIRROR_BUILD, &m->current); /* after a switch by release 0.4.0 */
     st = mirror_replace(m, MIRROR_BUILD, MIRROR_PREVIOUS, ret_error);
     if (st == ST_OK)
-        (void)!kept_tree_save(m, MIRROR_PREVIOUS, &m->current, &ignored);
+        kept_tree_save_previous(m);
     return st;
 }

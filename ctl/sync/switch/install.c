@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "ctl/sync/state/kept_tree.h"
 #include "ctl/sync/state/rewind.h"
 #include "ctl/sync/switch/switch.h"
 
@@ -92,7 +93,7 @@ enum status install_run(struct mirror *m, struct manifest *plan, bool is_final, 
     m->machine = machine_begin(was_empty, is_final);
     st = drive(m, reload, &rejection, &failure);
     if (m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE)
-        manifest_clear(&m->next);
+        kept_tree_remember(m, &m->next); /* after a commit, this is the displaced version */
     if (st != ST_OK && rejection.status != ST_OK && m->machine.phase == PHASE_REVERTING)
         return error_set(ret_error, st, "%s; cannot switch back: %s", rejection.text, failure.text);
     if (st != ST_OK && rejection.status != ST_OK && !was_empty)
