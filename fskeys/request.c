@@ -14,6 +14,7 @@ void request_range(struct buf *out, const struct range_args *a)
     wire_bool(out, 7, a->serializable);
     wire_bool(out, 8, a->keys_only);
     wire_bool(out, 9, a->count_only);
+    wire_int(out, 10, a->min_mod_rev);
     wire_bool(out, 1000, true);
     wire_bool(out, 1003, a->authors);
     if (a->children) {
@@ -222,6 +223,7 @@ void request_watch(struct buf *out, struct slice key, struct slice end, int64_t 
     wire_bool(out, 1004, of_tree);
     wire_bool(out, 1005, of_tree);
     wire_bool(out, 1006, of_tree);
+    wire_bool(out, 1007, flags & WATCH_KEYS_ONLY);
     wire_bool(out, 1008, of_tree);
     wire_bool(out, 1009, !(flags & WATCH_LARGE_VALUES));
     wire_close(out, opened);

@@ -28,6 +28,7 @@
 struct range_args {
     struct slice key, end; /* end empty: the key alone */
     int64_t limit, rev;
+    int64_t min_mod_rev; /* older keys are counted, but not returned */
     bool serializable, keys_only, count_only;
     bool authors;  /* raftd: with who made them */
     bool children; /* raftd: group by '/' from group_offset on; etcd does not know it */
@@ -78,8 +79,9 @@ const Etcdserverpb__RangeResponse *txn_answer(const Etcdserverpb__TxnResponse *r
 const Mvccpb__KeyValue *txn_kv(const Etcdserverpb__TxnResponse *r, size_t n);
 
 enum {
-    WATCH_OF_TREE = 1,     /* raftd may send deltas (mvccpb.Part), and the event of an attribute key whose file has not changed */
-    WATCH_LARGE_VALUES = 2 /* without it, raftd sends only the size of a large value */
+    WATCH_OF_TREE = 1,      /* raftd may send deltas (mvccpb.Part), and the event of an attribute key whose file has not changed */
+    WATCH_LARGE_VALUES = 2, /* without it, raftd sends only the size of a large value */
+    WATCH_KEYS_ONLY = 4     /* raftd 0.4.0 and later send no values */
 };
 
 /* A watch of [key, end) from rev on. */

@@ -33,6 +33,7 @@ enum status key_set_read(struct key_set *k, struct client *c, struct slice from,
     struct store_view v = {.client = c, .rev = k->rev, .is_raftd = k->is_raftd};
     struct store_scan s = {.from = from,
                            .end = end,
+                           .min_mod_rev = k->min_mod_rev,
                            .needs_values = true,
                            .is_keys_only = k->is_keys_only,
                            .expects_small_values = k->expects_small_values,
@@ -46,6 +47,7 @@ enum status key_set_read(struct key_set *k, struct client *c, struct slice from,
 
     progress_end(&k->progress);
     k->rev = v.rev;
+    k->range_count = v.range_count;
     k->is_raftd = v.is_raftd;
     return st;
 }

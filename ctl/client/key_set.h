@@ -10,6 +10,8 @@ struct key_set {
     Mvccpb__KeyValue **list; /* sorted if the ranges were read in key order */
     size_t count, cap;
     int64_t rev;               /* revision of all reads; if 0, the first read sets it to the current one */
+    int64_t min_mod_rev;       /* key_set_read skips older keys */
+    int64_t range_count;       /* of the last key_set_read; see struct store_view */
     bool is_keys_only;         /* read no values; set it before the first read */
     bool accepts_digests;      /* key_set_read may return digests instead of values (store_view.h) */
     bool expects_small_values; /* key_set_read starts with a large page */

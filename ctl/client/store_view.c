@@ -105,6 +105,7 @@ enum status store_view_scan(struct store_view *v, const struct store_scan *s, st
     struct range_args a = {.limit = s->is_keys_only || s->expects_small_values ? PAGE_KEYS_SMALL : PAGE_KEYS,
                            .authors = !s->omits_authors,
                            .rev = s->rev,
+                           .min_mod_rev = s->min_mod_rev,
                            .children = s->only_children,
                            .group_offset = (uint32_t)s->prefix.len};
     struct buf from = {0}, end = {0};
@@ -125,6 +126,8 @@ enum status store_view_scan(struct store_view *v, const struct store_scan *s, st
         st = read_page(v, &method, &a, arena, &r, ret_error);
         if (st != ST_OK || !r)
             break;
+        if (!done)
+            v->range_count = r->count;
         a.limit = deliver_page(s, r, a.limit);
         has_more = r->more && (r->n_kvs || r->next.len);
         if (r->next.len) {

@@ -9,9 +9,10 @@
 
 struct store_view {
     struct client *client;
-    struct arena arena; /* owns the responses */
-    int64_t rev;        /* if 0, the first read is linearizable and sets it */
-    bool is_raftd;      /* known after the first read: responses have sizes, times and authors */
+    struct arena arena;  /* owns the responses */
+    int64_t rev;         /* if 0, the first read is linearizable and sets it */
+    int64_t range_count; /* of the keys in the range of the last scan, including those that min_mod_rev skipped */
+    bool is_raftd;       /* known after the first read: responses have sizes, times and authors */
 };
 
 void store_view_init(struct store_view *v, struct client *c);
@@ -27,6 +28,7 @@ struct store_scan {
     struct slice prefix;    /* if it is empty, `from` and `end` select the keys */
     struct slice from, end; /* an empty end selects one key */
     int64_t rev;            /* 0: that of the view */
+    int64_t min_mod_rev;    /* skips older keys; not with accepts_digests */
     bool needs_values;      /* otherwise only value_size_of is valid */
     bool is_keys_only;      /* not even the sizes are needed, so etcd need not send the values */
     bool accepts_digests;   /* raftd 0.4.0 and later replace long values by their SHA-256; see value_is_digest */

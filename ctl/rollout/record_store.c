@@ -83,7 +83,7 @@ static enum status settle_deadline(struct records *rs, struct record *r, struct 
     r->confirm_s = 0;
     if (r->rev != rs->live_rev)
         return ST_OK;
-    st = listing_read(&l, c, rs->prefix, rs->keys.rev, ret_error);
+    st = listing_read_since(&l, c, rs->prefix, r->rev, rs->keys.rev, ret_error);
     if (st == ST_OK && !listing_has_write(&l, r->rev)) {
         records_end(rs, r, RECORD_ROLLED_BACK, NONE, slice_of_text("it was not confirmed in time"));
         records_return(rs, r->before_rev, l.version.changed_rev > r->rev ? l.version.changed_rev : rs->keys.rev);

@@ -5,7 +5,6 @@
 
 #include "common/mem.h"
 #include "fskeys/ns.h"
-#include "fskeys/reserved_ranges.h"
 #include "proto/attributes.h"
 
 enum status listing_read_prefix(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
@@ -19,56 +18,83 @@ enum status listing_read_prefix(struct key_set *k, struct client *c, struct slic
     return st;
 }
 
-static enum status read_attributes(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
+void listing_ranges_init(struct listing_ranges *r, struct slice prefix)
 {
     struct attribute_ranges below;
-    struct buf key = {0};
-    enum status st;
 
-    attributes_key(true, prefix, &key);
-    st = key_set_read(k, c, buf_slice(&key), slice_of(NULL, 0), ret_error);
-    attributes_stamp_key(prefix, &key);
-    if (st == ST_OK)
-        st = key_set_read(k, c, buf_slice(&key), slice_of(NULL, 0), ret_error);
+    *r = (struct listing_ranges){0};
+    attributes_key(true, prefix, &r->from[r->count++]);
+    attributes_stamp_key(prefix, &r->from[r->count++]);
     attribute_ranges_init(&below, prefix);
-    for (unsigned i = 0; st == ST_OK && i < below.count; i++)
-        st = key_set_read(k, c, buf_slice(&below.from[i]), buf_slice(&below.end[i]), ret_error);
+    for (unsigned i = 0; i < below.count; i++) {
+        buf_append_slice(&r->from[r->count], buf_slice(&below.from[i]));
+        buf_append_slice(&r->end[r->count++], buf_slice(&below.end[i]));
+    }
     attribute_ranges_fini(&below);
-    buf_fini(&key);
-    return st;
+    buf_append_slice(&r->from[r->count], prefix);
+    ns_prefix_end(prefix, &r->end[r->count++]);
 }
 
-static enum status read_listing(struct listing *l, struct client *c, struct slice prefix, int64_t rev, bool is_comparable,
-                                struct error *ret_error)
+void listing_ranges_fini(struct listing_ranges *r)
 {
-    enum status st;
+    for (unsigned i = 0; i < r->count; i++) {
+        buf_fini(&r->from[i]);
+        buf_fini(&r->end[i]);
+    }
+}
 
+void listing_init(struct listing *l, int64_t rev)
+{
     *l = (struct listing){0};
     key_set_init(&l->keys);
     l->keys.rev = rev;
-    l->keys.expects_small_values = true;
-    st = read_attributes(&l->keys, c, prefix, ret_error);
-    l->keys.expects_small_values = false;
-    l->first_file = l->keys.count;
-    l->keys.is_keys_only = !is_comparable;
-    l->keys.accepts_digests = is_comparable;
-    if (st == ST_OK)
-        st = listing_read_prefix(&l->keys, c, prefix, ret_error);
-    l->version = (struct tree_version){.read_rev = l->keys.rev, .key_count = (int64_t)l->keys.count, .cluster_id = c->cluster_id};
+}
+
+void listing_set_version(struct listing *l, uint64_t cluster_id)
+{
+    l->version = (struct tree_version){.read_rev = l->keys.rev, .key_count = (int64_t)l->keys.count, .cluster_id = cluster_id};
     for (size_t i = 0; i < l->keys.count; i++)
         if (l->keys.list[i]->mod_revision > l->version.changed_rev)
             l->version.changed_rev = l->keys.list[i]->mod_revision;
+}
+
+static enum status read_listing(struct listing *l, struct client *c, struct slice prefix, bool is_comparable, struct error *ret_error)
+{
+    struct listing_ranges r;
+    enum status st = ST_OK;
+
+    listing_ranges_init(&r, prefix);
+    for (unsigned i = 0; st == ST_OK && i < r.count; i++) {
+        bool has_files = i == r.count - 1;
+        l->keys.expects_small_values = !has_files;
+        l->keys.is_keys_only = has_files && !is_comparable;
+        l->keys.accepts_digests = has_files && is_comparable;
+        st = key_set_read(&l->keys, c, buf_slice(&r.from[i]), buf_slice(&r.end[i]), ret_error);
+        if (!has_files)
+            l->first_file = l->keys.count;
+    }
+    listing_ranges_fini(&r);
+    listing_set_version(l, c->cluster_id);
     return st;
 }
 
 enum status listing_read(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
 {
-    return read_listing(l, c, prefix, rev, false, ret_error);
+    return listing_read_since(l, c, prefix, 0, rev, ret_error);
 }
 
 enum status listing_read_comparable(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
 {
-    return read_listing(l, c, prefix, rev, true, ret_error);
+    listing_init(l, rev);
+    return read_listing(l, c, prefix, true, ret_error);
+}
+
+enum status listing_read_since(struct listing *l, struct client *c, struct slice prefix, int64_t first_rev, int64_t rev,
+                               struct error *ret_error)
+{
+    listing_init(l, rev);
+    l->keys.min_mod_rev = first_rev;
+    return read_listing(l, c, prefix, false, ret_error);
 }
 
 enum status listing_read_marker_sizes(struct listing *l, struct client *c, struct error *ret_error)
@@ -123,6 +149,14 @@ bool listing_has_write(const struct listing *l, int64_t rev)
         if (l->keys.list[i]->mod_revision == rev && !is_note(l->keys.list[i]))
             return true;
     return l->version.changed_rev == rev;
+}
+
+const Mvccpb__KeyValue *listing_find_last_write(const struct listing *l)
+{
+    for (size_t i = l->keys.count; i--;)
+        if (l->keys.list[i]->mod_revision == l->version.changed_rev)
+            return l->keys.list[i];
+    return NULL;
 }
 
 void listing_fini(struct listing *l)

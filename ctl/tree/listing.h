@@ -4,6 +4,9 @@
 #define CTL_TREE_LISTING_H
 
 #include "ctl/client/key_set.h"
+#include "fskeys/reserved_ranges.h"
+
+#define LISTING_RANGES_MAX (ATTRIBUTE_RANGES_MAX + 3)
 
 /*
  * Identifies the state of a tree. Every write raises changed_rev, and a deletion without a write lowers key_count, so two states of a tree
@@ -22,17 +25,35 @@ struct listing {
     struct tree_version version;
 };
 
+/* The ranges of a listing, in key order. The last one has the files. An empty end selects one key. */
+struct listing_ranges {
+    unsigned count;
+    struct buf from[LISTING_RANGES_MAX], end[LISTING_RANGES_MAX];
+};
+
+void listing_ranges_init(struct listing_ranges *r, struct slice prefix);
+void listing_ranges_fini(struct listing_ranges *r);
+
+/* Makes an empty listing. The functions that read one call this themselves. */
+void listing_init(struct listing *l, int64_t rev);
+/* Derives the version from the keys. */
+void listing_set_version(struct listing *l, uint64_t cluster_id);
 /* Reads the tree below `prefix` at `rev`, or linearizably if that is 0, without the contents of its files. Call listing_fini even after a failure. */
 enum status listing_read(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error) MUST_CHECK;
 /* Works as listing_read, but the files have digests or values, which entry_has_same_value compares. */
 enum status listing_read_comparable(struct listing *l, struct client *c, struct slice prefix, int64_t rev,
                                     struct error *ret_error) MUST_CHECK;
+/* Works as listing_read, but leaves out the keys that were last written before first_rev. */
+enum status listing_read_since(struct listing *l, struct client *c, struct slice prefix, int64_t first_rev, int64_t rev,
+                               struct error *ret_error) MUST_CHECK;
 /* Completes the result of listing_read: etcd does not list sizes, but a key that ends with '/' is a file if it has a value. */
 enum status listing_read_marker_sizes(struct listing *l, struct client *c, struct error *ret_error) MUST_CHECK;
 /* Drops the files outside a subdirectory. The attribute keys and the version stay. */
 void listing_narrow(struct listing *l, struct slice prefix);
 /* Returns whether the tree still has something that the revision `rev` wrote. */
 bool listing_has_write(const struct listing *l, int64_t rev);
+/* Returns a key that changed_rev wrote, or NULL if the listing is empty. */
+const Mvccpb__KeyValue *listing_find_last_write(const struct listing *l);
 void listing_fini(struct listing *l);
 
 /* Appends the keys that start with `prefix` to a set. */

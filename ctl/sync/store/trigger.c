@@ -88,7 +88,7 @@ static void watch_range(struct trigger *t, struct slice from, struct slice end)
 {
     struct buf request = {0};
 
-    request_watch(&request, from, end, 0, 0);
+    request_watch(&request, from, end, 0, is_of_tree(from) ? WATCH_KEYS_ONLY : 0);
     grpc_stream_send(t->stream, buf_slice(&request));
     buf_fini(&request);
 }

@@ -149,7 +149,7 @@ enum status unproven_recheck(struct unproven *u, struct client *c, bool *ret_is_
 enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev, int64_t at, bool *ret_was_kept, struct error *ret_error)
 {
     struct listing l;
-    enum status st = listing_read(&l, c, prefix, at, ret_error);
+    enum status st = listing_read_since(&l, c, prefix, rev, at, ret_error);
 
     *ret_was_kept = st == ST_OK && listing_has_write(&l, rev);
     listing_fini(&l);
@@ -159,13 +159,10 @@ enum status unproven_was_kept(struct client *c, struct slice prefix, int64_t rev
 enum status unproven_was_replaced(struct client *c, struct slice prefix, const struct listing *l, int64_t rev, bool *ret_was_replaced,
                                   struct error *ret_error)
 {
-    const Mvccpb__KeyValue *last = NULL;
+    const Mvccpb__KeyValue *last = listing_find_last_write(l);
     struct key_set k;
     enum status st;
 
-    for (size_t i = 0; i < l->keys.count; i++)
-        if (l->keys.list[i]->mod_revision == l->version.changed_rev)
-            last = l->keys.list[i];
     *ret_was_replaced = false;
     if (!last || note_find_rolled_back(l, rev) || note_reverts(l, rev))
         return ST_OK;
