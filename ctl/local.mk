@@ -31,6 +31,8 @@ libctl_a_SOURCES = \
 	ctl/tree/note.c ctl/tree/note.h \
 	ctl/tree/file_tree.c ctl/tree/file_tree.h \
 	ctl/tree/listing.c ctl/tree/listing.h \
+	ctl/tree/listing_cache.c ctl/tree/listing_cache.h \
+	ctl/tree/listing_delta.c ctl/tree/listing_delta.h \
 	ctl/tree/manifest.c ctl/tree/manifest.h \
 	ctl/tree/signature.c ctl/tree/signature.h \
 	ctl/tree/path.c ctl/tree/path.h \

@@ -1,0 +1,166 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/tree/listing_delta.h"
+
+#include <stdlib.h>
+
+#include "common/mem.h"
+
+#define ETCD_SPAN_KEYS 4096 /* etcd loads all values of a range before it filters them */
+#define BATCH_SPANS 64      /* that one transaction bisects */
+/* A listing is cheaper than more bisections than BISECTIONS_MIN plus one for each KEYS_PER_BISECTION keys. */
+#define BISECTIONS_MIN 1024
+#define KEYS_PER_BISECTION 8
+
+/* Neighboring keys of the new listing, some of which are deleted. */
+struct span {
+    size_t first, count;
+    int64_t live_count;
+};
+
+struct delta {
+    struct client *client;
+    const struct key_set *old;
+    struct key_set *keys; /* a deleted key becomes NULL */
+    struct span *spans;   /* the queue of those to bisect */
+    size_t span_count, span_cap;
+    struct error *error;
+};
+
+static enum status fail_stale(struct delta *d)
+{
+    return error_set(d->error, ST_STALE, "the tree differs too much from its last listing; list it again");
+}
+
+/* ---- deleted keys ---- */
+
+static enum status add_span(struct delta *d, struct span s)
+{
+    if (s.live_count < 0 || s.live_count > (int64_t)s.count || d->span_count > BISECTIONS_MIN + d->old->count / KEYS_PER_BISECTION)
+        return fail_stale(d);
+    for (size_t i = 0; !s.live_count && i < s.count; i++)
+        d->keys->list[s.first + i] = NULL;
+    if (s.live_count && s.live_count < (int64_t)s.count) {
+        d->spans = mem_grow(d->spans, &d->span_cap, d->span_count + 1, sizeof *d->spans);
+        d->spans[d->span_count++] = s;
+    }
+    return ST_OK;
+}
+
+static enum status split_span(struct delta *d, struct span s, const Etcdserverpb__RangeResponse *first_half)
+{
+    size_t half = s.count / 2;
+    enum status st;
+
+    if (!first_half)
+        return fail_stale(d);
+    st = add_span(d, (struct span){s.first, half, first_half->count});
+    return st == ST_OK ? add_span(d, (struct span){s.first + half, s.count - half, s.live_count - first_half->count}) : st;
+}
+
+static enum status bisect_spans(struct delta *d, size_t first, size_t count)
+{
+    const Etcdserverpb__TxnResponse *r = NULL;
+    struct buf request = {0};
+    enum status st;
+
+    for (const struct span *s = d->spans + first; s < d->spans + first + count; s++) {
+        struct slice from = key_of(d->keys->list[s->first]), middle = key_of(d->keys->list[s->first + s->count / 2]);
+        txn_range(&request, TXN_THEN, &(struct range_args){.key = from, .end = middle, .rev = d->keys->rev, .count_only = true});
+    }
+    st = rpc_call(d->client, RPC_TXN, buf_slice(&request), &d->keys->arena, &r, d->error);
+    for (size_t i = 0; st == ST_OK && i < count; i++)
+        st = split_span(d, d->spans[first + i], txn_answer(r, i));
+    buf_fini(&request);
+    return st;
+}
+
+static enum status drop_deleted(struct delta *d)
+{
+    struct key_set *k = d->keys;
+    enum status st = ST_OK;
+    size_t kept = 0;
+
+    for (size_t done = 0, batch; st == ST_OK && done < d->span_count; done += batch) {
+        batch = d->span_count - done < BATCH_SPANS ? d->span_count - done : BATCH_SPANS;
+        st = bisect_spans(d, done, batch);
+    }
+    for (size_t i = 0; i < k->count; i++)
+        if (k->list[i])
+            k->list[kept++] = k->list[i];
+    k->count = kept;
+    return st;
+}
+
+/* ---- written keys ---- */
+
+/* Appends the old keys [at, old_end) and the written ones, in key order. A written key replaces the old one. */
+static void merge(struct delta *d, size_t at, size_t old_end, Mvccpb__KeyValue *const *written, size_t written_count)
+{
+    for (size_t w = 0; at < old_end || w < written_count;) {
+        int order = at >= old_end ? 1 : w == written_count ? -1 : slice_compare(key_of(d->old->list[at]), key_of(written[w]));
+        key_set_append(d->keys, order < 0 ? d->old->list[at] : written[w]);
+        at += order <= 0;
+        w += order >= 0;
+    }
+}
+
+/* Appends the keys of one range of a listing. `written` collects those that the store sends. */
+static enum status read_range(struct delta *d, struct key_set *written, struct slice from, struct slice end)
+{
+    size_t at = key_set_lower_bound(d->old, from);
+    size_t old_end = end.len ? key_set_lower_bound(d->old, end) : at + (key_set_find(d->old, from) != NULL);
+
+    for (;; at += ETCD_SPAN_KEYS) {
+        bool is_last = d->old->is_raftd || at + ETCD_SPAN_KEYS >= old_end;
+        struct slice until = is_last ? end : key_of(d->old->list[at + ETCD_SPAN_KEYS]);
+        size_t first = d->keys->count, before = written->count;
+        enum status st = key_set_read(written, d->client, from, until, d->error);
+        if (st != ST_OK)
+            return st;
+        for (size_t i = before; i < written->count; i++)
+            if (written->list[i]->mod_revision < written->min_mod_rev) /* the server ignores the filter */
+                return fail_stale(d);
+        merge(d, at, is_last ? old_end : at + ETCD_SPAN_KEYS, written->count ? written->list + before : NULL, written->count - before);
+        st = add_span(d, (struct span){first, d->keys->count - first, written->range_count});
+        if (st != ST_OK || is_last)
+            return st;
+        from = until;
+    }
+}
+
+enum status listing_read_delta(struct listing *l, const struct listing *old, struct client *c, struct slice prefix, int64_t rev,
+                               struct error *ret_error)
+{
+    struct delta d = {.client = c, .old = &old->keys, .keys = &l->keys, .error = ret_error};
+    struct listing_ranges ranges;
+    struct listing written;
+    enum status st = ST_OK;
+
+    listing_init(l, rev);
+    listing_init(&written, rev);
+    if (old->version.changed_rev == INT64_MAX)
+        return fail_stale(&d);
+    written.keys.min_mod_rev = old->version.changed_rev + 1;
+    written.keys.expects_small_values = true;
+    listing_ranges_init(&ranges, prefix);
+    for (unsigned i = 0; st == ST_OK && i < ranges.count; i++) {
+        written.first_file = written.keys.count;
+        written.keys.is_keys_only = i == ranges.count - 1;
+        st = read_range(&d, &written.keys, buf_slice(&ranges.from[i]), buf_slice(&ranges.end[i]));
+    }
+    if (st == ST_OK)
+        st = listing_read_marker_sizes(&written, c, ret_error);
+    arena_take(&l->keys.arena, &written.keys.arena);
+    l->keys.rev = written.keys.rev;
+    l->keys.is_raftd = written.keys.is_raftd;
+    if (st == ST_OK)
+        st = drop_deleted(&d);
+    if (st == ST_OK) {
+        l->first_file = key_set_lower_bound(&l->keys, prefix);
+        listing_set_version(l, c->cluster_id);
+    }
+    listing_ranges_fini(&ranges);
+    listing_fini(&written);
+    free(d.spans);
+    return st;
+}
