@@ -6,7 +6,9 @@
 #include "common/mem.h"
 #include "ctl/rollout/candidate.h"
 
-#define SEPARATE_SCANS_MAX 16 /* for more files, one scan for digests also passes over the known files between them */
+/* One scan for digests passes over a few known files between the others. It passes over all if more files than these are unknown. */
+#define GAP_FILES_MAX 2
+#define SEPARATE_SCANS_MAX 256
 
 struct file {
     struct slice key; /* must be first, for compare_keys */
@@ -82,7 +84,7 @@ enum status digests_fill(struct manifest *m, const struct digest_source *source,
     struct file *list = mem_alloc(m->count * sizeof *list);
     size_t count = 0, unknown_count = 0;
     enum status st = ST_OK;
-    bool passes_known;
+    size_t gap_max;
 
     for (struct manifest_entry *e = m->entries; e < m->entries + m->count; e++)
         if (e->kv) {
@@ -90,11 +92,11 @@ enum status digests_fill(struct manifest *m, const struct digest_source *source,
             unknown_count += !list[count++].is_known;
         }
     qsort(list, count, sizeof *list, compare_keys);
-    passes_known = source->accepts_digests && unknown_count > SEPARATE_SCANS_MAX;
+    gap_max = !source->accepts_digests ? 0 : unknown_count > SEPARATE_SCANS_MAX ? count : GAP_FILES_MAX;
     for (size_t first = 0, last = 0; st == ST_OK && first < count; first = ++last) {
         if (list[first].is_known)
             continue;
-        for (size_t i = first; i < count && (passes_known || !list[i].is_known); i++)
+        for (size_t i = first; i < count && i - last <= gap_max + 1; i++)
             last = list[i].is_known ? last : i;
         st = scan(&(struct files){list + first, last - first + 1, source->accepts_digests}, source, ret_error);
     }

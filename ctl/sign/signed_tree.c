@@ -84,11 +84,8 @@ static enum status read_key(const struct signed_query *q, struct slice key, stru
 
 static enum status read_outer(struct signed_tree *t, const struct signed_query *q, struct slice prefix, struct error *ret_error)
 {
-    enum status st;
-
     listing_fini(&t->outer);
-    st = listing_read(&t->outer, q->client, prefix, q->listing->version.read_rev, ret_error);
-    return st == ST_OK ? listing_read_marker_sizes(&t->outer, q->client, ret_error) : st;
+    return listing_cache_read(q->cache, &t->outer, q->client, prefix, q->listing->version.read_rev, ret_error);
 }
 
 /*

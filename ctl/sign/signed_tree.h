@@ -9,12 +9,14 @@
 #define CTL_SIGN_SIGNED_TREE_H
 
 #include "ctl/sign/verification.h"
+#include "ctl/tree/listing_cache.h"
 
 struct signed_query {
     struct client *client;
     struct signer_policy policy;
     struct slice prefix;
     const struct listing *listing; /* of the prefix, with the sizes of its markers */
+    struct listing_cache *cache;   /* for the directories above the prefix; may be NULL */
     int64_t lease;                 /* of the plan whose candidate the listing shows; 0: none */
     bool reads_values;             /* instead of the member's digests */
     const struct manifest *known;  /* an earlier result, whose digests save reads; may be NULL */

@@ -4,7 +4,7 @@ pytest_files += tests/sync/test_modes.py tests/sync/test_kills.py tests/sync/tes
 	tests/sync/test_settings.py tests/sync/test_sync.py tests/sync/test_verdict.py tests/sync/test_waves.py tests/sync/test_waves_full.py
 pytest_files += tests/sync/test_access.py tests/sync/test_state.py tests/sync/test_report_lease.py tests/sync/test_work.py
 pytest_files += tests/sync/test_clones.py tests/sync/test_hangups.py tests/sync/test_narrow_rights.py tests/sync/test_reverts.py
-pytest_files += tests/sync/test_repeated_options.py
+pytest_files += tests/sync/test_repeated_options.py tests/sync/test_traffic.py
 EXTRA_DIST += tests/sync/conftest.py tests/sync/failing_writes.c tests/sync/injection.py tests/sync/host_states.json
 pytest_files += tests/sync/test_mixed_fleets.py tests/sync/test_restores.py tests/sync/test_returns.py tests/sync/test_undo.py
 pytest_files += tests/sync/test_nginx.py tests/sync/test_trial_oracle.py tests/sync/test_trial_wait.py tests/sync/test_trial_waves.py

@@ -181,7 +181,7 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
         kept_tree_hide_all(&mirror);
     if (st == ST_OK)
         st = conf->is_once ? sync_once(conf, &u, ret_error) : sync_forever(conf, host, &u, ret_error);
-    unproven_fini(&u.unproven);
+    updater_fini(&u);
     mirror_close(&mirror);
     return st;
 }

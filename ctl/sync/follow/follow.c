@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Each connection starts with an update, and each update compares the whole listing with the directory. Crashes and compactions therefore
- * need no special handling. A restore ends the connection.
+ * need no special handling. A restore ends the connection. Only the changes of the listing are transferred (listing_cache.h).
  */
 #include "ctl/sync/follow/follow.h"
 
@@ -65,6 +65,7 @@ static bool take_update_request(struct follower *f)
     if (!is_update_requested)
         return false;
     is_update_requested = false;
+    listing_cache_clear(&f->updater->listings);
     f->updater->is_rendered = false;
     f->updater->repair = REPAIR_ALWAYS;
     return true;
@@ -504,6 +505,7 @@ static enum status connect_store(struct follower *f, struct error *ret_error)
     f->trigger = (struct trigger){.candidate = -1};
     f->prepared.plan_id = 0; /* a restore reuses the IDs */
     f->updater->is_continuous = false;
+    listing_cache_note_new_client(&f->updater->listings);
     f->updater->trust.scope = (struct signed_scope){0}; /* the user may have lost the permission */
     f->updater->mirror->yield.loop = f->client->loop;
     f->agenda.state = SYNC_CONNECTED;

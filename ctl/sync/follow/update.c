@@ -11,6 +11,12 @@
 #include "ctl/tree/path.h"
 #include "proto/attributes.h"
 
+void updater_fini(struct updater *u)
+{
+    unproven_fini(&u->unproven);
+    listing_cache_clear(&u->listings);
+}
+
 static struct slice file_key(const struct updater *u)
 {
     struct slice prefix = u->mirror->options.prefix;
@@ -56,6 +62,14 @@ enum status update_find_layout(struct updater *u, struct slice *ret_key, struct 
 
 /* ---- planning ---- */
 
+static enum status read_listing(struct updater *u, struct listing *l, struct error *ret_error)
+{
+    if (u->doubts_listings)
+        listing_cache_clear(&u->listings);
+    u->doubts_listings = false;
+    return listing_cache_read(&u->listings, l, u->client, update_prefix(u), 0, ret_error);
+}
+
 /* An absent tree is more likely a typing error or an accident than a wish for an empty directory. */
 static enum status reject_absent(struct mirror *m, struct error *ret_error)
 {
@@ -95,7 +109,8 @@ static enum status make_plan(struct updater *u, const struct listing *l, int64_t
 
     plan->prefix = m->options.prefix;
     if (st == ST_OK)
-        st = trust_verify(&u->trust, &(struct trust_query){l, update_prefix(u), lease, is_check_only}, b, ret_error);
+        st = trust_verify(&u->trust, &(struct trust_query){l, &u->listings, update_prefix(u), lease, is_check_only}, b, ret_error);
+    u->doubts_listings |= st != ST_OK && !b->is_store_error && !lease;
     if (st == ST_OK && m->layout == LAYOUT_UNKNOWN)
         m->layout = m->options.is_in_place ? LAYOUT_IN_PLACE : LAYOUT_EXCHANGE;
     return st == ST_OK && m->layout == LAYOUT_FILE ? select_file(u, plan, ret_error) : st;
@@ -423,6 +438,7 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     r->is_switched = st == ST_OK && b.is_changed;
     r->has_kept_changes = b.keeps_changes;
     r->fetched_count = b.fetched_count;
+    u->doubts_listings |= st == ST_COMPACTED; /* also if a fetched file is not the listed one */
     u->is_continuous |= st == ST_OK;
     if (st == ST_OK)
         u->repair = REPAIR_IF_WRITTEN;
@@ -473,15 +489,13 @@ enum status update_run(struct updater *u, struct update *ret_update, struct erro
 
     u->client->scope = update_prefix(u);
     u->client->is_pinned = true;
-    st = listing_read(&l, u->client, update_prefix(u), 0, ret_error);
+    st = read_listing(u, &l, ret_error);
     if (st == ST_OK && !is_settled && u->request.event_rev <= l.version.changed_rev)
         st = note_find_last(&l, u->client, update_prefix(u), &is_settled, ret_error);
     if (!is_settled) {
         listing_fini(&l);
         return st;
     }
-    if (st == ST_OK)
-        st = listing_read_marker_sizes(&l, u->client, ret_error);
     if (st == ST_OK && u->request.has_trials)
         st = read_unproven(u, &l, ret_error);
     if (st == ST_OK)
@@ -498,15 +512,13 @@ enum status update_prepare(struct updater *u, int64_t plan_id, enum answer *ret_
     struct listing l;
     struct manifest plan;
     struct plan found = {0};
-    enum status st = listing_read(&l, u->client, update_prefix(u), 0, ret_error);
+    enum status st = read_listing(u, &l, ret_error);
     struct build b = build_of(u, &l, &plan);
 
     *ret_answer = ANSWER_NONE;
     *ret_rejection = (struct error){0};
     manifest_init(&plan);
     plan.rev = plan_id;
-    if (st == ST_OK)
-        st = listing_read_marker_sizes(&l, u->client, ret_error);
     if (st == ST_OK)
         st = plan_read_candidate(u->client, update_prefix(u), plan_id, &l, &found, ret_error);
     if (st == ST_OK && found.id) {

@@ -27,6 +27,8 @@ struct updater {
     struct client *client;
     struct hook render, check, reload;
     struct trust trust;
+    struct listing_cache listings;
+    bool doubts_listings;          /* they gave no valid plan, so the next update lists everything */
     struct update_request request; /* the caller sets it before update_run */
     bool is_file_assumed;          /* LAYOUT_FILE comes from the store, and not from the local files */
     bool is_continuous;            /* the connection has lasted since the last successful update, so the store was not restored */
@@ -53,6 +55,7 @@ struct update {
     struct error rejection; /* its status is ST_OK if the tree was applied */
 };
 
+void updater_fini(struct updater *u);
 /* Returns the prefix of the tree that is followed and reported on: PATH or, if that is one file, its directory. */
 struct slice update_prefix(const struct updater *u);
 /* Until the layout is certain, finds out whether PATH is one file. *ret_key is the key to watch in case it becomes one, or empty. */

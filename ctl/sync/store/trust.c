@@ -129,6 +129,7 @@ enum status trust_verify(struct trust *t, const struct trust_query *q, struct bu
     struct signed_query query = {.client = b->client,
                                  .prefix = q->prefix,
                                  .listing = q->listing,
+                                 .cache = q->cache,
                                  .lease = q->lease,
                                  .known = &known,
                                  .doubts_known = !b->is_continuous};

@@ -27,6 +27,7 @@ enum status trust_check_setup(const struct trust *t, struct error *ret_error) MU
 
 struct trust_query {
     const struct listing *listing; /* that the plan was made from */
+    struct listing_cache *cache;   /* see struct signed_query */
     struct slice prefix;           /* of the listing */
     int64_t lease;                 /* see struct signed_query */
     bool is_check_only;            /* leave the scope and the state directory as they are */
