@@ -84,14 +84,17 @@ enum status digests_fill(struct manifest *m, const struct digest_source *source,
     struct file *list = mem_alloc(m->count * sizeof *list);
     size_t count = 0, unknown_count = 0;
     enum status st = ST_OK;
+    bool is_sorted = true;
     size_t gap_max;
 
     for (struct manifest_entry *e = m->entries; e < m->entries + m->count; e++)
         if (e->kv) {
             list[count] = (struct file){key_of(e->kv), e, fill_locally(e, known)};
+            is_sorted &= !count || compare_keys(&list[count - 1], &list[count]) < 0;
             unknown_count += !list[count++].is_known;
         }
-    qsort(list, count, sizeof *list, compare_keys);
+    if (unknown_count && !is_sorted)
+        qsort(list, count, sizeof *list, compare_keys);
     gap_max = !source->accepts_digests ? 0 : unknown_count > SEPARATE_SCANS_MAX ? count : GAP_FILES_MAX;
     for (size_t first = 0, last = 0; st == ST_OK && first < count; first = ++last) {
         if (list[first].is_known)

@@ -27,14 +27,22 @@ static void append_path(struct slice prefix, struct buf *out)
 static void append_digest(const uint8_t sha256[DIGEST_SHA256_BYTES], struct buf *out)
 {
     static const uint8_t digits[] = "0123456789abcdef";
+    uint8_t *text = buf_reserve(out, 2 * DIGEST_SHA256_BYTES);
 
-    for (size_t i = 0; i < DIGEST_SHA256_BYTES; i++)
-        buf_append(out, (const uint8_t[]){digits[sha256[i] / 16], digits[sha256[i] % 16]}, 2);
+    for (size_t i = 0; i < DIGEST_SHA256_BYTES; i++) {
+        text[2 * i] = digits[sha256[i] / 16];
+        text[2 * i + 1] = digits[sha256[i] % 16];
+    }
+    buf_commit(out, 2 * DIGEST_SHA256_BYTES);
 }
 
-static void append_record(const struct manifest_entry *e, bool is_root, struct buf *out)
+static void append_mode(mode_t mode, struct buf *out)
 {
-    buf_printf(out, "%s %o ", S_ISDIR(e->mode) ? "d" : S_ISLNK(e->mode) ? "l" : "f", e->mode & ALLPERMS);
+    buf_printf(out, "%s %o ", S_ISDIR(mode) ? "d" : S_ISLNK(mode) ? "l" : "f", mode & ALLPERMS);
+}
+
+static void append_digest_and_path(const struct manifest_entry *e, bool is_root, struct buf *out)
+{
     if (S_ISDIR(e->mode))
         buf_append_byte(out, '-');
     else
@@ -49,9 +57,14 @@ void signature_write_statement(const struct manifest *m, struct buf *out)
     uint8_t sha256[DIGEST_SHA256_BYTES];
     struct buf record = {0};
 
-    for (size_t i = 0; i < m->count; i++) {
-        buf_clear(&record);
-        append_record(&m->entries[i], i == 0, &record);
+    for (size_t i = 0, mode_end = 0; i < m->count; i++) {
+        if (!i || m->entries[i].mode != m->entries[i - 1].mode) { /* formatting takes as long as hashing */
+            buf_clear(&record);
+            append_mode(m->entries[i].mode, &record);
+            mode_end = record.end;
+        }
+        record.end = mode_end;
+        append_digest_and_path(&m->entries[i], i == 0, &record);
         digest_add(listing, buf_slice(&record));
     }
     digest_end(listing, sha256);

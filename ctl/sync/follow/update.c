@@ -14,6 +14,7 @@
 void updater_fini(struct updater *u)
 {
     unproven_fini(&u->unproven);
+    trust_fini(&u->trust);
     listing_cache_clear(&u->listings);
 }
 

@@ -17,6 +17,11 @@
 #define FIRST "first"
 #define FIRST_REMOVABLE_S 3600
 
+void trust_fini(struct trust *t)
+{
+    manifest_fini(&t->known);
+}
+
 enum status trust_check_setup(const struct trust *t, struct error *ret_error)
 {
     struct verification ignored;
@@ -58,9 +63,11 @@ static const struct manifest_entry *find_signed(const struct manifest *files, st
 {
     bool is_root = strcmp(path, MANIFEST_ROOT) == 0;
 
+    if (!base.len)
+        return manifest_find(files, path);
     buf_clear(scratch);
-    buf_append(scratch, base.data, base.len - (is_root && base.len));
-    buf_append_text(scratch, is_root && base.len ? "" : path);
+    buf_append(scratch, base.data, base.len - is_root);
+    buf_append_text(scratch, is_root ? "" : path);
     return manifest_find(files, buf_text(scratch));
 }
 
@@ -110,39 +117,63 @@ static bool has_news(const struct manifest *files, const struct manifest *known)
     return false;
 }
 
-/* Release 0.5.0 kept no list of signatures, so the one that it verified last becomes the first. `known` is VERIFIED, and owns the result. */
-static struct signer_policy load_policy(const struct trust *t, struct mirror *m, struct manifest *known)
+/* Release 0.5.0 kept no list of signatures, so the one that it verified last becomes the first. `known` is VERIFIED. */
+static struct signer_policy load_policy(const struct trust *t, struct mirror *m, const struct manifest *known, struct arena *arena)
 {
-    struct signer_policy p = {.allowed_signers = t->allowed_signers, .ran = past_signatures_load(m, &known->arena)};
+    struct signer_policy p = {.allowed_signers = t->allowed_signers, .ran = past_signatures_load(m, arena)};
     struct stat s;
 
     if (!p.ran->n_list && known->signature.len && m->current.signer.len && fstatat(m->state_fd, VERIFIED, &s, AT_SYMLINK_NOFOLLOW) == 0) {
         past_signatures_add(m, known->signature, s.st_mtime, true);
-        p.ran = past_signatures_load(m, &known->arena);
+        p.ran = past_signatures_load(m, arena);
     }
     return p;
 }
 
+/* Returns whether VERIFIED has been replaced, changed or removed since the last call. */
+static bool has_file_changed(struct trust *t, const struct mirror *m)
+{
+    struct stat s;
+    bool is_same;
+
+    if (fstatat(m->state_fd, VERIFIED, &s, AT_SYMLINK_NOFOLLOW) < 0)
+        s = (struct stat){0};
+    is_same = file_identity_matches(&t->known_file, &s);
+    t->known_file = file_identity_of(&s);
+    return !is_same;
+}
+
+/* It may take the contents of `files`. After a failed write, the next update tries again. */
+static void save_verified(struct trust *t, struct mirror *m, struct manifest *files)
+{
+    if (!has_news(files, &t->known))
+        return;
+    mirror_cache(m, VERIFIED, files);
+    if (has_file_changed(t, m))
+        manifest_swap(&t->known, files);
+}
+
 enum status trust_verify(struct trust *t, const struct trust_query *q, struct build *b, struct error *ret_error)
 {
-    struct manifest known;
     struct signed_query query = {.client = b->client,
                                  .prefix = q->prefix,
                                  .listing = q->listing,
                                  .cache = q->cache,
                                  .lease = q->lease,
-                                 .known = &known,
+                                 .known = &t->known,
                                  .doubts_known = !b->is_continuous};
     int64_t start_s = clock_wall_ns() / NS_PER_S;
     struct signed_tree tree;
+    struct arena arena;
     struct error ignored; /* without the file, sync reads more, and does not render without the store */
     enum status st;
 
     if (!t->allowed_signers)
         return ST_OK;
-    manifest_init(&known);
-    (void)!mirror_load(b->mirror, VERIFIED, &known, &ignored);
-    query.policy = load_policy(t, b->mirror, &known);
+    if (has_file_changed(t, b->mirror))
+        (void)!mirror_load(b->mirror, VERIFIED, &t->known, &ignored);
+    arena_init(&arena);
+    query.policy = load_policy(t, b->mirror, &t->known, &arena);
     query.policy.accepts_checks = q->is_check_only && q->lease; /* only a candidate, and not the tree of the store */
     st = signed_tree_read(&tree, &query, ret_error);
     b->is_store_error = tree.is_store_error;
@@ -150,15 +181,14 @@ enum status trust_verify(struct trust *t, const struct trust_query *q, struct bu
         st = bind_plan(b->plan, q->prefix, true, &tree.files, ret_error);
     if (!q->is_check_only)
         t->scope = tree.scope;
-    if (st == ST_OK && !q->is_check_only && has_news(&tree.files, &known))
-        mirror_cache(b->mirror, VERIFIED, &tree.files);
     if (st == ST_OK && !q->is_check_only) {
         memcpy(t->signature, tree.files.signature.data, tree.files.signature.len);
         t->signature_len = tree.files.signature.len;
         t->verified_s = start_s;
+        save_verified(t, b->mirror, &tree.files);
     }
     signed_tree_fini(&tree);
-    manifest_fini(&known);
+    arena_fini(&arena);
     return st;
 }
 
@@ -230,7 +260,7 @@ enum status trust_verify_source(const struct trust *t, struct mirror *m, struct 
     if (st == ST_OK && !files.count)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "the fetched tree was never verified, so sync needs the store to render it");
     if (st == ST_OK) {
-        const struct signer_policy policy = load_policy(t, m, &files);
+        const struct signer_policy policy = load_policy(t, m, &files, &files.arena);
         st = signed_tree_reverify(&files, &policy, ret_error);
     }
     if (st == ST_OK && bind_plan(source, prefix, m->layout != LAYOUT_FILE, &files, ret_error) != ST_OK)

@@ -20,8 +20,12 @@ struct trust {
     uint8_t signature[SIGNATURE_BYTES_MAX];
     size_t signature_len;
     int64_t verified_s;
+    /* The last verified manifest, and the file that it is a copy of. */
+    struct manifest known;
+    struct file_identity known_file;
 };
 
+void trust_fini(struct trust *t);
 /* Fails if no tree could be verified, because the file or ssh-keygen is missing. */
 enum status trust_check_setup(const struct trust *t, struct error *ret_error) MUST_CHECK;
 
