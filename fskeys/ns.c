@@ -132,6 +132,10 @@ enum status ns_parse(struct slice name, bool top, enum ns_kind *ret_kind, struct
         *ret_kind = decode_escape(name, ret_component);
         return ST_OK;
     }
+    if (name.len && !memchr(name.data, '%', name.len)) {
+        buf_append_slice(ret_component, name);
+        return ST_OK;
+    }
     while (name.len) {
         size_t used = name.data[0] == '%' && looks_like_nul_escape(name) ? 3 : 1;
         buf_append_byte(ret_component, used == 3 && name.data[1] == '0' ? 0 : name.data[0]);

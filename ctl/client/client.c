@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/codec.h"
 #include "common/escape.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -572,16 +573,23 @@ static void call_once(struct client *c, const char *path, struct slice request, 
         loop_run_once(c->loop, -1);
 }
 
+/* Looks only at the outer fields, because a publication has a condition for each file. All of them are messages. */
+static bool has_only_ranges(struct slice txn)
+{
+    enum { COMPARE_TAG = 0x0a, SUCCESS_TAG = 0x12, RANGE_TAG = 0x0a };
+    struct reader r = reader_of(txn);
+
+    for (uint64_t tag; (tag = read_varint(&r));) {
+        struct slice field = read_slice(&r, (size_t)read_varint(&r));
+        if (tag != COMPARE_TAG && (tag != SUCCESS_TAG || !field.len || field.data[0] != RANGE_TAG))
+            return false;
+    }
+    return true;
+}
+
 static bool is_read_only(const char *path, struct slice request)
 {
-    Etcdserverpb__TxnRequest *txn = strcmp(path, PATH_TXN) == 0 ? etcdserverpb__txn_request__unpack(NULL, request.len, request.data) : NULL;
-    bool only_reads = txn && !txn->n_failure;
-
-    for (size_t i = 0; only_reads && i < txn->n_success; i++)
-        only_reads = txn->success[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE;
-    if (txn)
-        etcdserverpb__txn_request__free_unpacked(txn, NULL);
-    return only_reads || strcmp(path, PATH_RANGE) == 0 || strcmp(path, PATH_MEMBERS) == 0;
+    return strcmp(path, PATH_TXN) == 0 ? has_only_ranges(request) : strcmp(path, PATH_RANGE) == 0 || strcmp(path, PATH_MEMBERS) == 0;
 }
 
 /* A member that has never caught up is silent at first, and later rejects calls with ST_NO_LEADER, without executing them. */

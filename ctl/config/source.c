@@ -182,9 +182,10 @@ struct reading {
     struct source *source;
     const char *dir;
     struct buf real_dir;   /* empty if the patterns apply only relative to dir */
-    struct path_map paths; /* of the entries that were added */
+    struct path_map paths; /* of the entries that were added; sorted only for a lookup */
     struct path_map roots; /* where git is asked for ignored files: dir, nested repositories, and the copies of links */
     struct findings filtered;
+    bool has_links;
 };
 
 /* As in git, the patterns on the command line override those in files. */
@@ -198,9 +199,11 @@ static bool is_excluded(const struct source *s, struct slice real_dir, const cha
         return verdict == EXCLUDE_MATCHED;
     if (exclude_match(&s->file_patterns, path, is_dir) == EXCLUDE_MATCHED)
         return true;
+    if (!real_dir.len)
+        return false;
     buf_append_slice(&real, real_dir);
     buf_append_text(&real, path);
-    is_ignored = real_dir.len && exclude_scopes_match(&s->gitignores, buf_text(&real), is_dir);
+    is_ignored = exclude_scopes_match(&s->gitignores, buf_text(&real), is_dir);
     buf_fini(&real);
     return is_ignored;
 }
@@ -235,6 +238,7 @@ static void on_added(void *arg, const struct tree_file *f)
     struct reading *r = arg;
     struct path_node *node = path_map_add(&r->paths, f->path, f->mode);
 
+    r->has_links |= S_ISLNK(f->mode);
     if (S_ISLNK(f->mode))
         path_node_set_target(node, f->value);
     if (f->is_copy || !*f->path)
@@ -247,6 +251,7 @@ static void warn_of_links(struct reading *r)
 {
     struct findings outside = {0}, dangling = {0};
 
+    path_map_sort(&r->paths);
     for (size_t i = 0; i < r->paths.count; i++) {
         struct path_node *node = &r->paths.list[i], *target;
         enum link_result result = S_ISLNK(node->mode) ? path_map_resolve(&r->paths, node->path, &target) : LINK_RESOLVED;
@@ -275,6 +280,7 @@ static enum status find_ignored(struct reading *r, const char *root, struct find
         buf_clear(&path);
         buf_printf(&path, "%s%s%s", root, *root && *name ? "/" : "", name);
         path.end -= slice_ends_with_slash(slice_of_text(name));
+        path_map_sort(&r->paths);
         node = path_map_find(&r->paths, buf_text(&path));
         if (node && exclude_match(&r->source->patterns, node->path, S_ISDIR(node->mode)) != EXCLUDE_NEGATED)
             findings_add(ignored, r->dir, node->path);
@@ -331,8 +337,8 @@ enum status source_read(struct source *s, const char *dir, struct tree *t, struc
     warn_of_ambiguous_name(&s->commit); /* it may explain a failure */
     if (st == ST_OK) {
         chmod_apply_to_tree(&s->chmod, t);
-        path_map_sort(&r.paths);
-        warn_of_links(&r);
+        if (r.has_links)
+            warn_of_links(&r);
         findings_print(&r.filtered, "still encrypted or otherwise changed by a git filter, such as git-crypt",
                        s->ref ? "use an unlocked checkout without --git, or --exclude them"
                               : "restore them first (git-crypt unlock, git lfs pull), or --exclude them");

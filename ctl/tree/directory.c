@@ -29,20 +29,25 @@ static enum status fail(struct walk *w, const char *what)
     return error_set(w->error, ST_IO, "%s%s%s: %s: %s", w->dir, buf_len(&w->path) ? "/" : "", buf_text(&w->path), what, strerror(errno));
 }
 
-/* Stops beyond the largest possible value, which tree_add then rejects. */
-static enum status read_file(struct walk *w, int dir_fd, const char *name, int flags)
+/* Sets f->mode. Stops beyond the largest possible value, which tree_add then rejects. */
+static enum status read_file(struct walk *w, int dir_fd, const char *name, int flags, struct tree_file *f)
 {
-    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | flags);
+    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY | flags);
+    struct stat s = {0};
     enum status st;
-    ssize_t n;
 
     if (fd < 0)
         return fail(w, "cannot open");
-    do {
-        n = read(fd, buf_reserve(&w->value, READ_BYTES), READ_BYTES);
+    st = fstat(fd, &s) < 0 ? fail(w, "cannot stat") : ST_OK;
+    f->mode = s.st_mode;
+    while (st == ST_OK && S_ISREG(s.st_mode) && buf_len(&w->value) <= REQUEST_BYTES_CEILING) {
+        ssize_t n = read(fd, buf_reserve(&w->value, READ_BYTES), READ_BYTES);
+        if (n < 0 && errno != EINTR)
+            st = fail(w, "cannot read");
         buf_commit(&w->value, n > 0 ? (size_t)n : 0);
-    } while ((n > 0 || (n < 0 && errno == EINTR)) && buf_len(&w->value) <= REQUEST_BYTES_CEILING);
-    st = n < 0 ? fail(w, "cannot read") : ST_OK;
+        if (!n || (n > 0 && n < (ssize_t)READ_BYTES && (off_t)buf_len(&w->value) == s.st_size)) /* saves the read that returns 0 */
+            break;
+    }
     close(fd);
     w->bytes += buf_len(&w->value);
     progress_update(&w->progress, "reading the directory", w->bytes, 0);
@@ -59,7 +64,7 @@ static enum status read_link(struct walk *w, int dir_fd, const char *name)
     return ST_OK;
 }
 
-static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool is_top);
+static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool is_regular);
 
 static enum status add_children(struct walk *w, int fd)
 {
@@ -69,8 +74,10 @@ static enum status add_children(struct walk *w, int fd)
     const struct dirent *d;
 
     while (dir && st == ST_OK && (d = file_next(dir))) {
-        buf_printf(&w->path, "%s%s", path_len ? "/" : "", d->d_name);
-        st = add_entry(w, fd, d->d_name, false);
+        if (path_len)
+            buf_append_byte(&w->path, '/');
+        buf_append_text(&w->path, d->d_name);
+        st = add_entry(w, fd, d->d_name, d->d_type == DT_REG);
         w->path.end = w->path.start + path_len;
     }
     if (st == ST_OK && errno)
@@ -82,16 +89,17 @@ static enum status add_children(struct walk *w, int fd)
     return st;
 }
 
-/* Only the top directory and the copies of unsafe links are reached through a link. */
-static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool is_top)
+/* Only the top directory and the copies of unsafe links are reached through a link. is_regular: the directory lists a regular file. */
+static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool is_regular)
 {
     struct tree_file f = {.path = buf_text(&w->path)};
     enum status st = ST_OK;
     int flags, copy_error = 0;
-    struct stat s;
+    bool is_top = !buf_len(&w->path);
+    struct stat s = {.st_mode = S_IFREG};
 
     buf_clear(&w->value);
-    if (fstatat(dir_fd, name, &s, is_top ? 0 : AT_SYMLINK_NOFOLLOW) < 0)
+    if (!is_regular && fstatat(dir_fd, name, &s, is_top ? 0 : AT_SYMLINK_NOFOLLOW) < 0)
         return fail(w, is_top ? "cannot open" : "cannot stat");
     if (S_ISLNK(s.st_mode) && (st = read_link(w, dir_fd, name)) != ST_OK)
         return st;
@@ -110,7 +118,7 @@ static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool 
         buf_clear(&w->value);
     flags = is_top || f.is_copy ? 0 : O_NOFOLLOW;
     if (S_ISREG(f.mode))
-        st = read_file(w, dir_fd, name, flags);
+        st = read_file(w, dir_fd, name, flags, &f);
     f.value = buf_slice(&w->value);
     if (st == ST_OK)
         st = tree_add_file(w->tree, w->dir, &f, w->filter, w->error);
@@ -124,7 +132,7 @@ static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool 
 enum status tree_read_directory(struct tree *t, const char *dir, const struct tree_filter *filter, struct error *ret_error)
 {
     struct walk w = {.tree = t, .filter = filter, .dir = dir, .error = ret_error};
-    enum status st = add_entry(&w, AT_FDCWD, dir, true);
+    enum status st = add_entry(&w, AT_FDCWD, dir, false);
 
     tree_sort(t);
     progress_end(&w.progress);

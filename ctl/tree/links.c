@@ -10,6 +10,7 @@ struct path_node *path_map_add(struct path_map *m, const char *path, mode_t mode
 {
     m->list = mem_grow(m->list, &m->cap, m->count + 1, sizeof *m->list);
     m->list[m->count] = (struct path_node){.path = mem_text(path), .mode = mode};
+    m->is_sorted = false;
     return &m->list[m->count++];
 }
 
@@ -30,8 +31,9 @@ static int compare_nodes(const void *a, const void *b)
 
 void path_map_sort(struct path_map *m)
 {
-    if (m->count)
+    if (m->count && !m->is_sorted)
         qsort(m->list, m->count, sizeof *m->list, compare_nodes);
+    m->is_sorted = true;
 }
 
 void path_map_fini(struct path_map *m)

@@ -22,6 +22,7 @@ struct path_node {
 struct path_map {
     struct path_node *list;
     size_t count, cap;
+    bool is_sorted;
 };
 
 /* The result is valid until the next call that changes the map. */

@@ -16,6 +16,8 @@ void tree_init(struct tree *t, struct slice prefix)
 void tree_fini(struct tree *t)
 {
     free(t->list);
+    buf_fini(&t->key);
+    buf_fini(&t->component);
     arena_fini(&t->arena);
 }
 
@@ -43,13 +45,12 @@ void tree_add_keys(struct tree *t, const struct key_set *keys)
 /* ---- entries by path ---- */
 
 /* Appends a name to the prefix of its directory. Returns NULL, or why the name has no key. */
-static const char *append_name(const struct tree *t, struct slice name, bool is_dir, struct buf *key)
+static const char *append_name(struct tree *t, struct slice name, bool is_dir, struct buf *key)
 {
-    struct buf component = {0};
     enum ns_kind kind = NS_VIEW;
     const char *problem = NULL;
 
-    if (ns_parse(name, buf_len(key) == 1, &kind, &component) != ST_OK || kind == NS_VIEW)
+    if (ns_parse(name, buf_len(key) == 1, &kind, &t->component) != ST_OK || kind == NS_VIEW)
         problem = "this name is reserved in a mount; rename it";
     else if (kind == NS_LONG)
         problem = "a %long- name holds only a digest of its key; remove it, and write the key with etcdctl";
@@ -60,10 +61,25 @@ static const char *append_name(const struct tree *t, struct slice name, bool is_
     else if (kind == NS_VALUE)
         key->end--; /* the '/' */
     else
-        buf_append_slice(key, buf_slice(&component));
+        buf_append_slice(key, buf_slice(&t->component));
     if (is_dir)
         buf_append_byte(key, '/');
-    buf_fini(&component);
+    return problem;
+}
+
+/* Returns NULL, or why the path has no key. */
+static const char *make_key(struct tree *t, struct slice path, bool is_dir, struct slice *ret_key)
+{
+    const char *problem = NULL;
+
+    buf_clear(&t->key);
+    buf_append_slice(&t->key, t->prefix);
+    while (!problem && path.len) {
+        struct slice name = slice_cut_at(&path, '/');
+        problem = append_name(t, name, path.len || is_dir, &t->key);
+    }
+    if (!problem)
+        *ret_key = arena_copy(&t->arena, buf_slice(&t->key));
     return problem;
 }
 
@@ -80,21 +96,17 @@ static const char *check_file(mode_t mode, size_t bytes)
 enum status tree_add(struct tree *t, const char *origin, const char *path, mode_t mode, struct slice value, struct error *ret_error)
 {
     const char *problem = check_file(mode, value.len);
-    struct buf key = {0};
+    struct slice key = {0};
 
-    buf_append_slice(&key, t->prefix);
-    for (struct slice rest = slice_of_text(path); !problem && rest.len;) {
-        struct slice name = slice_cut_at(&rest, '/');
-        problem = append_name(t, name, rest.len || S_ISDIR(mode), &key);
-    }
+    if (!problem)
+        problem = make_key(t, slice_of_text(path), S_ISDIR(mode), &key);
     if (!problem)
         append(t, (struct entry){.kind = S_ISDIR(mode)   ? ENTRY_DIR
                                          : S_ISLNK(mode) ? ENTRY_LINK
                                                          : ENTRY_FILE,
                                  .mode = S_ISLNK(mode) ? S_IFLNK | ACCESSPERMS : mode & (S_IFMT | S_ISVTX | ACCESSPERMS),
-                                 .key = arena_copy(&t->arena, buf_slice(&key)),
+                                 .key = key,
                                  .value = arena_copy(&t->arena, value)});
-    buf_fini(&key);
     return problem ? error_set(ret_error, ST_BAD_ARGUMENT, "%s/%s: %s", origin, path, problem) : ST_OK;
 }
 

@@ -17,6 +17,7 @@ struct tree {
     struct slice prefix; /* borrowed */
     struct entry *list;
     size_t count, cap;
+    struct buf key, component; /* scratch space of tree_add */
 };
 
 void tree_init(struct tree *t, struct slice prefix);

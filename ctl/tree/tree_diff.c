@@ -15,7 +15,32 @@ struct diff_builder {
     struct tree_diff *d;
     struct slice root;
     const struct key_set *current;
+    size_t content_at, attributes_at; /* where the last searches in `current` ended */
+    struct buf attributes_key;
 };
+
+static struct slice current_key_at(const void *set, size_t at)
+{
+    return key_of(((const struct key_set *)set)->list[at]);
+}
+
+static const Mvccpb__KeyValue *find_current(const struct diff_builder *m, struct slice key, size_t *at)
+{
+    const struct key_set *k = m->current;
+
+    *at = sorted_lower_bound_from(k, k->count, current_key_at, key, *at);
+    return *at < k->count && slice_equal(key_of(k->list[*at]), key) ? k->list[*at] : NULL;
+}
+
+/* Works as entry_of_key, but is faster for keys in ascending order. */
+static struct entry find_entry(struct diff_builder *m, struct slice key, bool is_dir)
+{
+    struct entry e = {.key = key, .kv = find_current(m, key, &m->content_at)};
+
+    attributes_key(is_dir, key, &m->attributes_key);
+    entry_set_attributes(&e, is_dir, find_current(m, buf_slice(&m->attributes_key), &m->attributes_at), &m->d->arena);
+    return e;
+}
 
 static void add_target(struct tree_diff *d, const struct target_key *w)
 {
@@ -43,7 +68,7 @@ static void diff_attributes(struct diff_builder *m, const struct entry *old, mod
 /* The entry of a file %empty also stands for its directory, which has the same key. */
 static void diff_directory_mode(struct diff_builder *m, const struct entry *e)
 {
-    struct entry old = entry_of_key(m->current, e->key, true, &m->d->arena);
+    struct entry old = find_entry(m, e->key, true);
 
     diff_attributes(m, &old, e->directory_mode, true);
     if (old.mode != e->directory_mode)
@@ -55,7 +80,7 @@ static void diff_directory_mode(struct diff_builder *m, const struct entry *e)
 static void diff_entry(struct diff_builder *m, const struct entry *e, bool is_empty)
 {
     bool is_dir = e->kind == ENTRY_DIR;
-    struct entry old = entry_of_key(m->current, e->key, is_dir, &m->d->arena);
+    struct entry old = find_entry(m, e->key, is_dir);
     bool is_written = !old.kv || !entry_has_same_value(&old, e), existed;
     bool removes_file = is_dir && old.kv && is_written; /* %empty, which is the marker's value */
 
@@ -95,19 +120,26 @@ static size_t target_lower_bound(const struct tree_diff *d, size_t count, struct
     return sorted_lower_bound(d->targets, count, target_key_at, key);
 }
 
-static bool is_target(const struct tree_diff *d, size_t count, struct slice key)
+/* *at is where the last search ended. */
+static bool is_target(const struct tree_diff *d, size_t count, struct slice key, size_t *at)
 {
-    size_t at = target_lower_bound(d, count, key);
-
-    return at < count && slice_equal(d->targets[at].key, key);
+    *at = sorted_lower_bound_from(d->targets, count, target_key_at, key, *at);
+    return *at < count && slice_equal(d->targets[*at].key, key);
 }
 
+/* The keys of the entries were added in order. They move to the end, so that only the attribute keys, which start with NUL, need sorting. */
 static void sort_targets(struct tree_diff *d)
 {
-    size_t stored = 0;
+    size_t stored = 0, first_entry = d->target_count;
 
-    if (d->target_count)
-        qsort(d->targets, d->target_count, sizeof *d->targets, compare_targets);
+    for (size_t i = d->target_count; i--;)
+        if (d->targets[i].key.data[0]) {
+            struct target_key entry = d->targets[i];
+            d->targets[i] = d->targets[--first_entry];
+            d->targets[first_entry] = entry;
+        }
+    if (first_entry)
+        qsort(d->targets, first_entry, sizeof *d->targets, compare_targets);
     for (size_t i = 0; i < d->target_count; i++) /* a directory's stamp may have been added once per entry */
         if (!stored || !slice_equal(d->targets[stored - 1].key, d->targets[i].key))
             d->targets[stored++] = d->targets[i];
@@ -168,14 +200,20 @@ static void diff_stamps(struct diff_builder *m)
 {
     struct tree_diff *d = m->d;
     size_t count = d->target_count;
+    struct slice stamped = {0}; /* the directory of the last new key */
     struct buf prefix = {0};
 
-    for (size_t i = 0; i < count; i++)
-        if (is_content(m, d->targets[i].key) && !key_set_find(m->current, d->targets[i].key))
-            stamp_parents(m, count, d->targets[i].key);
-    for (size_t i = 0; i < m->current->count; i++) {
+    for (size_t i = 0; i < count; i++) {
+        struct slice key = d->targets[i].key;
+        if (!is_content(m, key) || key.len == m->root.len || find_current(m, key, &m->content_at) ||
+            slice_equal(ns_parent(key, m->root), stamped))
+            continue;
+        stamped = ns_parent(key, m->root);
+        stamp_parents(m, count, key);
+    }
+    for (size_t i = 0, at = 0; i < m->current->count; i++) {
         struct slice key = key_of(m->current->list[i]), directory, component;
-        if (is_content(m, key) && !is_target(d, count, key))
+        if (is_content(m, key) && !is_target(d, count, key, &at))
             stamp_parents(m, count, key);
         if (!attributes_stamp_owner(key, &directory, &component))
             continue;
@@ -212,9 +250,9 @@ static void add_writes(const struct diff_builder *m, struct step_list *steps)
 {
     struct tree_diff *d = m->d;
 
-    for (size_t i = 0; i < m->current->count; i++) {
+    for (size_t i = 0, at = 0; i < m->current->count; i++) {
         struct slice key = key_of(m->current->list[i]);
-        if (is_target(d, d->target_count, key))
+        if (is_target(d, d->target_count, key, &at))
             continue;
         if (is_content(m, key))
             summary_add(&d->summary, (struct summary_line){.key = key, .old_mode = S_IFREG});
@@ -241,6 +279,7 @@ void tree_diff_compute(struct tree_diff *d, const struct key_set *current, const
     sort_targets(d);
     add_conditions(&m, ch);
     add_writes(&m, &ch->steps);
+    buf_fini(&m.attributes_key);
 }
 
 void tree_diff_fini(struct tree_diff *d)
