@@ -47,6 +47,7 @@ struct manifest_entry {
     struct file_identity identity;
     uint64_t rights;            /* see rights_digest; of a file, it is valid as long as the identity is */
     const Mvccpb__KeyValue *kv; /* of a planned file: its key in the listing */
+    int64_t listed_ns;          /* of a directory: a change time at which it had exactly the entries of this manifest, or 0 */
     bool is_shared;             /* a directory that sync did not create, and neither changes nor removes */
     struct file_access found;   /* what the last scan found at the path */
     bool is_intact;             /* the last scan found the entry as it was written */

@@ -5,6 +5,7 @@ import os
 import random
 import shutil
 import subprocess
+import time
 
 import kv
 import pytest
@@ -123,23 +124,42 @@ def test_changes_to_the_previous_version_are_not_installed(node, previous, tmp_p
     assert_synced(node, tmp_path)
 
 
-@pytest.mark.parametrize("damage", DAMAGE)
-def test_a_running_sync_notices_changes_to_the_previous_version(node, publish, start, tmp_path, damage):
-    publish(KEPT | {"limit": "1"})
+def wait_settled(top):
+    """sync relies on the change time of a directory only after 50 ms."""
+    wait_until("the times are in the past", lambda: time.time() > 0.06 + max(path.stat().st_ctime for path in top.rglob("*")))
+
+
+@pytest.mark.parametrize("damage", [None, *DAMAGE])
+def test_a_running_sync_reuses_only_the_untouched_files_of_the_previous_version(node, publish, start, tmp_path, damage):
+    files = KEPT | {"dir/sub-2/file": "same", "dir/sub/deep/file": "same", "dir/sub2/file": "same"}
+    publish(files | {"limit": "1"})
     host = start(node, "host")
     host.wait_logged("sync.applied", 1)
-    publish(KEPT | {"limit": "2"})
+    inodes = {name: (host.dir / name).stat().st_ino for name in files}
+    wait_settled(host.dir)
+    publish(files | {"limit": "2"})
     host.wait_logged("sync.applied", 2)
-    DAMAGE[damage](host.state / "previous/dir/sub/file")
-    publish(KEPT | {"limit": "3"})
+    if damage:
+        DAMAGE[damage](host.state / "previous/dir/sub/file")
+        wait_settled(host.state / "previous")
+    publish(files | {"limit": "3"})
     host.wait_logged("sync.applied", 3)
     assert describe(host.dir) == describe(tmp_path / "source") and (host.dir / "dir/sub/file").stat().st_nlink == 1
+    assert damage or inodes == {name: (host.dir / name).stat().st_ino for name in files}
+
+
+def test_a_foreign_file_in_a_directory_that_has_not_changed_since_is_kept(node, previous, tmp_path):
+    (tmp_path / "app/dir/sub/mine").write_text("mine")
+    wait_settled(tmp_path / "app")
+    assert_synced(node, tmp_path, "--force")
+    assert (previous.with_name("added") / "dir/sub/mine").read_text() == "mine"
 
 
 def test_a_directory_that_replaces_a_displaced_file_during_the_reload_is_kept(node, previous, tmp_path):
-    top = previous.with_name("build") / "top"
-    assert_synced(node, tmp_path, f"--reload=rm {top} && mkdir {top} && echo mine > {top}/mine")
-    assert (previous.with_name("original") / "top/mine").read_text() == "mine\n"
+    file = previous.with_name("build") / "dir/sub/file"
+    wait_settled(tmp_path / "app")
+    assert_synced(node, tmp_path, f"--reload=rm {file} && mkdir {file} && echo mine > {file}/mine")
+    assert (previous.with_name("original") / "dir/sub/file/mine").read_text() == "mine\n"
 
 
 @pytest.mark.skipif(not shutil.which("strace"), reason="needs strace")

@@ -11,6 +11,7 @@
 #include "common/file.h"
 
 #define READ_BYTES 65536
+#define SETTLE_NS (50 * NS_PER_MS) /* several ticks of the clock that the kernel uses for file times */
 
 int walk_open_dir(int parent_fd, const char *name)
 {
@@ -53,13 +54,14 @@ bool walk_exists(int dir_fd, const char *name)
     return fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
-static bool each_dirent(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const struct dirent *d), void *arg)
+/* `type` is the S_IFMT part of the mode, or 0 if the file system does not report it. */
+static bool each_dirent(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name, mode_t type), void *arg)
 {
     int fd = walk_open_dir(parent_fd, name), error;
     DIR *dir = fd < 0 ? NULL : fdopendir(fd);
     const struct dirent *d = NULL;
 
-    while (dir && (d = file_next(dir)) && visit_fn(arg, fd, d))
+    while (dir && (d = file_next(dir)) && visit_fn(arg, fd, d->d_name, DTTOIF((mode_t)d->d_type)))
         continue;
     error = errno;
     if (dir)
@@ -75,11 +77,12 @@ struct name_visitor {
     void *arg;
 };
 
-static bool visit_name(void *arg, int dir_fd, const struct dirent *d)
+static bool visit_name(void *arg, int dir_fd, const char *name, mode_t type)
 {
     const struct name_visitor *v = arg;
 
-    return v->visit_fn(v->arg, dir_fd, d->d_name);
+    (void)type;
+    return v->visit_fn(v->arg, dir_fd, name);
 }
 
 bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int dir_fd, const char *name), void *arg)
@@ -87,10 +90,9 @@ bool walk_each(int parent_fd, const char *name, bool (*visit_fn)(void *arg, int 
     return each_dirent(parent_fd, name, visit_name, &(struct name_visitor){visit_fn, arg});
 }
 
-/* Some file systems do not report the type. */
-static bool may_be_dir(const struct dirent *d)
+static bool may_be_dir(mode_t type)
 {
-    return d->d_type == DT_DIR || d->d_type == DT_UNKNOWN;
+    return !type || S_ISDIR(type);
 }
 
 /* ---- hiding ---- */
@@ -118,12 +120,11 @@ const char *walk_stored_name(const char *path, bool is_hidden, char ret_path[PAT
     return ret_path;
 }
 
-static bool hide_entry(void *arg, int dir_fd, const struct dirent *d)
+static bool hide_entry(void *arg, int dir_fd, const char *name, mode_t type)
 {
     static char hidden[PATH_MAX]; /* not on the stack of a recursive walk */
-    const char *name = d->d_name;
     bool is_file =
-        !may_be_dir(d) || (!file_is_mount_point(dir_fd, name) && !each_dirent(dir_fd, name, hide_entry, arg) && errno == ENOTDIR);
+        !may_be_dir(type) || (!file_is_mount_point(dir_fd, name) && !each_dirent(dir_fd, name, hide_entry, arg) && errno == ENOTDIR);
 
     loop_yield_if_due(arg);
     if (is_file && walk_can_hide(name))
@@ -347,10 +348,11 @@ static bool append_name(struct scanner *w, const char *name, bool finds_hidden)
     return is_hidden;
 }
 
+static bool scan_dir(struct scanner *w, struct manifest_entry *e, int parent_fd, const char *name, const struct stat *s);
+
 /* What cannot be read, or has just been removed, is not intact. That must not keep an update from replacing it. */
-static bool scan_entry(void *arg, int dir_fd, const struct dirent *d)
+static bool scan_entry(void *arg, int dir_fd, const char *name, mode_t type)
 {
-    const char *name = d->d_name;
     struct scanner *w = arg;
     size_t dir_len = buf_len(&w->path);
     struct manifest_entry *e;
@@ -367,18 +369,48 @@ static bool scan_entry(void *arg, int dir_fd, const struct dirent *d)
     } else if (!e) {
         if (!w->scan->foreign_count++)
             buf_append_slice(&w->scan->first_foreign, buf_slice(&w->path));
-    } else if (w->scan->skips_files && !may_be_dir(d)) {
+    } else if (w->scan->skips_files && !may_be_dir(type)) {
         e->is_hidden |= is_hidden;
-        e->found.mode = DTTOIF((mode_t)d->d_type);
+        e->found.mode = type;
     } else if (fstatat(dir_fd, name, &s, AT_SYMLINK_NOFOLLOW) == 0) {
         e->is_hidden |= is_hidden;
         compare_entry(w, e, dir_fd, name, &s);
         buf_append_byte(&w->path, '/');
-        is_ok = !S_ISDIR(s.st_mode) || each_dirent(dir_fd, name, scan_entry, w) || errno == EACCES || errno == ENOENT;
+        is_ok = !S_ISDIR(s.st_mode) || scan_dir(w, e, dir_fd, name, &s) || errno == EACCES || errno == ENOENT;
     } else {
         is_ok = errno == EACCES || errno == ENOENT;
     }
     w->path.end = w->path.start + dir_len;
+    return is_ok;
+}
+
+/* Visits the entries that the manifest has in `dir`. Paths such as dir.old sort between a directory and its entries. */
+static bool scan_listed(struct scanner *w, const struct manifest_entry *dir, int parent_fd, const char *name)
+{
+    const struct manifest_entry *end = w->manifest->entries + w->manifest->count;
+    size_t len = strlen(dir->path);
+    int fd = walk_open_dir(parent_fd, name);
+    bool is_ok = fd >= 0;
+
+    for (const struct manifest_entry *e = dir + 1; is_ok && e < end && strncmp(e->path, dir->path, len) == 0; e++)
+        if (e->path[len] == '/' && !strchr(e->path + len + 1, '/'))
+            is_ok = scan_entry(w, fd, e->path + len + 1, e->mode & S_IFMT);
+    walk_close(fd);
+    return is_ok;
+}
+
+/* A change time is recorded only if the next change must get another one: it is in the past, and finer than seconds. */
+static bool scan_dir(struct scanner *w, struct manifest_entry *e, int parent_fd, const char *name, const struct stat *s)
+{
+    int64_t ctime_ns = file_identity_of(s).ctime_ns;
+    bool is_same_dir = s->st_ino == e->identity.inode;
+    bool is_settled = is_same_dir && s->st_ctim.tv_nsec && ctime_ns < clock_wall_ns() - SETTLE_NS;
+    bool is_ok;
+
+    if (w->scan->finds_hidden && is_settled && e->listed_ns == ctime_ns)
+        return scan_listed(w, e, parent_fd, name);
+    is_ok = each_dirent(parent_fd, name, scan_entry, w);
+    e->listed_ns = is_ok && is_settled && !w->scan->finds_hidden ? ctime_ns : 0;
     return is_ok;
 }
 
@@ -399,6 +431,9 @@ bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct
     if (m->count)
         compare_entry(&w, m->entries, parent_fd, name, &root);
     is_ok = each_dirent(parent_fd, name, scan_entry, &w);
+    if (!s->finds_hidden && (!is_ok || s->foreign_count || s->intact_count < m->count))
+        for (size_t i = 0; i < m->count; i++)
+            m->entries[i].listed_ns = 0;
     buf_fini(&w.path);
     return is_ok;
 }

@@ -41,6 +41,9 @@ struct scan {
 /*
  * Compares the directory `name` with a manifest, and sets `found`, is_intact and `rights` of each entry. It reads only the files whose identity has
  * changed, and records the new identity of those that are intact. A missing directory has no entries.
+ *
+ * A scan without finds_hidden lists every directory. If it finds no difference, later scans with finds_hidden and the same manifest list only
+ * the directories whose change time has moved since.
  */
 bool walk_scan(int parent_fd, const char *name, struct manifest *m, const struct loop_yield *yield, struct scan *s);
 /* Fills an empty manifest with the directory `name`, under the real names. Fails with EINVAL for a special file, and ENAMETOOLONG for too many levels. */
