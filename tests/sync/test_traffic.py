@@ -24,7 +24,9 @@ PADDING = "x" * 150  # long names make the listing of a small tree large
 FILES = {f"sub/d{i // 20}/{PADDING}{i % 20}": "0" for i in range(400)} | {"limit": "0", "sub/limit": "0"}
 LISTING_BYTES = sum(map(len, FILES))
 ROOT = "--user=root:secret"
-all_stores = pytest.mark.parametrize("node", tiers.variants(["raftd", "etcd-3.7.1", "raftd-d41f0b5", "raftd-8b91541"], ["raftd"]), indirect=True)
+all_stores = pytest.mark.parametrize(
+    "node", tiers.variants(["raftd", "etcd-3.7.1", "raftd-d41f0b5", "raftd-8b91541"], ["raftd"]), indirect=True
+)
 
 
 @pytest.fixture
@@ -212,7 +214,11 @@ def test_signatures(node, relay, start, publish, tmp_path, path):
     host = start(relay, "web", key.verify, path=path)
     wait_until("it has reported", lambda: "applied" in raftctl.run(node, "rollout", path.removesuffix("/limit")))
     scattered = dict.fromkeys(list(FILES)[::20], "3")
-    for text, others, options, steps in ("1", {}, ["--wait"], 1), ("2", {}, ["--waves=100%", "--soak=0s"], 3), ("3", scattered, ["--wait"], 3):
+    for text, others, options, steps in (
+        ("1", {}, ["--wait"], 1),
+        ("2", {}, ["--waves=100%", "--soak=0s"], 3),
+        ("3", scattered, ["--wait"], 3),
+    ):
         with receiving(relay, steps * STEP_BYTES):
             publish(FILES | others | {"sub/limit": text}, key.sign, *options)
         assert (host.dir / "/app/sub/limit".removeprefix(path).lstrip("/")).read_text() == text
