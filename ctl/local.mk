@@ -45,7 +45,6 @@ libctl_a_SOURCES = \
 	ctl/rollout/driver.c ctl/rollout/driver.h \
 	ctl/rollout/hidden_parents.c ctl/rollout/hidden_parents.h \
 	ctl/rollout/host_notes.c ctl/rollout/host_notes.h \
-	ctl/rollout/json_fields.c ctl/rollout/json_fields.h \
 	ctl/rollout/keep_lease.c ctl/rollout/keep_lease.h \
 	ctl/rollout/overview.c ctl/rollout/overview.h \
 	ctl/rollout/plan.c ctl/rollout/plan.h \

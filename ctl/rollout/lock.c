@@ -3,9 +3,9 @@
 
 #include <stdio.h>
 
-#include "ctl/rollout/json_fields.h"
 #include "ctl/rollout/plan_store.h"
 #include "ctl/tree/path.h"
+#include "proto/json_fields.h"
 
 #define NO_END slice_of(NULL, 0)
 

@@ -3,8 +3,8 @@
 
 #include <inttypes.h>
 
-#include "ctl/rollout/json_fields.h"
 #include "net/tls/digest.h"
+#include "proto/json_fields.h"
 
 #define TICKET_NUMBER UINT32_MAX /* above every chunk number */
 #define REVERT_NUMBER (UINT32_MAX - 1)

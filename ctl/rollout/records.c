@@ -2,7 +2,7 @@
 #include "ctl/rollout/records.h"
 
 #include "common/escape.h"
-#include "ctl/rollout/json_fields.h"
+#include "proto/json_fields.h"
 
 #define STORED_THIS_REV (-1)
 #define LINE_BYTES_MAX 16384u

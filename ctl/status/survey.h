@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds the directories whose running hosts reject a revision or fail their health check. It reads the hosts' reports
- * (ctl/rollout/report.h), but only those that the user may read, so the members log no denial. The calls block.
+ * (proto/host_report.h), but only those that the user may read, so the members log no denial. The calls block.
  *
  * A survey that is updated repeatedly reads the reports again only if they have changed, and at most SURVEY_HOSTS_PER_S per second.
  */

@@ -5,19 +5,9 @@
 
 #include "ctl/client/key_set.h"
 #include "fskeys/reserved_ranges.h"
+#include "proto/tree_version.h"
 
 #define LISTING_RANGES_MAX (ATTRIBUTE_RANGES_MAX + 3)
-
-/*
- * Identifies the state of a tree. Every write raises changed_rev, and a deletion without a write lowers key_count, so two states of a tree
- * are equal if both numbers are.
- */
-struct tree_version {
-    int64_t read_rev;    /* the store's revision at which the tree was read */
-    int64_t changed_rev; /* the highest mod revision of its keys */
-    int64_t key_count;   /* including the attribute keys */
-    uint64_t cluster_id; /* a restore changes it, and reuses the revisions */
-};
 
 struct listing {
     struct key_set keys; /* sorted: the attribute keys with their values, then the keys of the files */

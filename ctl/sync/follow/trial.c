@@ -6,11 +6,11 @@
 #include <unistd.h>
 
 #include "common/file.h"
-#include "ctl/rollout/json_fields.h"
 #include "ctl/sync/disk/boot_id.h"
 #include "ctl/sync/follow/deploy.h"
-#include "ctl/sync/switch/install.h"
 #include "ctl/sync/state/past_signatures.h"
+#include "ctl/sync/switch/install.h"
+#include "proto/json_fields.h"
 
 #define TRIAL "trial"
 #define TRIAL_PARTIAL "trial.tmp"

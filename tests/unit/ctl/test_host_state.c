@@ -2,7 +2,7 @@
 /* The state of a host in a rollout follows from its report. */
 #include "tests/unit/check.h"
 
-#include "ctl/rollout/report.h"
+#include "proto/host_report.h"
 
 /* The tree was last changed in revision 10, and read at revision 15. */
 static const struct tree_version wanted = {.read_rev = 15, .changed_rev = 10, .key_count = 3};

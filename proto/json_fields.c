@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/rollout/json_fields.h"
+#include "proto/json_fields.h"
 
 #include <json.h>
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Writes and reads the flat JSON objects of reports and plans. A member of the wrong type reads as 0 or as empty. Pure. */
-#ifndef CTL_ROLLOUT_JSON_FIELDS_H
-#define CTL_ROLLOUT_JSON_FIELDS_H
+#ifndef PROTO_JSON_FIELDS_H
+#define PROTO_JSON_FIELDS_H
 
 #include "common/buf.h"
 #include "proto/arena.h"
