@@ -38,6 +38,7 @@ Raftfs__ClusterReport *report_new(struct arena *a, int64_t now_s)
 
     raftfs__cluster_report__init(r);
     r->time = now_s;
+    r->health = report_text(a, severity_name(SEVERITY_OK));
     return r;
 }
 
@@ -64,19 +65,59 @@ Raftfs__MemberSummary *report_new_summary(struct arena *a)
     return s;
 }
 
-Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, const char *code, const char *severity, const char *message,
-                                    const char *remedy)
+Raftfs__Problem *report_new_problem(struct arena *a, enum problem_id id, const char *message)
 {
     Raftfs__Problem *p = arena_alloc(a, sizeof *p);
 
     raftfs__problem__init(p);
-    p->code = report_text(a, code);
-    p->severity = report_text(a, severity);
+    p->code = report_text(a, problem_types[id].code);
+    p->severity = report_text(a, severity_name(problem_types[id].severity));
     p->message = report_text(a, message);
-    p->remedy = report_text(a, remedy);
-    r->problems = field_grow(a, r->problems, r->n_problems);
-    r->problems[r->n_problems++] = p;
+    p->remedy = report_text(a, problem_types[id].remedy);
     return p;
+}
+
+void report_merge_problems(struct arena *a, Raftfs__Problem ***list, size_t *count, Raftfs__Problem *const *added, size_t added_count)
+{
+    Raftfs__Problem **merged = arena_alloc(a, (*count + added_count + 1) * sizeof(Raftfs__Problem *));
+    size_t merged_count = 0;
+
+    for (unsigned severity = SEVERITY_COUNT; severity-- > 0;) {
+        for (size_t i = 0; i < *count + added_count; i++) {
+            Raftfs__Problem *p = i < *count ? (*list)[i] : added[i - *count];
+            if (severity_of(p->severity) == severity)
+                merged[merged_count++] = p;
+        }
+    }
+    *list = merged;
+    *count = merged_count;
+}
+
+Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, enum problem_id id, const char *detail)
+{
+    const struct problem_type *type = &problem_types[id];
+    struct buf message = {0};
+    Raftfs__Problem *p;
+
+    buf_printf(&message, "%s%s%s", type->title, *type->title && *detail ? " " : "", detail);
+    p = report_new_problem(a, id, buf_text(&message));
+    report_merge_problems(a, &r->problems, &r->n_problems, &p, 1);
+    report_worsen(a, &r->health, type->severity);
+    buf_fini(&message);
+    return p;
+}
+
+void report_worsen(struct arena *a, char **health, enum severity severity)
+{
+    if (severity > SEVERITY_NOTICE && severity > severity_of(*health))
+        *health = report_text(a, severity_name(severity));
+}
+
+void report_set_overall_health(struct arena *a, Raftfs__ClusterReport *r)
+{
+    r->overall_health = r->health;
+    for (size_t i = 0; i < r->n_directories; i++)
+        report_worsen(a, &r->overall_health, severity_of(r->directories[i]->health));
 }
 
 /* ---- reading a report ---- */

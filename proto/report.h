@@ -9,17 +9,14 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "proto/arena.h"
+#include "proto/problems.h"
 #include "proto/report.pb-c.h"
 
 /* A member waits for its peers for one election timeout, but not longer than this. */
 #define REPORT_WAIT_NS_MAX (2 * NS_PER_S)
 #define REPORT_CERTIFICATE_WARNING_S (14 * 24 * 3600LL) /* before a certificate expires */
 
-#define HEALTH_OK "ok"
-#define HEALTH_UNKNOWN "unknown"
-#define SEVERITY_NOTICE "notice"
-#define SEVERITY_WARNING "warning"   /* also a health */
-#define SEVERITY_CRITICAL "critical" /* also a health */
+#define REPORT_HEALTH_UNKNOWN "unknown" /* any other health is the name of a severity */
 
 #define ROLE_LEADER "leader"
 #define ROLE_FOLLOWER "follower"
@@ -31,11 +28,6 @@
 #define STATE_UNRESPONSIVE "unresponsive" /* there is a connection, but it did not respond in time */
 #define STATE_UNSTARTED "unstarted"       /* it was added, and has never run */
 #define STATE_UNKNOWN "unknown"           /* the reporter has no way to check it */
-
-#define PROBLEM_LIMITED "limited"
-/* The members cannot see this problem: a client adds it to the report. */
-#define PROBLEM_CLIENT_CERTIFICATE "client_certificate"
-#define REMEDY_CLIENT_CERTIFICATE "Run raftctl renew on this machine, or install a new certificate."
 
 /* ---- building a report ---- */
 
@@ -52,8 +44,16 @@ Raftfs__ClusterReport *report_new(struct arena *a, int64_t now_s);
 Raftfs__MemberReport *report_add_member(struct arena *a, Raftfs__ClusterReport *r, uint64_t id, const char *name, const char *role,
                                         const char *state);
 Raftfs__MemberSummary *report_new_summary(struct arena *a);
-Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, const char *code, const char *severity, const char *message,
-                                    const char *remedy);
+/* Returns a problem with the severity and the remedy of its type. */
+Raftfs__Problem *report_new_problem(struct arena *a, enum problem_id id, const char *message);
+/* Adds problems to a list, and keeps the worst first. The list may be part of a decoded message. */
+void report_merge_problems(struct arena *a, Raftfs__Problem ***list, size_t *count, Raftfs__Problem *const *added, size_t added_count);
+/* Adds a problem whose message is its title and the detail, and updates the health. */
+Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, enum problem_id id, const char *detail);
+/* Lowers a health to the given severity. A notice changes nothing, and an unknown health stays unknown unless the severity is critical. */
+void report_worsen(struct arena *a, char **health, enum severity severity);
+/* Sets overall_health from the health of the cluster and of the report's directories. */
+void report_set_overall_health(struct arena *a, Raftfs__ClusterReport *r);
 
 /* ---- reading a report ---- */
 

@@ -73,7 +73,7 @@ static bool is_replica(const Raftfs__MemberReport *m)
 static bool has_problem(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
 {
     for (size_t i = 0; i < r->n_problems; i++)
-        if (!report_is(r->problems[i]->severity, SEVERITY_NOTICE) &&
+        if (severity_of(r->problems[i]->severity) > SEVERITY_NOTICE &&
             report_has_text(r->problems[i]->members, r->problems[i]->n_members, m->id))
             return true;
     return false;

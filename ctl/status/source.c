@@ -94,10 +94,10 @@ static void add_finding(const struct finding *f, struct arena *a, Raftfs__Cluste
         buf_printf(&message, " and %zu more", f->count - SURVEY_NAMES_MAX);
     buf_append_text(&remedy, "For the reasons, run: raftctl rollout ");
     escape_shell_word(buf_slice(&f->path), &remedy);
-    if (is_rejection)
-        p = report_add_problem(a, r, "hosts_rejecting", SEVERITY_NOTICE, buf_text(&message), buf_text(&remedy));
-    else
-        p = report_add_problem(a, r, "hosts_unhealthy", SEVERITY_NOTICE, buf_text(&message), buf_text(&remedy));
+    p = report_new_problem(a, is_rejection ? PROBLEM_HOSTS_REJECTING : PROBLEM_HOSTS_UNHEALTHY, buf_text(&message));
+    p->severity = report_text(a, severity_name(SEVERITY_NOTICE));
+    p->remedy = report_text(a, buf_text(&remedy));
+    report_merge_problems(a, &r->problems, &r->n_problems, &p, 1);
     p->path = report_text(a, buf_text(&path));
     buf_fini(&path);
     buf_fini(&message);
@@ -114,12 +114,12 @@ static void check_hosts(struct report_source *s, struct arena *a, Raftfs__Cluste
     const Raftfs__MemberReport *reporter = report_find_member(r, r->reporter);
     struct error error = {0};
 
-    if (!r->has_quorum || report_is(r->health, SEVERITY_CRITICAL) || s->sends_password ||
+    if (!r->has_quorum || severity_of(r->health) == SEVERITY_CRITICAL || s->sends_password ||
         (reporter && report_is(reporter->role, ROLE_LEARNER)))
         return;
     s->conf.timeout_ns = s->conf.connect_timeout_ns < timeout_ns ? s->conf.connect_timeout_ns : timeout_ns;
     if (survey_update(&s->survey, &s->client, &error) != ST_OK)
-        report_add_problem(a, r, "hosts_unknown", SEVERITY_NOTICE, error.text, "Run raftctl rollout PATH to see the hosts of a directory.");
+        report_add_problem(a, r, PROBLEM_HOSTS_UNKNOWN, error.text);
     s->conf.timeout_ns = timeout_ns;
     for (size_t i = 0; i < s->survey.count; i++)
         add_finding(&s->survey.findings[i], a, r);
@@ -154,16 +154,13 @@ static Raftfs__ClusterReport *report_failure(const struct report_source *s, stru
 {
     Raftfs__ClusterReport *r = report_new(a, clock_wall_ns() / NS_PER_S);
 
-    r->health = report_text(a, SEVERITY_CRITICAL);
     if (s->client.channel && !grpc_channel_is_connected(s->client.channel)) {
-        report_add_problem(a, r, "unreachable", SEVERITY_CRITICAL, why,
-                           "Check that raftd runs on the members, and that the endpoints and the TLS options are right. After an address "
-                           "change, run raftctl member move on that member, and raftctl endpoints ADDRESS on the other machines.");
+        report_add_problem(a, r, PROBLEM_UNREACHABLE, why);
     } else if (s->client.quorum == QUORUM_LOST) {
-        report_add_problem(a, r, "no_quorum", SEVERITY_CRITICAL, why, "Start the missing voters, or repair the network.");
+        report_add_problem(a, r, PROBLEM_NO_QUORUM, why);
     } else {
-        r->health = report_text(a, HEALTH_UNKNOWN);
-        report_add_problem(a, r, "no_report", SEVERITY_WARNING, why, "Check the credentials and the other connection options.");
+        r->health = report_text(a, REPORT_HEALTH_UNKNOWN);
+        report_add_problem(a, r, PROBLEM_NO_REPORT, why);
     }
     return r;
 }
@@ -173,17 +170,8 @@ static void check_own_certificate(const struct client *c, struct arena *a, Raftf
     int64_t expiry_s = c->channel ? grpc_channel_certificate_expiry_s(c->channel) : 0;
     struct buf message = {0};
 
-    if (!report_is_usual_expiry(r, expiry_s) && report_check_client_certificate(expiry_s, clock_wall_ns() / NS_PER_S, &message)) {
-        Raftfs__Problem *added =
-            report_add_problem(a, r, PROBLEM_CLIENT_CERTIFICATE, SEVERITY_WARNING, buf_text(&message), REMEDY_CLIENT_CERTIFICATE);
-        size_t i = r->n_problems - 1;
-
-        for (; i > 0 && report_is(r->problems[i - 1]->severity, SEVERITY_NOTICE); i--) /* the worst problems come first */
-            r->problems[i] = r->problems[i - 1];
-        r->problems[i] = added;
-        if (report_is(r->health, HEALTH_OK))
-            r->health = report_text(a, SEVERITY_WARNING);
-    }
+    if (!report_is_usual_expiry(r, expiry_s) && report_check_client_certificate(expiry_s, clock_wall_ns() / NS_PER_S, &message))
+        report_add_problem(a, r, PROBLEM_CLIENT_CERTIFICATE, buf_text(&message));
     buf_fini(&message);
 }
 

@@ -61,9 +61,11 @@ static enum status print_report(const struct status_conf *conf, const Raftfs__Cl
 
 static int exit_status_of(const char *health)
 {
-    if (report_is(health, HEALTH_OK))
-        return EXIT_SUCCESS;
-    return report_is(health, SEVERITY_WARNING) ? EXIT_WARNING : report_is(health, SEVERITY_CRITICAL) ? EXIT_CRITICAL : EXIT_UNKNOWN;
+    enum severity severity = severity_of(health);
+
+    if (!report_is(health, severity_name(severity)))
+        return EXIT_UNKNOWN;
+    return severity == SEVERITY_CRITICAL ? EXIT_CRITICAL : severity == SEVERITY_WARNING ? EXIT_WARNING : EXIT_SUCCESS;
 }
 
 static enum status report_once(const struct status_conf *conf, struct report_source *source, int *ret_exit_status, struct error *ret_error)

@@ -3,11 +3,18 @@
 
 #include <errno.h>
 
+#define RUN_STATUS "Run raftctl status."
+
+static void append_line(enum problem_id id, const char *message, const char *remedy, struct buf *out)
+{
+    buf_printf(out, "%s %s: %s. %s\n", severity_name(problem_types[id].severity), problem_types[id].code, message, remedy);
+}
+
 void warnings_append(const Raftfs__ClusterReport *report, struct buf *out)
 {
     for (size_t i = 0; i < report->n_problems; i++) {
         const Raftfs__Problem *p = report->problems[i];
-        if (report_is(p->severity, SEVERITY_NOTICE) && !report_is(p->code, PROBLEM_LIMITED))
+        if (severity_of(p->severity) == SEVERITY_NOTICE && !report_is(p->code, problem_types[PROBLEM_LIMITED].code))
             continue;
         report_format_problem(p, ". ", out);
         buf_append_byte(out, '\n');
@@ -17,14 +24,13 @@ void warnings_append(const Raftfs__ClusterReport *report, struct buf *out)
 void warnings_append_failure(enum status st, struct buf *out)
 {
     if (st == ST_UNKNOWN_METHOD)
-        buf_append_text(out, "notice " PROBLEM_LIMITED ": the store has no cluster report, which needs raftd 0.3.0 or later.");
+        append_line(PROBLEM_LIMITED, "the store has no cluster report, which needs raftd 0.3.0 or later", RUN_STATUS, out);
     else if (st == ST_NO_LEADER)
-        buf_append_text(out, "critical no_quorum: the mount cannot log in, which needs a quorum.");
+        append_line(PROBLEM_NO_QUORUM, "the mount cannot log in, which needs a quorum", RUN_STATUS, out);
     else if (status_errno(st) == EHOSTUNREACH || status_errno(st) == ETIMEDOUT)
-        buf_append_text(out, "critical unreachable: no member responds to this mount.");
+        append_line(PROBLEM_UNREACHABLE, "no member responds to this mount", RUN_STATUS, out);
     else
-        buf_printf(out, "warning no_report: %s.", status_text(st));
-    buf_append_text(out, " Run raftctl status.\n");
+        append_line(PROBLEM_NO_REPORT, status_text(st), RUN_STATUS, out);
 }
 
 void warnings_append_certificate(int64_t expiry_s, int64_t now_s, struct buf *out)
@@ -32,6 +38,6 @@ void warnings_append_certificate(int64_t expiry_s, int64_t now_s, struct buf *ou
     struct buf message = {0};
 
     if (report_check_client_certificate(expiry_s, now_s, &message))
-        buf_printf(out, SEVERITY_WARNING " " PROBLEM_CLIENT_CERTIFICATE ": %s. " REMEDY_CLIENT_CERTIFICATE "\n", buf_text(&message));
+        append_line(PROBLEM_CLIENT_CERTIFICATE, buf_text(&message), problem_types[PROBLEM_CLIENT_CERTIFICATE].remedy, out);
     buf_fini(&message);
 }

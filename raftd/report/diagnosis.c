@@ -13,8 +13,6 @@
 #define QUOTA_PARTS 10u
 #define INDEX_FULL_PARTS 50u
 #define INDEX_PARTS 5u /* the last of them is a warning */
-#define CONVERGENCE_REMEDY "Upgrade raftfs there, check that raftfs-renew runs, and read its log. If a machine is gone, remove it."
-#define MEMORY_REMEDY "Add memory, or delete keys (raftctl du counts them)."
 
 /* ---- the leader, the members' states and the totals ---- */
 
@@ -336,54 +334,34 @@ static bool check_learner(const struct subject *s)
     return report_is(s->member->role, ROLE_LEARNER) && is_up(s->member);
 }
 
-/* The worst come first. A message is the title, followed by the affected members. */
 static const struct rule {
-    const char *code, *severity;
+    enum problem_id problem;
     bool (*check_fn)(const struct subject *s);
-    const char *title, *remedy;
 } rules[] = {
-    {"alarm_corrupt", SEVERITY_CRITICAL, check_corrupt, "writes are rejected, because data differs on",
-     "Replace the named members, then run etcdctl alarm disarm."},
-    {"alarm_nospace", SEVERITY_CRITICAL, check_no_space, "writes are rejected, because space has run out on",
-     "Free disk space, delete keys and compact the history, or raise --quota-backend-bytes."},
-    {"index_full", SEVERITY_CRITICAL, check_index_full, "new keys are rejected, because their memory has run out on", MEMORY_REMEDY},
-    {"certificate_expired", SEVERITY_CRITICAL, check_expired, "a certificate has expired on",
-     "Run raftctl renew there, or install a new certificate from your own CA."},
-    {"member_down", SEVERITY_WARNING, check_down, "no response from",
-     "Start raftd there, or repair the network. After an address change, run raftctl member move there. "
-     "If a machine is lost, run raftctl member replace."},
-    {"member_unchecked", SEVERITY_WARNING, check_unknown, "cannot check",
-     "Run raftctl status where the client URLs of all members accept your credentials."},
-    {"replica_corrupt", SEVERITY_WARNING, check_corrupt_replica, "reads are rejected, because data differs on",
-     "Remove these replicas, and join them again with empty data directories."},
-    {"member_unstarted", SEVERITY_WARNING, check_unstarted,
-     "added but never started:", "Start raftd there, or run raftctl member remove with the ID."},
-    {"member_without_leader", SEVERITY_WARNING, check_leaderless, "the leader does not reach",
-     "Check the network between the leader and these members, in both directions."},
-    {"peer_link_down", SEVERITY_WARNING, check_link, "only the leader is known to reach",
-     "Check the firewall and the peer certificates between these members. A failover may need that connection."},
-    {"disk_stalled", SEVERITY_WARNING, check_stalled, "log writes have stalled on", "Check the disk's latency and the kernel log there."},
-    {"member_recovering", SEVERITY_WARNING, check_recovering, "a repair of corrupt data is in progress on",
-     "Keep the other members running until it ends, and check the disk."},
-    {"slow_link", SEVERITY_WARNING, check_slow_link, "the link from the leader holds back",
-     "Wait until the transfer has ended. If this persists, write less or add bandwidth."},
-    {"member_lagging", SEVERITY_WARNING, check_lag, "replication is behind on",
-     "Wait while the lag shrinks. Otherwise check the disk and the network there."},
-    {"low_space", SEVERITY_WARNING, check_space, "space is low on",
-     "Free disk space, delete keys (raftctl du shows the largest), or raise --quota-backend-bytes."},
-    {"low_memory", SEVERITY_WARNING, check_low_memory, "memory for keys is low on", MEMORY_REMEDY},
-    {"backup_failing", SEVERITY_WARNING, check_backup, "backups fail on", "Check the free space and the permissions of --backup-dir."},
-    {"certificate_expiring", SEVERITY_WARNING, check_expiring, "a certificate expires soon on",
-     "Run raftctl renew there, or install a new certificate from your own CA."},
-    {"stray_peer", SEVERITY_WARNING, check_strays, "a raftd that is not a member of this cluster connects to",
-     "It may serve old data, for example after a restore. Stop it, move its data away, and add it again."},
-    {"clock_skew", SEVERITY_WARNING, check_clock, "the clock differs on", "Correct the wrong clock, and check the time synchronization."},
-    {"force_new_cluster", SEVERITY_WARNING, check_forced, "--force-new-cluster is still set on",
-     "Remove the option there, and then restart raftd. A restart with it would split the cluster."},
-    {"member_error", SEVERITY_WARNING, check_errors, "errors on", "Read the member's log for the client or the cause."},
-    {"mixed_versions", SEVERITY_NOTICE, check_version, "a different version runs on", "Finish the rolling upgrade."},
-    {"learner_not_promoted", SEVERITY_NOTICE, check_learner,
-     "not promoted to a voter yet:", "Repeat raftctl join there, or run etcdctl member promote."},
+    {PROBLEM_ALARM_CORRUPT, check_corrupt},
+    {PROBLEM_ALARM_NOSPACE, check_no_space},
+    {PROBLEM_INDEX_FULL, check_index_full},
+    {PROBLEM_CERTIFICATE_EXPIRED, check_expired},
+    {PROBLEM_MEMBER_DOWN, check_down},
+    {PROBLEM_MEMBER_UNCHECKED, check_unknown},
+    {PROBLEM_REPLICA_CORRUPT, check_corrupt_replica},
+    {PROBLEM_MEMBER_UNSTARTED, check_unstarted},
+    {PROBLEM_MEMBER_WITHOUT_LEADER, check_leaderless},
+    {PROBLEM_PEER_LINK_DOWN, check_link},
+    {PROBLEM_DISK_STALLED, check_stalled},
+    {PROBLEM_MEMBER_RECOVERING, check_recovering},
+    {PROBLEM_SLOW_LINK, check_slow_link},
+    {PROBLEM_MEMBER_LAGGING, check_lag},
+    {PROBLEM_LOW_SPACE, check_space},
+    {PROBLEM_LOW_MEMORY, check_low_memory},
+    {PROBLEM_BACKUP_FAILING, check_backup},
+    {PROBLEM_CERTIFICATE_EXPIRING, check_expiring},
+    {PROBLEM_STRAY_PEER, check_strays},
+    {PROBLEM_CLOCK_SKEW, check_clock},
+    {PROBLEM_FORCE_NEW_CLUSTER, check_forced},
+    {PROBLEM_MEMBER_ERROR, check_errors},
+    {PROBLEM_MIXED_VERSIONS, check_version},
+    {PROBLEM_LEARNER_NOT_PROMOTED, check_learner},
 };
 
 /* The members or machines that break one rule. They share a problem, so that a large cluster's report stays short. */
@@ -396,24 +374,21 @@ static void name_list_add(struct name_list *l, const char *name, const char *det
 {
     if (++l->count > NAMES_SHOWN_MAX)
         return;
-    buf_printf(&l->text, "%s %s", l->count > 1 ? "," : "", name);
+    buf_printf(&l->text, "%s%s", l->count > 1 ? ", " : "", name);
     if (*detail)
         buf_printf(&l->text, " (%s)", detail);
 }
 
-/* Adds the rule's problem, and frees the list. Returns NULL if the list is empty. */
-static Raftfs__Problem *name_list_finish(struct name_list *l, struct arena *a, Raftfs__ClusterReport *r, const struct rule *rule)
+/* Adds the problem, and frees the list. Returns NULL if the list is empty. */
+static Raftfs__Problem *name_list_finish(struct name_list *l, struct arena *a, Raftfs__ClusterReport *r, enum problem_id id)
 {
-    struct buf message = {0};
     Raftfs__Problem *p;
 
     if (!l->count)
         return NULL;
-    buf_printf(&message, "%s%s", rule->title, buf_text(&l->text));
     if (l->count > NAMES_SHOWN_MAX)
-        buf_printf(&message, " and %zu more", l->count - NAMES_SHOWN_MAX);
-    p = report_add_problem(a, r, rule->code, rule->severity, buf_text(&message), rule->remedy);
-    buf_fini(&message);
+        buf_printf(&l->text, " and %zu more", l->count - NAMES_SHOWN_MAX);
+    p = report_add_problem(a, r, id, buf_text(&l->text));
     buf_fini(&l->text);
     return p;
 }
@@ -435,19 +410,12 @@ static void apply_rule(struct arena *a, Raftfs__ClusterReport *r, const struct r
         report_append_text(a, &ids, &count, m->id);
         name_list_add(&names, report_member_name(m), buf_text(&detail));
     }
-    p = name_list_finish(&names, a, r, rule);
+    p = name_list_finish(&names, a, r, rule->problem);
     if (p) {
         p->members = ids;
         p->n_members = count;
     }
     buf_fini(&detail);
-}
-
-static void apply_rules(struct arena *a, Raftfs__ClusterReport *r, const char *severity)
-{
-    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
-        if (report_is(rules[i].severity, severity))
-            apply_rule(a, r, &rules[i]);
 }
 
 /* ---- checks of the machines ---- */
@@ -488,18 +456,6 @@ void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char 
 
 static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
 {
-    static const struct rule stranded_rule = {"machine_stranded", SEVERITY_WARNING, NULL, "set up as a member, but not in this cluster:",
-                                              "Invite each machine again, or withdraw its certificates with raftctl member remove NAME. "
-                                              "After a restore, a replica needs only raftctl member rejoin."};
-    static const struct rule missing_rule = {
-        "machine_missing", SEVERITY_WARNING, NULL, "no report since the restore from",
-        "Wait a minute. Then run raftctl endpoints ADDRESS there, or give the machine a new invitation if the CA has changed. "
-        "If it is gone, run raftctl user remove mount-NAME."};
-    static const struct rule overdue_rule = {
-        "renewal_failing", SEVERITY_WARNING, NULL, "certificates are not being renewed on",
-        "Read the log of raftfs-renew there. If a machine is gone, run raftctl member remove or raftctl user remove."};
-    static const struct rule replaced_rule = {"replaced_ca_trusted", SEVERITY_WARNING, NULL, "a replaced CA may still be trusted on",
-                                              CONVERGENCE_REMEDY};
     struct name_list stranded = {0}, missing = {0}, overdue = {0}, replaced = {0};
     struct buf detail = {0};
 
@@ -517,24 +473,22 @@ static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
         else if (m->is_overdue)
             name_list_add(&overdue, m->name, buf_len(&detail) ? buf_text(&detail) : "expired");
     }
-    name_list_finish(&replaced, a, r, &replaced_rule);
-    name_list_finish(&stranded, a, r, &stranded_rule);
-    name_list_finish(&missing, a, r, &missing_rule);
-    name_list_finish(&overdue, a, r, &overdue_rule);
+    name_list_finish(&replaced, a, r, PROBLEM_REPLACED_CA_TRUSTED);
+    name_list_finish(&stranded, a, r, PROBLEM_MACHINE_STRANDED);
+    name_list_finish(&missing, a, r, PROBLEM_MACHINE_MISSING);
+    name_list_finish(&overdue, a, r, PROBLEM_RENEWAL_FAILING);
     buf_fini(&detail);
 }
 
 /* A notice, because it follows every removal of a member for a moment, and machines that only mount may be off for long. */
 static void check_removed_keys(struct arena *a, Raftfs__ClusterReport *r)
 {
-    static const struct rule rule = {"removed_member_trusted", SEVERITY_NOTICE, NULL, "a removed member may still be trusted on",
-                                     CONVERGENCE_REMEDY};
     struct name_list names = {0};
 
     for (size_t i = 0; i < r->n_machines; i++)
         if (r->machines[i]->lacks_removed_keys)
             name_list_add(&names, r->machines[i]->name, "");
-    name_list_finish(&names, a, r, &rule);
+    name_list_finish(&names, a, r, PROBLEM_REMOVED_MEMBER_TRUSTED);
 }
 
 /* ---- checks of the whole cluster ---- */
@@ -548,12 +502,10 @@ static void check_quorum(struct arena *a, Raftfs__ClusterReport *r)
     if (r->voters_up < quorum_of(r)) {
         buf_printf(&message, "writes fail: %s reaches %u of %u voters, and a quorum is %u", reporter_name(r), r->voters_up, r->voters,
                    quorum_of(r));
-        report_add_problem(a, r, "no_quorum", SEVERITY_CRITICAL, buf_text(&message),
-                           "Start the missing voters, or repair the network. Ask another member too: this one may be cut off.");
+        report_add_problem(a, r, PROBLEM_NO_QUORUM, buf_text(&message));
     } else {
-        buf_printf(&message, "writes fail: there is no leader, although %u of %u voters are up", r->voters_up, r->voters);
-        report_add_problem(a, r, "no_leader", SEVERITY_CRITICAL, buf_text(&message),
-                           "An election takes a few seconds. If this lasts, check for stalled disks and one-way firewall rules.");
+        buf_printf(&message, "although %u of %u voters are up", r->voters_up, r->voters);
+        report_add_problem(a, r, PROBLEM_NO_LEADER, buf_text(&message));
     }
     buf_fini(&message);
 }
@@ -572,11 +524,9 @@ static bool lacks_signer(const Raftfs__ClusterReport *r)
 static void check_authority(struct arena *a, Raftfs__ClusterReport *r)
 {
     if (lacks_signer(r))
-        report_add_problem(a, r, "no_signer", SEVERITY_WARNING, "no voter runs the CA service, so machines can neither renew nor join",
-                           "Enable and start the service raftfs-signer on the voters that have the CA's key.");
+        report_add_problem(a, r, PROBLEM_NO_SIGNER, "");
     if (r->is_rotating_ca)
-        report_add_problem(a, r, "rotation_unfinished", SEVERITY_WARNING, "the CA is being replaced, and the old one may still be trusted",
-                           "Unless it is still running, run raftctl rotate-ca again. It names the machines that it waits for.");
+        report_add_problem(a, r, PROBLEM_ROTATION_UNFINISHED, "");
 }
 
 static void add_cluster_notices(struct arena *a, Raftfs__ClusterReport *r)
@@ -588,12 +538,18 @@ static void add_cluster_notices(struct arena *a, Raftfs__ClusterReport *r)
         may_have_backups |= m->summary ? m->summary->has_backups : is_voter(m);
     }
     if (r->is_limited)
-        report_add_problem(a, r, PROBLEM_LIMITED, SEVERITY_NOTICE,
-                           "this report is limited: backups, certificates and stalled disks are not checked on all members",
-                           "A full report needs raftd 0.3.0 or later on every member, and no hold on the cluster version.");
+        report_add_problem(a, r, PROBLEM_LIMITED, "");
     else if (!may_have_backups)
-        report_add_problem(a, r, "no_backups", SEVERITY_NOTICE, "no member makes automatic backups",
-                           "Set --backup-dir on a member, unless you run raftctl snapshot save regularly.");
+        report_add_problem(a, r, PROBLEM_NO_BACKUPS, "");
+}
+
+/* Adds an alarm that names no member, and so needs texts of its own. */
+static void add_cluster_alarm(struct arena *a, Raftfs__ClusterReport *r, enum problem_id id, const char *message, const char *remedy)
+{
+    Raftfs__Problem *p = report_add_problem(a, r, id, "");
+
+    p->message = report_text(a, message);
+    p->remedy = report_text(a, remedy);
 }
 
 void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
@@ -601,18 +557,15 @@ void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
     derive_cluster_state(a, r);
     check_quorum(a, r);
     if (report_has_text(r->alarms, r->n_alarms, "CORRUPT"))
-        report_add_problem(a, r, "alarm_corrupt", SEVERITY_CRITICAL, "reads and writes are rejected, because the members' data differs",
-                           "No majority agrees. Compare the members, and keep one of them or restore a backup.");
+        add_cluster_alarm(a, r, PROBLEM_ALARM_CORRUPT, "reads and writes are rejected, because the members' data differs",
+                          "No majority agrees. Compare the members, and keep one of them or restore a backup.");
     if (report_has_text(r->alarms, r->n_alarms, "NOSPACE")) /* etcd keeps the alarm of a removed member */
-        report_add_problem(a, r, "alarm_nospace", SEVERITY_CRITICAL, "writes are rejected, because space ran out on a former member",
-                           "Run etcdctl alarm disarm.");
-    apply_rules(a, r, SEVERITY_CRITICAL);
-    apply_rules(a, r, SEVERITY_WARNING);
+        add_cluster_alarm(a, r, PROBLEM_ALARM_NOSPACE, "writes are rejected, because space ran out on a former member",
+                          "Run etcdctl alarm disarm.");
+    for (size_t i = 0; i < sizeof rules / sizeof *rules; i++)
+        apply_rule(a, r, &rules[i]);
     check_machines(a, r);
     check_authority(a, r);
-    apply_rules(a, r, SEVERITY_NOTICE);
     check_removed_keys(a, r);
     add_cluster_notices(a, r);
-    r->health =
-        r->n_problems && !report_is(r->problems[0]->severity, SEVERITY_NOTICE) ? r->problems[0]->severity : report_text(a, HEALTH_OK);
 }

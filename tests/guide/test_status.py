@@ -5,8 +5,6 @@ import re
 
 import pages
 
-SOURCES = ("raftd/report/diagnosis.c", "ctl/status/source.c")
-
 
 def test_the_page(page, mounted):
     output = page("status.md").run(mounted)
@@ -14,6 +12,5 @@ def test_the_page(page, mounted):
 
 
 def test_every_problem_has_a_section():
-    code = "".join((pages.SOURCE / name).read_text() for name in SOURCES)
-    problems = {*re.findall(r'"(\w+)", SEVERITY_', code), "limited", "client_certificate"}
+    problems = set(re.findall(r'"(\w+)", SEVERITY_', (pages.SOURCE / "proto/problems.c").read_text()))
     assert set(re.findall(r"^### (\w+)$", (pages.GUIDE / "status.md").read_text(), re.MULTILINE)) == problems
