@@ -66,7 +66,7 @@ struct problem_type {
     const char *code;
     enum severity severity;
     enum problem_scope scope;
-    const char *title; /* the start of the message; with SCOPE_HOSTS, it follows the path */
+    const char *title;  /* the start of the message; with SCOPE_HOSTS, it follows the path */
     const char *remedy; /* with SCOPE_HOSTS, the path follows it */
 };
 

@@ -70,15 +70,6 @@ static bool is_replica(const Raftfs__MemberReport *m)
     return report_is(m->role, ROLE_REPLICA);
 }
 
-static bool has_problem(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
-{
-    for (size_t i = 0; i < r->n_problems; i++)
-        if (severity_of(r->problems[i]->severity) > SEVERITY_NOTICE &&
-            report_has_text(r->problems[i]->members, r->problems[i]->n_members, m->id))
-            return true;
-    return false;
-}
-
 static const char *address_of(const Raftfs__MemberReport *m)
 {
     const char *url = m->n_client_urls ? m->client_urls[0] : "-", *scheme_end = strstr(url, "://");
@@ -140,7 +131,7 @@ static void append_members(const Raftfs__ClusterReport *r, bool shows_all, struc
     table_init(&t, columns, sizeof columns / sizeof *columns, false);
     for (size_t i = 0; i < r->n_members; i++) {
         const Raftfs__MemberReport *m = r->members[i];
-        if (is_folded && is_replica(m) && (replica_rows == REPLICA_ROWS_MAX || !has_problem(r, m)))
+        if (is_folded && is_replica(m) && (replica_rows == REPLICA_ROWS_MAX || severity_of(m->severity) < SEVERITY_WARNING))
             continue;
         replica_rows += is_replica(m);
         add_row(&t, r, m);

@@ -8,6 +8,7 @@
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
 #include "proto/wire.h"
+#include "raftd/report/diagnosis.h"
 
 #define URL_TEXT_BYTES 320u
 #define CREDENTIALS_OVERHEAD_BYTES 32u
@@ -50,7 +51,7 @@ static enum status open_without_quorum(struct report_source *s, struct error *re
 static enum status call_report(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report, struct error *ret_error)
 {
     struct buf request = {0};
-    void *report = NULL;
+    Raftfs__ClusterReport *report = NULL;
     enum status st;
 
     if (s->sends_password) {
@@ -64,6 +65,8 @@ static enum status call_report(struct report_source *s, struct arena *a, Raftfs_
     buf_fini(&request);
     if (st == ST_PERMISSION_DENIED) /* every user may get the report */
         error_set(ret_error, st, "permission denied: the name in the certificate is not a user; create it with raftctl user add");
+    if (report && !*report->overall_health) /* releases up to 0.6.0 count on voters that cannot store */
+        report_judge_members(report);
     *ret_report = report;
     return st;
 }

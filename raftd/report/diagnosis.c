@@ -82,6 +82,7 @@ static void correct_member(struct arena *a, Raftfs__MemberReport *m, const Raftf
 
     m->lag = commit_index > index ? commit_index - index : 0;
     m->slow_link_rate = progress ? progress->slow_link_rate : 0;
+    m->is_unheard = leader && leader->n_followers && !progress && m->summary && m->summary != leader;
     if (progress && (is_unreachable || is_unknown || m->slow_link_rate)) {
         m->is_indirect = is_unreachable;
         m->state = report_text(a, STATE_UP);
@@ -110,27 +111,18 @@ static void add_to_totals(Raftfs__ClusterReport *r, const Raftfs__MemberSummary 
     keep_earliest(&r->certificate_expiry_time, s->certificate_expiry_time);
 }
 
-/* Returns whether the voter could help to elect a leader and to commit. */
-static bool is_dependable(const Raftfs__MemberReport *m)
-{
-    return is_up(m) && (!m->summary || (*m->summary->leader && !m->summary->is_recovering && !m->summary->is_disk_stalled));
-}
-
 static void count_voters(Raftfs__ClusterReport *r)
 {
-    unsigned dependable = 0, unknown = 0;
+    unsigned unknown = 0;
 
     for (size_t i = 0; i < r->n_members; i++) {
         const Raftfs__MemberReport *m = r->members[i];
         r->voters += is_voter(m);
         r->voters_up += is_voter(m) && is_up(m);
-        dependable += is_voter(m) && is_dependable(m);
         unknown += is_voter(m) && report_is(m->state, STATE_UNKNOWN);
     }
     r->quorum_case = RAFTFS__CLUSTER_REPORT__QUORUM_HAS_QUORUM;
     r->has_quorum = *r->leader && r->voters_up + unknown >= quorum_of(r);
-    r->tolerance_case = RAFTFS__CLUSTER_REPORT__TOLERANCE_FAILURES_TOLERATED;
-    r->failures_tolerated = r->has_quorum && dependable > quorum_of(r) ? dependable - quorum_of(r) : 0;
 }
 
 static void derive_cluster_state(struct arena *a, Raftfs__ClusterReport *r)
@@ -218,7 +210,11 @@ static bool check_unstarted(const struct subject *s)
 
 static bool check_leaderless(const struct subject *s)
 {
-    return s->report->has_quorum && s->member->summary && !*s->summary->leader;
+    /* A leader that reports has just received the member's summary, which is newer than its own. */
+    bool is_unheard = s->member->is_unheard && !report_is(s->report->leader, s->report->reporter);
+
+    buf_append_text(s->detail, *s->summary->leader ? "its responses do not arrive" : "");
+    return s->report->has_quorum && s->member->summary && (!*s->summary->leader || is_unheard);
 }
 
 static bool check_link(const struct subject *s)
@@ -249,17 +245,22 @@ static bool check_stalled(const struct subject *s)
     return s->summary->is_disk_stalled;
 }
 
+/* Members also report 0 bytes while the alarm NOSPACE of another member blocks their writes. */
+static bool knows_own_space(const Raftfs__ClusterReport *r, const Raftfs__MemberSummary *s)
+{
+    for (size_t i = 0; i < r->n_members && !s->available_bytes; i++)
+        if (report_has_text(r->members[i]->alarms, r->members[i]->n_alarms, "NOSPACE"))
+            return false;
+    return s->available_case;
+}
+
 static bool check_space(const struct subject *s)
 {
     uint64_t part = s->summary->quota_bytes / QUOTA_PARTS;
     uint64_t bytes_min = part && part < REPORT_AVAILABLE_BYTES_MIN ? part : REPORT_AVAILABLE_BYTES_MIN;
 
-    /* Members also report 0 bytes while the alarm NOSPACE of another member blocks their writes. */
-    for (size_t i = 0; i < s->report->n_members && !s->summary->available_bytes; i++)
-        if (report_has_text(s->report->members[i]->alarms, s->report->members[i]->n_alarms, "NOSPACE"))
-            return false;
     buf_printf(s->detail, "%s left", units_format_size(s->summary->available_bytes).text);
-    return s->summary->available_case && s->summary->available_bytes < bytes_min;
+    return knows_own_space(s->report, s->summary) && s->summary->available_bytes < bytes_min;
 }
 
 static bool check_memory(const struct subject *s)
@@ -418,6 +419,64 @@ static void apply_rule(struct arena *a, Raftfs__ClusterReport *r, const struct r
     buf_fini(&detail);
 }
 
+/* ---- which members can be spared ---- */
+
+static bool is_named_by(const Raftfs__Problem *p, const Raftfs__MemberReport *m)
+{
+    return report_has_text(p->members, p->n_members, m->id);
+}
+
+static bool has_problem(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m, enum problem_id id)
+{
+    for (size_t i = 0; i < r->n_problems; i++)
+        if (report_is(r->problems[i]->code, problem_types[id].code) && is_named_by(r->problems[i], m))
+            return true;
+    return false;
+}
+
+/* Returns whether the member is a voter that would vote, and acknowledge a new entry in time if it had the space. */
+static bool keeps_up(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
+{
+    static const enum problem_id disabling[] = {PROBLEM_ALARM_CORRUPT, PROBLEM_MEMBER_WITHOUT_LEADER,
+                                                PROBLEM_DISK_STALLED,  PROBLEM_MEMBER_RECOVERING,
+                                                PROBLEM_SLOW_LINK,     PROBLEM_MEMBER_LAGGING};
+    const Raftfs__MemberReport *reporter = report_find_member(r, r->reporter);
+
+    for (size_t i = 0; i < sizeof disabling / sizeof *disabling; i++)
+        if (has_problem(r, m, disabling[i]))
+            return false;
+    if (m->is_indirect && reporter && is_voter(reporter)) /* the two could not replace the leader */
+        return false;
+    return is_voter(m) && is_up(m);
+}
+
+/* A member is full before its alarm is committed. */
+static bool is_full(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
+{
+    return has_problem(r, m, PROBLEM_ALARM_NOSPACE) || (m->summary && knows_own_space(r, m->summary) && !m->summary->available_bytes);
+}
+
+void report_judge_members(Raftfs__ClusterReport *r)
+{
+    unsigned keeping_up = 0, dependable = 0;
+
+    for (size_t i = 0; i < r->n_members; i++) {
+        keeping_up += keeps_up(r, r->members[i]);
+        dependable += keeps_up(r, r->members[i]) && !is_full(r, r->members[i]);
+    }
+    r->tolerance_case = RAFTFS__CLUSTER_REPORT__TOLERANCE_FAILURES_TOLERATED;
+    r->failures_tolerated = r->has_quorum && dependable > quorum_of(r) ? dependable - quorum_of(r) : 0;
+    for (size_t i = 0; i < r->n_members; i++) {
+        Raftfs__MemberReport *m = r->members[i];
+        /* No write depends on a full voter. So it can be restarted with a higher quota, even if the others are full too. */
+        unsigned others = (is_full(r, m) ? keeping_up : dependable) - keeps_up(r, m);
+        m->is_spare = !is_voter(m) || (r->has_quorum && others >= quorum_of(r));
+        for (size_t j = 0; j < r->n_problems && !*m->severity; j++)
+            if (is_named_by(r->problems[j], m))
+                m->severity = r->problems[j]->severity;
+    }
+}
+
 /* ---- checks of the machines ---- */
 
 /* A member has no name until its first start. */
@@ -568,4 +627,5 @@ void report_diagnose(struct arena *a, Raftfs__ClusterReport *r)
     check_authority(a, r);
     check_removed_keys(a, r);
     add_cluster_notices(a, r);
+    report_judge_members(r);
 }

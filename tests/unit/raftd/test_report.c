@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "ctl/status/screen.h"
+#include "proto/fields.h"
 #include "raftd/report/diagnosis.h"
 
 #define NOW_S 1800000000LL
@@ -42,13 +43,14 @@ static void lose(unsigned id, const char *state)
 
 static void let_leader_reach(unsigned id, uint64_t match_index)
 {
-    static Raftfs__FollowerProgress progress, *list = &progress;
+    Raftfs__MemberSummary *s = nodes[1]->summary;
+    Raftfs__FollowerProgress *progress = arena_alloc(&arena, sizeof *progress);
 
-    raftfs__follower_progress__init(&progress);
-    progress.id = nodes[id]->id;
-    progress.match_index = match_index;
-    nodes[1]->summary->followers = &list;
-    nodes[1]->summary->n_followers = 1;
+    raftfs__follower_progress__init(progress);
+    progress->id = nodes[id]->id;
+    progress->match_index = match_index;
+    s->followers = field_grow(&arena, s->followers, s->n_followers);
+    s->followers[s->n_followers++] = progress;
 }
 
 /* Returns the health, the failures tolerated, and the codes. */
@@ -134,12 +136,12 @@ static void the_leader_vouches_for_members_that_the_reporter_cannot_ask(void **s
     begin(3, 0);
     lose(3, STATE_UNREACHABLE);
     let_leader_reach(3, 1);
-    assert_string_equal(verdict(), "warning 1 peer_link_down member_lagging");
+    assert_string_equal(verdict(), "warning 0 peer_link_down member_lagging");
     begin(3, 0);
     lose(3, STATE_UNRESPONSIVE);
     let_leader_reach(3, 1);
     nodes[1]->summary->followers[0]->slow_link_rate = 125000;
-    assert_string_equal(verdict(), "warning 1 slow_link member_lagging");
+    assert_string_equal(verdict(), "warning 0 slow_link member_lagging");
     begin(3, 2);
     lose(4, STATE_UNKNOWN);
     lose(5, STATE_UNKNOWN);
@@ -166,7 +168,54 @@ static void space_is_low_relative_to_a_small_quota(void **state)
     assert_string_equal(verdict_on_space(REPORT_AVAILABLE_BYTES_MIN - 1, 0, false), "warning 1 low_space");
     assert_string_equal(verdict_on_space(1000, 10000, false), "ok 1");
     assert_string_equal(verdict_on_space(999, 10000, false), "warning 1 low_space");
-    assert_string_equal(verdict_on_space(0, 0, true), "critical 1 alarm_nospace");
+    assert_string_equal(verdict_on_space(0, 0, true), "critical 0 alarm_nospace");
+}
+
+static const char *spare_members(void)
+{
+    buf_clear(&text);
+    for (size_t i = 0; i < report->n_members; i++)
+        buf_append_text(&text, report->members[i]->is_spare ? report->members[i]->id : "-");
+    return buf_text(&text);
+}
+
+static void only_a_full_voter_can_be_spared_beside_it(void **state)
+{
+    (void)state;
+    assert_string_equal(verdict_on_space(0, 0, false), "warning 0 low_space");
+    assert_string_equal(spare_members(), "-2-");
+    for (unsigned full = 0; full <= 3; full++) {
+        begin(3, 1);
+        for (unsigned id = 1; id <= full; id++)
+            report_append_text(&arena, &nodes[id]->alarms, &nodes[id]->n_alarms, "NOSPACE");
+        (void)verdict();
+        assert_string_equal(spare_members(), full == 1 ? "1--4" : full == 2 ? "12-4" : "1234");
+    }
+}
+
+static void a_voter_whose_responses_miss_the_leader_does_not_count(void **state)
+{
+    (void)state;
+    begin(3, 0);
+    report->reporter = nodes[2]->id;
+    let_leader_reach(2, COMMIT);
+    assert_string_equal(verdict(), "warning 0 member_without_leader");
+    assert_string_equal(spare_members(), "--3");
+}
+
+static void a_problem_can_be_added_to_a_decoded_report(void **state)
+{
+    Raftfs__Problem *notice, *decoded[4] = {0};
+
+    (void)state;
+    begin(1, 0);
+    notice = report_new_problem(&arena, PROBLEM_LIMITED, "");
+    decoded[0] = decoded[1] = decoded[2] = notice;
+    report->problems = decoded;
+    report->n_problems = 3;
+    report_add_problem(&arena, report, PROBLEM_CLIENT_CERTIFICATE, "");
+    assert_null(decoded[3]);
+    assert_string_equal(verdict(), "warning 0 client_certificate limited limited limited");
 }
 
 static void a_wrong_clock_and_a_forgotten_option_are_warnings(void **state)
@@ -201,7 +250,7 @@ static void a_corrupt_replica_does_not_stop_the_cluster(void **state)
     for (unsigned id = 3; id <= 4; id++) {
         begin(3, 1);
         report_append_text(&arena, &nodes[id]->alarms, &nodes[id]->n_alarms, "CORRUPT");
-        assert_string_equal(verdict(), id == 3 ? "critical 1 alarm_corrupt" : "warning 1 replica_corrupt");
+        assert_string_equal(verdict(), id == 3 ? "critical 0 alarm_corrupt" : "warning 1 replica_corrupt");
     }
 }
 
@@ -247,6 +296,9 @@ int main(void)
         cmocka_unit_test(a_voter_that_cannot_help_does_not_count),
         cmocka_unit_test(the_leader_vouches_for_members_that_the_reporter_cannot_ask),
         cmocka_unit_test(space_is_low_relative_to_a_small_quota),
+        cmocka_unit_test(only_a_full_voter_can_be_spared_beside_it),
+        cmocka_unit_test(a_voter_whose_responses_miss_the_leader_does_not_count),
+        cmocka_unit_test(a_problem_can_be_added_to_a_decoded_report),
         cmocka_unit_test(a_wrong_clock_and_a_forgotten_option_are_warnings),
         cmocka_unit_test(certificates_and_backups_are_checked_on_every_member),
         cmocka_unit_test(a_corrupt_replica_does_not_stop_the_cluster),
