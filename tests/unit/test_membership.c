@@ -254,6 +254,10 @@ static void a_change_that_could_cost_the_quorum_is_refused(void **state)
         member_set_name(&m.list[i], "started");
     assert_int_equal(is_safe(&m, MEMBER_ADD, 4), ST_OK);
     assert_int_equal(is_safe(&m, MEMBER_REMOVE, 2), ST_OK);
+    m.list[2].no_space = true;
+    assert_int_equal(is_safe(&m, MEMBER_REMOVE, 2), ST_UNHEALTHY);
+    assert_int_equal(is_safe(&m, MEMBER_REMOVE, 3), ST_OK);
+    m.list[2].no_space = false;
     since[3] = 96 * NS_PER_S; /* connected, but not for long enough */
     assert_int_equal(is_safe(&m, MEMBER_ADD, 4), ST_UNHEALTHY);
     assert_int_equal(is_safe(&m, MEMBER_ADD_LEARNER, 4), ST_UNHEALTHY);

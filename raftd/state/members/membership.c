@@ -244,6 +244,21 @@ static enum status may_add(const struct membership_view *v, bool learner)
     return ST_OK;
 }
 
+/* Returns whether writes succeed now, and would fail for lack of space without this voter. */
+static bool is_needed_for_space(const struct membership_view *v, uint64_t id)
+{
+    unsigned started, others = count_voters(v->members, id, &started), storing = 0;
+    bool stores = false;
+
+    for (const struct member *m = v->members->list; m < v->members->list + v->members->count; m++) {
+        if (m->no_space || members_is_learner(v->members, m->id) || (m->id != v->self && v->connected_fn(v->arg, m->id) == INT64_MAX))
+            continue;
+        storing++;
+        stores |= m->id == id;
+    }
+    return stores && storing >= quorum_of(others + 1) && storing - 1 < quorum_of(others);
+}
+
 static enum status may_remove(const struct membership_view *v, uint64_t id)
 {
     unsigned started, others = count_voters(v->members, id, &started), voters = others;
@@ -256,7 +271,7 @@ static enum status may_remove(const struct membership_view *v, uint64_t id)
         return ST_OK; /* it is down, and no part of any quorum of now */
     voters += members_look_up(v->members, id) != NULL;
     /* In signed numbers, as etcd: with no voter connected none may go. */
-    if ((int)count_connected(v) - 1 < 1 + ((int)voters - 1) / 2)
+    if ((int)count_connected(v) - 1 < 1 + ((int)voters - 1) / 2 || is_needed_for_space(v, id))
         return ST_UNHEALTHY;
     return ST_OK;
 }
