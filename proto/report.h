@@ -14,6 +14,7 @@
 
 /* A member waits for its peers for one election timeout, but not longer than this. */
 #define REPORT_WAIT_NS_MAX (2 * NS_PER_S)
+#define REPORT_AGE_NS_MAX (300 * NS_PER_S)              /* an earlier result stands in for a late one, up to this age */
 #define REPORT_CERTIFICATE_WARNING_S (14 * 24 * 3600LL) /* before a certificate expires */
 
 #define REPORT_HEALTH_UNKNOWN "unknown" /* any other health is the name of a severity */

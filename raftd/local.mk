@@ -44,8 +44,8 @@ libraftd_config_a_SOURCES = \
 	raftd/config/memory_limit.c raftd/config/memory_limit.h
 
 noinst_LIBRARIES += libraftd-diagnosis.a
-diagnosis_libs = libraftd-diagnosis.a $(proto_libs)
-libraftd_diagnosis_a_SOURCES = raftd/report/diagnosis.c raftd/report/diagnosis.h
+diagnosis_libs = libraftd-diagnosis.a $(proto_libs) $(JSONC_LIBS)
+libraftd_diagnosis_a_SOURCES = raftd/report/diagnosis.c raftd/report/diagnosis.h raftd/report/hosts.c raftd/report/hosts.h
 
 noinst_LIBRARIES += libraftd.a
 raftd_libs = libraftd.a libraftd-diagnosis.a libraftd-config.a libraftd-datadir.a $(api_libs) $(peer_libs) $(SECCOMP_LIBS) $(YAML_LIBS)
@@ -69,6 +69,7 @@ libraftd_a_SOURCES = \
 	raftd/metrics/metrics_port.c raftd/metrics/metrics_port.h \
 	raftd/metrics/process_metrics.c raftd/metrics/process_metrics.h \
 	raftd/metrics/transfer_metrics.c raftd/metrics/transfer_metrics.h \
+	raftd/report/census.c raftd/report/census.h \
 	raftd/report/collector.c raftd/report/collector.h \
 	raftd/server/allocator.c raftd/server/allocator.h \
 	raftd/server/bootstrap.c raftd/server/bootstrap.h \

@@ -7,6 +7,8 @@
 #include "raftd/state/members/machines.h"
 
 #define ID_BASE 16
+#define CENSUS_WAIT_NS NS_PER_S
+#define VOTERS_WAIT_NS NS_PER_S      /* well below the time slot of raftd-restart */
 #define STRAY_GONE_NS (5 * NS_PER_S) /* a rejected peer dials again every second */
 
 static bool is_connected(const struct collector *c, uint64_t id)
@@ -121,11 +123,12 @@ static void send_summary(const struct collector *c, const struct raft_message *r
 
 /* ---- a round ---- */
 
-static Raftfs__MemberReport *add_member(struct collector *c, const struct member *m, const char *state)
+static Raftfs__MemberReport *add_member(struct report_round *r, const struct member *m, const char *state)
 {
-    struct arena *a = &c->arena;
+    const struct collector *c = r->collector;
+    struct arena *a = &r->arena;
     const char *role = m->is_replica ? ROLE_REPLICA : members_is_learner(node_members(c->node), m->id) ? ROLE_LEARNER : ROLE_FOLLOWER;
-    Raftfs__MemberReport *row = report_add_member(a, c->report, m->id, m->name, role, state);
+    Raftfs__MemberReport *row = report_add_member(a, r->report, m->id, m->name, role, state);
 
     row->is_tiebreaker = m->is_tiebreaker;
     for (unsigned i = 0; i < m->peer_url_count; i++)
@@ -139,20 +142,22 @@ static Raftfs__MemberReport *add_member(struct collector *c, const struct member
     return row;
 }
 
-static void poll_member(struct collector *c, const struct member *m, uint64_t self)
+static void poll_member(struct report_round *r, const struct member *m, uint64_t self)
 {
+    const struct collector *c = r->collector;
+
     if (m->id == self) {
-        add_member(c, m, STATE_UP)->summary = summarize(c, &c->arena);
+        add_member(r, m, STATE_UP)->summary = summarize(c, &r->arena);
     } else if (!members_are_linked(node_members(c->node), self, m->id)) {
-        add_member(c, m, STATE_UNKNOWN); /* the leader's summary covers it */
+        add_member(r, m, STATE_UNKNOWN); /* the leader's summary covers it */
     } else if (!is_connected(c, m->id)) {
-        add_member(c, m, peers_is_unresponsive(c->peers, m->id) ? STATE_UNRESPONSIVE : STATE_UNREACHABLE);
-    } else if (c->report->is_limited) {
-        add_member(c, m, STATE_UP);
+        add_member(r, m, peers_is_unresponsive(c->peers, m->id) ? STATE_UNRESPONSIVE : STATE_UNREACHABLE);
+    } else if (r->report->is_limited) {
+        add_member(r, m, STATE_UP);
     } else {
-        add_member(c, m, STATE_UNRESPONSIVE);
-        peers_send(c->peers, &(struct raft_message){.type = RAFT_MSG_SUMMARY, .from = self, .to = m->id, .context = c->round});
-        c->awaited_count++;
+        add_member(r, m, STATE_UNRESPONSIVE);
+        peers_send(c->peers, &(struct raft_message){.type = RAFT_MSG_SUMMARY, .from = self, .to = m->id, .context = r->number});
+        r->awaited_count++;
     }
 }
 
@@ -160,7 +165,7 @@ static void add_machine(void *arg, const char *name, const Raftfs__MachineRecord
 {
     struct collector *c = arg;
 
-    report_check_machine(&c->arena, c->report, name, record, c->removed_digest);
+    report_check_machine(&c->full.arena, c->full.report, name, record, c->removed_digest);
 }
 
 static void add_machines(struct collector *c)
@@ -173,69 +178,103 @@ static void add_machines(struct collector *c)
         c->removed_digest = removed.digest;
     buf_fini(&removed.ids);
     machines_for_each(store, add_machine, c);
-    c->report->is_rotating_ca = mvcc_revisions(store, slice_of(CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1), &created, &modified);
+    c->full.report->is_rotating_ca = mvcc_revisions(store, slice_of(CERT_ROTATION_KEY, sizeof CERT_ROTATION_KEY - 1), &created, &modified);
 }
 
-static void end_round_after(struct collector *c, int64_t wait_ns)
+/* Sets the end of the round by what it still waits for. */
+static void schedule_end(struct report_round *r)
 {
-    int64_t at_ns = loop_now_ns(c->loop) + wait_ns;
-
-    loop_timer_set(c->loop, &c->timer, at_ns > c->paused_until_ns ? at_ns : c->paused_until_ns);
-}
-
-void collector_request(struct collector *c)
-{
-    const struct members *members = node_members(c->node);
+    const struct collector *c = r->collector;
     int64_t wait_ns = node_election_timeout_ns(c->node) < REPORT_WAIT_NS_MAX ? node_election_timeout_ns(c->node) : REPORT_WAIT_NS_MAX;
-    struct kv_header header;
-    int64_t start_ns;
 
-    if (c->report)
-        return;
-    start_ns = clock_thread_ns();
+    if (!r->awaited_count)
+        wait_ns = 0;
+    else if (r == &c->voters)
+        wait_ns = VOTERS_WAIT_NS;
+    if (r == &c->full && census_is_running(c->census) && wait_ns < CENSUS_WAIT_NS)
+        wait_ns = CENSUS_WAIT_NS;
+    loop_timer_set(c->loop, &r->timer, r->start_ns + wait_ns > r->paused_until_ns ? r->start_ns + wait_ns : r->paused_until_ns);
+}
+
+static void start_round(struct report_round *r, report_fn *done_fn, void *arg)
+{
+    struct collector *c = r->collector;
+    const struct members *members = node_members(c->node);
+    int64_t start_ns = clock_thread_ns();
+    struct kv_header header;
+
     node_get_header(c->node, &header);
-    c->round++;
-    c->awaited_count = 0;
-    c->report = report_new(&c->arena, clock_wall_ns() / NS_PER_S);
-    c->report->cluster_id = report_id(&c->arena, header.cluster_id);
-    c->report->reporter = report_id(&c->arena, header.member_id);
-    c->report->cluster_version = members->level;
-    c->report->is_limited = members->level < LEVEL_0_3 && members->count > 1;
+    r->done_fn = done_fn;
+    r->arg = arg;
+    r->number = ++c->round_count;
+    r->start_ns = loop_now_ns(c->loop);
+    r->awaited_count = 0;
+    r->report = report_new(&r->arena, clock_wall_ns() / NS_PER_S);
+    r->report->cluster_id = report_id(&r->arena, header.cluster_id);
+    r->report->reporter = report_id(&r->arena, header.member_id);
+    r->report->cluster_version = members->level;
+    r->report->is_limited = members->level < LEVEL_0_3 && members->count > 1;
     if (members->corrupt)
-        report_append_text(&c->arena, &c->report->alarms, &c->report->n_alarms, "CORRUPT");
+        report_append_text(&r->arena, &r->report->alarms, &r->report->n_alarms, "CORRUPT");
     for (unsigned i = 0; i < members->count; i++)
-        poll_member(c, &members->list[i], header.member_id);
-    if (!node_refuses_reads(c->node))
+        if (r == &c->full || !members_is_learner(members, members->list[i].id))
+            poll_member(r, &members->list[i], header.member_id);
+    if (r == &c->full && !node_refuses_reads(c->node))
         add_machines(c);
-    c->work_ns = clock_thread_ns() - start_ns;
-    end_round_after(c, c->awaited_count ? wait_ns : 0);
+    r->work_ns = clock_thread_ns() - start_ns;
+    schedule_end(r);
+}
+
+void collector_request(struct collector *c, report_fn *done_fn, void *arg)
+{
+    if (c->full.report)
+        return;
+    census_request(c->census);
+    start_round(&c->full, done_fn, arg);
+}
+
+void collector_request_voters(struct collector *c, report_fn *done_fn, void *arg)
+{
+    if (!c->voters.report)
+        start_round(&c->voters, done_fn, arg);
 }
 
 static void end_round(void *arg)
 {
-    struct collector *c = arg;
+    struct report_round *r = arg;
+    const struct collector *c = r->collector;
     int64_t start_ns = clock_thread_ns(), pause_ns;
 
-    report_diagnose(&c->arena, c->report);
-    c->done_fn(c->arg, c->report);
-    c->report = NULL;
-    arena_reset(&c->arena);
-    pause_ns = node_pause_ns(c->work_ns + clock_thread_ns() - start_ns);
-    c->paused_until_ns = loop_now_ns(c->loop) + (pause_ns < REPORT_WAIT_NS_MAX ? pause_ns : REPORT_WAIT_NS_MAX);
+    report_diagnose(&r->arena, r->report);
+    if (r == &c->full)
+        census_add_to_report(c->census, &r->arena, r->report);
+    r->done_fn(r->arg, r->report);
+    r->report = NULL;
+    arena_reset(&r->arena);
+    pause_ns = node_pause_ns(r->work_ns + clock_thread_ns() - start_ns);
+    r->paused_until_ns = loop_now_ns(c->loop) + (pause_ns < REPORT_WAIT_NS_MAX ? pause_ns : REPORT_WAIT_NS_MAX);
 }
 
-static void receive_summary(struct collector *c, const struct raft_message *m)
+static void on_census_done(void *arg)
 {
-    if (!c->report || m->context != c->round || m->entry_count != 1 || m->entries[0]->len > SUMMARY_BYTES_MAX)
+    struct report_round *r = arg;
+
+    if (r->report)
+        schedule_end(r);
+}
+
+static void receive_summary(struct report_round *r, const struct raft_message *m)
+{
+    if (!r->report || m->context != r->number || m->entry_count != 1 || m->entries[0]->len > SUMMARY_BYTES_MAX)
         return;
-    for (size_t i = 0; i < c->report->n_members; i++) {
-        Raftfs__MemberReport *row = c->report->members[i];
+    for (size_t i = 0; i < r->report->n_members; i++) {
+        Raftfs__MemberReport *row = r->report->members[i];
         if (strtoull(row->id, NULL, ID_BASE) != m->from || !report_is(row->state, STATE_UNRESPONSIVE))
             continue;
-        row->summary = raftfs__member_summary__unpack(&c->arena.allocator, m->entries[0]->len, m->entries[0]->data);
-        row->state = report_text(&c->arena, STATE_UP);
-        if (--c->awaited_count == 0)
-            end_round_after(c, 0);
+        row->summary = raftfs__member_summary__unpack(&r->arena.allocator, m->entries[0]->len, m->entries[0]->data);
+        row->state = report_text(&r->arena, STATE_UP);
+        if (--r->awaited_count == 0)
+            schedule_end(r);
     }
 }
 
@@ -244,20 +283,37 @@ bool collector_on_message(struct collector *c, const struct raft_message *m)
     if (m->type == RAFT_MSG_SUMMARY)
         send_summary(c, m);
     else if (m->type == RAFT_MSG_SUMMARY_RESPONSE)
-        receive_summary(c, m);
+        receive_summary(m->context == c->voters.number ? &c->voters : &c->full, m);
     return m->type == RAFT_MSG_SUMMARY || m->type == RAFT_MSG_SUMMARY_RESPONSE;
+}
+
+/* ---- lifetime ---- */
+
+static void round_init(struct report_round *r, struct collector *c)
+{
+    r->collector = c;
+    arena_init(&r->arena);
+    loop_timer_init(&r->timer, end_round, r);
+}
+
+static void round_fini(struct report_round *r)
+{
+    loop_timer_cancel(r->collector->loop, &r->timer);
+    arena_fini(&r->arena);
 }
 
 void collector_init(struct collector *c)
 {
-    arena_init(&c->arena);
-    loop_timer_init(&c->timer, end_round, c);
+    round_init(&c->full, c);
+    round_init(&c->voters, c);
+    c->census = census_new(c->loop, c->node, on_census_done, &c->full);
 }
 
 void collector_fini(struct collector *c)
 {
     if (!c->loop)
         return;
-    loop_timer_cancel(c->loop, &c->timer);
-    arena_fini(&c->arena);
+    round_fini(&c->full);
+    round_fini(&c->voters);
+    census_free(c->census);
 }

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Collects the cluster report. A round asks each connected peer for its summary, and ends when all have responded or the wait is over.
- * Rounds run only on request, one at a time, so an idle cluster sends nothing. A round reads all machine records and pending keys, so
+ * Rounds run only on request, one at a time. A round reads all machine records and pending keys, so
  * the next one is delayed like a heavy write (node_pause_ns), but by at most REPORT_WAIT_NS_MAX.
+ * It also waits for the census of the hosts. A "voter round" runs independently, asks only the voters, and reads nothing from the store.
  *
  * Older releases do not know the messages. Below LEVEL_0_3 a round sends none, and the report is limited to this member's connections.
  */
@@ -11,6 +12,7 @@
 
 #include "raftd/node/node.h"
 #include "raftd/peer/peers.h"
+#include "raftd/report/census.h"
 #include "raftd/report/diagnosis.h"
 
 #define SUMMARY_BYTES_MAX 16384u /* a larger one is ignored */
@@ -23,6 +25,23 @@ struct stray_peer {
     int64_t seen_ns;
 };
 
+/* Receives the result of a round, which is valid during the call. */
+typedef void report_fn(void *arg, Raftfs__ClusterReport *report);
+
+struct report_round {
+    struct collector *collector;
+    report_fn *done_fn;
+    void *arg;
+    struct arena arena;
+    struct loop_timer timer;
+    Raftfs__ClusterReport *report; /* NULL: it is not in progress */
+    uint64_t number;
+    unsigned awaited_count;
+    int64_t start_ns;
+    int64_t work_ns;         /* the CPU time that starting it took */
+    int64_t paused_until_ns; /* it does not end earlier */
+};
+
 struct collector {
     /* Set by the caller. */
     struct loop *loop;
@@ -30,19 +49,13 @@ struct collector {
     struct peers *peers;
     /* Adds what the node does not know to this member's summary. */
     void (*summarize_fn)(void *arg, struct arena *a, Raftfs__MemberSummary *s);
-    /* Receives the result of a round, which is valid during the call. */
-    void (*done_fn)(void *arg, Raftfs__ClusterReport *report);
     void *arg;
 
     /* private */
-    struct arena arena;
-    struct loop_timer timer;
-    Raftfs__ClusterReport *report; /* NULL: no round is in progress */
-    uint64_t round;
-    unsigned awaited_count;
+    struct report_round full, voters;
+    uint64_t round_count;
+    struct census *census;
     uint32_t removed_digest; /* of the removed members' keys */
-    int64_t work_ns;         /* the CPU time that starting the round took */
-    int64_t paused_until_ns; /* no round ends earlier */
     struct stray_peer strays[STRAYS_MAX];
 };
 
@@ -50,7 +63,9 @@ void collector_init(struct collector *c);
 /* Does nothing for a zeroed collector. */
 void collector_fini(struct collector *c);
 /* Starts a round, unless one is in progress. done_fn is called later, from the loop. */
-void collector_request(struct collector *c);
+void collector_request(struct collector *c, report_fn *done_fn, void *arg);
+/* Starts a voter round, unless one is in progress. Its report has only the voters. */
+void collector_request_voters(struct collector *c, report_fn *done_fn, void *arg);
 /* Takes note of a peer's handshake, whether it is accepted or not. */
 void collector_on_handshake(struct collector *c, const struct greeting *g);
 /* Handles RAFT_MSG_SUMMARY and RAFT_MSG_SUMMARY_RESPONSE. Returns false for any other message. */

@@ -119,16 +119,18 @@ static void summarize(void *arg, struct arena *a, Raftfs__MemberSummary *s)
     buf_fini(&error);
 }
 
-static void on_report_requested(void *arg)
-{
-    collector_request(arg);
-}
-
 static void on_report(void *arg, Raftfs__ClusterReport *report)
 {
     const struct monitoring *m = arg;
 
     api_on_report(m->clients->api, report);
+}
+
+static void on_report_requested(void *arg)
+{
+    struct monitoring *m = arg;
+
+    collector_request(&m->collector, on_report, m);
 }
 
 /* ---- lifetime ---- */
@@ -155,10 +157,9 @@ void monitoring_start(struct monitoring *m)
     const struct node_owner *o = m->clients->owner;
 
     api_set_metrics(m->clients->api, write_all, m);
-    m->collector =
-        (struct collector){.loop = o->loop, .node = o->node, .peers = o->peers, .summarize_fn = summarize, .done_fn = on_report, .arg = m};
+    m->collector = (struct collector){.loop = o->loop, .node = o->node, .peers = o->peers, .summarize_fn = summarize, .arg = m};
     collector_init(&m->collector);
-    api_set_reporter(m->clients->api, on_report_requested, &m->collector);
+    api_set_reporter(m->clients->api, on_report_requested, m);
 }
 
 void monitoring_on_replayed(struct monitoring *m)

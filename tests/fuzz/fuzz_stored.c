@@ -17,6 +17,7 @@
 #include "fskeys/attributes.h"
 #include "proto/pending.h"
 #include "proto/reserved.h"
+#include "raftd/report/hosts.h"
 #include "tests/fuzz/fuzz.h"
 
 static void try_rollout(struct slice bytes)
@@ -84,13 +85,15 @@ static void try_roster(struct slice bytes)
     buf_fini(&encoded);
 }
 
-/* Whatever a host reports, raftctl rollout prints no control character for it. */
+/* Whatever a host reports, raftctl rollout and the cluster report have no control character for it. */
 static void try_report(struct slice bytes, struct arena *arena)
 {
     struct host host = {.prefix = slice_of_text("/app/"), .name = slice_of_text("a"), .is_alive = bytes.len % 2};
     const struct fleet fleet = {.hosts = &host, .count = 1};
     const struct tree_version tree = {.read_rev = 4, .changed_rev = 3, .key_count = 1, .cluster_id = 7};
     const struct overview overview = {.prefix = host.prefix, .fleet = &fleet, .tree = &tree, .now_s = 100};
+    const Raftfs__HostReport *judged;
+    struct host_tally tally;
     struct buf text = {0};
 
     if (!report_decode(bytes, arena, &host.report))
@@ -98,6 +101,10 @@ static void try_report(struct slice bytes, struct arena *arena)
     overview_table(&overview, false, &text);
     overview_table(&overview, true, &text);
     overview_metrics(&overview, &text);
+    host_tally_init(&tally, arena, host.prefix, &tree);
+    host_tally_add(&tally, bytes, &host.report, host.is_alive);
+    judged = directory_copy(arena, host_tally_finish(&tally))->hosts[0];
+    buf_printf(&text, "%s%s%s%s", judged->name, judged->error, judged->health_error, judged->plan_error);
     for (size_t i = text.start; i < text.end; i++)
         INVARIANT(text.data[i] >= ' ' || text.data[i] == '\n');
     buf_fini(&text);

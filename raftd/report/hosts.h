@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Decides the state of each host of one directory, and the directory's problems. Pure. raftd feeds it from its store (census.h), and raftctl
+ * from the keys of servers that report no hosts.
+ *
+ *     host_tally_init(&t, arena, prefix, &tree);
+ *     host_tally_add(&t, name, &report, is_alive);      for each host
+ *     directory = host_tally_finish(&t);
+ *
+ * All memory is in the arena, and does not grow with the number of hosts.
+ */
+#ifndef RAFTD_REPORT_HOSTS_H
+#define RAFTD_REPORT_HOSTS_H
+
+#include "proto/host_report.h"
+#include "proto/report.h"
+
+#define HOSTS_LISTED_MAX 20u
+#define HOSTS_NAMED_MAX 3u /* in a message */
+
+/* The worst come first. A host has the first state that applies to it, and also counts towards the problems of the later ones. */
+enum tally_state {
+    TALLY_UNHEALTHY,
+    TALLY_REJECTED,
+    TALLY_MODIFIED,
+    TALLY_MISSING,
+    TALLY_CANDIDATE,
+    TALLY_PENDING,
+    TALLY_UNKNOWN,
+    TALLY_APPLIED,
+    TALLY_STATE_COUNT
+};
+
+struct host_group {
+    unsigned count; /* of the hosts that have this state */
+    Raftfs__HostReport *listed[HOSTS_LISTED_MAX];
+    unsigned affected_count; /* of the hosts that it applies to */
+    const char *names[HOSTS_NAMED_MAX];
+};
+
+struct host_tally {
+    struct arena *arena;
+    const struct tree_version *tree;
+    Raftfs__DirectoryReport *directory;
+    struct host_group groups[TALLY_STATE_COUNT];
+};
+
+/* Borrows `tree`. If it is NULL, hosts are "unknown" instead of "applied" or "pending". The problems do not depend on it. */
+void host_tally_init(struct host_tally *t, struct arena *a, struct slice prefix, const struct tree_version *tree);
+void host_tally_add(struct host_tally *t, struct slice name, const struct report *r, bool is_alive);
+Raftfs__DirectoryReport *host_tally_finish(struct host_tally *t);
+
+/* Returns a deep copy in the arena. */
+Raftfs__DirectoryReport *directory_copy(struct arena *a, const Raftfs__DirectoryReport *d);
+/* Sorts the worst first, and then by prefix. */
+void directories_sort(Raftfs__DirectoryReport **list, size_t count);
+
+#endif
