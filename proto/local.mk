@@ -29,7 +29,7 @@ libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attrib
 	proto/fields.h proto/json_decode.c proto/json_encode.c proto/proto_json.h proto/report.c proto/report.h proto/wire_read.h proto/staging.c proto/staging.h proto/signature_key.h \
 	proto/certificates.h proto/reserved.c proto/reserved.h \
 	proto/host_report.c proto/host_report.h proto/json_fields.c proto/json_fields.h proto/tree_version.h \
-	proto/problems.c proto/problems.h
+	proto/problem_set.c proto/problem_set.h proto/problems.c proto/problems.h
 # What the generator writes is not held to our warnings.
 libproto_a_CFLAGS = -std=gnu11 -pthread $(HARD_CFLAGS) $(SAN_CFLAGS)
 

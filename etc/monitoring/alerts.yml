@@ -3,6 +3,21 @@
 groups:
   - name: raftd
     rules:
+      # These two cover every problem of raftctl status, including those of hosts and those that later releases add.
+      - alert: RaftdCriticalProblem
+        expr: max by (job, code) (raftd_problem{severity="critical"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has the problem {{ $labels.code }}. Run raftctl status for the cause and the remedy."
+
+      - alert: RaftdProblem
+        expr: max by (job, code) (raftd_problem{severity="warning"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has the problem {{ $labels.code }}. Run raftctl status for the cause and the remedy."
+
       - alert: RaftdMemberDown
         expr: up{job=~".*raftd.*"} == 0
         for: 1m

@@ -50,6 +50,7 @@ libapi_a_SOURCES = \
 	raftd/api/services/lease.c \
 	raftd/api/services/maintenance.c \
 	raftd/api/services/page.c \
+	raftd/api/services/directory_list.c raftd/api/services/directory_list.h \
 	raftd/api/services/pending_list.c raftd/api/services/pending_list.h \
 	raftd/api/services/probes.c \
 	raftd/api/services/report.c \

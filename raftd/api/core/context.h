@@ -9,6 +9,7 @@
 #include "common/buf.h"
 #include "common/log_limit.h"
 #include "proto/arena.h"
+#include "proto/problem_set.h"
 #include "proto/rpc.pb-c.h"
 #include "raftd/api/api.h"
 #include "raftd/api/core/counters.h"
@@ -75,6 +76,9 @@ struct api {
     void (*write_metrics_fn)(void *arg, struct metrics *m);
     void *write_metrics_arg;
     LIST_HEAD(, report_call) report_calls; /* they wait for api_on_report */
+    LIST_HEAD(, probe) scrapes;            /* requests for /metrics that wait for it */
+    struct problem_set problems;           /* of the last report */
+    int64_t problems_ns;                   /* when that arrived; 0: never */
     void (*request_report_fn)(void *arg);
     void *request_report_arg;
     struct api_counters counters;

@@ -64,13 +64,13 @@ void pending_list_fini(struct pending_list *l)
     free(l->entries);
 }
 
-void pending_list_select(struct pending_list *l, const struct api *a, const struct principal *who)
+bool pending_list_select(struct pending_list *l, const struct api *a, const struct principal *who)
 {
     const struct auth *auth = node_auth(a->node);
     struct principal current = {.user = who->user, .auth_revision = auth_revision(auth)};
 
     if (l->has_selected && slice_equal(buf_slice(&l->user), who->user))
-        return;
+        return false;
     l->has_selected = true;
     buf_clear(&l->user);
     buf_append_slice(&l->user, who->user);
@@ -79,4 +79,5 @@ void pending_list_select(struct pending_list *l, const struct api *a, const stru
         if (auth_authorize(auth, &current, AUTH_READ, &(struct mvcc_span){.from = l->entries[i].key, .point = true}) == ST_OK)
             l->shown[l->shown_count++] = &l->entries[i].row;
     qsort(l->shown, l->shown_count, sizeof(Raftfs__PendingPublication *), compare_shown);
+    return true;
 }

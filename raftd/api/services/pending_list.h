@@ -26,7 +26,7 @@ struct pending_list {
 /* Reads the pending keys. The list is empty or partial if the store cannot be read. */
 void pending_list_init(struct pending_list *l, struct api *a);
 void pending_list_fini(struct pending_list *l);
-/* Selects the publications for a caller. Repeating it for the same user costs nothing. */
-void pending_list_select(struct pending_list *l, const struct api *a, const struct principal *who);
+/* Selects the publications for a caller. Returns false, and does nothing, if the last call was for the same user. */
+bool pending_list_select(struct pending_list *l, const struct api *a, const struct principal *who);
 
 #endif

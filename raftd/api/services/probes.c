@@ -9,7 +9,11 @@
 
 #include "common/mem.h"
 #include "mvcc/counters.h"
+#include "proto/report.h"
 #include "raftd/api/services/services.h"
+
+#define PROBLEMS_FRESH_NS NS_PER_S /* scrapes need no login, so they start at most one report in this time */
+#define PROBLEMS_WAIT_NS (250 * NS_PER_MS) /* then a scrape gets the problems of the previous report */
 
 /* The health checks, as bits. */
 enum { DATA_CORRUPTION = 1, SERIALIZABLE_READ = 2, LINEARIZABLE_READ = 4, NON_LEARNER = 8 };
@@ -32,6 +36,9 @@ struct probe {
     const struct probe_path *path;
     unsigned wanted; /* the checks to run */
     bool verbose;
+    bool awaits_report; /* it is in api->scrapes, until its timer fires */
+    struct loop_timer timer;
+    LIST_ENTRY(probe) link;
 };
 
 struct probe_path {
@@ -282,12 +289,18 @@ static void write_checks(const struct api *a, const char *status, struct metrics
     }
 }
 
-static bool begin_metrics(struct probe *p, struct slice query)
+static bool has_problems_within(const struct api *a, int64_t age_ns)
+{
+    return a->problems_ns && loop_now_ns(a->loop) - a->problems_ns < age_ns;
+}
+
+static void reply_metrics(struct probe *p, enum status read)
 {
     struct metrics m = {0};
 
-    (void)query;
+    (void)read;
     api_write_metrics(p->api, &m);
+    problem_set_write_metrics(has_problems_within(p->api, REPORT_AGE_NS_MAX) ? &p->api->problems : NULL, &m);
     metrics_counter(&m, "etcd_server_health_success", p->api->counters.health.results[true], "Requests for /health that passed.");
     metrics_counter(&m, "etcd_server_health_failures", p->api->counters.health.results[false], "Requests for /health that failed.");
     metrics_family(&m, "etcd_server_healthcheck", METRIC_GAUGE, "1 if a check of /livez or /readyz passed the last time.");
@@ -297,7 +310,41 @@ static bool begin_metrics(struct probe *p, struct slice query)
     write_checks(p->api, "success", &m);
     http_call_respond(p->call, &(struct http_response){.status = HTTP_OK, .type = METRICS_CONTENT_TYPE, .body = buf_slice(&m.text)});
     metrics_fini(&m);
-    return false;
+}
+
+static bool begin_metrics(struct probe *p, struct slice query)
+{
+    (void)query;
+    p->awaits_report = p->api->request_report_fn && !has_problems_within(p->api, PROBLEMS_FRESH_NS);
+    return true;
+}
+
+static void on_scrape_due(void *arg)
+{
+    struct probe *p = arg;
+
+    LIST_REMOVE(p, link);
+    reply_metrics(p, ST_OK);
+    free(p);
+}
+
+static void await_report(struct probe *p)
+{
+    struct api *a = p->api;
+
+    http_call_set_data(p->call, p);
+    LIST_INSERT_HEAD(&a->scrapes, p, link);
+    loop_timer_init(&p->timer, on_scrape_due, p);
+    loop_timer_set(a->loop, &p->timer, loop_now_ns(a->loop) + PROBLEMS_WAIT_NS);
+    a->request_report_fn(a->request_report_arg);
+}
+
+void api_probes_on_report(struct api *a, const Raftfs__ClusterReport *report)
+{
+    a->problems = problem_set_of(report);
+    a->problems_ns = loop_now_ns(a->loop);
+    for (struct probe *p = LIST_FIRST(&a->scrapes); p; p = LIST_NEXT(p, link))
+        loop_timer_set(a->loop, &p->timer, a->problems_ns);
 }
 
 /* ---- routing ---- */
@@ -306,7 +353,7 @@ static const struct probe_path paths[] = {
     {"/debug/vars", 0, begin_debug_vars, NULL},
     {"/health", 0, begin_health, reply_read},
     {"/livez", SERIALIZABLE_READ, begin_checks, reply_checks},
-    {"/metrics", 0, begin_metrics, NULL},
+    {"/metrics", 0, begin_metrics, reply_metrics},
     {"/readyz", DATA_CORRUPTION | SERIALIZABLE_READ | LINEARIZABLE_READ | NON_LEARNER, begin_checks, reply_checks},
     {"/version", 0, begin_version, NULL},
 };
@@ -347,6 +394,10 @@ static void begin(struct api *a, struct http_call *call, const struct probe_path
         free(p);
         return;
     }
+    if (p->awaits_report) {
+        await_report(p);
+        return;
+    }
     if (p->wanted & LINEARIZABLE_READ) {
         http_call_set_data(call, p);
         st = node_read(a->node, INT64_MAX, on_read, p, &p->read);
@@ -385,7 +436,12 @@ static void on_cancel(struct http_call *call, void *service_arg)
     struct probe *p = http_call_data(call);
     struct api *a = service_arg;
 
-    node_cancel(a->node, p->read);
+    if (p->awaits_report) {
+        LIST_REMOVE(p, link);
+        loop_timer_cancel(a->loop, &p->timer);
+    } else {
+        node_cancel(a->node, p->read);
+    }
     free(p);
 }
 

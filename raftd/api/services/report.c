@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * raftfs.Cluster/Report. Calls wait for the next report of the api's owner, which is the same for all callers. Each caller also gets the
- * unconfirmed publications that it may read. Nothing here needs a quorum: a caller that cannot log in sends its password instead.
+ * unconfirmed publications and the hosts that it may read. Nothing here needs a quorum: a caller that cannot log in sends its password
+ * instead.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 #include "raftd/api/access/passwords.h"
 #include "raftd/api/core/rate_limit.h"
 #include "raftd/api/core/reply.h"
+#include "raftd/api/services/directory_list.h"
 #include "raftd/api/services/pending_list.h"
 #include "raftd/api/services/services.h"
 
@@ -61,14 +63,21 @@ void api_on_report(struct api *a, const Raftfs__ClusterReport *report)
     struct report_call *c = LIST_FIRST(&a->report_calls);
     Raftfs__ClusterReport own = *report;
     struct pending_list pending;
+    struct arena arena;
 
+    api_probes_on_report(a, report);
     if (!c)
         return;
     LIST_INIT(&a->report_calls);
     pending_list_init(&pending, a);
+    arena_init(&arena);
     while (c) {
         struct report_call *next = LIST_NEXT(c, link);
-        pending_list_select(&pending, a, grpc_call_principal(c->call));
+        const struct principal *who = grpc_call_principal(c->call);
+        if (pending_list_select(&pending, a, who)) {
+            arena_reset(&arena);
+            directory_list_select(a, who->user, report, &arena, &own);
+        }
         own.pending = pending.shown;
         own.n_pending = pending.shown_count;
         grpc_call_set_data(c->call, NULL);
@@ -77,6 +86,7 @@ void api_on_report(struct api *a, const Raftfs__ClusterReport *report)
         c = next;
     }
     pending_list_fini(&pending);
+    arena_fini(&arena);
 }
 
 /* ---- the request ---- */

@@ -25,6 +25,8 @@ api_handler api_page_viewer, api_page_load;
 
 /* api_metrics.c */
 void api_write_metrics(const struct api *a, struct metrics *m);
+/* Keeps the problems of a report for /metrics, and responds to the requests that wait for them. */
+void api_probes_on_report(struct api *a, const Raftfs__ClusterReport *report);
 
 /* cluster.c */
 api_handler api_member_list, api_member_add, api_member_remove, api_member_update, api_member_promote;

@@ -64,14 +64,17 @@ class Prometheus:
         return [rule for group in self._api("rules")["groups"] for rule in group["rules"]]
 
     def wait_for_alerts(self, expected):
-        """Waits until every rule has been evaluated, and exactly these (name, instance) are active, and all of them fire."""
+        """Waits until every rule has been evaluated, and exactly these (name, instance or code) are active, and all of them fire."""
         active = {}
 
         def are_as_expected():
             rules = self.rules()
             alerts = [alert for rule in rules for alert in rule["alerts"] if rule["name"] not in OF_THE_MACHINE]
+            alerts = [alert for alert in alerts if alert["labels"].get("code") != "low_space"]
             active.clear()
-            active.update({(alert["labels"]["alertname"], alert["labels"].get("instance")): alert["state"] for alert in alerts})
+            for alert in alerts:
+                labels = alert["labels"]
+                active[labels["alertname"], labels.get("instance", labels.get("code"))] = alert["state"]
             assert not any("error expanding" in alert["annotations"]["summary"] for alert in alerts)
             return all(rule["health"] == "ok" for rule in rules) and active == dict.fromkeys(expected, "firing")
 
@@ -117,9 +120,10 @@ def test_the_alerts_fire_when_members_are_killed_and_are_silent_otherwise(raftd,
         prometheus.wait_for_alerts(set())
 
         cluster[2].kill9()
-        prometheus.wait_for_alerts({("RaftdMemberDown", targets[2]), *(("RaftdPeerUnreachable", target) for target in targets[:2])})
+        down = {("RaftdProblem", "member_down"), ("RaftdMemberDown", targets[2])}
+        prometheus.wait_for_alerts({*down, *(("RaftdPeerUnreachable", target) for target in targets[:2])})
         cluster[1].kill9()
-        down = {("RaftdMemberDown", target) for target in targets[1:]}
+        down |= {("RaftdCriticalProblem", "no_quorum"), ("RaftdMemberDown", targets[1])}
         prometheus.wait_for_alerts({*down, ("RaftdPeerUnreachable", targets[0]), ("RaftdNoLeader", targets[0])})
 
         cluster[1].start()
