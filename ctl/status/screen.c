@@ -29,10 +29,19 @@ static int64_t seconds_between(int64_t from_s, int64_t to_s)
 
 /* ---- the verdict and the problems ---- */
 
+static void append_health(const char *health, struct buf *out)
+{
+    for (const char *c = health; isalpha((unsigned char)*c); c++)
+        buf_append_byte(out, (uint8_t)toupper((unsigned char)*c));
+}
+
 static void append_verdict(const Raftfs__ClusterReport *r, struct buf *out)
 {
-    for (const char *c = r->health; isalpha((unsigned char)*c); c++)
-        buf_append_byte(out, (uint8_t)toupper((unsigned char)*c));
+    if (severity_of(r->overall_health) > severity_of(r->health)) {
+        append_health(r->overall_health, out);
+        buf_append_text(out, " on hosts; cluster ");
+    }
+    append_health(r->health, out);
     if (!r->n_members) {
         buf_append_text(out, ": no member returned a report\n");
         return;
@@ -61,6 +70,8 @@ static void append_problems(const Raftfs__ClusterReport *r, bool shows_all, stru
     }
     if (host_problems > HOST_PROBLEMS_MAX)
         buf_printf(out, "and %zu more about hosts; --all lists them\n", host_problems - HOST_PROBLEMS_MAX);
+    if (r->omitted_directories && r->n_directories && r->directories[r->n_directories - 1]->n_problems)
+        buf_printf(out, "%u more directories do not fit into the report, and may have problems too\n", r->omitted_directories);
 }
 
 /* ---- the members ---- */

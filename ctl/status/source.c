@@ -3,12 +3,13 @@
 
 #include <errno.h>
 
-#include "common/escape.h"
 #include "ctl/client/rpc.h"
 #include "ctl/status/limited.h"
 #include "fskeys/request.h"
+#include "proto/fields.h"
 #include "proto/wire.h"
 #include "raftd/report/diagnosis.h"
+#include "raftd/report/hosts.h"
 
 #define URL_TEXT_BYTES 320u
 #define CREDENTIALS_OVERHEAD_BYTES 32u
@@ -83,49 +84,37 @@ static enum status fetch(struct report_source *s, struct arena *a, Raftfs__Clust
     return st == ST_OK ? limited_report(&s->client, a, ret_report, ret_error) : st;
 }
 
-static void add_finding(const struct finding *f, struct arena *a, Raftfs__ClusterReport *r)
-{
-    struct buf path = {0}, message = {0}, remedy = {0};
-    bool is_rejection = f->symptom == SYMPTOM_REJECTING;
-    Raftfs__Problem *p;
-
-    escape_name(buf_slice(&f->path), &path);
-    buf_printf(&message, "%s %s on %zu of %zu running host%s: ", buf_text(&path), is_rejection ? "is rejected" : "fails its health check",
-               f->count, f->running_count, f->running_count == 1 ? "" : "s");
-    buf_append_slice(&message, buf_slice(&f->names));
-    if (f->count > SURVEY_NAMES_MAX)
-        buf_printf(&message, " and %zu more", f->count - SURVEY_NAMES_MAX);
-    buf_append_text(&remedy, "For the reasons, run: raftctl rollout ");
-    escape_shell_word(buf_slice(&f->path), &remedy);
-    p = report_new_problem(a, is_rejection ? PROBLEM_HOSTS_REJECTING : PROBLEM_HOSTS_UNHEALTHY, buf_text(&message));
-    p->severity = report_text(a, severity_name(SEVERITY_NOTICE));
-    p->remedy = report_text(a, buf_text(&remedy));
-    report_merge_problems(a, &r->problems, &r->n_problems, &p, 1);
-    p->path = report_text(a, buf_text(&path));
-    buf_fini(&path);
-    buf_fini(&message);
-    buf_fini(&remedy);
-}
-
-/*
- * A host's service is no part of the cluster, so these are notices, which leave the health as it is. The reads get little time, and are
- * skipped when they would fail, so that they do not delay the report on the cluster.
- */
+/* Adds the hosts to a report that lacks them. The reads get little time, and are skipped when they would fail, to avoid a delay. */
 static void check_hosts(struct report_source *s, struct arena *a, Raftfs__ClusterReport *r)
 {
     int64_t timeout_ns = s->conf.timeout_ns;
     const Raftfs__MemberReport *reporter = report_find_member(r, r->reporter);
     struct error error = {0};
 
-    if (!r->has_quorum || severity_of(r->health) == SEVERITY_CRITICAL || s->sends_password ||
+    if (*r->overall_health || !r->has_quorum || severity_of(r->health) == SEVERITY_CRITICAL || s->sends_password ||
         (reporter && report_is(reporter->role, ROLE_LEARNER)))
         return;
     s->conf.timeout_ns = s->conf.connect_timeout_ns < timeout_ns ? s->conf.connect_timeout_ns : timeout_ns;
     if (survey_update(&s->survey, &s->client, &error) != ST_OK)
         report_add_problem(a, r, PROBLEM_HOSTS_UNKNOWN, error.text);
     s->conf.timeout_ns = timeout_ns;
-    for (size_t i = 0; i < s->survey.count; i++)
-        add_finding(&s->survey.findings[i], a, r);
+    r->directories = arena_alloc(a, (s->survey.count + 1) * sizeof(Raftfs__DirectoryReport *));
+    for (r->n_directories = 0; r->n_directories < s->survey.count; r->n_directories++)
+        r->directories[r->n_directories] = directory_copy(a, s->survey.directories[r->n_directories]);
+}
+
+/* raftd keeps the problems of hosts apart, because clients up to 0.6.0 would take them for the cluster's. raftctl prints one list. */
+static void list_host_problems(struct arena *a, Raftfs__ClusterReport *r)
+{
+    Raftfs__Problem **list = NULL;
+    size_t count = 0;
+
+    for (size_t i = 0; i < r->n_directories; i++)
+        for (size_t j = 0; j < r->directories[i]->n_problems; j++) {
+            list = field_grow(a, list, count);
+            list[count++] = r->directories[i]->problems[j];
+        }
+    report_merge_problems(a, &r->problems, &r->n_problems, list, count);
 }
 
 /* After a restore, another endpoint may lead to a healthy cluster that does not know the first reporter. */
@@ -200,6 +189,8 @@ enum status report_source_fetch(struct report_source *s, struct arena *a, Raftfs
     }
     *ret_report = st == ST_OK ? report : report_failure(s, a, error.text);
     check_own_certificate(&s->client, a, *ret_report);
+    list_host_problems(a, *ret_report);
+    report_set_overall_health(a, *ret_report);
     if (st != ST_OK || (s->sends_password && report->has_quorum))
         report_source_close(s);
     return ST_OK;

@@ -18,7 +18,7 @@ struct report_source {
 };
 
 /*
- * Returns a report in the arena, with notices about syncing hosts (survey.h). If no member gives one, the report has a single problem that
+ * Returns a report in the arena, whose problems include those of the hosts. If no member gives one, the report has a single problem that
  * says why. Fails only with ST_NOT_UNDERSTOOD, for invalid options.
  */
 enum status report_source_fetch(struct report_source *s, struct arena *a, Raftfs__ClusterReport **ret_report,

@@ -19,12 +19,14 @@ enum { EXIT_WARNING = 1, EXIT_CRITICAL = 2, EXIT_UNKNOWN = 3 };
 struct status_conf {
     struct client_conf client;
     int64_t interval_ns;
-    bool is_json, watches, shows_all;
+    bool is_json, watches, shows_all, fails_on_hosts;
 };
 
 static const struct option_row rows[] = {
     {"json", OPTION_BOOL, offsetof(struct status_conf, is_json), "false", 0, 0, "Print the report as one line of JSON."},
     {"all", OPTION_BOOL, offsetof(struct status_conf, shows_all), "false", 0, 0, "List every replica, publication and problem of hosts."},
+    {"fail-on-hosts", OPTION_BOOL, offsetof(struct status_conf, fails_on_hosts), "false", 0, 0,
+     "Let the problems of syncing hosts change the exit status."},
     {"watch", OPTION_BOOL, offsetof(struct status_conf, watches), "false", 0, 0, "Repeat the report until interrupted."},
     {"interval", OPTION_DURATION, offsetof(struct status_conf, interval_ns), "2s", INTERVAL_NS_MIN, CLIENT_NS_MAX,
      "Pause between the reports of --watch."},
@@ -79,7 +81,7 @@ static enum status report_once(const struct status_conf *conf, struct report_sou
     if (st == ST_OK)
         st = print_report(conf, report, &a, ret_error);
     if (st == ST_OK)
-        *ret_exit_status = exit_status_of(report->health);
+        *ret_exit_status = exit_status_of(conf->fails_on_hosts ? report->overall_health : report->health);
     arena_fini(&a);
     return st;
 }

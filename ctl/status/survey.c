@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
-#include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/client/rpc.h"
 #include "ctl/rollout/fleet.h"
@@ -13,9 +12,9 @@
 #include "proto/fields.h"
 #include "proto/page.pb-c.h"
 #include "proto/wire.h"
+#include "raftd/report/hosts.h"
 
 #define ALL_REPORTS ROLLOUT_KEY_BEGIN "/"
-#define NAME_BYTES_SHOWN 64u
 #define FIELD_SORT_ORDER 5 /* of a RangeRequest */
 #define FIELD_SORT_TARGET 6
 
@@ -103,44 +102,20 @@ static enum status append_version(struct client *c, struct slice scope, struct a
     return st;
 }
 
-/* ---- findings ---- */
+/* ---- the hosts ---- */
 
-/* A missing host may be retired, so its last report does not count. The error of a modified host only names the files. */
-static bool has_symptom(const struct host *h, enum symptom symptom)
-{
-    return h->is_alive &&
-           (symptom == SYMPTOM_REJECTING ? h->report.error.len && !h->report.is_modified : h->report.health == HEALTH_FAILING);
-}
-
-/* Adds a finding if one of a directory's hosts has the symptom. */
-static void examine(struct survey *s, const struct host *hosts, size_t count, enum symptom symptom)
-{
-    struct finding f = {.symptom = symptom};
-
-    for (const struct host *h = hosts; h < hosts + count; h++) {
-        f.running_count += h->is_alive;
-        if (!has_symptom(h, symptom) || ++f.count > SURVEY_NAMES_MAX)
-            continue;
-        buf_append_text(&f.names, f.count > 1 ? ", " : "");
-        escape_name(slice_of(h->name.data, h->name.len < NAME_BYTES_SHOWN ? h->name.len : NAME_BYTES_SHOWN), &f.names);
-    }
-    if (!f.count)
-        return;
-    buf_append(&f.path, hosts->prefix.data, hosts->prefix.len - (hosts->prefix.len > 1));
-    s->findings = mem_grow(s->findings, &s->cap, s->count + 1, sizeof *s->findings);
-    s->findings[s->count++] = f;
-}
-
-static enum status read_findings(struct survey *s, struct client *c, struct slice scope, struct error *ret_error)
+static enum status read_hosts(struct survey *s, struct client *c, struct slice scope, struct error *ret_error)
 {
     struct fleet f;
     enum status st = fleet_read(&f, c, slice_behind(scope, strlen(ROLLOUT_KEY_BEGIN)), FLEET_RANGE, ret_error);
 
     for (size_t first = 0, end = 0; st == ST_OK && first < f.count; first = end) {
-        while (end < f.count && slice_equal(f.hosts[end].prefix, f.hosts[first].prefix))
-            end++;
-        examine(s, f.hosts + first, end - first, SYMPTOM_REJECTING);
-        examine(s, f.hosts + first, end - first, SYMPTOM_UNHEALTHY);
+        struct host_tally tally;
+        host_tally_init(&tally, &s->arena, f.hosts[first].prefix, NULL);
+        for (; end < f.count && slice_equal(f.hosts[end].prefix, f.hosts[first].prefix); end++)
+            host_tally_add(&tally, f.hosts[end].name, &f.hosts[end].report, f.hosts[end].is_alive);
+        s->directories = field_grow(&s->arena, s->directories, s->count);
+        s->directories[s->count++] = host_tally_finish(&tally);
     }
     s->next_read_ns += (int64_t)f.count * (NS_PER_S / SURVEY_HOSTS_PER_S);
     fleet_fini(&f);
@@ -151,11 +126,7 @@ static enum status read_findings(struct survey *s, struct client *c, struct slic
 
 void survey_fini(struct survey *s)
 {
-    for (size_t i = 0; i < s->count; i++) {
-        buf_fini(&s->findings[i].path);
-        buf_fini(&s->findings[i].names);
-    }
-    free(s->findings);
+    arena_fini(&s->arena);
     buf_fini(&s->version);
     *s = (struct survey){0};
 }
@@ -174,10 +145,12 @@ enum status survey_update(struct survey *s, struct client *c, struct error *ret_
         st = append_version(c, scopes.list[i], &scopes.arena, &version, ret_error);
     if (st == ST_OK && !slice_equal(buf_slice(&version), buf_slice(&s->version))) {
         survey_fini(s);
+        arena_init(&s->arena);
         buf_append_slice(&s->version, buf_slice(&version));
         s->next_read_ns = clock_monotonic_ns();
         for (size_t i = 0; st == ST_OK && i < scopes.count; i++)
-            st = read_findings(s, c, scopes.list[i], ret_error);
+            st = read_hosts(s, c, scopes.list[i], ret_error);
+        directories_sort(s->directories, s->count);
     }
     if (st != ST_OK)
         survey_fini(s);

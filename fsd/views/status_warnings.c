@@ -3,11 +3,27 @@
 
 #include <errno.h>
 
+#include "proto/problem_set.h"
+
 #define RUN_STATUS "Run raftctl status."
 
 static void append_line(enum problem_id id, const char *message, const char *remedy, struct buf *out)
 {
     buf_printf(out, "%s %s: %s. %s\n", severity_name(problem_types[id].severity), problem_types[id].code, message, remedy);
+}
+
+/* Every local user can read the file, so it names no directory and no host. */
+static void append_host_problems(const Raftfs__ClusterReport *report, struct buf *out)
+{
+    const struct problem_set set = problem_set_of(report);
+
+    for (enum severity s = SEVERITY_CRITICAL; s > SEVERITY_NOTICE; s--)
+        for (unsigned id = 0; id < PROBLEM_COUNT; id++) {
+            const struct problem_type *type = &problem_types[id];
+            if (type->scope == SCOPE_HOSTS && set.has[id][s])
+                buf_printf(out, "%s %s: a directory %s %s of its hosts. " RUN_STATUS "\n", severity_name(s), type->code, type->title,
+                           s > type->severity ? "all" : "some");
+        }
 }
 
 void warnings_append(const Raftfs__ClusterReport *report, struct buf *out)
@@ -19,6 +35,7 @@ void warnings_append(const Raftfs__ClusterReport *report, struct buf *out)
         report_format_problem(p, ". ", out);
         buf_append_byte(out, '\n');
     }
+    append_host_problems(report, out);
 }
 
 void warnings_append_failure(enum status st, struct buf *out)

@@ -4,6 +4,7 @@
 import contextlib
 import json
 import os
+import socket
 import subprocess
 import time
 
@@ -16,6 +17,7 @@ import programs
 import pytest
 import raftctl
 import releases
+import scraping
 import servers
 import tiers
 import web
@@ -24,6 +26,7 @@ from waiting import wait_until
 
 EXIT_STATUS = {"ok": 0, "warning": 1, "critical": 2, "unknown": 3}
 RELEASE_0_2 = "7d33b9f"
+RELEASE_0_6 = "8b91541"
 FAST_BCRYPT = "--bcrypt-cost=4"
 SHORT_TIMEOUTS = ("--dial-timeout=300ms", "--command-timeout=300ms")
 PATIENT_DIAL = f"--dial-timeout={servers.PATIENCE_SECONDS}s"
@@ -189,7 +192,20 @@ def host_problems(report):
     return [(problem["code"], problem["path"]) for problem in report.get("problems", []) if "path" in problem]
 
 
-def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(node):
+def exported_problems(node):
+    return {labels["code"] for name, labels, value in scraping.scrape(node.client_port).samples if name == "raftd_problem" and value}
+
+
+@pytest.fixture
+def released_node(tmp_path):
+    """Its report has no hosts, so raftctl reads their keys."""
+    with servers.Node(programs.peer(f"raftd-{RELEASE_0_6}"), tmp_path) as node:
+        yield node
+
+
+@pytest.mark.parametrize("server", ["node", "released_node"])
+def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(request, server):
+    node = request.getfixturevalue(server)
     odd = "/it's \x1b[2J\\/"
     hosts = [
         host_keys("/app/", "fine", health="ok"),
@@ -203,33 +219,122 @@ def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(node):
         [(b"rollout:/junk//a", b"\xff{"), (b"rollout:/junk//a/alive", b"")],
     ]
     bulk.load(node, (pair for pairs in hosts for pair in pairs))
-    report = wait_report(node, ["no_backups", *["hosts_rejecting", "hosts_unhealthy"] * 2])
-    assert report["health"] == "ok"
-    assert [path for _, path in host_problems(report)] == ["/app", "/app/web", *[r"/it's \033[2J\134"] * 2]
+    critical, warnings = ["hosts_unhealthy", "hosts_unhealthy", "hosts_rejecting"], ["hosts_rejecting", "hosts_missing"]
+    report = wait_report(node, [*critical, *warnings, "no_backups", "hosts_modified", "hosts_missing"])
+    assert (report["health"], report["overall_health"]) == ("ok", "critical")
+    assert [path for _, path in host_problems(report)] == ["/app/web", *[r"/it's \033[2J\134"] * 2, "/app", "/old", "/app", "/app"]
+    assert run(node, PATIENT_DIAL, "--fail-on-hosts").returncode == EXIT_STATUS["critical"]
     done = run(node, PATIENT_DIAL)
+    assert done.stdout.startswith("CRITICAL on hosts; cluster OK: 1 of 1 voters up")
     assert done.returncode == 0 and "\x1b" not in done.stdout
-    assert "notice hosts_rejecting: /app is rejected on 1 of 4 running hosts: strict\n" in done.stdout
+    assert "warning hosts_rejecting: /app is rejected on 1 of 4 running hosts: strict\n" in done.stdout
     assert "/app/web fails its health check on 5 of 5 running hosts: web0, web1, web2 and 2 more\n" in done.stdout
     assert "on 1 of 1 running host: \\033[31m\\012\n" in done.stdout
     words = [line.partition("raftctl rollout ")[2] for line in done.stdout.splitlines() if "raftctl rollout " in line]
-    assert subprocess.check_output(["bash", "-c", "printf '%s/' " + words[2]], text=True) == odd and words[:2] == ["/app", "/app/web"]
+    assert subprocess.check_output(["bash", "-c", "printf '%s/' " + words[2]], text=True) == odd and words[0] == "/app/web"
 
     bulk.load(node, (pair for i in range(3) for pair in host_keys(f"/more{i}/", "a", error="no")))
-    assert "and 2 more about hosts; --all lists them" in run(node, PATIENT_DIAL).stdout
-    assert run(node, "--all", PATIENT_DIAL).stdout.count("notice hosts_") == 7
+    wait_until("the list is cut", lambda: "and 5 more about hosts; --all lists them" in run(node, PATIENT_DIAL).stdout)
+    assert run(node, "--all", PATIENT_DIAL).stdout.count(" hosts_") == 10
 
 
-def test_a_user_sees_the_hosts_that_it_may_read_and_nothing_is_read_without_a_quorum(raftd, tmp_path):
+def states_of(report):
+    return {each["path"]: {state["state"]: state["count"] for state in each["states"]} for each in report.get("directories", [])}
+
+
+def wait_states(node, expected, token=None):
+    wait_until(lambda: f"{states_of(post(node, token=token).json)} is {expected}", lambda: states_of(post(node, token=token).json) == expected)
+
+
+def test_a_member_follows_a_real_host(node, tmp_path):
+    (tmp_path / "tree/sub").mkdir(parents=True)
+    (tmp_path / "tree/sub/file").write_text("1")
+    (tmp_path / "tree/sub/file").chmod(0o755)
+    raftctl.run(node, "publish", tmp_path / "tree", "/app")
+    with subprocess.Popen(raftctl.command(node, "sync", "/app", tmp_path / "copy", f"--check=test ! -e {tmp_path}/broken")) as host:
+        try:
+            wait_states(node, {"/app": {"applied": 1}})
+            assert "hosts_rejecting" not in exported_problems(node)
+            (tmp_path / "broken").touch()
+            kv.put(node, b"/app/new", b"")
+            wait_until("the rejection is exported", lambda: "hosts_rejecting" in exported_problems(node))
+            assert states_of(post(node).json) == {"/app": {"rejected": 1}}
+        finally:
+            host.kill()
+
+
+def test_a_member_parses_only_the_reports_that_have_changed(node):
+    def record_reads():
+        return web.http1(node, "GET", "/debug/vars").json["record_reads"]
+
+    bulk.load(node, (pair for i in range(1000) for pair in host_keys(f"/app{i % 2}/", f"web{i}")))
+    wait_states(node, {"/app0": {"applied": 500}, "/app1": {"applied": 500}})
+    before = record_reads()
+    bulk.load(node, host_keys("/", "all"))
+    wait_states(node, {"/": {"applied": 1}, "/app0": {"applied": 500}, "/app1": {"applied": 500}})
+    assert record_reads() - before < 100
+    kv.put(node, b"/app0/file", b"")
+    kv.delete(node, b"rollout:/app1//web999/alive")
+    wait_states(node, {"/": {"pending": 1}, "/app0": {"pending": 500}, "/app1": {"missing": 1, "applied": 499}})
+    hosts = post(node).json["directories"][0]["hosts"]
+    assert len(hosts) == 20 and hosts[0]["name"] == "web999"
+
+
+def test_junk_hides_no_problem_and_the_report_stays_small(node):
+    junk = [host_keys(f"/junk{i}/", f"h{j}", answer="rejected", answer_error="é" * 500) for i in range(600) for j in range(2)]
+    junk += [host_keys("/zoo//empty/", "a"), host_keys("/long" * 300 + "/", "a"), [(b"rollout:/zoo//gone/alive", b"")]]
+    bulk.load(node, (pair for pairs in [*junk, host_keys("/zoo/", "z", health="failing")] for pair in pairs))
+    report = wait_report(node, ["hosts_unhealthy", "no_backups", "hosts_unknown"])
+    assert (len(report["directories"]), report["omitted_directories"]) == (500, 101) and "hosts" not in report["directories"][-1]
+    assert "/zoo" not in scraping.scrape(node.client_port).text
+
+
+def test_a_user_learns_nothing_of_other_hosts_even_without_a_quorum(raftd, tmp_path):
     with servers.Cluster(raftd, 2, tmp_path, [FAST_BCRYPT]) as cluster:
         node = cluster[0]
         servers.wait_version_raised(cluster, servers.LEVEL)
+        bulk.load(node, [*host_keys("/shown/", "a"), (b"/shown/file", b""), *host_keys("/secret/", "a", error="no")])
+        web.call(node, "auth/role/add", name="watcher")
+        web.call(node, "auth/role/grant", name="watcher", perm={"key": web.b64("rollout:/shown/"), "range_end": web.b64("rollout:/shown0")})
+        root, _ = web.enable_auth(node)
+        web.call(node, "auth/user/grant", root, user="alice", role="watcher")
+        assert wait_report(node, ["hosts_rejecting", "no_backups"], "--user=root:secret")["directories"][1]["key_count"] == "1"
+        report = wait_report(node, ["no_backups"], "--user=alice:secret")
+        assert report["overall_health"] == "ok" and not {"revision", "key_count"} & report["directories"][0].keys()
+        cluster[1].kill9()
+        report = wait_report(node, ["no_quorum", "member_down", "hosts_unknown"], "--user=alice:secret", "--dial-timeout=300ms")
+        assert list(states_of(report)) == ["/shown"] and "secret" not in json.dumps(report)
+        wait_until("the loss is exported", lambda: "no_quorum" in exported_problems(node))
+
+
+def test_a_scrape_works_beside_a_hanging_member_and_may_be_abandoned(cluster):
+    asked, hanging = cluster.leader(), cluster.followers()[0]
+    hanging.pause()
+    with socket.create_connection(("127.0.0.1", asked.client_port)) as impatient:
+        impatient.sendall(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    wait_until("the member is missed", lambda: "member_down" in exported_problems(asked))
+    hanging.resume()
+
+
+@pytest.mark.full
+def test_raftctl_0_6_keeps_its_verdict(node):
+    bulk.load(node, host_keys("/app/", "a", error="no"))
+    command = [releases.program("raftctl", RELEASE_0_6), "status", "--json", f"--endpoints={node.client_url}", PATIENT_DIAL]
+    assert codes(json.loads(subprocess.check_output(command))) == ["no_backups", "hosts_rejecting"]
+
+
+@pytest.mark.full
+def test_of_release_0_6_a_user_sees_the_hosts_that_it_may_read_and_none_without_a_quorum(tmp_path):
+    with servers.Cluster(releases.program("raftd", RELEASE_0_6), 2, tmp_path, [FAST_BCRYPT]) as cluster:
+        node = cluster[0]
+        servers.wait_version_raised(cluster, 8)
         bulk.load(node, (pair for path in ("/alice/app/", "/secret/") for pair in host_keys(path, "a", error="no")))
         root, _ = web.enable_auth(node)
         wait_report(node, ["no_backups"], "--user=alice:secret")
         for key in "rollout:/alice/", "rollout:/alice/app/":
             permission = {"permType": "READ", "key": web.b64(key), "range_end": web.b64(key[:-1] + "0")}
             web.call(node, "auth/role/grant", root, name="alice", perm=permission)
-        report = wait_report(node, ["no_backups", "hosts_rejecting"], "--user=alice:secret")
+        report = wait_report(node, ["hosts_rejecting", "no_backups"], "--user=alice:secret")
         assert host_problems(report) == [("hosts_rejecting", "/alice/app")]
         assert "api.permission_denied" not in node.log_path.read_text()
         with Gateway(node.client_port) as gateway:
@@ -241,7 +346,9 @@ def test_a_user_sees_the_hosts_that_it_may_read_and_nothing_is_read_without_a_qu
             assert not [path for path in gateway.calls if path.endswith("Viewer")]
 
 
-def test_watch_reads_the_reports_again_only_after_a_change(node, clock):
+@pytest.mark.full
+def test_watch_reads_the_reports_again_only_after_a_change(released_node, clock):
+    node = released_node
     count = tiers.size(1000, 10_000)
     bulk.load(node, (pair for i in range(count) for pair in host_keys("/app/", f"web{i}", health="ok")))
     with Gateway(node.client_port) as gateway:
@@ -266,7 +373,7 @@ def test_watch_reads_the_reports_again_only_after_a_change(node, clock):
                 wait_until("the failure is shown", lambda: next_problems() == [("hosts_unhealthy", "/app")])
                 kv.delete(node, b"rollout:/app//web7/alive")
                 clock.advance(count / 1000)
-                wait_until("the missing host no longer counts", lambda: next_problems() == [])
+                wait_until("the host is only missing", lambda: next_problems() == [("hosts_missing", "/app")])
             finally:
                 watcher.kill()
 
