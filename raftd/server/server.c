@@ -282,7 +282,7 @@ int server_run(struct server *s)
     if (s->conf->flags.initial_corrupt_check)
         node_compare_at_start(s->owner.node, on_compared, s);
     loop_latency_start(&s->latency);
-    s->service_status = (struct service_status){.publisher = &s->publisher, .peers = s->peers.peers};
+    s->service_status = (struct service_status){.publisher = &s->publisher, .collector = &s->monitoring.collector};
     service_status_start(&s->service_status);
     loop_run(s->loop);
     service_status_stop(&s->service_status);

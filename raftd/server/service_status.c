@@ -8,47 +8,77 @@
 #include "common/clock.h"
 #include "net/socket/sd_notify.h"
 
-#define INTERVAL_NS (250 * NS_PER_MS) /* well below the time slot of raftd-restart */
+#define INTERVAL_NS (500 * NS_PER_MS) /* well below the time slot of raftd-restart */
 
-static void format_status(const struct service_status *s, char ret_text[SERVICE_STATUS_BYTES_MAX])
+struct voter_counts {
+    unsigned all, connected;
+    unsigned position; /* of this member, from 1; 0: it does not vote */
+};
+
+static struct voter_counts count_voters(const struct service_status *s, struct raft_status *ret_raft)
 {
     const struct members *members = node_members(s->publisher->node);
-    unsigned voters = 0, connected = 0, position = 0;
-    struct raft_status raft;
-    const char *role;
+    struct voter_counts v = {0};
 
-    node_get_raft_status(s->publisher->node, &raft);
+    node_get_raft_status(s->publisher->node, ret_raft);
     for (unsigned i = 0; i < members->count; i++) {
         uint64_t id = members->list[i].id;
 
         if (members_is_learner(members, id))
             continue;
-        voters++;
-        connected += id == raft.id || peers_connected_since(s->peers, id) != INT64_MAX;
-        if (id == raft.id)
-            position = voters;
+        v.all++;
+        v.connected += id == ret_raft->id || peers_connected_since(s->collector->peers, id) != INT64_MAX;
+        if (id == ret_raft->id)
+            v.position = v.all;
     }
-    role = !raft.leader ? "no leader" : raft.leader == raft.id ? "leader" : "follower";
-    if (position)
-        snprintf(ret_text, SERVICE_STATUS_BYTES_MAX, "STATUS=%s, %u of %u voters connected, voter %u", role, connected, voters, position);
+    return v;
+}
+
+static void schedule_update(struct service_status *s)
+{
+    loop_timer_set(s->publisher->loop, &s->timer, loop_now_ns(s->publisher->loop) + INTERVAL_NS);
+}
+
+static void send_status(struct service_status *s, bool is_spare)
+{
+    struct raft_status raft;
+    const struct voter_counts v = count_voters(s, &raft);
+    const char *role = !raft.leader ? "no leader" : raft.leader == raft.id ? "leader" : "follower";
+    bool is_outdated = v.connected < s->polled_count; /* a voter has stopped during the round */
+    char text[SERVICE_STATUS_BYTES_MAX];
+    struct error error;
+
+    if (v.position)
+        snprintf(text, sizeof text, "STATUS=%s, %u of %u voters connected, %s be spared, voter %u", role, v.connected, v.all,
+                 is_spare && !is_outdated ? "can" : "cannot", v.position);
     else
-        snprintf(ret_text, SERVICE_STATUS_BYTES_MAX, "STATUS=learner, %u of %u voters connected", connected, voters);
+        snprintf(text, sizeof text, "STATUS=learner, %u of %u voters connected", v.connected, v.all);
+    /* A failed message is sent again at the next interval. The readiness notification has already logged a bad socket. */
+    if (strcmp(text, s->sent) != 0 && systemd_notify(text, &error) == ST_OK)
+        snprintf(s->sent, sizeof s->sent, "%s", text);
+    schedule_update(s);
+}
+
+static void on_report(void *arg, Raftfs__ClusterReport *report)
+{
+    const Raftfs__MemberReport *self = report_find_member(report, report->reporter);
+
+    send_status(arg, self && self->is_spare);
 }
 
 static void on_timer(void *arg)
 {
     struct service_status *s = arg;
-    struct loop *loop = s->publisher->loop;
-    char text[SERVICE_STATUS_BYTES_MAX];
-    struct error error;
+    struct raft_status raft;
+    const struct voter_counts v = count_voters(s, &raft);
 
-    loop_timer_set(loop, &s->timer, loop_now_ns(loop) + INTERVAL_NS);
+    s->polled_count = v.connected;
     if (!s->publisher->serves || !s->publisher->is_published)
-        return;
-    format_status(s, text);
-    /* A failed message is sent again at the next interval. The readiness notification has already logged a bad socket. */
-    if (strcmp(text, s->sent) != 0 && systemd_notify(text, &error) == ST_OK)
-        snprintf(s->sent, sizeof s->sent, "%s", text);
+        schedule_update(s);
+    else if (v.position)
+        collector_request_voters(s->collector, on_report, s);
+    else
+        send_status(s, true);
 }
 
 void service_status_start(struct service_status *s)

@@ -1,21 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The status line that systemctl shows once the member is ready, such as "follower, 3 of 3 voters connected, voter 2". The count includes
- * this member, and the last number is its position among the voters. raftd-restart(8) parses the line, also that of the previous
- * release, and so needs no client certificate or password.
+ * The status line that systemctl shows once the member is ready, such as "follower, 3 of 3 voters connected, can be spared, voter 2". The
+ * count includes this member, the verdict is that of a voter round (collector.h), and the last number is the member's position among the
+ * voters. raftd-restart(8) parses the line, and so needs no client certificate or password. That of an earlier release must be able to
+ * parse it too: it takes the second, the fourth and the last word.
  */
 #ifndef RAFTD_SERVER_SERVICE_STATUS_H
 #define RAFTD_SERVER_SERVICE_STATUS_H
 
 #include "raftd/cluster/publish.h"
-#include "raftd/server/peer_transport.h"
+#include "raftd/report/collector.h"
 
-#define SERVICE_STATUS_BYTES_MAX 80
+#define SERVICE_STATUS_BYTES_MAX 100
 
 struct service_status {
     const struct publisher *publisher; /* has the loop, the node and the readiness */
-    struct peers *peers;
+    struct collector *collector;
     struct loop_timer timer;
+    unsigned polled_count; /* the voters that were connected when the round started */
     char sent[SERVICE_STATUS_BYTES_MAX];
 };
 

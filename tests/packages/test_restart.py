@@ -7,9 +7,14 @@ import pathlib
 import socket
 import subprocess
 
+import disks
+import h2c
+import kv
+import programs
 import pytest
+import raftctl
 import servers
-from waiting import PATIENCE_SECONDS
+from waiting import PATIENCE_SECONDS, wait_until
 
 RESTART = pathlib.Path(__file__).resolve().parents[2] / "etc/raftd-restart"
 START_TIME = 900  # the beginning of the first voter's slot, for 1, 2, 3 and 5 voters
@@ -17,6 +22,7 @@ START_TIME = 900  # the beginning of the first voter's slot, for 1, 2, 3 and 5 v
 STAND_INS = {
     "date": "cat now",
     "sleep": "echo $(($(cat now) + 1)) >now",
+    "raftctl": "cat report",
     "systemctl": """case $* in
         *ActiveState*) echo "$STATE" ;;
         *StatusText*) echo "$STATUS" ;;
@@ -46,6 +52,9 @@ def restart(directory, status, state="active", result=0, arguments=("--wait", "3
         ("follower, 3 of 3 voters connected, voter 1", 0),
         ("leader, 3 of 3 voters connected, voter 3", 6),
         ("follower, 4 of 5 voters connected, voter 2", 3),
+        ("leader, 1 of 1 voters connected, cannot be spared, voter 1", 0),
+        ("follower, 2 of 2 voters connected, cannot be spared, voter 2", 3),
+        ("follower, 4 of 5 voters connected, can be spared, voter 3", 6),
         ("learner, 0 of 3 voters connected", 0),
     ],
 )
@@ -60,6 +69,8 @@ def test_a_safe_restart_happens_in_the_members_slot(tmp_path, status, delay):
         ("active", "leader, 2 of 3 voters connected, voter 1", "only 2 of 3"),
         ("active", "follower, 3 of 4 voters connected, voter 1", "only 3 of 4"),
         ("active", "no leader, 3 of 3 voters connected, voter 1", "no leader"),
+        ("active", "leader, 3 of 3 voters connected, cannot be spared, voter 1", "another voter cannot store"),
+        ("active", "leader, 1 of 2 voters connected, cannot be spared, voter 1", "only 1 of 2"),
         ("active", "", "has not reported"),
         ("activating", "leader, 3 of 3 voters connected, voter 1", "still starting"),
     ],
@@ -67,6 +78,11 @@ def test_a_safe_restart_happens_in_the_members_slot(tmp_path, status, delay):
 def test_an_unsafe_restart_is_refused(tmp_path, state, status, reason):
     done, after = restart(tmp_path, status, state)
     assert (done.returncode, after) == (1, None) and reason in done.stderr
+
+
+def test_an_earlier_release_without_a_report_is_restarted_with_a_note(tmp_path):
+    done, after = restart(tmp_path, "leader, 3 of 3 voters connected, voter 2")
+    assert after == 3 and done.stdout.count("only their connections count") == 1
 
 
 def test_a_member_that_does_not_return_is_reported(tmp_path):
@@ -89,9 +105,44 @@ def test_the_status_line_follows_the_cluster(raftd, tmp_path):
         for member in cluster:
             member.start(wait=False)
         assert next(messages) == "READY=1"
-        line = next(text for text in messages if "3 of 3" in text and "no leader" not in text)
+        line = next(text for text in messages if "3 of 3 voters connected, can be spared" in text)
         assert restart(tmp_path, line.removeprefix("STATUS="), arguments=())[1] in (0, 3, 6)
         cluster[1].stop()
-        assert any(", 2 of 3 voters connected" in text for text in messages)
+        assert any(", 2 of 3 voters connected, cannot be spared" in text for text in messages)
         cluster[2].stop()
         assert any(text.startswith("STATUS=no leader, 1 of 3") for text in messages)
+
+
+@pytest.mark.parametrize("release", [None, "raftd-8b91541"])
+def test_no_healthy_voter_is_stopped_beside_a_full_one(raftd, tmp_path, release):
+    cluster = servers.Cluster(programs.peer(release) if release else raftd, 3, tmp_path)
+    try:
+        disk = disks.Disk(tmp_path, cluster[2].data_dir, 120)
+    except disks.NoDisk as reason:
+        pytest.skip(str(reason))
+    lines = [""]
+
+    def is_restarted():
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                lines.append(manager.recv(100, socket.MSG_DONTWAIT).decode())
+        with open(tmp_path / "report", "w") as report:
+            subprocess.run(raftctl.command(cluster[0], "status", "--json"), stdout=report, check=False)
+        return restart(tmp_path, lines[-1].removeprefix("STATUS="))[0].returncode == 0
+
+    def is_refused_for_space():
+        with contextlib.suppress(h2c.CallFailed):
+            kv.put(cluster[0], b"key", bytes(100_000))
+        is_refused = not is_restarted() and "3 of 3" in lines[-1] and "no leader" not in lines[-1]
+        return is_refused and "alarm_nospace" in (tmp_path / "report").read_text()
+
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(f"\0raftfs-full-{os.getpid()}")
+        cluster[0].environment = {"NOTIFY_SOCKET": f"@raftfs-full-{os.getpid()}"}
+        with disk, cluster:
+            wait_until("a restart is safe", is_restarted)
+            disk.fill(0)
+            wait_until("a restart is refused", is_refused_for_space)
+            assert '"failures_tolerated":0' in (tmp_path / "report").read_text()
+            disk.empty()
+            wait_until("a restart is safe again", is_restarted)
