@@ -355,6 +355,11 @@ noinst_PROGRAMS += tests/cluster/auth/print_families
 tests_cluster_auth_print_families_SOURCES = tests/cluster/auth/print_families.c
 tests_cluster_auth_print_families_LDADD = $(proto_libs)
 
+pytest_files += tests/ui/test_problems.py
+noinst_PROGRAMS += tests/ui/print_problems
+tests_ui_print_problems_SOURCES = tests/ui/print_problems.c
+tests_ui_print_problems_LDADD = $(diagnosis_libs)
+
 check_PROGRAMS += tests/sim/test_sim
 tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/aim.c \

@@ -75,8 +75,11 @@ class Gateway:
         return self._responding(path, [(RST_STREAM, 0, CANCEL)])
 
     def garbling(self, path):
+        return self.answering(path, GARBLED)
+
+    def answering(self, path, response):
         head, tail = [(":status", "200"), ("content-type", "application/grpc")], [("grpc-status", "0")]
-        message = (DATA, 0, grpc_frame(GARBLED))
+        message = (DATA, 0, grpc_frame(response))
         return self._responding(
             path, [(HEADERS, END_HEADERS, header_block(head)), message, (HEADERS, END_HEADERS | END_STREAM, header_block(tail))]
         )
