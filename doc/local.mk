@@ -6,7 +6,7 @@ EXTRA_DIST += doc/benchmarks.md doc/formats/backup.md doc/formats/peer.md doc/fo
 EXTRA_DIST += doc/guide/backup.md doc/guide/manual-setup.md doc/guide/members.md doc/guide/production.md doc/guide/security.md
 EXTRA_DIST += doc/design/damage.md doc/design/decisions.md doc/design/disk.md doc/design/leases.md doc/design/members.md \
 	doc/design/limits.md doc/design/mount.md doc/design/requests.md doc/design/rollouts.md doc/design/sandbox.md doc/design/scheduling.md
-EXTRA_DIST += doc/design/certificates.md doc/design/clients.md doc/design/raft.md doc/design/store.md
+EXTRA_DIST += doc/design/certificates.md doc/design/clients.md doc/design/health.md doc/design/raft.md doc/design/store.md
 EXTRA_DIST += doc/formats/signature.md
 EXTRA_DIST += doc/guide/troubleshooting.md doc/guide/upgrading.md
 EXTRA_DIST += doc/guide/web-ui.md doc/images/web-ui.png
