@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Reads the hosts' reports from etcd, or from raftd before 0.7.0, and has raftd/report/hosts.h judge them. It reads only those that the user
- * may read, so the members log no denial. The calls block.
+ * Reads the hosts' reports from etcd, or from raftd before 0.7.0, and has raftd/report/hosts.h judge them. It reads only those that the
+ * user may read, so the members log no denial. The calls block.
  *
  * A survey that is updated repeatedly reads the reports again only if they have changed, and at most SURVEY_HOSTS_PER_S per second.
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Decides the state of each host of one directory, and the directory's problems. Pure. raftd feeds it from its store (census.h), and raftctl
- * from the keys of servers that report no hosts.
+ * Decides the state of each host of one directory, and the directory's problems. Pure. raftd feeds it from its store (census.h), and
+ * raftctl from the keys of servers that report no hosts.
  *
  *     host_tally_init(&t, arena, prefix, &tree);
  *     host_tally_add(&t, name, &report, is_alive);      for each host

@@ -105,9 +105,9 @@ def test_the_alert_rules_agree(cases, tmp_path):
         samples = [line.split() for line in case.metrics.splitlines() if not line.startswith("#")]
         series += [{"series": name.replace("{", f'{{{job},instance="a",'), "values": f"{value}+0x11"} for name, value in samples]
         firing += [
-            {"labels": f'ALERTS{{{job},alertname="{ALERTS[severity]}",alertstate="firing",code="{code}",severity="{severity}"}}', "value": 1}
-            for code, severity in case.problems
-            if severity in ALERTS
+            {"labels": f'ALERTS{{{job},alertname="{ALERTS[level]}",alertstate="firing",code="{code}",severity="{level}"}}', "value": 1}
+            for code, level in case.problems
+            if level in ALERTS
         ]
     check = {"expr": "ALERTS", "eval_time": "11m", "exp_samples": firing}
     tests = {"rule_files": [str(scraping.RULES)], "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": [check]}]}

@@ -242,8 +242,8 @@ def states_of(report):
     return {each["path"]: {state["state"]: state["count"] for state in each["states"]} for each in report.get("directories", [])}
 
 
-def wait_states(node, expected, token=None):
-    wait_until(lambda: f"{states_of(post(node, token=token).json)} is {expected}", lambda: states_of(post(node, token=token).json) == expected)
+def wait_states(node, expected):
+    wait_until(lambda: f"{states_of(post(node).json)} is {expected}", lambda: states_of(post(node).json) == expected)
 
 
 def test_a_member_follows_a_real_host(node, tmp_path):
