@@ -12,7 +12,7 @@
 #include "proto/report.h"
 #include "raftd/api/services/services.h"
 
-#define PROBLEMS_FRESH_NS NS_PER_S /* scrapes need no login, so they start at most one report in this time */
+#define PROBLEMS_FRESH_NS NS_PER_S         /* scrapes need no login, so they start at most one report in this time */
 #define PROBLEMS_WAIT_NS (250 * NS_PER_MS) /* then a scrape gets the problems of the previous report */
 
 /* The health checks, as bits. */
