@@ -99,7 +99,7 @@ def test_the_activity_agrees_with_raftctl_log(browser, raftd, tmp_path):
 
         def check():
             browser.wait_texts(".change", ["mode /alice/conf", "mode /alice/conf", "created /alice/conf"])
-            browser.wait_text("#changes tbody tr", "taken back")
+            browser.wait_text("#changes tbody tr:nth-child(2)", "rolled back")
             browser.wait_texts(".message", [MARKUP + r"\x1b"])
             assert browser.run("return window.ran") is None
 
@@ -307,6 +307,26 @@ def test_locks_leases_attributes_and_unconfirmed_publishes(browser, cluster, tmp
         browser.wait_text(".facts", "0640", "user.team payments")
 
 
+def test_the_keys_and_leases_of_raftfs_itself_are_left_out(browser, node):
+    owned = [key for i in range(22) for key in (f"rollout:/app//h{i}/alive", f"\0stage:/d{i}/\0{5:024}", f"\0lock:/job\0f{i:048}")]
+    for lease, key in enumerate([*owned, "/services/api"], 1):
+        web.call(node, "lease/grant", ID=lease, TTL=3600)
+        put(node, key, "", lease=lease)
+    for key, value in ("/app/", ""), ("/app/conf", "1"), ("/odd/", "value"), ("rollout:flag", "1"):
+        put(node, key, value)
+    browser.open(page(node, "#/activity"))
+    browser.wait_text("#leases tbody tr:first-child", "/services/api")
+    browser.wait_text("#leases .note", "the 3 other leases")
+    browser.wait_texts(".change a", ["rollout:flag", "/odd/", "/app/conf", "/app/", "/services/api"])
+    browser.click(".change a[href$='dir=/app/']")
+    browser.wait_texts(f"#pane h2, {NAMES}", ["1 key", "conf"])
+    browser.wait_texts(".tree > ul > li > div a", ["/", "rollout:flag"])
+    for query, names in ("dir=/odd/", ["%empty"]), ("dir=", ["/", "rollout:flag"]), ("dir=rollout:/", ["app/"]), ("q=app", ["/app/", "/app/conf"]):
+        browser.go(f"#/keys?{query}")
+        browser.wait_texts(NAMES, names)
+    assert browser.texts(f"{NAMES}:has(.directory)") == ["/app/"]
+
+
 def test_rollouts_show_each_host(browser, node, tmp_path):
     put(node, "/app/conf", "good")
     put(node, "rollout:/app//gone", json.dumps({"revision": 1, "seen": 1}))
@@ -382,9 +402,14 @@ def test_both_kinds_of_rollback_are_marked_in_the_changes_and_in_a_history(brows
         (tmp_path / "source/web/conf").write_text(text)
         subprocess.run(raftctl.command(node, "publish", tmp_path / "source", "/alice", *options), check=False)
 
+    def last_two_revisions():
+        last = int(web.call(node, "kv/range", key=b64("/alice/web/conf"))["kvs"][0]["mod_revision"])
+        return web.call(node, "kv/range", key=b64("/alice/web/conf"), revision=last - 1)["kvs"][0]["mod_revision"], last
+
     publish("good")
     publish("good, but not confirmed", "--confirm=1s")
     wait_until("the rollback", lambda: kv.get(node, b"/alice/web/conf") == b"good")
+    unconfirmed, automatic = last_two_revisions()
     browser.open(page(node, "#/activity"))
     with subprocess.Popen(raftctl.command(node, "sync", "/alice/web", tmp_path / "a", "--name=a", "--check=grep -q good conf")) as host:
         try:
@@ -392,14 +417,14 @@ def test_both_kinds_of_rollback_are_marked_in_the_changes_and_in_a_history(brows
             publish("bad", "--wait")
         finally:
             host.terminate()
-    rollback = int(web.call(node, "kv/range", key=b64("/alice/web/conf"))["kvs"][0]["mod_revision"])
-    rejected = web.call(node, "kv/range", key=b64("/alice/web/conf"), revision=rollback - 1)["kvs"][0]["mod_revision"]
+    rejected, rollback = last_two_revisions()
     put(node, "/alice/web/conf", "good again")
     web.enable_auth(node)
 
     def check(selector):
-        expected = [None, f"rollback of revision {rejected}", None, "automatic rollback", None, None]
-        script = "return [...document.querySelectorAll(arguments[0])].map(cell => cell.querySelector('.badge + .muted')?.textContent)"
+        expected = [None, f"rollback of revision {rejected}", f"rolled back by revision {rollback}"]
+        expected += [f"automatic rollback of revision {unconfirmed}", f"rolled back by revision {automatic}", None]
+        script = "return [...document.querySelectorAll(arguments[0])].map(cell => cell.querySelector('.rollback')?.textContent)"
         browser.wait("the rollbacks are marked", lambda: browser.run(script, f"{selector} td[data-label=Author]") == expected)
 
     browser.open(page(node, "#/activity?prefix=/alice/web/conf"))

@@ -3,12 +3,27 @@
 import { trimEnd } from "./bytes.js";
 import { h, update } from "./dom.js";
 import { formatCount } from "./format.js";
-import { commonDirectory, keyRange, pathsTo, prefixRange } from "./ranges.js";
-import { PENDING, ROLLOUTS, attributeRangesBelow, attributesKeyOf, noteOf, ownerOf, stampKeyOf } from "./records.js";
+import { commonDirectory, keyRange, merge, pathsTo, prefixRange } from "./ranges.js";
+import { PENDING, attributeRangesBelow, attributesKeyOf, isMarker, noteOf, ownerOf, stampKeyOf } from "./records.js";
 import { readRevision, readableRanges, readsDirectory } from "./store.js";
 import { coalesce, repeat, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
-import { badge, bytesText, changeBadge, empty, failure, keyName, loading, muted, name, note, origin, table, time } from "./widgets.js";
+import {
+  badge,
+  bytesText,
+  changeBadge,
+  directoryName,
+  empty,
+  failure,
+  keyName,
+  loading,
+  muted,
+  name,
+  note,
+  origin,
+  table,
+  time,
+} from "./widgets.js";
 
 const FIRST_DEPTH = 1000n; // revisions
 const DEPTH_FACTOR = 10n;
@@ -39,40 +54,53 @@ function addRecord(revisions, record, prefix) {
   entry.isByRollback ||= record.isByRollback;
   entry.rollbackOf ??= message?.rollbackOf;
   if (message?.text || message?.commit) entry.message = message;
+  if (record.key.startsWith(PENDING)) entry[record.isDeleted ? "deletedPending" : "writtenPending"] = record.key;
   if (record.key.startsWith(PENDING) && record.isDeleted && !record.author) entry.isByRollback = true; // before cluster version 6
-  if (!message && (prefix ? key.startsWith(prefix) : !key.startsWith("\0") && !key.startsWith(ROLLOUTS))) {
+  if (!message && (prefix ? key.startsWith(prefix) : !key.startsWith("\0"))) {
     if (entry.keys.size <= KEYS_COUNTED) entry.keys.add(key);
     if (entry.shown.has(key) ? !owner : entry.shown.size < KEYS_PER_ROW) entry.shown.set(key, { ...record, key, value: "", isMode: !!owner });
   }
-  if (entry.shown.size || message || entry.isByRollback) revisions.set(record.revision, entry);
+  if (entry.shown.size || message || entry.isByRollback || entry.writtenPending) revisions.set(record.revision, entry);
 }
 
-function row({ revision, keys, shown, message, ...rollback }) {
+// Connects each rollback and the revision that it undoes. The cluster's rollback deletes the pending key that this revision wrote.
+function linkRollbacks(newestFirst) {
+  for (const [i, entry] of newestFirst.entries()) {
+    if (entry.isByRollback && entry.deletedPending)
+      entry.rollbackOf ??= newestFirst.slice(i).find((older) => older.writtenPending === entry.deletedPending)?.revision;
+    const undone = entry.rollbackOf && newestFirst.find((older) => older.revision === entry.rollbackOf);
+    if (undone) undone.undoneBy = entry.revision;
+  }
+  return newestFirst;
+}
+
+function row({ revision, keys, shown, message, undoneBy, ...rollback }) {
   const records = [...shown.values()];
   const change = (record) => {
     const params = record.isMode || record.version === 1n ? { rev: revision } : { base: revision - 1n, rev: revision };
-    return h("div", { class: "change" }, record.isMode ? badge("notice", "mode") : changeBadge(record), keyName(record.key, params));
+    const isDirectory = record.isMode ? record.key.endsWith("/") : isMarker(record);
+    const link = isDirectory ? directoryName(record.key) : keyName(record.key, params);
+    return h("div", { class: "change" }, record.isMode ? badge("notice", "mode") : changeBadge(record), link);
   };
   const others = keys.size - records.length;
   const rest = others > 0 && muted(`and ${keys.size > KEYS_COUNTED ? "at least " : ""}${formatCount(others, "other key")}`);
   const commit = message?.commit && [muted(name(message.commit.slice(0, COMMIT_DIGITS))), " "];
   const reason = message && h("div", { class: "message" }, commit, h("bdi", {}, bytesText(trimEnd(message.text, "\r\n"), "\n")));
-  return [[reason, records.map(change), rest], origin(records[0].author, rollback), time(records[0].time), String(revision)];
+  return [[reason, records.map(change), rest], origin(records[0].author, rollback, undoneBy), time(records[0].time), String(revision)];
 }
 
 // Follows the keys with a prefix in `container`, and shows the state of the watch in `status`. Returns a function that pauses the display.
 export function showChanges(container, status, prefix, signal) {
   const files = readableRanges(prefix);
-  const ranges = [...files.map((range) => ({ ...range, options: FILE_OPTIONS })), ...files.flatMap(hiddenRanges)];
+  const ranges = [...files.map((range) => ({ ...range, options: FILE_OPTIONS })), ...merge(files.flatMap(hiddenRanges))];
   const revisions = new Map();
   const nextSignal = successiveSignals(signal);
   let [error, hasGaps, isPaused, isFull, isQuiet] = [null, false, false, false, true];
   let [rowsMax, depth, firstRevision] = [FIRST_ROWS, FIRST_DEPTH, null];
 
   const render = coalesce(() => {
-    const entries = [...revisions.values()]
+    const entries = linkRollbacks([...revisions.values()].sort((a, b) => Number(b.revision - a.revision)))
       .filter((entry) => entry.shown.size)
-      .sort((a, b) => Number(b.revision - a.revision))
       .slice(0, rowsMax);
     isFull = entries.length === rowsMax;
     if (isFull) for (const revision of revisions.keys()) if (revision < entries.at(-1).revision) revisions.delete(revision);

@@ -2,6 +2,7 @@
 // One page of a directory, kept up to date.
 import { h, replace, update } from "./dom.js";
 import { formatCount, formatSize } from "./format.js";
+import { isMarker } from "./records.js";
 import { directoryLink, keyLink, linkTo } from "./route.js";
 import { countKeys, listDirectory, readRevision, readableRanges } from "./store.js";
 import { repeat } from "./tasks.js";
@@ -13,14 +14,15 @@ const POLL_MILLISECONDS = 2000;
 // Lists keys and subdirectories by their names below `directory`.
 export function keyTable(records, directory = "") {
   const row = (record) => {
-    const href = record.isDirectory ? directoryLink(record.key) : keyLink(record.key);
+    const isDirectory = record.isDirectory || isMarker(record);
+    const href = isDirectory ? directoryLink(record.key) : keyLink(record.key);
     const link = h(
       "a",
       { href, class: "entry" },
-      icon(record.isDirectory ? "directory" : "key"),
-      name(record.key.slice(directory.length) || "."),
+      icon(isDirectory ? "directory" : "key"),
+      name(record.key.slice(directory.length) || "%empty"),
     );
-    return record.isDirectory
+    return isDirectory
       ? [link, "", "", "", ""]
       : [link, formatSize(record.size), String(record.revision), time(record.time), author(record.author)];
   };

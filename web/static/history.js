@@ -29,19 +29,23 @@ const unlessCompacted = (read, fallback) => read.catch((error) => (error.kind ==
 // Returns {isByRollback, rollbackOf} for a version of a key. The evidence is in the keys of the directories above it, at that revision.
 async function readRollback({ key, revision, author, isByRollback }, signal) {
   const directories = pathsTo(parentOf(key)).filter(readsDirectory);
-  for (const directory of isByRollback ? [] : directories.reverse()) {
+  for (const directory of directories.reverse()) {
     const readStamp = (options) => readKey(stampKeyOf(directory), signal, options);
-    const countPending = async (at) => {
+    const readPending = async (at) => {
       const options = { keys_only: true, revision: String(at) };
       const page = await readPage([prefixRange(`${PENDING}${directory}\0`)], PENDING_KEYS_MAX, signal, options);
-      return page.records.filter((record) => pendingDirectoryOf(record.key) === directory).length;
+      return page.records.filter((record) => pendingDirectoryOf(record.key) === directory);
     };
-    const wasPendingDeleted = async () => (await countPending(revision - 1n)) > (await countPending(revision));
+    const readDeletedPending = async () => {
+      const [before, after] = [await readPending(revision - 1n), await readPending(revision)];
+      return before.find((pending) => !after.some((other) => other.key === pending.key));
+    };
     const { record } = await unlessCompacted(readStamp({ revision }), readStamp);
     const rollbackOf = record?.revision === revision && noteOf(record)?.rollbackOf;
-    if (rollbackOf) return { rollbackOf };
+    if (rollbackOf) return { isByRollback, rollbackOf };
     // Before cluster version 6, a rollback has no author.
-    if (!author && (await unlessCompacted(wasPendingDeleted(), () => false))) return { isByRollback: true };
+    const pending = (isByRollback || !author) && (await unlessCompacted(readDeletedPending(), () => null));
+    if (pending) return { isByRollback: true, rollbackOf: pending.revision };
   }
   return { isByRollback };
 }
@@ -155,13 +159,13 @@ export class History {
     this.#render();
   }
 
-  #row(record, i) {
+  #row(record, i, undoneBy) {
     const rev = record.revision;
     return [
       h("a", { href: keyLink(this.key, { rev }), class: "figure" }, String(rev)),
       changeBadge(record),
       time(record.time),
-      origin(record.author, this.#rollbacks.get(rev) ?? record),
+      origin(record.author, this.#rollbacks.get(rev) ?? record, undoneBy),
       record.isDeleted ? none() : formatSize(record.size),
       h(
         "a",
@@ -173,7 +177,8 @@ export class History {
 
   #render() {
     const [text, label] = ENDS[this.#end];
-    const rows = this.#versions.map((record, i) => this.#row(record, i));
+    const undoneBy = new Map(Array.from(this.#rollbacks, ([revision, { rollbackOf }]) => [rollbackOf, revision]));
+    const rows = this.#versions.map((record, i) => this.#row(record, i, undoneBy.get(record.revision)));
     const isCurrent = (i) => this.#selected.includes(this.#versions[i].revision);
     const list = rows.length
       ? table(["Revision", "Change", "Time", "Author", ">Size", ">"], rows, isCurrent)

@@ -5,12 +5,13 @@ import { fromText } from "./bytes.js";
 import { h } from "./dom.js";
 import { formatCount, formatDuration, formatLease } from "./format.js";
 import { prefixRange } from "./ranges.js";
-import { LEASE_NAMES, LOCKS, STAGING, locksOf } from "./records.js";
-import { readKey, readLease, readPage, viewer } from "./store.js";
+import { LEASE_NAMES, LOCKS, ROLLOUTS, STAGING, locksOf } from "./records.js";
+import { readKey, readLease, readMany, readPage, viewer } from "./store.js";
 import { author, badge, bytesText, empty, keyName, muted, name, none, note, table, time } from "./widgets.js";
 
 const LOCKS_MAX = 500;
 const NAMES_MAX = 1000;
+const RESERVED_KEYS_MAX = 50_000; // of each family
 const LEASES_SHOWN = 20; // each costs up to two requests
 const RELISTED_LEASES_MAX = 10_000; // LeaseLeases has no limit, so a longer list is read only once
 
@@ -56,11 +57,20 @@ async function readLeaseRow(id, nameRecord, signal) {
   ];
 }
 
-// Each published directory has a lease that only holds its records (doc/formats/rollouts.md).
-async function withoutRecordLeases(ids, signal) {
-  const { records } = await readPage([prefixRange(STAGING)], NAMES_MAX, signal);
-  const hidden = new Set(records.filter((record) => /\0[0]{23}6$/.test(record.key)).map((record) => record.lease));
-  return ids.filter((id) => !hidden.has(id));
+async function readLeasesOf(prefix, signal) {
+  const { records } = await readMany([prefixRange(prefix)], RESERVED_KEYS_MAX, signal, { keys_only: true, attributes: true });
+  return new Set(records.map((record) => record.lease));
+}
+
+// Leaves out the leases of hosts, rollouts and records. The lock sessions of mounts come last.
+async function listLeases(signal) {
+  const { leases = [] } = await call("leases", {}, signal, { needsLeader: true });
+  if (!leases.length) return [];
+  const [hosts, staged, sessions] = await Promise.all([ROLLOUTS, STAGING, LOCKS].map((prefix) => readLeasesOf(prefix, signal)));
+  return leases
+    .map((lease) => BigInt(lease.ID))
+    .filter((id) => !hosts.has(id) && !staged.has(id))
+    .sort((a, b) => sessions.has(a) - sessions.has(b) || (a < b ? -1 : 1));
 }
 
 // Returns the function that reads the leases. A viewer that may not read all keys sees only the leases that it has named.
@@ -70,11 +80,7 @@ export function leasesReader(signal) {
     const { records } = await readPage([prefixRange(LEASE_NAMES)], NAMES_MAX, signal);
     const visible = records.filter((record) => record.lease && (viewer.readsAll || record.author?.name === fromText(viewer.user)));
     const names = new Map(visible.map((record) => [record.lease, record]));
-    if (viewer.readsAll && listed.length <= RELISTED_LEASES_MAX) {
-      listed = ((await call("leases", {}, signal, { needsLeader: true })).leases ?? []).map((lease) => BigInt(lease.ID));
-      if (listed.length) listed = await withoutRecordLeases(listed, signal);
-      listed.sort((a, b) => (a < b ? -1 : 1));
-    }
+    if (viewer.readsAll && listed.length <= RELISTED_LEASES_MAX) listed = await listLeases(signal);
     const ids = [...new Set([...names.keys(), ...listed])];
     const rows = [];
     for (const id of ids.slice(0, LEASES_SHOWN)) rows.push(await readLeaseRow(id, names.get(id), signal));

@@ -12,7 +12,7 @@ import { successiveSignals } from "./tasks.js";
 import { Tree } from "./tree.js";
 import { form, name } from "./widgets.js";
 
-// A user with limited rights starts where its keys are. The permissions on rollout reports accompany those on directories.
+// A user with limited rights starts where its keys are.
 function startDirectory() {
   const files = readableRanges("/");
   if (viewer.readsAll) return "/";

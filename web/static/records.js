@@ -8,7 +8,7 @@ export const LOCKS = "\0lock:";
 export const LEASE_NAMES = "\0lease:";
 export const PENDING = "\0pending:";
 export const STAGING = "\0stage:";
-export const ROLLOUTS = "rollout:";
+export const ROLLOUTS = "rollout:/";
 
 const milliseconds = (nanoseconds) => (nanoseconds ? Number(BigInt(nanoseconds) / 1_000_000n) : null);
 
@@ -45,6 +45,9 @@ export function recordOf(kv, eventType) {
     isDeleted: eventType === "DELETE",
   };
 }
+
+// A marker is the empty key that keeps a directory in existence. With a value, a mount shows that key as the file %empty.
+export const isMarker = (record) => record.key.endsWith("/") && !record.isDirectory && !record.size;
 
 // ---- attributes ----
 

@@ -28,7 +28,7 @@ function hostsByDirectory(records, next) {
   const keys = new Set(records.map((record) => record.key)).add(next);
   const directories = new Map();
   for (const record of records) {
-    const [, directory, host] = record.key.slice(ROLLOUTS.length).match(/^([^]*?\/)\/([^/]+)$/) ?? [];
+    const [, directory, host] = record.key.slice(ROLLOUTS.length - 1).match(/^([^]*?\/)\/([^/]+)$/) ?? [];
     if (!host) continue;
     if (!directories.has(directory)) directories.set(directory, []);
     const isAlive = keys.has(`${record.key}/alive`);

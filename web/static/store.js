@@ -4,10 +4,14 @@
 import { call } from "./api.js";
 import { fromBase64, toBase64 } from "./bytes.js";
 import { ALL_KEYS, intersect, merge, prefixRange, rangeOf } from "./ranges.js";
-import { recordOf } from "./records.js";
+import { ROLLOUTS, isMarker, recordOf } from "./records.js";
 
-// raftfs keeps attributes, locks and lease names in keys that start with NUL.
-const VISIBLE_KEYS = { from: "\x01", end: null };
+// All keys but those that start with NUL, and the reports of hosts (doc/formats/reserved-keys.md).
+const ORDINARY_KEYS = [
+  { from: "\x01", end: ROLLOUTS },
+  { from: prefixRange(ROLLOUTS).end, end: null },
+];
+const BATCH_KEYS = 5000;
 const DETAILS = { attributes: true, authors: true };
 
 export const viewer = { user: "", readsAll: false, ranges: [] };
@@ -24,9 +28,11 @@ export async function readRevision(signal) {
 
 export const rangeFields = ({ from, end }) => ({ key: toBase64(from), range_end: toBase64(end ?? "\0") });
 
-// Returns the ranges of the keys that the viewer may read, that have this prefix, and that do not sort before `from`.
+// Returns the ranges of the keys that the viewer may read, that have this prefix, and that do not sort before `from`. Reserved keys
+// are included only if the prefix itself is reserved.
 export function readableRanges(prefix, from = "") {
-  return intersect(intersect(viewer.ranges, prefix ? prefixRange(prefix) : VISIBLE_KEYS), { from, end: null });
+  const ranges = intersect(intersect(viewer.ranges, prefixRange(prefix)), { from, end: null });
+  return prefix.startsWith("\0") || prefix.startsWith(ROLLOUTS) ? ranges : ORDINARY_KEYS.flatMap((part) => intersect(ranges, part));
 }
 
 // The directory "" is the top of the tree.
@@ -56,15 +62,31 @@ export async function readPage(ranges, limit, signal, options = DETAILS) {
   return { records: records.slice(0, limit), next: records[limit]?.key ?? null };
 }
 
-// Lists the keys and subdirectories of a directory. The member skips the contents of the subdirectories.
-export function listDirectory(directory, from, limit, signal) {
-  const options = { ...DETAILS, keys_only: true, delimiter: toBase64("/"), group_offset: directory.length };
-  return readPage(readableRanges(directory, from), limit, signal, options);
+// Works like readPage for sorted ranges with more keys than one response should have.
+export async function readMany(ranges, limit, signal, options) {
+  const records = [];
+  let next = "";
+  while (next !== null && records.length < limit) {
+    const page = await readPage(intersect(ranges, { from: next, end: null }), BATCH_KEYS, signal, options);
+    records.push(...page.records);
+    next = page.next;
+  }
+  return { records, next };
 }
 
-export async function countKeys(prefix, signal) {
-  let count = 0;
-  for (const part of readableRanges(prefix)) count += Number((await range({ ...rangeFields(part), count_only: true }, signal)).count ?? 0);
+// Lists the keys and subdirectories of a directory. The member skips the contents of the subdirectories.
+export async function listDirectory(directory, from, limit, signal) {
+  const options = { ...DETAILS, keys_only: true, delimiter: toBase64("/"), group_offset: directory.length };
+  const { records, next } = await readPage(readableRanges(directory, from), limit, signal, options);
+  return { records: records.filter((record) => !isMarker(record)), next };
+}
+
+// The directory's own marker does not count.
+export async function countKeys(directory, signal) {
+  const ranges = readableRanges(directory);
+  const own = ranges[0]?.from === directory && (await readKey(directory, signal, { keysOnly: true })).record;
+  let count = own && isMarker(own) ? -1 : 0;
+  for (const part of ranges) count += Number((await range({ ...rangeFields(part), count_only: true }, signal)).count ?? 0);
   return count;
 }
 

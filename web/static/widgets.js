@@ -3,7 +3,7 @@
 import { fromText, segmentsOf } from "./bytes.js";
 import { h, svg } from "./dom.js";
 import { formatTime } from "./format.js";
-import { helpLink, keyLink } from "./route.js";
+import { directoryLink, helpLink, keyLink } from "./route.js";
 
 const ICONS = {
   chevron: "M6 4l4 4-4 4",
@@ -31,6 +31,7 @@ export const safeText = (text) => bytesText(fromText(String(text ?? "")));
 
 export const name = (bytes) => h("bdi", { class: "name" }, bytesText(bytes));
 export const keyName = (key, params) => h("a", { href: keyLink(key, params) }, name(key));
+export const directoryName = (directory) => h("a", { href: directoryLink(directory) }, name(directory));
 export const muted = (...children) => h("span", { class: "muted" }, children);
 export const none = () => h("span", { class: "muted none" }, "–");
 // `tone` is ok, warning, critical, notice or plain.
@@ -55,11 +56,12 @@ export function author(who) {
   );
 }
 
-// Shows the author of a change, and marks a rollback: one that the cluster ran (`isByRollback`), or that of publish --wait (`rollbackOf`).
-export function origin(who, { isByRollback, rollbackOf }) {
-  if (!isByRollback && !rollbackOf) return author(who);
-  const kind = muted(isByRollback ? "automatic rollback" : `rollback of revision ${rollbackOf}`);
-  return [badge("warning", "taken back"), " ", kind, who && [" ", author(who)]];
+// Shows the author of a change. A rollback names the revision that it undoes (`rollbackOf`), and whether the cluster ran it
+// (`isByRollback`). The label goes to the revision that was undone, whose rollback is `undoneBy`.
+export function origin(who, { isByRollback, rollbackOf }, undoneBy) {
+  const kind = `${isByRollback ? "automatic " : ""}rollback${rollbackOf ? ` of revision ${rollbackOf}` : ""}`;
+  if (isByRollback || rollbackOf) return [who && author(who), h("small", { class: "rollback" }, kind)];
+  return [author(who), undoneBy && h("small", { class: "rollback" }, badge("warning", "rolled back"), ` by revision ${undoneBy}`)];
 }
 
 export const loading = () => h("div", { class: "state loading", role: "status" }, h("span", { class: "spinner" }), "Loading…");
