@@ -1,0 +1,31 @@
+// SPDX-License-Identifier: Apache-2.0
+// Chooses the commands that undo an entry of a ledger, by the rules of undo and revert in raftctl(8). Pure.
+import { isInWaves } from "./ledger.js";
+import { shellPath } from "./shell.js";
+
+// Returns [{text, command}], without a command if none applies. `isFirst`: no files preceded it. `isCompacted`: those files are gone.
+// `isReplaced`: a later publication, such as that of a parent, is live.
+export function undoAdvice(ledger, entry, { isFirst, isCompacted, isReplaced }) {
+  const path = shellPath(ledger.directory);
+  const newest = ledger.entries.at(-1);
+  const only = (text, command) => [{ text, command }];
+
+  if (isInWaves(ledger, entry)) return only("Stop the waves. Their hosts return to the proven version.", `raftctl rollout ${path} --abort`);
+  if (!entry.revision) return only("There is nothing to undo: these files were never published.");
+  if (entry.undone) return only(`There is nothing to undo: revision ${entry.undone} has undone it already.`);
+  if (isCompacted) return only("The previous files were compacted. Publish them again from their source.");
+  if (isFirst) return only("This is the first version, so there is none to return to. Publish a correction instead.");
+  if (ledger.waves?.isCheckOnly === false || (newest && isInWaves(ledger, newest)))
+    return only("A later rollout is in its waves. Stop that one first, or wait for its end.");
+  if (entry.revision === ledger.live && !isReplaced) {
+    const force = newest !== entry && (!newest.revision || newest.outcome === "rolled-back") ? " --force" : "";
+    return only("Bring back the previous version. This also discards any edits since.", `raftctl undo ${path}${force}`);
+  }
+  return [
+    {
+      text: "Return to the files before it. This also undoes all later changes.",
+      command: `raftctl revert --to ${entry.revision - 1n} ${path}`,
+    },
+    { text: "Or undo only this change. That fails if its files have changed again.", command: `raftctl revert ${entry.revision} ${path}` },
+  ];
+}
