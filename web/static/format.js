@@ -24,6 +24,12 @@ export function formatDuration(seconds) {
   return `${Math.floor(seconds / length)} ${unit}`;
 }
 
+// Returns M:SS or H:MM:SS.
+export function formatCountdown(seconds) {
+  const parts = [seconds / 3600, (seconds / 60) % 60, seconds % 60].slice(seconds < 3600 ? 1 : 0);
+  return parts.map((part, i) => String(Math.floor(part)).padStart(i ? 2 : 1, "0")).join(":");
+}
+
 export function formatRelative(time, now) {
   return time > now ? `in ${formatDuration((time - now) / 1000)}` : `${formatDuration((now - time) / 1000)} ago`;
 }

@@ -5,12 +5,23 @@ import { repeat } from "./tasks.js";
 
 const POLL_MILLISECONDS = 2000;
 const PASSWORD_POLL_MILLISECONDS = 5000; // each call costs the member a password hash
+const CLOCK_SLACK_MILLISECONDS = 5000;
 export const PLOT_MILLISECONDS = 300_000;
 
 // Dispatches "change" after each poll. After a failure, `report` is the last one that arrived, at `reportTime`.
 export const monitor = Object.assign(new EventTarget(), { report: null, reportTime: 0, error: null, samples: [] });
 
 let previous = null;
+let clockOffset = 0;
+
+// Returns the member's time, because the browser's clock may be wrong.
+export const clusterTime = () => performance.now() + clockOffset;
+
+// A report's time is rounded down and arrives late. Ignoring small steps back keeps a countdown steady.
+function setClock(report) {
+  const step = 1000 * report.time - clusterTime();
+  if (step > 0 || step < -CLOCK_SLACK_MILLISECONDS) clockOffset += step;
+}
 
 function addSample(load, report) {
   const current = {
@@ -39,7 +50,8 @@ export function startMonitor(credentials, signal) {
   const publish = (state) => Object.assign(monitor, state).dispatchEvent(new Event("change"));
   const poll = async () => {
     const report = await call("report", credentials ?? {}, signal);
-    publish({ report, reportTime: Date.now(), error: null });
+    setClock(report);
+    publish({ report, reportTime: clusterTime(), error: null });
     if (credentials) return;
     addSample(await call("load", {}, signal), report);
     publish({});
