@@ -4,11 +4,9 @@ import { h, update } from "./dom.js";
 import { formatCount, formatDuration, formatNumber, formatRelative, formatSize } from "./format.js";
 import { monitor, onReport } from "./monitor.js";
 import { plot } from "./plot.js";
-import { problemView } from "./problems.js";
+import { problemView, withReport } from "./problems.js";
 import { linkTo } from "./route.js";
-import { badge, card, failure, loading, muted, none, safeText, table } from "./widgets.js";
-
-const STATE_TONES = { up: "ok", unreachable: "critical", unresponsive: "critical", unstarted: "warning" };
+import { badge, card, muted, none, safeText, table } from "./widgets.js";
 
 const nameOf = (report, id) => safeText(report.members?.find((member) => member.id === id)?.name ?? id);
 const tile = (label, value, ...detail) =>
@@ -38,7 +36,7 @@ function memberRow(member, report) {
     [h("strong", {}, safeText(member.name ?? member.id)), h("small", { class: "name" }, safeText(urls[0] ?? member.peer_urls?.[0]))],
     member.role === "leader" ? badge("notice", "leader") : safeText(member.role),
     [
-      badge(STATE_TONES[member.state] ?? "plain", safeText(member.state)),
+      badge(member.severity ?? (member.state === "up" ? "ok" : "plain"), safeText(member.state)),
       alarms.map((alarm) => badge("critical", safeText(alarm))),
       flags.map((flag) => flag && badge("warning", flag)),
     ],
@@ -91,11 +89,6 @@ function reportView(report) {
 }
 
 export function clusterView(container, signal) {
-  const render = () => {
-    const { report, error } = monitor;
-    if (report) update(container, h("div", { class: error ? "stack outdated" : "stack" }, reportView(report)));
-    else update(container, error ? failure(error) : loading());
-  };
-  onReport(render, signal);
+  onReport(() => update(container, withReport(reportView)), signal);
   return () => (document.title = "Cluster – raftfs");
 }

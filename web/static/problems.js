@@ -4,14 +4,22 @@ import { h } from "./dom.js";
 import { formatTime } from "./format.js";
 import { monitor } from "./monitor.js";
 import { helpLink } from "./route.js";
-import { safeText } from "./widgets.js";
+import { failure, loading, safeText } from "./widgets.js";
 
-const HEALTH = { ok: "Healthy", warning: "Degraded", critical: "Critical" };
+export const HEALTH = { ok: "Healthy", warning: "Degraded", critical: "Critical" };
 
 // Returns [tone, label].
 export function health() {
   if (monitor.error) return ["critical", "No report"];
-  return monitor.report ? [monitor.report.health, HEALTH[monitor.report.health] ?? "Unknown"] : ["plain", "Connecting"];
+  const tone = monitor.report?.overall_health ?? monitor.report?.health; // members before 0.7.0 report no hosts
+  return tone ? [tone, HEALTH[tone] ?? "Unknown"] : ["plain", "Connecting"];
+}
+
+// Returns the content of a view that shows the report. It is gray while the report is outdated.
+export function withReport(view) {
+  const { report, error } = monitor;
+  if (report) return h("div", { class: error ? "stack outdated" : "stack" }, view(report));
+  return error ? failure(error) : loading();
 }
 
 export function problemView({ code, severity, message = "", remedy }) {
