@@ -17,7 +17,7 @@ const KINDS = [
 // Dispatches "unauthenticated" when a call needs a new login.
 export const sessionEvents = new EventTarget();
 
-const PERMANENT_KINDS = ["denied", "compacted", "future"];
+const PERMANENT_KINDS = ["denied", "compacted", "future", "large"];
 
 export class ApiError extends Error {
   constructor(message, kind = KINDS.find(([, pattern]) => pattern.test(message))?.[0]) {

@@ -41,6 +41,23 @@ async function readStream(watches, listener, signal) {
   return false;
 }
 
+// Returns the first event from a revision on that `matches` accepts, and waits for it if necessary.
+export async function findEvent(range, firstRevision, matches, signal) {
+  const closer = new AbortController();
+  const request = createRequest({ range, next: firstRevision }, 0);
+  try {
+    for await (const [response] of stream("watch", [request], AbortSignal.any([signal, closer.signal]))) {
+      if (response.compact_revision) throw new ApiError("required revision has been compacted");
+      if (response.canceled) throw new ApiError(response.cancel_reason ?? "the member canceled the watch");
+      const found = (response.events ?? []).map((event) => recordOf(event.kv, event.type)).find(matches);
+      if (found) return found;
+    }
+    throw new ApiError("the member ended the watch");
+  } finally {
+    closer.abort();
+  }
+}
+
 // Calls listener.onRecords(records) for each response, even an empty one; listener.onError(error); and listener.onSkip().
 // A range may have `options`, with more fields for its watch request.
 export function follow(ranges, firstRevision, listener, signal) {

@@ -15,6 +15,7 @@ const ERRORS = {
   denied: ["Permission denied", "Ask an administrator for read permission.", "permission-denied"],
   compacted: ["This revision was compacted", "The store no longer has it. Choose a newer one."],
   future: ["This revision does not exist yet", "Choose an older one."],
+  large: ["Too large for this page", "Use raftctl diff."],
   limited: ["Too many requests", "The member limits this client's request rate.", "writes-are-rejected"],
   quorum: ["The cluster does not respond", "This request needs a quorum.", "requests-time-out"],
   unreachable: ["No connection", "Check that the member is running, or open the page on another member."],
