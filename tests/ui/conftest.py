@@ -11,9 +11,15 @@ import pytest
 import raftctl
 import servers
 import web
+from deployment import Deployment
 from web import b64
 
 FLAGS = ["--bcrypt-cost=4"]
+MARKUP = '<img src=x onerror="window.ran=1"><script>window.ran=1</script>'
+
+
+def page(node, fragment=""):
+    return f"{node.client_url}/ui/{fragment}"
 
 
 def put(node, key, value, token=None, **fields):
@@ -47,6 +53,13 @@ def raftd():
 def node(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=FLAGS) as node:
         yield node
+
+
+@pytest.fixture
+def deployment(node, tmp_path):
+    servers.wait_version_raised([node])
+    with Deployment(node, tmp_path) as deployment:
+        yield deployment
 
 
 @pytest.fixture

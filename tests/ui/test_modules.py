@@ -2,12 +2,14 @@
 """The pure modules of the web page, in a browser, with examples and random inputs."""
 
 import json
-import pathlib
 import random
 import re
+import subprocess
 import unicodedata
 
+import kv
 import pytest
+import raftctl
 import servers
 from h2c import field
 
@@ -124,28 +126,32 @@ def test_parsers_of_stored_values_return_the_expected_types_for_any_input(apply)
     def check(module, function, valid, **expected):
         """`function` returns an object or null. `expected` has the names of the fields for each type, and every type must occur."""
         inputs = [*random_bytes(), "null", "[]", '"a"', "[" * 100_000]
+        if isinstance(valid, bytes):
+            inputs += [valid[:end].decode("latin-1") for end in range(len(valid))]
         for _ in range(CASES):
             inputs += [retyped(valid), mutated(retyped(valid).encode())] if isinstance(valid, dict) else [mutated(valid)]
         types = f"text => Object.entries(({function})(text) ?? {{}}).map(([name, value]) => [name, value === null ? 'null' : typeof value])"
         found = {tuple(pair) for pairs in apply(module, types, inputs) for pair in pairs}
         assert found == {(name, kind) for kind, names in expected.items() for name in names.split()}, function
 
-    report = dict.fromkeys(("revision", "seen", "keys", "rejected", "cluster", "modified", "candidate", "prepared"), 3)
-    report |= {"error": "a", "answer": "ready", "answer_error": "b", "health": "ok", "health_error": "c"}
-    check("host_state", "m.parseReport", report, bigint="revision seen keys rejected prepared", number="cluster", null="answer health",
-          boolean="isModified isCandidate", string="error answer answerError health healthError")  # fmt: skip
+    numbers, texts = "id revision before undone lease", "by user message commit host error action outcome"
+    record = dict.fromkeys(f"{numbers} time confirm new".split(), 3) | dict.fromkeys(texts.split(), "a")
+    check("ledger", "line => m.ledgerOf({value: `${line}\\n${line}`, revision: 9n}).entries[0]", record,
+          bigint=numbers, string=texts, number="time confirm")  # fmt: skip
+    check("records", "value => { try { return m.writesOf(value)[0] } catch {} }", field(1, field(2, field(1, "/a") + field(2, "b"))),
+          string="key value", boolean="isDeleted")  # fmt: skip
 
     rollout = dict.fromkeys(("chunks", "changed", "keys", "check_only", "wave", "waves", "admitted", "hosts", "soak_end"), 3)
-    check("host_state", "text => m.rolloutOf(text, text, {changed: 3n, keys: 3n})", rollout | {"by": "a", "what": "b"},
-          string="by what", boolean="isCheckOnly", number="wave waves admitted hosts soakEnd")  # fmt: skip
+    check("ledger", "text => m.wavesOf(text, text, {changed: 3n, keys: 3n})", rollout | {"by": "a", "what": "b"},
+          string="by what", boolean="isCheckOnly", number="wave count admitted hosts soakEnd")  # fmt: skip
 
     for kind in "user", "address":
         check("records", f"text => m.recordOf({{author: {{{kind}: btoa(text), acts_for: btoa(text)}}}}).author", b"alice@web:12:vi",
               string="kind name account host pid command", undefined="host pid command")  # fmt: skip
 
-    note = field(1, "/app/") + field(2, "why") + field(3, "0a1b") + field(4, 7)
+    note = field(1, "/app/") + field(2, "why") + field(3, "0a1b") + field(4, 7) + field(6, 7)
     check("records", "value => m.noteOf({key: m.stampKeyOf('/app/'), value})", note,
-          string="text commit", bigint="rollbackOf", null="rollbackOf")  # fmt: skip
+          string="directory text commit", bigint="rollbackOf revertOf", null="rollbackOf revertOf")  # fmt: skip
     check("records", "key => ({owner: m.ownerOf(key)})", b"\0attr:/app/\0a", string="owner", null="owner")
 
     lock = f"\0lock:/a\0p{1:048x}"
@@ -178,7 +184,15 @@ def test_markdown_yields_only_harmless_elements(apply):
     assert found == {"p", "h1", "pre", "code", "strong", "a", "ul", "ol", "li", "div", "table", "thead", "tbody", "tr", "th", "td"}
 
 
-def test_the_states_of_hosts_are_those_of_the_shared_table(apply):
-    cases = json.loads((pathlib.Path(__file__).parents[1] / "sync/host_states.json").read_text())
-    state = "c => m.stateOf(m.parseReport(JSON.stringify(c.report)), c.alive, {read: 50n, changed: 10n, keys: 3n, cluster: 1})"
-    assert apply("host_state", state, cases) == [case["state"] for case in cases]
+def test_any_word_survives_the_shell(apply):
+    words = [word.replace("\0", "") for word in random_bytes()] + [mix("a '\"\\$`!*~;#{,}", 8) for _ in range(CASES)]
+    script = "printf '%s\\0' " + " ".join(apply("shell", "m.shellWord", words))
+    assert subprocess.check_output(["bash", "-c", script]).decode("latin-1").split("\0")[:-1] == words
+
+
+def test_raftctl_finds_a_directory_by_its_path(apply, served):
+    names = ["", ".", "..", ".status", "%2Estatus", "%empty", "%25value", "a\0%00%2500", "50%"]
+    directories = ["/", *(f"/{name}/{name}/" for name in names)]
+    for number, (directory, path) in enumerate(zip(directories, apply("shell", "m.shellPath", directories), strict=True)):
+        raftctl.run(served, "put", f"{path}/file", number)
+        assert kv.get(served, f"{directory}file".encode()) == str(number).encode()

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """The web page in headless Chromium, against real members."""
 
-import contextlib
 import fcntl
 import json
 import os
@@ -16,18 +15,13 @@ import pytest
 import raftctl
 import servers
 import web
-from conftest import grant, put, raftctl_ui
+from conftest import MARKUP, grant, page, put, raftctl_ui
 from waiting import wait_until
 from web import b64
 
 pytestmark = pytest.mark.full
 NAMES = "#pane tbody .entry"
 DOWN, RIGHT = "\ue015", "\ue014"  # WebDriver's codes for the arrow keys
-MARKUP = "<img src=x onerror=\"window.ran=1\"><script>window.ran=1</script>"
-
-
-def page(node, fragment=""):
-    return f"{node.client_url}/ui/{fragment}"
 
 
 def key_link(key):
@@ -163,7 +157,7 @@ def test_a_user_sees_only_its_keys(browser, cluster):
         browser.go(fragment)
         browser.wait_texts(NAMES, names)
     browser.go("#/activity")
-    browser.wait_text("#view", "/app/limit", "No rollouts", "No locks", "No leases")
+    browser.wait_text("#view", "/app/limit", "No locks", "No leases")
     put(node, f"\0lock:/app/job\0f{'0' * 48}", "1", root, lease=lease)
     browser.wait_text("#locks", "/app/job", "held")
     assert "hidden" not in browser.text() and "api.permission_denied" not in node.log_path.read_text()
@@ -211,7 +205,8 @@ def test_markup_and_odd_bytes_stay_text(browser, cluster):
     check(".added", "3c 69 6d 67")
     browser.go("#/activity")
     check("#changes", shown, MARKUP)
-    check("#rollouts", shown, MARKUP)
+    browser.go("#/service?dir=/app/")
+    check("#hosts", "<script>", r"\033[31m\377", MARKUP)
     assert browser.run("try { document.body.innerHTML = '<b></b>' } catch (error) { return error.name }") == "TypeError"
     assert all("TrustedHTML" in error for error in browser.errors())
 
@@ -321,77 +316,11 @@ def test_the_keys_and_leases_of_raftfs_itself_are_left_out(browser, node):
     browser.click(".change a[href$='dir=/app/']")
     browser.wait_texts(f"#pane h2, {NAMES}", ["1 key", "conf"])
     browser.wait_texts(".tree > ul > li > div a", ["/", "rollout:flag"])
-    for query, names in ("dir=/odd/", ["%empty"]), ("dir=", ["/", "rollout:flag"]), ("dir=rollout:/", ["app/"]), ("q=app", ["/app/", "/app/conf"]):
+    lists = {"dir=/odd/": ["%empty"], "dir=": ["/", "rollout:flag"], "dir=rollout:/": ["app/"], "q=app": ["/app/", "/app/conf"]}
+    for query, names in lists.items():
         browser.go(f"#/keys?{query}")
         browser.wait_texts(NAMES, names)
     assert browser.texts(f"{NAMES}:has(.directory)") == ["/app/"]
-
-
-def test_rollouts_show_each_host(browser, node, tmp_path):
-    put(node, "/app/conf", "good")
-    put(node, "rollout:/app//gone", json.dumps({"revision": 1, "seen": 1}))
-    browser.open(page(node, "#/activity"))
-    with contextlib.ExitStack() as stack:
-        for host, check in ("lax", "true"), ("strict", "grep -q good conf"):
-            words = ["sync", "/app", tmp_path / host, f"--name={host}", f"--check={check}"]
-            stack.callback(stack.enter_context(subprocess.Popen(raftctl.command(node, *words))).terminate)
-        browser.wait_texts("#rollouts h3 .badge", ["1 missing", "2 applied"])
-        put(node, "/app/conf", "bad")
-        browser.wait_texts("#rollouts td:nth-child(-n+2)", ["strict", "rejected", "gone", "missing", "lax", "applied"])
-        browser.wait_text("#rollouts", "check failed")
-        (tmp_path / "lax/conf").write_text("edited")
-        browser.wait_texts("#rollouts h3 .badge", ["1 rejected", "1 modified", "1 missing"])
-        browser.wait_text("#rollouts", "modified on the host: conf")
-
-
-def test_a_rollout_in_waves_shows_its_progress(browser, node, tmp_path):
-    put(node, "/app/conf", "old")
-    (tmp_path / "source").mkdir()
-    (tmp_path / "source/conf").write_text("new")
-    browser.open(page(node, "#/activity"))
-    with contextlib.ExitStack() as stack:
-
-        def spawn(*words):
-            stack.callback(stack.enter_context(subprocess.Popen(raftctl.command(node, *words))).terminate)
-
-        for host in "a", "b":
-            spawn("sync", "/app", tmp_path / host, f"--name={host}", "--health=test ! -e $RAFTFS_DIR.ill", "--health-interval=100ms")
-        browser.wait_texts("#rollouts h3 .badge", ["2 applied"])
-        spawn("publish", tmp_path / "source", "/app", "--waves=1,100%", "--soak=1h", "--message=<b>new</b>")
-        browser.wait_text("#rollouts .waves", "wave 1 of 2", "1 of 2 hosts, soaking", "1 change (<b>new</b>)")
-        browser.wait_texts("#rollouts td:nth-child(-n+3)", ["a", "candidate", "ok", "b", "applied", "ok"])
-        (tmp_path / "a.ill").touch()
-        browser.wait_texts("#rollouts td:nth-child(-n+3)", ["a", "applied", "failing", "b", "applied", "ok"])
-        browser.wait_texts("#rollouts .waves", [])
-
-
-def test_a_check_of_a_candidate_changes_no_state(browser, node, tmp_path):
-    put(node, "/app/web/conf", "good")
-    (tmp_path / "source/web").mkdir(parents=True)
-    (tmp_path / "source/web/conf").write_text("bad")
-    browser.open(page(node, "#/activity"))
-    with contextlib.ExitStack() as stack:
-
-        def spawn(*words):
-            process = stack.enter_context(subprocess.Popen(raftctl.command(node, *words)))
-            stack.callback(process.terminate)
-            return process
-
-        os.mkfifo(tmp_path / "gate")
-        check = r"grep -q good conf || { printf 'a\\b\033'; exit 1; }"
-        spawn("sync", "/app/web", tmp_path / "a", "--name=a", f"--check={check}")
-        spawn("sync", "/app/web", tmp_path / "b", "--name=b", f"--check=grep -q good conf || cat {tmp_path}/gate")
-        browser.wait_texts("#rollouts h3 .badge", ["2 applied"])
-        publisher = spawn("publish", tmp_path / "source", "/app", "--check-only")
-        browser.wait_text("#rollouts .waves", "checking the candidate", "is only checking")
-        browser.wait_text("#rollouts", "would reject the candidate: ")
-        browser.wait_texts("#rollouts h3 .badge", ["2 applied"])
-        answer = json.loads(kv.get(node, b"rollout:/app/web//a"))["answer_error"]
-        assert "\\" in answer and answer in browser.text("#rollouts"), "the host has escaped it already"
-        (tmp_path / "gate").write_text("")
-        assert publisher.wait(servers.PATIENCE_SECONDS) == 1
-        browser.wait_texts("#rollouts .waves", [])
-        assert "would reject" not in browser.text("#rollouts")
 
 
 def test_both_kinds_of_rollback_are_marked_in_the_changes_and_in_a_history(browser, node, tmp_path):
@@ -410,10 +339,10 @@ def test_both_kinds_of_rollback_are_marked_in_the_changes_and_in_a_history(brows
     publish("good, but not confirmed", "--confirm=1s")
     wait_until("the rollback", lambda: kv.get(node, b"/alice/web/conf") == b"good")
     unconfirmed, automatic = last_two_revisions()
-    browser.open(page(node, "#/activity"))
+    browser.open(page(node, "#/services"))
     with subprocess.Popen(raftctl.command(node, "sync", "/alice/web", tmp_path / "a", "--name=a", "--check=grep -q good conf")) as host:
         try:
-            browser.wait_texts("#rollouts h3 .badge", ["1 applied"])
+            browser.wait_texts("#services .counts .badge", ["1 applied"])
             publish("bad", "--wait")
         finally:
             host.terminate()

@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
-// The Activity view: recent changes, rollouts, unconfirmed publications, locks and leases.
+// The Activity view: recent changes, unconfirmed publications, locks and leases.
 import { fromText, toText } from "./bytes.js";
 import { showChanges } from "./changes.js";
 import { h, replace, update } from "./dom.js";
+import { formatRelative } from "./format.js";
 import { leasesReader, readLocksView } from "./holders.js";
 import { monitor, onReport } from "./monitor.js";
-import { pendingView, readRolloutsView } from "./rollouts.js";
 import { linkTo } from "./route.js";
 import { readRevision } from "./store.js";
 import { repeat, successiveSignals } from "./tasks.js";
-import { card, failure, form, loading } from "./widgets.js";
+import { badge, card, empty, failure, form, loading, note, safeText, table, time } from "./widgets.js";
 
 const POLL_MILLISECONDS = 2000;
 const LEASE_POLL_MILLISECONDS = 10_000;
@@ -42,6 +42,21 @@ function leasesCard(signal) {
   return card("Leases", null, body);
 }
 
+function pendingView(report) {
+  if (!report.pending)
+    return empty("Nothing awaits confirmation", h("code", {}, "raftctl publish --confirm"), " is listed here until it is confirmed.");
+  const row = ({ path, revision, rollback_time: deadline }) => [
+    h("span", { class: "name" }, safeText(path)),
+    revision,
+    badge("warning", Number(deadline) > report.time ? formatRelative(1000 * deadline, 1000 * report.time) : "now"),
+    time(1000 * deadline),
+  ];
+  return [
+    table(["Directory", ">Revision", "Rolls back", "Deadline"], report.pending.map(row)),
+    note("Keep a publication with ", h("code", {}, "raftctl confirm PATH"), "."),
+  ];
+}
+
 function pendingCard(signal) {
   const body = h("div", { id: "pending" });
   onReport(() => update(body, monitor.error ? failure(monitor.error) : monitor.report ? pendingView(monitor.report) : loading()), signal);
@@ -70,7 +85,6 @@ export function activityView(container, signal) {
 
   const cards = [
     card(["Recent changes", status], [filter, pause], changes),
-    revisionCard("rollouts", "Rollouts", readRolloutsView, signal),
     pendingCard(signal),
     revisionCard("locks", "Locks", readLocksView, signal),
     leasesCard(signal),

@@ -9,18 +9,26 @@ import { keysView } from "./keys.js";
 import { showLogin } from "./login.js";
 import { monitor, onReport, startMonitor } from "./monitor.js";
 import { alerts, health } from "./problems.js";
-import { parseRoute } from "./route.js";
+import { publicationView } from "./publication.js";
+import { linkTo, parseRoute } from "./route.js";
+import { serviceView } from "./service.js";
+import { servicesView } from "./services.js";
 import { readRevision, viewer } from "./store.js";
 import { sleep, successiveSignals } from "./tasks.js";
-import { badge, empty, failure, safeText } from "./widgets.js";
+import { badge, empty, failure, loading, safeText } from "./widgets.js";
 
 // A view fills its container, and returns the function that applies the route's parameters. Its work ends with the signal.
 const VIEWS = new Map([
+  ["services", servicesView],
+  ["service", serviceView],
+  ["publication", publicationView],
   ["cluster", clusterView],
   ["keys", keysView],
   ["activity", activityView],
   ["help", helpView],
 ]);
+const SERVICE_VIEWS = ["service", "publication"]; // under the tab Services
+const REPORT_VIEWS = ["cluster", "help"]; // they need no login
 const THEME_ITEM = "raftfs-theme";
 const RETRY_MILLISECONDS = 2000;
 
@@ -38,21 +46,28 @@ function startRouter(isReportOnly, sessionSignal) {
   const nextSignal = successiveSignals(sessionSignal);
   let current = null;
   const route = () => {
-    const { view, params } = parseRoute(location.hash);
+    const { view: named, params } = parseRoute(location.hash);
+    if (!named && !monitor.report && !monitor.error) {
+      replace(byId("view"), loading());
+      current = null;
+      return;
+    }
+    const view = named || (monitor.report?.directories && !isReportOnly ? "services" : "cluster");
+    const tab = linkTo(SERVICE_VIEWS.includes(view) ? "services" : view);
     if (view !== current?.view) {
       let open = VIEWS.get(view) ?? messageView("No such view", "Check the URL, or choose a view above.");
-      if (isReportOnly && (open === keysView || open === activityView))
+      if (isReportOnly && VIEWS.has(view) && !REPORT_VIEWS.includes(view))
         open = messageView("Waiting for a quorum", "The login completes when the cluster has a leader.");
       const container = h("div");
       replace(byId("view"), container);
       scrollTo(0, 0);
       current = { view, apply: open(container, nextSignal()) };
     }
-    for (const link of byId("tabs").children) link.ariaCurrent = link.hash === `#/${view}` ? "page" : null;
+    for (const link of byId("tabs").children) link.ariaCurrent = link.hash === tab ? "page" : null;
     current.apply(params);
   };
   addEventListener("hashchange", route, { signal: sessionSignal });
-  route();
+  onReport(() => current || route(), sessionSignal); // the first report decides on which view the page opens
 }
 
 function askForLogin(reason) {
@@ -80,6 +95,7 @@ async function startSession(credentials) {
   const onChange = () => {
     update(byId("problems"), alerts());
     update(byId("health"), badge(...health()));
+    byId("health").href = linkTo(monitor.report?.directories && !byId("problems").childElementCount ? "services" : "cluster");
     if (credentials && monitor.report?.leader)
       logIn(credentials, signal).then(
         () => startSession(null),

@@ -5,6 +5,8 @@ import { h, update } from "./dom.js";
 import { formatCount } from "./format.js";
 import { commonDirectory, keyRange, merge, pathsTo, prefixRange } from "./ranges.js";
 import { PENDING, attributeRangesBelow, attributesKeyOf, isMarker, noteOf, ownerOf, stampKeyOf } from "./records.js";
+import { COMMIT_DIGITS } from "./rollouts.js";
+import { publicationLink } from "./route.js";
 import { readRevision, readableRanges, readsDirectory } from "./store.js";
 import { coalesce, repeat, successiveSignals } from "./tasks.js";
 import { follow } from "./watch.js";
@@ -31,7 +33,6 @@ const FIRST_ROWS = 100;
 const ROWS_FACTOR = 4;
 const KEYS_PER_ROW = 4;
 const KEYS_COUNTED = 10_000; // per revision
-const COMMIT_DIGITS = 12;
 const POLL_MILLISECONDS = 500;
 const FILE_OPTIONS = { keys_only: true, owned: true }; // `owned` adds the modes for a viewer who may not read the whole directory
 
@@ -53,12 +54,14 @@ function addRecord(revisions, record, prefix) {
   const message = noteOf(record);
   entry.isByRollback ||= record.isByRollback;
   entry.rollbackOf ??= message?.rollbackOf;
-  if (message?.text || message?.commit) entry.message = message;
+  const isOutermost = !entry.message || message?.directory.length < entry.message.directory.length;
+  if ((message?.text || message?.commit) && isOutermost) entry.message = message;
   if (record.key.startsWith(PENDING)) entry[record.isDeleted ? "deletedPending" : "writtenPending"] = record.key;
   if (record.key.startsWith(PENDING) && record.isDeleted && !record.author) entry.isByRollback = true; // before cluster version 6
   if (!message && (prefix ? key.startsWith(prefix) : !key.startsWith("\0"))) {
     if (entry.keys.size <= KEYS_COUNTED) entry.keys.add(key);
-    if (entry.shown.has(key) ? !owner : entry.shown.size < KEYS_PER_ROW) entry.shown.set(key, { ...record, key, value: "", isMode: !!owner });
+    if (entry.shown.has(key) ? !owner : entry.shown.size < KEYS_PER_ROW)
+      entry.shown.set(key, { ...record, key, value: "", isMode: !!owner });
   }
   if (entry.shown.size || message || entry.isByRollback || entry.writtenPending) revisions.set(record.revision, entry);
 }
@@ -86,7 +89,8 @@ function row({ revision, keys, shown, message, undoneBy, ...rollback }) {
   const rest = others > 0 && muted(`and ${keys.size > KEYS_COUNTED ? "at least " : ""}${formatCount(others, "other key")}`);
   const commit = message?.commit && [muted(name(message.commit.slice(0, COMMIT_DIGITS))), " "];
   const reason = message && h("div", { class: "message" }, commit, h("bdi", {}, bytesText(trimEnd(message.text, "\r\n"), "\n")));
-  return [[reason, records.map(change), rest], origin(records[0].author, rollback, undoneBy), time(records[0].time), String(revision)];
+  const number = message ? h("a", { href: publicationLink(message.directory, revision) }, String(revision)) : String(revision);
+  return [[reason, records.map(change), rest], origin(records[0].author, rollback, undoneBy), time(records[0].time), number];
 }
 
 // Follows the keys with a prefix in `container`, and shows the state of the watch in `status`. Returns a function that pauses the display.

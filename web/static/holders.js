@@ -6,7 +6,7 @@ import { h } from "./dom.js";
 import { formatCount, formatDuration, formatLease } from "./format.js";
 import { prefixRange } from "./ranges.js";
 import { LEASE_NAMES, LOCKS, ROLLOUTS, STAGING, locksOf } from "./records.js";
-import { readKey, readLease, readMany, readPage, viewer } from "./store.js";
+import { readKey, readLease, readMany, readPage, readableFamily, viewer } from "./store.js";
 import { author, badge, bytesText, empty, keyName, muted, name, none, note, table, time } from "./widgets.js";
 
 const LOCKS_MAX = 500;
@@ -23,15 +23,8 @@ function lockRow(lock) {
   return [keyName(lock.file), state, [mode, muted(` ${lock.call}`)], author(lock.author), processOf(lock.author), time(lock.createTime)];
 }
 
-// A permission on a prefix covers the lock keys of the files with that prefix.
-function readableLockRanges() {
-  if (viewer.readsAll) return [prefixRange(LOCKS)];
-  const prefixes = viewer.ranges.filter(({ from, end }) => !from.includes("\0") && (end === null || prefixRange(from).end <= end));
-  return prefixes.map(({ from }) => prefixRange(LOCKS + from));
-}
-
 export async function readLocksView(signal) {
-  const { records, next } = await readPage(readableLockRanges(), LOCKS_MAX, signal);
+  const { records, next } = await readPage(readableFamily(LOCKS), LOCKS_MAX, signal);
   const locks = locksOf(records);
   const scope = viewer.readsAll ? "on the mounts" : "in the directories that you may read";
   if (!locks.length) return empty("No locks", `flock and fcntl locks ${scope} appear here.`);

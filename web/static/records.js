@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 // Decodes what the store returns, and the keys in which raftfs keeps attributes and locks (proto/attributes.h). Pure.
 import { fromBase64, hexOf, toArray } from "./bytes.js";
+import { formatLease } from "./format.js";
 import { parentOf, prefixRange } from "./ranges.js";
 
 export const ATTRIBUTES = "\0attr:";
@@ -55,7 +56,11 @@ export const attributesKeyOf = (key) => `${ATTRIBUTES}${parentOf(key)}\0${key.sl
 export const stampKeyOf = (directory) => `${attributesKeyOf(directory)}\x01`;
 
 // Returns the key or directory that an attribute key belongs to, or null for any other key.
-export const ownerOf = (key) => key.match(/^\0attr:((?:[^]*\/)?)\0([^/]*\/?)$/)?.slice(1).join("") ?? null;
+export const ownerOf = (key) =>
+  key
+    .match(/^\0attr:((?:[^]*\/)?)\0([^/]*\/?)$/)
+    ?.slice(1)
+    .join("") ?? null;
 
 // Returns the ranges with the attributes and stamps of everything below a directory, and of nothing else (fskeys/reserved_ranges.h).
 export function attributeRangesBelow(directory) {
@@ -100,17 +105,32 @@ export function attributesOf(stored, file) {
   return { mode: mode ? (mode & 0o7777).toString(8).padStart(4, "0") : null, isLink, uid: owner(3), gid: owner(4), extended };
 }
 
-// Returns the note of a revision as {text, commit, rollbackOf} if the record is a stamp that has one (ctl/tree/note.h), or else null.
+// Returns {directory, text, commit, rollbackOf, revertOf} if the record is a stamp with a note (ctl/tree/note.h), or null.
 export function noteOf({ key, value }) {
   if (!key.startsWith(ATTRIBUTES) || !key.endsWith("/\x01") || !value) return null;
   try {
     const fields = fieldsOf(value);
     const [directory, text, commit] = [1, 2, 3].map((number) => String(fields[number]?.[0] ?? ""));
-    const rollbackOf = typeof fields[4]?.[0] === "bigint" && BigInt.asIntN(64, fields[4][0]) > 0n ? fields[4][0] : null;
-    return stampKeyOf(directory) === key && (text || commit || rollbackOf) ? { text, commit, rollbackOf } : null;
+    const revisionOf = ([value] = []) => (typeof value === "bigint" && BigInt.asIntN(64, value) > 0n ? value : null);
+    const [rollbackOf, revertOf] = [fields[4], fields[6]].map(revisionOf);
+    const isNote = stampKeyOf(directory) === key && (text || commit || rollbackOf || revertOf);
+    return isNote ? { directory, text, commit, rollbackOf, revertOf } : null;
   } catch {
     return null;
   }
+}
+
+// ---- the keys of a rollout (doc/formats/rollouts.md) ----
+
+export const PARTS = { plan: 1, progress: 3, lock: 5, records: 6 };
+
+export const stagingKeyOf = (directory, lease, part) =>
+  `${STAGING}${directory}\0${formatLease(lease)}${part.toString(16).padStart(8, "0")}`;
+
+// Decodes a raftfs.Chunk into [{key, value, isDeleted}]. Throws if it is malformed.
+export function writesOf(chunk) {
+  const writes = (fieldsOf(chunk)[1] ?? []).flatMap((step) => fieldsOf(step)[2] ?? []).map(fieldsOf);
+  return writes.map((write) => ({ key: String(write[1]?.[0] ?? ""), value: String(write[2]?.[0] ?? ""), isDeleted: !!write[3]?.[0] }));
 }
 
 // ---- locks: fskeys/wait_queue.h has the format and the rules ----
@@ -136,7 +156,7 @@ function lockOf(record) {
 
 // Walks both lists once, because a value can hold about 20,000 ranges.
 function rangesConflict(some, others) {
-  for (let i = 0, j = 0; i < some.length && j < others.length; ) {
+  for (let i = 0, j = 0; i < some.length && j < others.length;) {
     const [a, b] = [some[i], others[j]];
     if ((a.isExclusive || b.isExclusive) && a.first <= b.last && b.first <= a.last) return true;
     if (a.last < b.last) i++;

@@ -1,121 +1,72 @@
 // SPDX-License-Identifier: Apache-2.0
-// The reports of raftctl sync (ctl/rollout/report.h), and the publications that await confirmation.
-import { toText } from "./bytes.js";
+// The parts that the views of services and publications share.
 import { h } from "./dom.js";
-import { formatCount, formatRelative } from "./format.js";
-import { parseReport, rolloutOf, stateOf } from "./host_state.js";
-import { keyRange, prefixRange } from "./ranges.js";
-import { ROLLOUTS, attributeRangesBelow, attributesKeyOf } from "./records.js";
-import { directoryLink } from "./route.js";
-import { readKey, readPage, readVersion, readableRanges } from "./store.js";
-import { badge, empty, muted, name, none, note, safeText, table, time } from "./widgets.js";
+import { formatCount, formatCountdown, formatNumber } from "./format.js";
+import { clusterTime, monitor } from "./monitor.js";
+import { HEALTH } from "./problems.js";
+import { linkTo, publicationLink } from "./route.js";
+import { badge, muted, safeText } from "./widgets.js";
 
-const KEYS_MAX = 4000;
-const HOSTS_SHOWN = 20; // per directory, the worst first
-const TONES = {
-  rejected: "critical",
-  modified: "warning",
-  missing: "warning",
-  candidate: "notice",
-  pending: "notice",
-  unknown: "notice",
-  applied: "ok",
+export const COMMIT_DIGITS = 12;
+// For each outcome of a record: the tone, the label and the meaning. None is green, because the hosts may have failed since.
+export const OUTCOMES = {
+  published: ["plain", "published", "The command did not wait for the hosts."],
+  running: ["notice", "running", "The rollout is in progress."],
+  applied: ["plain", "applied", "The hosts have applied it."],
+  failed: ["critical", "failed", "The rollout has failed, and was not rolled back."],
+  stopped: ["critical", "stopped", "The waves have failed, so nothing was published."],
+  aborted: ["warning", "aborted", "An operator has ended the rollout."],
+  "rolled-back": ["critical", "rolled back", "The previous files were restored."],
+  superseded: ["plain", "superseded", "A later change has replaced it before it ended."],
+  abandoned: ["warning", "abandoned", "The publisher has died or lost the cluster."],
 };
-const STATES = Object.keys(TONES);
+const ACTIONS = { publish: "Revision", undo: "Undo in revision", revert: "Revert in revision" };
 
-// `next` is the first key after the records, or null.
-function hostsByDirectory(records, next) {
-  const keys = new Set(records.map((record) => record.key)).add(next);
-  const directories = new Map();
-  for (const record of records) {
-    const [, directory, host] = record.key.slice(ROLLOUTS.length - 1).match(/^([^]*?\/)\/([^/]+)$/) ?? [];
-    if (!host) continue;
-    if (!directories.has(directory)) directories.set(directory, []);
-    const isAlive = keys.has(`${record.key}/alive`);
-    directories.get(directory).push({ ...parseReport(toText(record.value)), host, time: record.time, isAlive });
-  }
-  return directories;
+export const outcomeBadge = (entry) => badge(...OUTCOMES[entry.outcome].slice(0, 2));
+export const healthBadge = (verdict) => badge(verdict.health, HEALTH[verdict.health] ?? "Unknown");
+export const titleOf = (entry) => (entry.revision ? `${ACTIONS[entry.action]} ${entry.revision}` : "Rollout in waves");
+export const publisherOf = ({ by, user }) => (by || user ? safeText([by, user].filter(Boolean).join(" as ")) : muted("not recorded"));
+export const servicesCrumb = () => h("a", { href: linkTo("services"), class: "top" }, "Services");
+
+export const entryLink = (ledger, entry) =>
+  h("a", { href: publicationLink(ledger.directory, entry.id) }, h("bdi", {}, safeText(entry.message || titleOf(entry))));
+
+export const hostCounts = ({ states = [] }) =>
+  h(
+    "div",
+    { class: "counts" },
+    states.map(({ state, severity, count }) => badge(severity, `${formatNumber(count)} ${state}`)),
+  );
+
+// Shows the counts, and the error of the worst host.
+export function hostSummary(verdict) {
+  const [worst] = verdict.hosts ?? [];
+  const error = worst?.severity !== "ok" && (worst?.health_error ?? worst?.error);
+  return [hostCounts(verdict), error && h("small", { class: "clamp" }, safeText(`${worst.name}: ${error}`))];
 }
 
-// Without permission to read the files, the page cannot tell which hosts are up to date.
-async function readTree(directory, signal) {
-  const files = readableRanges(directory);
-  if (files[0]?.from !== directory || files[0].end !== prefixRange(directory).end) return null;
-  const own = attributesKeyOf(directory);
-  return readVersion([...files, ...attributeRangesBelow(directory), keyRange(own), keyRange(`${own}\x01`)], signal);
+// Returns the badges that say what has become of an entry's files.
+export function fateBadges(ledger, entry) {
+  const isLive = entry.revision > 0n && entry.revision === ledger.live;
+  return [isLive && badge("notice", "live"), entry.undone > 0n && entry.outcome !== "rolled-back" && badge("warning", "undone")];
 }
 
-async function readRollout(directory, tree, signal) {
-  const read = async (part) => (await readKey(`\0stage:${directory}\0${String(part).padStart(24, "0")}`, signal)).record;
-  const plan = await read(1);
-  const rollout = plan && rolloutOf(toText(plan.value), toText((await read(3))?.value ?? ""), tree);
-  return rollout && { ...rollout, id: plan.revision };
+export function wavesView({ by, what, isCheckOnly, wave, count, admitted, hosts, soakEnd }, subject) {
+  const left = Math.ceil(soakEnd - clusterTime() / 1000);
+  const soak = left > 0 && [", soaking, ", h("span", { class: "countdown" }, formatCountdown(left)), " left"];
+  const title = isCheckOnly ? [safeText(by), " is only checking ", safeText(what)] : (subject ?? safeText(what));
+  return h(
+    "div",
+    { class: "waves" },
+    h("div", {}, badge("notice", wave ? `wave ${wave} of ${count}` : "checking the candidate"), " ", title),
+    wave > 0 && h("progress", { value: admitted, max: hosts, "aria-label": "Hosts with the candidate" }),
+    wave > 0 && h("small", {}, `${formatNumber(admitted)} of ${formatCount(hosts, "host")}`, soak),
+  );
 }
 
-function rolloutView({ by, what, isCheckOnly, wave, waves, admitted, hosts, soakEnd }) {
-  const left = Math.ceil(soakEnd - Date.now() / 1000);
-  const soak = left > 0 ? `, soaking, ${formatCount(left, "second")} left` : "";
-  const progress = wave
-    ? [badge("notice", `wave ${wave} of ${waves}`), ` ${admitted} of ${hosts} hosts${soak}: `]
-    : [badge("notice", "checking the candidate"), " "];
-  return h("p", { class: "waves" }, progress, safeText(by), isCheckOnly ? " is only checking " : " is rolling out ", safeText(what));
-}
-
-// The answer to a check of the candidate says nothing about the host's files, and counts only while that rollout lasts.
-function errorsOf(host, rollout) {
-  const rejectsCandidate = host.prepared === rollout?.id && host.answer === "rejected";
-  const errors = [
-    host.error,
-    host.isAlive && host.health === "failing" && host.healthError,
-    rejectsCandidate && `would reject the candidate: ${host.answerError}`,
-  ].filter(Boolean);
-  return errors.length ? errors.map((error) => h("div", {}, safeText(error))) : none();
-}
-
-async function directoryView(directory, hosts, signal) {
-  const tree = await readTree(directory, signal);
-  const rollout = tree && (await readRollout(directory, tree, signal));
-  const isFailing = (host) => host.isAlive && host.health === "failing";
-  const states = hosts
-    .map((host) => ({ ...host, state: tree ? stateOf(host, host.isAlive, tree) : host.isAlive ? "unknown" : "missing" }))
-    .sort((a, b) => isFailing(b) - isFailing(a) || STATES.indexOf(a.state) - STATES.indexOf(b.state));
-  const total = (state) => states.filter((host) => host.state === state).length;
-  const totals = STATES.filter(total).map((state) => badge(TONES[state], `${total(state)} ${state}`));
-  const row = (host) => [
-    name(host.host),
-    badge(TONES[host.state], host.state),
-    host.isAlive && host.health ? badge(isFailing(host) ? "critical" : "ok", host.health) : none(),
-    String(host.revision),
-    time(host.time),
-    errorsOf(host, rollout),
-  ];
-  return [
-    h("h3", {}, h("a", { href: directoryLink(directory) }, name(directory)), tree && muted(`revision ${tree.changed}`), totals),
-    rollout && rolloutView(rollout),
-    table(["Host", "State", "Health", ">Revision", "Reported", "Error"], states.slice(0, HOSTS_SHOWN).map(row)),
-    hosts.length > HOSTS_SHOWN && note(`raftctl rollout also lists the ${formatCount(hosts.length - HOSTS_SHOWN, "other host")}.`),
-  ];
-}
-
-export async function readRolloutsView(signal) {
-  const { records, next } = await readPage(readableRanges(ROLLOUTS), KEYS_MAX, signal);
-  const views = [];
-  for (const [directory, hosts] of hostsByDirectory(records, next)) views.push(await directoryView(directory, hosts, signal));
-  if (!views.length) return empty("No rollouts", "Each host that runs ", h("code", {}, "raftctl sync"), " reports its revision here.");
-  return [views, next && note("There are more reports than the page reads. Use raftctl rollout.")];
-}
-
-export function pendingView(report) {
-  if (!report.pending)
-    return empty("Nothing awaits confirmation", h("code", {}, "raftctl publish --confirm"), " is listed here until it is confirmed.");
-  const row = ({ path, revision, rollback_time: deadline }) => [
-    h("span", { class: "name" }, safeText(path)),
-    revision,
-    badge("warning", Number(deadline) > report.time ? formatRelative(1000 * deadline, 1000 * report.time) : "now"),
-    time(1000 * deadline),
-  ];
-  return [
-    table(["Directory", ">Revision", "Rolls back", "Deadline"], report.pending.map(row)),
-    note("Keep a publication with ", h("code", {}, "raftctl confirm PATH"), "."),
-  ];
+// Returns the countdown of a publication that awaits confirmation, or nothing.
+export function deadlineView(entry) {
+  const pending = monitor.report?.pending?.find(({ revision }) => revision === String(entry.revision));
+  const left = pending && formatCountdown(Math.max(0, Math.ceil(pending.rollback_time - clusterTime() / 1000)));
+  return pending && h("div", {}, badge("warning", "unconfirmed"), " rolls back in ", h("span", { class: "countdown" }, left));
 }

@@ -14,10 +14,13 @@ export function linkTo(view, params = {}) {
 export function parseRoute(fragment) {
   const [, view, query = ""] = fragment.match(/^#?\/?([^?]*)(?:\?([^]*))?$/);
   const pairs = Array.from(query.matchAll(/([^&=]+)=([^&]*)/g), ([, name, value]) => [name, decode(value)]);
-  return { view: view || "cluster", params: Object.fromEntries(pairs) };
+  return { view, params: Object.fromEntries(pairs) };
 }
 
 export const parseRevision = (text) => (/^[1-9]\d{0,17}$/.test(text ?? "") ? BigInt(text) : null);
+export const parseDirectory = (text = "") => text.replace(/^\/?/, "/").replace(/\/?$/, "/");
 export const keyLink = (key, params) => linkTo("keys", { key, ...params });
 export const directoryLink = (dir, params) => linkTo("keys", { dir, ...params });
+export const serviceLink = (dir) => linkTo("service", { dir });
+export const publicationLink = (dir, id) => linkTo("publication", { dir, id });
 export const helpLink = (page, section) => linkTo("help", { page, section });

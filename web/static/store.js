@@ -35,6 +35,13 @@ export function readableRanges(prefix, from = "") {
   return prefix.startsWith("\0") || prefix.startsWith(ROLLOUTS) ? ranges : ORDINARY_KEYS.flatMap((part) => intersect(ranges, part));
 }
 
+// Returns the readable ranges of a family of reserved keys. A permission on a prefix covers those about the files with that prefix.
+export function readableFamily(family) {
+  if (viewer.readsAll) return [prefixRange(family)];
+  const prefixes = viewer.ranges.filter(({ from, end }) => !from.includes("\0") && (end === null || prefixRange(from).end <= end));
+  return prefixes.map(({ from }) => prefixRange(family + from));
+}
+
 // The directory "" is the top of the tree.
 export function readsDirectory(directory) {
   const whole = prefixRange(directory);
@@ -90,14 +97,13 @@ export async function countKeys(directory, signal) {
   return count;
 }
 
-// Returns what identifies the state of the keys in the ranges (host_state.js), read at one revision.
-export async function readVersion(ranges, signal) {
-  const tree = { read: 0n, changed: 0n, keys: 0n, cluster: 0 };
+// Returns the highest mod revision and the number of the keys in the ranges at a revision, and the cluster's ID.
+export async function readVersion(ranges, revision, signal) {
+  const tree = { changed: 0n, keys: 0n, cluster: 0 };
   for (const part of ranges) {
     const newestFirst = { keys_only: true, limit: 1, sort_target: "MOD", sort_order: "DESCEND" };
     const keys = part.end === `${part.from}\0` ? { key: toBase64(part.from) } : rangeFields(part);
-    const { header, kvs, count } = await range({ ...keys, ...newestFirst, revision: tree.read.toString() }, signal);
-    tree.read ||= BigInt(header.revision);
+    const { header, kvs, count } = await range({ ...keys, ...newestFirst, revision: String(revision) }, signal);
     tree.cluster = Number(header.cluster_id);
     tree.keys += BigInt(count ?? 0);
     if (kvs && BigInt(kvs[0].mod_revision) > tree.changed) tree.changed = BigInt(kvs[0].mod_revision);

@@ -1,0 +1,101 @@
+// SPDX-License-Identifier: Apache-2.0
+// Follows the services. A service is a directory that was published or has hosts, as {directory, verdict, ledger, source}:
+// - `verdict` is raftd's DirectoryReport (proto/report.proto), if the directory has hosts. The page never judges a host itself.
+// - `ledger` is the result of readLedger, once it has arrived, and if the viewer may read the directory.
+// - `source` is the ledger with the newest record, among those of the directory and its parents.
+import { fromBase64 } from "./bytes.js";
+import { entryAt } from "./ledger.js";
+import { readLedger } from "./ledger_store.js";
+import { monitor, onReport } from "./monitor.js";
+import { pathsTo } from "./ranges.js";
+import { STAGING } from "./records.js";
+import { parseRevision } from "./route.js";
+import { readMany, readRevision, readableFamily, readsDirectory, viewer } from "./store.js";
+import { coalesce, repeat } from "./tasks.js";
+
+const POLL_MILLISECONDS = 2000;
+const TICK_MILLISECONDS = 1000;
+const STAGED_KEYS_MAX = 50_000;
+const LEDGERS_MAX = 1000;
+const READERS = 4;
+
+const verdicts = () => new Map((monitor.report?.directories ?? []).map((verdict) => [fromBase64(verdict.prefix), verdict]));
+const newestId = (ledger) => Number(ledger.entries.at(-1).id);
+
+// Returns a text for each directory that changes whenever its ledger may have changed.
+async function readFingerprints(revision, signal) {
+  const { records, next } = await readMany(readableFamily(STAGING), STAGED_KEYS_MAX, signal, {
+    keys_only: true,
+    revision: String(revision),
+  });
+  const fingerprints = new Map(Array.from(verdicts(), ([directory, verdict]) => [directory, `${verdict.revision} ${verdict.key_count}`]));
+  for (const record of records) {
+    const [, directory, part] = record.key.slice(STAGING.length).match(/^(\/(?:[^]*\/)?)\0[0]{23}([1-6])$/) ?? [];
+    if (directory) fingerprints.set(directory, `${fingerprints.get(directory)} ${part}:${record.revision}`);
+  }
+  return { fingerprints, isPartial: next !== null };
+}
+
+export class Catalog {
+  error = null;
+  isLoaded = false;
+  isPartial = false;
+  #ledgers = new Map();
+  #polled = null;
+
+  // Calls `render` after each change, and every second for the countdowns. With `focus`, only that directory and its parents are read.
+  constructor(focus, render, signal) {
+    const onError = (error) => (this.error = error);
+    const poll = () => this.#poll().finally(this.renderSoon);
+    let isStarted = false;
+    Object.assign(this, { focus, signal, renderSoon: coalesce(() => signal.aborted || render(), 0) });
+    repeat(signal, TICK_MILLISECONDS, this.renderSoon, onError);
+    onReport(() => {
+      if (monitor.report && !isStarted) repeat(signal, POLL_MILLISECONDS, poll, onError);
+      isStarted = Boolean(monitor.report);
+      this.renderSoon();
+    }, signal);
+  }
+
+  async #poll() {
+    const revision = await readRevision(this.signal);
+    const state = `${revision} ${Array.from(verdicts().values(), (verdict) => verdict.revision)} ${JSON.stringify(viewer.ranges)}`;
+    if (state !== this.#polled) await this.#readLedgers(revision);
+    [this.#polled, this.isLoaded, this.error] = [state, true, null];
+  }
+
+  async #readLedgers(revision) {
+    const { fingerprints, isPartial } = this.focus
+      ? { fingerprints: new Map(pathsTo(this.focus).map((directory) => [directory, revision])) }
+      : await readFingerprints(revision, this.signal);
+    const wanted = [...fingerprints.keys()].filter(readsDirectory);
+    const known = verdicts();
+    const isCurrent = (ledger) =>
+      ledger && ledger.fingerprint === fingerprints.get(ledger.directory) && !entryAt(ledger, ledger.live)?.confirm;
+    const queue = wanted.slice(0, LEDGERS_MAX).filter((directory) => !isCurrent(this.#ledgers.get(directory)));
+    const work = async () => {
+      for (let directory; (directory = queue.shift());) {
+        const changed = this.focus ? null : parseRevision(known.get(directory)?.revision);
+        const ledger = await readLedger(directory, revision, changed, this.signal);
+        this.#ledgers.set(directory, { ...ledger, fingerprint: fingerprints.get(directory) });
+      }
+    };
+    for (const directory of this.#ledgers.keys()) if (!wanted.includes(directory)) this.#ledgers.delete(directory);
+    this.isPartial = isPartial || wanted.length > LEDGERS_MAX;
+    const failed = (await Promise.allSettled(Array.from({ length: READERS }, work))).find((result) => result.reason);
+    if (failed) throw failed.reason;
+  }
+
+  service(directory, known = verdicts()) {
+    const ledgers = pathsTo(directory).map((path) => this.#ledgers.get(path));
+    const [source] = ledgers.filter((ledger) => ledger?.entries.length).sort((a, b) => newestId(b) - newestId(a));
+    return { directory, verdict: known.get(directory), ledger: ledgers.at(-1), source };
+  }
+
+  // Those with hosts come first, in raftd's order.
+  services() {
+    const known = verdicts();
+    const published = [...this.#ledgers.values()].filter((ledger) => ledger.entries.length).map((ledger) => ledger.directory);
+    return Array.from(new Set([...known.keys(), ...published.sort()]), (directory) => this.service(directory, known));
+  }
+}

@@ -1,0 +1,87 @@
+// SPDX-License-Identifier: Apache-2.0
+// The Services view: one row for each published directory, the worst first.
+import { Catalog } from "./catalog.js";
+import { h, update } from "./dom.js";
+import { formatCount, formatNumber, formatRelative } from "./format.js";
+import { entryAt, isInWaves } from "./ledger.js";
+import { clusterTime } from "./monitor.js";
+import { HEALTH, withReport } from "./problems.js";
+import { COMMIT_DIGITS, OUTCOMES, deadlineView, entryLink, healthBadge, hostSummary, outcomeBadge, wavesView } from "./rollouts.js";
+import { helpLink, serviceLink } from "./route.js";
+import { badge, empty, failure, loading, muted, name, none, note, safeText, table } from "./widgets.js";
+
+const TONES = ["notice", "warning", "critical"];
+
+const weightOf = (tone) => TONES.indexOf(tone);
+const rolloutTone = ({ source }) => source && OUTCOMES[source.entries.at(-1).outcome][0];
+const worstFirst = (a, b) =>
+  weightOf(b.verdict?.health) - weightOf(a.verdict?.health) || weightOf(rolloutTone(b)) - weightOf(rolloutTone(a));
+
+export function versionView({ directory, verdict, source }) {
+  const live = source && entryAt(source, source.live);
+  if (!live) return verdict?.revision ? `Revision ${verdict.revision}` : none();
+  const details = [
+    live.message && `revision ${live.revision}`,
+    live.commit && safeText(live.commit.slice(0, COMMIT_DIGITS)),
+    live.time && formatRelative(Math.min(live.time, clusterTime()), clusterTime()),
+    source.directory !== directory && ["part of ", name(source.directory)],
+    BigInt(verdict?.revision ?? 0) > source.last && `changed in revision ${verdict.revision}`,
+  ];
+  const line = details.filter(Boolean).map((detail, i) => [i > 0 && " · ", detail]);
+  return [h("div", { class: "clamp" }, entryLink(source, live)), h("small", {}, line)];
+}
+
+export function rolloutView({ ledger, source }) {
+  const newest = source?.entries.at(-1);
+  if (ledger?.waves) return wavesView(ledger.waves, newest && isInWaves(source, newest) ? entryLink(source, newest) : null);
+  if (!newest) return none();
+  return [
+    deadlineView(newest) ?? h("div", {}, outcomeBadge(newest), newest !== entryAt(source, source.live) && [" ", entryLink(source, newest)]),
+    newest.error && h("small", { class: "clamp" }, safeText(newest.error)),
+  ];
+}
+
+function row(service, _, all) {
+  const { directory, verdict } = service;
+  const isParent = () => all.some((other) => other.verdict && other.directory.startsWith(directory));
+  return [
+    h("a", { href: serviceLink(directory) }, h("strong", {}, name(directory))),
+    verdict ? healthBadge(verdict) : none(),
+    verdict ? hostSummary(verdict) : muted(isParent() ? "hosts in subdirectories" : "no hosts reported"),
+    versionView(service),
+    rolloutView(service),
+  ];
+}
+
+function summary(verdicts) {
+  const hosts = verdicts.reduce((sum, verdict) => sum + (verdict.host_count ?? 0), 0);
+  const total = ([tone, label]) => {
+    const count = verdicts.filter((verdict) => verdict.health === tone).length;
+    return count > 0 && badge(tone, `${formatNumber(count)} ${label.toLowerCase()}`);
+  };
+  return h("div", { class: "counts" }, Object.entries(HEALTH).reverse().map(total), hosts > 0 && muted(formatCount(hosts, "host")));
+}
+
+function listView(catalog, report) {
+  const services = catalog.services().sort(worstFirst);
+  const guide = h("a", { href: helpLink("first-rollout") }, "Your first rollout");
+  const nothing = empty("No services", "Each directory that you publish, or that a host syncs, appears here. See ", guide, ".");
+  const isPartial = catalog.isPartial || report.omitted_directories || report.problems?.some(({ code }) => code === "hosts_unknown");
+  return [
+    h("div", { class: "heading" }, h("h1", {}, "Services"), summary(report.directories ?? [])),
+    h(
+      "section",
+      { id: "services", class: "card" },
+      services.length ? table(["Directory", "Health", "Hosts", "Version", "Last rollout"], services.map(row)) : catalog.isLoaded && nothing,
+      catalog.error ? failure(catalog.error) : !catalog.isLoaded && loading(),
+      isPartial && note("This list is incomplete. Run raftctl rollout PATH for any other directory."),
+      !report.overall_health && note("This member is older than release 0.7.0, and does not report hosts. Run raftctl rollout PATH."),
+    ),
+  ];
+}
+
+export function servicesView(container, signal) {
+  const view = (report) => listView(catalog, report);
+  const catalog = new Catalog(null, () => update(container, withReport(view)), signal);
+  return () => (document.title = "Services – raftfs");
+}
