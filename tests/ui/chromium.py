@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Headless Chromium, driven by Selenium."""
 
+import contextlib
 import importlib.util
 import shutil
 
@@ -47,6 +48,15 @@ class Browser:
         """Loads the page again, even if only the fragment differs."""
         self.driver.get("about:blank")
         self.driver.get(url)
+
+    @contextlib.contextmanager
+    def preloading(self, source):
+        """Runs a script at the start of each page that is opened meanwhile."""
+        script = self.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": source})
+        try:
+            yield
+        finally:
+            self.driver.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", script)
 
     def run(self, script, *arguments):
         return self.driver.execute_script(script, *arguments)
