@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Benchmarks of the web page: the first view of a large store, and the cost of an open page.
 
-RAFTFS_KEYS and RAFTFS_SECONDS set the size of the store and the length of each CPU measurement.
+RAFTFS_KEYS and RAFTFS_SECONDS set the size of the store and the length of each CPU measurement, and RAFTFS_HOSTS the number of hosts.
 """
 
 import os
@@ -11,15 +11,18 @@ import time
 import bulk
 import pytest
 import servers
-from conftest import put
+from conftest import page, put
+from deployment import Deployment
 
 pytestmark = pytest.mark.benchmark
 KEYS = int(os.environ.get("RAFTFS_KEYS", "1000000"))
 SECONDS = int(os.environ.get("RAFTFS_SECONDS", "30"))
+HOSTS = int(os.environ.get("RAFTFS_HOSTS", "1000"))
+DIRECTORIES = 50
 LOADS = 5
-# Records when the first row has been painted, in milliseconds since the navigation began.
+# Records when an element has been painted, in milliseconds since the navigation began.
 OBSERVER = """new MutationObserver((_, observer) => {
-    if (!document.querySelector("#view tbody tr")) return;
+    if (!document.querySelector("SELECTOR")) return;
     observer.disconnect();
     requestAnimationFrame(() => setTimeout(() => window.onShown(performance.now())));
 }).observe(document, {childList: true, subtree: true});
@@ -37,14 +40,32 @@ def large(raftd, tmp_path_factory):
         yield cluster
 
 
+def load_times(browser, url, selector):
+    times = []
+    with browser.preloading(OBSERVER.replace("SELECTOR", selector)):
+        for _ in range(LOADS):
+            browser.open(url)
+            times.append(browser.run("return window.shown"))
+    return times
+
+
+def test_the_services_of_a_fleet_appear_within_a_second(browser, cluster, speed, tmp_path):
+    node = cluster.leader()
+    with Deployment(node, tmp_path) as deployment:
+        for number in range(DIRECTORIES):
+            for version in range(3):
+                deployment.publish(f"/service{number}", {f"{i}.conf": str(version) for i in range(20)}, f"--message=Version {version}")
+            deployment.simulate_hosts(f"/service{number}", [f"host{i}" for i in range(number, HOSTS, DIRECTORIES)])
+    cluster.wait_idle()
+    for what, selector in ("health", "#services .counts"), ("all versions", "#services:not(:has(.state)) a[href*=publication]"):
+        times = load_times(browser, page(node), selector)
+        speed.at_most(f"{what} with {HOSTS} hosts, median ms (slowest: {max(times):.0f})", statistics.median(times), 1000)
+    assert browser.text("#services").count("Version 2") == DIRECTORIES and f"{HOSTS:,} hosts" in browser.text(".heading")
+
+
 @pytest.mark.parametrize("view", ["cluster", "keys", "keys?dir=/many/"])
 def test_the_first_view_appears_within_a_second(browser, large, speed, view):
-    script = browser.driver.execute_cdp_cmd("Page.addScriptToEvaluateOnNewDocument", {"source": OBSERVER})
-    times = []
-    for _ in range(LOADS):
-        browser.open(f"{large[0].client_url}/ui/#/{view}")
-        times.append(browser.run("return window.shown"))
-    browser.driver.execute_cdp_cmd("Page.removeScriptToEvaluateOnNewDocument", script)
+    times = load_times(browser, page(large[0], f"#/{view}"), "#view tbody tr")
     speed.at_most(f"{view} with {KEYS} keys, median ms (slowest: {max(times):.0f})", statistics.median(times), 1000)
 
 
