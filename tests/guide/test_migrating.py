@@ -2,10 +2,7 @@
 """doc/guide/migrating.md: three members with users move from etcd to raftd and back."""
 
 import programs
-import pytest
 from waiting import wait_until
-
-pytestmark = pytest.mark.full
 
 # The shell function stands in for etcd.service.
 INSTALL_ETCD = """
