@@ -132,6 +132,7 @@ struct mvcc_query {
     mvcc_rev rev;          /* 0: now, inside a write with its changes so far */
     bool is_held;          /* who asks holds rev (mvcc_hold), and reads there whatever is compacted */
     int64_t limit;         /* emit at most so many; 0: all */
+    mvcc_rev min_mod;      /* keys with a lower mod revision are counted, but not read or emitted; not with grouped */
     bool values;           /* read values, too */
     bool count_only;       /* emit nothing */
     bool no_count;         /* the count is not needed: stop with the last one emitted */

@@ -163,7 +163,7 @@ static enum status visit(struct walk *w, const struct keyindex *k)
     if (!keyindex_at(k, w->query->rev, &v, NULL))
         return ST_OK;
     w->result->count++;
-    if (!w->emitting)
+    if (!w->emitting || v.main < w->query->min_mod)
         return ST_OK;
     if (w->left-- <= 0) {
         w->result->more = true;

@@ -83,7 +83,7 @@ def value_compare(key: bytes) -> Request:
 
 def scan(directory: bytes) -> Request:
     """A serializable range that reads every key and returns none."""
-    return kv.RANGE, span(directory) + field(7, 1) + field(10, ANY_REVISION)
+    return kv.RANGE, span(directory) + field(7, 1) + field(12, ANY_REVISION)
 
 
 def revocation(lease: int) -> Request:

@@ -492,6 +492,24 @@ static void the_ranges_of_a_write_share_one_slice(void **state)
 
 /* ---- ranges ---- */
 
+static void keys_below_the_minimum_revision_are_counted_but_not_read(void **state)
+{
+    uint8_t zero = 0;
+    Etcdserverpb__RangeRequest all = {.key = {1, &zero}, .range_end = {1, &zero}, .min_mod_revision = INT64_MAX};
+    struct buf out = {0};
+    struct kv_range x;
+
+    (void)state;
+    fill_many(1);
+    kv_range_init(&x, store, &(struct kv_header){.answer_bytes_max = SIZE_MAX}, &all);
+    kv_range_skip_older(&x);
+    assert_int_equal(kv_range_step(&x, KV_RANGE_SLICE_KEYS, &out), ST_OK);
+    assert_int_equal(x.count, MANY_OPS);
+    assert_int_equal(x.visited_bytes, 0);
+    kv_range_fini(&x);
+    buf_fini(&out);
+}
+
 /* In slices, with writes between them, and without the request's bytes after the first. Returns how many it took. */
 static unsigned in_slices(struct request *q, struct buf *out)
 {
@@ -500,6 +518,7 @@ static unsigned in_slices(struct request *q, struct buf *out)
     struct kv_range x;
 
     kv_range_init(&x, store, &h, &q->r);
+    kv_range_skip_older(&x);
     do {
         assert_int_equal(kv_range_step(&x, 1 + (int64_t)rng_below(&rng, 5), out), ST_OK);
         if (!steps++) {
@@ -734,6 +753,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(long_values_that_are_sorted_are_written_in_slices, open_store, close_store),
         cmocka_unit_test_setup_teardown(many_keys_that_are_sorted_are_written_in_slices, open_store, close_store),
         cmocka_unit_test_setup_teardown(orders_limits_and_filters_are_etcds, open_store, close_store),
+        cmocka_unit_test_setup_teardown(keys_below_the_minimum_revision_are_counted_but_not_read, open_store, close_store),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

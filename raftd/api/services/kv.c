@@ -57,6 +57,7 @@ static void read_range(struct api *a, struct grpc_call *call, struct slice messa
 
     node_get_header(a->node, &h);
     kv_range_init(&x, node_store(a->node), &h, r);
+    kv_range_skip_older(&x);
     read_in_slices(a, call, message, &x, answer_range);
 }
 

@@ -69,6 +69,11 @@ void kv_range_init(struct kv_range *x, struct mvcc *store, const struct kv_heade
         x->collect_max = x->limit && x->limit < INT64_MAX ? x->limit + 1 : 0;
 }
 
+void kv_range_skip_older(struct kv_range *x)
+{
+    x->query.min_mod = x->min_mod;
+}
+
 void kv_range_fini(struct kv_range *x)
 {
     for (size_t i = 0; i < x->heap_count; i++)

@@ -69,6 +69,8 @@ struct kv_range {
 };
 
 void kv_range_init(struct kv_range *x, struct mvcc *store, const struct kv_header *h, const Etcdserverpb__RangeRequest *r);
+/* Applies min_mod_revision in the index, without reading records. A range in the log must not: its limits count the bytes that it reads. */
+void kv_range_skip_older(struct kv_range *x);
 /* r was checked, only reads, and stays as it is until the end. So does what is taken from the arena, which r may be in. */
 void kv_range_init_txn(struct kv_range *x, struct mvcc *store, const struct kv_header *h, const Etcdserverpb__TxnRequest *r,
                        struct arena *arena);
