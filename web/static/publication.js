@@ -34,7 +34,7 @@ function outcomeView(ledger, entry) {
   return h(
     "div",
     { id: "outcome", class: "section" },
-    isInWaves(ledger, entry) && ledger.waves && wavesView(ledger.waves, ""),
+    isInWaves(ledger, entry) && ledger.waves && wavesView(ledger.waves, entry, ""),
     h("p", {}, entry.host && ["It failed on ", h("strong", { class: "name" }, safeText(entry.host)), ". "], OUTCOMES[entry.outcome][2]),
     entry.error && h("pre", { class: "critical" }, safeText(entry.error)),
     deadlineView(entry),

@@ -51,14 +51,17 @@ export function fateBadges(ledger, entry) {
   return [isLive && badge("notice", "live"), entry.undone > 0n && entry.outcome !== "rolled-back" && badge("warning", "undone")];
 }
 
-export function wavesView({ by, what, isCheckOnly, wave, count, admitted, hosts, soakEnd }, subject) {
+// `entry` is the record of the waves, if they have one. No wave follows the soak of an abandoned rollout, so it has no countdown.
+export function wavesView({ by, what, isCheckOnly, wave, count, admitted, hosts, soakEnd }, entry, subject) {
+  const isAbandoned = entry?.outcome === "abandoned";
+  const step = wave ? `wave ${wave} of ${count}` : "checking the candidate";
   const left = Math.ceil(soakEnd - clusterTime() / 1000);
-  const soak = left > 0 && [", soaking, ", h("span", { class: "countdown" }, formatCountdown(left)), " left"];
+  const soak = !isAbandoned && left > 0 && [", soaking, ", h("span", { class: "countdown" }, formatCountdown(left)), " left"];
   const title = isCheckOnly ? [safeText(by), " is only checking ", safeText(what)] : (subject ?? safeText(what));
   return h(
     "div",
     { class: "waves" },
-    h("div", {}, badge("notice", wave ? `wave ${wave} of ${count}` : "checking the candidate"), " ", title),
+    h("div", {}, isAbandoned ? badge("warning", wave ? `abandoned in ${step}` : "abandoned") : badge("notice", step), " ", title),
     wave > 0 && h("progress", { value: admitted, max: hosts, "aria-label": "Hosts with the candidate" }),
     wave > 0 && h("small", {}, `${formatNumber(admitted)} of ${formatCount(hosts, "host")}`, soak),
   );

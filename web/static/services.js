@@ -33,7 +33,8 @@ export function versionView({ directory, verdict, source }) {
 
 export function rolloutView({ ledger, source }) {
   const newest = source?.entries.at(-1);
-  if (ledger?.waves) return wavesView(ledger.waves, newest && isInWaves(source, newest) ? entryLink(source, newest) : null);
+  const rollout = newest && isInWaves(source, newest) ? newest : null;
+  if (ledger?.waves) return wavesView(ledger.waves, rollout, rollout && entryLink(source, rollout));
   if (!newest) return none();
   return [
     deadlineView(newest) ?? h("div", {}, outcomeBadge(newest), newest !== entryAt(source, source.live) && [" ", entryLink(source, newest)]),
