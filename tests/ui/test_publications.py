@@ -96,6 +96,18 @@ def test_an_unconfirmed_publication_and_one_below_a_later_one_can_be_undone(brow
     assert kv.get(node, b"/app/web/conf") == b"1"
 
 
+def test_nested_publications_decide_the_version_and_the_command(browser, node, deployment):
+    _, outer = (deployment.publish("/app", {"web/conf": f"good {i}"}, "--message=Outer") for i in "12")
+    deployment.publish("/app/web", {"conf": "good 3"}, "--message=Inner")
+    deployment.host("/app/web", "web1", CHECK)
+    deployment.publish("/app", {"web/conf": "bad"}, "--waves=100%", status=1)
+    browser.open(page(node, "#/services"))
+    browser.wait_texts("#services :is([data-label=Version] a, td:last-child .badge)", ["Inner", "stopped", "Outer", "stopped"])
+    browser.go(link("/app", outer))
+    run_shown(browser, node, "revert --to")
+    assert kv.get(node, b"/app/web/conf") == b"good 1"
+
+
 def test_failed_rollouts_show_their_host_and_diff_to_a_user_with_one_prefix(browser, node, deployment):
     hidden = deployment.publish("/hidden", {"conf": "secret"})
     deployment.publish("/alice", {"conf": "good 1"})

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows the services. A service is a directory that was published or has hosts, as {directory, verdict, ledger, source}:
+// Follows the services. A service is a directory that was published or has hosts, as {directory, verdict, ledger, source, origin}:
 // - `verdict` is raftd's DirectoryReport (proto/report.proto), if the directory has hosts. The page never judges a host itself.
 // - `ledger` is the result of readLedger, once it has arrived, and if the viewer may read the directory.
 // - `source` is the ledger with the newest record, among those of the directory and its parents.
+// - `origin` is the one of those ledgers whose live publication has the directory's files, with the highest `last` of them all.
 import { fromBase64 } from "./bytes.js";
 import { entryAt } from "./ledger.js";
 import { readLedger } from "./ledger_store.js";
 import { monitor, onReport } from "./monitor.js";
-import { pathsTo } from "./ranges.js";
+import { pathsTo, prefixRange } from "./ranges.js";
 import { STAGING } from "./records.js";
 import { parseRevision } from "./route.js";
 import { readMany, readRevision, readableFamily, readsDirectory, viewer } from "./store.js";
@@ -22,13 +23,23 @@ const READERS = 4;
 const verdicts = () => new Map((monitor.report?.directories ?? []).map((verdict) => [fromBase64(verdict.prefix), verdict]));
 const newestId = (ledger) => Number(ledger.entries.at(-1).id);
 
+// A rollout that has failed or was undone does not count. A revert does, although it can make an old publication live.
+function originOf(ledgers) {
+  const reverts = (ledger) => ledger.entries.filter((entry) => entry.action === "revert" && !entry.undone);
+  const liveSince = (ledger) => Math.max(Number(ledger.live), ...reverts(ledger).map((entry) => Number(entry.revision)));
+  const [origin] = ledgers.toSorted((a, b) => liveSince(b) - liveSince(a));
+  return origin && { ...origin, last: ledgers.reduce((highest, { last }) => (last > highest ? last : highest), 0n) };
+}
+
 // Returns a text for each directory that changes whenever its ledger may have changed.
-async function readFingerprints(revision, signal) {
-  const { records, next } = await readMany(readableFamily(STAGING), STAGED_KEYS_MAX, signal, {
-    keys_only: true,
-    revision: String(revision),
-  });
-  const fingerprints = new Map(Array.from(verdicts(), ([directory, verdict]) => [directory, `${verdict.revision} ${verdict.key_count}`]));
+async function readFingerprints(focus, revision, signal) {
+  const ranges = !focus ? readableFamily(STAGING) : readsDirectory(focus) ? [prefixRange(STAGING + focus)] : [];
+  const { records, next } = await readMany(ranges, STAGED_KEYS_MAX, signal, { keys_only: true, revision: String(revision) });
+  const fingerprints = new Map(
+    focus
+      ? pathsTo(focus).map((directory) => [directory, String(revision)])
+      : Array.from(verdicts(), ([directory, verdict]) => [directory, `${verdict.revision} ${verdict.key_count}`]),
+  );
   for (const record of records) {
     const [, directory, part] = record.key.slice(STAGING.length).match(/^(\/(?:[^]*\/)?)\0[0]{23}([1-6])$/) ?? [];
     if (directory) fingerprints.set(directory, `${fingerprints.get(directory)} ${part}:${record.revision}`);
@@ -43,7 +54,7 @@ export class Catalog {
   #ledgers = new Map();
   #polled = null;
 
-  // Calls `render` after each change, and every second for the countdowns. With `focus`, only that directory and its parents are read.
+  // Calls `render` after each change, and every second for the countdowns. With `focus`, it reads only at, above and below that directory.
   constructor(focus, render, signal) {
     const onError = (error) => (this.error = error);
     const poll = () => this.#poll().finally(this.renderSoon);
@@ -65,9 +76,7 @@ export class Catalog {
   }
 
   async #readLedgers(revision) {
-    const { fingerprints, isPartial } = this.focus
-      ? { fingerprints: new Map(pathsTo(this.focus).map((directory) => [directory, revision])) }
-      : await readFingerprints(revision, this.signal);
+    const { fingerprints, isPartial } = await readFingerprints(this.focus, revision, this.signal);
     const wanted = [...fingerprints.keys()].filter(readsDirectory);
     const known = verdicts();
     const isCurrent = (ledger) =>
@@ -88,8 +97,13 @@ export class Catalog {
 
   service(directory, known = verdicts()) {
     const ledgers = pathsTo(directory).map((path) => this.#ledgers.get(path));
-    const [source] = ledgers.filter((ledger) => ledger?.entries.length).sort((a, b) => newestId(b) - newestId(a));
-    return { directory, verdict: known.get(directory), ledger: ledgers.at(-1), source };
+    const recorded = ledgers.filter((ledger) => ledger?.entries.length);
+    const [source] = recorded.toSorted((a, b) => newestId(b) - newestId(a));
+    return { directory, verdict: known.get(directory), ledger: ledgers.at(-1), source, origin: originOf(recorded) };
+  }
+
+  ledgers() {
+    return [...this.#ledgers.values()];
   }
 
   // Those with hosts come first, in raftd's order.

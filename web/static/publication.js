@@ -62,8 +62,8 @@ function recordCard({ ledger, verdict }, entry) {
   );
 }
 
-function undoCard({ ledger, source }, entry, history) {
-  const advice = history && undoAdvice(ledger, entry, { ...history, isReplaced: source?.live > entry.revision });
+function undoCard(ledger, entry, overlapping, history) {
+  const advice = history && undoAdvice(ledger, entry, overlapping, history);
   const step = ({ text, command }) => [h("p", {}, text), command && h("pre", { class: "command" }, command)];
   return card("Undo", null, h("div", { id: "undo", class: "section" }, advice?.map(step) ?? loading()));
 }
@@ -97,14 +97,14 @@ class Publication {
     const service = catalog.service(directory);
     const { ledger } = service;
     const error = readsDirectory(directory) ? catalog.error : new ApiError("permission denied");
-    if (error || !ledger) return h("section", { class: "card" }, error ? failure(error) : loading());
+    if (error || !ledger || !catalog.isLoaded) return h("section", { class: "card" }, error ? failure(error) : loading());
     const recorded = ledger.entries.find((each) => each.id === id || each.revision === id);
     const entry = recorded ?? this.#unrecorded;
     const crumb = h("a", { href: serviceLink(directory), class: "top" }, name(directory));
     if ((recorded?.revision ?? id) !== this.#diffRevision) this.#showDiff(ledger, recorded);
     return [
       h("h1", { class: "crumbs" }, servicesCrumb(), crumb, entry ? titleOf(entry) : `Revision ${id}`),
-      entry && [recordCard(service, entry), undoCard(service, entry, entry.revision ? this.#history : {})],
+      entry && [recordCard(service, entry), undoCard(ledger, entry, catalog.ledgers(), entry.revision ? this.#history : {})],
     ];
   }
 

@@ -17,18 +17,18 @@ const rolloutTone = ({ source }) => source && OUTCOMES[source.entries.at(-1).out
 const worstFirst = (a, b) =>
   weightOf(b.verdict?.health) - weightOf(a.verdict?.health) || weightOf(rolloutTone(b)) - weightOf(rolloutTone(a));
 
-export function versionView({ directory, verdict, source }) {
-  const live = source && entryAt(source, source.live);
+export function versionView({ directory, verdict, origin }) {
+  const live = origin && entryAt(origin, origin.live);
   if (!live) return verdict?.revision ? `Revision ${verdict.revision}` : none();
   const details = [
     live.message && `revision ${live.revision}`,
     live.commit && safeText(live.commit.slice(0, COMMIT_DIGITS)),
     live.time && formatRelative(Math.min(live.time, clusterTime()), clusterTime()),
-    source.directory !== directory && ["part of ", name(source.directory)],
-    BigInt(verdict?.revision ?? 0) > source.last && `changed in revision ${verdict.revision}`,
+    origin.directory !== directory && ["part of ", name(origin.directory)],
+    BigInt(verdict?.revision ?? 0) > origin.last && `changed in revision ${verdict.revision}`,
   ];
   const line = details.filter(Boolean).map((detail, i) => [i > 0 && " · ", detail]);
-  return [h("div", { class: "clamp" }, entryLink(source, live)), h("small", {}, line)];
+  return [h("div", { class: "clamp" }, entryLink(origin, live)), h("small", {}, line)];
 }
 
 export function rolloutView({ ledger, source }) {

@@ -3,9 +3,11 @@
 import { isInWaves } from "./ledger.js";
 import { shellPath } from "./shell.js";
 
+const hasWaves = (ledger) => ledger.waves?.isCheckOnly === false || ledger.entries.some((entry) => isInWaves(ledger, entry));
+
 // Returns [{text, command}], without a command if none applies. `isFirst`: no files preceded it. `isCompacted`: those files are gone.
-// `isReplaced`: a later publication, such as that of a parent, is live.
-export function undoAdvice(ledger, entry, { isFirst, isCompacted, isReplaced }) {
+// `overlapping` has the ledgers at, above and below the directory.
+export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted }) {
   const path = shellPath(ledger.directory);
   const newest = ledger.entries.at(-1);
   const only = (text, command) => [{ text, command }];
@@ -15,9 +17,8 @@ export function undoAdvice(ledger, entry, { isFirst, isCompacted, isReplaced }) 
   if (entry.undone) return only(`There is nothing to undo: revision ${entry.undone} has undone it already.`);
   if (isCompacted) return only("The previous files were compacted. Publish them again from their source.");
   if (isFirst) return only("This is the first version, so there is none to return to. Publish a correction instead.");
-  if (ledger.waves?.isCheckOnly === false || (newest && isInWaves(ledger, newest)))
-    return only("A later rollout is in its waves. Stop that one first, or wait for its end.");
-  if (entry.revision === ledger.live && !isReplaced) {
+  if (overlapping.some(hasWaves)) return only("A later rollout is in its waves. Stop that one first, or wait for its end.");
+  if (entry.revision === ledger.live && !overlapping.some((other) => other.live > entry.revision)) {
     const force = newest !== entry && (!newest.revision || newest.outcome === "rolled-back") ? " --force" : "";
     return only("Bring back the previous version. This also discards any edits since.", `raftctl undo ${path}${force}`);
   }
