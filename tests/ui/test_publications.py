@@ -96,6 +96,21 @@ def test_an_unconfirmed_publication_and_one_below_a_later_one_can_be_undone(brow
     assert kv.get(node, b"/app/web/conf") == b"1"
 
 
+def test_no_command_empties_a_directory(browser, node, deployment):
+    put(node, "/app/", "")
+    first, _ = (deployment.publish("/app", {"conf": text}) for text in "12")
+    browser.open(page(node, link("/app", first)))
+    browser.wait_text("#undo", "first version")
+    lose_old_files = f"""{{
+        const send = fetch;
+        fetch = (url, options) => options?.body?.includes('"revision":"{first["revision"] - 1}"') ? Promise.reject() : send(url, options);
+    }}"""
+    with browser.preloading(lose_old_files):
+        browser.open(page(node, link("/app", first)))
+    browser.wait_text("#undo", "could not read the previous files")
+    assert not browser.texts(".command")
+
+
 def test_nested_publications_decide_the_version_and_the_command(browser, node, deployment):
     _, outer = (deployment.publish("/app", {"web/conf": f"good {i}"}, "--message=Outer") for i in "12")
     deployment.publish("/app/web", {"conf": "good 3"}, "--message=Inner")

@@ -6,7 +6,7 @@
 import { ApiError } from "./api.js";
 import { toText } from "./bytes.js";
 import { keyRange, prefixRange } from "./ranges.js";
-import { PARTS, attributeRangesBelow, attributesKeyOf, attributesOf, stagingKeyOf, writesOf } from "./records.js";
+import { PARTS, attributeRangesBelow, attributesKeyOf, attributesOf, isMarker, stagingKeyOf, writesOf } from "./records.js";
 import { readKey, readMany } from "./store.js";
 import { findEvent } from "./watch.js";
 
@@ -44,7 +44,7 @@ function compare(directory, oldTree, newTree) {
     const isWritten = before?.revision !== after?.revision;
     return isWritten || before.mode !== after.mode ? { key, before, after, isWritten } : [];
   });
-  return { files, isFirst: !keys.some((key) => oldTree.has(key)) };
+  return { files, isFirst: !keys.some((key) => oldTree.has(key) && !isMarker(oldTree.get(key))) };
 }
 
 export async function readRevisionChanges(directory, revision, signal) {

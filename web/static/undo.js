@@ -6,7 +6,7 @@ import { shellPath } from "./shell.js";
 const hasWaves = (ledger) => ledger.waves?.isCheckOnly === false || ledger.entries.some((entry) => isInWaves(ledger, entry));
 
 // Returns [{text, command}], without a command if none applies. `isFirst`: no files preceded it. `isCompacted`: those files are gone.
-// `overlapping` has the ledgers at, above and below the directory.
+// `overlapping` has the ledgers at, above and below the directory. `isFirst` is undefined if the files could not be read.
 export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted }) {
   const path = shellPath(ledger.directory);
   const newest = ledger.entries.at(-1);
@@ -22,6 +22,7 @@ export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted })
     const force = newest !== entry && (!newest.revision || newest.outcome === "rolled-back") ? " --force" : "";
     return only("Bring back the previous version. This also discards any edits since.", `raftctl undo ${path}${force}`);
   }
+  if (isFirst === undefined) return only("The page could not read the previous files. Check them with raftctl diff before you revert.");
   return [
     {
       text: "Return to the files before it. This also undoes all later changes.",
