@@ -6,10 +6,11 @@
 #include "common/mem.h"
 
 #define ETCD_SPAN_KEYS 4096 /* etcd loads all values of a range before it filters them */
-#define BATCH_SPANS 64      /* that one transaction bisects */
-/* A listing is cheaper than more bisections than BISECTIONS_MIN plus one for each KEYS_PER_BISECTION keys. */
-#define BISECTIONS_MIN 1024
-#define KEYS_PER_BISECTION 8
+#define BATCH_SPANS 64      /* that one transaction splits */
+#define BATCH_CUTS 15       /* fewer spans than these are split into more than two parts, which saves round trips */
+/* A listing is cheaper than more splits than SPLITS_MIN plus one for each KEYS_PER_SPLIT keys. */
+#define SPLITS_MIN 1024
+#define KEYS_PER_SPLIT 8
 
 /* Neighboring keys of the new listing, some of which are deleted. */
 struct span {
@@ -21,7 +22,7 @@ struct delta {
     struct client *client;
     const struct key_set *old;
     struct key_set *keys; /* a deleted key becomes NULL */
-    struct span *spans;   /* the queue of those to bisect */
+    struct span *spans;   /* the queue of those to split */
     size_t span_count, span_cap;
     struct error *error;
 };
@@ -35,7 +36,7 @@ static enum status fail_stale(struct delta *d)
 
 static enum status add_span(struct delta *d, struct span s)
 {
-    if (s.live_count < 0 || s.live_count > (int64_t)s.count || d->span_count > BISECTIONS_MIN + d->old->count / KEYS_PER_BISECTION)
+    if (s.live_count < 0 || s.live_count > (int64_t)s.count || d->span_count > SPLITS_MIN + d->old->count / KEYS_PER_SPLIT)
         return fail_stale(d);
     for (size_t i = 0; !s.live_count && i < s.count; i++)
         d->keys->list[s.first + i] = NULL;
@@ -46,30 +47,49 @@ static enum status add_span(struct delta *d, struct span s)
     return ST_OK;
 }
 
-static enum status split_span(struct delta *d, struct span s, const Etcdserverpb__RangeResponse *first_half)
+static size_t count_parts(struct span s, size_t batch)
 {
-    size_t half = s.count / 2;
-    enum status st;
+    size_t parts = batch < BATCH_CUTS ? 1 + BATCH_CUTS / batch : 2;
 
-    if (!first_half)
-        return fail_stale(d);
-    st = add_span(d, (struct span){s.first, half, first_half->count});
-    return st == ST_OK ? add_span(d, (struct span){s.first + half, s.count - half, s.live_count - first_half->count}) : st;
+    return parts < s.count ? parts : s.count;
 }
 
-static enum status bisect_spans(struct delta *d, size_t first, size_t count)
+static size_t part_start(struct span s, size_t part, size_t parts)
+{
+    return s.first + s.count * part / parts;
+}
+
+/* The response has the counts of all parts but the last, from *at on. */
+static enum status add_parts(struct delta *d, struct span s, size_t parts, const Etcdserverpb__TxnResponse *r, size_t *at)
+{
+    for (size_t i = 0;; i++) {
+        size_t first = part_start(s, i, parts), count = part_start(s, i + 1, parts) - first;
+        const Etcdserverpb__RangeResponse *part;
+        if (i == parts - 1)
+            return add_span(d, (struct span){first, count, s.live_count});
+        part = txn_answer(r, (*at)++);
+        if (!part || add_span(d, (struct span){first, count, part->count}) != ST_OK)
+            return fail_stale(d);
+        s.live_count -= part->count;
+    }
+}
+
+static enum status split_spans(struct delta *d, size_t first, size_t count)
 {
     const Etcdserverpb__TxnResponse *r = NULL;
+    struct range_args range = {.rev = d->keys->rev, .count_only = true};
     struct buf request = {0};
     enum status st;
 
-    for (const struct span *s = d->spans + first; s < d->spans + first + count; s++) {
-        struct slice from = key_of(d->keys->list[s->first]), middle = key_of(d->keys->list[s->first + s->count / 2]);
-        txn_range(&request, TXN_THEN, &(struct range_args){.key = from, .end = middle, .rev = d->keys->rev, .count_only = true});
-    }
+    for (const struct span *s = d->spans + first; s < d->spans + first + count; s++)
+        for (size_t i = 1, parts = count_parts(*s, count); i < parts; i++) {
+            range.key = key_of(d->keys->list[part_start(*s, i - 1, parts)]);
+            range.end = key_of(d->keys->list[part_start(*s, i, parts)]);
+            txn_range(&request, TXN_THEN, &range);
+        }
     st = rpc_call(d->client, RPC_TXN, buf_slice(&request), &d->keys->arena, &r, d->error);
-    for (size_t i = 0; st == ST_OK && i < count; i++)
-        st = split_span(d, d->spans[first + i], txn_answer(r, i));
+    for (size_t i = first, at = 0; st == ST_OK && i < first + count; i++)
+        st = add_parts(d, d->spans[i], count_parts(d->spans[i], count), r, &at);
     buf_fini(&request);
     return st;
 }
@@ -82,7 +102,7 @@ static enum status drop_deleted(struct delta *d)
 
     for (size_t done = 0, batch; st == ST_OK && done < d->span_count; done += batch) {
         batch = d->span_count - done < BATCH_SPANS ? d->span_count - done : BATCH_SPANS;
-        st = bisect_spans(d, done, batch);
+        st = split_spans(d, done, batch);
     }
     for (size_t i = 0; i < k->count; i++)
         if (k->list[i])

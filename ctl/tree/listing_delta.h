@@ -3,7 +3,7 @@
  * Brings a listing to another revision without listing the tree again. It needs no watch, and no history between the two revisions.
  *
  * The store returns the keys that are newer than all of the listing, and counts the keys of each range. The listing and the newer keys
- * together include every key that exists. So a range with the same count is exact, and a bisection of any other finds the deleted keys.
+ * together include every key that exists. So a range with the same count is exact, and splitting any other finds the deleted keys.
  */
 #ifndef CTL_TREE_LISTING_DELTA_H
 #define CTL_TREE_LISTING_DELTA_H

@@ -53,7 +53,7 @@ class Liar:
     """Relays a member's client port on loopback. In its responses, each key of `lies` becomes the value, which has the same length."""
 
     def __init__(self, node):
-        self.lies, self.lie_count, self.response_bytes = {}, 0, 0
+        self.lies, self.lie_count, self.response_bytes, self.call_count = {}, 0, 0, 0
         host, port = node.client_url.removeprefix("http://").split(":")
         self._member = (host, int(port))
         self._listener = socket.create_server(("127.0.0.1", 0))
@@ -80,6 +80,7 @@ class Liar:
                     self.lie_count += truth in payload
                     payload = payload.replace(truth, lie)
                 self.response_bytes += len(payload)
+                self.call_count += head[3] == 1 and head[4] & 1  # HEADERS with END_STREAM
                 client.sendall(head + payload)
 
     @staticmethod

@@ -91,6 +91,18 @@ def test_writes_and_deletions(node, relay, host, publish):
         host.wait_for({name: text for name, text in files.items() if "/d7/" not in name})
 
 
+def test_a_deletion_takes_few_round_trips(node, relay, host, publish):
+    files, calls = dict(FILES), []
+    for name in list(FILES)[::100]:
+        for changed in files | {name: "1"}, {other: text for other, text in files.items() if other != name}:
+            before = relay.call_count
+            publish(files := changed)
+            host.wait_for(files)
+            wait_states(node, {"web": "applied"})
+            calls.append(relay.call_count - before)
+    assert min(calls[1::2]) <= max(calls[::2]) + 4  # halving the range takes 8 more
+
+
 def test_the_watch_does_not_carry_the_files(relay, host, publish):
     files = FILES | {f"new{i}": "x" * 4000 for i in range(5)}
     with receiving(relay, 5 * 4000 + STEP_BYTES):
