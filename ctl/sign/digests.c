@@ -6,9 +6,9 @@
 #include "common/mem.h"
 #include "ctl/rollout/candidate.h"
 
-/* One scan for digests passes over a few known files between the others. It passes over all if more files than these are unknown. */
-#define GAP_FILES_MAX 2
-#define SEPARATE_SCANS_MAX 256
+/* A scan for digests passes over the known files between two others, unless the member needs a whole call for them (proto/tree.proto). */
+#define GAP_FILES_MAX 1024
+#define GAP_BYTES_MAX (1u << 20)
 
 struct file {
     struct slice key; /* must be first, for compare_keys */
@@ -70,12 +70,28 @@ static enum status scan(struct files *files, const struct digest_source *source,
     struct buf end = {0};
     enum status st;
 
+    for (const struct file *f = files->list; source->accepts_digests && f < files->list + files->count; f++)
+        if (!f->is_known && (!s.min_mod_rev || f->entry->mod_rev < s.min_mod_rev))
+            s.min_mod_rev = f->entry->mod_rev;
     buf_append_slice(&end, files->list[files->count - 1].key);
     buf_append_byte(&end, 0);
     s.end = buf_slice(&end);
     st = store_view_scan(&v, &s, ret_error);
     buf_fini(&end);
     return st;
+}
+
+/* Returns how many files the scan covers that starts with the first one. */
+static size_t count_scanned(const struct file *list, size_t count, size_t gap_files_max)
+{
+    uint64_t gap_bytes = 0;
+    size_t end = 1;
+
+    for (size_t i = 1; i < count && i - end <= gap_files_max && gap_bytes <= GAP_BYTES_MAX; i++) {
+        gap_bytes = list[i].is_known ? gap_bytes + list[i].entry->kv->value_size : 0;
+        end = list[i].is_known ? end : i + 1;
+    }
+    return end;
 }
 
 enum status digests_fill(struct manifest *m, const struct digest_source *source, struct error *ret_error)
@@ -85,7 +101,6 @@ enum status digests_fill(struct manifest *m, const struct digest_source *source,
     size_t count = 0, unknown_count = 0;
     enum status st = ST_OK;
     bool is_sorted = true;
-    size_t gap_max;
 
     for (struct manifest_entry *e = m->entries; e < m->entries + m->count; e++)
         if (e->kv) {
@@ -95,12 +110,10 @@ enum status digests_fill(struct manifest *m, const struct digest_source *source,
         }
     if (unknown_count && !is_sorted)
         qsort(list, count, sizeof *list, compare_keys);
-    gap_max = !source->accepts_digests ? 0 : unknown_count > SEPARATE_SCANS_MAX ? count : GAP_FILES_MAX;
     for (size_t first = 0, last = 0; st == ST_OK && first < count; first = ++last) {
         if (list[first].is_known)
             continue;
-        for (size_t i = first; i < count && i - last <= gap_max + 1; i++)
-            last = list[i].is_known ? last : i;
+        last += count_scanned(list + first, count - first, source->accepts_digests ? GAP_FILES_MAX : 0) - 1;
         st = scan(&(struct files){list + first, last - first + 1, source->accepts_digests}, source, ret_error);
     }
     free(list);

@@ -236,6 +236,18 @@ def test_signatures(node, relay, start, publish, tmp_path, path):
         assert (host.dir / "/app/sub/limit".removeprefix(path).lstrip("/")).read_text() == text
 
 
+@needs_ssh_keygen
+def test_scattered_changes_of_a_signed_tree_take_few_round_trips(node, relay, start, publish, tmp_path):
+    key, scattered = Key(tmp_path, "ci"), dict.fromkeys(sorted(FILES)[::4], "1")
+    publish(FILES, key.sign)
+    host = start(relay, "web", key.verify)
+    wait_states(node, {"web": "applied"})
+    before = relay.call_count
+    publish(FILES | scattered, key.sign)
+    host.wait_for(FILES | scattered)
+    assert 0 < relay.call_count - before < len(scattered)
+
+
 def test_a_user_whose_permissions_change(node, relay, start, publish):
     admin = Admin(node, ROOT)
     publish(FILES, "--chmod=F640")  # each file has an attribute key
