@@ -22,10 +22,10 @@ START_TIME = 900  # the beginning of the first voter's slot, for 1, 2, 3 and 5 v
 STAND_INS = {
     "date": "cat now",
     "sleep": "echo $(($(cat now) + 1)) >now",
-    "raftctl": "cat report",
+    "raftctl": "touch asked; cat report",
     "systemctl": """case $* in
         *ActiveState*) echo "$STATE" ;;
-        *StatusText*) echo "$STATUS" ;;
+        *StatusText*) if [ -e asked ] && [ -e later ]; then cat later; else echo "$STATUS"; fi ;;
         'try-restart raftd.service') cp now restarted; exit "$RESULT" ;;
         *) exit 9 ;;
     esac""",
@@ -83,6 +83,12 @@ def test_an_unsafe_restart_is_refused(tmp_path, state, status, reason):
 def test_an_earlier_release_without_a_report_is_restarted_with_a_note(tmp_path):
     done, after = restart(tmp_path, "leader, 3 of 3 voters connected, voter 2")
     assert after == 3 and done.stdout.count("only their connections count") == 1
+
+
+def test_a_voter_that_stops_while_raftctl_runs_prevents_the_restart(tmp_path):
+    (tmp_path / "later").write_text("leader, 2 of 3 voters connected, voter 1")
+    done, after = restart(tmp_path, "leader, 3 of 3 voters connected, voter 1")
+    assert after is None and "only 2 of 3" in done.stderr
 
 
 def test_a_member_that_does_not_return_is_reported(tmp_path):
