@@ -13,6 +13,7 @@
 #define BATCH_GAP_NS NS_PER_MS
 #define ARENA_BYTES 4096u
 #define STILL_READING "this member is still reading their latest reports"
+#define TOO_MANY "too many directories have reports"
 #define ALL_REPORTS ROLLOUT_KEY_BEGIN "/"
 
 struct entry {
@@ -29,6 +30,7 @@ struct result {
     mvcc_rev rev; /* at the start of the pass; 0: there has been none */
     int64_t end_ns;
     const char *gap; /* why some hosts were not examined, or NULL */
+    bool has_failed; /* a read has failed, so the pass is repeated even if the store is unchanged */
 };
 
 /* The steps for one directory, in order. */
@@ -107,6 +109,7 @@ static bool take_key(struct census *c, mvcc_emit_fn emit_fn)
     buf_clear(&c->scratch);
     if (mvcc_range(node_store(c->node), &query, emit_fn, c, &result) != ST_OK) { /* the node reports corruption itself */
         c->next.gap = "this member cannot read their reports";
+        c->next.has_failed = true;
         return false;
     }
     spend(c, RECORD_WORK + (uint64_t)result.visited + buf_len(&c->scratch) / 2);
@@ -156,7 +159,7 @@ static void find_directory(struct census *c)
     if (!report_key_parse(buf_slice(&c->scratch), &prefix, &host) || !is_supported(c, prefix))
         return;
     if (arena_bytes(&c->next.arena) > CENSUS_BYTES_MAX) {
-        c->next.gap = "too many directories have reports";
+        c->next.gap = TOO_MANY;
         c->step = STEP_IDLE;
         return;
     }
@@ -189,7 +192,9 @@ static void keep_verdict(struct census *c, Raftfs__DirectoryReport d)
 
     if (arena_bytes(&r->arena) > CENSUS_BYTES_MAX / 2)
         d.n_hosts = 0;
-    if (d.host_count) {
+    if (arena_bytes(&r->arena) > CENSUS_BYTES_MAX - CENSUS_RESERVE_BYTES && severity_of(d.health) < SEVERITY_WARNING) {
+        r->gap = TOO_MANY;
+    } else if (d.host_count) {
         r->entries = mem_grow(r->entries, &r->cap, r->count + 1, sizeof *r->entries);
         r->entries[r->count++] = (struct entry){.directory = directory_copy(&r->arena, &d),
                                                 .begin = arena_copy(&r->arena, buf_slice(&c->begin)),
@@ -335,7 +340,7 @@ void census_request(struct census *c)
 
     if (census_is_running(c) || loop_now_ns(c->loop) < c->paused_until_ns || node_refuses_reads(c->node))
         return;
-    if (rev == c->last.rev && !c->last.gap) {
+    if (rev == c->last.rev && !c->last.has_failed) {
         c->last.end_ns = loop_now_ns(c->loop);
         return;
     }

@@ -13,8 +13,9 @@
 #include "raftd/node/node.h"
 #include "raftd/report/hosts.h"
 
-#define CENSUS_BYTES_MAX (8u << 20)   /* of a result. Beyond half of it, directories list no hosts */
-#define CENSUS_PREFIX_BYTES_MAX 1024u /* a longer directory is not examined */
+#define CENSUS_BYTES_MAX (8u << 20)     /* of a result. Beyond half of it, directories list no hosts */
+#define CENSUS_RESERVE_BYTES (2u << 20) /* of these, only for directories that raise an alert */
+#define CENSUS_PREFIX_BYTES_MAX 1024u   /* a longer directory is not examined */
 
 struct census;
 

@@ -289,6 +289,13 @@ def test_junk_hides_no_problem_and_the_report_stays_small(node):
     assert "/zoo" not in scraping.scrape(node.client_port).text
 
 
+def test_junk_beyond_the_memory_limit_silences_no_alert(node):
+    junk = [host_keys(f"/junk{i:01000}/", "a") for i in range(3000)]
+    bulk.load(node, (pair for pairs in [*junk, host_keys("/zoo/", "z", health="failing")] for pair in pairs))
+    wait_until("the failure is exported", lambda: {"hosts_unhealthy", "hosts_unknown"} <= exported_problems(node))
+    assert post(node).json["directories"][0]["path"] == "/zoo"
+
+
 def test_a_user_learns_nothing_of_other_hosts_even_without_a_quorum(raftd, tmp_path):
     with servers.Cluster(raftd, 2, tmp_path, [FAST_BCRYPT]) as cluster:
         node = cluster[0]
