@@ -72,6 +72,19 @@ static void add_followers(const struct collector *c, struct arena *a, Raftfs__Me
     }
 }
 
+static void add_unreached_voters(const struct collector *c, struct arena *a, uint64_t self, Raftfs__MemberSummary *s)
+{
+    const struct members *members = node_members(c->node);
+
+    if (members_is_learner(members, self))
+        return;
+    for (unsigned i = 0; i < members->count; i++) {
+        uint64_t id = members->list[i].id;
+        if (id != self && !members_is_learner(members, id) && !is_connected(c, id))
+            report_append_text(a, &s->unreached_voters, &s->n_unreached_voters, report_id(a, id));
+    }
+}
+
 static Raftfs__MemberSummary *summarize(const struct collector *c, struct arena *a)
 {
     Raftfs__MemberSummary *s = report_new_summary(a);
@@ -96,6 +109,7 @@ static Raftfs__MemberSummary *summarize(const struct collector *c, struct arena 
         add_strays(c, a, s);
     if (raft.leader == raft.id)
         add_followers(c, a, s);
+    add_unreached_voters(c, a, raft.id, s);
     c->summarize_fn(c->arg, a, s);
     return s;
 }

@@ -456,6 +456,29 @@ static bool is_full(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *
     return has_problem(r, m, PROBLEM_ALARM_NOSPACE) || (m->summary && knows_own_space(r, m->summary) && !m->summary->available_bytes);
 }
 
+static bool reaches(const Raftfs__MemberReport *from, const Raftfs__MemberReport *to)
+{
+    return !from->summary || !report_has_text(from->summary->unreached_voters, from->summary->n_unreached_voters, to->id);
+}
+
+/* Returns whether another voter could win an election without the leader. */
+static bool has_successor(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *leader)
+{
+    for (size_t i = 0; i < r->n_members; i++) {
+        const Raftfs__MemberReport *candidate = r->members[i];
+        unsigned votes = 0;
+        if (candidate == leader || !keeps_up(r, candidate))
+            continue;
+        for (size_t j = 0; j < r->n_members; j++) {
+            const Raftfs__MemberReport *m = r->members[j];
+            votes += m != leader && keeps_up(r, m) && reaches(candidate, m) && reaches(m, candidate);
+        }
+        if (votes >= quorum_of(r))
+            return true;
+    }
+    return false;
+}
+
 void report_judge_members(Raftfs__ClusterReport *r)
 {
     unsigned keeping_up = 0, dependable = 0;
@@ -471,6 +494,8 @@ void report_judge_members(Raftfs__ClusterReport *r)
         /* No write depends on a full voter. So it can be restarted with a higher quota, even if the others are full too. */
         unsigned others = (is_full(r, m) ? keeping_up : dependable) - keeps_up(r, m);
         m->is_spare = !is_voter(m) || (r->has_quorum && others >= quorum_of(r));
+        if (report_is(m->role, ROLE_LEADER) && !has_successor(r, m))
+            m->is_spare = false;
         for (size_t j = 0; j < r->n_problems && !*m->severity; j++)
             if (is_named_by(r->problems[j], m))
                 m->severity = r->problems[j]->severity;

@@ -13,6 +13,7 @@ import certificates
 import h2c
 import kv
 import members
+import network
 import programs
 import pytest
 import raftctl
@@ -430,6 +431,28 @@ def test_a_member_that_is_cut_off_does_not_speak_for_the_cluster(split_cluster):
     split_cluster[0].host.cut()
     wait_report(split_cluster[0], ["no_quorum", "member_down"])
     assert wait_report(split_cluster, ["member_down"])["members"][0]["state"] != "up"
+
+
+@pytest.mark.full
+def test_the_leader_is_not_spare_while_its_followers_cannot_reach_each_other(split_cluster):
+    def is_leader_spare():
+        report = json.loads(run(split_cluster.leader(), "--json").stdout)
+        return [m.get("is_spare", False) for m in report.get("members", []) if m["role"] == "leader"]
+
+    def is_needed_after_a_cut():
+        first, second = split_cluster.followers()  # they change if an election intervenes
+        for node in split_cluster:
+            node.host.reject([second.host] if node is first else [first.host] if node is second else [])
+        return is_leader_spare() == [False]
+
+    if reason := network.why_not_one_way():
+        pytest.skip(reason)
+    wait_until("the leader is spare", lambda: is_leader_spare() == [True])
+    try:
+        wait_until("the leader is needed", is_needed_after_a_cut)
+    finally:
+        for node in split_cluster:
+            node.host.reject([])
 
 
 @pytest.mark.full

@@ -203,6 +203,17 @@ static void a_voter_whose_responses_miss_the_leader_does_not_count(void **state)
     assert_string_equal(spare_members(), "--3");
 }
 
+static void the_leader_is_needed_if_the_others_cannot_elect_one(void **state)
+{
+    (void)state;
+    for (unsigned voters = 3; voters <= 5; voters++) {
+        begin(voters, 0);
+        report_append_text(&arena, &nodes[2]->summary->unreached_voters, &nodes[2]->summary->n_unreached_voters, nodes[3]->id);
+        (void)verdict();
+        assert_string_equal(spare_members(), voters == 3 ? "-23" : voters == 4 ? "1234" : "12345");
+    }
+}
+
 static void a_problem_can_be_added_to_a_decoded_report(void **state)
 {
     Raftfs__Problem *notice, *decoded[4] = {0};
@@ -298,6 +309,7 @@ int main(void)
         cmocka_unit_test(space_is_low_relative_to_a_small_quota),
         cmocka_unit_test(only_a_full_voter_can_be_spared_beside_it),
         cmocka_unit_test(a_voter_whose_responses_miss_the_leader_does_not_count),
+        cmocka_unit_test(the_leader_is_needed_if_the_others_cannot_elect_one),
         cmocka_unit_test(a_problem_can_be_added_to_a_decoded_report),
         cmocka_unit_test(a_wrong_clock_and_a_forgotten_option_are_warnings),
         cmocka_unit_test(certificates_and_backups_are_checked_on_every_member),
