@@ -224,8 +224,8 @@ static void compaction_changes_no_valid_read(void **state)
         check_all_reclaimed(&p);
         pair_close(&p);
     }
-    print_message("%" PRIu64 " operations, up to seed %" PRIu64 "\n", done * (1 + QUESTIONS), seed - 1);
-    assert_true(rewritten > done / 100);
+    print_message("%" PRIu64 " operations and %u rewrites, up to seed %" PRIu64 "\n", done * (1 + QUESTIONS), rewritten, seed - 1);
+    assert_true(rewritten > done / 200); /* about half of the average */
 }
 
 /* Copies the store in batches, with writes and compactions between them. Some streams are interrupted and resumed. */
