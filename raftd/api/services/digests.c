@@ -17,29 +17,20 @@ static const Etcdserverpb__RangeRequest *view_request(struct api *a, struct slic
     return (const Etcdserverpb__RangeRequest *)proto_view(&etcdserverpb__range_request__descriptor, message, 0, &a->arena);
 }
 
-struct page {
-    struct buf *out;
-    mvcc_rev min_mod_rev;
-};
-
-static bool append_key(const struct mvcc_kv *kv, void *arg)
+static bool append_key(const struct mvcc_kv *kv, void *out)
 {
-    const struct page *page = arg;
     uint8_t digest[DIGEST_SHA256_BYTES];
     struct mvcc_kv copy = *kv;
 
-    if (kv->mod_rev < page->min_mod_rev)
-        return true;
     if (kv->value.len > sizeof digest) {
         digest_sha256(kv->value, digest);
         copy.value = slice_of(digest, sizeof digest);
     }
-    kv_encode(page->out, RANGE_KVS, &copy, KV_ATTRIBUTES);
+    kv_encode(out, RANGE_KVS, &copy, KV_ATTRIBUTES);
     return true;
 }
 
-static enum status encode_response(struct api *a, const struct mvcc_query *q, mvcc_rev min_mod_rev, struct buf *out,
-                                   uint64_t *ret_read_bytes)
+static enum status encode_response(struct api *a, const struct mvcc_query *q, struct buf *out, uint64_t *ret_read_bytes)
 {
     struct mvcc *store = node_store(a->node);
     struct mvcc_range_result result;
@@ -49,7 +40,7 @@ static enum status encode_response(struct api *a, const struct mvcc_query *q, mv
     node_get_header(a->node, &header);
     kv_encode_header(out, RANGE_HEADER, &header, mvcc_pending_revision(store));
     wire_int(out, RANGE_COUNT, mvcc_counts_at(store, q->rev) ? mvcc_count(store, &q->span) : 0);
-    st = mvcc_range(store, q, append_key, &(struct page){out, min_mod_rev}, &result);
+    st = mvcc_range(store, q, append_key, out, &result);
     if (st != ST_OK)
         return st;
     wire_bool(out, RANGE_MORE, result.unfinished);
@@ -65,17 +56,16 @@ static void answer(struct api *a, struct grpc_call *call, struct slice message)
     const Etcdserverpb__RangeRequest *r = view_request(a, message);
     struct mvcc_query q = {.values = true, .no_count = true, .visit_max = KV_RANGE_SLICE_KEYS, .visit_bytes_max = KV_RANGE_SLICE_BYTES};
     uint64_t read_bytes = 0;
-    mvcc_rev min_mod_rev;
     enum status st;
 
     INVARIANT(r != NULL); /* it was decoded before */
     q.span = mvcc_span_of(bytes_of(&r->key), bytes_of(&r->range_end));
     q.rev = r->revision > 0 ? r->revision : 0;
-    min_mod_rev = r->min_mod_revision;
+    q.min_mod = r->min_mod_revision;
     arena_reset(&a->arena); /* the span points into the message */
     if (api_should_prefetch(a) && api_defer_for_prefetch(a, call, message, mvcc_prefetch_add(NULL, node_store(a->node), &q), answer))
         return;
-    st = encode_response(a, &q, min_mod_rev, api_response_buffer(a), &read_bytes);
+    st = encode_response(a, &q, api_response_buffer(a), &read_bytes);
     api_charge_work(a, call, 0, read_bytes); /* hashing a value costs the member about as much as sending it */
     if (st != ST_OK)
         api_fail(call, st);
