@@ -160,7 +160,7 @@ def test_roll_out_the_configuration_of_nginx(shell, running):
     wait_until("it has applied that", lambda: "applied" in shell.run("raftctl rollout /nginx 2>&1"))
     assert shell.read("/etc/.nginx.sync/original/conf.d/events.conf") == "events {}"
     shell.write("/mnt/raftfs/nginx/conf.d/events.conf", "evnets {}")
-    wait_until("it rejects that", lambda: 'unknown directive "evnets"' in shell.run("raftctl rollout /nginx"))
+    wait_until("it rejects that", lambda: 'unknown directive "evnets"' in shell.run("raftctl rollout /nginx 2>&1"))
 
 
 def test_configure_a_container(shell, running):
