@@ -23,10 +23,8 @@ from trial_draw import (
     GOOD,
     HANG,
     HARM,
-    ILL,
     INVALID,
     KILL,
-    LATE,
     MISSING,
     NUDGE,
     OVERWRITE,
@@ -59,14 +57,14 @@ class Excuses:
         return any(self._tolerances[reason].accepts(holds) for reason, holds in conditions.items())
 
 
-WIDE_REACH = Excuses("a bad change passes the first wave", "flaw_cannot_show canary_lacks_flaw")
-WORSE_OFF = Excuses("a host becomes unhealthy", "no_health_command no_soak")
-GOOD_FAILS = Excuses("a good change fails", "fault picky_host missing_host obstructed_host no_proof")
+WIDE_REACH = Excuses("a bad change passes the first wave", "flaw_cannot_show")
+WORSE_OFF = Excuses("a host becomes unhealthy", "no_health_command")
+GOOD_FAILS = Excuses("a good change fails", "fault picky_host missing_host obstructed_host")
 NOT_RETURNED = Excuses("a host does not return", "unreachable wait_was_cut stranded")
-GIVEN_UP = Excuses("publish gives up on a host", "unreachable wait_was_cut stranded rejects_other_write")
+GIVEN_UP = Excuses("publish gives up on a host", "unreachable wait_was_cut stranded")
 STAYS_PUBLISHED = Excuses("a failed change stays published", "overwritten missing_host")
 CHECK_RELOADS = Excuses("a host reloads during --check-only", "repair_after_crash")
-UNCOVERED = Excuses("a host is not covered", "missing_or_picky cannot_check struck obstructed edited fails_again short_timeout")
+UNCOVERED = Excuses("a host is not covered", "missing_or_picky cannot_check edited fails_again short_timeout")
 NOT_CONVERGED = Excuses("a host lacks the store's files", "unreachable rejects obstructed distrusts dead_service dead_on_old_release")
 
 
@@ -169,12 +167,8 @@ def judge_reach(p):
     first = p.change.waves.partition(",")[0]
     for path, group in groups.items():
         limit = math.ceil(len(group) * int(first[:-1]) / 100) if first.endswith("%") else int(first)
-        exposed = [host for host in group if any(map(host.plan.uses, p.change.configs))]
         loaded, beyond = ([host for host in hosts if host in reached] for hosts in (group, outside))
-        if (len(loaded) > limit or beyond) and not WIDE_REACH(
-            flaw_cannot_show=not shows_flaw(p, group),
-            canary_lacks_flaw=exposed != group,
-        ):
+        if (len(loaded) > limit or beyond) and not WIDE_REACH(flaw_cannot_show=not shows_flaw(p, group)):
             yield f"Reach: {loaded + beyond} loaded the change, but the first wave admits {limit} of /{path}"
     checkers = [host for host in p.users if host.plan.release == CURRENT and host.plan.has_check and host not in outside]
     rejecters = [host for host in checkers if host.plan.condition != MISSING and has_flaw(host.share_of(p.wanted), INVALID)]
@@ -184,8 +178,7 @@ def judge_reach(p):
 
 def worse_off(p):
     def is_excused(host):
-        has_no_soak = p.change.flaw == LATE and host in p.named("not in the waves")
-        return WORSE_OFF(no_health_command=p.is_noted_as_blind(host), no_soak=has_no_soak)
+        return WORSE_OFF(no_health_command=p.is_noted_as_blind(host))
 
     return [host for host in p.users if host in p.healthy_before and not host.service.is_healthy() and not is_excused(host)]
 
@@ -214,15 +207,12 @@ def must_succeed(p):
     conditions = {host.plan.condition for host in p.fleet.hosts}
     # An older sync rejects the change only as a canary, which leaves its group without proof.
     is_tolerated = p.change.max_failed and all(host.plan.release == CURRENT for host in p.users if host.plan.condition == PICKY)
-    well_paths = {host.plan.path for host in p.users if host in p.healthy_before}
-    has_proof = all(host.plan.path in well_paths for host in p.users if host.plan.condition == ILL)
     is_harmless = p.change.fault != FREEZE and p.fault in (None, CRASH, NUDGE, KILL, COMPACT, SECOND_PUBLISHER)
     return p.change.flaw == GOOD and not GOOD_FAILS(
         fault=not is_harmless,
         picky_host=PICKY in conditions and not is_tolerated,
         missing_host=MISSING in conditions and p.change.mode == WAIT,
         obstructed_host=any(host.is_obstructed for host in p.fleet.hosts),
-        no_proof=not has_proof,
     )
 
 
@@ -245,7 +235,7 @@ def judge_return(p):
     if (ALL_BACK in p.error) == bool(unreturned) and (unreturned or loaded):
         yield f"Truth: the error does not agree with the list of hosts that have not returned, {unreturned}"
     for host in unreturned:
-        if not GIVEN_UP(**reasons(host), rejects_other_write=p.written and host.service.is_dead):
+        if not GIVEN_UP(**reasons(host)):
             yield f"Return: publish gave up on {host}, which is reachable"
 
 
@@ -290,8 +280,6 @@ def may_be_uncovered(p, host):
     return UNCOVERED(
         missing_or_picky=host.plan.condition in (MISSING, PICKY),
         cannot_check=p.change.mode == CHECK_ONLY and (host.plan.release != CURRENT or not is_below(host.plan.path, APP)),
-        struck=host is p.victim and p.fault not in (CRASH, NUDGE),
-        obstructed=host.is_obstructed,
         edited=host.is_edited and host not in p.users,
         fails_again=host not in p.healthy_before and any(has_flaw(files, INVALID, FATAL, HANG) for files in p.loads(host)),
         short_timeout=p.change.max_failed and p.change.fault == FREEZE,  # it can hit any host

@@ -39,8 +39,6 @@ MARKER, VALUE = "%empty", "%value"
 BEHIND_FAILS = Tolerance("identity: a call fails on stale caches")
 LOST_DIRECTORY_FAILS = Tolerance("identity: a call in a lost directory gets ESTALE or ENOENT")
 LOST_DIRECTORY_DENIES = Tolerance("identity: a call in a lost directory is denied")  # the kernel checks the modes first
-RETURNED_DIRECTORY_FAILS = Tolerance("identity: a call in a lost directory that has returned gets another error")
-CHMOD_IS_SKIPPED = Tolerance("identity: chmod in a lost directory finds that mode in a stale cache")
 LEASED_MARKER = Tolerance("identity: a file with a lease cannot be renamed to a marker")
 FOREIGN_LEASE = Tolerance("identity: a restricted store user cannot rename the files of another's lease")
 OLD_ATTRIBUTES = Tolerance("identity: a recreated file has its old owner or mode")
@@ -50,7 +48,6 @@ OVERTAKEN_IS_STALE = {call: Tolerance(f"identity: {call} of an overtaken file ge
 STEP_IS_DROPPED = Tolerance("identity: a deferred truncation or creation is not committed")
 FTRUNCATE_KEEPS = Tolerance("identity: ftruncate drops an overtaken truncation")
 REOPENS = Tolerance("identity: a descriptor goes on to the file that now has its name")
-REOPENS_REMOVED = Tolerance("identity: a descriptor goes on to a file that its machine then removes")
 FCHMOD_FAILS = {error: Tolerance(f"identity: fchmod of a moved or replaced file gets {error}") for error in ("ESTALE", "EPERM", "ENOENT")}
 FCHMOD_IN_MEMORY = Tolerance("identity: fchmod of a moved or replaced file is not stored")
 OLD_CONTENT = Tolerance("identity: a descriptor reads other content than the newest")
@@ -295,14 +292,12 @@ class Oracle:
         found = self._call(user, call, *(self._mounted(machine, user, place) for place in places), *arguments)
         if call is calls.echo and has_failed(found):
             machine.wait_idle()  # for the close
-        if has_failed(found) and (BEHIND_FAILS.accepts(is_behind) or (is_lost and self._is_lost_directory_error(found, places))):
+        if has_failed(found) and (BEHIND_FAILS.accepts(is_behind) or (is_lost and self._is_lost_directory_error(found))):
             pass
         elif refusal:
             self._expect(found, *refusal)
         elif call is calls.rename and self._is_lease_error(found, machine, places):
             pass
-        elif call is calls.chmod and is_lost and is_behind and self._stored_tree() == self.tree:
-            CHMOD_IS_SKIPPED.count()
         else:
             self._repeat_locally(machine, user, call, places, arguments, found)
         if call is calls.echo and is_behind and not is_lost and not has_failed(found):
@@ -322,12 +317,8 @@ class Oracle:
         if places[0].view == LEASES:
             self.leases[machine, user].add(os.stat(self._local(places[0]).path, dir_fd=self._local(places[0]).dir_fd).st_ino)
 
-    def _is_lost_directory_error(self, error, places):
-        return (
-            LOST_DIRECTORY_FAILS.accepts(error in ("ESTALE", "ENOENT"))
-            or LOST_DIRECTORY_DENIES.accepts(error in DENIALS)
-            or RETURNED_DIRECTORY_FAILS.accepts(all(place.directory.path == place.directory.name for place in places if place.is_lost))
-        )
+    def _is_lost_directory_error(self, error):
+        return LOST_DIRECTORY_FAILS.accepts(error in ("ESTALE", "ENOENT")) or LOST_DIRECTORY_DENIES.accepts(error in DENIALS)
 
     def _adopt_recreated(self, path, is_allowed):
         """A write that creates a removed file again may give it the owner and the mode that it had."""
@@ -500,10 +491,6 @@ class Oracle:
     def _reopen(self, handle):
         """The first change of a fresh descriptor has succeeded, although its file has changed."""
         place = Place(os.path.basename(handle.name), directory=handle.place.directory) if handle.place.directory else Place(handle.name)
-        if REOPENS_REMOVED.accepts(handle.may_be_unlinked_here and self._stored_tree() == self.tree):
-            os.close(handle.local)
-            handle.local, handle.path, handle.deferred = os.open(self._root, os.O_TMPFILE | os.O_RDWR), None, None
-            return
         local = attempt(handle.user, calls.open_at, self._local(place), handle.flags & ~os.O_TRUNC, stat.S_IMODE(handle.at_open.mode))
         if has_failed(local):
             self._fail(f"the write has succeeded, but an open fails with {local}")
