@@ -62,7 +62,10 @@ def chunks(channel):
 
 
 def has_garbage(channel):
-    return bool(chunks(channel)) or 2 in h2c.parse(channel.call(LEASE + "LeaseLeases", b""))
+    """Returns the chunks or, without any, the TimeToLive response of each lease, so that a failure shows what is left."""
+    keys = chunks(channel)
+    leases = h2c.parse(channel.call(LEASE + "LeaseLeases", b"")).get(2, [])
+    return keys or [{**h2c.parse(channel.call(LEASE + "LeaseTimeToLive", lease)), 1: None} for lease in leases]
 
 
 def log_in(node, name):
