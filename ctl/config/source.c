@@ -148,6 +148,14 @@ static void add_if_writable(struct findings *f, const char *dir, const struct tr
     buf_fini(&path);
 }
 
+static bool has_blocked_directory(const struct source *s, const struct tree *t)
+{
+    for (size_t i = 0; i < t->count; i++)
+        if (chmod_blocks_directory(&s->chmod, t->list[i].mode) || chmod_blocks_directory(&s->chmod, t->list[i].directory_mode))
+            return true;
+    return false;
+}
+
 void source_warn(const struct source *s, const char *dir, const struct tree *t)
 {
     struct findings git_dir = {0}, writable = {0};
@@ -161,7 +169,7 @@ void source_warn(const struct source *s, const char *dir, const struct tree *t)
                 "--exclude .git\n",
                 buf_text(&git_dir.text));
     }
-    if (chmod_blocks_directories(&s->chmod))
+    if (has_blocked_directory(s, t))
         fputs("raftctl: warning: --chmod applies to directories too, so the group or others cannot reach the files in them; give "
               "directories their own mode, as in D750,F640\n",
               stderr);

@@ -105,12 +105,21 @@ static void change_mode(const struct chmod_rules *r, mode_t *mode)
         *mode |= S_IRWXU;
 }
 
-bool chmod_blocks_directories(const struct chmod_rules *r)
+static bool is_list_only(mode_t mode)
 {
-    mode_t mode = S_IFDIR | 0755;
+    return S_ISDIR(mode) && ((mode & (S_IRGRP | S_IXGRP)) == S_IRGRP || (mode & (S_IROTH | S_IXOTH)) == S_IROTH);
+}
 
-    change_mode(r, &mode);
-    return (mode & (S_IRGRP | S_IXGRP)) == S_IRGRP || (mode & (S_IROTH | S_IXOTH)) == S_IROTH;
+bool chmod_blocks_directory(const struct chmod_rules *r, mode_t mode)
+{
+    mode_t public_dir = S_IFDIR | 0755, private_dir = S_IFDIR | 0700;
+
+    if (!is_list_only(mode))
+        return false;
+    /* The rules are the cause only if they remove x and leave r, or add r without x. */
+    change_mode(r, &public_dir);
+    change_mode(r, &private_dir);
+    return is_list_only(public_dir) || is_list_only(private_dir);
 }
 
 void chmod_apply(const struct chmod_rules *r, struct manifest *plan)

@@ -13,8 +13,8 @@ struct chmod_rules {
 
 /* Fails for a syntax error, and for rules that can set a set-ID bit other than the set-group-ID bit of a directory. */
 enum status chmod_validate(const struct chmod_rules *r, struct error *ret_error) MUST_CHECK;
-/* Returns whether valid rules let the group or others list a directory of mode 0755, but not reach its files, as "640" does. */
-bool chmod_blocks_directories(const struct chmod_rules *r);
+/* Returns whether valid rules let the group or others list a directory but not reach its files, as "640" does. `mode` is their result. */
+bool chmod_blocks_directory(const struct chmod_rules *r, mode_t mode);
 /* Applies valid rules to the files and directories of a plan. A directory stays accessible to its owner. */
 void chmod_apply(const struct chmod_rules *r, struct manifest *plan);
 

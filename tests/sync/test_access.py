@@ -195,6 +195,16 @@ def test_chmod_that_keeps_readers_out_of_directories_is_reported(node, publish, 
     assert not subprocess.run(one_file, capture_output=True, text=True, check=True).stderr
 
 
+@pytest.mark.parametrize(("mode", "rules", "count"), [(0o700, "g+r", 1), (0o750, "a+r", 1), (0o700, "g+rX", 0), (0o755, "a+r", 0), (0o740, "F640", 0)])
+def test_the_chmod_warning_depends_on_the_mode_of_the_directory(node, tmp_path, mode, rules, count):
+    source = fill(tmp_path / "source", {"dir/a": "1"})
+    (source / "dir").chmod(mode)
+    raftctl.run(node, "publish", source, "/app")
+    assert warnings(node, tmp_path / "app", f"--chmod={rules}").count("as in D750,F640") == count
+    command = raftctl.command(node, "publish", source, "/app", f"--chmod={rules}")
+    assert subprocess.run(command, capture_output=True, text=True, check=True).stderr.count("as in D750,F640") == count
+
+
 def test_chmod_applies_to_rendered_files_and_is_checked(node, publish, tmp_path):
     publish({"a": "1"})
     once(node, tmp_path / "sudoers", "--chmod=440", "--render=cp a $RAFTFS_OUTPUT", "--check=test $(stat -c %a sudoers) = 440", path="/app/a")

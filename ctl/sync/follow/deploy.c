@@ -133,10 +133,8 @@ static void warn_of_wider_modes(struct mirror *m, const struct manifest *plan)
 /* A sync of one file, or into directories that exist already, sets the mode of no directory. */
 static void warn_of_blocked_directory(struct mirror *m, const struct manifest *plan)
 {
-    if (!chmod_blocks_directories(&m->options.chmod))
-        return;
     for (const struct manifest_entry *e = plan->entries; e < plan->entries + plan->count; e++)
-        if (S_ISDIR(e->mode) && !e->is_shared) {
+        if (!e->is_shared && chmod_blocks_directory(&m->options.chmod, e->mode)) {
             log_warning("sync.directory_blocked",
                         "--chmod applies to directories too, so the group or others cannot reach the files in them; give directories "
                         "their own mode, as in D750,F640 dir=\"%s\" mode=%04o",
