@@ -23,6 +23,7 @@ cat >tests/run-pytest <<'END'
 #!/bin/sh
 echo "${RAFTFS_TIER-} ${RAFTFS_SEED-} $*" >>calls
 echo "TOLERATED 2 trial: a late reply"
+echo "SKIPPED missing peer: etcd"
 case $1 in *bad.py) exit 1 ;; *skipped.py) exit 77 ;; esac
 END
 chmod 755 tests/run-pytest
@@ -48,6 +49,7 @@ scripts/soak 0 tests/fs/test_bad.py >out 2>&1 || true
 grep -q '^time: .* store$' out || fail "the summary names no trials"
 grep -q '^tolerated  *6 times: trial: a late reply$' out || fail "the summary does not add up the uses of an exception"
 scripts/soak 0 >out 2>&1 || fail "the default trials failed"
+grep -q 'skipped: missing peer: etcd$' out || fail "a trial that passed hid its skipped cases"
 for arguments in '' soon '1 typo' '--repeat store' '--repeat tests/fs/test_skipped.py 1'; do
     # shellcheck disable=SC2086 # several words
     ! scripts/soak $arguments >out 2>&1 || fail "scripts/soak $arguments did not fail"
