@@ -125,9 +125,10 @@ enum status command_run(const struct command *c, int argc, char **argv, int *ret
     struct option_row *rows;
     struct option_table table = make_table(c, parsed_offset, argc, &rows);
     struct option_texts texts = {0};
+    struct client_sources sources = {0};
     struct command_call call = {.conf = conf, .client = &(struct client){0}, .table = &table, .texts = &texts, .argc = argc, .argv = argv};
     struct buf warnings = {0};
-    enum status st = c->kind < COMMAND_LOCAL ? client_parse(&table, conf, argc, argv, &texts, &warnings, ret_error)
+    enum status st = c->kind < COMMAND_LOCAL ? client_parse(&table, conf, argc, argv, &texts, &sources, &warnings, ret_error)
                                              : options_parse(&table, conf, argc, argv, NULL, &texts, &warnings, ret_error);
 
     command_print_warnings(buf_slice(&warnings));
@@ -141,6 +142,7 @@ enum status command_run(const struct command *c, int argc, char **argv, int *ret
     if (st == ST_OK)
         *ret_exit_status = call.exit_status;
     option_texts_fini(&texts);
+    client_sources_fini(&sources);
     free(rows);
     free(conf);
     return st;

@@ -113,23 +113,23 @@ void client_hide_secrets(const struct option_table *table, int argc, char **argv
 }
 
 /* Sets the options that CLIENT_DEFAULTS_FILE has and that the user has not given. */
-static enum status apply_defaults(const struct option_table *table, void *conf, int argc, char **argv, char **variables,
+static enum status apply_defaults(const struct option_table *table, void *conf, int argc, char **argv, struct client_sources *sources,
                                   struct error *ret_error)
 {
-    static struct env_file file; /* the strings in conf point into it */
+    struct env_file *file = &sources->defaults;
+    char **variables = sources->variables;
     enum status st;
 
     if (options_given(table, argc, argv, variables, "endpoints")) /* this machine's certificate is not for arbitrary servers */
         return ST_OK;
     if (access(CLIENT_DEFAULTS_FILE, F_OK) < 0) /* also EACCES: the directory may be private, and hold only the files of a mount */
         return ST_OK;
-    env_file_fini(&file);
-    st = env_file_read(&file, CLIENT_DEFAULTS_FILE, ret_error);
+    st = env_file_read(file, CLIENT_DEFAULTS_FILE, ret_error);
     ((struct client_conf *)conf)->uses_defaults = true;
     for (size_t i = 0; st == ST_OK && i < sizeof default_options / sizeof *default_options; i++) {
-        const char *name = default_options[i].name, *value = env_file_get(&file, default_options[i].variable);
+        const char *name = default_options[i].name, *value = env_file_get(file, default_options[i].variable);
         if (strcmp(name, "endpoints") == 0)
-            value = machine_endpoints_text(&file);
+            value = machine_endpoints_text(file);
         if (value && !options_given(table, argc, argv, variables, name))
             st = options_apply(options_find(table, slice_of_text(name)), conf, CLIENT_DEFAULTS_FILE ": ", value, NULL, ret_error);
     }
@@ -137,13 +137,13 @@ static enum status apply_defaults(const struct option_table *table, void *conf, 
 }
 
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct option_texts *texts,
-                         struct buf *ret_warnings, struct error *ret_error)
+                         struct client_sources *sources, struct buf *ret_warnings, struct error *ret_error)
 {
-    static char **variables; /* the strings in conf point into them, so they outlive the call */
+    char **variables = options_environment(table, environ);
     size_t kept = 0;
     enum status st;
 
-    variables = options_environment(table, environ);
+    sources->variables = variables;
     client_hide_secrets(table, argc, argv);
     for (size_t i = 0; variables[i]; i++)
         if (!is_ignored_variable(variables[i]))
@@ -151,7 +151,13 @@ enum status client_parse(const struct option_table *table, void *conf, int argc,
     variables[kept] = NULL;
     st = options_parse(table, conf, argc, argv, variables, texts, ret_warnings, ret_error);
     ((struct client_conf *)conf)->counts_silence = st == ST_OK && !options_given(table, argc, argv, variables, "command-timeout");
-    return st == ST_OK ? apply_defaults(table, conf, argc, argv, variables, ret_error) : st;
+    return st == ST_OK ? apply_defaults(table, conf, argc, argv, sources, ret_error) : st;
+}
+
+void client_sources_fini(struct client_sources *s)
+{
+    free(s->variables);
+    env_file_fini(&s->defaults);
 }
 
 /* ---- connecting ---- */

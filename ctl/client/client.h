@@ -6,6 +6,7 @@
 #ifndef CTL_CLIENT_CLIENT_H
 #define CTL_CLIENT_CLIENT_H
 
+#include "common/env_file.h"
 #include "common/options.h"
 #include "ctl/client/methods.h"
 #include "fskeys/advice.h"
@@ -34,12 +35,19 @@ struct client_conf {
 /* Both fill a struct client_conf. client_options adds the options of etcdctl that raftctl ignores or rejects. */
 extern const struct option_table client_connection_options, client_options;
 
+/* Owns the strings of a struct client_conf that are not from the command line. It starts zeroed. */
+struct client_sources {
+    char **variables;
+    struct env_file defaults;
+};
+void client_sources_fini(struct client_sources *s);
+
 /*
  * Parses a command's options like options_parse. Ignores variables that only etcdctl uses.
  * If no endpoints are given, CLIENT_DEFAULTS_FILE supplies them and the TLS files.
  */
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct option_texts *texts,
-                         struct buf *ret_warnings, struct error *ret_error) MUST_CHECK;
+                         struct client_sources *sources, struct buf *ret_warnings, struct error *ret_error) MUST_CHECK;
 
 /* Overwrites passwords and tokens where ps reads them, and puts copies into argv. client_parse does this itself. */
 void client_hide_secrets(const struct option_table *table, int argc, char **argv);

@@ -12,6 +12,7 @@
 
 #include "common/clock.h"
 #include "common/options.h"
+#include "common/mem.h"
 #include "ctl/client/client.h"
 #include "ctl/config/commands.h"
 #include "ctl/data/save.h"
@@ -27,11 +28,9 @@
 char **__wrap_options_environment(const struct option_table *table, char **envp);
 char **__wrap_options_environment(const struct option_table *table, char **envp)
 {
-    static char *none[1];
-
     (void)table;
     (void)envp;
-    return none;
+    return mem_zero(sizeof(char *));
 }
 
 void __real_loop_run_once(struct loop *l, int max_wait_ms);
