@@ -3,8 +3,12 @@
 
 #include <string.h>
 
+#include "ctl/client/retry.h"
 #include "proto/strings.h"
 #include "proto/wire.h"
+
+#define REPEATS_MAX 8
+#define REPEAT_PAUSE_NS (100 * NS_PER_MS)
 
 static bool has_header(const ProtobufCMessage *m)
 {
@@ -37,6 +41,17 @@ enum status rpc_call(struct client *c, enum rpc_method method, struct slice requ
 enum status rpc_send(struct client *c, enum rpc_method method, struct slice request, struct error *ret_error)
 {
     return rpc_call(c, method, request, NULL, NULL, ret_error);
+}
+
+/* A store that shows no sign of life gets one more attempt, because each can take the whole timeout. */
+bool rpc_should_repeat(struct client *c, enum status st, unsigned *repeats)
+{
+    bool is_alive = st == ST_TIMEOUT || st == ST_TOO_MANY_REQUESTS || c->quorum == QUORUM_HAS_LEADER;
+
+    if (!status_has_rule(st, RETRY_LATER) || c->quorum == QUORUM_LOST || *repeats >= (is_alive ? REPEATS_MAX : 1))
+        return false;
+    retry_pause(c->loop, ++*repeats * REPEAT_PAUSE_NS);
+    return true;
 }
 
 enum status rpc_revoke_lease(struct client *c, int64_t id, struct error *ret_error)

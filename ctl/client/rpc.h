@@ -14,6 +14,11 @@ enum status rpc_call(struct client *c, enum rpc_method method, struct slice requ
                      struct error *ret_error) MUST_CHECK;
 /* Sends a request, and ignores the content of its response. */
 enum status rpc_send(struct client *c, enum rpc_method method, struct slice request, struct error *ret_error) MUST_CHECK;
+/*
+ * Returns true, after a pause, if a write that is safe to repeat should be sent again after the result `st`. A member that has just applied
+ * a large commit can time out on the next write. *repeats starts at 0.
+ */
+bool rpc_should_repeat(struct client *c, enum status st, unsigned *repeats);
 /* Fails with ST_LEASE_NOT_FOUND if the lease has already ended. ret_error is NULL if the caller can leave the lease to expire instead. */
 enum status rpc_revoke_lease(struct client *c, int64_t id, struct error *ret_error);
 /* Gets the status of the connected member. Only the numbers in *ret_status are valid. */

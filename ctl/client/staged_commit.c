@@ -2,6 +2,7 @@
 #include "ctl/client/staged_commit.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "common/clock.h"
 #include "common/limits.h"
@@ -386,8 +387,15 @@ enum status staged_commit_run(struct staged_commit *s, struct client *c, int64_t
 void staged_commit_discard(struct client *c, struct slice directory, Raftfs__Chunks *chunks)
 {
     Raftfs__CommitRequest request = commit_request(directory, chunks);
-    struct error ignored;
+    struct error why;
+    unsigned repeats = 0;
+    enum status st;
 
     request.discard = true;
-    (void)call(c, RPC_COMMIT, &request.base, NULL, NULL, &ignored);
+    do
+        st = call(c, RPC_COMMIT, &request.base, NULL, NULL, &why);
+    while (rpc_should_repeat(c, st, &repeats));
+    if (status_has_rule(st, RETRY_LATER))
+        fprintf(stderr, "raftctl: warning: the canceled rollback may take up space until its lease ends (see raftctl leases): %s\n",
+                why.text);
 }

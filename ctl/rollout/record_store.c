@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
+#include "common/rng.h"
 #include "ctl/rollout/plan_store.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
@@ -205,15 +206,24 @@ struct attempt {
     struct error refusal;  /* why the records cannot be written */
 };
 
-/* raftd requires a lease for every staging key. This one never expires. */
+/* raftd requires a lease for every staging key. This one never expires, so raftctl chooses its ID: a lost response must not hide it. */
 static void grant_lease(struct attempt *a, struct client *c)
 {
-    const Etcdserverpb__LeaseGrantResponse *response = NULL;
+    int64_t id = (int64_t)(rng_seed_from_system() >> 1 | 1);
     struct buf request = {0};
+    struct error why;
+    unsigned repeats = 0;
+    enum status st;
 
     wire_int(&request, 1, ENDLESS_TTL_S);
-    if (rpc_call(c, RPC_LEASE_GRANT, buf_slice(&request), &a->records.keys.arena, &response, &a->refusal) == ST_OK)
-        a->put.lease = response->id;
+    wire_int(&request, 2, id);
+    do
+        st = rpc_send(c, RPC_LEASE_GRANT, buf_slice(&request), &why);
+    while (rpc_should_repeat(c, st, &repeats));
+    if (st == ST_OK || (st == ST_LEASE_EXISTS && repeats))
+        a->put.lease = id;
+    else
+        a->refusal = why;
     buf_fini(&request);
 }
 
@@ -240,18 +250,47 @@ static enum status begin_attempt(struct attempt *a, const struct record_edit *e,
     return ST_OK;
 }
 
-/* Returns the new revision, or 0 after a conflict or a refusal. */
+/* Returns the revision at which the key got the attempt's value, or 0. */
+static int64_t find_own_put(const struct attempt *a, struct client *c)
+{
+    struct key_set k;
+    struct error ignored; /* the caller reports the failure of the put */
+    int64_t rev = 0;
+
+    key_set_init(&k);
+    if (key_set_read(&k, c, a->put.key, NONE, &ignored) == ST_OK && k.count && k.list[0]->lease == a->put.lease &&
+        slice_equal(value_of(k.list[0]), a->put.value))
+        rev = k.list[0]->mod_revision;
+    key_set_fini(&k);
+    return rev;
+}
+
+/* Returns the new revision, or 0 after a conflict or a refusal. A repeated put conflicts with its first copy, if that was committed. */
 static int64_t put_alone(struct attempt *a, struct client *c)
 {
     const Etcdserverpb__TxnResponse *response = NULL;
     struct buf request = {0};
+    struct error why = {0}, doubt = {0};
+    unsigned repeats = 0;
+    int64_t rev = 0;
+    enum status st;
 
     txn_if_mod(&request, a->put.key, a->put.old_rev);
     txn_put(&request, TXN_THEN, a->put.key, a->put.value, a->put.lease);
-    a->put.is_written =
-        rpc_call(c, RPC_TXN, buf_slice(&request), &a->records.keys.arena, &response, &a->refusal) == ST_OK && response->succeeded;
+    do {
+        st = rpc_call(c, RPC_TXN, buf_slice(&request), &a->records.keys.arena, &response, &why);
+        if (status_has_rule(st, RETRY_OUTCOME_UNKNOWN))
+            doubt = why;
+    } while (rpc_should_repeat(c, st, &repeats));
+    if (st == ST_OK && response->succeeded)
+        rev = response->header->revision;
+    else if (st == ST_OK && doubt.status != ST_OK)
+        rev = find_own_put(a, c);
+    if (!rev)
+        a->refusal = st == ST_OK || doubt.status != ST_OK ? doubt : why;
+    a->put.is_written = rev != 0;
     buf_fini(&request);
-    return a->put.is_written ? response->header->revision : 0;
+    return rev;
 }
 
 static void warn_unrecorded(const struct attempt *a)

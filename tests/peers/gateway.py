@@ -95,13 +95,13 @@ class Gateway:
             with self._changed:
                 self._standing_responses.remove(answer)
 
-    def lose_answer(self, path, for_good=False):
-        """Drops the response to the next call of this path, and closes all connections. for_good: also refuses new connections."""
+    def lose_answer(self, path, for_good=False, after=0):
+        """Lets `after` calls pass, drops the next one's response, and closes all connections. for_good: also refuses new connections."""
         if for_good:
             self._listener.shutdown(socket.SHUT_RDWR)  # also interrupts a blocked accept(2)
             self._listener.close()
         with self._changed:
-            self._refusals.append((path, LOST))
+            self._refusals += [(path, None)] * after + [(path, LOST)]
 
     @contextlib.contextmanager
     def holding(self, path):

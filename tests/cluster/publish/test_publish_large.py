@@ -10,6 +10,7 @@ import shutil
 import socket
 import subprocess
 
+import gateway
 import h2c
 import kv
 import pytest
@@ -40,6 +41,7 @@ STAGE = b"\0stage:"
 COMMIT = "/raftfs.Tree/Commit"
 LEASE = "/etcdserverpb.Lease/"
 STAGING_SECONDS = 60
+UNAVAILABLE = 14  # a gRPC code
 OLD = {f"d{i % 5}/{i}": f"old {i}" * 40 for i in range(100)}
 NEW = {**{name: value.replace("old", "new") for name, value in OLD.items() if name[1] in "01"}, "more/x/y": "1"}
 NEW |= {name: value for name, value in OLD.items() if name[1] == "2"}
@@ -168,6 +170,31 @@ def test_a_cancelled_rollback_is_deleted(node, tmp_path):
         raftctl.run(node, "revert", publish(node, tmp_path, NEW, CONFIRM), "/app")
         publish(node, tmp_path, NEW)
         assert not is_waiting(channel) and not has_garbage(channel)
+
+
+@pytest.mark.parametrize("is_committed", [False, True])
+@pytest.mark.parametrize(
+    ("verb", "method"), [("publish", "LeaseGrant"), ("publish", "Txn"), ("confirm", "Commit")], ids=["lease", "record", "discard"]
+)
+def test_a_failed_write_after_the_commit_is_repeated(node, tmp_path, verb, method, is_committed):
+    """The fault hits the last call of the method. A rehearsal in another directory counts the calls."""
+    commands = {"publish": [fill(tmp_path / "made", OLD), CONFIRM], "confirm": []}
+    with gateway.Gateway(node.client_port) as proxy:
+        for name, words in commands.items():
+            proxy.calls.clear()
+            raftctl.run(proxy.url, name, *words, "/try")
+            earlier = sum(path.endswith(method) for path in proxy.calls) - 1
+            if name == verb and is_committed:
+                proxy.lose_answer(method, after=earlier)
+            elif name == verb:
+                for after in (earlier, 0):
+                    proxy.refuse(method, UNAVAILABLE, text="etcdserver: request timed out", after=after)
+            command = raftctl.command(proxy.url, name, *words, "/app")
+            assert not subprocess.run(command, capture_output=True, timeout=2 * servers.PATIENCE_SECONDS, check=True).stderr
+    with node.channel() as channel:
+        assert values(channel) == OLD and not has_garbage(channel)
+    (record,) = json.loads(raftctl.run(node, "rollout", "/app", "--history", "--json"))
+    assert record["live"] and "@" in record["by"]
 
 
 def test_a_rollback_without_its_chunks_is_dropped(node, tmp_path, pass_deadline):  # noqa: F811
