@@ -4,6 +4,7 @@
 import os
 import pathlib
 import subprocess
+import sys
 
 import pytest
 import servers
@@ -28,6 +29,7 @@ def run(store, *words, environment=None):
     """Runs a command that must succeed, and returns its standard output."""
     done = _run(store, words, environment)
     assert done.returncode == 0, done
+    sys.stderr.write(done.stderr)  # a warning can explain a later failure
     return done.stdout
 
 
