@@ -22,5 +22,6 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - run: head -c 0 /dev/fuse # without it, the tests of the mount would only be skipped
       # Hosted runners set CI, which makes a peer that cannot be built a failure. This image has no micromamba for those of Kubernetes.
       - run: CI='' scripts/soak 60
