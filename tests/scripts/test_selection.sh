@@ -61,6 +61,10 @@ for arguments in tests/missing.py 'tests/peers tests/sync' '--all tests/sync' '-
     ! selected $arguments >out 2>&1 || fail "scripts/test $arguments did not fail"
 done
 
+# shellcheck disable=SC2016 # the stand-in expands it
+printf '#!/bin/sh\necho "${TESTS-all}"\n' >scripts/stages
+[ "$(TESTS=test_raft scripts/test --full)" = all ] || fail "a variable of the caller shrinks --full"
+
 is_recompiled() {
     touch -d '1 minute ago' before build/config.h
     configure "$@"
