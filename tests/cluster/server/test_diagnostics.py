@@ -11,7 +11,7 @@ import kv
 import members
 import pytest
 import servers
-from conftest import refused
+from conftest import SteppedCluster, refused
 from h2c import field
 from waiting import wait_until
 
@@ -46,11 +46,24 @@ def test_a_lost_quorum_is_logged_once_a_minute_with_the_unreachable_members(step
     cluster.tick_until("the quorum is back", lambda: len(lines(left, "cluster.quorum_restored")) > restored)
 
 
-def test_connected_members_without_a_leader_are_not_called_unreachable(raftd, tmp_path, clock):
-    with servers.Cluster(raftd, 2, tmp_path, clock=clock) as cluster:
+class ImpatientCluster(SteppedCluster):
+    ELECTION_TICKS = 5
+    ELECTION_SECONDS = ELECTION_TICKS * SteppedCluster.TICK_SECONDS
+
+
+def test_connected_members_without_a_leader_are_not_called_unreachable(raftd, tmp_path):
+    """Each advance is one tick. The warning takes at most 12 of them, and a silent member stays connected for at least 20."""
+    with ImpatientCluster(raftd, 2, tmp_path) as cluster:
+        cluster.tick()  # ends the outage of the start
+        before = len(lines(cluster[0], "cluster.no_leader"))
         cluster[1].pause()
-        wait_until("the warning", lambda: clock.advance(0.5) or lines(cluster[0], "cluster.no_leader"))
-        assert 'reachable=2 voters=2 unreachable=""' in lines(cluster[0], "cluster.no_leader")[-1]
+
+        def new_warnings():
+            cluster.advance(3 * cluster.ELECTION_SECONDS)
+            cluster.settle()
+            return lines(cluster[0], "cluster.no_leader")[before:]
+
+        assert 'reachable=2 voters=2 unreachable=""' in wait_until("the warning", new_warnings)[0]
 
 
 def test_a_denial_is_logged_once_with_the_user_and_the_permission(raftd, tmp_path):
