@@ -10,6 +10,7 @@
 #define OBJECT_WEIGHT 4u /* json-c allocates a hash table for each object, so an object counts as this many values */
 #define ESCAPE_BYTES 6u
 #define DIGITS "0123456789"
+#define BLANKS " \t\r\n"
 
 static size_t values_max = JSON_VALUES_MAX;
 
@@ -78,7 +79,29 @@ static size_t number_len(struct slice text)
     return is_valid ? at : 0;
 }
 
-/* Rejects what json-c accepts even in strict mode: invalid UTF-8, single quotes, malformed numbers, control characters, unsafe escapes. */
+/* Returns the length of the literal, punctuation or blank at `at`, or 0 if there is none, or if it is a trailing comma. */
+static size_t token_len(struct slice text, size_t at)
+{
+    static const char *const literals[] = {"true", "false", "null"};
+    size_t next = at + 1;
+
+    if (is_one_of(text, at, "\":{}[]" BLANKS))
+        return 1;
+    if (text.data[at] == ',') {
+        while (is_one_of(text, next, BLANKS))
+            next++;
+        return !is_one_of(text, next, "]}");
+    }
+    for (size_t i = 0; i < sizeof literals / sizeof *literals; i++)
+        if (slice_has_prefix(slice_behind(text, at), slice_of_text(literals[i])))
+            return strlen(literals[i]);
+    return 0;
+}
+
+/*
+ * Rejects invalid UTF-8, unsafe escapes, and json-c's extensions, such as comments and single quotes. Its strict mode is not used, because
+ * it differs between releases: that of 0.18 rejects every byte above 127.
+ */
 static enum status check_text(struct slice text, struct error *ret_error)
 {
     bool in_string = false;
@@ -86,17 +109,22 @@ static enum status check_text(struct slice text, struct error *ret_error)
 
     for (size_t i = 0, len; i < text.len; i += len) {
         uint8_t c = text.data[i];
-        len = c == '\\' ? escape_len(slice_behind(text, i)) : 1;
-        if (in_string ? c < 0x20 : !c || c == '\'' || c == 'N' || c == 'I')
-            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unexpected character", i);
-        if (!in_string && is_one_of(text, i, "-" DIGITS) && !(len = number_len(slice_behind(text, i))))
-            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: malformed number", i);
-        if (c == '"')
-            in_string = !in_string;
-        else if (!len)
-            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unsupported \\u escape", i);
-        else if (!in_string)
+        const char *problem = "unexpected character";
+        if (in_string && c == '\\') {
+            len = escape_len(slice_behind(text, i));
+            problem = "unsupported \\u escape";
+        } else if (in_string) {
+            len = c >= ' ';
+        } else if (is_one_of(text, i, "-" DIGITS)) {
+            len = number_len(slice_behind(text, i));
+            problem = "malformed number";
+        } else {
+            len = token_len(text, i);
             values += c == '{' ? OBJECT_WEIGHT : c == ',' || c == '[';
+        }
+        if (!len)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: %s", i, problem);
+        in_string ^= c == '"';
     }
     if (values > values_max || text.len > INT_MAX)
         return error_set(ret_error, ST_BAD_ARGUMENT, "the JSON text has too many values; split the request");
@@ -116,12 +144,15 @@ struct json_object *strict_json_parse(struct slice text, int depth_max, struct e
         return NULL;
     tokener = json_tokener_new_ex(depth_max);
     INVARIANT(tokener);
-    json_tokener_set_flags(tokener, JSON_TOKENER_STRICT); /* rejects trailing bytes */
     object = json_tokener_parse_ex(tokener, (const char *)text.data, (int)text.len);
     if (!object) {
         enum json_tokener_error why = json_tokener_get_error(tokener);
         error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: %s", json_tokener_get_parse_end(tokener),
                   json_tokener_error_desc(why == json_tokener_continue ? json_tokener_error_parse_eof : why));
+    } else if (json_tokener_get_parse_end(tokener) < text.len) {
+        error_set(ret_error, ST_BAD_ARGUMENT, "invalid JSON at byte %zu: unexpected character", json_tokener_get_parse_end(tokener));
+        json_object_put(object);
+        object = NULL;
     }
     json_tokener_free(tokener);
     return object;

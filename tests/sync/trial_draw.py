@@ -9,7 +9,7 @@ import random
 
 APP = "app"
 CONFIGS = "app/main", "app/web/site", "app/db/tables"
-EXTRAS = "app/notes", "app/web/notes"  # a change adds or deletes them, and no render command reads them
+EXTRAS = "app/notes", "app/web/résumé"  # a change adds or deletes them, and no render command reads them
 FOREIGN, RIVAL = "app/web/foreign", "app/rival/file"  # of other writers
 FILES = "base", *CONFIGS, *EXTRAS, FOREIGN, RIVAL
 

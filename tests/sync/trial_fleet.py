@@ -223,7 +223,8 @@ class Host:
     def _options(self):
         def hook(verb):
             request = f"echo {self.name} {self.starts} {verb} $$ > '{self.fleet.home}/requests'"
-            reply = f"while read pid status; do [ $pid != $$ ] || exit $status; done < '{self.home}/replies{self.starts}'"
+            end = "{ [ $status = 0 ] || echo “défaut”; exit $status; }"
+            reply = f"while read pid status; do [ $pid != $$ ] || {end}; done < '{self.home}/replies{self.starts}'"
             return f"--{verb}={request}; {reply}"
 
         plan = self.plan

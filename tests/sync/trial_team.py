@@ -80,7 +80,7 @@ class TeamTrial(Trial):
 
     def make_version(self, base, flaw=GOOD, others=()):
         """Returns the name of a new version, and the command that publishes it."""
-        name = f"v{len(self.versions)}"
+        name = f"versión{len(self.versions)}"
         files = self.versions[name] = base | dict.fromkeys(others, f"{GOOD} {name}\n") | {CONFIGS[0]: f"{flaw} {name}\n"}
         source = fill(self.home / name, files) / APP
         return name, ["publish", source, self.path, f"--message={name}", *([self.signer.sign] if self.signer else [])]

@@ -43,6 +43,7 @@ static void every_accepted_spelling_has_one_result(void **state)
         {MEMBER, "{\"ID\":18446744073709551614}", "{\"ID\":\"18446744073709551614\"}"},
         {MEMBER, "{\"peerURLs\":[\"\",\"\\\"\\n\\u00e9\"]}", "{\"peerURLs\":[\"\",\"\\\"\\u000a\xc3\xa9\"]}"},
         {COMPARE, "{\"target\":1,\"result\":9,\"create_revision\":0}", "{\"result\":9,\"target\":\"CREATE\",\"create_revision\":\"0\"}"},
+        {MEMBER, "{\"peerURLs\":[\"Jos\xc3\xa9,]\"],\"\xc3\xa9\":99999999999999999999}", "{\"peerURLs\":[\"Jos\xc3\xa9,]\"]}"},
         {RANGE, "{\"authors\":true}", "{}"},
     };
     struct buf out = {0};
@@ -61,6 +62,11 @@ static void invalid_texts_are_rejected_with_the_reason(void **state)
     } rows[] = {
         {PUT, "[]", "expected an object"},
         {PUT, "{} {}", "invalid JSON"},
+        {PUT, "{\"x\":1, }", "at byte 6"},
+        {PUT, "{\"x\":[1,]}", "at byte 7"},
+        {PUT, "{\"x\":tRUE}", "at byte 5"},
+        {PUT, "{\"x\":infinity}", "at byte 5"},
+        {PUT, "{/**/}", "at byte 1"},
         {PUT, "{'key':1}", "at byte 1"},
         {PUT, "{\"key\\u0000\":1}", "escape"},
         {PUT, "{\"key\":\"YQ=\"}", "base64"},
