@@ -14,8 +14,10 @@ AM_PROG_AR
 AC_PROG_RANLIB
 AC_SUBST([ARFLAGS], [cr])
 AC_PROG_MKDIR_P
-AC_CHECK_PROGS([PROTOC_C], [protoc-c])
-AS_IF([test -z "$PROTOC_C"], [AC_MSG_ERROR([protoc-c is missing: run scripts/install-deps])])
+dnl protobuf-c 1.5.1 deprecates its own command in favor of protoc with a plugin.
+AC_CHECK_PROGS([PROTOC_GEN_C], [protoc-gen-c])
+AC_CHECK_PROGS([PROTOC_C], [${PROTOC_GEN_C:+protoc} protoc-c])
+AS_IF([test -z "$PROTOC_C"], [AC_MSG_ERROR([the compiler of protobuf-c is missing: run scripts/install-deps])])
 AC_CHECK_PROGS([PYTHON], [python3])
 
 PKG_PROG_PKG_CONFIG([0.29])
