@@ -23,6 +23,7 @@ libctl_a_SOURCES = \
 	ctl/tree/changes.c ctl/tree/changes.h \
 	ctl/tree/chmod.c ctl/tree/chmod.h \
 	ctl/tree/directory.c \
+	ctl/tree/editor_files.c ctl/tree/editor_files.h \
 	ctl/tree/entry.c ctl/tree/entry.h \
 	ctl/tree/exclude.c ctl/tree/exclude.h \
 	ctl/tree/git.c ctl/tree/git.h \
