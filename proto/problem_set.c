@@ -28,7 +28,7 @@ void problem_set_write_metrics(const struct problem_set *set, struct metrics *ou
         const struct problem_type *type = &problem_types[id];
         if (type->scope == SCOPE_CLIENT)
             continue;
-        for (enum severity s = type->severity; s <= type->severity + (type->scope == SCOPE_HOSTS); s++) {
+        for (enum severity s = type->severity; s <= problem_severity_max(id); s++) {
             metrics_label_text(out, "code", type->code);
             metrics_label_text(out, "severity", severity_name(s));
             metrics_sample(out, set->has[id][s]);

@@ -104,6 +104,8 @@ const struct problem_type problem_types[PROBLEM_COUNT] = {
         "was modified on", "For the files, run: raftctl rollout"},
     [PROBLEM_HOSTS_MISSING] = {"hosts_missing", SEVERITY_NOTICE, SCOPE_HOSTS,
         "is no longer synced on", "Start raftctl sync there. For the last reports, run: raftctl rollout"},
+    [PROBLEM_HOSTS_OUTDATED] = {"hosts_outdated", SEVERITY_WARNING, SCOPE_HOSTS,
+        "was left outdated or failing on", "Start raftctl sync there. For retired hosts, add --forget-missing to: raftctl rollout"},
     [PROBLEM_UNREACHABLE] = {"unreachable", SEVERITY_CRITICAL, SCOPE_CLIENT,
         "",
         "Check that raftd runs on the members, and that the endpoints and the TLS options are right. After an address "
@@ -114,6 +116,16 @@ const struct problem_type problem_types[PROBLEM_COUNT] = {
         "", "Run raftctl renew on this machine, or install a new certificate."},
 };
 /* clang-format on */
+
+enum severity problem_severity_max(enum problem_id id)
+{
+    return problem_types[id].severity + (problem_types[id].scope == SCOPE_HOSTS && id != PROBLEM_HOSTS_OUTDATED);
+}
+
+bool problem_is_of_missing_hosts(const char *code)
+{
+    return strcmp(code, problem_types[PROBLEM_HOSTS_MISSING].code) == 0 || strcmp(code, problem_types[PROBLEM_HOSTS_OUTDATED].code) == 0;
+}
 
 const char *severity_name(enum severity severity)
 {

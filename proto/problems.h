@@ -7,11 +7,13 @@
 #ifndef PROTO_PROBLEMS_H
 #define PROTO_PROBLEMS_H
 
+#include <stdbool.h>
+
 enum severity { SEVERITY_OK, SEVERITY_NOTICE, SEVERITY_WARNING, SEVERITY_CRITICAL, SEVERITY_COUNT };
 
 enum problem_scope {
     SCOPE_CLUSTER,
-    SCOPE_HOSTS,  /* of one directory. It is one step more severe if it affects all of the directory's hosts */
+    SCOPE_HOSTS,  /* of one directory. See problem_severity_max */
     SCOPE_CLIENT, /* the members cannot see it, so a client adds it to the report */
 };
 
@@ -56,6 +58,7 @@ enum problem_id {
     PROBLEM_HOSTS_REJECTING,
     PROBLEM_HOSTS_MODIFIED,
     PROBLEM_HOSTS_MISSING,
+    PROBLEM_HOSTS_OUTDATED,
     PROBLEM_UNREACHABLE,
     PROBLEM_NO_REPORT,
     PROBLEM_CLIENT_CERTIFICATE,
@@ -71,6 +74,11 @@ struct problem_type {
 };
 
 extern const struct problem_type problem_types[PROBLEM_COUNT];
+
+/* Returns the severity of a problem that affects all hosts of a directory. */
+enum severity problem_severity_max(enum problem_id id);
+/* Returns whether the problem is only about hosts that do not run. Those change neither the first line of status nor .status/warnings. */
+bool problem_is_of_missing_hosts(const char *code);
 
 const char *severity_name(enum severity severity);
 /* Also accepts a health. The empty text is SEVERITY_OK, and an unknown name is a warning. */

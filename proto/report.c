@@ -117,10 +117,15 @@ void report_set_overall_health(struct arena *a, Raftfs__ClusterReport *r)
 {
     r->overall_health = r->health;
     for (size_t i = 0; i < r->n_directories; i++)
-        report_worsen(a, &r->overall_health, severity_of(r->directories[i]->health));
+        report_worsen(a, &r->overall_health, report_directory_severity(r->directories[i]));
 }
 
 /* ---- reading a report ---- */
+
+enum severity report_directory_severity(const Raftfs__DirectoryReport *d)
+{
+    return d->n_problems ? severity_of(d->problems[0]->severity) : SEVERITY_OK;
+}
 
 Raftfs__MemberReport *report_find_member(const Raftfs__ClusterReport *r, const char *id)
 {

@@ -75,6 +75,8 @@ static inline bool report_is_usual_expiry(const Raftfs__ClusterReport *r, int64_
     return r->renewed_expiry_time && expiry_s >= r->renewed_expiry_time;
 }
 
+/* Returns the severity of the directory's worst problem. */
+enum severity report_directory_severity(const Raftfs__DirectoryReport *d);
 /* Returns NULL if no member has this ID. */
 Raftfs__MemberReport *report_find_member(const Raftfs__ClusterReport *r, const char *id);
 bool report_has_text(char *const *list, size_t count, const char *text);

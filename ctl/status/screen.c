@@ -35,10 +35,20 @@ static void append_health(const char *health, struct buf *out)
         buf_append_byte(out, (uint8_t)toupper((unsigned char)*c));
 }
 
-static void append_verdict(const Raftfs__ClusterReport *r, struct buf *out)
+static enum severity severity_of_hosts(const Raftfs__ClusterReport *r, bool counts_missing)
 {
-    if (severity_of(r->overall_health) > severity_of(r->health)) {
-        append_health(r->overall_health, out);
+    for (size_t i = 0; i < r->n_problems; i++) /* the worst come first */
+        if (*r->problems[i]->path && (counts_missing || !problem_is_of_missing_hosts(r->problems[i]->code)))
+            return severity_of(r->problems[i]->severity);
+    return SEVERITY_OK;
+}
+
+static void append_verdict(const Raftfs__ClusterReport *r, bool counts_missing, struct buf *out)
+{
+    enum severity hosts = severity_of_hosts(r, counts_missing);
+
+    if (hosts > SEVERITY_NOTICE && hosts > severity_of(r->health)) {
+        append_health(severity_name(hosts), out);
         buf_append_text(out, " on hosts; cluster ");
     }
     append_health(r->health, out);
@@ -213,9 +223,9 @@ static void append_facts(const Raftfs__ClusterReport *r, struct buf *out)
         buf_printf(out, LABEL "%s\n", "Certificates", r->certificate_expiry_time ? "expired" : r->is_limited ? "unknown" : "none");
 }
 
-void screen_format(const Raftfs__ClusterReport *r, bool shows_all, struct buf *out)
+void screen_format(const Raftfs__ClusterReport *r, bool shows_all, bool counts_missing, struct buf *out)
 {
-    append_verdict(r, out);
+    append_verdict(r, counts_missing, out);
     append_problems(r, shows_all, out);
     if (!r->n_members)
         return;

@@ -6,7 +6,10 @@
 #include "common/buf.h"
 #include "proto/report.h"
 
-/* Without shows_all, the lists of replicas, publications and problems of hosts are shortened to fit a screen. */
-void screen_format(const Raftfs__ClusterReport *r, bool shows_all, struct buf *out);
+/*
+ * Without shows_all, the lists of replicas, publications and problems of hosts are shortened to fit a screen.
+ * counts_missing: missing hosts change the first line.
+ */
+void screen_format(const Raftfs__ClusterReport *r, bool shows_all, bool counts_missing, struct buf *out);
 
 #endif

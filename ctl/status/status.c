@@ -54,7 +54,7 @@ static enum status print_report(const struct status_conf *conf, const Raftfs__Cl
     if (conf->is_json)
         format_json(r, a, &text);
     else
-        screen_format(r, conf->shows_all, &text);
+        screen_format(r, conf->shows_all, conf->fails_on_hosts, &text);
     buf_append_text(&text, conf->watches && !conf->is_json && !redraws ? "\n" : "");
     is_written = fputs(buf_text(&text), stdout) >= 0 && fflush(stdout) == 0;
     buf_fini(&text);

@@ -8,6 +8,7 @@
 #include "common/mem.h"
 #include "ctl/client/rpc.h"
 #include "ctl/rollout/fleet.h"
+#include "ctl/tree/listing.h"
 #include "fskeys/ns.h"
 #include "proto/fields.h"
 #include "proto/page.pb-c.h"
@@ -104,18 +105,38 @@ static enum status append_version(struct client *c, struct slice scope, struct a
 
 /* ---- the hosts ---- */
 
+/* Only the verdict on missing hosts depends on the files, so other directories are not listed. */
+static enum status add_directory(struct survey *s, struct client *c, const struct fleet *f, size_t first, size_t end,
+                                 struct error *ret_error)
+{
+    struct listing l = {0};
+    struct host_tally tally;
+    bool has_missing = false, is_listed;
+    enum status st;
+
+    for (size_t i = first; i < end; i++)
+        has_missing |= !f->hosts[i].is_alive;
+    st = has_missing ? listing_read(&l, c, f->hosts[first].prefix, 0, ret_error) : ST_OK;
+    is_listed = has_missing && st == ST_OK;
+    host_tally_init(&tally, &s->arena, f->hosts[first].prefix, is_listed ? &l.version : NULL);
+    tally.is_deleted = is_listed && l.first_file == l.keys.count;
+    for (size_t i = first; i < end; i++)
+        host_tally_add(&tally, f->hosts[i].name, &f->hosts[i].report, f->hosts[i].is_alive);
+    s->directories = field_grow(&s->arena, s->directories, s->count);
+    s->directories[s->count++] = host_tally_finish(&tally);
+    listing_fini(&l);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
 static enum status read_hosts(struct survey *s, struct client *c, struct slice scope, struct error *ret_error)
 {
     struct fleet f;
     enum status st = fleet_read(&f, c, slice_behind(scope, strlen(ROLLOUT_KEY_BEGIN)), FLEET_RANGE, ret_error);
 
     for (size_t first = 0, end = 0; st == ST_OK && first < f.count; first = end) {
-        struct host_tally tally;
-        host_tally_init(&tally, &s->arena, f.hosts[first].prefix, NULL);
-        for (; end < f.count && slice_equal(f.hosts[end].prefix, f.hosts[first].prefix); end++)
-            host_tally_add(&tally, f.hosts[end].name, &f.hosts[end].report, f.hosts[end].is_alive);
-        s->directories = field_grow(&s->arena, s->directories, s->count);
-        s->directories[s->count++] = host_tally_finish(&tally);
+        while (end < f.count && slice_equal(f.hosts[end].prefix, f.hosts[first].prefix))
+            end++;
+        st = add_directory(s, c, &f, first, end, ret_error);
     }
     s->next_read_ns += (int64_t)f.count * (NS_PER_S / SURVEY_HOSTS_PER_S);
     fleet_fini(&f);

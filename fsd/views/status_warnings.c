@@ -20,7 +20,7 @@ static void append_host_problems(const Raftfs__ClusterReport *report, struct buf
     for (enum severity s = SEVERITY_CRITICAL; s > SEVERITY_NOTICE; s--)
         for (unsigned id = 0; id < PROBLEM_COUNT; id++) {
             const struct problem_type *type = &problem_types[id];
-            if (type->scope == SCOPE_HOSTS && set.has[id][s])
+            if (type->scope == SCOPE_HOSTS && set.has[id][s] && !problem_is_of_missing_hosts(type->code))
                 buf_printf(out, "%s %s: a directory %s %s of its hosts. " RUN_STATUS "\n", severity_name(s), type->code, type->title,
                            s > type->severity ? "all" : "some");
         }

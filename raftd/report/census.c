@@ -51,6 +51,7 @@ struct census {
     struct buf from, end; /* the keys that the step has still to visit */
     struct buf prefix, begin, scratch;
     struct mvcc_mod_range files, reports;
+    bool has_files;
     bool is_reusable; /* the verdict is complete, and no report has been written since the scan */
     int64_t read_count;
     struct tree_version tree;
@@ -167,11 +168,18 @@ static void find_directory(struct census *c)
     buf_clear(&c->begin);
     report_key(prefix, slice_of(NULL, 0), &c->begin);
     c->files = c->reports = (struct mvcc_mod_range){0};
+    begin_step(c, STEP_SCAN_FILES, buf_slice(&c->prefix));
+}
+
+static void begin_attributes(struct census *c)
+{
+    c->has_files = c->files.keys > 0;
     attributes_key(true, buf_slice(&c->prefix), &c->scratch);
     count_own_key(c);
     attributes_stamp_key(buf_slice(&c->prefix), &c->scratch);
     count_own_key(c);
-    begin_step(c, STEP_SCAN_FILES, buf_slice(&c->prefix));
+    attributes_below(buf_slice(&c->prefix), &c->scratch);
+    begin_step(c, STEP_SCAN_ATTRIBUTES, buf_slice(&c->scratch));
 }
 
 /* Returns whether the step is complete. */
@@ -192,7 +200,7 @@ static void keep_verdict(struct census *c, Raftfs__DirectoryReport d)
 
     if (arena_bytes(&r->arena) > CENSUS_BYTES_MAX / 2)
         d.n_hosts = 0;
-    if (arena_bytes(&r->arena) > CENSUS_BYTES_MAX - CENSUS_RESERVE_BYTES && severity_of(d.health) < SEVERITY_WARNING) {
+    if (arena_bytes(&r->arena) > CENSUS_BYTES_MAX - CENSUS_RESERVE_BYTES && report_directory_severity(&d) < SEVERITY_WARNING) {
         r->gap = TOO_MANY;
     } else if (d.host_count) {
         r->entries = mem_grow(r->entries, &r->cap, r->count + 1, sizeof *r->entries);
@@ -245,6 +253,7 @@ static void begin_reading(struct census *c)
         c->tree.read_rev = c->tree.changed_rev;
     /* With a NUL in the prefix, the scan may have counted the attributes of another directory (fskeys/reserved_ranges.h). */
     host_tally_init(&c->tally, &c->tally_arena, prefix, memchr(prefix.data, 0, prefix.len) ? NULL : &c->tree);
+    c->tally.is_deleted = !c->has_files;
     begin_step(c, STEP_READ, buf_slice(&c->begin));
 }
 
@@ -283,8 +292,7 @@ static void run_step(struct census *c)
     if (c->step == STEP_FIND) {
         find_directory(c);
     } else if (c->step == STEP_SCAN_FILES && scan(c, &c->files)) {
-        attributes_below(buf_slice(&c->prefix), &c->scratch);
-        begin_step(c, STEP_SCAN_ATTRIBUTES, buf_slice(&c->scratch));
+        begin_attributes(c);
     } else if (c->step == STEP_SCAN_ATTRIBUTES && scan(c, &c->files)) {
         begin_step(c, STEP_SCAN_REPORTS, buf_slice(&c->begin));
     } else if (c->step == STEP_SCAN_REPORTS && scan(c, &c->reports)) {

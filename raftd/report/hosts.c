@@ -10,6 +10,7 @@
 
 #define NAME_BYTES_SHOWN 128u
 #define ERROR_BYTES_SHOWN 768u
+#define DELETED_REMEDY "The directory does not exist. To forget its hosts, add --forget-missing to: raftctl rollout"
 #define NO_PROBLEM PROBLEM_COUNT
 
 static const struct {
@@ -91,9 +92,21 @@ static Raftfs__HostReport *describe_host(struct arena *a, struct slice name, con
     return h;
 }
 
+static void add_affected(struct arena *a, struct affected_hosts *hosts, struct slice name)
+{
+    if (hosts->count < HOSTS_NAMED_MAX)
+        hosts->names[hosts->count] = copy_escaped(a, name, NAME_BYTES_SHOWN);
+    hosts->count++;
+}
+
+static bool is_outdated(const struct host_tally *t, const struct report *r)
+{
+    return r->health == HEALTH_FAILING || (r->error.len && !r->is_modified) || (t->tree && !report_has_seen(r, t->tree));
+}
+
 void host_tally_add(struct host_tally *t, struct slice name, const struct report *r, bool is_alive)
 {
-    /* A missing host may be retired, so its last report does not count. The error of a modified host only names the files. */
+    /* A missing host may be retired, so it does not count as failing. The error of a modified host only names the files. */
     const bool applies[TALLY_STATE_COUNT] = {
         [TALLY_UNHEALTHY] = is_alive && r->health == HEALTH_FAILING,
         [TALLY_REJECTED] = is_alive && r->error.len && !r->is_modified,
@@ -109,10 +122,10 @@ void host_tally_add(struct host_tally *t, struct slice name, const struct report
         if (!applies[state])
             continue;
         worst = &t->groups[state];
-        if (worst->affected_count < HOSTS_NAMED_MAX)
-            worst->names[worst->affected_count] = copy_escaped(t->arena, name, NAME_BYTES_SHOWN);
-        worst->affected_count++;
+        add_affected(t->arena, &worst->affected, name);
     }
+    if (!is_alive && !t->is_deleted && is_outdated(t, r))
+        add_affected(t->arena, &t->outdated, name);
     if (worst->count < HOSTS_LISTED_MAX)
         worst->listed[worst->count] = describe_host(t->arena, name, r, is_alive);
     worst->count++;
@@ -121,32 +134,38 @@ void host_tally_add(struct host_tally *t, struct slice name, const struct report
 
 /* ---- the directory ---- */
 
-/* Adds the problem of a state, and returns its severity. */
-static enum severity add_problem(struct host_tally *t, enum tally_state state)
+/* Adds a problem, and returns its severity. */
+static enum severity add_problem(struct host_tally *t, enum problem_id id, const struct affected_hosts *g)
 {
-    const struct problem_type *type = &problem_types[states[state].problem];
-    const struct host_group *g = &t->groups[state];
+    const struct problem_type *type = &problem_types[id];
+    bool is_missing = problem_is_of_missing_hosts(type->code);
     Raftfs__DirectoryReport *d = t->directory;
-    unsigned total = d->host_count - (state == TALLY_MISSING ? 0 : t->groups[TALLY_MISSING].count);
-    enum severity severity = type->severity + (g->affected_count == total);
+    unsigned total = d->host_count - (is_missing ? 0 : t->groups[TALLY_MISSING].count);
+    enum severity severity = g->count == total && !(is_missing && t->is_deleted) ? problem_severity_max(id) : type->severity;
     struct buf text = {0};
     Raftfs__Problem *p;
 
-    buf_printf(&text, "%s %s %u of %u %shost%s", d->path, type->title, g->affected_count, total, state == TALLY_MISSING ? "" : "running ",
+    buf_printf(&text, "%s %s %u of %u %shost%s", d->path, type->title, g->count, total, is_missing ? "" : "running ",
                total == 1 ? "" : "s");
-    for (unsigned i = 0; i < g->affected_count && i < HOSTS_NAMED_MAX; i++)
+    for (unsigned i = 0; i < g->count && i < HOSTS_NAMED_MAX; i++)
         buf_printf(&text, "%s %s", i ? "," : ":", g->names[i]);
-    if (g->affected_count > HOSTS_NAMED_MAX)
-        buf_printf(&text, " and %u more", g->affected_count - HOSTS_NAMED_MAX);
-    p = report_new_problem(t->arena, states[state].problem, buf_text(&text));
+    if (g->count > HOSTS_NAMED_MAX)
+        buf_printf(&text, " and %u more", g->count - HOSTS_NAMED_MAX);
+    p = report_new_problem(t->arena, id, buf_text(&text));
     buf_clear(&text);
-    buf_printf(&text, "%s ", type->remedy);
+    if (id == PROBLEM_HOSTS_REJECTING || id == PROBLEM_HOSTS_UNHEALTHY) {
+        buf_append_text(&text, "If an edit is the cause, raftctl undo ");
+        escape_shell_word(path_of(d), &text);
+        buf_append_text(&text, " --edits takes it back. ");
+    }
+    buf_printf(&text, "%s ", is_missing && t->is_deleted ? DELETED_REMEDY : type->remedy);
     escape_shell_word(path_of(d), &text);
     p->remedy = report_text(t->arena, buf_text(&text));
     p->severity = report_text(t->arena, severity_name(severity));
     p->path = d->path;
     report_merge_problems(t->arena, &d->problems, &d->n_problems, &p, 1);
-    report_worsen(t->arena, &d->health, severity);
+    if (id != PROBLEM_HOSTS_OUTDATED) /* raftctl 0.7.0 would show it in its first line */
+        report_worsen(t->arena, &d->health, severity);
     buf_fini(&text);
     return severity;
 }
@@ -175,8 +194,10 @@ Raftfs__DirectoryReport *host_tally_finish(struct host_tally *t)
 {
     for (enum tally_state state = 0; state < TALLY_STATE_COUNT; state++) {
         enum severity severity = state == TALLY_APPLIED ? SEVERITY_OK : SEVERITY_NOTICE;
-        if (states[state].problem != NO_PROBLEM && t->groups[state].affected_count)
-            severity = add_problem(t, state);
+        if (states[state].problem != NO_PROBLEM && t->groups[state].affected.count)
+            severity = add_problem(t, states[state].problem, &t->groups[state].affected);
+        if (state == TALLY_MISSING && t->outdated.count)
+            severity = add_problem(t, PROBLEM_HOSTS_OUTDATED, &t->outdated);
         if (t->groups[state].count)
             add_group(t, state, severity);
     }
@@ -193,15 +214,10 @@ Raftfs__DirectoryReport *directory_copy(struct arena *a, const Raftfs__Directory
     return copy;
 }
 
-static int rank_of(const Raftfs__DirectoryReport *d)
-{
-    return d->n_problems ? (int)severity_of(d->problems[0]->severity) : SEVERITY_OK;
-}
-
 static int compare_directories(const void *left, const void *right)
 {
     const Raftfs__DirectoryReport *l = *(void *const *)left, *r = *(void *const *)right;
-    int order = rank_of(r) - rank_of(l);
+    int order = (int)report_directory_severity(r) - (int)report_directory_severity(l);
 
     return order ? order : slice_compare(slice_of_field(l->prefix), slice_of_field(r->prefix));
 }

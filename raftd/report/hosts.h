@@ -31,11 +31,15 @@ enum tally_state {
     TALLY_STATE_COUNT
 };
 
+struct affected_hosts {
+    unsigned count;
+    const char *names[HOSTS_NAMED_MAX];
+};
+
 struct host_group {
     unsigned count; /* of the hosts that have this state */
     Raftfs__HostReport *listed[HOSTS_LISTED_MAX];
-    unsigned affected_count; /* of the hosts that it applies to */
-    const char *names[HOSTS_NAMED_MAX];
+    struct affected_hosts affected; /* the hosts that it applies to */
 };
 
 struct host_tally {
@@ -43,9 +47,11 @@ struct host_tally {
     const struct tree_version *tree;
     Raftfs__DirectoryReport *directory;
     struct host_group groups[TALLY_STATE_COUNT];
+    struct affected_hosts outdated; /* missing, and last seen failing or with other files */
+    bool is_deleted;                /* set by the caller: the directory has no files, so its missing hosts raise no warning */
 };
 
-/* Borrows `tree`. If it is NULL, hosts are "unknown" instead of "applied" or "pending". The problems do not depend on it. */
+/* Borrows `tree`. If it is NULL, hosts are "unknown" instead of "applied" or "pending". Only hosts_outdated depends on it. */
 void host_tally_init(struct host_tally *t, struct arena *a, struct slice prefix, const struct tree_version *tree);
 void host_tally_add(struct host_tally *t, struct slice name, const struct report *r, bool is_alive);
 Raftfs__DirectoryReport *host_tally_finish(struct host_tally *t);

@@ -111,6 +111,7 @@ static void cause(enum problem_id id, Raftfs__ClusterReport *r, Raftfs__MachineR
     case PROBLEM_HOSTS_REJECTING: host->report.error = slice_of_text("check failed"); break;
     case PROBLEM_HOSTS_MODIFIED: host->report.is_modified = true; break;
     case PROBLEM_HOSTS_MISSING: host->is_missing = true; break;
+    case PROBLEM_HOSTS_OUTDATED: *host = (struct host_input){.report.health = HEALTH_FAILING, .is_missing = true}; break;
     default: break;
     }
     /* clang-format on */
@@ -160,7 +161,7 @@ int main(void)
     arena_init(&arena);
     for (enum problem_id id = 0; id < PROBLEM_COUNT; id++) {
         const struct problem_type *type = &problem_types[id];
-        for (enum severity s = type->severity; s <= type->severity + (type->scope == SCOPE_HOSTS); s++) {
+        for (enum severity s = type->severity; s <= problem_severity_max(id); s++) {
             printf("%s %s", type->code, severity_name(s));
             if (type->scope != SCOPE_CLIENT)
                 print_verdict(id, s > type->severity);

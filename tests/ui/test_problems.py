@@ -25,7 +25,8 @@ from gateway import Gateway
 
 EXIT_STATUS = {"ok": 0, "warning": 1, "critical": 2}
 ALERTS = {"critical": "RaftdCriticalProblem", "warning": "RaftdProblem"}
-SIDE_EFFECTS = {"no_quorum": {("member_down", "warning")}}
+SIDE_EFFECTS = {"no_quorum": {("member_down", "warning")}, "hosts_outdated": {("hosts_missing", "notice")}}
+ONLY_MISSING = {"hosts_missing", "hosts_outdated"}
 # With these problems of the third member, the first is needed for the quorum.
 COST_A_VOTER = """no_quorum no_leader alarm_corrupt alarm_nospace member_down member_unchecked member_unstarted member_without_leader
 peer_link_down disk_stalled member_recovering slow_link member_lagging replica_corrupt learner_not_promoted"""
@@ -85,7 +86,7 @@ def test_a_mount_agrees_and_names_no_host(node, cases):
             with gateway.answering("Cluster/Report", case.report):
                 text = pathlib.Path(mount.at(".status/warnings")).read_text()
             expected = {f"{severity} {code}" for code, severity in case.problems if severity != "notice" or code == "limited"}
-            assert {line.partition(":")[0] for line in text.splitlines()} == expected
+            assert {line.partition(":")[0] for line in text.splitlines()} == (set() if case.code in ONLY_MISSING else expected)
             assert "/app" not in text and "web1" not in text
 
 

@@ -215,7 +215,8 @@ def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(reques
         host_keys("/app/", "retired", is_alive=False, health="failing", error="no"),
         host_keys("/app/", "strict", rejected=2, error="no"),
         *(host_keys("/app/web/", f"web{i}", health="failing") for i in range(5)),
-        host_keys("/old/", "retired", is_alive=False, health="failing"),
+        host_keys("/old/", "retired", is_alive=False, seen=1000),
+        [(b"/old/file", b"")],
         host_keys(odd, "\x1b[31m\n", error="no", health="failing"),
         [(b"rollout:/junk//a", b"\xff{"), (b"rollout:/junk//a/alive", b"")],
     ]
@@ -237,6 +238,34 @@ def test_rejecting_and_unhealthy_hosts_are_named_and_keep_the_exit_status(reques
     bulk.load(node, (pair for i in range(3) for pair in host_keys(f"/more{i}/", "a", error="no")))
     wait_until("the list is cut", lambda: "and 5 more about hosts; --all lists them" in run(node, PATIENT_DIAL).stdout)
     assert run(node, "--all", PATIENT_DIAL).stdout.count(" hosts_") == 10
+
+
+@pytest.mark.parametrize("server", ["node", "released_node"])
+@pytest.mark.parametrize("last_report", [{"seen": 1}, {"seen": 1000, "error": "no"}, {"seen": 1000, "health": "failing"}], ids=str)
+def test_missing_hosts_warn_only_on_request_and_not_after_a_deletion(request, server, last_report):
+    node = request.getfixturevalue(server)
+
+    def verdicts(*codes):
+        wait_report(node, list(codes))
+        return [(done.stdout.split()[0], done.returncode) for done in (run(node, PATIENT_DIAL), run(node, PATIENT_DIAL, "--fail-on-hosts"))]
+
+    quiet, warning = [("OK:", 0), ("OK:", 0)], [("OK:", 0), ("WARNING", 1)]
+    files = [(b"/app/file", b""), (b"\0attr:/\0app/\1", b"")]
+    bulk.load(node, [*files, *host_keys("/app/", "running"), *host_keys("/app/", "dead", is_alive=False, seen=1000)])
+    assert verdicts("no_backups", "hosts_missing") == quiet
+    bulk.load(node, host_keys("/app/", "dead", is_alive=False, **last_report))
+    assert verdicts("hosts_outdated", "no_backups", "hosts_missing") == warning
+    kv.delete(node, b"rollout:/app//running/alive")
+    assert verdicts("hosts_missing", "hosts_outdated", "no_backups") == warning
+    kv.delete(node, b"/app/file")
+    assert verdicts("no_backups", "hosts_missing") == quiet
+
+
+def test_an_outdated_host_leaves_the_first_line_of_release_0_7_alone(node):
+    bulk.load(node, [(b"/app/file", b""), *host_keys("/app/", "running"), *host_keys("/app/", "dead", is_alive=False)])
+    wait_until("the warning is exported", lambda: "hosts_outdated" in exported_problems(node))
+    screen = subprocess.check_output([programs.peer("raftctl-211a34f"), *raftctl.command(node, "status", PATIENT_DIAL)[1:]], text=True)
+    assert screen.startswith("OK: ") and "warning hosts_outdated: /app was left outdated or failing on 1 of 2 hosts: dead" in screen
 
 
 def states_of(report):
