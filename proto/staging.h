@@ -31,6 +31,7 @@
 
 #define STAGING_LOCK_NUMBER 5u    /* with the lease 0: the lock of a directory's rollouts (doc/formats/rollouts.md) */
 #define STAGING_RECORDS_NUMBER 6u /* with the lease 0: the records of its publications */
+#define ENDLESS_TTL_S 9000000000  /* of the records' lease: the longest that etcd's API allows */
 
 /* Builds the key of a chunk. `directory` ends with '/'. */
 void staging_key(struct slice directory, int64_t lease, uint32_t number, struct buf *ret_key);

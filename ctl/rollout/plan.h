@@ -15,7 +15,6 @@
 #define CANDIDATE_BYTES_MAX (256u << 20) /* of the encoded changes, which each host holds in memory */
 #define CANDIDATE_CHUNK_BYTES (256u << 10)
 #define PLAN_HOLD_S_MAX 86400
-#define ENDLESS_TTL_S 9000000000 /* the longest that etcd's API allows */
 
 enum plan_part {
     PART_PLAN = 1,

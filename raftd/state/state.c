@@ -20,6 +20,8 @@ static void on_key_changed(void *arg, const struct mvcc_kv *kv, bool is_delete)
     /* A backup or snapshot between two steps needs the leases that match the committed keys. */
     if ((s->move || s->commit) && (kv->lease || leases_owner(&s->leases, kv->key)))
         lease_view_freeze(s);
+    if (is_delete)
+        lease_note_delete(s, kv->key);
     leases_attach(&s->leases, kv->key, is_delete ? 0 : kv->lease);
     key_usage_on_change(&s->usage, kv, is_delete);
     if (!is_delete && kv->lease)
@@ -49,6 +51,7 @@ static void abandon_command(struct state *s)
     s->commit = NULL;
     lease_revocation_drop(s);
     lease_view_release(s);
+    buf_fini(&s->records_leases);
 }
 
 void state_fini(struct state *s)
@@ -97,8 +100,11 @@ void state_encode(const struct state *s, struct buf *out)
 
 void state_encode_for_backup(const struct state *s, struct buf *out)
 {
-    /* Version 9 stores nothing new, and raftctl 0.6.0 refuses even to save a backup that names it. A hold would keep the lower version. */
-    encode_at_level(s, s->members.level == LEVEL_0_7 && !s->members.hold.is_on ? LEVEL_0_6 : s->members.level, out);
+    /* Versions 9 and 10 store nothing new, and an older raftctl refuses even to save a backup that names them. */
+    bool is_like_0_6 = s->members.level == LEVEL_0_7 || s->members.level == LEVEL_0_8;
+
+    /* A hold would keep the lower version. */
+    encode_at_level(s, is_like_0_6 && !s->members.hold.is_on ? LEVEL_0_6 : s->members.level, out);
 }
 
 /* The caller frees the table. Fails with ST_CORRUPT if it is empty. */

@@ -39,6 +39,7 @@ struct state {
     struct key_amount added[FAMILY_COUNT]; /* to its user's reserved keys, by the writes that were checked so far */
     uint64_t added_leased_bytes;           /* to the names of leased keys, by those writes */
     struct chunk_table passed_leases;      /* the set of the leases to which those writes may attach keys */
+    struct buf records_leases;             /* the IDs of the leases whose key of records the command has deleted */
     struct index_bytes growth;             /* to the index, by those writes, if the command has ceilings */
     uint64_t command_bytes;                /* kv_key_memory of those writes */
     const struct index_bytes *ceilings;    /* NULL: it has none; valid only during state_apply_command */

@@ -114,6 +114,7 @@ enum apply_progress state_apply_command(struct state *s, const struct raft_entry
         mvcc_rest(s->store);
         return APPLY_CONTINUES;
     }
+    lease_end_unused(s);
     lease_view_release(s);
     if ((st != ST_CORRUPT && st != ST_IO) || PLANTED(unreadable_skipped)) {
         mvcc_end(s->store);

@@ -36,7 +36,7 @@ POLL_SECONDS = 5  # for one question among many
 RANGE = "/etcdserverpb.KV/Range"
 STATUS = "/etcdserverpb.Maintenance/Status"
 VERSION_RAISED = "(?:cluster version raised|all members know what is new)"  # a regular expression; the second text is release 0.2.0's
-LEVEL = 9  # LEVEL_NOW (raftd/state/members/cluster_version.h)
+LEVEL = 10  # LEVEL_NOW (raftd/state/members/cluster_version.h)
 PR_SET_PDEATHSIG = 1
 # Below the kernel's range for outgoing connections, so that a port stays free while its node is down; above those that take_port is asked for.
 PORTS = range(25000, 32000)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/reserved_writes.h"
 
+#include "proto/staging.h"
 #include "raftd/state/auth/rollback_rules.h"
 #include "raftd/state/kv/author.h"
 #include "raftd/state/kv/kv_commit.h"
@@ -60,8 +61,11 @@ enum status reserved_charge_lease(struct state *s, const struct kv_write *w)
 
 /* ---- reserved keys ---- */
 
-static bool has_allowed_lease(const struct key_family *f, const struct kv_write *w)
+/* etcdctl make-mirror copies no leases. Unlike a lock or a chunk, the records of a directory are not meant to expire. */
+static bool has_allowed_lease(const struct state *s, const struct key_family *f, const struct kv_write *w)
 {
+    if (s->members.level >= LEVEL_0_8 && staging_is_records(w->span.from))
+        return true;
     return f->lease == LEASE_OPTIONAL || (f->lease == LEASE_REQUIRED) == (w->lease != 0);
 }
 
@@ -95,7 +99,7 @@ enum status reserved_check_form(const struct state *s, const struct principal *w
     struct buf subject = {0};
     enum status st = ST_OK;
 
-    if (!family_parse(f, w->span.from, &subject) || (w->is_partial && !f->is_in_tree) || !has_allowed_lease(f, w) ||
+    if (!family_parse(f, w->span.from, &subject) || (w->is_partial && !f->is_in_tree) || !has_allowed_lease(s, f, w) ||
         (f->holds_rollback && !is_valid_rollback(s, buf_slice(&subject), w->value)))
         st = ST_RESERVED_KEY;
     else if (f->value_bytes_max && w->value.len > f->value_bytes_max)

@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/attributes.h"
+#include "proto/staging.h"
 #include "proto/state.pb-c.h"
 #include "proto/wire.h"
 #include "raftd/state/auth/reserved_writes.h"
@@ -50,6 +51,30 @@ enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, c
     for (size_t i = 0; i < r->n_leases; i++)
         leases_renew(&s->leases, r->leases[i], s->index, s->now_ns); /* ignores leases that have ended */
     return ST_OK;
+}
+
+/* ---- the leases of records ---- */
+
+void lease_note_delete(struct state *s, struct slice key)
+{
+    int64_t id = s->members.level >= LEVEL_0_8 && staging_is_records(key) ? leases_owner(&s->leases, key) : 0;
+
+    if (id)
+        buf_append(&s->records_leases, &id, sizeof id);
+}
+
+void lease_end_unused(struct state *s)
+{
+    for (struct slice rest = buf_slice(&s->records_leases); rest.len; rest = slice_behind(rest, sizeof(int64_t))) {
+        const struct lease *lease;
+        int64_t id;
+
+        memcpy(&id, rest.data, sizeof id);
+        lease = leases_find(&s->leases, id);
+        if (lease && !lease->key_count && lease->ttl_s == ENDLESS_TTL_S)
+            leases_remove(&s->leases, id);
+    }
+    buf_clear(&s->records_leases);
 }
 
 /* ---- the readers' view ---- */

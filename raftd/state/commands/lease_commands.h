@@ -21,6 +21,13 @@ void lease_revocation_drop(struct state *s);
 /* Revokes expired leases, except those renewed since the proposal, and applies lease checkpoints. */
 enum status lease_apply_end(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out) MUST_CHECK;
 
+/*
+ * The lease of a directory's records never expires, so it ends with their key. Call the first function before a deleted key is detached,
+ * and the second when the command is complete, because a later write of the command may still use the lease.
+ */
+void lease_note_delete(struct state *s, struct slice key);
+void lease_end_unused(struct state *s);
+
 /* Makes state_leases return the leases as they are now, until lease_view_release. Both may be called repeatedly. */
 void lease_view_freeze(struct state *s);
 void lease_view_release(struct state *s);

@@ -33,6 +33,7 @@
  *    Commands can carry ceilings for the growth of the index.
  * 8: release 0.6. Every write of a command passes one check of size, reserved keys, authority and lease.
  * 9: release 0.7. A key's time returns to the clock if it is far ahead (mvcc_correct_future_times).
+ * 10: release 0.8. The key of a directory's records needs no lease, and its endless lease ends when the key is deleted.
  */
 #define LEVEL_0_2 4u
 #define LEVEL_0_3 5u
@@ -40,7 +41,8 @@
 #define LEVEL_0_5 7u
 #define LEVEL_0_6 8u
 #define LEVEL_0_7 9u
-#define LEVEL_NOW LEVEL_0_7
+#define LEVEL_0_8 10u
+#define LEVEL_NOW LEVEL_0_8
 
 /* Returns the store format that every program of this cluster version can read. */
 static inline enum mvcc_format level_store_format(unsigned level)
