@@ -66,6 +66,7 @@ libctl_a_SOURCES = \
 	ctl/rollout/records.c ctl/rollout/records.h \
 	ctl/rollout/report.c ctl/rollout/report.h \
 	ctl/rollout/publication.c ctl/rollout/publication.h \
+	ctl/rollout/unrecorded.c ctl/rollout/unrecorded.h \
 	ctl/rollout/verdict.c ctl/rollout/verdict.h \
 	ctl/sign/allowed_signers.c ctl/sign/allowed_signers.h \
 	ctl/sign/digests.c ctl/sign/digests.h \

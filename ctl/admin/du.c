@@ -13,6 +13,7 @@
 #include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
 #include "proto/reserved.h"
+#include "proto/staging.h"
 
 #define DEPTH_MAX 1000
 
@@ -58,6 +59,8 @@ static void count(struct counter *n, const Mvccpb__KeyValue *kv)
 {
     struct slice key = slice_of_field(kv->key), rest = slice_behind(key, n->current->key.len);
 
+    if (staging_is_records(key)) /* the row of their family is for uploads and rollouts */
+        return;
     add_version(n, n->current, kv);
     for (int64_t level = 0; !n->current->family && level < n->depth && rest.len; level++) {
         slice_cut_at(&rest, '/');

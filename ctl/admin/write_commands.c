@@ -19,9 +19,10 @@
 
 struct change {
     const struct admin_args *args;
-    struct slice value;   /* put */
-    mode_t mode;          /* put: including the file type; 0: keep it */
-    struct slice removed; /* rm: the prefix of the directory, in the view; empty for a file */
+    struct slice value;     /* put */
+    mode_t mode;            /* put: including the file type; 0: keep it */
+    struct key_set records; /* rm: of the directories that it removes */
+    struct buf records_ops; /* their deletion, which is left out if the store refuses it */
     struct store_view view;
     struct buf txn;
     /* Updates of the parent directory. They are left out if the user may not write them, or if the store is full and only deletes. */
@@ -37,6 +38,7 @@ static enum status send_txn(struct change *ch, bool updates_parent, int64_t *ret
     enum status st;
 
     buf_append_slice(&request, buf_slice(&ch->txn));
+    buf_append_slice(&request, buf_slice(&ch->records_ops));
     if (updates_parent)
         buf_append_slice(&request, buf_slice(&ch->parent_ops));
     st = rpc_call(ch->view.client, RPC_TXN, buf_slice(&request), &ch->view.arena, &r, ret_error);
@@ -46,15 +48,26 @@ static enum status send_txn(struct change *ch, bool updates_parent, int64_t *ret
     return st;
 }
 
+static enum status send_with_fallback(struct change *ch, int64_t *ret_rev, struct error *ret_error)
+{
+    enum status st = send_txn(ch, true, ret_rev, ret_error);
+
+    if ((st == ST_PERMISSION_DENIED || st == ST_NO_SPACE || st == ST_INDEX_FULL) && buf_len(&ch->parent_ops))
+        return send_txn(ch, false, ret_rev, ret_error);
+    return st;
+}
+
 /* *ret_rev is 0 after a conflict with a concurrent change. */
 static enum status commit(struct change *ch, int64_t *ret_rev, struct error *ret_error)
 {
     struct client *c = ch->view.client;
-    enum status st = send_txn(ch, true, ret_rev, ret_error);
+    enum status st = send_with_fallback(ch, ret_rev, ret_error);
     struct error inner;
 
-    if ((st == ST_PERMISSION_DENIED || st == ST_NO_SPACE || st == ST_INDEX_FULL) && buf_len(&ch->parent_ops))
-        st = send_txn(ch, false, ret_rev, ret_error);
+    if ((st == ST_PERMISSION_DENIED || st == ST_TOO_MANY_OPS) && buf_len(&ch->records_ops)) {
+        buf_clear(&ch->records_ops);
+        st = send_with_fallback(ch, ret_rev, ret_error);
+    }
     if (st == ST_PERMISSION_DENIED)
         return client_explain_denial(c, ADVICE_READ_WRITE, c->scope, ret_error);
     if (!status_has_rule(st, RETRY_OUTCOME_UNKNOWN))
@@ -70,11 +83,14 @@ static enum status apply(struct change *ch, struct client *c, plan_fn plan, cons
 
     do {
         store_view_init(&ch->view, c);
+        key_set_init(&ch->records);
         st = plan(ch, ret_error);
         if (st == ST_OK)
             st = commit(ch, &rev, ret_error);
-        if (rev && ch->removed.len)
-            records_remove(c, ch->removed, rev);
+        if (rev)
+            records_finish_removal(&ch->records, c, rev);
+        key_set_fini(&ch->records);
+        buf_fini(&ch->records_ops);
         store_view_fini(&ch->view);
         buf_fini(&ch->txn);
         buf_fini(&ch->parent_ops);
@@ -252,7 +268,8 @@ static enum status delete_directory(struct change *ch, struct slice prefix, stru
     attributes_stamp_key(prefix, &key);
     txn_delete(&ch->txn, TXN_THEN, buf_slice(&key), NO_END);
     buf_fini(&key);
-    return ch->args->is_recursive ? ST_OK : require_empty(ch, prefix, value != NULL, ret_error);
+    st = records_plan_removal(&ch->records, ch->view.client, prefix, &ch->records_ops, ret_error);
+    return st != ST_OK || ch->args->is_recursive ? st : require_empty(ch, prefix, value != NULL, ret_error);
 }
 
 /* As in a mount, a directory outlives its last entry: it gets its marker if it has no key besides `name` and those below it. */
@@ -300,7 +317,6 @@ static enum status plan_rm(struct change *ch, struct error *ret_error)
     if (e.parent.len > 1 && name.len > e.parent.len)
         keep_parent(ch, e.parent, name);
     stamp_directory(ch, e.parent);
-    ch->removed = e.kind == ENTRY_DIR ? e.key : slice_of(NULL, 0);
     if (e.kind == ENTRY_DIR)
         return delete_directory(ch, e.key, ret_error);
     txn_if_mod(&ch->txn, e.key, e.kv->mod_revision);

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
@@ -279,7 +280,8 @@ static enum status mention_records(struct client *c, const char *path, bool is_l
 
     if (st == ST_OK) {
         st = records_read(&rs, c, buf_slice(&prefix), 0, ret_error);
-        records_describe_rollout(&rs, &text);
+        if (isatty(STDERR_FILENO))
+            records_describe_rollout(&rs, &text);
         if (is_log_empty && rs.count) {
             buf_append_text(&text, "for the earlier publications, run raftctl rollout --history ");
             key_to_shell_path(rs.prefix, &text);
@@ -328,7 +330,7 @@ static enum status run_log(struct command_call *call, struct error *ret_error)
         print_entries(&entries, conf->limit, conf->is_json);
     if (st == ST_OK && !entries.count)
         report_no_match(conf->words[0]);
-    if (st == ST_OK && !conf->is_json)
+    if (st == ST_OK && !conf->is_json && (!entries.count || isatty(STDERR_FILENO)))
         st = mention_records(call->client, conf->words[0], !entries.count, ret_error);
     free(entries.list);
     note_history_fini(&entries.notes);

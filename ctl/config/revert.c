@@ -369,6 +369,23 @@ static enum status parse_revision(const char *text, int64_t *ret_rev, struct err
     return ST_OK;
 }
 
+/* Scripts revert the store's current revision after a publication. After a staged commit, that is the revision of its record. */
+static enum status revert_commit_or_record(struct revert_request *q, const char *path, struct client *c, struct error *ret_error)
+{
+    struct buf prefix = {0};
+    struct error ignored; /* the revert's own error stays */
+    bool follows = false;
+    enum status st = revert_run(q, c, ret_error);
+
+    if (st == ST_NOT_FOUND && !q->is_to && path_to_prefix(path, &prefix, &ignored) == ST_OK &&
+        records_follow_commit(c, buf_slice(&prefix), q->rev, &follows, &ignored) == ST_OK && follows) {
+        q->rev--;
+        st = revert_run(q, c, ret_error);
+    }
+    buf_fini(&prefix);
+    return st;
+}
+
 static enum status run_revert(struct command_call *call, struct error *ret_error)
 {
     const struct revert_conf *conf = call->conf;
@@ -396,7 +413,7 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
         st = client_open(call->client, &conf->client, ret_error);
     call->client->scope = q.key = buf_slice(&key);
     if (st == ST_OK)
-        st = revert_run(&q, call->client, ret_error);
+        st = revert_commit_or_record(&q, path ? path : "/", call->client, ret_error);
     buf_fini(&key);
     return st;
 }

@@ -9,6 +9,7 @@
 #include "ctl/rollout/abort.h"
 #include "ctl/rollout/procedure.h"
 #include "ctl/rollout/record_text.h"
+#include "ctl/rollout/unrecorded.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
@@ -221,11 +222,36 @@ static enum status check_newest_stayed(struct undoer *u, struct error *ret_error
     return ST_STALE;
 }
 
+/* Returning to the version before the recorded publication would undo all the later ones too. */
+static enum status check_records_complete(struct undoer *u, struct error *ret_error)
+{
+    struct unrecorded later;
+    struct buf text = {0};
+    enum status st = unrecorded_find(&later, &u->records, u->client, u->live->rev, ret_error);
+
+    if (st != ST_OK || (!later.count && (!later.rolled_back_rev || u->conf->is_forced)))
+        return st;
+    if (!later.count)
+        return error_set(ret_error, ST_STALE,
+                         "the last change of %s, revision %" PRId64 ", was rolled back, so nothing was undone; add --force to undo the "
+                         "live publication, revision %" PRId64,
+                         u->path, later.rolled_back_rev, u->live->rev);
+    unrecorded_describe(&later, &text);
+    error_set(ret_error, ST_STALE,
+              "the records name revision %" PRId64 " as live, but %s; nothing was undone. Choose a version with raftctl log, and run "
+              "raftctl revert --to REVISION %s",
+              u->live->rev, buf_text(&text), u->path);
+    buf_fini(&text);
+    return ST_STALE;
+}
+
 static enum status undo_publication(struct undoer *u, struct error *ret_error)
 {
     const struct undo_conf *conf = u->conf;
-    enum status st = find_target(u, ret_error);
+    enum status st = check_records_complete(u, ret_error);
 
+    if (st == ST_OK)
+        st = find_target(u, ret_error);
     if (st == ST_OK)
         st = check_later_edits(u, ret_error);
     if (st == ST_COMPACTED)

@@ -12,6 +12,7 @@
 #include "ctl/rollout/plan_store.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
+#include "fskeys/ns.h"
 #include "proto/attributes.h"
 #include "proto/pending.h"
 #include "proto/wire.h"
@@ -130,8 +131,10 @@ enum status records_read(struct records *rs, struct client *c, struct slice pref
     rs->keys.rev = rev;
     plan_key(prefix, PART_RECORDS, &key);
     st = take_key(rs, c, &key, true, &kv, ret_error);
-    if (kv)
+    if (kv && kv->lease)
         records_decode(rs, kv);
+    else if (kv) /* a mirror has copied it, so it names the revisions of another cluster */
+        rs->last_rev = rs->key_rev = kv->mod_revision;
     if (st == ST_OK)
         st = adopt_note(rs, c, ret_error);
     for (struct record *r = rs->list; st == ST_OK && r < rs->list + rs->count; r++) {
@@ -196,6 +199,44 @@ enum status records_find_successor(const struct successor_query *q, struct clien
     return st;
 }
 
+/* Returns true if the key cannot be read. */
+static bool was_written_at(struct client *c, struct slice key, int64_t rev)
+{
+    struct key_set k;
+    struct error ignored;
+    bool was_written;
+
+    key_set_init(&k);
+    k.rev = rev;
+    was_written = key_set_read(&k, c, key, NONE, &ignored) != ST_OK || (k.count && k.list[0]->mod_revision == rev);
+    key_set_fini(&k);
+    return was_written;
+}
+
+enum status records_follow_commit(struct client *c, struct slice prefix, int64_t rev, bool *ret_follows, struct error *ret_error)
+{
+    struct slice directory;
+    struct key_set k;
+    bool follows = false;
+    enum status st;
+
+    key_set_init(&k);
+    k.rev = rev;
+    st = plan_list_overlapping(&k, c, prefix, PART_RECORDS, ret_error);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
+        struct records rs;
+        if (k.list[i]->mod_revision != rev || !plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory))
+            continue;
+        st = records_read(&rs, c, directory, rev, ret_error);
+        follows = rs.count && rs.list[rs.count - 1].rev == rev - 1 && !was_written_at(c, key_of(k.list[i]), rev - 1);
+        records_fini(&rs);
+    }
+    key_set_fini(&k);
+    if (st == ST_OK)
+        *ret_follows = follows;
+    return st;
+}
+
 /* ---- writing ---- */
 
 /* One attempt to write the records. Initialize with zeros. */
@@ -206,7 +247,7 @@ struct attempt {
     struct error refusal;  /* why the records cannot be written */
 };
 
-/* raftd requires a lease for every staging key. This one never expires, so raftctl chooses its ID: a lost response must not hide it. */
+/* Records without a lease count as mirrored. The lease never expires, so raftctl chooses its ID: a lost response must not hide it. */
 static void grant_lease(struct attempt *a, struct client *c)
 {
     int64_t id = (int64_t)(rng_seed_from_system() >> 1 | 1);
@@ -406,32 +447,60 @@ enum status records_take_over(struct client *c, struct slice prefix, struct erro
     return st;
 }
 
-/* A listing of keys is not enough, because etcd leaves their leases out. A later publication keeps its records. */
-static enum status remove_if_older(struct client *c, struct slice key, int64_t rev, struct error *ret_error)
+static void add_deletion(struct slice prefix, int64_t read_rev, struct buf *txn)
+{
+    struct buf from = {0}, end = {0}, nested = {0};
+
+    buf_append(&from, STAGING_BEGIN, sizeof STAGING_BEGIN - 1);
+    buf_append_slice(&from, prefix);
+    ns_prefix_end(buf_slice(&from), &end);
+    txn_if_all_older(&nested, buf_slice(&from), buf_slice(&end), read_rev + 1);
+    txn_delete(&nested, TXN_THEN, buf_slice(&from), buf_slice(&end));
+    txn_nest(txn, TXN_THEN, buf_slice(&nested));
+    buf_fini(&from);
+    buf_fini(&end);
+    buf_fini(&nested);
+}
+
+/* A listing of keys is not enough, because etcd leaves their leases out. */
+enum status records_plan_removal(struct key_set *records, struct client *c, struct slice prefix, struct buf *txn, struct error *ret_error)
+{
+    struct key_set staged;
+    enum status st;
+
+    key_set_init(&staged);
+    st = plan_list_staged(&staged, c, prefix, ret_error);
+    records->rev = staged.rev;
+    for (size_t i = 0; st == ST_OK && i < staged.count; i++)
+        if (staging_is_records(key_of(staged.list[i])))
+            st = key_set_read(records, c, key_of(staged.list[i]), NONE, ret_error);
+    if (records->count && records->count == staged.count)
+        add_deletion(prefix, staged.rev, txn);
+    key_set_fini(&staged);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+/* A later publication keeps its records. */
+static enum status revoke_unless_used(struct client *c, const Mvccpb__KeyValue *old, int64_t rev, struct error *ret_error)
 {
     struct key_set k;
     enum status st;
 
     key_set_init(&k);
-    st = key_set_read(&k, c, key, NONE, ret_error);
-    if (st == ST_OK && k.count && k.list[0]->mod_revision < rev)
-        st = revoke_lease(c, k.list[0]->lease, ret_error);
+    st = key_set_read(&k, c, key_of(old), NONE, ret_error);
+    if (st == ST_OK && (!k.count || k.list[0]->mod_revision < rev || k.list[0]->lease != old->lease))
+        st = revoke_lease(c, old->lease, ret_error);
     key_set_fini(&k);
     return st;
 }
 
-void records_remove(struct client *c, struct slice prefix, int64_t rev)
+void records_finish_removal(const struct key_set *records, struct client *c, int64_t rev)
 {
-    struct key_set k;
     struct error why;
-    enum status st;
 
-    key_set_init(&k);
-    st = plan_list_staged(&k, c, prefix, &why);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++)
-        if (staging_is_records(key_of(k.list[i])))
-            st = remove_if_older(c, key_of(k.list[i]), rev, &why);
-    if (st != ST_OK && (st != ST_PERMISSION_DENIED || k.count))
-        fprintf(stderr, "raftctl: warning: the directory is removed, but its records may remain: %s\n", why.text);
-    key_set_fini(&k);
+    for (size_t i = 0; i < records->count; i++)
+        if (records->list[i]->lease && revoke_unless_used(c, records->list[i], rev, &why) != ST_OK) {
+            fprintf(stderr, "raftctl: warning: the directory is removed, but its records may remain: %s\n", why.text);
+            return;
+        }
 }

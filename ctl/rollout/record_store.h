@@ -32,6 +32,9 @@ struct successor_query {
 };
 enum status records_find_successor(const struct successor_query *q, struct client *c, int64_t *ret_rev, struct buf *ret_directory,
                                    struct error *ret_error) MUST_CHECK;
+/* Finds out whether `rev` has only recorded the staged commit just before it, for a directory at, above or below `prefix`. */
+enum status records_follow_commit(struct client *c, struct slice prefix, int64_t rev, bool *ret_follows,
+                                  struct error *ret_error) MUST_CHECK;
 /* Makes the changes fail if the records of the directory were written after `rev`. */
 void records_require_unchanged(struct slice prefix, int64_t rev, struct changes *ch);
 
@@ -49,8 +52,14 @@ int64_t records_update(const struct record_edit *e, struct client *c);
 
 /* Makes this client the author of the records and the grantor of their lease, unless the directory no longer exists. */
 enum status records_take_over(struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
-/* Deletes the records at and below a directory that the revision `rev` has removed, with their leases. Prints a warning if that fails. */
-void records_remove(struct client *c, struct slice prefix, int64_t rev);
+/*
+ * Reads the keys of the records at and below a directory into an empty set. Appends their deletion to the transaction that removes the
+ * directory, unless the keys of a running command lie among them.
+ */
+enum status records_plan_removal(struct key_set *records, struct client *c, struct slice prefix, struct buf *txn,
+                                 struct error *ret_error) MUST_CHECK;
+/* Revokes their leases after the revision `rev` has removed the directory, which deletes any that are left. Warns if that fails. */
+void records_finish_removal(const struct key_set *records, struct client *c, int64_t rev);
 
 /* Returns a record that this process begins now. Its text `by` is in static memory. */
 struct record record_begin(enum record_action action);

@@ -41,6 +41,15 @@ def refusal(store, *words, environment=None, status=1):
     return line.removeprefix("raftctl: ")
 
 
+def remarks(store, *words):
+    """Runs a command that must succeed, and returns the few lines that it prints on standard error if that is a terminal."""
+    screen, terminal = os.openpty()
+    with open(screen, "rb") as lines, open(terminal, "wb", buffering=0) as errors:
+        subprocess.run(command(store, *words), stdout=subprocess.DEVNULL, stderr=errors, check=True)
+        errors.write(b"\nEND\n")
+        return b"".join(iter(lines.readline, b"END\r\n")).decode().replace("\r\n", "\n")[:-1]
+
+
 def revision(output):
     """Returns the revision of a change, from the first line of raftctl's output."""
     return int(output.removeprefix("revision ").partition(":")[0])

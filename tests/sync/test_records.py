@@ -1,13 +1,16 @@
 # SPDX-License-Identifier: Apache-2.0
 """The records of a directory say what is live, what is running, and why a rollout has failed."""
 
+import contextlib
 import json
+import subprocess
 
 import h2c
 import kv
 import programs
 import pytest
 import raftctl
+import scraping
 import servers
 from admin import Admin
 from conftest import CHECK, compact, paused, records, restore, wait_soaking, wait_states
@@ -29,6 +32,11 @@ def outcomes(node):
     return [(row["outcome"], row["live"]) for row in records(node)]
 
 
+def current_revision(node):
+    with node.channel() as channel:
+        return kv.revision(channel)
+
+
 def stored_key(node):
     with node.channel() as channel:
         (found,) = kv.pages(channel, RECORDS_KEY)
@@ -48,8 +56,9 @@ def test_a_failure_outlives_compaction(node, publish, start, tmp_path, mode, out
     assert "broken" in failed["error"] and "@" in failed["by"] and failed["time"] and not failed["live"]
     assert (live["revision"], live["live"], live["message"]) == (good, True, "First")
     listed = attempt(node, "rollout", "/app")
-    assert len(listed.stdout.splitlines()) == 2 and f"live: revision {good} (First)" in listed.stderr
-    assert all(failed["error"] in said for said in (listed.stderr, attempt(node, "log", "/app").stderr))
+    assert len(listed.stdout.splitlines()) == 2 and not listed.stderr and failed["error"] not in attempt(node, "log", "/app").stderr
+    assert f"live: revision {good} (First)" in raftctl.remarks(node, "rollout", "/app")
+    assert all(failed["error"] in raftctl.remarks(node, command, "/app") for command in ("rollout", "log"))
 
 
 def test_the_oldest_are_dropped_but_not_the_live_one(node, publish):
@@ -143,7 +152,8 @@ def test_they_outlive_their_first_and_their_last_publisher(node, team, name):
     assert records(node, "--user=host:secret") == before
     raftctl.run(node, "undo", "/app", "--user=ann:secret")
     assert records(node, "--user=host:secret")[0]["action"] == "undo"
-    raftctl.run(node, "rm", "--recursive", "/app", "--user=bob:secret")
+    removal = raftctl.revision(raftctl.run(node, "rm", "--recursive", "/app", "--user=bob:secret"))
+    assert raftctl.revision(raftctl.run(node, "put", "/next", "", "--user=root:secret")) == removal + 1
     assert records(node, "--user=host:secret") == []
 
 
@@ -157,7 +167,7 @@ def test_they_go_with_their_directory(raftd, tmp_path, peer):
                 assert raftctl.run(node, "undo", path) and raftctl.run(node, "get", "/app/limit") == "0"
         lease = stored_key(node)[6][0]
         removal = raftctl.revision(raftctl.run(node, "rm", "--recursive", "/app"))
-        assert [len(records(node, path=path)) for path in paths[1:]] == [0, 0, 1]
+        assert [len(records(node, path=path)) for path in paths[1:]] == [0, 0, 1] and current_revision(node) == removal
         with pytest.raises(h2c.CallFailed, match="lease not found"):
             node.call("/etcdserverpb.Lease/LeaseRevoke", h2c.field(1, lease))
         assert raftctl.run(node, "revert", removal) and raftctl.run(node, "get", "/app/limit") == "0"
@@ -173,3 +183,56 @@ def test_they_are_in_a_backup(node, publish, tmp_path):
     assert records(node) == before
     publish({"limit": "3"})
     assert [raftctl.run(node, "undo", "/app") and raftctl.run(node, "get", "/app/limit") for _ in range(2)] == ["2", "1"]
+
+
+def test_the_current_revision_stands_for_a_staged_commit(node, publish):
+    for digit in "12":
+        publish(dict.fromkeys("ab", digit * 1_000_000))
+    raftctl.run(node, "revert", current_revision(node))
+    assert set(raftctl.run(node, "get", "/app/a")) == {"1"}
+    publish({"a": "3"}, "--confirm=1h", path="/small")
+    raftctl.run(node, "confirm")
+    assert "changed nothing" in raftctl.refusal(node, "revert", current_revision(node))
+
+
+def test_they_are_no_chunks_and_their_lease_ends_with_them(node, publish):
+    def lease_count():
+        return next(value for name, _, value in scraping.scrape(node.client_port).samples if name == "raftd_leases")
+
+    servers.wait_version_raised([node], servers.LEVEL)
+    for path in "/app", "/other":
+        publish({"limit": "1"}, path=path)
+    assert "staged chunks" not in raftctl.run(node, "du")
+    node.call("/etcdserverpb.Lease/LeaseGrant", h2c.field(1, 9_000_000_000) + h2c.field(2, 7))
+    node.call(kv.PUT, h2c.field(1, "mine") + h2c.field(3, 7))
+    node.call(kv.DELETE, h2c.field(1, b"\0") + h2c.field(2, b"\0"))
+    assert lease_count() == 1
+    node.kill9()
+    node.start()
+    assert [int(row["id"], 16) for row in json.loads(raftctl.run(node, "leases", "--json"))] == [7]
+
+
+def test_a_mirror_passes_them_and_the_standby_starts_its_own(raftd, node, publish, tmp_path):
+    def wait_mirrored(text):
+        wait_until("it is mirrored", lambda: mirror.poll() is not None or attempt(standby, "get", "/app/limit").stdout == text)
+        assert mirror.poll() is None
+
+    publish({"limit": "1"})
+    publish({"limit": "1"}, path="/other")
+    with contextlib.ExitStack() as stack:
+        standby = stack.enter_context(servers.Node(raftd, fill(tmp_path / "standby", {})))
+        servers.wait_version_raised([standby], servers.LEVEL)
+        command = [programs.any_etcdctl(), f"--endpoints={node.client_url}", "make-mirror", standby.client_url]
+        mirror = stack.enter_context(subprocess.Popen(command))
+        stack.callback(mirror.kill)
+        wait_mirrored("1")
+        publish({"limit": "2"})
+        wait_mirrored("2")
+        assert records(standby) == [] and "no record of a live publication" in raftctl.refusal(standby, "undo", "/app")
+        raftctl.run(standby, "publish", fill(tmp_path / "source", {"limit": "3"}), "/app")
+        assert raftctl.run(standby, "undo", "/app") and raftctl.run(standby, "get", "/app/limit") == "2"
+        assert [attempt(standby, "rm", "-r", path).stderr for path in ("/app", "/other")] == ["", ""]
+        with standby.channel() as channel:
+            assert not kv.scan(channel, b"\0stage:")
+            with pytest.raises(h2c.CallFailed, match="reserved"):
+                kv.put(channel, RECORDS_KEY[:-1] + b"5", b"a lock that would never end")

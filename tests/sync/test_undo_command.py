@@ -156,3 +156,27 @@ def test_it_undoes_the_publications_of_release_0_6_0(node, publish, tmp_path):
     for text in "23":
         subprocess.run([old, *raftctl.command(node, "publish", fill(tmp_path / "old", {"limit": text}), "/app")[1:]], check=True)
     assert [undo(node) and limit(node) for _ in range(2)] == ["2", "1"]
+
+
+@pytest.mark.parametrize(("count", "ending"), [(4, "rollback"), (4, "new file"), (0, "rollback")])
+def test_it_refuses_if_publications_of_0_6_0_are_hidden(node, publish, start, tmp_path, count, ending):
+    def publish_old(text, *options):
+        words = raftctl.command(node, "publish", fill(tmp_path / "old", {"limit": text}), "/app", *options)[1:]
+        return raftctl.revision(subprocess.run([old, *words], capture_output=True, text=True, check=False).stdout)
+
+    old = programs.peer("raftctl-8b91541")
+    publish({"limit": "oldest"})
+    revisions = [publish({"limit": "0"}), *(publish_old(str(i + 1)) for i in range(count))]
+    if ending == "rollback":
+        start(node, "a", "--check=! grep broken limit")
+        wait_states(node, {"a": "applied"})
+        revisions.append(publish_old("broken", "--wait"))
+    else:
+        raftctl.run(node, "put", "/app/new", "")
+    said = raftctl.refusal(node, "undo", "/app")
+    assert all(re.search(rf" {revision}\b", said) for revision in revisions) and limit(node) == str(count)
+    if count:
+        assert raftctl.refusal(node, "undo", "/app", "--force") == said
+        raftctl.run(node, "revert", "--to", revisions[0], "/app")
+        put(node, b"/app/limit", b"edited")
+    assert undo(node, "--force") and limit(node) == "oldest"

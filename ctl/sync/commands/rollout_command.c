@@ -3,6 +3,7 @@
 #include "ctl/sync/commands/commands.h"
 
 #include <stdio.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/escape.h"
@@ -75,7 +76,7 @@ static enum status print_history(const struct rollout_conf *conf, struct client 
     return st;
 }
 
-/* These lines go to standard error, because scripts read the table. */
+/* These lines are only for a terminal, because scripts read the table, and cron mails standard error. */
 static enum status mention_records(struct client *c, struct error *ret_error)
 {
     struct buf text = {0};
@@ -193,7 +194,7 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
     if (st != ST_OK || forgets || conf->is_json || conf->is_metrics)
         return st;
     mention_subdirectories(c);
-    return mention_records(c, ret_error);
+    return isatty(STDERR_FILENO) ? mention_records(c, ret_error) : ST_OK;
 }
 
 static enum status run_rollout(struct command_call *call, struct error *ret_error)
