@@ -41,7 +41,7 @@ from trial_draw import (
 )
 from trial_fleet import has_flaw
 
-HOST = r"\bh\d+\b"
+HOST = r"\bh(?:ôte)?\d+\b"
 ALL_BACK = "hosts are back on the proven version"
 NONE_LOADED = "no host has loaded"
 

@@ -47,7 +47,7 @@ def draw_team(seed, has_release):
     rng = random.Random(f"team {seed}")
     scenario = draw.Scenario(seed, [], [], [], signing=rng.choice([None, draw.KEY]), writable=rng.choice([None, APP]))
     for number, path in enumerate([APP, *rng.choices([APP, APP, "app/web", CONFIGS[0]], k=rng.randint(1, 3))]):
-        host = draw.HostPlan(f"h{number}", path, has_check=rng.random() < 0.5, verifies=bool(scenario.signing), readable=APP)
+        host = draw.HostPlan(f"hôte{number}", path, has_check=rng.random() < 0.5, verifies=bool(scenario.signing), readable=APP)
         host.is_in_place = not host.is_file and rng.random() < 0.3
         host.release = RELEASE_6 if rng.random() < 0.3 and has_release else draw.CURRENT
         scenario.hosts.append(host)
