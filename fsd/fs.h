@@ -39,7 +39,7 @@ struct fs_options {
     bool one_uid, one_gid; /* uid=, gid= were given: everything is theirs, whatever is kept */
     mode_t never;          /* umask= was given: bits that nothing has */
     bool kernel_checks;    /* default_permissions: who may do what */
-    bool read_only;        /* ro: the kernel refuses writes */
+    bool read_only;        /* ro: the kernel refuses writes, or with inotify fuse/read_only.h */
     bool views;            /* the root lists them */
     bool private_views;    /* only root and the user who mounted can enter the views other than .linearizable */
     bool batch_copies;     /* staged files may delay their writes and their creation (fsd/tree/staging.h) */

@@ -129,6 +129,7 @@ libfsd_a_SOURCES = \
 	fsd/views/watch_reader.c fsd/views/watch_reader.h \
 	fsd/fuse/dispatch.c fsd/fuse/dispatch.h \
 	fsd/fuse/handshake.c fsd/fuse/handshake.h \
+	fsd/fuse/read_only.c fsd/fuse/read_only.h \
 	fsd/fuse/saved_call.h \
 	fsd/fuse/view_guard.c fsd/fuse/view_guard.h \
 	fsd/contact.c fsd/contact.h \
@@ -138,6 +139,7 @@ libfsd_a_SOURCES = \
 	fsd/mount.c fsd/mount.h \
 	fsd/mountpoint.c fsd/mountpoint.h \
 	fsd/options.c \
+	fsd/remount.c fsd/remount.h \
 	fsd/system_log.c fsd/system_log.h
 
 bin_PROGRAMS += fsd/raftfs

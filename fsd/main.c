@@ -15,6 +15,7 @@
 #include "fsd/mount.h"
 #include "fsd/mount_unit.h"
 #include "fsd/mountpoint.h"
+#include "fsd/remount.h"
 #include "fskeys/machine_endpoints.h"
 #include "net/socket/sd_notify.h"
 
@@ -39,8 +40,7 @@ static int go_to_background(void)
         exit(WIFEXITED(status) && WEXITSTATUS(status) ? WEXITSTATUS(status) : 1);
     }
     close(ends[0]);
-    setsid();
-    prctl(PR_SET_PDEATHSIG, SIGTERM); /* Ctrl-C, before it serves, is meant for us, too */
+    prctl(PR_SET_PDEATHSIG, SIGTERM); /* killing the mount command ends a mount that is not ready yet */
     if (getppid() != parent)
         _exit(1);
     return ends[1];
@@ -131,6 +131,8 @@ int main(int argc, char **argv)
     mount_warn_of_repeats(&conf);
     if (st == ST_OK && conf.unprotect)
         return report(mountpoint_unprotect(conf.dir, &error), &error);
+    if (st == ST_OK && mount_has_option(&conf, "remount"))
+        return report(remount_run(&conf, &error), &error);
     if (st == ST_OK)
         st = mountpoint_check(conf.dir, &error);
     if (st == ST_OK && conf.wait_ns && (systemd_is_listening() || mount_unit_find(unit))) /* the boot continues while this mount waits */

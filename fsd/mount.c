@@ -26,12 +26,14 @@
 #include "fsd/contact.h"
 #include "fsd/fuse/dispatch.h"
 #include "fsd/fuse/handshake.h"
+#include "fsd/fuse/read_only.h"
 #include "fsd/guard.h"
 #include "fsd/inotify/replay.h"
 #include "fsd/locks/locks.h"
 #include "fsd/mountpoint.h"
 #include "fsd/offline/offline_cache.h"
 #include "fsd/offline/staleness.h"
+#include "fsd/remount.h"
 #include "fsd/system_log.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/setattr.h"
@@ -225,7 +227,10 @@ static enum status open_session(struct mount *m, struct error *ret_error)
         return st;
     if (!realpath(c->dir, fs->mountpoint))
         snprintf(fs->mountpoint, sizeof fs->mountpoint, "%s", c->dir);
+    remount_wrap(&ops, c);
     if (c->fs.inotify) {
+        if (c->fs.read_only)
+            read_only_wrap(&ops);
         replay_wrap(&ops);
         m->path = realpath(c->dir, NULL); /* now: to look it up later would ask us */
         if (!m->path)
@@ -234,6 +239,8 @@ static enum status open_session(struct mount *m, struct error *ret_error)
     buf_append_text(&options, "subtype=raftfs,fsname=");
     mount_escape_option(slice_of_text(c->source ? c->source : "none"), &options); /* as in fstab(5): "mount -a" compares */
     buf_append_text(&options, c->kernel_options);
+    if (c->fs.read_only && !c->fs.inotify)
+        buf_append_text(&options, ",ro");
     fuse_set_log_func(on_fuse_words);
     fuse_opt_add_arg(&args, "raftfs");
     fuse_opt_add_arg(&args, "-o");
@@ -312,6 +319,7 @@ static void leave_terminal(int ready_fd)
 {
     int null = open("/dev/null", O_RDWR | O_CLOEXEC), log = system_log_start();
 
+    setsid(); /* not earlier: until the mount command ends, autofs blocks every process outside the automounter's process group */
     prctl(PR_SET_PDEATHSIG, 0);
     if (write(ready_fd, "", 1) != 1)
         log_warning("mount.parent_exited", "the mount command exited before the mount was ready; the mount stays active");
@@ -461,7 +469,7 @@ static void serve(struct mount *m, int ready_fd)
 {
     struct fs *fs = &m->fs;
     struct guard guard;
-    struct error error;
+    struct systemd_readiness readiness = {0};
 
     identity_on_mounted(fs);
     guard_start(&guard, m->conf->dir);
@@ -478,10 +486,11 @@ static void serve(struct mount *m, int ready_fd)
     loop_watch_want(m->fuse_watch, LOOP_READ);
     if (ready_fd >= 0)
         leave_terminal(ready_fd);
-    else if (systemd_notify("READY=1", &error) != ST_OK)
-        log_warning("server.notify_failed", "cannot notify the service manager of readiness; check NOTIFY_SOCKET why=\"%s\"", error.text);
+    else
+        systemd_readiness_start(&readiness, fs->loop);
     if (!m->ending)
         loop_run(fs->loop);
+    systemd_readiness_stop(&readiness);
     close_session(m, &guard);
 }
 

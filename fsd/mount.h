@@ -23,8 +23,10 @@ struct mount_conf {
     int64_t wait_ns;         /* for the store, before the mount is refused */
     const char *dir;
     bool foreground, help, version, unprotect;
-    const char *values[MOUNT_OPTIONS_MAX]; /* the last value of each option, by its row */
+    const char *values[MOUNT_OPTIONS_MAX]; /* the last value of each option, by its row; "" for a flag */
     bool is_overridden[MOUNT_OPTIONS_MAX]; /* an earlier value differs from that one */
+    char *extra_options;                   /* a copy of RAFTFS_EXTRA_OPTIONS, which is never freed */
+    const char *listed_option;             /* one that only the kernel's list of mounts has; mount(8) repeats it in a remount */
     bool has_labels;           /* kernel_options has an SELinux context */
     char kernel_options[2048]; /* what is the kernel's to keep: each with a comma before it */
 };
@@ -32,6 +34,10 @@ struct mount_conf {
 /* options.c: argv as of mount(8), too: [-f] [-o OPTION,...] [SOURCE] DIR. Keeps pointers into argv, and cuts its words. */
 enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct error *ret_error) MUST_CHECK;
 void mount_print_help(void);
+/* Returns whether the option was given. The name must be a known one. */
+bool mount_has_option(const struct mount_conf *c, const char *name);
+/* Appends NAME or NAME=VALUE, and a NUL, for each given option that a remount cannot change. */
+void mount_list_fixed_options(const struct mount_conf *c, struct buf *out);
 /* Logs a warning for each option that was given with different values. */
 void mount_warn_of_repeats(const struct mount_conf *c);
 /* Appends the value of an option in the syntax of libfuse, in which a bare comma would end it. */

@@ -42,7 +42,7 @@ static bool is_raftfs(unsigned major, unsigned minor)
 /* Returns 0 or an errno. Bypasses the attribute cache, which would hide a dead mount. */
 static int stat_uncached(const char *dir, struct statx *ret_st)
 {
-    return statx(AT_FDCWD, dir, AT_STATX_FORCE_SYNC, STATX_TYPE, ret_st) < 0 ? errno : 0;
+    return statx(AT_FDCWD, dir, AT_STATX_FORCE_SYNC | AT_NO_AUTOMOUNT, STATX_TYPE, ret_st) < 0 ? errno : 0;
 }
 
 bool mountpoint_is_dead(const char *dir)

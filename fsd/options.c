@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/mem.h"
 #include "common/suggest.h"
 #include "common/units.h"
 #include "fsd/mount.h"
@@ -16,6 +17,7 @@
 #define STALENESS_SECONDS_MAX 1000000
 #define WAIT_SECONDS_MAX 1000000
 #define UMASK_DEFAULT 022
+#define EXTRA_VARIABLE "RAFTFS_EXTRA_OPTIONS"
 
 typedef enum status (*option_set_fn)(struct mount_conf *c, const char *value, struct error *ret_error);
 
@@ -209,7 +211,7 @@ enum option_kind {
     OPTION_FLAG,   /* NAME, ours */
     OPTION_KERNEL, /* a word for the kernel */
     OPTION_LABEL,  /* NAME=CONTEXT, for SELinux */
-    OPTION_MOUNT,  /* a word of mount(8) and fstab(5) that says nothing to a file system */
+    OPTION_MOUNT,  /* a word of mount(8) and fstab(5) that the kernel does not get as it is */
 };
 
 static const struct option {
@@ -220,7 +222,8 @@ static const struct option {
     const char *help; /* NULL: not listed. A new group starts with its title and a newline */
 } options[] = {
     {"prefix", "PREFIX", OPTION_VALUE, set_prefix, "Contents\nMount the keys with this prefix. Default: /"},
-    {"ro", NULL, OPTION_KERNEL, NULL, "Mount read-only."},
+    {"ro", NULL, OPTION_MOUNT, NULL, "Mount read-only."},
+    {"remount", NULL, OPTION_MOUNT, NULL, "Change ro, noexec or noatime of a running mount."},
     {"commit", "MODE", OPTION_VALUE, set_commit, "When to commit written data: auto, write or close. Default: auto"},
     {"batch_copies", NULL, OPTION_FLAG, set_batch_copies, "Fewer commits for cp -a; some errors are delayed until close."},
     {"inotify", NULL, OPTION_FLAG, set_inotify, "Generate inotify events for changes by other clients too."},
@@ -286,7 +289,6 @@ static enum status add_kernel_option(struct mount_conf *c, const char *name, str
 
     if (n < 0 || (size_t)n >= sizeof c->kernel_options - len)
         return error_set(ret_error, ST_BAD_ARGUMENT, "too many mount options; remove the repeated ones");
-    c->fs.read_only = c->fs.read_only || strcmp(name, "ro") == 0;
     c->fs.kernel_checks = c->fs.kernel_checks || *more || strcmp(name, "default_permissions") == 0;
     return ST_OK;
 }
@@ -334,8 +336,28 @@ static const struct option *find_option(struct slice name)
 
 static void note_value(struct mount_conf *c, size_t row, const char *value)
 {
-    c->is_overridden[row] |= c->values[row] && strcmp(c->values[row], value) != 0;
+    c->is_overridden[row] |= options[row].kind == OPTION_VALUE && c->values[row] && strcmp(c->values[row], value) != 0;
     c->values[row] = value;
+}
+
+bool mount_has_option(const struct mount_conf *c, const char *name)
+{
+    return c->values[find_option(slice_of_text(name)) - options];
+}
+
+void mount_list_fixed_options(const struct mount_conf *c, struct buf *out)
+{
+    for (const struct option *o = options; o < options + OPTION_COUNT; o++) {
+        const char *value = c->values[o - options];
+        if (value && o->kind == OPTION_LABEL && *value != '"')
+            buf_printf(out, "%s=\"%s\"%c", o->name, value, 0);
+        else if (value && o->value)
+            buf_printf(out, "%s=%s%c", o->name, value, 0);
+        else if (value && (o->kind == OPTION_FLAG || strcmp(o->name, "allow_other") == 0))
+            buf_printf(out, "%s%c", o->name, 0);
+    }
+    if (c->fs.kernel_checks)
+        buf_printf(out, "default_permissions%c", 0);
 }
 
 void mount_warn_of_repeats(const struct mount_conf *c)
@@ -356,15 +378,18 @@ static enum status set_option(struct mount_conf *c, char *word, struct error *re
         *value++ = 0;
     if (strncmp(word, "x-", 2) == 0 || strncmp(word, "X-", 2) == 0 || strcmp(word, "comment") == 0)
         return ST_OK; /* fstab(5): for others */
+    if (strcmp(word, "user_id") == 0 || strcmp(word, "group_id") == 0 || strcmp(word, "seclabel") == 0) {
+        c->listed_option = word;
+        return ST_OK;
+    }
     if (o) {
         if ((o->kind == OPTION_VALUE || o->kind == OPTION_GUARD || o->kind == OPTION_LABEL) != (value != NULL))
             return error_set(ret_error, ST_BAD_ARGUMENT, value ? "-o %s takes no value" : "-o %s needs a value", word);
+        note_value(c, (size_t)(o - options), value ? value : "");
         if (o->kind == OPTION_KERNEL)
             return add_kernel_option(c, word, ret_error);
         if (o->kind == OPTION_LABEL)
             return add_label(c, word, value, ret_error);
-        if (o->kind == OPTION_VALUE)
-            note_value(c, (size_t)(o - options), value);
         return o->set ? o->set(c, value, ret_error) : ST_OK;
     }
     if (c->has_labels && word[0] == 'c' && word[1] >= '0' && word[1] <= '9') /* a category, whose quotes the shell has removed */
@@ -400,6 +425,21 @@ static enum status set_options(struct mount_conf *c, char *list, struct error *r
             st = set_option(c, word, ret_error);
     }
     return st;
+}
+
+/* Adds the options of the environment: a drop-in of a mount unit can replace Options=, but not add to it. */
+static enum status finish_options(struct mount_conf *c, struct error *ret_error)
+{
+    const char *extra = getenv(EXTRA_VARIABLE);
+    struct error why;
+
+    c->extra_options = extra ? mem_text(extra) : NULL;
+    if (extra && set_options(c, c->extra_options, &why) != ST_OK)
+        return error_set(ret_error, ST_BAD_ARGUMENT, EXTRA_VARIABLE ": %s", why.text);
+    if (c->listed_option && !mount_has_option(c, "remount"))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "unknown option -o %s (--help lists the options)", c->listed_option);
+    c->fs.read_only = mount_has_option(c, "ro");
+    return ST_OK;
 }
 
 static enum status take_word(struct mount_conf *c, const char *word, struct error *ret_error)
@@ -462,8 +502,8 @@ enum status mount_parse(struct mount_conf *c, int argc, char **argv, struct erro
         return error_set(ret_error, ST_BAD_ARGUMENT, "the mount point is missing; usage: raftfs [-f] [-o OPTION,...] [SOURCE] DIR");
     if (c->unprotect && c->source)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--unprotect takes no SOURCE; usage: raftfs --unprotect DIR");
-    if (c->fs.inotify && c->fs.read_only)
-        return error_set(ret_error, ST_BAD_ARGUMENT, "-o inotify needs a writable mount: remove -o ro");
+    if (finish_options(c, ret_error) != ST_OK)
+        return ST_BAD_ARGUMENT;
     if (!c->source || strcmp(c->source, "none") == 0)
         return ST_OK;
     if (!c->source[strspn(c->source, ", ")])

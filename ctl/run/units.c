@@ -43,6 +43,7 @@ const struct unit units[UNIT_COUNT] = {
     {.name = MACHINE_MOUNT_UNIT,
      .command = {"raftfs", "-f"},
      .condition = "/dev/fuse",
+     .variable_files = {"/etc/default/mnt-raftfs"},
      .what = "http://127.0.0.1:2379",
      .where = "/mnt/raftfs",
      .options = "_netdev,nofail,allow_other,wait=86400",

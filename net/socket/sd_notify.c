@@ -9,6 +9,16 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "common/clock.h"
+#include "common/log.h"
+
+#define RETRY_NS (100 * NS_PER_MS)
+
+static bool is_temporary(int error)
+{
+    return error == EAGAIN || error == ENOBUFS || error == ENOMEM || error == EMFILE || error == ENFILE;
+}
+
 bool systemd_is_listening(void)
 {
     const char *name = getenv("NOTIFY_SOCKET");
@@ -36,8 +46,34 @@ enum status systemd_notify(const char *text, struct error *ret_error)
     /* The address length must be exact, because an abstract socket name has no terminator. */
     if (fd < 0 || sendto(fd, text, strlen(text), MSG_DONTWAIT | MSG_NOSIGNAL, (struct sockaddr *)&address,
                          (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len)) < 0)
-        st = error_set(ret_error, ST_IO, "NOTIFY_SOCKET=%s: %s", name, strerror(errno));
+        st = error_set(ret_error, is_temporary(errno) ? ST_BUSY : ST_IO, "NOTIFY_SOCKET=%s: %s", name, strerror(errno));
     if (fd >= 0)
         close(fd);
     return st;
+}
+
+static void send_ready(void *arg)
+{
+    struct systemd_readiness *r = arg;
+    struct error error;
+    enum status st = systemd_notify("READY=1", &error);
+
+    if (st == ST_BUSY)
+        loop_timer_set(r->loop, &r->retry, loop_now_ns(r->loop) + RETRY_NS);
+    else if (st != ST_OK)
+        log_warning("server.notify_failed", "cannot notify the service manager of readiness; check NOTIFY_SOCKET why=\"%s\"", error.text);
+}
+
+void systemd_readiness_start(struct systemd_readiness *r, struct loop *loop)
+{
+    systemd_readiness_stop(r);
+    r->loop = loop;
+    loop_timer_init(&r->retry, send_ready, r);
+    send_ready(r);
+}
+
+void systemd_readiness_stop(struct systemd_readiness *r)
+{
+    if (r->loop)
+        loop_timer_cancel(r->loop, &r->retry);
 }

@@ -3,7 +3,6 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "net/socket/sd_notify.h"
 
 #define RETRY_NS (500 * NS_PER_MS)
 #define PENDING_MAX 2u
@@ -27,15 +26,12 @@ static void log_client_urls(const struct publisher *p, bool is_ready)
 }
 
 /* A member that has applied its own publication has a leader, and has applied all that was committed before it started. */
-static void announce_if_ready(const struct publisher *p)
+static void announce_if_ready(struct publisher *p)
 {
-    struct error error;
-
     if (!p->serves || !p->is_published)
         return;
     log_client_urls(p, true);
-    if (systemd_notify("READY=1", &error) != ST_OK)
-        log_warning("server.notify_failed", "cannot notify the service manager of readiness; check NOTIFY_SOCKET why=\"%s\"", error.text);
+    systemd_readiness_start(&p->readiness, p->loop);
 }
 
 void publisher_on_serving(struct publisher *p)
@@ -48,6 +44,7 @@ void publisher_on_serving(struct publisher *p)
 void publisher_on_stopping(struct publisher *p)
 {
     p->serves = false;
+    systemd_readiness_stop(&p->readiness);
 }
 
 static void on_published(void *arg, enum status st, struct slice answer)
@@ -111,5 +108,6 @@ void publisher_start(struct publisher *p)
 
 void publisher_stop(struct publisher *p)
 {
+    systemd_readiness_stop(&p->readiness);
     loop_timer_cancel(p->loop, &p->timer);
 }

@@ -7,6 +7,7 @@
 #define RAFTD_CLUSTER_PUBLISH_H
 
 #include "net/event/loop.h"
+#include "net/socket/sd_notify.h"
 #include "raftd/config/conf.h"
 #include "raftd/node/node.h"
 
@@ -19,6 +20,7 @@ struct publisher {
     void (*refused_fn)(void *arg, enum status why); /* our record has another incarnation: we are no member */
     void *arg;
     struct loop_timer timer;
+    struct systemd_readiness readiness;
     unsigned pending_count; /* of proposals */
     bool had_leader;        /* when the timer last fired */
     bool serves, is_published;

@@ -23,7 +23,8 @@ CGROUPS = pathlib.Path("/sys/fs/cgroup")
 SHARED = "/srv/shared"  # the same directory in all machines
 COMMAND_SECONDS = 3 * PATIENCE_SECONDS
 BUILD_SECONDS = 30 * PATIENCE_SECONDS  # a build shares the CPUs with all other tests
-ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
+PATH = "/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+ENVIRONMENT = {"PATH": PATH, "HOME": "/root", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
 # All mounts are in a namespace of their own, so that removing the test's directory cannot reach through them.
 BOOT = """set -e
 mount -t tmpfs none /run

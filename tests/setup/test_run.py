@@ -225,6 +225,9 @@ def test_failures_are_reported_and_final_ones_are_not_retried(first):
     assert "it exited with status" in refusal(first, "raftctl service start raftd")
     first.run("rm /etc/default/raftd\nraftctl service start raftd")
 
+    first.run("echo RAFTFS_EXTRA_OPTIONS=views >/etc/default/mnt-raftfs\nraftctl service restart mnt-raftfs.mount")
+    assert ".status" in first.run("ls -A /mnt/raftfs")
+
     first.run("cd /etc/systemd/system/mnt-raftfs.mount.d\nsed '/^Options/s/$/,ro\\r/' cluster.conf >override.conf\ncd")
     drop_in = "/etc/systemd/system/mnt-raftfs.mount.d/order.conf"
     for line in "Options=a\\x2db", "Description=continued \\":

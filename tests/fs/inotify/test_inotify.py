@@ -3,6 +3,7 @@
 
 import contextlib
 import ctypes
+import errno
 import os
 import select
 import shutil
@@ -458,6 +459,45 @@ def test_it_can_be_unmounted_while_others_write(here, there):
         worker.join()
 
 
-def test_inotify_is_refused_on_a_read_only_mount(store, mount_on):
-    with pytest.raises(Exception, match="remove -o ro"):
-        mount_on(store.leader(), "ro", "inotify")
+def test_a_read_only_mount_reports_remote_changes(store, mount_on, there):
+    here = mount_on(store.leader(), "ro", "inotify")
+    prepare(here, there)
+    acts = "echo x > new", "echo x > old", "mv old other", "rmdir sub"
+    with watching(here.at("d")) as watcher:
+        for act in acts:
+            sh(act, cwd=there.at("d"))
+            assert watcher.until(ACTIONS[act][-1]) == ACTIONS[act]
+    assert sh("flock -s other cat other", cwd=here.at("d")).stdout == "x\n"
+
+
+CHANGES = {
+    "append": lambda d: os.open(f"{d}/f", os.O_WRONLY | os.O_APPEND),
+    "update": lambda d: os.open(f"{d}/f", os.O_RDWR),
+    "truncate at open": lambda d: os.open(f"{d}/f", os.O_RDONLY | os.O_TRUNC),
+    "create": lambda d: os.open(f"{d}/new", os.O_RDONLY | os.O_CREAT),
+    "truncate": lambda d: os.truncate(f"{d}/f", 0),
+    "chmod": lambda d: os.chmod(f"{d}/f", 0o600),
+    "touch": lambda d: os.utime(f"{d}/f"),
+    "mknod": lambda d: os.mknod(f"{d}/new"),
+    "mkdir": lambda d: os.mkdir(f"{d}/new"),
+    "symlink": lambda d: os.symlink("f", f"{d}/new"),
+    "link": lambda d: os.link(f"{d}/f", f"{d}/new"),
+    "rename": lambda d: os.rename(f"{d}/f", f"{d}/new"),
+    "unlink": lambda d: os.unlink(f"{d}/f"),
+    "rmdir": lambda d: os.rmdir(os.path.dirname(d)),
+    "setxattr": lambda d: os.setxattr(f"{d}/f", "user.a", b"1"),
+    "removexattr": lambda d: os.removexattr(f"{d}/f", "user.a"),
+}
+
+
+@pytest.mark.parametrize("options", ["ro", "ro,inotify"])
+def test_a_read_only_mount_refuses_what_the_kernel_would(store, mount_on, there, options):
+    sh("mkdir -p a/b .leases/held && echo 1 > a/b/f && echo 1 > .leases/held/keys/f", cwd=there.path)
+    here = mount_on(store.leader(), options)
+    for directory in "a/b", ".linearizable/a/b", ".leases/held/keys":
+        for name, change in CHANGES.items():
+            with pytest.raises(OSError) as caught:
+                change(here.at(directory))
+            assert caught.value.errno == errno.EROFS, (directory, name)
+        assert read(here.at(directory, "f")) == b"1\n"
+    os.rmdir(there.at(".leases/held"))

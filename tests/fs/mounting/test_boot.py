@@ -25,6 +25,12 @@ UNITS = {
     "app.service": "[Unit]\nRequiresMountsFor=/mnt/raftfs\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=cat /mnt/raftfs/app/f\n"
     "ExecStop=sh -c 'sleep 0.5; echo bye > /mnt/raftfs/app/f'",
 }
+PATH_UNITS = {
+    "paths.target": "[Unit]\nDefaultDependencies=no\nWants=app.path",
+    "basic.target": "[Unit]\nDefaultDependencies=no\nWants=paths.target\nAfter=paths.target",
+    "machine.target": UNITS["machine.target"] + " basic.target",
+    "app.path": "[Path]\nPathChanged=/mnt/raftfs/app/f",
+}
 # The machine shares the rest of the host's system, and cannot change it. It sees only its own control groups.
 BOOT = """set -e
 mount -t tmpfs none /run
@@ -113,8 +119,10 @@ def boot(raftfs, raftd, tmp_path):
     if os.geteuid() != 0 or not os.access(SYSTEMD, os.X_OK):
         pytest.skip("no machine can begin here: that needs root and systemd")
 
-    def boot(node):
+    def boot(node, units=None):
         install(tmp_path / "units", raftd, node)
+        for name, text in (units or {}).items():
+            (tmp_path / "units" / name).write_text(text + "\n")
         script = BOOT.format(
             bin=os.path.dirname(raftfs),
             etc=ETC,
@@ -136,14 +144,15 @@ def boot(raftfs, raftd, tmp_path):
         machine.close()
 
 
-def test_the_mount_starts_without_a_quorum_and_works_during_shutdown(boot, raftd, tmp_path):
+@pytest.mark.parametrize("units", [{}, PATH_UNITS], ids=["service", "path-unit"])
+def test_the_mount_starts_without_a_quorum_and_works_during_shutdown(boot, raftd, tmp_path, units):
     """raftd.service becomes ready only with a quorum. At shutdown, the member keeps running until the mount has stopped."""
     with servers.Cluster(raftd, 2, tmp_path) as cluster:
         with cluster[0].channel() as channel:
             kv.put(channel, b"/app/f", b"value")
         cluster[1].wait_ready()
         cluster.stop()
-        machine = boot(cluster[0])
+        machine = boot(cluster[0], units)
         wait_until("the mount is there", lambda: pathlib.Path(machine.at("/mnt/raftfs/app/f")).read_bytes() == b"value")
         assert "raftd.service" in machine.run("systemctl", "list-jobs"), "it waits for the other member"
         wait_until("the boot ends", lambda: "active" in machine.run("systemctl", "is-active", "machine.target").split())
@@ -178,3 +187,39 @@ def test_a_killed_mount_returns_and_a_busy_one_stops(boot, raftd, tmp_path):
             machine.run("systemctl", "stop", "mnt-raftfs.mount")
             wait_until("raftfs exits", lambda: not machine.run("pgrep", "-x", "raftfs"))
         assert not file.exists()
+
+
+def automount_units(source, directory):
+    """Returns the units of a machine that mounts only on demand, as systemd generates them from fstab."""
+    options = f"_netdev,nofail,allow_other,inotify,{PATIENT},x-systemd.automount,x-systemd.after=raftd-ready.target"
+    directory.mkdir()
+    (directory / "fstab").write_text(f"{source} /mnt/raftfs raftfs {options} 0 0\n")
+    environment = {"SYSTEMD_FSTAB": directory / "fstab", "SYSTEMD_PROC_CMDLINE": "", "SYSTEMD_LOG_TARGET": "console"}
+    subprocess.run(["/lib/systemd/system-generators/systemd-fstab-generator", *[directory] * 3], env=environment, check=True)
+    units = {file.name: file.read_text() for file in directory.glob("mnt-raftfs.*")}
+    return units | {"machine.target": "[Unit]\nWants=raftd.service mnt-raftfs.automount"}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("has_quorum", [True, False], ids=["quorum", "no-quorum"])
+def test_an_automount_serves_the_first_access_and_stops_at_shutdown(boot, raftd, tmp_path, has_quorum):
+    if not os.path.exists("/dev/autofs"):
+        pytest.skip("no /dev/autofs")
+    with servers.Cluster(raftd, 1 if has_quorum else 2, tmp_path) as cluster:
+        with cluster[0].channel() as channel:
+            kv.put(channel, b"/app/f", b"value")
+        cluster.stop()
+        machine = boot(cluster[0], automount_units(cluster[0].client_url, tmp_path / "generated"))
+        wait_until(machine.log, lambda: machine.run("systemctl", "is-active", "mnt-raftfs.automount") == "active\n")
+        assert not machine.run("pgrep", "-x", "raftfs")
+        assert machine.run("cat", "/mnt/raftfs/app/f") == "value", machine.log()
+        machine.run("systemctl", "stop", "mnt-raftfs.mount")
+        wait_until("raftfs exits", lambda: not machine.run("pgrep", "-x", "raftfs"))
+        assert machine.run("cat", "/mnt/raftfs/app/f") == "value", machine.log()
+        (pid,) = machine.run("pgrep", "-x", "raftfs").split()
+        machine.run("kill", "-KILL", pid)
+        wait_until(machine.log, lambda: machine.run("pgrep", "-x", "raftfs").split() not in ([], [pid]))
+        wait_until(machine.log, lambda: machine.run("cat", "/mnt/raftfs/app/f") == "value")
+        machine.run("systemctl", "start", "end.target")
+        wait_until(machine.log, lambda: not machine.run("pgrep", "-x", "raftd|raftfs"))
+        assert "/mnt/raftfs" not in machine.run("cat", "/proc/mounts")

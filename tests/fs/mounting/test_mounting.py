@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Ways to mount: with mount(8) and /etc/fstab, through a Unix socket, and with an endpoint list whose first entry does not respond."""
 
+import contextlib
 import os
 import pathlib
 import re
@@ -10,10 +11,11 @@ import subprocess
 
 import clocks
 import kv
+import pages
 import preload
 import pytest
 import servers
-from conftest import PATIENT, read, sh, write
+from conftest import PATIENT, WAIT_SECONDS, read, sh, wait_until, write
 
 HERE = pathlib.Path(__file__).resolve().parent
 SBIN = "/usr/sbin"  # where mount(8) looks for its helpers
@@ -49,6 +51,83 @@ def test_mount_and_fstab_mount_it(by_mount, raftd, tmp_path):
         assert done.stdout == "one\n", "and nothing is mounted afterwards"
         with node.channel() as channel:
             assert kv.get(channel, b"/app/f") == b"two\n"
+
+
+@pytest.mark.parametrize("fstab", ["fstab", "empty"])
+def test_a_remount_changes_flags_and_keeps_open_files(by_mount, raftd, raftfs, tmp_path, fstab):
+    """Without an entry, mount(8) takes the options from the kernel, and runs raftfs through mount.fuse."""
+    with servers.Node(raftd, tmp_path) as node:
+        (tmp_path / "empty").touch()
+        (tmp_path / "fstab").write_text(f"{node.client_url} {tmp_path}/mnt raftfs ro,allow_other,prefix=/app,nofail,{PATIENT} 0 0\n")
+        (tmp_path / "helpers/raftfs").symlink_to(raftfs)
+        done = by_mount(f"""remount() {{ mount --fstab {fstab} -o remount,$1 mnt && findmnt -no VFS-OPTIONS mnt || echo refused; }}
+            mount --fstab fstab mnt
+            remount rw
+            mkdir mnt/.leases/held && : <mnt/.leases/held/hold
+            while [ -d mnt/.leases/held ] && [ "$(cat mnt/.leases/held/remaining || echo 60)" -gt 30 ]; do sleep 0.1; done
+            test ! -d mnt/.leases/held  # only a writable mount holds a lease, and revokes it at close
+            echo kept >mnt/f
+            remount ro 4>>mnt/f
+            exec 3<mnt/f
+            remount ro,noexec,noatime
+            remount rw,prefix=/other
+            remount rw,inotify
+            touch mnt/g || cat <&3
+            umount -l mnt""")
+    assert done.stdout.split() == ["rw,nosuid,nodev,relatime", "refused", "ro,nosuid,nodev,noexec,noatime", "refused", "refused", "kept"]
+    assert "open for writing" in done.stderr and "cannot set -o prefix=/other" in done.stderr
+
+
+def test_a_remount_needs_no_store_and_never_lifts_ro_with_inotify(alone, mount_on, raftfs):
+    if os.geteuid() != 0:
+        pytest.skip("a remount needs root")
+    mount = mount_on(alone, "ro", "inotify", "allow_other")
+    alone.stop()
+    assert "cannot set -o rw" in sh(f"{raftfs} -o remount,rw {mount.path}", check=False).stderr
+    assert sh(f"{raftfs} -o remount,ro,noexec {mount.path} && grep {mount.path} /proc/mounts").stdout.count("rw,nosuid,nodev,noexec") == 1
+
+
+def test_the_environment_adds_options(store, mount_on):
+    assert ".status" in os.listdir(mount_on(store.leader(), environment={"RAFTFS_EXTRA_OPTIONS": "ro,views"}).path)
+    with pytest.raises(servers.ServerError, match="RAFTFS_EXTRA_OPTIONS: unknown option -o inotfy"):
+        mount_on(store.leader(), environment={"RAFTFS_EXTRA_OPTIONS": "inotfy"})
+
+
+@pytest.mark.parametrize("sender", ["raftd", "raftfs"])
+def test_readiness_reaches_a_service_manager_whose_queue_was_full(raftd, mount_on, tmp_path, sender):
+    name = f"raftfs-busy-{os.getpid()}"
+    environments = {sender: {"NOTIFY_SOCKET": f"@{name}"}}
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(f"\0{name}")
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as other:
+                    other.sendto(b"WATCHDOG=1", socket.MSG_DONTWAIT, f"\0{name}")
+        node = servers.Node(raftd, tmp_path)
+        node.environment = environments.get("raftd", {})
+        with node:
+            write(mount_on(node, environment=environments.get("raftfs")).at("f"), b"both are ready")
+            manager.settimeout(WAIT_SECONDS)
+            wait_until("the notification", lambda: manager.recv(100) == b"READY=1")
+
+
+@pytest.mark.full
+def test_autofs_mounts_the_map_of_the_guide_again_after_expiry(by_mount, raftd, tmp_path):
+    if not shutil.which("automount") or not os.path.exists("/dev/autofs"):
+        pytest.skip("no automount (Debian: autofs), or no /dev/autofs")
+    entry = re.search(r"^config -fstype.*\n", (pages.GUIDE / "mount.md").read_text(), re.MULTILINE)[0]
+    with servers.Node(raftd, tmp_path) as node:
+        entry = entry.replace(r"http\://127.0.0.1\:2379", node.client_url.replace(":", r"\:"))
+        (tmp_path / "map").write_text(entry.replace("raftfs,", f"raftfs,{PATIENT},"))
+        (tmp_path / "master").write_text(f"{tmp_path}/mnt file:{tmp_path}/map\n")
+        done = by_mount("""mount -t tmpfs none /run
+            setsid automount --foreground --dont-check-daemon $PWD/master >automount.log 2>&1 &
+            trap "kill $!" EXIT
+            until grep -q "$PWD/mnt autofs" /proc/mounts; do sleep 0.1; done
+            echo value >mnt/config/f
+            while grep -q $PWD/mnt/config /proc/mounts; do kill -USR1 $! && sleep 0.5; done
+            cat mnt/config/f""")
+    assert done.stdout == "value\n"
 
 
 def test_the_flags_of_busybox_mount_take_effect(by_mount, raftd, tmp_path):

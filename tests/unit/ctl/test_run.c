@@ -185,6 +185,8 @@ static void assert_unit(const char *path)
     assert_setting(buf_slice(&text), "What", u->what);
     assert_setting(buf_slice(&text), "Where", u->where);
     assert_setting(buf_slice(&text), "Options", u->options);
+    if (u->where)
+        assert_list(buf_slice(&text), "EnvironmentFile", "", "-", u->variable_files);
     buf_fini(&text);
 }
 
