@@ -18,7 +18,7 @@ import servers
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
-PREVIOUS = "8b91541"
+PREVIOUS = "211a34f"
 LOWER_VERSION = "211a34f"  # the newest release whose cluster version is lower than today's
 ALL = sorted(path.parent.name for path in DIRECTORY.glob("*/raftd.help"))
 # The cluster token and the ports of the members in those fixtures.

@@ -2,6 +2,14 @@
 # Data and help texts of released versions, for tests/cluster/upgrade/.
 EXTRA_DIST += tests/released/README.md tests/released/make \
 	tests/released/single.expected tests/released/single.rev73.json tests/released/three.expected \
+	tests/released/211a34f/full.expected \
+	tests/released/211a34f/full.tar.xz \
+	tests/released/211a34f/raftctl.help \
+	tests/released/211a34f/raftd.help \
+	tests/released/211a34f/raftfs.help \
+	tests/released/211a34f/single.tar.xz \
+	tests/released/211a34f/three.tar.xz \
+	tests/released/211a34f/workshop \
 	tests/released/748e9a9/raftd.help \
 	tests/released/748e9a9/raftfs.help \
 	tests/released/748e9a9/single.tar.xz \

@@ -21,6 +21,7 @@ from conftest import SteppedCluster, terms
 from waiting import wait_until
 
 LEASE = "/etcdserverpb.Lease/"
+WITHOUT_PINGS = "8b91541"  # release 0.6.0
 VALUE = os.urandom(1_400_000)
 OVERHEAD = 1.6  # headers, heartbeats and TCP's own retransmissions; a second copy exceeds it
 
@@ -53,8 +54,8 @@ def slow_members(node):
 @each_transport
 @pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_a_learner_gets_each_byte_once(raftd, tmp_path, hosts, is_old, kind):
-    """A learner of the previous release gives up a snapshot after a second without a heartbeat, so it gets a faster line."""
-    program = releases.program("raftd", releases.PREVIOUS) if is_old else raftd
+    """A learner of release 0.6.0 gives up a snapshot after a second without a heartbeat, so it gets a faster line."""
+    program = releases.program("raftd", WITHOUT_PINGS) if is_old else raftd
     node = kind(program, tmp_path, "far", host=hosts[1])
     with kind(program, tmp_path, host=hosts[0]) as leader, contextlib.closing(node):
         if is_old:
@@ -166,7 +167,7 @@ def test_a_snapshot_continues_on_the_next_connection(raftd, tmp_path):
 
 def test_a_member_that_answers_no_pings_stays_connected(raftd, tmp_path):
     cluster = SteppedCluster(raftd, 3, tmp_path)
-    cluster[2].program = releases.program("raftd", releases.PREVIOUS)
+    cluster[2].program = releases.program("raftd", WITHOUT_PINGS)
     with cluster:
         cluster.tick(cluster.ELECTION_TICKS)
         before = [node.log_path.read_text().count("is unreachable") for node in cluster]
