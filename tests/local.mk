@@ -228,9 +228,9 @@ TESTS += tests/sim/test_sim tests/sim/test_few_seeds.sh $(pytest_files)
 release_programs = tests/scenarios/run test_node test_mvcc
 release_tests = $(CHECKS) $(release_programs) tests/cluster/test_replication.py tests/compat/test_client.py tests/fs/test_embedded.py
 
-# The bytecode that tests/run-pytest caches.
+# The bytecode that tests/run-pytest caches, and the trees of tests/released/run_tests.py.
 clean-local:
-	rm -rf pycache
+	rm -rf pycache released
 
 # scripts/check starts these first, so that none of them is left alone at the end: the longest of the full tier, then of the quick tier.
 longest_tests = tests/packages/test_debian.py tests/sync/test_faults_enospc.py tests/sync/test_faults_kill.py \

@@ -1,4 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
+pytest_files += tests/released/test_costs.py tests/released/test_rules.py
+EXTRA_DIST += tests/released/adapter.py tests/released/costs.py tests/released/exceptions.toml tests/released/rules.py \
+	tests/released/run_tests.py
 # Data and help texts of released versions, for tests/cluster/upgrade/.
 EXTRA_DIST += tests/released/README.md tests/released/make \
 	tests/released/single.expected tests/released/single.rev73.json tests/released/three.expected \

@@ -1,0 +1,31 @@
+# SPDX-License-Identifier: Apache-2.0
+"""All that an earlier release's tests get from today's tree. run_tests.py copies the files, and loads this module as a pytest plugin."""
+
+import json
+import os
+
+TODAYS_FILES = [
+    # These are under test, like the programs.
+    "etc",
+    "scripts/try",
+    # These stand in for the machine, so they must know the clocks and the unit settings that today's programs use.
+    "tests/peers/clocks.py",
+    "tests/peers/clock_preload.c",
+    "tests/peers/bin/systemctl",
+]
+
+
+def pytest_configure():
+    import servers  # of the release
+
+    servers.LEVEL = int(os.environ["RAFTFS_CLUSTER_VERSION"])
+
+
+def pytest_runtest_logreport(report):
+    if report.when == "call" or not report.passed:
+        with open(os.environ["RAFTFS_RESULTS"], "a") as file:
+            print(json.dumps({"case": report.nodeid, "outcome": report.outcome, "error": report.longreprtext}), file=file)
+
+
+def pytest_collectreport(report):
+    pytest_runtest_logreport(report)

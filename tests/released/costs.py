@@ -1,0 +1,191 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs everyday operations with the programs of one version, and reads their costs from the member's metrics."""
+
+import collections
+import contextlib
+import dataclasses
+import json
+import os
+import random
+import statistics
+import subprocess
+
+import kv
+import mounts
+import raftctl
+import scraping
+import servers
+import syncing
+from waiting import PATIENCE_SECONDS, wait_until
+
+METRICS = {
+    "requests": ["grpc_server_msg_received_total"],  # also those on a stream, such as the creation of a watch
+    "revisions": ["etcd_debugging_mvcc_current_revision"],
+    "sent": ["etcd_network_client_grpc_received_bytes_total", "etcd_network_client_grpc_sent_bytes_total"],
+    "history": ["raftd_store_memtable_bytes"],  # the memtable is never flushed here
+}
+FILES_PER_DIRECTORY = 10
+SLOWDOWN = 30  # keeps the mount's timers out of the counts
+SAMPLES = 3  # of a small operation, whose count one late timer would double
+
+
+def median(samples):
+    return collections.Counter({counter: statistics.median_low(sample[counter] for sample in samples) for counter in METRICS})
+
+
+@dataclasses.dataclass
+class Cost:
+    is_per_file: bool  # the job grows with the tree
+    samples: list
+
+
+class Bench:
+    """A member, and a local tree of `count` files with `size` bytes each."""
+
+    def __init__(self, programs, node, clock, count, size):
+        self.programs, self.node, self.clock, self.count, self.size = programs, node, clock, count, size
+        self.source = node.directory / "source"
+        self.costs = {}
+        self._random = random.Random(1)
+        self._overhead = collections.Counter()  # of this module's own polls
+
+    def text(self):
+        return self._random.randbytes(self.size // 2).hex()
+
+    def change_all(self):
+        syncing.fill(self.source, {f"d{i // FILES_PER_DIRECTORY}/f{i}": self.text() for i in range(self.count)})
+
+    def change_one(self):
+        (self.source / "d0/f0").write_text(self.text())
+
+    def totals(self):
+        metrics = scraping.scrape(self.node.client_port)
+        assert metrics("raftd_store_segments") == 0
+        return collections.Counter({counter: int(sum(sum(metrics.all(name)) for name in names)) for counter, names in METRICS.items()})
+
+    @contextlib.contextmanager
+    def measuring(self, operation, is_per_file=False):
+        self._overhead.clear()
+        before = self.totals()
+        yield
+        self.costs.setdefault(operation, Cost(is_per_file, [])).samples.append(self.totals() - before - self._overhead)
+
+    def raftctl(self, name, *words):
+        options = [f"--endpoints={self.node.client_url}", f"--command-timeout={PATIENCE_SECONDS}s"]
+        done = subprocess.run([self.programs["raftctl"], name, *options, *words], capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def publish(self, *options):
+        return self.raftctl("publish", self.source, "/app", *options)
+
+    def wait_reported(self, revision):
+        """Waits for the report of the syncing host, which is the last step of an update."""
+        request = kv.get_message(b"rollout:/app//host")
+
+        def is_reported():
+            response = self.node.call(kv.RANGE, request)
+            self._overhead.update(requests=1, sent=len(request) + len(response))
+            return json.loads(kv.value_in(response) or "{}").get("revision", 0) >= revision
+
+        wait_until(f"the host reports revision {revision}", is_reported)
+
+    @contextlib.contextmanager
+    def mounted(self):
+        """Yields a function that runs a shell command in a new mount, and then waits until the mount is idle."""
+        with mounts.Mount(self.programs["raftfs"], self.node.client_url, [f"timeout={PATIENCE_SECONDS}"], clock=self.clock) as mount:
+            mount.wait_idle()
+            with self.clock.slowed(SLOWDOWN):
+                for _ in range(SAMPLES):
+                    with self.measuring("poll"):
+                        mount.pending()
+                poll_cost = median(self.costs.pop("poll").samples)
+
+                def is_idle():
+                    self._overhead += poll_cost
+                    return mount.pending() <= {"delayed-invalidations"}
+
+                def run(command):
+                    variables = os.environ | {"SOURCE": str(self.source), "TEXT": self.text()}
+                    subprocess.run(["sh", "-ec", command], cwd=mount.path, env=variables, stdout=subprocess.DEVNULL, check=True)
+                    wait_until("the mount is idle", is_idle)
+
+                yield run
+
+
+def measure_publish(bench):
+    bench.change_all()
+    with bench.measuring("publish a new tree", is_per_file=True):
+        bench.publish()
+    with bench.measuring("publish no change", is_per_file=True):
+        bench.publish()
+    bench.change_all()
+    with bench.measuring("publish all files", is_per_file=True):
+        bench.publish()
+    bench.change_one()
+    with bench.measuring("publish --dry-run", is_per_file=True):
+        bench.publish("--dry-run")
+    with bench.measuring("publish one file", is_per_file=True):
+        revision = raftctl.revision(bench.publish())
+    with bench.measuring("revert one file"):
+        bench.raftctl("revert", str(revision), "/app")
+
+
+def measure_sync(bench):
+    for operation in "sync --once, a new tree", "sync --once, no change":
+        with bench.measuring(operation, is_per_file=True):
+            bench.raftctl("sync", "/app", bench.node.directory / "once", "--once")
+    with bench.clock.slowed(SLOWDOWN):
+        host = syncing.Sync(bench.node, bench.node.directory, "host", program=bench.programs["raftctl"], clock=bench.clock)
+        with contextlib.closing(host):
+            bench.wait_reported(1)
+            for _ in range(SAMPLES):
+                with bench.measuring("put one file, with a sync"):
+                    bench.wait_reported(kv.put(bench.node, b"/app/d0/f0", bench.text().encode()))
+            bench.change_all()
+            with bench.measuring("publish over an edit, with a sync", is_per_file=True):
+                bench.wait_reported(raftctl.revision(bench.publish()))
+            with bench.measuring("rollout"):
+                bench.raftctl("rollout", "/app")
+
+
+def measure_mount(bench):
+    def measure(operation, command, is_per_file=False):
+        for directory in range(1 if is_per_file else SAMPLES):
+            with bench.measuring(operation, is_per_file):
+                run(f"DIR=app/d{directory}; {command}")
+
+    with bench.mounted() as run:
+        measure("cat", "cat $DIR/f0")
+        measure("ls -lR", "ls -lR app", is_per_file=True)
+        measure("grep -r", "grep -r . app", is_per_file=True)
+        measure("grep -r, cached", "grep -r . app")
+        bench.change_all()
+        with bench.measuring("publish all files, with a mount", is_per_file=True):
+            bench.publish()
+            run(":")
+    with bench.mounted() as run:
+        run("cat app/d[012]/*")
+        measure("cat, linearizable", "cat .linearizable/$DIR/f0")
+        measure("echo > file", "echo $TEXT >$DIR/f1")
+        measure("echo >> file", "echo line >>$DIR/f2")
+        measure("echo > new", "echo $TEXT >$DIR/new")
+        measure("echo > tmp; mv tmp file", "echo $TEXT >$DIR/tmp; mv $DIR/tmp $DIR/f3")
+        measure("sed -i", "sed -i s/./x/ $DIR/f4")
+        measure("mkdir; rmdir", "mkdir $DIR/dir; rmdir $DIR/dir")
+        measure("cp -r", 'cp -r "$SOURCE" copy', is_per_file=True)
+        measure("mv a tree", "mv copy moved", is_per_file=True)
+        measure("rm -r", "rm -r moved", is_per_file=True)
+        measure("flock", "flock $DIR/f5 true")
+
+
+def measure(programs, directory, clock, count, size):
+    """Returns {operation: Cost}. `programs` has the paths of raftd, raftfs and raftctl."""
+    directory.mkdir()
+    with servers.Node(programs["raftd"], directory, flags=[f"--memtable-bytes={64 << 20}"]) as node:
+        servers.wait_version_raised([node])
+        bench = Bench(programs, node, clock, count, size)
+        measure_publish(bench)
+        measure_sync(bench)
+        measure_mount(bench)
+        return bench.costs

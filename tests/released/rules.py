@@ -1,0 +1,114 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Decides which differences from an earlier release are faults, given exceptions.toml."""
+
+import dataclasses
+import pathlib
+import tomllib
+
+HERE = pathlib.Path(__file__).resolve().parent
+RISE = 1.5
+SCALE = 10  # of the large job
+# A difference up to this size is never a fault. Numbers and times in messages vary in length.
+MARGINS = {"requests": 0, "revisions": 0, "sent": 200, "history": 100}
+
+
+@dataclasses.dataclass(frozen=True)
+class Result:
+    case: str
+    outcome: str  # passed, failed or skipped
+    error: str = ""
+
+
+@dataclasses.dataclass
+class CaseException:
+    releases: list
+    case: str
+    error: str
+    internal: str = ""
+    news: str = ""
+
+    @property
+    def file(self):
+        return self.case.partition("::")[0]
+
+    def names(self, result):
+        return self.case in (result.case, result.case.partition("[")[0])
+
+    def excuses(self, result):
+        return self.names(result) and result.outcome == "failed" and self.error in result.error
+
+
+@dataclasses.dataclass
+class CostException:
+    releases: list
+    operation: str
+    counter: str
+    rule: str
+    factor: float
+    reason: str
+
+    def excuses(self, excess):
+        return (self.operation, self.counter, self.rule) == (excess.operation, excess.counter, excess.rule) and excess.factor <= self.factor
+
+
+@dataclasses.dataclass
+class Excess:
+    operation: str
+    counter: str
+    rule: str  # "rise": against the release; "growth": against the usual size
+    factor: float
+    detail: str
+
+
+def read_exceptions():
+    """Returns the exceptions for cases, and those for costs."""
+    listed = tomllib.loads((HERE / "exceptions.toml").read_text())
+    cases = [CaseException(case=case, error=error, **row) for row in listed.get("test", []) for case, error in row.pop("cases").items()]
+    return cases, [CostException(**row) for row in listed.get("cost", [])]
+
+
+def reason_faults(exceptions, news):
+    """`news` is the part of NEWS that came after the release."""
+    for exception in exceptions:
+        if bool(exception.internal) == bool(exception.news) or not exception.error:
+            yield f"{exception.case}: the exception needs an error, and either internal or news"
+        elif exception.news not in " ".join(news.split()):
+            yield f'{exception.case}: no later entry of NEWS says "{exception.news}"'
+
+
+def case_faults(results, exceptions):
+    """Judges the results of one file, given the exceptions for that file."""
+    failed = [result for result in results if result.outcome == "failed"]
+    for result in failed:
+        if not any(exception.excuses(result) for exception in exceptions):
+            yield f"{result.case} failed:\n{result.error}"
+    failed_cases = {result.case for result in failed}  # a case that passes can still fail in its teardown
+    for exception in exceptions:
+        named = [result for result in results if exception.names(result) or result.case == exception.file]
+        if not named:
+            yield f"{exception.case}: there is no such case; delete its exception"
+        for result in named:
+            if result.outcome == "passed" and result.case not in failed_cases:
+                yield f"{result.case} passes; delete its exception"
+
+
+def excesses(operation, before, today, job_growth):
+    """`before` and `today` each hold the counts at the usual size and at the large one."""
+    for counter, margin in MARGINS.items():
+        usual, large = (counts[counter] for counts in today)
+        for rule, count, base, detail in (
+            ("rise", usual, before[0][counter], f"{before[0][counter]} in the release, {usual} today"),
+            ("rise", large, before[1][counter], f"{before[1][counter]} in the release, {large} today, at the large size"),
+            ("growth", large, usual * job_growth, f"{usual} at the usual size, {large} at {SCALE} times that"),
+        ):
+            if count >= RISE * base and count > base + margin:
+                yield Excess(operation, counter, rule, count / max(base, 1), detail)
+
+
+def cost_faults(found, exceptions):
+    for excess in found:
+        if not any(exception.excuses(excess) for exception in exceptions):
+            yield f"{excess.operation}: {excess.rule} of {excess.counter} by a factor of {excess.factor:.1f}: {excess.detail}"
+    for exception in exceptions:
+        if not any(map(exception.excuses, found)):
+            yield f"{exception.operation}: the exception for the {exception.rule} of {exception.counter} excuses nothing; delete it"

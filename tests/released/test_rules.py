@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The comparisons with an earlier release fail when they should."""
+
+import collections
+import dataclasses
+
+import pytest
+import rules
+import run_tests
+from rules import CaseException, CostException, Result
+
+EXCEPTION = CaseException([], "test_a.py::test_b", "old text", news="prints a new text")
+
+
+@pytest.mark.parametrize(
+    ("results", "fault"),
+    [
+        ([("test_b[1]", "failed", "no old text"), ("test_b[2]", "skipped", ""), ("test_c", "passed", "")], None),
+        ([("test_b", "passed", ""), ("test_b", "failed", "old text in the teardown")], None),
+        ([("test_b", "failed", "a crash")], "test_b failed"),
+        ([("test_b", "failed", "old text"), ("test_bc", "failed", "old text")], "test_bc failed"),
+        ([("test_b[1]", "failed", "old text"), ("test_b[2]", "passed", "")], "test_b[2] passes"),
+        ([("test_c", "passed", "")], "no such case"),
+    ],
+)
+def test_an_exception_excuses_exactly_its_failure(results, fault):
+    faults = rules.case_faults([Result(f"test_a.py::{case}", *rest) for case, *rest in results], [EXCEPTION])
+    assert [fault in found for found in faults] == [True] * bool(fault)
+
+
+def test_an_exception_needs_a_reason_that_users_can_read():
+    assert not list(rules.reason_faults([EXCEPTION], "* It prints a\n  new text."))
+    assert list(rules.reason_faults([EXCEPTION], "* It is faster."))
+    assert list(rules.reason_faults([dataclasses.replace(EXCEPTION, news="")], ""))
+
+
+@pytest.mark.parametrize(
+    ("code", "status"),
+    [("def test(): pass", 0), ("def test(): assert 0", 1), ("import missing", 1), ("import os\ndef test(): os._exit(1)", 1)],
+)
+def test_a_file_that_does_not_run_to_its_end_fails(tmp_path, code, status):
+    run_tests.copy_todays(["tests/peers", "tests/run-pytest", "tests/isolate"], tmp_path)
+    (tmp_path / "tests/test_a.py").write_text(code)
+    assert run_tests.run_files(tmp_path, tmp_path, ["test_a.py"], []) == status
+
+
+def excesses(before, today, job_growth):
+    return list(rules.excesses("cp", *([collections.Counter(requests=n) for n in pair] for pair in (before, today)), job_growth))
+
+
+@pytest.mark.parametrize(
+    ("before", "today", "job_growth", "broken"),
+    [
+        ((4, 40), (5, 59), 10, []),
+        ((4, 40), (6, 40), 10, ["rise"]),
+        ((4, 4), (4, 40), 10, ["rise"]),
+        ((0, 0), (1, 1), 1, ["rise", "rise"]),
+        ((4, 400), (4, 400), 10, ["growth"]),
+        ((4, 40), (4, 40), 1, ["growth"]),
+    ],
+)
+def test_a_count_may_neither_rise_by_half_nor_outgrow_its_job(before, today, job_growth, broken):
+    assert [excess.rule for excess in excesses(before, today, job_growth)] == broken
+
+
+def test_an_exception_for_a_cost_has_a_limit_and_must_be_needed():
+    exception = CostException([], "cp", "requests", "rise", 2, "a reason")
+    assert [bool(list(rules.cost_faults(excesses((4, 4), (n, n), 1), [exception]))) for n in (4, 8, 9)] == [True, False, True]
