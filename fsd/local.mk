@@ -56,6 +56,7 @@ libfsd_a_SOURCES = \
 	fsd/client/roles.c fsd/client/roles.h \
 	fsd/client/store.c fsd/client/store.h \
 	fsd/client/subscriber.h \
+	fsd/client/value_batches.c fsd/client/value_batches.h \
 	fsd/client/watch.c fsd/client/watch.h \
 	fsd/cache/attr_state.c fsd/cache/attr_state.h \
 	fsd/cache/cached_value.c fsd/cache/cached_value.h \

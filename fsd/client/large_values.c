@@ -8,6 +8,7 @@
 #include "proto/attributes.h"
 
 #define PREFETCHED_BYTES_MAX 65536u /* a larger value would delay the earlier events by more than the round trip that it saves */
+#define BATCHED_BYTES_MAX 65536u    /* for a larger value, a delta may save more than a batch does */
 
 struct value_fetch {
     struct large_values *all;
@@ -24,6 +25,22 @@ struct value_fetch {
 static struct slice key_of(const Mvccpb__KeyValue *kv)
 {
     return slice_of(kv->key.data, kv->key.len);
+}
+
+void large_values_init(struct large_values *v, struct fs *fs, struct loop_task *on_fetched)
+{
+    *v = (struct large_values){.fs = fs, .on_fetched = on_fetched};
+    value_batches_init(&v->batches, fs, on_fetched);
+}
+
+bool large_values_is_fetching(const struct large_values *v)
+{
+    return v->running || v->batches.unfinished;
+}
+
+static bool is_full(const struct large_values *v)
+{
+    return v->bytes + v->batches.bytes >= LARGE_VALUE_BYTES_MAX;
 }
 
 static void end_fetch(struct value_fetch *f)
@@ -108,6 +125,8 @@ static void start_fetch(struct large_values *v, const Mvccpb__KeyValue *kv)
 /* A file that replaces another gets a new inode, which has nothing cached. */
 static bool is_needed(struct fs *fs, const Mvccpb__Event *e)
 {
+    if (!e->kv || !kv_lacks_value(e->kv))
+        return false;
     for (const struct view *view = NULL; (view = view_next(view));) {
         const struct ino *i = ino_find(&fs->table, view, INO_FILE, key_of(e->kv));
         if (!i || i->mod_rev >= e->kv->mod_revision || (i->create_rev && i->create_rev != e->kv->create_revision))
@@ -146,14 +165,37 @@ static bool complete_event(const struct large_values *v, Mvccpb__Event *e)
     return is_covered;
 }
 
+static bool needs_many_values(struct fs *fs, const Etcdserverpb__WatchResponse *r)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < r->n_events && count <= LARGE_VALUE_FETCHES_MAX; i++)
+        count += is_needed(fs, r->events[i]);
+    return count > LARGE_VALUE_FETCHES_MAX;
+}
+
+/* A mount writes a delta in a revision of its own. */
+static bool may_be_large_delta(const Etcdserverpb__WatchResponse *r, size_t i)
+{
+    const Mvccpb__KeyValue *kv = r->events[i]->kv, *previous = i ? r->events[i - 1]->kv : NULL;
+
+    return kv->value_size > BATCHED_BYTES_MAX && (!previous || previous->mod_revision != kv->mod_revision);
+}
+
 bool large_values_complete(struct large_values *v, Etcdserverpb__WatchResponse *r)
 {
+    bool uses_batches = needs_many_values(v->fs, r);
+
     for (size_t i = 0; i < r->n_events && v->running < LARGE_VALUE_FETCHES_MAX; i++) {
         Mvccpb__Event *e = r->events[i];
-        if (e->kv && kv_lacks_value(e->kv) && is_needed(v->fs, e) && !complete_event(v, e) && v->bytes < LARGE_VALUE_BYTES_MAX)
+        if (!is_needed(v->fs, e) || value_batches_fill(&v->batches, e->kv) || complete_event(v, e) || is_full(v))
+            continue;
+        if (uses_batches && !may_be_large_delta(r, i))
+            value_batches_add(&v->batches, e->kv);
+        else
             start_fetch(v, e->kv);
     }
-    return !v->running;
+    return !large_values_is_fetching(v);
 }
 
 bool large_values_prefetch(struct large_values *v, struct slice message)
@@ -161,7 +203,7 @@ bool large_values_prefetch(struct large_values *v, struct slice message)
     Etcdserverpb__WatchResponse *r;
     size_t n = 0;
 
-    if (v->running == LARGE_VALUE_FETCHES_MAX || v->bytes >= LARGE_VALUE_BYTES_MAX)
+    if (v->running == LARGE_VALUE_FETCHES_MAX || v->batches.unfinished || is_full(v))
         return false;
     r = etcdserverpb__watch_response__unpack(&v->fs->arena.allocator, message.len, message.data);
     while (r && n < r->n_events && r->events[n]->kv && r->events[n]->kv->value_size <= PREFETCHED_BYTES_MAX)
@@ -183,7 +225,7 @@ void large_values_skip(struct large_values *v, int64_t rev)
         }
 }
 
-void large_values_release(struct large_values *v, int64_t rev)
+static void release_fetches(struct large_values *v, int64_t rev)
 {
     for (struct value_fetch *f = LIST_FIRST(&v->fetches), *next; f; f = next) {
         next = LIST_NEXT(f, link);
@@ -201,4 +243,16 @@ void large_values_release(struct large_values *v, int64_t rev)
         buf_fini(&f->key);
         free(f);
     }
+}
+
+void large_values_release(struct large_values *v, int64_t rev)
+{
+    release_fetches(v, rev);
+    value_batches_release(&v->batches, rev);
+}
+
+void large_values_restart(struct large_values *v)
+{
+    release_fetches(v, INT64_MAX);
+    value_batches_cancel(&v->batches);
 }

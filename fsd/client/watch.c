@@ -60,7 +60,7 @@ static int64_t progress_every_ns(const struct fs *fs)
 static void drop_held(struct fs *fs)
 {
     buf_fini(&fs->watch->held);
-    large_values_release(&fs->watch->values, INT64_MAX);
+    large_values_restart(&fs->watch->values);
 }
 
 static void retry_later(struct fs *fs)
@@ -318,7 +318,7 @@ static void catch_up(void *arg)
     struct fs *fs = arg;
     struct buf waiting = fs->watch->held;
 
-    if (fs->watch->holds || fs->watch->values.running)
+    if (fs->watch->holds || large_values_is_fetching(&fs->watch->values))
         return; /* the end of either queues this task again */
     fs->watch->held = (struct buf){0};
     while (buf_len(&waiting)) {
@@ -368,6 +368,8 @@ static void open_watch(struct fs *fs)
     int64_t attributes_rev = fs->watch->rev && fs->watch->rev < fs->watch->attributes_rev ? fs->watch->rev : fs->watch->attributes_rev;
 
     drop_held(fs);
+    if (!fs->watch->rev)
+        large_values_release(&fs->watch->values, INT64_MAX);
     fs->watch->was_cut = false;
     fs->watch->repeated_rev = fs->watch->attributes_rev;
     fs->watch->stream = grpc_stream_open(fs->channel, PATH_WATCH, fs->options.max_staleness_ns > 0, on_message, on_done, fs);
@@ -436,7 +438,7 @@ const struct subscriber watch_subscriber = {
 void fs_watch_init(struct fs *fs)
 {
     fs->watch = mem_zero(sizeof *fs->watch);
-    fs->watch->values = (struct large_values){.fs = fs, .on_fetched = &fs->watch->catch_up};
+    large_values_init(&fs->watch->values, fs, &fs->watch->catch_up);
     loop_timer_init(&fs->watch->retry, on_retry, fs);
     loop_timer_init(&fs->watch->tick, on_progress_time, fs);
     loop_task_init(&fs->watch->catch_up, LOOP_FLUSH, catch_up, fs); /* after the responses, which LOOP_WORK delivers */
@@ -461,4 +463,5 @@ void watch_stop(struct fs *fs)
     loop_task_cancel(fs->loop, &fs->watch->catch_up);
     stop(fs);
     drop_held(fs);
+    large_values_release(&fs->watch->values, INT64_MAX);
 }

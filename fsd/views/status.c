@@ -22,6 +22,7 @@
 #include "proto/wire.h"
 
 #define POLL_TIMEOUT_NS (2 * NS_PER_S) /* for age, metrics.prom and pending, which scripts poll */
+#define BEHIND_NS (10 * NS_PER_S)      /* two polls of the revision */
 #define LAST_ERROR_POLL_NS (20 * NS_PER_MS)
 
 /* ---- requests to the store, in the order in which they are sent ---- */
@@ -106,6 +107,11 @@ static void print_version(const struct status_query *t, struct buf *out)
     print_text(t->status->version, out);
 }
 
+static bool is_behind(const struct status_query *t)
+{
+    return t->cluster == ST_OK && clock_wall_ns() - t->fs->store->fresh_ns > BEHIND_NS && !watch_has_heard(t->fs, t->rev);
+}
+
 static void print_health(const struct status_query *t, struct buf *out)
 {
     struct buf failures = {0};
@@ -122,6 +128,7 @@ static void print_health(const struct status_query *t, struct buf *out)
                                          .is_user_found = t->user == ST_OK,
                                          .is_user_unknown = t->user == ST_USER_NOT_FOUND,
                                          .has_no_permission = t->cluster == ST_PERMISSION_DENIED && permitted_has_none(t->fs),
+                                         .is_behind = is_behind(t),
                                          .status = t->status},
                   out);
     buf_fini(&failures);
@@ -269,6 +276,15 @@ static void reply_age(struct op *op)
     reply(op);
 }
 
+/* Gives the watch a moment, which it needs after an outage. */
+static void reply_health(struct op *op)
+{
+    const struct status_query *t = op->own;
+
+    if (!is_behind(t) || loop_now_ns(op->fs->loop) - t->begin_ns >= POLL_TIMEOUT_NS || !op_pause(op, reply_health))
+        reply(op);
+}
+
 /* Waits for the quorum check that explains a timeout. That check has its own time limit. */
 static void reply_last_error(struct op *op)
 {
@@ -311,6 +327,8 @@ static void on_response(struct op *op, enum status st, struct slice response)
     }
     if (can_continue)
         send_next(op);
+    else if (t->file->print == print_health)
+        reply_health(op);
     else if (t->file->reports_failures)
         reply(op);
     else

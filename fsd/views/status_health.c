@@ -49,7 +49,9 @@ static const char *cause(const struct health_facts *f)
         return "unknown user";
     if (f->has_no_permission || (f->request == ST_PERMISSION_DENIED && !f->status && !f->is_user_found))
         return "permission denied";
-    return member_error(f->status) ? member_error(f->status) : "ok";
+    if (member_error(f->status))
+        return member_error(f->status);
+    return f->is_behind ? "behind" : "ok";
 }
 
 void health_append(const struct health_facts *f, struct buf *out)

@@ -3,8 +3,10 @@
 
 import os
 import random
+import tempfile
 
 import pytest
+import raftctl
 import tiers
 from conftest import read, wait_until, write
 from gateway import Gateway
@@ -127,3 +129,60 @@ def test_a_reader_follows_the_appends_of_its_own_mount_and_another(two):
                 writer.write(LARGE[n * 10_000 :][:10_000])
         here.wait_idle()
         assert reader.read() == LARGE
+
+
+MANY = [b"f%d" % n for n in range(100)]
+
+
+def change_many(store, keys, value):
+    """Gives each of MANY the value and its own name, in one revision."""
+    with tempfile.TemporaryDirectory() as directory:
+        for name in MANY:
+            write(os.path.join(directory, name.decode()), value + name)
+        raftctl.run(store.leader(), "publish", directory, f"{keys.prefix.decode()}app")
+
+
+def all_have(mount, value):
+    return all(read(mount.at("app", name.decode())) == value + name for name in MANY)
+
+
+@pytest.mark.parametrize(("size", "is_compacted"), [(5000, False), (5000, True), (70_000, False)])
+def test_many_changed_files_take_few_requests_and_stay_cached(store, mount_on, keys, size, is_compacted):
+    change_many(store, keys, b"old")
+    with Gateway(store.leader().client_port) as gateway:
+        mount = mount_on(None, source=gateway.url)
+        assert all_have(mount, b"old")
+        gateway.calls.clear()
+        with paused(mount):
+            change_many(store, keys, LARGE[:size])
+            if is_compacted:
+                keys.compact(keys.put(b"later", b""))
+        before = received(mount)
+        assert sum(path.endswith(("/Watch", "/Txn")) for path in gateway.calls) <= 12
+        assert all_have(mount, LARGE[:size]) and received(mount) - before < 10 * size
+
+
+def test_a_mount_that_cannot_fetch_keeps_the_old_files_and_says_that_it_is_behind(store, mount_on, keys, clock):
+    change_many(store, keys, b"old")
+    with Gateway(store.leader().client_port) as gateway:
+        mount = mount_on(None, source=gateway.url, clock=clock)
+        assert all_have(mount, b"old") and read(mount.at(".status", "health")) == b"ok\n"
+        with gateway.refusing("KV/Txn", 8, "etcdserver: too many requests"):
+            change_many(store, keys, LARGE[:5000])
+            clock.advance_wall(60)
+            wait_until("the mount is behind", lambda: read(mount.at(".status", "health")) == b"behind\n")
+            assert all_have(mount, b"old")
+        mount.wait_idle()
+        assert all_have(mount, LARGE[:5000]) and read(mount.at(".status", "health")) == b"ok\n"
+
+
+def test_fetched_values_outlast_the_connection(store, mount_on, keys):
+    change_many(store, keys, b"old")
+    with Gateway(store.leader().client_port) as gateway:
+        mount = mount_on(None, source=gateway.url)
+        assert all_have(mount, b"old")
+        before = received(mount)
+        gateway.lose_answer("KV/Txn", after=18)  # the last but one of the batches
+        change_many(store, keys, LARGE)
+        assert received(mount) - before < 1.5 * len(MANY) * len(LARGE)
+        assert gateway.connections > 1 and all_have(mount, LARGE)
