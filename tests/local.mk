@@ -152,6 +152,7 @@ pytest_files = \
 	tests/fs/client/test_waiting_calls.py \
 	tests/fs/client/test_slow_links.py \
 	tests/fs/client/test_unfit_members.py \
+	tests/fs/client/test_conflicts.py \
 	tests/fs/client/test_large_values.py \
 	tests/fs/locks/test_byte_locks.py \
 	tests/fs/client/test_clock_control.py \

@@ -483,6 +483,7 @@ static void send_request(struct op *op)
         grpc_channel_act_for(op->fs->channel, buf_text(&op->holder));
     else
         grpc_channel_act_for(op->fs->channel, acts_for ? identity_local_name(op->fs, op->caller_uid) : NULL);
+    op->call.sent_ns = loop_now_ns(l);
     op->call.rpc = start_rpc(op);
     grpc_channel_act_for(op->fs->channel, NULL);
     grpc_request_set_resendable(op->call.rpc, may_be_sent_again);

@@ -43,6 +43,7 @@ struct op_call {
     unsigned fences;     /* the number of its caller's locks that a write depends on (fence.h) */
     struct op_guard guard;
     op_then_fn then;
+    int64_t sent_ns;
     int64_t pause_ns; /* before the retry */
     unsigned retries;
     struct loop_timer timer;     /* for the retry, or for the deadline while waiting for a turn */
@@ -105,6 +106,7 @@ struct op {
     bool via_other_view;                  /* it came through a view other than the plain tree */
     uint64_t change;                      /* the number of its write in flight (op_queues.writes), or 0 */
     unsigned attempts;
+    unsigned conflicts;       /* races that its writes have lost (conflict.h) */
     struct buf request;       /* the next one */
     struct ino *ino, *parent; /* held; may be NULL */
     struct ino *directory;    /* another directory besides the parent that must not have been replaced; held; may be NULL */

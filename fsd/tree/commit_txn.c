@@ -19,6 +19,7 @@
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/cached_value.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/conflict.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/late_open.h"
@@ -391,6 +392,21 @@ static void await_base(struct op *op)
     send_transaction(op);
 }
 
+/* The watch may have brought a newer base than the conflict did, above all during a pause. */
+static void retry(struct op *op)
+{
+    struct publication *p = op->publication;
+    const struct ino *i = cached_value_find(op->fs, file_key(op->file));
+
+    if (p->lacked_rev) {
+        await_base(op);
+        return;
+    }
+    if (i && !p->change.replace && !p->makes_empty && i->create_rev == p->target.create_rev && i->mod_rev > p->base_rev)
+        set_base(p, i->mod_rev, blob_slice(i->value));
+    send_transaction(op);
+}
+
 /* The file that was opened is gone, and is made anew in its place: nobody is to read it who could not read that one. */
 static void take_over_attributes(struct op *op)
 {
@@ -513,7 +529,7 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
         drop_truncation(op);
         return;
     }
-    if (op->attempts++ > ATTEMPTS_MAX) {
+    if (op->attempts++ > ATTEMPTS_MAX || conflict_is_hopeless(op)) {
         finish(op, EAGAIN);
         return;
     }
@@ -522,13 +538,12 @@ static void on_conflict(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb_
     p->target.create_rev = kv ? kv->create_revision : 0;
     p->makes_empty = p->makes_empty && !(kv && kv_size(kv));
     p->overtaken = true;
-    if (kv && p->spares_value) {
+    if (kv && p->spares_value)
         p->lacked_rev = kv->mod_revision;
-        await_base(op);
-        return;
-    }
-    set_base(p, kv ? kv->mod_revision : 0, kv ? slice_of(kv->value.data, kv->value.len) : slice_of(NULL, 0));
-    send_transaction(op);
+    else
+        set_base(p, kv ? kv->mod_revision : 0, kv ? slice_of(kv->value.data, kv->value.len) : slice_of(NULL, 0));
+    if (!conflict_pauses(op, retry))
+        retry(op);
 }
 
 /* ---- the connection broke: was it done? ---- */

@@ -11,6 +11,7 @@
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/conflict.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/commit_txn.h"
 #include "fsd/tree/rename.h"
@@ -282,10 +283,12 @@ static void move_file_key(struct op *op, const struct names_read *n)
 
 void rename_again(struct op *op)
 {
-    if (op->attempts++ < ATTEMPTS_MAX)
-        rename_read(op); /* somebody wrote in between */
-    else
+    if (op->attempts++ >= ATTEMPTS_MAX || conflict_is_hopeless(op))
         op_fail(op, EAGAIN);
+    else if (conflict_pauses(op, rename_read))
+        release_watch(op);
+    else
+        rename_read(op);
 }
 
 /* A marker is no file: D's own key, as the name %empty in D, without a value. */

@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/conflict.h"
 #include "fsd/client/process.h"
 #include "fsd/inode/estale.h"
 #include "fsd/tree/commit_txn.h"
@@ -140,6 +141,29 @@ int setattr_prepare(struct op *op, const struct attributes_change *c)
 
 static void read_state(struct op *op);
 static void on_written(struct op *op, enum status st, struct slice response);
+static void take_state(struct op *op, const Etcdserverpb__TxnResponse *r);
+
+/* Adds the ranges that take_state() needs. */
+static void add_state_reads(struct op *op, enum txn_branch branch)
+{
+    struct range_args a = {.key = ino_key(op->ino), .keys_only = true};
+    bool is_dir = op->ino->kind == INO_DIR;
+    struct buf name = {0};
+
+    if (is_dir) {
+        ns_prefix_end(a.key, &op->key2);
+        a.end = buf_slice(&op->key2);
+        a.limit = 1;
+    }
+    txn_range(&op->request, branch, &a);
+    attributes_key(is_dir, a.key, &name);
+    txn_range(&op->request, branch, &(struct range_args){.key = buf_slice(&name)});
+    if (is_dir) {
+        attributes_stamp_key(a.key, &name);
+        txn_range(&op->request, branch, &(struct range_args){.key = buf_slice(&name)});
+    }
+    buf_fini(&name);
+}
 
 static void write_attributes(struct op *op)
 {
@@ -167,6 +191,7 @@ static void write_attributes(struct op *op)
         txn_put(&op->request, TXN_THEN, key, slice_of(NULL, 0), 0); /* attributes belong to the marker */
     txn_put(&op->request, TXN_THEN, after.key, buf_slice(&s->message), 0);
     txn_range(&op->request, TXN_THEN, &after);
+    add_state_reads(op, TXN_ELSE);
     buf_fini(&name);
     op_call(op, PATH_TXN, false, on_written);
 }
@@ -209,7 +234,8 @@ static void on_written(struct op *op, enum status st, struct slice response)
     }
     op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     if (!r->succeeded) {
-        read_state(op);
+        if (!conflict_pauses(op, read_state))
+            take_state(op, r);
         return;
     }
     note_written(op, r->n_responses ? txn_kv(r, r->n_responses - 1) : NULL);
@@ -268,18 +294,12 @@ static void set_on_lost(struct op *op)
     }
 }
 
-static void on_state_read(struct op *op, enum status st, struct slice response)
+static void take_state(struct op *op, const Etcdserverpb__TxnResponse *r)
 {
     struct setattr_state *s = state_of(op);
-    Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
     const Mvccpb__KeyValue *kv;
     bool exists;
 
-    if (!r) {
-        finish(op, status_errno(st));
-        return;
-    }
-    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
     attr_take_stamps(op->fs, r);
     kv = txn_kv(r, 1);
     attributes_read_retained(&s->old, kv, kv ? attr_commit_ns(op->fs, kv) : 0, &op->fs->arena);
@@ -288,24 +308,28 @@ static void on_state_read(struct op *op, enum status st, struct slice response)
         set_on_lost(op);
     else if (op->req && !may_change(op, attr_uid(op->fs, attributes_belong(&s->old, &s->file) ? &s->old : NULL), &s->change))
         finish(op, EPERM);
-    else if (op->attempts++ > ATTEMPTS_MAX)
+    else if (op->attempts++ > ATTEMPTS_MAX || conflict_is_hopeless(op))
         finish(op, EAGAIN);
     else
         write_attributes(op);
 }
 
+static void on_state_read(struct op *op, enum status st, struct slice response)
+{
+    const Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, response);
+
+    if (!r) {
+        finish(op, status_errno(st));
+        return;
+    }
+    op_is_behind(op, VIEW_LINEARIZABLE, r->header);
+    take_state(op, r);
+}
+
 static void read_state(struct op *op)
 {
-    struct range_args a = {.key = ino_key(op->ino), .keys_only = true};
-
-    if (op->ino->kind == INO_DIR) {
-        ns_prefix_end(a.key, &op->key2);
-        a.end = buf_slice(&op->key2);
-        a.limit = 1;
-    }
     buf_clear(&op->request);
-    txn_range(&op->request, TXN_THEN, &a);
-    attr_request(&op->request, op->ino->kind, a.key, 0, false);
+    add_state_reads(op, TXN_THEN);
     op_call(op, PATH_TXN, true, on_state_read);
 }
 

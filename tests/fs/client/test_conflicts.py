@@ -1,0 +1,68 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Many mounts that change one file at the same time all succeed, with a few requests each."""
+
+import concurrent.futures
+import contextlib
+import os
+import threading
+
+import mounts
+import pytest
+import tiers
+from conftest import read, write
+
+MOUNTS = tiers.size(40, 100)
+CALLS = 2
+
+
+@pytest.fixture(scope="module")
+def crowd(raftfs, raftd_cluster):
+    """The mounts have the default timeout, which a conflict restarts."""
+    url = raftd_cluster.leader().client_url
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(mounts.Mount(raftfs, url, ["prefix=/crowd/"])) for _ in range(MOUNTS)]
+
+
+def requests_for_each_call(crowd, name, call):
+    """Lets all mounts run call(path, number) together, with the numbers from 0 on."""
+    start = threading.Barrier(MOUNTS)
+
+    def run(index):
+        mount = crowd[index]
+        read(mount.at(name))
+        before = mount.counters()["store_requests"]
+        start.wait()
+        for number in range(index * CALLS, (index + 1) * CALLS):
+            call(mount.at(name), number)
+        return mount.counters()["store_requests"] - before
+
+    with concurrent.futures.ThreadPoolExecutor(MOUNTS) as pool:
+        return sum(pool.map(run, range(MOUNTS))) / (MOUNTS * CALLS)
+
+
+@pytest.mark.parametrize("old_bytes", [1, 10_000])  # a long file is changed by deltas
+def test_appends(crowd, old_bytes):
+    def append(path, number):
+        with open(path, "ab") as file:
+            file.write(b"%d\n" % number)
+
+    name = f"log{old_bytes}"
+    write(crowd[0].at(name), b"\n" * old_bytes)
+    assert requests_for_each_call(crowd, name, append) < 10
+    assert sorted(map(int, read(crowd[0].linearizable(name)).split())) == list(range(MOUNTS * CALLS))
+
+
+def test_attribute_changes(crowd):
+    write(crowd[0].at("tagged"), b"x")
+    assert requests_for_each_call(crowd, "tagged", lambda path, number: os.setxattr(path, f"user.{number}", b"x")) < 15
+    assert {f"user.{n}" for n in range(MOUNTS * CALLS)} <= set(os.listxattr(crowd[0].linearizable("tagged")))
+
+
+def test_renames_over_one_file(crowd):
+    def save(path, number):
+        write(f"{path}.{number}", b"%d" % number)
+        os.rename(f"{path}.{number}", path)
+
+    write(crowd[0].at("saved"), b"x")
+    assert requests_for_each_call(crowd, "saved", save) < 10
+    assert int(read(crowd[0].linearizable("saved"))) % CALLS == CALLS - 1
