@@ -75,6 +75,7 @@ libfsd_a_SOURCES = \
 	fsd/tree/closing.c fsd/tree/closing.h \
 	fsd/tree/commit_timer.c \
 	fsd/tree/commit_txn.c fsd/tree/commit_txn.h \
+	fsd/tree/known_name.c fsd/tree/known_name.h \
 	fsd/tree/late_open.c fsd/tree/late_open.h \
 	fsd/tree/sticky.c fsd/tree/sticky.h \
 	fsd/tree/won_name.c fsd/tree/won_name.h \

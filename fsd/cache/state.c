@@ -691,6 +691,14 @@ static void reach_inodes(struct fs *fs, const Mvccpb__Event *e, bool removes)
     }
 }
 
+/* Returns whether kv is the marker that a mkdir in the plain tree has written, so that the kernel has the name already. */
+static bool is_own_marker(struct fs *fs, const Mvccpb__KeyValue *kv)
+{
+    const struct ino *dir = kv_is_empty_marker(kv) ? known_dir(fs, slice_of(kv->key.data, kv->key.len)) : NULL;
+
+    return dir && dir->creator_pid && dir->known && dir->create_rev == kv->mod_revision;
+}
+
 void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
 {
     const Mvccpb__KeyValue *kv = e->kv;
@@ -700,7 +708,7 @@ void state_on_event(struct fs *fs, const Mvccpb__Event *e, bool removes)
     bool gone = e->type == MVCCPB__EVENT__EVENT_TYPE__DELETE;
     bool came = !gone && kv->create_revision == kv->mod_revision;
     bool marker = slice_ends_with_slash(key);
-    bool ours = i && i->create_rev == kv->create_revision && i->mod_rev >= kv->mod_revision;
+    bool ours = (i && i->create_rev == kv->create_revision && i->mod_rev >= kv->mod_revision) || is_own_marker(fs, kv);
 
     if (!slice_has_prefix(key, buf_slice(&fs->root)))
         return;

@@ -77,7 +77,10 @@ struct ino {
     struct ino *tree_dir;     /* a directory below .leases/NAME/keys: the one that it shows; held */
     bool marked;              /* a directory: it has a marker, so it does not go with its last key */
     int64_t awaited_ns;       /* a directory: when a file was made in it that may not be in the store yet; 0: none */
-    int64_t empty_rev;        /* a directory that this mount has created for a copy: it was empty at that revision; 0: any other */
+    union {
+        int64_t empty_rev; /* a directory that this mount has created for a copy: it was empty at that revision; 0: any other */
+        int64_t named_rev; /* a file that this mount has saved: no directory had its name then (fsd/tree/known_name.h); 0: any other */
+    };
     int32_t creator_pid;      /* the process that created the directory at empty_rev */
     int32_t lookup_pid;       /* a directory: the process whose lookups in it last needed the store (list_ahead.h) */
     uint32_t lookup_run;      /* the number of those lookups since a name was last created or removed */

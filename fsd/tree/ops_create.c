@@ -310,6 +310,8 @@ static void make_file(struct op *op)
 static void open_pending(struct op *op)
 {
     op_set_ino(op, op_pending_ino(op, op->file));
+    if (opening_of(op)->is_creator && !is_exclusive(op) && !opening_of(op)->lease && buf_len(&op->end))
+        op->ino->named_rev = op->rev;
     op_open(op, true);
 }
 
@@ -409,6 +411,8 @@ static void make(struct op *op)
         make_pending(op);
     } else if (is_exclusive(op)) {
         make_file(op);
+    } else if (known_name_is_absent(op)) {
+        on_found(op, NULL);
     } else {
         op_find_child(op, on_found);
     }

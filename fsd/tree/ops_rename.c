@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
 #include "fsd/client/conflict.h"
@@ -33,6 +34,7 @@ bool rename_exchanges(const struct op *op)
 static void move_inode(struct fs *fs, struct ino *i, const struct ino *parent, struct slice key, int64_t create_rev)
 {
     i->parent_id = parent->id;
+    i->named_rev = 0;
     ino_set_key(&fs->table, i, key);
     ino_set_identity(i, (struct file_identity){create_rev, i->file_id}); /* the ID comes with the attributes */
 }
@@ -99,6 +101,8 @@ static void move_state(struct op *op, const Mvccpb__KeyValue *kv, const Mvccpb__
             move_inode(fs, from, op->directory, to, kv->create_revision);
         else
             state_name_changed(fs, to); /* the kernel moves the inode of a file that was replaced */
+        if (from && !m->flags && buf_len(&m->to_end))
+            from->named_rev = op->rev;
         if (target)
             move_inode(fs, target, m->from_parent, key, other->create_revision);
         else if (other)
@@ -238,6 +242,14 @@ struct names_read { /* what stands at both, and the attributes that are kept for
     const Mvccpb__KeyValue *from, *to, *from_attributes, *to_attributes;
 };
 
+static void require_no_directory(struct op *op, struct slice prefix)
+{
+    if (!prefix.len)
+        return;
+    ns_prefix_end(prefix, &op->key2);
+    txn_if_create(&op->request, prefix, buf_slice(&op->key2), 0);
+}
+
 static void move_file_key(struct op *op, const struct names_read *n)
 {
     const Mvccpb__KeyValue *from = n->from, *to = n->to;
@@ -253,10 +265,8 @@ static void move_file_key(struct op *op, const struct names_read *n)
     txn_if_mod(&op->request, key, from->mod_revision);
     if (rename_of(op)->flags) /* RENAME_NOREPLACE, RENAME_EXCHANGE */
         txn_if_mod(&op->request, target, to ? to->mod_revision : 0);
-    if (buf_len(&m->to_end)) {
-        ns_prefix_end(buf_slice(&m->to_end), &op->key2);
-        txn_if_create(&op->request, buf_slice(&m->to_end), buf_slice(&op->key2), 0);
-    }
+    require_no_directory(op, buf_slice(&op->end));
+    require_no_directory(op, buf_slice(&m->to_end));
     move_attributes(op, from, n->from_attributes, target, to, &m->attributes);
     if (rename_exchanges(op))
         move_attributes(op, to, n->to_attributes, key, from, &m->other_attributes);
@@ -409,6 +419,56 @@ void rename_read(struct op *op)
     op_call(op, PATH_TXN, true, on_names_read);
 }
 
+/* ---- one file, without a read ---- */
+
+/* Returns whether the name is that of an ordinary file without handles, whose identity only a read could check. */
+static bool is_simple_name(struct op *op, struct ino *dir, struct slice key, struct slice prefix)
+{
+    const struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, key);
+
+    if (!prefix.len || slice_ends_with_slash(key) || caller_is_bound_by_sticky_bit(op, dir) || file_find(&op->fs->table.files, key))
+        return false;
+    return !(i && ino_is_open(i)) && !ino_find(&op->fs->table, VIEW_LINEARIZABLE, INO_FILE, key);
+}
+
+static ProtobufCBinaryData binary_of(struct slice s)
+{
+    return (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)s.data, .len = s.len};
+}
+
+static Mvccpb__KeyValue kv_of(const struct ino *i)
+{
+    return (Mvccpb__KeyValue){.key = binary_of(ino_key(i)),
+                              .value = binary_of(blob_slice(i->value)),
+                              .create_revision = i->create_rev,
+                              .mod_revision = i->mod_rev};
+}
+
+/* The transaction compares all that it takes from the cache, and a conflict leads to the read. Returns false if too little is cached. */
+static bool move_cached_file(struct op *op)
+{
+    struct rename *m = rename_of(op);
+    const struct ino *from = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
+    const struct ino *to = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&m->to));
+    Mvccpb__KeyValue source, target, attributes;
+
+    if (op->parent->view != VIEW_PLAIN || rename_exchanges(op) || (to && m->flags))
+        return false;
+    if (!from || !from->known || !from->attributes_known || !from->value || from->lease)
+        return false;
+    if (!is_simple_name(op, m->from_parent, buf_slice(&op->key), buf_slice(&op->end)) ||
+        !is_simple_name(op, op->directory, buf_slice(&m->to), buf_slice(&m->to_end)))
+        return false;
+    if (rename_leaves(op) && !parent_marker_use_cache(op))
+        return false;
+    source = kv_of(from);
+    target = to ? kv_of(to) : (Mvccpb__KeyValue){0};
+    attributes = (Mvccpb__KeyValue){
+        .value = binary_of(blob_slice(from->attributes.bytes)), .mod_revision = from->attributes.rev, .mod_time = from->attributes.time_ns};
+    move_file_key(op, &(struct names_read){&source, &target, from->attributes.rev ? &attributes : NULL, NULL});
+    return true;
+}
+
 /* ---- beginning ---- */
 
 static void on_source_published(struct op *op, int error)
@@ -429,7 +489,7 @@ static void begin(struct op *op)
         op_fail(op, rename_of(op)->flags & RENAME_NOREPLACE ? EEXIST : EBUSY);
     else if (op->file && file_needs_commit(op->file))
         publish(op, on_source_published); /* what was only here goes to the store first */
-    else
+    else if (!move_cached_file(op))
         rename_read(op);
 }
 

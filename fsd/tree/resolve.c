@@ -476,6 +476,7 @@ static void on_looked_up(struct op *op, struct ino *i)
     } else if (op_is_fresh(op) && !view_checks_lookups(op->fs, op->parent->view)) {
         teller_note(&op->fs->teller, op->resolving.name_hash);
         open_retries_cancel_diversion(&op->fs->tree->sent_back, op_pid(op));
+        known_name_note_absent(op);
         fuse_reply_entry(op->req, &nothing); /* that nothing is there is kept, too */
         op_end(op);
     } else if (read_reuse_was_unchecked(&op->parent->read_reuse, op_pid(op))) {
@@ -602,7 +603,7 @@ static void look_up(struct op *op)
         op_reply_entry(op, op->ino, false);
     } else if (retry_lacks_value(op)) {
         ask_for_name(op);
-    } else if (is_known_in_the_past(op) || is_listed(op) || is_told(op)) {
+    } else if (is_known_in_the_past(op) || is_listed(op) || known_name_is_file(op) || is_told(op)) {
         op_reply_entry(op, op->ino, op->ino->known);
     } else if (is_known_absent(op)) {
         on_looked_up(op, NULL);

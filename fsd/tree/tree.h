@@ -11,6 +11,7 @@
 
 #include "fsd/client/op.h"
 #include "fsd/inode/sharing.h"
+#include "fsd/tree/known_name.h"
 #include "fsd/tree/sized_reply.h"
 #include "fsd/view_ops.h"
 
@@ -30,6 +31,7 @@ struct tree_state {
         uint64_t ino;  /* the inode that had the name */
         int64_t at_ns;
     } last_lookup; /* the last lookup that timed out */
+    struct missed_lookup last_miss;
 };
 
 extern const struct view_ops tree_view_ops;

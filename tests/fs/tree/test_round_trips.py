@@ -6,7 +6,7 @@ import contextlib
 import os
 
 import pytest
-from conftest import read, sh
+from conftest import read, refusal, sh
 from test_list import CountingProxy, counting
 
 DIRECTORIES, FILES, LINKS = 3, 15, 10
@@ -115,3 +115,47 @@ def test_a_listing_does_not_hide_what_was_read_ahead_of_the_watch(store, new_mou
             assert read(mount.at("d", "new")) == b"1"
         mount.wait_idle(ignore=["delayed-invalidations"])
         assert "new" in os.listdir(mount.at("d"))
+
+
+@on_raftd
+@pytest.mark.parametrize(
+    ("command", "count"),
+    [("echo x >new$i", 2), ("echo x >tmp$i; mv tmp$i f", 3), ("sed -i s/x/x/ f", 5), ("mkdir sub; rmdir sub", 3)],
+)
+def test_requests_of_everyday_changes(new_mount, command, count):
+    mount = new_mount()
+    sh("mkdir d; echo x >d/f", cwd=mount.path)
+    assert requests(mount, f"cd d; for i in {{1..20}}; do {command}; done") < 20 * (count + 0.5)
+
+
+@contextlib.contextmanager
+def saved_files_with_events_delayed(store, new_mount, clock):
+    """Yields a mount that has written d/tmp and d/f, and learns nothing more from its watch."""
+    with contextlib.closing(CountingProxy(store.leader().client_port, clock)) as proxy:
+        mount = new_mount(source=f"http://127.0.0.1:{proxy.port}")
+        sh("mkdir d; echo new >d/tmp; echo old >d/f", cwd=mount.path)
+        mount.wait_idle(ignore=["delayed-invalidations"])
+        with events_delayed(mount, proxy):
+            yield mount
+
+
+@pytest.mark.parametrize(
+    "change", ["echo other >tmp", "chmod 600 tmp", "rm tmp", "rm f", "rm f; mkdir f", "echo other >x; mv x tmp", "rm f; echo other >f"]
+)
+def test_a_rename_from_an_outdated_cache_acts_as_on_a_disk(store, new_mount, there, clock, tmp_path, change):
+    def outcome(here, elsewhere):
+        sh(change, cwd=elsewhere)
+        error = refusal(lambda: os.rename(f"{here}/tmp", f"{here}/f"))
+        return error, sh("stat -c '%n %A' *; grep -r . | sort", cwd=elsewhere).stdout
+
+    sh("echo new >tmp; echo old >f", cwd=tmp_path)
+    with saved_files_with_events_delayed(store, new_mount, clock) as mount:
+        assert outcome(mount.at("d"), there.linearizable("d")) == outcome(tmp_path, tmp_path)
+
+
+def test_a_directory_hides_a_file_that_the_mount_has_saved(new_mount, keys):
+    mount = new_mount()
+    sh("echo x >tmp; echo x >f; mv tmp f", cwd=mount.path)
+    keys.put(b"f/below", b"")
+    mount.wait_idle(ignore=["delayed-invalidations"])
+    assert os.path.isdir(mount.at("f"))

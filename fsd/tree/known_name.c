@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/tree/known_name.h"
+
+#include "common/clock.h"
+#include "fsd/cache/state.h"
+#include "fsd/client/watch.h"
+#include "fsd/tree/tree.h"
+
+#define SAME_CALL_NS (10 * NS_PER_MS) /* from the reply to a lookup to the next request of its system call */
+#define STALE_RETRY_NS NS_PER_S       /* from ESTALE to the lookups that the kernel repeats */
+
+/* Returns whether what held for the key at file_rev, and for the keys below it at directory_rev, is still a valid plain read. */
+static bool still_holds(const struct op *op, int64_t file_rev, int64_t directory_rev)
+{
+    const struct fs *fs = op->fs;
+
+    if (op->parent->view != VIEW_PLAIN || !op->parent->linked || !buf_len(&op->end) || slice_ends_with_slash(buf_slice(&op->key)))
+        return false;
+    if (directory_rev < op->floor_rev && fs_watch_rev(fs) < op->floor_rev)
+        return false;
+    return state_is_fresh(fs, VIEW_PLAIN, buf_slice(&op->key), file_rev) &&
+           state_is_fresh(fs, VIEW_PLAIN, buf_slice(&op->end), directory_rev);
+}
+
+static uint64_t name_hash(const struct op *op)
+{
+    return tell_hash(op->parent->id, buf_slice(&op->key));
+}
+
+void known_name_note_absent(struct op *op)
+{
+    op->fs->tree->last_miss = (struct missed_lookup){name_hash(op), op_pid(op), op->rev, loop_now_ns(op->fs->loop)};
+}
+
+bool known_name_is_absent(struct op *op)
+{
+    struct missed_lookup *miss = &op->fs->tree->last_miss;
+
+    if (!miss->pid || miss->pid != op_pid(op) || miss->name != name_hash(op))
+        return false;
+    miss->pid = 0;
+    if (loop_now_ns(op->fs->loop) - miss->at_ns > SAME_CALL_NS || !still_holds(op, miss->rev, miss->rev))
+        return false;
+    op->rev = miss->rev;
+    return true;
+}
+
+/* The kernel repeats a system call only once, so its lookups must not give an outdated inode again. */
+static bool follows_estale(const struct op *op)
+{
+    const struct stale_reply *last = op_last_stale(op);
+
+    return last->at_ns && op->begun_ns - last->at_ns < STALE_RETRY_NS;
+}
+
+bool known_name_is_file(struct op *op)
+{
+    struct ino *i = ino_find(&op->fs->table, VIEW_PLAIN, INO_FILE, buf_slice(&op->key));
+
+    if (!i || !i->named_rev || !i->known || !i->attributes_known || i->parent_id != op->parent->id || follows_estale(op))
+        return false;
+    if (!still_holds(op, i->mod_rev > i->attributes_rev ? i->mod_rev : i->attributes_rev, i->named_rev))
+        return false;
+    op_set_ino(op, i);
+    return true;
+}

@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * Saves the reads of a name whose state the mount has just learned. The kernel looks a name up before it creates it, and it looks up the
+ * target of every rename, however long it may cache the name.
+ *
+ * The results are those of a plain read: they need a watch that has delivered every revision that the mount has seen. A name that programs
+ * lock with (won_name.h) is never served from here, because its removal by another client must show at once.
+ *
+ * All functions are about the name that op has resolved (resolve.h).
+ */
+#ifndef FSD_TREE_KNOWN_NAME_H
+#define FSD_TREE_KNOWN_NAME_H
+
+#include "fsd/client/op.h"
+
+/* The last lookup that found nothing. */
+struct missed_lookup {
+    uint64_t name; /* the hash of the key and the directory's inode */
+    int32_t pid;   /* 0: none */
+    int64_t rev, at_ns;
+};
+
+/* Records that the name is absent at op->rev. */
+void known_name_note_absent(struct op *op);
+/* Returns, once, whether the caller's own lookup has just found the name absent. Then it sets op->rev. */
+bool known_name_is_absent(struct op *op);
+/* Returns whether the name has a cached file that this mount has created without O_EXCL, or renamed there. Then it sets op->ino. */
+bool known_name_is_file(struct op *op);
+
+#endif
