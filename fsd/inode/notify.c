@@ -217,9 +217,9 @@ uint64_t notifier_queue(struct notifier *n, enum notice_kind kind, uint64_t ino,
         number = what->number = ++n->last;
         STAILQ_INSERT_TAIL(&n->list, what, link);
         HASH_ADD_KEYPTR(waiting, n->waiting, &what->tag, what->tag_len, what);
-        pthread_cond_signal(&n->arrived);
     }
     pthread_mutex_unlock(&n->lock);
+    pthread_cond_signal(&n->arrived); /* after the unlock, or the thread would wake only to wait for the lock */
     return number;
 }
 

@@ -36,7 +36,9 @@ static void *thread_main(void *arg)
         job->run_fn(job);
         pthread_mutex_lock(&t->lock);
         STAILQ_INSERT_TAIL(&t->done, job, link);
-        loop_wake_send(t->wake);
+        pthread_mutex_unlock(&t->lock);
+        loop_wake_send(t->wake); /* without the lock, or the loop would wake only to wait for it */
+        pthread_mutex_lock(&t->lock);
     }
     pthread_mutex_unlock(&t->lock);
     return NULL;
@@ -74,8 +76,8 @@ void storage_thread_submit(struct storage_thread *t, struct storage_job *job)
 {
     pthread_mutex_lock(&t->lock);
     STAILQ_INSERT_TAIL(&t->todo, job, link);
-    pthread_cond_signal(&t->arrived);
     pthread_mutex_unlock(&t->lock);
+    pthread_cond_signal(&t->arrived);
 }
 
 static void free_jobs(struct job_list *jobs)
