@@ -304,6 +304,7 @@ EXTRA_DIST += $(pytest_files) \
 	tests/bench/trees.py tests/bench/latency.py tests/bench/moosefs.py tests/bench/publish_memory.py tests/bench/replicas.py \
 	tests/bench/dead_keys.py tests/bench/fairness.py tests/bench/fleet.py tests/bench/growth.py \
 	tests/bench/links.py tests/peers/delay_line.py \
+	tests/bench/calls.py \
 	tests/bench/change.py \
 	tests/bench/reload.py \
 	tests/bench/rollout.py \
