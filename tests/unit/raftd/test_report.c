@@ -67,7 +67,7 @@ static const char *verdict(void)
 static const char *screen(bool shows_all)
 {
     buf_clear(&text);
-    screen_format(report, shows_all, &text);
+    screen_format(report, shows_all, false, &text);
     return buf_text(&text);
 }
 
