@@ -112,3 +112,20 @@ def test_uninstall_releases_the_files_and_the_report(host):
     host.run("printf 'ETCDCTL_ENDPOINTS=127.0.0.1:1\\nETCDCTL_COMMAND_TIMEOUT=1s\\n' >>/etc/raftfs/sync/file.env")
     assert "rollout --forget" in host.run("raftctl sync --uninstall file")
     assert host.run("ls /etc/raftfs/sync\ntest ! -e /srv/.file.sync\ncat /srv/file") == "1"
+
+
+def test_a_unit_that_ends_at_its_start_gives_its_error(host):
+    command = "raftctl sync /app /srv/app --install app"
+    host.run(f"raftctl put /db/key 1\n{command}\nraftctl sync /db /srv/app --install app\n{command}")
+    for mistake in "raftctl sync --uninstall app", "raftctl sync /db /srv/db --install app":
+        host.run(mistake)
+        assert "does not stay up: /srv/app/limit was not created by raftctl sync" in refusal(host, command)
+        host.run(f"{command} --force")
+
+
+def test_a_host_in_a_wave_can_repeat_its_installation(host):
+    command = "raftctl sync /app /srv/app --health true --install app"
+    host.run(f"{command}\nmkdir next\necho 2 >next/limit\nraftctl publish next /app --waves 1 --soak 1d >waves.log 2>&1 &")
+    wait_for(host, "grep soaking waves.log")
+    assert "is enabled, and runs revision" in host.run(command)
+    host.run("grep -x 2 /srv/app/limit\nraftctl rollout /app --abort")

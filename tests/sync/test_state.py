@@ -245,3 +245,17 @@ def test_a_host_returns_from_a_trial_to_its_hidden_copy(node, publish, start, cl
     clock.advance(3601)
     host.wait_logged("sync.returned")
     assert texts(host.dir) == version("1")
+
+
+@pytest.mark.parametrize("first", ["/app", "/app/limit"])
+@pytest.mark.parametrize("is_apart", [False, True])
+def test_the_message_says_how_to_release_the_file_of_a_retired_sync(node, publish, tmp_path, first, is_apart):
+    publish({"limit": "1"})
+    publish({"limit": "2"}, path="/other")
+    (app := tmp_path / "app").mkdir()
+    options = [f"--state-dir={tmp_path}/state"] * is_apart
+    once(node, tmp_path / first[1:], *options, *["--in-place"] * (first == "/app"), path=first)
+    options += ["--in-place", "--force"]
+    os.unlink(refusal(node, app, *options, path="/other").partition(", delete ")[2].partition(";")[0])
+    once(node, app, *options, path="/other")
+    assert (app / "limit").read_text() == "2"

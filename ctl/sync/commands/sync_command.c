@@ -260,7 +260,7 @@ static enum status check_and_sync(struct command_call *call, struct error *ret_e
         st = unit_release(&options, slice_of_text(host), &(struct hook){"reload", conf->reload, conf->exec_timeout_ns}, call, ret_error);
     else if (st == ST_OK && conf->unit_name)
         st = unit_install(&(struct unit_install){conf->unit_name, conf->words[0], conf->words[1], options.prefix, slice_of_text(host),
-                                                 conf->exec_timeout_ns, conf->allowed_signers, &release_command},
+                                                 conf->exec_timeout_ns, conf->allowed_signers, &release_command, &options},
                           call, ret_error);
     else if (st == ST_OK)
         st = sync_target(conf, host, &options, ret_error);

@@ -191,8 +191,8 @@ static enum status read_report(struct waiter *w, struct slice prefix, struct sli
         st = ST_OK; /* the user has rights only on PATH, so that is a directory */
     for (size_t n = 0; st == ST_OK && !*ret_rev && n < f.count; n++) {
         const struct host *h = &f.hosts[n];
-        if (!h->is_alive || h->report_rev <= w->start_rev || h->report.seen_rev < w->start_rev ||
-            !unit_owns_report(h, w->install->host, file))
+        bool has_read = h->report.candidate || h->report.seen_rev >= w->start_rev; /* a host in a wave reports no seen_rev */
+        if (!h->is_alive || h->report_rev <= w->start_rev || !has_read || !unit_owns_report(h, w->install->host, file))
             continue;
         w->report_prefix = prefix;
         buf_clear(&w->report_name);
@@ -231,6 +231,22 @@ static enum status extend_deadline(const struct waiter *w, int64_t *deadline_ns,
     return st == ST_PERMISSION_DENIED ? ST_OK : st; /* the directory is empty, and the user may not read a file of its name */
 }
 
+/* A unit that ends at its start writes no report, and only its log has the error. Repeating its first steps gives the same one. */
+static enum status check_running(const struct waiter *w, struct error *ret_error)
+{
+    enum status st = manager_check_active(w->unit, ret_error);
+    struct mirror m;
+    struct error why;
+
+    if (st == ST_OK)
+        return st;
+    if (mirror_open(&m, w->install->target, &why) != ST_OK ||
+        trust_check_setup(&(struct trust){.allowed_signers = w->install->allowed_signers}, &why) != ST_OK)
+        error_set(ret_error, st, "%s does not stay up: %s", w->unit, why.text);
+    mirror_close(&m);
+    return st;
+}
+
 /* Every step that the settings can make fail precedes the final report, so a service that is active after that report has stayed up. */
 static enum status await_version(struct waiter *w, struct error *ret_error)
 {
@@ -246,7 +262,7 @@ static enum status await_version(struct waiter *w, struct error *ret_error)
         if (st == ST_OK && !rev && key.len)
             st = read_report(w, parent, slice_behind(key, parent.len), &rev, ret_error);
         if (st == ST_OK)
-            st = manager_check_active(w->unit, ret_error);
+            st = check_running(w, ret_error);
         if (st != ST_OK || rev || clock_monotonic_ns() <= deadline_ns)
             continue;
         if (is_extended)

@@ -4,6 +4,7 @@
 #define CTL_SYNC_COMMANDS_UNIT_INSTALL_H
 
 #include "ctl/cli/command.h"
+#include "ctl/sync/state/mirror.h"
 
 struct unit_install {
     const char *name;
@@ -13,6 +14,7 @@ struct unit_install {
     int64_t exec_timeout_ns;
     const char *allowed_signers;   /* may be NULL */
     const struct command *release; /* has the options of sync, and calls unit_release */
+    const struct mirror_options *target;
 };
 
 /*

@@ -87,7 +87,7 @@ static enum status remove_state(struct mirror *m, const struct hook *reload, str
         return st;
     if (!walk_each(m->state_fd, ".", remove_unless_foreign, &m->yield))
         return mirror_fail(m, "empty", "", ret_error);
-    admin_print("%s stays as it is, and is no longer synced", buf_text(&m->path));
+    admin_print("%s stays as it is, and is no longer synced; to sync it again, pass --force", buf_text(&m->path));
     if (rmdir(buf_text(&m->state_path)) < 0)
         admin_print("the files that sync had replaced are in %s", buf_text(&m->state_path));
     return ST_OK;

@@ -438,9 +438,10 @@ static bool is_own_state(const struct mirror *m, int dir_fd, const char *name)
 struct claim_search {
     struct mirror *mirror;
     const struct manifest *plan;
-    struct buf begin; /* of the names of the state directories that list DIR */
-    bool is_in_dir;   /* the search is in DIR, where the syncs of single files have theirs too */
-    struct buf *path, *prefix;
+    struct buf begin;  /* of the names of the state directories that list DIR */
+    bool is_in_dir;    /* the search is in DIR, where the syncs of single files have theirs too */
+    const char *place; /* the directory that is being searched */
+    struct buf *path, *prefix, *manifest;
 };
 
 /* Returns whether `name` is the one that a sync of a single file in DIR has below --state-dir. */
@@ -477,6 +478,7 @@ static bool search_claim(void *arg, int dir_fd, const char *name)
             if (ours && !(S_ISDIR(ours->mode) && S_ISDIR(theirs->mode)) && !manifest_find(&c->mirror->current, ours->path)) {
                 buf_append_text(c->path, ours->path);
                 buf_append(c->prefix, other.prefix.data, other.prefix.len - (other.prefix.len > 1));
+                buf_printf(c->manifest, "%s/%s/" MIRROR_MANIFEST, c->place, name);
             }
         }
     walk_close(fd);
@@ -484,21 +486,29 @@ static bool search_claim(void *arg, int dir_fd, const char *name)
     return true;
 }
 
-bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf *ret_path, struct buf *ret_prefix)
+bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf *ret_path, struct buf *ret_prefix,
+                       struct buf *ret_manifest)
 {
-    struct claim_search c = {.mirror = m, .plan = plan, .is_in_dir = true, .path = ret_path, .prefix = ret_prefix};
+    struct buf parent = {0};
+    struct claim_search c = {
+        .mirror = m, .plan = plan, .is_in_dir = true, .path = ret_path, .prefix = ret_prefix, .manifest = ret_manifest};
     int fd = walk_open_dir(AT_FDCWD, mirror_dir(m));
 
     buf_append_text(&c.begin, STATE_SUFFIX "-");
+    c.place = mirror_dir(m);
     walk_each(fd, ".", search_claim, &c);
     buf_clear(&c.begin);
     append_state_name(mirror_dir(m), false, &c.begin);
     c.is_in_dir = false;
+    buf_append(&parent, c.place, (size_t)(strrchr(c.place, '/') - c.place));
+    c.place = buf_text(&parent);
     walk_each(fd, "..", search_claim, &c);
     buf_clear(&c.begin);
     append_state_name(mirror_dir(m), true, &c.begin);
-    walk_each(AT_FDCWD, buf_text(&m->state_parent), search_claim, &c);
+    c.place = buf_text(&m->state_parent);
+    walk_each(AT_FDCWD, c.place, search_claim, &c);
     walk_close(fd);
+    buf_fini(&parent);
     buf_fini(&c.begin);
     return buf_len(ret_path) > 0;
 }

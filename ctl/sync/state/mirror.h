@@ -73,8 +73,9 @@ enum status mirror_check_exchange(struct mirror *m, struct error *ret_error) MUS
 enum status mirror_compare(struct mirror *m, struct scan *s, struct error *ret_error) MUST_CHECK;
 /* Calls mirror_compare, and fails if an exchange would replace foreign entries without --force. */
 enum status mirror_scan(struct mirror *m, struct error *ret_error) MUST_CHECK;
-/* Returns whether another sync has a file in DIR that `plan` would add. If so, appends the file's path and that sync's PATH. */
-bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf *ret_path, struct buf *ret_prefix);
+/* Returns whether another sync has a file in DIR that `plan` would add. If so, appends its path, that sync's PATH, and its manifest. */
+bool mirror_find_claim(struct mirror *m, const struct manifest *plan, struct buf *ret_path, struct buf *ret_prefix,
+                       struct buf *ret_manifest);
 
 /* Makes the state directory agree with m->machine. When the machine has become idle after a commit, `next` becomes `current`. */
 enum status mirror_store(struct mirror *m, struct error *ret_error) MUST_CHECK;

@@ -337,22 +337,25 @@ static const char *find_state_name(const struct manifest *plan)
 static enum status refuse_conflicts(struct mirror *m, const struct manifest *plan, const struct local_change *foreign,
                                     struct error *ret_error)
 {
-    struct buf path = {0}, prefix = {0};
+    struct buf path = {0}, prefix = {0}, manifest = {0};
     const char *reserved = find_state_name(plan);
     enum status st = ST_OK;
 
     if (reserved)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "%.300s has the name of a state directory of raftctl sync; publish the tree without it",
                        reserved);
-    else if (mirror_find_claim(m, plan, &path, &prefix))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s/%.300s belongs to the raftctl sync of %.200s; rename it in one of the two",
-                       mirror_dir(m), buf_text(&path), buf_text(&prefix));
+    else if (mirror_find_claim(m, plan, &path, &prefix, &manifest))
+        st = error_set(ret_error, ST_BAD_ARGUMENT,
+                       "%s/%.300s belongs to the raftctl sync of %.200s; rename it in one of the two. If that sync is retired, run "
+                       "raftctl sync --uninstall NAME or, if it has no unit, delete %s; then pass --force",
+                       mirror_dir(m), buf_text(&path), buf_text(&prefix), buf_text(&manifest));
     else if (foreign && !m->options.is_forced)
         st = error_set(ret_error, ST_BAD_ARGUMENT,
                        "%s/%.300s was not created by raftctl sync; move it away, rename the published one, or pass --force to replace it",
                        mirror_dir(m), foreign->path);
     buf_fini(&path);
     buf_fini(&prefix);
+    buf_fini(&manifest);
     return st;
 }
 
