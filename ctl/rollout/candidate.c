@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "ctl/tree/editor_files.h"
 #include "ctl/tree/signature.h"
 #include "proto/attributes.h"
 #include "proto/fields.h"
@@ -121,12 +122,27 @@ static void merge(struct listing *l, struct slice prefix, const struct plan *p, 
     l->first_file = key_set_lower_bound(k, prefix);
 }
 
+/* The promotion deletes these files too (driver_promote). */
+static void drop_later_editor_files(struct key_set *k, const struct plan *p)
+{
+    Mvccpb__KeyValue **kept = mem_alloc((k->count + 1) * sizeof(Mvccpb__KeyValue *));
+    size_t count = 0;
+
+    for (size_t i = 0; i < k->count; i++)
+        if (k->list[i]->create_revision <= p->changed_rev || !editor_file_is_key(k, key_of(k->list[i])))
+            kept[count++] = k->list[i];
+    free(k->list);
+    k->list = kept;
+    k->count = k->cap = count;
+}
+
 bool candidate_apply(struct listing *l, struct slice prefix, const struct plan *p, struct slice bytes)
 {
     Raftfs__Chunk *c = raftfs__chunk__unpack(&l->keys.arena.allocator, bytes.len, bytes.data);
 
     if (!c || !sort_steps(c, prefix))
         return false;
+    drop_later_editor_files(&l->keys, p);
     merge(l, prefix, p, c);
     return true;
 }

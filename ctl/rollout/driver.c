@@ -5,11 +5,14 @@
 
 #include "common/mem.h"
 #include "ctl/rollout/candidate.h"
+#include "ctl/tree/editor_files.h"
+#include "ctl/tree/note.h"
 #include "ctl/tree/signature.h"
 
 #define PUTS_PER_TXN 100               /* etcd allows 128 operations by default */
 #define ROSTER_FIRST_CHUNK 0x80000000u /* above the chunks of the candidate */
 #define ROSTER_CHUNKS_MAX 1024
+#define PROMOTION_ATTEMPTS_MAX 8
 #define NO_END slice_of(NULL, 0)
 
 /* ---- transactions ---- */
@@ -88,23 +91,34 @@ static void encode_no_change(struct slice prefix, struct buf *out)
     buf_fini(&key);
 }
 
+static enum status describe_base(struct client *c, struct slice prefix, int64_t rev, struct plan *p, struct error *ret_error)
+{
+    struct listing l;
+    enum status st = listing_read(&l, c, prefix, rev, ret_error);
+
+    p->changed_rev = l.version.changed_rev;
+    p->key_count = l.version.key_count;
+    p->cluster_id = l.version.cluster_id;
+    p->tree_hash = editor_files_hash_others(&l.keys);
+    listing_fini(&l);
+    return st;
+}
+
 /* It replaces a plan with the mod revision old_rev, which is no longer in effect. */
 static enum status create_plan(struct driver *d, struct site *site, const struct step_list *steps, int64_t base_rev, int64_t old_rev,
                                struct error *ret_error)
 {
     bool is_top = slice_equal(site->prefix, d->roster->prefix);
     struct buf bytes = {0}, value = {0}, request = {0};
-    struct tree_version base = {0};
     struct plan p = d->plan;
-    enum status st = fleet_read_version(d->client, site->prefix, base_rev, &base, ret_error);
+    enum status st = describe_base(d->client, site->prefix, base_rev, &p, ret_error);
 
+    if (st == ST_COMPACTED)
+        st = describe_base(d->client, site->prefix, 0, &p, ret_error);
     candidate_encode(steps, is_top ? NO_END : site->prefix, &bytes);
     if (!buf_len(&bytes))
         encode_no_change(site->prefix, &bytes);
     p.chunk_count = (int64_t)((buf_len(&bytes) + CANDIDATE_CHUNK_BYTES - 1) / CANDIDATE_CHUNK_BYTES);
-    p.changed_rev = base.changed_rev;
-    p.key_count = base.key_count;
-    p.cluster_id = base.cluster_id;
     p.digest = is_top ? p.digest : NO_END; /* only the whole rollout can be resumed */
     plan_encode(&p, &value);
     add_condition(site->prefix, PART_PLAN, old_rev, &request);
@@ -315,14 +329,69 @@ enum status driver_check(struct driver *d, struct buf *ret_reason, struct error 
     return st;
 }
 
-void driver_add_promotion(const struct driver *d, struct changes *ch)
+/* ---- ending ---- */
+
+static bool has_write(const struct step_list *steps, struct slice key)
+{
+    for (size_t i = 0; i < steps->count; i++)
+        if (steps->list[i]->n_success && slice_equal(slice_of_field(steps->list[i]->success[0]->key), key))
+            return true;
+    return false;
+}
+
+/* A publication leaves only its own files, so it deletes those that editors have added during the waves. */
+static void rebase(struct changes *ch, const struct key_set *now)
+{
+    for (size_t i = 0; i < now->count; i++) {
+        struct slice key = key_of(now->list[i]);
+        if (editor_file_is_key(now, key) && !key_set_find(ch->base, key) && !has_write(&ch->steps, key)) {
+            step_list_begin(&ch->steps, false);
+            step_list_delete(&ch->steps, key);
+        }
+    }
+    changes_rebase(ch, now);
+}
+
+/* Commits on top of `now` if only the files of editors distinguish that from the base. Otherwise the original conditions decide. */
+static enum status commit_on(const struct listing *now, struct recording *g, struct changes *ch, int64_t *ret_rev, struct error *ret_error)
+{
+    const struct key_set *base = ch->base;
+    size_t head_writes = ch->head.list[0]->n_success;
+    enum status st;
+
+    if (editor_files_hash_others(&now->keys) == editor_files_hash_others(base) && !note_exists_after(now, base->rev))
+        rebase(ch, &now->keys);
+    st = recording_commit(g, ch, ret_rev, ret_error);
+    changes_rebase(ch, base);
+    ch->head.list[0]->n_success = head_writes; /* a staged commit adds its pending key */
+    return st;
+}
+
+/* An editor can write between the listing and the commit, so the commit is repeated as long as the tree keeps changing. */
+enum status driver_promote(const struct driver *d, struct recording *g, struct changes *ch, int64_t *ret_rev, struct error *ret_error)
 {
     struct buf key = {0};
+    struct tree_version tried = {0};
+    bool is_new = true;
+    enum status st = ST_OK;
 
     plan_key(d->roster->prefix, PART_DRIVER, &key);
     step_list_if_rev(&ch->head, buf_slice(&key), NO_END, d->driver_rev);
     plan_add_deletion(PART_PLAN, d->plan.id, ch);
     buf_fini(&key);
+    *ret_rev = 0;
+    for (unsigned i = 0; st == ST_OK && !*ret_rev && is_new && i < PROMOTION_ATTEMPTS_MAX; i++) {
+        struct listing now;
+        bool is_listed = listing_read(&now, d->client, ch->directory, 0, ret_error) == ST_OK;
+        is_new = is_listed && (!i || now.version.changed_rev != tried.changed_rev || now.version.key_count != tried.key_count);
+        tried = now.version;
+        if (is_new)
+            st = commit_on(&now, g, ch, ret_rev, ret_error);
+        else if (!is_listed) /* the commit reports a failure of the store */
+            st = recording_commit(g, ch, ret_rev, ret_error);
+        listing_fini(&now);
+    }
+    return st;
 }
 
 enum status driver_stop(struct driver *d, struct error *ret_error)

@@ -11,6 +11,7 @@
 
 #include "ctl/client/lease_keeper.h"
 #include "ctl/rollout/plan_store.h"
+#include "ctl/rollout/recording.h"
 #include "ctl/rollout/roster.h"
 
 /* Set the first three fields, and zero the others. */
@@ -34,8 +35,9 @@ enum status driver_resume(struct driver *d, const struct step_list *steps, int64
 enum status driver_write(struct driver *d, const struct plan_progress *progress, struct error *ret_error) MUST_CHECK;
 /* Appends the reason if the plan is no longer in effect. Fails with ST_STALE if another process has taken over. */
 enum status driver_check(struct driver *d, struct buf *ret_reason, struct error *ret_error) MUST_CHECK;
-/* Makes the changes delete the plan, and fail unless this process still drives it. Revoke the lease after the commit. */
-void driver_add_promotion(const struct driver *d, struct changes *ch);
+/* Works as recording_commit, but also deletes the plan, and requires that this process still drives it. Revoke the lease afterwards. */
+enum status driver_promote(const struct driver *d, struct recording *g, struct changes *ch, int64_t *ret_rev,
+                           struct error *ret_error) MUST_CHECK;
 /* Ends the rollout, unless another process has taken over. */
 enum status driver_stop(struct driver *d, struct error *ret_error) MUST_CHECK;
 

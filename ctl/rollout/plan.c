@@ -3,6 +3,8 @@
 
 #include <inttypes.h>
 
+#include "ctl/tree/editor_files.h"
+#include "ctl/tree/note.h"
 #include "net/tls/digest.h"
 #include "proto/json_fields.h"
 
@@ -73,6 +75,7 @@ void plan_encode(const struct plan *p, struct buf *out)
     fields_add_number(object, "chunks", p->chunk_count);
     fields_add_number(object, "changed", p->changed_rev);
     fields_add_number(object, "keys", p->key_count);
+    fields_add_id(object, "tree", p->tree_hash);
     fields_add_id(object, "cluster", p->cluster_id);
     fields_add_number(object, "hold", p->hold_s);
     if (p->is_check_only)
@@ -95,6 +98,7 @@ struct plan plan_decode(const Mvccpb__KeyValue *kv, struct arena *arena)
                           .chunk_count = fields_number(object, "chunks"),
                           .changed_rev = fields_number(object, "changed"),
                           .key_count = fields_number(object, "keys"),
+                          .tree_hash = fields_id(object, "tree"),
                           .cluster_id = fields_id(object, "cluster"),
                           .hold_s = fields_number(object, "hold"),
                           .is_check_only = fields_number(object, "check_only") > 0};
@@ -150,8 +154,13 @@ struct ticket ticket_decode(const Mvccpb__KeyValue *kv)
     return t;
 }
 
-bool plan_is_current(const struct plan *p, const struct tree_version *tree)
+bool plan_is_current(const struct plan *p, const struct listing *tree)
 {
-    return p->id && p->changed_rev == tree->changed_rev && p->key_count == tree->key_count &&
-           (!p->cluster_id || p->cluster_id == tree->cluster_id);
+    const struct tree_version *v = &tree->version;
+
+    if (!p->id || (p->cluster_id && p->cluster_id != v->cluster_id))
+        return false;
+    if (p->changed_rev == v->changed_rev && p->key_count == v->key_count)
+        return true;
+    return p->tree_hash == editor_files_hash_others(&tree->keys) && !note_exists_after(tree, p->changed_rev);
 }

@@ -30,6 +30,7 @@ struct plan {
     struct slice digest;        /* of the encoded changes, in hexadecimal */
     int64_t chunk_count;
     int64_t changed_rev, key_count; /* of the tree that the changes apply to */
+    uint64_t tree_hash;             /* of that tree, by editor_files_hash_others; 0: release 0.7.0 or earlier wrote the plan */
     uint64_t cluster_id;            /* 0: release 0.5.0 or earlier wrote the plan */
     int64_t hold_s;                 /* the TTL of the lease, and how long a host runs the candidate without the store */
     bool is_check_only;             /* no host will be admitted */
@@ -67,7 +68,10 @@ void ticket_encode(int64_t plan_id, enum ticket_kind kind, struct buf *out);
 /* Gives TICKET_NONE if kv is NULL or not valid. */
 struct ticket ticket_decode(const Mvccpb__KeyValue *kv);
 
-/* Returns whether the plan is in effect. Any write to the directory ends it, so a revert reaches every host at once. So does a restore. */
-bool plan_is_current(const struct plan *p, const struct tree_version *tree);
+/*
+ * Returns whether the plan is in effect. Any change of the directory ends it, so a revert reaches every host at once. So does a restore.
+ * The files of an open editor do not.
+ */
+bool plan_is_current(const struct plan *p, const struct listing *tree);
 
 #endif

@@ -29,7 +29,7 @@ enum status stored_plan_read(struct stored_plan *s, struct client *c, struct sli
     if (st == ST_OK && s->plan.id) {
         struct listing l;
         st = listing_read(&l, c, prefix, s->keys.rev, ret_error);
-        s->is_current = st == ST_OK && plan_is_current(&s->plan, &l.version);
+        s->is_current = st == ST_OK && plan_is_current(&s->plan, &l);
         listing_fini(&l);
     }
     buf_fini(&key);
@@ -180,7 +180,7 @@ enum status plan_read_candidate(struct client *c, struct slice prefix, int64_t i
     st = key_set_read(&k, c, buf_slice(&key), NO_END, ret_error);
     p = plan_decode(k.count ? k.list[0] : NULL, &k.arena);
     p.by = p.what = p.digest = NO_END;
-    if (p.id == id && plan_is_current(&p, &l->version) && (st = apply_chunks(&p, c, prefix, l, ret_error)) == ST_OK)
+    if (p.id == id && plan_is_current(&p, l) && (st = apply_chunks(&p, c, prefix, l, ret_error)) == ST_OK)
         *ret_plan = p;
     key_set_fini(&k);
     buf_fini(&key);

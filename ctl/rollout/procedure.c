@@ -520,9 +520,9 @@ enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_r
     enum status st = ST_OK;
 
     *ret_rev = 0;
-    if (r->driver.driver_rev)
-        driver_add_promotion(&r->driver, ch);
-    if (is_sent)
+    if (is_sent && r->driver.driver_rev)
+        st = driver_promote(&r->driver, r->recording, ch, ret_rev, ret_error);
+    else if (is_sent)
         st = recording_commit(r->recording, ch, ret_rev, ret_error);
     r->publication.rev = *ret_rev;
     if (*ret_rev)

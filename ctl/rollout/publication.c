@@ -5,6 +5,7 @@
 
 #include "common/mem.h"
 #include "ctl/client/sorted.h"
+#include "ctl/tree/editor_files.h"
 #include "proto/attributes.h"
 #include "proto/signature_key.h"
 
@@ -13,6 +14,7 @@ struct published_file {
     struct slice written_key; /* that key or, if only the attributes change, theirs */
     struct slice value;
     bool is_removed, has_value, is_live;
+    bool is_of_editor; /* it was removed, and an open editor may write it again */
 };
 
 void publication_fini(struct publication *p)
@@ -53,9 +55,10 @@ void publication_of_changes(struct publication *p, const struct changes *ch)
         for (size_t k = 0; k < ch->steps.list[i]->n_success; k++) {
             const Raftfs__Write *w = ch->steps.list[i]->success[k];
             struct slice key = slice_of_field(w->key);
+            bool is_of_editor = w->remove && ch->base && editor_file_is_key(ch->base, key);
             if (key.data[0] || attributes_owner_key(key, &owner))
                 add_file(p, (struct published_file){key.data[0] ? key : buf_slice(&owner), key, slice_of_field(w->value), w->remove, true,
-                                                    true});
+                                                    true, is_of_editor});
         }
     if (p->count)
         qsort(p->files, p->count, sizeof *p->files, compare_files);
@@ -70,7 +73,7 @@ void publication_of_listing(struct publication *p, const struct listing *l)
 {
     p->rev = l->version.read_rev;
     for (size_t i = l->first_file; i < l->keys.count; i++)
-        if (l->keys.list[i]->mod_revision == l->version.changed_rev)
+        if (l->keys.list[i]->mod_revision == l->version.changed_rev && !editor_file_is_key(&l->keys, key_of(l->keys.list[i])))
             add_file(p, (struct published_file){.key = key_of(l->keys.list[i]), .written_key = key_of(l->keys.list[i])});
 }
 
@@ -164,7 +167,7 @@ static enum status check_at(struct publication *p, struct client *c, int64_t rev
         l.live_count += f->is_live;
         if (f->is_live && kv && kv->mod_revision > l.written_rev)
             l.written_rev = kv->mod_revision;
-        if (!f->is_live && !l.first_lost.len)
+        if (!f->is_live && !f->is_of_editor && !l.first_lost.len)
             l.first_lost = f->key;
     }
     l.read_rev = keys.rev;

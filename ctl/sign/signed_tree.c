@@ -30,8 +30,10 @@ static enum status fail_mismatch(const struct manifest *files, struct error *ret
 {
     struct buf why = {0};
 
-    buf_printf(&why, "its files are not those that %.*s signed; find the change with raftctl log, and revert it or publish with --sign",
+    buf_printf(&why, "its files are not those that %.*s signed; publish with --sign, or take back an edit with raftctl undo ",
                (int)files->signer.len, (const char *)files->signer.data);
+    key_to_shell_path(slice_of(files->prefix.data, files->prefix.len - (files->prefix.len > 1)), &why);
+    buf_append_text(&why, " --edits");
     signed_tree_fail_altered(files->prefix, buf_text(&why), ret_error);
     buf_fini(&why);
     return REJECTED;
@@ -192,6 +194,11 @@ static enum status from_store(struct signed_tree *t, enum status st)
     return st;
 }
 
+static bool is_known(void *source, const struct manifest_entry *e)
+{
+    return manifest_find(((struct digest_source *)source)->known, e->path) != NULL;
+}
+
 static enum status verify_files(struct signed_tree *t, const struct signed_query *q, const struct signature *s, struct error *ret_error)
 {
     struct digest_source source = {q->client, q->listing->version.read_rev, q->listing->keys.is_raftd && !q->reads_values, q->known};
@@ -201,9 +208,13 @@ static enum status verify_files(struct signed_tree *t, const struct signed_query
         if (st != ST_OK || signature_covers(s, &t->files))
             return st;
         if (!q->doubts_known || !source.known || !source.known->count)
-            return fail_mismatch(&t->files, ret_error);
+            break;
         source.known = NULL;
     }
+    source.known = q->known;
+    if (q->omits_editor_files && manifest_drop_editor_files(&t->files, is_known, &source) && signature_covers(s, &t->files))
+        return ST_OK;
+    return fail_mismatch(&t->files, ret_error);
 }
 
 enum status signed_tree_read(struct signed_tree *t, const struct signed_query *q, struct error *ret_error)

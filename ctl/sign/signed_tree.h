@@ -21,6 +21,7 @@ struct signed_query {
     bool reads_values;             /* instead of the member's digests */
     const struct manifest *known;  /* an earlier result, whose digests save reads; may be NULL */
     bool doubts_known;             /* read all digests before a rejection, because the store may have been restored since */
+    bool omits_editor_files;       /* the result may lack those that `known` lacks, if the signature covers exactly the rest */
 };
 
 /* The directories whose changes can change the result. */

@@ -36,12 +36,32 @@ void changes_require_unchanged(struct changes *ch, const struct key_set *base, s
     step_list_if_unchanged(&ch->head, from, end, base->rev, key_set_lower_bound(base, end) - key_set_lower_bound(base, from));
 }
 
-/* ---- as a transaction ---- */
-
 static bool requires_unchanged(const Raftfs__Condition *c)
 {
     return c->min_rev != c->max_rev;
 }
+
+static bool is_of_tree(const struct changes *ch, struct slice key)
+{
+    return slice_has_prefix(key, ch->directory) || slice_has_prefix(key, slice_of(ATTRIBUTE_KEY_BEGIN, sizeof ATTRIBUTE_KEY_BEGIN - 1));
+}
+
+void changes_rebase(struct changes *ch, const struct key_set *base)
+{
+    const Raftfs__Step *head = ch->head.list[0];
+
+    ch->base = base;
+    for (size_t i = 0; i < head->n_conditions; i++) {
+        Raftfs__Condition *c = head->conditions[i];
+        if (!requires_unchanged(c) || !is_of_tree(ch, slice_of_field(c->key)))
+            continue;
+        c->max_rev = base->rev;
+        c->min_keys =
+            (int64_t)(key_set_lower_bound(base, slice_of_field(c->range_end)) - key_set_lower_bound(base, slice_of_field(c->key)));
+    }
+}
+
+/* ---- as a transaction ---- */
 
 static void encode_conditions(const Raftfs__Step *s, struct buf *txn)
 {

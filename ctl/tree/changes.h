@@ -36,6 +36,8 @@ void changes_fini(struct changes *ch);
 
 /* Requires that the keys in [from, end) are still those in `base`, which is sorted and the same in all calls. */
 void changes_require_unchanged(struct changes *ch, const struct key_set *base, struct slice from, struct slice end);
+/* Makes those requirements refer to another reading of the same ranges. */
+void changes_rebase(struct changes *ch, const struct key_set *base);
 
 /*
  * Commits the changes; do not repeat that if was_staged. Blocks. *ret_rev is the new revision, the current one after a dry run, or 0 if a

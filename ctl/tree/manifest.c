@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
+#include "ctl/tree/editor_files.h"
 #include "ctl/tree/entry.h"
 #include "ctl/tree/signature.h"
 #include "fskeys/ns.h"
@@ -171,6 +172,36 @@ void manifest_keep_one(struct manifest *m, const struct manifest_entry *e, const
     m->entries[1] = *e;
     m->entries[1].path = copy_path(m, name);
     m->count = 2;
+}
+
+static bool has_file(const void *manifest, struct slice path)
+{
+    struct buf text = {0};
+    const struct manifest_entry *e;
+
+    buf_append_slice(&text, path);
+    e = manifest_find(manifest, buf_text(&text));
+    buf_fini(&text);
+    return e && !S_ISDIR(e->mode);
+}
+
+bool manifest_is_editor_file(const struct manifest *m, const struct manifest_entry *e)
+{
+    return !S_ISDIR(e->mode) && editor_file_matches(slice_of_text(e->path), has_file, m);
+}
+
+bool manifest_drop_editor_files(struct manifest *m, bool (*keeps_fn)(void *arg, const struct manifest_entry *e), void *arg)
+{
+    size_t old_count = m->count;
+
+    for (struct manifest_entry *e = m->entries; e < m->entries + old_count; e++)
+        if (manifest_is_editor_file(m, e) && !keeps_fn(arg, e))
+            e->mode = 0; /* the search for the next owner needs the entries in place */
+    m->count = 0;
+    for (size_t i = 0; i < old_count; i++)
+        if (m->entries[i].mode)
+            m->entries[m->count++] = m->entries[i];
+    return m->count < old_count;
 }
 
 static int64_t ns_of(struct timespec t)

@@ -150,6 +150,18 @@ bool note_reverts(const struct listing *l, int64_t rev)
     return is_found;
 }
 
+bool note_exists_after(const struct listing *l, int64_t rev)
+{
+    struct arena arena;
+    bool exists = false;
+
+    arena_init(&arena);
+    for (size_t i = 0; !exists && i < l->first_file; i++)
+        exists = l->keys.list[i]->mod_revision > rev && decode(l->keys.list[i], &arena);
+    arena_fini(&arena);
+    return exists;
+}
+
 const Mvccpb__KeyValue *note_find_pending(const struct listing *l, struct buf *ret_key)
 {
     const Mvccpb__KeyValue *stamp = NULL;

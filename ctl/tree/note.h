@@ -35,6 +35,8 @@ bool note_decode(const Mvccpb__KeyValue *stamp, struct arena *arena, struct note
 int64_t note_find_rolled_back(const struct listing *l, int64_t rev);
 /* Returns whether a note of the tree says that a revision which `rev` contains was reverted later. */
 bool note_reverts(const struct listing *l, int64_t rev);
+/* Returns whether the tree has a note that is later than `rev`. */
+bool note_exists_after(const struct listing *l, int64_t rev);
 /* Returns the stamp if the tree's last write has a note with a pending key, and appends that key. Otherwise returns NULL. */
 const Mvccpb__KeyValue *note_find_pending(const struct listing *l, struct buf *ret_key);
 /* Finds out whether the last write to a tree has a note: in the tree, or in a parent that the user may read. Blocks. */

@@ -22,6 +22,7 @@
 #include "ctl/sync/switch/install.h"
 #include "ctl/sync/state/local_edits.h"
 #include "ctl/sync/store/trigger.h"
+#include "ctl/tree/path.h"
 
 #define REPORT_RETRY_NS (10 * NS_PER_S)
 #define WAIT_MAX_NS (1 * NS_PER_S) /* neither a signal nor a changed file ends the wait */
@@ -309,14 +310,28 @@ static enum status find_layout(struct follower *f, struct error *ret_error)
     return ST_OK;
 }
 
+static void log_rejection(struct follower *f)
+{
+    struct slice prefix = update_prefix(f->updater);
+    struct buf advice = {0};
+
+    if (!candidate_of(f)) {
+        buf_append_text(&advice, " advice=\"if an edit is the cause, run raftctl undo ");
+        key_to_shell_path(slice_of(prefix.data, prefix.len - (prefix.len > 1)), &advice);
+        buf_append_text(&advice, " --edits\"");
+    }
+    log_warning("sync.rejected", "revision not applied; fix the cause, or publish another revision=%" PRId64 " dir=\"%s\" why=\"%s\"%s",
+                f->update.rev, buf_text(&f->updater->mirror->path), f->update.rejection.text, buf_text(&advice));
+    buf_fini(&advice);
+}
+
 static void log_update(struct follower *f, int64_t old_rev)
 {
     const struct update *u = &f->update;
     struct mirror *m = f->updater->mirror;
 
     if (u->rejection.status != ST_OK)
-        log_warning("sync.rejected", "revision not applied; fix the cause, or publish another revision=%" PRId64 " dir=\"%s\" why=\"%s\"",
-                    u->rev, buf_text(&m->path), u->rejection.text);
+        log_rejection(f);
     else if (u->is_switched)
         log_info("sync.applied", "revision applied revision=%" PRId64 " dir=\"%s\" fetched=%zu", m->current.rev, buf_text(&m->path),
                  u->fetched_count);

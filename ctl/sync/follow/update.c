@@ -7,6 +7,8 @@
 #include "ctl/sync/switch/install.h"
 #include "ctl/sync/state/past_signatures.h"
 #include "ctl/sync/prepare/render.h"
+#include "ctl/sync/store/editor_filter.h"
+#include "ctl/tree/editor_files.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "proto/attributes.h"
@@ -109,6 +111,8 @@ static enum status make_plan(struct updater *u, const struct listing *l, int64_t
     enum status st = l->first_file < l->keys.count ? manifest_plan(plan, l, update_prefix(u), ret_error) : reject_absent(m, ret_error);
 
     plan->prefix = m->options.prefix;
+    if (st == ST_OK && !u->trust.allowed_signers)
+        st = editor_filter_apply(b, *u->render.command, u->applied.read_rev, ret_error);
     if (st == ST_OK)
         st = trust_verify(&u->trust, &(struct trust_query){l, &u->listings, update_prefix(u), lease, is_check_only}, b, ret_error);
     u->doubts_listings |= st != ST_OK && !b->is_store_error && !lease;
@@ -266,6 +270,7 @@ static enum status forget_history(struct updater *u, struct error *ret_error)
 
     u->is_rendered = false;
     u->left_candidate = u->tried_rev = 0;
+    u->applied = (struct applied_tree){0};
     u->repair = REPAIR_ALWAYS;
     return u->trial.id ? st : render_forget(m, ret_error);
 }
@@ -419,20 +424,41 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
         past_signatures_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
 }
 
+/* An open editor makes no new version. A new revision alone would run the render command, and end the return to the previous version. */
+static int64_t choose_revision(const struct updater *u, const struct listing *l, uint64_t hash)
+{
+    int64_t rev = l->version.changed_rev;
+
+    if (u->unproven.is_candidate)
+        return u->unproven.marker.rev;
+    if (u->request.event_rev > rev && u->request.event_rev <= l->version.read_rev)
+        rev = u->request.event_rev;
+    return rev > u->applied.rev && hash == u->applied.hash && !note_exists_after(l, u->applied.rev) ? u->applied.rev : rev;
+}
+
+static bool has_editor_files(const struct manifest *m)
+{
+    for (size_t i = 1; i < m->count; i++)
+        if (manifest_is_editor_file(m, &m->entries[i]))
+            return true;
+    return false;
+}
+
 static enum status update_from(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)
 {
     struct manifest plan;
     struct build b = build_of(u, l, &plan);
+    uint64_t hash = editor_files_hash_others(&l->keys);
     enum status st;
 
-    *r = (struct update){.version = l->version, .rev = l->version.changed_rev};
-    if (u->request.event_rev > r->rev && u->request.event_rev <= l->version.read_rev)
-        r->rev = u->request.event_rev;
-    if (u->unproven.is_candidate)
-        r->rev = u->unproven.marker.rev;
+    *r = (struct update){.version = l->version, .rev = choose_revision(u, l, hash)};
     manifest_init(&plan);
     plan.rev = r->rev;
     st = apply(u, l, &b, r, ret_error);
+    u->applied = (struct applied_tree){0};
+    if (st == ST_OK && !u->unproven.is_candidate)
+        u->applied =
+            (struct applied_tree){r->rev, b.read_rev, has_editor_files(*u->render.command ? &plan : &u->mirror->current) ? 0 : hash};
     unmark_proven(&u->mirror->current);
     manifest_fini(&plan);
     trust_end_update(&u->trust, u->mirror, st == ST_OK || u->mirror->current.rev == r->rev, !u->unproven.marker.rev);

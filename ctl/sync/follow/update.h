@@ -22,6 +22,12 @@ enum repair {
     REPAIR_NEVER,      /* after a return without the store's tree */
 };
 
+/* The tree that the last update has applied. All zeros if it has failed, or had a candidate. */
+struct applied_tree {
+    int64_t rev, read_rev;
+    uint64_t hash; /* see editor_files_hash_others; 0 if the host has files with the names of an editor's */
+};
+
 struct updater {
     struct mirror *mirror;
     struct client *client;
@@ -41,6 +47,7 @@ struct updater {
     struct error left_reason; /* why it rejects that candidate from then on */
     enum departure left;      /* DEPARTURE_NONE if the ticket is foreign, or the return was refused */
     enum repair repair;
+    struct applied_tree applied;
     int64_t tried_rev; /* of the last update */
     bool was_failing;  /* the service, before the first attempt at tried_rev */
 };

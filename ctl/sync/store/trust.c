@@ -83,8 +83,27 @@ static bool bind_entry(struct manifest_entry *e, const struct manifest_entry *si
     return S_ISDIR(e->mode) || memcmp(e->sha256, signed_entry->sha256, sizeof e->sha256) == 0;
 }
 
-/* The plan may come from another listing than the signed manifest did. It must have the same entries: all of them, if is_whole. */
-static enum status bind_plan(struct manifest *plan, struct slice prefix, bool is_whole, const struct manifest *files,
+enum bind_scope {
+    BIND_PART,    /* the plan has some of the signed entries */
+    BIND_WHOLE,   /* it has all of them */
+    BIND_LISTING, /* it has all of them, and nothing is fetched yet, so an editor's unsigned files can still be left out */
+};
+
+struct signed_lookup {
+    const struct manifest *files;
+    struct slice base;
+    struct buf *scratch;
+};
+
+static bool is_signed(void *arg, const struct manifest_entry *e)
+{
+    const struct signed_lookup *l = arg;
+
+    return find_signed(l->files, l->base, e->path, l->scratch) != NULL;
+}
+
+/* The plan may come from another listing than the signed manifest did. It must have the same entries. */
+static enum status bind_plan(struct manifest *plan, struct slice prefix, enum bind_scope scope, const struct manifest *files,
                              struct error *ret_error)
 {
     struct buf base = {0}, scratch = {0};
@@ -92,7 +111,9 @@ static enum status bind_plan(struct manifest *plan, struct slice prefix, bool is
 
     if (is_equal)
         append_base(files, prefix, &base);
-    is_equal = is_equal && (!is_whole || plan->count == 1 + count_below(files, buf_slice(&base)));
+    if (is_equal && scope == BIND_LISTING)
+        manifest_drop_editor_files(plan, is_signed, &(struct signed_lookup){files, buf_slice(&base), &scratch});
+    is_equal = is_equal && (scope == BIND_PART || plan->count == 1 + count_below(files, buf_slice(&base)));
     for (size_t i = 0; is_equal && i < plan->count; i++)
         is_equal = (i < 2 || strcmp(plan->entries[i - 1].path, plan->entries[i].path) < 0) &&
                    bind_entry(&plan->entries[i], find_signed(files, buf_slice(&base), plan->entries[i].path, &scratch));
@@ -161,7 +182,8 @@ enum status trust_verify(struct trust *t, const struct trust_query *q, struct bu
                                  .cache = q->cache,
                                  .lease = q->lease,
                                  .known = &t->known,
-                                 .doubts_known = !b->is_continuous};
+                                 .doubts_known = !b->is_continuous,
+                                 .omits_editor_files = b->mirror->current.count > 0};
     int64_t start_s = clock_wall_ns() / NS_PER_S;
     struct signed_tree tree;
     struct arena arena;
@@ -178,7 +200,7 @@ enum status trust_verify(struct trust *t, const struct trust_query *q, struct bu
     st = signed_tree_read(&tree, &query, ret_error);
     b->is_store_error = tree.is_store_error;
     if (st == ST_OK)
-        st = bind_plan(b->plan, q->prefix, true, &tree.files, ret_error);
+        st = bind_plan(b->plan, q->prefix, BIND_LISTING, &tree.files, ret_error);
     if (!q->is_check_only)
         t->scope = tree.scope;
     if (st == ST_OK && !q->is_check_only) {
@@ -263,7 +285,7 @@ enum status trust_verify_source(const struct trust *t, struct mirror *m, struct 
         const struct signer_policy policy = load_policy(t, m, &files, &files.arena);
         st = signed_tree_reverify(&files, &policy, ret_error);
     }
-    if (st == ST_OK && bind_plan(source, prefix, m->layout != LAYOUT_FILE, &files, ret_error) != ST_OK)
+    if (st == ST_OK && bind_plan(source, prefix, m->layout == LAYOUT_FILE ? BIND_PART : BIND_WHOLE, &files, ret_error) != ST_OK)
         st = error_set(ret_error, ST_BAD_ARGUMENT, "the fetched tree is not the last verified one, so sync needs the store to render it");
     manifest_fini(&files);
     return st;

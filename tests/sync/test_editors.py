@@ -1,0 +1,205 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Opening a file in an editor changes nothing on any host, and no published file is left out for its name."""
+
+import contextlib
+import os
+import pathlib
+import pty
+import shutil
+import subprocess
+
+import kv
+import mounts
+import pytest
+import raftctl
+import servers
+import tiers
+from conftest import CHECK, COUNT_RELOADS, compact, once, paused, put, refusal, wait_soaking, wait_states
+from gateway import Gateway
+from signatures import Key, needs_ssh_keygen
+from syncing import fill, texts
+from waiting import wait_until
+
+ONE, TWO = {"limit": "1\n", "sub/conf": "1\n"}, {"limit": "2\n", "sub/conf": "2\n"}
+RENDER = '--render=cp -r . "$RAFTFS_OUTPUT"; date +%N >"$RAFTFS_OUTPUT/time"'
+# The options, the file that shows that NAME is open, and the keys that quit. Emacs locks a file only after a change of its buffer.
+EDITORS = {
+    "vi": (["-u", "NONE", "-i", "NONE", "-N", "-c", "set updatetime=100000000"], ".{}.swp", b":q\r"),
+    "nano": (["--ignorercfiles", "--locking"], ".{}.swp", b"\x18"),
+    "emacs": (["-Q", "--batch", "--eval", '(progn (insert "x") (auto-save-mode 1) (do-auto-save) (read-string ""))'], "#{}#", b"\n"),
+}
+
+
+@pytest.fixture
+def app(node):
+    if reason := mounts.why_not():
+        pytest.skip(reason)
+    with mounts.Mount(mounts.find_raftfs(), node.client_url) as mount:
+        yield pathlib.Path(mount.at("app"))
+
+
+@contextlib.contextmanager
+def opened(path, editor="vi"):
+    """Yields the descriptor of the keyboard."""
+    options, sign, quit_keys = EDITORS[editor]
+    command = [shutil.which(editor) or pytest.skip(f"no {editor}"), path, *options]
+    keyboard, terminal = pty.openpty()
+    with subprocess.Popen(command, stdin=terminal, stdout=terminal, stderr=terminal, env=os.environ | {"TERM": "vt100"}) as process:
+        try:
+            own = path.with_name(sign.format(path.name))
+            wait_until(f"{editor} has written {own}", lambda: subprocess.call(["test", "-s", own]) == 0)
+            yield keyboard
+            os.write(keyboard, quit_keys)
+            assert process.wait(servers.PATIENCE_SECONDS) == 0
+        finally:
+            process.kill()
+            os.close(keyboard)
+            os.close(terminal)
+
+
+def count_reloads(node, hosts):
+    """Waits until all hosts have applied the current tree."""
+    for path in {word for host in hosts for word in host.command if word in ("/app", "/app/sub")}:
+        raftctl.run(node, "rollout", path, "--wait")
+    return [len((host.home / "reloads").read_text().split()) for host in hosts]
+
+
+@pytest.fixture
+def key(tmp_path):
+    return Key(tmp_path, "ci")
+
+
+@pytest.fixture
+def fleet(node, publish, start, key):
+    publish(ONE, key.sign)
+    options = {"plain": [], "rendering": [RENDER], "verifying": [key.verify]}
+    hosts = [start(node, name, COUNT_RELOADS, *more) for name, more in options.items()]
+    hosts.append(start(node, "part", COUNT_RELOADS, key.verify, path="/app/sub"))
+    wait_states(node, dict.fromkeys(options, "applied"))
+    wait_until("the last host reports", lambda: "applied" in raftctl.run(node, "rollout", "/app/sub", "--json"))
+    return hosts
+
+
+@needs_ssh_keygen
+@pytest.mark.parametrize("editor", tiers.variants(list(EDITORS), ["vi"]))
+def test_an_open_file_changes_no_host(node, fleet, app, key, tmp_path, editor):
+    with opened(app / "limit", editor), opened(app / "sub/conf", editor):
+        assert count_reloads(node, fleet) == [1] * 4
+        assert "altered" in raftctl.refusal(node, "verify", "/app", key.verify)
+        assert "altered" in refusal(node, tmp_path / "new", key.verify)
+        for host in fleet[0], fleet[2]:
+            count = host.log().count("sync.unchanged")
+            host.kill9()
+            host.start()
+            host.wait_logged("sync.unchanged", count + 1)
+            assert texts(host.dir) == ONE
+    assert count_reloads(node, fleet) == [1] * 4
+    assert not any("sync.rejected" in host.log() for host in fleet)
+
+
+def test_a_saved_file_arrives_alone_with_one_reload(node, publish, start, app):
+    publish(ONE)
+    host = start(node, "web", COUNT_RELOADS)
+    wait_states(node, {"web": "applied"})
+    with opened(app / "limit") as keyboard:
+        wait_states(node, {"web": "applied"})
+        with paused(host):
+            os.write(keyboard, f"r2:w\r:w {host.home}/saved\r".encode())
+            wait_until("the file is saved", (host.home / "saved").exists)
+        host.wait_for(ONE | {"limit": "2\n"})
+    assert count_reloads(node, [host]) == [2]
+
+
+@needs_ssh_keygen
+def test_an_open_file_stops_no_rollout(node, fleet, app, key, begin, clock, tmp_path):
+    words = ["publish", fill(tmp_path / "next", TWO), "/app", key.sign, "--waves=100%", "--soak=10m", "--hold=1d", "--command-timeout=1h"]
+    with opened(app / "limit"):
+        publisher = begin(*words, env=clock.add_to(dict(os.environ)))
+        wait_soaking(publisher)
+    with opened(app / "sub/conf"):
+        clock.advance(600)
+        assert publisher.wait(servers.PATIENCE_SECONDS) == 0, publisher.stderr.read()
+        raftctl.run(node, "verify", "/app", key.verify)
+    del fleet[1]  # the promotion renders again
+    assert count_reloads(node, fleet) == [2] * 3 and texts(fleet[0].dir) == TWO
+
+
+@pytest.mark.parametrize(("name", "status"), [(".limit.swp", 0), ("other", 1)])
+def test_only_an_editor_may_write_during_a_staged_promotion(node, publish, start, tmp_path, name, status):
+    publish(ONE)
+    host = start(node, "web")
+    wait_states(node, {"web": "applied"})
+    files = TWO | dict.fromkeys("abcd", "x" * 1_000_000)
+    with Gateway(node.client_port) as gateway:
+        words = ["publish", fill(tmp_path / "next", files), "/app", "--waves=1", "--soak=0s", "--confirm=1h"]
+        with gateway.holding("Tree/Commit"):
+            publisher = subprocess.Popen(raftctl.command(gateway.url, *words))
+            wait_until("the commit is sent", lambda: any(path.endswith("Tree/Commit") for path in list(gateway.calls)))
+            put(node, f"/app/{name}".encode(), b"x")
+        assert publisher.wait(servers.PATIENCE_SECONDS) == status
+    host.wait_for(ONE | {name: "x"} if status else files)
+    assert kv.get(node, b"/app/.limit.swp") is None
+
+
+def test_a_swap_file_that_comes_back_does_not_replace_a_publication(node, publish, start, begin, tmp_path):
+    publish(ONE)
+    host = start(node, "web")
+    wait_states(node, {"web": "applied"})
+    put(node, b"/app/.limit.swp", b"1")
+    with paused(host):
+        publisher = begin("publish", fill(tmp_path / "next", TWO), "/app", "--wait")
+        publisher.stdout.readline()
+        put(node, b"/app/.limit.swp", b"2")
+    assert publisher.wait(servers.PATIENCE_SECONDS) == 0, publisher.stderr.read()
+    assert texts(host.dir) == TWO
+
+
+def test_only_the_exact_names_beside_their_file_are_left_out(node, publish, tmp_path):
+    files = {"a": "", ".env": "", "dir/b": ""}
+    publish(files)
+    once(node, tmp_path / "copy")
+    ordinary = ["4913", ".a.svg", ".a.swf", "a.swp", "a~", ".b.swp", ".#b", "#a", "##", ".swp", "..swp", ".dir.swp", ".a.swn/c"]
+    for name in *ordinary, ".a.swp", ".a.swo", ".a.swx", ".a.swpx", ".env.swp", "..env.swp", ".#a", "#a#", "dir/.b.swp":
+        put(node, f"/app/{name}".encode(), b"")
+    for _ in range(2):
+        once(node, tmp_path / "copy")
+        assert set(texts(tmp_path / "copy")) == {*files, *ordinary}
+        compact(node)
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_a_published_file_with_such_a_name_is_synced(node, publish, tmp_path, is_compacted):
+    def synced():
+        once(node, tmp_path / "copy", path="/app/sub")
+        return texts(tmp_path / "copy").get(".conf.swp")
+
+    publish(ONE)
+    assert synced() is None
+    publish(ONE | {"sub/.conf.swp": "published"})
+    raftctl.run(node, "put", "/app/new", "replaces the note")
+    if is_compacted:
+        compact(node)
+    assert synced() == "published"
+    put(node, b"/app/sub/.conf.swp", b"edited")
+    assert synced() == "edited"
+
+
+@needs_ssh_keygen
+@pytest.mark.parametrize("name", ["limit", ".limit.swp", ".other.swp"])
+def test_a_signature_still_covers_every_installed_file(node, publish, key, tmp_path, name):
+    for files in ONE, ONE | {".limit.swp": "signed"}:
+        publish(files, key.sign)
+        once(node, tmp_path / "copy", key.verify)
+    put(node, b"/app/.#limit", b"")
+    once(node, tmp_path / "copy", key.verify)
+    put(node, f"/app/{name}".encode(), b"unsigned")
+    assert "raftctl undo /app --edits" in refusal(node, tmp_path / "copy", key.verify)
+    assert texts(tmp_path / "copy") == files
+
+
+def test_sync_and_status_advise_how_to_take_back_an_edit(node, publish, start):
+    publish(ONE)
+    host = start(node, "web", CHECK)
+    put(node, b"/app/limit", b"broken")
+    host.wait_logged("raftctl undo /app --edits")
+    wait_until("status has the advice", lambda: "raftctl undo /app --edits" in raftctl.run(node, "status"))
