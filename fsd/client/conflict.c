@@ -8,7 +8,7 @@
 #define FACTOR_FIRST 16
 #define FACTOR_GROWTH 4
 #define FACTOR_MAX 256
-#define PAUSE_NS_MAX (4 * NS_PER_S) /* below the default timeout of a call that starts to wait for this one meanwhile */
+#define FIRST_PAUSE_NS_MAX (4 * NS_PER_S) /* doubles whenever the factor grows */
 #define RETRYING_NS_MAX (120 * NS_PER_S)
 
 static int64_t shorter(int64_t a_ns, int64_t b_ns)
@@ -18,33 +18,26 @@ static int64_t shorter(int64_t a_ns, int64_t b_ns)
 
 static int64_t draw_pause_ns(const struct op *op, int64_t now_ns)
 {
-    int64_t request_ns = now_ns - op->call.sent_ns, factor = FACTOR_FIRST, limit_ns;
+    int64_t request_ns = now_ns - op->call.sent_ns, factor = FACTOR_FIRST, limit_ns = FIRST_PAUSE_NS_MAX;
 
-    for (unsigned pauses = op->conflicts / 2; pauses > 1 && factor < FACTOR_MAX; pauses--)
+    for (unsigned pauses = op->conflicts / 2; pauses > 1 && factor < FACTOR_MAX; pauses--) {
         factor *= FACTOR_GROWTH;
-    limit_ns = shorter(factor * (request_ns > REQUEST_NS_MIN ? request_ns : REQUEST_NS_MIN), PAUSE_NS_MAX);
+        limit_ns *= 2;
+    }
+    limit_ns = shorter(factor * (request_ns > REQUEST_NS_MIN ? request_ns : REQUEST_NS_MIN), limit_ns);
     if (!op->idle_timeout_ns)
         limit_ns = shorter(limit_ns, (op->deadline_ns - now_ns) / 2);
     return limit_ns > 0 ? (int64_t)(rng_seed_from_system() % (uint64_t)limit_ns) : 0;
 }
 
-static void restart_timeout(struct op *op, int64_t from_ns)
-{
-    if (op->idle_timeout_ns && op->deadline_ns < from_ns + op->idle_timeout_ns)
-        op->deadline_ns = from_ns + op->idle_timeout_ns;
-}
-
 bool conflict_pauses(struct op *op, op_go_fn go)
 {
     int64_t now_ns = loop_now_ns(op->fs->loop), retry_ns = now_ns;
-    struct op *waiter;
 
     if (++op->conflicts % 2 == 0)
         retry_ns += draw_pause_ns(op, now_ns);
-    restart_timeout(op, retry_ns);
-    for (size_t n = 0; n < sizeof op->wait.locked / sizeof(struct name_lock *) && op->wait.locked[n]; n++)
-        TAILQ_FOREACH (waiter, &op->wait.locked[n]->waiters, wait.turn)
-            restart_timeout(waiter, retry_ns);
+    if (op->idle_timeout_ns)
+        op->deadline_ns = retry_ns + op->idle_timeout_ns;
     if (retry_ns == now_ns)
         return false;
     op_pause_until(op, retry_ns, go);

@@ -19,4 +19,16 @@ bool conflict_pauses(struct op *op, op_go_fn go);
 /* Returns whether the op has lost races for so long that it is to fail with EAGAIN. */
 bool conflict_is_hopeless(const struct op *op);
 
+/* Extends the default timeouts of the ops that wait for l, which may be NULL, if its owner has lost races. */
+static inline void conflict_share_deadline(const struct name_lock *l)
+{
+    struct op *waiter;
+
+    if (!l || !l->owner->conflicts)
+        return;
+    TAILQ_FOREACH (waiter, &l->waiters, wait.turn)
+        if (waiter->idle_timeout_ns && waiter->deadline_ns < l->owner->deadline_ns)
+            waiter->deadline_ns = l->owner->deadline_ns;
+}
+
 #endif

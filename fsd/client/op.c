@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
+#include "fsd/client/conflict.h"
 #include "fsd/client/fence.h"
 #include "fsd/client/identity.h"
 #include "fsd/client/process.h"
@@ -74,6 +75,7 @@ void op_end_turn(struct op *op, struct name_lock *l)
         name_lock_free(&fs->ops->names, l);
         return;
     }
+    conflict_share_deadline(l);
     l->owner = next;
     TAILQ_REMOVE(&l->waiters, next, wait.turn);
     TAILQ_INSERT_TAIL(&fs->ops->runnable, next, wait.turn);
@@ -522,6 +524,7 @@ static void fail_after_restore(struct op *op)
 
 static void time_out_if_due(struct op *op)
 {
+    conflict_share_deadline(op->wait.awaited);
     if (loop_now_ns(op->fs->loop) < op_expiry_ns(op))
         loop_timer_set(op->fs->loop, &op->call.timer, op_expiry_ns(op));
     else

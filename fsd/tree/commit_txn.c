@@ -379,31 +379,17 @@ static void set_base(struct publication *p, int64_t rev, struct slice value)
     buf_append_slice(&p->base, value);
 }
 
-/* If the watch does not bring it, the transaction is sent as it was: it fails again, and brings the value. */
-static void await_base(struct op *op)
-{
-    struct publication *p = op->publication;
-    const struct ino *i = cached_value_find(op->fs, file_key(op->file));
-
-    if (i && i->create_rev == p->target.create_rev && i->mod_rev >= p->lacked_rev)
-        set_base(p, i->mod_rev, blob_slice(i->value));
-    else if (op_awaits_rev(op, p->lacked_rev, await_base))
-        return;
-    send_transaction(op);
-}
-
-/* The watch may have brought a newer base than the conflict did, above all during a pause. */
+/* Uses the newest base that the watch has brought. If a lacked value does not arrive, the transaction fails again, and returns it. */
 static void retry(struct op *op)
 {
     struct publication *p = op->publication;
     const struct ino *i = cached_value_find(op->fs, file_key(op->file));
+    bool is_newer = i && i->create_rev == p->target.create_rev && i->mod_rev >= (p->lacked_rev ? p->lacked_rev : p->base_rev + 1);
 
-    if (p->lacked_rev) {
-        await_base(op);
-        return;
-    }
-    if (i && !p->change.replace && !p->makes_empty && i->create_rev == p->target.create_rev && i->mod_rev > p->base_rev)
+    if (is_newer && (p->lacked_rev || (!p->change.replace && !p->makes_empty)))
         set_base(p, i->mod_rev, blob_slice(i->value));
+    else if (op_awaits_rev(op, p->lacked_rev, retry))
+        return;
     send_transaction(op);
 }
 

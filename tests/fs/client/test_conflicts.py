@@ -9,7 +9,8 @@ import threading
 import mounts
 import pytest
 import tiers
-from conftest import read, write
+from conftest import read, sh, wait_until, write
+from test_list import CountingProxy
 
 MOUNTS = tiers.size(40, 100)
 CALLS = 2
@@ -40,7 +41,7 @@ def requests_for_each_call(crowd, name, call):
         return sum(pool.map(run, range(MOUNTS))) / (MOUNTS * CALLS)
 
 
-@pytest.mark.parametrize("old_bytes", [1, 10_000])  # a long file is changed by deltas
+@pytest.mark.parametrize("old_bytes", [1, pytest.param(10_000, marks=pytest.mark.full)])  # a long file is changed by deltas
 def test_appends(crowd, old_bytes):
     def append(path, number):
         with open(path, "ab") as file:
@@ -66,3 +67,27 @@ def test_renames_over_one_file(crowd):
     write(crowd[0].at("saved"), b"x")
     assert requests_for_each_call(crowd, "saved", save) < 10
     assert int(read(crowd[0].linearizable("saved"))) % CALLS == CALLS - 1
+
+
+@pytest.mark.full
+def test_lost_races_do_not_count_against_the_default_timeout(raftfs, store, keys, prefix, clock):
+    rivals = [b"%d\n" % n for n in range(7)]
+
+    class OvertakingProxy(CountingProxy):
+        def _pass_frame(self, server, frame, kind, stream):
+            if b"appended" in frame and rivals:
+                keys.put(b"log", rivals.pop())
+                clock.advance(0.9)
+            super()._pass_frame(server, frame, kind, stream)
+
+    keys.put(b"log", b"")
+    with (
+        contextlib.closing(OvertakingProxy(store.leader().client_port, clock)) as proxy,
+        mounts.Mount(raftfs, f"http://127.0.0.1:{proxy.port}", [f"prefix={prefix}"], clock=clock) as mount,
+        concurrent.futures.ThreadPoolExecutor(1) as pool,
+    ):
+        appending = pool.submit(sh, "printf appended >>log", cwd=mount.path)
+        wait_until("the first conflict", lambda: len(rivals) < 7)
+        os.close(os.open(mount.at("log"), os.O_WRONLY))  # waits for the append
+        appending.result()
+        assert read(mount.linearizable("log")) == b"0\nappended"

@@ -120,7 +120,7 @@ def test_a_listing_does_not_hide_what_was_read_ahead_of_the_watch(store, new_mou
 @on_raftd
 @pytest.mark.parametrize(
     ("command", "count"),
-    [("echo x >new$i", 2), ("echo x >tmp$i; mv tmp$i f", 3), ("sed -i s/x/x/ f", 5), ("mkdir sub; rmdir sub", 3)],
+    [("echo x >new$i", 2), ("echo x >tmp$i; mv tmp$i f", 3), ("sed -i s/x/x/ f", 5), ("mkdir $i; rmdir $i", 3)],
 )
 def test_requests_of_everyday_changes(new_mount, command, count):
     mount = new_mount()
