@@ -456,12 +456,12 @@ static enum status open_tls(const struct mount_conf *c, struct tls_context **ret
     return ST_OK;
 }
 
-/* umount(8) returns before raftfs has closed the cache, so a mount that a service manager restarts may find it still in use. */
+/* umount(8) returns before raftfs has closed the cache, so the next mount may find it still in use. */
 static enum status open_offline_cache(struct mount *m, struct slice certified, struct error *ret_error)
 {
     const struct mount_conf *c = m->conf;
     const struct timespec pause = {.tv_nsec = KEEP_RETRY_NS};
-    int64_t left_ns = c->wait_ns < KEEP_WAIT_NS_MAX ? c->wait_ns : KEEP_WAIT_NS_MAX;
+    int64_t left_ns = KEEP_WAIT_NS_MAX;
     enum status st;
 
     while ((st = offline_cache_start(&m->fs, c->keep, identity_user(&c->identity, certified), ret_error)) == ST_BUSY && left_ns > 0) {

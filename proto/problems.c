@@ -114,6 +114,8 @@ const struct problem_type problem_types[PROBLEM_COUNT] = {
         "", "Check the credentials and the other connection options."},
     [PROBLEM_CLIENT_CERTIFICATE] = {"client_certificate", SEVERITY_WARNING, SCOPE_CLIENT,
         "", "Run raftctl renew on this machine, or install a new certificate."},
+    [PROBLEM_OFFLINE_CACHE] = {"offline_cache", SEVERITY_WARNING, SCOPE_CLIENT,
+        "", "Check the directory of -o keep and its free space."},
 };
 /* clang-format on */
 

@@ -19,11 +19,13 @@
 #define PAGE_TIMEOUT_NS (30 * NS_PER_S)     /* timeout for one page */
 #define WRITE_BATCH_BYTES (256u << 10)      /* bytes encoded per loop iteration during a rewrite */
 #define SURPLUS_BYTES (1u << 20)            /* the file is rewritten when it exceeds twice its live data by this much */
-#define TOUCH_NS (60 * NS_PER_S)            /* how often the file's mtime is updated to record its age */
+#define TOUCH_NS (60 * NS_PER_S)            /* how often an unchanged file records its age */
 #define CLOCK_STEP_NS (2 * NS_PER_S)        /* a wall clock that went back by less is still trusted */
 #define RETRY_NS (1 * NS_PER_S)             /* delay after a failed request */
 #define PROGRESS_DELAY_NS (100 * NS_PER_MS) /* from an event to the progress request */
-#define FRAME_OVERHEAD 64u                  /* approximate overhead per key in the file */
+#define REWRITE_PAUSE_NS (5 * NS_PER_S)     /* added to the pause after each failed rewrite */
+#define REWRITE_PAUSE_NS_MAX (60 * NS_PER_S)
+#define FRAME_OVERHEAD 64u /* approximate overhead per key in the file */
 
 enum event_source { SOURCE_FILES, SOURCE_ATTRIBUTES, SOURCES }; /* the watch that an event came from */
 
@@ -51,7 +53,10 @@ struct offline_cache {
     int64_t page;              /* keys per request */
     struct grpc_request *call;
     struct loop_timer retry;
-    /* rewrite of the file */
+    /* the file */
+    struct buf pending; /* frames that are not written yet */
+    int64_t file_rev;   /* the highest revision in the file and in pending */
+    int64_t retried_ns, rewrite_pause_ns;
     bool is_rewriting;
     struct offline_key *next;
     uint64_t file_bytes;
@@ -62,41 +67,33 @@ struct offline_cache {
 
 /* ---- the file ---- */
 
-static void append(struct offline_cache *c, struct buf *bytes)
+static void write_pending(struct offline_cache *c)
 {
-    c->file_bytes += buf_len(bytes);
-    offline_file_append(c->file, bytes);
+    c->file_bytes += buf_len(&c->pending);
+    offline_file_append(c->file, &c->pending);
+}
+
+/* Returns the buffer for frames with revisions up to rev. They count only after the next commit, so they are usually written with it. */
+static struct buf *pending_frames(struct offline_cache *c, int64_t rev)
+{
+    if (buf_len(&c->pending) >= WRITE_BATCH_BYTES)
+        write_pending(c);
+    if (rev > c->file_rev)
+        c->file_rev = rev;
+    return &c->pending;
 }
 
 static void start_rewrite(struct offline_cache *c)
 {
-    struct buf head = {0};
-
     offline_file_begin(c->file, c->fs->store->fresh_ns);
     c->file_bytes = 0;
-    offline_encode_header(buf_slice(&c->owner), &head);
-    offline_encode_position(&c->tree, &head);
-    append(c, &head);
+    c->file_rev = 0;
+    buf_clear(&c->pending);
+    offline_encode_header(buf_slice(&c->owner), &c->pending);
+    offline_encode_position(&c->tree, OFFLINE_MARK_BEGIN, &c->pending);
     c->is_rewriting = true;
     c->next = c->tree.keys;
     loop_task_queue(c->fs->loop, &c->write);
-}
-
-/* Writes the next batch of keys. Changes that arrive during a rewrite are appended between the batches. */
-static void write_batch(void *arg)
-{
-    struct offline_cache *c = arg;
-    struct buf batch = {0};
-
-    offline_encode_keys(&c->next, WRITE_BATCH_BYTES, &batch);
-    append(c, &batch);
-    if (c->next) {
-        loop_task_queue(c->fs->loop, &c->write);
-        return;
-    }
-    offline_file_finish(c->file);
-    c->is_rewriting = false;
-    offline_tree_drop_tombstones(&c->tree);
 }
 
 static bool is_too_long(const struct offline_cache *c)
@@ -104,10 +101,72 @@ static bool is_too_long(const struct offline_cache *c)
     return c->file_bytes > 2 * (c->tree.bytes + (uint64_t)offline_tree_count(&c->tree) * FRAME_OVERHEAD) + SURPLUS_BYTES;
 }
 
-static void record_age(struct offline_cache *c)
+static bool can_commit(const struct offline_cache *c)
 {
-    if (c->has_tree && !c->is_downloading)
-        offline_file_touch(c->file, c->fs->store->fresh_ns);
+    return c->has_tree && !c->is_downloading && !c->next;
+}
+
+/* Makes the frames so far count, and completes a rewrite. The commit holds the time, so no crash can leave old data with a new time. */
+static void commit(struct offline_cache *c)
+{
+    c->tree.fresh_ns = c->fs->store->fresh_ns; /* not the current time: a partitioned member also reports progress */
+    offline_encode_position(&c->tree, OFFLINE_MARK_COMMIT, &c->pending);
+    write_pending(c);
+    offline_file_touch(c->file, c->tree.fresh_ns);
+    if (!c->is_rewriting)
+        return;
+    offline_file_finish(c->file);
+    c->is_rewriting = false;
+    offline_tree_drop_tombstones(&c->tree);
+}
+
+/* The frames are one whole revision when the watches of files and of attributes have both reached the newest one. */
+static void commit_if_whole(struct offline_cache *c)
+{
+    if (!can_commit(c) || c->file_rev > c->tree.watch_rev)
+        return;
+    commit(c);
+    if (is_too_long(c))
+        start_rewrite(c);
+}
+
+static void request_progress_soon(struct offline_cache *c)
+{
+    if (!c->progress.heap_slot)
+        loop_timer_set(c->fs->loop, &c->progress, loop_now_ns(c->fs->loop) + PROGRESS_DELAY_NS);
+}
+
+/* Writes the next batch of keys. Changes that arrive during a rewrite are appended between the batches. */
+static void write_batch(void *arg)
+{
+    struct offline_cache *c = arg;
+
+    offline_encode_keys(&c->next, WRITE_BATCH_BYTES, pending_frames(c, c->tree.rev));
+    if (c->next)
+        loop_task_queue(c->fs->loop, &c->write);
+    else if (c->file_rev > c->tree.watch_rev)
+        request_progress_soon(c);
+    else if (can_commit(c))
+        commit(c);
+}
+
+/* Rewrites the file after a failure. Each attempt encodes the whole tree, so the pauses grow. */
+static void retry_failed_write(struct fs *fs)
+{
+    struct offline_cache *c = fs->keep;
+
+    if (!offline_cache_has_tree(fs) || c->is_downloading || c->is_rewriting || offline_file_is_busy(c->file))
+        return;
+    if (!offline_file_error(c->file)) {
+        c->rewrite_pause_ns = 0;
+        return;
+    }
+    if (loop_now_ns(fs->loop) - c->retried_ns < c->rewrite_pause_ns)
+        return;
+    c->retried_ns = loop_now_ns(fs->loop);
+    if (c->rewrite_pause_ns < REWRITE_PAUSE_NS_MAX)
+        c->rewrite_pause_ns += REWRITE_PAUSE_NS;
+    start_rewrite(c);
 }
 
 /* After a crash, the file seems older than it is by up to one period, which counts against -o max_staleness. */
@@ -117,7 +176,7 @@ static void on_touch(void *arg)
     int64_t period_ns = c->fs->options.max_staleness_ns / 4;
 
     if (fs_watch_is_up(c->fs))
-        record_age(c);
+        commit_if_whole(c);
     loop_timer_set(c->fs->loop, &c->touch, loop_now_ns(c->fs->loop) + (period_ns && period_ns < TOUCH_NS ? period_ns : TOUCH_NS));
 }
 
@@ -134,10 +193,8 @@ static void schedule_download(struct offline_cache *c)
 }
 
 /* Applies complete revisions. During a download the old tree is left alone, so it stays consistent if the download is interrupted. */
-static void apply_frames(struct offline_cache *c, struct slice frames)
+static void apply_frames(struct offline_cache *c, struct slice frames, int64_t last_rev)
 {
-    struct buf bytes = {0};
-
     offline_tree_apply_frames(c->is_downloading ? &c->download : &c->tree, frames, &c->unapplied);
     if (c->is_downloading)
         return;
@@ -147,16 +204,13 @@ static void apply_frames(struct offline_cache *c, struct slice frames)
         schedule_download(c);
         return;
     }
-    buf_append_slice(&bytes, frames);
-    append(c, &bytes);
-    if (!c->is_rewriting && is_too_long(c))
-        start_rewrite(c);
+    buf_append_slice(pending_frames(c, last_rev), frames);
 }
 
 static void flush_partial(struct offline_cache *c, enum event_source source)
 {
     if (buf_len(&c->partial[source]))
-        apply_frames(c, buf_slice(&c->partial[source]));
+        apply_frames(c, buf_slice(&c->partial[source]), c->last_event_rev[source]);
     buf_fini(&c->partial[source]);
 }
 
@@ -176,8 +230,7 @@ static void apply_events(struct fs *fs, enum event_source source, Mvccpb__Event 
     }
     if (!cut_rev || c->last_event_rev[source] < cut_rev)
         flush_partial(c, source);
-    if (!c->progress.heap_slot)
-        loop_timer_set(fs->loop, &c->progress, loop_now_ns(fs->loop) + PROGRESS_DELAY_NS);
+    request_progress_soon(c);
     for (size_t n = 0; n < count && !c->is_rewriting && !c->is_downloading; n++)
         offline_tree_drop_tombstone(&c->tree, slice_of(events[n]->kv->key.data, events[n]->kv->key.len));
 }
@@ -191,14 +244,13 @@ static void on_progress_timer(void *fs)
 static void set_watch_rev(struct fs *fs, int64_t rev)
 {
     struct offline_cache *c = fs->keep;
-    struct buf bytes = {0};
 
-    if (!c || !c->has_tree || c->is_downloading || rev <= c->tree.watch_rev)
+    if (!c || !c->has_tree || c->is_downloading || rev < c->tree.watch_rev)
+        return;
+    if (rev == c->tree.watch_rev && !buf_len(&c->pending))
         return;
     c->tree.watch_rev = rev;
-    offline_encode_position(&c->tree, &bytes);
-    append(c, &bytes);
-    offline_file_touch(c->file, fs->store->fresh_ns); /* not the current time: a partitioned member also reports progress */
+    commit_if_whole(c);
 }
 
 int64_t offline_cache_watch_rev(const struct fs *fs)
@@ -407,7 +459,12 @@ bool offline_cache_is_busy(const struct fs *fs)
 {
     const struct offline_cache *c = fs->keep;
 
-    return c && (c->is_downloading || c->is_rewriting || offline_file_is_busy(c->file));
+    return c && (c->is_downloading || c->is_rewriting || (c->has_tree && buf_len(&c->pending)) || offline_file_is_busy(c->file));
+}
+
+int offline_cache_write_error(const struct fs *fs)
+{
+    return fs->keep ? offline_file_error(fs->keep->file) : 0;
 }
 
 bool offline_cache_has_tree(const struct fs *fs)
@@ -478,7 +535,7 @@ static void load_file(struct offline_cache *c, const char *dir)
     buf_fini(&content);
     if (st == ST_OK) {
         c->has_tree = true;
-        c->fs->store->fresh_ns = valid_ns;
+        c->fs->store->fresh_ns = c->tree.fresh_ns && c->tree.fresh_ns < valid_ns ? c->tree.fresh_ns : valid_ns;
         remember_history(c->fs->store, &c->tree);
     } else if (st != ST_NOT_FOUND) {
         log_warning("mount.offline_cache_discarded", "the offline cache is %s; rebuilding it dir=%s",
@@ -525,7 +582,8 @@ void offline_cache_stop(struct fs *fs)
     if (!c)
         return;
     cancel_call(c);
-    record_age(c);
+    if (can_commit(c)) /* no progress response will come, and the next mount should start with what this one has shown */
+        commit(c);
     loop_timer_cancel(fs->loop, &c->retry);
     loop_timer_cancel(fs->loop, &c->touch);
     loop_timer_cancel(fs->loop, &c->progress);
@@ -536,6 +594,7 @@ void offline_cache_stop(struct fs *fs)
     buf_fini(&c->partial[SOURCE_FILES]);
     buf_fini(&c->partial[SOURCE_ATTRIBUTES]);
     buf_fini(&c->unapplied);
+    buf_fini(&c->pending);
     buf_fini(&c->from);
     buf_fini(&c->end);
     buf_fini(&c->owner);
@@ -568,6 +627,7 @@ const struct subscriber offline_cache_subscriber = {
     .on_events = on_events,
     .on_attribute_events = on_attribute_events,
     .on_progress = set_watch_rev,
+    .on_tick = retry_failed_write,
     .on_restore = discard,
     .on_access_limited = discard,
 };

@@ -35,6 +35,8 @@ int64_t offline_cache_time_left_ns(const struct fs *fs);
 bool offline_cache_has_tree(const struct fs *fs);
 /* Returns whether the tree is being downloaded or written to its file. */
 bool offline_cache_is_busy(const struct fs *fs);
+/* Returns the errno that keeps the file from being updated, or 0. */
+int offline_cache_write_error(const struct fs *fs);
 /* Returns whether plain reads are currently served from the cache. */
 bool offline_cache_is_serving(const struct fs *fs);
 /* Reports that a plain read has waited for OFFLINE_CACHE_WAIT_NS. If the connection was silent that long, the cache takes over. */

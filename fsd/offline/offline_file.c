@@ -40,16 +40,30 @@ struct offline_file {
     pthread_cond_t has_jobs;
     STAILQ_HEAD(, job) jobs;
     atomic_uint unfinished; /* jobs that are queued or running */
+    atomic_int error;
 };
 
 /* ---- the thread ---- */
 
 static void stop_writing(struct offline_file *f, const char *what)
 {
-    log_warning("mount.offline_cache_write_failed",
-                "cannot %s the offline cache: %s; the saved copy may be outdated, so check the -o keep directory", what, strerror(errno));
-    close(f->fd);
+    int error = errno;
+
+    if (!atomic_exchange(&f->error, error))
+        log_warning("mount.offline_cache_write_failed", "cannot %s the offline cache: %s; retrying, but check the -o keep directory", what,
+                    strerror(error));
+    if (f->fd >= 0)
+        close(f->fd);
     f->fd = -1;
+    (void)unlinkat(f->dir_fd, NAME_NEW, 0); /* an unfinished rewrite must not keep the disk full */
+}
+
+static void finish(struct offline_file *f)
+{
+    if (fdatasync(f->fd) < 0 || renameat(f->dir_fd, NAME_NEW, f->dir_fd, NAME) < 0 || fsync(f->dir_fd) < 0)
+        stop_writing(f, "replace");
+    else if (atomic_exchange(&f->error, 0))
+        log_notice("mount.offline_cache_recovered", "the offline cache is saved again");
 }
 
 static void begin(struct offline_file *f)
@@ -66,6 +80,7 @@ static void remove_all(struct offline_file *f)
     if (f->fd >= 0)
         close(f->fd);
     f->fd = -1;
+    atomic_store(&f->error, 0);
     if ((unlinkat(f->dir_fd, NAME, 0) < 0 && errno != ENOENT) || (unlinkat(f->dir_fd, NAME_NEW, 0) < 0 && errno != ENOENT))
         log_error("mount.offline_cache_remove_failed",
                   "cannot remove the offline cache, which must no longer be served: %s; empty the -o keep directory", strerror(errno));
@@ -81,6 +96,7 @@ static bool touch(const struct offline_file *f, int64_t ns)
 static void run_job(struct offline_file *f, const struct job *j)
 {
     struct slice bytes = buf_slice(&j->bytes);
+    bool moves_time = j->kind == JOB_TOUCH && j->valid_ns != f->valid_ns;
 
     if (j->kind == JOB_BEGIN || j->kind == JOB_TOUCH)
         f->valid_ns = j->valid_ns;
@@ -92,8 +108,10 @@ static void run_job(struct offline_file *f, const struct job *j)
         return;
     else if (j->kind == JOB_APPEND && !file_write_all(f->fd, bytes.data, bytes.len))
         stop_writing(f, "write");
-    else if (j->kind == JOB_FINISH && (fdatasync(f->fd) < 0 || renameat(f->dir_fd, NAME_NEW, f->dir_fd, NAME) < 0 || fsync(f->dir_fd) < 0))
-        stop_writing(f, "replace");
+    else if (j->kind == JOB_FINISH)
+        finish(f);
+    else if (moves_time && fdatasync(f->fd) < 0)
+        stop_writing(f, "sync");
     else if ((j->kind == JOB_APPEND || j->kind == JOB_TOUCH) && !touch(f, f->valid_ns))
         stop_writing(f, "touch");
 }
@@ -141,6 +159,11 @@ static void queue(struct offline_file *f, enum job_kind kind, struct buf *bytes,
 bool offline_file_is_busy(const struct offline_file *f)
 {
     return atomic_load(&f->unfinished) > 0;
+}
+
+int offline_file_error(const struct offline_file *f)
+{
+    return atomic_load(&f->error);
 }
 
 void offline_file_begin(struct offline_file *f, int64_t valid_ns)

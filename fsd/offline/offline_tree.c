@@ -16,6 +16,7 @@
 #define MAGIC_WITHOUT_DELTAS "RFTKEPT1"
 #define MAGIC_BYTES 8
 #define FRAME_BYTES 8
+#define POSITION_BYTES_MAX 64 /* of the payload of an event without a key */
 
 struct offline_key {
     Mvccpb__KeyValue kv; /* key and value point into bytes */
@@ -135,6 +136,7 @@ bool offline_tree_apply(struct offline_tree *t, const Mvccpb__KeyValue *kv, bool
     if (!kv->key.len) {
         t->watch_rev = kv->mod_revision;
         t->cluster_id = (uint64_t)kv->lease;
+        t->fresh_ns = kv->mod_time;
     }
     if (kv->part && !is_deleted)
         return store_delta(t, kv);
@@ -318,12 +320,14 @@ void offline_encode_change(const Mvccpb__KeyValue *kv, bool is_deleted, struct b
     finish_frame(out, at);
 }
 
-void offline_encode_position(const struct offline_tree *t, struct buf *out)
+void offline_encode_position(const struct offline_tree *t, enum offline_mark mark, struct buf *out)
 {
     Mvccpb__KeyValue kv = MVCCPB__KEY_VALUE__INIT;
 
     kv.mod_revision = t->watch_rev;
     kv.lease = (int64_t)t->cluster_id;
+    kv.mod_time = t->fresh_ns;
+    kv.version = mark;
     offline_encode_change(&kv, false, out);
 }
 
@@ -365,10 +369,40 @@ bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, stru
     return true;
 }
 
+static int64_t mark_of(struct slice payload)
+{
+    Mvccpb__Event *e = payload.len <= POSITION_BYTES_MAX ? mvccpb__event__unpack(NULL, payload.len, payload.data) : NULL;
+    int64_t mark = e && e->kv && !e->kv->key.len ? e->kv->version : OFFLINE_MARK_NONE;
+
+    if (e)
+        mvccpb__event__free_unpacked(e, NULL);
+    return mark;
+}
+
+/* Cuts off the frames after the last commit. Returns false if no whole revision is left. */
+static bool trim_to_commit(struct slice *frames)
+{
+    struct reader r = reader_of(*frames);
+    struct slice payload;
+    size_t len = 0;
+
+    if (!frames->len)
+        return true;
+    if (!next_frame(&r, &payload))
+        return false;
+    if (mark_of(payload) != OFFLINE_MARK_BEGIN)
+        return true;
+    while (next_frame(&r, &payload) && payload.len) /* a hole of zeros has valid checksums */
+        if (mark_of(payload) == OFFLINE_MARK_COMMIT)
+            len = frames->len - reader_left(&r);
+    frames->len = len;
+    return len > 0;
+}
+
 enum status offline_tree_load(struct offline_tree *t, struct slice file, struct slice prefix)
 {
     struct reader r = reader_of(file);
-    struct slice magic = read_slice(&r, MAGIC_BYTES), payload;
+    struct slice magic = read_slice(&r, MAGIC_BYTES), payload, frames;
 
     if (!slice_equal(magic, slice_of_text(MAGIC)) && !slice_equal(magic, slice_of_text(MAGIC_WITHOUT_EXTENTS)) &&
         !slice_equal(magic, slice_of_text(MAGIC_WITHOUT_DELTAS)))
@@ -377,7 +411,10 @@ enum status offline_tree_load(struct offline_tree *t, struct slice file, struct 
         return ST_CORRUPT;
     if (!slice_equal(payload, prefix))
         return ST_BAD_ARGUMENT;
-    (void)offline_tree_apply_frames(t, read_slice(&r, reader_left(&r)), NULL); /* a crash may have cut off the end */
+    frames = read_slice(&r, reader_left(&r));
+    if (!trim_to_commit(&frames))
+        return ST_CORRUPT;
+    (void)offline_tree_apply_frames(t, frames, NULL); /* a file without marks may end in a truncated frame */
     offline_tree_drop_tombstones(t);
     return ST_OK;
 }

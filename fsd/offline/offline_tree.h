@@ -11,6 +11,7 @@
  * - Frame: payload length (4 bytes), CRC-32C of the payload (4 bytes), payload.
  * - The first payload is the prefix; each other one is an Event of kv.proto. An event without a key records the watch position in
  *   mod_revision, and the cluster ID in lease. Releases before 0.6.0 write no cluster ID, and ignore it.
+ * - The version of such an event is an offline_mark. Releases before 0.8.0 write no marks, and ignore them.
  *
  * "RFTKEPT1" has no deltas, and "RFTKEPT2" none with several extents. A release that writes one of these rejects later formats and
  * downloads the tree again.
@@ -33,6 +34,13 @@ struct offline_tree {
     int64_t rev;                 /* highest revision of any key */
     int64_t watch_rev;           /* watch position: all changes up to this revision are included, and perhaps later ones; 0: unknown */
     uint64_t cluster_id;         /* 0: unknown */
+    int64_t fresh_ns;            /* wall-clock time at which the tree was last known to be current; 0: unknown */
+};
+
+enum offline_mark {
+    OFFLINE_MARK_NONE,
+    OFFLINE_MARK_BEGIN,  /* the following frames count only up to the last commit */
+    OFFLINE_MARK_COMMIT, /* the preceding frames are one whole revision, which was current at this event's mod_time */
 };
 
 /* Applies a put or deletion, unless it is outdated. Returns false, and changes nothing, for a delta whose base value is missing. */
@@ -51,7 +59,7 @@ void offline_tree_fini(struct offline_tree *t);
 
 void offline_encode_header(struct slice prefix, struct buf *out);
 void offline_encode_change(const Mvccpb__KeyValue *kv, bool is_deleted, struct buf *out);
-void offline_encode_position(const struct offline_tree *t, struct buf *out);
+void offline_encode_position(const struct offline_tree *t, enum offline_mark mark, struct buf *out);
 /*
  * Encodes about `bytes` bytes of keys. The cursor *next starts at t->keys and is NULL at the end. The caller must append the changes
  * that arrive meanwhile, and must not drop tombstones before the end.
@@ -63,8 +71,8 @@ void offline_encode_keys(struct offline_key **next, size_t bytes, struct buf *ou
  */
 bool offline_tree_apply_frames(struct offline_tree *t, struct slice frames, struct buf *ret_unapplied);
 /*
- * Loads a file into an empty tree, up to the first corrupt or truncated frame. ST_CORRUPT: not a cache file. ST_BAD_ARGUMENT: it
- * belongs to another prefix.
+ * Loads a file into an empty tree, up to the last commit before any corrupt or truncated frame. A file without marks is loaded up to that
+ * frame. ST_CORRUPT: not a cache file, or no commit is intact. ST_BAD_ARGUMENT: it belongs to another prefix.
  */
 enum status offline_tree_load(struct offline_tree *t, struct slice file, struct slice prefix) MUST_CHECK;
 

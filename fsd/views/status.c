@@ -145,6 +145,7 @@ static void print_warnings(const struct status_query *t, struct buf *out)
         warnings_append_failure(awaits_login ? ST_NO_LEADER : t->cluster, out);
     if (!t->report || !report_is_usual_expiry(t->report, expiry_s))
         warnings_append_certificate(expiry_s, clock_wall_ns() / NS_PER_S, out);
+    warnings_append_offline_cache(offline_cache_write_error(t->fs), out);
 }
 
 static bool has_quorum(const struct status_query *t)

@@ -2,6 +2,7 @@
 #include "fsd/views/status_warnings.h"
 
 #include <errno.h>
+#include <string.h>
 
 #include "proto/problem_set.h"
 
@@ -48,6 +49,17 @@ void warnings_append_failure(enum status st, struct buf *out)
         append_line(PROBLEM_UNREACHABLE, "no member responds to this mount", RUN_STATUS, out);
     else
         append_line(PROBLEM_NO_REPORT, status_text(st), RUN_STATUS, out);
+}
+
+void warnings_append_offline_cache(int error, struct buf *out)
+{
+    struct buf message = {0};
+
+    if (!error)
+        return;
+    buf_printf(&message, "this mount cannot save its offline cache: %s", strerror(error));
+    append_line(PROBLEM_OFFLINE_CACHE, buf_text(&message), problem_types[PROBLEM_OFFLINE_CACHE].remedy, out);
+    buf_fini(&message);
 }
 
 void warnings_append_certificate(int64_t expiry_s, int64_t now_s, struct buf *out)

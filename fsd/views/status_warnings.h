@@ -12,5 +12,7 @@ void warnings_append(const Raftfs__ClusterReport *report, struct buf *out);
 void warnings_append_failure(enum status st, struct buf *out);
 /* Appends a line if the mount's certificate has expired or expires soon. */
 void warnings_append_certificate(int64_t expiry_s, int64_t now_s, struct buf *out);
+/* Appends a line about the errno that keeps the offline cache from being saved, unless it is 0. */
+void warnings_append_offline_cache(int error, struct buf *out);
 
 #endif

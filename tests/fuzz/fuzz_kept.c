@@ -36,6 +36,7 @@ static void add_key(struct buf *file, struct reader *in)
     kv.value = (ProtobufCBinaryData){.data = (uint8_t *)(uintptr_t)value.data, .len = value.len};
     kv.mod_revision = (int64_t)draw_number(in);
     kind = draw_below(in, 3);
+    kv.version = (int64_t)value.len; /* without a key, this is an offline_mark */
     if (kind == A_PART) {
         part.of = (int64_t)draw_number(in);
         part.offset = draw_number(in);
@@ -86,9 +87,11 @@ static void read_file(struct slice file, bool is_ours)
     if (st == ST_OK) {
         read_all(&t);
         offline_encode_header(PREFIX, &copy);
+        offline_encode_position(&t, OFFLINE_MARK_BEGIN, &copy);
         next = t.keys;
         while (next)
             offline_encode_keys(&next, 100, &copy);
+        offline_encode_position(&t, OFFLINE_MARK_COMMIT, &copy);
         INVARIANT(offline_tree_load(&again, buf_slice(&copy), PREFIX) == ST_OK);
         INVARIANT(offline_tree_count(&again) == offline_tree_count(&t) && again.bytes == t.bytes);
     }

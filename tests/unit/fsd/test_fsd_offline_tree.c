@@ -209,7 +209,7 @@ static void the_file_restores_the_tree(void **state)
         offline_tree_drop_tombstones(&t);
         for (int n = 0; n < 5; n++)
             change(&t, &m, &r, &file);
-        offline_encode_position(&(struct offline_tree){.watch_rev = m.rev + 1, .cluster_id = UINT64_MAX}, &file);
+        offline_encode_position(&(struct offline_tree){.watch_rev = m.rev + 1, .cluster_id = UINT64_MAX}, OFFLINE_MARK_NONE, &file);
         assert_int_equal(offline_tree_load(&again, buf_slice(&file), prefix), ST_OK);
         compare(&again, &m);
         assert_int_equal(again.rev, m.rev);
@@ -227,29 +227,47 @@ static void the_file_restores_the_tree(void **state)
     offline_tree_fini(&t);
 }
 
-/* After truncation or corruption, the frames before it give an earlier state of the tree. */
-static void a_file_loads_up_to_the_corruption(void **state)
+/* Checks that the file loads as the state of that commit, whose number is its time. Commit 0 stands for none. */
+static void assert_loads_commit(struct slice file, struct model *states, int number)
 {
-    struct slice prefix = slice_of_text("/");
-    struct offline_tree t = {0}, again = {0};
-    struct model m = {.rev = 1};
+    struct offline_tree t = {0};
+
+    assert_int_equal(offline_tree_load(&t, file, slice_of_text("/")), number ? ST_OK : ST_CORRUPT);
+    assert_int_equal(t.fresh_ns, number);
+    if (number)
+        compare(&t, &states[number]);
+    offline_tree_fini(&t);
+}
+
+static void a_file_loads_up_to_the_last_commit_before_the_corruption(void **state)
+{
+    enum { COMMITS = 4, CHANGES = 5 };
+    struct offline_tree t = {0};
+    struct model m = {.rev = 1}, states[COMMITS + 1];
+    size_t ends[COMMITS + 1];
     struct buf file = {0};
-    struct rng r;
+    struct rng r = {4};
 
     (void)state;
-    r = (struct rng){4};
-    offline_encode_header(prefix, &file);
-    for (int n = 0; n < 50; n++)
-        change(&t, &m, &r, &file);
-    for (size_t len = buf_len(&file); len > 20; len -= 7) {
-        struct slice part = slice_of(file.data + file.start, len);
-        assert_int_equal(offline_tree_load(&again, part, prefix), ST_OK);
-        assert_true(again.rev <= m.rev);
-        offline_tree_fini(&again);
-        file.data[file.start + 20 + rng_below(&r, len - 20)] ^= 1;
-        assert_int_equal(offline_tree_load(&again, part, prefix), ST_OK);
-        offline_tree_fini(&again);
+    offline_encode_header(slice_of_text("/"), &file);
+    ends[0] = buf_len(&file) + 1;
+    offline_encode_position(&t, OFFLINE_MARK_BEGIN, &file);
+    for (int number = 1; number <= COMMITS; number++) {
+        for (int n = 0; n < CHANGES; n++)
+            change(&t, &m, &r, &file);
+        t.fresh_ns = number;
+        offline_encode_position(&t, OFFLINE_MARK_COMMIT, &file);
+        states[number] = m;
+        ends[number] = buf_len(&file);
     }
+    assert_loads_commit(buf_slice(&file), states, COMMITS);
+    for (int number = 0; number < COMMITS; number++)
+        for (size_t at = ends[number]; at < ends[number + 1]; at++) {
+            assert_loads_commit(slice_of(file.data, at), states, number);
+            file.data[at] ^= 1;
+            assert_loads_commit(buf_slice(&file), states, number);
+            file.data[at] ^= 1;
+        }
     buf_fini(&file);
     offline_tree_fini(&t);
 }
@@ -479,7 +497,7 @@ int main(void)
         cmocka_unit_test(other_requests_are_not_served),
         cmocka_unit_test(own_writes_are_visible_before_their_events),
         cmocka_unit_test(the_file_restores_the_tree),
-        cmocka_unit_test(a_file_loads_up_to_the_corruption),
+        cmocka_unit_test(a_file_loads_up_to_the_last_commit_before_the_corruption),
         cmocka_unit_test(deltas_rebuild_the_value),
         cmocka_unit_test(a_delta_may_precede_its_base),
         cmocka_unit_test(a_mismatched_delta_changes_nothing),

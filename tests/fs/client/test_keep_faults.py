@@ -1,0 +1,136 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The offline cache is one whole revision, and is as new as it says, after a full disk or a power cut."""
+
+import concurrent.futures
+import fcntl
+import os
+import pathlib
+
+import disks
+import h2c
+import kv
+import pytest
+from conftest import read, wait_until, write
+
+NAMES = [f"f{n}" for n in range(20)]
+VALUE_BYTES = 3000
+HOUR = 3600
+
+
+@pytest.fixture
+def disk(tmp_path):
+    try:
+        with disks.Disk(tmp_path, tmp_path / "disk", 16) as made:
+            yield made
+    except disks.NoDisk as error:
+        pytest.skip(str(error))
+
+
+@pytest.fixture
+def publish(alone, prefix):
+    """publish(mount, version) changes all files in one revision, and waits for the mount."""
+
+    def put_all(mount, version):
+        puts = [h2c.field(2, kv.put_message((prefix + name).encode(), version * VALUE_BYTES)) for name in NAMES]
+        with alone.channel() as channel:
+            channel.call(kv.TXN, b"".join(h2c.field(2, put) for put in puts))
+        mount.wait_idle()
+
+    return put_all
+
+
+def versions(mount):
+    return {read(mount.at(name))[:1] for name in NAMES}
+
+
+def crash(mount, store):
+    mount.kill9()
+    mount.close()
+    store.stop()
+
+
+def test_a_full_disk_leaves_the_last_whole_revision(alone, disk, mount_on, publish):
+    mount = mount_on(alone, keep := f"keep={disk.where}/kept")
+    publish(mount, b"1")
+    disk.fill(leave=len(NAMES) * VALUE_BYTES // 2)
+    publish(mount, b"2")
+    crash(mount, alone)
+    assert versions(mount_on(alone, keep)) == {b"1"}
+
+
+def test_a_full_disk_is_reported_until_the_cache_is_saved_again(alone, disk, mount_on, publish, virtual_clock):
+    mount = mount_on(alone, keep := f"keep={disk.where}/kept")
+    publish(mount, b"1")
+    disk.fill(leave=len(NAMES) * VALUE_BYTES // 2)
+    publish(mount, b"2")
+    virtual_clock.sleep(6)  # a retry fails too
+    mount.wait_idle()
+    assert b"offline_cache: this mount cannot save its offline cache: No space left" in read(mount.at(".status/warnings"))
+    assert mount.log().count("mount.offline_cache_write_failed") == 1
+    disk.empty()
+    wait_until("the mount retries", lambda: "mount.offline_cache_recovered" in mount.log())
+    assert b"offline_cache" not in read(mount.at(".status/warnings"))
+    publish(mount, b"3")
+    crash(mount, alone)
+    assert versions(mount_on(alone, keep)) == {b"3"}
+
+
+def test_the_age_is_true_after_a_power_cut(alone, disk, mount_on, publish, virtual_clock):
+    mount = mount_on(alone, keep := f"keep={disk.where}/kept")
+    publish(mount, b"1")
+    mount.close()
+    mount = mount_on(alone, keep)
+    mount.wait_idle()
+    publish(mount, b"2")
+    virtual_clock.advance_wall(HOUR)
+    virtual_clock.sleep(6)  # the mount confirms that it is current
+    publish(mount, b"3")
+    with open(disk.where / "other", "wb") as other:
+        os.fsync(other.fileno())  # commits the journal, with the cache's mtime but not its data
+    disk.cut_power()
+    crash(mount, alone)
+    disk.unmount()
+    disk.mount()
+    mount = mount_on(alone, keep)
+    assert versions(mount) == {b"3"} and int(read(mount.at(".status/age"))) < HOUR
+
+
+def test_a_cut_file_separates_no_key_from_its_attributes(alone, mount_on, tmp_path):
+    """A link is two keys, which arrive through two watches."""
+    mount, tree = mount_on(alone, keep := f"keep={tmp_path}/kept"), tmp_path / "kept/tree"
+    write(mount.at("f"), b"x")
+    mount.wait_idle()
+    before = tree.stat().st_size
+    os.symlink("f", mount.at("link"))
+    mount.wait_idle()
+    crash(mount, alone)
+    content, seen = tree.read_bytes(), set()
+    for size in [*range(before, len(content), 40), len(content)]:
+        tree.write_bytes(content[:size])
+        mount = mount_on(alone, keep)
+        seen.add((os.path.exists(mount.at("link")), os.path.islink(mount.at("link"))))
+        mount.close()
+    assert seen == {(False, False), (True, True)}
+
+
+def is_waiting_for(directory):
+    """Returns whether a raftfs with this offline cache is pausing between two attempts."""
+    for process in pathlib.Path("/proc").glob("[0-9]*"):
+        try:
+            if bytes(directory) in read(process / "cmdline") and b"(raftfs) S" in read(process / "stat"):
+                return True
+        except (FileNotFoundError, ProcessLookupError):
+            continue
+    return False
+
+
+def test_a_mount_waits_for_the_previous_one_to_close_the_cache(alone, mount_on, tmp_path):
+    (kept := tmp_path / "kept").mkdir()
+    previous = os.open(kept, os.O_RDONLY)
+    fcntl.flock(previous, fcntl.LOCK_EX)
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        starting = pool.submit(mount_on, alone, f"keep={kept}")
+        wait_until("the mount waits or fails", lambda: starting.done() or is_waiting_for(kept))
+        os.close(previous)
+        assert read(starting.result().at(".status/health")) == b"ok\n"
+        starting.result().close()
