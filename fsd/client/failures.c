@@ -24,6 +24,7 @@ struct record {
     struct buf path;
     int error;
     struct advice advice;
+    int64_t old_rev;
     bool is_write, awaits_check;
     bool has_known_cause; /* it timed out for a lost connection or a failover */
 };
@@ -277,6 +278,7 @@ void failures_record(struct fs *fs, const struct failed_call *call)
     r->wall_ns = clock_wall_ns();
     r->operation = call->operation;
     r->error = call->error;
+    r->old_rev = call->error == ESTALE ? 0 : call->reason.old_rev; /* the name may belong to another file now */
     r->is_write = call->reason.is_write;
     r->has_known_cause = st == ST_TIMEOUT_CONNECTION || st == ST_TIMEOUT_LEADER_FAIL || st == ST_LEADER_CHANGED;
     buf_clear(&r->path);
@@ -294,6 +296,7 @@ void failures_record_commit(fuse_req_t req, const char *operation, const struct 
     struct failed_call call = {.uid = fuse_req_ctx(req)->uid, .operation = operation, .ino = fh->ino, .error = error, .reason = fh->reason};
 
     call.reason.is_write = true;
+    call.reason.old_rev = fh->old_rev;
     failures_record(fs_of(req), &call);
 }
 
@@ -315,6 +318,8 @@ void failures_print(const struct fs *fs, uid_t uid, struct buf *out)
     buf_printf(out, "cause: %s\nremedy: %s", buf_text(&r->advice.cause), buf_text(&r->advice.remedy));
     if (r->is_write && (r->error == ETIMEDOUT || r->error == EINTR))
         buf_append_text(out, "; the change may still be committed, so check the file before you repeat it");
+    if (r->old_rev)
+        buf_printf(out, "; earlier writes have already changed the file, and .revisions/%lld has its old content", (long long)r->old_rev);
     buf_append_byte(out, '\n');
 }
 

@@ -4,6 +4,7 @@
 #define FSD_INODE_FAILURE_REASON_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/status.h"
 
@@ -12,6 +13,7 @@ struct failure_reason {
     enum status status;         /* of the failed request; ignored unless it maps to the errno */
     bool is_write;              /* the call changes the store */
     const char *cause, *remedy; /* static texts that override the status */
+    int64_t old_rev;            /* fh->old_rev of the handle whose commit has failed */
 };
 
 #endif

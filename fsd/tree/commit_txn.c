@@ -104,6 +104,7 @@ static void finish(struct op *op, int error)
     void (*done)(struct op *, int) = op->publication->done;
 
     op->publication->error = error;
+    op->reason.old_rev = op->fh ? op->fh->old_rev : 0;
     publish_end(op);
     done(op, error);
 }
@@ -632,6 +633,8 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
     f->attributes_rev = writes_attributes ? kv->mod_revision : p->attributes_rev;
     f->is_exclusive = false;
     TAILQ_FOREACH (fh, &f->handles, link) {
+        if (!fh->old_rev && !fh->made && kv->version > 1 && (fh == op->fh || fh->wrote & FH_FLYING))
+            fh->old_rev = kv->mod_revision - 1;
         fh->new_lease = 0;
         fh->blind = fh->blind && fh != op->fh && !(fh->wrote & FH_FLYING);
         blob_unref(fh->value);

@@ -3,6 +3,7 @@
 
 import errno
 import os
+import re
 import subprocess
 
 import pytest
@@ -54,3 +55,12 @@ def test_raftctl_log_translates_a_path_in_a_mount(store, mount):
     command = raftctl.command(store, "log", mount.at("app"))
     done = subprocess.run(command, capture_output=True, text=True, timeout=WAIT_SECONDS, check=True)
     assert not done.stdout and done.stderr.endswith("as in: raftctl log /app\n")
+
+
+@pytest.mark.parametrize("write_bytes", [500_000, 512 << 10], ids=["committed", "held"])
+def test_a_save_that_fails_midway_names_the_revision_with_the_old_content(mount, write_bytes):
+    write(mount.at("f"), b"old")
+    with pytest.raises(OSError, match="File too large"), open(mount.at("f"), "wb", buffering=0) as file:
+        file.writelines([b"new", bytes(write_bytes - 3), *3 * [bytes(write_bytes)]])
+    revision = re.search(r"(\.revisions/\d+) has its old content", mount.last_error()["remedy"])[1]
+    assert read(mount.at(revision, "f")) == b"old" and read(mount.at("f")).startswith(b"new")
