@@ -19,6 +19,7 @@
 #define BACKGROUND_MAX 64
 #define EXPIRE_MINOR 38    /* of the FUSE protocol: Linux 6.2 */
 #define SPLICE_MINOR 38    /* Linux 6.5 */
+#define STREAM_MINOR 31    /* Linux 5.2 */
 #define MAX_PAGES_MINOR 28 /* Linux 4.20 */
 
 /* In the order of views[]. */
@@ -32,6 +33,7 @@ static void on_init(void *userdata, struct fuse_conn_info *conn)
     conn->max_background = BACKGROUND_MAX;
     fs->teller.can_expire = conn->proto_minor >= EXPIRE_MINOR;
     fs->splices_pages = conn->proto_minor >= SPLICE_MINOR;
+    fs->has_streams = conn->proto_minor >= STREAM_MINOR;
     fs->piece_bytes = conn->proto_minor >= MAX_PAGES_MINOR ? PIECE_BYTES : SMALL_PIECE_BYTES;
     /* Makes the kernel revalidate expired attributes before it reads cached pages. */
     conn->want |= conn->capable & FUSE_CAP_AUTO_INVAL_DATA;

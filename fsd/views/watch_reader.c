@@ -172,15 +172,25 @@ static void on_filter_ready(void *reader)
     wake(reader);
 }
 
+/*
+ * Some kernels send sendfile(2) and splice(2) as plain READs, and lock the target pipe meanwhile. A blocked one would keep the pipe's
+ * reader from the lines that it already holds. Only these calls advance the offset of a stream; after EINVAL, programs use read(2).
+ */
+static bool is_splice(const struct fs *fs, off_t off)
+{
+    return fs->has_streams && off > 0;
+}
+
 static void watch_reader_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)
 {
     struct watch_reader *f = fh_of(fi)->watch_reader;
 
-    (void)off;
     if (is_ready(f))
         reply_read(f, req, size);
     else if (fi->flags & O_NONBLOCK)
         fuse_reply_err(req, EAGAIN);
+    else if (is_splice(f->fs, off))
+        fuse_reply_err(req, EINVAL);
     else
         park(f->fs, &f->waiting, req, size);
 }

@@ -9,6 +9,7 @@ import fcntl
 import itertools
 import mmap
 import os
+import select
 import shutil
 import subprocess
 import tempfile
@@ -16,7 +17,7 @@ import tempfile
 import mounts
 import pytest
 import tiers
-from conftest import PATIENT, meanwhile, read, rounds, sh, wait_until, write
+from conftest import PATIENT, WAIT_SECONDS, meanwhile, read, rounds, sh, wait_until, write
 from gateway import Gateway
 
 UNAVAILABLE = 14
@@ -326,6 +327,20 @@ def test_busybox_cat_follows_a_watch(keys, mount, tmp_path, target):
         os.killpg(cat.pid, 9)
         cat.wait()
         wait_until("the read has ended", lambda: mount.counters()["blocked_calls"] == 0)
+
+
+def test_a_pipe_gets_each_line_of_a_watch_at_once(keys, mount):
+    """On some kernels, a blocked sendfile(2) holds the lock of its pipe. The reader comes only when cat is blocked again."""
+    path = mount.at(".watch/%since", str(keys.revision()), "f")
+    with subprocess.Popen(["busybox", "cat", path], stdout=subprocess.PIPE) as cat, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        try:
+            for _ in range(3):
+                revision = keys.put(b"f", b"x")
+                wait_until("the line is in the pipe", lambda: select.select([cat.stdout], [], [], 0)[0])
+                wait_until("cat waits for the next one", lambda: mount.counters()["blocked_calls"] == 1)
+                assert pool.submit(cat.stdout.readline).result(WAIT_SECONDS) == b"%d put f\n" % revision
+        finally:
+            cat.kill()
 
 
 def test_tools_that_believe_a_size_work_on_the_generated_files(mount, tmp_path):
