@@ -60,7 +60,7 @@ libfsd_a_SOURCES = \
 	fsd/client/value_batches.c fsd/client/value_batches.h \
 	fsd/client/watch.c fsd/client/watch.h \
 	fsd/cache/attr_state.c fsd/cache/attr_state.h \
-	fsd/cache/cached_value.c fsd/cache/cached_value.h \
+	fsd/cache/cached_name.c fsd/cache/cached_name.h fsd/cache/cached_value.c fsd/cache/cached_value.h \
 	fsd/cache/events.c \
 	fsd/cache/listed_inodes.c fsd/cache/listed_inodes.h \
 	fsd/cache/open_files.c fsd/cache/open_files.h \

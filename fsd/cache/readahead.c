@@ -56,8 +56,7 @@ void readahead_request(struct op *op, struct slice key)
     buf_fini(&next);
 }
 
-/* Holds i, and releases the inode that has been held longest. */
-static void hold(struct fs *fs, struct ino *i)
+void readahead_hold(struct fs *fs, struct ino *i)
 {
     struct ino **place = &fs->cache->ahead.held[fs->cache->ahead.next++ % READAHEAD_HELD];
 
@@ -69,7 +68,7 @@ static void hold(struct fs *fs, struct ino *i)
 void readahead_release(struct fs *fs)
 {
     for (unsigned n = 0; n < READAHEAD_HELD; n++)
-        hold(fs, NULL);
+        readahead_hold(fs, NULL);
 }
 
 /* A changed file is left to the watch, which also reports whether it has become a link. */
@@ -91,7 +90,7 @@ void readahead_apply(struct op *op, struct slice key, const Etcdserverpb__TxnRes
         const Mvccpb__KeyValue *kv = txn_kv(r, n);
         if (!kv || has_changed(fs, kv))
             continue;
-        hold(fs, listed_take(fs, VIEW_PLAIN, kv, slice_of(kv->key.data, kv->key.len), true, op->rev));
+        readahead_hold(fs, listed_take(fs, VIEW_PLAIN, kv, slice_of(kv->key.data, kv->key.len), true, op->rev));
         bytes += kv->value.len;
     }
     if (bytes > READAHEAD_RESPONSE_BYTES && (l = listing_of(fs, key, &dir)))

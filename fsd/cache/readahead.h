@@ -17,6 +17,8 @@
 void readahead_request(struct op *op, struct slice key);
 /* Caches the prefetched files, from response index `first` on, at op->rev. Holds their inodes for the kernel's lookups. */
 void readahead_apply(struct op *op, struct slice key, const Etcdserverpb__TxnResponse *r, size_t first);
+/* Takes over the caller's hold on i, and releases the inode that has been held longest. */
+void readahead_hold(struct fs *fs, struct ino *i);
 void readahead_release(struct fs *fs);
 
 #endif

@@ -452,6 +452,8 @@ struct ino *state_take(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *kv,
         fill(fs, i, kv, kv_size(kv));
         if (with_value && !i->value)
             complete_value(fs, i, kv);
+        if (!fs_watch_is_up(fs)) /* during an outage, a cached listing must not make a cached file unknown */
+            return i;
     } else if (with_value) {
         i = learn(fs, i, kv);
         tell_twin(fs, i, kv);

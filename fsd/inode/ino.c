@@ -203,21 +203,26 @@ struct ino *ino_get(struct ino_table *t, const struct view *view, enum ino_kind 
     return i ? i : ino_new(t, view, kind, key);
 }
 
+void ino_copy_revision(struct ino_table *t, struct ino *i, const struct ino *from)
+{
+    i->create_rev = from->create_rev;
+    i->mod_rev = from->mod_rev;
+    i->version = from->version;
+    i->lease = from->lease;
+    i->create_time_ns = from->create_time_ns;
+    i->mod_time_ns = from->mod_time_ns;
+    i->size = from->size;
+    ino_set_value(t, i, from->value);
+}
+
 struct ino *ino_new_private(struct ino_table *t, struct ino *heir)
 {
     struct ino *i = ino_new_unlinked(t, heir->view, INO_FILE);
 
     set_tag(i, ino_key(heir));
     i->retired = i->follows = i->is_private = true;
-    i->create_rev = heir->create_rev;
-    i->mod_rev = heir->mod_rev;
-    i->version = heir->version;
-    i->lease = heir->lease;
-    i->create_time_ns = heir->create_time_ns;
-    i->mod_time_ns = heir->mod_time_ns;
-    i->size = heir->size;
     ino_set_heir(t, i, heir);
-    ino_set_value(t, i, heir->value);
+    ino_copy_revision(t, i, heir);
     return i;
 }
 

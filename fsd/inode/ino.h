@@ -150,6 +150,8 @@ struct ino *ino_find(struct ino_table *t, const struct view *view, enum ino_kind
 struct ino *ino_get(struct ino_table *t, const struct view *view, enum ino_kind kind, struct slice key);  /* found or made */
 /* Returns a new private inode with the content of heir, but without its attributes. */
 struct ino *ino_new_private(struct ino_table *t, struct ino *heir);
+/* Gives i the revision and the value of another inode of the same file. */
+void ino_copy_revision(struct ino_table *t, struct ino *i, const struct ino *from);
 
 /* The tree as of a revision. It is there for as long as inodes of it are: the caller is to make one. */
 const struct view *ino_view_at(struct ino_table *t, int64_t rev);

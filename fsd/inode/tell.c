@@ -167,6 +167,6 @@ void tell_name(struct teller *t, const struct ino *dir, struct slice name, bool 
 {
     if (t->can_expire)
         queue(t, NOTICE_EXPIRE, dir->id, name);
-    else if (!is_dir) /* dropping the name would take his place from him: those have short timeouts instead */
+    else if (!is_dir) /* such a kernel does not cache a directory's name (fs_name_timeout) */
         queue(t, NOTICE_NAME, dir->id, name);
 }

@@ -8,6 +8,7 @@
 #include "common/limits.h"
 #include "common/mem.h"
 #include "fsd/cache/attr_state.h"
+#include "fsd/cache/cached_name.h"
 #include "fsd/cache/cached_value.h"
 #include "fsd/cache/listed_inodes.h"
 #include "fsd/cache/readahead.h"
@@ -27,8 +28,16 @@
 #define TICK_S 1e-6 /* the kernel rounds up */
 #define REPEATED_WITHIN_NS (100 * NS_PER_MS)
 
+/* A kernel that cannot expire names must not cache that of a directory: invalidating it would detach the processes and mounts inside. */
+static bool is_always_looked_up(const struct fs *fs, const struct ino *i)
+{
+    return i->kind == INO_DIR && i->view == VIEW_PLAIN && !fs->teller.can_expire;
+}
+
 double fs_name_timeout(const struct fs *fs, const struct ino *i)
 {
+    if (is_always_looked_up(fs, i))
+        return 0;
     return view_checks_lookups(fs, i->view) ? 0 : fs_entry_timeout(fs, i);
 }
 
@@ -337,6 +346,19 @@ static void tell_twin(struct op *op, const struct ino *found)
 }
 
 static void ask_for_way(struct op *op);
+static void on_looked_up(struct op *op, struct ino *i);
+
+/* If the lookup of a cached name fails, most kernels drop the name and everything below it. So an outage must not fail it. */
+static bool replies_from_cache(struct op *op, int error)
+{
+    if ((error != ETIMEDOUT && error != EHOSTUNREACH) || op->parent->view != VIEW_PLAIN)
+        return false;
+    op_set_ino(op, cached_name_find(op->fs, buf_slice(&op->key), buf_slice(&op->end)));
+    if (!op->ino)
+        return false;
+    op_reply_entry(op, op->ino, true);
+    return true;
+}
 
 static void on_found(struct op *op, enum status st, struct slice answer)
 {
@@ -356,7 +378,8 @@ static void on_found(struct op *op, enum status st, struct slice answer)
         return;
     }
     if (st != ST_OK) {
-        op_fail_status(op, st);
+        if (op->resolving.found != on_looked_up || !replies_from_cache(op, status_errno(st)))
+            op_fail_status(op, st);
         return;
     }
     if (op_is_behind(op, op->parent->view, r->header) || !cached_value_complete(op, r)) {
@@ -583,15 +606,33 @@ static bool retry_lacks_value(struct op *op)
     return !i || !i->value;
 }
 
+/* Returns whether a cached inode answers the lookup without a request. An offline cache answers requests during an outage by itself. */
+static bool is_cached(struct op *op)
+{
+    struct fs *fs = op->fs;
+    struct ino *i;
+
+    if (op->parent->view != VIEW_PLAIN)
+        return false;
+    if (!grpc_channel_is_connected(fs->channel) && !fs->keep)
+        i = cached_name_find(fs, buf_slice(&op->key), buf_slice(&op->end));
+    else if (!fs->teller.can_expire && fs_watch_is_up(fs)) /* the kernel cannot cache the name, so raftfs does */
+        i = cached_name_find_directory(fs, buf_slice(&op->end));
+    else
+        return false;
+    op_set_ino(op, i);
+    return i;
+}
+
 static void look_up(struct op *op);
 
 static void on_listed_ahead(struct op *op, int error)
 {
     set_keys(op);
-    if (error)
-        op_fail(op, error);
-    else
+    if (!error)
         look_up(op);
+    else if (!replies_from_cache(op, error))
+        op_fail(op, error);
 }
 
 static void look_up(struct op *op)
@@ -603,7 +644,7 @@ static void look_up(struct op *op)
         op_reply_entry(op, op->ino, false);
     } else if (retry_lacks_value(op)) {
         ask_for_name(op);
-    } else if (is_known_in_the_past(op) || is_listed(op) || known_name_is_file(op) || is_told(op)) {
+    } else if (is_known_in_the_past(op) || is_listed(op) || known_name_is_file(op) || is_cached(op) || is_told(op)) {
         op_reply_entry(op, op->ino, op->ino->known);
     } else if (is_known_absent(op)) {
         on_looked_up(op, NULL);

@@ -321,3 +321,20 @@ def test_every_kind_of_late_write_is_rejected(store, mount_on, prefix, clock, wa
 def test_a_holder_is_not_blocked_by_its_own_lock(two):
     sh("flock lock sh -c 'mkdir -p d/e; echo 1 > d/e/f; mv d m; echo 2 >> m/e/f; chmod 600 m/e/f; rm -r m; echo end > f'", cwd=two[0].path)
     assert read(two[0].at("f")) == b"end\n"
+
+
+@pytest.mark.parametrize("has_marker", [True, False])
+def test_the_next_holder_sees_that_a_directory_is_gone(two, keys, has_marker):
+    here, there = two
+    if has_marker:
+        os.mkdir(there.at("d"))
+    keys.put(b"d/f", b"x")
+    with open(there.at("lock"), "w") as first, open(here.at("lock"), "w") as second:
+        fcntl.flock(first, fcntl.LOCK_EX)
+        here.wait_idle()
+        assert os.path.isdir(here.at("d"))
+        keys.delete_below(b"d/")
+        fcntl.flock(first, fcntl.LOCK_UN)
+        fcntl.flock(second, fcntl.LOCK_EX)
+        assert not os.path.exists(here.at("d"))
+        os.mkdir(here.at("d"))

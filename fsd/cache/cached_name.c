@@ -1,0 +1,53 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fsd/cache/cached_name.h"
+
+#include "fsd/cache/readahead.h"
+#include "fsd/client/store.h"
+
+static struct ino *find(struct fs *fs, enum ino_kind kind, struct slice key)
+{
+    return key.len && !fs->store->is_stale ? ino_find(&fs->table, VIEW_PLAIN, kind, key) : NULL;
+}
+
+static struct ino *if_known(struct ino *i)
+{
+    return i && i->known && i->attributes_known ? i : NULL;
+}
+
+static bool has_known_file(const struct fs *fs, struct slice prefix)
+{
+    for (const struct ino *i = fs->table.ids; i; i = i->by_id.next)
+        if (i->view == VIEW_PLAIN && i->kind == INO_FILE && i->linked && i->known && slice_has_prefix(ino_key(i), prefix))
+            return true;
+    return false;
+}
+
+/* An open for writing leaves the inode to its readers, and gives the name an empty one. */
+static struct ino *find_file(struct fs *fs, struct slice key)
+{
+    struct ino *i = find(fs, INO_FILE, key);
+    const struct ino *old = i && !i->mod_rev && i->attributes_known ? TAILQ_LAST(&i->retirees, ino_list) : NULL;
+
+    if (old && old->known && old->follows) {
+        ino_copy_revision(&fs->table, i, old);
+        i->known = true;
+        ino_hold(i);
+        readahead_hold(fs, i); /* the name is being invalidated, which makes some kernels forget the inode */
+    }
+    return i;
+}
+
+struct ino *cached_name_find_directory(struct fs *fs, struct slice prefix)
+{
+    return if_known(find(fs, INO_DIR, prefix));
+}
+
+struct ino *cached_name_find(struct fs *fs, struct slice key, struct slice prefix)
+{
+    struct ino *dir = find(fs, INO_DIR, prefix);
+
+    /* After any deletion in a directory without a marker, only another key shows that the directory still exists. */
+    if (dir && !dir->known && dir->attributes_known)
+        dir->known = has_known_file(fs, prefix);
+    return if_known(dir && dir->known ? dir : find_file(fs, key));
+}
