@@ -31,6 +31,7 @@ pytest_files = \
 	tests/cluster/test_handshake.py \
 	tests/fs/client/test_keep.py \
 	tests/fs/client/test_keep_staleness.py \
+	tests/fs/client/test_keep_faults.py tests/fs/client/test_cached_reads.py \
 	tests/fs/client/test_dead_leader.py \
 	tests/rounds/test_rounds.py \
 	tests/cluster/upgrade/test_upgrade.py \
@@ -225,6 +226,7 @@ pytest_files = \
 	tests/fs/test_write.py \
 	tests/rounds/test_judge.py
 TESTS += tests/sim/test_sim tests/sim/test_few_seeds.sh $(pytest_files)
+EXTRA_DIST += tests/kernels/init tests/kernels/run tests/kernels/suite tests/kernels/xstate_preload.c
 # Enough to see that a release is whole, once all of them have passed in the tree: what looks at files, and one of each kind.
 release_programs = tests/scenarios/run test_node test_mvcc
 release_tests = $(CHECKS) $(release_programs) tests/cluster/test_replication.py tests/compat/test_client.py tests/fs/test_embedded.py

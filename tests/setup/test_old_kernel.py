@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The tests of everything that uses a newer interface of the kernel pass under tests/peers/old_kernel.py."""
+"""What Linux 4.18 lacks and 5.10 has is tested under tests/peers/old_kernel.py. tests/kernels runs the real kernels from 5.10 on."""
 
 import errno
 import pathlib
@@ -14,7 +14,7 @@ pytestmark = pytest.mark.full
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
 SELECTED = {
-    "fs/inotify/test_inotify.py": "remote_changes or another_mount or lazily_unmounted or recreated",
+    "fs/inotify/test_inotify.py": "another_mount or lazily_unmounted",
     "fs/test_write.py": "long_write or echo_is_one_revision",
     "fs/views/test_watch_view.py": "shell_loop or blocked_reader",
     "setup/test_run.py": "readme",
