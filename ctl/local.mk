@@ -58,6 +58,8 @@ libctl_a_SOURCES = \
 	ctl/rollout/return_check.c ctl/rollout/return_check.h \
 	ctl/rollout/roster.c ctl/rollout/roster.h \
 	ctl/rollout/waves.c ctl/rollout/waves.h \
+	ctl/rollout/edit_text.c ctl/rollout/edit_text.h \
+	ctl/rollout/edits.c ctl/rollout/edits.h \
 	ctl/rollout/fleet.c ctl/rollout/fleet.h \
 	ctl/rollout/abort.c ctl/rollout/abort.h \
 	ctl/rollout/record_store.c ctl/rollout/record_store.h \
@@ -85,8 +87,10 @@ libctl_a_SOURCES = \
 	ctl/config/log.c \
 	ctl/config/pending_state.c ctl/config/pending_state.h \
 	ctl/config/publish.c \
+	ctl/config/publish_checks.c ctl/config/publish_checks.h \
 	ctl/config/revert.c ctl/config/revert.h \
 	ctl/config/revert_checks.c ctl/config/revert_checks.h \
+	ctl/config/undo_edits.c ctl/config/undo_edits.h \
 	ctl/config/undo_command.c \
 	ctl/config/rollback.c ctl/config/rollback.h \
 	ctl/config/rollback_history.c ctl/config/rollback_history.h \

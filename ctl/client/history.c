@@ -146,7 +146,7 @@ static enum status read_from(struct history_reader *r, int64_t rev, struct error
     return st;
 }
 
-enum status history_read(const struct history_query *h, struct client *c, struct error *ret_error)
+static enum status read_events(const struct history_query *h, struct client *c, int64_t *ret_restart_rev, struct error *ret_error)
 {
     struct history_reader r = {.h = h, .client = c};
     unsigned renewals = 0;
@@ -162,5 +162,32 @@ enum status history_read(const struct history_query *h, struct client *c, struct
         st = read_from(&r, r.restart_rev, ret_error);
     arena_fini(&r.arena);
     buf_fini(&r.text);
+    *ret_restart_rev = r.restart_rev;
     return st;
+}
+
+enum status history_read(const struct history_query *h, struct client *c, struct error *ret_error)
+{
+    int64_t restart_rev;
+
+    return read_events(h, c, &restart_rev, ret_error);
+}
+
+static void ignore_event(void *arg, const Mvccpb__Event *e)
+{
+    (void)arg;
+    (void)e;
+}
+
+enum status history_find_oldest(struct client *c, struct slice key, int64_t compacted_rev, int64_t *ret_rev, struct error *ret_error)
+{
+    const struct history_query h = {
+        .from = key, .first_rev = compacted_rev, .last_rev = compacted_rev, .is_exact = true, .event_fn = ignore_event};
+    int64_t restart_rev;
+    enum status st = read_events(&h, c, &restart_rev, ret_error);
+
+    if (st != ST_OK && st != ST_COMPACTED)
+        return st;
+    *ret_rev = st == ST_OK ? compacted_rev : restart_rev;
+    return ST_OK;
 }

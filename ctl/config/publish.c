@@ -11,13 +11,13 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/config/delete_guard.h"
+#include "ctl/config/publish_checks.h"
 #include "ctl/config/rollback.h"
 #include "ctl/config/source.h"
 #include "ctl/rollout/hidden_parents.h"
 #include "ctl/rollout/host_notes.h"
 #include "ctl/rollout/keep_lease.h"
 #include "ctl/rollout/procedure.h"
-#include "ctl/rollout/record_text.h"
 #include "ctl/rollout/return_check.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/listing.h"
@@ -77,7 +77,7 @@ struct publisher {
     struct delete_guard guard;
     struct tree tree;
     bool is_done, has_checked_signatures;
-    int64_t compared_rev; /* the live publication whose commit was checked last */
+    struct publish_checks checks;
     struct recording recording;
     struct rollout_options options;
     struct rollout rollout; /* used if conf->waits */
@@ -165,7 +165,7 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
     return rev ? conclude(p, ret_error) : st;
 }
 
-/* A publication without a change writes nothing, so it does not end the effect of init --keep-host-files. */
+/* A publication without a change writes no file, so it does not end the effect of init --keep-host-files. */
 static enum status print_unchanged(struct publisher *p, const struct listing *current, struct error *ret_error)
 {
     int64_t keep_rev = 0;
@@ -180,39 +180,40 @@ static enum status print_unchanged(struct publisher *p, const struct listing *cu
     return st;
 }
 
-static enum status compare_commit(struct publisher *p, const struct record *live, struct error *ret_error)
+/*
+ * The source has caught up with the edits. Without a record the directory would stay edited, and undo --edits would remove them.
+ * p->is_done becomes false after a conflict.
+ */
+static enum status accept_edits(struct publisher *p, const struct listing *current, struct error *ret_error)
 {
-    const char *id = buf_text(&p->source.commit.id);
-    enum git_ancestry ancestry = GIT_CONTAINS;
-    struct buf text = {0};
-    enum status st = git_find_ancestry(p->conf->words[0], id, live->commit, &ancestry, ret_error);
+    struct listing_ranges ranges;
+    struct changes ch;
+    int64_t rev = 0;
+    enum status st;
 
-    buf_printf(&text, "commit %.*s %s not contain the live one, ", NOTE_COMMIT_DIGITS, id, ancestry == GIT_SHALLOW ? "may" : "does");
-    record_describe(live, &text);
-    if (ancestry != GIT_CONTAINS && p->conf->is_ff_only)
-        st = error_set(ret_error, ST_STALE, "--ff-only: %s; nothing was published. %s", buf_text(&text),
-                       ancestry == GIT_SHALLOW ? "This clone is shallow; run git fetch --unshallow" : "Fetch and merge that commit first");
-    else if (ancestry == GIT_LACKS)
-        fprintf(stderr, "raftctl: warning: %s, so publishing it discards that change; --ff-only refuses such a commit\n", buf_text(&text));
-    buf_fini(&text);
+    changes_init(&ch, buf_slice(&p->prefix), false);
+    listing_ranges_init(&ranges, ch.directory);
+    for (unsigned i = 0; i < ranges.count; i++)
+        step_list_if_unchanged(&ch.head, buf_slice(&ranges.from[i]), buf_slice(&ranges.end[i]), current->keys.rev, 0);
+    p->recording.record.confirm_s = 0; /* there is nothing to roll back */
+    st = recording_commit(&p->recording, &ch, &rev, ret_error);
+    p->recording.record.confirm_s = confirm_seconds(p->conf);
+    p->is_done = rev != 0;
+    listing_ranges_fini(&ranges);
+    changes_fini(&ch);
     return st;
 }
 
-/* It runs again after each conflict and each wait for the lock, because another commit may be live then. */
-static enum status check_ancestry(struct publisher *p, struct error *ret_error)
+static enum status conclude_unchanged(struct publisher *p, const struct listing *current, bool is_edited, struct error *ret_error)
 {
-    struct records rs;
-    enum status st = records_read(&rs, p->client, buf_slice(&p->prefix), 0, ret_error);
-    const struct record *live = records_find_rev(&rs, rs.live_rev);
+    const struct publish_conf *conf = p->conf;
+    enum status st = is_edited && !conf->is_dry_run && !conf->is_check_only ? accept_edits(p, current, ret_error) : ST_OK;
 
-    if (rs.is_denied && p->conf->is_ff_only)
-        st = error_set(ret_error, ST_PERMISSION_DENIED,
-                       "--ff-only: this user may not read the records; on etcd, add the grant under USERS in raftfs(8)");
-    if (st == ST_OK && live && live->commit.len && live->rev != p->compared_rev)
-        st = compare_commit(p, live, ret_error);
-    p->compared_rev = rs.live_rev;
-    records_fini(&rs);
-    return st;
+    if (st != ST_OK || !p->is_done)
+        return st;
+    if (!conf->is_dry_run)
+        st = print_unchanged(p, current, ret_error);
+    return st != ST_OK || conf->is_check_only ? st : conclude(p, ret_error);
 }
 
 static enum status publish_diff(struct publisher *p, struct listing *current, struct tree_diff *d, struct changes *ch,
@@ -220,12 +221,13 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
 {
     const struct publish_conf *conf = p->conf;
     const struct rollout_change change = {d->summary.count ? ch : NULL, current, d->summary.count, note_of(p).message};
-    bool is_ready = true;
+    bool is_ready = true, is_edited;
     /* Even if there is no difference: the files may be about to be rolled back. */
     enum status st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), ch->is_dry_run, &p->pending, ret_error);
 
     if (st == ST_OK && change.count && conf->source.ref)
-        st = check_ancestry(p, ret_error);
+        st = publish_check_commit(&p->checks, current, ch, ret_error);
+    is_edited = st == ST_OK && publish_check_edits(&p->checks, current, ch);
     if (st == ST_OK && change.count && !p->has_checked_signatures) {
         st = signing_warn(ch, conf->key != NULL, p->client, ret_error);
         if (st == ST_OK)
@@ -243,9 +245,7 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
     if (change.count && !conf->is_check_only)
         return commit(p, d, ch, ret_error);
     p->is_done = true;
-    if (!change.count && !conf->is_dry_run)
-        st = print_unchanged(p, current, ret_error);
-    return st != ST_OK || conf->is_check_only ? st : conclude(p, ret_error);
+    return change.count ? ST_OK : conclude_unchanged(p, current, is_edited, ret_error);
 }
 
 static enum status try_publish(struct publisher *p, struct error *ret_error)
@@ -282,6 +282,8 @@ static enum status publish(struct publisher *p, struct error *ret_error)
     if (st == ST_OK)
         st = client_open(p->client, &p->conf->client, ret_error);
     p->client->scope = buf_slice(&p->prefix);
+    p->checks = (struct publish_checks){
+        .client = p->client, .source = p->conf->words[0], .commit = buf_text(&p->source.commit.id), .is_ff_only = p->conf->is_ff_only};
     p->recording = (struct recording){.client = p->client, .prefix = buf_slice(&p->prefix), .record = record_begin(ACTION_PUBLISH)};
     p->recording.record.message = note_of(p).message;
     p->recording.record.commit = note_of(p).commit;
@@ -350,6 +352,7 @@ static enum status run_publish(struct command_call *call, struct error *ret_erro
         st = source_open(&p.source, &conf->source, ret_error);
     if (st == ST_OK)
         st = publish(&p, ret_error);
+    publish_checks_fini(&p.checks);
     tree_fini(&p.tree);
     source_close(&p.source);
     buf_fini(&p.prefix);

@@ -85,6 +85,9 @@ static enum status prepare_record(struct reverter *r, const struct undo *u, stru
     if (st != ST_OK || !g->sets_live)
         return st;
     records_require_unchanged(g->prefix, read_rev, ch);
+    g->sets_live = !r->q->edits;
+    if (!g->sets_live)
+        return ST_OK;
     records_fini(&r->earlier);
     st = records_read(&r->earlier, r->client, g->prefix, u->before->rev, ret_error);
     g->restored = records_find_rev(&r->earlier, r->earlier.live_rev);
@@ -141,13 +144,21 @@ static enum status stop_rollbacks(struct reverter *r, const struct undo *u, stru
     struct error why;
     enum status st;
 
-    if (!u->same_count || r->q->is_dry_run)
+    if (!u->same_count || r->q->is_dry_run || r->q->edits)
         return ST_OK;
     fflush(stdout);
     st = rollback_supersede(r->client, u->top, &r->pending, r->q->rev, &why);
     if (st == ST_OK)
         st = lock_note_revert(r->client, u->top, r->q->key, &why);
     return st == ST_OK ? st : error_set(ret_error, st, "the files are reverted, but a rollback may change them again: %s", why.text);
+}
+
+static void explain(const struct revert_request *q)
+{
+    fputs(q->explanation, stdout);
+    fflush(stdout);
+    if (q->warnings)
+        fputs(q->warnings, stderr);
 }
 
 /* *ret_rev stays 0 after a conflict with a concurrent change. */
@@ -194,9 +205,10 @@ static enum status apply(struct reverter *r, struct undo *u, int64_t read_rev, s
     if (rev && r->q->is_dry_run) {
         undo_summarize(u, r->client, &summary);
         summary_print(&summary);
-        fputs(r->q->explanation, stdout);
+        explain(r->q);
     } else if (rev) {
-        printf("revision %" PRId64 ": %zu change%s undone\n%s", rev, u->count, u->count == 1 ? "" : "s", r->q->explanation);
+        printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
+        explain(r->q);
         host_notes_warn_vanished(&r->fleet, &ch, r->client);
         st = stop_rollbacks(r, u, ret_error);
         if (st == ST_OK && r->q->waits)
@@ -254,7 +266,7 @@ static enum status conclude_unchanged(struct reverter *r, const struct undo *u, 
         return st;
     if (!r->q->is_dry_run)
         printf("revision %" PRId64 ": nothing to change\n", rev);
-    fputs(r->q->explanation, stdout);
+    explain(r->q);
     st = stop_rollbacks(r, u, ret_error);
     if (st == ST_OK)
         st = warn_of_waves(r, u->top, ret_error);
@@ -282,6 +294,27 @@ static enum status read_pending(struct reverter *r, struct error *ret_error)
     return st;
 }
 
+/* It works at the revision of the edits, so that it cannot undo a publication that has come since. */
+static enum status try_revert_edits(struct reverter *r, struct error *ret_error)
+{
+    const struct edits *e = r->q->edits;
+    bool was_confined = r->is_confined;
+    size_t kept = 0;
+    struct undo u;
+    enum status st = undo_read_since(&u, r->client, r->q->key, r->q->rev, e->rev, ret_error);
+
+    for (size_t i = 0; i < u.count; i++)
+        if (edits_find_base(e, u.list[i].key) == r->q->base)
+            u.list[kept++] = u.list[i];
+    u.count = kept;
+    if (st == ST_OK)
+        st = u.count ? apply(r, &u, e->rev, ret_error) : conclude_unchanged(r, &u, e->rev, ret_error);
+    undo_fini(&u);
+    if (st == ST_OK && !r->is_done && r->is_confined == was_confined)
+        return error_set(ret_error, ST_BUSY, "other clients kept changing these files, so their edits were not undone; retry");
+    return st;
+}
+
 static enum status try_revert(struct reverter *r, struct error *ret_error)
 {
     struct undo u;
@@ -304,12 +337,13 @@ static enum status try_revert(struct reverter *r, struct error *ret_error)
 
 static enum status revert(struct reverter *r, struct error *ret_error)
 {
-    enum status st = try_revert(r, ret_error); /* a large one must not use up the time for a retry */
+    enum status (*try_fn)(struct reverter *, struct error *) = r->q->edits ? try_revert_edits : try_revert;
+    enum status st = try_fn(r, ret_error); /* a large one must not use up the time for a retry */
     int64_t deadline_ns = loop_now_ns(r->client->loop) + r->client->conf->timeout_ns;
 
     while (st == ST_OK && !r->is_done)
         st = loop_now_ns(r->client->loop) < deadline_ns
-                 ? try_revert(r, ret_error)
+                 ? try_fn(r, ret_error)
                  : error_set(ret_error, ST_BUSY,
                              "other clients kept changing these keys, so nothing was reverted; retry, or raise --command-timeout");
     if (buf_len(&r->directory))

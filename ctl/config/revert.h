@@ -3,7 +3,7 @@
 #ifndef CTL_CONFIG_REVERT_H
 #define CTL_CONFIG_REVERT_H
 
-#include "ctl/client/client.h"
+#include "ctl/rollout/edits.h"
 
 struct revert_request {
     struct slice key; /* a file, or a directory with or without its trailing '/' */
@@ -15,6 +15,10 @@ struct revert_request {
     /* Only for undo, whose key is the prefix of a directory: */
     int64_t undone_rev;      /* the publication that must still be live; 0: this is a revert */
     const char *explanation; /* lines to print after the one with the revision */
+    const char *warnings;    /* lines for standard error after those; may be NULL */
+    /* Only for undo --edits, which leaves the live publication as it is, and fails with ST_BUSY if the files have changed again: */
+    const struct edits *edits;
+    const struct edit_base *base; /* only its files are reverted */
 };
 
 /* Commits the revert, prints its revision and, if requested, waits for the hosts. Blocks. */

@@ -43,10 +43,11 @@ static enum status refuse(struct undo *u, struct client *c, const char *problem,
     st = signing_find_broken(&ch, c, &broken, ret_error);
     if (st == ST_OK && buf_len(&broken)) {
         key_to_shell_path(buf_slice(&broken), &path);
-        st = error_set(ret_error, ST_STALE,
-                       "%s: nothing was reverted. The directory is signed, so hosts accept only a whole version: run raftctl undo %s for "
-                       "the previous publication, or raftctl revert --to %" PRId64 " %s",
-                       problem, buf_text(&path), u->rev - 1, buf_text(&path));
+        st =
+            error_set(ret_error, ST_STALE,
+                      "%s: nothing was reverted. The directory is signed, so hosts accept only a whole version: run raftctl undo %s "
+                      "--edits after an edit, the same without --edits for the previous publication, or raftctl revert --to %" PRId64 " %s",
+                      problem, buf_text(&path), u->rev - 1, buf_text(&path));
     } else if (st == ST_OK) {
         st = error_set(ret_error, ST_STALE, "%s: nothing was reverted; use --force to %s", problem, effect);
     }
@@ -165,7 +166,8 @@ static enum status read_since_compacted(struct undo *u, const struct revert_requ
     if (!written || written > q->rev)
         return error_set(ret_error, ST_COMPACTED,
                          "cannot revert to revision %" PRId64 ": it has been compacted, and the path was changed before revision %" PRId64
-                         ", the oldest one left. Revert to that one, run raftctl undo PATH for the previous publication, or publish the "
+                         ", the oldest one left. Revert to that one, run raftctl undo PATH for the previous publication or with --edits "
+                         "for the live one, or publish the "
                          "old files again",
                          q->rev, oldest);
     fprintf(stderr,

@@ -5,8 +5,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "ctl/config/revert.h"
+#include "ctl/config/undo_edits.h"
 #include "ctl/rollout/abort.h"
+#include "ctl/rollout/edit_text.h"
+#include "ctl/rollout/lock.h"
 #include "ctl/rollout/procedure.h"
 #include "ctl/rollout/record_text.h"
 #include "ctl/rollout/unrecorded.h"
@@ -14,17 +16,17 @@
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 
-#define EDITS_NAMED_MAX 10
-
 struct undo_conf {
     struct client_conf client;
     const char *words[1]; /* PATH */
     const char *message;
     int64_t wait_timeout_ns;
-    bool is_forced, is_dry_run, waits;
+    bool is_forced, is_dry_run, waits, is_edits;
 };
 
 static const struct option_row rows[] = {
+    {"edits", OPTION_BOOL, offsetof(struct undo_conf, is_edits), "false", 0, 0,
+     "Take back only the edits since the live publication, such as those made in a mount."},
     {"message", OPTION_TEXT, offsetof(struct undo_conf, message), "", 0, 0, "Why the publication is undone, for its record."},
     {"force", OPTION_BOOL, offsetof(struct undo_conf, is_forced), "false", 0, 0,
      "Undo the live publication even if a later rollout has failed or was aborted."},
@@ -43,7 +45,7 @@ struct undoer {
     struct records records;
     const struct record *live;
     int64_t target_rev; /* whose files come back */
-    struct buf explanation;
+    struct buf explanation, warnings;
 };
 
 static void add_line(struct undoer *u, const char *label, const struct record *r)
@@ -138,17 +140,19 @@ static enum status explain_edits(struct undoer *u, const char *label, int64_t fr
 }
 
 /* The version before is what the live publication has replaced, unless edits had left that without a valid signature. */
-static enum status choose_target(struct undoer *u, const struct record *previous, struct error *ret_error)
+static enum status choose_target(struct undoer *u, const struct record *previous, bool skips_edits, struct error *ret_error)
 {
-    bool was_altered = false, is_altered;
+    bool is_altered = false;
     size_t count;
-    enum status st = signing_is_altered(u->client, u->prefix, u->target_rev, &was_altered, ret_error);
+    enum status st = signing_is_altered(u->client, u->prefix, u->target_rev, &is_altered, ret_error);
 
-    is_altered = was_altered;
+    skips_edits |= is_altered;
     if (st == ST_OK && previous)
-        st = explain_edits(u, was_altered ? "discarded" : "kept", previous->rev, u->target_rev, &count, ret_error);
-    if (st == ST_OK && previous && was_altered)
-        st = signing_is_altered(u->client, u->prefix, u->target_rev = previous->rev, &is_altered, ret_error);
+        st = explain_edits(u, skips_edits ? "discarded" : "kept", previous->rev, u->target_rev, &count, ret_error);
+    if (previous && skips_edits)
+        u->target_rev = previous->rev;
+    if (st == ST_OK && previous && skips_edits)
+        st = signing_is_altered(u->client, u->prefix, u->target_rev, &is_altered, ret_error);
     if (st != ST_OK && st != ST_COMPACTED)
         return st;
     return is_altered ? error_set(ret_error, ST_STALE,
@@ -158,29 +162,46 @@ static enum status choose_target(struct undoer *u, const struct record *previous
                       : ST_OK;
 }
 
+/* Finds out whether the directory existed before the live publication, and whether that has only accepted its edits. */
+static enum status inspect_live(struct undoer *u, bool *ret_existed, bool *ret_has_written, struct error *ret_error)
+{
+    struct listing l;
+    enum status st = listing_read(&l, u->client, u->prefix, u->live->rev - 1, ret_error);
+
+    *ret_existed = l.first_file < l.keys.count;
+    listing_fini(&l);
+    if (st != ST_OK)
+        return st;
+    st = listing_read_since(&l, u->client, u->prefix, u->live->rev, u->live->rev, ret_error);
+    *ret_has_written = listing_has_write(&l, u->live->rev);
+    listing_fini(&l);
+    return st;
+}
+
 static enum status find_target(struct undoer *u, struct error *ret_error)
 {
     const struct record *previous;
     struct records then;
-    struct listing l;
-    enum status st = listing_read(&l, u->client, u->prefix, u->target_rev = u->live->rev - 1, ret_error);
+    bool existed = false, has_written = false;
+    enum status st = inspect_live(u, &existed, &has_written, ret_error);
 
-    if (st == ST_OK && l.first_file == l.keys.count)
-        st = error_set(ret_error, ST_NOT_FOUND,
-                       "revision %" PRId64 " is the first version of %s, so nothing was undone; publish a correction instead", u->live->rev,
-                       u->path);
-    listing_fini(&l);
     if (st != ST_OK)
         return st;
+    u->target_rev = u->live->rev - 1;
     st = records_read(&then, u->client, u->prefix, u->target_rev, ret_error);
     previous = records_find_rev(&then, then.live_rev);
+    if (st == ST_OK && !existed && !previous)
+        st = error_set(ret_error, ST_NOT_FOUND,
+                       "revision %" PRId64 " is the first version of %s since it was last created, so nothing was undone; publish a "
+                       "correction instead, or look for an earlier version with raftctl log",
+                       u->live->rev, u->path);
     add_line(u, "undone: ", u->live);
     if (previous)
         add_line(u, "live: ", previous);
     else
         buf_printf(&u->explanation, "live: the files of revision %" PRId64 "\n", u->target_rev);
     if (st == ST_OK)
-        st = choose_target(u, previous, ret_error);
+        st = choose_target(u, previous, !existed || !has_written, ret_error);
     records_fini(&then);
     return st;
 }
@@ -245,9 +266,8 @@ static enum status check_records_complete(struct undoer *u, struct error *ret_er
     return ST_STALE;
 }
 
-static enum status undo_publication(struct undoer *u, struct error *ret_error)
+static enum status plan_undo(struct undoer *u, struct error *ret_error)
 {
-    const struct undo_conf *conf = u->conf;
     enum status st = check_records_complete(u, ret_error);
 
     if (st == ST_OK)
@@ -259,22 +279,86 @@ static enum status undo_publication(struct undoer *u, struct error *ret_error)
                          "cannot undo revision %" PRId64 ": the history before it has been compacted; publish the old files again. "
                          "raftctl rollout %s --history lists the commits",
                          u->live->rev, u->path);
-    if (st == ST_OK)
-        st = check_newest_stayed(u, ret_error);
+    return st == ST_OK ? check_newest_stayed(u, ret_error) : st;
+}
+
+/* The edits serve only for advice, so a failure must not prevent the undo. */
+static void read_edits(struct undoer *u, int64_t rev, struct edits *e)
+{
+    struct error why;
+
+    if (edits_read(e, u->client, u->prefix, rev, &why) != ST_OK)
+        buf_printf(&u->warnings, "raftctl: warning: cannot look for edits: %s\n", why.text);
+}
+
+static void warn_of_edits(struct undoer *u)
+{
+    struct edits e;
+
+    read_edits(u, u->records.keys.rev, &e);
+    if (e.count)
+        buf_printf(&u->warnings,
+                   "raftctl: warning: this undoes both the edits and the publication before them; if only the edits were bad, run raftctl "
+                   "revert --to %" PRId64 " %s\n",
+                   u->live->rev, u->path);
+    edits_fini(&e);
+    if (u->target_rev != u->live->rev - 1)
+        return;
+    read_edits(u, u->target_rev, &e);
+    if (e.count) {
+        buf_append_text(&u->warnings, "raftctl: warning: the earlier publication comes back with edits to ");
+        edits_describe(&e, EDITS_ALL, &u->warnings);
+        buf_append_text(&u->warnings, ", and a further undo would skip it; ");
+        edits_advise(&e, &u->warnings);
+        buf_append_byte(&u->warnings, '\n');
+    }
+    edits_fini(&e);
+}
+
+/* The operator may have meant an edit, and must not be sent to --force for that. */
+static enum status advise_after_refusal(struct undoer *u, struct error *error)
+{
+    struct buf text = {0};
+    struct edits e;
+
+    read_edits(u, u->records.keys.rev, &e);
+    if (e.count && e.has_recent && !e.unrecorded.count) {
+        buf_printf(&text, "%s. The directory was edited since its publication; ", error->text);
+        edits_advise(&e, &text);
+        error_set(error, error->status, "%s", buf_text(&text));
+    }
+    edits_fini(&e);
+    buf_fini(&text);
+    return error->status;
+}
+
+static struct revert_request request_of(const struct undoer *u)
+{
+    return (struct revert_request){.key = u->prefix,
+                                   .is_to = true,
+                                   .message = u->conf->message,
+                                   .wait_timeout_ns = u->conf->wait_timeout_ns,
+                                   .is_dry_run = u->conf->is_dry_run,
+                                   .waits = u->conf->waits};
+}
+
+static enum status undo_publication(struct undoer *u, struct error *ret_error)
+{
+    struct revert_request q = request_of(u);
+    enum status st = plan_undo(u, ret_error);
+
+    if (st == ST_NOT_FOUND || st == ST_STALE || st == ST_COMPACTED || st == ST_BUSY)
+        return advise_after_refusal(u, ret_error);
     if (st != ST_OK)
         return st;
-    if (!conf->is_dry_run)
+    warn_of_edits(u);
+    if (!q.is_dry_run)
         buf_printf(&u->explanation, "to redo: raftctl revert --to %" PRId64 " %s\n", u->records.keys.rev, u->path);
-    return revert_run(&(struct revert_request){.key = u->prefix,
-                                               .rev = u->target_rev,
-                                               .is_to = true,
-                                               .message = conf->message,
-                                               .wait_timeout_ns = conf->wait_timeout_ns,
-                                               .is_dry_run = conf->is_dry_run,
-                                               .waits = conf->waits,
-                                               .undone_rev = u->live->rev,
-                                               .explanation = buf_text(&u->explanation)},
-                      u->client, ret_error);
+    q.rev = u->target_rev;
+    q.undone_rev = u->live->rev;
+    q.explanation = buf_text(&u->explanation);
+    q.warnings = buf_text(&u->warnings);
+    return revert_run(&q, u->client, ret_error);
 }
 
 /* ---- the command ---- */
@@ -287,15 +371,23 @@ static enum status undo(struct undoer *u, struct error *ret_error)
     u->live = records_find_rev(&u->records, u->records.live_rev);
     if (u->records.is_denied)
         return client_explain_denial(u->client, ADVICE_READ_WRITE, u->prefix, ret_error);
-    if (st == ST_OK)
-        st = stop_rollout(u, &is_running, ret_error);
     if (st != ST_OK)
         return st;
-    if (!is_running && !u->live)
-        return error_set(ret_error, ST_NOT_FOUND,
-                         "%s has no record of a live publication, so nothing was undone; give the PATH of the publish command, or find a "
-                         "revision with raftctl log, and run raftctl revert --to REVISION PATH",
-                         u->path);
+    if (u->conf->is_edits) {
+        const struct revert_request q = request_of(u);
+        return undo_edits(&q, u->path, u->client, ret_error);
+    }
+    lock_warn_of_waiters(u->client, u->prefix);
+    st = stop_rollout(u, &is_running, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (!is_running && !u->live) {
+        error_set(ret_error, ST_NOT_FOUND,
+                  "%s has no record of a live publication, so nothing was undone; give the PATH of the publish command, or find a "
+                  "revision with raftctl log, and run raftctl revert --to REVISION PATH",
+                  u->path);
+        return advise_after_refusal(u, ret_error);
+    }
     if (!is_running)
         return undo_publication(u, ret_error);
     if (u->live)
@@ -313,6 +405,8 @@ static enum status run_undo(struct command_call *call, struct error *ret_error)
     struct buf prefix = {0}, path = {0};
     enum status st = note_check_message(conf->message, ret_error);
 
+    if (conf->is_edits && conf->is_forced)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--force undoes the live publication, and --edits keeps it; give one of them");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
     if (st == ST_OK)
@@ -328,6 +422,7 @@ static enum status run_undo(struct command_call *call, struct error *ret_error)
         st = undo(&u, ret_error);
         records_fini(&u.records);
         buf_fini(&u.explanation);
+        buf_fini(&u.warnings);
     }
     buf_fini(&prefix);
     buf_fini(&path);
@@ -338,7 +433,8 @@ const struct command undo_command = {
     .name = "undo",
     .arguments = "PATH",
     .summary = "Stop the running rollout, or bring back the previous publication.",
-    .details = "It needs no signing key, and discards the edits since the last publication. Each further undo goes back one more.",
+    .details = "It needs no signing key, and discards the edits since the last publication. Each further undo goes back one more.\n"
+               "After a bad edit, add --edits, which keeps the last publication.",
     .example = "raftctl undo /app --wait",
     .kind = COMMAND_CONNECTS_ITSELF,
     COMMAND_CONF(struct undo_conf),

@@ -28,7 +28,7 @@ static enum status put_lock(const struct lease_keeper *lease, struct client *c, 
     return st;
 }
 
-static enum status describe(struct client *c, struct slice key, int64_t rev, struct buf *out, struct error *ret_error)
+static enum status describe(struct client *c, struct slice key, int64_t rev, const char *verb, struct buf *out, struct error *ret_error)
 {
     struct json_object *object;
     struct slice prefix = NO_END;
@@ -45,7 +45,7 @@ static enum status describe(struct client *c, struct slice key, int64_t rev, str
         st = ST_OK;
     } else {
         buf_append_slice(out, fields_text(object, "by", &k.arena));
-        buf_append_text(out, " is rolling out ");
+        buf_printf(out, " %s ", verb);
         buf_append_slice(out, fields_text(object, "what", &k.arena));
     }
     buf_append_text(out, " to ");
@@ -73,7 +73,7 @@ static enum status find_holder(const struct lease_keeper *lease, struct client *
             oldest = k.list[i];
     *ret_is_held = oldest != NULL;
     if (st == ST_OK && oldest && oldest->lease != lease->id)
-        st = describe(c, key_of(oldest), k.rev, ret_holder, ret_error);
+        st = describe(c, key_of(oldest), k.rev, "is rolling out", ret_holder, ret_error);
     key_set_fini(&k);
     return st;
 }
@@ -92,6 +92,71 @@ enum status lock_try(struct lease_keeper *lease, struct client *c, struct slice 
     }
     buf_fini(&key);
     return st;
+}
+
+/* ---- waiting publishers ---- */
+
+void lock_begin_wait(struct lease_keeper *lease, struct client *c, struct slice prefix, const struct plan *owner)
+{
+    struct buf key = {0};
+    struct error why;
+    enum status st = lease->id ? ST_OK : lease_keeper_grant(lease, c, LOCK_TTL_S, &why);
+
+    plan_waiter_key(prefix, lease->id, &key);
+    if (st != ST_OK || put_lock(lease, c, buf_slice(&key), owner, true, &why) != ST_OK)
+        fprintf(stderr, "note: raftctl undo will not know that this command waits: %s\n", why.text);
+    buf_fini(&key);
+}
+
+void lock_end_wait(const struct lease_keeper *lease, struct client *c, struct slice prefix)
+{
+    struct buf key = {0}, request = {0};
+    struct error ignored; /* the key then ends with the lease */
+
+    plan_waiter_key(prefix, lease->id, &key);
+    txn_delete(&request, TXN_THEN, buf_slice(&key), NO_END);
+    (void)!rpc_send(c, RPC_TXN, buf_slice(&request), &ignored);
+    buf_fini(&key);
+    buf_fini(&request);
+}
+
+/* The keys of a parent itself have a NUL after its prefix. */
+static enum status list_with_parents(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
+{
+    struct buf own = {0};
+    enum status st = plan_list_staged(k, c, prefix, ret_error);
+
+    while (st == ST_OK && prefix.len > 1) {
+        prefix = parent_prefix(prefix);
+        buf_clear(&own);
+        buf_append_slice(&own, prefix);
+        buf_append_byte(&own, 0);
+        st = plan_list_staged(k, c, buf_slice(&own), ret_error);
+    }
+    buf_fini(&own);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+void lock_warn_of_waiters(struct client *c, struct slice prefix)
+{
+    struct buf text = {0};
+    struct key_set k;
+    struct error ignored; /* the caller's next request meets the same failure */
+    enum status st;
+
+    key_set_init(&k);
+    st = list_with_parents(&k, c, prefix, &ignored);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
+        if (!plan_is_waiter_key(key_of(k.list[i])))
+            continue;
+        buf_clear(&text);
+        st = describe(c, key_of(k.list[i]), k.rev, "is waiting to roll out", &text, &ignored);
+        if (st == ST_OK)
+            fprintf(stderr, "raftctl: warning: %s, and starts when this rollout ends; cancel that job if it has the same change\n",
+                    buf_text(&text));
+    }
+    key_set_fini(&k);
+    buf_fini(&text);
 }
 
 /* ---- reverts ---- */

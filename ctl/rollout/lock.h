@@ -20,6 +20,12 @@
 enum status lock_try(struct lease_keeper *lease, struct client *c, struct slice prefix, const struct plan *owner, bool takes_over,
                      struct buf *ret_holder, struct error *ret_error) MUST_CHECK;
 
+/* Shows other commands that this publisher waits for its turn, or no longer does. The rollout does not depend on that, so neither fails. */
+void lock_begin_wait(struct lease_keeper *lease, struct client *c, struct slice prefix, const struct plan *owner);
+void lock_end_wait(const struct lease_keeper *lease, struct client *c, struct slice prefix);
+/* Prints a warning for each publisher that waits at, above or below `prefix`. Call it before ending a rollout, which lets one of them start. */
+void lock_warn_of_waiters(struct client *c, struct slice prefix);
+
 /*
  * revert --to does not write a file that has the wanted content already, so the rollback of a publisher could still change it. The first
  * function tells the publishers that hold a lock at, above or below `prefix` that the file or directory `key` was reverted, or warns if the

@@ -268,7 +268,7 @@ static enum status roll_back(struct rollout *r, struct error *ret_error)
         if (!status_has_rule(st, RETRY_OUTCOME_UNKNOWN))
             end_record(r, RECORD_FAILED);
         st = fail(r, "the rollback has failed, so the change may still be published",
-                  "If raftctl rollout shows it as live, run raftctl undo", ret_error);
+                  "If raftctl rollout --history shows it as live, run raftctl undo", ret_error);
     } else if (r->successor_rev) {
         end_record(r, RECORD_SUPERSEDED);
         buf_printf(&state, "revision %" PRId64 " was published since, so nothing was rolled back", r->successor_rev);
@@ -402,8 +402,8 @@ static enum status conclude(struct rollout *r, struct error *ret_error)
         printf("revision %" PRId64 ": applied on %zu host%s\n", r->publication.rev, applied, applied == 1 ? "" : "s");
         return ST_OK;
     }
-    buf_printf(&r->reason, "revision %" PRId64 " stays published, but only %zu of %zu hosts have applied it", r->publication.rev, applied,
-               count);
+    buf_printf(&r->reason, "revision %" PRId64 " %s, but only %zu of %zu hosts have applied it", r->publication.rev,
+               r->options->is_revert ? "is in effect and needs no further undo" : "stays published", applied, count);
     if (counts[HOST_REJECTED])
         return fail(r, "a service that was failing before cannot be reloaded", "Start it, and see raftctl rollout", ret_error);
     if (counts[HOST_MODIFIED])

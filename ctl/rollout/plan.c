@@ -10,6 +10,7 @@
 
 #define TICKET_NUMBER UINT32_MAX /* above every chunk number */
 #define REVERT_NUMBER (UINT32_MAX - 1)
+#define WAITER_NUMBER (UINT32_MAX - 2)
 
 static const char *const ticket_names[] = {[TICKET_PREPARE] = "prepare", [TICKET_ADMITTED] = "admitted", [TICKET_WITHDRAWN] = "withdrawn"};
 
@@ -53,6 +54,16 @@ void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key
 void plan_revert_key(struct slice prefix, struct slice reverted, struct buf *ret_key)
 {
     staging_key(prefix, hash_of(reverted), REVERT_NUMBER, ret_key);
+}
+
+void plan_waiter_key(struct slice prefix, int64_t lease, struct buf *ret_key)
+{
+    staging_key(prefix, lease, WAITER_NUMBER, ret_key);
+}
+
+bool plan_is_waiter_key(struct slice key)
+{
+    return staging_has_number(key, WAITER_NUMBER);
 }
 
 bool plan_is_ticket_key(struct slice key)

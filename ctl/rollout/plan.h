@@ -46,8 +46,10 @@ struct plan_progress {
 void plan_key(struct slice prefix, enum plan_part part, struct buf *ret_key);
 void plan_ticket_key(struct slice prefix, struct slice host, struct buf *ret_key);
 void plan_revert_key(struct slice prefix, struct slice reverted, struct buf *ret_key); /* lock.h */
+void plan_waiter_key(struct slice prefix, int64_t lease, struct buf *ret_key);         /* lock.h */
 /* Returns false unless the key is that part of some directory. *ret_prefix points into the key. */
 bool plan_key_parse(struct slice key, enum plan_part part, struct slice *ret_prefix);
+bool plan_is_waiter_key(struct slice key);
 bool plan_is_ticket_key(struct slice key);
 bool plan_is_revert_key(struct slice key);
 

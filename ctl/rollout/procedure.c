@@ -73,8 +73,13 @@ static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
     stored_plan_fini(&s);
     p->is_done = !buf_len(&t->holder) || p->start_ns - r->since_ns > r->options->waves.answer_ns;
     p->pause_ns = SLOW_POLL_NS;
-    if (st == ST_OK && buf_len(&t->holder) && !t->has_waited)
+    if (st == ST_OK && buf_len(&t->holder) && !t->has_waited) {
+        if (r->options->mode != ROLLOUT_CHECK)
+            lock_begin_wait(&r->lock, r->client, r->prefix, &r->driver.plan);
         fprintf(stderr, "waiting for its turn, because %s\n", buf_text(&t->holder));
+    }
+    if (st == ST_OK && !buf_len(&t->holder) && t->has_waited)
+        lock_end_wait(&r->lock, r->client, r->prefix);
     t->has_waited |= buf_len(&t->holder) > 0;
     return st;
 }

@@ -10,6 +10,6 @@ void record_describe(const struct record *r, struct buf *out);
 /* Appends a line about the last rollout if that is running, or has failed and is the newest record. */
 void records_describe_rollout(struct records *rs, struct buf *out);
 /* Prints all records on standard output, the newest first. */
-void records_print(const struct records *rs, bool is_json);
+void records_print(const struct records *rs, bool is_edited, bool is_json);
 
 #endif

@@ -17,6 +17,6 @@ def test_the_page(page, mounted):
     mounted.run("mkdir other\nraftctl publish other /app --dry-run")  # an unconfirmed publication would block this
 
     output = distributing.run(mounted)
-    assert " change " in output and "-10\n+20\n" in output and output.count(" undone\n") == 2
+    assert " change " in output and "-10\n+20\n" in output and output.count(" undone\n") == 3
     assert mounted.run(LIMIT) == "10\n"
     assert mounted.run("ls /mnt/raftfs/.linearizable/app").split() == ["database", "limit"]

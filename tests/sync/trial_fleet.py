@@ -37,7 +37,8 @@ ATTEMPTS_MAX = 20  # to connect, between two health commands of a host that is c
 
 
 def has_flaw(files, *flaws):
-    return any(text.split()[0] in flaws for text in files.values())
+    """A file is empty between its creation and its first write, as when an editor saves it. No service can load that."""
+    return any((text or INVALID).split()[0] in flaws for text in files.values())
 
 
 def open_fifo(path):

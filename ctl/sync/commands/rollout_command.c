@@ -8,6 +8,8 @@
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/rollout/abort.h"
+#include "ctl/rollout/edit_text.h"
+#include "ctl/rollout/lock.h"
 #include "ctl/rollout/overview.h"
 #include "ctl/rollout/procedure.h"
 #include "ctl/rollout/record_text.h"
@@ -61,17 +63,64 @@ static enum status print_hosts(const struct rollout_conf *conf, struct client *c
     return st;
 }
 
+/* Returns whether the directory is edited. A failure does not fail the list. */
+static bool check_edits(struct client *c, int64_t rev, struct buf *remarks)
+{
+    struct edits e;
+    struct error why;
+    bool is_edited;
+
+    if (edits_read(&e, c, c->scope, rev, &why) != ST_OK)
+        fprintf(stderr, "raftctl: warning: cannot look for edits: %s\n", why.text);
+    is_edited = e.count > 0;
+    if (is_edited) {
+        buf_append_text(remarks, "edited since its publication: ");
+        edits_describe(&e, EDITS_ALL, remarks);
+        buf_append_text(remarks, "\nto see the edits, run ");
+        edits_append_diff(&e, remarks);
+        buf_append_byte(remarks, '\n');
+        edits_advise(&e, remarks);
+        buf_append_byte(remarks, '\n');
+    }
+    edits_fini(&e);
+    return is_edited;
+}
+
+static void mention_edits(struct client *c)
+{
+    struct buf remarks = {0};
+
+    if (check_edits(c, 0, &remarks))
+        fputs(buf_text(&remarks), stderr);
+    buf_fini(&remarks);
+}
+
+static bool has_failing_host(const struct fleet *f, const struct tree_version *tree)
+{
+    for (size_t i = 0; i < f->count; i++) {
+        const struct host *h = &f->hosts[i];
+        if (h->is_alive && (h->report.health == HEALTH_FAILING || report_state(&h->report, true, tree) == HOST_REJECTED))
+            return true;
+    }
+    return false;
+}
+
 static enum status print_history(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
+    struct buf remarks = {0};
     struct records rs;
     enum status st = records_read(&rs, c, c->scope, 0, ret_error);
 
     if (rs.is_denied)
         st = client_explain_denial(c, ADVICE_READ, c->scope, ret_error);
     else if (st == ST_OK && (rs.count || conf->is_json))
-        records_print(&rs, conf->is_json);
+        records_print(&rs, check_edits(c, rs.keys.rev, &remarks), conf->is_json);
     else if (st == ST_OK)
         fputs("raftctl: this PATH has no records; give the PATH of a publish command\n", stderr);
+    fflush(stdout);
+    if (!conf->is_json)
+        fputs(buf_text(&remarks), stderr);
+    buf_fini(&remarks);
     records_fini(&rs);
     return st;
 }
@@ -172,13 +221,15 @@ static void mention_subdirectories(struct client *c)
 
 static enum status run(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
-    bool forgets = *conf->forget || conf->forgets_missing;
+    bool forgets = *conf->forget || conf->forgets_missing, is_failing;
     struct tree_version version;
     struct fleet f;
     enum status st;
 
-    if (conf->aborts)
+    if (conf->aborts) {
+        lock_warn_of_waiters(c, c->scope);
         return abort_rollout(conf, c, ret_error);
+    }
     if (conf->is_history)
         return print_history(conf, c, ret_error);
     if (conf->waits)
@@ -189,12 +240,17 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
     st = fleet_read(&f, c, c->scope, FLEET_EXACT, ret_error);
     if (st == ST_OK)
         st = forgets ? forget_hosts(conf, c, &f, ret_error) : print_hosts(conf, c, &f, &version, ret_error);
+    is_failing = st == ST_OK && has_failing_host(&f, &version);
     fleet_fini(&f);
     fflush(stdout);
     if (st != ST_OK || forgets || conf->is_json || conf->is_metrics)
         return st;
     mention_subdirectories(c);
-    return isatty(STDERR_FILENO) ? mention_records(c, ret_error) : ST_OK;
+    if (isatty(STDERR_FILENO))
+        st = mention_records(c, ret_error);
+    if (st == ST_OK && (is_failing || isatty(STDERR_FILENO)))
+        mention_edits(c);
+    return st;
 }
 
 static enum status run_rollout(struct command_call *call, struct error *ret_error)

@@ -1,0 +1,150 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/config/publish_checks.h"
+
+#include <stdio.h>
+
+#include "ctl/rollout/edit_text.h"
+#include "ctl/rollout/publication.h"
+#include "ctl/rollout/record_store.h"
+#include "ctl/rollout/record_text.h"
+#include "ctl/tree/git.h"
+#include "ctl/tree/note.h"
+#include "ctl/tree/path.h"
+#include "proto/signature_key.h"
+
+void publish_checks_fini(struct publish_checks *k)
+{
+    buf_fini(&k->named_edits);
+}
+
+/* ---- commits ---- */
+
+/* Returns the newest publication with a commit among the live one and those that it has replaced, or NULL. */
+static const struct record *find_last_commit(const struct records *rs)
+{
+    int64_t rev = rs->live_rev;
+
+    for (size_t i = rs->count; i--;) {
+        const struct record *r = &rs->list[i];
+        if (r->action != ACTION_PUBLISH || !r->rev || r->rev > rev || (r->rev < rev && r->undone_rev))
+            continue;
+        if (r->commit.len)
+            return r;
+        rev = r->before_rev ? r->before_rev : r->rev;
+    }
+    return NULL;
+}
+
+/* --ff-only has always accepted any commit if the live publication has none. */
+static enum status compare_commit(const struct publish_checks *k, const struct record *last, bool is_live, struct error *ret_error)
+{
+    enum git_ancestry ancestry = GIT_CONTAINS;
+    struct buf text = {0};
+    enum status st = git_find_ancestry(k->source, k->commit, last->commit, &ancestry, ret_error);
+
+    buf_printf(&text, "commit %.*s %s not contain the %s one, ", NOTE_COMMIT_DIGITS, k->commit, ancestry == GIT_SHALLOW ? "may" : "does",
+               is_live ? "live" : "last published");
+    record_describe(last, &text);
+    if (ancestry != GIT_CONTAINS && k->is_ff_only && is_live)
+        st = error_set(ret_error, ST_STALE, "--ff-only: %s; nothing was published. %s", buf_text(&text),
+                       ancestry == GIT_SHALLOW ? "This clone is shallow; run git fetch --unshallow" : "Fetch and merge that commit first");
+    else if (ancestry == GIT_LACKS || (ancestry == GIT_SHALLOW && k->is_ff_only))
+        fprintf(stderr, "raftctl: warning: %s, so publishing it discards that change; --ff-only %s\n", buf_text(&text),
+                is_live ? "refuses such a commit" : "does not refuse it, because the live publication has no commit");
+    buf_fini(&text);
+    return st;
+}
+
+static void warn_of_hotfix(const struct record *live, const struct record *last, const struct listing *current, const struct changes *ch)
+{
+    struct publication changed = {0};
+    struct buf text = {0};
+    size_t count = 0;
+
+    publication_of_changes(&changed, ch);
+    for (size_t i = current->first_file; i < current->keys.count; i++) {
+        const Mvccpb__KeyValue *kv = current->keys.list[i];
+        if (kv->mod_revision <= last->rev || !key_is_file(kv) || signature_is_key(key_of(kv)) || !publication_touches(&changed, key_of(kv)))
+            continue;
+        if (!count)
+            key_to_path(key_of(kv), &text);
+        count++;
+    }
+    if (count > 1)
+        buf_printf(&text, " and %zu more", count - 1);
+    buf_append_text(&text, " of ");
+    record_describe(live, &text);
+    if (count)
+        fprintf(stderr, "raftctl: warning: publishing overwrites %s, which was published without --git; commit that change to keep it\n",
+                buf_text(&text));
+    publication_fini(&changed);
+    buf_fini(&text);
+}
+
+enum status publish_check_commit(struct publish_checks *k, const struct listing *current, const struct changes *ch, struct error *ret_error)
+{
+    struct records rs;
+    enum status st = records_read(&rs, k->client, ch->directory, 0, ret_error);
+    const struct record *live = records_find_rev(&rs, rs.live_rev);
+    const struct record *last = live && live->commit.len ? live : find_last_commit(&rs);
+
+    if (rs.is_denied && k->is_ff_only)
+        st = error_set(ret_error, ST_PERMISSION_DENIED,
+                       "--ff-only: this user may not read the records; on etcd, add the grant under USERS in raftfs(8)");
+    if (st == ST_OK && live && last && live->rev != k->compared_rev) {
+        st = compare_commit(k, last, last == live, ret_error);
+        if (last != live)
+            warn_of_hotfix(live, last, current, ch);
+    }
+    k->compared_rev = rs.live_rev;
+    records_fini(&rs);
+    return st;
+}
+
+/* ---- edits ---- */
+
+static void keep_overwritten(struct edits *e, const struct changes *ch)
+{
+    struct publication changed = {0};
+    size_t kept = 0;
+
+    publication_of_changes(&changed, ch);
+    for (size_t i = 0; i < e->count; i++)
+        if (publication_touches(&changed, e->list[i].key))
+            e->list[kept++] = e->list[i];
+    e->count = kept;
+    publication_fini(&changed);
+}
+
+static void warn_of_edits(struct publish_checks *k, const struct edits *e)
+{
+    struct buf files = {0}, diff = {0};
+
+    edits_describe(e, EDITS_ALL, &files);
+    edits_append_diff(e, &diff);
+    if (!slice_equal(buf_slice(&files), buf_slice(&k->named_edits)))
+        fprintf(stderr,
+                "raftctl: warning: publishing overwrites the edits to %s; to keep them, add them to the source. To see them, run %s\n",
+                buf_text(&files), buf_text(&diff));
+    buf_fini(&k->named_edits);
+    k->named_edits = files;
+    buf_fini(&diff);
+}
+
+bool publish_check_edits(struct publish_checks *k, const struct listing *current, const struct changes *ch)
+{
+    struct edits e;
+    struct error why;
+    bool is_edited;
+
+    if (current->first_file == current->keys.count || edits_are_ruled_out(current, k->client, ch->directory))
+        return false;
+    if (edits_of_listing(&e, k->client, ch->directory, current, &why) != ST_OK)
+        fprintf(stderr, "raftctl: warning: cannot look for edits that publishing overwrites: %s\n", why.text);
+    is_edited = e.count && !e.unrecorded.count;
+    keep_overwritten(&e, ch);
+    if (is_edited && e.count)
+        warn_of_edits(k, &e);
+    edits_fini(&e);
+    return is_edited;
+}

@@ -1,0 +1,129 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/config/undo_edits.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "ctl/rollout/edit_text.h"
+#include "ctl/rollout/plan_store.h"
+#include "ctl/rollout/procedure.h"
+#include "ctl/rollout/record_text.h"
+
+#define ATTEMPTS_MAX 8 /* after conflicts with other writers */
+
+static enum status check_possible(const struct edits *e, const char *path, struct error *ret_error)
+{
+    struct buf advice = {0};
+
+    if (!e->base_count)
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "%s has no record of a live publication, so nothing was undone; find the edit with raftctl log, and run raftctl "
+                         "revert REVISION %s",
+                         path, path);
+    if ((e->has_recent || !e->has_old) && !e->unrecorded.count)
+        return ST_OK;
+    edits_advise(e, &advice);
+    error_set(ret_error, ST_STALE, "nothing was undone, because %s", buf_text(&advice));
+    buf_fini(&advice);
+    return ST_STALE;
+}
+
+static enum status explain(const struct revert_request *q, const char *path, struct client *c, struct buf *out, struct error *ret_error)
+{
+    struct records rs;
+    enum status st = records_read(&rs, c, q->base->published, q->edits->rev, ret_error);
+    const struct record *live = records_find_rev(&rs, rs.live_rev);
+
+    if (live) {
+        buf_append_text(out, "live: ");
+        record_describe(live, out);
+        buf_append_text(out, q->edits->count ? "\n" : ", which has no edits\n");
+    }
+    records_fini(&rs);
+    if (!q->edits->count)
+        return st;
+    buf_append_text(out, "discarded: the edits to ");
+    edits_describe(q->edits, EDITS_RECENT, out);
+    buf_append_byte(out, '\n');
+    if (!q->is_dry_run)
+        buf_printf(out, "to redo: raftctl revert --to %" PRId64 " %s\n", q->edits->rev, path);
+    return st;
+}
+
+static enum status add_warnings(const struct revert_request *q, struct client *c, struct buf *out, struct error *ret_error)
+{
+    struct buf directory = {0}, rollout = {0};
+    enum status st = q->base->edit_count ? plan_find_running(c, q->key, &directory, &rollout, ret_error) : ST_OK;
+
+    if (buf_len(&directory))
+        buf_printf(out, "raftctl: warning: %s; a change of its files stops that rollout\n", buf_text(&rollout));
+    if (q->edits->has_old) {
+        buf_append_text(out, "raftctl: warning: the edits that are older than the history stay; publish again to remove those to ");
+        edits_describe(q->edits, EDITS_OLD, out);
+        buf_append_byte(out, '\n');
+    }
+    if (q->rev != q->base->rev)
+        buf_printf(out,
+                   "note: revision %" PRId64 " has been compacted, so a deletion or a new mode from before revision %" PRId64 " stays\n",
+                   q->base->rev, q->rev);
+    buf_fini(&directory);
+    buf_fini(&rollout);
+    return st;
+}
+
+static enum status revert_base(struct revert_request q, bool is_last, const char *path, struct client *c, struct error *ret_error)
+{
+    struct buf explanation = {0}, warnings = {0};
+    enum status st;
+
+    q.key = q.base->prefix;
+    q.rev = q.base->files_rev;
+    st = add_warnings(&q, c, &warnings, ret_error);
+    if (st == ST_OK && is_last)
+        st = explain(&q, path, c, &explanation, ret_error);
+    q.explanation = buf_text(&explanation);
+    q.warnings = buf_text(&warnings);
+    if (st == ST_OK)
+        st = revert_run(&q, c, ret_error);
+    buf_fini(&explanation);
+    buf_fini(&warnings);
+    return st;
+}
+
+/* Each subdirectory that was published later takes a revision of its own. Without edits, an editor's file may still break a signature. */
+static enum status revert_bases(const struct revert_request *options, const struct edits *e, const char *path, struct client *c,
+                                struct error *ret_error)
+{
+    struct revert_request q = *options;
+    size_t last = e->base_count - 1;
+    enum status st = ST_OK;
+
+    while (last && !e->bases[last].edit_count)
+        last--;
+    q.edits = e;
+    q.waits &= e->base_count == 1;
+    for (size_t i = 0; st == ST_OK && i <= last; i++) {
+        q.base = &e->bases[i];
+        if (q.base->edit_count || i == last)
+            st = revert_base(q, i == last, path, c, ret_error);
+    }
+    if (st != ST_OK || q.waits || !options->waits || q.is_dry_run)
+        return st;
+    return rollout_wait(c, e->prefix, &(struct rollout_options){.waves.answer_ns = q.wait_timeout_ns, .is_revert = true}, ret_error);
+}
+
+enum status undo_edits(const struct revert_request *options, const char *path, struct client *c, struct error *ret_error)
+{
+    enum status st = ST_BUSY;
+
+    for (unsigned i = 0; st == ST_BUSY && i < ATTEMPTS_MAX; i++) {
+        struct edits e;
+        st = edits_read(&e, c, options->key, 0, ret_error);
+        if (st == ST_OK)
+            st = check_possible(&e, path, ret_error);
+        if (st == ST_OK)
+            st = revert_bases(options, &e, path, c, ret_error);
+        edits_fini(&e);
+    }
+    return st;
+}

@@ -1,0 +1,254 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Files are edited after their publication: what rollout, publish and undo say and do."""
+
+import re
+import subprocess
+
+import h2c
+import kv
+import programs
+import pytest
+import raftctl
+import servers
+from admin import Admin
+from conftest import CHECK, compact, once, paused, put, records, wait_soaking, wait_states
+from signatures import attempt
+from syncing import end_lease, fill, texts
+
+
+@pytest.fixture
+def stored(node, tmp_path):
+    return lambda: once(node, tmp_path / "copy") and texts(tmp_path / "copy")
+
+
+@pytest.fixture
+def warning(node, tmp_path):
+    """Publishes the files, and returns standard error."""
+
+    def run(files, *options, path="/app"):
+        done = attempt(node, "publish", fill(tmp_path / "source", files), path, *options)
+        assert done.returncode == 0, done
+        return done.stderr
+
+    return run
+
+
+def is_edited(node):
+    return any(row["edited"] for row in records(node))
+
+
+def delete_all(node):
+    node.call(kv.DELETE, h2c.field(1, "/app/") + h2c.field(2, "/app0"))
+
+
+def follow(node, message, verb):
+    """Runs the command at the end of a line of the message."""
+    (words,) = re.findall(rf"raftctl ({verb} [^;,\n]*)$", message, re.MULTILINE)
+    return raftctl.run(node, *words.split())
+
+
+EDITS = {
+    "content": lambda node: put(node, b"/app/limit", b"2"),
+    "new file": lambda node: put(node, b"/app/new", b""),
+    "new directory": lambda node: put(node, b"/app/new/", b""),
+    "link": lambda node: raftctl.run(node, "put", "/app/limit", "web", "--link"),
+    "deletion": lambda node: node.call(kv.DELETE, h2c.field(1, "/app/limit")),
+    "mode": lambda node: raftctl.run(node, "put", "/app/limit", "1", "--mode=0600"),
+}
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+@pytest.mark.parametrize("peer", [None, pytest.param("etcd-3.7.1", marks=pytest.mark.full)])
+def test_each_edit_is_seen_and_taken_back(raftd, tmp_path, peer, is_compacted):
+    source = fill(tmp_path / "source", {"limit": "1", "web/site": "1"})
+    with servers.Node(programs.peer(peer) if peer else raftd, tmp_path) as node:
+        live = raftctl.revision(raftctl.run(node, "publish", source, "/app"))
+        for kind, edit in EDITS.items():
+            if is_compacted:
+                compact(node)
+            edit(node)
+            assert "overwrites the edits to /app/" in attempt(node, "publish", source, "/app", "--dry-run").stderr, kind
+            assert "discarded: " in raftctl.run(node, "undo", "/app", "--edits", "--dry-run") and is_edited(node), kind
+            said = attempt(node, "rollout", "/app", "--history").stderr
+            assert "/app/" in follow(node, said, "diff") and f"live: revision {live} " in follow(node, said, "undo"), kind
+            assert not raftctl.run(node, "diff", source, "/app") and not is_edited(node), kind
+
+
+def test_reversed_edits_swap_files_and_markers_do_not_count(node, publish, warning):
+    assert "no record of a live publication" in raftctl.refusal(node, "undo", "/app", "--edits")
+    assert "give one of them" in raftctl.refusal(node, "undo", "/app", "--edits", "--force", status=2)
+    publish({"limit": "1", "web/site": "1"})
+    assert "nothing to change" in raftctl.run(node, "undo", "/app", "--edits")
+    for key, value in (b"limit", b"2"), (b"limit", b"1"), (b".limit.swp", b"x"), (b"web/", b""):
+        put(node, b"/app/" + key, value)
+    assert not is_edited(node) and not warning({"limit": "3"})
+
+
+def test_a_failed_rollout_is_no_edit(node, publish, start, warning, tmp_path):
+    publish({"limit": "1" * 100, "gone/file": "1"})
+    start(node, "a", CHECK)
+    wait_states(node, {"a": "applied"})
+    assert "rolled back" in attempt(node, "publish", fill(tmp_path / "bad", {"limit": "broken", "new/file": ""}), "/app", "--wait").stderr
+    assert not is_edited(node)
+    compact(node)
+    assert not is_edited(node) and not warning({"limit": "2"})
+
+
+def test_scripts_learn_of_an_edit_only_if_a_host_fails(node, publish, start):
+    publish({"limit": "1"})
+    start(node, "a", CHECK)
+    put(node, b"/app/limit", b"2")
+    wait_states(node, {"a": "applied"})
+    assert not attempt(node, "rollout", "/app").stderr
+    assert "edited since its publication: /app/limit" in raftctl.remarks(node, "rollout", "/app")
+    put(node, b"/app/limit", b"broken")
+    wait_states(node, {"a": "rejected"})
+    assert raftctl.refusal(node, "undo", "/app").endswith("raftctl undo /app/ --edits")
+    said = follow(node, attempt(node, "rollout", "/app").stderr, "undo")
+    wait_states(node, {"a": "applied"})
+    assert follow(node, said, "revert") and raftctl.run(node, "get", "/app/limit") == "broken"
+
+
+def test_users_with_one_prefix_see_the_author(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        for name, *rights in ("root", "--admin"), ("ci", "/app"), ("ann", "/app"), ("host", "/app", "--read-only"):
+            Admin(node)("user", "add", name, *rights, stdin=b"pw")
+        node.call("/etcdserverpb.Auth/AuthEnable")
+        words = "publish", fill(tmp_path / "source", {"limit": "1"}), "/app", "--user=ci:pw"
+        raftctl.run(node, *words)
+        raftctl.run(node, "put", "/app/limit", "2", "--user=ann:pw")
+        for command in words, ("undo", "/app", "--user=ci:pw"), ("rollout", "/app", "--history", "--user=host:pw"):
+            assert "/app/limit (user ann)" in attempt(node, *command).stderr
+        assert "permission denied" in raftctl.refusal(node, "undo", "/app", "--edits", "--user=host:pw")
+        assert "1 change undone" in raftctl.run(node, "undo", "/app", "--edits", "--user=ann:pw")
+
+
+def test_a_source_that_has_caught_up_ends_the_state(node, publish, warning, stored):
+    publish({"limit": "1"})
+    put(node, b"/app/limit", b"2")
+    assert not warning({"limit": "2", "other": "1"}, "--dry-run") and not warning({"limit": "2"}, "--dry-run") and is_edited(node)
+    for _ in range(2):
+        assert not warning({"limit": "2"}, "--confirm=1h") and not is_edited(node) and len(records(node)) == 2
+    assert raftctl.run(node, "undo", "/app", "--edits") and stored() == {"limit": "2"}
+    assert raftctl.run(node, "undo", "/app") and stored() == {"limit": "1"}
+
+
+def test_an_edit_that_is_older_than_the_history(node, publish, warning, tmp_path):
+    publish({"limit": "1"})
+    put(node, b"/app/limit", b"hotfix")
+    compact(node)
+    assert is_edited(node) and "have been compacted" in raftctl.refusal(node, "undo", "/app", "--edits")
+    put(node, b"/app/limit", b"typo")
+    assert "older than the history stay" in attempt(node, "undo", "/app", "--edits").stderr
+    assert "hotfix" in follow(node, warning({"limit": "1"}).replace("SOURCE_DIR", str(tmp_path / "source")), "diff")
+
+
+def test_the_history_may_begin_with_an_undone_publication(node, publish, stored):
+    publish({"limit": "1"})
+    bad = publish({"limit": "2"})
+    raftctl.run(node, "undo", "/app")
+    node.call(kv.COMPACT, h2c.field(1, bad))
+    assert not is_edited(node)
+    put(node, b"/app/limit", b"3")
+    assert raftctl.run(node, "undo", "/app", "--edits") and stored() == {"limit": "1"}
+
+
+def test_publications_of_parents_and_subdirectories_are_no_edits(node, publish, stored):
+    publish({"limit": "1"})
+    publish({"app/limit": "2", "app/db/tables": "2", "app/web/site": "2"}, path="/")
+    publish({"site": "3"}, path="/app/web")
+    published = stored()
+    assert not is_edited(node)
+    for name in published:
+        put(node, f"/app/{name}".encode(), b"x")
+    raftctl.run(node, "undo", "/app/db", "--edits")
+    assert stored() == {"limit": "x", "db/tables": "2", "web/site": "x"}
+    raftctl.run(node, "undo", "/app", "--edits")
+    assert stored() == published and not is_edited(node) and any(row["live"] for row in records(node, path="/app/web"))
+
+
+def test_hidden_publications_of_0_6_0_are_not_taken_back(node, publish, warning, tmp_path):
+    publish({"limit": "1"})
+    words = raftctl.command(node, "publish", fill(tmp_path / "old", {"limit": "2"}), "/app")[1:]
+    subprocess.run([programs.peer("raftctl-8b91541"), *words], check=True)
+    raftctl.run(node, "put", "/app/new", "")
+    assert "without a record" in raftctl.refusal(node, "undo", "/app", "--edits") and not warning({"limit": "3", "new": ""})
+
+
+@pytest.mark.parametrize(("count", "text", "verb"), [(1, "edit", "undo"), (2, "old", "revert")])
+def test_a_plain_undo_leads_to_the_clean_publication(node, publish, stored, count, text, verb):
+    publish({"limit": "old"})
+    publish({"limit": "good"})
+    put(node, b"/app/limit", b"edit")
+    publish({"limit": "bad"})
+    *_, last = (attempt(node, "undo", "/app") for _ in range(count))
+    assert last.returncode == 0 and stored() == {"limit": text}
+    assert follow(node, last.stderr, verb) and stored() == {"limit": "good"} and not is_edited(node)
+
+
+@pytest.mark.parametrize("is_compacted", [False, True])
+def test_undo_passes_over_a_removal(node, publish, stored, is_compacted):
+    publish({"limit": "good"})
+    if is_compacted:
+        compact(node)
+    delete_all(node)
+    publish({"limit": "bad"})
+    assert raftctl.run(node, "undo", "/app") and stored() == {"limit": "good"}
+
+
+def test_a_publisher_still_rolls_back_after_its_edits_were_taken_back(node, publish, start, begin, tmp_path, stored):
+    publish({"a": "1", "b": "1"})
+    host = start(node, "a")
+    wait_states(node, {"a": "applied"})
+    with paused(host):
+        publisher = begin("publish", fill(tmp_path / "next", {"a": "2", "b": "2"}), "/app", "--wait")
+        publisher.stdout.readline()
+        put(node, b"/app/a", b"x")
+        put(node, b"/app/b", b"2")
+        raftctl.run(node, "undo", "/app", "--edits")
+        publisher.terminate()
+        assert "undone" in publisher.stdout.readline()
+    assert stored() == {"a": "1", "b": "1"}
+
+
+def test_a_hotfix_without_a_commit_hides_no_stale_commit(node, publish, tmp_path):
+    def git(*words):
+        subprocess.run(["git", "-C", source, "-c", "user.name=n", "-c", "user.email=n@example.com", *words], check=True)
+
+    source = fill(tmp_path / "git", {})
+    git("init", "-q")
+    for text in "12":
+        (source / "limit").write_text(text)
+        git("add", ".")
+        git("commit", "-qm", text)
+    raftctl.run(node, "publish", source, "/app", "--git=HEAD")
+    publish({"limit": "hotfix"})
+    for ref in "HEAD", "HEAD~":
+        done = attempt(node, "publish", source, "/app", f"--git={ref}", "--ff-only", "--dry-run")
+        assert done.returncode == 0 and "overwrites /app/limit of revision" in done.stderr
+        assert ("does not contain the last published one" in done.stderr) == (ref == "HEAD~")
+
+
+def test_a_missing_host_calls_for_no_second_undo(node, publish, start):
+    publish({"limit": "1"})
+    publish({"limit": "2"})
+    _, down = start(node, "a"), start(node, "b")
+    wait_states(node, dict.fromkeys("ab", "applied"))
+    down.close()
+    with node.channel() as channel:
+        end_lease(channel, "/app", "b")
+    done = attempt(node, "undo", "/app", "--wait")
+    assert done.returncode == 1 and "needs no further undo" in done.stderr and "stays published" not in done.stderr
+
+
+@pytest.mark.parametrize(("path", "name", "words"), [("/app", "limit", ["undo"]), ("/", "app/limit", ["rollout", "--abort"])])
+def test_the_job_that_waits_for_its_turn_is_named(node, publish, start, begin, tmp_path, path, name, words):
+    publish({"limit": "1"})
+    start(node, "a")
+    wait_states(node, {"a": "applied"})
+    wait_soaking(begin("publish", fill(tmp_path / "first", {"limit": "2"}), "/app", "--waves=1", "--soak=1d"))
+    job = begin("publish", fill(tmp_path / "next", {name: "2", "more": "1"}), path, "--waves=1", "--soak=1d", "--message=Next job")
+    assert "waiting for its turn" in job.stderr.readline()
+    assert re.search(r"is waiting to roll out .*\(Next job\)", attempt(node, *words, "/app").stderr)
+    wait_soaking(job)
+    assert not attempt(node, *words, path).stderr
