@@ -53,7 +53,7 @@ class Bench:
         return self._random.randbytes(self.size // 2).hex()
 
     def change_all(self):
-        syncing.fill(self.source, {f"d{i // FILES_PER_DIRECTORY}/f{i}": self.text() for i in range(self.count)})
+        syncing.fill(self.source, {f"d{i // FILES_PER_DIRECTORY}/f{i % FILES_PER_DIRECTORY}": self.text() for i in range(self.count)})
 
     def change_one(self):
         (self.source / "d0/f0").write_text(self.text())
