@@ -208,7 +208,7 @@ bool signer_line_find_principal(const struct signer_line *l, const struct sshsig
             name = slice_cut_at(&rest, ',');
         else if (!sshsig_next_principal(&rest, &name))
             break;
-        if (name.len && !memchr(name.data, 0, name.len) && list_matches(l->principals, name)) {
+        if (name.len && list_matches(l->principals, name) && !memchr(name.data, 0, name.len)) {
             *ret_principal = name;
             return true;
         }
