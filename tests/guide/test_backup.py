@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """doc/guide/backup.md: the runbook recovers from a full disk, corruption, a lost quorum and the loss of all data."""
 
+import shlex
 import json
 import shutil
 
@@ -283,7 +284,8 @@ def test_installing_over_kept_settings_starts_the_renewal(machines):
     a = machines["a"]
     a.run("mkdir -p /run/systemd/system recorders\nprintf '#!/bin/sh\\necho \"$*\" >>~/calls\\n' >recorders/systemctl")
     a.run("chmod +x recorders/systemctl\ncp recorders/{systemctl,deb-systemd-invoke}")
-    configure = f"PATH=~/recorders:$PATH sh {pages.SOURCE}/debian/raftfs.postinst configure\ncat calls"
+    script = shlex.quote((pages.SOURCE / "debian/raftfs.postinst").read_text())  # a machine does not see a clone below /srv or /mnt
+    configure = f"PATH=~/recorders:$PATH sh -c {script} postinst configure\ncat calls"
     assert "raftfs-" not in a.run(configure)
     calls = a.run(f"install -D /dev/null /etc/systemd/system/mnt-raftfs.mount.d/cluster.conf\n{configure}")
     for unit in "raftfs-renew", "raftfs-signer":

@@ -11,6 +11,7 @@ from walkthrough import install, refusal, voters, wait_for
 
 AS_USER = "setpriv --reuid={0} --regid={0} --clear-groups".format
 SERVICES = ["raftd", "raftfs-signer", "raftfs-renew", "mnt-raftfs.mount", "raftfs-sync@app"]
+RESTART = shlex.join(["sh", "-c", (pages.SOURCE / "etc/raftd-restart").read_text()])  # a machine may not see the clone
 SYNC = """mkdir -p /etc/raftfs/sync
 printf 'SYNC_PATH=/app\\nSYNC_DIR=/srv/app\\n' >/etc/raftfs/sync/app.env
 raftctl service enable raftfs-sync@app"""
@@ -123,7 +124,7 @@ def test_the_status_of_a_service_fails_unless_it_is_active(first):
     first.run("raftctl service status raftd\nraftctl service stop raftd\nraftctl service status")
     for name in "raftd", "raftfs-sync@none":
         assert refusal(first, f"raftctl service status {name}", status=3).split()[:2] == [name, "inactive"]
-    assert "raftd is not running" in first.run(f"sh {shlex.quote(str(pages.SOURCE / 'etc/raftd-restart'))}")
+    assert "raftd is not running" in first.run(RESTART)
     first.run("echo broken >/etc/default/raftd\nraftctl service start raftd  # fails")
     assert " activating " in refusal(first, "raftctl service status raftd", status=3)
     assert refusal(first, "raftctl service check", status=3).split()[:3] == ["raftd", "activating", "enabled"]
@@ -260,6 +261,6 @@ def test_a_member_moves_and_restarts_in_turn(first):
     first.run("ip address add 10.0.0.5/24 dev eth0\nraftctl member move 10.0.0.5")
     assert "10.0.0.5" in first.run("raftctl member list")
     before = await_active(first)
-    assert "raftd is ready" in first.run(f"sh {shlex.quote(str(pages.SOURCE / 'etc/raftd-restart'))}")
+    assert "raftd is ready" in first.run(RESTART)
     await_active(first, unlike=[before["raftd"]])
     assert_works(first, 1)

@@ -47,7 +47,7 @@ DEPENDENT_OPTIONS = {"wait-timeout", "interval", "soak", "canary", "max-failed",
 # Values for the options of raftctl that have no default and reject an empty value. They change what a command does, so they are only parsed.
 PARSED_VALUES = {"lifetime": "24h", "days": "1", "exclude-from": "/dev/null", "git": "HEAD", "max-delete": "20%", "waves": "1,100%"}
 PARSED_VALUES |= {"uses": "2", "sign": "/dev/null", "allowed-signers": "/dev/null", "to": "2", "chmod": "go-w", "state-dir": "/state"}
-PARSED_VALUES |= {"install": "name", "index": "1", "term": "1"}
+PARSED_VALUES |= {"install": "name", "uninstall": "name", "index": "1", "term": "1"}
 
 each_release = pytest.mark.parametrize("release", [releases.DIRECTORY / name for name in releases.ALL], ids=releases.ALL)
 CONNECTIONS = [("flags", "password"), ("flags", "token"), ("environment", "password")]

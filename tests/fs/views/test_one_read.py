@@ -15,6 +15,7 @@ from conftest import read, rounds, sh, write
 from test_list import counting
 
 FILES = 300
+LS = "ls -s" if b"llistxattr" in read(shutil.which("ls")) else "ls -l"  # raftfs(8): listxattr is a read of its own
 
 
 @pytest.fixture
@@ -40,7 +41,7 @@ def test_ls_needs_few_requests(store, mount_on, keys, clock):
 
     if "etcd" in store[0].program:
         sh("ls -l .linearizable/d", cwd=mount.path)  # etcd lists no sizes, so the first ls looks up many names one by one
-    assert calls("ls -l .linearizable/d") < 30
+    assert calls(f"{LS} .linearizable/d") < 30
     if "etcd" not in store[0].program:  # etcd reports sizes only by sending the values, on request
         assert calls("find .linearizable/d -size -9") < 30
 
