@@ -31,6 +31,7 @@ ROUNDS_ASKED = int(os.environ.get("RAFTFS_ROUNDS", "0"))
 
 # During vfork, Python 3.11.2 holds the GIL. A child that enters a mount would wait for ever for a thread of the test, such as a gateway.
 subprocess._USE_VFORK = False
+subprocess._USE_POSIX_SPAWN = False  # Python 3.13 prefers it, and holds the GIL there too
 
 _prefixes = itertools.count()
 
