@@ -222,6 +222,8 @@ def use_online_commands(ctl, node, directory):
     assert len(ctl("log", "/app/limit").splitlines()) == 2
     assert re.fullmatch(rf"{second} +\S+ +user root +change +/app/limit\n", ctl("log", "/app/limit", limit=1))
     assert ctl("revert", second, "/app", dry_run="true") == "change  /app/limit\n"
+    if "undo" in ctl.options:
+        assert "/app/limit" in ctl("undo", "/app", dry_run="true")
     kv.put(node, b"/app/limit", b"3")
     ctl("revert", second, "/app", force="true")
     assert kv.get(node, b"/app/limit") == b"1"
@@ -248,6 +250,8 @@ def use_admin_commands(ctl, node):
     assert node.name in ctl("status") and node.name in ctl("member list")
     ctl("user add", "reader", "/app", read_only="true", no_password="true")
     assert "reader" in ctl("user list")
+    if "user revoke" in ctl.options:
+        ctl("user revoke", "reader", "/app")
     ctl("user remove", "reader")
     if "user clean" in ctl.options:
         ctl("user clean", "reader")
