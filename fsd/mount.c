@@ -57,8 +57,6 @@
 #define REQUESTS_PER_ROUND 64
 #define LOOK_NS 30000 /* for the next request */
 #define LOOK_REST 64  /* requests */
-#define LOOK_MISS_COST 4u /* successful polls that make up for one that found nothing */
-#define LOOK_DEBT_MAX (3 * LOOK_MISS_COST)
 #define END_NS_MAX (30 * NS_PER_S) /* for the last commits, unless they make progress: service managers kill after 90 s */
 
 struct mount {
@@ -104,11 +102,11 @@ static const struct subscriber *const subscribers[] = {
 
 /*
  * Who calls again and again sends the next request within microseconds. Looking for it as long saves going to sleep and being woken, which takes
- * longer than most answers. Not while the store is to answer; and not for a while if it often finds nothing, as on one core.
+ * longer than most answers. Not while the store is to answer; and if it was in vain, not for a while.
  */
 static int receive(struct fs *fs, struct fuse_buf *request, bool served)
 {
-    static unsigned rest, debt;
+    static unsigned rest;
     int n = fuse_session_receive_buf(fs->session, request);
     int64_t end;
 
@@ -118,11 +116,7 @@ static int receive(struct fs *fs, struct fuse_buf *request, bool served)
     end = clock_monotonic_ns() + LOOK_NS;
     while (n == -EAGAIN && clock_monotonic_ns() < end)
         n = fuse_session_receive_buf(fs->session, request);
-    if (n != -EAGAIN)
-        debt -= debt > 0;
-    else if (debt < LOOK_DEBT_MAX)
-        debt += LOOK_MISS_COST;
-    else
+    if (n == -EAGAIN)
         rest = LOOK_REST;
     return n;
 }
