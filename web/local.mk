@@ -10,7 +10,8 @@ nodist_libweb_a_SOURCES = web/page_files.c
 web_static = \
 	web/static/activity.js web/static/api.js web/static/app.js web/static/base.css web/static/bytes.js web/static/catalog.js \
 	web/static/change_set.js web/static/changes.js web/static/cluster.js web/static/diff.js web/static/directory.js \
-	web/static/dom.js web/static/file_diffs.js web/static/format.js web/static/help.js web/static/history.js web/static/holders.js \
+	web/static/dom.js web/static/editor_files.js web/static/edits.js web/static/edits_view.js \
+	web/static/file_diffs.js web/static/format.js web/static/help.js web/static/history.js web/static/holders.js \
 	web/static/icon.svg web/static/index.html web/static/key.js web/static/keys.js web/static/ledger.js web/static/ledger_store.js \
 	web/static/login.js web/static/markdown.js web/static/monitor.js web/static/plot.js web/static/problems.js \
 	web/static/publication.js web/static/ranges.js web/static/records.js web/static/rollouts.js web/static/route.js \

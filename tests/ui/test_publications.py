@@ -34,7 +34,8 @@ def check_history(browser, deployment, path):
     expected = []
     for record in deployment.history(path):
         is_undone = bool(record["undone"]) and record["outcome"] != "rolled-back"
-        expected += [record["outcome"].replace("-", " "), *["live"] * record["live"], *["undone"] * is_undone]
+        label = record["action"] if record["outcome"] == "published" and record["action"] != "publish" else record["outcome"]
+        expected += [label.replace("-", " "), *["live"] * record["live"], *["undone"] * is_undone]
         expected.append(str(record["revision"] or "–"))
     browser.open(page(deployment.node, f"#/service?dir={urllib.parse.quote(path)}"))
     browser.wait_texts("#publications :is(.badge, [data-label=Revision])", expected)

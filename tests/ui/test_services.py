@@ -5,6 +5,7 @@ import json
 import os
 
 import pytest
+import raftctl
 import servers
 import web
 from conftest import grant, page, put
@@ -71,11 +72,13 @@ def test_waves_count_down_by_the_clock_of_the_cluster(browser, node, deployment,
     with browser.preloading(WRONG_CLOCK):
         browser.open(page(node, "#/services"))
     browser.wait_text(".waves", "wave 1 of 2", "1 of 2 hosts, soaking", "<b>new</b>")
+    put(node, "/app/.conf.swp", "an open editor ends no waves")
     for _ in range(3):
         left = browser.text(".countdown")
         browser.wait("the countdown runs", lambda left=left: "40:00" < browser.text(".countdown") < left < "51:00")
     browser.click("#services a")
     browser.wait_texts("#hosts td:nth-child(-n+3)", ["a", "candidate", "ok", "b", "applied", "ok"])
+    browser.wait_text(".waves", "wave 1 of 2")
     (tmp_path / "a.ill").touch()
     browser.wait_texts("#hosts td:nth-child(-n+3)", ["a", "unhealthy", "failing", "b", "applied", "ok"])
     browser.wait_texts(".waves", [])
@@ -98,3 +101,34 @@ def test_a_check_of_a_parents_candidate_changes_no_state(browser, node, deployme
     assert publisher.wait(servers.PATIENCE_SECONDS) == 1
     browser.wait_texts(".waves", [])
     assert "would reject" not in browser.text("#hosts")
+
+
+def test_an_edit_is_shown_with_its_author_and_its_diff_until_it_is_reversed(browser, node, deployment):
+    deployment.publish("/app", {"conf": "port 80\nworkers 4\n", "gone": "bye\n"}, "--message=Start")
+    deployment.host("/app", "web", f"--check=grep -q workers conf || {{ echo {'a long preamble, ' * 12} the cause; false; }}")
+    raftctl.run(node, "put", "/app/conf", "port 80\nwrokers 4\n")
+    raftctl.run(node, "rm", "/app/gone")
+    browser.open(page(node, "#/services"))
+    browser.wait_text("#services", "edited", "the cause")
+    assert browser.run("return [...document.querySelectorAll('#services small')].every(each => each.scrollHeight <= each.clientHeight)")
+    browser.click("#services a", "edited")
+    browser.wait_texts("#edits :is(.removed, .added) .line", ["workers 4", "wrokers 4", "bye"])
+    assert browser.texts("#edits .author bdi") == ["127.0.0.1"] * 2 and browser.text("#edits .command") == "raftctl undo /app --edits"
+    browser.click("#publications a")
+    browser.wait_text("#undo", "raftctl undo /app --edits")
+    browser.go("#/service?dir=/app/")
+    put(node, "/app/conf", "port 80\nworkers 4\n")
+    browser.wait_texts("#edits .file .badge", ["deleted"])
+    put(node, "/app/gone", "bye\n")
+    browser.wait_texts("#edits .card", [])
+
+
+def test_a_missing_host_that_lacks_the_live_version_is_a_warning(browser, node, deployment):
+    deployment.publish("/app", {"conf": "1"})
+    deployment.host("/app", "running")
+    put(node, "rollout:/app//dead", json.dumps(deployment.report("/app", "running")))
+    browser.open(page(node, "#/services"))
+    browser.wait_texts(ROWS, ["/app/", "Healthy", "1 missing 1 applied"])
+    deployment.publish("/app", {"conf": "2"})
+    browser.wait_texts(ROWS, ["/app/", "Degraded", "1 missing 1 applied"])
+    browser.wait_text("#health", "Degraded")

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: Apache-2.0
-// Follows the services. A service is a directory that was published or has hosts, as {directory, verdict, ledger, source, origin}:
+// Follows the services. A service is a directory that was published or has hosts, as {directory, verdict, ledger, source, origin, edits}:
 // - `verdict` is raftd's DirectoryReport (proto/report.proto), if the directory has hosts. The page never judges a host itself.
 // - `ledger` is the result of readLedger, once it has arrived, and if the viewer may read the directory.
 // - `source` is the ledger with the newest record, among those of the directory and its parents.
 // - `origin` is the one of those ledgers whose live publication has the directory's files, with the highest `last` of them all.
+// - `edits` is the result of readEdits, or {error}, once it has arrived.
 import { fromBase64 } from "./bytes.js";
+import { readEdits } from "./edits.js";
 import { entryAt } from "./ledger.js";
 import { readLedger } from "./ledger_store.js";
 import { monitor, onReport } from "./monitor.js";
@@ -19,6 +21,7 @@ const TICK_MILLISECONDS = 1000;
 const STAGED_KEYS_MAX = 50_000;
 const LEDGERS_MAX = 1000;
 const READERS = 4;
+const EDITS_MILLISECONDS = 30_000; // between the checks of a listed directory without hosts, whose changes are in no report
 
 const verdicts = () => new Map((monitor.report?.directories ?? []).map((verdict) => [fromBase64(verdict.prefix), verdict]));
 const newestId = (ledger) => Number(ledger.entries.at(-1).id);
@@ -51,8 +54,11 @@ export class Catalog {
   error = null;
   isLoaded = false;
   isPartial = false;
+  #followEdits = null;
   #ledgers = new Map();
+  #edits = new Map();
   #polled = null;
+  #revision = null; // of the ledgers
 
   // Calls `render` after each change, and every second for the countdowns. With `focus`, it reads only at, above and below that directory.
   constructor(focus, render, signal) {
@@ -73,6 +79,24 @@ export class Catalog {
     const state = `${revision} ${Array.from(verdicts().values(), (verdict) => verdict.revision)} ${JSON.stringify(viewer.ranges)}`;
     if (state !== this.#polled) await this.#readLedgers(revision);
     [this.#polled, this.isLoaded, this.error] = [state, true, null];
+    this.#revision = revision;
+    this.#followEdits ??= repeat(this.signal, TICK_MILLISECONDS, this.#readEdits.bind(this), (error) => (this.error = error));
+  }
+
+  // It runs beside the polls, because a comparison can take long.
+  async #readEdits() {
+    const [revision, all, known] = [this.#revision, this.ledgers(), verdicts()];
+    for (const { directory } of all.filter((ledger) => !this.focus || ledger.directory === this.focus)) {
+      const ledgers = all.filter((other) => other.directory.startsWith(directory) || directory.startsWith(other.directory));
+      const fingerprint = ledgers.map((ledger) => `${ledger.fingerprint} ${ledger.live}`).join();
+      const last = this.#edits.get(directory);
+      const mayBeStale = last?.edits.error || (!known.has(directory) && last?.revision !== revision);
+      if (last?.fingerprint === fingerprint && !(mayBeStale && performance.now() - last.time > EDITS_MILLISECONDS)) continue;
+      if (ledgers.some((ledger) => ledger.readAt > revision)) continue; // a poll is under way
+      const edits = await readEdits(directory, ledgers, revision, last?.edits, this.signal).catch((error) => ({ error }));
+      this.#edits.set(directory, { edits, fingerprint, revision, time: performance.now() });
+    }
+    if (this.focus) this.renderSoon();
   }
 
   async #readLedgers(revision) {
@@ -86,7 +110,7 @@ export class Catalog {
       for (let directory; (directory = queue.shift());) {
         const changed = this.focus ? null : parseRevision(known.get(directory)?.revision);
         const ledger = await readLedger(directory, revision, changed, this.signal);
-        this.#ledgers.set(directory, { ...ledger, fingerprint: fingerprints.get(directory) });
+        this.#ledgers.set(directory, { ...ledger, readAt: revision, fingerprint: fingerprints.get(directory) });
       }
     };
     for (const directory of this.#ledgers.keys()) if (!wanted.includes(directory)) this.#ledgers.delete(directory);
@@ -99,7 +123,8 @@ export class Catalog {
     const ledgers = pathsTo(directory).map((path) => this.#ledgers.get(path));
     const recorded = ledgers.filter((ledger) => ledger?.entries.length);
     const [source] = recorded.toSorted((a, b) => newestId(b) - newestId(a));
-    return { directory, verdict: known.get(directory), ledger: ledgers.at(-1), source, origin: originOf(recorded) };
+    const edits = ledgers.at(-1) && this.#edits.get(directory)?.edits;
+    return { directory, verdict: known.get(directory), ledger: ledgers.at(-1), source, origin: originOf(recorded), edits };
   }
 
   ledgers() {

@@ -14,7 +14,7 @@ const KEYS_MAX = 200_000;
 const CHUNKS_MAX = 256; // 64 MiB
 
 // Returns the records of the files and of their attributes, by key.
-async function readTree(directory, revision, signal) {
+export async function readTree(directory, revision, signal) {
   const options = { revision: String(revision), attributes: true };
   const parts = await Promise.all([
     readMany([prefixRange(directory)], KEYS_MAX, signal, { ...options, keys_only: true }),
@@ -37,12 +37,13 @@ function fileOf(tree, key) {
   return record ? { ...record, mode } : null;
 }
 
-function compare(directory, oldTree, newTree) {
+// The result also has the unchanged files whose old record `includes` accepts.
+export function compareTrees(directory, oldTree, newTree, includes) {
   const keys = [...new Set([...oldTree.keys(), ...newTree.keys()])].filter((key) => key.startsWith(directory)).sort();
   const files = keys.flatMap((key) => {
     const [before, after] = [fileOf(oldTree, key), fileOf(newTree, key)];
     const isWritten = before?.revision !== after?.revision;
-    return isWritten || before.mode !== after.mode ? { key, before, after, isWritten } : [];
+    return isWritten || before.mode !== after.mode || includes?.(before) ? { key, before, after, isWritten } : [];
   });
   return { files, isFirst: !keys.some((key) => oldTree.has(key) && !isMarker(oldTree.get(key))) };
 }
@@ -50,7 +51,7 @@ function compare(directory, oldTree, newTree) {
 export async function readRevisionChanges(directory, revision, signal) {
   const base = revision > 1n ? revision - 1n : revision; // revision 0 would mean the current one
   const trees = await Promise.all([base, revision].map((each) => readTree(directory, each, signal)));
-  return { ...compare(directory, ...trees), base, revision };
+  return { ...compareTrees(directory, ...trees), base, revision };
 }
 
 // Returns the plan, and a revision at which it exists. A publisher writes it after its record, and before it releases its lock.
@@ -85,5 +86,5 @@ export async function readCandidateChanges(directory, id, isInWaves, signal) {
     if (isDeleted) newTree.delete(key);
     else newTree.set(key, { key, value, size: value.length, revision, createRevision: oldTree.get(key)?.createRevision ?? revision });
   }
-  return { ...compare(directory, oldTree, newTree), base, revision: null };
+  return { ...compareTrees(directory, oldTree, newTree), base, revision: null };
 }

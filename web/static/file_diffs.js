@@ -32,7 +32,7 @@ async function readContentView(file, { base, revision }, signal) {
   return values.every(looksLikeText) ? diffView(...values, false) : summary("Binary");
 }
 
-function heading(file, directory, { base, revision }) {
+function heading(file, directory, { base, revision }, details) {
   const { key, before, after } = file;
   const [tone, change] = before && after ? ["notice", "changed"] : after ? ["ok", "created"] : ["critical", "deleted"];
   const modes = [...new Set(sidesOf(file).map((side) => side.mode))];
@@ -44,10 +44,12 @@ function heading(file, directory, { base, revision }) {
     badge(tone, change),
     hasLink ? h("a", { href: keyLink(key, { base, rev: revision }) }, label) : label,
     (modes.length > 1 || modes[0] !== "0644") && muted(modes.join(" → ")),
+    details,
   );
 }
 
-export function fileDiffsCard(directory, changes, signal) {
+// `intro` precedes the files, and `describe` reads more details for the heading of one.
+export function fileDiffsCard(directory, changes, signal, { title = "Changes", intro, describe } = {}) {
   const files = changes.files.filter((file) => !file.key.endsWith(SIGNATURE));
   const list = h("div");
   const end = h("div");
@@ -58,7 +60,8 @@ export function fileDiffsCard(directory, changes, signal) {
     try {
       let bytes = 0;
       for (const file of files.slice(list.childElementCount, list.childElementCount + BATCH_FILES)) {
-        list.append(h("div", { class: "file" }, heading(file, directory, changes), await readContentView(file, changes, signal)));
+        const head = heading(file, directory, changes, await describe?.(file));
+        list.append(h("div", { class: "file" }, head, await readContentView(file, changes, signal)));
         if (sizeOf(file) <= FILE_BYTES_MAX && (bytes += sizeOf(file)) > BATCH_BYTES) break;
       }
     } catch (error) {
@@ -71,5 +74,5 @@ export function fileDiffsCard(directory, changes, signal) {
 
   showMore();
   const signature = files.length < changes.files.length && " and the signature";
-  return card("Changes", muted(formatCount(files.length, "file"), signature), list, end);
+  return card(title, muted(formatCount(files.length, "file"), signature), intro, list, end);
 }

@@ -41,6 +41,7 @@ function entryOf(line, stored) {
 
 // `stored` is the key of the records, if it exists.
 export function ledgerOf(stored = { value: "", revision: 0n }) {
+  if (stored.lease === 0n) return { entries: [], live: 0n, last: stored.revision }; // a mirror has copied another cluster's records
   const [head, ...lines] = stored.value.split("\n", ENTRIES_MAX + 1);
   const { live, last } = fieldsOf(head);
   const entries = lines.map((line) => entryOf(line, stored)).filter((entry) => entry.id);
@@ -74,6 +75,12 @@ export function adoptNote(ledger, stamp, note) {
   } else if (undone <= ledger.live) {
     returnTo(ledger, entryAt(ledger, undone)?.before ?? 0n, stamp.revision);
   }
+}
+
+// Returns the version of the tree that a plan was made for, or null if the files of an editor end that plan, as before release 0.8.0.
+export function plannedVersionOf(planValue) {
+  const { tree, changed, keys } = fieldsOf(planValue);
+  return tree ? { changed: BigInt(whole(changed)), keys: BigInt(whole(keys)) } : null;
 }
 
 // Returns the waves that the values of the plan and progress keys describe, or null if a change of the tree has ended them.

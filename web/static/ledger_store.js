@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: Apache-2.0
 // Reads the ledger of a directory (ledger.js), and completes it as raftctl rollout --history does.
-import { adoptNote, entryAt, ledgerOf, returnTo, wavesOf } from "./ledger.js";
+import { compareTrees, readTree } from "./change_set.js";
+import { isEditorFile } from "./editor_files.js";
+import { adoptNote, entryAt, ledgerOf, plannedVersionOf, returnTo, wavesOf } from "./ledger.js";
 import { keyRange, prefixRange } from "./ranges.js";
 import { PARTS, PENDING, attributeRangesBelow, attributesKeyOf, noteOf, stagingKeyOf, stampKeyOf } from "./records.js";
 import { readKey, readMany, readPage, readVersion } from "./store.js";
 
 const WRITES_EXAMINED = 5000;
 
-function treeRanges(directory) {
+export function treeRanges(directory) {
   const own = [attributesKeyOf(directory), stampKeyOf(directory)].map(keyRange);
   return [prefixRange(directory), ...attributeRangesBelow(directory), ...own];
 }
@@ -32,6 +34,21 @@ async function settleDeadline(ledger, entry, revision, signal) {
   returnTo(ledger, entry.before, changed > entry.revision ? changed : revision);
 }
 
+// Returns the version of the tree, or the planned one if only an editor's files have changed since. Without the history, it cannot tell.
+async function readVersionFor(plan, directory, revision, signal) {
+  const version = await readVersion(treeRanges(directory), revision, signal);
+  const planned = plannedVersionOf(plan.value);
+  if (!planned || (planned.changed === version.changed && planned.keys === version.keys)) return version;
+  try {
+    const [oldTree, newTree] = await Promise.all([plan.revision, revision].map((each) => readTree(directory, each, signal)));
+    const { files } = compareTrees(directory, oldTree, newTree);
+    return files.every(({ key }) => isEditorFile(newTree, key)) ? { ...version, ...planned } : version;
+  } catch (error) {
+    if (error.kind !== "compacted" && error.kind !== "large") throw error;
+    return version;
+  }
+}
+
 // The result also has `directory`, `plan` (its ID) and `waves`. `changed` is the highest mod revision in the directory, if that is known.
 export async function readLedger(directory, revision, changed, signal) {
   const keyOf = (part) => stagingKeyOf(directory, 0n, part);
@@ -48,7 +65,6 @@ export async function readLedger(directory, revision, changed, signal) {
     if (entry.outcome === "running" && find(PARTS.lock)?.lease !== entry.lease) entry.outcome = "abandoned";
   const live = entryAt(ledger, ledger.live);
   if (live?.confirm) await settleDeadline(ledger, live, revision, signal);
-  if (plan)
-    ledger.waves = wavesOf(plan.value, find(PARTS.progress)?.value ?? "", await readVersion(treeRanges(directory), revision, signal));
+  if (plan) ledger.waves = wavesOf(plan.value, find(PARTS.progress)?.value ?? "", await readVersionFor(plan, directory, revision, signal));
   return ledger;
 }

@@ -15,6 +15,7 @@ import {
   entryLink,
   fateBadges,
   hostSummary,
+  isEdited,
   outcomeBadge,
   publisherOf,
   servicesCrumb,
@@ -24,7 +25,7 @@ import {
 import { parseDirectory, parseRevision, serviceLink } from "./route.js";
 import { readKey, readsDirectory } from "./store.js";
 import { sleep, successiveSignals } from "./tasks.js";
-import { undoAdvice } from "./undo.js";
+import { editsAdvice, undoAdvice } from "./undo.js";
 import { card, empty, facts, failure, loading, name, note, safeText, time } from "./widgets.js";
 
 const RETRY_MILLISECONDS = 2000;
@@ -62,8 +63,9 @@ function recordCard({ ledger, verdict }, entry) {
   );
 }
 
-function undoCard(ledger, entry, overlapping, history) {
+function undoCard({ ledger, edits }, entry, overlapping, history) {
   const advice = history && undoAdvice(ledger, entry, overlapping, history);
+  if (entry.revision === ledger.live && isEdited(edits) && !edits.unrecorded) advice?.unshift(editsAdvice(ledger));
   const step = ({ text, command }) => [h("p", {}, text), command && h("pre", { class: "command" }, command)];
   return card("Undo", null, h("div", { id: "undo", class: "section" }, advice?.map(step) ?? loading()));
 }
@@ -104,7 +106,7 @@ class Publication {
     if ((recorded?.revision ?? id) !== this.#diffRevision) this.#showDiff(ledger, recorded);
     return [
       h("h1", { class: "crumbs" }, servicesCrumb(), crumb, entry ? titleOf(entry) : `Revision ${id}`),
-      entry && [recordCard(service, entry), undoCard(ledger, entry, catalog.ledgers(), entry.revision ? this.#history : {})],
+      entry && [recordCard(service, entry), undoCard(service, entry, catalog.ledgers(), entry.revision ? this.#history : {})],
     ];
   }
 

@@ -113,7 +113,8 @@ export function noteOf({ key, value }) {
     const [directory, text, commit] = [1, 2, 3].map((number) => String(fields[number]?.[0] ?? ""));
     const revisionOf = ([value] = []) => (typeof value === "bigint" && BigInt.asIntN(64, value) > 0n ? value : null);
     const [rollbackOf, revertOf] = [fields[4], fields[6]].map(revisionOf);
-    const isNote = stampKeyOf(directory) === key && (text || commit || rollbackOf || revertOf);
+    const isWellFormed = [4, 6].every((number) => typeof fields[number]?.[0] !== "string");
+    const isNote = isWellFormed && stampKeyOf(directory) === key && !fields[5]; // a pending key belongs to a parent's publication
     return isNote ? { directory, text, commit, rollbackOf, revertOf } : null;
   } catch {
     return null;

@@ -22,8 +22,12 @@ export const OUTCOMES = {
 };
 const ACTIONS = { publish: "Revision", undo: "Undo in revision", revert: "Revert in revision" };
 
-export const outcomeBadge = (entry) => badge(...OUTCOMES[entry.outcome].slice(0, 2));
-export const healthBadge = (verdict) => badge(verdict.health, HEALTH[verdict.health] ?? "Unknown");
+export const outcomeBadge = ({ action, outcome }) =>
+  badge(OUTCOMES[outcome][0], outcome === "published" && action !== "publish" ? action : OUTCOMES[outcome][1]);
+// A verdict's own `health` leaves out hosts_outdated.
+export const healthOf = (verdict) => verdict?.problems?.find(({ severity }) => severity !== "notice")?.severity ?? verdict?.health;
+export const healthBadge = (verdict) => badge(healthOf(verdict), HEALTH[healthOf(verdict)] ?? "Unknown");
+export const isEdited = (edits) => edits?.files?.length > 0;
 export const titleOf = (entry) => (entry.revision ? `${ACTIONS[entry.action]} ${entry.revision}` : "Rollout in waves");
 export const publisherOf = ({ by, user }) => (by || user ? safeText([by, user].filter(Boolean).join(" as ")) : muted("not recorded"));
 export const servicesCrumb = () => h("a", { href: linkTo("services"), class: "top" }, "Services");
@@ -42,7 +46,7 @@ export const hostCounts = ({ states = [] }) =>
 export function hostSummary(verdict) {
   const [worst] = verdict.hosts ?? [];
   const error = worst?.severity !== "ok" && (worst?.health_error ?? worst?.error);
-  return [hostCounts(verdict), error && h("small", { class: "clamp" }, safeText(`${worst.name}: ${error}`))];
+  return [hostCounts(verdict), error && h("small", { class: "reason" }, safeText(`${worst.name}: ${error}`))];
 }
 
 // Returns the badges that say what has become of an entry's files.

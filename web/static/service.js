@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
-// One service: its problems, its hosts and its publications.
+// One service: its problems, its hosts, its edits and its publications.
 import { printable } from "./bytes.js";
 import { Catalog } from "./catalog.js";
-import { h, update } from "./dom.js";
+import { h, replace, update } from "./dom.js";
+import { editsView } from "./edits_view.js";
 import { formatCount } from "./format.js";
+import { monitor } from "./monitor.js";
 import { problemView, withReport } from "./problems.js";
 import { entryLink, fateBadges, healthBadge, hostCounts, outcomeBadge, publisherOf, servicesCrumb } from "./rollouts.js";
 import { directoryLink, linkTo, parseDirectory } from "./route.js";
@@ -75,7 +77,6 @@ function detailView(catalog, service) {
     verdict?.problems?.map(problemView),
     h("section", { class: "card" }, facts(state)),
     h("div", { id: "hosts" }, hostsCard(service)),
-    h("div", { id: "publications", class: "stack" }, publicationsView(catalog, service)),
   ];
 }
 
@@ -83,8 +84,20 @@ export function serviceView(container, viewSignal) {
   const nextSignal = successiveSignals(viewSignal);
   return (params) => {
     const directory = parseDirectory(params.dir);
-    const view = () => detailView(catalog, catalog.service(directory));
-    const catalog = new Catalog(directory, () => update(container, withReport(view)), nextSignal());
+    const signal = nextSignal();
+    const nextEditsSignal = successiveSignals(signal);
+    const [details, edits, publications] = ["details", "edits", "publications"].map((id) => h("div", { id, class: "stack" }));
+    let shownEdits;
+    const render = () => {
+      const service = catalog.service(directory);
+      const show = (element, view) => update(element, withReport(view.bind(null, catalog, service)));
+      show(details, detailView);
+      if (monitor.report) show(publications, publicationsView);
+      if (service.edits !== shownEdits) replace(edits, editsView(directory, service.edits, nextEditsSignal()));
+      shownEdits = service.edits;
+    };
+    const catalog = new Catalog(directory, render, signal);
+    replace(container, h("div", { class: "stack" }, details, edits, publications));
     document.title = `${printable(directory)} – raftfs`;
   };
 }

@@ -6,7 +6,18 @@ import { formatCount, formatNumber, formatRelative } from "./format.js";
 import { entryAt, isInWaves } from "./ledger.js";
 import { clusterTime } from "./monitor.js";
 import { HEALTH, withReport } from "./problems.js";
-import { COMMIT_DIGITS, OUTCOMES, deadlineView, entryLink, healthBadge, hostSummary, outcomeBadge, wavesView } from "./rollouts.js";
+import {
+  COMMIT_DIGITS,
+  OUTCOMES,
+  deadlineView,
+  entryLink,
+  healthBadge,
+  healthOf,
+  hostSummary,
+  isEdited,
+  outcomeBadge,
+  wavesView,
+} from "./rollouts.js";
 import { helpLink, serviceLink } from "./route.js";
 import { badge, empty, failure, loading, muted, name, none, note, safeText, table } from "./widgets.js";
 
@@ -15,9 +26,9 @@ const TONES = ["notice", "warning", "critical"];
 const weightOf = (tone) => TONES.indexOf(tone);
 const rolloutTone = ({ source }) => source && OUTCOMES[source.entries.at(-1).outcome][0];
 const worstFirst = (a, b) =>
-  weightOf(b.verdict?.health) - weightOf(a.verdict?.health) || weightOf(rolloutTone(b)) - weightOf(rolloutTone(a));
+  weightOf(healthOf(b.verdict)) - weightOf(healthOf(a.verdict)) || weightOf(rolloutTone(b)) - weightOf(rolloutTone(a));
 
-export function versionView({ directory, verdict, origin }) {
+export function versionView({ directory, verdict, origin, edits }) {
   const live = origin && entryAt(origin, origin.live);
   if (!live) return verdict?.revision ? `Revision ${verdict.revision}` : none();
   const details = [
@@ -25,10 +36,12 @@ export function versionView({ directory, verdict, origin }) {
     live.commit && safeText(live.commit.slice(0, COMMIT_DIGITS)),
     live.time && formatRelative(Math.min(live.time, clusterTime()), clusterTime()),
     origin.directory !== directory && ["part of ", name(origin.directory)],
-    BigInt(verdict?.revision ?? 0) > origin.last && `changed in revision ${verdict.revision}`,
+    isEdited(edits) && edits.changed > live.revision && `changed in revision ${edits.changed}`,
+    (edits?.error || edits?.uncompared > 0) && "not checked for all edits",
   ];
   const line = details.filter(Boolean).map((detail, i) => [i > 0 && " · ", detail]);
-  return [h("div", { class: "clamp" }, entryLink(origin, live)), h("small", {}, line)];
+  const edited = isEdited(edits) && [h("a", { href: serviceLink(directory) }, badge("warning", "edited")), " "];
+  return [h("div", { class: "clamp" }, edited, entryLink(origin, live)), h("small", {}, line)];
 }
 
 export function rolloutView({ ledger, source }) {
@@ -38,7 +51,7 @@ export function rolloutView({ ledger, source }) {
   if (!newest) return none();
   return [
     deadlineView(newest) ?? h("div", {}, outcomeBadge(newest), newest !== entryAt(source, source.live) && [" ", entryLink(source, newest)]),
-    newest.error && h("small", { class: "clamp" }, safeText(newest.error)),
+    newest.error && h("small", { class: "reason" }, safeText(newest.error)),
   ];
 }
 
@@ -57,7 +70,7 @@ function row(service, _, all) {
 function summary(verdicts) {
   const hosts = verdicts.reduce((sum, verdict) => sum + (verdict.host_count ?? 0), 0);
   const total = ([tone, label]) => {
-    const count = verdicts.filter((verdict) => verdict.health === tone).length;
+    const count = verdicts.filter((verdict) => healthOf(verdict) === tone).length;
     return count > 0 && badge(tone, `${formatNumber(count)} ${label.toLowerCase()}`);
   };
   return h("div", { class: "counts" }, Object.entries(HEALTH).reverse().map(total), hosts > 0 && muted(formatCount(hosts, "host")));

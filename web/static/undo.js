@@ -31,3 +31,8 @@ export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted })
     { text: "Or undo only this change. That fails if its files have changed again.", command: `raftctl revert ${entry.revision} ${path}` },
   ];
 }
+
+export const editsAdvice = (ledger) => ({
+  text: "Files were edited since this publication. Take back only those edits.",
+  command: `raftctl undo ${shellPath(ledger.directory)} --edits`,
+});

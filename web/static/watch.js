@@ -47,7 +47,8 @@ export async function findEvent(range, firstRevision, matches, signal) {
   const request = createRequest({ range, next: firstRevision }, 0);
   try {
     for await (const [response] of stream("watch", [request], AbortSignal.any([signal, closer.signal]))) {
-      if (response.compact_revision) throw new ApiError("required revision has been compacted");
+      const oldest = BigInt(response.compact_revision ?? 0);
+      if (oldest) throw Object.assign(new ApiError("required revision has been compacted"), { oldest });
       if (response.canceled) throw new ApiError(response.cancel_reason ?? "the member canceled the watch");
       const found = (response.events ?? []).map((event) => recordOf(event.kv, event.type)).find(matches);
       if (found) return found;
@@ -56,6 +57,11 @@ export async function findEvent(range, firstRevision, matches, signal) {
   } finally {
     closer.abort();
   }
+}
+
+// Returns the oldest revision that can be read. `compacted` is one that cannot.
+export function readOldestRevision(range, compacted, signal) {
+  return findEvent(range, compacted, () => false, signal).catch((error) => error.oldest ?? Promise.reject(error));
 }
 
 // Calls listener.onRecords(records) for each response, even an empty one; listener.onError(error); and listener.onSkip().
