@@ -1,0 +1,90 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The page has its own copy of raftctl's rules for records and edits. One table of histories runs through both, step by step."""
+
+import subprocess
+
+import kv
+import programs
+import pytest
+import raftctl
+import web
+from conftest import page, put
+from waiting import wait_until
+from web import b64
+
+pytestmark = pytest.mark.full
+# The steps of each history, and the files that are edited at its end. "old" is raftctl 0.6.0, which writes no records.
+HISTORIES = {
+    "publish 1; publish 2; undo; publish 3; revert": "",
+    "publish 1; old 2; old 3 --message=why; publish 4; undo": "",
+    "old 1; put conf 2": "conf",
+    "publish 1; publish 2; old-revert": "",
+    "publish 1; old 2; create new": "conf new",
+    "publish 1; expire 2": "",
+    "publish 1; mirror; old 2": "",
+    "publish 1; put conf 2; put conf 1; create new; delete new": "",
+    "publish 1; put conf 22; delete sub/conf; create new": "conf new sub/conf",
+    "publish 1; put conf 2; publish 3; undo": "conf",
+    "publish 1; put conf 2; undo --edits; put conf 3; publish 3": "",
+    "publish 1; put sub/; put empty/": "empty/",
+    "publish 1; put .conf.swp; put .conf.swpx; put sub/.#conf; put #conf#; put .conf.svg; put .gone.swp": ".conf.svg .gone.swp",
+    "publish 1; part 2; put sub/conf 1": "sub/conf",
+    "publish 1; part 2; publish 3": "",
+    "publish 1; put .conf.swp; compact; delete sub/conf": "sub/conf",
+    "publish 1; put conf 2; compact": "conf",
+    "publish 1; publish 2; undo; compact": "",
+    "publish 1; publish 2; undo; compact 2": "",
+}
+READ = """return (async () => {
+    const [{ readLedger }, { readEdits }, { readRevision }, { isEdited }] =
+        await Promise.all(["ledger_store", "edits", "store", "rollouts"].map((name) => import(`./${name}.js`)));
+    const { signal } = new AbortController();
+    const revision = await readRevision(signal);
+    const ledgers = await Promise.all(["/app/", "/app/sub/"].map((path) => readLedger(path, revision, null, signal)));
+    const edits = await readEdits("/app/", ledgers, revision, null, signal);
+    const isLive = (entry) => entry.revision === ledgers[0].live;
+    const row = (e) => [Number(e.revision), e.action, e.outcome, Number(e.undone), isLive(e), isLive(e) && isEdited(edits)];
+    return [ledgers[0].entries.toReversed().map(row), edits.files.map((file) => file.key), Boolean(edits.unrecorded)];
+})()"""
+
+
+def take_step(deployment, verb, *words):
+    node, records = deployment.node, f"\0stage:/app/\0{6:024}"
+
+    def old(*arguments):
+        subprocess.run([programs.peer("raftctl-8b91541"), *raftctl.command(node, *arguments)[1:]], check=True)
+
+    def files(text):
+        return deployment.source({"conf": text, "sub/conf": "1"})
+
+    def expire(text):
+        raftctl.run(node, "publish", files(text), "/app", "--confirm=1s")
+        wait_until("it is rolled back", lambda: kv.get(node, b"/app/conf") != text.encode())
+
+    steps = {
+        "publish": lambda text: raftctl.run(node, "publish", files(text), "/app"),
+        "part": lambda text: raftctl.run(node, "publish", deployment.source({"conf": text}), "/app/sub"),
+        "old": lambda text, *options: old("publish", files(text), "/app", *options),
+        "expire": expire,
+        "undo": lambda *options: raftctl.run(node, "undo", "/app", *options),
+        "revert": lambda: raftctl.run(node, "revert", str(deployment.history("/app")[0]["revision"]), "/app"),
+        "old-revert": lambda: old("revert", str(deployment.history("/app")[0]["revision"]), "/app"),
+        "put": lambda name, text="": put(node, f"/app/{name}", text),
+        "create": lambda name: raftctl.run(node, "put", f"/app/{name}", "also writes the stamp"),
+        "delete": lambda name: web.call(node, "kv/deleterange", key=b64(f"/app/{name}")),
+        "mirror": lambda: put(node, records, kv.get(node, records.encode()).decode()),
+        "compact": lambda back=0: web.call(node, "kv/compaction", revision=put(node, "/other", "") - int(back)),
+    }
+    steps[verb](*words)
+
+
+@pytest.mark.parametrize("history", HISTORIES)
+def test_the_page_and_raftctl_read_a_history_alike(browser, node, deployment, history):
+    browser.open(page(node, "#/help"))
+    for step in history.split("; "):
+        take_step(deployment, *step.split())
+        rows, edited, is_unrecorded = browser.run(READ)
+        names = "revision", "action", "outcome", "undone", "live", "edited"
+        assert rows == [[record[name] or 0 for name in names] for record in deployment.history("/app")], step
+    assert edited == [f"/app/{name}" for name in HISTORIES[history].split()]
+    assert is_unrecorded == ("old 2; create" in history)
