@@ -174,8 +174,8 @@ def measure_mount(bench):
         measure("sed -i", "sed -i s/./x/ $DIR/f4")
         measure("mkdir; rmdir", "mkdir $DIR/dir; rmdir $DIR/dir")
         measure("cp -r", 'cp -r "$SOURCE" copy', is_per_file=True)
-        measure("mv a tree", "mv copy moved", is_per_file=True)
-        measure("rm -r", "rm -r moved", is_per_file=True)
+        measure("mv a tree, and back", "mv copy moved; mv moved copy", is_per_file=True)
+        measure("rm -r", "rm -r copy", is_per_file=True)
         measure("flock", "flock $DIR/f5 true")
 
 
