@@ -13,12 +13,20 @@ TODAYS_FILES = [
     "tests/peers/clock_preload.c",
     "tests/peers/bin/systemctl",
 ]
+EXCEPTION_PATIENCE_SECONDS = 30  # a case that is expected to fail often waits for a condition that never holds
 
 
 def pytest_configure():
     import servers  # of the release
 
     servers.LEVEL = int(os.environ["RAFTFS_CLUSTER_VERSION"])
+
+
+def pytest_runtest_setup(item):
+    import waiting  # of the release
+
+    has_exception = {item.nodeid, item.nodeid.partition("[")[0]} & set(os.environ["RAFTFS_EXCEPTIONS"].splitlines())
+    waiting.wait_until.__defaults__ = (EXCEPTION_PATIENCE_SECONDS if has_exception else waiting.PATIENCE_SECONDS,)
 
 
 def pytest_runtest_logreport(report):

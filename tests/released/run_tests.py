@@ -66,7 +66,7 @@ def news_since(tree):
     return re.split(rf"^raftfs {re.escape(version)}\b", (SOURCE / "NEWS").read_text(), flags=re.M)[0]
 
 
-def run_file(build, tree, file, tier="quick"):
+def run_file(build, tree, file, exceptions, tier="quick"):
     """Returns the results of the file's cases. Its log is stored beside it."""
     path = tree / "tests" / file
     log, reported = path.with_suffix(".log"), path.with_suffix(".results")
@@ -74,6 +74,7 @@ def run_file(build, tree, file, tier="quick"):
     # The exceptions hold for the release's default seeds and sizes.
     environment = {name: value for name, value in os.environ.items() if not name.startswith("RAFTFS_")} | {"RAFTFS_TIER": tier}
     environment |= {"top_builddir": str(build), "RAFTFS_CLUSTER_VERSION": str(servers.LEVEL), "RAFTFS_RESULTS": str(reported)}
+    environment["RAFTFS_EXCEPTIONS"] = "\n".join(exception.case for exception in exceptions)
     command = [SOURCE / "tests/timed", tree / "tests/run-pytest", "-p", "todays_adapter", path]
     with log.open("w") as output:
         status = subprocess.call(command, cwd=build, env=environment, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
@@ -82,7 +83,7 @@ def run_file(build, tree, file, tier="quick"):
     if status not in expected:
         results.append(rules.Result(file, "failed", f"pytest ended with status {status}:\n{log.read_text(errors='replace')}"))
     if not results and tier == "quick" and file.startswith("guide/"):  # release 0.6.0 runs several pages only in its full tier
-        return run_file(build, tree, file, "full")
+        return run_file(build, tree, file, exceptions, "full")
     return results
 
 
@@ -90,7 +91,7 @@ def run_files(build, tree, files, exceptions):
     """Prints each fault and the counts. Returns the exit status."""
     outcomes, cases = [], {}
     with concurrent.futures.ThreadPoolExecutor(int(os.environ.get("TEST_JOBS") or JOBS_PER_CPU * len(os.sched_getaffinity(0)))) as pool:
-        for file, results in zip(files, pool.map(lambda file: run_file(build, tree, file), files), strict=True):
+        for file, results in zip(files, pool.map(lambda file: run_file(build, tree, file, exceptions), files), strict=True):
             cases |= {result.case: result.outcome for result in results}
             if faults := list(rules.case_faults(results, [exception for exception in exceptions if exception.file == file])):
                 print(*(f"== {fault}" for fault in faults), f"see {(tree / 'tests' / file).with_suffix('.log')}", sep="\n", flush=True)
