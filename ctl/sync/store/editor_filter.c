@@ -7,6 +7,8 @@
 #include "ctl/tree/path.h"
 #include "proto/attributes.h"
 
+#define RETURNS_MAX 8 /* a file that was restored more often counts as published */
+
 struct filter {
     const struct build *build;
     const struct manifest *installed; /* NULL until `source` is loaded */
@@ -35,47 +37,91 @@ static bool shares_revision(const struct manifest *plan, const struct manifest_e
     return false;
 }
 
-/* Reads the stamps as of the file's last write, because any later entry of a directory replaces its note. */
-static enum status find_note(struct client *c, const Mvccpb__KeyValue *file, bool *ret_exists, struct error *ret_error)
+/* The write that a file stems from. */
+struct origin {
+    int64_t rev;
+    bool has_note;
+    int64_t undone_rev; /* the write has restored the files from before this revision; 0: it is no rollback or revert */
+};
+
+/* Reads the stamps as of the write, because any later entry of a directory replaces its note. */
+static enum status find_note(struct store_view *v, const Mvccpb__KeyValue *file, struct origin *o, struct error *ret_error)
 {
     struct buf key = {0};
+    struct note note = {0};
+    enum status st = ST_OK;
+
+    *o = (struct origin){.rev = file->mod_revision};
+    v->rev = o->rev;
+    for (struct slice directory = key_of(file); st == ST_OK && !o->has_note && directory.len > 1;) {
+        const Mvccpb__KeyValue *stamp = NULL;
+        directory = parent_prefix(directory);
+        attributes_stamp_key(directory, &key);
+        st = store_view_get(v, buf_slice(&key), &stamp, ret_error);
+        o->has_note = stamp && stamp->mod_revision == o->rev && note_decode(stamp, &v->arena, &note);
+    }
+    o->undone_rev = note.rollback_of ? note.rollback_of : note.revert_of;
+    buf_fini(&key);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+/* A publication deletes the files of an open editor, and its rollback restores them. That does not publish them. */
+static enum status find_origin(struct client *c, const Mvccpb__KeyValue *file, struct origin *o, struct error *ret_error)
+{
     struct store_view v;
     enum status st = ST_OK;
 
-    *ret_exists = false;
     store_view_init(&v, c);
-    v.rev = file->mod_revision;
-    for (struct slice directory = key_of(file); st == ST_OK && !*ret_exists && directory.len > 1;) {
-        const Mvccpb__KeyValue *stamp = NULL;
-        struct note note;
-        directory = parent_prefix(directory);
-        attributes_stamp_key(directory, &key);
-        st = store_view_get(&v, buf_slice(&key), &stamp, ret_error);
-        *ret_exists = stamp && stamp->mod_revision == file->mod_revision && note_decode(stamp, &v.arena, &note);
+    for (unsigned i = 0; st == ST_OK && file && i < RETURNS_MAX; i++) {
+        st = find_note(&v, file, o, ret_error);
+        if (st != ST_OK || o->undone_rev < 2 || o->undone_rev > o->rev)
+            break;
+        v.rev = o->undone_rev - 1;
+        st = store_view_get(&v, key_of(file), &file, ret_error);
     }
     store_view_fini(&v);
-    buf_fini(&key);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return st;
+}
+
+/* Works as shares_revision for a write that the plan no longer has. */
+static bool wrote_several_files(struct filter *f, int64_t rev)
+{
+    struct listing l;
+    size_t count = 0;
+
+    f->status = listing_read_since(&l, f->build->client, f->build->mirror->options.prefix, rev, rev, f->error);
+    for (size_t i = l.first_file; f->status == ST_OK && i < l.keys.count; i++)
+        count += key_is_file(l.keys.list[i]);
+    listing_fini(&l);
+    return count > 1;
+}
+
+static bool is_published(struct filter *f, const struct manifest_entry *e)
+{
+    struct origin o = {0};
+
+    f->status = find_origin(f->build->client, e->kv, &o, f->error);
+    if (f->status != ST_OK)
+        return false;
+    if (o.rev != e->kv->mod_revision)
+        return o.has_note || wrote_several_files(f, o.rev);
+    if (o.has_note || shares_revision(f->build->plan, e))
+        f->published_rev = o.rev;
+    return f->published_rev == o.rev;
 }
 
 static bool is_wanted(void *arg, const struct manifest_entry *e)
 {
     struct filter *f = arg;
     const struct build *b = f->build;
-    bool is_published;
 
-    if (f->status != ST_OK || key_is_candidate(e->kv) || e->kv->mod_revision == f->published_rev || is_installed(f, e->path))
+    if (f->status != ST_OK || key_is_candidate(e->kv) || e->kv->mod_revision == f->published_rev || is_installed(f, e->path) ||
+        is_published(f, e))
         return true;
-    is_published = shares_revision(b->plan, e);
-    if (!is_published)
-        f->status = find_note(b->client, e->kv, &is_published, f->error);
-    if (f->status == ST_COMPACTED) { /* the file stays out only if an earlier update has left it out */
-        f->status = ST_OK;
-        return b->is_on_trial || e->kv->mod_revision > f->decided_rev;
-    }
-    if (is_published)
-        f->published_rev = e->kv->mod_revision;
-    return is_published;
+    if (f->status != ST_COMPACTED)
+        return false;
+    f->status = ST_OK; /* the file stays out only if an earlier update has left it out */
+    return b->is_on_trial || e->kv->mod_revision > f->decided_rev || shares_revision(b->plan, e);
 }
 
 enum status editor_filter_apply(struct build *b, bool has_render, int64_t applied_rev, struct error *ret_error)
