@@ -166,13 +166,13 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
 }
 
 /* A publication without a change writes no file, so it does not end the effect of init --keep-host-files. */
-static enum status print_unchanged(struct publisher *p, const struct listing *current, struct error *ret_error)
+static enum status print_unchanged(struct publisher *p, const struct listing *current, int64_t rev, struct error *ret_error)
 {
     int64_t keep_rev = 0;
     enum status st = keep_lease_read(p->client, 0, &keep_rev, ret_error);
 
     if (st == ST_OK)
-        printf("revision %" PRId64 ": nothing to change\n", current->keys.rev);
+        printf("revision %" PRId64 ": nothing to change\n", rev);
     if (current->version.changed_rev < keep_rev)
         fputs("note: hosts that kept other files at the restore still keep them; when you have published all directories, run raftctl "
               "leases revoke " KEEP_LEASE_NAME "\n",
@@ -182,9 +182,9 @@ static enum status print_unchanged(struct publisher *p, const struct listing *cu
 
 /*
  * The source has caught up with the edits. Without a record the directory would stay edited, and undo --edits would remove them.
- * p->is_done becomes false after a conflict.
+ * *ret_rev is 0 after a conflict.
  */
-static enum status accept_edits(struct publisher *p, const struct listing *current, struct error *ret_error)
+static enum status accept_edits(struct publisher *p, const struct listing *current, int64_t *ret_rev, struct error *ret_error)
 {
     struct listing_ranges ranges;
     struct changes ch;
@@ -198,7 +198,13 @@ static enum status accept_edits(struct publisher *p, const struct listing *curre
     p->recording.record.confirm_s = 0; /* there is nothing to roll back */
     st = recording_commit(&p->recording, &ch, &rev, ret_error);
     p->recording.record.confirm_s = confirm_seconds(p->conf);
-    p->is_done = rev != 0;
+    if (st == ST_PERMISSION_DENIED || st == ST_NO_SPACE || st == ST_INDEX_FULL) { /* equal files have never needed a write */
+        fprintf(stderr, "raftctl: warning: the directory still counts as edited: %s\n", ret_error->text);
+        rev = current->keys.rev;
+        st = ST_OK;
+    }
+    if (st == ST_OK)
+        *ret_rev = rev;
     listing_ranges_fini(&ranges);
     changes_fini(&ch);
     return st;
@@ -207,12 +213,14 @@ static enum status accept_edits(struct publisher *p, const struct listing *curre
 static enum status conclude_unchanged(struct publisher *p, const struct listing *current, bool is_edited, struct error *ret_error)
 {
     const struct publish_conf *conf = p->conf;
-    enum status st = is_edited && !conf->is_dry_run && !conf->is_check_only ? accept_edits(p, current, ret_error) : ST_OK;
+    int64_t rev = current->keys.rev;
+    enum status st = is_edited && !conf->is_dry_run && !conf->is_check_only ? accept_edits(p, current, &rev, ret_error) : ST_OK;
 
+    p->is_done = rev != 0;
     if (st != ST_OK || !p->is_done)
         return st;
     if (!conf->is_dry_run)
-        st = print_unchanged(p, current, ret_error);
+        st = print_unchanged(p, current, rev, ret_error);
     return st != ST_OK || conf->is_check_only ? st : conclude(p, ret_error);
 }
 

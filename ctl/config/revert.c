@@ -94,6 +94,59 @@ static enum status prepare_record(struct reverter *r, const struct undo *u, stru
     return st;
 }
 
+struct inner_return {
+    const struct reverter *reverter;
+    const struct undo *undo;
+    int64_t rev; /* of the revert */
+    struct records earlier;
+};
+
+/* A publisher that still runs records its own outcome. The revert's note may have moved `live` already, but the next new file erases it. */
+static bool on_inner_return(void *arg, struct records *rs)
+{
+    struct inner_return *n = arg;
+    const struct record *last = records_last_rollout(rs), *restored = records_find_rev(&n->earlier, n->earlier.live_rev);
+    struct record record = record_begin(ACTION_REVERT);
+
+    if (rs->last_rev > n->rev || (last && last->outcome == RECORD_RUNNING))
+        return false;
+    if (rs->last_rev < n->rev && (rs->live_rev == n->earlier.live_rev || !is_whole(n->reverter, n->undo, rs)))
+        return false;
+    record.rev = n->rev;
+    record.message = slice_of_text(n->reverter->q->message);
+    record.before_rev = rs->live_rev;
+    records_add(rs, &record);
+    if (restored && !records_find_rev(rs, restored->rev))
+        records_add(rs, restored);
+    records_return(rs, n->earlier.live_rev, n->rev);
+    return true;
+}
+
+/* Published subdirectories return too. Otherwise the revert would count as their edit, and undo --edits would bring the bad files back. */
+static void record_inner_returns(const struct reverter *r, const struct undo *u, int64_t rev)
+{
+    struct slice directory;
+    struct key_set k;
+    struct error why;
+    enum status st;
+
+    key_set_init(&k);
+    st = plan_list_staged(&k, r->client, u->top, &why);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
+        struct inner_return n = {.reverter = r, .undo = u, .rev = rev};
+        if (k.list[i]->mod_revision <= u->before->rev || !plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory) ||
+            slice_equal(directory, r->recording.prefix))
+            continue;
+        st = records_read(&n.earlier, r->client, directory, u->before->rev, &why);
+        if (st == ST_OK)
+            records_update(&(struct record_edit){directory, on_inner_return, &n}, r->client);
+        records_fini(&n.earlier);
+    }
+    if (st != ST_OK && st != ST_PERMISSION_DENIED)
+        fprintf(stderr, "raftctl: warning: published subdirectories may show this revert as an edit: %s\n", why.text);
+    key_set_fini(&k);
+}
+
 /* ---- committing ---- */
 
 static void begin_rollout(struct reverter *r, struct slice directory)
@@ -211,6 +264,8 @@ static enum status apply(struct reverter *r, struct undo *u, int64_t read_rev, s
         explain(r->q);
         host_notes_warn_vanished(&r->fleet, &ch, r->client);
         st = stop_rollbacks(r, u, ret_error);
+        if (!r->q->edits)
+            record_inner_returns(r, u, rev);
         if (st == ST_OK && r->q->waits)
             st = rollout_conclude(&r->rollout, ret_error);
     }

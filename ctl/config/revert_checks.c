@@ -163,6 +163,10 @@ static enum status read_since_compacted(struct undo *u, const struct revert_requ
         st = find_last_write(q, c, u->top, oldest, &written, ret_error);
     if (st != ST_OK)
         return st;
+    if ((!written || written > q->rev) && q->undone_rev)
+        return error_set(ret_error, ST_COMPACTED,
+                         "cannot undo revision %" PRId64 ": the publication before it has been compacted; publish the old files again",
+                         q->undone_rev);
     if (!written || written > q->rev)
         return error_set(ret_error, ST_COMPACTED,
                          "cannot revert to revision %" PRId64 ": it has been compacted, and the path was changed before revision %" PRId64

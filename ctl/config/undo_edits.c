@@ -8,6 +8,7 @@
 #include "ctl/rollout/plan_store.h"
 #include "ctl/rollout/procedure.h"
 #include "ctl/rollout/record_text.h"
+#include "ctl/sign/signing.h"
 
 #define ATTEMPTS_MAX 8 /* after conflicts with other writers */
 
@@ -15,7 +16,7 @@ static enum status check_possible(const struct edits *e, const char *path, struc
 {
     struct buf advice = {0};
 
-    if (!e->base_count)
+    if (!e->base_count || (e->bases[0].is_absent && !e->count))
         return error_set(ret_error, ST_NOT_FOUND,
                          "%s has no record of a live publication, so nothing was undone; find the edit with raftctl log, and run raftctl "
                          "revert REVISION %s",
@@ -57,6 +58,11 @@ static enum status add_warnings(const struct revert_request *q, struct client *c
 
     if (buf_len(&directory))
         buf_printf(out, "raftctl: warning: %s; a change of its files stops that rollout\n", buf_text(&rollout));
+    if (q->base->edit_count && q->base->is_unconfirmed)
+        buf_printf(out,
+                   "raftctl: warning: revision %" PRId64 " is not confirmed, and its automatic rollback would skip the edited files; "
+                   "confirm it, or undo it without --edits\n",
+                   q->base->rev);
     if (q->edits->has_old) {
         buf_append_text(out, "raftctl: warning: the edits that are older than the history stay; publish again to remove those to ");
         edits_describe(q->edits, EDITS_OLD, out);
@@ -71,6 +77,22 @@ static enum status add_warnings(const struct revert_request *q, struct client *c
     return st;
 }
 
+/* Without edits, only a signature that an editor's file has broken is worth a revision, and not if that would stop a rollout. */
+static enum status skip_if_needless(struct revert_request *q, struct client *c, struct error *ret_error)
+{
+    struct buf directory = {0}, rollout = {0};
+    bool is_altered = false;
+    enum status st = signing_is_altered(c, q->key, q->edits->rev, &is_altered, ret_error);
+
+    if (st == ST_OK && is_altered)
+        st = plan_find_running(c, q->key, &directory, &rollout, ret_error);
+    if (!is_altered || buf_len(&directory))
+        q->rev = q->edits->rev;
+    buf_fini(&directory);
+    buf_fini(&rollout);
+    return st;
+}
+
 static enum status revert_base(struct revert_request q, bool is_last, const char *path, struct client *c, struct error *ret_error)
 {
     struct buf explanation = {0}, warnings = {0};
@@ -79,6 +101,8 @@ static enum status revert_base(struct revert_request q, bool is_last, const char
     q.key = q.base->prefix;
     q.rev = q.base->files_rev;
     st = add_warnings(&q, c, &warnings, ret_error);
+    if (st == ST_OK && !q.base->edit_count)
+        st = skip_if_needless(&q, c, ret_error);
     if (st == ST_OK && is_last)
         st = explain(&q, path, c, &explanation, ret_error);
     q.explanation = buf_text(&explanation);
@@ -90,7 +114,7 @@ static enum status revert_base(struct revert_request q, bool is_last, const char
     return st;
 }
 
-/* Each subdirectory that was published later takes a revision of its own. Without edits, an editor's file may still break a signature. */
+/* Each subdirectory that was published later takes a revision of its own. */
 static enum status revert_bases(const struct revert_request *options, const struct edits *e, const char *path, struct client *c,
                                 struct error *ret_error)
 {

@@ -107,6 +107,7 @@ static enum status add_base(struct reader *r, struct slice directory, struct err
         r->recorded_revs = mem_grow(r->recorded_revs, &r->recorded_cap, r->recorded_count + 2, sizeof *r->recorded_revs);
         r->recorded_revs[r->recorded_count++] = record->rev;
         r->recorded_revs[r->recorded_count++] = record->undone_rev;
+        b.is_unconfirmed |= record->rev == b.rev && record->confirm_s;
         if (record->undone_rev > b.returned_rev)
             b.returned_rev = record->undone_rev;
     }
@@ -283,7 +284,8 @@ static enum status read_files(struct reader *r, struct edit_base *b, struct erro
         if (st == ST_OK)
             st = count_keys(r->client, b->prefix, b->files_rev, &count, ret_error);
     }
-    if (st != ST_OK)
+    b->is_absent = !count;
+    if (st != ST_OK || b->is_absent)
         return st;
     return r->current ? add_differences(r, b, r->current, ret_error) : compare_if_changed(r, b, count, ret_error);
 }

@@ -19,6 +19,8 @@ struct edit_base {
     int64_t files_rev;      /* that the files are compared with; later than `rev` if that is compacted */
     int64_t returned_rev;   /* the last rollback, undo or revert that has changed what is live; 0: none */
     size_t edit_count;
+    bool is_unconfirmed; /* the cluster will roll it back */
+    bool is_absent;      /* the prefix had no keys then, so it has no edits. A mirror copies the note before the files */
 };
 
 struct edit {

@@ -16,7 +16,7 @@ import servers
 import tiers
 from conftest import CHECK, COUNT_RELOADS, compact, once, paused, put, refusal, wait_soaking, wait_states
 from gateway import Gateway
-from signatures import Key, needs_ssh_keygen
+from signatures import Key, attempt, needs_ssh_keygen
 from syncing import fill, texts
 from waiting import wait_until
 
@@ -152,6 +152,34 @@ def test_a_swap_file_that_comes_back_does_not_replace_a_publication(node, publis
         put(node, b"/app/.limit.swp", b"2")
     assert publisher.wait(servers.PATIENCE_SECONDS) == 0, publisher.stderr.read()
     assert texts(host.dir) == TWO
+
+
+def test_a_rollback_or_an_undo_installs_only_the_published_swap_file(node, publish, start, tmp_path):
+    files = ONE | {"sub/.conf.swp": "published"}
+    publish(files)
+    host = start(node, "web", CHECK, COUNT_RELOADS)
+    wait_states(node, {"web": "applied"})
+    put(node, b"/app/.limit.swp", b"open")
+    assert "rolled back" in attempt(node, "publish", fill(tmp_path / "bad", ONE | {"limit": "broken"}), "/app", "--wait").stderr
+    assert count_reloads(node, [host]) == [1]
+    publish(TWO, "--wait")
+    raftctl.run(node, "undo", "/app", "--wait")
+    assert texts(host.dir) == files
+
+
+@needs_ssh_keygen
+@pytest.mark.parametrize("is_signed", [False, True])
+def test_undo_edits_removes_a_swap_file_only_for_a_signature(node, publish, start, begin, key, tmp_path, is_signed):
+    options = [key.sign] if is_signed else []
+    publish(ONE, *options)
+    start(node, "web")
+    wait_states(node, {"web": "applied"})
+    wait_soaking(begin("publish", fill(tmp_path / "next", TWO), "/app", "--waves=1", "--soak=1d", *options))
+    put(node, b"/app/.limit.swp", b"open")
+    done = attempt(node, "undo", "/app", "--edits")
+    assert "nothing to change" in done.stdout and "that goes on" in done.stderr
+    raftctl.run(node, "rollout", "/app", "--abort")
+    assert ("1 change undone" in raftctl.run(node, "undo", "/app", "--edits")) == is_signed
 
 
 def test_only_the_exact_names_beside_their_file_are_left_out(node, publish, tmp_path):

@@ -120,6 +120,8 @@ def test_users_with_one_prefix_see_the_author(raftd, tmp_path):
         for command in words, ("undo", "/app", "--user=ci:pw"), ("rollout", "/app", "--history", "--user=host:pw"):
             assert "/app/limit (user ann)" in attempt(node, *command).stderr
         assert "permission denied" in raftctl.refusal(node, "undo", "/app", "--edits", "--user=host:pw")
+        same = attempt(node, "publish", fill(tmp_path / "same", {"limit": "2"}), "/app", "--user=host:pw")
+        assert same.returncode == 0 and "still counts as edited" in same.stderr, same
         assert "1 change undone" in raftctl.run(node, "undo", "/app", "--edits", "--user=ann:pw")
 
 
@@ -131,6 +133,24 @@ def test_a_source_that_has_caught_up_ends_the_state(node, publish, warning, stor
         assert not warning({"limit": "2"}, "--confirm=1h") and not is_edited(node) and len(records(node)) == 2
     assert raftctl.run(node, "undo", "/app", "--edits") and stored() == {"limit": "2"}
     assert raftctl.run(node, "undo", "/app") and stored() == {"limit": "1"}
+
+
+def test_the_printed_revision_has_the_accepted_edits(node, publish):
+    publish({"limit": "1"})
+    put(node, b"/app/limit", b"2")
+    compact(node)
+    accepted = publish({"limit": "2"})
+    assert "raftctl undo" not in raftctl.refusal(node, "undo", "/app")
+    publish({"limit": "3"})
+    assert raftctl.run(node, "revert", f"--to={accepted}", "/app") and not is_edited(node)
+
+
+def test_a_warning_says_that_the_deadline_would_mix_versions(node, publish, stored):
+    publish({"a": "1", "b": "1"})
+    publish({"a": "2", "b": "2"}, "--confirm=1h")
+    put(node, b"/app/a", b"x")
+    assert "would skip the edited files" in attempt(node, "undo", "/app", "--edits").stderr
+    assert attempt(node, "undo", "/app").returncode == 0 and stored() == {"a": "1", "b": "1"}
 
 
 def test_an_edit_that_is_older_than_the_history(node, publish, warning, tmp_path):
@@ -165,6 +185,36 @@ def test_publications_of_parents_and_subdirectories_are_no_edits(node, publish, 
     assert stored() == {"limit": "x", "db/tables": "2", "web/site": "x"}
     raftctl.run(node, "undo", "/app", "--edits")
     assert stored() == published and not is_edited(node) and any(row["live"] for row in records(node, path="/app/web"))
+
+
+@pytest.mark.parametrize("paths", [["/app/web"], ["/app/web", "/app/db"]])
+@pytest.mark.parametrize("top", ["/", "/app"])
+def test_the_revert_of_a_parent_is_no_edit(node, publish, stored, paths, top):
+    def without_edits():
+        raftctl.run(node, "put", "/app/web/new", "replaces the note")
+        raftctl.run(node, "undo", "/app/web", "--edits")
+        return set(stored().values())
+
+    publish({"db/limit": "good"})
+    good = publish({"limit": "good"}, path="/app/web")
+    for path in paths:
+        publish({"limit": "bad"}, path=path)
+    reverted = raftctl.revision(raftctl.run(node, "revert", f"--to={good}", top))
+    raftctl.run(node, "revert", str(reverted), top)
+    assert "bad" in without_edits() and not is_edited(node)
+    raftctl.run(node, "revert", f"--to={good}", top)
+    assert without_edits() == {"good"} and not is_edited(node)
+
+
+def test_a_directory_that_its_publication_lacks_is_not_erased(raftd, node, publish, tmp_path):
+    publish({"limit": "1"})
+    put(node, b"/app/own/limit", b"1")
+    with servers.Node(raftd, fill(tmp_path / "standby", {})) as standby, node.channel() as channel:
+        for key in *kv.scan(channel, b"\0attr:"), b"/app/limit":  # as make-mirror copies a publication of 0.6.0
+            put(standby, key, kv.get(node, key))
+        for store, path in (standby, "/app"), (node, "/app/own"):
+            assert "no record of a live publication" in raftctl.refusal(store, "undo", path, "--edits")
+            assert raftctl.run(store, "get", f"{path}/limit") == "1"
 
 
 def test_hidden_publications_of_0_6_0_are_not_taken_back(node, publish, warning, tmp_path):

@@ -30,6 +30,8 @@ HISTORIES = {
     "publish 1; put .conf.swp; put .conf.swpx; put sub/.#conf; put #conf#; put .conf.svg; put .gone.swp": ".conf.svg .gone.swp",
     "publish 1; part 2; put sub/conf 1": "sub/conf",
     "publish 1; part 2; publish 3": "",
+    "publish 1; part 2; return; create sub/new": "sub/new",
+    "publish 1; delete conf; delete sub/conf; mirror-note; put conf 1": "",
     "publish 1; put .conf.swp; compact; delete sub/conf": "sub/conf",
     "publish 1; put conf 2; compact": "conf",
     "publish 1; publish 2; undo; compact": "",
@@ -61,6 +63,11 @@ def take_step(deployment, verb, *words):
         raftctl.run(node, "publish", files(text), "/app", "--confirm=1s")
         wait_until("it is rolled back", lambda: kv.get(node, b"/app/conf") != text.encode())
 
+    def mirror_note():
+        with node.channel() as channel:
+            for key, (value, _) in kv.scan(channel, b"\0attr:").items():
+                kv.put(channel, key, value)
+
     steps = {
         "publish": lambda text: raftctl.run(node, "publish", files(text), "/app"),
         "part": lambda text: raftctl.run(node, "publish", deployment.source({"conf": text}), "/app/sub"),
@@ -73,6 +80,8 @@ def take_step(deployment, verb, *words):
         "create": lambda name: raftctl.run(node, "put", f"/app/{name}", "also writes the stamp"),
         "delete": lambda name: web.call(node, "kv/deleterange", key=b64(f"/app/{name}")),
         "mirror": lambda: put(node, records, kv.get(node, records.encode()).decode()),
+        "mirror-note": mirror_note,
+        "return": lambda: raftctl.run(node, "revert", f"--to={deployment.history('/app')[0]['revision']}", "/app"),
         "compact": lambda back=0: web.call(node, "kv/compaction", revision=put(node, "/other", "") - int(back)),
     }
     steps[verb](*words)

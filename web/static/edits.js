@@ -59,7 +59,8 @@ function candidatesOf(directory, ledgers, source, oldTree, newTree) {
 async function readPart(directory, ledgers, revision, signal) {
   const source = baseOf(ledgers, directory);
   const [{ base, oldTree }, newTree] = await Promise.all([readBase(directory, source, signal), readTree(directory, revision, signal)]);
-  const candidates = candidatesOf(directory, ledgers, source, oldTree, newTree);
+  const existed = [...oldTree.keys()].some((key) => key.startsWith(directory));
+  const candidates = existed ? candidatesOf(directory, ledgers, source, oldTree, newTree) : [];
   const doubtful = candidates.filter(({ before, after, isLost }) => !isLost && before?.size === after?.size && before.mode === after.mode);
   const same = new Set(doubtful.sort(newestFirst));
   for (const file of doubtful.slice(0, COMPARISONS_MAX)) if (!(await hasSameValue(file, [base, revision], signal))) same.delete(file);
