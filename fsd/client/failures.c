@@ -318,7 +318,7 @@ void failures_print(const struct fs *fs, uid_t uid, struct buf *out)
     buf_printf(out, "cause: %s\nremedy: %s", buf_text(&r->advice.cause), buf_text(&r->advice.remedy));
     if (r->is_write && (r->error == ETIMEDOUT || r->error == EINTR))
         buf_append_text(out, "; the change may still be committed, so check the file before you repeat it");
-    if (r->old_rev)
+    if (r->old_rev > 0)
         buf_printf(out, "; earlier writes have already changed the file, and .revisions/%lld has its old content", (long long)r->old_rev);
     buf_append_byte(out, '\n');
 }

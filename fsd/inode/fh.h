@@ -42,7 +42,7 @@ struct fh {
     struct file *file;  /* of those that write; else NULL */
     struct blob *value; /* what reads give: one revision; of those that write: the newest committed here */
     int64_t rev;        /* of value */
-    int64_t old_rev;    /* the store's revision before this handle first changed an existing file; 0: it has not */
+    int64_t old_rev;    /* the store's revision before this handle first changed an existing file; 0: it has not; -1: the file is new */
     bool writable, append, sync;
     bool blind;         /* opened to replace the content or to append to it, not to read it; cleared by its first commit */
     bool creates;       /* opened by a create request, for which the kernel has checked the directory */

@@ -633,8 +633,8 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
     f->attributes_rev = writes_attributes ? kv->mod_revision : p->attributes_rev;
     f->is_exclusive = false;
     TAILQ_FOREACH (fh, &f->handles, link) {
-        if (!fh->old_rev && !fh->made && kv->version > 1 && (fh == op->fh || fh->wrote & FH_FLYING))
-            fh->old_rev = kv->mod_revision - 1;
+        if (!fh->old_rev && !fh->made && (fh == op->fh || fh->wrote & FH_FLYING))
+            fh->old_rev = kv->version > 1 ? kv->mod_revision - 1 : -1;
         fh->new_lease = 0;
         fh->blind = fh->blind && fh != op->fh && !(fh->wrote & FH_FLYING);
         blob_unref(fh->value);

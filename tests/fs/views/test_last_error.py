@@ -64,3 +64,10 @@ def test_a_save_that_fails_midway_names_the_revision_with_the_old_content(mount,
         file.writelines([b"new", bytes(write_bytes - 3), *3 * [bytes(write_bytes)]])
     revision = re.search(r"(\.revisions/\d+) has its old content", mount.last_error()["remedy"])[1]
     assert read(mount.at(revision, "f")) == b"old" and read(mount.at("f")).startswith(b"new")
+
+
+@pytest.mark.parametrize("mode", ["wb", "xb", "ab"])
+def test_a_new_file_has_no_old_content(mount, mode):
+    with pytest.raises(OSError, match="File too large"), open(mount.at("f"), mode, buffering=0) as file:
+        file.writelines(4 * [bytes(500_000)])
+    assert "old content" not in mount.last_error()["remedy"]
