@@ -398,9 +398,10 @@ static void close_session(struct mount *m, struct guard *guard)
 {
     struct fs *fs = &m->fs;
 
+    loop_watch_free(m->fuse_watch);
+    offline_cache_flush(fs);
     staleness_stop(fs);
     watch_stop(fs);
-    loop_watch_free(m->fuse_watch);
     op_abort_all(fs);
     blocked_calls_abort(fs);
     sized_replies_abort(fs);

@@ -96,6 +96,8 @@ static void run_queue(void *arg)
     struct replay_queue *all = arg;
     struct replay *r;
 
+    if (fuse_session_exited(all->fs->session)) /* the next mount may have the same path and device number */
+        return;
     while (!all->current && (r = TAILQ_FIRST(&all->waiting))) {
         if (!is_ready(all, r)) {
             loop_timer_set(all->fs->loop, &all->timer, loop_now_ns(all->fs->loop) + POLL_NS);

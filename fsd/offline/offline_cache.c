@@ -575,6 +575,23 @@ enum status offline_cache_start(struct fs *fs, const char *dir, struct slice use
     return ST_OK;
 }
 
+/* The tree has the mount's own writes before their events arrive. */
+static bool awaits_progress(const struct offline_cache *c)
+{
+    return c && can_commit(c) && (c->file_rev > c->tree.watch_rev || c->tree.rev > c->tree.watch_rev);
+}
+
+void offline_cache_flush(struct fs *fs)
+{
+    const struct offline_cache *c = fs->keep;
+    int64_t until_ns = loop_now_ns(fs->loop) + OFFLINE_CACHE_WAIT_NS;
+
+    if (awaits_progress(c))
+        watch_ask_progress(fs);
+    while (awaits_progress(c) && fs_watch_is_up(fs) && loop_now_ns(fs->loop) < until_ns)
+        loop_run_once(fs->loop, 1);
+}
+
 void offline_cache_stop(struct fs *fs)
 {
     struct offline_cache *c = fs->keep;
@@ -582,7 +599,7 @@ void offline_cache_stop(struct fs *fs)
     if (!c)
         return;
     cancel_call(c);
-    if (can_commit(c)) /* no progress response will come, and the next mount should start with what this one has shown */
+    if (can_commit(c) && c->file_rev <= c->tree.watch_rev)
         commit(c);
     loop_timer_cancel(fs->loop, &c->retry);
     loop_timer_cancel(fs->loop, &c->touch);

@@ -20,6 +20,8 @@
 /* Opens the cache and loads its file, if that belongs to this prefix and user. */
 enum status offline_cache_start(struct fs *fs, const char *dir, struct slice user, struct error *ret_error) MUST_CHECK;
 void offline_cache_stop(struct fs *fs);
+/* Runs the loop, for up to OFFLINE_CACHE_WAIT_NS, until the last changes are known to be a whole revision. Only then are they saved. */
+void offline_cache_flush(struct fs *fs);
 
 /* The following functions also work on a mount without an offline cache. */
 

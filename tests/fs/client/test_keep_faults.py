@@ -7,10 +7,11 @@ import os
 import pathlib
 
 import disks
+import gateway
 import h2c
 import kv
 import pytest
-from conftest import read, wait_until, write
+from conftest import read, sh, wait_until, write
 
 NAMES = [f"f{n}" for n in range(20)]
 VALUE_BYTES = 3000
@@ -111,6 +112,45 @@ def test_a_cut_file_separates_no_key_from_its_attributes(alone, mount_on, tmp_pa
         seen.add((os.path.exists(mount.at("link")), os.path.islink(mount.at("link"))))
         mount.close()
     assert seen == {(False, False), (True, True)}
+
+
+class SilentAfterSecret(gateway.Gateway):
+    """Once armed, drops all responses after the first one that contains the secret."""
+
+    is_armed = False
+
+    def _frames(self, sock):
+        is_silent = False
+        for head, payload in super()._frames(sock):
+            if is_silent:
+                continue
+            message = payload[: 5 + int.from_bytes(payload[1:5], "big")]
+            is_silent = self.is_armed and b"secret" in message
+            yield (len(message).to_bytes(3, "big") + head[3:], message) if is_silent else (head, payload)
+
+
+def test_an_unmount_separates_no_key_from_its_attributes(alone, mount_on, tmp_path):
+    other = mount_on(alone)
+    sh("echo public >f; umask 77; echo secret >new", cwd=other.path)
+    with SilentAfterSecret(alone.client_port) as proxy:
+        mount = mount_on(None, keep := f"keep={tmp_path}/kept", source=proxy.url)
+        mount.wait_idle()
+        proxy.is_armed = True
+        with open(mount.at(".watch/f"), "rb") as events:
+            os.rename(other.at("new"), other.at("f"))
+            events.readline()
+        mount.close()
+    alone.stop()
+    assert sh("stat -c %a f; cat f", cwd=mount_on(alone, keep).path).stdout.split() in (["644", "public"], ["600", "secret"])
+
+
+def test_an_unmount_saves_the_last_change(alone, mount_on, tmp_path, virtual_clock):
+    mount = mount_on(alone, keep := f"keep={tmp_path}/kept")
+    mount.wait_idle()
+    os.symlink("f", mount.at("link"))
+    mount.close()
+    alone.stop()
+    assert os.readlink(mount_on(alone, keep).at("link")) == "f"
 
 
 def is_waiting_for(directory):
