@@ -4,6 +4,7 @@
 import concurrent.futures
 import contextlib
 import os
+import subprocess
 
 import pytest
 from conftest import read, refusal, sh
@@ -130,27 +131,31 @@ def test_requests_of_everyday_changes(new_mount, command, count):
 
 @contextlib.contextmanager
 def saved_files_with_events_delayed(store, new_mount, clock):
-    """Yields a mount that has written d/tmp and d/f, and learns nothing more from its watch."""
+    """Yields a directory in which a mount has written tmp and f. The mount learns nothing more from its watch."""
     with contextlib.closing(CountingProxy(store.leader().client_port, clock)) as proxy:
         mount = new_mount(source=f"http://127.0.0.1:{proxy.port}")
         sh("mkdir d; echo new >d/tmp; echo old >d/f", cwd=mount.path)
         mount.wait_idle(ignore=["delayed-invalidations"])
         with events_delayed(mount, proxy):
-            yield mount
+            yield mount.at("d")
 
 
 @pytest.mark.parametrize(
     "change", ["echo other >tmp", "chmod 600 tmp", "rm tmp", "rm f", "rm f; mkdir f", "echo other >x; mv x tmp", "rm f; echo other >f"]
 )
 def test_a_rename_from_an_outdated_cache_acts_as_on_a_disk(store, new_mount, there, clock, tmp_path, change):
-    def outcome(here, elsewhere):
-        sh(change, cwd=elsewhere)
-        error = refusal(lambda: os.rename(f"{here}/tmp", f"{here}/f"))
+    def outcome(directory, elsewhere):
+        # The shell starts first: on Linux 6.1, a new process cannot close its copy of a file whose removal is in progress.
+        shell = subprocess.Popen(["sh", "-e"], stdin=subprocess.PIPE, text=True)
+        with shell, directory as here:
+            shell.communicate(f"cd {elsewhere}; {change}")
+            assert shell.returncode == 0
+            error = refusal(lambda: os.rename(f"{here}/tmp", f"{here}/f"))
         return error, sh("stat -c '%n %A' *; grep -r . | sort", cwd=elsewhere).stdout
 
     sh("echo new >tmp; echo old >f", cwd=tmp_path)
-    with saved_files_with_events_delayed(store, new_mount, clock) as mount:
-        assert outcome(mount.at("d"), there.linearizable("d")) == outcome(tmp_path, tmp_path)
+    on_disk = outcome(contextlib.nullcontext(tmp_path), tmp_path)
+    assert outcome(saved_files_with_events_delayed(store, new_mount, clock), there.linearizable("d")) == on_disk
 
 
 def test_a_directory_hides_a_file_that_the_mount_has_saved(new_mount, keys):
