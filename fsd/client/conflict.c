@@ -30,11 +30,30 @@ static int64_t draw_pause_ns(const struct op *op, int64_t now_ns)
     return limit_ns > 0 ? (int64_t)(rng_seed_from_system() % (uint64_t)limit_ns) : 0;
 }
 
+/*
+ * Returns whether another handle of a key that op has locked was just opened, and has yet to write. It would not stay fresh (fh.h) during a
+ * pause, and so could fail with ESTALE. A later open is safe, because it waits for the lock.
+ */
+static bool delays_fresh_handle(const struct op *op, int64_t now_ns)
+{
+    const struct file *f;
+    const struct fh *fh;
+
+    LIST_FOREACH (f, &op->fs->table.files.all, link) {
+        if (op_with_turn(op->fs, file_key(f)) != op)
+            continue;
+        TAILQ_FOREACH (fh, &f->handles, link)
+            if (fh != op->fh && fh->blind && !(fh->wrote & FH_FLYING) && now_ns - fh->opened_ns < FRESH_NS)
+                return true;
+    }
+    return false;
+}
+
 bool conflict_pauses(struct op *op, op_go_fn go)
 {
     int64_t now_ns = loop_now_ns(op->fs->loop), retry_ns = now_ns;
 
-    if (++op->conflicts % 2 == 0)
+    if (++op->conflicts % 2 == 0 && !delays_fresh_handle(op, now_ns))
         retry_ns += draw_pause_ns(op, now_ns);
     if (op->idle_timeout_ns)
         op->deadline_ns = retry_ns + op->idle_timeout_ns;

@@ -69,20 +69,36 @@ def test_renames_over_one_file(crowd):
     assert int(read(crowd[0].linearizable("saved"))) % CALLS == CALLS - 1
 
 
-@pytest.mark.full
-def test_lost_races_do_not_count_against_the_default_timeout(raftfs, store, keys, prefix, clock):
-    rivals = [b"%d\n" % n for n in range(7)]
+def overtaking_proxy(store, keys, clock, rivals, seconds):
+    """Before each request that writes "appended", the proxy puts one of the rivals into the file log, and advances the clock."""
 
     class OvertakingProxy(CountingProxy):
         def _pass_frame(self, server, frame, kind, stream):
             if b"appended" in frame and rivals:
                 keys.put(b"log", rivals.pop())
-                clock.advance(0.9)
+                clock.advance(seconds)
             super()._pass_frame(server, frame, kind, stream)
 
     keys.put(b"log", b"")
+    return contextlib.closing(OvertakingProxy(store.leader().client_port, clock))
+
+
+def test_lost_races_do_not_make_another_writer_stale(store, mount_on, keys, clock):
+    with overtaking_proxy(store, keys, clock, [b"rival"] * 6, 0.05) as proxy:
+        mount = mount_on(store.leader(), source=f"http://127.0.0.1:{proxy.port}", clock=clock)
+        with clock.slowed(30), open(mount.at("log"), "ab", 0) as first, open(mount.at("log"), "ab", 0) as second:
+            first.write(b"appended")
+            keys.delete(b"log")
+            keys.put(b"log", b"new ")
+            second.write(b"line")
+        assert read(mount.linearizable("log")) == b"new line"
+
+
+@pytest.mark.full
+def test_lost_races_do_not_count_against_the_default_timeout(raftfs, store, keys, prefix, clock):
+    rivals = [b"%d\n" % n for n in range(7)]
     with (
-        contextlib.closing(OvertakingProxy(store.leader().client_port, clock)) as proxy,
+        overtaking_proxy(store, keys, clock, rivals, 0.9) as proxy,
         mounts.Mount(raftfs, f"http://127.0.0.1:{proxy.port}", [f"prefix={prefix}"], clock=clock) as mount,
         concurrent.futures.ThreadPoolExecutor(1) as pool,
     ):
