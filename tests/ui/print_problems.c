@@ -161,6 +161,8 @@ int main(void)
     arena_init(&arena);
     for (enum problem_id id = 0; id < PROBLEM_COUNT; id++) {
         const struct problem_type *type = &problem_types[id];
+        if (id == PROBLEM_OFFLINE_CACHE) /* only a mount has it; see tests/fs/client/test_keep_faults.py */
+            continue;
         for (enum severity s = type->severity; s <= problem_severity_max(id); s++) {
             printf("%s %s", type->code, severity_name(s));
             if (type->scope != SCOPE_CLIENT)
