@@ -289,7 +289,8 @@ def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path,
     assert "  taken back " in newest and "--force" in run("revert", newest.split()[0], "/app", status=1)
     run("publish", CONFIRM, new, "/app")
     run("confirm", "/app")
-    assert values(store["root"]) == NEW and not kv.scan(store["root"], b"\0stage:")
+    records = [b"\0stage:/app/\0%024x" % 6] * (release == releases.PREVIOUS)
+    assert values(store["root"]) == NEW and list(kv.scan(store["root"], b"\0stage:")) == records
     if release != "7d33b9f":
         words = ["sync", "/app", tmp_path / "copy", "--name=web1", "--user=reader:reader", f"--endpoints={store.node.client_url}"]
         with subprocess.Popen([releases.program("raftctl", release), *words]) as sync:
