@@ -6,6 +6,7 @@ import os
 
 TODAYS_FILES = [
     # These are under test, like the programs.
+    "configure",
     "etc",
     "scripts/try",
     # These stand in for the machine, so they must know the clocks and the unit settings that today's programs use.
