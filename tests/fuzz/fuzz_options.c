@@ -22,6 +22,8 @@ static void words_add(struct words *w, char *word)
 {
     if (w->count <= WORDS_MAX)
         w->list[w->count++] = word;
+    else
+        free(word);
 }
 
 /* Splits the input. Lines that start with ETCD_ go to the environment. The arguments are copies, because the programs modify them. */
