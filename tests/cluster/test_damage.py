@@ -157,15 +157,20 @@ def damage_current(node):
         current.write_bytes(b"nonsense")
 
 
+def segment_with(node, text):
+    """The first segment need not have the first key: a periodic checkpoint can precede it."""
+    return min(path for path in store_of(node).glob("*.tdb") if text in path.read_bytes())
+
+
 def damage_record(node):
-    path = sorted(store_of(node).glob("*.tdb"))[0]
+    path = segment_with(node, b"value of 000003 ")
     flip(path, path.read_bytes().index(b"value of 000003 ") + 3)
     return path
 
 
 def damage_head(node):
     """What a write needs to know of the record that it replaces."""
-    path = sorted(store_of(node).glob("*.tdb"))[0]
+    path = segment_with(node, b"value of 000003 ")
     flip(path, packed.find(path.read_bytes(), b"key/000003").seal_at + 4)
 
 
