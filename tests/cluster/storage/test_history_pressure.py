@@ -72,6 +72,13 @@ def test_live_keys_that_fill_the_index_do_not_cost_a_small_history(small):
     assert kv.get(channel, b"config", revision=first) == b"good"
 
 
+def has_alarm_on_full_disk(node, disk):
+    """Fills the disk again first, because an idle member still deletes the log files that it has kept for reuse."""
+    disk.fill(leave=14 * MIB)
+    node.wait_idle()
+    return alarms(node)
+
+
 @pytest.mark.parametrize(("history_mib", "helps"), [(0, False), (20, True)])
 def test_a_disk_that_other_files_fill_costs_history_only_if_that_frees_enough(raftd, tmp_path, history_mib, helps):
     node = servers.Node(raftd, tmp_path, flags=FLAGS)
@@ -90,12 +97,12 @@ def test_a_disk_that_other_files_fill_costs_history_only_if_that_frees_enough(ra
         kv.put(node, b"config", b"bad")
         node.wait_idle()
         disk.fill(leave=14 * MIB)
-        wait_until("the member reacts", lambda: is_compacted(node, first) or alarms(node))
         if helps:
             wait_until("it has space again", lambda: is_compacted(node, first) and not alarms(node))
         else:
+            wait_until("the member raises its alarm", lambda: has_alarm_on_full_disk(node, disk))
             node.wait_idle()
-            assert alarms(node) and not is_compacted(node, first)
+            assert not is_compacted(node, first)
 
 
 def test_the_retention_acts_on_members_that_restart_more_often(raftd, tmp_path, clock):
