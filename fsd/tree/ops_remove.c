@@ -8,6 +8,7 @@
 #include "fsd/access/caller.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/cache/state.h"
+#include "fsd/client/conflict.h"
 #include "fsd/client/watch.h"
 #include "fsd/tree/resolve.h"
 #include "fsd/tree/sticky.h"
@@ -177,7 +178,7 @@ static void on_asked(struct op *op, enum status st, struct slice answer)
     if (!error)
         error = judge(op, buf_len(&op->key) ? txn_kv(r, 0) : NULL, txn_kv(r, 1), txn_kv(r, 2));
     parent_marker_parse_reads(op, r, 3);
-    if (!error && op->attempts++ < ATTEMPTS_MAX) {
+    if (!error && op->attempts++ < ATTEMPTS_MAX && !conflict_is_hopeless(op)) {
         take(op);
     } else if (error && !op->linearizable) {
         op->linearizable = true; /* a refusal is what the cluster says, not one node of it */
@@ -215,6 +216,20 @@ static void ask(struct op *op)
     op_call(op, PATH_TXN, true, on_asked);
 }
 
+static void release_watch(struct op *op)
+{
+    watch_release(op->fs);
+}
+
+static void retry(struct op *op)
+{
+    op->linearizable = true;
+    if (op->on_end == release_watch)
+        op->conflicts = 0; /* a first conflict causes no pause, which would delay all events of the mount */
+    if (!conflict_pauses(op, ask))
+        ask(op);
+}
+
 static void on_removed(struct op *op, enum status st, struct slice answer)
 {
     Etcdserverpb__TxnResponse *r = op_txn_response(op, &st, answer);
@@ -233,8 +248,7 @@ static void on_removed(struct op *op, enum status st, struct slice answer)
         attr_take_stamps(op->fs, r);
         forget(op);
     } else {
-        op->linearizable = true;
-        ask(op);
+        retry(op);
     }
 }
 
@@ -247,11 +261,6 @@ static void begin(struct op *op)
 }
 
 /* ---- files ---- */
-
-static void release_watch(struct op *op)
-{
-    watch_release(op->fs);
-}
 
 static void unlink_now(struct op *op)
 {

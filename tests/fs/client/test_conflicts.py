@@ -6,6 +6,7 @@ import contextlib
 import os
 import threading
 
+import kv
 import mounts
 import pytest
 import tiers
@@ -69,6 +70,23 @@ def test_renames_over_one_file(crowd):
     assert int(read(crowd[0].linearizable("saved"))) % CALLS == CALLS - 1
 
 
+@pytest.mark.full
+def test_truncations(crowd):
+    write(crowd[0].at("resized"), b"x")
+    assert requests_for_each_call(crowd, "resized", os.truncate) < 10
+    assert len(read(crowd[0].linearizable("resized"))) % CALLS == CALLS - 1
+
+
+@pytest.mark.full
+def test_removals_from_a_directory_without_a_marker(crowd, raftd_cluster):
+    with raftd_cluster.leader().channel() as channel:
+        for number in range(MOUNTS * CALLS):
+            kv.put(channel, b"/crowd/jobs.d/%d" % number, b"x")
+    write(crowd[0].at("jobs"), b"x")
+    assert requests_for_each_call(crowd, "jobs", lambda path, number: os.unlink(f"{path}.d/{number}")) < 10
+    assert os.listdir(crowd[0].linearizable("jobs.d")) == []
+
+
 def overtaking_proxy(store, keys, clock, rivals, seconds):
     """Before each request that writes "appended", the proxy puts one of the rivals into the file log, and advances the clock."""
 
@@ -107,3 +125,24 @@ def test_lost_races_do_not_count_against_the_default_timeout(raftfs, store, keys
         os.close(os.open(mount.at("log"), os.O_WRONLY))  # waits for the append
         appending.result()
         assert read(mount.linearizable("log")) == b"0\nappended"
+
+
+@pytest.mark.full
+def test_a_removal_outlasts_those_of_its_neighbors(raftfs, store, keys, prefix, clock):
+    """Without a marker, a removal relies on another file of the directory. The proxy removes that file first, again and again."""
+    neighbors = [b"d/%d" % n for n in range(7)]
+
+    class OvertakingProxy(CountingProxy):
+        def _pass_frame(self, server, frame, kind, stream):
+            if b"d/mine" in frame and neighbors and neighbors[0] in frame:
+                keys.delete(neighbors.pop(0))
+                clock.advance(0.9)
+            super()._pass_frame(server, frame, kind, stream)
+
+    keys.put_all([*neighbors, b"d/mine"])
+    with (
+        contextlib.closing(OvertakingProxy(store.leader().client_port, clock)) as proxy,
+        mounts.Mount(raftfs, f"http://127.0.0.1:{proxy.port}", [f"prefix={prefix}"], clock=clock) as mount,
+    ):
+        os.unlink(mount.at("d", "mine"))
+    assert keys.all() == {b"d/": b""}
