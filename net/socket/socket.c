@@ -19,6 +19,8 @@
 #define BACKLOG 1024
 #define ACCEPTS_PER_ROUND 64
 #define ACCEPT_PAUSE_NS (50 * NS_PER_MS)
+/* Linux answers one zero-window probe in 500 ms. So a live machine may ignore one probe, while the next is still on its way. */
+#define UNANSWERED_PROBES_MAX 2
 
 struct listener {
     struct loop *loop;
@@ -289,7 +291,8 @@ bool socket_is_unacknowledged(int fd)
 {
     struct tcp_info info = {0};
 
-    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) == 0 && (info.tcpi_retransmits || info.tcpi_probes);
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) == 0 &&
+           (info.tcpi_retransmits || info.tcpi_probes > UNANSWERED_PROBES_MAX);
 }
 
 bool socket_is_local(int fd)

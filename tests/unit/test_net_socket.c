@@ -5,6 +5,7 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -226,6 +227,59 @@ static void nobody_listening_is_an_error_of_the_attempt(void **state)
     }
 }
 
+/* Returns a connection whose other end, f->accepted, reads nothing and has closed its window. */
+static int fill_window(struct fixture *f)
+{
+    static const char bytes[1000];
+    struct url url = {.host = "127.0.0.1"};
+    struct listener *l;
+    struct error error;
+    int fd;
+
+    assert_int_equal(listener_open(f->loop, &url, on_accept, f, &l, &error), ST_OK);
+    url.port = listener_port(l);
+    fd = connect_to(&url);
+    accept_one(f);
+    listener_close(l);
+    assert_int_equal(setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){0}, sizeof(int)), 0);
+    while (send(fd, bytes, sizeof bytes, MSG_NOSIGNAL) > 0)
+        ;
+    return fd;
+}
+
+static struct tcp_info next_sample(int fd)
+{
+    struct tcp_info info;
+
+    assert_int_equal(poll(&(struct pollfd){.fd = fd}, 1, 10), 0);
+    assert_int_equal(getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}), 0);
+    return info;
+}
+
+static void a_closed_window_is_not_a_dead_machine(void **state)
+{
+    int fd = fill_window(*state);
+
+    for (struct tcp_info info = {0}; info.tcpi_backoff < 3; info = next_sample(fd))
+        assert_false(info.tcpi_probes && !info.tcpi_unacked && socket_is_unacknowledged(fd));
+    close(fd);
+}
+
+static void a_machine_that_dies_with_a_closed_window_is_noticed(void **state)
+{
+    struct fixture *f = *state;
+    struct sock_filter drop = BPF_STMT(BPF_RET | BPF_K, 0);
+    struct sock_fprog filter = {1, &drop};
+    int fd = fill_window(f);
+
+    while (next_sample(fd).tcpi_unacked)
+        ;
+    assert_int_equal(setsockopt(f->accepted, SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter), 0);
+    for (struct tcp_info info = {0}; !socket_is_unacknowledged(fd); info = next_sample(fd))
+        assert_in_range(info.tcpi_probes, 0, 2);
+    close(fd);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -236,6 +290,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(closing_does_not_remove_a_successors_socket, set_up, tear_down),
         cmocka_unit_test_setup_teardown(tcp_is_tuned_and_its_peer_has_an_address, set_up, tear_down),
         cmocka_unit_test_setup_teardown(nobody_listening_is_an_error_of_the_attempt, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_closed_window_is_not_a_dead_machine, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_machine_that_dies_with_a_closed_window_is_noticed, set_up, tear_down),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
