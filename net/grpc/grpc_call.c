@@ -348,15 +348,15 @@ static void submit_headers(struct grpc_call *call, const char *http_status, bool
 }
 
 /* By default, nghttp2 finishes the response with the lowest stream ID first (RFC 9218). On a slow link, that would block all others. */
-static void interleave_if_large(const struct grpc_call *call)
+void call_interleave_if_large(const struct grpc_call *call, size_t unsent)
 {
 #if NGHTTP2_VERSION_NUM >= 0x013100
     static const nghttp2_extpri incremental = {.urgency = NGHTTP2_EXTPRI_DEFAULT_URGENCY, .inc = 1};
 
-    if (buf_len(&call->out) > INTERLEAVED_BYTES && call->sc->conn.fill_bytes < CONN_WRITE_BYTES_MAX)
+    if (unsent > INTERLEAVED_BYTES && !call->sc->http1 && call->sc->conn.fill_bytes < CONN_WRITE_BYTES_MAX)
         (void)nghttp2_session_change_extpri_stream_priority(call->sc->session, call->stream, &incremental, 1);
 #else
-    (void)call;
+    (void)call, (void)unsent;
 #endif
 }
 
@@ -366,7 +366,7 @@ void call_wake(struct grpc_call *call)
         http_output_wake(call->http);
         return;
     }
-    interleave_if_large(call);
+    call_interleave_if_large(call, buf_len(&call->out));
     if (!call->responded) {
         submit_headers(call, "200", call->finished && !buf_len(&call->out));
     } else if (call->deferred) {

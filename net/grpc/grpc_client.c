@@ -118,13 +118,25 @@ static void on_conn_data(void *arg, struct slice bytes)
     }
 }
 
+static ssize_t next_frame(struct grpc_channel *c, const uint8_t **ret_bytes)
+{
+    ssize_t n;
+
+    do
+        n = nghttp2_session_mem_send(c->session, ret_bytes);
+    while (!n && request_resume_upload(c));
+    return n;
+}
+
 static void on_conn_fill(void *arg, struct buf *out)
 {
     struct grpc_channel *c = arg;
     const uint8_t *bytes;
     ssize_t n = 1;
 
-    while (buf_len(out) < c->conn.fill_bytes && (n = nghttp2_session_mem_send(c->session, &bytes)) > 0) {
+    if (!buf_len(out))
+        request_resume_upload(c); /* a steady flow of small requests must not starve the uploads */
+    while (buf_len(out) < c->conn.fill_bytes && (n = next_frame(c, &bytes)) > 0) {
         buf_append(out, bytes, (size_t)n);
         c->counters.sent_bytes += (size_t)n;
     }
@@ -348,6 +360,7 @@ struct grpc_channel *grpc_channel_new(const struct grpc_channel_options *options
     c->conn.fd = -1;
     TAILQ_INIT(&c->active);
     TAILQ_INIT(&c->ended);
+    TAILQ_INIT(&c->uploads);
     loop_task_init(&c->deliver, LOOP_WORK, request_deliver, c);
     loop_timer_init(&c->timer, on_unsettled, c);
     loop_timer_init(&c->silence, on_silence, c);

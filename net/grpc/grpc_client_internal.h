@@ -14,6 +14,12 @@
 #include "net/socket/dialer.h"
 #include "net/grpc/grpc_client.h"
 
+/*
+ * nghttp2 1.65 and later send request bodies in order, so an upload would block the keep-alives. After its first frame, a body therefore
+ * waits in the channel's queue `uploads` for each further frame.
+ */
+enum upload_state { UPLOAD_MAY_SEND, UPLOAD_HAS_SENT, UPLOAD_QUEUED };
+
 struct grpc_request {
     struct grpc_channel *channel;
     char *path;
@@ -29,6 +35,8 @@ struct grpc_request {
     int32_t stream;      /* -1: waits for a connection */
     struct buf out;      /* frames; a unary request's stay, in case that the server says it has not begun */
     size_t out_sent;
+    enum upload_state upload;
+    TAILQ_ENTRY(grpc_request) upload_link;
     struct buf in;
     bool deferred;       /* nghttp2 asked for data when there was none */
     int http_status;
@@ -88,6 +96,7 @@ struct grpc_channel {
     struct channel_progress progress;
     struct request_list active;
     struct request_list ended;
+    struct request_list uploads;
     struct loop_task deliver;
     struct grpc_channel_counters counters;
 };
@@ -116,6 +125,8 @@ void progress_stop(struct grpc_channel *c);
 /* The server has ended its side. It need not reset the stream, which would then stay open on ours. */
 void request_on_response_end(struct grpc_channel *c, int32_t stream);
 void request_set_callbacks(nghttp2_session_callbacks *callbacks);
+/* Lets the first queued upload send one frame. Returns false if there is none. */
+bool request_resume_upload(struct grpc_channel *c);
 /* Send all that wait. */
 void request_submit_waiting(struct grpc_channel *c);
 /* The connection is gone, and with it what was on it. */

@@ -29,6 +29,9 @@ static void unlink_stream(struct grpc_request *r)
 
     if (r->stream < 0)
         return;
+    if (r->upload == UPLOAD_QUEUED)
+        TAILQ_REMOVE(&c->uploads, r, upload_link);
+    r->upload = UPLOAD_MAY_SEND;
     if (c->session)
         (void)nghttp2_session_set_stream_user_data(c->session, r->stream, NULL);
     r->stream = -1;
@@ -186,9 +189,17 @@ static ssize_t read_data(nghttp2_session *session, int32_t stream, uint8_t *byte
         *flags |= NGHTTP2_DATA_FLAG_EOF;
         return 0;
     }
+    if (r->upload == UPLOAD_HAS_SENT) {
+        r->upload = UPLOAD_QUEUED;
+        TAILQ_INSERT_TAIL(&r->channel->uploads, r, upload_link);
+    }
+    if (r->upload == UPLOAD_QUEUED)
+        return NGHTTP2_ERR_DEFERRED;
     n = buf_len(&r->out) - r->out_sent;
-    if (n > len)
+    if (n > len) {
         n = len;
+        r->upload = UPLOAD_HAS_SENT;
+    }
     if (!n && r->is_stream && !r->has_end) {
         r->deferred = true;
         return NGHTTP2_ERR_DEFERRED;
@@ -202,6 +213,18 @@ static ssize_t read_data(nghttp2_session *session, int32_t stream, uint8_t *byte
         r->out_sent = 0;
     }
     return (ssize_t)n;
+}
+
+bool request_resume_upload(struct grpc_channel *c)
+{
+    struct grpc_request *r = TAILQ_FIRST(&c->uploads);
+
+    if (!r)
+        return false;
+    TAILQ_REMOVE(&c->uploads, r, upload_link);
+    r->upload = UPLOAD_MAY_SEND;
+    (void)nghttp2_session_resume_data(c->session, r->stream);
+    return true;
 }
 
 #define FIXED(name, value)                                                                                            \

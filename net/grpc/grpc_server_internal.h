@@ -207,6 +207,8 @@ int call_send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t
 
 /* Submits what the call has to send. */
 void call_wake(struct grpc_call *call);
+/* Makes a response with many unsent bytes share the connection with the others. */
+void call_interleave_if_large(const struct grpc_call *call, size_t unsent);
 
 /* ---- throttle.c ---- */
 

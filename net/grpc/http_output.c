@@ -111,6 +111,7 @@ static void release_piece(struct http_call *h)
     if (!h->is_head && h->is_chunked && h->is_complete)
         buf_append_text(&h->ready, "0\r\n\r\n");
     buf_fini(&h->piece);
+    call_interleave_if_large(call, buf_len(&h->ready));
     if (call->deferred) {
         call->deferred = false;
         (void)nghttp2_session_resume_data(call->sc->session, call->stream);
