@@ -7,10 +7,13 @@ import errno
 import fcntl
 import os
 import random
+import struct
 import subprocess
 import threading
 
 import certificates
+import h2c
+import h2raw
 import kv
 import mounts
 import network
@@ -23,6 +26,7 @@ from conftest import ETCD, PATIENT, read, refusal, wait_until, write
 
 LARGE = random.Random(1).randbytes(1_400_000)  # 12 s at 1 Mbit/s
 ONCE = 1.5 * len(LARGE)  # with headers and retransmissions
+INITIAL_WINDOW_SIZE, CONNECTION_WINDOW_BYTES = 4, 65535
 RELEASE = "8b91541"
 STORES = ["tls", *(pytest.param(name, marks=pytest.mark.full) for name in ("raftd", f"raftd-{RELEASE}", ETCD))]
 
@@ -154,6 +158,29 @@ def test_small_calls_overtake_a_download(site, raftfs):
         assert site.host.traffic()[0] < len(LARGE)
         assert download.result() == LARGE and site.host.traffic()[0] < ONCE
         assert "staleness_exceeded" not in mount.log()
+
+
+@pytest.mark.parametrize("protocol", ["grpc", "http"])
+def test_a_small_response_overtakes_a_large_one(raftd, tmp_path, protocol):
+    def start(key):
+        if protocol == "grpc":
+            stream = client.open(kv.RANGE, h2c.grpc_frame(h2c.field(1, key.encode())))
+        else:
+            stream = client.open(None, None, headers=h2raw.request_headers(f"/kv{key}", method="GET", authority="localhost", content_type=None))
+        client.read_until(lambda: stream in client.answers)
+        assert client.answers[stream].header(":status") == "200"
+        return client.answers[stream]
+
+    with servers.Node(raftd, tmp_path) as node, h2raw.RawConnection(node.client_port, source="127.0.0.2") as client:
+        put(node, b"large", LARGE)
+        put(node, b"small", b"x")
+        client.send(h2raw.frame(h2raw.SETTINGS, payload=struct.pack(">HI", INITIAL_WINDOW_SIZE, 2 * len(LARGE))))
+        large = start("/app/large")
+        client.read_until(lambda: len(large.body) == CONNECTION_WINDOW_BYTES)
+        small = start("/app/small")
+        client.send(h2raw.frame(h2raw.WINDOW_UPDATE, payload=struct.pack(">I", 20_000)))
+        client.read_until(lambda: len(large.body + small.body) == CONNECTION_WINDOW_BYTES + 20_000)
+        assert small.body
 
 
 @pytest.mark.full

@@ -8,7 +8,9 @@
 #include <unistd.h>
 
 #include "common/codec.h"
+#include "net/grpc/grpc_client.h"
 #include "net/grpc/grpc_server.h"
+#include "net/socket/socket.h"
 
 #define CONNS 32u
 #define REQUESTS 500u            /* per connection: 61 KB */
@@ -432,6 +434,57 @@ static void evicted_connections_are_freed_within_a_burst(void **state)
     loop_free(l);
 }
 
+static void on_accepted(void *arg, int fd)
+{
+    grpc_server_accept(arg, fd, NULL);
+}
+
+static size_t arrived_bytes[3];
+
+static void record_arrival(struct grpc_call *call, struct slice message, void *arg)
+{
+    assert_in_range(served, 0, 2);
+    arrived_bytes[served] = message.len;
+    serve(call, message, arg);
+}
+
+static void ignore_response(void *arg, enum status st, struct slice message, struct slice text)
+{
+    (void)arg, (void)st, (void)message, (void)text;
+}
+
+/* nghttp2 1.65 and later would send them in order. */
+static void smaller_requests_overtake_an_upload(void **state)
+{
+    static const struct grpc_method method = {.path = "/a/b", .on_message = record_arrival};
+    static const uint8_t body[900000];
+    const size_t sizes[] = {sizeof body, sizeof body / 10, 10};
+    struct loop *l = loop_new();
+    struct grpc_server_options o = {.loop = l, .methods = &method, .method_count = 1, .message_bytes_max = sizeof body, .conns_max = CONNS};
+    struct grpc_server *s = grpc_server_new(&o);
+    struct url url = {.host = "127.0.0.1"};
+    struct listener *listener;
+    struct grpc_channel *c;
+    struct error error;
+
+    (void)state;
+    assert_int_equal(listener_open(l, &url, on_accepted, s, &listener, &error), ST_OK);
+    url.port = listener_port(listener);
+    c = grpc_channel_new(
+        &(struct grpc_channel_options){.loop = l, .endpoints = &url, .endpoint_count = 1, .connect_timeout_ns = 600 * NS_PER_S});
+    served = 0;
+    for (unsigned i = 0; i < 3; i++)
+        grpc_unary(c, method.path, slice_of(body, sizes[i]), INT64_MAX, ignore_response, NULL);
+    for (unsigned i = 0; served < 3 && i < ITERATIONS_MAX; i++)
+        loop_run_once(l, 100);
+    for (unsigned i = 0; i < 3; i++)
+        assert_int_equal(arrived_bytes[i], sizes[2 - i]);
+    grpc_channel_free(c);
+    listener_close(listener);
+    grpc_server_free(s);
+    loop_free(l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -441,6 +494,7 @@ int main(void)
         cmocka_unit_test(misuse_is_reported_once_per_connection),
         cmocka_unit_test(shedding_closes_the_connections_whose_handlers_keep_the_most),
         cmocka_unit_test(evicted_connections_are_freed_within_a_burst),
+        cmocka_unit_test(smaller_requests_overtake_an_upload),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
