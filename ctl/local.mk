@@ -12,7 +12,6 @@ libctl_a_SOURCES = \
 	ctl/client/key_set.c ctl/client/key_set.h \
 	ctl/client/methods.c ctl/client/methods.h \
 	ctl/client/retry.c ctl/client/retry.h \
-	ctl/client/rotation.c ctl/client/rotation.h \
 	ctl/client/rpc.c ctl/client/rpc.h \
 	ctl/client/sorted.h \
 	ctl/client/table.c ctl/client/table.h \

@@ -65,7 +65,6 @@ struct mount {
     bool ending; /* a signal said so */
     char *path;  /* of the directory, with -o inotify; else NULL */
     struct loop_watch *fuse_watch;
-    struct endpoint_tracker *tracker; /* NULL: the endpoints are fixed */
     struct failover *failover;
     struct loop_timer end; /* limits the last commits */
 
@@ -184,19 +183,29 @@ static void on_moved(void *arg)
                 "endpoint=%s", fs->endpoint);
 }
 
+/* The limits that the user has set do not wait for a member's backlog. */
+static int64_t transfer_wait_ns(const struct fs *fs)
+{
+    int64_t fresh_ns = fs->options.max_staleness_ns / 2;
+
+    return fs->options.idle_timeout_ns || (fresh_ns && fresh_ns < fs->options.timeout_ns / 2) ? fresh_ns : fs->options.timeout_ns / 2;
+}
+
 static void open_channel(struct mount *m, const struct grpc_channel_options *options)
 {
     struct fs *fs = &m->fs;
 
     url_format(&options->endpoints[0], fs->endpoint, sizeof fs->endpoint);
     fs->channel = grpc_channel_new(options);
-    m->tracker = m->conf->follows_members ? endpoint_tracker_new(fs->loop, fs->channel, options->tls) : NULL;
     m->failover = failover_new(&(struct failover_options){.loop = fs->loop,
                                                           .channel = fs->channel,
                                                           .key = buf_slice(&fs->root),
                                                           .timeout_ns = fs->options.timeout_ns,
+                                                          .transfer_wait_ns = transfer_wait_ns(fs),
                                                           .moved_fn = on_moved,
                                                           .arg = fs});
+    if (m->conf->follows_members)
+        failover_follow_machine(m->failover);
 }
 
 /* libfuse prints what goes wrong; it belongs into the one line that we say. */
@@ -547,7 +556,6 @@ enum status mount_run(struct mount_conf *c, int ready_fd, struct error *ret_erro
     identity_stop(fs);
     failures_stop(fs);
     failover_free(m.failover);
-    endpoint_tracker_free(m.tracker);
     grpc_channel_free(fs->channel);
     tls_context_free(channel.tls);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)

@@ -2,26 +2,31 @@
 #include "fskeys/failover.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/mem.h"
+#include "fskeys/machine_endpoints.h"
 #include "fskeys/request.h"
 
 #define TICK_NS (500 * NS_PER_MS)
-#define SINGLE_TICK_NS (5 * NS_PER_S) /* with one endpoint; the list may grow */
+#define RELOAD_NS NS_PER_S
 #define SEARCH_TICK_NS (250 * NS_PER_MS)
 #define SLOW_CALL_NS NS_PER_S
 #define LATE_NS (500 * NS_PER_MS)           /* of the own member's check, until the others are checked */
-#define LATE_TRANSFER_NS (15 * NS_PER_S)    /* replaces it during a transfer; the largest entry takes 13 s at 1 Mbit/s */
+#define LATE_TRANSFER_NS (15 * NS_PER_S)    /* its minimum during a transfer; the largest entry takes 13 s at 1 Mbit/s */
 #define LEAD_NS NS_PER_S                    /* by which another member must be current earlier */
 #define PAUSE_NS (500 * NS_PER_MS)          /* between two checks of a member */
 #define CHECK_TIMEOUT_MIN_NS (5 * NS_PER_S) /* a short timeout of the owner must not condemn a member */
 #define SEARCH_NS_MAX (30 * NS_PER_S)       /* then the next endpoints get their turn */
 #define SPACE_SEARCH_NS_MAX (5 * NS_PER_S)  /* the quota may be exceeded on all members for days */
+#define RETURN_INTERVAL_NS (5 * NS_PER_S)   /* between two attempts to return */
+#define RETURN_PAUSE_NS (30 * NS_PER_S)     /* after a return to a member that passes the check, but fails the owner */
 #define CANDIDATES_MAX 4u
 
 struct checked_member {
     struct grpc_channel *channel;
     unsigned endpoint;
+    bool checks_space;
     struct grpc_request *check; /* or NULL */
     int64_t sent_ns;
     bool has_result;
@@ -32,16 +37,22 @@ struct checked_member {
 struct failover {
     struct failover_options options;
     struct buf key;
-    bool checks_regularly;
+    struct url *endpoints; /* in order of preference; the connected one may be missing */
+    unsigned endpoint_count;
+    bool checks_regularly, follows_machine;
+    int64_t reload_ns; /* when the machine's endpoints are read next */
     struct loop_timer timer;
     struct grpc_channel_counters seen; /* when the last suspicion began or ended */
     int64_t cleared_ns;
     int64_t suspected_ns; /* 0: the member is not suspected */
     bool has_failed_call; /* was the reason for that */
-    bool checks_space;    /* that call was rejected for lack of space */
     struct checked_member own, candidates[CANDIDATES_MAX];
     unsigned candidate_count, skipped;
-    int64_t search_ns; /* when the candidates were chosen */
+    int64_t search_ns;           /* when the candidates were chosen */
+    struct checked_member first; /* has a channel during an attempt to return */
+    int64_t return_due_ns;       /* of the next attempt */
+    int64_t returned_ns;
+    uint64_t returned_from; /* the connection that the last return has ended; or 0 */
 };
 
 void current_check_request(struct buf *out, struct slice key)
@@ -55,7 +66,50 @@ void space_check_request(struct buf *out, struct slice key)
     txn_put(out, TXN_ELSE, key.len ? key : slice_of_text("/"), slice_of(NULL, 0), 0);
 }
 
+/* ---- the endpoints ---- */
+
+static bool is_same(const struct url *a, const struct url *b)
+{
+    return a->is_unix == b->is_unix && (a->is_unix ? strcmp(a->path, b->path) == 0 : a->port == b->port && strcmp(a->host, b->host) == 0);
+}
+
+/* Returns endpoint_count if the connected endpoint is no longer listed. */
+static unsigned own_endpoint(const struct failover *f)
+{
+    unsigned count, current, i = 0;
+    const struct url *list = grpc_channel_endpoints(f->options.channel, &count, &current);
+
+    while (i < f->endpoint_count && !is_same(&f->endpoints[i], &list[current]))
+        i++;
+    return i;
+}
+
+static unsigned count_others(const struct failover *f)
+{
+    return f->endpoint_count - (own_endpoint(f) < f->endpoint_count);
+}
+
+/* Returns whether the list has changed. */
+static bool set_endpoints(struct failover *f, const struct url *list, unsigned count)
+{
+    bool has_changed = count != f->endpoint_count;
+
+    for (unsigned i = 0; !has_changed && i < count; i++)
+        has_changed = !is_same(&list[i], &f->endpoints[i]);
+    free(f->endpoints);
+    f->endpoints = mem_copy(list, count * sizeof *list);
+    f->endpoint_count = count;
+    return has_changed;
+}
+
 /* ---- checks ---- */
+
+static struct checked_member open_member(const struct failover *f, unsigned endpoint, bool checks_space)
+{
+    return (struct checked_member){.channel = grpc_channel_new_sibling(f->options.channel, &f->endpoints[endpoint]),
+                                   .endpoint = endpoint,
+                                   .checks_space = checks_space};
+}
 
 static void on_checked(void *arg, enum status st, struct slice message, struct slice text)
 {
@@ -75,8 +129,8 @@ static void check_if_due(const struct failover *f, struct checked_member *m, int
     if (m->check || now_ns - m->sent_ns < PAUSE_NS)
         return;
     m->sent_ns = now_ns;
-    (f->checks_space ? space_check_request : current_check_request)(&request, buf_slice(&f->key));
-    m->check = grpc_unary_start(m->channel, UNARY_CHECK, f->checks_space ? PATH_TXN : PATH_RANGE, buf_slice(&request),
+    (m->checks_space ? space_check_request : current_check_request)(&request, buf_slice(&f->key));
+    m->check = grpc_unary_start(m->channel, UNARY_CHECK, m->checks_space ? PATH_TXN : PATH_RANGE, buf_slice(&request),
                                 (struct grpc_timeout){now_ns + timeout_ns, timeout_ns}, on_checked, m);
     buf_fini(&request);
 }
@@ -94,6 +148,23 @@ static bool is_cleared(const struct failover *f)
     return f->own.has_result && !grpc_is_unserved(f->own.result) && !(rejects_token(f->own.result) && f->has_failed_call);
 }
 
+/* Goes on checking another member. Returns whether it has been current for LEAD_NS. */
+static bool poll_member(const struct failover *f, struct checked_member *m, int64_t now_ns)
+{
+    if (!m->has_result || !(current_check_passed(m->result) || rejects_token(m->result)) || (m->check && now_ns - m->sent_ns > LEAD_NS))
+        m->current_ns = 0;
+    else if (!m->current_ns)
+        m->current_ns = now_ns;
+    check_if_due(f, m, now_ns);
+    return m->current_ns && now_ns - m->current_ns >= LEAD_NS;
+}
+
+static bool awaits_transfer(const struct failover *f)
+{
+    return loop_now_ns(f->options.loop) <
+           grpc_channel_expiry_ns(f->options.channel, (struct grpc_timeout){.idle_ns = GRPC_TRANSFER_GAP_NS});
+}
+
 /* ---- the search ---- */
 
 static void close_candidates(struct failover *f)
@@ -104,16 +175,13 @@ static void close_candidates(struct failover *f)
 
 static void open_candidates(struct failover *f, int64_t now_ns)
 {
-    unsigned count, current;
+    unsigned own = own_endpoint(f), others = count_others(f);
 
-    grpc_channel_endpoints(f->options.channel, &count, &current);
     f->skipped += f->candidate_count;
     close_candidates(f);
-    for (unsigned i = 0; i < count - 1 && i < CANDIDATES_MAX; i++) {
-        unsigned endpoint = (current + 1 + (f->skipped + i) % (count - 1)) % count;
+    for (unsigned i = 0; i < others && i < CANDIDATES_MAX; i++)
         f->candidates[f->candidate_count++] =
-            (struct checked_member){.channel = grpc_channel_new_sibling(f->options.channel, endpoint), .endpoint = endpoint};
-    }
+            open_member(f, (own + 1 + (f->skipped + i) % others) % f->endpoint_count, f->own.checks_space);
     f->search_ns = now_ns;
 }
 
@@ -124,15 +192,9 @@ static const struct checked_member *search(struct failover *f, int64_t now_ns)
 
     if (!f->candidate_count || now_ns - f->search_ns >= SEARCH_NS_MAX)
         open_candidates(f, now_ns);
-    for (struct checked_member *m = f->candidates; m < f->candidates + f->candidate_count; m++) {
-        if (!m->has_result || !(current_check_passed(m->result) || rejects_token(m->result)) || (m->check && now_ns - m->sent_ns > LEAD_NS))
-            m->current_ns = 0;
-        else if (!m->current_ns)
-            m->current_ns = now_ns;
-        else if (!found && now_ns - m->current_ns >= LEAD_NS)
+    for (struct checked_member *m = f->candidates; m < f->candidates + f->candidate_count; m++)
+        if (poll_member(f, m, now_ns) && !found)
             found = m;
-        check_if_due(f, m, now_ns);
-    }
     return found;
 }
 
@@ -154,11 +216,20 @@ static void suspect_if_due(struct failover *f, int64_t now_ns)
     const struct grpc_channel_counters *counters = grpc_channel_counters(f->options.channel);
 
     f->has_failed_call = counters->unserved != f->seen.unserved;
-    f->checks_space = counters->no_space != f->seen.no_space;
+    f->own.checks_space = counters->no_space != f->seen.no_space;
     f->seen = *counters;
-    if (f->checks_space || f->has_failed_call || grpc_channel_oldest_call_ns(f->options.channel) <= now_ns - SLOW_CALL_NS ||
+    if (f->own.checks_space || f->has_failed_call || grpc_channel_oldest_call_ns(f->options.channel) <= now_ns - SLOW_CALL_NS ||
         (f->checks_regularly && now_ns - f->cleared_ns >= CURRENT_CHECK_INTERVAL_NS))
         f->suspected_ns = now_ns;
+}
+
+static bool is_late(const struct failover *f, int64_t now_ns)
+{
+    int64_t waited_ns = now_ns - f->suspected_ns, limit_ns = f->options.transfer_wait_ns;
+
+    if (!awaits_transfer(f))
+        return waited_ns >= LATE_NS;
+    return limit_ns && waited_ns >= limit_ns && waited_ns >= LATE_TRANSFER_NS;
 }
 
 static void examine(struct failover *f, int64_t now_ns)
@@ -168,41 +239,105 @@ static void examine(struct failover *f, int64_t now_ns)
     const struct checked_member *better;
 
     check_if_due(f, &f->own, now_ns);
-    if (!has_failed && now_ns - f->suspected_ns < (grpc_channel_is_transferring(c) ? LATE_TRANSFER_NS : LATE_NS))
+    if (!has_failed && !is_late(f, now_ns)) {
+        close_candidates(f);
         return;
+    }
     better = search(f, now_ns);
     if (!better || (!has_failed && grpc_channel_has_stake(c)))
         return;
     if (f->options.moved_fn)
         f->options.moved_fn(f->options.arg);
-    grpc_channel_move(c, better->endpoint, "the member cannot serve requests");
+    grpc_channel_choose(c, f->endpoints, f->endpoint_count, better->endpoint);
+    grpc_channel_disconnect(c, "the member cannot serve requests");
     end_suspicion(f);
 }
 
-/* All decisions are made here, because a channel must not be freed from one of its callbacks. */
+/* ---- returning to the first endpoint ---- */
+
+static void end_return(struct failover *f)
+{
+    grpc_channel_free(f->first.channel);
+    f->first = (struct checked_member){0};
+}
+
+static void begin_return(struct failover *f, int64_t now_ns)
+{
+    end_return(f);
+    f->first = open_member(f, 0, grpc_channel_counters(f->options.channel)->no_space > 0); /* that may be why the channel has left */
+    grpc_channel_set_token(f->first.channel, slice_of(NULL, 0));                           /* a member that has restarted may not know it */
+    f->return_due_ns = now_ns + RETURN_INTERVAL_NS;
+}
+
+static void try_return(struct failover *f, int64_t now_ns)
+{
+    struct grpc_channel *c = f->options.channel;
+
+    /* During a transfer, keep-alives would have to wait for its end. */
+    if (!grpc_channel_is_connected(c) || own_endpoint(f) == 0 || awaits_transfer(f) ||
+        (f->first.has_result && !current_check_passed(f->first.result))) {
+        end_return(f);
+        return;
+    }
+    if (now_ns >= f->return_due_ns && !f->first.current_ns)
+        begin_return(f, now_ns);
+    if (!f->first.channel || !poll_member(f, &f->first, now_ns))
+        return;
+    f->returned_from = failover_connection(f);
+    f->returned_ns = now_ns;
+    grpc_channel_choose(c, f->endpoints, f->endpoint_count, 0);
+    grpc_channel_reconnect(c);
+    end_return(f);
+}
+
+static void reload_endpoints(struct failover *f, int64_t now_ns)
+{
+    struct machine_endpoints stored;
+    struct error ignored; /* the agent logs it */
+
+    f->reload_ns = now_ns + RELOAD_NS;
+    if (machine_endpoints_read(&stored, &ignored) != ST_OK || !set_endpoints(f, stored.list, stored.count))
+        return;
+    close_candidates(f);
+    end_return(f);
+    f->return_due_ns = 0;
+    grpc_channel_set_endpoints(f->options.channel, stored.list, stored.count);
+}
+
+/* ---- the failover ---- */
+
+/* The results of checks are used only here, because a channel must not be freed from one of its callbacks. */
 static void on_tick(void *arg)
 {
     struct failover *f = arg;
     const struct grpc_channel *c = f->options.channel;
     int64_t now_ns = loop_now_ns(f->options.loop);
-    unsigned count, current;
 
-    grpc_channel_endpoints(c, &count, &current);
-    if (count < 2 || !grpc_channel_is_connected(c) || is_cleared(f) ||
+    if (f->follows_machine && now_ns >= f->reload_ns)
+        reload_endpoints(f, now_ns);
+    if (!count_others(f) || !grpc_channel_is_connected(c) || is_cleared(f) ||
         (f->suspected_ns && grpc_channel_counters(c)->connections != f->seen.connections))
         end_suspicion(f);
     else if (!f->suspected_ns)
         suspect_if_due(f, now_ns);
     if (f->suspected_ns)
         examine(f, now_ns);
-    loop_timer_set(f->options.loop, &f->timer, now_ns + (count < 2 ? SINGLE_TICK_NS : f->suspected_ns ? SEARCH_TICK_NS : TICK_NS));
+    if (f->follows_machine)
+        try_return(f, now_ns);
+    if (count_others(f))
+        loop_timer_set(f->options.loop, &f->timer, now_ns + (f->suspected_ns ? SEARCH_TICK_NS : TICK_NS));
+    else if (f->follows_machine)
+        loop_timer_set(f->options.loop, &f->timer, f->reload_ns);
 }
 
 struct failover *failover_new(const struct failover_options *options)
 {
     struct failover *f = mem_zero(sizeof *f);
+    unsigned count, current;
+    const struct url *list = grpc_channel_endpoints(options->channel, &count, &current);
 
     f->options = *options;
+    set_endpoints(f, list, count);
     failover_set_key(f, options->key);
     end_suspicion(f);
     loop_timer_init(&f->timer, on_tick, f);
@@ -221,12 +356,60 @@ void failover_check_regularly(struct failover *f)
     f->checks_regularly = true;
 }
 
+void failover_follow_machine(struct failover *f)
+{
+    f->follows_machine = true;
+    on_tick(f);
+}
+
+uint64_t failover_connection(const struct failover *f)
+{
+    return grpc_channel_counters(f->options.channel)->connections + !grpc_channel_is_connected(f->options.channel);
+}
+
+/* A new list starts new lookups. One whose query was lost can take minutes. */
+static void restart_lookups(const struct failover *f)
+{
+    struct url *list = mem_alloc(f->endpoint_count * sizeof *list);
+    unsigned next = own_endpoint(f) + 1;
+
+    for (unsigned i = 0; i < f->endpoint_count; i++)
+        list[i] = f->endpoints[(next + i) % f->endpoint_count];
+    grpc_channel_set_endpoints(f->options.channel, list, f->endpoint_count);
+    free(list);
+}
+
+void failover_leave(struct failover *f, uint64_t connection, enum status st)
+{
+    int64_t now_ns = loop_now_ns(f->options.loop);
+
+    if (connection != failover_connection(f) || (st == ST_DEADLINE && awaits_transfer(f)))
+        return;
+    if (grpc_channel_is_resolving(f->options.channel))
+        restart_lookups(f);
+    if (f->returned_from && f->returned_from + 1 == connection && now_ns - f->returned_ns < RETURN_PAUSE_NS && st != ST_NO_LEADER)
+        f->return_due_ns = now_ns + RETURN_PAUSE_NS;
+    grpc_channel_reconnect(f->options.channel);
+}
+
+bool failover_has_returned(const struct failover *f, uint64_t connection)
+{
+    return f->returned_from >= connection;
+}
+
+void failover_stop(struct failover *f)
+{
+    end_suspicion(f);
+    end_return(f);
+    loop_timer_cancel(f->options.loop, &f->timer);
+}
+
 void failover_free(struct failover *f)
 {
     if (!f)
         return;
-    end_suspicion(f);
-    loop_timer_cancel(f->options.loop, &f->timer);
+    failover_stop(f);
     buf_fini(&f->key);
+    free(f->endpoints);
     free(f);
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Moves a channel away from a member that responds but cannot serve, because it is cut off from its peers, has a full disk or is being
- * repaired. The channel itself leaves only a member that is silent.
+ * Chooses a client's endpoint. No other code moves a channel, which by itself only dials down its list when a member is gone, silent or a
+ * learner. The failover leaves a member that responds but cannot serve, because it is cut off from its peers, has a full disk or is being
+ * repaired.
  *
  * A member is current if a linearizable read, the check, has just succeeded on it. The connected member is checked when a call has waited
  * for a second or has failed as unserved. If the check is late or fails, other endpoints get it too, over connections of their own. The
@@ -10,7 +11,8 @@
  *
  * A member with a full disk rejects writes long before it falls behind. After such a rejection, the check is a write without an effect.
  *
- * While the check is only late, the channel stays for a call that cannot be resent, and for a transfer.
+ * While the check is only late, the channel stays for a call that cannot be resent, and for a transfer. A member that receives a
+ * backlog over a slow link is late until the end of it, and its clients would probably fetch the same data over the same link.
  */
 #ifndef FSKEYS_FAILOVER_H
 #define FSKEYS_FAILOVER_H
@@ -25,7 +27,8 @@ struct failover_options {
     struct grpc_channel *channel; /* must outlive the failover */
     struct slice key;             /* that the check reads; copied. A denial passes the check too, but the member logs it. */
     int64_t timeout_ns;           /* of the owner's calls */
-    void (*moved_fn)(void *arg);  /* is called before the connection ends; may be NULL */
+    int64_t transfer_wait_ns;     /* for which the owner can stay with a member that waits for a transfer; 0: until that ends */
+    void (*moved_fn)(void *arg);  /* is called before the channel leaves a member that is not current; may be NULL */
     void *arg;
 };
 
@@ -36,6 +39,23 @@ void failover_free(struct failover *f);
 void failover_set_key(struct failover *f, struct slice key);
 /* Adds a check every CURRENT_CHECK_INTERVAL_NS, for an owner that keeps streams open and makes no checks of its own. */
 void failover_check_regularly(struct failover *f);
+/*
+ * Takes the endpoints from CLIENT_DEFAULTS_FILE from now on, whenever that is valid. The channel, which needs a TLS context, also returns
+ * to the first of them when that has been current for a second. A return ends only streams.
+ */
+void failover_follow_machine(struct failover *f);
+/* Ends all checks, so that only failover_leave moves the channel. */
+void failover_stop(struct failover *f);
+
+/* Returns the number of the channel's connection or, if it has none, of the next one. */
+uint64_t failover_connection(const struct failover *f);
+/*
+ * Reports that the owner's work on that connection has failed with st. The channel goes on to the next endpoint, unless it has moved
+ * already or the member only waits for a transfer.
+ */
+void failover_leave(struct failover *f, uint64_t connection, enum status st);
+/* Returns whether that connection, or a later one, was ended for a return to the first endpoint. */
+bool failover_has_returned(const struct failover *f, uint64_t connection);
 
 /* Appends the request of a check, for PATH_RANGE. An empty key stands for "/". */
 void current_check_request(struct buf *out, struct slice key);

@@ -2,19 +2,11 @@
 #include "fskeys/machine_endpoints.h"
 
 #include <fcntl.h>
-#include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
-#include "common/clock.h"
-#include "common/mem.h"
+#include "common/limits.h"
 #include "common/text_file.h"
-#include "fskeys/failover.h"
-#include "fskeys/request.h"
-
-#define TICK_NS NS_PER_S
-#define PROBE_NS (5 * NS_PER_S) /* the timeout of a probe, and the shortest time between two */
-
-/* ---- the list ---- */
 
 const char *machine_endpoints_text(const struct env_file *file)
 {
@@ -69,6 +61,16 @@ bool machine_endpoints_equal(const struct machine_endpoints *a, const struct mac
     return is_equal;
 }
 
+void machine_endpoints_format(const struct url *list, unsigned count, struct buf *out)
+{
+    buf_clear(out);
+    for (unsigned i = 0; i < count; i++) {
+        char url[MEMBER_URL_BYTES_MAX];
+        url_format(&list[i], url, sizeof url);
+        buf_printf(out, "%s%s", i ? "," : "", url);
+    }
+}
+
 bool machine_is_default_mount(const char *source, const char *ca_file)
 {
     int fd = source && ca_file && strcmp(ca_file, CLIENT_DIR "/ca.pem") == 0 ? open(MACHINE_MOUNT_DROP_IN, O_RDONLY | O_CLOEXEC) : -1;
@@ -83,96 +85,4 @@ bool machine_is_default_mount(const char *source, const char *ca_file)
     buf_fini(&text);
     buf_fini(&line);
     return is_default;
-}
-
-/* ---- the tracker ---- */
-
-struct endpoint_tracker {
-    struct loop *loop;
-    struct grpc_channel *channel;
-    struct tls_context *tls;
-    struct loop_timer timer;
-    struct machine_endpoints endpoints;
-    struct grpc_channel *probe; /* to the first endpoint, or NULL */
-    int64_t probe_end_ns;
-};
-
-static bool uses_fallback(const struct endpoint_tracker *t)
-{
-    unsigned count, current;
-    const struct url *list = grpc_channel_endpoints(t->channel, &count, &current);
-
-    return grpc_channel_is_connected(t->channel) && !is_same(&list[current], &t->endpoints.list[0]);
-}
-
-static void on_probed(void *arg, enum status st, struct slice message, struct slice text)
-{
-    struct endpoint_tracker *t = arg;
-
-    (void)message, (void)text;
-    if (!current_check_passed(st) || !uses_fallback(t) || grpc_channel_is_transferring(t->channel))
-        return; /* keep-alives would have to wait for the end of a transfer */
-    grpc_channel_set_endpoints(t->channel, t->endpoints.list, t->endpoints.count);
-    grpc_channel_reconnect(t->channel);
-}
-
-static void start_probe(struct endpoint_tracker *t)
-{
-    bool checks_space = grpc_channel_counters(t->channel)->no_space > 0; /* that may be why the channel has left */
-    struct buf request = {0};
-
-    t->probe_end_ns = loop_now_ns(t->loop) + PROBE_NS;
-    t->probe = grpc_channel_new(&(struct grpc_channel_options){.loop = t->loop,
-                                                               .endpoints = t->endpoints.list,
-                                                               .endpoint_count = 1,
-                                                               .tls = t->tls,
-                                                               .message_bytes_max = RESPONSE_BYTES_MAX,
-                                                               .connect_timeout_ns = PROBE_NS});
-    (checks_space ? space_check_request : current_check_request)(&request, slice_of(NULL, 0));
-    grpc_unary(t->probe, checks_space ? PATH_TXN : PATH_RANGE, buf_slice(&request), t->probe_end_ns, on_probed, t);
-    buf_fini(&request);
-}
-
-static void on_tick(void *arg)
-{
-    struct endpoint_tracker *t = arg;
-    struct machine_endpoints now = {0};
-    struct error ignored; /* the agent logs it */
-    bool is_valid = machine_endpoints_read(&now, &ignored) == ST_OK;
-    bool has_changed = is_valid && !machine_endpoints_equal(&now, &t->endpoints);
-
-    if (has_changed || loop_now_ns(t->loop) >= t->probe_end_ns) {
-        grpc_channel_free(t->probe);
-        t->probe = NULL;
-    }
-    if (has_changed) {
-        t->endpoints = now;
-        grpc_channel_set_endpoints(t->channel, now.list, now.count);
-    }
-    if (is_valid && !t->probe && uses_fallback(t))
-        start_probe(t);
-    loop_timer_set(t->loop, &t->timer, loop_now_ns(t->loop) + TICK_NS);
-}
-
-struct endpoint_tracker *endpoint_tracker_new(struct loop *loop, struct grpc_channel *channel, struct tls_context *tls)
-{
-    struct endpoint_tracker *t = mem_zero(sizeof *t);
-    unsigned count, current;
-    const struct url *list = grpc_channel_endpoints(channel, &count, &current);
-
-    *t = (struct endpoint_tracker){.loop = loop, .channel = channel, .tls = tls};
-    for (unsigned i = 0; i < count; i++)
-        machine_endpoints_add(&t->endpoints, &list[i]);
-    loop_timer_init(&t->timer, on_tick, t);
-    loop_timer_set(loop, &t->timer, loop_now_ns(loop) + TICK_NS);
-    return t;
-}
-
-void endpoint_tracker_free(struct endpoint_tracker *t)
-{
-    if (!t)
-        return;
-    loop_timer_cancel(t->loop, &t->timer);
-    grpc_channel_free(t->probe);
-    free(t);
 }

@@ -1,15 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * The endpoints of this machine's cluster, in order of preference. raftctl endpoints keeps them up to date in CLIENT_DEFAULTS_FILE.
- *
- * A tracker makes a long-lived channel follow that file. It also moves the channel back to the first endpoint, but only when a second
- * connection has shown that this member has a leader and has caught up.
- */
+/* The endpoints of this machine's cluster, in order of preference. raftctl endpoints keeps them up to date in CLIENT_DEFAULTS_FILE. */
 #ifndef FSKEYS_MACHINE_ENDPOINTS_H
 #define FSKEYS_MACHINE_ENDPOINTS_H
 
+#include "common/buf.h"
 #include "common/env_file.h"
-#include "net/grpc/grpc_client.h"
+#include "net/socket/url.h"
 
 #define CLIENT_DIR "/etc/raftfs"
 #define CLIENT_DEFAULTS_FILE CLIENT_DIR "/raftctl.env" /* written by raftctl init and raftctl join */
@@ -33,11 +29,9 @@ enum status machine_endpoints_read(struct machine_endpoints *ret_endpoints, stru
 /* Appends an endpoint, unless the list has it or is full. */
 void machine_endpoints_add(struct machine_endpoints *e, const struct url *url);
 bool machine_endpoints_equal(const struct machine_endpoints *a, const struct machine_endpoints *b);
+/* Replaces the contents of `out` with the list in the form of --endpoints. */
+void machine_endpoints_format(const struct url *list, unsigned count, struct buf *out);
 /* Returns whether a mount has the source and the CA file that raftctl has configured for MACHINE_MOUNT_UNIT. Both may be NULL. */
 bool machine_is_default_mount(const char *source, const char *ca_file);
-
-/* The arguments must outlive the tracker. While the file is invalid, the channel keeps its endpoints. */
-struct endpoint_tracker *endpoint_tracker_new(struct loop *loop, struct grpc_channel *channel, struct tls_context *tls);
-void endpoint_tracker_free(struct endpoint_tracker *t); /* accepts NULL */
 
 #endif

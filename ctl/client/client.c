@@ -243,7 +243,7 @@ static void on_state(void *arg, bool connected, unsigned endpoint)
     if (!connected)
         return;
     c->connection_count++;
-    list = grpc_channel_endpoints(c->channel, &c->endpoint_count, &c->connected); /* the tracker may have replaced them */
+    list = grpc_channel_endpoints(c->channel, &c->endpoint_count, &c->connected); /* the failover may have replaced them */
     memcpy(c->endpoints, list, c->endpoint_count * sizeof *list);
 }
 
@@ -367,9 +367,20 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
     options.endpoints = c->endpoints;
     options.endpoint_count = c->endpoint_count;
     c->channel = grpc_channel_new(&options);
-    c->failover = failover_new(&(struct failover_options){.loop = c->loop, .channel = c->channel, .timeout_ns = conf->timeout_ns});
+    c->failover = failover_new(&(struct failover_options){.loop = c->loop,
+                                                          .channel = c->channel,
+                                                          .timeout_ns = conf->timeout_ns,
+                                                          .transfer_wait_ns = conf->counts_silence ? 0 : conf->timeout_ns / 2});
     while (conf->awaits_lookups && grpc_channel_is_resolving(c->channel))
         loop_run_once(c->loop, CHANNEL_POLL_MS);
+    return log_in(c, ret_error);
+}
+
+enum status client_restart(struct client *c, struct error *ret_error)
+{
+    c->cluster_id = 0;
+    c->read_rev = 0;
+    c->is_pinned = c->has_lost_history = false;
     return log_in(c, ret_error);
 }
 
@@ -385,14 +396,8 @@ bool client_await_connection(struct client *c, int64_t timeout_ns)
 
 void client_follow_members(struct client *c)
 {
-    if (c->conf->uses_defaults && c->tls && c->channel && !c->tracker)
-        c->tracker = endpoint_tracker_new(c->loop, c->channel, c->tls);
-}
-
-void client_stay(struct client *c)
-{
-    failover_free(c->failover);
-    c->failover = NULL;
+    if (c->conf->uses_defaults && c->tls && c->channel)
+        failover_follow_machine(c->failover);
 }
 
 bool client_is_withdrawn(const struct client *c)
@@ -403,8 +408,7 @@ bool client_is_withdrawn(const struct client *c)
 
 void client_close(struct client *c)
 {
-    client_stay(c);
-    endpoint_tracker_free(c->tracker);
+    failover_free(c->failover);
     if (c->channel)
         grpc_channel_free(c->channel);
     if (c->loop)
@@ -604,15 +608,14 @@ static void call_with_failover(struct client *c, const char *path, struct slice 
     int64_t start_ns = clock_monotonic_ns();
     bool is_repeatable = is_read_only(path, request) || strcmp(path, rpc_methods[RPC_AUTHENTICATE].path) == 0;
 
-    if (c->failover)
-        failover_set_key(c->failover, c->scope);
+    failover_set_key(c->failover, c->scope);
     for (unsigned attempts = 1;; attempts++) {
         call->can_resend = is_repeatable && attempts < c->endpoint_count;
         call_once(c, path, request, client_timeout(c, start_ns), call);
         if (attempts >= c->endpoint_count || client_has_timed_out(c, start_ns))
             return;
         if (call->status == ST_NO_LEADER || (is_repeatable && status_blames_member(call->status)))
-            grpc_channel_reconnect(c->channel); /* the channel leaves a learner by itself */
+            failover_leave(c->failover, c->connection_count, call->status); /* the channel leaves a learner by itself */
         else if (call->status != ST_NOT_FOR_LEARNER && !(call->status == ST_UNREACHABLE && is_repeatable))
             return;
     }

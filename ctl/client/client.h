@@ -57,8 +57,7 @@ struct client {
     struct loop *loop;
     struct tls_context *tls;
     struct grpc_channel *channel;
-    struct endpoint_tracker *tracker;
-    struct failover *failover; /* NULL after client_stay */
+    struct failover *failover;
     struct url endpoints[MACHINE_ENDPOINTS_MAX];
     unsigned endpoint_count;
     unsigned connected;          /* index in endpoints */
@@ -75,12 +74,12 @@ struct client {
 /* Connects and authenticates. Call client_close even after a failure. */
 enum status client_open(struct client *c, const struct client_conf *conf, struct error *ret_error) MUST_CHECK;
 void client_close(struct client *c);
+/* Makes an open client forget the revisions that it has read, and authenticates again. It keeps its endpoint. */
+enum status client_restart(struct client *c, struct error *ret_error) MUST_CHECK;
 /* Returns whether a connection is made in time. Unlike a request, it gives up as soon as the endpoints refuse it. */
 bool client_await_connection(struct client *c, int64_t timeout_ns);
 /* Makes a long-lived client follow changes of this machine's endpoints, unless the user has given others. */
 void client_follow_members(struct client *c);
-/* Keeps the client on its member from now on, even if that is not current (fskeys/failover.h). */
-void client_stay(struct client *c);
 /* Returns whether the client has no connection, and a member has refused this machine's own certificate as that of a removed machine. */
 bool client_is_withdrawn(const struct client *c);
 

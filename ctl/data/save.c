@@ -201,7 +201,7 @@ static enum status confirm_member(struct download *s, struct error *ret_error)
     current_check_request(&request, slice_of(NULL, 0));
     st = client_try_call(s->client, PATH_RANGE, buf_slice(&request));
     buf_fini(&request);
-    client_stay(s->client); /* a download cannot continue on another member */
+    failover_stop(s->client->failover); /* a download cannot continue on another member */
     if (st == ST_OK)
         s->confirmed_connection = s->client->connection_count;
     return st == ST_UNREACHABLE ? client_explain(s->client, st, slice_of(NULL, 0), ret_error) : ST_OK;

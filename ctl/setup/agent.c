@@ -16,7 +16,6 @@
 #include "common/rng.h"
 #include "ctl/certs/convergence.h"
 #include "ctl/client/retry.h"
-#include "ctl/client/rotation.h"
 #include "ctl/setup/credentials.h"
 #include "ctl/setup/endpoints.h"
 #include "ctl/setup/renewal.h"
@@ -186,7 +185,7 @@ static void list_signer_endpoints(struct agent *a, struct buf *out)
         listed.count = 0;
     for (unsigned i = 0; i < listed.count; i++)
         machine_endpoints_add(&all, &listed.list[i]);
-    rotation_format(&all, out);
+    machine_endpoints_format(all.list, all.count, out);
 }
 
 static void report(struct agent *a)

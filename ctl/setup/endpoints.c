@@ -10,7 +10,6 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "ctl/client/rotation.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/agent.h"
 #include "ctl/setup/client_config.h"
@@ -56,6 +55,7 @@ static enum status connect_to(struct member_link *r, const char *url, struct err
     snprintf(r->url, sizeof r->url, "%s", url);
     r->conf = cluster_client_conf(r->url, false);
     r->conf.allows_expired = true;
+    r->conf.counts_silence = true; /* a member that receives a backlog is not stalled */
     r->conf.idle_probe_ns = r->local.is_configured ? 0 : REMOTE_PROBE_NS;
     st = client_open(&r->client, &r->conf, ret_error);
     if (st == ST_OK && !client_await_connection(&r->client, r->conf.timeout_ns))
@@ -160,13 +160,16 @@ static void choose_endpoints(const struct member_link *r, const struct member_se
 /* A request to that member would only wait for its timeout. */
 static void postpone_current(struct member_link *r, struct machine_endpoints *candidates)
 {
-    add_url(candidates, r->url);
+    unsigned kept = 0;
+
     for (unsigned i = 0; i < candidates->count; i++) {
         char url[sizeof r->url];
         url_format(&candidates->list[i], url, sizeof url);
-        if (strcmp(url, r->url) == 0)
-            rotation_postpone(candidates, i, 1);
+        if (strcmp(url, r->url) != 0)
+            candidates->list[kept++] = candidates->list[i];
     }
+    candidates->count = kept;
+    add_url(candidates, r->url);
     r->is_local_stalled |= strcmp(r->url, HOST_LOCAL_URL) == 0;
     r->has_lost_leader = false;
 }
@@ -214,7 +217,7 @@ enum status member_link_refresh(struct member_link *r, enum endpoints_mode mode,
         st = find_endpoints(r, &stored, &chosen, ret_error);
     if (st != ST_OK)
         return st;
-    rotation_format(&chosen, &r->listed);
+    machine_endpoints_format(chosen.list, chosen.count, &r->listed);
     if (!is_managed || mode == ENDPOINTS_CONNECT)
         return ST_OK;
     has_changed = !machine_endpoints_equal(&stored, &chosen);

@@ -7,7 +7,6 @@
 #include "common/clock.h"
 #include "ctl/certs/convergence.h"
 #include "ctl/client/retry.h"
-#include "ctl/client/rotation.h"
 #include "net/tls/digest.h"
 #include "proto/certificates.h"
 #include "proto/certificates.pb-c.h"
@@ -149,7 +148,6 @@ static enum status call_member(struct exchange *x, struct client *client, struct
 static enum status call_next(struct exchange *x, struct buf *untried, struct error *ret_error)
 {
     struct client_conf conf = x->call->cluster;
-    struct machine_endpoints next = {0};
     struct client client;
     enum status st;
 
@@ -159,10 +157,10 @@ static enum status call_next(struct exchange *x, struct buf *untried, struct err
     st = client_open(&client, &conf, ret_error);
     if (st == ST_OK)
         st = call_member(x, &client, ret_error);
+    buf_clear(untried);
     if (client.channel && grpc_channel_is_connected(client.channel))
-        next.count = rotation_after(&client, &next);
+        machine_endpoints_format(client.endpoints + client.connected + 1, client.endpoint_count - client.connected - 1, untried);
     client_close(&client);
-    rotation_format(&next, untried);
     return st;
 }
 

@@ -19,7 +19,6 @@
 #define CLOSE_REASON_BYTES 480u
 #define STAKE_BYTES 16384u /* a smaller message is cheap to repeat */
 #define LATELY_NS (100 * NS_PER_MS)
-#define TRANSFER_PATIENCE_NS (4 * NS_PER_S) /* on a congested link, a lost packet stops a transfer for seconds */
 #define SILENT_TEXT "the member stopped responding"
 
 static void on_found(void *arg, int fd, unsigned endpoint);
@@ -35,6 +34,8 @@ static void adopt_next_endpoints(struct grpc_channel *c)
     c->next_endpoints = NULL;
     c->at = 0;
     c->dialer = dialer_new(c->options.loop, c->endpoints, c->options.endpoint_count, on_found, c);
+    if (c->is_next_chosen)
+        dialer_prefer_first(c->dialer);
 }
 
 /* ---- its end ---- */
@@ -240,7 +241,7 @@ static void on_silence(void *arg)
     int64_t now = loop_now_ns(c->options.loop);
     int64_t until = c->heard_ns + (somebody_waits(c) ? c->options.patience_ns : c->options.idle_patience_ns);
 
-    until = grpc_channel_expiry_ns(c, (struct grpc_timeout){until, c->probing ? TRANSFER_PATIENCE_NS : 0});
+    until = grpc_channel_expiry_ns(c, (struct grpc_timeout){until, c->probing ? GRPC_TRANSFER_GAP_NS : 0});
     if (now < until) {
         loop_timer_set(c->options.loop, &c->silence, until);
     } else if (!c->probing) {
@@ -427,6 +428,7 @@ void grpc_channel_set_endpoints(struct grpc_channel *c, const struct url *endpoi
     free(c->next_endpoints);
     c->next_endpoints = mem_copy(endpoints, count * sizeof *endpoints);
     c->next_endpoint_count = count;
+    c->is_next_chosen = false;
     adopt_next_endpoints(c);
 }
 
@@ -436,25 +438,24 @@ void grpc_channel_reconnect(struct grpc_channel *c)
     channel_maybe_leave(c);
 }
 
-void grpc_channel_move(struct grpc_channel *c, unsigned endpoint, const char *why)
+void grpc_channel_choose(struct grpc_channel *c, const struct url *endpoints, unsigned count, unsigned chosen)
 {
-    const struct url *target = &c->endpoints[endpoint], *list = c->next_endpoints ? c->next_endpoints : c->endpoints;
-    unsigned count = c->next_endpoints ? c->next_endpoint_count : c->options.endpoint_count, first = c->next_endpoints ? 0 : endpoint;
-    struct url *rotated = mem_alloc(count * sizeof *rotated);
-
-    while (first < count && (list[first].port != target->port || strcmp(list[first].host, target->host) != 0))
-        first++;
+    INVARIANT(c->connected);
+    grpc_channel_set_endpoints(c, endpoints, count);
     for (unsigned i = 0; i < count; i++)
-        rotated[i] = list[(first + i) % count];
-    grpc_channel_set_endpoints(c, rotated, count);
-    free(rotated);
+        c->next_endpoints[i] = endpoints[(chosen + i) % count];
+    c->is_next_chosen = true;
+}
+
+void grpc_channel_disconnect(struct grpc_channel *c, const char *why)
+{
     conn_close_later(&c->conn, why);
 }
 
-struct grpc_channel *grpc_channel_new_sibling(const struct grpc_channel *c, unsigned endpoint)
+struct grpc_channel *grpc_channel_new_sibling(const struct grpc_channel *c, const struct url *endpoint)
 {
     struct grpc_channel *sibling = grpc_channel_new(&(struct grpc_channel_options){.loop = c->options.loop,
-                                                                                   .endpoints = &c->endpoints[endpoint],
+                                                                                   .endpoints = endpoint,
                                                                                    .endpoint_count = 1,
                                                                                    .tls = c->options.tls,
                                                                                    .message_bytes_max = c->options.message_bytes_max,

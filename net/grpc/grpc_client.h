@@ -32,6 +32,8 @@
 #include "net/socket/dialer.h"
 #include "net/socket/url.h"
 
+#define GRPC_TRANSFER_GAP_NS (4 * NS_PER_S) /* on a congested link, a lost packet stops a transfer for seconds */
+
 struct grpc_channel;
 struct grpc_request;
 
@@ -92,10 +94,12 @@ const struct url *grpc_channel_endpoints(const struct grpc_channel *c, unsigned 
 void grpc_channel_set_endpoints(struct grpc_channel *c, const struct url *endpoints, unsigned count);
 /* Ends the connection as after a GOAWAY: unary calls finish first, new ones wait for the next connection, and streams fail. */
 void grpc_channel_reconnect(struct grpc_channel *c);
-/* Ends the connection and its calls now, and tries that endpoint first. `why` must be a constant. */
-void grpc_channel_move(struct grpc_channel *c, unsigned endpoint, const char *why);
-/* Opens a separate channel to one of c's endpoints, with c's TLS context and current token. */
-struct grpc_channel *grpc_channel_new_sibling(const struct grpc_channel *c, unsigned endpoint);
+/* Replaces the endpoints of a connected channel. Its next connection goes to the chosen one, even if another would accept sooner. */
+void grpc_channel_choose(struct grpc_channel *c, const struct url *endpoints, unsigned count, unsigned chosen);
+/* Ends the connection and its calls now. `why` must be a constant. */
+void grpc_channel_disconnect(struct grpc_channel *c, const char *why);
+/* Opens a separate channel to one endpoint, with c's TLS context and current token. */
+struct grpc_channel *grpc_channel_new_sibling(const struct grpc_channel *c, const struct url *endpoint);
 /* Returns when the oldest unfinished unary call began, or INT64_MAX. Probes and checks do not count. */
 int64_t grpc_channel_oldest_call_ns(const struct grpc_channel *c);
 /* Returns whether ending the connection would fail a call that cannot be resent, or would repeat a transfer. */

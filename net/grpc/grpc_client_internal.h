@@ -71,6 +71,7 @@ struct grpc_channel {
     struct url *endpoints;
     struct url *next_endpoints;  /* replace them when the connection ends; or NULL */
     unsigned next_endpoint_count;
+    bool is_next_chosen;         /* the first of them is known to serve */
     char authority[sizeof ((struct url *)0)->host + 16];
     unsigned at;                 /* the endpoint that is used or tried */
     struct dialer *dialer;      /* finds whom to connect to */

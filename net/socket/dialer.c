@@ -45,6 +45,7 @@ struct dialer {
     struct attempt *attempts; /* a ring: a new attempt replaces the oldest */
     unsigned attempt_count, newest;
     struct loop_timer timer; /* starts the next attempt */
+    int64_t head_start_ns;   /* until then, only the first target is tried */
     struct target *found;    /* NULL: still dialing */
     void (*found_fn)(void *arg, int fd, unsigned endpoint);
     void *arg;
@@ -72,6 +73,11 @@ static void attempt_succeed(struct attempt *a)
         attempt_close(&d->attempts[i]);
     loop_timer_cancel(d->loop, &d->timer);
     d->found = a->target;
+    d->head_start_ns = 0;
+    if (!a->target->next) { /* later attempts may have gone round the list */
+        d->at = (unsigned)(a->target - d->targets + 1) % d->count;
+        d->ends_round = !d->at;
+    }
     d->found_fn(d->arg, fd, (unsigned)(a->target - d->targets));
 }
 
@@ -92,6 +98,8 @@ static void retry_after_failure(struct dialer *d, struct target *t, enum dial_fa
     int64_t backoff_ns = d->ends_round ? BACKOFF_MIN_NS << d->rounds : 0;
 
     record_failure(t, kind, why);
+    if (!t->next)
+        d->head_start_ns = 0;
     d->rounds += d->ends_round && backoff_ns < DIALER_INTERVAL_NS;
     loop_timer_set(d->loop, &d->timer, loop_now_ns(d->loop) + (backoff_ns < DIALER_INTERVAL_NS ? backoff_ns : DIALER_INTERVAL_NS));
 }
@@ -185,8 +193,11 @@ static void resolve(struct dialer *d, struct target *t)
 static void on_timer(void *arg)
 {
     struct dialer *d = arg;
-    struct target *t = &d->targets[d->at];
+    struct target *t;
 
+    if (loop_now_ns(d->loop) < d->head_start_ns)
+        d->at = 0;
+    t = &d->targets[d->at];
     if (!t->next)
         resolve(d, t);
     loop_timer_set(d->loop, &d->timer, loop_now_ns(d->loop) + DIALER_INTERVAL_NS / d->count);
@@ -242,6 +253,11 @@ void dialer_free(struct dialer *d)
     free(d->attempts);
     free(d->targets);
     free(d);
+}
+
+void dialer_prefer_first(struct dialer *d)
+{
+    d->head_start_ns = loop_now_ns(d->loop) + DIALER_ATTEMPT_NS;
 }
 
 void dialer_reset_backoff(struct dialer *d)

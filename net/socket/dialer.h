@@ -44,6 +44,8 @@ struct dialer;
 struct dialer *dialer_new(struct loop *l, const struct url *endpoints, unsigned endpoint_count,
                           void (*found_fn)(void *arg, int fd, unsigned endpoint), void *arg);
 void dialer_free(struct dialer *d); /* accepts NULL */
+/* Makes a new dialer try only its first endpoint, until that refuses or DIALER_ATTEMPT_NS have passed. Otherwise a nearer one may win. */
+void dialer_prefer_first(struct dialer *d);
 /* Resets the backoff. Call it once the connection has proved usable. */
 void dialer_reset_backoff(struct dialer *d);
 /* Records why the connection failed or was lost, and resumes dialing with the next endpoint. */

@@ -1,7 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """Mounts, syncs and raftctl follow the members, also to new addresses."""
 
+import concurrent.futures
+
+import network
 import pytest
+from waiting import wait_until
 from walkthrough import init_cluster, install, refusal, wait_for
 
 DEFAULTS = "/etc/raftfs/raftctl.env"
@@ -65,6 +69,53 @@ def test_clients_leave_a_stopped_or_isolated_local_member_and_return(machines):
         wait_for(a, f"grep -x {limit} /srv/app/limit && grep -x {limit} /mnt/raftfs/app/limit")
         a.run(f"echo written >/mnt/raftfs/file\nraftctl get /file\n{repair}")
         wait_for_connections(a, LOCAL)
+
+
+@pytest.fixture
+def site(machines):
+    """The machine d, with a replica of the voter a, a mount and a sync. Its clients have the default timeouts."""
+    if reason := network.why_not_limited():
+        pytest.skip(reason)
+    install(machines, "ad")
+    machines["a"].run("raftctl init\nraftctl put /app/limit 1\nraftctl invite d 10.0.0.4 --replica --read-write | ssh d raftctl join")
+    d = machines["d"]
+    wait_for_endpoints(d, LOCAL, "10.0.0.1")
+    d.run("env -u ETCDCTL_COMMAND_TIMEOUT raftctl sync /app /srv/app 2>sync.log &")
+    wait_for(d, "grep -x 1 /srv/app/limit")
+    wait_for_connections(d, LOCAL)
+    return d
+
+
+def publish(machine, command):
+    machine.run(f"mkdir -p app\n{command}\nraftctl publish app /app --wait")
+
+
+@pytest.mark.full
+def test_a_sync_returns_to_a_distant_replica_without_a_failure(machines, site):
+    machines.hosts["d"].delay(40)
+    site.run("systemctl stop raftd")
+    publish(machines["a"], "echo 2 >app/limit")
+    failures = site.run("grep -c store_failed sync.log")
+    site.run("systemctl start raftd")
+    wait_for_connections(site, LOCAL)
+    publish(machines["a"], "echo 3 >app/limit")
+    assert site.run("grep -c store_failed sync.log") == failures, site.run("cat sync.log")
+
+
+@pytest.mark.full
+def test_a_backlog_crosses_the_line_to_a_site_once(machines, site):
+    line, file_count, file_bytes = machines.hosts["d"], 7, 500_000  # 30 s
+    site.run("exec 9>/mnt/raftfs/lock\nflock 9")
+    line.limit(1)
+    before, written = line.traffic()[0], site.run(f"stat -c %y {DEFAULTS}")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        rollout = pool.submit(publish, machines["a"], f"for n in $(seq {file_count}); do head -c {file_bytes} /dev/urandom >app/$n; done")
+        wait_until("the transfer runs", lambda: line.traffic()[0] > before + file_bytes)
+        site.run("raftctl endpoints")  # as the agent does every minute
+        rollout.result()
+    site.run("diff -r /mnt/raftfs/app /srv/app\necho fails if the lock was lost >&9")
+    assert line.traffic()[0] - before < 1.3 * file_count * file_bytes
+    assert site.run(f"stat -c %y {DEFAULTS}") == written and "store_failed" not in site.run("cat sync.log")
 
 
 @pytest.mark.full

@@ -14,7 +14,6 @@
 #include "common/escape.h"
 #include "common/log.h"
 #include "common/rng.h"
-#include "ctl/client/rotation.h"
 #include "ctl/client/rpc.h"
 #include "ctl/rollout/fleet.h"
 #include "ctl/sync/follow/agenda.h"
@@ -32,8 +31,9 @@ struct follower {
     const struct follow_options *options;
     struct updater *updater;
     struct client *client;
-    struct client_conf conf; /* with the endpoints rotated, and with a password that was typed */
-    struct buf endpoints, password;
+    struct client_conf conf; /* with a trial's timeout, and with a password that was typed */
+    struct buf password;
+    uint64_t connection; /* that connect_store began with; 0: the client is closed */
     struct trigger trigger;
     struct slice possible_file;  /* see update_find_layout */
     struct slice directory_host; /* the name in the reports, unless PATH is one file */
@@ -115,7 +115,6 @@ static void limit_timeouts(struct follower *f)
     if (left_ns < TRIAL_TIMEOUT_MIN_NS)
         left_ns = TRIAL_TIMEOUT_MIN_NS;
     f->conf.timeout_ns = min_of(f->options->client->timeout_ns, left_ns);
-    f->conf.connect_timeout_ns = min_of(f->options->client->connect_timeout_ns, left_ns);
 }
 
 static void return_to_proven(struct follower *f, enum departure departure, const char *detail)
@@ -493,29 +492,38 @@ static bool has_ticket(const struct follower *f)
 
 /* ---- connecting ---- */
 
-/* Puts the current endpoint last, because a member without a leader still accepts connections. Keeps a password that was typed. */
-static void prepare_next_connection(struct follower *f)
+static void keep_typed_password(struct follower *f)
 {
     const struct client *c = f->client;
-    struct machine_endpoints next;
 
-    rotation_after(c, &next);
-    rotation_format(&next, &f->endpoints);
-    f->conf.endpoints = buf_text(&f->endpoints);
     if (c->password.len && !*f->conf.password && !strchr(f->conf.user, ':')) {
         buf_append_slice(&f->password, c->password);
         f->conf.password = buf_text(&f->password);
     }
 }
 
-/* Call disconnect after a failure. */
+static enum status open_client(struct follower *f, struct error *ret_error)
+{
+    enum status st = client_open(f->client, &f->conf, ret_error);
+
+    keep_typed_password(f);
+    client_follow_members(f->client);
+    f->connection = f->client->channel ? 1 : 0;
+    return st;
+}
+
+/* The client outlasts failures, so that its choice of an endpoint does too. Call disconnect after a failure. */
 static enum status connect_store(struct follower *f, struct error *ret_error)
 {
     enum status st;
 
     f->certificate_ns = change_time_ns(f->conf.cert_file);
-    st = client_open(f->client, &f->conf, ret_error);
-    client_follow_members(f->client);
+    if (f->connection) {
+        f->connection = failover_connection(f->client->failover);
+        st = client_restart(f->client, ret_error);
+    } else {
+        st = open_client(f, ret_error);
+    }
     f->client->scope = update_prefix(f->updater);
     f->trigger = (struct trigger){.candidate = -1};
     f->prepared.plan_id = 0; /* a restore reuses the IDs */
@@ -539,13 +547,29 @@ static enum status confirm_member(struct follower *f, struct error *ret_error)
     return current_check_passed(st) || st == ST_TOO_MANY_REQUESTS || st == ST_LEADER_CHANGED ? ST_OK : st;
 }
 
-static void close_client(struct follower *f)
+static void end_streams(struct follower *f)
 {
     trigger_cancel(&f->trigger);
     if (f->options->reporter)
         reporter_stop(f->options->reporter);
+}
+
+static void close_client(struct follower *f)
+{
+    f->connection = 0;
     f->updater->mirror->yield.loop = NULL;
     client_close(f->client);
+}
+
+/*
+ * A client that no endpoint has accepted has made no choice. A new one reads --cacert again, and resumes no TLS session: only a full
+ * handshake reports that this machine was removed.
+ */
+static bool needs_new_client(const struct follower *f)
+{
+    const struct grpc_channel *c = f->client->channel;
+
+    return !c || (grpc_channel_is_refused(c) && f->connection == failover_connection(f->client->failover));
 }
 
 /* A removed machine does not exit. That would leave the directory stale after it has joined again, because join does not know the syncs. */
@@ -553,15 +577,20 @@ static void disconnect(struct follower *f, enum status st, const struct error *e
 {
     bool is_removed = client_is_withdrawn(f->client);
 
+    end_streams(f);
+    agenda_disconnected(&f->agenda, clock_monotonic_ns(), is_removed, rng_below(&f->rng, INT64_MAX));
+    if (st == ST_UNREACHABLE && !is_removed && f->connection && failover_has_returned(f->client->failover, f->connection))
+        return;
     if (is_removed)
         log_error("sync.removed", "this machine was removed from the cluster, so sync makes no more attempts until it joins again; "
                                   "disable this sync, or run raftctl join with a new invitation");
     else if (st != f->store_status)
         log_warning("sync.store_failed", "cannot follow the store; keeping the directory and retrying why=\"%s\"", error->text);
     f->store_status = st;
-    prepare_next_connection(f);
-    close_client(f);
-    agenda_disconnected(&f->agenda, clock_monotonic_ns(), is_removed, rng_below(&f->rng, INT64_MAX));
+    if (is_removed || needs_new_client(f))
+        close_client(f);
+    else
+        failover_leave(f->client->failover, f->connection, st);
 }
 
 static void render_offline(struct follower *f)
@@ -605,7 +634,7 @@ static void wait_for(struct follower *f, int64_t wait_ns)
 {
     int wait_ms = (int)(min_of(wait_ns, WAIT_MAX_NS) / NS_PER_MS) + 1;
 
-    if (agenda_is_connected(&f->agenda))
+    if (f->connection)
         loop_run_once(f->client->loop, wait_ms);
     else
         nanosleep(&(struct timespec){.tv_sec = wait_ms / 1000, .tv_nsec = wait_ms % 1000 * NS_PER_MS}, NULL);

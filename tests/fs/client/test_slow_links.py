@@ -166,7 +166,9 @@ def test_a_small_response_overtakes_a_large_one(raftd, tmp_path, protocol):
         if protocol == "grpc":
             stream = client.open(kv.RANGE, h2c.grpc_frame(h2c.field(1, key.encode())))
         else:
-            stream = client.open(None, None, headers=h2raw.request_headers(f"/kv{key}", method="GET", authority="localhost", content_type=None))
+            stream = client.open(
+                None, None, headers=h2raw.request_headers(f"/kv{key}", method="GET", authority="localhost", content_type=None)
+            )
         client.read_until(lambda: stream in client.answers)
         assert client.answers[stream].header(":status") == "200"
         return client.answers[stream]

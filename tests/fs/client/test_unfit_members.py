@@ -4,7 +4,9 @@
 import contextlib
 import errno
 import fcntl
+import shutil
 
+import certificates
 import disks
 import kv
 import mounts
@@ -17,7 +19,7 @@ import syncing
 from conftest import read, refusal, sh, wait_until, write
 from gateway import Gateway
 
-DATA_LOSS = 15
+RESOURCE_EXHAUSTED, DATA_LOSS = 8, 15
 
 
 def endpoints(cluster, first):
@@ -52,6 +54,52 @@ def test_clients_leave_a_member_that_is_cut_off(cluster, mount_on, prefix):
             wait_until(mount.log_tail, lambda mount=mount: read(mount.at("f")) == b"new")
         lock.write(b"fails with ENOLCK if the lock was lost")
     assert "mount.member_left" in idle.log()
+
+
+@pytest.mark.full
+def test_a_mount_moves_from_a_near_member_to_a_distant_one(raftd, raftfs, tmp_path):
+    if reason := network.why_not():
+        pytest.skip(reason)
+    with network.Network(2) as net:
+        far, near = net.hosts
+        member = servers.Node(raftd, tmp_path, host=far)
+        url = f"http://{far.address}:{member.client_port}"
+        member.flags = ["--listen-client-urls", f"{member.client_url},{url}"]
+        lonely = servers.Node(raftd, tmp_path, "lonely", host=near)
+        lonely.initial_cluster += f",absent=http://{near.address}:1"
+        far.delay(100)
+        with member, contextlib.closing(lonely):
+            lonely.start(wait=False)
+            wait_until(lonely.log_tail, lonely.can_connect)
+            put(member, "/f", b"value")
+            with mounts.Mount(raftfs, f"{lonely.client_url},{url}", ["wait=100"], host=near) as mount:
+                assert read(mount.linearizable("f")) == b"value"
+
+
+def test_a_sync_leaves_a_current_member_that_rejects_its_watch(raftd_cluster, prefix, tmp_path):
+    node = raftd_cluster.leader()
+    put(node, f"{prefix}app/f", b"value")
+    with (
+        Gateway(node.client_port) as unfit,
+        unfit.refusing("Watch/Watch", RESOURCE_EXHAUSTED, "too many watches"),
+        contextlib.closing(syncing.Sync(f"{unfit.url},{node.client_url}", tmp_path, "host", path=f"{prefix}app")) as sync,
+    ):
+        sync.wait_for({"f": "value"})
+
+
+@pytest.mark.full
+def test_a_sync_that_distrusts_its_member_reads_a_corrected_ca_file(raftd, tmp_path):
+    ca, wrong = (certificates.Authority(tmp_path / name, name) for name in ("ca", "wrong"))
+    pair = ca.issue("host")
+    options = f"--cacert={wrong.cert}", f"--cert={pair.cert}", f"--key={pair.key}", "--command-timeout=2s"
+    with (
+        servers.Node(raftd, tmp_path, ca=ca) as node,
+        contextlib.closing(syncing.Sync(node.client_url, tmp_path, "host", *options)) as sync,
+    ):
+        put(node, "/app/f", b"value")
+        sync.wait_logged("sync.store_failed")
+        shutil.copy(ca.cert, wrong.cert)
+        sync.wait_for({"f": "value"})
 
 
 @pytest.mark.full
