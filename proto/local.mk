@@ -28,6 +28,7 @@ nodist_libproto_a_SOURCES = \
 libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h \
 	proto/fields.h proto/json_decode.c proto/json_encode.c proto/proto_json.h proto/report.c proto/report.h proto/wire_read.h proto/staging.c proto/staging.h proto/signature_key.h \
 	proto/certificates.h proto/reserved.c proto/reserved.h \
+	proto/editor_names.c proto/editor_names.h \
 	proto/host_report.c proto/host_report.h proto/json_fields.c proto/json_fields.h proto/tree_version.h \
 	proto/problem_set.c proto/problem_set.h proto/problems.c proto/problems.h
 # What the generator writes is not held to our warnings.

@@ -6,6 +6,7 @@
 #include "common/mem.h"
 #include "ctl/tree/editor_files.h"
 #include "ctl/tree/signature.h"
+#include "net/tls/digest.h"
 #include "proto/attributes.h"
 #include "proto/fields.h"
 
@@ -37,12 +38,13 @@ void candidate_encode(const struct step_list *steps, struct slice prefix, struct
 }
 
 /* The second part of a signature file can differ each time that the same files are signed. */
-void candidate_identify(const struct step_list *steps, uint8_t ret_sha256[DIGEST_SHA256_BYTES], size_t *ret_bytes)
+size_t candidate_identify(const struct step_list *steps, const struct key_set *base, struct buf *out)
 {
     struct digest *d = digest_new_sha256();
     struct buf bytes = {0};
+    uint8_t sha256[DIGEST_SHA256_BYTES];
+    size_t size = 0;
 
-    *ret_bytes = 0;
     for (size_t i = 0; i < steps->count; i++) {
         Raftfs__Step step = *steps->list[i], *one_step = &step;
         Raftfs__Write write = *step.success[0], *one_write = &write;
@@ -51,16 +53,21 @@ void candidate_identify(const struct step_list *steps, uint8_t ret_sha256[DIGEST
         chunk.n_steps = 1;
         chunk.steps = &one_step;
         step.success = &one_write;
-        *ret_bytes += raftfs__chunk__get_packed_size(&chunk);
+        size += raftfs__chunk__get_packed_size(&chunk);
+        if (base && !write.value.len && editor_may_write(base, slice_of_field(write.key)))
+            continue;
         if (signature_is_key(slice_of_field(write.key)) && signature_parse(slice_of_field(write.value), &s))
             write.value.len = s.statement.len;
         buf_clear(&bytes);
         buf_commit(&bytes, raftfs__chunk__pack(&chunk, buf_reserve(&bytes, raftfs__chunk__get_packed_size(&chunk))));
         digest_add(d, buf_slice(&bytes));
     }
-    digest_end(d, ret_sha256);
+    digest_end(d, sha256);
     digest_free(d);
     buf_fini(&bytes);
+    for (size_t i = 0; i < sizeof sha256; i++)
+        buf_printf(out, "%02x", sha256[i]);
+    return size;
 }
 
 static int compare_steps(const void *a, const void *b)

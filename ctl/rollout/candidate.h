@@ -5,12 +5,14 @@
 
 #include "ctl/client/step_list.h"
 #include "ctl/rollout/plan.h"
-#include "net/tls/digest.h"
 
 /* Appends the steps of a publication that concern a directory, as one raftfs.Chunk. An empty prefix selects all. */
 void candidate_encode(const struct step_list *steps, struct slice prefix, struct buf *out);
-/* Gives the digest and the size of the whole candidate, whose steps have one write each. Of a signature, only the statement is hashed. */
-void candidate_identify(const struct step_list *steps, uint8_t ret_sha256[DIGEST_SHA256_BYTES], size_t *ret_bytes);
+/*
+ * Appends the digest of the whole candidate in hexadecimal, and returns its size. Its steps have one write each. Of a signature, only the
+ * statement is hashed. Unless `base` is NULL, the digest is the same with and without the files of an open editor in that listing.
+ */
+size_t candidate_identify(const struct step_list *steps, const struct key_set *base, struct buf *out);
 /*
  * Makes a listing show the directory as if the changes had been committed together with the plan. Its version stays that of the store.
  * Returns false, and leaves the keys as they are, if the bytes are not changes of this directory.

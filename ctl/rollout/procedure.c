@@ -46,10 +46,27 @@ void rollout_fini(struct rollout *r)
 
 struct turn {
     struct rollout *rollout;
+    const struct changes *changes;
     struct buf holder;   /* describes the rollout that is in the way */
     struct plan running; /* the rollout of the same change, without its texts; its ID is 0 if there is none */
     bool has_waited;
 };
+
+/* In a plan of release 0.7.0 or earlier, the digest includes the stamps. */
+static bool has_same_candidate(const struct turn *t, const struct plan *p)
+{
+    struct buf digest = {0};
+    bool is_same;
+
+    if (!p->digest.len || !buf_len(&t->rollout->digest))
+        return false;
+    if (p->tree_hash)
+        return slice_equal(p->digest, buf_slice(&t->rollout->digest));
+    candidate_identify(&t->changes->steps, NULL, &digest);
+    is_same = slice_equal(p->digest, buf_slice(&digest));
+    buf_fini(&digest);
+    return is_same;
+}
 
 /* A plan is in the way even without a lock: its publisher may have died, or be of release 0.4.0. */
 static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
@@ -62,7 +79,7 @@ static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
     if (outcome_is_interrupted(r, p))
         return ST_OK;
     st = stored_plan_read(&s, r->client, r->prefix, ret_error);
-    t->running = s.is_current && s.plan.digest.len && slice_equal(s.plan.digest, buf_slice(&r->digest)) ? s.plan : (struct plan){0};
+    t->running = s.is_current && has_same_candidate(t, &s.plan) ? s.plan : (struct plan){0};
     buf_clear(&t->holder);
     if (st == ST_OK && s.is_current && !t->running.id)
         stored_plan_describe(&s, r->prefix, &t->holder);
@@ -428,7 +445,6 @@ static enum status prove(struct rollout *r, const struct rollout_change *change,
 /* Only a rollout in waves has a digest, by which the same command resumes it. */
 static enum status describe(struct rollout *r, const struct rollout_change *change, struct error *ret_error)
 {
-    uint8_t sha256[DIGEST_SHA256_BYTES];
     size_t bytes = 0;
 
     buf_clear(&r->what);
@@ -436,11 +452,11 @@ static enum status describe(struct rollout *r, const struct rollout_change *chan
     escape_name(slice_of(change->message.data, change->message.len < WHAT_MESSAGE_BYTES ? change->message.len : WHAT_MESSAGE_BYTES),
                 &r->what);
     buf_append_text(&r->what, change->message.len ? ")" : "");
-    if (change->changes && r->options->mode != ROLLOUT_WAIT)
-        candidate_identify(&change->changes->steps, sha256, &bytes);
     buf_clear(&r->digest);
-    for (size_t i = 0; bytes && r->options->mode == ROLLOUT_WAVES && i < sizeof sha256; i++)
-        buf_printf(&r->digest, "%02x", sha256[i]);
+    if (change->changes && r->options->mode != ROLLOUT_WAIT)
+        bytes = candidate_identify(&change->changes->steps, change->changes->base, &r->digest);
+    if (!bytes || r->options->mode != ROLLOUT_WAVES)
+        buf_clear(&r->digest);
     r->driver.plan = (struct plan){.by = r->recording->record.by,
                                    .what = buf_slice(&r->what),
                                    .digest = buf_slice(&r->digest),
@@ -477,7 +493,7 @@ static enum status observe(struct rollout *r, const struct listing *current, str
 enum status rollout_prepare(struct rollout *r, const struct rollout_change *change, bool *ret_is_ready, struct error *ret_error)
 {
     bool has_candidate = change->changes && r->options->mode != ROLLOUT_WAIT;
-    struct turn t = {.rollout = r};
+    struct turn t = {.rollout = r, .changes = change->changes};
     enum status st = describe(r, change, ret_error);
 
     if (st == ST_OK && !r->options->is_dry_run)

@@ -96,7 +96,7 @@ void manifest_set_source(struct manifest *m, const struct manifest *source);
 bool manifest_has_same_source(const struct manifest *a, const struct manifest *b);
 /* Reduces the manifest to the root and the file `e`, which gets the path `name`. */
 void manifest_keep_one(struct manifest *m, const struct manifest_entry *e, const char *name);
-/* Returns whether the entry is an editor's file (editor_files.h) whose owner is in the manifest. */
+/* Returns whether the entry is an editor's file (proto/editor_names.h). */
 bool manifest_is_editor_file(const struct manifest *m, const struct manifest_entry *e);
 /* Removes those entries, unless keeps_fn accepts them. Returns whether it has removed any. */
 bool manifest_drop_editor_files(struct manifest *m, bool (*keeps_fn)(void *arg, const struct manifest_entry *e), void *arg);

@@ -6,14 +6,18 @@ import os
 import pathlib
 import pty
 import shutil
+import signal
 import subprocess
 
+import clocks
 import kv
 import mounts
+import programs
 import pytest
 import raftctl
 import servers
 import tiers
+from admin import Admin
 from conftest import CHECK, COUNT_RELOADS, compact, once, paused, put, refusal, wait_soaking, wait_states
 from gateway import Gateway
 from signatures import Key, attempt, needs_ssh_keygen
@@ -83,10 +87,11 @@ def fleet(node, publish, start, key):
 @needs_ssh_keygen
 @pytest.mark.parametrize("editor", tiers.variants(list(EDITORS), ["vi"]))
 def test_an_open_file_changes_no_host(node, fleet, app, key, tmp_path, editor):
-    with opened(app / "limit", editor), opened(app / "sub/conf", editor):
+    with opened(app / "limit", editor), opened(app / "sub/conf", editor), opened(app / "mistyped"):
         assert count_reloads(node, fleet) == [1] * 4
         assert "altered" in raftctl.refusal(node, "verify", "/app", key.verify)
-        assert "altered" in refusal(node, tmp_path / "new", key.verify)
+        for name, options in {"new": [], "new-verifying": [key.verify]}.items():
+            assert once(node, tmp_path / name, *options) and texts(tmp_path / name) == ONE
         for host in fleet[0], fleet[2]:
             count = host.log().count("sync.unchanged")
             host.kill9()
@@ -186,7 +191,7 @@ def test_only_the_exact_names_beside_their_file_are_left_out(node, publish, tmp_
     files = {"a": "", ".env": "", "dir/b": ""}
     publish(files)
     once(node, tmp_path / "copy")
-    ordinary = ["4913", ".a.svg", ".a.swf", "a.swp", "a~", ".b.swp", ".#b", "#a", "##", ".swp", "..swp", ".dir.swp", ".a.swn/c"]
+    ordinary = ["4913", ".a.svg", ".a.swf", "a.swp", "a~", ".b.swo", ".#b", "#a", "##", ".swp", "..swp", ".dir.swo", ".a.swn/c"]
     for name in *ordinary, ".a.swp", ".a.swo", ".a.swx", ".a.swpx", ".env.swp", "..env.swp", ".#a", "#a#", "dir/.b.swp":
         put(node, f"/app/{name}".encode(), b"")
     for _ in range(2):
@@ -213,7 +218,7 @@ def test_a_published_file_with_such_a_name_is_synced(node, publish, tmp_path, is
 
 
 @needs_ssh_keygen
-@pytest.mark.parametrize("name", ["limit", ".limit.swp", ".other.swp"])
+@pytest.mark.parametrize("name", ["limit", ".limit.swp", ".other.swo"])
 def test_a_signature_still_covers_every_installed_file(node, publish, key, tmp_path, name):
     for files in ONE, ONE | {".limit.swp": "signed"}:
         publish(files, key.sign)
@@ -231,3 +236,69 @@ def test_sync_and_status_advise_how_to_take_back_an_edit(node, publish, start):
     put(node, b"/app/limit", b"broken")
     host.wait_logged("raftctl undo /app --edits")
     wait_until("status has the advice", lambda: "raftctl undo /app --edits" in raftctl.run(node, "status"))
+
+
+@pytest.mark.parametrize("hook", ["check", "reload"])
+def test_a_rejecting_host_retries_only_at_its_own_pace(node, publish, start, tmp_path, hook):
+    def attempts():
+        wait_states(node, {"web": "rejected"})
+        return host.log().count("sync.rejected"), (host.home / "runs").read_text()
+
+    publish(ONE)
+    with contextlib.closing(clocks.Clock()) as clock:
+        clock.set_slowdown(100_000)
+        runs = tmp_path / "web/runs"
+        limit = "limit" if hook == "check" else "app/limit"
+        host = start(node, "web", f"--{hook}=echo >>{runs}; ! grep broken {limit}", "--command-timeout=1h", clock=clock)
+        wait_states(node, {"web": "applied"})
+        rejected = put(node, b"/app/limit", b"broken")
+        before = attempts()
+        for words in ("put", "/app/.limit.swp", "1"), ("put", "/app/.limit.swp", "2"), ("rm", "/app/.limit.swp"):
+            clock.advance(3)
+            raftctl.run(node, *words)
+            assert attempts() == before
+        clock.advance(5)
+        host.wait_logged(f"publish another revision={rejected} ", 2)
+        with paused(host):
+            put(node, b"/app/.limit.swp", b"3")
+            host.process.send_signal(signal.SIGHUP)
+        host.wait_logged("sync.rejected", 3)
+
+
+def test_the_rollback_at_a_deadline_installs_only_the_published_swap_file(raftd, tmp_path):
+    published = {"sub/conf": "1\n", "sub/.conf.swo": "published"}
+    ci = "--user=root:pw"
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        for name, *rights in ("root", "--admin"), ("part", "/app/sub", "--read-only"):
+            Admin(node)("user", "add", name, *rights, stdin=b"pw")
+        node.call("/etcdserverpb.Auth/AuthEnable")
+        raftctl.run(node, "publish", fill(tmp_path / "source", published), "/app", ci)
+        raftctl.run(node, "put", "/app/sub/.conf.swp", "open", ci)
+        raftctl.run(node, "publish", fill(tmp_path / "source", TWO), "/app", "--confirm=1s", ci)
+        wait_until("it is rolled back", lambda: raftctl.run(node, "get", "/app/sub/conf", ci) == "1\n")
+        for user in "root", "part":
+            once(node, fill(tmp_path / user, {}) / "sub", f"--user={user}:pw", path="/app/sub")
+            assert set(texts(tmp_path / user / "sub")) == {"conf", ".conf.swo"}
+
+
+@pytest.mark.parametrize("case", ["opened", "closed", "0.7.0"])
+def test_a_killed_rollout_is_resumed_despite_an_editor(node, publish, start, tmp_path, case):
+    publish(ONE)
+    host = start(node, "web", COUNT_RELOADS)
+    if case == "closed":
+        raftctl.run(node, "put", "/app/sub/.conf.swp", "open", "--mode=0600")
+    wait_states(node, {"web": "applied"})
+    words = "publish", fill(tmp_path / "next", TWO | {"new": ""}), "/app", "--waves=1", "--hold=1d"
+    program = programs.peer("raftctl-211a34f") if case == "0.7.0" else raftctl.find()
+    with subprocess.Popen([program, *raftctl.command(node, *words, "--soak=1d")[1:]], stderr=subprocess.PIPE, text=True) as publisher:
+        wait_soaking(publisher)
+        publisher.kill()
+    if case == "opened":
+        raftctl.run(node, "put", "/app/sub/.conf.swp", "open", "--mode=0600")
+    elif case == "closed":
+        raftctl.run(node, "rm", "/app/sub/.conf.swp")
+    with subprocess.Popen(raftctl.command(node, *words, "--soak=0s"), stderr=subprocess.PIPE, text=True) as publisher:
+        if "resuming" not in publisher.stderr.readline():
+            publisher.kill()
+        assert publisher.wait(servers.PATIENCE_SECONDS) == 0
+    assert count_reloads(node, [host]) == [2] and texts(host.dir) == TWO | {"new": ""}

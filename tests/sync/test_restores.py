@@ -187,6 +187,20 @@ def test_hosts_keep_their_files_until_the_next_publication(node, publish, start,
 
 
 @pytest.mark.usefixtures("users")
+def test_an_open_editor_does_not_load_the_backup(node, start, restored):
+    host = start(node, "a", READER, RECORD)
+    wait_states(node, {"a": "applied"}, ROOT)
+    with restored(host.process):
+        create_keep_lease(node)
+    for words in ("put", "/app/.limit.swp", "open"), ("rm", "/app/.limit.swp"):
+        raftctl.run(node, *words, ROOT)
+        wait_states(node, {"a": "rejected"}, ROOT)
+    raftctl.run(node, "put", "/app/limit", "3", ROOT)
+    wait_states(node, {"a": "applied"}, ROOT)
+    assert loaded(host) == "23"
+
+
+@pytest.mark.usefixtures("users")
 def test_the_lease_leaves_equal_files_alone_and_its_end_loads_the_backup(node, publish, start, restored):
     equal, newer = (start(node, name, READER, RECORD) for name in ("equal", "newer"))
     wait_states(node, {"equal": "applied", "newer": "applied"}, ROOT)

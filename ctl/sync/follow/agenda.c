@@ -102,6 +102,13 @@ void agenda_updated(struct agenda *a, int64_t now_ns, bool is_rejected)
     else
         a->retry.delay_ns = 0;
     a->retry.due_ns = now_ns + a->retry.delay_ns;
+    a->last_retry = a->retry;
+}
+
+void agenda_skipped(struct agenda *a)
+{
+    a->state = SYNC_FOLLOWING;
+    a->retry = a->last_retry;
 }
 
 /* The first two repairs after a quiet time come at once. */

@@ -72,6 +72,7 @@ struct agenda {
     enum sync_state state;
     bool has_rendered; /* an update or ACTION_RENDER has run since the start */
     struct backoff connect, retry, repair;
+    struct backoff last_retry; /* `retry` as the last update has left it */
     int64_t settle_ns, settled_ns, settle_limit_ns;
 };
 
@@ -83,6 +84,8 @@ void agenda_disconnected(struct agenda *a, int64_t now_ns, bool is_removed, uint
 /* `before` is the situation that led to the watch. */
 void agenda_watching(struct agenda *a, int64_t now_ns, const struct situation *before);
 void agenda_updated(struct agenda *a, int64_t now_ns, bool is_rejected);
+/* The update has kept the last rejection without an attempt, so the retry keeps its time. */
+void agenda_skipped(struct agenda *a);
 void agenda_repairing(struct agenda *a, int64_t now_ns);
 void agenda_rendered(struct agenda *a, bool was_requested);
 

@@ -112,7 +112,7 @@ static enum status make_plan(struct updater *u, const struct listing *l, int64_t
 
     plan->prefix = m->options.prefix;
     if (st == ST_OK && !u->trust.allowed_signers)
-        st = editor_filter_apply(b, *u->render.command, u->applied.read_rev, ret_error);
+        st = editor_filter_apply(b, *u->render.command, u->applied_read_rev, ret_error);
     if (st == ST_OK)
         st = trust_verify(&u->trust, &(struct trust_query){l, &u->listings, update_prefix(u), lease, is_check_only}, b, ret_error);
     u->doubts_listings |= st != ST_OK && !b->is_store_error && !lease;
@@ -269,8 +269,8 @@ static enum status forget_history(struct updater *u, struct error *ret_error)
     enum status st = u->trial.id ? trial_return(&u->trial, m, &u->trust, &u->reload, ret_error) : ST_OK;
 
     u->is_rendered = false;
-    u->left_candidate = u->tried_rev = 0;
-    u->applied = (struct applied_tree){0};
+    u->left_candidate = u->tried_rev = u->applied_read_rev = 0;
+    u->judged = (struct judged_tree){0};
     u->repair = REPAIR_ALWAYS;
     return u->trial.id ? st : render_forget(m, ret_error);
 }
@@ -308,17 +308,38 @@ static enum status join_history(struct updater *u, const struct listing *l, stru
     return st;
 }
 
+/* An editor also writes the stamp, as a deletion does. Without the history, both count as no write. */
+static enum status find_write_since(struct updater *u, const struct listing *l, int64_t rev, bool *ret_exists, struct error *ret_error)
+{
+    struct listing then;
+    enum status st;
+
+    *ret_exists = last_write_rev(u, l) >= rev;
+    if (!rev || !*ret_exists || u->mirror->layout == LAYOUT_FILE || note_exists_after(l, rev))
+        return ST_OK;
+    for (size_t i = 0; i < l->keys.count; i++)
+        if (l->keys.list[i]->mod_revision >= rev && !editor_may_write(&l->keys, key_of(l->keys.list[i])))
+            return ST_OK;
+    st = listing_read(&then, u->client, update_prefix(u), rev, ret_error);
+    *ret_exists = st == ST_OK && editor_files_hash_others(&then.keys) != editor_files_hash_others(&l->keys);
+    listing_fini(&then);
+    return st == ST_COMPACTED ? ST_OK : st;
+}
+
 /* Rejects a restored tree that would change files which the host is to keep. A candidate is a new change, and ends in those files. */
 static enum status check_kept(struct updater *u, const struct listing *l, struct build *b, struct error *ret_error)
 {
     const struct manifest *current = &u->mirror->current;
     int64_t keep_rev = 0;
+    bool is_written = false;
     enum status st = ST_OK;
 
     if (current->count && !(u->trial.id ? u->trial.proven_rev : current->rev) && !u->trial.is_first && !u->unproven.is_candidate)
         st = keep_lease_read(u->client, l->version.read_rev, &keep_rev, ret_error);
+    if (st == ST_OK)
+        st = find_write_since(u, l, keep_rev, &is_written, ret_error);
     b->is_store_error = st != ST_OK;
-    if (last_write_rev(u, l) >= keep_rev)
+    if (st != ST_OK || is_written)
         return st;
     u->unproven.keep.rev = keep_rev;
     buf_append_slice(&u->unproven.keep.key, KEEP_LEASE_KEY);
@@ -344,6 +365,14 @@ static bool keeps_changes(const struct updater *u, const struct listing *l, cons
         is_unconcerned = plan->entries[i].mod_rev <= current_rev;
     return is_unconcerned || u->repair == REPAIR_NEVER || (u->trial.id && !u->unproven.marker.rev && current_rev == u->trial.proven_rev) ||
            (changed_rev > current_rev && note_find_rolled_back(l, changed_rev - 1));
+}
+
+static bool has_editor_files(const struct manifest *m)
+{
+    for (size_t i = 1; i < m->count; i++)
+        if (manifest_is_editor_file(m, &m->entries[i]))
+            return true;
+    return false;
 }
 
 /* On success, b->is_changed says whether the target has changed. */
@@ -373,6 +402,7 @@ static enum status apply(struct updater *u, const struct listing *l, struct buil
         st = trust_note_first(&u->trust, m, ret_error);
     if (st == ST_OK && u->unproven.marker.rev)
         st = trial_extend(&u->trial, m, &u->unproven, ret_error);
+    u->has_plain_plan = st == ST_OK && !has_editor_files(b->plan);
     if (st != ST_OK)
         return st;
     if (!*u->render.command)
@@ -424,6 +454,24 @@ static void end_trial(struct updater *u, const struct listing *l, bool is_reject
         past_signatures_add(m, m->current.signature, clock_wall_ns() / NS_PER_S, true);
 }
 
+static bool is_judged(const struct updater *u, const struct listing *l, uint64_t hash)
+{
+    const struct judged_tree *j = &u->judged;
+
+    return hash == j->hash && l->version.cluster_id == j->version.cluster_id && !note_exists_after(l, j->version.changed_rev);
+}
+
+/* Returns whether the update is due only to an editor. It would repeat the check and the reloads of a rejected version. */
+static bool keeps_rejection(const struct updater *u, const struct listing *l, uint64_t hash)
+{
+    const struct judged_tree *j = &u->judged;
+    int64_t event_rev = u->request.event_rev;
+    bool is_tree_event = event_rev != j->event_rev && (event_rev <= l->version.changed_rev || l->version.key_count != j->version.key_count);
+
+    return j->rejection.status != ST_OK && !j->must_retry && is_tree_event && j->marker_rev == u->unproven.marker.rev &&
+           is_judged(u, l, hash);
+}
+
 /* An open editor makes no new version. A new revision alone would run the render command, and end the return to the previous version. */
 static int64_t choose_revision(const struct updater *u, const struct listing *l, uint64_t hash)
 {
@@ -433,15 +481,17 @@ static int64_t choose_revision(const struct updater *u, const struct listing *l,
         return u->unproven.marker.rev;
     if (u->request.event_rev > rev && u->request.event_rev <= l->version.read_rev)
         rev = u->request.event_rev;
-    return rev > u->applied.rev && hash == u->applied.hash && !note_exists_after(l, u->applied.rev) ? u->applied.rev : rev;
+    return u->judged.rev && rev > u->judged.rev && is_judged(u, l, hash) ? u->judged.rev : rev;
 }
 
-static bool has_editor_files(const struct manifest *m)
+static void remember_tree(struct updater *u, const struct update *r, uint64_t hash)
 {
-    for (size_t i = 1; i < m->count; i++)
-        if (manifest_is_editor_file(m, &m->entries[i]))
-            return true;
-    return false;
+    u->judged = (struct judged_tree){.rev = u->unproven.is_candidate ? 0 : r->rev,
+                                     .version = r->version,
+                                     .hash = hash,
+                                     .event_rev = u->request.event_rev,
+                                     .marker_rev = u->unproven.marker.rev,
+                                     .rejection = r->rejection};
 }
 
 static enum status update_from(struct updater *u, const struct listing *l, struct update *r, struct error *ret_error)
@@ -452,13 +502,21 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
     enum status st;
 
     *r = (struct update){.version = l->version, .rev = choose_revision(u, l, hash)};
+    if (keeps_rejection(u, l, hash)) {
+        r->is_skipped = true;
+        r->rejection = u->judged.rejection;
+        remember_tree(u, r, hash);
+        return ST_OK;
+    }
     manifest_init(&plan);
     plan.rev = r->rev;
     st = apply(u, l, &b, r, ret_error);
-    u->applied = (struct applied_tree){0};
-    if (st == ST_OK && !u->unproven.is_candidate)
-        u->applied =
-            (struct applied_tree){r->rev, b.read_rev, has_editor_files(*u->render.command ? &plan : &u->mirror->current) ? 0 : hash};
+    if (st != ST_OK && !b.is_store_error)
+        r->rejection = *ret_error;
+    u->applied_read_rev = st == ST_OK && !u->unproven.is_candidate ? b.read_rev : 0;
+    u->judged = (struct judged_tree){0};
+    if (u->has_plain_plan && !b.is_store_error)
+        remember_tree(u, r, hash);
     unmark_proven(&u->mirror->current);
     manifest_fini(&plan);
     trust_end_update(&u->trust, u->mirror, st == ST_OK || u->mirror->current.rev == r->rev, !u->unproven.marker.rev);
@@ -475,10 +533,7 @@ static enum status update_from(struct updater *u, const struct listing *l, struc
         trial_end(&u->trial, u->mirror); /* DIR has the revert, whatever its reload did */
     if (!u->unproven.marker.rev && !b.is_store_error)
         end_trial(u, l, st != ST_OK);
-    if (st == ST_OK || b.is_store_error)
-        return st;
-    r->rejection = *ret_error;
-    return ST_OK;
+    return b.is_store_error ? st : ST_OK;
 }
 
 /* The host's last trial may have been confirmed just before the next change, or unseen. DIR is then the proven version. */

@@ -22,10 +22,14 @@ enum repair {
     REPAIR_NEVER,      /* after a return without the store's tree */
 };
 
-/* The tree that the last update has applied. All zeros if it has failed, or had a candidate. */
-struct applied_tree {
-    int64_t rev, read_rev;
-    uint64_t hash; /* see editor_files_hash_others; 0 if the host has files with the names of an editor's */
+/* The tree that the last update has applied, or has rejected for its files. Otherwise, or if it syncs an editor's file, all zeros. */
+struct judged_tree {
+    int64_t rev; /* 0: it was a candidate */
+    struct tree_version version;
+    uint64_t hash;                 /* see editor_files_hash_others */
+    int64_t event_rev, marker_rev; /* of that update's request, and of its unproven version */
+    struct error rejection;
+    bool must_retry; /* set by the caller: the cause of the rejection may have ended */
 };
 
 struct updater {
@@ -47,9 +51,11 @@ struct updater {
     struct error left_reason; /* why it rejects that candidate from then on */
     enum departure left;      /* DEPARTURE_NONE if the ticket is foreign, or the return was refused */
     enum repair repair;
-    struct applied_tree applied;
-    int64_t tried_rev; /* of the last update */
-    bool was_failing;  /* the service, before the first attempt at tried_rev */
+    struct judged_tree judged;
+    int64_t applied_read_rev; /* at which the last applied tree was read; 0: unknown */
+    bool has_plain_plan;      /* the last update has tried to deploy a plan without the files of editors */
+    int64_t tried_rev;        /* of the last update */
+    bool was_failing;         /* the service, before the first attempt at tried_rev */
 };
 
 struct update {
@@ -57,6 +63,7 @@ struct update {
     int64_t rev; /* of the tree's last change */
     size_t fetched_count;
     bool is_switched;
+    bool is_skipped;        /* only the files of an editor have changed since the rejection, so nothing was tried */
     bool has_kept_changes;  /* DIR may still have local changes */
     bool has_found_restore; /* it has dropped the revisions of another history; also set if the store fails afterwards */
     struct error rejection; /* its status is ST_OK if the tree was applied */

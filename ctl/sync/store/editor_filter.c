@@ -6,6 +6,7 @@
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "proto/attributes.h"
+#include "proto/pending.h"
 
 #define RETURNS_MAX 8 /* a file that was restored more often counts as published */
 
@@ -65,6 +66,46 @@ static enum status find_note(struct store_view *v, const Mvccpb__KeyValue *file,
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
+/* Finds the publication that was unconfirmed just before the write. A host that may not read its pending key finds it in a note. */
+static enum status find_unconfirmed(struct store_view *v, struct slice directory, struct origin *o, struct error *ret_error)
+{
+    Etcdserverpb__RangeResponse *r = NULL;
+    const Mvccpb__KeyValue *stamp = NULL;
+    struct range_args pending = {.rev = o->rev - 1, .limit = 1, .keys_only = true};
+    struct buf from = {0}, end = {0};
+    struct note note;
+    enum status st;
+
+    pending_range_of_one(directory, &from, &end);
+    pending.key = buf_slice(&from);
+    pending.end = buf_slice(&end);
+    v->rev = pending.rev;
+    st = store_view_range(v, &pending, &r, ret_error);
+    if (st == ST_OK && r->n_kvs) {
+        o->undone_rev = r->kvs[0]->mod_revision;
+    } else if (st == ST_OK) {
+        attributes_stamp_key(directory, &from);
+        st = store_view_get(v, buf_slice(&from), &stamp, ret_error);
+    }
+    if (stamp && note_decode(stamp, &v->arena, &note) && note.pending_key.len)
+        o->undone_rev = stamp->mod_revision;
+    buf_fini(&from);
+    buf_fini(&end);
+    return st;
+}
+
+/* The cluster's rollback at the deadline of --confirm has no note. A file that comes back before that has the same origin. */
+static enum status find_deadline(struct store_view *v, const Mvccpb__KeyValue *file, struct origin *o, struct error *ret_error)
+{
+    enum status st = ST_OK;
+
+    for (struct slice directory = key_of(file); st == ST_OK && !o->undone_rev && directory.len > 1;) {
+        directory = parent_prefix(directory);
+        st = find_unconfirmed(v, directory, o, ret_error);
+    }
+    return st == ST_PERMISSION_DENIED || st == ST_COMPACTED ? ST_OK : st;
+}
+
 /* A publication deletes the files of an open editor, and its rollback restores them. That does not publish them. */
 static enum status find_origin(struct client *c, const Mvccpb__KeyValue *file, struct origin *o, struct error *ret_error)
 {
@@ -74,6 +115,8 @@ static enum status find_origin(struct client *c, const Mvccpb__KeyValue *file, s
     store_view_init(&v, c);
     for (unsigned i = 0; st == ST_OK && file && i < RETURNS_MAX; i++) {
         st = find_note(&v, file, o, ret_error);
+        if (st == ST_OK && !o->has_note && file->create_revision == file->mod_revision)
+            st = find_deadline(&v, file, o, ret_error);
         if (st != ST_OK || o->undone_rev < 2 || o->undone_rev > o->rev)
             break;
         v.rev = o->undone_rev - 1;
@@ -128,7 +171,7 @@ enum status editor_filter_apply(struct build *b, bool has_render, int64_t applie
 {
     struct filter f = {.build = b, .installed = has_render ? NULL : &b->mirror->current, .error = ret_error};
 
-    if (!b->mirror->current.count || b->mirror->layout == LAYOUT_FILE)
+    if (b->mirror->layout == LAYOUT_FILE)
         return ST_OK;
     f.decided_rev = applied_rev > b->mirror->current.rev ? applied_rev : b->mirror->current.rev;
     manifest_init(&f.source);

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Keeps the files of an open editor (ctl/tree/editor_files.h) away from a host that has a version. No file is left out for its name alone:
+ * Keeps the files of an open editor (ctl/tree/editor_files.h) away from a host. No file is left out for its name alone:
  * it stays in the plan if the host has it, or if a publication wrote it. With --allowed-signers, the signature decides instead (trust.h).
  */
 #ifndef CTL_SYNC_STORE_EDITOR_FILTER_H

@@ -183,7 +183,7 @@ enum status trust_verify(struct trust *t, const struct trust_query *q, struct bu
                                  .lease = q->lease,
                                  .known = &t->known,
                                  .doubts_known = !b->is_continuous,
-                                 .omits_editor_files = b->mirror->current.count > 0};
+                                 .omits_editor_files = true};
     int64_t start_s = clock_wall_ns() / NS_PER_S;
     struct signed_tree tree;
     struct arena arena;
