@@ -70,6 +70,7 @@ libraftd_a_SOURCES = \
 	raftd/metrics/process_metrics.c raftd/metrics/process_metrics.h \
 	raftd/metrics/transfer_metrics.c raftd/metrics/transfer_metrics.h \
 	raftd/report/census.c raftd/report/census.h \
+	raftd/report/comparison.c raftd/report/comparison.h \
 	raftd/report/collector.c raftd/report/collector.h \
 	raftd/server/allocator.c raftd/server/allocator.h \
 	raftd/server/bootstrap.c raftd/server/bootstrap.h \

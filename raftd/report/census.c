@@ -5,6 +5,7 @@
 
 #include "common/mem.h"
 #include "proto/attributes.h"
+#include "raftd/report/comparison.h"
 
 /* The unit of work is the visit of one key in the index. Parsing two bytes takes about as long. */
 #define BATCH_WORK 32768u
@@ -33,8 +34,14 @@ struct result {
     bool has_failed; /* a read has failed, so the pass is repeated even if the store is unchanged */
 };
 
-/* The steps for one directory, in order. */
-enum step { STEP_IDLE, STEP_FIND, STEP_SCAN_FILES, STEP_SCAN_ATTRIBUTES, STEP_SCAN_REPORTS, STEP_READ };
+/* A version of the whole directory that missing hosts have. */
+struct compared_version {
+    int64_t rev, key_count;
+    bool is_same;
+};
+
+/* The steps for one directory, in order. STEP_COMPARE interrupts STEP_READ for one host. */
+enum step { STEP_IDLE, STEP_FIND, STEP_SCAN_FILES, STEP_SCAN_ATTRIBUTES, STEP_SCAN_REPORTS, STEP_READ, STEP_COMPARE };
 
 struct census {
     struct loop *loop;
@@ -57,6 +64,13 @@ struct census {
     struct tree_version tree;
     struct host_tally tally;
     struct arena tally_arena, report_arena;
+    struct compared_version versions[CENSUS_VERSIONS_MAX];
+    unsigned version_count;
+
+    /* the current host; its texts are in report_arena */
+    struct slice name;
+    struct report report;
+    struct comparison comparison;
 };
 
 static void result_fini(struct result *r)
@@ -240,6 +254,7 @@ static void begin_reading(struct census *c)
     arena_reset(&c->tally_arena);
     c->is_reusable = true;
     c->read_count = 0;
+    c->version_count = 0;
     if (unchanged) {
         keep_verdict(c, *unchanged);
         return;
@@ -257,17 +272,55 @@ static void begin_reading(struct census *c)
     begin_step(c, STEP_READ, buf_slice(&c->begin));
 }
 
+static void add_missing_host(struct census *c)
+{
+    const struct report *r = &c->report;
+
+    for (const struct compared_version *v = c->versions; !r->file.len && v < c->versions + c->version_count; v++)
+        if (v->rev == r->rev && v->key_count == r->key_count) {
+            host_tally_add(&c->tally, c->name, r, false, v->is_same);
+            return;
+        }
+    if (r->file.len ? slice_ends_with_slash(r->file) : c->version_count == CENSUS_VERSIONS_MAX) {
+        host_tally_add(&c->tally, c->name, r, false, false);
+        return;
+    }
+    comparison_start(&c->comparison, node_store(c->node), buf_slice(&c->prefix), r);
+    c->step = STEP_COMPARE;
+}
+
+static void compare_files(struct census *c)
+{
+    bool is_same;
+
+    spend(c, comparison_step(&c->comparison, node_store(c->node)));
+    if (c->comparison.result == COMPARISON_RUNNING)
+        return;
+    is_same = c->comparison.result == COMPARISON_SAME;
+    if (!c->report.file.len)
+        c->versions[c->version_count++] = (struct compared_version){c->report.rev, c->report.key_count, is_same};
+    c->is_reusable &= c->comparison.old_rev >= mvcc_compact_revision(node_store(c->node));
+    host_tally_add(&c->tally, c->name, &c->report, false, is_same);
+    c->step = STEP_READ;
+}
+
 static void add_host(struct census *c, const struct mvcc_kv *kv, struct slice name)
 {
-    struct report report = {0}; /* a malformed report counts as that of a host that has seen nothing */
     mvcc_rev created, modified;
+    bool is_alive;
 
+    arena_reset(&c->report_arena);
+    c->name = arena_copy(&c->report_arena, name);
+    c->report = (struct report){0}; /* a malformed report counts as that of a host that has seen nothing */
     if (kv->value.len <= REPORT_BYTES_MAX)
-        (void)report_decode(kv->value, &c->report_arena, &report);
+        (void)report_decode(kv->value, &c->report_arena, &c->report);
     set_key(&c->scratch, kv->key);
     buf_append_text(&c->scratch, ROLLOUT_ALIVE_SUFFIX);
-    host_tally_add(&c->tally, name, &report, mvcc_revisions(node_store(c->node), buf_slice(&c->scratch), &created, &modified));
-    arena_reset(&c->report_arena);
+    is_alive = mvcc_revisions(node_store(c->node), buf_slice(&c->scratch), &created, &modified);
+    if (!is_alive && host_tally_needs_files(&c->tally, &c->report))
+        add_missing_host(c);
+    else
+        host_tally_add(&c->tally, name, &c->report, is_alive, false);
 }
 
 static bool read_key(const struct mvcc_kv *kv, void *arg)
@@ -297,6 +350,8 @@ static void run_step(struct census *c)
         begin_step(c, STEP_SCAN_REPORTS, buf_slice(&c->begin));
     } else if (c->step == STEP_SCAN_REPORTS && scan(c, &c->reports)) {
         begin_reading(c);
+    } else if (c->step == STEP_COMPARE) {
+        compare_files(c);
     } else if (c->step == STEP_READ && !take_key(c, read_key)) {
         c->is_reusable &= c->read_count == c->reports.keys;
         keep_verdict(c, *host_tally_finish(&c->tally));
@@ -402,6 +457,7 @@ void census_free(struct census *c)
     result_fini(&c->next);
     arena_fini(&c->tally_arena);
     arena_fini(&c->report_arena);
+    comparison_fini(&c->comparison);
     buf_fini(&c->from);
     buf_fini(&c->end);
     buf_fini(&c->prefix);

@@ -16,6 +16,7 @@
 #define CENSUS_BYTES_MAX (8u << 20)     /* of a result. Beyond half of it, directories list no hosts */
 #define CENSUS_RESERVE_BYTES (2u << 20) /* of these, only for directories that raise an alert */
 #define CENSUS_PREFIX_BYTES_MAX 1024u   /* a longer directory is not examined */
+#define CENSUS_VERSIONS_MAX 16u         /* of one directory that are compared; missing hosts with further ones count as outdated */
 
 struct census;
 

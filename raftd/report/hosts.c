@@ -99,12 +99,23 @@ static void add_affected(struct arena *a, struct affected_hosts *hosts, struct s
     hosts->count++;
 }
 
-static bool is_outdated(const struct host_tally *t, const struct report *r)
+static bool was_failing(const struct report *r)
 {
-    return r->health == HEALTH_FAILING || (r->error.len && !r->is_modified) || (t->tree && !report_has_seen(r, t->tree));
+    return r->health == HEALTH_FAILING || (r->error.len && !r->is_modified);
 }
 
-void host_tally_add(struct host_tally *t, struct slice name, const struct report *r, bool is_alive)
+static bool is_outdated(const struct host_tally *t, const struct report *r)
+{
+    return was_failing(r) || (t->tree && !report_has_seen(r, t->tree));
+}
+
+bool host_tally_needs_files(const struct host_tally *t, const struct report *r)
+{
+    return t->tree && !t->is_deleted && !was_failing(r) && !report_has_seen(r, t->tree) && !r->candidate && r->seen_rev > 0 &&
+           (!r->cluster_id || r->cluster_id == t->tree->cluster_id);
+}
+
+void host_tally_add(struct host_tally *t, struct slice name, const struct report *r, bool is_alive, bool has_same_files)
 {
     /* A missing host may be retired, so it does not count as failing. The error of a modified host only names the files. */
     const bool applies[TALLY_STATE_COUNT] = {
@@ -124,7 +135,7 @@ void host_tally_add(struct host_tally *t, struct slice name, const struct report
         worst = &t->groups[state];
         add_affected(t->arena, &worst->affected, name);
     }
-    if (!is_alive && !t->is_deleted && is_outdated(t, r))
+    if (!is_alive && !t->is_deleted && !has_same_files && is_outdated(t, r))
         add_affected(t->arena, &t->outdated, name);
     if (worst->count < HOSTS_LISTED_MAX)
         worst->listed[worst->count] = describe_host(t->arena, name, r, is_alive);

@@ -4,7 +4,7 @@
  * raftctl from the keys of servers that report no hosts.
  *
  *     host_tally_init(&t, arena, prefix, &tree);
- *     host_tally_add(&t, name, &report, is_alive);      for each host
+ *     host_tally_add(&t, name, &report, is_alive, false);      for each host
  *     directory = host_tally_finish(&t);
  *
  * All memory is in the arena, and does not grow with the number of hosts.
@@ -53,7 +53,9 @@ struct host_tally {
 
 /* Borrows `tree`. If it is NULL, hosts are "unknown" instead of "applied" or "pending". Only hosts_outdated depends on it. */
 void host_tally_init(struct host_tally *t, struct arena *a, struct slice prefix, const struct tree_version *tree);
-void host_tally_add(struct host_tally *t, struct slice name, const struct report *r, bool is_alive);
+/* Returns whether a missing host is outdated only by its revision. The caller may then compare the files, and pass has_same_files. */
+bool host_tally_needs_files(const struct host_tally *t, const struct report *r);
+void host_tally_add(struct host_tally *t, struct slice name, const struct report *r, bool is_alive, bool has_same_files);
 Raftfs__DirectoryReport *host_tally_finish(struct host_tally *t);
 
 /* Returns a deep copy in the arena. */

@@ -102,7 +102,7 @@ static void try_report(struct slice bytes, struct arena *arena)
     overview_table(&overview, true, &text);
     overview_metrics(&overview, &text);
     host_tally_init(&tally, arena, host.prefix, &tree);
-    host_tally_add(&tally, bytes, &host.report, host.is_alive);
+    host_tally_add(&tally, bytes, &host.report, host.is_alive, false);
     judged = directory_copy(arena, host_tally_finish(&tally))->hosts[0];
     buf_printf(&text, "%s%s%s%s", judged->name, judged->error, judged->health_error, judged->plan_error);
     for (size_t i = text.start; i < text.end; i++)

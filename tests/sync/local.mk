@@ -15,4 +15,4 @@ pytest_files += tests/sync/test_return_check.py tests/sync/test_edits.py
 pytest_files += tests/sync/test_records.py tests/sync/test_second_operator.py tests/sync/test_trial_team.py tests/sync/test_undo_command.py
 pytest_files += tests/sync/test_allowed_signers.py tests/sync/test_expiry.py tests/sync/test_signed_checks.py tests/sync/test_signing_keys.py
 EXTRA_DIST += tests/sync/signatures.py tests/sync/wall_time.c
-pytest_files += tests/sync/test_editors.py
+pytest_files += tests/sync/test_editors.py tests/sync/test_missing_hosts.py

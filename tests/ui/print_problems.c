@@ -141,9 +141,9 @@ static void print_verdict(enum problem_id id, bool affects_all_hosts)
     report_check_machine(&arena, r, "machine", &machine, 1);
     report_diagnose(&arena, r);
     host_tally_init(&tally, &arena, slice_of_text("/app/"), NULL);
-    host_tally_add(&tally, slice_of_text("web1"), &host.report, !host.is_missing);
+    host_tally_add(&tally, slice_of_text("web1"), &host.report, !host.is_missing, false);
     if (!affects_all_hosts)
-        host_tally_add(&tally, slice_of_text("web2"), &(struct report){0}, true);
+        host_tally_add(&tally, slice_of_text("web2"), &(struct report){0}, true, false);
     r->directories = field_grow(&arena, NULL, 0);
     r->directories[r->n_directories++] = host_tally_finish(&tally);
     report_set_overall_health(&arena, r);
