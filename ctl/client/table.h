@@ -9,7 +9,7 @@
 
 #include "common/buf.h"
 
-#define TABLE_COLUMNS_MAX 16
+#define TABLE_COLUMNS_MAX 20
 
 struct table_column {
     const char *heading; /* NULL: only in JSON */

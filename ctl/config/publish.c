@@ -196,7 +196,9 @@ static enum status accept_edits(struct publisher *p, const struct listing *curre
     for (unsigned i = 0; i < ranges.count; i++)
         step_list_if_unchanged(&ch.head, buf_slice(&ranges.from[i]), buf_slice(&ranges.end[i]), current->keys.rev, 0);
     p->recording.record.confirm_s = 0; /* there is nothing to roll back */
+    p->recording.record.accepts_edits = true;
     st = recording_commit(&p->recording, &ch, &rev, ret_error);
+    p->recording.record.accepts_edits = false;
     p->recording.record.confirm_s = confirm_seconds(p->conf);
     if (st == ST_PERMISSION_DENIED || st == ST_NO_SPACE || st == ST_INDEX_FULL) { /* equal files have never needed a write */
         fprintf(stderr, "raftctl: warning: the directory still counts as edited: %s\n", ret_error->text);

@@ -43,8 +43,8 @@ struct undoer {
     struct slice prefix;
     const char *path; /* as a word of a command */
     struct records records;
-    const struct record *live;
-    int64_t target_rev; /* whose files come back */
+    const struct record *live; /* see records_live_change: a publication that changes no file is not a step of undo */
+    int64_t target_rev;        /* whose files come back */
     struct buf explanation, warnings;
 };
 
@@ -162,29 +162,15 @@ static enum status choose_target(struct undoer *u, const struct record *previous
                       : ST_OK;
 }
 
-/* Finds out whether the directory existed before the live publication, and whether that has only accepted its edits. */
-static enum status inspect_live(struct undoer *u, bool *ret_existed, bool *ret_has_written, struct error *ret_error)
-{
-    struct listing l;
-    enum status st = listing_read(&l, u->client, u->prefix, u->live->rev - 1, ret_error);
-
-    *ret_existed = l.first_file < l.keys.count;
-    listing_fini(&l);
-    if (st != ST_OK)
-        return st;
-    st = listing_read_since(&l, u->client, u->prefix, u->live->rev, u->live->rev, ret_error);
-    *ret_has_written = listing_has_write(&l, u->live->rev);
-    listing_fini(&l);
-    return st;
-}
-
 static enum status find_target(struct undoer *u, struct error *ret_error)
 {
     const struct record *previous;
     struct records then;
-    bool existed = false, has_written = false;
-    enum status st = inspect_live(u, &existed, &has_written, ret_error);
+    struct listing l;
+    enum status st = listing_read(&l, u->client, u->prefix, u->live->rev - 1, ret_error);
+    bool existed = l.first_file < l.keys.count;
 
+    listing_fini(&l);
     if (st != ST_OK)
         return st;
     u->target_rev = u->live->rev - 1;
@@ -201,7 +187,7 @@ static enum status find_target(struct undoer *u, struct error *ret_error)
     else
         buf_printf(&u->explanation, "live: the files of revision %" PRId64 "\n", u->target_rev);
     if (st == ST_OK)
-        st = choose_target(u, previous, !existed || !has_written, ret_error);
+        st = choose_target(u, previous, !existed, ret_error);
     records_fini(&then);
     return st;
 }
@@ -209,14 +195,14 @@ static enum status find_target(struct undoer *u, struct error *ret_error)
 /* A publication of a parent or a subdirectory is no edit: discarding it would undo two publications at once. */
 static enum status check_later_edits(struct undoer *u, struct error *ret_error)
 {
+    const struct successor_query later = {.prefix = u->prefix, .rev = u->live->rev, .skips_accepted_edits = true};
     struct buf directory = {0}, reason = {0};
     int64_t rev = 0;
     size_t count;
     enum status st = explain_edits(u, "discarded", u->live->rev, u->records.keys.rev, &count, ret_error);
 
     if (count)
-        st = records_find_successor(&(struct successor_query){.prefix = u->prefix, .rev = u->live->rev}, u->client, &rev, &directory,
-                                    ret_error);
+        st = records_find_successor(&later, u->client, &rev, &directory, ret_error);
     if (rev) {
         buf_printf(&reason, "the last publication of these files is revision %" PRId64 " of ", rev);
         key_to_path(buf_slice(&directory), &reason);
@@ -233,6 +219,8 @@ static enum status check_newest_stayed(struct undoer *u, struct error *ret_error
     const struct record *r = &u->records.list[u->records.count - 1];
     struct buf text = {0};
 
+    while (r > u->live && r->accepts_edits)
+        r--;
     if (u->conf->is_forced || r == u->live || (r->rev && r->outcome != RECORD_ROLLED_BACK))
         return ST_OK;
     record_describe(u->live, &text);
@@ -296,11 +284,11 @@ static void warn_of_edits(struct undoer *u)
     struct edits e;
 
     read_edits(u, u->records.keys.rev, &e);
-    if (e.count)
+    if (e.count || u->live->rev != u->records.live_rev)
         buf_printf(&u->warnings,
                    "raftctl: warning: this undoes both the edits and the publication before them; if only the edits were bad, run raftctl "
                    "revert --to %" PRId64 " %s\n",
-                   u->live->rev, u->path);
+                   e.count ? u->records.live_rev : u->live->rev, u->path);
     edits_fini(&e);
     if (u->target_rev != u->live->rev - 1)
         return;
@@ -326,6 +314,12 @@ static enum status advise_after_refusal(struct undoer *u, struct error *error)
         buf_printf(&text, "%s. The directory was edited since its publication; ", error->text);
         edits_advise(&e, &text);
         error_set(error, error->status, "%s", buf_text(&text));
+    } else if (u->live && u->live->rev != u->records.live_rev && error->status != ST_COMPACTED && error->status != ST_BUSY &&
+               !e.unrecorded.count) {
+        buf_append_text(&text, error->text);
+        error_set(error, error->status,
+                  "%s. Revision %" PRId64 " has only accepted edits; to take them back, run raftctl revert --to %" PRId64 " %s",
+                  buf_text(&text), u->records.live_rev, u->live->rev, u->path);
     }
     edits_fini(&e);
     buf_fini(&text);
@@ -355,7 +349,7 @@ static enum status undo_publication(struct undoer *u, struct error *ret_error)
     if (!q.is_dry_run)
         buf_printf(&u->explanation, "to redo: raftctl revert --to %" PRId64 " %s\n", u->records.keys.rev, u->path);
     q.rev = u->target_rev;
-    q.undone_rev = u->live->rev;
+    q.undone_rev = u->records.live_rev;
     q.explanation = buf_text(&u->explanation);
     q.warnings = buf_text(&u->warnings);
     return revert_run(&q, u->client, ret_error);
@@ -368,7 +362,7 @@ static enum status undo(struct undoer *u, struct error *ret_error)
     bool is_running = false;
     enum status st = records_read(&u->records, u->client, u->prefix, 0, ret_error);
 
-    u->live = records_find_rev(&u->records, u->records.live_rev);
+    u->live = records_live_change(&u->records);
     if (u->records.is_denied)
         return client_explain_denial(u->client, ADVICE_READ_WRITE, u->prefix, ret_error);
     if (st != ST_OK)
@@ -391,7 +385,7 @@ static enum status undo(struct undoer *u, struct error *ret_error)
     if (!is_running)
         return undo_publication(u, ret_error);
     if (u->live)
-        add_line(u, "live: ", u->live);
+        add_line(u, "live: ", records_find_rev(&u->records, u->records.live_rev));
     fputs(buf_text(&u->explanation), stdout);
     if (!u->conf->waits || u->conf->is_dry_run)
         return ST_OK;

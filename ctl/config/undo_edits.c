@@ -9,6 +9,7 @@
 #include "ctl/rollout/procedure.h"
 #include "ctl/rollout/record_text.h"
 #include "ctl/sign/signing.h"
+#include "ctl/tree/path.h"
 
 #define ATTEMPTS_MAX 8 /* after conflicts with other writers */
 
@@ -51,6 +52,20 @@ static enum status explain(const struct revert_request *q, const char *path, str
     return st;
 }
 
+static void warn_of_deadline(const struct edit_base *base, struct buf *out)
+{
+    struct buf path = {0};
+
+    key_to_shell_path(base->published, &path);
+    buf_printf(out,
+               "raftctl: warning: revision %" PRId64 " is not confirmed, and its automatic rollback would skip the edited files\n"
+               "to keep all of it, run raftctl confirm %s\n"
+               "to roll all of it back now, run raftctl undo %s\n"
+               "to complete the rollback after the deadline, run raftctl undo %s --edits\n",
+               base->rev, buf_text(&path), buf_text(&path), buf_text(&path));
+    buf_fini(&path);
+}
+
 static enum status add_warnings(const struct revert_request *q, struct client *c, struct buf *out, struct error *ret_error)
 {
     struct buf directory = {0}, rollout = {0};
@@ -59,10 +74,7 @@ static enum status add_warnings(const struct revert_request *q, struct client *c
     if (buf_len(&directory))
         buf_printf(out, "raftctl: warning: %s; a change of its files stops that rollout\n", buf_text(&rollout));
     if (q->base->edit_count && q->base->is_unconfirmed)
-        buf_printf(out,
-                   "raftctl: warning: revision %" PRId64 " is not confirmed, and its automatic rollback would skip the edited files; "
-                   "confirm it, or undo it without --edits\n",
-                   q->base->rev);
+        warn_of_deadline(q->base, out);
     if (q->edits->has_old) {
         buf_append_text(out, "raftctl: warning: the edits that are older than the history stay; publish again to remove those to ");
         edits_describe(q->edits, EDITS_OLD, out);

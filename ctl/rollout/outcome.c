@@ -217,7 +217,7 @@ static bool is_touched(const void *publication, struct slice directory)
 /* A later publication is a whole version, which may share files with this one. Rolling those back would leave a mix of two versions. */
 static enum status find_successor(struct rollout *r, struct changes *rollback, struct error *ret_error)
 {
-    const struct successor_query q = {r->prefix, r->publication.rev, is_touched, &r->publication, rollback};
+    const struct successor_query q = {r->prefix, r->publication.rev, is_touched, &r->publication, rollback, false};
     struct buf directory = {0};
     enum status st = records_find_successor(&q, r->client, &r->successor_rev, &directory, ret_error);
 

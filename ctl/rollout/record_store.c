@@ -167,8 +167,10 @@ static enum status check_successor(const struct successor_query *q, struct clien
     struct records rs;
     enum status st = records_read(&rs, c, directory, 0, ret_error);
     bool has_returned = q->rollback && rs.live_rev < q->rev && records_find_rev(&rs, q->rev) && records_find_rev(&rs, rs.last_rev);
+    const struct record *live = records_find_rev(&rs, rs.live_rev);
+    int64_t changed_rev = q->skips_accepted_edits && live && live->accepts_edits ? live->before_rev : rs.live_rev;
 
-    if (st == ST_OK && (rs.live_rev > q->rev || has_returned)) {
+    if (st == ST_OK && (changed_rev > q->rev || has_returned)) {
         *ret_rev = has_returned ? rs.last_rev : rs.live_rev;
         buf_append_slice(ret_directory, directory);
     }

@@ -28,7 +28,8 @@ struct successor_query {
     int64_t rev;
     bool (*concerns_fn)(const void *arg, struct slice subdirectory);
     const void *arg;
-    struct changes *rollback; /* of `rev`; it gets the conditions that the result still holds; may be NULL */
+    struct changes *rollback;  /* of `rev`; it gets the conditions that the result still holds; may be NULL */
+    bool skips_accepted_edits; /* a publication that has changed no file does not count */
 };
 enum status records_find_successor(const struct successor_query *q, struct client *c, int64_t *ret_rev, struct buf *ret_directory,
                                    struct error *ret_error) MUST_CHECK;

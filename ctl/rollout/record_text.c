@@ -69,7 +69,7 @@ static void add_known(struct table *t, void (*add_fn)(struct table *, int64_t), 
         table_add_unknown(t);
 }
 
-static void add_row(struct table *t, const struct record *r, bool is_live, bool is_edited)
+static void add_row(struct table *t, const struct record *r, bool is_live, struct slice edits)
 {
     struct buf author = {0}, subject = {0};
 
@@ -90,24 +90,38 @@ static void add_row(struct table *t, const struct record *r, bool is_live, bool 
     add_text(t, r->commit);
     add_text(t, r->host);
     add_text(t, r->error);
-    table_add_bool(t, is_live && is_edited);
+    table_add_bool(t, is_live && edits.len);
+    add_text(t, is_live ? edits : slice_of(NULL, 0));
     buf_fini(&author);
     buf_fini(&subject);
 }
 
-void records_print(const struct records *rs, bool is_edited, bool is_json)
+void records_print(const struct records *rs, struct slice edits, bool is_json)
 {
-    static const struct table_column columns[] = {
-        {NULL, "id", false},          {"REVISION", "revision", true}, {"LIVE", "live", false},     {"TIME", "time", false},
-        {"BY", "by", false},          {NULL, "user", false},          {"ACTION", "action", false}, {"OUTCOME", "outcome", false},
-        {NULL, "unconfirmed", false}, {"BEFORE", "before", true},     {"UNDONE", "undone", true},  {"MESSAGE", "message", false},
-        {NULL, "commit", false},      {NULL, "host", false},          {"ERROR", "error", false},   {NULL, "edited", false},
+    const struct table_column columns[] = {
+        {NULL, "id", false},
+        {"REVISION", "revision", true},
+        {"LIVE", "live", false},
+        {"TIME", "time", false},
+        {"BY", "by", false},
+        {NULL, "user", false},
+        {"ACTION", "action", false},
+        {"OUTCOME", "outcome", false},
+        {NULL, "unconfirmed", false},
+        {"BEFORE", "before", true},
+        {"UNDONE", "undone", true},
+        {"MESSAGE", "message", false},
+        {NULL, "commit", false},
+        {NULL, "host", false},
+        {"ERROR", "error", false},
+        {NULL, "edited", false},
+        {edits.len ? "EDITS" : NULL, "edits", false},
     };
     struct table t;
 
     table_init(&t, columns, sizeof columns / sizeof *columns, is_json);
     for (size_t i = rs->count; i--;)
-        add_row(&t, &rs->list[i], rs->live_rev && rs->list[i].rev == rs->live_rev, is_edited);
+        add_row(&t, &rs->list[i], rs->live_rev && rs->list[i].rev == rs->live_rev, edits);
     table_print(&t);
     table_fini(&t);
 }

@@ -50,6 +50,13 @@ struct record *records_find_rev(struct records *rs, int64_t rev)
     return NULL;
 }
 
+struct record *records_live_change(struct records *rs)
+{
+    struct record *live = records_find_rev(rs, rs->live_rev);
+
+    return live && live->accepts_edits ? records_find_rev(rs, live->before_rev) : live;
+}
+
 struct record *records_last_rollout(struct records *rs)
 {
     for (size_t i = rs->count; i--;)
@@ -116,20 +123,28 @@ struct record *records_add(struct records *rs, const struct record *r)
 
 void records_publish(struct records *rs, struct record *r, int64_t rev)
 {
-    r->before_rev = rs->live_rev;
+    const struct record *live = records_find_rev(rs, rs->live_rev);
+
+    r->before_rev = r->accepts_edits && live && live->accepts_edits ? live->before_rev : rs->live_rev;
     rs->live_rev = rs->last_rev = r->rev = rev;
 }
 
 void records_return(struct records *rs, int64_t live_rev, int64_t rev)
 {
     struct record *left = records_find_rev(rs, rs->live_rev), *live = records_find_rev(rs, live_rev);
+    struct record *change = records_live_change(rs);
 
+    if (change && change->rev > live_rev)
+        change->undone_rev = rev;
     if (left)
         left->undone_rev = rev;
     if (live)
         live->undone_rev = 0;
     rs->live_rev = live_rev;
     rs->last_rev = rev;
+    change = records_live_change(rs);
+    if (change)
+        change->undone_rev = 0;
 }
 
 static void resolve(int64_t *field, int64_t rev)
@@ -177,6 +192,7 @@ static void encode_record(const struct record *r, struct buf *out)
     add_number(object, "lease", r->lease);
     add_number(object, "confirm", r->confirm_s);
     add_number(object, "new", r->is_new);
+    add_number(object, "accepts", r->accepts_edits);
     add_text(object, "by", r->by);
     add_text(object, "user", r->user);
     add_text(object, "message", r->message);
@@ -235,6 +251,7 @@ static void decode_record(struct records *rs, const struct json_object *object, 
                        .time_s = read_number(object, "time", UINT32_MAX),
                        .lease = fields_number(object, "lease"),
                        .confirm_s = read_number(object, "confirm", INT32_MAX),
+                       .accepts_edits = read_number(object, "accepts", 1) != 0,
                        .by = fields_text(object, "by", arena),
                        .user = fields_text(object, "user", arena),
                        .message = fields_text(object, "message", arena),

@@ -39,6 +39,7 @@ struct record {
     int64_t lease;      /* of the publisher's lock */
     int64_t confirm_s;  /* the value of --confirm, until the confirmation or the deadline */
     bool is_new;        /* it has not been stored yet */
+    bool accepts_edits; /* the publication has changed no file; before_rev is then the last one that has */
     enum record_action action;
     enum record_outcome outcome;
     struct slice by, user; /* the local account and machine, and the store user */
@@ -68,6 +69,8 @@ void records_resolve(struct records *rs, int64_t rev);
 /* Each returns NULL if there is no such record. A result is valid until the next records_add. */
 struct record *records_find(struct records *rs, int64_t id);
 struct record *records_find_rev(struct records *rs, int64_t rev);
+/* Returns the live publication or, if that has only accepted edits, the one that was edited. */
+struct record *records_live_change(struct records *rs);
 /* Returns the newest record of a publish command that follows or followed the hosts. */
 struct record *records_last_rollout(struct records *rs);
 

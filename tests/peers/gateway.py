@@ -61,6 +61,11 @@ class Gateway:
             self._refusals += [(path, None)] * after  # these go on to the server
             self._refusals.append((path, self._refusal(http_status or 200, grpc_code, text)))
 
+    def drop(self, path, after=0):
+        """Lets `after` calls of this path pass. The next one is not forwarded, and gets no response."""
+        with self._changed:
+            self._refusals += [(path, None)] * after + [(path, [])]
+
     @staticmethod
     def _refusal(http_status, grpc_code, text):
         headers = [(":status", str(http_status))]
@@ -204,7 +209,7 @@ class Gateway:
                     continue
                 elif action == LOST:
                     lost.add(stream)
-                elif action:
+                elif action is not None:
                     refused.add(stream)
                     with client_lock:
                         client.sendall(b"".join(frame(kind, flags, stream, payload) for kind, flags, payload in action))

@@ -1,6 +1,8 @@
 # SPDX-License-Identifier: Apache-2.0
 """Files are edited after their publication: what rollout, publish and undo say and do."""
 
+import itertools
+import os
 import re
 import subprocess
 
@@ -12,8 +14,16 @@ import raftctl
 import servers
 from admin import Admin
 from conftest import CHECK, compact, once, paused, put, records, wait_soaking, wait_states
+from gateway import Gateway
 from signatures import attempt
 from syncing import end_lease, fill, texts
+from waiting import wait_until
+
+
+@pytest.fixture
+def node(raftd, tmp_path, clock):
+    with servers.Node(raftd, tmp_path, clock=clock) as node:
+        yield node
 
 
 @pytest.fixture
@@ -69,7 +79,7 @@ def test_each_edit_is_seen_and_taken_back(raftd, tmp_path, peer, is_compacted):
             edit(node)
             assert "overwrites the edits to /app/" in attempt(node, "publish", source, "/app", "--dry-run").stderr, kind
             assert "discarded: " in raftctl.run(node, "undo", "/app", "--edits", "--dry-run") and is_edited(node), kind
-            said = attempt(node, "rollout", "/app", "--history").stderr
+            said = raftctl.remarks(node, "rollout", "/app", "--history")
             assert "/app/" in follow(node, said, "diff") and f"live: revision {live} " in follow(node, said, "undo"), kind
             assert not raftctl.run(node, "diff", source, "/app") and not is_edited(node), kind
 
@@ -94,16 +104,18 @@ def test_a_failed_rollout_is_no_edit(node, publish, start, warning, tmp_path):
     assert not is_edited(node) and not warning({"limit": "2"})
 
 
-def test_scripts_learn_of_an_edit_only_if_a_host_fails(node, publish, start):
+def test_an_edit_causes_a_remark_only_on_a_terminal_or_if_a_host_fails(node, publish, start):
     publish({"limit": "1"})
     start(node, "a", CHECK)
     put(node, b"/app/limit", b"2")
     wait_states(node, {"a": "applied"})
-    assert not attempt(node, "rollout", "/app").stderr
+    assert not any(attempt(node, "rollout", "/app", *options).stderr for options in ([], ["--history"]))
+    assert records(node)[0]["edits"].startswith("/app/limit")
     assert "edited since its publication: /app/limit" in raftctl.remarks(node, "rollout", "/app")
     put(node, b"/app/limit", b"broken")
     wait_states(node, {"a": "rejected"})
     assert raftctl.refusal(node, "undo", "/app").endswith("raftctl undo /app/ --edits")
+    assert "raftctl undo /app/ --edits" in attempt(node, "rollout", "/app", "--wait").stderr
     said = follow(node, attempt(node, "rollout", "/app").stderr, "undo")
     wait_states(node, {"a": "applied"})
     assert follow(node, said, "revert") and raftctl.run(node, "get", "/app/limit") == "broken"
@@ -117,8 +129,9 @@ def test_users_with_one_prefix_see_the_author(raftd, tmp_path):
         words = "publish", fill(tmp_path / "source", {"limit": "1"}), "/app", "--user=ci:pw"
         raftctl.run(node, *words)
         raftctl.run(node, "put", "/app/limit", "2", "--user=ann:pw")
-        for command in words, ("undo", "/app", "--user=ci:pw"), ("rollout", "/app", "--history", "--user=host:pw"):
+        for command in words, ("undo", "/app", "--user=ci:pw"):
             assert "/app/limit (user ann)" in attempt(node, *command).stderr
+        assert "/app/limit (user ann)" in raftctl.run(node, "rollout", "/app", "--history", "--user=host:pw")
         assert "permission denied" in raftctl.refusal(node, "undo", "/app", "--edits", "--user=host:pw")
         same = attempt(node, "publish", fill(tmp_path / "same", {"limit": "2"}), "/app", "--user=host:pw")
         assert same.returncode == 0 and "still counts as edited" in same.stderr, same
@@ -132,7 +145,47 @@ def test_a_source_that_has_caught_up_ends_the_state(node, publish, warning, stor
     for _ in range(2):
         assert not warning({"limit": "2"}, "--confirm=1h") and not is_edited(node) and len(records(node)) == 2
     assert raftctl.run(node, "undo", "/app", "--edits") and stored() == {"limit": "2"}
-    assert raftctl.run(node, "undo", "/app") and stored() == {"limit": "1"}
+    assert follow(node, raftctl.refusal(node, "undo", "/app"), "revert") and stored() == {"limit": "1"}
+
+
+@pytest.mark.parametrize(
+    "history",
+    [
+        "publish 1; publish 2; accept 3; accept 4",
+        "publish 1; accept 2; publish 3; accept 4; publish 5",
+        "publish 1; publish 2; accept-part 3",
+        pytest.param("publish 1; publish 2; expire 3; accept 4", marks=pytest.mark.full),
+    ],
+)
+def test_a_plain_undo_passes_over_accepted_edits_as_in_0_7_0(node, tmp_path, history):
+    def undo_all(program, path):
+        def run(*words):
+            return subprocess.call([program, *raftctl.command(node, *words)[1:]])
+
+        key = f"{path}/sub/limit".encode()
+        for verb, text in map(str.split, history.split("; ")):
+            if verb.startswith("accept"):
+                put(node, key, text.encode())
+            part = "sub" if verb == "accept-part" else ""
+            source = fill(tmp_path / "source", {"sub/limit": text})
+            assert run("publish", source / part, f"{path}/{part}", f"--confirm={int(verb == 'expire')}s") == 0
+            if verb == "expire":
+                wait_until("it is rolled back", lambda: kv.get(node, key) == b"2")
+        return [(run("undo", path), kv.get(node, key)) for _ in range(3)]
+
+    assert undo_all(programs.peer("raftctl-211a34f"), "/old") == undo_all(raftctl.find(), "/new")
+
+
+@pytest.mark.parametrize(("last", "clean"), [(b"edit", "good"), (b"typo", "edit")])
+def test_an_undo_of_accepted_edits_leads_to_the_clean_publication(node, publish, stored, last, clean):
+    publish({"limit": "old"})
+    publish({"limit": "good"})
+    put(node, b"/app/limit", b"edit")
+    publish({"limit": "edit"})
+    put(node, b"/app/limit", last)
+    said = attempt(node, "undo", "/app").stderr
+    assert stored() == {"limit": "old"} and [bool(row["undone"]) for row in records(node)] == [False, True, True, False]
+    assert follow(node, said, "revert") and stored() == {"limit": clean} and not is_edited(node)
 
 
 def test_the_printed_revision_has_the_accepted_edits(node, publish):
@@ -145,12 +198,72 @@ def test_the_printed_revision_has_the_accepted_edits(node, publish):
     assert raftctl.run(node, "revert", f"--to={accepted}", "/app") and not is_edited(node)
 
 
-def test_a_warning_says_that_the_deadline_would_mix_versions(node, publish, stored):
+@pytest.mark.parametrize(("choice", "text"), [("to keep", "2"), ("to roll", "1"), ("to complete", "1")])
+def test_each_advice_before_a_deadline_leads_to_a_whole_version(node, publish, stored, clock, choice, text):
+    def pass_deadline():
+        clock.advance_wall(3600)
+        clock.advance(3600)
+        with node.channel() as channel:
+            wait_until("no rollback is left", lambda: not kv.scan(channel, b"\0pending:"))
+
     publish({"a": "1", "b": "1"})
     publish({"a": "2", "b": "2"}, "--confirm=1h")
     put(node, b"/app/a", b"x")
-    assert "would skip the edited files" in attempt(node, "undo", "/app", "--edits").stderr
-    assert attempt(node, "undo", "/app").returncode == 0 and stored() == {"a": "1", "b": "1"}
+    warning, *advice = attempt(node, "undo", "/app", "--edits").stderr.splitlines()
+    assert "would skip the edited files" in warning and stored() == {"a": "2", "b": "2"}
+    if choice == "to complete":
+        pass_deadline()
+        assert is_edited(node)
+    (line,) = (line for line in advice if line.startswith(choice))
+    assert attempt(node, *line.partition("run raftctl ")[2].split()).returncode == 0
+    pass_deadline()
+    assert stored() == {"a": text, "b": text} and not is_edited(node)
+
+
+def kill_after(node, count, *words):
+    """Lets `count` calls of a command pass, and kills it at the next one. Returns whether it has succeeded before that."""
+    with Gateway(node.client_port) as gateway:
+        gateway.drop("", after=count)
+        with subprocess.Popen(raftctl.command(gateway.url, *words, "--command-timeout=1h")) as process:
+            wait_until("it ends or is stopped", lambda: process.poll() is not None or len(gateway.calls) > count)
+            process.kill()
+    assert process.returncode <= 0
+    return process.returncode == 0
+
+
+@pytest.mark.full
+def test_undo_edits_can_be_killed_at_each_call_and_repeated(node, publish):
+    def read(directory):
+        return {kv.get(node, f"{directory}/{name}".encode()) for name in files}
+
+    files, directories = dict.fromkeys("ab", "1"), ("/app", "/app/web")
+    good, seen = {b"1"}, set()
+    for directory in directories:
+        publish(files, path=directory)
+    for count in itertools.count():
+        for directory, name in itertools.product(directories, files):
+            put(node, f"{directory}/{name}".encode(), b"x")
+        has_ended = kill_after(node, count, "undo", "/app", "--edits")
+        assert all(read(directory) in (good, {b"x"}) for directory in directories)
+        seen.add(sum(read(directory) == good for directory in directories))
+        assert attempt(node, "undo", "/app", "--edits").returncode == 0
+        assert all(read(directory) == good for directory in directories) and not is_edited(node)
+        if has_ended:
+            break
+    assert seen == {0, 1, 2}
+
+
+def test_undo_edits_changes_nothing_in_a_full_store(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--quota-backend-bytes=1000000"]) as node:
+        raftctl.run(node, "publish", fill(tmp_path / "source", {"limit": "1"}), "/app")
+        put(node, b"/app/limit", b"2")
+        put(node, b"/app/new", b"2")
+        with pytest.raises(h2c.CallFailed, match="space exceeded"):
+            for i in range(100):
+                put(node, b"/fill/%d" % i, os.urandom(1_000_001))
+        said = raftctl.refusal(node, "undo", "/app", "--edits")
+        assert "space exceeded" in said or "have been compacted" in said  # a full store compacts its history
+        assert kv.get(node, b"/app/limit") == kv.get(node, b"/app/new") == b"2" and is_edited(node)
 
 
 def test_an_edit_that_is_older_than_the_history(node, publish, warning, tmp_path):

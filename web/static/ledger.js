@@ -35,6 +35,7 @@ function entryOf(line, stored) {
     outcome: oneOf(OUTCOMES, fields.outcome),
     time: 1000 * whole(fields.time),
     confirm: whole(fields.confirm),
+    acceptsEdits: fields.accepts === 1,
     lease: BigInt(line.match(/"lease": *(-?\d{1,19})/)?.[1] ?? 0), // JSON.parse would round it
   };
 }
@@ -57,12 +58,20 @@ export function unrecordedEntry(written, note) {
   return { ...entryOf("", written), id: revision, revision, time, user: userOf(written), message, commit, isUnrecorded: true };
 }
 
+// Returns the live publication or, if that has only accepted edits, the one that was edited.
+function liveChange(ledger) {
+  const live = entryAt(ledger, ledger.live);
+  return live?.acceptsEdits ? entryAt(ledger, live.before) : live;
+}
+
 // Notes that a revision has left the live publication for the publication `live`.
 export function returnTo(ledger, live, revision) {
   const [left, restored] = [entryAt(ledger, ledger.live), entryAt(ledger, live)];
+  if (liveChange(ledger)?.revision > live) liveChange(ledger).undone = revision;
   if (left) left.undone = revision;
   if (restored) restored.undone = 0n;
   Object.assign(ledger, { live, last: revision });
+  if (liveChange(ledger)) liveChange(ledger).undone = 0n;
 }
 
 // Adds a change that has only the note in the directory's stamp, as one by a release before 0.7.0 does.

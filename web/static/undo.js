@@ -18,6 +18,10 @@ export function undoAdvice(ledger, entry, overlapping, { isFirst, isCompacted })
   if (isCompacted) return only("The previous files were compacted. Publish them again from their source.");
   if (isFirst) return only("This is the first version, so there is none to return to. Publish a correction instead.");
   if (overlapping.some(hasWaves)) return only("A later rollout is in its waves. Stop that one first, or wait for its end.");
+  if (entry.acceptsEdits && !entry.before) return only("This publication has changed no file. Find the edits with raftctl log.");
+  if (entry.acceptsEdits) {
+    return only("Discard the edits that it has accepted, and all later changes.", `raftctl revert --to ${entry.before} ${path}`);
+  }
   if (entry.revision === ledger.live && !overlapping.some((other) => other.live > entry.revision)) {
     const force = newest !== entry && (!newest.revision || newest.outcome === "rolled-back") ? " --force" : "";
     return only("Bring back the previous version. This also discards any edits since.", `raftctl undo ${path}${force}`);

@@ -63,36 +63,39 @@ static enum status print_hosts(const struct rollout_conf *conf, struct client *c
     return st;
 }
 
-/* Returns whether the directory is edited. A failure does not fail the list. */
-static bool check_edits(struct client *c, int64_t rev, struct buf *remarks)
+/* A failure does not fail the list. */
+static void read_edits(struct edits *e, struct client *c, int64_t rev)
 {
-    struct edits e;
     struct error why;
-    bool is_edited;
 
-    if (edits_read(&e, c, c->scope, rev, &why) != ST_OK)
+    if (edits_read(e, c, c->scope, rev, &why) != ST_OK)
         fprintf(stderr, "raftctl: warning: cannot look for edits: %s\n", why.text);
-    is_edited = e.count > 0;
-    if (is_edited) {
-        buf_append_text(remarks, "edited since its publication: ");
-        edits_describe(&e, EDITS_ALL, remarks);
-        buf_append_text(remarks, "\nto see the edits, run ");
-        edits_append_diff(&e, remarks);
-        buf_append_byte(remarks, '\n');
-        edits_advise(&e, remarks);
-        buf_append_byte(remarks, '\n');
-    }
-    edits_fini(&e);
-    return is_edited;
+}
+
+static void print_edits(const struct edits *e)
+{
+    struct buf text = {0};
+
+    if (!e->count)
+        return;
+    buf_append_text(&text, "edited since its publication: ");
+    edits_describe(e, EDITS_ALL, &text);
+    buf_append_text(&text, "\nto see the edits, run ");
+    edits_append_diff(e, &text);
+    buf_append_byte(&text, '\n');
+    edits_advise(e, &text);
+    fflush(stdout);
+    fprintf(stderr, "%s\n", buf_text(&text));
+    buf_fini(&text);
 }
 
 static void mention_edits(struct client *c)
 {
-    struct buf remarks = {0};
+    struct edits e;
 
-    if (check_edits(c, 0, &remarks))
-        fputs(buf_text(&remarks), stderr);
-    buf_fini(&remarks);
+    read_edits(&e, c, 0);
+    print_edits(&e);
+    edits_fini(&e);
 }
 
 static bool has_failing_host(const struct fleet *f, const struct tree_version *tree)
@@ -105,22 +108,47 @@ static bool has_failing_host(const struct fleet *f, const struct tree_version *t
     return false;
 }
 
+/* An edit may be why the hosts fail. */
+static enum status wait_for_hosts(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
+{
+    enum status st = rollout_wait(c, c->scope, &(struct rollout_options){.waves.answer_ns = conf->wait_timeout_ns}, ret_error);
+    struct tree_version version;
+    struct error ignored; /* the verdict is the error */
+    struct fleet f;
+
+    if (st != ST_STALE || fleet_read_version(c, c->scope, 0, &version, &ignored) != ST_OK)
+        return st;
+    if (fleet_read(&f, c, c->scope, FLEET_EXACT, &ignored) == ST_OK && has_failing_host(&f, &version))
+        mention_edits(c);
+    fleet_fini(&f);
+    return st;
+}
+
+static void print_records(const struct records *rs, struct client *c, bool is_json)
+{
+    struct buf files = {0};
+    struct edits e;
+
+    read_edits(&e, c, rs->keys.rev);
+    edits_describe(&e, EDITS_ALL, &files);
+    records_print(rs, buf_slice(&files), is_json);
+    if (!is_json && isatty(STDERR_FILENO))
+        print_edits(&e);
+    edits_fini(&e);
+    buf_fini(&files);
+}
+
 static enum status print_history(const struct rollout_conf *conf, struct client *c, struct error *ret_error)
 {
-    struct buf remarks = {0};
     struct records rs;
     enum status st = records_read(&rs, c, c->scope, 0, ret_error);
 
     if (rs.is_denied)
         st = client_explain_denial(c, ADVICE_READ, c->scope, ret_error);
     else if (st == ST_OK && (rs.count || conf->is_json))
-        records_print(&rs, check_edits(c, rs.keys.rev, &remarks), conf->is_json);
+        print_records(&rs, c, conf->is_json);
     else if (st == ST_OK)
         fputs("raftctl: this PATH has no records; give the PATH of a publish command\n", stderr);
-    fflush(stdout);
-    if (!conf->is_json)
-        fputs(buf_text(&remarks), stderr);
-    buf_fini(&remarks);
     records_fini(&rs);
     return st;
 }
@@ -233,7 +261,7 @@ static enum status run(const struct rollout_conf *conf, struct client *c, struct
     if (conf->is_history)
         return print_history(conf, c, ret_error);
     if (conf->waits)
-        return rollout_wait(c, c->scope, &(struct rollout_options){.waves.answer_ns = conf->wait_timeout_ns}, ret_error);
+        return wait_for_hosts(conf, c, ret_error);
     st = fleet_read_version(c, c->scope, 0, &version, ret_error);
     if (st != ST_OK)
         return st;
