@@ -23,7 +23,10 @@ def truncate(path):
 
 
 def is_in_fuse_request(thread_id):
-    return read(f"/proc/self/task/{thread_id}/wchan").startswith((b"request_wait_answer", b"fuse"))
+    function = read(f"/proc/self/task/{thread_id}/wchan")
+    if b"set_signals" in function:  # User-Mode Linux names it for every waiting thread
+        return b"request_wait_answer" in read(f"/proc/self/task/{thread_id}/stack")
+    return function.startswith((b"request_wait_answer", b"fuse"))
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash"])
