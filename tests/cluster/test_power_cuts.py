@@ -12,6 +12,7 @@ import time
 import disks
 import kv
 import pytest
+import raftctl
 import servers
 import tiers
 import transfers
@@ -25,6 +26,8 @@ VALUE_BYTES = 4096
 DISK_MIB = 1000  # a file with holes: what is not written takes no space
 SECONDS = servers.PATIENCE_SECONDS
 SYNCING = ("fsync", "fdatasync", "rename", "renameat", "renameat2", "unlink", "unlinkat", "rmdir")
+
+each_file_system = pytest.mark.parametrize("file_system", tiers.variants(disks.KINDS, ["ext4"]))
 
 
 def wait_for(condition, what, node):
@@ -176,11 +179,12 @@ def test_a_disk_comes_back_whole_though_somebody_still_has_it(tmp_path):
         (disk.where / "file").write_text("written")
 
 
-def test_the_power_of_a_receiver_is_cut(raftd, tmp_path):
+@each_file_system
+def test_the_power_of_a_receiver_is_cut(raftd, tmp_path, file_system):
     cluster = servers.Cluster(raftd, 3, tmp_path, FLAGS, kind=transfers.last_is_receiver)
     behind, others = cluster[2], cluster.nodes[:2]
     try:
-        disk = disks.Disk(tmp_path, behind.data_dir, DISK_MIB)
+        disk = disks.Disk(tmp_path, behind.data_dir, DISK_MIB, file_system)
     except disks.NoDisk as why:
         pytest.skip(str(why))
     with disk, contextlib.closing(cluster):
@@ -201,11 +205,12 @@ def test_the_power_of_a_receiver_is_cut(raftd, tmp_path):
         assert len(kv.hashes(list(cluster), SECONDS)) == 1
 
 
-def test_the_power_is_cut_while_memory_becomes_a_segment(raftd, tmp_path):
+@each_file_system
+def test_the_power_is_cut_while_memory_becomes_a_segment(raftd, tmp_path, file_system):
     """Of a member that has nobody to ask. What the log gave up is in the segment."""
     node = servers.Node(raftd, tmp_path, flags=["--memtable-bytes=65536", "--snapshot-count=1", "--snapshot-catchup-entries=1"])
     try:
-        disk = disks.Disk(tmp_path, node.data_dir, DISK_MIB)
+        disk = disks.Disk(tmp_path, node.data_dir, DISK_MIB, file_system)
     except disks.NoDisk as why:
         pytest.skip(str(why))
     with disk, node:
@@ -219,3 +224,44 @@ def test_the_power_is_cut_while_memory_becomes_a_segment(raftd, tmp_path):
                 cut_power(disk, node)
                 node.start()
         writers.check([node])
+
+
+@pytest.mark.full
+@each_file_system
+def test_the_power_of_all_members_is_cut_at_once(raftd, tmp_path, file_system):
+    cluster = servers.Cluster(raftd, 3, tmp_path, FLAGS)
+    with contextlib.ExitStack() as stack:
+        drives = [stack.enter_context(disks.disk_or_skip(tmp_path, node.data_dir, file_system, DISK_MIB)) for node in cluster]
+        stack.enter_context(cluster)
+        with Writers(cluster.nodes, b"k/", value_bytes=VALUE_BYTES, is_paced=True) as writers:
+            for _ in range(rounds(3)):
+                writers.wait_for_more(200)
+                for node in cluster:
+                    node.process.kill()
+                for node, drive in zip(cluster, drives, strict=True):
+                    cut_power(drive, node)
+                    node.start(wait=False)
+                cluster.wait_ready(cluster.nodes)
+        writers.check(cluster)
+        assert not any(map(helped, cluster))
+
+
+@pytest.mark.full
+@each_file_system
+def test_a_saved_backup_and_a_restored_member_survive_a_power_cut(raftd, tmp_path, file_system):
+    with disks.disk_or_skip(tmp_path, tmp_path / "disk", file_system) as disk:
+        backup, exported = disk.where / "backup", disk.where / "exported"
+        with servers.Node(raftd, tmp_path) as old:
+            with Writers([old], b"k/") as writers:
+                writers.wait_for_more(20)
+            subprocess.run([raftctl.find(), "snapshot", "save", backup, f"--endpoints={old.client_url}", f"--command-timeout={SECONDS}s"], check=True)
+        disk.power_cycle()
+        subprocess.run([raftctl.find(), "snapshot", "export", backup, exported], check=True)
+        disk.power_cycle()
+        for source in backup, exported:
+            node = servers.Node(raftd, disk.where, f"from-{source.name}")
+            member = [f"--name={node.name}", f"--initial-cluster={node.initial_cluster}", f"--initial-advertise-peer-urls={node.peer_url}"]
+            subprocess.run([raftctl.find(), "snapshot", "restore", source, f"--data-dir={node.data_dir}", *member], check=True)
+            disk.power_cycle()
+            with node:
+                writers.check([node])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A small disk of its own: an ext4 image on a loop device, mounted where a member keeps its data. Needs root and loop devices.
+"""A small disk of its own: an ext4, XFS or btrfs image on a loop device, mounted where a member keeps its data. Needs root and loop devices.
 
     with Disk(directory, node.data_dir, 200) as disk:
         disk.fill(leave=0)
@@ -18,13 +18,17 @@ import struct
 import subprocess
 import tempfile
 
+import pytest
 import tiers
 from waiting import wait_until
 
-EXT4_IOC_SHUTDOWN = 0x8004587D  # _IOR('X', 125, u32)
+EXT4_IOC_SHUTDOWN = 0x8004587D  # _IOR('X', 125, u32); XFS has the same call
 FIBMAP = 1
+IN_FLIGHT = 8  # a column of /sys/block/*/stat
 NO_LOG_FLUSH = 2
 MIB = 1 << 20
+MKFS_OPTIONS = {"ext4": ["-m", "0"], "xfs": [], "btrfs": ["--metadata=single"]}
+KINDS = tuple(MKFS_OPTIONS)
 
 
 class NoDisk(Exception):
@@ -37,28 +41,38 @@ def _run(*command):
         raise NoDisk(f"{' '.join(command)}: {done.stderr.strip()}")
 
 
+def _find_block(file, number):
+    (physical,) = struct.unpack("i", fcntl.ioctl(file, FIBMAP, struct.pack("i", number)))
+    assert physical
+    return physical
+
+
 class Disk:
     """Mounted at `where` as long as it is open."""
 
-    def __init__(self, directory, where, mib):
+    def __init__(self, directory, where, mib, kind="ext4"):
         if os.geteuid() != 0:
             raise NoDisk("mounting needs root")
-        if not shutil.which("mkfs.ext4"):
-            raise NoDisk("mkfs.ext4 is not there")
+        if not shutil.which(f"mkfs.{kind}"):
+            raise NoDisk(f"mkfs.{kind} is not there")
+        self.kind = kind
         self.where = pathlib.Path(where)
         self.image = pathlib.Path(directory) / f"{self.where.name}.image"
+        self._copy = self.image.with_suffix(".cut")
         self.filler = self.where / "filler"
         self.mounted = False
         with open(self.image, "wb") as file:
             file.truncate(mib * MIB)
-        _run("mkfs.ext4", "-q", "-m", "0", str(self.image))
-        self.where.mkdir(mode=0o700)
+        _run(f"mkfs.{kind}", "-q", *MKFS_OPTIONS[kind], str(self.image))
+        self.where.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.mount()
         self.where.chmod(0o700)
 
     def mount(self):
         self._wait_free()
-        _run("mount", "-o", "loop", str(self.image), str(self.where))
+        if self._copy.exists():
+            self._copy.replace(self.image)
+        _run("mount", "-t", self.kind, "-o", "loop", str(self.image), str(self.where))
         self.mounted = True
 
     def _wait_free(self):
@@ -90,19 +104,72 @@ class Disk:
     def empty(self):
         self.filler.unlink()
 
+    def sync(self):
+        _run("sync", "--file-system", str(self.where))
+
+    def commit_journal(self):
+        """Syncs an unrelated file, as any other program may. On ext4 and XFS, that saves the names of all files, but not their data."""
+        with open(self.where / "unrelated", "ab", buffering=0) as file:
+            file.write(b".")
+            os.fsync(file)
+
+    def zero_first_block(self, path):
+        """Overwrites the start of a file in the image, unknown to the file system."""
+        block = os.statvfs(self.where).f_bsize
+        assert path.stat().st_dev == self.where.stat().st_dev
+        evict(path)
+        with open(path, "rb") as file, open(self.image, "r+b") as image:
+            os.pwrite(image.fileno(), bytes(block), _find_block(file, 0) * block)
+        wait_until("the page cache has dropped the file", lambda: evict(path) or not any(path.read_bytes()[:block]))
+
+    def _check_device(self, device):
+        """A shutdown must never reach another file system. device: its directory in /sys."""
+        backing = device / "loop/backing_file"
+        assert backing.exists() and self.image.samefile(backing.read_text().rstrip("\n")), f"{self.where} is not on {self.image}"
+
+    def _copy_image(self):
+        """Returns whether the copy shows one moment: the device had no request meanwhile."""
+        source = subprocess.check_output(["findmnt", "-n", "-o", "SOURCE", "--mountpoint", self.where], text=True).strip()
+        self._check_device(device := pathlib.Path("/sys/block", os.path.basename(source)))
+        before = (device / "stat").read_text().split()
+        _run("cp", "--sparse=always", str(self.image), str(self._copy))
+        return before[IN_FLIGHT] == "0" and before == (device / "stat").read_text().split()
+
     def cut_power(self):
         """Nothing more reaches the disk, whatever was not synced is gone. Unmount and mount it then."""
+        if self.kind == "btrfs":  # it has no shutdown call
+            wait_until("the image is copied", self._copy_image)
+            return
         fd = os.open(self.where, os.O_RDONLY)
         try:
+            number = os.fstat(fd).st_dev
+            self._check_device(pathlib.Path(f"/sys/dev/block/{os.major(number)}:{os.minor(number)}"))
             fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
         finally:
             os.close(fd)
+
+    def power_cycle(self):
+        self.cut_power()
+        self.unmount()
+        self.mount()
 
     def __enter__(self):
         return self
 
     def __exit__(self, *_):
         self.unmount()
+
+
+@contextlib.contextmanager
+def disk_or_skip(directory, where, kind, mib=400):
+    """Yields a Disk, or skips the test. The image takes memory, so it is kept only after a failure."""
+    try:
+        disk = Disk(directory, where, mib, kind)
+    except NoDisk as why:
+        pytest.skip(str(why))
+    with disk:
+        yield disk
+    disk.image.unlink()
 
 
 class ThinDisk(Disk):
@@ -125,8 +192,7 @@ class ThinDisk(Disk):
         _run("fallocate", "--length", str(self.image.stat().st_size), str(self.image))
         with open(path, "rb") as file:
             unused = (len(file.read().rstrip(b"\0")) + 4 * page) // block
-            (physical,) = struct.unpack("i", fcntl.ioctl(file, FIBMAP, struct.pack("i", unused)))
-        assert physical
+            physical = _find_block(file, unused)
         _run("fallocate", "--punch-hole", "--offset", str(physical * block), "--length", str(4 * page), str(self.image))
         _run("fallocate", "--length", str(os.statvfs(self.pool).f_bavail * page), str(self.pool / "filler"))
         yield
