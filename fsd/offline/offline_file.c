@@ -81,7 +81,8 @@ static void remove_all(struct offline_file *f)
         close(f->fd);
     f->fd = -1;
     atomic_store(&f->error, 0);
-    if ((unlinkat(f->dir_fd, NAME, 0) < 0 && errno != ENOENT) || (unlinkat(f->dir_fd, NAME_NEW, 0) < 0 && errno != ENOENT))
+    if ((unlinkat(f->dir_fd, NAME, 0) < 0 && errno != ENOENT) || (unlinkat(f->dir_fd, NAME_NEW, 0) < 0 && errno != ENOENT) ||
+        fsync(f->dir_fd) < 0)
         log_error("mount.offline_cache_remove_failed",
                   "cannot remove the offline cache, which must no longer be served: %s; empty the -o keep directory", strerror(errno));
 }
