@@ -143,6 +143,7 @@ libctl_a_SOURCES = \
 	ctl/sync/state/mirror.c ctl/sync/state/mirror.h \
 	ctl/sync/state/past_signatures.c ctl/sync/state/past_signatures.h \
 	ctl/sync/state/rewind.c ctl/sync/state/rewind.h \
+	ctl/sync/state/scrub.c ctl/sync/state/scrub.h \
 	ctl/sync/store/editor_filter.c ctl/sync/store/editor_filter.h \
 	ctl/sync/store/reporter.c ctl/sync/store/reporter.h \
 	ctl/sync/store/trigger.c ctl/sync/store/trigger.h \

@@ -240,7 +240,7 @@ longest_tests = tests/packages/test_debian.py tests/sync/test_faults_enospc.py t
 	tests/fs/identity/test_identity.py tests/setup/test_access.py tests/setup/test_trial_1.py \
 	tests/setup/test_trial_2.py tests/setup/test_trial_3.py tests/setup/test_trial_4.py tests/sync/test_trial_wait.py \
 	tests/sync/test_trial_waves.py tests/sync/test_kills.py tests/setup/test_setup_commands.py tests/setup/test_certificates.py \
-	tests/ui/test_page.py tests/sim/test_sim \
+	tests/setup/test_power_cuts.py tests/sync/test_power_cuts.py tests/ui/test_page.py tests/sim/test_sim \
 	tests/cluster/test_damage.py tests/guide/test_backup.py tests/cluster/test_full_disk.py tests/cluster/api/test_cold_spans.py \
 	tests/fs/test_faults.py tests/cluster/tls/test_tls_setups.py tests/cluster/test_snapshot.py \
 	tests/cluster/test_interrupted_snapshot.py tests/cluster/storage/test_own_backups.py tests/cluster/tls/test_tls.py \

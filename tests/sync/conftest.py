@@ -133,6 +133,25 @@ def begin(node):
         yield run
 
 
+@pytest.fixture
+def rolled_back(node, start, begin):
+    """with rolled_back(source): /app has those files meanwhile, and is then rolled back, because a host rejects the limit "new"."""
+    check = "--check=! grep new limit || { touch $HOLD; while test -e $HOLD; do sleep 0.02; done; false; }"
+    hold = node.directory / "hold"
+    start(node, "gate", check.replace("$HOLD", str(hold)), "--exec-timeout=1h")
+
+    @contextlib.contextmanager
+    def run(source):
+        wait_until("the host is ready", lambda: hold.unlink(missing_ok=True) or syncing.states(node) == {"gate": "applied"})
+        publisher = begin("publish", source, "/app", "--wait")
+        wait_until("the host checks the publication", hold.exists)
+        yield
+        wait_until("the publisher has ended", lambda: hold.unlink(missing_ok=True) or publisher.poll() is not None)
+        assert "rolled back" in publisher.stderr.read()
+
+    return run
+
+
 @contextlib.contextmanager
 def paused(host):
     host.process.send_signal(signal.SIGSTOP)

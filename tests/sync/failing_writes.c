@@ -2,7 +2,7 @@
 /*
  * Preloaded into raftctl sync. It counts the calls that change files, and disturbs the one with the number SYNC_FAULT_AT: with
  * SYNC_FAULT=kill the process is killed before it, and otherwise it fails with ENOSPC. The call's name goes to standard error.
- * With SYNC_FAULT=stop, the process instead stops with SIGSTOP before each write.
+ * With SYNC_FAULT=stop, the process instead stops with SIGSTOP before each write. SYNC_FAULT=cut is like kill, but counts only syncs.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 static long remaining;
-static bool kills, stops;
+static bool kills, stops, cuts;
 static pid_t owner;
 
 __attribute__((constructor)) static void start(void)
@@ -26,7 +26,8 @@ __attribute__((constructor)) static void start(void)
     const char *at = getenv("SYNC_FAULT_AT"), *fault = getenv("SYNC_FAULT");
 
     remaining = at ? strtol(at, NULL, 10) : 0;
-    kills = fault && strcmp(fault, "kill") == 0;
+    cuts = fault && strcmp(fault, "cut") == 0;
+    kills = cuts || (fault && strcmp(fault, "kill") == 0);
     stops = fault && strcmp(fault, "stop") == 0;
     owner = getpid();
     unsetenv("LD_PRELOAD");
@@ -36,7 +37,7 @@ static bool fails(const char *name)
 {
     if (stops && strcmp(name, "write") == 0)
         raise(SIGSTOP);
-    if (getpid() != owner || --remaining != 0)
+    if (getpid() != owner || (cuts && !strstr(name, "sync")) || --remaining != 0)
         return false;
     fprintf(stderr, "injected: %s\n", name);
     if (kills)
@@ -89,6 +90,7 @@ WRAP_OPEN(openat)
 WRAP_OPEN(openat64)
 WRAP(ssize_t, write, is_file(fd), (int fd, const void *data, size_t len), (fd, data, len))
 WRAP(int, fsync, true, (int fd), (fd))
+WRAP(int, syncfs, cuts, (int fd), (fd))
 WRAP(int, fchmod, true, (int fd, mode_t mode), (fd, mode))
 WRAP(int, mkdir, true, (const char *path, mode_t mode), (path, mode))
 WRAP(int, mkdirat, true, (int dir, const char *path, mode_t mode), (dir, path, mode))

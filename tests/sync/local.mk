@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-pytest_files += tests/sync/test_faults_enospc.py tests/sync/test_faults_kill.py
+pytest_files += tests/sync/test_faults_enospc.py tests/sync/test_faults_kill.py tests/sync/test_power_cuts.py tests/sync/test_scrub.py
 pytest_files += tests/sync/test_modes.py tests/sync/test_kills.py tests/sync/test_services.py \
 	tests/sync/test_settings.py tests/sync/test_sync.py tests/sync/test_verdict.py tests/sync/test_waves.py tests/sync/test_waves_full.py
 pytest_files += tests/sync/test_access.py tests/sync/test_state.py tests/sync/test_report_lease.py tests/sync/test_work.py

@@ -177,6 +177,7 @@ static enum status sync_target(const struct sync_conf *conf, const char *host, c
         sigaction(SIGHUP, &hangup, NULL);
     hook_reap_orphans();
     st = mirror_open(&mirror, options, ret_error);
+    mirror.needs_scrub = !conf->is_once || conf->repairs;
     if (st == ST_OK)
         kept_tree_hide_all(&mirror);
     if (st == ST_OK)

@@ -209,6 +209,15 @@ static bool move_entry(void *arg, int dir_fd, const char *name)
     return walk_move((struct place){dir_fd, name}, (struct place){m->to_fd, name}, m->yield);
 }
 
+bool walk_unlink_duplicate(struct place name, struct place other)
+{
+    struct stat s, t;
+
+    if (fstatat(name.dir_fd, name.name, &s, AT_SYMLINK_NOFOLLOW) < 0 || fstatat(other.dir_fd, other.name, &t, AT_SYMLINK_NOFOLLOW) < 0)
+        return true;
+    return s.st_dev != t.st_dev || s.st_ino != t.st_ino || unlinkat(name.dir_fd, name.name, 0) == 0;
+}
+
 bool walk_move(struct place from, struct place to, const struct loop_yield *yield)
 {
     struct mover m = {.to_fd = -1, .yield = yield};
@@ -216,7 +225,7 @@ bool walk_move(struct place from, struct place to, const struct loop_yield *yiel
     bool is_ok;
 
     if (renameat(from.dir_fd, from.name, to.dir_fd, to.name) == 0)
-        return true;
+        return walk_unlink_duplicate(from, to);
     if ((errno != EXDEV && errno != ENOTEMPTY && errno != EEXIST) || fstatat(from.dir_fd, from.name, &s, AT_SYMLINK_NOFOLLOW) < 0)
         return false;
     if (!S_ISDIR(s.st_mode))
@@ -308,10 +317,28 @@ static bool has_mode(const struct manifest_entry *e, const struct stat *s)
     return !(((e->mode & ~e->withheld) ^ s->st_mode) & ~ignored);
 }
 
-static bool is_intact(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
+/* The copy of a file that was changed locally has none. */
+static bool has_digest(const struct manifest_entry *e)
+{
+    static const uint8_t none[DIGEST_SHA256_BYTES];
+
+    return memcmp(e->sha256, none, sizeof none) != 0;
+}
+
+static bool has_contents(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
 {
     uint8_t sha256[DIGEST_SHA256_BYTES];
 
+    if (!hash_entry(w, dir_fd, name, e->mode, sha256)) /* its mode may deny sync itself */
+        return errno == EACCES && e->identity.inode == s->st_ino && e->identity.mtime_ns == file_identity_of(s).mtime_ns;
+    if (memcmp(sha256, e->sha256, sizeof sha256) != 0)
+        return false;
+    e->identity = file_identity_of(s);
+    return true;
+}
+
+static bool is_intact(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)
+{
     if (e->is_shared || !has_owner(w->scan->owner, s))
         return e->is_shared && S_ISDIR(s->st_mode);
     if (S_ISDIR(s->st_mode))
@@ -320,14 +347,13 @@ static bool is_intact(struct scanner *w, struct manifest_entry *e, int dir_fd, c
         return false;
     if (w->scan->skips_contents)
         return s->st_nlink == 1 && file_identity_matches(&e->identity, s);
-    if (file_identity_matches(&e->identity, s))
+    if (!file_identity_matches(&e->identity, s))
+        return has_contents(w, e, dir_fd, name, s);
+    if (!w->scan->reads_all || !has_digest(e) || has_contents(w, e, dir_fd, name, s))
         return true;
-    if (!hash_entry(w, dir_fd, name, e->mode, sha256)) /* its mode may deny sync itself */
-        return errno == EACCES && e->identity.inode == s->st_ino && e->identity.mtime_ns == file_identity_of(s).mtime_ns;
-    if (memcmp(sha256, e->sha256, sizeof sha256) != 0)
-        return false;
-    e->identity = file_identity_of(s);
-    return true;
+    e->identity.ctime_ns = 0;
+    w->scan->corrupt_count++;
+    return false;
 }
 
 static void compare_entry(struct scanner *w, struct manifest_entry *e, int dir_fd, const char *name, const struct stat *s)

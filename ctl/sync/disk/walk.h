@@ -28,12 +28,14 @@ struct scan {
     /* Inputs. */
     bool removes_foreign;      /* remove the entries that the manifest lacks */
     bool skips_contents;       /* read no file; one that was touched or linked is then not intact */
+    bool reads_all;            /* also read the files whose identity is unchanged */
     bool skips_files;          /* find only the name and the type of a file; it is then not intact */
     bool finds_hidden;         /* a file may have its hidden name; sets is_hidden */
     const struct owner *owner; /* that entries must have, or NULL */
     /* Results. */
     size_t found_count;       /* entries on disk, including the root; the contents of a foreign directory do not count */
     size_t intact_count;      /* entries of the manifest that are unchanged */
+    size_t corrupt_count;     /* with reads_all: files that differ although their identity is unchanged; they lose that identity */
     size_t foreign_count;     /* entries on disk that the manifest lacks; never the root */
     struct buf first_foreign; /* its path; the caller frees it */
 };
@@ -57,6 +59,8 @@ void walk_hide(int parent_fd, const char *name, const struct loop_yield *yield);
  * A file always appears complete, and is on disk before its source goes. An interrupted call can be repeated, also in the other direction.
  */
 bool walk_move(struct place from, struct place to, const struct loop_yield *yield);
+/* Removes `name` if it is a hard link to `other`. On btrfs, both names of a rename can survive a power cut; rename(2) then does nothing. */
+bool walk_unlink_duplicate(struct place name, struct place other);
 /* Copies a file or a link with its attributes, through the temporary name WALK_HIDDEN_SUFFIX in to.dir_fd. */
 bool walk_copy_file(struct place from, struct place to, const struct loop_yield *yield);
 bool walk_copy_bytes(int from_fd, int to_fd, const struct loop_yield *yield);

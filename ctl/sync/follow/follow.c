@@ -66,6 +66,7 @@ static bool take_update_request(struct follower *f)
     if (!is_update_requested)
         return false;
     is_update_requested = false;
+    f->updater->mirror->needs_scrub = true;
     listing_cache_clear(&f->updater->listings);
     f->updater->is_rendered = false;
     f->updater->repair = REPAIR_ALWAYS;

@@ -391,16 +391,28 @@ static enum status fetch_files(struct builder *w)
 
 /* ---- the whole tree ---- */
 
-/* In place, the directories of the build are not installed. */
+/*
+ * Returns the directory to flush for an entry, or NULL. In place, the directories of the build are not installed. But a revert takes a link that
+ * the build lacks for installed, and only its directory can flush a link.
+ */
+static const struct manifest_entry *find_dir_to_flush(const struct build *b, const struct manifest_entry *e)
+{
+    if (e->is_reused)
+        return NULL;
+    if (!b->plan->entries[0].is_shared)
+        return S_ISDIR(e->mode) ? e : NULL;
+    return S_ISLNK(e->mode) && !find_same_value(b, e) ? manifest_find_parent(b->plan, e->path) : NULL;
+}
+
 static enum status flush(struct builder *w)
 {
     const struct manifest *plan = w->build->plan;
     enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && !plan->entries[0].is_shared && i < plan->count; i++) {
-        const struct manifest_entry *e = &plan->entries[i];
+    for (size_t i = 0; st == ST_OK && i < plan->count; i++) {
+        const struct manifest_entry *e = find_dir_to_flush(w->build, &plan->entries[i]);
         int fd;
-        if (!S_ISDIR(e->mode) || e->is_reused || ++w->unflushed_count > WALK_FSYNCS_MAX)
+        if (!e || ++w->unflushed_count > WALK_FSYNCS_MAX)
             continue;
         fd = walk_open_dir(w->fd, e->path);
         if (fd < 0 || fsync(fd) < 0)

@@ -51,6 +51,8 @@ struct mirror {
     bool is_intact;        /* as of the last scan: DIR has the current version */
     bool has_foreign;      /* as of the last scan: DIR has entries that the current version lacks */
     bool is_empty;         /* as of the last scan: DIR is missing or has no entries */
+    bool needs_scrub;      /* the operator has asked for one (scrub.h) */
+    bool is_scrubbed;      /* since the boot */
 };
 
 /* Locks and loads the state directory. Fails if the first version would replace foreign files. Call mirror_close even after a failure. */

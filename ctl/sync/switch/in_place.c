@@ -167,7 +167,9 @@ static bool undo(struct site *s)
     case CHANGE_ADD:
         return !has_arrived(s, built) || move_out(s, built);
     case CHANGE_RESTORE:
-        return walk_exists(s->state_fd, built) || move_out(s, built);
+        if (!walk_exists(s->state_fd, built))
+            return move_out(s, built);
+        return walk_unlink_duplicate((struct place){s->dir_fd, s->name}, (struct place){s->state_fd, built});
     case CHANGE_MKDIR: /* It stays if it has foreign entries. */
         unlinkat(s->dir_fd, s->name, AT_REMOVEDIR);
         return true;
@@ -177,9 +179,7 @@ static bool undo(struct site *s)
     default:
         if (fstatat(s->state_fd, saved, &found, AT_SYMLINK_NOFOLLOW) < 0)
             return errno == ENOENT;
-        if (!move_over(s, saved))
-            return false;
-        return unlinkat(s->state_fd, saved, 0) == 0 || errno == ENOENT; /* a rename between two links to one file leaves both */
+        return move_over(s, saved);
     }
 }
 
@@ -257,6 +257,15 @@ static enum status keep_original(struct mirror *m, const char *saved, const stru
     return st;
 }
 
+/* The next phase relies on the moves to and from original/. btrfs can save a later rename without them. */
+static enum status flush_originals(struct mirror *m, struct error *ret_error)
+{
+    for (size_t i = 0; i < m->next.change_count; i++)
+        if (m->next.changes[i].is_foreign)
+            return walk_syncfs(m->state_fd, &m->yield) ? ST_OK : mirror_fail(m, "flush", MIRROR_ORIGINAL, ret_error);
+    return ST_OK;
+}
+
 static enum status keep_originals(struct mirror *m, struct error *ret_error)
 {
     struct buf saved = {0};
@@ -268,7 +277,7 @@ static enum status keep_originals(struct mirror *m, struct error *ret_error)
             st = keep_original(m, buf_text(&saved), &m->next.changes[i], ret_error);
     }
     buf_fini(&saved);
-    return st;
+    return st == ST_OK ? flush_originals(m, ret_error) : st;
 }
 
 enum status in_place_commit(struct mirror *m, struct error *ret_error)
@@ -302,7 +311,7 @@ enum status in_place_uncommit(struct mirror *m, struct error *ret_error)
     }
     buf_fini(&saved);
     buf_fini(&name);
-    return st;
+    return st == ST_OK ? flush_originals(m, ret_error) : st;
 }
 
 enum status in_place_switch(struct mirror *m, struct error *ret_error)

@@ -7,6 +7,7 @@
 
 #include "ctl/sync/state/kept_tree.h"
 #include "ctl/sync/state/rewind.h"
+#include "ctl/sync/state/scrub.h"
 #include "ctl/sync/switch/switch.h"
 
 #define ATTEMPTS_MAX 3 /* of steps that must succeed in the end; after that, the next update continues */
@@ -83,6 +84,11 @@ static enum status drive(struct mirror *m, const struct hook *reload, struct err
     }
 }
 
+static bool is_idle(const struct mirror *m)
+{
+    return m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE;
+}
+
 enum status install_run(struct mirror *m, struct manifest *plan, bool is_final, const struct hook *reload, struct error *ret_error)
 {
     struct error rejection = {0}, failure = {0};
@@ -92,7 +98,7 @@ enum status install_run(struct mirror *m, struct manifest *plan, bool is_final, 
     manifest_swap(&m->next, plan);
     m->machine = machine_begin(was_empty, is_final);
     st = drive(m, reload, &rejection, &failure);
-    if (m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE)
+    if (is_idle(m))
         kept_tree_remember(m, &m->next); /* after a commit, this is the displaced version */
     if (st != ST_OK && rejection.status != ST_OK && m->machine.phase == PHASE_REVERTING)
         return error_set(ret_error, st, "%s; cannot switch back: %s", rejection.text, failure.text);
@@ -129,8 +135,12 @@ enum status install_prepare(struct mirror *m, const struct hook *reload, struct 
 {
     enum status st = mirror_reopen(m, ret_error);
 
-    if (st != ST_OK || (m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE))
+    if (st != ST_OK)
         return st;
-    st = install_resume(m, reload, ret_error);
-    return m->machine.phase == PHASE_IDLE && m->stored.phase == PHASE_IDLE ? ST_OK : st;
+    if (!is_idle(m))
+        st = install_resume(m, reload, ret_error);
+    if (!is_idle(m))
+        return st;
+    scrub_if_due(m);
+    return ST_OK;
 }

@@ -1,0 +1,82 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/sync/state/scrub.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "common/file.h"
+#include "common/log.h"
+#include "ctl/sync/disk/boot_id.h"
+#include "ctl/sync/state/kept_tree.h"
+#include "ctl/sync/state/rewind.h"
+
+#define SCRUBBED "scrubbed"
+
+static bool is_recorded(const struct mirror *m)
+{
+    struct boot_id stored = {""};
+    int fd = walk_open_file(m->state_fd, SCRUBBED);
+    bool has_id = fd >= 0 && read(fd, stored.text, sizeof stored.text - 1) > 0;
+
+    walk_close(fd);
+    return has_id && strcmp(stored.text, boot_id().text) == 0;
+}
+
+/* A lost record only costs another scrub. */
+static void record(const struct mirror *m)
+{
+    struct boot_id id = boot_id();
+    int fd = file_create_fresh(m->state_fd, SCRUBBED);
+
+    if (fd >= 0)
+        (void)!file_write_all(fd, id.text, strlen(id.text));
+    walk_close(fd);
+}
+
+static bool scrub_dir(struct mirror *m, size_t *corrupt_count)
+{
+    struct scan s = {.reads_all = true};
+    struct error ignored;
+    bool is_read = !m->current.count || mirror_compare(m, &s, &ignored) == ST_OK;
+
+    buf_fini(&s.first_foreign);
+    *corrupt_count += s.corrupt_count;
+    return (!s.corrupt_count || mirror_save(m, MIRROR_MANIFEST, &m->current, &ignored) == ST_OK) && is_read;
+}
+
+static bool scrub_kept_tree(struct mirror *m, const char *name, size_t *corrupt_count)
+{
+    struct scan s = {.reads_all = true};
+    struct manifest list;
+    struct error ignored;
+
+    manifest_init(&list);
+    kept_tree_load(m, name, &s, &list);
+    manifest_fini(&list);
+    *corrupt_count += s.corrupt_count;
+    if (!s.corrupt_count)
+        return true;
+    return (!rewind_needs(m, name) || rewind_drop(m, &ignored) == ST_OK) && kept_tree_save(m, name, NULL, &ignored) == ST_OK;
+}
+
+void scrub_if_due(struct mirror *m)
+{
+    size_t corrupt_count = 0;
+    bool is_done;
+
+    m->is_scrubbed = !m->needs_scrub && (m->is_scrubbed || is_recorded(m));
+    if (m->is_scrubbed)
+        return;
+    is_done = scrub_dir(m, &corrupt_count);
+    is_done &= scrub_kept_tree(m, MIRROR_PREVIOUS, &corrupt_count);
+    is_done &= scrub_kept_tree(m, MIRROR_SOURCE, &corrupt_count);
+    if (corrupt_count)
+        log_warning("sync.corrupt", "files or their stored copies have changed without a write; check the disk dir=\"%s\" count=%zu",
+                    mirror_dir(m), corrupt_count);
+    m->is_scrubbed = is_done;
+    m->needs_scrub = !is_done;
+    if (is_done)
+        record(m);
+    else
+        unlinkat(m->state_fd, SCRUBBED, 0);
+}
