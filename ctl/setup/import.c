@@ -12,6 +12,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -37,6 +38,8 @@
 #define WORK_DIR MACHINE_DATA_DIR "/import"
 #define WORK_BACKUP WORK_DIR "/embedded.backup"
 #define WORK_DATA WORK_DIR "/data"
+#define PROOF "/member/restored" /* inside member/, so that one rename commits the data and its proof */
+#define BUMP_COMMENT "# The import had --bump-revision="
 #define START_NS (3600 * NS_PER_S) /* a large store loads for minutes; the wait ends earlier if raftd exits */
 #define OPEN_DIRS_MAX 8
 #define CHANGES_PER_TXN 64 /* half of the default --max-txn-ops */
@@ -134,6 +137,50 @@ static enum status export_store(const char *home, struct error *ret_error)
     return st;
 }
 
+/* ---- the proof ---- */
+
+static void append_proof(const char *source, int64_t bump_revision, struct buf *out)
+{
+    buf_append_text(out, "# The data was imported from ");
+    escape_name(slice_of_text(source), out);
+    buf_append_text(out, ".\n");
+    if (bump_revision >= 0)
+        buf_printf(out, BUMP_COMMENT "%" PRId64 ".\n", bump_revision);
+}
+
+static enum status write_proof(const char *source, int64_t bump_revision, struct error *ret_error)
+{
+    struct buf text = {0};
+    enum status st;
+
+    append_proof(source, bump_revision, &text);
+    st = machine_write(WORK_DATA PROOF, buf_slice(&text), MACHINE_ROOT, ret_error);
+    buf_fini(&text);
+    return st;
+}
+
+/* Up to release 0.7.0, the file was empty, and cluster.env got the lines before the import began. They prove nothing without the file. */
+enum status import_read_proof(const char *source, struct import_proof *proof, struct error *ret_error)
+{
+    struct buf text = {0}, line = {0};
+    struct stat file;
+    const char *bump;
+    enum status st;
+
+    if (lstat(MACHINE_DATA_DIR PROOF, &file) < 0 || !S_ISREG(file.st_mode))
+        return ST_OK;
+    st = machine_read(file.st_size ? MACHINE_DATA_DIR PROOF : MACHINE_CLUSTER_ENV, &text, ret_error);
+    append_proof(source, -1, &line);
+    proof->is_from_source = strstr(buf_text(&text), buf_text(&line)) != NULL;
+    bump = strstr(buf_text(&text), BUMP_COMMENT);
+    proof->bump_revision = bump ? strtoll(bump + strlen(BUMP_COMMENT), NULL, 10) : -1;
+    if (proof->is_from_source && !file.st_size)
+        append_proof(source, proof->bump_revision, &proof->comments);
+    buf_fini(&text);
+    buf_fini(&line);
+    return st;
+}
+
 /* ---- the data directory ---- */
 
 static uid_t raftd_uid; /* nftw passes no argument to its callback */
@@ -199,6 +246,25 @@ static bool make_work_dir(void)
            chmod(MACHINE_DATA_DIR, 0700) == 0 && remove_work_dir() && mkdir(WORK_DIR, 0700) == 0;
 }
 
+enum status import_clean_up(struct error *ret_error)
+{
+    struct stat dir;
+    enum status st = machine_find_account(&raftd_uid, &raftd_gid, ret_error);
+
+    if (st != ST_OK || stat(MACHINE_DATA_DIR, &dir) < 0)
+        return st;
+    if (dir.st_uid != 0) { /* a service manager has given the files to raftd, which could now redirect their removal with a link */
+        if (access(WORK_DIR, F_OK) == 0)
+            fputs("raftctl: an interrupted import has left " WORK_DIR ", which you can delete\n", stderr);
+        return ST_OK;
+    }
+    if (!remove_work_dir())
+        fprintf(stderr, "raftctl: warning: cannot remove " WORK_DIR ": %s\n", strerror(errno));
+    if (chown(MACHINE_DATA_DIR, raftd_uid, raftd_gid) < 0)
+        return error_set(ret_error, ST_IO, MACHINE_DATA_DIR ": cannot give the directory to the user raftd: %s", strerror(errno));
+    return machine_sync_dir(MACHINE_DATA_DIR "/..", ret_error);
+}
+
 enum status import_data(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error)
 {
     bool is_store = is_directory(source);
@@ -214,11 +280,13 @@ enum status import_data(const char *source, const struct host *host, int64_t bum
     if (st == ST_OK)
         st = restore(is_store ? WORK_BACKUP : source, host, bump_revision, ret_error);
     if (st == ST_OK)
+        st = write_proof(source, bump_revision, ret_error);
+    if (st == ST_OK)
         st = move_into_place(ret_error);
-    if (!remove_work_dir())
-        fprintf(stderr, "raftctl: warning: cannot remove " WORK_DIR ": %s\n", strerror(errno));
-    if (chown(MACHINE_DATA_DIR, raftd_uid, raftd_gid) < 0 && st == ST_OK)
-        st = error_set(ret_error, ST_IO, MACHINE_DATA_DIR ": cannot give the directory to the user raftd: %s", strerror(errno));
+    if (st == ST_OK)
+        st = import_clean_up(ret_error);
+    else
+        (void)!import_clean_up(&(struct error){0}); /* the first failure is the one to report */
     escape_name(slice_of_text(source), &shown);
     if (st == ST_OK)
         printf("copied the data of %s, which you can delete when you no longer need it\n", buf_text(&shown));

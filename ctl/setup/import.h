@@ -15,6 +15,18 @@
 enum status import_check(const char *source, struct error *ret_error) MUST_CHECK;
 /* Blocks until the data is in place. It appears completely or not at all. Each import gets a new cluster ID. */
 enum status import_data(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error) MUST_CHECK;
+/* Removes the temporary files of an import, also of an interrupted one, and gives the data directory to the user raftd. */
+enum status import_clean_up(struct error *ret_error) MUST_CHECK;
+
+/* Where the member's data came from. */
+struct import_proof {
+    bool is_from_source;
+    int64_t bump_revision; /* -1: release 0.5.0 or earlier did not record it */
+    struct buf comments;   /* of an import by release 0.7.0 or earlier: the lines that cluster.env must keep; the caller frees them */
+};
+/* Fills a zeroed proof. */
+enum status import_read_proof(const char *source, struct import_proof *proof, struct error *ret_error) MUST_CHECK;
+
 /*
  * Adapts what the imported store says about machines to the new cluster, whose only member is `host`: denies the earlier keys of that
  * name, marks all other machines as missing, revokes the invitations, and makes the rotation match this machine's CA files. It changes

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* raftctl init. Until authentication is enabled, only this machine has certificates, so no other client can connect. */
+/* raftctl init. No other machine can connect until authentication is enabled: either the CA is new, or raftd is hidden. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -41,9 +41,10 @@ struct init {
     const char *sans;
     struct host host;
     struct local_member local;
+    struct import_proof proof;
     struct key_pair ca;
     char token[TLS_KEY_ID_BYTES]; /* gives clusters with the same addresses different IDs */
-    bool is_hidden;               /* as chosen by the run that imported the data */
+    bool is_hidden;               /* as chosen by the run that created the data */
     bool keeps_host_files;        /* a repetition without --from continues as the import began */
 };
 
@@ -62,21 +63,23 @@ static enum status choose_host(struct init *i, struct error *ret_error)
 }
 
 /* The data is imported only once. The choice of --keep-host-files stays open for as long as raftd is hidden. */
-static enum status check_imported(const struct init *i, struct error *ret_error)
+static enum status check_imported(struct init *i, struct error *ret_error)
 {
-    struct import_options old;
+    enum status st = import_read_proof(i->source, &i->proof, ret_error);
 
-    if (!member_config_has_source(i->source, &old))
+    if (st != ST_OK)
+        return st;
+    if (!i->proof.is_from_source)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          MACHINE_DATA_DIR " already holds data that is not from %s; to replace it, " REPLACE_DATA, i->source);
-    if (old.bump_revision >= 0 && old.bump_revision != i->arguments.bump_revision)
+    if (i->proof.bump_revision >= 0 && i->proof.bump_revision != i->arguments.bump_revision)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "the data was already imported with --bump-revision %" PRId64
                          "; give that number or, to import it again, " REPLACE_DATA,
-                         old.bump_revision);
-    if (i->local.is_hidden || old.keeps_host_files == i->arguments.keeps_host_files)
+                         i->proof.bump_revision);
+    if (i->local.is_hidden || i->local.keeps_host_files == i->arguments.keeps_host_files)
         return ST_OK;
-    if (old.keeps_host_files)
+    if (i->local.keeps_host_files)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "the data was already imported with --keep-host-files; add that option; to make the hosts load the backup's "
                          "files, run raftctl leases revoke " KEEP_LEASE_NAME);
@@ -85,7 +88,7 @@ static enum status check_imported(const struct init *i, struct error *ret_error)
                      "import it again, " REPLACE_DATA);
 }
 
-static enum status check_data(const struct init *i, struct error *ret_error)
+static enum status check_data(struct init *i, struct error *ret_error)
 {
     if (i->local.has_data && i->source)
         return check_imported(i, ret_error);
@@ -111,12 +114,13 @@ static enum status check_machine(struct init *i, struct error *ret_error)
     return st == ST_OK ? authority_load_or_create(&i->ca, ret_error) : st;
 }
 
-static enum status write_member_config(const struct init *i, bool is_founding, struct error *ret_error)
+static enum status write_member_config(struct init *i, bool is_founding, struct error *ret_error)
 {
     const struct member_config config = {.host = &i->host,
                                          .token = i->token,
-                                         .source = i->source,
-                                         .import = {i->arguments.bump_revision, i->keeps_host_files},
+                                         .comments = buf_text(&i->proof.comments),
+                                         .creates_cluster = is_founding && !i->source,
+                                         .keeps_host_files = i->keeps_host_files,
                                          .is_hidden = is_founding && i->is_hidden,
                                          .is_founding = is_founding};
 
@@ -136,7 +140,7 @@ static enum status discard_keys(struct error *ret_error)
     return st;
 }
 
-static enum status write_files(const struct init *i, struct error *ret_error)
+static enum status write_files(struct init *i, struct error *ret_error)
 {
     enum status st = authority_install(buf_slice(&i->ca.certificate), buf_slice(&i->ca.key), true, ret_error);
     int lock = -1;
@@ -170,11 +174,11 @@ static enum status prepare_store(struct client *c, void *arg, struct error *ret_
         st = user_ensure(c, &(struct user_spec){.name = i->host.user, .prefix = slice_of_text("/")}, ret_error);
     if (st == ST_OK)
         st = users_enforce(c, ret_error);
-    return st == ST_OK && (i->source || i->keeps_host_files) ? import_update_rollouts(c, i->keeps_host_files, ret_error) : st;
+    return st == ST_OK && (i->source || i->is_hidden) ? import_update_rollouts(c, i->keeps_host_files, ret_error) : st;
 }
 
-/* A host would load the backup's files at once, so raftd is hidden until the store says that they keep theirs. */
-static enum status open_to_clients(const struct init *i, struct error *ret_error)
+/* raftd is hidden until the store checks permissions, and says whether the hosts keep their files. */
+static enum status open_to_clients(struct init *i, struct error *ret_error)
 {
     enum status st = i->is_hidden ? manager_do("stop", MACHINE_SERVICE, ret_error) : ST_OK;
 
@@ -204,6 +208,8 @@ static enum status found_cluster(struct init *i, struct error *ret_error)
         st = write_files(i, ret_error);
     if (st == ST_OK && !i->local.has_data && i->source)
         st = import_data(i->source, &i->host, i->arguments.bump_revision, ret_error);
+    if (st == ST_OK && i->local.has_data)
+        st = import_clean_up(ret_error);
     if (st == ST_OK) /* no machine may report or join before prepare_store has run */
         st = manager_do("stop", "raftfs-signer.service", ret_error);
     if (st == ST_OK)
@@ -228,8 +234,10 @@ static enum status init(struct init *i, const struct command_call *call, struct 
     if (st != ST_OK)
         return st;
     i->host.sans = i->sans;
-    i->is_hidden = i->local.has_data ? i->local.is_hidden : i->arguments.keeps_host_files;
-    i->keeps_host_files = i->source ? i->arguments.keeps_host_files : i->is_hidden;
+    i->is_hidden = i->local.has_data ? i->local.is_hidden : i->arguments.keeps_host_files || access(MACHINE_CA_KEY, F_OK) == 0;
+    i->keeps_host_files = i->source ? i->arguments.keeps_host_files : i->local.has_data && i->local.keeps_host_files;
+    if (i->source && i->local.has_data && !i->local.is_founding)
+        fputs("raftctl: the data was imported earlier, and stays as it is now; to import it again, " REPLACE_DATA "\n", stderr);
     if (!i->local.has_data || i->local.is_founding) {
         st = found_cluster(i, ret_error);
     } else {
@@ -271,6 +279,7 @@ static enum status run_init(struct command_call *call, struct error *ret_error)
     if (st == ST_OK)
         member_config_warn_of_sans(i.sans);
     key_pair_fini(&i.ca);
+    buf_fini(&i.proof.comments);
     free(i.source);
     return st;
 }

@@ -2,6 +2,8 @@
 #include "ctl/setup/manager.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <glob.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -83,9 +85,34 @@ static enum status fail_without_manager(struct error *ret_error)
     return error_set(ret_error, ST_IO, "neither systemd nor raftctl run is running; start raftctl run, then run the same command again");
 }
 
+static bool changes_links(const struct manager_job *job)
+{
+    return strcmp(job->verb, "enable") == 0 || strcmp(job->verb, "disable") == 0;
+}
+
+/* systemd does not sync the links of enabled units. After a power cut, a new voter would not start. */
+static enum status sync_links(struct error *ret_error)
+{
+    glob_t dirs = {0};
+    enum status st = ST_OK;
+
+    glob("/etc/systemd/system/*.wants/", 0, NULL, &dirs);
+    glob("/etc/systemd/system/", GLOB_APPEND, NULL, &dirs);
+    for (size_t i = 0; st == ST_OK && i < dirs.gl_pathc; i++) {
+        int fd = open(dirs.gl_pathv[i], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        if (fd < 0)
+            continue;
+        if (fsync(fd) < 0 && errno != EINVAL && errno != EROFS)
+            st = error_set(ret_error, ST_IO, "%s: cannot sync the directory: %s", dirs.gl_pathv[i], strerror(errno));
+        close(fd);
+    }
+    globfree(&dirs);
+    return st;
+}
+
 static enum status spawn_systemctl(struct manager_job *job, struct error *ret_error)
 {
-    bool persists = strcmp(job->verb, "enable") == 0 || strcmp(job->verb, "disable") == 0;
+    bool persists = changes_links(job);
     const char *argv[] = {"systemctl", job->verb, persists ? "--now" : job->unit, persists ? job->unit : NULL, NULL};
     enum status st;
 
@@ -103,6 +130,8 @@ static enum status wait_for_systemctl(struct manager_job *job, bool may_block, s
         return ST_OK;
     job->is_pending = false;
     st = subprocess_finish(&job->systemctl, NULL, ret_error);
+    if (st == ST_OK && changes_links(job))
+        st = sync_links(ret_error);
     if (st != ST_OK || job->systemctl.status == 0)
         return st;
     if (!job->unit)

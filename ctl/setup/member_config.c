@@ -1,11 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/setup/member_config.h"
 
-#include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "common/escape.h"
 #include "common/env_file.h"
 #include "ctl/setup/authority.h"
 #include "ctl/setup/machine.h"
@@ -14,7 +11,7 @@
 
 #define OVERRIDES_FILE "/etc/default/raftd"
 #define CORRUPT_CHECK_TIME "6h" /* each comparison reads the whole store */
-#define BUMP_COMMENT "# The import had --bump-revision="
+#define FOUNDING_COMMENT "# raftctl init has not finished; run it again.\n"
 #define KEEP_COMMENT "# The import had --keep-host-files.\n"
 
 /* clang-format off */
@@ -45,13 +42,18 @@ enum status member_config_read(struct local_member *ret_member, struct error *re
                *state = env_file_get(&file, "ETCD_INITIAL_CLUSTER_STATE"), *listen_url = env_file_get(&file, "ETCD_LISTEN_PEER_URLS");
     const char *client_urls = env_file_get(&file, "ETCD_LISTEN_CLIENT_URLS");
     struct error ignored;
+    struct buf text = {0};
     struct url url;
 
+    if (st == ST_OK)
+        st = machine_read(MACHINE_CLUSTER_ENV, &text, ret_error);
     m.is_configured = buf_len(&file.settings) > 0;
     m.is_tiebreaker = env_file_get(&file, "ETCD_TIEBREAKER") != NULL;
     m.binds_address = peer_url && listen_url && strcmp(peer_url, listen_url) == 0;
     m.is_hidden = client_urls && strcmp(client_urls, MEMBER_HIDDEN_URL) == 0;
-    m.is_founding = state && strcmp(state, "new") == 0;
+    m.is_founding = (state && strcmp(state, "new") == 0) || strstr(buf_text(&text), FOUNDING_COMMENT);
+    m.keeps_host_files = strstr(buf_text(&text), KEEP_COMMENT) != NULL;
+    buf_fini(&text);
     if (st == ST_OK && m.is_configured &&
         (!name || !peer_url || url_parse(peer_url, &url, &ignored) != ST_OK || host_parse(name, url.host, &m.host, &ignored) != ST_OK))
         st = error_set(ret_error, ST_BAD_ARGUMENT,
@@ -132,13 +134,6 @@ enum status member_config_prepare(const struct host *host, struct local_member *
     return local_member_is(local, host) ? ST_OK : host_check_ports(host, ret_error);
 }
 
-static void append_source(const char *source, struct buf *out)
-{
-    buf_append_text(out, "# The data was imported from ");
-    escape_name(slice_of_text(source), out);
-    buf_append_text(out, ".\n");
-}
-
 /* raftd listens only on this machine's IP addresses, so a member with a host name or a floating address listens on all of them. */
 static void append_urls(const struct host *host, bool is_hidden, struct buf *out)
 {
@@ -165,11 +160,12 @@ enum status member_config_write(const struct member_config *config, struct error
     enum status st;
 
     buf_append_text(&text, "# Written by raftctl. Put your own settings in " OVERRIDES_FILE ", which overrides this file.\n");
-    if (config->source) {
-        append_source(config->source, &text);
-        buf_printf(&text, BUMP_COMMENT "%" PRId64 ".\n%s", config->import.bump_revision,
-                   config->import.keeps_host_files ? KEEP_COMMENT : "");
-    }
+    if (config->is_founding)
+        buf_append_text(&text, FOUNDING_COMMENT);
+    if (config->comments)
+        buf_append_text(&text, config->comments);
+    if (config->keeps_host_files)
+        buf_append_text(&text, KEEP_COMMENT);
     buf_printf(&text, "ETCD_NAME=%s\n", host->name);
     append_urls(host, config->is_hidden, &text);
     if (config->initial_cluster)
@@ -180,31 +176,13 @@ enum status member_config_write(const struct member_config *config, struct error
         buf_append_text(&text, "ETCD_TIEBREAKER=true\n");
     if (config->token)
         buf_printf(&text, "ETCD_INITIAL_CLUSTER_TOKEN=%s\n", config->token);
-    buf_printf(&text, "ETCD_INITIAL_CLUSTER_STATE=%s\n", config->is_founding ? "new" : "existing");
+    buf_printf(&text, "ETCD_INITIAL_CLUSTER_STATE=%s\n", config->creates_cluster ? "new" : "existing");
     buf_append_text(&text, "ETCD_CORRUPT_CHECK_TIME=" CORRUPT_CHECK_TIME "\n");
     for (size_t i = 0; i < sizeof tls_settings / sizeof *tls_settings; i++)
         buf_printf(&text, "%s=%s\n", tls_settings[i][0], tls_settings[i][1]);
     st = machine_write(MACHINE_CLUSTER_ENV, buf_slice(&text), MACHINE_PUBLIC, ret_error);
     buf_fini(&text);
     return st;
-}
-
-bool member_config_has_source(const char *source, struct import_options *ret_options)
-{
-    struct buf text = {0}, line = {0};
-    struct error ignored;
-    bool has_line;
-
-    append_source(source, &line);
-    has_line = machine_read(MACHINE_CLUSTER_ENV, &text, &ignored) == ST_OK && strstr(buf_text(&text), buf_text(&line));
-    if (has_line) {
-        const char *bump = strstr(buf_text(&text), BUMP_COMMENT);
-        ret_options->bump_revision = bump ? strtoll(bump + strlen(BUMP_COMMENT), NULL, 10) : -1;
-        ret_options->keeps_host_files = strstr(buf_text(&text), KEEP_COMMENT) != NULL;
-    }
-    buf_fini(&text);
-    buf_fini(&line);
-    return has_line;
 }
 
 static void read_listen_urls(const char *path, struct buf *urls)

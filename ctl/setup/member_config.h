@@ -12,9 +12,9 @@
 /* What this machine holds of a member. */
 struct local_member {
     bool is_configured; /* cluster.env exists, and `host` is from it */
-    bool is_founding;   /* raftctl init has not finished: without data, raftd would create a cluster */
+    bool is_founding;   /* raftctl init has not finished */
     bool is_hidden;     /* see struct member_config */
-    bool has_data, is_tiebreaker;
+    bool has_data, is_tiebreaker, keeps_host_files;
     bool binds_address; /* raftd listens on host.address, which was thus no floating address at the setup */
     struct host host;
 };
@@ -30,25 +30,17 @@ bool local_member_has_lost_address(const struct local_member *local);
  */
 enum status member_config_prepare(const struct host *host, struct local_member *local, struct error *ret_error) MUST_CHECK;
 
-/* The options of init --from, which a repeated command is compared with. */
-struct import_options {
-    int64_t bump_revision; /* -1: release 0.5.0 or earlier did not record it */
-    bool keeps_host_files;
-};
-
 struct member_config {
     const struct host *host;
     const char *initial_cluster; /* NULL: only this member */
     const char *token;           /* NULL: none */
-    const char *source;          /* of the imported data; NULL: none */
-    struct import_options import;
-    bool is_hidden; /* raftd serves clients only at MEMBER_HIDDEN_URL, which no mount or sync knows */
-    bool is_founding, is_tiebreaker;
+    const char *comments;        /* whole lines; NULL: none */
+    bool creates_cluster;        /* otherwise raftd does not start without data, unless it can join */
+    bool is_hidden;              /* raftd serves clients only at MEMBER_HIDDEN_URL, which no mount or sync knows */
+    bool is_founding, is_tiebreaker, keeps_host_files;
 };
 enum status member_config_write(const struct member_config *config, struct error *ret_error) MUST_CHECK;
 /* Warns of each address of this machine in `sans`, which may be NULL, on which raftd does not listen for clients. */
 void member_config_warn_of_sans(const char *sans);
-/* Returns whether the file was written with this source, and if so gets the options of the import. */
-bool member_config_has_source(const char *source, struct import_options *ret_options);
 
 #endif

@@ -226,8 +226,9 @@ static bool is_known_replica(const struct join_heard *responses, unsigned count,
 static enum status ask_all(const struct conf *conf, struct tls_context *tls, struct join_heard *heard, struct join_answer *ret_answer,
                            struct error *ret_error)
 {
-    enum status st =
-        error_set(ret_error, ST_UNREACHABLE, "--initial-cluster: lists only this member; to join a cluster, list all of its members");
+    enum status st = error_set(ret_error, ST_UNREACHABLE,
+                               "--initial-cluster: lists only this member; to join a cluster, list all of its members; if raftctl init "
+                               "or join has failed, run it again");
     unsigned count = 0, chosen = 0;
     uint64_t member_id = 0;
 
@@ -252,7 +253,7 @@ enum status join_ask(const struct conf *conf, struct tls_context *tls, struct jo
     enum status st = ask_all(conf, tls, heard, ret_answer, ret_error);
     int64_t until_ns = clock_monotonic_ns() + PATIENCE_NS; /* from here: the silence of others can have taken longer than that */
 
-    for (; st != ST_OK && clock_monotonic_ns() <= until_ns; st = ask_all(conf, tls, heard, ret_answer, ret_error)) {
+    for (; st != ST_OK && conf->initial.count > 1 && clock_monotonic_ns() <= until_ns; st = ask_all(conf, tls, heard, ret_answer, ret_error)) {
         log_debug("cluster.join_retry", "cannot join the cluster yet; retrying why=\"%s\"", ret_error->text);
         poll(NULL, 0, (int)(PAUSE_NS / NS_PER_MS));
     }

@@ -4,6 +4,7 @@ pytest_files += tests/setup/test_access.py tests/setup/test_install.py tests/set
 pytest_files += tests/setup/test_foreign_links.py tests/setup/test_groups.py tests/setup/test_old_kernel.py tests/setup/test_private_files.py tests/setup/test_trust.py
 EXTRA_DIST += tests/peers/old_fuse_preload.c tests/peers/old_kernel.c tests/peers/old_kernel.py
 pytest_files += tests/setup/test_trial_1.py tests/setup/test_trial_2.py tests/setup/test_trial_3.py tests/setup/test_trial_4.py
+pytest_files += tests/setup/test_power_cuts.py
 
 EXTRA_DIST += tests/setup/conftest.py tests/setup/kill_preload.c tests/setup/mdns_preload.c
 EXTRA_DIST += tests/setup/trial/__init__.py tests/setup/trial/checks.py tests/setup/trial/inventory.py tests/setup/trial/lab.py \
