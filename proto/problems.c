@@ -45,7 +45,7 @@ const struct problem_type problem_types[PROBLEM_COUNT] = {
     [PROBLEM_SLOW_LINK] = {"slow_link", SEVERITY_WARNING, SCOPE_CLUSTER,
         "the link from the leader holds back", "Wait until the transfer has ended. If this persists, write less or add bandwidth."},
     [PROBLEM_MEMBER_LAGGING] = {"member_lagging", SEVERITY_WARNING, SCOPE_CLUSTER,
-        "replication is behind on", "Wait while the lag shrinks. Otherwise check the disk and the network there."},
+        "replication is behind on", "Wait while the lag shrinks. Otherwise check the log, the disk and the network (MTU) there."},
     [PROBLEM_LOW_SPACE] = {"low_space", SEVERITY_WARNING, SCOPE_CLUSTER,
         "space is low on", "Free disk space, delete keys (raftctl du shows the largest), or raise --quota-backend-bytes."},
     [PROBLEM_LOW_MEMORY] = {"low_memory", SEVERITY_WARNING, SCOPE_CLUSTER,

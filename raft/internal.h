@@ -98,6 +98,14 @@ struct proposer {
 /* Restarts within one term whose late proposals are still known for what they are. */
 #define PROPOSER_LIVES 8u
 
+/* What has happened since a member's log last grew (advance.c). */
+struct setbacks {
+    unsigned idle_ticks; /* in which it responded, and came no nearer */
+    unsigned restarts;   /* of its stream of entries, or of its snapshot */
+    bool was_cut;        /* its connection broke, and it has rejected nothing since */
+    bool is_snapshot_failing;
+};
+
 struct progress {
     raft_index match, next;
     enum raft_progress_state state;
@@ -105,6 +113,8 @@ struct progress {
     bool is_tentative;      /* its probe was empty, and a full disk may drop entries: the window is one append until it takes some */
     bool active;            /* heard from in the last election_ticks */
     bool unfit;             /* it said last that it could not take the lead */
+    bool denies_match;      /* it has rejected an entry that it had acknowledged */
+    struct setbacks setbacks;
     unsigned silent;        /* ticks since then, of a leader */
     raft_index lacks;       /* RAFT_PROBE: it said that it does not hold this entry of ours; 0: none */
     raft_index sent_commit; /* the newest commit index that an append carried */
@@ -262,6 +272,11 @@ void raft_watch_links(struct raft *r);
 size_t raft_count_for_message(const struct raft *r, raft_index next);
 /* Appends for whoever can take some: into the ready batch. */
 void raft_fill_appends(struct raft *r);
+
+/* advance.c */
+/* Counts one tick for each member that is behind. */
+void raft_watch_progress(struct raft *r);
+bool raft_is_stuck(const struct raft *r, unsigned slot);
 
 /* follower.c */
 /* Entries come from outside: indexes in sequence, terms that never fall and are not of the future. */

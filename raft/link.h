@@ -20,6 +20,7 @@ struct raft_link {
     bool is_sending;   /* bulk data is on its way to the member */
     bool is_slow;      /* some of it has been for several ticks */
     bool is_advancing; /* the link is slow, and the member has confirmed more bytes in the last tick */
+    bool is_blocked;   /* bulk data has not moved for so long that the connection is about to be replaced */
     bool is_receiving; /* bulk data from the member is arriving slowly, and more came in the last tick */
 };
 

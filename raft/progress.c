@@ -25,6 +25,7 @@ static void raft_progress_enter(struct progress *p, enum raft_progress_state sta
 
 void raft_progress_probe(struct progress *p)
 {
+    p->setbacks.restarts += p->state == RAFT_REPLICATE;
     raft_progress_enter(p, RAFT_PROBE);
 }
 
@@ -37,7 +38,9 @@ bool raft_progress_accept(struct progress *p, raft_index index)
 {
     bool news = index > p->match;
 
+    p->denies_match &= index < p->match;
     if (news) {
+        p->setbacks = (struct setbacks){0};
         p->match = index;
         p->is_tentative &= p->state != RAFT_REPLICATE;
         p->paused = false;
@@ -51,6 +54,8 @@ bool raft_progress_reject(struct progress *p, raft_index rejected, raft_index ag
 {
     raft_index next = rejected < agreement + 1 ? rejected : agreement + 1;
 
+    p->setbacks.was_cut = false;
+    p->denies_match |= rejected && rejected <= p->match;
     if (p->state == RAFT_REPLICATE) {
         if (rejected <= p->match)
             return false;
@@ -62,7 +67,7 @@ bool raft_progress_reject(struct progress *p, raft_index rejected, raft_index ag
         return false;
     p->next = next > p->match + 1 ? next : p->match + 1;
     p->lacks = rejected;
-    p->paused = false;
+    p->paused = rejected <= p->match; /* the next probe would be the same, so it waits for a heartbeat */
     return true;
 }
 

@@ -270,6 +270,7 @@ static void tick_leader(struct raft *r)
         r->transferee = 0; /* it did not come to pass */
     }
     raft_watch_links(r);
+    raft_watch_progress(r);
     if (!raft_hears_quorum(r) && r->options.check_quorum && !PLANTED(no_check_quorum)) {
         raft_trace(r, "%llx stepped down because no quorum responded", (unsigned long long)r->options.id);
         raft_become_follower(r, r->term, 0);
@@ -366,8 +367,12 @@ void raft_unreachable(struct raft *r, raft_id id)
 {
     int slot = raft_slot(r, id);
 
+    if (r->role != RAFT_LEADER || slot < 0)
+        return;
+    r->progress[slot].setbacks.was_cut = true;
+    raft_snapshot_progress(r, id, false);
     /* What was in the stream is probably lost: find out where the member stands. */
-    if (r->role == RAFT_LEADER && slot >= 0 && r->progress[slot].state == RAFT_REPLICATE)
+    if (r->progress[slot].state == RAFT_REPLICATE)
         raft_progress_probe(&r->progress[slot]);
 }
 
@@ -378,6 +383,8 @@ void raft_snapshot_sent(struct raft *r, raft_id id, raft_index index)
 
     if (r->role != RAFT_LEADER || !p || p->state != RAFT_SNAPSHOT)
         return;
+    raft_snapshot_progress(r, id, index != 0);
+    p->setbacks.restarts += !index;
     raft_progress_probe(p);
     if (index >= p->next) /* next stays above match (etcd raft 149) */
         p->next = index + 1;
@@ -493,8 +500,13 @@ enum status raft_get_progress(const struct raft *r, raft_id id, struct raft_prog
     if (slot < 0)
         return ST_NOT_FOUND;
     p = &r->progress[slot];
-    *ret_progress = (struct raft_progress){
-        id == r->options.id ? r->log.stored : p->match, p->next, p->state, p->inflight_count, p->active, p->unfit};
+    *ret_progress = (struct raft_progress){id == r->options.id ? r->log.stored : p->match,
+                                           p->next,
+                                           p->state,
+                                           p->inflight_count,
+                                           p->active,
+                                           p->unfit,
+                                           raft_is_stuck(r, (unsigned)slot)};
     return ST_OK;
 }
 

@@ -170,6 +170,8 @@ enum raft_message_type {
     /* Between transports (doc/formats/peer.md). */
     RAFT_MSG_PING = 50,
     RAFT_MSG_RECEIPT = 51,             /* index: the bytes received on this connection */
+    /* From the leader or former leader of `term` to a voter (raft_get_reminder). */
+    RAFT_MSG_REMINDER = 52,            /* index, log_term: the last entry that the voter has acknowledged; log_term 0: compacted */
 };
 
 struct raft_message {
@@ -270,6 +272,8 @@ void raft_unreachable(struct raft *r, raft_id id);
 
 /* A snapshot at index is installed on `id`; 0: it failed. Either way the member is probed: behind index, or where it was. */
 void raft_snapshot_sent(struct raft *r, raft_id id, raft_index index);
+/* Reports that `id` has stored more of its snapshot, or has stopped doing so. */
+void raft_snapshot_progress(struct raft *r, raft_id id, bool is_advancing);
 /* Is a snapshot at (index, term) news? Not if it is committed here, or in the log and so can be had without it. */
 bool raft_wants_snapshot(const struct raft *r, raft_index index, raft_term term);
 /*
@@ -352,8 +356,18 @@ struct raft_progress {
     unsigned inflight;
     bool active; /* heard from in the last election_ticks */
     bool unfit;  /* it said last that it could not take the lead */
+    bool is_stuck; /* it lacks entries, and has come no nearer for several election timeouts */
 };
 enum status raft_get_progress(const struct raft *r, raft_id id, struct raft_progress *ret_progress);
+
+/* Returns whether this leader has entries to commit, and the voters that advance are no quorum. */
+bool raft_is_commit_stuck(const struct raft *r);
+/* Returns whether the commit is stuck on this leader's links, so that the other voters could commit without it. */
+bool raft_should_make_way(const struct raft *r);
+/* Returns whether to remind a voter of what it has acknowledged, and the message for it. Call it once per tick. */
+bool raft_get_reminder(const struct raft *r, raft_id id, struct raft_message *ret_message);
+/* Returns whether the message proves that this voter has lost entries that it acknowledged. The owner must then stop it for good. */
+bool raft_proves_loss(const struct raft *r, const struct raft_message *m);
 
 /* The lowest index that every member is known to hold: on a leader from its progress, on followers the most that one ever said. */
 raft_index raft_match_min(const struct raft *r);

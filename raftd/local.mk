@@ -8,6 +8,7 @@ noinst_LIBRARIES += libpeer.a
 peer_libs = libpeer.a $(raft_libs) $(net_libs)
 libpeer_a_SOURCES = \
 	raftd/peer/ask.c raftd/peer/ask.h \
+	raftd/peer/clones.c raftd/peer/clones.h \
 	raftd/peer/dial_list.c raftd/peer/dial_list.h \
 	raftd/peer/exchange.c raftd/peer/exchange.h \
 	raftd/peer/flow.c raftd/peer/flow.h \
@@ -72,6 +73,7 @@ libraftd_a_SOURCES = \
 	raftd/report/census.c raftd/report/census.h \
 	raftd/report/comparison.c raftd/report/comparison.h \
 	raftd/report/collector.c raftd/report/collector.h \
+	raftd/report/summary.c raftd/report/summary.h \
 	raftd/server/allocator.c raftd/server/allocator.h \
 	raftd/server/bootstrap.c raftd/server/bootstrap.h \
 	raftd/server/certificates.c raftd/server/certificates.h \

@@ -68,6 +68,7 @@ pytest_files = \
 	tests/cluster/test_disk_faults.py \
 	tests/cluster/node/test_failover.py \
 	tests/cluster/node/test_slow_links.py \
+	tests/cluster/node/test_stuck.py \
 	tests/cluster/storage/test_history_pressure.py \
 	tests/cluster/storage/test_latent_damage.py \
 	tests/cluster/storage/test_quota_recovery.py \
@@ -395,6 +396,7 @@ tests_sim_test_sim_SOURCES = $(generator_sources) \
 	tests/sim/run.c tests/sim/run.h \
 	tests/sim/test_sim.c \
 	tests/sim/tree_model.c tests/sim/tree_model.h \
+	tests/sim/verdict.c tests/sim/verdict.h \
 	tests/sim/work.c tests/sim/work.h \
 	tests/sim/workers.c tests/sim/workers.h \
 	tests/sim/world.c tests/sim/world.h \

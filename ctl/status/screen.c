@@ -62,7 +62,7 @@ static void append_verdict(const Raftfs__ClusterReport *r, bool counts_missing, 
         append_member_name(r, r->leader, out);
         buf_printf(out, ", survives %u more failure%s\n", r->failures_tolerated, r->failures_tolerated == 1 ? "" : "s");
     } else {
-        buf_append_text(out, r->voters_up > r->voters / 2 ? "no leader\n" : "no quorum\n");
+        buf_append_text(out, r->voters_up > r->voters / 2 && !*r->leader ? "no leader\n" : "no quorum\n");
     }
 }
 

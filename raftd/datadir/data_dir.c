@@ -303,6 +303,8 @@ static enum status find_marks(struct data_dir *d, struct error *ret_error)
         st = find_mark(d, "replica", &d->is_replica, ret_error);
     if (st == ST_OK)
         st = find_mark(d, "repairing", &d->is_repairing, ret_error);
+    if (st == ST_OK)
+        st = find_mark(d, "reverted", &d->is_reverted, ret_error);
     return st == ST_OK ? find_mark(d, "damaged", &d->has_damage, ret_error) : st;
 }
 
@@ -479,6 +481,11 @@ enum status data_dir_set_replica(struct data_dir *d, bool is_replica, struct err
 enum status data_dir_set_repairing(struct data_dir *d, bool is_repairing, struct error *ret_error)
 {
     return set_mark(d, "repairing", is_repairing, &d->is_repairing, ret_error);
+}
+
+enum status data_dir_set_reverted(struct data_dir *d, bool is_reverted, struct error *ret_error)
+{
+    return set_mark(d, "reverted", is_reverted, &d->is_reverted, ret_error);
 }
 
 void data_dir_close(struct data_dir *d)

@@ -12,6 +12,7 @@
  *     DIR/member/restored   the store came out of a backup: its log begins behind it
  *     DIR/member/damaged    a record of the store was found damaged: the next start heals it
  *     DIR/member/repairing  the log or the store was quarantined, and the member has not caught up since
+ *     DIR/member/reverted   this voter has lost entries that it acknowledged, and starts only with --force-new-cluster
  *     DIR/member/replica    this member never votes, so it can replace a corrupt log without a new term
  *     DIR/member/wal/       the log; with --wal-dir, a file that names its directory (wal_dir.h)
  *     DIR/member/store/     segments; store.N and current after a snapshot was received (mvcc/store_dir.h)
@@ -51,6 +52,7 @@ struct data_dir {
     bool is_half_restored; /* is_new, and data_dir_note_restoring was called */
     bool has_damage; /* data_dir_note_damage was called */
     bool is_replica; /* as of data_dir_set_replica */
+    bool is_reverted; /* as of data_dir_set_reverted */
     bool is_repairing; /* as of data_dir_set_repairing */
 };
 
@@ -98,6 +100,8 @@ enum status data_dir_forget_damage(struct data_dir *d, struct error *ret_error) 
 enum status data_dir_set_replica(struct data_dir *d, bool is_replica, struct error *ret_error) MUST_CHECK;
 /* Creates or removes the file member/repairing, durably. */
 enum status data_dir_set_repairing(struct data_dir *d, bool is_repairing, struct error *ret_error) MUST_CHECK;
+/* Creates or removes the file member/reverted, durably. */
+enum status data_dir_set_reverted(struct data_dir *d, bool is_reverted, struct error *ret_error) MUST_CHECK;
 void data_dir_close(struct data_dir *d);
 
 #endif

@@ -160,6 +160,8 @@ enum status storage_open(struct storage *s, struct error *ret_error)
     struct error cause = {0};
     enum status st = ST_OK;
 
+    if (s->dir->is_reverted && !s->alone)
+        return error_set(ret_error, ST_OTHER_INCARNATION, STORAGE_REVERTED_TEXT);
     if (s->alone && s->dir->is_replica) /* it becomes a voter */
         st = data_dir_set_replica(s->dir, false, &cause);
     s->wal_options.never_votes = s->dir->is_replica && !PLANTED(replica_raises_term);
@@ -300,9 +302,14 @@ void storage_note_role(struct storage *s, const struct node *node)
         ignored = data_dir_set_repairing(s->dir, false, &error);
         (void)ignored; /* with the file, the next start only waits for a quorum */
     }
+    node_get_raft_status(node, &st);
+    /* The removal of the other members is durable once an entry after it has been applied. */
+    if (s->dir->is_reverted && s->alone && st.applied > s->dir->voters.index) {
+        ignored = data_dir_set_reverted(s->dir, false, &error);
+        (void)ignored; /* the next call tries again */
+    }
     if (s->dir->is_replica || !node_is_replica(node) || node_members(node)->level < LEVEL_0_4 || PLANTED(replica_role_forgotten))
         return;
-    node_get_raft_status(node, &st);
     ignored = st.applied >= s->dir->voters.index && !s->alone ? data_dir_set_replica(s->dir, true, &error) : ST_OK;
     (void)ignored; /* without the file, a repair only costs an election */
 }

@@ -17,6 +17,10 @@
 #include "raftd/node/node.h"
 #include "raftd/wal/wal.h"
 
+#define STORAGE_REVERTED_TEXT                                                                                                              \
+    "this voter has lost entries that it acknowledged: its data is an older copy, such as a VM snapshot; run raftctl member replace, "     \
+    "or without a quorum start the member with the newest data with --force-new-cluster (doc/guide/members.md)"
+
 struct storage {
     struct data_dir *dir;             /* the caller's, as are: */
     bool alone;                        /* there are no others, whatever the store says: --force-new-cluster */

@@ -44,6 +44,7 @@ struct node {
     TAILQ_HEAD(, node_job) jobs; /* on the storage thread */
     LIST_HEAD(, backup) backups; /* in progress */
 
+    struct advance *advance;
     struct applying *applying;
     struct requests *requests;
     struct clocks *clocks;
@@ -63,7 +64,7 @@ struct node {
 
 /* Reports an event to the owner. */
 void node_report_event(const struct node *n, const struct node_event *event);
-/* Starts or stops the lease clock, depending on the contact with a quorum. */
+/* Starts or stops the lease clock, depending on whether leases can be renewed. */
 void node_update_lease_clock(struct node *n);
 /* Returns the plan of the smallest voter, which limits the commands and the index. */
 struct memory_plan node_voter_plan(const struct node *n);

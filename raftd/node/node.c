@@ -11,6 +11,7 @@
 #include "raftd/node/compaction/compaction.h"
 #include "raftd/node/compaction/kept_hashes.h"
 #include "raftd/node/compaction/space_monitor.h"
+#include "raftd/node/core/advance.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/clocks.h"
 #include "raftd/node/core/requests.h"
@@ -31,6 +32,7 @@
 
 static void allocate_subjects(struct node *n)
 {
+    n->advance = mem_zero(sizeof *n->advance);
     n->applying = mem_zero(sizeof *n->applying);
     n->requests = mem_zero(sizeof *n->requests);
     n->clocks = mem_zero(sizeof *n->clocks);
@@ -48,8 +50,8 @@ static void allocate_subjects(struct node *n)
 
 static void free_subjects(struct node *n)
 {
-    void *subjects[] = {n->applying,    n->requests,  n->clocks,    n->disk,  n->commit_marks, n->lessor,  n->compaction,
-                        n->kept_hashes, n->snapshots, n->comparing, n->scrub, n->upgrade,      n->rollback};
+    void *subjects[] = {n->applying,    n->requests,  n->clocks,    n->disk,  n->commit_marks, n->lessor,   n->compaction,
+                        n->kept_hashes, n->snapshots, n->comparing, n->scrub, n->upgrade,      n->rollback, n->advance};
 
     for (size_t i = 0; i < sizeof subjects / sizeof *subjects; i++)
         free(subjects[i]);
@@ -131,6 +133,8 @@ static void node_send(struct node *n, const struct raft_message *m)
         snapshot_announced(n, m->to); /* the first chunk says it to the member */
     else if (m->type == RAFT_MSG_READ_INDEX_RESPONSE && m->to != n->options.member_id)
         send_read_point(n, m);
+    else if (m->type == RAFT_MSG_HEARTBEAT)
+        advance_send_heartbeat(n, m);
     else if (m->to != n->options.member_id)
         n->options.send_fn(n->options.arg, m);
     else if (raft_step(n->raft, m) != ST_OK)
@@ -164,6 +168,8 @@ void node_step(struct node *n, const struct raft_message *m)
         renewals_on_message(n, m);
         return;
     }
+    if (m->type == RAFT_MSG_HEARTBEAT || m->type == RAFT_MSG_REMINDER)
+        advance_on_message(n, m);
     if (m->type == RAFT_MSG_PROPOSE || m->type == RAFT_MSG_READ_INDEX)
         requests_send_expiries(n);
     if (m->type == RAFT_MSG_READ_INDEX && lessor_has_backlog(n))
@@ -245,6 +251,8 @@ int64_t node_tick(struct node *n, int64_t now_ns)
         n->next_tick_ns = now_ns;
     while (n->next_tick_ns <= now_ns) {
         stall_on_tick(n);
+        renewals_on_tick(n);
+        advance_on_tick(n);
         fitness_on_tick(n);
         raft_tick(n->raft);
         requests_on_heartbeat(n);

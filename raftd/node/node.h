@@ -201,6 +201,8 @@ struct node_options {
      * others to get it back from: then reads of it go on failing, and so do writes that depend on it. NULL is fine.
      */
     void (*damaged_fn)(void *arg);
+    /* This voter lacks entries that it has acknowledged to `leader`, and must never vote again. Does not return. May be NULL. */
+    void (*reverted_fn)(void *arg, uint64_t leader);
     /* Receives events for logs and metrics. May be NULL. */
     void (*event_fn)(void *arg, const struct node_event *event);
     /* The process must end: storage is damaged or refused. Does not return. */
@@ -383,6 +385,10 @@ void node_cancel(struct node *n, struct node_request *request);
 void node_get_raft_status(const struct node *n, struct raft_status *ret_status);
 /* Returns the leader's view of a member. Fails like raft_get_progress. */
 enum status node_get_progress(const struct node *n, uint64_t member_id, struct raft_progress *ret_progress) MUST_CHECK;
+/* Returns whether there is a leader, and it has been unable to commit for several election timeouts. */
+bool node_is_commit_stuck(const struct node *n);
+/* Returns whether this member has stopped applying committed entries, or its proposals do not reach the leader. */
+bool node_is_stuck(const struct node *n);
 /* The background work that is pending, and counters since the start. */
 struct node_activity {
     bool writes_log, applies, writes_checkpoint, compacts, transfers_snapshot, runs_storage_jobs;

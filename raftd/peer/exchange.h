@@ -17,6 +17,7 @@
 #include "raftd/peer/peers.h"
 
 #define PEERS_MAX (MEMBERS_MAX + PEER_STRANGERS_MAX)
+#define PROCESS_TAG_BYTES 32u
 
 /* A member we dial. */
 struct peer {
@@ -40,6 +41,9 @@ struct peer {
     bool sends_receipts;  /* on `link` */
     bool is_unresponsive; /* peers_is_unresponsive */
     bool awaits_drain;    /* drained_fn is due when the queue has shrunk */
+    char process[PROCESS_TAG_BYTES];       /* the tag of the process at the end of `link`, or empty */
+    char clone_from[PRINCIPAL_TEXT_BYTES]; /* the address of the last clone that was refused, or empty */
+    int64_t clone_ns;
 };
 
 /* A connection that this member has accepted. */
@@ -52,6 +56,7 @@ struct guest {
     char from[PRINCIPAL_TEXT_BYTES];
     uint64_t place; /* the same without the port, as a number */
     int64_t accepted_ns;
+    uint64_t probe_end; /* it may be a clone: the offset after the ping to the original; otherwise 0 */
     struct inflow flow;
     uint64_t confirmed_bytes; /* by the last receipt */
     bool has_pinged;          /* so it accepts receipts and urgent messages on this connection */
@@ -69,7 +74,9 @@ struct peers {
     TAILQ_HEAD(, guest) guests; /* oldest first */
     unsigned guest_count;
     struct log_limit refusals;
+    char process[PROCESS_TAG_BYTES];
     struct loop_timer tick;
+    struct loop_timer admission; /* admits a restarted member when the connection to its previous process has ended */
 };
 
 /* Returns NULL for an unknown member. */

@@ -66,9 +66,14 @@ bool outflow_needs_ping(const struct outflow *f)
     return f->silent_ticks && f->silent_ticks % PING_TICKS == 0;
 }
 
+static unsigned silent_ticks_max(const struct outflow *f)
+{
+    return f->slow_ticks ? STALL_TICKS : DEAD_TICKS;
+}
+
 bool outflow_is_dead(const struct outflow *f)
 {
-    return f->silent_ticks >= (f->slow_ticks ? STALL_TICKS : DEAD_TICKS) && !PLANTED(half_open_unnoticed);
+    return f->silent_ticks >= silent_ticks_max(f) && !PLANTED(half_open_unnoticed);
 }
 
 uint64_t outflow_limiting_rate(const struct outflow *f)
@@ -95,5 +100,6 @@ struct raft_link flow_describe(const struct outflow *out, const struct inflow *i
                               .is_sending = out->confirmed < out->bulk_end,
                               .is_slow = out->slow_ticks != 0,
                               .is_advancing = out->slow_ticks && !out->silent_ticks,
+                              .is_blocked = out->confirmed < out->bulk_end && out->silent_ticks + PING_TICKS >= silent_ticks_max(out),
                               .is_receiving = in->partial_ticks >= FLOW_SLOW_TICKS && !in->silent_ticks};
 }

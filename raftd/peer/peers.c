@@ -16,6 +16,7 @@
 #include "common/log_limit.h"
 #include "net/socket/resolver.h"
 #include "net/socket/socket.h"
+#include "raftd/peer/clones.h"
 #include "raftd/peer/frame.h"
 #include "raftd/peer/dial_list.h"
 #include "raftd/peer/exchange.h"
@@ -27,6 +28,7 @@
 #define LOOKUP_WAIT_NS (250 * NS_PER_MS)           /* then the last known addresses are dialled */
 #define REMOVED_TEXT "the member has been permanently removed from the cluster" /* etcd's */
 #define TOO_OLD_TEXT "the cluster version is too new for this raftd; upgrade the member"
+#define CLONE_TEXT "another raftd runs as the same member at its peer URL; this one is a clone: stop it and delete its data directory"
 
 /* Who joins, or begins again without a store, knows the founders only: all others may be strangers, and any of them the leader. */
 _Static_assert(PEER_STRANGERS_MAX >= MEMBERS_MAX - 1, "a member must be able to accept any leader that is not in its member list yet");
@@ -94,6 +96,7 @@ static void peer_lose(struct peer *peer, const char *why, bool refused)
     if (!resolver_has_next(&peer->address))
         peer->next_url++;
     peer_redial_later(peer);
+    loop_timer_set(o->loop, &peer->peers->admission, loop_now_ns(o->loop));
     o->unreachable_fn(o->arg, peer->id);
     if (peer_is_gone(peer))
         o->gone_fn(o->arg, peer->id);
@@ -167,6 +170,7 @@ static bool peer_on_frame(void *arg, struct slice payload)
         return false;
     }
     peer->greeted = true;
+    memcpy(peer->process, clones_tag_of(&g), strlen(clones_tag_of(&g)) + 1);
     peer->sends_receipts = peer->is_unresponsive = false;
     peer->link.frame_bytes_max = PEER_FRAME_BYTES_MAX;
     peer_ping(peer);
@@ -203,6 +207,7 @@ static void peer_on_open(void *arg)
     bool is_ready = o->levels_fn(o->arg).ready > 0;
     struct greeting g = greeting_to(peer->peers, peer->id, is_ready != peer->other_greeting);
 
+    clones_add_tag(peer->peers, &g);
     frame_append_greeting(&peer->link.conn.out, &g);
     peer->flow = (struct outflow){.queued = buf_len(&peer->link.conn.out)};
     link_flush_later(&peer->link);
@@ -388,7 +393,7 @@ static void guest_on_timer(void *arg)
         return;
     if (!guest->dead && guest->link.conn.finishing)
         log_tls_refusal(guest, guest->link.conn.why);
-    else if (!guest->dead)
+    else if (!guest->dead && !guest->probe_end)
         log_warning("peer.handshake_timeout", "closing a peer connection that sent no handshake in time from=%s", guest->from);
     guest_free(guest);
 }
@@ -497,6 +502,8 @@ static void guest_welcome(struct guest *guest, const struct greeting *g)
     guest->id = g->from;
     guest->incarnation = g->incarnation;
     guest->link.frame_bytes_max = PEER_FRAME_BYTES_MAX;
+    if (*clones_tag_of(g))
+        clones_add_tag(p, &answer);
     frame_append_greeting(&guest->link.conn.out, &answer);
     link_flush_later(&guest->link);
     loop_timer_cancel(p->options.loop, &guest->timer);
@@ -528,11 +535,31 @@ static void guest_refuse(struct guest *guest, const struct greeting *g, const ch
     guest_tell(guest);
 }
 
+static bool awaits_probe(const struct guest *guest, const struct peer *original)
+{
+    return original && original->flow.confirmed < guest->probe_end;
+}
+
+/* After a reboot, the connection to the previous process may still look open. Only a response on it proves that both processes run. */
+static void guest_check_clone(struct guest *guest, const struct greeting *g, struct peer *original)
+{
+    if (!guest->probe_end) {
+        peer_ping(original);
+        guest->probe_end = original->flow.queued;
+        guest->waits = mem_copy(g, sizeof *g);
+        return;
+    }
+    memcpy(original->clone_from, guest->from, sizeof guest->from);
+    original->clone_ns = loop_now_ns(guest->peers->options.loop);
+    guest_refuse(guest, g, CLONE_TEXT);
+}
+
 /* When it greets, and again when it has waited: others may have come in meanwhile. */
 static void guest_judge_member(struct guest *guest, const struct greeting *g)
 {
     const struct peers_options *o = &guest->peers->options;
     const char *why = guest_judge(guest, g);
+    struct peer *original = clones_find_original(guest->peers, g);
 
     if (why) {
         guest_refuse(guest, g, why);
@@ -541,7 +568,9 @@ static void guest_judge_member(struct guest *guest, const struct greeting *g)
     switch (o->judge_fn(o->arg, g->from, g->incarnation)) {
     case PEER_WELCOME:
         /* Not before: one that was removed shall end, whatever its version. */
-        if (g->level < o->levels_fn(o->arg).in_force)
+        if (original)
+            guest_check_clone(guest, g, original);
+        else if (g->level < o->levels_fn(o->arg).in_force)
             guest_refuse(guest, g, TOO_OLD_TEXT);
         else
             guest_welcome(guest, g);
@@ -613,7 +642,8 @@ static bool judge_one_that_waits(struct peers *p)
     TAILQ_FOREACH(guest, &p->guests, list_link)
     {
         struct greeting *g = guest->waits;
-        if (!g || guest->dead || p->options.judge_fn(p->options.arg, g->from, g->incarnation) == PEER_LATER)
+        if (!g || guest->dead || p->options.judge_fn(p->options.arg, g->from, g->incarnation) == PEER_LATER ||
+            awaits_probe(guest, clones_find_original(p, g)))
             continue;
         guest->waits = NULL;
         guest_judge_member(guest, g);
@@ -623,12 +653,17 @@ static bool judge_one_that_waits(struct peers *p)
     return false;
 }
 
+static void judge_waiting(void *arg)
+{
+    while (judge_one_that_waits(arg))
+        ;
+}
+
 void peers_judge_again(struct peers *p)
 {
     struct guest *guest;
 
-    while (judge_one_that_waits(p))
-        ;
+    judge_waiting(p);
     TAILQ_FOREACH(guest, &p->guests, list_link)
     {
         enum peer_verdict verdict;
@@ -706,6 +741,7 @@ static void on_tick(void *arg)
         if (peer->guest && !peer->guest->dead && !guest_tick(peer->guest))
             guest_leave_later(peer->guest);
     }
+    judge_waiting(p);
     loop_timer_set(p->options.loop, &p->tick, loop_now_ns(p->options.loop) + peers_tick_ns(p));
 }
 
@@ -728,6 +764,8 @@ struct peers *peers_new(const struct peers_options *options)
     p->options.urls = p->urls;
     p->resolver = resolver_new(options->loop, url_resolve);
     TAILQ_INIT(&p->guests);
+    clones_init(p);
+    loop_timer_init(&p->admission, judge_waiting, p);
     loop_timer_init(&p->tick, on_tick, p);
     on_tick(p);
     return p;
@@ -742,6 +780,7 @@ void peers_free(struct peers *p)
     while (p->count)
         peer_free(p->list[0]);
     loop_timer_cancel(p->options.loop, &p->tick);
+    loop_timer_cancel(p->options.loop, &p->admission);
     resolver_free(p->resolver);
     free(p);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/certificates.h"
+#include "raftd/report/summary.h"
 #include "raftd/state/members/machines.h"
 
 #define ID_BASE 16
@@ -51,25 +52,36 @@ static void add_strays(const struct collector *c, struct arena *a, Raftfs__Membe
     }
 }
 
-/* ---- this member's summary ---- */
-
-static void add_followers(const struct collector *c, struct arena *a, Raftfs__MemberSummary *s)
+static void add_clones(const struct collector *c, struct arena *a, Raftfs__MemberSummary *summary)
 {
     const struct members *members = node_members(c->node);
+    struct buf text = {0};
 
-    s->followers = arena_alloc(a, (members->count + 1) * sizeof(Raftfs__FollowerProgress *));
-    for (unsigned i = 0; i < members->count; i++) {
-        uint64_t id = members->list[i].id;
-        struct raft_progress progress;
-        Raftfs__FollowerProgress *f;
-        if (!is_connected(c, id) || node_get_progress(c->node, id, &progress) != ST_OK || !progress.active)
+    for (unsigned i = 0; i < members->count && summary->n_stray_peers < STRAYS_MAX; i++) {
+        const char *address = peers_clone_address(c->peers, members->list[i].id, loop_now_ns(c->loop) - STRAY_GONE_NS);
+        if (!address)
             continue;
-        f = s->followers[s->n_followers++] = arena_alloc(a, sizeof *f);
-        raftfs__follower_progress__init(f);
-        f->id = report_id(a, id);
-        f->match_index = progress.match;
-        f->slow_link_rate = peers_limiting_rate(c->peers, id);
+        buf_clear(&text);
+        buf_printf(&text, "a clone of %s at %s", members->list[i].name, address);
+        report_append_text(a, &summary->stray_peers, &summary->n_stray_peers, buf_text(&text));
     }
+    buf_fini(&text);
+}
+
+/* ---- this member's summary ---- */
+
+/* Keeps the followers that are connected, and adds the rates of their links. */
+static void add_links(const struct collector *c, Raftfs__MemberSummary *s)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < s->n_followers; i++) {
+        uint64_t id = strtoull(s->followers[i]->id, NULL, ID_BASE);
+        s->followers[i]->slow_link_rate = peers_limiting_rate(c->peers, id);
+        if (is_connected(c, id))
+            s->followers[kept++] = s->followers[i];
+    }
+    s->n_followers = kept;
 }
 
 static void add_unreached_voters(const struct collector *c, struct arena *a, uint64_t self, Raftfs__MemberSummary *s)
@@ -87,28 +99,15 @@ static void add_unreached_voters(const struct collector *c, struct arena *a, uin
 
 static Raftfs__MemberSummary *summarize(const struct collector *c, struct arena *a)
 {
-    Raftfs__MemberSummary *s = report_new_summary(a);
+    Raftfs__MemberSummary *s = summary_of_node(c->node, a);
     struct raft_status raft;
-    uint64_t quota_bytes;
 
     node_get_raft_status(c->node, &raft);
-    node_get_sizes(c->node, &s->store_bytes, &quota_bytes);
-    s->version = report_text(a, PACKAGE_VERSION);
-    s->leader = report_id(a, raft.leader);
-    s->term = raft.hard.term;
-    s->commit_index = raft.hard.commit;
-    s->applied_index = raft.applied;
-    s->revision = mvcc_revision(node_store(c->node));
-    s->available_case = RAFTFS__MEMBER_SUMMARY__AVAILABLE_AVAILABLE_BYTES;
-    s->available_bytes = node_available_bytes(c->node);
-    s->index_bytes = node_live_index_bytes(c->node);
-    s->index_limit_bytes = node_memory_plan(c->node)->index_bytes;
-    s->is_recovering = raft.recovering;
     s->time = clock_wall_ns() / NS_PER_S;
     if (raft.leader) /* otherwise its member list may be out of date */
         add_strays(c, a, s);
-    if (raft.leader == raft.id)
-        add_followers(c, a, s);
+    add_clones(c, a, s);
+    add_links(c, s);
     add_unreached_voters(c, a, raft.id, s);
     c->summarize_fn(c->arg, a, s);
     return s;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/buf.h"
+#include "common/planted.h"
 #include "common/units.h"
 #include "proto/fields.h"
 
@@ -24,6 +25,22 @@ static bool is_voter(const Raftfs__MemberReport *m)
 static bool is_up(const Raftfs__MemberReport *m)
 {
     return report_is(m->state, STATE_UP);
+}
+
+/* Members also report 0 bytes while the alarm NOSPACE of another member blocks their writes. */
+static bool knows_own_space(const Raftfs__ClusterReport *r, const Raftfs__MemberSummary *s)
+{
+    for (size_t i = 0; i < r->n_members && !s->available_bytes; i++)
+        if (report_has_text(r->members[i]->alarms, r->members[i]->n_alarms, "NOSPACE"))
+            return false;
+    return s->available_case;
+}
+
+/* A member is full before its alarm is committed. */
+static bool is_full(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
+{
+    return report_has_text(m->alarms, m->n_alarms, "NOSPACE") ||
+           (m->summary && knows_own_space(r, m->summary) && !m->summary->available_bytes);
 }
 
 static unsigned quorum_of(const Raftfs__ClusterReport *r)
@@ -82,6 +99,7 @@ static void correct_member(struct arena *a, Raftfs__MemberReport *m, const Raftf
 
     m->lag = commit_index > index ? commit_index - index : 0;
     m->slow_link_rate = progress ? progress->slow_link_rate : 0;
+    m->is_stuck = ((progress && progress->is_stuck) || (m->summary && m->summary->is_stuck)) && !PLANTED(stuck_reported_ok);
     m->is_unheard = leader && leader->n_followers && !progress && m->summary && m->summary != leader;
     if (progress && (is_unreachable || is_unknown || m->slow_link_rate)) {
         m->is_indirect = is_unreachable;
@@ -111,6 +129,19 @@ static void add_to_totals(Raftfs__ClusterReport *r, const Raftfs__MemberSummary 
     keep_earliest(&r->certificate_expiry_time, s->certificate_expiry_time);
 }
 
+/* Full voters have their own problems, and must stay free to restart with more space. */
+static bool is_commit_stuck(const Raftfs__ClusterReport *r)
+{
+    const Raftfs__MemberReport *leader = report_find_member(r, r->leader);
+    unsigned with_space = 0;
+
+    if (!leader || !leader->summary || !leader->summary->is_commit_stuck || PLANTED(stuck_reported_ok))
+        return false;
+    for (size_t i = 0; i < r->n_members; i++)
+        with_space += is_voter(r->members[i]) && !is_full(r, r->members[i]);
+    return with_space >= quorum_of(r);
+}
+
 static void count_voters(Raftfs__ClusterReport *r)
 {
     unsigned unknown = 0;
@@ -122,7 +153,7 @@ static void count_voters(Raftfs__ClusterReport *r)
         unknown += is_voter(m) && report_is(m->state, STATE_UNKNOWN);
     }
     r->quorum_case = RAFTFS__CLUSTER_REPORT__QUORUM_HAS_QUORUM;
-    r->has_quorum = *r->leader && r->voters_up + unknown >= quorum_of(r);
+    r->has_quorum = *r->leader && r->voters_up + unknown >= quorum_of(r) && !is_commit_stuck(r);
 }
 
 static void derive_cluster_state(struct arena *a, Raftfs__ClusterReport *r)
@@ -225,6 +256,12 @@ static bool check_link(const struct subject *s)
 
 static bool check_lag(const struct subject *s)
 {
+    bool has_known_cause = !is_up(s->member) || s->summary->is_disk_stalled || is_full(s->report, s->member);
+
+    if (s->member->is_stuck && !has_known_cause) {
+        buf_append_text(s->detail, "no progress");
+        return true;
+    }
     buf_printf(s->detail, "%" PRIu64 " entries", s->member->lag);
     return s->member->lag > REPORT_LAG_ENTRIES_MAX;
 }
@@ -243,15 +280,6 @@ static bool check_recovering(const struct subject *s)
 static bool check_stalled(const struct subject *s)
 {
     return s->summary->is_disk_stalled;
-}
-
-/* Members also report 0 bytes while the alarm NOSPACE of another member blocks their writes. */
-static bool knows_own_space(const Raftfs__ClusterReport *r, const Raftfs__MemberSummary *s)
-{
-    for (size_t i = 0; i < r->n_members && !s->available_bytes; i++)
-        if (report_has_text(r->members[i]->alarms, r->members[i]->n_alarms, "NOSPACE"))
-            return false;
-    return s->available_case;
 }
 
 static bool check_space(const struct subject *s)
@@ -450,12 +478,6 @@ static bool keeps_up(const Raftfs__ClusterReport *r, const Raftfs__MemberReport 
     return is_voter(m) && is_up(m);
 }
 
-/* A member is full before its alarm is committed. */
-static bool is_full(const Raftfs__ClusterReport *r, const Raftfs__MemberReport *m)
-{
-    return has_problem(r, m, PROBLEM_ALARM_NOSPACE) || (m->summary && knows_own_space(r, m->summary) && !m->summary->available_bytes);
-}
-
 static bool reaches(const Raftfs__MemberReport *from, const Raftfs__MemberReport *to)
 {
     return !from->summary || !report_has_text(from->summary->unreached_voters, from->summary->n_unreached_voters, to->id);
@@ -587,6 +609,9 @@ static void check_quorum(struct arena *a, Raftfs__ClusterReport *r)
         buf_printf(&message, "writes fail: %s reaches %u of %u voters, and a quorum is %u", reporter_name(r), r->voters_up, r->voters,
                    quorum_of(r));
         report_add_problem(a, r, PROBLEM_NO_QUORUM, buf_text(&message));
+    } else if (*r->leader) {
+        Raftfs__Problem *p = report_add_problem(a, r, PROBLEM_NO_QUORUM, "writes fail: the voters respond, but no quorum stores entries");
+        p->remedy = report_text(a, "Check the voters' logs and disks, and that full-size packets pass between them (MTU).");
     } else {
         buf_printf(&message, "although %u of %u voters are up", r->voters_up, r->voters);
         report_add_problem(a, r, PROBLEM_NO_LEADER, buf_text(&message));

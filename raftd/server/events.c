@@ -111,6 +111,9 @@ struct event_type event_describe(const struct node_event *e, const char *data_di
     switch (e->kind) {
         ROW(NODE_ROLE_CHANGED, LOG_NOTICE, "node.role_changed", "role changed role=%s term=%" PRIu64 " leader=%" PRIx64 " node=%" PRIx64,
             roles[s->role], s->hard.term, s->leader, s->id);
+        ROW(NODE_LEADER_STUCK, LOG_WARNING, "cluster.leader_stuck",
+            "stepping down, because heartbeats reach the voters and entries do not; check this machine's MTU and firewall index=%" PRIu64,
+            e->index);
         ROW(NODE_LEVEL_RAISED, LOG_NOTICE, "cluster.version_raised",
             "cluster version raised; older releases can no longer join cluster_version=%u", e->level);
         ROW(NODE_LEVEL_HELD, LOG_NOTICE, "cluster.version_held",

@@ -15,6 +15,7 @@
 #include "raftd/config/memory_limit.h"
 #include "raftd/server/allocator.h"
 #include "raftd/server/events.h"
+#include "raftd/server/service_status.h"
 #include "raftd/server/signals.h"
 #include "raftd/state/state.h"
 
@@ -304,6 +305,18 @@ static void on_corruption(void *arg)
     node_owner_fail(o, "a record of the store is corrupt, and raftd cannot restart itself to repair it; start raftd again");
 }
 
+/* Exits without cleanup, so that no further vote or response leaves. */
+static void on_reverted(void *arg, uint64_t leader)
+{
+    struct node_owner *o = arg;
+    struct error error;
+
+    if (data_dir_set_reverted(o->dir, true, &error) != ST_OK)
+        log_error("server.fatal", "%s; do not start this member again", error.text);
+    log_error("cluster.member_reverted", STORAGE_REVERTED_TEXT " leader=%" PRIx64, leader);
+    _exit(service_status_of_lost_data());
+}
+
 /* ---- opening ---- */
 
 /* Logs the progress of a slow start. */
@@ -477,6 +490,7 @@ static struct node_options node_options_of(struct node_owner *o)
         .link_fn = get_link,
         .leader_fn = on_leader,
         .damaged_fn = on_corruption,
+        .reverted_fn = on_reverted,
         .event_fn = on_event,
         .fail_fn = node_owner_fail,
         .wall_ns_fn = wall_clock,

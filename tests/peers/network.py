@@ -152,6 +152,10 @@ class Host:
         """The same, but they are told: their connections here are reset, and new ones refused, as by a process that died."""
         self._filter(senders, "REJECT --reject-with tcp-reset", "-p tcp")
 
+    def drop_large(self, senders):
+        """Drops the full-size packets that these hosts send here, as a tunnel with a wrong MTU does."""
+        self._filter(senders, "DROP", "-m length --length 1400:65535")
+
     def _filter(self, senders, verdict, which=""):
         rules = [f"-A INPUT -s {host.address} {which} -j {verdict}" for host in senders]
         self._namespace.run("iptables-restore", stdin="\n".join(["*filter", *rules, "COMMIT", ""]))

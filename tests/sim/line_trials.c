@@ -2,6 +2,7 @@
 /*
  * A run on slow lines (lines.h), with raftd's default timers. One value needs up to twice the request timeout on its line. No request may
  * fail, no data may cross a line twice, and the leader must stay.
+ * With an odd seed, a second cluster then gets stuck: its leader's lines drop large frames, and voters are reverted.
  */
 #include <stdlib.h>
 
@@ -11,6 +12,7 @@
 #include "proto/wire.h"
 #include "raftd/node/internal.h"
 #include "tests/sim/run.h"
+#include "tests/sim/verdict.h"
 
 #define ELECTION_TICKS 10
 #define VALUES 2
@@ -19,6 +21,8 @@
 #define SETTLE_TICKS 100     /* for the round trips around a transfer */
 #define HEAL_TICKS (7 * ELECTION_TICKS)
 #define TTL_S 4
+#define MTU_BYTES 1400
+#define STUCK_TICKS (VERDICT_STUCK_ELECTIONS * ELECTION_TICKS)
 #define KEEP_ALIVES_PER_TICK 8
 
 enum { KEPT_LEASE = 1, ABANDONED_LEASE, INHERITED_LEASE /* its first keep-alive in a term may wait in the log */ };
@@ -33,6 +37,7 @@ struct trial {
     unsigned pending; /* writes and reads */
     int64_t lease;    /* that gets the keep-alives */
     bool keeps_lease, is_renewing;
+    bool has_broken_line;
 };
 
 static struct raft_status status_of(const struct sim_member *m)
@@ -71,7 +76,7 @@ static void propose(struct trial *t, struct sim_member *m, enum command_kind kin
     member_run(m);
 }
 
-static void put(struct trial *t, struct sim_member *m, size_t bytes)
+static struct buf encode_put(size_t bytes)
 {
     uint8_t key = SIM_ODD_KEY, *value = mem_zero(bytes);
     struct buf request = {0};
@@ -79,6 +84,13 @@ static void put(struct trial *t, struct sim_member *m, size_t bytes)
     wire_bytes(&request, PUT_KEY, slice_of(&key, 1));
     wire_bytes(&request, PUT_VALUE, slice_of(value, bytes));
     free(value);
+    return request;
+}
+
+static void put(struct trial *t, struct sim_member *m, size_t bytes)
+{
+    struct buf request = encode_put(bytes);
+
     propose(t, m, COMMAND_PUT, &request);
 }
 
@@ -113,6 +125,8 @@ static void step(struct trial *t)
     world_run(m->world, m->world->tick_ns);
     SIM_CHECK(status_of(t->leader).role == RAFT_LEADER && status_of(t->leader).hard.term == t->term,
               "no election: member %u loses its leadership although the links of a quorum work", t->leader->number);
+    if (!t->has_broken_line && world_audits(m->world, 100))
+        SIM_CHECK(!verdict_of(t->leader).names_stuck, "verdict: a false warning, although every line advances");
 }
 
 static bool is_settled(const struct trial *t)
@@ -198,8 +212,10 @@ static void catch_up(struct trial *t)
 static void heal_half_open(struct trial *t)
 {
     t->cluster->lines.all[t->leader->number][draw_follower(t)->number].is_half_open = true;
+    t->has_broken_line = true;
     put(t, t->leader, 1);
     settle(t, 2 * VALUES, HEAL_TICKS, "replacing a half-open connection");
+    t->has_broken_line = false;
 }
 
 static void await_next_leader(struct trial *t)
@@ -278,6 +294,142 @@ static void inherit_lease(struct trial *t)
     settle(t, 1, SETTLE_TICKS, "a keep-alive");
 }
 
+/* ---- members that respond, and do not advance ---- */
+
+static void pass_ticks(struct trial *t, int64_t ticks)
+{
+    world_run(t->cluster->world, ticks * t->cluster->world->tick_ns);
+}
+
+/* The request ends at once, so that it is not retried. */
+static void put_beyond_mtu(struct sim_member *m)
+{
+    struct buf request = encode_put((size_t)world_between(m->world, MTU_BYTES, OVERHEAD_BYTES / 3));
+
+    INVARIANT(node_propose(m->node, NULL, COMMAND_PUT, buf_slice(&request), member_now(m) + NS_PER_S, ignore_result, NULL, NULL) == ST_OK);
+    buf_fini(&request);
+    member_run(m);
+}
+
+static void narrow_lines(struct trial *t, const struct sim_member *m)
+{
+    lines_start(t->cluster, OVERHEAD_BYTES, 0);
+    t->cluster->lines.mtu_bytes[m->number] = MTU_BYTES;
+    t->has_broken_line = true;
+}
+
+static void repair_lines(struct trial *t)
+{
+    memset(t->cluster->lines.mtu_bytes, 0, sizeof t->cluster->lines.mtu_bytes);
+    pass_ticks(t, STUCK_TICKS);
+    t->has_broken_line = false;
+    put(t, t->leader, 1);
+    settle(t, VALUES, SETTLE_TICKS, "writing on repaired lines");
+    SIM_CHECK(verdict_of(t->leader).is_ok, "verdict: a warning outlasts its cause");
+}
+
+/* The large entry is on its way to the follower, or from it. */
+static void block_follower(struct trial *t)
+{
+    struct sim_member *m = draw_follower(t);
+    struct verdict v;
+
+    narrow_lines(t, m);
+    put_beyond_mtu(world_chance(m->world, 500) ? m : t->leader);
+    pass_ticks(t, STUCK_TICKS);
+    v = verdict_of(cluster_draw(t->cluster));
+    SIM_CHECK(!v.is_ok && v.failures_tolerated == t->cluster->count / 2 - 1, "verdict: member %u is stuck, and still counts", m->number);
+    repair_lines(t);
+}
+
+/* The others are no quorum, so the leader stays. */
+static void block_needed_leader(struct trial *t)
+{
+    struct cluster *c = t->cluster;
+
+    for (unsigned i = 1; i <= c->count / 2; i++)
+        member_crash(&c->members[(t->leader->number + i) % c->count], MEMBER_KILLED);
+    narrow_lines(t, t->leader);
+    put_beyond_mtu(t->leader);
+    pass_ticks(t, STUCK_TICKS);
+    verdict_check_stuck(t->leader);
+    for (unsigned i = 1; i <= c->count / 2; i++)
+        member_start(&c->members[(t->leader->number + i) % c->count]);
+    repair_lines(t);
+}
+
+/* No other leader could commit either. */
+static void stall_followers(struct trial *t)
+{
+    struct cluster *c = t->cluster;
+
+    lines_stop(c);
+    for (unsigned i = 1; i < c->count; i++)
+        c->members[(t->leader->number + i) % c->count].process.disk_stalled_until_ns = c->world->now_ns + SETTLE_TICKS * c->world->tick_ns;
+    put_beyond_mtu(t->leader);
+    pass_ticks(t, SETTLE_TICKS);
+    repair_lines(t);
+}
+
+static void block_leader(struct trial *t)
+{
+    struct sim_member *old = t->leader;
+
+    narrow_lines(t, old);
+    put_beyond_mtu(old);
+    await_next_leader(t);
+    SIM_CHECK(t->leader != old, "progress: member %u cannot commit, and is elected again", old->number);
+    put(t, t->leader, 1);
+    settle(t, VALUES, SETTLE_TICKS, "writing after a leader has made way");
+}
+
+/* Only the first new leader extends the lease, and the second outage is longer than its rest. */
+static void block_two_leaders(struct trial *t)
+{
+    grant(t, KEPT_LEASE);
+    settle(t, VALUES, SETTLE_TICKS, "a grant");
+    block_leader(t);
+    pass_ticks(t, ELECTION_TICKS);
+    block_leader(t);
+    pass_ticks(t, ELECTION_TICKS / 2);
+    SIM_CHECK(leases_find(node_leases(t->leader->node), KEPT_LEASE), "outage: a lease expires while no leader can commit");
+    repair_lines(t);
+    SIM_CHECK(!leases_find(node_leases(t->leader->node), KEPT_LEASE), "expiry: an abandoned lease outlasts a stuck leader");
+}
+
+/* Nothing is elected or committed before they return. A majority may stay away until the leader has stepped down. */
+static void revert_followers(struct trial *t)
+{
+    struct cluster *c = t->cluster;
+    unsigned count = (unsigned)world_between(c->world, 1, c->count - 1);
+    struct sim_member *victims[WORLD_NODES_MAX];
+    struct commit_mark marks[WORLD_NODES_MAX];
+    struct disk *wals[WORLD_NODES_MAX];
+
+    lines_stop(c);
+    for (unsigned i = 0; i < count; i++) {
+        victims[i] = &c->members[(t->leader->number + 1 + i) % c->count];
+        wals[i] = memory_disk_after_kill(victims[i]->disk);
+        marks[i] = victims[i]->commit_mark;
+    }
+    put(t, t->leader, 1);
+    settle(t, VALUES, SETTLE_TICKS, "writing on a fast network");
+    pass_ticks(t, 1);
+    for (unsigned i = 0; i < count; i++) {
+        member_crash(victims[i], MEMBER_KILLED);
+        member_revert(victims[i], wals[i], marks[i]);
+    }
+    pass_ticks(t, world_between(c->world, 0, 3 * ELECTION_TICKS));
+    for (unsigned i = 0; i < count; i++)
+        member_start(victims[i]);
+    pass_ticks(t, ELECTION_TICKS / 2);
+    for (unsigned i = 0; i < count; i++)
+        SIM_CHECK(victims[i]->is_gone, "reverted: member %u has lost entries, and keeps running", victims[i]->number);
+    SIM_CHECK(!verdict_of(t->leader).is_ok, "verdict: the leader reports OK with %u reverted voters", count);
+}
+
+/* ---- runs ---- */
+
 static bool is_ready(struct run *run, struct sim_member *m)
 {
     return node_members(m->node)->level == LEVEL_NOW && cluster_leader(&run->cluster, 0);
@@ -318,7 +470,24 @@ static void start_cluster(struct run *run, const char *dir)
     progress_await(run, is_ready, "join a new cluster");
 }
 
-void line_trials_run(uint64_t seed, const char *dir)
+static void try_slow_lines(struct trial *t)
+{
+    write_large_values(t);
+    catch_up(t);
+    heal_half_open(t);
+    inherit_lease(t);
+}
+
+static void try_stuck_members(struct trial *t)
+{
+    static void (*const faults[])(struct trial * t) = {block_follower, block_needed_leader, stall_followers, block_two_leaders};
+
+    pass_ticks(t, ELECTION_TICKS);
+    world_pick(t->cluster->world, faults)(t);
+    revert_followers(t);
+}
+
+static void run_trial(uint64_t seed, const char *dir, void (*trial_fn)(struct trial *t))
 {
     struct run *run = mem_zero(sizeof *run);
     struct world *w = &run->world;
@@ -331,11 +500,15 @@ void line_trials_run(uint64_t seed, const char *dir)
     start_cluster(run, dir);
     t.leader = cluster_leader(t.cluster, 0);
     t.term = status_of(t.leader).hard.term;
-    write_large_values(&t);
-    catch_up(&t);
-    heal_half_open(&t);
-    inherit_lease(&t);
+    trial_fn(&t);
     cluster_fini(t.cluster);
     world_fini(w);
     free(run);
+}
+
+void line_trials_run(uint64_t seed, const char *dir)
+{
+    run_trial(seed, dir, try_slow_lines);
+    if (seed % 2)
+        run_trial(seed, dir, try_stuck_members);
 }

@@ -54,16 +54,22 @@ void lines_send(struct cluster *c, unsigned from, unsigned to, enum flow_class c
         l->bulk_bytes += frame.len;
 }
 
-/* Returns how much of the budget it has used. */
-static size_t transmit(struct world *w, unsigned from, unsigned to, struct lane *lane, size_t budget)
+static bool fits_mtu(const struct lines *l, unsigned member, size_t len)
 {
+    return !l->mtu_bytes[member] || len <= l->mtu_bytes[member];
+}
+
+/* Returns how much of the budget it has used. */
+static size_t transmit(struct cluster *c, unsigned from, unsigned to, struct lane *lane, size_t budget)
+{
+    struct world *w = c->world;
     size_t left = budget;
 
     while (buf_len(&lane->frames)) {
         const uint8_t *first = buf_slice(&lane->frames).data;
         struct queued_frame header;
         memcpy(&header, first, sizeof header);
-        if (header.due_ns > w->now_ns)
+        if (header.due_ns > w->now_ns || !fits_mtu(&c->lines, from, header.len) || !fits_mtu(&c->lines, to, header.len))
             break;
         if (header.len - lane->sent_bytes > left) {
             lane->sent_bytes += left;
@@ -96,10 +102,10 @@ static void step_line(struct cluster *c, unsigned from, unsigned to)
     size_t budget = c->lines.step_bytes;
 
     if (works && !c->lines.all[to][from].is_half_open)
-        budget -= transmit(w, from, to, &l->urgent, budget / 2);
+        budget -= transmit(c, from, to, &l->urgent, budget / 2);
     if (works && !l->is_half_open) {
         outflow_on_confirmed(&l->out, l->received_bytes);
-        l->received_bytes += transmit(w, from, to, &l->ordered, budget);
+        l->received_bytes += transmit(c, from, to, &l->ordered, budget);
     }
     inflow_tick(&l->in, l->received_bytes, l->ordered.sent_bytes > 0);
     if (!world_is_awake(w, from))
@@ -148,6 +154,7 @@ void lines_stop(struct cluster *c)
 {
     c->lines.step_bytes = 0;
     c->lines.actor.epoch++;
+    memset(c->lines.mtu_bytes, 0, sizeof c->lines.mtu_bytes);
     for (unsigned from = 0; from < c->count; from++)
         for (unsigned to = 0; to < c->count; to++)
             disconnect(&c->lines.all[from][to]);

@@ -32,6 +32,7 @@ struct lines {
     size_t step_bytes; /* the bandwidth, per tenth of an election timeout; 0: the lines are off */
     int64_t delay_ns;
     struct actor actor;
+    size_t mtu_bytes[WORLD_NODES_MAX];                 /* a larger frame to or from that member blocks its connection; 0: no limit */
     struct line all[WORLD_NODES_MAX][WORLD_NODES_MAX]; /* from, to */
 };
 

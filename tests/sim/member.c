@@ -11,6 +11,7 @@
 #include "raftd/node/internal.h"
 #include "raftd/peer/frame.h"
 #include "tests/sim/greeting.h"
+#include "tests/sim/verdict.h"
 #include "tests/sim/work.h"
 #include "tests/unit/temp_dir.h"
 
@@ -100,8 +101,10 @@ static void tick(struct sim_member *m, void *unused)
     int64_t tick_at_ns = m->node->next_tick_ns, now_ns = member_now(m), next_ns = node_tick(m->node, now_ns);
 
     (void)unused;
-    if (m->node->next_tick_ns != tick_at_ns)
+    if (m->node->next_tick_ns != tick_at_ns) {
         rules_on_tick(m);
+        verdict_on_tick(m);
+    }
     world_after(m->world, (next_ns - now_ns) / m->process.clock_percent * 100 + 100, m->actor, on_tick, m, m->process.tick);
 }
 
@@ -345,12 +348,24 @@ static void damaged_fn(void *arg)
     longjmp(m->on_exit, 1);
 }
 
+static void reverted_fn(void *arg, uint64_t leader)
+{
+    struct sim_member *m = arg;
+
+    SIM_CHECK(m->is_reverted || m->wiped_in, "reverted: member %u stops for leader %llu, and was not reverted", m->number,
+              NUMBER(leader - 1));
+    SIM_COUNT(REVERTED_VOTERS, 1);
+    m->is_gone = m->is_reverted || m->wiped_in;
+    longjmp(m->on_exit, 1);
+}
+
 static void event_fn(void *arg, const struct node_event *e)
 {
     struct sim_member *m = arg;
 
     if (e->kind == NODE_ROLE_CHANGED && e->status->role == RAFT_LEADER)
         world_trace(m->world, "%u leads term %llu", m->number, NUMBER(e->status->hard.term));
+    SIM_COUNT(STUCK_LEADERS, e->kind == NODE_LEADER_STUCK);
     rules_on_event(m, e);
 }
 
@@ -457,6 +472,7 @@ static enum status open_node(struct sim_member *m, struct error *ret_error)
     o.apply_step_fn = apply_step_fn;
     o.admit_commit_fn = admit_commit_fn;
     o.damaged_fn = damaged_fn;
+    o.reverted_fn = reverted_fn;
     o.event_fn = event_fn;
     o.fail_fn = node_fail_fn;
     o.wall_ns_fn = wall_ns_fn;
@@ -597,6 +613,18 @@ void member_wipe(struct sim_member *m)
     m->wiped_in = m->life;
     for (unsigned i = 0; i < m->cluster->count; i++)
         m->cluster->members[i].met_by[m->number] = false;
+    core_rules_on_wiped(&m->cluster->rules.core, m->number);
+}
+
+void member_revert(struct sim_member *m, struct disk *wal, struct commit_mark mark)
+{
+    world_trace(m->world, "%u is reverted", m->number);
+    INVARIANT(m->watch.checkpoint <= mark.index);
+    m->disk->ops->free(m->disk);
+    m->disk = wal;
+    m->commit_mark = mark;
+    m->watch.acknowledged = 0;
+    m->is_reverted = true;
     core_rules_on_wiped(&m->cluster->rules.core, m->number);
 }
 

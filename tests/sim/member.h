@@ -95,6 +95,7 @@ struct sim_member {
     unsigned closed_to;           /* while it is down: the lowest version that may start on its directory */
     bool needs_upgrade;           /* its next start is with the newest program */
     bool is_alone;                /* it starts with --force-new-cluster, until that is durable */
+    bool is_reverted;             /* its disk has returned to an earlier state */
     bool is_gone;                 /* it never starts again */
     bool is_full;                 /* its disk */
     bool had_full_disk;           /* in any life */
@@ -146,6 +147,8 @@ void member_crash(struct sim_member *m, enum member_end how);
 void member_start_within(struct sim_member *m, int64_t limit_ns);
 /* Empties the data directory of a member that is down. It then starts like a founder. */
 void member_wipe(struct sim_member *m);
+/* Gives a member that is down an earlier WAL, which it then owns, and commit mark. It must have written no checkpoint since. */
+void member_revert(struct sim_member *m, struct disk *wal, struct commit_mark mark);
 /* Call it after anything was done to the node. The member may be down afterwards. */
 void member_run(struct sim_member *m);
 /* Calls fn, which calls the node, and then member_run. The node may end its process in either. */

@@ -36,6 +36,9 @@ void sim_fail(const char *format, ...) PRINTF_LIKE(1, 2) __attribute__((noreturn
     X(CHECKPOINTS, "checkpoints")                                                                                                          \
     X(SNAPSHOTS, "installed snapshots")                                                                                                    \
     X(SLOW_SNAPSHOTS, "snapshots on a slow line")                                                                                          \
+    X(STUCK_LEADERS, "leaders that made way for lack of progress")                                                                         \
+    X(STUCK_VERDICTS, "reports of a cluster that could not commit")                                                                        \
+    X(REVERTED_VOTERS, "reverted voters that stopped")                                                                                     \
     X(COMPACTIONS, "compactions")                                                                                                          \
     X(REWRITES, "segment rewrites")                                                                                                        \
     X(CORRUPTIONS, "corruptions")                                                                                                          \

@@ -331,7 +331,7 @@ static bool is_durable(void *arg, unsigned number, raft_index index, raft_term t
 
     if (m->actor->is_up)
         note_stored(m);
-    if (is_forced(m, index) || ((damage_is_open(m) || m->wiped_in) && has_ever_stored(&m->watch, index, term)))
+    if (is_forced(m, index) || ((damage_is_open(m) || m->wiped_in || m->is_reverted) && has_ever_stored(&m->watch, index, term)))
         return true;
     if (!reads_disk && m->actor->is_up)
         return index <= log_of(m)->snapshot_index || (index <= log_of(m)->stored && raft_log_term(log_of(m), index) == term);
@@ -488,7 +488,7 @@ void rules_on_start(struct sim_member *m)
               NUMBER(commit), NUMBER(m->watch.acknowledged));
     m->watch.revision = 0;
     m->watch.checked_index = 0;
-    m->watch.stalled_ticks = 0;
+    m->watch.stalled_ticks = m->watch.stuck_ticks = 0;
     m->watch.is_short = m->watch.measures_retention = false;
     notes_begin(m);
     core_rules_on_start(&m->cluster->rules.core, m->number, m->node->raft);

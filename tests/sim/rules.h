@@ -32,6 +32,8 @@ struct member_watch {
     int64_t time_error_ns;    /* how far the time of its last committed write was behind */
     uint64_t stalled_at;      /* the last durable batch of its WAL at the last tick... */
     unsigned stalled_ticks;   /* ...and for how many ticks before that */
+    raft_index stuck_at;      /* the cluster's commit index at the last tick... */
+    unsigned stuck_ticks;     /* ...and for how many ticks this member has waited for it to rise */
     bool could_yield;         /* at the last tick, it could have left its leadership to the others */
 };
 

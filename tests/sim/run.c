@@ -28,6 +28,10 @@ static void live(struct run *run, int64_t ticks)
 
     if (world_chance(w, 100))
         lines_start(&run->cluster, (size_t)world_between(w, 600, 3000), w->delay_ns);
+    if (run->cluster.lines.step_bytes && world_chance(w, 300)) {
+        unsigned number = cluster_draw(&run->cluster)->number;
+        run->cluster.lines.mtu_bytes[number] = (size_t)world_between(w, 300, 1500);
+    }
     clients_start(run);
     holders_start(run);
     publishers_start(run);

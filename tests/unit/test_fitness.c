@@ -177,6 +177,53 @@ static void if_nobody_else_can_a_named_one_leads_after_a_while(void **state)
     node_cluster_fini(&c);
 }
 
+static unsigned count_running_lease_clocks(void)
+{
+    int64_t before_ns[NODES];
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < NODES; i++)
+        before_ns[i] = node_lease_clock(c.nodes[i].node);
+    node_cluster_steps(&c, 10);
+    for (unsigned i = 0; i < NODES; i++)
+        count += node_lease_clock(c.nodes[i].node) > before_ns[i];
+    return count;
+}
+
+static void the_time_of_the_alarm_does_not_count_against_leases(void **state)
+{
+    (void)state;
+    node_cluster_init(&c, 41);
+    name(0, true);
+    node_cluster_steps(&c, 300);
+    assert_int_equal(count_running_lease_clocks(), 0);
+    name(0, false);
+    node_cluster_steps(&c, 100);
+    assert_int_equal(count_running_lease_clocks(), NODES);
+    node_cluster_fini(&c);
+}
+
+static void a_leader_that_applies_nothing_stops_the_lease_clocks_and_makes_way(void **state)
+{
+    unsigned first, hold;
+
+    (void)state;
+    node_cluster_init(&c, 41);
+    first = node_cluster_elect(&c);
+    node_cluster_converge(&c);
+    hold = node_pause_applying(c.nodes[first].node, 1);
+    (void)node_cluster_write_through(&c, (first + 1) % NODES, "key");
+    for (unsigned i = 0; count_running_lease_clocks(); i++)
+        assert_true(i < 100 && leads(first));
+    for (unsigned i = 0; i < 3000 && leads(first); i++)
+        node_cluster_step(&c);
+    assert_true(node_cluster_elect(&c) != first && node_is_stuck(c.nodes[first].node));
+    node_resume_applying(c.nodes[first].node, hold);
+    node_cluster_converge(&c);
+    assert_false(node_is_stuck(c.nodes[first].node));
+    node_cluster_fini(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -184,6 +231,8 @@ int main(void)
         cmocka_unit_test(if_all_are_named_one_of_them_leads),
         cmocka_unit_test(it_sends_no_snapshot_and_ends_one_under_way),
         cmocka_unit_test(if_nobody_else_can_a_named_one_leads_after_a_while),
+        cmocka_unit_test(the_time_of_the_alarm_does_not_count_against_leases),
+        cmocka_unit_test(a_leader_that_applies_nothing_stops_the_lease_clocks_and_makes_way),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

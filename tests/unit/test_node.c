@@ -415,6 +415,35 @@ static void the_end_of_a_lease_takes_nothing_of_the_floor(void **state)
     close_node();
 }
 
+/* The first renewal after a lease checkpoint has to be logged. */
+static void a_lease_outlasts_a_log_without_space_for_its_renewal(void **state)
+{
+    static const struct slice an_hour = {(const uint8_t *)"\x08\x90\x1c\x10\x07", 5}; /* ttl 3600, id 7 */
+    int64_t s = 0;
+
+    (void)state;
+    level = LEVEL_0_2;
+    open_with_reserve(1);
+    assert_int_equal(propose(COMMAND_LEVEL, slice_of("\x08\x04\x10\x7f", 4)), ST_OK);
+    assert_int_equal(propose(COMMAND_LEASE_GRANT, an_hour), ST_OK);
+    while (s < 1500)
+        tick((s += 10) * NS_PER_S);
+    memory_disk_set_size(disk, 4 << 20);
+    tick((s += 10) * NS_PER_S);
+    while (propose(COMMAND_DELETE_RANGE, key_k) == ST_OK)
+        ;
+    assert_int_equal(node_request_lease(node, LEASE_RENEW, 7, INT64_MAX, on_done, &waiters[1], NULL), ST_OK);
+    node_run(node);
+    assert_int_equal(waiters[1].status, ST_NO_SPACE);
+    while (s < 5000)
+        tick((s += 10) * NS_PER_S);
+    memory_disk_set_size(disk, UINT64_MAX);
+    while (leases_count(node_leases(node)) && s < 9000)
+        tick((s += 10) * NS_PER_S);
+    assert_in_range(s, 7000, 7200);
+    close_node();
+}
+
 static void a_seal_without_space_is_kept_and_written_again(void **state)
 {
     struct error error = {.text = "no space"};
@@ -678,6 +707,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_short_disk_refuses_what_grows_and_nothing_else, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_floor_of_the_log_is_left_to_the_cluster, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_end_of_a_lease_takes_nothing_of_the_floor, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_lease_outlasts_a_log_without_space_for_its_renewal, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_seal_without_space_is_kept_and_written_again, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_seal_without_space_refuses_nobody_before_history_went, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_came_during_a_seal_begins_the_next, set_up, tear_down),

@@ -48,6 +48,38 @@ static void one_that_lost_its_log_catches_up_and_counts_again(void **state)
     cluster_fini(&c);
 }
 
+static void a_reverted_voter_gets_proof_and_no_flood_of_probes(void **state)
+{
+    struct raft_message reminder;
+    struct raft_progress progress;
+    unsigned leader, lost, other;
+
+    (void)state;
+    cluster_init(&c, 3, 7);
+    cluster_elect(&c);
+    leader = (unsigned)cluster_leader(&c);
+    lost = (leader + 1) % 3;
+    other = (leader + 2) % 3;
+    propose_some(10);
+    cluster_lose_log(&c, lost);
+    c.nodes[lost].hard.term = c.nodes[lost].lost_term;
+    c.nodes[lost].lost_term = 0;
+    cluster_restart(&c, lost);
+    raft_unreachable(c.nodes[leader].raft, lost + 1);
+    propose_some(1); /* it returns when no message is left */
+    cluster_tick_all(&c, 60);
+    assert_int_equal(raft_get_progress(c.nodes[leader].raft, lost + 1, &progress), ST_OK);
+    assert_true(progress.is_stuck);
+    assert_false(raft_get_reminder(c.nodes[leader].raft, other + 1, &reminder));
+    assert_true(raft_get_reminder(c.nodes[leader].raft, lost + 1, &reminder));
+    assert_true(raft_proves_loss(c.nodes[lost].raft, &reminder));
+    assert_false(raft_proves_loss(c.nodes[other].raft, &reminder));
+    cluster_lose_log(&c, other); /* a repair, after which the message may still arrive */
+    cluster_restart(&c, other);
+    assert_false(raft_proves_loss(c.nodes[other].raft, &reminder));
+    cluster_fini(&c);
+}
+
 /* Makes node 3 a learner of three voters, and lets it lose its log. */
 static void lose_learners_log(void)
 {
@@ -317,6 +349,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(one_that_lost_its_log_catches_up_and_counts_again),
+        cmocka_unit_test(a_reverted_voter_gets_proof_and_no_flood_of_probes),
         cmocka_unit_test(a_replica_that_lost_its_log_catches_up_in_the_same_term),
         cmocka_unit_test(a_campaign_for_a_learner_does_not_depose_another_leader),
         cmocka_unit_test(a_learner_that_lost_its_log_leaves_no_tick_without_a_leader),

@@ -32,6 +32,7 @@ void api_status(struct api *a, struct grpc_call *call, struct slice message)
     Etcdserverpb__ResponseHeader header;
     char version[] = ETCD_API_VERSION, cluster_version[API_VERSION_BYTES], no_leader[] = "etcdserver: no leader";
     char texts[ALARMS_MAX][64], refusals[128], misuses[128], complaint[300], *errors[4 + ALARMS_MAX];
+    char stuck[] = "no quorum"; /* a mount shows this text in .status/health */
     struct alarm alarms[ALARMS_MAX];
     unsigned alarm_count = node_alarms(a->node, 0, alarms);
     struct raft_status raft;
@@ -73,6 +74,8 @@ void api_status(struct api *a, struct grpc_call *call, struct slice message)
     response.errors = errors;
     if (!raft.leader)
         errors[response.n_errors++] = no_leader;
+    else if (node_is_commit_stuck(a->node))
+        errors[response.n_errors++] = stuck;
     if (api_describe_rejections(a, refusals, sizeof refusals))
         errors[response.n_errors++] = refusals;
     if (api_describe_misuses(a, misuses, sizeof misuses))

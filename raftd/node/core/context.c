@@ -2,6 +2,7 @@
 /* Accessors of the node, its calls to the owner, and jobs for the storage thread. */
 #include "common/clock.h"
 #include "common/planted.h"
+#include "raftd/node/core/advance.h"
 #include "raftd/node/internal.h"
 #include "raftd/state/auth/index_growth.h"
 #include "raftd/state/commands/command_table.h"
@@ -228,18 +229,9 @@ int64_t node_lease_clock(const struct node *n)
     return lease_clock_read(&n->lease_clock, at.now_ns - n->lease_clock.updated.now_ns > n->lease_clock.gap_ns ? sample_clocks(n) : at);
 }
 
-/* A leader serves no keep-alive before it has applied the first entry of its term, and that entry may wait behind bulk data. */
-static bool can_renew_leases(const struct node *n)
-{
-    struct raft_status st;
-
-    raft_get_status(n->raft, &st);
-    return raft_has_contact(n->raft, LEASE_CLOCK_GAP_TICKS) && st.hard.term == n->state.leases.term;
-}
-
 void node_update_lease_clock(struct node *n)
 {
-    lease_clock_update(&n->lease_clock, sample_clocks(n), can_renew_leases(n) || PLANTED(lease_counts_outage));
+    lease_clock_update(&n->lease_clock, sample_clocks(n), advance_can_renew_leases(n) || PLANTED(lease_counts_outage));
 }
 
 enum status node_decode_state(struct node *n, struct slice metadata)

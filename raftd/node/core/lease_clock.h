@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The clock by which leases expire on one member. It counts only the time in which a client could have renewed a lease: it stands while
- * the member has no contact with a quorum, and it skips the time in which the process did not run. It never runs faster than the
+ * the leader cannot serve keep-alives, and it skips the time in which the process did not run. It never runs faster than the
  * monotonic clock, so no lease expires early. This module reads no clock.
  */
 #ifndef RAFTD_NODE_CORE_LEASE_CLOCK_H

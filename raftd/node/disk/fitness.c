@@ -12,6 +12,7 @@
  * to lead, a named one campaigns, and has the lead until one of them is. Who lacks more than the log has waits even then: nothing is
  * better than what is wrong.
  */
+#include "raftd/node/core/advance.h"
 #include "raftd/node/core/apply_control.h"
 #include "raftd/node/core/requests.h"
 #include "raftd/node/disk/disk.h"
@@ -21,7 +22,7 @@
 
 static bool should_lead(const struct node *n)
 {
-    return members_may_lead(&n->state.members, n->options.member_id) && !n->applying->awaits_record;
+    return members_may_lead(&n->state.members, n->options.member_id) && !n->applying->awaits_record && !advance_prefers_other_leader(n);
 }
 
 static bool may_lead(const struct node *n)

@@ -9,6 +9,7 @@
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/state.pb-c.h"
+#include "raftd/node/core/advance.h"
 #include "raftd/node/core/requests.h"
 #include "raftd/node/disk/disk.h"
 #include "raftd/node/internal.h"
@@ -205,7 +206,14 @@ static bool log_renewals(struct lease_batch *q)
            request_new_write(q->node, NULL, COMMAND_LEASE_KEEP_ALIVE, buf_slice(&payload), INT64_MAX, on_logged, q);
     buf_fini(&payload);
     free(message.leases);
+    q->node->advance->rejects_renewals = !fits;
     return fits;
+}
+
+void renewals_on_tick(struct node *n)
+{
+    if (n->advance->rejects_renewals && (!n->disk->space.is_short || space_log_has_room(n, ROWS_MAX * ROW_BYTES)))
+        n->advance->rejects_renewals = false;
 }
 
 static void reject_all(struct lease_batch *q, struct buf *responses)

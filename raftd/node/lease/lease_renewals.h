@@ -21,5 +21,7 @@ void renewals_send(struct node *n);
 void renewals_on_message(struct node *n, const struct raft_message *m);
 /* Queues the unanswered requests again, for example after a leader change. */
 void renewals_retry(struct node *n);
+/* Lets the lease clock run again when the log has space for renewals. */
+void renewals_on_tick(struct node *n);
 
 #endif

@@ -311,7 +311,9 @@ static void sender_on_answer(struct node *n, struct snapshot_sender *s, const st
             return; /* old news */
         s->answered = m->sequence;
         s->stalled_ticks = 0;
-        if (!s->begun)
+        if (s->begun)
+            raft_snapshot_progress(n->raft, s->to, true);
+        else
             sender_begin(n, s, m->revision);
         n->options.work_fn(n->options.arg);
         break;
@@ -419,6 +421,8 @@ static void sender_on_stall(struct node *n, struct snapshot_sender *s, bool is_r
         show_life(n, s);
         return;
     }
+    if (is_delivered && !s->ended)
+        raft_snapshot_progress(n->raft, s->to, false);
     s->stalled_ticks = 0;
     for (uint64_t number = s->answered; number < s->next; number++)
         send_chunk(n, s, number);

@@ -257,11 +257,15 @@ static void a_rejected_expiry_is_soon_proposed_again(void **state)
     unsigned leader;
     struct raft *core;
     raft_index last;
+    int64_t end_ns;
 
     (void)state;
     begin(2);
     leader = node_cluster_elect(&c);
     lease_a_key(leader, 1);
+    end_ns = lease_end(node_leases(c.nodes[leader].node), leases_find(node_leases(c.nodes[leader].node), 1));
+    while (node_lease_clock(c.nodes[leader].node) < end_ns - c.nodes[leader].node->options.tick_ns)
+        node_cluster_step(&c); /* a longer wait for a commit would stop the lease clock */
     core = c.nodes[leader].node->raft;
     core->options.uncommitted_bytes_max = 1;
     last = raft_log_last(&core->log) + 1;

@@ -130,6 +130,25 @@ static void a_voter_that_cannot_help_does_not_count(void **state)
     assert_string_equal(verdict(), "warning 0 member_unstarted");
 }
 
+static void only_voters_that_advance_count(void **state)
+{
+    (void)state;
+    begin(3, 0);
+    let_leader_reach(2, COMMIT - 1);
+    nodes[1]->summary->followers[0]->is_stuck = true;
+    assert_string_equal(verdict(), "warning 0 member_lagging");
+    begin(3, 1);
+    nodes[4]->summary->is_stuck = true;
+    assert_string_equal(verdict(), "warning 1 member_lagging");
+    begin(3, 0);
+    nodes[2]->summary->is_stuck = nodes[2]->summary->is_disk_stalled = true;
+    assert_string_equal(verdict(), "warning 0 disk_stalled");
+    begin(3, 0);
+    nodes[1]->summary->is_commit_stuck = true;
+    assert_string_equal(verdict(), "critical 0 no_quorum");
+    assert_non_null(strstr(screen(false), "CRITICAL: 3 of 3 voters up, no quorum\n"));
+}
+
 static void the_leader_vouches_for_members_that_the_reporter_cannot_ask(void **state)
 {
     (void)state;
@@ -305,6 +324,7 @@ int main(void)
         cmocka_unit_test(each_lost_voter_lowers_the_tolerance),
         cmocka_unit_test(a_dead_or_deposed_leader_is_no_leader),
         cmocka_unit_test(a_voter_that_cannot_help_does_not_count),
+        cmocka_unit_test(only_voters_that_advance_count),
         cmocka_unit_test(the_leader_vouches_for_members_that_the_reporter_cannot_ask),
         cmocka_unit_test(space_is_low_relative_to_a_small_quota),
         cmocka_unit_test(only_a_full_voter_can_be_spared_beside_it),
