@@ -22,6 +22,7 @@ BACK_UP = "raftctl init\nraftctl put /app/limit 10\nraftctl snapshot save backup
 PRIVATE_STORE = "mkdir mnt\nraftfs mnt\nmkdir mnt/app\nprintf 10 >mnt/app/limit\numount mnt\nraftctl embedded stop"
 ON_B = "ssh b raftctl init\nssh b raftctl put /app/limit 10\nssh b raftctl invite a"
 WITHOUT_RIGHTS = "raftctl put /open yes --cert /etc/raftd/member.pem --key /etc/raftd/member.key"
+IS_LISTENING = "ss -Hltn sport 2379 | grep ."
 ENABLED = "ls /etc/systemd/system/*.wants"
 # name: (what precedes the command on the machine a, the command, about how many steps it has)
 COMMANDS = {
@@ -75,7 +76,7 @@ class Site:
     def assert_closed(self):
         """Waits until raftd has started or failed. A certificate without a user must then have no access."""
         succeeds(self.a, "systemctl start raftd")
-        assert not succeeds(self.a, f"{WITHOUT_RIGHTS} --command-timeout 1s")
+        assert not succeeds(self.a, f"{IS_LISTENING} && {WITHOUT_RIGHTS}")
         self.a.run(STOP_AGENTS)
 
 
@@ -145,7 +146,7 @@ def test_imported_data_without_users_is_not_served_before_init_has_finished(mach
     (a := machines["a"]).run(f"{COMMANDS['import'][0]}\necho ETCD_HEARTBEAT_INTERVAL=never >/etc/default/raftd")
     assert "copied the data" in refusal(a, "raftctl init --from /var/lib/raftfs")
     a.run("rm /etc/default/raftd\nsystemctl start raftd")
-    assert not succeeds(a, f"{WITHOUT_RIGHTS} --command-timeout 1s")
+    assert not succeeds(a, IS_LISTENING), a.run(f"{WITHOUT_RIGHTS} || true")
     assert "denied" in refusal(a, f"raftctl init\n{WITHOUT_RIGHTS}") and stored(a, "/app/limit") == "10"
 
 
