@@ -8,6 +8,11 @@
 
 /* ---- progress ---- */
 
+struct raft_link raft_get_link(const struct raft *r, raft_id id)
+{
+    return r->options.link_fn && id != r->options.id ? r->options.link_fn(r->options.link_arg, id) : (struct raft_link){0};
+}
+
 /* A snapshot may wait for its turn, pause for writes, or take long to install. So it advances unless the owner reports otherwise. */
 static bool is_coming_nearer(const struct raft *r, unsigned slot)
 {

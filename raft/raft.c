@@ -470,11 +470,6 @@ bool raft_has_contact(const struct raft *r, unsigned ticks)
     return raft_conf_has_quorum(&r->conf, &r->members, is_recent);
 }
 
-struct raft_link raft_get_link(const struct raft *r, raft_id id)
-{
-    return r->options.link_fn && id != r->options.id ? r->options.link_fn(r->options.link_arg, id) : (struct raft_link){0};
-}
-
 bool raft_awaits_link(const struct raft *r)
 {
     struct raft_link link;
