@@ -74,15 +74,23 @@ static bool has_expired_chain(SSL_SESSION *session)
     return clock_wall_ns() / NS_PER_S > end_s;
 }
 
+/* Only a full handshake sends the alert from which a machine learns that it was removed. */
+static bool has_denied_key(const SSL *ssl, SSL_SESSION *session)
+{
+    const struct tls_context *c = SSL_CTX_get_app_data(SSL_get_SSL_CTX(ssl));
+    const X509 *leaf = SSL_SESSION_get0_peer(session);
+
+    return leaf && tls_deny_list_has(c->options.deny_list, leaf);
+}
+
 /* Ignoring a ticket leads to a full handshake, in which the client can present a renewed certificate. May run on any thread. */
 static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name, size_t key_name_len,
                                       SSL_TICKET_STATUS status, void *arg)
 {
-    (void)ssl;
     (void)key_name;
     (void)key_name_len;
     (void)arg;
-    if ((status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) || has_expired_chain(session))
+    if ((status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) || has_expired_chain(session) || has_denied_key(ssl, session))
         return SSL_TICKET_RETURN_IGNORE_RENEW;
     return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
 }

@@ -207,7 +207,7 @@ def test_a_denied_key_loses_its_connections_and_stays_out(member, ca):
         kv.get(old, b"k")
         for suffix in b"not an ID", b"0" * 16, b"f" * 16, key_id("web"):
             kv.put(root, DENIED + suffix, b"web")
-        assert failure(lambda: kv.get(old, b"k")) and refusal(member, resuming) and resuming.session
+        assert failure(lambda: kv.get(old, b"k")) and "revoked" in refusal(member, resuming) and resuming.session
     for _ in range(2):
         assert "revoked" in refusal(member, lost)
         assert "revoked" in refusal(member, ca.client("web", RENEWAL, **EXPIRED), REQUEST, b"")
