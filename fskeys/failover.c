@@ -21,6 +21,7 @@
 #define SPACE_SEARCH_NS_MAX (5 * NS_PER_S)  /* the quota may be exceeded on all members for days */
 #define RETURN_INTERVAL_NS (5 * NS_PER_S)   /* between two attempts to return */
 #define RETURN_PAUSE_NS (30 * NS_PER_S)     /* after a return to a member that passes the check, but fails the owner */
+#define SITE_ROUND_TRIP_NS (5 * NS_PER_MS)  /* a member that is further away is at another site */
 #define CANDIDATES_MAX 4u
 
 struct checked_member {
@@ -229,6 +230,8 @@ static bool is_late(const struct failover *f, int64_t now_ns)
 
     if (!awaits_transfer(f))
         return waited_ns >= LATE_NS;
+    if (grpc_channel_round_trip_ns(f->options.channel) > SITE_ROUND_TRIP_NS) /* staying would not relieve its link */
+        return waited_ns >= LATE_TRANSFER_NS;
     return limit_ns && waited_ns >= limit_ns && waited_ns >= LATE_TRANSFER_NS;
 }
 

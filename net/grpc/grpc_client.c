@@ -65,7 +65,9 @@ static void on_conn_closed(void *arg, const char *why)
 
     snprintf(text, sizeof text, "%s%s",
              is_foreign ? "no gRPC handshake (is it a TLS port, which needs https://, or a peer port?): " : "", why);
-    c->connected = c->leaving = c->is_learner = c->is_overdue = false;
+    if (!was || c->is_learner || c->is_overdue || c->is_abandoned)
+        dialer_postpone(c->dialer);
+    c->connected = c->leaving = c->is_learner = c->is_abandoned = c->is_overdue = false;
     nghttp2_session_del(c->session);
     c->session = NULL;
     loop_timer_cancel(c->options.loop, &c->silence);
@@ -250,6 +252,7 @@ static void on_silence(void *arg)
         c->is_overdue = true;
         loop_timer_set(c->options.loop, &c->silence, now + c->options.patience_ns);
     } else {
+        c->is_abandoned = true;
         conn_close_later(&c->conn, SILENT_TEXT);
     }
 }
@@ -435,6 +438,7 @@ void grpc_channel_set_endpoints(struct grpc_channel *c, const struct url *endpoi
 void grpc_channel_reconnect(struct grpc_channel *c)
 {
     c->leaving |= c->connected;
+    c->is_abandoned |= c->connected;
     channel_maybe_leave(c);
 }
 
@@ -488,6 +492,11 @@ bool grpc_channel_is_refused(const struct grpc_channel *c)
 bool grpc_channel_is_resolving(const struct grpc_channel *c)
 {
     return !c->connected && dialer_is_resolving(c->dialer);
+}
+
+int64_t grpc_channel_round_trip_ns(const struct grpc_channel *c)
+{
+    return socket_round_trip_ns(c->conn.fd);
 }
 
 int64_t grpc_channel_heard_ns(const struct grpc_channel *c)

@@ -79,6 +79,7 @@ struct grpc_channel {
     bool connected;              /* the server has said its SETTINGS */
     bool leaving;                /* the server has said GOAWAY, or is a learner: no new requests here */
     bool is_learner;             /* the reason for leaving */
+    bool is_abandoned;           /* the server is silent, or the owner wants another one */
     nghttp2_session *session;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;

@@ -12,6 +12,7 @@
 
 #define BACKOFF_MIN_NS (20 * NS_PER_MS)
 #define RESOLVE_INTERVAL_NS NS_PER_S /* before a name is resolved again */
+#define POSTPONE_NS NS_PER_S         /* longer than a round trip by satellite */
 #define ATTEMPTS_PER_ENDPOINT ((unsigned)(DIALER_ATTEMPT_NS / DIALER_INTERVAL_NS))
 
 /* An endpoint. */
@@ -25,6 +26,7 @@ struct target {
     unsigned next; /* index of the address to try next */
     struct error failure;
     enum dial_failure failure_kind;
+    int64_t postponed_ns; /* 0: never */
 };
 
 /* A connect(2) in progress. */
@@ -46,6 +48,7 @@ struct dialer {
     unsigned attempt_count, newest;
     struct loop_timer timer; /* starts the next attempt */
     int64_t head_start_ns;   /* until then, only the first target is tried */
+    int64_t postponed_ns;    /* the latest of the targets */
     struct target *found;    /* NULL: still dialing */
     void (*found_fn)(void *arg, int fd, unsigned endpoint);
     void *arg;
@@ -189,6 +192,17 @@ static void resolve(struct dialer *d, struct target *t)
     resolver_find(d->resolver, &t->wait, t->url);
 }
 
+/* Returns whether an attempt is in progress at a target that was postponed before t, or never. */
+static bool must_yield(const struct dialer *d, const struct target *t)
+{
+    if (loop_now_ns(d->loop) - d->postponed_ns >= POSTPONE_NS)
+        return false;
+    for (unsigned i = 0; i < d->attempt_count; i++)
+        if (d->attempts[i].fd >= 0 && d->attempts[i].target->postponed_ns < t->postponed_ns)
+            return true;
+    return false;
+}
+
 /* Starts the next attempt, even if earlier ones are still in progress. */
 static void on_timer(void *arg)
 {
@@ -201,7 +215,7 @@ static void on_timer(void *arg)
     if (!t->next)
         resolve(d, t);
     loop_timer_set(d->loop, &d->timer, loop_now_ns(d->loop) + DIALER_INTERVAL_NS / d->count);
-    if (t->addresses.count) {
+    if (t->addresses.count && !must_yield(d, t)) {
         attempt_start(d, t);
         return;
     }
@@ -258,6 +272,11 @@ void dialer_free(struct dialer *d)
 void dialer_prefer_first(struct dialer *d)
 {
     d->head_start_ns = loop_now_ns(d->loop) + DIALER_ATTEMPT_NS;
+}
+
+void dialer_postpone(struct dialer *d)
+{
+    d->postponed_ns = d->found->postponed_ns = loop_now_ns(d->loop);
 }
 
 void dialer_reset_backoff(struct dialer *d)

@@ -46,6 +46,8 @@ struct dialer *dialer_new(struct loop *l, const struct url *endpoints, unsigned 
 void dialer_free(struct dialer *d); /* accepts NULL */
 /* Makes a new dialer try only its first endpoint, until that refuses or DIALER_ATTEMPT_NS have passed. Otherwise a nearer one may win. */
 void dialer_prefer_first(struct dialer *d);
+/* Call it before dialer_redial if the endpoint accepts connections but does not serve. More distant ones then get a second to accept. */
+void dialer_postpone(struct dialer *d);
 /* Resets the backoff. Call it once the connection has proved usable. */
 void dialer_reset_backoff(struct dialer *d);
 /* Records why the connection failed or was lost, and resumes dialing with the next endpoint. */

@@ -4,8 +4,8 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <linux/tcp.h> /* glibc's tcp_info lacks tcpi_min_rtt */
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -293,6 +293,15 @@ bool socket_is_unacknowledged(int fd)
 
     return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) == 0 &&
            (info.tcpi_retransmits || info.tcpi_probes > UNANSWERED_PROBES_MAX);
+}
+
+int64_t socket_round_trip_ns(int fd)
+{
+    struct tcp_info info = {0};
+
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &(socklen_t){sizeof info}) < 0 || info.tcpi_min_rtt == UINT32_MAX)
+        return 0;
+    return (int64_t)info.tcpi_min_rtt * 1000;
 }
 
 bool socket_is_local(int fd)

@@ -31,6 +31,8 @@ int socket_connect_result(int fd); /* 0 or an errno */
 bool socket_is_local(int fd);
 /* Returns whether the kernel is repeating what the other machine has not acknowledged. A machine acknowledges even for a busy process. */
 bool socket_is_unacknowledged(int fd);
+/* Returns the shortest round trip that the kernel has measured in the last minutes, or 0 if it has none, as for a Unix socket. */
+int64_t socket_round_trip_ns(int fd);
 
 /* Who is at the other end. */
 void socket_get_principal(int fd, struct principal *ret_principal);

@@ -220,6 +220,34 @@ def test_slow_links_between_the_members(raftd, raftfs, net, tmp_path, role):
 
 
 @pytest.mark.full
+def test_distant_clients_and_those_with_limits_do_not_wait_for_a_backlog(raftd, raftfs, net, tmp_path):
+    cluster, file_count = servers.Cluster(raftd, 3, tmp_path, hosts=net.hosts), 30  # 6 minutes
+    urls = {node: f"http://{node.host.address}:{node.client_port}" for node in cluster}
+    for node, url in urls.items():
+        node.flags += ["--listen-client-urls", f"{node.client_url},{url}"]
+    with cluster, contextlib.ExitStack() as stack:
+        servers.wait_version_raised(cluster)
+        slow, fast = cluster.followers()
+        slow.host.delay(10)
+        put(slow, b"f", b"old")
+        second = tmp_path / "second.sock"  # appears when all mounts are on the slow member
+
+        def mount(url, *options):
+            return stack.enter_context(mounts.Mount(raftfs, f"{url},unix://{second}", ["prefix=/app/", *options], host=fast.host))
+
+        leaving = mount(urls[slow]), mount(slow.client_url, "timeout=40"), mount(slow.client_url, "max_staleness=40")
+        second.symlink_to(fast.socket_path)
+        slow.host.limit(1)
+        for n in range(file_count):
+            fast.call(kv.PUT, kv.put_message(b"/other/%d" % n, LARGE), servers.PATIENCE_SECONDS)
+        put(fast, b"f", b"new")
+        assert raftctl.run(f"{slow.client_url},{fast.client_url}", "get", "/app/f", "--command-timeout=60s") == "new"
+        for one in leaving:
+            wait_until(one.log_tail, lambda one=one: read(one.at("f")) == b"new")
+        assert slow.host.traffic()[0] < file_count * len(LARGE)
+
+
+@pytest.mark.full
 def test_a_timeout_that_the_user_has_set_is_a_deadline(site, raftfs):
     put(site.node, b"large", LARGE)
     done = site.raftctl("get", "/app/large", "--command-timeout=5s")

@@ -5,6 +5,7 @@ import contextlib
 import errno
 import fcntl
 import shutil
+import subprocess
 
 import certificates
 import disks
@@ -56,8 +57,9 @@ def test_clients_leave_a_member_that_is_cut_off(cluster, mount_on, prefix):
     assert "mount.member_left" in idle.log()
 
 
-@pytest.mark.full
-def test_a_mount_moves_from_a_near_member_to_a_distant_one(raftd, raftfs, tmp_path):
+@pytest.fixture
+def near_and_far(raftd, tmp_path):
+    """A member without a leader, and the endpoints for its host: that member, then one that has /app/f and is 200 ms away."""
     if reason := network.why_not():
         pytest.skip(reason)
     with network.Network(2) as net:
@@ -71,9 +73,20 @@ def test_a_mount_moves_from_a_near_member_to_a_distant_one(raftd, raftfs, tmp_pa
         with member, contextlib.closing(lonely):
             lonely.start(wait=False)
             wait_until(lonely.log_tail, lonely.can_connect)
-            put(member, "/f", b"value")
-            with mounts.Mount(raftfs, f"{lonely.client_url},{url}", ["wait=100"], host=near) as mount:
-                assert read(mount.linearizable("f")) == b"value"
+            put(member, "/app/f", b"value")
+            yield lonely, f"{lonely.client_url},{url}"
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("fault", ["leaderless", "frozen"])
+def test_clients_move_from_a_near_member_to_a_distant_one(raftfs, near_and_far, fault):
+    near, source = near_and_far
+    if fault == "frozen":
+        near.pause()
+    with mounts.Mount(raftfs, source, ["wait=100"], host=near.host) as mount:
+        assert read(mount.linearizable("app/f")) == b"value"
+    command = ["env", "ETCDCTL_DIAL_TIMEOUT=5s", *raftctl.command(source, "get", "/app/f")]
+    assert subprocess.check_output(command, preexec_fn=near.host.enter) == b"value"
 
 
 def test_a_sync_leaves_a_current_member_that_rejects_its_watch(raftd_cluster, prefix, tmp_path):
