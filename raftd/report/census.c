@@ -11,6 +11,7 @@
 #define BATCH_WORK 32768u
 #define RECORD_WORK 32u
 #define DIRECTORY_WORK 512u
+#define COMPARISON_WORK_MAX (1u << 26) /* of a pass, a few seconds: a short report can name a large file */
 #define BATCH_GAP_NS NS_PER_MS
 #define ARENA_BYTES 4096u
 #define STILL_READING "this member is still reading their latest reports"
@@ -31,7 +32,7 @@ struct result {
     mvcc_rev rev; /* at the start of the pass; 0: there has been none */
     int64_t end_ns;
     const char *gap; /* why some hosts were not examined, or NULL */
-    bool has_failed; /* a read has failed, so the pass is repeated even if the store is unchanged */
+    bool has_failed; /* a read has failed or a comparison was put off, so the pass is repeated even if the store is unchanged */
 };
 
 /* A version of the whole directory that missing hosts have. */
@@ -51,7 +52,8 @@ struct census {
     struct loop_timer timer;
     struct result last, next;
     int64_t work_ns, paused_until_ns;
-    unsigned work_left; /* in this batch */
+    unsigned work_left;       /* in this batch */
+    uint64_t comparison_work; /* in this pass */
 
     /* the current directory */
     enum step step;
@@ -66,6 +68,7 @@ struct census {
     struct arena tally_arena, report_arena;
     struct compared_version versions[CENSUS_VERSIONS_MAX];
     unsigned version_count;
+    bool has_whole_budget; /* no earlier directory of this pass has compared files */
 
     /* the current host; its texts are in report_arena */
     struct slice name;
@@ -255,6 +258,7 @@ static void begin_reading(struct census *c)
     c->is_reusable = true;
     c->read_count = 0;
     c->version_count = 0;
+    c->has_whole_budget = !c->comparison_work;
     if (unchanged) {
         keep_verdict(c, *unchanged);
         return;
@@ -275,13 +279,18 @@ static void begin_reading(struct census *c)
 static void add_missing_host(struct census *c)
 {
     const struct report *r = &c->report;
+    bool is_exhausted = c->comparison_work > COMPARISON_WORK_MAX;
 
     for (const struct compared_version *v = c->versions; !r->file.len && v < c->versions + c->version_count; v++)
         if (v->rev == r->rev && v->key_count == r->key_count) {
             host_tally_add(&c->tally, c->name, r, false, v->is_same);
             return;
         }
-    if (r->file.len ? slice_ends_with_slash(r->file) : c->version_count == CENSUS_VERSIONS_MAX) {
+    if (is_exhausted && !c->has_whole_budget) { /* the next pass reuses the earlier verdicts, and so gets further */
+        c->is_reusable = false;
+        c->next.has_failed = true;
+    }
+    if (is_exhausted || (r->file.len ? slice_ends_with_slash(r->file) : c->version_count == CENSUS_VERSIONS_MAX)) {
         host_tally_add(&c->tally, c->name, r, false, false);
         return;
     }
@@ -291,9 +300,11 @@ static void add_missing_host(struct census *c)
 
 static void compare_files(struct census *c)
 {
+    uint64_t work = comparison_step(&c->comparison, node_store(c->node));
     bool is_same;
 
-    spend(c, comparison_step(&c->comparison, node_store(c->node)));
+    spend(c, work);
+    c->comparison_work += work;
     if (c->comparison.result == COMPARISON_RUNNING)
         return;
     is_same = c->comparison.result == COMPARISON_SAME;
@@ -409,6 +420,7 @@ void census_request(struct census *c)
     }
     c->next.rev = rev;
     c->work_ns = 0;
+    c->comparison_work = 0;
     begin_step(c, STEP_FIND, slice_of_text(ALL_REPORTS));
     run_batch(c);
 }

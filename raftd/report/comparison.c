@@ -139,10 +139,12 @@ static void end_walk(struct comparison *c)
 static bool take_key(const struct mvcc_kv *kv, void *arg)
 {
     struct comparison *c = arg;
+    bool is_counted = is_whole(c) || c->walk % RANGE_COUNT == RANGE_FILES; /* attributes can outlive their file */
 
     buf_append_slice(&c->key, kv->key);
     c->mod_rev = kv->mod_rev;
-    c->unfound_count -= is_old_walk(c) && kv->create_rev <= c->seen_rev;
+    if (is_counted && is_old_walk(c) && kv->create_rev <= c->seen_rev && c->unfound_count > 0)
+        c->unfound_count--;
     return true;
 }
 

@@ -4,6 +4,7 @@
 import itertools
 import json
 
+import bulk
 import kv
 import pytest
 import raftctl
@@ -79,3 +80,29 @@ def test_a_compaction_hides_no_change(node, outdated, kind):
     put(node, b"/app/.limit.swp", b"open")
     compact(node)
     assert outdated() == hosts
+
+
+def missing_report(directory, host, revision):
+    return f"rollout:{directory}//{host}".encode(), json.dumps({"revision": revision, "seen": revision, "keys": 1, "file": "a"}).encode()
+
+
+def outdated_paths(node):
+    problems = json.loads(attempt(node, "status", "--json").stdout)["problems"]
+    return [problem["path"] for problem in problems if problem["code"] == "hosts_outdated"]
+
+
+def test_leftover_attributes_hide_no_deletion(node):
+    raftctl.run(node, "put", "/app/a", "1", "--mode=0600")
+    seen = put(node, b"/app/b", b"")
+    kv.delete(node, b"/app/a")
+    compact(node)
+    put(node, *missing_report("/app", "host", seen))
+    wait_until("the host is outdated", lambda: outdated_paths(node) == ["/app"])
+
+
+@pytest.mark.full
+def test_a_pass_compares_a_limited_amount_and_the_next_one_goes_on(node):
+    for directory, count in ("/many", 2000), ("/one", 1):
+        seen, _ = (put(node, f"{directory}/a".encode(), bytes(1_400_000)) for _ in range(2))
+        bulk.load(node, (missing_report(directory, i, seen) for i in range(count)))
+    wait_until("only the hosts beyond the limit are outdated", lambda: outdated_paths(node) == ["/many"])
