@@ -362,6 +362,8 @@ static enum status undo(struct undoer *u, struct error *ret_error)
     bool is_running = false;
     enum status st = records_read(&u->records, u->client, u->prefix, 0, ret_error);
 
+    if (st == ST_OK && !u->conf->is_edits)
+        st = records_recover_acceptance(&u->records, u->client, ret_error);
     u->live = records_live_change(&u->records);
     if (u->records.is_denied)
         return client_explain_denial(u->client, ADVICE_READ_WRITE, u->prefix, ret_error);

@@ -150,6 +150,22 @@ enum status records_read(struct records *rs, struct client *c, struct slice pref
     return rs->is_denied ? ST_OK : st;
 }
 
+enum status records_recover_acceptance(struct records *rs, struct client *c, struct error *ret_error)
+{
+    struct record *live = records_find_rev(rs, rs->live_rev);
+    const struct record *original;
+    struct records then;
+    enum status st;
+
+    if (!live || live->accepts_edits || rs->key_rev <= live->rev)
+        return ST_OK;
+    st = records_read(&then, c, rs->prefix, live->rev, ret_error);
+    original = records_find_rev(&then, live->rev);
+    live->accepts_edits = original && original->accepts_edits;
+    records_fini(&then);
+    return st == ST_COMPACTED ? ST_OK : st;
+}
+
 /* ---- later publications ---- */
 
 void records_require_unchanged(struct slice prefix, int64_t rev, struct changes *ch)
@@ -168,8 +184,11 @@ static enum status check_successor(const struct successor_query *q, struct clien
     enum status st = records_read(&rs, c, directory, 0, ret_error);
     bool has_returned = q->rollback && rs.live_rev < q->rev && records_find_rev(&rs, q->rev) && records_find_rev(&rs, rs.last_rev);
     const struct record *live = records_find_rev(&rs, rs.live_rev);
-    int64_t changed_rev = q->skips_accepted_edits && live && live->accepts_edits ? live->before_rev : rs.live_rev;
+    int64_t changed_rev;
 
+    if (st == ST_OK && q->skips_accepted_edits && rs.live_rev > q->rev)
+        st = records_recover_acceptance(&rs, c, ret_error);
+    changed_rev = q->skips_accepted_edits && live && live->accepts_edits ? live->before_rev : rs.live_rev;
     if (st == ST_OK && (changed_rev > q->rev || has_returned)) {
         *ret_rev = has_returned ? rs.last_rev : rs.live_rev;
         buf_append_slice(ret_directory, directory);

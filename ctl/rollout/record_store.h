@@ -14,6 +14,8 @@
  * deadline of --confirm, and the last change by a raftctl before 0.7.0. Call records_fini even after a failure.
  */
 enum status records_read(struct records *rs, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error) MUST_CHECK;
+/* Restores accepts_edits of the live record from the history, because raftctl 0.7.0 drops it when it rewrites the records. */
+enum status records_recover_acceptance(struct records *rs, struct client *c, struct error *ret_error) MUST_CHECK;
 /* Finds out whether the publisher of a record still had its lock when the records were read. */
 enum status records_has_publisher(struct records *rs, const struct record *r, struct client *c, bool *ret_is_alive,
                                   struct error *ret_error) MUST_CHECK;

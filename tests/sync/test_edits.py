@@ -176,6 +176,17 @@ def test_a_plain_undo_passes_over_accepted_edits_as_in_0_7_0(node, tmp_path, his
     assert undo_all(programs.peer("raftctl-211a34f"), "/old") == undo_all(raftctl.find(), "/new")
 
 
+def test_undo_passes_over_accepted_edits_after_0_7_0_has_written_the_records(node, publish, stored, tmp_path):
+    for text in "12":
+        publish({"limit": text})
+    put(node, b"/app/limit", b"3")
+    publish({"limit": "3"})
+    words = raftctl.command(node, "publish", fill(tmp_path / "old", {"limit": "4"}), "/app")[1:]
+    subprocess.run([programs.peer("raftctl-211a34f"), *words], check=True)
+    for text in "31":
+        assert attempt(node, "undo", "/app").returncode == 0 and stored() == {"limit": text}
+
+
 @pytest.mark.parametrize(("last", "clean"), [(b"edit", "good"), (b"typo", "edit")])
 def test_an_undo_of_accepted_edits_leads_to_the_clean_publication(node, publish, stored, last, clean):
     publish({"limit": "old"})
