@@ -155,6 +155,8 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
 
     if (st != ST_OK)
         return st;
+    if (!ch->confirm_seconds) /* protect_hosts adds notes there */
+        host_notes_add_for_editor_names(&note, ch);
     note_add(&note, ch->directory, ch);
     st = p->conf->waits ? rollout_commit(&p->rollout, ch, &rev, ret_error) : recording_commit(&p->recording, ch, &rev, ret_error);
     p->is_done = rev != 0;

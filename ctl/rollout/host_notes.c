@@ -8,6 +8,8 @@
 #include "ctl/rollout/hidden_parents.h"
 #include "ctl/rollout/publication.h"
 #include "ctl/tree/path.h"
+#include "proto/editor_names.h"
+#include "proto/fields.h"
 #include "proto/pending.h"
 
 void host_notes_add(const struct fleet *f, const struct note *n, struct changes *ch)
@@ -42,6 +44,28 @@ void host_notes_add_pending(const struct tree *t, struct changes *ch)
     publication_fini(&changed);
     buf_fini(&pending);
     free(directories);
+}
+
+static bool is_any_owner(const void *arg, struct slice owner)
+{
+    (void)arg;
+    (void)owner;
+    return true;
+}
+
+void host_notes_add_for_editor_names(const struct note *n, struct changes *ch)
+{
+    struct slice directory = {0};
+
+    for (size_t i = ch->steps.count; i--;) { /* note_add moves a step to the end */
+        const Raftfs__Write *w = ch->steps.list[i]->n_success ? ch->steps.list[i]->success[0] : NULL;
+        struct slice key = w && !w->remove ? slice_of_field(w->key) : slice_of(NULL, 0);
+        if (!slice_has_prefix(key, ch->directory) || !editor_file_matches(key, is_any_owner, NULL) ||
+            slice_equal(parent_prefix(key), directory))
+            continue;
+        directory = parent_prefix(key);
+        note_add(n, directory, ch);
+    }
 }
 
 /* A failed read gives no warning: the revert is in effect, and must not look failed. */

@@ -14,6 +14,8 @@ void host_notes_add(const struct fleet *f, const struct note *n, struct changes 
  * needs this protection even if it does not report.
  */
 void host_notes_add_pending(const struct tree *t, struct changes *ch);
+/* Adds the note beside each written file that is named like an editor's, so that a host of that subdirectory takes it as published. */
+void host_notes_add_for_editor_names(const struct note *n, struct changes *ch);
 /* After the commit, warns on standard error of each synced path that the changes have removed, because its hosts keep their files. Blocks. */
 void host_notes_warn_vanished(const struct fleet *f, const struct changes *ch, struct client *c);
 

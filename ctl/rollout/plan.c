@@ -83,6 +83,8 @@ void plan_encode(const struct plan *p, struct buf *out)
     fields_add_text(object, "by", p->by);
     fields_add_text(object, "what", p->what);
     fields_add_text(object, "digest", p->digest);
+    if (p->digest.len)
+        fields_add_text(object, "files", p->files_digest);
     fields_add_number(object, "chunks", p->chunk_count);
     fields_add_number(object, "changed", p->changed_rev);
     fields_add_number(object, "keys", p->key_count);
@@ -106,6 +108,7 @@ struct plan plan_decode(const Mvccpb__KeyValue *kv, struct arena *arena)
                           .by = fields_text(object, "by", arena),
                           .what = fields_text(object, "what", arena),
                           .digest = fields_text(object, "digest", arena),
+                          .files_digest = fields_text(object, "files", arena),
                           .chunk_count = fields_number(object, "chunks"),
                           .changed_rev = fields_number(object, "changed"),
                           .key_count = fields_number(object, "keys"),

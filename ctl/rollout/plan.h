@@ -28,6 +28,7 @@ struct plan {
     int64_t id, lease, time_ns; /* from the key; id is 0 if there is no plan */
     struct slice by, what;      /* for people */
     struct slice digest;        /* of the encoded changes, in hexadecimal */
+    struct slice files_digest;  /* as `digest`, but an open editor does not change it; empty before release 0.8.0 */
     int64_t chunk_count;
     int64_t changed_rev, key_count; /* of the tree that the changes apply to */
     uint64_t tree_hash;             /* of that tree, by editor_files_hash_others; 0: release 0.7.0 or earlier wrote the plan */

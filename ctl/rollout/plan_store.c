@@ -179,7 +179,7 @@ enum status plan_read_candidate(struct client *c, struct slice prefix, int64_t i
     plan_key(prefix, PART_PLAN, &key);
     st = key_set_read(&k, c, buf_slice(&key), NO_END, ret_error);
     p = plan_decode(k.count ? k.list[0] : NULL, &k.arena);
-    p.by = p.what = p.digest = NO_END;
+    p.by = p.what = p.digest = p.files_digest = NO_END;
     if (p.id == id && plan_is_current(&p, l) && (st = apply_chunks(&p, c, prefix, l, ret_error)) == ST_OK)
         *ret_plan = p;
     key_set_fini(&k);

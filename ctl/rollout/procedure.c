@@ -39,6 +39,7 @@ void rollout_fini(struct rollout *r)
     buf_fini(&r->failure);
     buf_fini(&r->what);
     buf_fini(&r->digest);
+    buf_fini(&r->files_digest);
     buf_fini(&r->reason);
 }
 
@@ -46,26 +47,14 @@ void rollout_fini(struct rollout *r)
 
 struct turn {
     struct rollout *rollout;
-    const struct changes *changes;
     struct buf holder;   /* describes the rollout that is in the way */
     struct plan running; /* the rollout of the same change, without its texts; its ID is 0 if there is none */
     bool has_waited;
 };
 
-/* In a plan of release 0.7.0 or earlier, the digest includes the stamps. */
-static bool has_same_candidate(const struct turn *t, const struct plan *p)
+static bool has_same_candidate(const struct plan *own, const struct plan *p)
 {
-    struct buf digest = {0};
-    bool is_same;
-
-    if (!p->digest.len || !buf_len(&t->rollout->digest))
-        return false;
-    if (p->tree_hash)
-        return slice_equal(p->digest, buf_slice(&t->rollout->digest));
-    candidate_identify(&t->changes->steps, NULL, &digest);
-    is_same = slice_equal(p->digest, buf_slice(&digest));
-    buf_fini(&digest);
-    return is_same;
+    return p->digest.len && own->digest.len && (slice_equal(p->digest, own->digest) || slice_equal(p->files_digest, own->files_digest));
 }
 
 /* A plan is in the way even without a lock: its publisher may have died, or be of release 0.4.0. */
@@ -79,7 +68,7 @@ static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
     if (outcome_is_interrupted(r, p))
         return ST_OK;
     st = stored_plan_read(&s, r->client, r->prefix, ret_error);
-    t->running = s.is_current && has_same_candidate(t, &s.plan) ? s.plan : (struct plan){0};
+    t->running = s.is_current && has_same_candidate(&r->driver.plan, &s.plan) ? s.plan : (struct plan){0};
     buf_clear(&t->holder);
     if (st == ST_OK && s.is_current && !t->running.id)
         stored_plan_describe(&s, r->prefix, &t->holder);
@@ -453,13 +442,17 @@ static enum status describe(struct rollout *r, const struct rollout_change *chan
                 &r->what);
     buf_append_text(&r->what, change->message.len ? ")" : "");
     buf_clear(&r->digest);
+    buf_clear(&r->files_digest);
     if (change->changes && r->options->mode != ROLLOUT_WAIT)
-        bytes = candidate_identify(&change->changes->steps, change->changes->base, &r->digest);
-    if (!bytes || r->options->mode != ROLLOUT_WAVES)
+        bytes = candidate_identify(&change->changes->steps, NULL, &r->digest);
+    if (bytes && r->options->mode == ROLLOUT_WAVES)
+        candidate_identify(&change->changes->steps, change->changes->base, &r->files_digest);
+    else
         buf_clear(&r->digest);
     r->driver.plan = (struct plan){.by = r->recording->record.by,
                                    .what = buf_slice(&r->what),
                                    .digest = buf_slice(&r->digest),
+                                   .files_digest = buf_slice(&r->files_digest),
                                    .hold_s = r->options->mode == ROLLOUT_CHECK ? LOCK_TTL_S : r->options->hold_s,
                                    .is_check_only = r->options->mode == ROLLOUT_CHECK};
     if (bytes <= CANDIDATE_BYTES_MAX)
@@ -493,7 +486,7 @@ static enum status observe(struct rollout *r, const struct listing *current, str
 enum status rollout_prepare(struct rollout *r, const struct rollout_change *change, bool *ret_is_ready, struct error *ret_error)
 {
     bool has_candidate = change->changes && r->options->mode != ROLLOUT_WAIT;
-    struct turn t = {.rollout = r, .changes = change->changes};
+    struct turn t = {.rollout = r};
     enum status st = describe(r, change, ret_error);
 
     if (st == ST_OK && !r->options->is_dry_run)

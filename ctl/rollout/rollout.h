@@ -29,6 +29,7 @@ struct rollout {
     const struct rollout_options *options;
     struct recording *recording; /* NULL: the command only waits */
     struct buf what, digest;     /* see struct plan */
+    struct buf files_digest;
     struct lease_keeper lock;
     bool is_lock_denied;
     struct publication publication;

@@ -215,6 +215,19 @@ def test_a_published_file_with_such_a_name_is_synced(node, publish, tmp_path, is
     assert synced() == "published"
     put(node, b"/app/sub/.conf.swp", b"edited")
     assert synced() == "edited"
+    if not is_compacted:
+        assert once(node, tmp_path / "new", path="/app/sub") and texts(tmp_path / "new") == texts(tmp_path / "copy")
+
+
+def test_a_host_that_reads_only_a_subdirectory_gets_such_a_published_file(raftd, tmp_path):
+    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"]) as node:
+        for files in ONE, ONE | {"sub/.table.swp": "published"}:
+            raftctl.run(node, "publish", fill(tmp_path / "source", files), "/app")
+        Admin(node)("user", "add", "root", "--admin", stdin=b"pw")
+        Admin(node)("user", "add", "part", "/app/sub", "--read-only", stdin=b"pw")
+        node.call("/etcdserverpb.Auth/AuthEnable")
+        once(node, tmp_path / "copy", "--user=part:pw", path="/app/sub")
+        assert set(texts(tmp_path / "copy")) == {"conf", ".table.swp"}
 
 
 @needs_ssh_keygen
@@ -281,7 +294,7 @@ def test_the_rollback_at_a_deadline_installs_only_the_published_swap_file(raftd,
             assert set(texts(tmp_path / user / "sub")) == {"conf", ".conf.swo"}
 
 
-@pytest.mark.parametrize("case", ["opened", "closed", "0.7.0"])
+@pytest.mark.parametrize("case", ["opened", "closed", "0.7.0", "by 0.7.0"])
 def test_a_killed_rollout_is_resumed_despite_an_editor(node, publish, start, tmp_path, case):
     publish(ONE)
     host = start(node, "web", COUNT_RELOADS)
@@ -297,7 +310,8 @@ def test_a_killed_rollout_is_resumed_despite_an_editor(node, publish, start, tmp
         raftctl.run(node, "put", "/app/sub/.conf.swp", "open", "--mode=0600")
     elif case == "closed":
         raftctl.run(node, "rm", "/app/sub/.conf.swp")
-    with subprocess.Popen(raftctl.command(node, *words, "--soak=0s"), stderr=subprocess.PIPE, text=True) as publisher:
+    program = programs.peer("raftctl-211a34f") if case == "by 0.7.0" else raftctl.find()
+    with subprocess.Popen([program, *raftctl.command(node, *words, "--soak=0s")[1:]], stderr=subprocess.PIPE, text=True) as publisher:
         if "resuming" not in publisher.stderr.readline():
             publisher.kill()
         assert publisher.wait(servers.PATIENCE_SECONDS) == 0

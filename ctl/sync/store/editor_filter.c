@@ -153,6 +153,21 @@ static bool is_published(struct filter *f, const struct manifest_entry *e)
     return f->published_rev == o.rev;
 }
 
+/* A host that has missed the publication must get the edited file as the other hosts do. */
+static bool was_created_by_publication(struct filter *f, const struct manifest_entry *e)
+{
+    Mvccpb__KeyValue created = *e->kv;
+    struct origin o = {0};
+    enum status st;
+
+    if (created.create_revision == created.mod_revision || created.create_revision <= f->decided_rev)
+        return false;
+    created.mod_revision = created.create_revision;
+    st = find_origin(f->build->client, &created, &o, f->error);
+    f->status = st == ST_COMPACTED ? ST_OK : st; /* an editor may stay open for longer than the history */
+    return st == ST_OK && o.has_note;
+}
+
 static bool is_wanted(void *arg, const struct manifest_entry *e)
 {
     struct filter *f = arg;
@@ -162,7 +177,7 @@ static bool is_wanted(void *arg, const struct manifest_entry *e)
         is_published(f, e))
         return true;
     if (f->status != ST_COMPACTED)
-        return false;
+        return f->status == ST_OK && was_created_by_publication(f, e);
     f->status = ST_OK; /* the file stays out only if an earlier update has left it out */
     return b->is_on_trial || e->kv->mod_revision > f->decided_rev || shares_revision(b->plan, e);
 }
