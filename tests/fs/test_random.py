@@ -6,8 +6,6 @@ members die."""
 import os
 import random
 import re
-import shutil
-import tempfile
 import threading
 
 import pytest
@@ -26,10 +24,8 @@ TOLD = 12
 
 
 @pytest.fixture
-def tmpfs():
-    path = tempfile.mkdtemp(prefix="raftfs-model.", dir="/dev/shm" if os.path.isdir("/dev/shm") else None)
-    yield Tree(path)
-    shutil.rmtree(path)
+def tmpfs(xattr_path):
+    return Tree(str(xattr_path))
 
 
 class Beside:

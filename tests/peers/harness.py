@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """The pytest plugin that tests/run-pytest loads: it selects the tests of a tier, and provides the shared fixtures."""
 
+import contextlib
 import gc
 import os
 import pathlib
@@ -104,6 +105,16 @@ def disk_path():
     """A directory on a real disk, for tests of the page cache. tmp_path is in memory, where a sync never waits for another test."""
     with tempfile.TemporaryDirectory(prefix="raftfs-disk.", dir=os.environ.get("RAFTFS_DISK_TMPDIR")) as directory:
         yield pathlib.Path(directory)
+
+
+@pytest.fixture
+def xattr_path(tmp_path, disk_path):
+    """A local directory that takes user.* attributes. On tmpfs, those need Linux 6.6."""
+    for parent in tmp_path, disk_path:
+        with contextlib.suppress(OSError):
+            os.setxattr(parent, "user.probe", b"")
+            return pathlib.Path(tempfile.mkdtemp(dir=parent))
+    pytest.skip("the file system of TMPDIR has no user.* attributes")
 
 
 @pytest.fixture

@@ -42,9 +42,9 @@ def tree(top):
 
 
 @pytest.fixture
-def original(tmp_path):
+def original(xattr_path):
     """A tree on the local disk with the cases that are hard for copying tools."""
-    top = tmp_path / "original"
+    top = xattr_path / "original"
     sh(
         f"""set -e
         mkdir -p {top}/open {top}/closed/below; cd {top}
@@ -70,7 +70,7 @@ def original(tmp_path):
     ["cp -a {source}/. {target}", "rsync -aX {source}/ {target}", "tar -C {source} --xattrs -cf - . | tar -C {target} --xattrs -xpf -"],
     ids=["cp", "rsync", "tar"],
 )
-def test_copies_match_the_original(original, store, two, mount_on, copy, tmp_path):
+def test_copies_match_the_original(original, store, two, mount_on, copy, xattr_path):
     want = tree(original)
     os.mkdir(two[0].at("copy"))
     sh(copy.format(source=original, target=two[0].at("copy")))
@@ -79,7 +79,7 @@ def test_copies_match_the_original(original, store, two, mount_on, copy, tmp_pat
     assert tree(two[0].at(".linearizable", "copy")) == want
     later = mount_on(store.leader())
     assert tree(later.at("copy")) == want
-    back = tmp_path / "back"
+    back = xattr_path / "back"
     back.mkdir()
     sh(copy.format(source=later.at("copy"), target=back))
     assert tree(back) == want
