@@ -265,10 +265,9 @@ enum status import_clean_up(struct error *ret_error)
     return machine_sync_dir(MACHINE_DATA_DIR "/..", ret_error);
 }
 
-enum status import_data(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error)
+enum status import_stage(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error)
 {
     bool is_store = is_directory(source);
-    struct buf shown = {0};
     enum status st = machine_find_account(&raftd_uid, &raftd_gid, ret_error);
 
     if (st != ST_OK)
@@ -279,14 +278,16 @@ enum status import_data(const char *source, const struct host *host, int64_t bum
         st = export_store(source, ret_error);
     if (st == ST_OK)
         st = restore(is_store ? WORK_BACKUP : source, host, bump_revision, ret_error);
-    if (st == ST_OK)
-        st = write_proof(source, bump_revision, ret_error);
-    if (st == ST_OK)
-        st = move_into_place(ret_error);
+    return st == ST_OK ? write_proof(source, bump_revision, ret_error) : st;
+}
+
+enum status import_commit(const char *source, struct error *ret_error)
+{
+    struct buf shown = {0};
+    enum status st = move_into_place(ret_error);
+
     if (st == ST_OK)
         st = import_clean_up(ret_error);
-    else
-        (void)!import_clean_up(&(struct error){0}); /* the first failure is the one to report */
     escape_name(slice_of_text(source), &shown);
     if (st == ST_OK)
         printf("copied the data of %s, which you can delete when you no longer need it\n", buf_text(&shown));

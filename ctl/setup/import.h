@@ -13,8 +13,10 @@
 
 /* Rejects a directory that is not a private store, or whose store is running. */
 enum status import_check(const char *source, struct error *ret_error) MUST_CHECK;
-/* Blocks until the data is in place. It appears completely or not at all. Each import gets a new cluster ID. */
-enum status import_data(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error) MUST_CHECK;
+/* Blocks until the data is in a temporary directory. Each import gets a new cluster ID. Call import_clean_up after a failure. */
+enum status import_stage(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error) MUST_CHECK;
+/* Moves the staged data into place, where it appears completely or not at all. Call import_clean_up after a failure. */
+enum status import_commit(const char *source, struct error *ret_error) MUST_CHECK;
 /* Removes the temporary files of an import, also of an interrupted one, and gives the data directory to the user raftd. */
 enum status import_clean_up(struct error *ret_error) MUST_CHECK;
 

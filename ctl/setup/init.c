@@ -163,6 +163,27 @@ static enum status write_files(struct init *i, struct error *ret_error)
     return st;
 }
 
+/*
+ * A member keeps its settings and keys until the data is staged, so that it can return to its old data after a failure. Any other machine
+ * needs the settings first, or raftd could found an empty cluster after a reboot.
+ */
+static enum status import_source(struct init *i, struct error *ret_error)
+{
+    bool was_member = i->local.is_configured && !i->local.is_founding;
+    enum status st = was_member ? ST_OK : write_files(i, ret_error);
+
+    if (st != ST_OK)
+        return st;
+    st = import_stage(i->source, &i->host, i->arguments.bump_revision, ret_error);
+    if (st == ST_OK && was_member)
+        st = write_files(i, ret_error);
+    if (st == ST_OK)
+        st = import_commit(i->source, ret_error);
+    if (st != ST_OK)
+        (void)!import_clean_up(&(struct error){0}); /* the first failure is the one to report */
+    return st;
+}
+
 static enum status prepare_store(struct client *c, void *arg, struct error *ret_error)
 {
     const struct init *i = arg;
@@ -201,15 +222,13 @@ static void print_result(const struct init *i)
 static enum status found_cluster(struct init *i, struct error *ret_error)
 {
     struct client_conf local = cluster_client_conf(i->is_hidden ? MEMBER_HIDDEN_URL : HOST_LOCAL_URL, true);
-    enum status st = ST_OK;
+    enum status st;
 
     INVARIANT(tls_get_key_id(buf_slice(&i->ca.certificate), i->token));
-    if (!i->local.has_data)
-        st = write_files(i, ret_error);
-    if (st == ST_OK && !i->local.has_data && i->source)
-        st = import_data(i->source, &i->host, i->arguments.bump_revision, ret_error);
-    if (st == ST_OK && i->local.has_data)
+    if (i->local.has_data)
         st = import_clean_up(ret_error);
+    else
+        st = i->source ? import_source(i, ret_error) : write_files(i, ret_error);
     if (st == ST_OK) /* no machine may report or join before prepare_store has run */
         st = manager_do("stop", "raftfs-signer.service", ret_error);
     if (st == ST_OK)

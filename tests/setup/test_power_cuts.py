@@ -157,6 +157,21 @@ def test_data_that_is_moved_back_after_a_failed_restore_is_not_taken_for_the_bac
     assert "not from" in refusal(a, "mv member /var/lib/raftd\ncp backup other\nraftctl init --from other")
 
 
+def test_a_member_returns_to_its_old_data_after_a_failed_restore(machines):
+    install(machines, "a")
+    (a := machines["a"]).run(f"{BACK_UP}\n{STOP_AGENTS}\nsystemctl stop raftd\nmv /var/lib/raftd/member .")
+    refusal(a, "truncate -s 100 backup\nraftctl init --from backup", status=3)
+    a.run("mv member /var/lib/raftd\nsystemctl start raftd")
+    assert succeeds(a, IS_LISTENING) and stored(a, "/app/limit") == "10"
+
+
+def test_a_failed_restore_does_not_let_init_found_an_empty_cluster(machines):
+    install(machines, "a")
+    (a := machines["a"]).run(f"{BACK_UP}\n{LOSE_DATA}")
+    refusal(a, "truncate -s 100 backup\nraftctl init --from backup", status=3)
+    assert "has no data" in refusal(a, "raftctl init")
+
+
 def test_the_restore_of_an_earlier_release_is_finished_and_not_repeated(machines, tmp_path):
     program = shutil.copy(programs.peer("raftctl-211a34f"), tmp_path)
     install(machines, "a")
