@@ -81,3 +81,33 @@ def test_a_rollback_does_not_bring_back_a_zeroed_file(node, publish, rolled_back
     zero_copies(disk, disk.where / ".app.sync/previous")
     once(node, app, "--repair")
     assert texts(app) == FILES
+
+
+@pytest.mark.parametrize("tree", tiers.variants(["added", "displaced"], ["added"]))
+@pytest.mark.parametrize("name", tiers.variants(["limit", "dir/same.conf"], ["limit"]))
+def test_a_zeroed_file_does_not_count_as_applied_after_a_rollback(node, publish, rolled_back, disk, tmp_path, tree, name):
+    option = "--force" if tree == "added" else "--in-place"
+    publish(FILES)
+    once(node, app := disk.where / "app", option)
+    (app / "foreign").touch()
+    with rolled_back(fill(tmp_path / "new", dict.fromkeys(FILES, "new"))):
+        once(node, app, option)
+    (copy,) = (path for path in disk.where.glob(f".app.sync*/{tree}/**/*") if path.is_file() and path.read_text() == FILES[name])
+    disk.zero_first_block(copy)
+    once(node, app, option, "--repair")
+    (app / "foreign").unlink(missing_ok=True)
+    once(node, app, option)  # a rollback keeps what looks like a local change
+    assert texts(app) == FILES
+
+
+@pytest.mark.parametrize("mode", tiers.variants(MODES, ["exchange"]))
+def test_the_comparison_keeps_intact_files_and_the_local_change_for_a_rollback(node, publish, rolled_back, tmp_path, mode):
+    options = [*MODES[mode], "--repair"]
+    publish(FILES)
+    once(node, app := tmp_path / "app", *options)
+    (app / "dir/same.conf").write_text("PRECIOUS")
+    with rolled_back(fill(tmp_path / "new", FILES | {"limit": "new"})):
+        assert "applied" in once(node, app, *options)
+        assert "nothing to change" in once(node, app, *options, "--reload=false")
+    once(node, app, *options)
+    assert texts(app) == FILES | {"dir/same.conf": "PRECIOUS"}

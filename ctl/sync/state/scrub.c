@@ -59,6 +59,24 @@ static bool scrub_kept_tree(struct mirror *m, const char *name, size_t *corrupt_
     return (!rewind_needs(m, name) || rewind_drop(m, &ignored) == ST_OK) && kept_tree_save(m, name, NULL, &ignored) == ST_OK;
 }
 
+/* A rewind would bring the files of added/ back with the identities that its manifest trusts. */
+static bool scrub_added(struct mirror *m, size_t *corrupt_count)
+{
+    struct scan s = {.reads_all = true};
+    struct manifest earlier, last;
+    struct error ignored;
+
+    manifest_init(&earlier);
+    manifest_init(&last);
+    if (rewind_needs(m, MIRROR_ADDED) && rewind_load(m, &earlier, &last))
+        walk_scan(m->state_fd, MIRROR_ADDED, &earlier, &m->yield, &s);
+    manifest_fini(&earlier);
+    manifest_fini(&last);
+    buf_fini(&s.first_foreign);
+    *corrupt_count += s.corrupt_count;
+    return !s.corrupt_count || rewind_drop(m, &ignored) == ST_OK;
+}
+
 void scrub_if_due(struct mirror *m)
 {
     size_t corrupt_count = 0;
@@ -70,6 +88,7 @@ void scrub_if_due(struct mirror *m)
     is_done = scrub_dir(m, &corrupt_count);
     is_done &= scrub_kept_tree(m, MIRROR_PREVIOUS, &corrupt_count);
     is_done &= scrub_kept_tree(m, MIRROR_SOURCE, &corrupt_count);
+    is_done &= scrub_added(m, &corrupt_count);
     if (corrupt_count)
         log_warning("sync.corrupt", "files or their stored copies have changed without a write; check the disk dir=\"%s\" count=%zu",
                     mirror_dir(m), corrupt_count);
