@@ -134,10 +134,11 @@ def test_the_age_is_true_after_a_power_cut(alone, disk, mount_on, publish, virtu
     crash(mount, alone)
     disk.unmount()
     disk.mount()
+    virtual_clock.advance_wall(HOUR)
     mount = mount_on(alone, keep)
     assert versions(mount) == {b"3"}
-    if disk.kind != "btrfs":  # there, the other file's sync has not saved the mtime, so the cache is newer than it says
-        assert int(read(mount.at(".status/age"))) < HOUR
+    excess = HOUR if disk.kind == "btrfs" else 0  # there, the other file's sync has not saved the last mtime
+    assert HOUR <= int(read(mount.at(".status/age"))) < 2 * HOUR + excess
 
 
 def test_a_cut_file_separates_no_key_from_its_attributes(alone, mount_on, tmp_path):
