@@ -201,8 +201,11 @@ struct node_options {
      * others to get it back from: then reads of it go on failing, and so do writes that depend on it. NULL is fine.
      */
     void (*damaged_fn)(void *arg);
-    /* This voter lacks entries that it has acknowledged to `leader`, and must never vote again. Does not return. May be NULL. */
-    void (*reverted_fn)(void *arg, uint64_t leader);
+    /*
+     * This voter lacks entries that it has acknowledged to `leader`, and must never vote again. With `is_intact`, the leader lacks entries
+     * that this voter has committed. Does not return. May be NULL.
+     */
+    void (*reverted_fn)(void *arg, uint64_t leader, bool is_intact);
     /* Receives events for logs and metrics. May be NULL. */
     void (*event_fn)(void *arg, const struct node_event *event);
     /* The process must end: storage is damaged or refused. Does not return. */

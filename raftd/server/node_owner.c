@@ -306,11 +306,18 @@ static void on_corruption(void *arg)
 }
 
 /* Exits without cleanup, so that no further vote or response leaves. */
-static void on_reverted(void *arg, uint64_t leader)
+static void on_reverted(void *arg, uint64_t leader, bool is_intact)
 {
     struct node_owner *o = arg;
     struct error error;
 
+    if (is_intact) {
+        log_error("cluster.leader_reverted",
+                  "the leader lacks committed writes, because other voters run on older copies of their data; keep this member's data, "
+                  "which may be the only copy of those writes (doc/guide/members.md) leader=%" PRIx64,
+                  leader);
+        _exit(service_status_of_lost_data());
+    }
     if (data_dir_set_reverted(o->dir, true, &error) != ST_OK)
         log_error("server.fatal", "%s; do not start this member again", error.text);
     log_error("cluster.member_reverted", STORAGE_REVERTED_TEXT " leader=%" PRIx64, leader);

@@ -348,10 +348,11 @@ static void damaged_fn(void *arg)
     longjmp(m->on_exit, 1);
 }
 
-static void reverted_fn(void *arg, uint64_t leader)
+static void reverted_fn(void *arg, uint64_t leader, bool is_intact)
 {
     struct sim_member *m = arg;
 
+    SIM_CHECK(!is_intact, "reverted: member %u blames leader %llu", m->number, NUMBER(leader - 1));
     SIM_CHECK(m->is_reverted || m->wiped_in, "reverted: member %u stops for leader %llu, and was not reverted", m->number,
               NUMBER(leader - 1));
     SIM_COUNT(REVERTED_VOTERS, 1);

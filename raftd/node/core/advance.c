@@ -95,11 +95,15 @@ void advance_send_heartbeat(const struct node *n, const struct raft_message *m)
 
 void advance_on_message(struct node *n, const struct raft_message *m)
 {
+    const struct raft_status st = status_of(n);
+    /* A revert loses committed entries, and never changes one. So if a committed entry differs, the leader's is wrong. */
+    bool is_intact = m->type == RAFT_MSG_REMINDER && m->index <= st.hard.commit;
+
     /* --force-new-cluster drops acknowledged entries on purpose. A replica has never led, so it cannot know of any. */
     if (raft_proves_loss(n->raft, m) && n->options.reverted_fn && !n->options.force_new_cluster &&
         !members_is_replica(&n->state.members, m->from))
-        n->options.reverted_fn(n->options.arg, m->from);
-    if (m->type == RAFT_MSG_HEARTBEAT && m->term >= status_of(n).hard.term)
+        n->options.reverted_fn(n->options.arg, m->from, is_intact);
+    if (m->type == RAFT_MSG_HEARTBEAT && m->term >= st.hard.term)
         n->advance->leader_flags = m->hint_term;
 }
 

@@ -107,6 +107,24 @@ def test_two_reverted_voters_stop_after_the_leader_has_stepped_down(stepped_clus
 
 
 @pytest.mark.full
+def test_the_intact_voter_is_not_blamed_when_reverted_voters_have_elected_a_leader(stepped_cluster):
+    intact, victims = revert(stepped_cluster, 2)
+    intact.kill9()
+    for node in victims:
+        node.start(wait=False)
+    stepped_cluster.wait_ready(victims)
+    intact.start(wait=False)
+    wait_until("the leader's log overtakes it", lambda: kv.put(victims[0], b"other", b"value") and not intact.is_running())
+    assert members.wait_ended(intact) == 1
+    assert "event=cluster.leader_reverted" in intact.log_path.read_text()
+    assert not (intact.data_dir / "member/reverted").exists()
+    for node in victims:
+        node.kill9()
+    force_new_cluster(intact)
+    assert kv.get(intact, b"key") == b"new"
+
+
+@pytest.mark.full
 def test_reverted_voters_of_the_last_release_are_named_and_do_not_take_over(raftd, tmp_path):
     with SteppedCluster(releases.program("raftd", RELEASE_0_7), 3, tmp_path) as cluster:
         settle(cluster)
