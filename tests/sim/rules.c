@@ -24,6 +24,8 @@
 #define STALL_TIMEOUTS 2 /* election timeouts in which a leader with a stalled disk steps down */
 #define PRESSURE_TICKS 3 /* a member acts on its last measurement of the space, which it repeats with each tick */
 
+#define CORRECTION_ERROR_NS 500000000 /* of a wall clock that is corrected by the others: half of a round trip of up to 1 s */
+
 /* A committed command, by its proposer and its request ID. */
 struct rule_command {
     uint64_t id[2];
@@ -105,9 +107,10 @@ static bool is_expired_by_wall_clock(const struct sim_member *m, mvcc_rev rev)
     const struct rules *r = &m->cluster->rules;
     const struct notes *notes = &m->cluster->history.notes;
     int64_t retention_ns = m->cluster->options.retention.time_ns;
+    int64_t ahead_ns = r->wall_offset_max_ns + (r->had_wrong_clock ? CORRECTION_ERROR_NS : 0);
 
     for (rev += rev == 1; retention_ns && rev <= r->inherited && rev <= notes->last; rev++) /* a pending rollback can hold back the later ones */
-        if (notes->times_ns[rev] + retention_ns <= SIM_WALL_NS + m->world->now_ns + r->wall_offset_max_ns)
+        if (notes->times_ns[rev] + retention_ns <= SIM_WALL_NS + m->world->now_ns + ahead_ns)
             return true;
     return false;
 }
@@ -116,6 +119,7 @@ static void note_retention(struct sim_member *m)
 {
     struct rules *r = &m->cluster->rules;
 
+    r->had_wrong_clock |= m->wall_offset_ns != 0;
     if (m->wall_offset_ns > r->wall_offset_max_ns)
         r->wall_offset_max_ns = m->wall_offset_ns;
     if (!m->watch.measures_retention && mvcc_revision(m->store) > r->inherited)

@@ -50,6 +50,7 @@ struct rules {
     mvcc_rev newest;             /* ...up to this one */
     mvcc_rev inherited;          /* the newest revision that a member had when it began to measure the retention */
     int64_t wall_offset_max_ns;  /* of any member so far */
+    bool had_wrong_clock;
     mvcc_rev auth_disabled;      /* the newest revision when the last request to disable authentication was committed */
     raft_term term;              /* the highest of any member that is not a replica */
     struct sim_member *diverged; /* the simulator has changed its data; or NULL */
