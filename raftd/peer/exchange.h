@@ -36,11 +36,11 @@ struct peer {
     struct loop_timer timer; /* the next attempt, or the end of this one */
     int64_t redial_ns;
     struct peer_traffic traffic;
-    struct guest *guest;  /* its accepted connection to this member, or NULL */
-    struct outflow flow;  /* of `link` */
-    bool sends_receipts;  /* on `link` */
-    bool is_unresponsive; /* peers_is_unresponsive */
-    bool awaits_drain;    /* drained_fn is due when the queue has shrunk */
+    struct guest *guest;                   /* its accepted connection to this member, or NULL */
+    struct outflow flow;                   /* of `link` */
+    bool sends_receipts;                   /* on `link` */
+    bool is_unresponsive;                  /* peers_is_unresponsive */
+    bool awaits_drain;                     /* drained_fn is due when the queue has shrunk */
     char process[PROCESS_TAG_BYTES];       /* the tag of the process at the end of `link`, or empty */
     char clone_from[PRINCIPAL_TEXT_BYTES]; /* the address of the last clone that was refused, or empty */
     int64_t clone_ns;
