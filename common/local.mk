@@ -5,6 +5,7 @@ libcommon_a_SOURCES = \
 	common/armor.c common/armor.h \
 	common/base64.c common/base64.h \
 	common/buf.c common/buf.h \
+	common/cleanup.h \
 	common/clock.c common/clock.h \
 	common/codec.h \
 	common/crc32c.c common/crc32c.h \
