@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client cli tree rollout sign config data certs admin status setup sync/disk sync/state sync/prepare sync/switch sync/store sync/follow sync/commands run ui
+ctl_layers = client cli tree rollout/plan rollout/records rollout/hosts rollout/steps sign config data certs admin status setup sync/disk sync/state sync/prepare sync/switch sync/store sync/follow sync/commands run ui
 ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs) $(SECCOMP_LIBS)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
@@ -41,34 +41,34 @@ libctl_a_SOURCES = \
 	ctl/tree/tree.c ctl/tree/tree.h \
 	ctl/tree/tree_diff.c ctl/tree/tree_diff.h \
 	ctl/tree/undo.c ctl/tree/undo.h \
-	ctl/rollout/candidate.c ctl/rollout/candidate.h \
-	ctl/rollout/driver.c ctl/rollout/driver.h \
-	ctl/rollout/hidden_parents.c ctl/rollout/hidden_parents.h \
-	ctl/rollout/host_notes.c ctl/rollout/host_notes.h \
-	ctl/rollout/keep_lease.c ctl/rollout/keep_lease.h \
-	ctl/rollout/overview.c ctl/rollout/overview.h \
-	ctl/rollout/plan.c ctl/rollout/plan.h \
-	ctl/rollout/plan_store.c ctl/rollout/plan_store.h \
-	ctl/rollout/poll.c ctl/rollout/poll.h \
-	ctl/rollout/lock.c ctl/rollout/lock.h \
-	ctl/rollout/messages.c ctl/rollout/messages.h \
-	ctl/rollout/outcome.c ctl/rollout/outcome.h \
-	ctl/rollout/procedure.c ctl/rollout/procedure.h ctl/rollout/rollout.h \
-	ctl/rollout/return_check.c ctl/rollout/return_check.h \
-	ctl/rollout/roster.c ctl/rollout/roster.h \
-	ctl/rollout/waves.c ctl/rollout/waves.h \
-	ctl/rollout/edit_text.c ctl/rollout/edit_text.h \
-	ctl/rollout/edits.c ctl/rollout/edits.h \
-	ctl/rollout/fleet.c ctl/rollout/fleet.h \
-	ctl/rollout/abort.c ctl/rollout/abort.h \
-	ctl/rollout/record_store.c ctl/rollout/record_store.h \
-	ctl/rollout/record_text.c ctl/rollout/record_text.h \
-	ctl/rollout/recording.c ctl/rollout/recording.h \
-	ctl/rollout/records.c ctl/rollout/records.h \
-	ctl/rollout/report.c ctl/rollout/report.h \
-	ctl/rollout/publication.c ctl/rollout/publication.h \
-	ctl/rollout/unrecorded.c ctl/rollout/unrecorded.h \
-	ctl/rollout/verdict.c ctl/rollout/verdict.h \
+	ctl/rollout/hosts/fleet.c ctl/rollout/hosts/fleet.h \
+	ctl/rollout/hosts/hidden_parents.c ctl/rollout/hosts/hidden_parents.h \
+	ctl/rollout/hosts/host_notes.c ctl/rollout/hosts/host_notes.h \
+	ctl/rollout/hosts/overview.c ctl/rollout/hosts/overview.h \
+	ctl/rollout/hosts/publication.c ctl/rollout/hosts/publication.h \
+	ctl/rollout/hosts/report.c ctl/rollout/hosts/report.h \
+	ctl/rollout/hosts/roster.c ctl/rollout/hosts/roster.h \
+	ctl/rollout/hosts/verdict.c ctl/rollout/hosts/verdict.h \
+	ctl/rollout/hosts/waves.c ctl/rollout/hosts/waves.h \
+	ctl/rollout/plan/candidate.c ctl/rollout/plan/candidate.h \
+	ctl/rollout/plan/keep_lease.c ctl/rollout/plan/keep_lease.h \
+	ctl/rollout/plan/lock.c ctl/rollout/plan/lock.h \
+	ctl/rollout/plan/plan.c ctl/rollout/plan/plan.h \
+	ctl/rollout/plan/plan_store.c ctl/rollout/plan/plan_store.h \
+	ctl/rollout/records/edit_text.c ctl/rollout/records/edit_text.h \
+	ctl/rollout/records/edits.c ctl/rollout/records/edits.h \
+	ctl/rollout/records/record_store.c ctl/rollout/records/record_store.h \
+	ctl/rollout/records/record_text.c ctl/rollout/records/record_text.h \
+	ctl/rollout/records/recording.c ctl/rollout/records/recording.h \
+	ctl/rollout/records/records.c ctl/rollout/records/records.h \
+	ctl/rollout/records/unrecorded.c ctl/rollout/records/unrecorded.h \
+	ctl/rollout/steps/abort.c ctl/rollout/steps/abort.h \
+	ctl/rollout/steps/driver.c ctl/rollout/steps/driver.h \
+	ctl/rollout/steps/messages.c ctl/rollout/steps/messages.h \
+	ctl/rollout/steps/outcome.c ctl/rollout/steps/outcome.h \
+	ctl/rollout/steps/poll.c ctl/rollout/steps/poll.h \
+	ctl/rollout/steps/procedure.c ctl/rollout/steps/procedure.h ctl/rollout/steps/rollout.h \
+	ctl/rollout/steps/return_check.c ctl/rollout/steps/return_check.h \
 	ctl/sign/allowed_signers.c ctl/sign/allowed_signers.h \
 	ctl/sign/digests.c ctl/sign/digests.h \
 	ctl/sign/signing_key.c ctl/sign/signing_key.h \

@@ -35,7 +35,7 @@ struct report {
     struct slice error;    /* empty if the host runs that tree */
     enum departure left;   /* not DEPARTURE_NONE: the error is about that, and the host had accepted the files */
     bool is_kept;          /* despite the error, it has the files, because its service was failing before */
-    bool joins_waves;      /* the host watches its ticket (ctl/rollout/plan.h) */
+    bool joins_waves;      /* the host watches its ticket (ctl/rollout/plan/plan.h) */
     int64_t candidate;     /* the ID of the plan whose candidate the host processed instead of that tree; 0: none */
     int64_t prepared;      /* the ID of the plan whose candidate the host has only checked; 0: none */
     int64_t ticket_rev;    /* the mod revision of the ticket that either of these answers */

@@ -8,8 +8,8 @@
 #include "ctl/admin/runner.h"
 #include "ctl/admin/users.h"
 #include "ctl/client/txn_batch.h"
-#include "ctl/rollout/plan_store.h"
-#include "ctl/rollout/record_store.h"
+#include "ctl/rollout/plan/plan_store.h"
+#include "ctl/rollout/records/record_store.h"
 #include "proto/reserved.h"
 #include "proto/wire.h"
 

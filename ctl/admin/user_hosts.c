@@ -6,7 +6,7 @@
 #include "common/escape.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/registry.h"
-#include "ctl/rollout/fleet.h"
+#include "ctl/rollout/hosts/fleet.h"
 #include "ctl/tree/path.h"
 #include "proto/certificates.h"
 

@@ -6,7 +6,7 @@
 #include "ctl/admin/user_hosts.h"
 #include "ctl/admin/users.h"
 #include "ctl/certs/identity.h"
-#include "ctl/rollout/report.h"
+#include "ctl/rollout/hosts/report.h"
 #include "ctl/tree/path.h"
 #include "fskeys/ns.h"
 #include "proto/certificates.h"

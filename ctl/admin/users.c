@@ -3,7 +3,7 @@
 
 #include "common/options.h"
 #include "ctl/client/rpc.h"
-#include "ctl/rollout/report.h"
+#include "ctl/rollout/hosts/report.h"
 #include "fskeys/ns.h"
 #include "proto/wire.h"
 

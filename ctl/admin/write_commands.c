@@ -9,7 +9,7 @@
 #include "common/limits.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/runner.h"
-#include "ctl/rollout/record_store.h"
+#include "ctl/rollout/records/record_store.h"
 #include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
 #include "fskeys/reserved_ranges.h"

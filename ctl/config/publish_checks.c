@@ -3,10 +3,10 @@
 
 #include <stdio.h>
 
-#include "ctl/rollout/edit_text.h"
-#include "ctl/rollout/publication.h"
-#include "ctl/rollout/record_store.h"
-#include "ctl/rollout/record_text.h"
+#include "ctl/rollout/hosts/publication.h"
+#include "ctl/rollout/records/edit_text.h"
+#include "ctl/rollout/records/record_store.h"
+#include "ctl/rollout/records/record_text.h"
 #include "ctl/tree/git.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"

@@ -3,7 +3,7 @@
 #ifndef CTL_CONFIG_REVERT_H
 #define CTL_CONFIG_REVERT_H
 
-#include "ctl/rollout/edits.h"
+#include "ctl/rollout/records/edits.h"
 
 struct revert_request {
     struct slice key; /* a file, or a directory with or without its trailing '/' */

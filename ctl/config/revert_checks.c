@@ -5,8 +5,8 @@
 #include <stdio.h>
 
 #include "ctl/config/rollback_history.h"
-#include "ctl/rollout/plan_store.h"
-#include "ctl/rollout/publication.h"
+#include "ctl/rollout/hosts/publication.h"
+#include "ctl/rollout/plan/plan_store.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/path.h"
 #include "proto/attributes.h"

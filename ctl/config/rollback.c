@@ -6,7 +6,7 @@
 
 #include "ctl/client/staged_commit.h"
 #include "ctl/config/pending_state.h"
-#include "ctl/rollout/record_store.h"
+#include "ctl/rollout/records/record_store.h"
 #include "ctl/tree/path.h"
 #include "fskeys/reserved_ranges.h"
 #include "proto/pending.h"

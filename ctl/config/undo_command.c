@@ -6,12 +6,12 @@
 #include <stdio.h>
 
 #include "ctl/config/undo_edits.h"
-#include "ctl/rollout/abort.h"
-#include "ctl/rollout/edit_text.h"
-#include "ctl/rollout/lock.h"
-#include "ctl/rollout/procedure.h"
-#include "ctl/rollout/record_text.h"
-#include "ctl/rollout/unrecorded.h"
+#include "ctl/rollout/plan/lock.h"
+#include "ctl/rollout/records/edit_text.h"
+#include "ctl/rollout/records/record_text.h"
+#include "ctl/rollout/records/unrecorded.h"
+#include "ctl/rollout/steps/abort.h"
+#include "ctl/rollout/steps/procedure.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"

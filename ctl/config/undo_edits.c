@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "ctl/rollout/edit_text.h"
-#include "ctl/rollout/plan_store.h"
-#include "ctl/rollout/procedure.h"
-#include "ctl/rollout/record_text.h"
+#include "ctl/rollout/plan/plan_store.h"
+#include "ctl/rollout/records/edit_text.h"
+#include "ctl/rollout/records/record_text.h"
+#include "ctl/rollout/steps/procedure.h"
 #include "ctl/sign/signing.h"
 #include "ctl/tree/path.h"
 

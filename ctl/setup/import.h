@@ -36,7 +36,7 @@ enum status import_read_proof(const char *source, struct import_proof *proof, st
  */
 enum status import_update_registry(struct client *c, const struct host *host, struct error *ret_error) MUST_CHECK;
 /*
- * Ends the rollouts in waves, and sets whether hosts keep their files (ctl/rollout/keep_lease.h). If they do, it cancels the pending
+ * Ends the rollouts in waves, and sets whether hosts keep their files (ctl/rollout/plan/keep_lease.h). If they do, it cancels the pending
  * rollbacks, which would count as publications; otherwise it names them. It needs the user root and authentication. Safe to repeat.
  */
 enum status import_update_rollouts(struct client *c, bool keeps_host_files, struct error *ret_error) MUST_CHECK;

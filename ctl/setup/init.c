@@ -8,7 +8,7 @@
 
 #include "ctl/admin/users.h"
 #include "ctl/data/restore.h"
-#include "ctl/rollout/keep_lease.h"
+#include "ctl/rollout/plan/keep_lease.h"
 #include "ctl/setup/arguments.h"
 #include "ctl/setup/client_config.h"
 #include "ctl/setup/cluster.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
-#include "ctl/rollout/candidate.h"
+#include "ctl/rollout/plan/candidate.h"
 
 /* A scan for digests passes over the known files between two others, unless the member needs a whole call for them (proto/tree.proto). */
 #define GAP_FILES_MAX 1024

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sign/signed_tree.h"
 
-#include "ctl/rollout/candidate.h"
-#include "ctl/rollout/plan_store.h"
+#include "ctl/rollout/plan/candidate.h"
+#include "ctl/rollout/plan/plan_store.h"
 #include "ctl/sign/digests.h"
 #include "ctl/tree/path.h"
 

@@ -6,7 +6,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
-#include "ctl/rollout/candidate.h"
+#include "ctl/rollout/plan/candidate.h"
 #include "ctl/sign/digests.h"
 #include "ctl/sign/ssh_keygen.h"
 #include "ctl/sign/sshsig.h"

@@ -7,7 +7,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "ctl/client/rpc.h"
-#include "ctl/rollout/fleet.h"
+#include "ctl/rollout/hosts/fleet.h"
 #include "ctl/tree/listing.h"
 #include "fskeys/ns.h"
 #include "proto/fields.h"

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-// Finds the files that differ from their live publication, by the rules of ctl/rollout/edits.h.
+// Finds the files that differ from their live publication, by the rules of ctl/rollout/records/edits.h.
 //
 // The result is {parts, files, uncompared, unrecorded}. Each part is a change set (change_set.js) against one publication, and `files` has
 // the files of all parts. `uncompared` counts the rewritten files beyond the limit. `unrecorded` is the revision of a later publication

@@ -7,12 +7,12 @@
 
 #include "common/clock.h"
 #include "common/escape.h"
-#include "ctl/rollout/abort.h"
-#include "ctl/rollout/edit_text.h"
-#include "ctl/rollout/lock.h"
-#include "ctl/rollout/overview.h"
-#include "ctl/rollout/procedure.h"
-#include "ctl/rollout/record_text.h"
+#include "ctl/rollout/hosts/overview.h"
+#include "ctl/rollout/plan/lock.h"
+#include "ctl/rollout/records/edit_text.h"
+#include "ctl/rollout/records/record_text.h"
+#include "ctl/rollout/steps/abort.h"
+#include "ctl/rollout/steps/procedure.h"
 #include "ctl/tree/path.h"
 
 #define SUBDIRECTORIES_SHOWN_MAX 20

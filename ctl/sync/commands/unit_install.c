@@ -11,7 +11,7 @@
 #include "common/clock.h"
 #include "common/mem.h"
 #include "ctl/client/retry.h"
-#include "ctl/rollout/fleet.h"
+#include "ctl/rollout/hosts/fleet.h"
 #include "ctl/setup/machine.h"
 #include "ctl/setup/manager.h"
 #include "ctl/sync/commands/unit_settings.h"

@@ -4,7 +4,7 @@
 #define CTL_SYNC_COMMANDS_UNIT_RELEASE_H
 
 #include "ctl/cli/command.h"
-#include "ctl/rollout/fleet.h"
+#include "ctl/rollout/hosts/fleet.h"
 #include "ctl/sync/prepare/hook.h"
 
 /* Returns whether this machine can have written the report, under the name `host` and for this file, which is empty for a directory. */

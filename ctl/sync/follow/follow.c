@@ -15,7 +15,7 @@
 #include "common/log.h"
 #include "common/rng.h"
 #include "ctl/client/rpc.h"
-#include "ctl/rollout/fleet.h"
+#include "ctl/rollout/hosts/fleet.h"
 #include "ctl/sync/follow/agenda.h"
 #include "ctl/sync/prepare/build.h"
 #include "ctl/sync/switch/install.h"

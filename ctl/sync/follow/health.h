@@ -3,7 +3,7 @@
 #ifndef CTL_SYNC_FOLLOW_HEALTH_H
 #define CTL_SYNC_FOLLOW_HEALTH_H
 
-#include "ctl/rollout/report.h"
+#include "ctl/rollout/hosts/report.h"
 #include "ctl/sync/prepare/hook.h"
 
 /* Set the first two fields, and zero the others. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/follow/update.h"
 
-#include "ctl/rollout/keep_lease.h"
-#include "ctl/rollout/plan_store.h"
+#include "ctl/rollout/plan/keep_lease.h"
+#include "ctl/rollout/plan/plan_store.h"
 #include "ctl/sync/follow/deploy.h"
 #include "ctl/sync/switch/install.h"
 #include "ctl/sync/state/past_signatures.h"

@@ -3,7 +3,7 @@
 #ifndef CTL_SYNC_FOLLOW_UPDATE_H
 #define CTL_SYNC_FOLLOW_UPDATE_H
 
-#include "ctl/rollout/report.h"
+#include "ctl/rollout/hosts/report.h"
 #include "ctl/sync/follow/trial.h"
 #include "ctl/sync/store/trust.h"
 

@@ -11,7 +11,7 @@
 #include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
-#include "ctl/rollout/candidate.h"
+#include "ctl/rollout/plan/candidate.h"
 #include "ctl/sign/signed_tree.h"
 #include "ctl/sync/prepare/changes.h"
 #include "ctl/sync/state/rewind.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/store/editor_filter.h"
 
-#include "ctl/rollout/candidate.h"
+#include "ctl/rollout/plan/candidate.h"
 #include "ctl/sync/prepare/render.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"

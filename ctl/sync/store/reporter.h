@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes a host's report (ctl/rollout/report.h), and renews its lease whenever the client's event loop runs.
+ * Writes a host's report (ctl/rollout/hosts/report.h), and renews its lease whenever the client's event loop runs.
  *
  * Two running processes never share a report. A process takes its name when it starts, because the holder is most likely its own
  * predecessor from before a reboot. A holder that is still running notices that, and uses NAME~SUFFIX until the name is free again.
@@ -11,7 +11,7 @@
 #define CTL_SYNC_STORE_REPORTER_H
 
 #include "ctl/client/lease_keeper.h"
-#include "ctl/rollout/report.h"
+#include "ctl/rollout/hosts/report.h"
 
 #define REPORTER_INSTANCE_LEN 16
 

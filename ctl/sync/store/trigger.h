@@ -6,7 +6,7 @@
 #ifndef CTL_SYNC_STORE_TRIGGER_H
 #define CTL_SYNC_STORE_TRIGGER_H
 
-#include "ctl/rollout/plan.h"
+#include "ctl/rollout/plan/plan.h"
 #include "ctl/sign/signed_tree.h"
 
 /* Initialize with zeros. */

@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "ctl/rollout/candidate.h"
+#include "ctl/rollout/plan/candidate.h"
 #include "ctl/sign/ssh_keygen.h"
 #include "ctl/sync/state/past_signatures.h"
 #include "fskeys/ns.h"

@@ -3,8 +3,8 @@
 
 #include "common/clock.h"
 #include "ctl/config/rollback.h"
-#include "ctl/rollout/plan_store.h"
-#include "ctl/rollout/record_store.h"
+#include "ctl/rollout/plan/plan_store.h"
+#include "ctl/rollout/records/record_store.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "fskeys/reserved_ranges.h"

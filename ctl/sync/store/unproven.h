@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Finds out whether the version that a host is about to install is unproven: a candidate that its ticket admits it to
- * (ctl/rollout/plan.h), or a publication that awaits confirmation (proto/pending.h). The calls block.
+ * (ctl/rollout/plan/plan.h), or a publication that awaits confirmation (proto/pending.h). The calls block.
  */
 #ifndef CTL_SYNC_STORE_UNPROVEN_H
 #define CTL_SYNC_STORE_UNPROVEN_H

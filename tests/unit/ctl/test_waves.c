@@ -2,7 +2,7 @@
 /* The order in which waves admit hosts, and what stops them. tests/sync tests the whole procedure from outside. */
 #include "tests/unit/check.h"
 
-#include "ctl/rollout/waves.h"
+#include "ctl/rollout/hosts/waves.h"
 
 enum { HOSTS_MAX = 8, PLAN_ID = 5, ANSWER_NS = 100 };
 

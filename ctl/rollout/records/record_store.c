@@ -1,0 +1,527 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "ctl/rollout/records/record_store.h"
+
+#include <limits.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/escape.h"
+#include "common/rng.h"
+#include "ctl/rollout/plan/plan_store.h"
+#include "ctl/tree/note.h"
+#include "ctl/tree/path.h"
+#include "fskeys/ns.h"
+#include "proto/attributes.h"
+#include "proto/pending.h"
+#include "proto/wire.h"
+
+#define NONE slice_of(NULL, 0)
+#define ATTEMPTS_MAX 16 /* after conflicts with other writers of the records */
+
+struct record record_begin(enum record_action action)
+{
+    static char by[RECORD_TEXT_BYTES_MAX];
+
+    if (!*by) {
+        const struct passwd *account = getpwuid(geteuid());
+        char host[HOST_NAME_MAX + 1] = "";
+        struct buf text = {0};
+
+        gethostname(host, sizeof host - 1);
+        if (account)
+            buf_printf(&text, "%s@%s", account->pw_name, host);
+        else
+            buf_printf(&text, "%ju@%s", (uintmax_t)geteuid(), host);
+        escape_message(buf_text(&text), by, sizeof by);
+        buf_fini(&text);
+    }
+    return (struct record){.id = THIS_REV, .is_new = true, .action = action, .time_s = clock_wall_ns() / NS_PER_S, .by = slice_of_text(by)};
+}
+
+/* ---- reading ---- */
+
+/* Reads a key at the revision of the records, and frees its name. *ret_kv is NULL if it is absent, or after a failure. */
+static enum status take_key(struct records *rs, struct client *c, struct buf *key, bool needs_value, const Mvccpb__KeyValue **ret_kv,
+                            struct error *ret_error)
+{
+    size_t count = rs->keys.count;
+    enum status st;
+
+    rs->keys.has_authors = needs_value;
+    rs->keys.is_keys_only = !needs_value;
+    st = key_set_read(&rs->keys, c, buf_slice(key), NONE, ret_error);
+    *ret_kv = st == ST_OK && rs->keys.count > count ? rs->keys.list[count] : NULL;
+    buf_fini(key);
+    return st;
+}
+
+enum status records_has_publisher(struct records *rs, const struct record *r, struct client *c, bool *ret_is_alive, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *lock;
+    struct buf key = {0};
+    enum status st;
+
+    plan_key(rs->prefix, PART_LOCK, &key);
+    st = take_key(rs, c, &key, true, &lock, ret_error);
+    if (st == ST_OK)
+        *ret_is_alive = lock && lock->lease == r->lease;
+    return st;
+}
+
+/* raftctl confirm records the confirmation, but its earlier releases and a restore only delete the pending key. The files then decide. */
+static enum status settle_deadline(struct records *rs, struct record *r, struct client *c, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *pending;
+    struct buf key = {0};
+    struct listing l;
+    enum status st;
+
+    pending_key(rs->prefix, r->confirm_s, &key);
+    st = take_key(rs, c, &key, false, &pending, ret_error);
+    if (st != ST_OK || (pending && pending->mod_revision == r->rev))
+        return st;
+    r->confirm_s = 0;
+    if (r->rev != rs->live_rev)
+        return ST_OK;
+    st = listing_read_since(&l, c, rs->prefix, r->rev, rs->keys.rev, ret_error);
+    if (st == ST_OK && !listing_has_write(&l, r->rev)) {
+        records_end(rs, r, RECORD_ROLLED_BACK, NONE, slice_of_text("it was not confirmed in time"));
+        records_return(rs, r->before_rev, l.version.changed_rev > r->rev ? l.version.changed_rev : rs->keys.rev);
+    }
+    listing_fini(&l);
+    return st;
+}
+
+/* A change without a record still has its note, until the next write of the stamp. What preceded it is unknown. */
+static enum status adopt_note(struct records *rs, struct client *c, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *stamp;
+    struct buf key = {0};
+    struct note n;
+    enum status st;
+
+    attributes_stamp_key(rs->prefix, &key);
+    st = take_key(rs, c, &key, true, &stamp, ret_error);
+    if (!stamp || stamp->mod_revision <= rs->last_rev || !note_decode(stamp, &rs->keys.arena, &n) || n.pending_key.len)
+        return st;
+    if (!n.rollback_of && !n.revert_of) {
+        struct record r = {.id = stamp->mod_revision,
+                           .time_s = stamp->mod_time / NS_PER_S,
+                           .user = user_of(stamp),
+                           .message = n.message,
+                           .commit = n.commit};
+        rs->live_rev = 0;
+        records_publish(rs, records_add(rs, &r), r.id);
+    } else if ((n.rollback_of ? n.rollback_of : n.revert_of) <= rs->live_rev) {
+        const struct record *undone = records_find_rev(rs, n.rollback_of ? n.rollback_of : n.revert_of);
+        records_return(rs, undone ? undone->before_rev : 0, stamp->mod_revision);
+    }
+    return st;
+}
+
+enum status records_read(struct records *rs, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
+{
+    const Mvccpb__KeyValue *kv;
+    struct buf key = {0};
+    enum status st;
+
+    records_init(rs, prefix);
+    rs->keys.rev = rev;
+    plan_key(prefix, PART_RECORDS, &key);
+    st = take_key(rs, c, &key, true, &kv, ret_error);
+    if (kv && kv->lease)
+        records_decode(rs, kv);
+    else if (kv) /* a mirror has copied it, so it names the revisions of another cluster */
+        rs->last_rev = rs->key_rev = kv->mod_revision;
+    if (st == ST_OK)
+        st = adopt_note(rs, c, ret_error);
+    for (struct record *r = rs->list; st == ST_OK && r < rs->list + rs->count; r++) {
+        bool is_alive = true;
+        if (r->outcome == RECORD_RUNNING)
+            st = records_has_publisher(rs, r, c, &is_alive, ret_error);
+        if (!is_alive)
+            r->outcome = RECORD_ABANDONED;
+        if (st == ST_OK && r->confirm_s)
+            st = settle_deadline(rs, r, c, ret_error);
+    }
+    rs->is_denied = st == ST_PERMISSION_DENIED;
+    return rs->is_denied ? ST_OK : st;
+}
+
+enum status records_recover_acceptance(struct records *rs, struct client *c, struct error *ret_error)
+{
+    struct record *live = records_find_rev(rs, rs->live_rev);
+    const struct record *original;
+    struct records then;
+    enum status st;
+
+    if (!live || live->accepts_edits || rs->key_rev <= live->rev)
+        return ST_OK;
+    st = records_read(&then, c, rs->prefix, live->rev, ret_error);
+    original = records_find_rev(&then, live->rev);
+    live->accepts_edits = original && original->accepts_edits;
+    records_fini(&then);
+    return st == ST_COMPACTED ? ST_OK : st;
+}
+
+/* ---- later publications ---- */
+
+void records_require_unchanged(struct slice prefix, int64_t rev, struct changes *ch)
+{
+    struct buf key = {0};
+
+    plan_key(prefix, PART_RECORDS, &key);
+    step_list_if_unchanged(&ch->head, buf_slice(&key), NONE, rev, 0);
+    buf_fini(&key);
+}
+
+static enum status check_successor(const struct successor_query *q, struct client *c, struct slice directory, int64_t *ret_rev,
+                                   struct buf *ret_directory, struct error *ret_error)
+{
+    struct records rs;
+    enum status st = records_read(&rs, c, directory, 0, ret_error);
+    bool has_returned = q->rollback && rs.live_rev < q->rev && records_find_rev(&rs, q->rev) && records_find_rev(&rs, rs.last_rev);
+    const struct record *live = records_find_rev(&rs, rs.live_rev);
+    int64_t changed_rev;
+
+    if (st == ST_OK && q->skips_accepted_edits && rs.live_rev > q->rev)
+        st = records_recover_acceptance(&rs, c, ret_error);
+    changed_rev = q->skips_accepted_edits && live && live->accepts_edits ? live->before_rev : rs.live_rev;
+    if (st == ST_OK && (changed_rev > q->rev || has_returned)) {
+        *ret_rev = has_returned ? rs.last_rev : rs.live_rev;
+        buf_append_slice(ret_directory, directory);
+    }
+    if (st == ST_OK && q->rollback && !rs.is_denied)
+        records_require_unchanged(directory, rs.keys.rev, q->rollback);
+    records_fini(&rs);
+    return st;
+}
+
+enum status records_find_successor(const struct successor_query *q, struct client *c, int64_t *ret_rev, struct buf *ret_directory,
+                                   struct error *ret_error)
+{
+    struct slice directory;
+    struct key_set k;
+    int64_t rev = 0;
+    enum status st = check_successor(q, c, q->prefix, &rev, ret_directory, ret_error);
+
+    key_set_init(&k);
+    if (st == ST_OK)
+        st = plan_list_overlapping(&k, c, q->prefix, PART_RECORDS, ret_error);
+    for (size_t i = 0; st == ST_OK && !rev && i < k.count; i++)
+        if (plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory) && directory.len != q->prefix.len &&
+            (directory.len < q->prefix.len || !q->concerns_fn || q->concerns_fn(q->arg, directory)))
+            st = check_successor(q, c, directory, &rev, ret_directory, ret_error);
+    key_set_fini(&k);
+    if (st == ST_OK)
+        *ret_rev = rev;
+    return st;
+}
+
+/* Returns true if the key cannot be read. */
+static bool was_written_at(struct client *c, struct slice key, int64_t rev)
+{
+    struct key_set k;
+    struct error ignored;
+    bool was_written;
+
+    key_set_init(&k);
+    k.rev = rev;
+    was_written = key_set_read(&k, c, key, NONE, &ignored) != ST_OK || (k.count && k.list[0]->mod_revision == rev);
+    key_set_fini(&k);
+    return was_written;
+}
+
+enum status records_follow_commit(struct client *c, struct slice prefix, int64_t rev, bool *ret_follows, struct error *ret_error)
+{
+    struct slice directory;
+    struct key_set k;
+    bool follows = false;
+    enum status st;
+
+    key_set_init(&k);
+    k.rev = rev;
+    st = plan_list_overlapping(&k, c, prefix, PART_RECORDS, ret_error);
+    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
+        struct records rs;
+        if (k.list[i]->mod_revision != rev || !plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory))
+            continue;
+        st = records_read(&rs, c, directory, rev, ret_error);
+        follows = rs.count && rs.list[rs.count - 1].rev == rev - 1 && !was_written_at(c, key_of(k.list[i]), rev - 1);
+        records_fini(&rs);
+    }
+    key_set_fini(&k);
+    if (st == ST_OK)
+        *ret_follows = follows;
+    return st;
+}
+
+/* ---- writing ---- */
+
+/* One attempt to write the records. Initialize with zeros. */
+struct attempt {
+    struct records records;
+    struct buf key, value;
+    struct leased_put put; /* its lease is 0 if there is nothing to write */
+    struct error refusal;  /* why the records cannot be written */
+};
+
+/* Records without a lease count as mirrored. The lease never expires, so raftctl chooses its ID: a lost response must not hide it. */
+static void grant_lease(struct attempt *a, struct client *c)
+{
+    int64_t id = (int64_t)(rng_seed_from_system() >> 1 | 1);
+    struct buf request = {0};
+    struct error why;
+    unsigned repeats = 0;
+    enum status st;
+
+    wire_int(&request, 1, ENDLESS_TTL_S);
+    wire_int(&request, 2, id);
+    do
+        st = rpc_send(c, RPC_LEASE_GRANT, buf_slice(&request), &why);
+    while (rpc_should_repeat(c, st, &repeats));
+    if (st == ST_OK || (st == ST_LEASE_EXISTS && repeats))
+        a->put.lease = id;
+    else
+        a->refusal = why;
+    buf_fini(&request);
+}
+
+static void encode_put(struct attempt *a)
+{
+    buf_clear(&a->value);
+    records_encode(&a->records, &a->value);
+    a->put.value = buf_slice(&a->value);
+}
+
+static enum status begin_attempt(struct attempt *a, const struct record_edit *e, struct client *c, struct error *ret_error)
+{
+    enum status st = records_read(&a->records, c, e->prefix, 0, ret_error);
+
+    if (st != ST_OK || !e->edit_fn(e->arg, &a->records))
+        return st;
+    plan_key(e->prefix, PART_RECORDS, &a->key);
+    a->put = (struct leased_put){.key = buf_slice(&a->key), .lease = a->records.lease, .old_rev = a->records.key_rev};
+    encode_put(a);
+    if (a->records.is_denied)
+        error_set(&a->refusal, ST_PERMISSION_DENIED, "permission denied; on etcd, add the grant under USERS in raftfs(8)");
+    else if (!a->put.lease)
+        grant_lease(a, c);
+    return ST_OK;
+}
+
+/* Returns the revision at which the key got the attempt's value, or 0. */
+static int64_t find_own_put(const struct attempt *a, struct client *c)
+{
+    struct key_set k;
+    struct error ignored; /* the caller reports the failure of the put */
+    int64_t rev = 0;
+
+    key_set_init(&k);
+    if (key_set_read(&k, c, a->put.key, NONE, &ignored) == ST_OK && k.count && k.list[0]->lease == a->put.lease &&
+        slice_equal(value_of(k.list[0]), a->put.value))
+        rev = k.list[0]->mod_revision;
+    key_set_fini(&k);
+    return rev;
+}
+
+/* Returns the new revision, or 0 after a conflict or a refusal. A repeated put conflicts with its first copy, if that was committed. */
+static int64_t put_alone(struct attempt *a, struct client *c)
+{
+    const Etcdserverpb__TxnResponse *response = NULL;
+    struct buf request = {0};
+    struct error why = {0}, doubt = {0};
+    unsigned repeats = 0;
+    int64_t rev = 0;
+    enum status st;
+
+    txn_if_mod(&request, a->put.key, a->put.old_rev);
+    txn_put(&request, TXN_THEN, a->put.key, a->put.value, a->put.lease);
+    do {
+        st = rpc_call(c, RPC_TXN, buf_slice(&request), &a->records.keys.arena, &response, &why);
+        if (status_has_rule(st, RETRY_OUTCOME_UNKNOWN))
+            doubt = why;
+    } while (rpc_should_repeat(c, st, &repeats));
+    if (st == ST_OK && response->succeeded)
+        rev = response->header->revision;
+    else if (st == ST_OK && doubt.status != ST_OK)
+        rev = find_own_put(a, c);
+    if (!rev)
+        a->refusal = st == ST_OK || doubt.status != ST_OK ? doubt : why;
+    a->put.is_written = rev != 0;
+    buf_fini(&request);
+    return rev;
+}
+
+static void warn_unrecorded(const struct attempt *a)
+{
+    fflush(stdout);
+    if (!a->put.is_written && a->refusal.status != ST_OK)
+        fprintf(stderr, "raftctl: warning: cannot write the record for rollout --history and undo: %s\n", a->refusal.text);
+}
+
+static void end_attempt(struct attempt *a, struct client *c, enum status st)
+{
+    if (a->put.lease && !a->records.lease && !a->put.is_written && !status_has_rule(st, RETRY_OUTCOME_UNKNOWN))
+        rpc_revoke_lease(c, a->put.lease, NULL);
+    records_fini(&a->records);
+    buf_fini(&a->key);
+    buf_fini(&a->value);
+}
+
+int64_t records_update(const struct record_edit *e, struct client *c)
+{
+    int64_t rev = 0;
+    bool is_done = false;
+
+    for (unsigned i = 1; !is_done; i++) {
+        struct attempt a = {0};
+        struct error why;
+        if (begin_attempt(&a, e, c, &why) != ST_OK)
+            a.refusal = why;
+        rev = a.put.lease ? put_alone(&a, c) : 0;
+        if (i == ATTEMPTS_MAX && a.refusal.status == ST_OK)
+            error_set(&a.refusal, ST_BUSY, "other clients keep changing the records");
+        is_done = rev || !a.put.lease || a.refusal.status != ST_OK;
+        warn_unrecorded(&a);
+        end_attempt(&a, c, a.refusal.status);
+    }
+    return rev;
+}
+
+/* After a conflict here, readers adopt the note of the revision. */
+static void put_afterwards(struct attempt *a, struct client *c, int64_t rev)
+{
+    records_resolve(&a->records, rev);
+    encode_put(a);
+    if (!a->put.lease)
+        grant_lease(a, c);
+    if (a->put.lease)
+        put_alone(a, c);
+}
+
+static bool has_conflict(const struct attempt *a, struct client *c)
+{
+    struct records now;
+    struct error ignored; /* the caller's next request meets the same failure */
+    bool has_changed = records_read(&now, c, a->records.prefix, 0, &ignored) == ST_OK && now.key_rev != a->put.old_rev;
+
+    records_fini(&now);
+    return has_changed;
+}
+
+enum status records_commit(const struct record_edit *e, struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
+{
+    enum status st = ST_OK;
+    int64_t rev = 0;
+    bool repeats = true;
+
+    if (ch->is_dry_run)
+        return changes_commit(ch, c, ret_rev, ret_error);
+    for (unsigned i = 0; repeats && i < ATTEMPTS_MAX; i++) {
+        struct attempt a = {0};
+        st = begin_attempt(&a, e, c, ret_error);
+        ch->extra = a.put.lease ? &a.put : NULL;
+        if (st == ST_OK)
+            st = changes_commit(ch, c, &rev, ret_error);
+        if (rev && ch->extra && !a.put.is_written)
+            put_afterwards(&a, c, rev);
+        if (rev)
+            warn_unrecorded(&a);
+        repeats = st == ST_OK && !rev && ch->extra && !ch->was_staged && has_conflict(&a, c);
+        ch->extra = NULL;
+        end_attempt(&a, c, rev ? a.refusal.status : st);
+    }
+    if (st == ST_OK)
+        *ret_rev = rev;
+    return st;
+}
+
+/* ---- removed users and directories ---- */
+
+/* The records then look as if they had no lease, so the attempt grants one. */
+static bool on_take_over(void *ret_old_lease, struct records *rs)
+{
+    *(int64_t *)ret_old_lease = rs->lease;
+    rs->lease = 0;
+    return true;
+}
+
+static enum status revoke_lease(struct client *c, int64_t lease, struct error *ret_error)
+{
+    enum status st = rpc_revoke_lease(c, lease, ret_error);
+
+    return st == ST_LEASE_NOT_FOUND ? ST_OK : st;
+}
+
+enum status records_take_over(struct client *c, struct slice prefix, struct error *ret_error)
+{
+    struct listing l;
+    int64_t old_lease = 0;
+    enum status st = listing_read(&l, c, prefix, 0, ret_error);
+
+    if (st == ST_OK && l.first_file < l.keys.count && records_update(&(struct record_edit){prefix, on_take_over, &old_lease}, c))
+        st = revoke_lease(c, old_lease, ret_error);
+    listing_fini(&l);
+    return st;
+}
+
+static void add_deletion(struct slice prefix, int64_t read_rev, struct buf *txn)
+{
+    struct buf from = {0}, end = {0}, nested = {0};
+
+    buf_append(&from, STAGING_BEGIN, sizeof STAGING_BEGIN - 1);
+    buf_append_slice(&from, prefix);
+    ns_prefix_end(buf_slice(&from), &end);
+    txn_if_all_older(&nested, buf_slice(&from), buf_slice(&end), read_rev + 1);
+    txn_delete(&nested, TXN_THEN, buf_slice(&from), buf_slice(&end));
+    txn_nest(txn, TXN_THEN, buf_slice(&nested));
+    buf_fini(&from);
+    buf_fini(&end);
+    buf_fini(&nested);
+}
+
+/* A listing of keys is not enough, because etcd leaves their leases out. */
+enum status records_plan_removal(struct key_set *records, struct client *c, struct slice prefix, struct buf *txn, struct error *ret_error)
+{
+    struct key_set staged;
+    enum status st;
+
+    key_set_init(&staged);
+    st = plan_list_staged(&staged, c, prefix, ret_error);
+    records->rev = staged.rev;
+    for (size_t i = 0; st == ST_OK && i < staged.count; i++)
+        if (staging_is_records(key_of(staged.list[i])))
+            st = key_set_read(records, c, key_of(staged.list[i]), NONE, ret_error);
+    if (records->count && records->count == staged.count)
+        add_deletion(prefix, staged.rev, txn);
+    key_set_fini(&staged);
+    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+}
+
+/* A later publication keeps its records. */
+static enum status revoke_unless_used(struct client *c, const Mvccpb__KeyValue *old, int64_t rev, struct error *ret_error)
+{
+    struct key_set k;
+    enum status st;
+
+    key_set_init(&k);
+    st = key_set_read(&k, c, key_of(old), NONE, ret_error);
+    if (st == ST_OK && (!k.count || k.list[0]->mod_revision < rev || k.list[0]->lease != old->lease))
+        st = revoke_lease(c, old->lease, ret_error);
+    key_set_fini(&k);
+    return st;
+}
+
+void records_finish_removal(const struct key_set *records, struct client *c, int64_t rev)
+{
+    struct error why;
+
+    for (size_t i = 0; i < records->count; i++)
+        if (records->list[i]->lease && revoke_unless_used(c, records->list[i], rev, &why) != ST_OK) {
+            fprintf(stderr, "raftctl: warning: the directory is removed, but its records may remain: %s\n", why.text);
+            return;
+        }
+}
