@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client cli tree rollout/plan rollout/records rollout/hosts rollout/steps sign config data certs admin status setup sync/disk sync/state sync/prepare sync/switch sync/store sync/follow sync/commands run ui
+ctl_layers = client cli tree rollout/plan rollout/records rollout/hosts rollout/steps sign config data certs admin status setup/machine setup/cluster setup/issuing setup/commands sync/disk sync/state sync/prepare sync/switch sync/store sync/follow sync/commands run ui
 ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs) $(SECCOMP_LIBS)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
@@ -173,41 +173,41 @@ libctl_a_SOURCES = \
 	ctl/certs/envelope.c ctl/certs/envelope.h \
 	ctl/certs/identity.c ctl/certs/identity.h \
 	ctl/certs/registry.c ctl/certs/registry.h \
-	ctl/setup/agent.c ctl/setup/agent.h \
-	ctl/setup/arguments.c ctl/setup/arguments.h \
-	ctl/setup/authority.c ctl/setup/authority.h \
-	ctl/setup/catch_up.c ctl/setup/catch_up.h \
-	ctl/setup/client_config.c ctl/setup/client_config.h \
-	ctl/setup/cluster.c ctl/setup/cluster.h \
-	ctl/setup/commands.h \
-	ctl/setup/credentials.c ctl/setup/credentials.h \
-	ctl/setup/enroll.c ctl/setup/enroll.h \
-	ctl/setup/grant.c ctl/setup/grant.h \
-	ctl/setup/endpoints.c ctl/setup/endpoints.h \
-	ctl/setup/group_rights.c ctl/setup/group_rights.h \
-	ctl/setup/host.c ctl/setup/host.h \
-	ctl/setup/import.c ctl/setup/import.h \
-	ctl/setup/init.c \
-	ctl/setup/invitation.c ctl/setup/invitation.h \
-	ctl/setup/invitations.c \
-	ctl/setup/invite.c ctl/setup/invite.h \
-	ctl/setup/join.c \
-	ctl/setup/lost_rights.c ctl/setup/lost_rights.h \
-	ctl/setup/machine.c ctl/setup/machine.h \
-	ctl/setup/manager.c ctl/setup/manager.h \
-	ctl/setup/member_move.c \
-	ctl/setup/member_config.c ctl/setup/member_config.h \
-	ctl/setup/prune.c \
-	ctl/setup/renew.c \
-	ctl/setup/renew_program.c \
-	ctl/setup/renewal.c ctl/setup/renewal.h \
-	ctl/setup/replace.c \
-	ctl/setup/rights_list.c ctl/setup/rights_list.h \
-	ctl/setup/rotate.c \
-	ctl/setup/signer.c \
-	ctl/setup/socket_ban.c ctl/setup/socket_ban.h \
-	ctl/setup/uptime.c ctl/setup/uptime.h \
-	ctl/setup/signer_call.c ctl/setup/signer_call.h
+	ctl/setup/cluster/catch_up.c ctl/setup/cluster/catch_up.h \
+	ctl/setup/cluster/cluster.c ctl/setup/cluster/cluster.h \
+	ctl/setup/cluster/group_rights.c ctl/setup/cluster/group_rights.h \
+	ctl/setup/cluster/import.c ctl/setup/cluster/import.h \
+	ctl/setup/cluster/lost_rights.c ctl/setup/cluster/lost_rights.h \
+	ctl/setup/cluster/rights_list.c ctl/setup/cluster/rights_list.h \
+	ctl/setup/cluster/uptime.c ctl/setup/cluster/uptime.h \
+	ctl/setup/commands/agent.c ctl/setup/commands/agent.h \
+	ctl/setup/commands/commands.h \
+	ctl/setup/commands/endpoints.c ctl/setup/commands/endpoints.h \
+	ctl/setup/commands/init.c \
+	ctl/setup/commands/invitations.c \
+	ctl/setup/commands/invite.c ctl/setup/commands/invite.h \
+	ctl/setup/commands/join.c \
+	ctl/setup/commands/member_move.c \
+	ctl/setup/commands/prune.c \
+	ctl/setup/commands/renew.c \
+	ctl/setup/commands/renew_program.c \
+	ctl/setup/commands/replace.c \
+	ctl/setup/commands/rotate.c \
+	ctl/setup/commands/signer.c \
+	ctl/setup/issuing/enroll.c ctl/setup/issuing/enroll.h \
+	ctl/setup/issuing/grant.c ctl/setup/issuing/grant.h \
+	ctl/setup/issuing/invitation.c ctl/setup/issuing/invitation.h \
+	ctl/setup/issuing/renewal.c ctl/setup/issuing/renewal.h \
+	ctl/setup/issuing/signer_call.c ctl/setup/issuing/signer_call.h \
+	ctl/setup/machine/arguments.c ctl/setup/machine/arguments.h \
+	ctl/setup/machine/authority.c ctl/setup/machine/authority.h \
+	ctl/setup/machine/client_config.c ctl/setup/machine/client_config.h \
+	ctl/setup/machine/credentials.c ctl/setup/machine/credentials.h \
+	ctl/setup/machine/host.c ctl/setup/machine/host.h \
+	ctl/setup/machine/machine.c ctl/setup/machine/machine.h \
+	ctl/setup/machine/manager.c ctl/setup/machine/manager.h \
+	ctl/setup/machine/member_config.c ctl/setup/machine/member_config.h \
+	ctl/setup/machine/socket_ban.c ctl/setup/machine/socket_ban.h
 
 libctl_a_SOURCES += \
 	ctl/run/commands.c ctl/run/commands.h \

@@ -18,7 +18,7 @@
 #include "ctl/run/commands.h"
 #include "ctl/status/status.h"
 #include "ctl/sync/commands/commands.h"
-#include "ctl/setup/commands.h"
+#include "ctl/setup/commands/commands.h"
 #include "ctl/ui/commands.h"
 
 #define EXIT_NOT_UNDERSTOOD 2

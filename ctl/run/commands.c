@@ -12,8 +12,8 @@
 
 #include "common/log.h"
 #include "ctl/run/requests.h"
-#include "ctl/setup/machine.h"
-#include "ctl/setup/manager.h"
+#include "ctl/setup/machine/machine.h"
+#include "ctl/setup/machine/manager.h"
 #include "net/socket/unix_packet.h"
 
 #define REQUESTS_MAX 64 /* further connections wait in the backlog */

@@ -17,8 +17,8 @@
 
 #include "common/file.h"
 #include "common/mem.h"
-#include "ctl/setup/machine.h"
-#include "ctl/setup/manager.h"
+#include "ctl/setup/machine/machine.h"
+#include "ctl/setup/machine/manager.h"
 #include "ctl/sync/disk/walk.h"
 #include "net/socket/unix_packet.h"
 

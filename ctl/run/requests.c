@@ -3,7 +3,7 @@
 
 #include <unistd.h>
 
-#include "ctl/setup/manager.h"
+#include "ctl/setup/machine/manager.h"
 #include "net/socket/unix_packet.h"
 
 #define PACKET_BYTES_MAX (2 * UNIT_NAME_BYTES)

@@ -12,7 +12,7 @@
 #include "common/escape.h"
 #include "common/file.h"
 #include "common/log.h"
-#include "ctl/setup/machine.h"
+#include "ctl/setup/machine/machine.h"
 #include "net/socket/unix_packet.h"
 #include "fskeys/fuse_module.h"
 

@@ -6,7 +6,7 @@
 #include <sysexits.h>
 
 #include "common/mem.h"
-#include "ctl/setup/machine.h"
+#include "ctl/setup/machine/machine.h"
 #include "ctl/sync/commands/unit_settings.h"
 
 #define SUFFIX ".service"

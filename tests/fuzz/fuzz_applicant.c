@@ -5,7 +5,7 @@
  */
 #include "ctl/certs/applicant.h"
 #include "ctl/certs/convergence.h"
-#include "ctl/setup/authority.h"
+#include "ctl/setup/machine/authority.h"
 #include "tests/fuzz/fuzz.h"
 
 static struct key_pair ca, web;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes invitations: the input is used as the text of one, and as the fields of one with a correct checksum and valid keys. */
 #include "common/armor.h"
-#include "ctl/setup/invitation.h"
+#include "ctl/setup/issuing/invitation.h"
 #include "net/tls/issue.h"
 #include "tests/fuzz/fuzz.h"
 

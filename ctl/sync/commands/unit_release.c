@@ -7,7 +7,7 @@
 #include "common/escape.h"
 #include "ctl/admin/runner.h"
 #include "ctl/certs/identity.h"
-#include "ctl/setup/machine.h"
+#include "ctl/setup/machine/machine.h"
 #include "ctl/sync/switch/install.h"
 #include "ctl/sync/store/reporter.h"
 #include "ctl/tree/path.h"

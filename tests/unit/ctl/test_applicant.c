@@ -4,7 +4,7 @@
 
 #include "ctl/certs/applicant.h"
 #include "ctl/certs/convergence.h"
-#include "ctl/setup/authority.h"
+#include "ctl/setup/machine/authority.h"
 #include "net/tls/message.h"
 #include "proto/certificates.h"
 

@@ -3,7 +3,7 @@
 #include "common/base64.h"
 #include "tests/unit/check.h"
 
-#include "ctl/setup/invitation.h"
+#include "ctl/setup/issuing/invitation.h"
 #include "net/tls/issue.h"
 
 static void make_invitation(const char *prefix, struct buf *out)

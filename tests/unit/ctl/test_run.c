@@ -11,7 +11,7 @@
 
 #include "ctl/run/lifecycle.h"
 #include "ctl/run/units.h"
-#include "ctl/setup/machine.h"
+#include "ctl/setup/machine/machine.h"
 
 /* It completes the sandbox of systemd, which raftctl run does not build. */
 #define SANDBOX_VARIABLE "RAFTFS_FORBID_UNIX_SOCKETS=yes"

@@ -1,0 +1,14 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The agent keeps this machine's endpoints and certificates up to date, over one connection. See doc/design/certificates.md. */
+#ifndef CTL_SETUP_COMMANDS_AGENT_H
+#define CTL_SETUP_COMMANDS_AGENT_H
+
+enum agent_duty {
+    AGENT_ENDPOINTS = 1,
+    AGENT_CERTIFICATES = 2,
+};
+
+/* Runs until the process ends, and prints its changes and errors. `duties` is a set of enum agent_duty. */
+_Noreturn void agent_run(unsigned duties);
+
+#endif

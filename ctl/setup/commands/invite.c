@@ -1,0 +1,368 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl invite. Standard output gets only the invitation. */
+#include "ctl/setup/commands/invite.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/file.h"
+#include "common/units.h"
+#include "ctl/admin/removal.h"
+#include "ctl/admin/users.h"
+#include "ctl/certs/registry.h"
+#include "ctl/setup/cluster/group_rights.h"
+#include "ctl/setup/commands/commands.h"
+#include "ctl/tree/path.h"
+#include "proto/certificates.h"
+#include "proto/wire.h"
+
+#define VALID_DEFAULT_S (3 * 3600LL)
+#define GROUP_USES_MAX 1000000
+#define GROUP_NAME_BYTES_MAX (HOST_NAME_BYTES_MAX - 1 - GROUP_KEY_DIGITS)
+#define EXPIRED_DELETES_MAX 16 /* per invitation, to stay far below --max-txn-ops */
+
+static const struct option_row invite_rows[] = {
+    {"mount-only", OPTION_BOOL, SETUP_FIELD(is_mount_only), "false", 0, 0, "Invite a machine that mounts the keys and runs no member."},
+    {"replica", OPTION_BOOL, SETUP_FIELD(is_replica), "false", 0, 0, "Invite a member that has all data and does not vote."},
+    {"tiebreaker", OPTION_BOOL, SETUP_FIELD(is_tiebreaker), "false", 0, 0,
+     "Invite a voter that avoids leading, and does not get the CA's key."},
+    {"prefix", OPTION_VALUES, SETUP_FIELD(prefixes), "/", 0, 0,
+     "PATH\tKey prefix that a machine other than a voter has rights on. It mounts the last one."},
+    {"read-write", OPTION_BOOL, SETUP_FIELD(is_read_write), "false", 0, 0, "Allow that machine to write. Voters always may."},
+    {"valid", OPTION_SECONDS, SETUP_FIELD(valid_s), "3h", 1, 365 * DAY_S, "DURATION\tHow long the invitation can be used."},
+    {"uses", OPTION_NUMBER, SETUP_FIELD(uses), NULL, 1, GROUP_USES_MAX,
+     "With --mount-only: let this many machines join. NAME is their machine group, and each gets a name of its own."},
+    SETUP_LIFETIME_ROWS,
+    SETUP_TIMEOUT_ROW,
+};
+
+enum status invite_open(struct invite *v, struct error *ret_error)
+{
+    enum status st = authority_load(&v->ca, ret_error);
+
+    if (st == ST_OK)
+        st = cluster_read_endpoints(&v->own_endpoints, ret_error);
+    v->cluster = cluster_client_conf(buf_text(&v->own_endpoints), true);
+    return st;
+}
+
+void invite_close(struct invite *v)
+{
+    key_pair_fini(&v->ca);
+    key_pair_fini(&v->credential);
+    buf_fini(&v->own_endpoints);
+    buf_fini(&v->prefix);
+    buf_fini(&v->endpoints);
+}
+
+static bool is_voter(const struct invite *v)
+{
+    return v->role == RAFTFS__INVITATION__ROLE__VOTER || v->role == RAFTFS__INVITATION__ROLE__TIEBREAKER;
+}
+
+static bool is_read_only(const struct invite *v)
+{
+    return !is_voter(v) && !v->arguments.is_read_write;
+}
+
+/* ---- a name that is in use ---- */
+
+struct root_search {
+    bool needs_write, is_found;
+};
+
+/* Looks for at least the rights of this invitation on the prefix "/", in the user's own role. */
+static void find_root_prefix(void *arg, const char *role, const Authpb__Permission *p)
+{
+    struct root_search *s = arg;
+
+    s->is_found |= p && slice_has_prefix(slice_of_text(role), slice_of_text(USER_OWN_ROLE_PREFIX)) &&
+                   slice_is(slice_of_field(p->key), "/") && slice_is(slice_of_field(p->range_end), "0") &&
+                   (!s->needs_write || p->permtype == AUTHPB__PERMISSION__TYPE__READWRITE);
+}
+
+static enum status check_user(const struct invite *v, struct client *c, bool *ret_exists, struct error *ret_error)
+{
+    enum status st = user_exists(c, v->host.user, ret_exists, ret_error);
+    struct root_search all_keys = {.needs_write = is_voter(v)};
+
+    if (st != ST_OK || !*ret_exists || (!is_voter(v) && v->has_prefix))
+        return st;
+    st = user_list_rights(c, v->host.user, find_root_prefix, &all_keys, ret_error);
+    if (st != ST_OK || all_keys.is_found)
+        return st;
+    if (is_voter(v))
+        return error_set(ret_error, ST_USER_EXISTS,
+                         "%s has restricted rights, and a voter has all; choose another name, or run raftctl user remove %s", v->host.name,
+                         v->host.user);
+    return error_set(ret_error, ST_USER_EXISTS,
+                     "%s has restricted rights (see raftctl user list); repeat its --prefix, or give it all keys with --prefix /",
+                     v->host.name);
+}
+
+/* A record without a user remains from an incomplete removal. Its keys would work again once the join has created the user. */
+static enum status finish_removal(const struct invite *v, struct client *c, struct error *ret_error)
+{
+    Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    enum status st = removal_get_role(c, v->host.name, &role, ret_error);
+    bool has_user = true;
+
+    if (st == ST_OK && role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
+        st = user_exists(c, v->host.user, &has_user, ret_error);
+    return st == ST_OK && !has_user ? removal_remove_user(c, v->host.user, ret_error) : st;
+}
+
+static enum status finish_group_removal(const struct invite *v, struct client *c, struct error *ret_error)
+{
+    const Raftfs__GroupRecord *group = NULL;
+    struct registry registry;
+    enum status st;
+
+    registry_init(&registry, c);
+    st = registry_get(&registry, REGISTRY_GROUPS, v->host.name, &group, ret_error);
+    if (group && group->is_withdrawn)
+        st = removal_remove_group(c, v->host.name, ret_error);
+    registry_fini(&registry);
+    return st;
+}
+
+static bool has_expired(const Raftfs__InvitationRecord *record)
+{
+    struct identity id;
+
+    return !identity_read(slice_of_field(record->certificate), &id) || clock_wall_ns() / NS_PER_S > id.expires_s;
+}
+
+static enum status check_records(const struct invite *v, struct registry *registry, bool *ret_is_open, struct error *ret_error)
+{
+    const Raftfs__InvitationRecord *earlier = NULL;
+    const Raftfs__MachineRecord *machine = NULL;
+    const char *name = v->host.name;
+    enum status st = registry_get(registry, REGISTRY_MACHINES, name, &machine, ret_error);
+
+    if (st == ST_OK)
+        st = registry_get(registry, REGISTRY_INVITATIONS, name, &earlier, ret_error);
+    if (machine && (int)machine->role != (int)v->role)
+        return error_set(ret_error, ST_MEMBER_EXISTS,
+                         "%s is a machine with another role than %s; choose another name, or first run raftctl member remove %s "
+                         "or, if it is not a member, raftctl user remove %s",
+                         name, role_name((enum machine_role)v->role), name, v->host.user);
+    if (earlier && !earlier->is_granted && !has_expired(earlier) && !v->has_prefix && strcmp(earlier->prefix, "/") != 0)
+        return error_set(ret_error, ST_USER_EXISTS,
+                         "the open invitation for %s has restricted rights; repeat --prefix %s%s, or run raftctl invitations revoke %s",
+                         name, strchr(earlier->prefix, ',') ? "for each of " : "", earlier->prefix, name);
+    if (earlier && !earlier->is_granted && !earlier->uses_max && !v->has_prefix && strcmp(earlier->prefix, "/") != 0)
+        fprintf(stderr, "raftctl: warning: the expired invitation for %s was restricted to %s, and this one gives all keys\n", name,
+                earlier->prefix);
+    *ret_is_open = earlier && earlier->use_count < earlier->uses_max && !has_expired(earlier);
+    return st;
+}
+
+/* An invitation without --uses is checked too, because it replaces that of the group. */
+static enum status prepare_group(const struct invite *v, struct client *c, bool has_open_invitation, struct error *ret_error)
+{
+    const struct user_spec spec = {
+        .group = v->host.name, .prefix = buf_slice(&v->prefix), .has_commas = true, .is_read_only = is_read_only(v)};
+    struct machine_group g;
+    enum status st = machine_group_read(&g, c, spec.group, ret_error);
+
+    if (st == ST_OK && !v->has_prefix)
+        st = group_rights_check_unrestricted(&g, ret_error);
+    if (st == ST_OK && v->arguments.uses)
+        st = group_rights_set(&g, &spec, has_open_invitation, ret_error);
+    machine_group_fini(&g);
+    return st;
+}
+
+/* ---- the invitation ---- */
+
+struct sweep {
+    struct registry *registry;
+    const char *kept_name;
+    unsigned count;
+};
+
+/* A group's invitation stays while it has uses left: this clock may be wrong, and machines depend on it for months. */
+static void delete_if_expired(void *arg, const char *name, const void *record)
+{
+    const Raftfs__InvitationRecord *v = record;
+    struct sweep *s = arg;
+
+    if (s->count < EXPIRED_DELETES_MAX && strcmp(name, s->kept_name) != 0 && v->use_count >= v->uses_max && has_expired(v)) {
+        registry_delete(s->registry, REGISTRY_INVITATIONS, name);
+        s->count++;
+    }
+}
+
+static enum status store_invitation(struct invite *v, struct client *c, struct error *ret_error)
+{
+    Raftfs__InvitationRecord record;
+    struct registry registry;
+    bool is_open = false;
+    enum status st;
+
+    raftfs__invitation_record__init(&record);
+    record.certificate = field_of_slice(buf_slice(&v->credential.certificate));
+    record.address = v->host.address;
+    record.prefix = field_of_text(buf_text(&v->prefix));
+    record.read_only = is_read_only(v);
+    record.lifetime_s = setup_get_lifetime_s(&v->arguments, LIFETIME_DEFAULT_S);
+    record.uses_max = (uint32_t)v->arguments.uses;
+    record.used_by = field_of_text(record.uses_max ? "a group" : "");
+    registry_init(&registry, c);
+    registry_update(&registry, REGISTRY_INVITATIONS, v->host.name, NULL, &record);
+    st = check_records(v, &registry, &is_open, ret_error);
+    if (st == ST_OK && !is_voter(v))
+        st = prepare_group(v, c, is_open, ret_error);
+    if (st == ST_OK)
+        st = registry_list(&registry, REGISTRY_INVITATIONS, delete_if_expired, &(struct sweep){&registry, v->host.name, 0}, ret_error);
+    if (st == ST_OK)
+        st = registry_commit(&registry, ret_error);
+    registry_fini(&registry);
+    return st;
+}
+
+/* The user and the membership change only when the invitation is used (grant.c). */
+static enum status prepare_cluster(struct client *c, void *arg, struct error *ret_error)
+{
+    struct invite *v = arg;
+    const Etcdserverpb__Member *member = NULL;
+    struct member_set members;
+    bool has_user = false;
+    enum status st = member_set_read(&members, c, true, ret_error);
+
+    if (st == ST_OK)
+        st = cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error);
+    if (st == ST_OK)
+        st = finish_removal(v, c, ret_error);
+    if (st == ST_OK)
+        st = finish_group_removal(v, c, ret_error);
+    if (st == ST_OK && !v->arguments.uses)
+        st = check_user(v, c, &has_user, ret_error);
+    if (st == ST_OK)
+        st = store_invitation(v, c, ret_error);
+    if (st == ST_OK && has_user && !is_voter(v))
+        fprintf(stderr, "raftctl: the user %s already exists, and keeps any rights that it has on other prefixes%s\n", v->host.user,
+                v->arguments.is_mount_only ? "; earlier machines with this name keep their access until you remove that user" : "");
+    if (st == ST_OK)
+        cluster_append_endpoints(&members, NULL, &v->endpoints);
+    member_set_fini(&members);
+    return st;
+}
+
+static enum status print_invitation(struct invite *v, int64_t valid_s, struct error *ret_error)
+{
+    const char *comma = strrchr(buf_text(&v->prefix), ',');
+    Raftfs__Invitation invitation;
+    struct buf text = {0};
+    enum status st = ST_OK;
+
+    raftfs__invitation__init(&invitation);
+    invitation.role = v->role;
+    invitation.name = v->host.name;
+    invitation.address = v->host.address;
+    invitation.endpoints = field_of_text(buf_text(&v->endpoints));
+    invitation.prefix = field_of_text(comma ? comma + 1 : buf_text(&v->prefix));
+    invitation.read_only = is_read_only(v);
+    invitation.is_for_group = v->arguments.uses > 0;
+    invitation.ca_certificate = field_of_text(buf_text(&v->ca.certificate));
+    invitation.certificate = field_of_text(buf_text(&v->credential.certificate));
+    invitation.key = field_of_text(buf_text(&v->credential.key));
+    invitation_encode(&invitation, &text);
+    if (!file_write_all(STDOUT_FILENO, buf_text(&text), buf_len(&text)))
+        st = error_set(ret_error, ST_IO, "cannot write the invitation: %s", strerror(errno));
+    if (st == ST_OK && isatty(STDOUT_FILENO))
+        fprintf(stderr, "Run raftctl join on %s within %s, and paste the text above. Keep it secret until then: it gives %s.\n",
+                v->host.name, units_format_seconds(valid_s).text, is_voter(v) ? "full control of the cluster" : "access to the cluster");
+    buf_fini(&text);
+    return st;
+}
+
+enum status invite(struct invite *v, struct error *ret_error)
+{
+    struct tls_subject subject = {.common_name = CERT_INVITATION_NAME,
+                                  .unit = v->host.name,
+                                  .title = role_name((enum machine_role)v->role),
+                                  .lifetime_s = v->arguments.valid_s ? v->arguments.valid_s : VALID_DEFAULT_S};
+    enum status st;
+
+    tls_make_key(&v->credential.key);
+    subject.key = buf_slice(&v->credential.key);
+    if (!tls_issue(&subject, buf_slice(&v->ca.certificate), buf_slice(&v->ca.key), &v->credential.certificate))
+        return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    st = cluster_run(&v->cluster, v->arguments.timeout_ns, prepare_cluster, v, ret_error);
+    return st == ST_OK ? print_invitation(v, subject.lifetime_s, ret_error) : st;
+}
+
+static enum status join_prefixes(struct slice paths, struct buf *prefixes, struct error *ret_error)
+{
+    struct buf prefix = {0};
+    enum status st = ST_OK;
+
+    for (const char *path; st == ST_OK && (path = options_next_value(&paths));) {
+        buf_clear(&prefix);
+        st = path_to_prefix(path, &prefix, ret_error);
+        if (st == ST_OK && !invitation_is_valid_prefix(buf_slice(&prefix)))
+            st = error_set(ret_error, ST_NOT_UNDERSTOOD,
+                           "--prefix %s: a mount unit cannot take a prefix with a blank, a quote, a control character or any of ,%%\\*?[",
+                           path);
+        buf_printf(prefixes, "%s%s", buf_len(prefixes) ? "," : "", buf_text(&prefix));
+    }
+    buf_fini(&prefix);
+    return st;
+}
+
+static enum status check_arguments(struct invite *v, struct error *ret_error)
+{
+    const struct setup_arguments *a = &v->arguments;
+    enum status st = join_prefixes(a->prefixes, &v->prefix, ret_error);
+
+    v->role = a->is_mount_only   ? RAFTFS__INVITATION__ROLE__MOUNT_ONLY
+              : a->is_replica    ? RAFTFS__INVITATION__ROLE__REPLICA
+              : a->is_tiebreaker ? RAFTFS__INVITATION__ROLE__TIEBREAKER
+                                 : RAFTFS__INVITATION__ROLE__VOTER;
+    if (st != ST_OK)
+        return st;
+    if (a->is_mount_only + a->is_replica + a->is_tiebreaker > 1)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mount-only, --replica and --tiebreaker exclude each other; keep one");
+    if (a->uses && !a->is_mount_only)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--uses needs --mount-only; invite each member by itself");
+    if (a->uses && strlen(a->words[0]) > GROUP_NAME_BYTES_MAX)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "\"%s\": the NAME of a machine group has at most %d characters; choose a shorter one", a->words[0],
+                         GROUP_NAME_BYTES_MAX);
+    if (!a->is_mount_only && !a->words[1])
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "a member needs an ADDRESS: raftctl invite NAME (ADDRESS [--replica | --tiebreaker] | --mount-only)");
+    if (is_voter(v) && buf_len(&v->prefix) > 1)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "a voting member has all rights; remove --prefix, or add --mount-only");
+    return host_parse(a->words[0], a->is_mount_only ? NULL : a->words[1], &v->host, ret_error);
+}
+
+static enum status run_invite(struct command_call *call, struct error *ret_error)
+{
+    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf, .has_prefix = command_has_option(call, "prefix")};
+    enum status st = check_arguments(&v, ret_error);
+
+    if (st == ST_OK)
+        st = invite_open(&v, ret_error);
+    if (st == ST_OK)
+        st = invite(&v, ret_error);
+    invite_close(&v);
+    return st;
+}
+
+const struct command invite_command = {
+    .name = "invite",
+    .arguments = "NAME [ADDRESS]",
+    .summary = "Print an invitation for another machine.",
+    .details = "ADDRESS is required without --mount-only. The invitation works once, or as often as --uses says.\n"
+               "It is secret until then: pass it through ssh.",
+    .example = "raftctl invite b 10.0.0.2 | ssh b raftctl join",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    COMMAND_ROWS(invite_rows),
+    .run_fn = run_invite,
+};

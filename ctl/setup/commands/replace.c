@@ -1,0 +1,170 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* raftctl member replace. Standard output gets only the invitation. */
+#include <stdio.h>
+
+#include "ctl/admin/removal.h"
+#include "ctl/client/rpc.h"
+#include "ctl/setup/commands/commands.h"
+#include "ctl/setup/commands/invite.h"
+#include "ctl/setup/machine/member_config.h"
+#include "proto/report.h"
+
+#define REPORTS_MAX 3u /* before a connected member that does not respond counts as down */
+
+static const struct option_row replace_rows[] = {SETUP_TIMEOUT_ROW};
+
+static bool responds_directly(const Etcdserverpb__Member *m)
+{
+    struct client_conf conf;
+    struct member_progress progress = {0};
+    struct client client;
+    struct error ignored;
+    bool responds;
+
+    if (!m->n_clienturls)
+        return false;
+    conf = cluster_client_conf(m->clienturls[0], true);
+    responds = client_open(&client, &conf, &ignored) == ST_OK && cluster_get_progress(&client, &progress, &ignored) == ST_OK;
+    client_close(&client);
+    return responds && progress.member_id == m->id;
+}
+
+/* Asks the cluster too, because a firewall may keep only this machine from the member's client URL. */
+static enum status check_running(struct client *c, struct arena *a, const Etcdserverpb__Member *m, bool *ret_is_running,
+                                 struct error *ret_error)
+{
+    const char *state = STATE_UNRESPONSIVE;
+
+    for (unsigned i = 0; i < REPORTS_MAX && report_is(state, STATE_UNRESPONSIVE); i++) {
+        const Raftfs__ClusterReport *report = NULL;
+        const Raftfs__MemberReport *row;
+        enum status st = rpc_call(c, RPC_REPORT, slice_of(NULL, 0), a, &report, ret_error);
+        if (st != ST_OK)
+            return st;
+        row = report_find_member(report, report_id(a, m->id));
+        state = row ? row->state : STATE_UNKNOWN;
+    }
+    *ret_is_running = report_is(state, STATE_UP) || responds_directly(m);
+    loop_run_once(c->loop, 0); /* timeouts start from the loop's time */
+    return ST_OK;
+}
+
+/* Gives the successor the role of the removed member, and denies that member's keys. */
+static enum status withdraw_predecessor(struct client *c, struct invite *v, bool was_member, struct error *ret_error)
+{
+    Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
+    struct local_member local = {0};
+    enum status st = removal_get_role(c, v->host.name, &role, ret_error);
+
+    if (st == ST_OK)
+        st = member_config_read(&local, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY || role == RAFTFS__MACHINE_RECORD__ROLE__REPLICA)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s was not a voter; use raftctl invite for it", v->host.name);
+    if (role == RAFTFS__MACHINE_RECORD__ROLE__TIEBREAKER)
+        v->role = RAFTFS__INVITATION__ROLE__TIEBREAKER;
+    if (role == RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN && was_member)
+        removal_warn_of_unknown_keys(v->host.name);
+    /* A machine that replaces its own member still needs its keys to invite. The signer denies them at the join. */
+    return strcmp(local.host.name, v->host.name) == 0 ? ST_OK : removal_deny_keys(c, v->host.name, ret_error);
+}
+
+/* Takes the successor's address from the old member, unless it is known. Checks that no other member has that address. */
+static enum status choose_successor(struct invite *v, struct member_set *members, const Etcdserverpb__Member *old, struct error *ret_error)
+{
+    struct url url = {0};
+    enum status st = ST_OK;
+
+    if (!*v->host.address && old->n_peerurls)
+        st = url_parse(old->peerurls[0], &url, ret_error);
+    if (st == ST_OK && !*v->host.address)
+        st = host_parse(v->arguments.words[0], url.host, &v->host, ret_error);
+    for (size_t i = 0; st == ST_OK && i < members->count; i++) {
+        const struct member_set other = {.list = &members->list[i], .count = 1};
+        const Etcdserverpb__Member *ignored;
+        if (members->list[i] != old)
+            st = cluster_find_host(&other, &v->host, false, &ignored, ret_error);
+    }
+    return st;
+}
+
+static enum status remove_member(struct client *c, struct invite *v, struct member_set *members, const Etcdserverpb__Member *old,
+                                 struct error *ret_error)
+{
+    bool is_running = false;
+    enum status st = choose_successor(v, members, old, ret_error);
+
+    if (st == ST_OK)
+        st = check_running(c, &members->arena, old, &is_running, ret_error);
+    if (st != ST_OK)
+        return st;
+    if (old->isreplica)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s is a replica; run raftctl member remove %s, and invite it again with --replica",
+                         old->name, old->name);
+    if (is_running) {
+        if (old->islearner) /* the successor itself, whose raftctl join was interrupted */
+            return ST_OK;
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "member %s is running; to replace it, stop raftd there first; to finish its raftctl join, use raftctl invite %s %s",
+            v->host.name, v->host.name, v->host.address);
+    }
+    st = member_remove(members, c, old, ret_error);
+    if (st == ST_OK)
+        fprintf(stderr, "raftctl: removed member %s; if raftctl join fails, continue with raftctl member replace %s %s\n", v->host.name,
+                v->host.name, v->host.address);
+    return st == ST_OK ? withdraw_predecessor(c, v, true, ret_error) : st;
+}
+
+static enum status remove_predecessor(struct client *c, void *arg, struct error *ret_error)
+{
+    struct invite *v = arg;
+    const Etcdserverpb__Member *old = NULL;
+    struct member_set members;
+    enum status st = member_set_read(&members, c, true, ret_error);
+
+    for (size_t i = 0; st == ST_OK && i < members.count; i++)
+        if (strcmp(members.list[i]->name, v->host.name) == 0)
+            old = members.list[i];
+    if (old)
+        st = remove_member(c, v, &members, old, ret_error);
+    else if (st == ST_OK && !*v->host.address)
+        st = error_set(ret_error, ST_MEMBER_NOT_FOUND, "the cluster has no member %s; if it is already removed, add its ADDRESS",
+                       v->host.name);
+    else if (st == ST_OK)
+        fprintf(stderr, "raftctl: the cluster has no member %s to remove\n", v->host.name);
+    if (st == ST_OK && !old)
+        st = withdraw_predecessor(c, v, false, ret_error);
+    member_set_fini(&members);
+    return st;
+}
+
+static enum status run_member_replace(struct command_call *call, struct error *ret_error)
+{
+    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf, .role = RAFTFS__INVITATION__ROLE__VOTER};
+    enum status st;
+
+    buf_append_text(&v.prefix, "/");
+    st = host_parse(v.arguments.words[0], v.arguments.words[1], &v.host, ret_error);
+    if (st == ST_OK)
+        st = invite_open(&v, ret_error);
+    if (st == ST_OK)
+        st = cluster_run(&v.cluster, v.arguments.timeout_ns, remove_predecessor, &v, ret_error);
+    if (st == ST_OK)
+        st = invite(&v, ret_error);
+    invite_close(&v);
+    return st;
+}
+
+const struct command member_replace_command = {
+    .name = "member replace",
+    .arguments = "NAME [ADDRESS]",
+    .summary = "Remove a lost member, and invite its successor.",
+    .details = "The voting member NAME must not be running. ADDRESS is the old member's by default.",
+    .example = "raftctl member replace c 10.0.0.4 | ssh 10.0.0.4 raftctl join",
+    .kind = COMMAND_SETUP,
+    COMMAND_CONF(struct setup_arguments),
+    COMMAND_ROWS(replace_rows),
+    .run_fn = run_member_replace,
+};
