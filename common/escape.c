@@ -96,3 +96,9 @@ void escape_shell_word(struct slice text, struct buf *out)
         buf_append_byte(out, '\'');
     }
 }
+
+void escape_hex(struct slice bytes, struct buf *out)
+{
+    for (size_t i = 0; i < bytes.len; i++)
+        buf_printf(out, "%02x", bytes.data[i]);
+}

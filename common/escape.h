@@ -31,4 +31,7 @@ void escape_single_quoted(struct slice text, struct buf *out);
 /* Appends `text` as one shell word: bare if that is safe, else in '...', or in $'...' if it has unprintable characters. */
 void escape_shell_word(struct slice text, struct buf *out);
 
+/* Appends each byte as two lowercase hexadecimal digits. */
+void escape_hex(struct slice bytes, struct buf *out);
+
 #endif

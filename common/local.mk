@@ -24,6 +24,7 @@ libcommon_a_SOURCES = \
 	common/log_limit.c common/log_limit.h \
 	common/log_output.h \
 	common/options.c common/options.h \
+	common/order.h \
 	common/patch.c common/patch.h \
 	common/planted.c common/planted.def common/planted.h \
 	common/principal.c common/principal.h \

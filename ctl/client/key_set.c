@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/client/sorted.h"
 
 #define BATCH_KEYS 64 /* single keys per transaction */
@@ -72,17 +73,12 @@ static enum status read_batch(struct key_set *k, struct client *c, const struct 
     return st;
 }
 
-static int compare_slices(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 enum status key_set_read_each(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error)
 {
     size_t page = BATCH_KEYS;
     enum status st = ST_OK;
 
-    qsort(list, count, sizeof *list, compare_slices);
+    qsort(list, count, sizeof *list, order_slices);
     for (size_t done = 0; st == ST_OK && done < count;) {
         size_t batch = count - done < page ? count - done : page;
         st = read_batch(k, c, list + done, batch, ret_error);

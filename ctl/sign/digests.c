@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/rollout/plan/candidate.h"
 
 /* A scan for digests passes over the known files between two others, unless the member needs a whole call for them (proto/tree.proto). */
@@ -11,7 +12,7 @@
 #define GAP_BYTES_MAX (1u << 20)
 
 struct file {
-    struct slice key; /* must be first, for compare_keys */
+    struct slice key; /* must be first, for order_slices */
     struct manifest_entry *entry;
     bool is_known;
 };
@@ -21,11 +22,6 @@ struct files {
     size_t count;
     bool accepts_digests;
 };
-
-static int compare_keys(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
 
 static bool fill_locally(struct manifest_entry *e, const struct manifest *known)
 {
@@ -46,7 +42,7 @@ static void on_key(void *arg, Mvccpb__KeyValue *kv)
 {
     const struct files *files = arg;
     const struct slice key = key_of(kv);
-    struct file *f = bsearch(&key, files->list, files->count, sizeof *files->list, compare_keys);
+    struct file *f = bsearch(&key, files->list, files->count, sizeof *files->list, order_slices);
 
     if (!f || f->is_known)
         return;
@@ -105,11 +101,11 @@ enum status digests_fill(struct manifest *m, const struct digest_source *source,
     for (struct manifest_entry *e = m->entries; e < m->entries + m->count; e++)
         if (e->kv) {
             list[count] = (struct file){key_of(e->kv), e, fill_locally(e, known)};
-            is_sorted &= !count || compare_keys(&list[count - 1], &list[count]) < 0;
+            is_sorted &= !count || order_slices(&list[count - 1], &list[count]) < 0;
             unknown_count += !list[count++].is_known;
         }
     if (unknown_count && !is_sorted)
-        qsort(list, count, sizeof *list, compare_keys);
+        qsort(list, count, sizeof *list, order_slices);
     for (size_t first = 0, last = 0; st == ST_OK && first < count; first = ++last) {
         if (list[first].is_known)
             continue;

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/client/rpc.h"
 #include "ctl/rollout/hosts/fleet.h"
 #include "ctl/tree/listing.h"
@@ -46,17 +47,12 @@ static void add_scope(struct scopes *s, struct slice from, struct slice end)
     buf_fini(&scope_end);
 }
 
-static int compare_slices(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 static void drop_nested_scopes(struct scopes *s)
 {
     size_t kept = 0;
 
     if (s->count)
-        qsort(s->list, s->count, sizeof *s->list, compare_slices);
+        qsort(s->list, s->count, sizeof *s->list, order_slices);
     for (size_t i = 0; i < s->count; i++)
         if (!kept || !slice_has_prefix(s->list[i], s->list[kept - 1]))
             s->list[kept++] = s->list[i];

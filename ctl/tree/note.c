@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/client/history.h"
 #include "ctl/tree/path.h"
 #include "fskeys/ns.h"
@@ -26,20 +27,15 @@ enum status note_check_message(const char *message, struct error *ret_error)
     return ST_OK;
 }
 
-static int compare_slices(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 /* A revision can write a key only once. Each stamp has a step of its own. */
 static void drop_stamps(struct step_list *steps, struct slice *stamps, size_t count)
 {
     size_t kept = 0;
 
-    qsort(stamps, count, sizeof *stamps, compare_slices);
+    qsort(stamps, count, sizeof *stamps, order_slices);
     for (size_t i = 0; i < steps->count; i++) {
         struct slice key = steps->list[i]->n_success ? slice_of_field(steps->list[i]->success[0]->key) : slice_of(NULL, 0);
-        if (!bsearch(&key, stamps, count, sizeof *stamps, compare_slices))
+        if (!bsearch(&key, stamps, count, sizeof *stamps, order_slices))
             steps->list[kept++] = steps->list[i];
     }
     steps->count = kept;

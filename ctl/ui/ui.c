@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <sys/random.h>
 
+#include "common/escape.h"
 #include "ctl/client/rpc.h"
 #include "ctl/ui/commands.h"
 #include "ctl/ui/relay.h"
@@ -39,8 +40,7 @@ static void make_base(struct buf *out)
 
     INVARIANT(getrandom(secret, sizeof secret, 0) == sizeof secret);
     buf_append_text(out, "/");
-    for (size_t i = 0; i < sizeof secret; i++)
-        buf_printf(out, "%02x", secret[i]);
+    escape_hex(slice_of(secret, sizeof secret), out);
     buf_append_text(out, "/ui");
 }
 

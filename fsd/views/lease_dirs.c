@@ -11,6 +11,7 @@
 
 #include "common/codec.h"
 #include "common/mem.h"
+#include "common/order.h"
 #include "fsd/client/permitted.h"
 
 #define SCAN_PAGE_KEYS 256
@@ -19,11 +20,6 @@ struct lease_reading {
     struct lease_op step;
     struct virtual_dir *dir;
 };
-
-static int compare_texts(const void *a, const void *b)
-{
-    return strcmp(*(char *const *)a, *(char *const *)b);
-}
 
 /* Adds the directory's children among the lease's keys. Sorting makes the duplicates of a subdirectory adjacent. */
 static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_op *s, struct slice prefix)
@@ -46,7 +42,7 @@ static void add_keys(struct fs *fs, struct virtual_dir *d, struct lease_op *s, s
         names[count++] = mem_text(buf_text(&name));
         buf_fini(&name);
     }
-    qsort(names, count, sizeof *names, compare_texts);
+    qsort(names, count, sizeof *names, order_texts);
     for (size_t i = 0; i < count; i++) {
         size_t len = strlen(names[i]) - 1;
         if (!i || strcmp(names[i], names[i - 1]) != 0)

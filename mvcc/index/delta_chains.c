@@ -8,6 +8,7 @@
 
 #include "common/codec.h"
 #include "common/mem.h"
+#include "common/order.h"
 #include "mvcc/record/record.h"
 
 #define STEP_BYTES_MAX 20u /* two varints */
@@ -20,14 +21,9 @@ struct chained_key {
     uint8_t bytes[];
 };
 
-static int compare_keys(const void *a, const void *b)
-{
-    return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 static struct chained_key *find_key(const struct delta_chains *c, struct slice key)
 {
-    struct chained_key *const *found = tfind(&key, &c->tree, compare_keys);
+    struct chained_key *const *found = tfind(&key, &c->tree, order_slices);
 
     return found ? *found : NULL;
 }
@@ -41,7 +37,7 @@ static struct chained_key *add_key(struct delta_chains *c, struct slice key)
     k->key = slice_of(k->bytes, key.len);
     k->list = mem_alloc(sizeof *k->list); /* most keys have only one chain */
     k->cap = 1;
-    node = tsearch(k, &c->tree, compare_keys);
+    node = tsearch(k, &c->tree, order_slices);
     INVARIANT(node); /* out of memory */
     LIST_INSERT_HEAD(&c->keys, k, link);
     return k;
@@ -51,7 +47,7 @@ static void remove_key(struct delta_chains *c, struct chained_key *k)
 {
     if (c->next == k)
         c->next = LIST_NEXT(k, link);
-    tdelete(k, &c->tree, compare_keys);
+    tdelete(k, &c->tree, order_slices);
     LIST_REMOVE(k, link);
     for (size_t i = 0; i < k->count; i++)
         buf_fini(&k->list[i].steps);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/tree/editor_files.h"
 #include "ctl/tree/signature.h"
@@ -65,8 +66,7 @@ size_t candidate_identify(const struct step_list *steps, const struct key_set *b
     digest_end(d, sha256);
     digest_free(d);
     buf_fini(&bytes);
-    for (size_t i = 0; i < sizeof sha256; i++)
-        buf_printf(out, "%02x", sha256[i]);
+    escape_hex(slice_of(sha256, sizeof sha256), out);
     return size;
 }
 
