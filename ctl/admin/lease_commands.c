@@ -8,6 +8,7 @@
 #include "ctl/admin/holder_cells.h"
 #include "ctl/admin/leases.h"
 #include "ctl/admin/runner.h"
+#include "ctl/client/key_set.h"
 #include "proto/attributes.h"
 #include "proto/staging.h"
 
@@ -26,17 +27,17 @@ static int compare_by_lease(const void *a, const void *b)
 }
 
 /* Reads the name keys, sorted by lease. etcd may deny them; the leases then have only their IDs. */
-static enum status read_names(struct store_view *v, struct key_list *ret_names, struct error *ret_error)
+static enum status read_names(struct store_view *v, struct key_set *ret_names, struct error *ret_error)
 {
-    struct store_scan s = {.prefix = slice_of(LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES), .key_fn = key_list_add, .arg = ret_names};
-    enum status st = store_view_scan(v, &s, ret_error);
+    struct store_scan s = {.prefix = slice_of(LEASE_NAME_BEGIN, LEASE_NAME_BEGIN_BYTES)};
+    enum status st = key_set_scan(ret_names, v, s, ret_error);
 
     if (ret_names->count)
         qsort(ret_names->list, ret_names->count, sizeof(Mvccpb__KeyValue *), compare_by_lease);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
-static const Mvccpb__KeyValue *find_name_key(const struct key_list *names, int64_t id)
+static const Mvccpb__KeyValue *find_name_key(const struct key_set *names, int64_t id)
 {
     const Mvccpb__KeyValue wanted = {.lease = id}, *pointer = &wanted;
     Mvccpb__KeyValue **found =
@@ -125,7 +126,7 @@ static enum status list_leases(struct command_call *call, struct error *ret_erro
                                                   {"LEFT", "remaining", true}, HOLDER_COLUMNS,          {"HOLDS", "holds", false},
                                                   {"PATH", "path", false}};
     Etcdserverpb__LeaseLeasesResponse *r = NULL;
-    struct key_list names = {0};
+    struct key_set names = {0};
     struct store_view v;
     struct table t;
     enum status st;
@@ -141,7 +142,7 @@ static enum status list_leases(struct command_call *call, struct error *ret_erro
         st = add_lease(&v, &t, r->leases[i]->id, find_name_key(&names, r->leases[i]->id), ret_error);
     if (st == ST_OK)
         table_print(&t);
-    free(names.list);
+    key_set_fini(&names);
     table_fini(&t);
     store_view_fini(&v);
     return st;

@@ -27,14 +27,14 @@ struct lock_entry {
 
 struct lock_reader {
     struct store_view view;
-    struct key_list keys;    /* those of one queue are adjacent */
+    struct key_set keys;     /* those of one queue are adjacent */
     struct lock_entry *list; /* by queue, oldest first */
     size_t count, cap;
 };
 
 static void lock_reader_fini(struct lock_reader *l)
 {
-    free(l->keys.list);
+    key_set_fini(&l->keys);
     free(l->list);
     store_view_fini(&l->view);
 }
@@ -42,11 +42,11 @@ static void lock_reader_fini(struct lock_reader *l)
 static void on_lock_key(void *arg, Mvccpb__KeyValue *kv)
 {
     if (locked_file_of(slice_of_field(kv->key)).len)
-        key_list_add(arg, kv);
+        key_set_append(arg, kv);
 }
 
 /* The prefix of a file's lock keys also covers the files whose keys continue with a NUL. */
-static void drop_other_files(struct key_list *keys, size_t first, struct slice file)
+static void drop_other_files(struct key_set *keys, size_t first, struct slice file)
 {
     size_t kept = first;
 
@@ -114,12 +114,12 @@ static enum status read_batch(struct lock_reader *l, Mvccpb__KeyValue *const *fi
  */
 static enum status read_each_file(struct lock_reader *l, struct slice prefix, struct error *ret_error)
 {
-    struct key_list files = {0};
-    enum status st = store_view_scan(&l->view, &(struct store_scan){.prefix = prefix, .key_fn = key_list_add, .arg = &files}, ret_error);
+    struct key_set files = {0};
+    enum status st = key_set_scan(&files, &l->view, (struct store_scan){.prefix = prefix}, ret_error);
 
     for (size_t i = 0; st == ST_OK && i < files.count; i += FILES_PER_REQUEST)
         st = read_batch(l, files.list + i, files.count - i < FILES_PER_REQUEST ? files.count - i : FILES_PER_REQUEST, ret_error);
-    free(files.list);
+    key_set_fini(&files);
     return st;
 }
 

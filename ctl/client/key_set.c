@@ -21,12 +21,22 @@ void key_set_fini(struct key_set *k)
     arena_fini(&k->arena);
 }
 
-void key_set_append(void *arg, Mvccpb__KeyValue *kv)
+void key_set_append(struct key_set *k, Mvccpb__KeyValue *kv)
 {
-    struct key_set *k = arg;
-
     k->list = mem_grow(k->list, &k->cap, k->count + 1, sizeof(Mvccpb__KeyValue *));
     k->list[k->count++] = kv;
+}
+
+static void on_key(void *arg, Mvccpb__KeyValue *kv)
+{
+    key_set_append(arg, kv);
+}
+
+enum status key_set_scan(struct key_set *k, struct store_view *v, struct store_scan s, struct error *ret_error)
+{
+    s.key_fn = on_key;
+    s.arg = k;
+    return store_view_scan(v, &s, ret_error);
 }
 
 enum status key_set_read(struct key_set *k, struct client *c, struct slice from, struct slice end, struct error *ret_error)
@@ -41,10 +51,8 @@ enum status key_set_read(struct key_set *k, struct client *c, struct slice from,
                            .accepts_digests = k->accepts_digests,
                            .omits_authors = !k->has_authors,
                            .arena = &k->arena,
-                           .progress = &k->progress,
-                           .key_fn = key_set_append,
-                           .arg = k};
-    enum status st = store_view_scan(&v, &s, ret_error);
+                           .progress = &k->progress};
+    enum status st = key_set_scan(k, &v, s, ret_error);
 
     progress_end(&k->progress);
     k->rev = v.rev;

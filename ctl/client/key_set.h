@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A set of keys and values read from the store, all at one revision. Reads are paged and block. */
+/*
+ * Collects keys and values of the store, all at one revision. Reads are paged and block. A set owns the keys that it reads itself. A set
+ * that only borrows keys, by key_set_append or key_set_scan, may be initialized with zeros.
+ */
 #ifndef CTL_CLIENT_KEY_SET_H
 #define CTL_CLIENT_KEY_SET_H
 
@@ -22,8 +25,10 @@ struct key_set {
 
 void key_set_init(struct key_set *k);
 void key_set_fini(struct key_set *k);
-/* Appends a key that the caller owns. It is a key_fn for store_view_scan. */
-void key_set_append(void *arg, Mvccpb__KeyValue *kv);
+/* Appends a key that the caller owns. */
+void key_set_append(struct key_set *k, Mvccpb__KeyValue *kv);
+/* Appends the keys of a scan, which needs no key_fn. They stay in the arena of the scan or the view. */
+enum status key_set_scan(struct key_set *k, struct store_view *v, struct store_scan s, struct error *ret_error) MUST_CHECK;
 /* Appends the keys in [from, end), or the single key `from` if end is empty. */
 enum status key_set_read(struct key_set *k, struct client *c, struct slice from, struct slice end, struct error *ret_error) MUST_CHECK;
 

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/client/store_view.h"
 
-#include "common/mem.h"
 #include "fskeys/ns.h"
 
 #define PAGE_KEYS 16         /* small, because each key may have a value of the maximum size */
@@ -145,12 +144,4 @@ enum status store_view_scan(struct store_view *v, const struct store_scan *s, st
     buf_fini(&from);
     buf_fini(&end);
     return st;
-}
-
-void key_list_add(void *key_list, Mvccpb__KeyValue *kv)
-{
-    struct key_list *k = key_list;
-
-    k->list = mem_grow(k->list, &k->cap, k->count + 1, sizeof(Mvccpb__KeyValue *));
-    k->list[k->count++] = kv;
 }

@@ -44,13 +44,6 @@ struct store_scan {
 /* Calls key_fn for the keys, in key order. */
 enum status store_view_scan(struct store_view *v, const struct store_scan *s, struct error *ret_error) MUST_CHECK;
 
-/* Collects keys: key_list_add is a key_fn. The caller frees `list`. */
-struct key_list {
-    Mvccpb__KeyValue **list;
-    size_t count, cap;
-};
-void key_list_add(void *key_list, Mvccpb__KeyValue *kv);
-
 static inline uint64_t value_size_of(const Mvccpb__KeyValue *kv)
 {
     return kv->value_size ? kv->value_size : kv->value.len;

@@ -148,9 +148,7 @@ enum status file_tree_list(struct store_view *v, struct slice prefix, struct ent
 
     v->client->scope = prefix;
     attributes_of_children(prefix, &from, &end);
-    st = store_view_scan(
-        v, &(struct store_scan){.prefix = buf_slice(&from), .needs_values = true, .key_fn = key_set_append, .arg = &l.attributes},
-        ret_error);
+    st = key_set_scan(&l.attributes, v, (struct store_scan){.prefix = buf_slice(&from), .needs_values = true}, ret_error);
     if (st == ST_OK)
         st = store_view_scan(v, &(struct store_scan){.prefix = prefix, .only_children = true, .key_fn = on_child, .arg = &l}, ret_error);
     if (st == ST_OK)
@@ -159,7 +157,7 @@ enum status file_tree_list(struct store_view *v, struct slice prefix, struct ent
     for (size_t i = 0; st == ST_OK && i < ret_entries->count; i++)
         if (ret_entries->list[i].kind == ENTRY_LINK)
             st = store_view_get(v, ret_entries->list[i].key, &ret_entries->list[i].kv, ret_error);
-    free(l.attributes.list);
+    key_set_fini(&l.attributes);
     buf_fini(&from);
     buf_fini(&end);
     return st;
