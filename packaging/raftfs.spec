@@ -75,7 +75,9 @@ kind=first
 %doc /usr/share/doc/raftfs/NEWS
 %doc /usr/share/doc/raftfs/*.md
 %doc /usr/share/doc/raftfs/design
+%doc /usr/share/doc/raftfs/etcd
 %doc /usr/share/doc/raftfs/formats
 %doc /usr/share/doc/raftfs/guide
 %doc /usr/share/doc/raftfs/images
+%doc /usr/share/doc/raftfs/reference
 %doc /usr/share/man/man?/*

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 # nginx with the files that are published at /web. An init container fetches them before nginx starts, and a sidecar keeps them current.
-# doc/guide/kubernetes.md creates the user web and the Secret web-tls. Set the image to your copy in a registry.
+# doc/etcd/kubernetes.md creates the user web and the Secret web-tls. Set the image to your copy in a registry.
 apiVersion: v1
 kind: Pod
 metadata:

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# Three members with TLS, which admit only clients with a certificate. doc/guide/kubernetes.md creates the Secret raftd-tls and the users.
+# Three members with TLS, which admit only clients with a certificate. doc/etcd/kubernetes.md creates the Secret raftd-tls and the users.
 # Pods in this namespace with the label raftd-client=true reach them at https://raftd-client:2379.
 # Set the image to your copy in a registry. Changing replicas does not change the cluster's membership.
 apiVersion: v1

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Sends the same generated requests, valid and invalid, to the JSON gateways of etcd and raftd, and compares status and body.
 
-doc/guide/etcd-differences.md describes what comparable() leaves out, and the cases of DIFFERENCES.
+doc/etcd/etcd-differences.md describes what comparable() leaves out, and the cases of DIFFERENCES.
 """
 
 import collections

@@ -134,7 +134,7 @@ def test_patroni_through_a_switchover_and_a_failover(start_node):
 
 @pytest.mark.real_clock
 def test_a_paused_patroni_moves_from_etcd_without_restarting_postgresql(tmp_path):
-    """The steps of doc/guide/patroni.md."""
+    """The steps of doc/etcd/patroni.md."""
     raftd, snapshot = raftd_or_skip(), tmp_path / "etcd.db"
     with servers.Node(programs.peer("etcd-3.5.21"), tmp_path) as node, primary_and_replica(node) as (first, second):
         patronictl = ("patronictl", "-c", first.directory / "first.yml")

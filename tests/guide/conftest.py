@@ -26,7 +26,7 @@ def page(request):
     opened = []
 
     def open_page(name):
-        opened.append(pages.Page(pages.GUIDE / name))
+        opened.append(pages.Page(pages.find(name)))
         return opened[-1]
 
     yield open_page

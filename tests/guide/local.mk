@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# test_NAME.py runs the commands of doc/guide/NAME.md.
+# test_NAME.py runs the commands of NAME.md in doc/guide/, doc/reference/ or doc/etcd/.
 pytest_files += tests/guide/test_links.py tests/guide/test_pages.py
 pytest_files += tests/guide/test_administration.py
 pytest_files += tests/guide/test_backup.py

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""doc/guide/http.md"""
+"""doc/reference/http.md"""
 
 
 def test_the_page(page, mounted):

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""doc/guide/migrating.md: three members with users move from etcd to raftd and back."""
+"""doc/etcd/migrating.md: three members with users move from etcd to raftd and back."""
 
 import programs
 from waiting import wait_until

@@ -10,12 +10,20 @@ import pytest
 
 def test_every_page_with_commands_has_a_test():
     listed = [word for folder in ("guide", "packages") for word in (pages.SOURCE / f"tests/{folder}/local.mk").read_text().split()]
-    for path in sorted(pages.GUIDE.glob("*.md")):
+    for path in pages.MANUAL:
         name = f"test_{path.stem.replace('-', '_')}.py"
         if pages.read_blocks(path):
             test = next((word for word in listed if word.endswith(f"/{name}")), None)
             assert test, f"{path.name} has sh blocks: write tests/guide/{name}, and list it in tests/guide/local.mk"
             assert f'page("{path.name}")' in (pages.SOURCE / test).read_text(), f"{test} does not open {path.name}"
+
+
+def test_every_page_has_a_unique_name_and_is_in_the_index_and_the_tarball():
+    index, distributed = (pages.GUIDE / "README.md").read_text(), (pages.SOURCE / "doc/local.mk").read_text().split()
+    for path in pages.MANUAL:
+        assert pages.find(path.name) == path
+        assert path.name == "README.md" or re.search(rf"[(/]{path.name}\)", index), f"doc/guide/README.md lacks {path.name}"
+        assert str(path.relative_to(pages.SOURCE)) in distributed
 
 
 def write_page(directory, text):

@@ -13,4 +13,4 @@ def test_the_page(page, mounted):
 
 def test_every_problem_has_a_section():
     problems = set(re.findall(r'"(\w+)", SEVERITY_', (pages.SOURCE / "proto/problems.c").read_text()))
-    assert set(re.findall(r"^### (\w+)$", (pages.GUIDE / "status.md").read_text(), re.MULTILINE)) == problems
+    assert set(re.findall(r"^### (\w+)$", pages.find("status.md").read_text(), re.MULTILINE)) == problems

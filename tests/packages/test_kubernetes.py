@@ -18,7 +18,7 @@ SERVED_SERIAL = "openssl s_client -connect 127.0.0.1:2379 -cert root.pem -key ro
 
 
 def page(name):
-    return pages.Page(pages.GUIDE / name)
+    return pages.Page(pages.find(name))
 
 
 def fetch():

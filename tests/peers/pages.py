@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the commands of a page in doc/guide/.
+"""Runs the commands of a page in doc/guide/, doc/reference/ or doc/etcd/.
 
     def test_the_page(page, mounted):
         output = page("concepts.md").run(mounted)
@@ -31,6 +31,8 @@ from waiting import PATIENCE_SECONDS
 
 SOURCE = pathlib.Path(__file__).resolve().parents[2]
 GUIDE = SOURCE / "doc" / "guide"
+POINTERS = [GUIDE / "migrating.md"]  # addresses that programs print, whose text is in another part
+MANUAL = [path for part in ("guide", "reference", "etcd") for path in sorted(SOURCE.glob(f"doc/{part}/*.md")) if path not in POINTERS]
 BLOCK_SECONDS = 2 * PATIENCE_SECONDS
 MACHINES = re.compile(r"# On (\w+(?:(?:, | and )\w+)*)(?:$|[:,])")
 MUST_FAIL = re.compile(r"^\s*([^#\s].*?)\s+# fails\b.*")
@@ -67,6 +69,12 @@ class Block:
     def machines(self):
         found = MACHINES.match(self.code.partition("\n")[0])
         return re.split(", | and ", found[1]) if found else []
+
+
+def find(name):
+    """Returns the path of a page. Names are unique across the parts of the manual."""
+    (path,) = [path for path in MANUAL if path.name == name]
+    return path
 
 
 def read_blocks(path):

@@ -9,7 +9,7 @@ ETCDCTL_ENVIRONMENT = "set -a; . /etc/raftfs/raftctl.env; set +a"
 
 def repeat(name, heading, where):
     """Runs the blocks directly below a heading, where another page refers to them. With a Shell, they all run there."""
-    page = pages.Page(pages.GUIDE / name)
+    page = pages.Page(pages.find(name))
     page.remaining = [block for block in page.remaining if block.headings[-1] == heading]
     assert page.remaining, f'{name} has no commands below "{heading}"'
     return page.run(where)

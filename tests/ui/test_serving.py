@@ -8,6 +8,7 @@ import socket
 import gateway
 import h2c
 import kv
+import pages
 import pytest
 import raftctl
 import servers
@@ -40,7 +41,7 @@ def proxy(member):
 
 def test_every_file_is_built_in(member):
     types = {".html": "text/html", ".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml", ".md": "text/plain"}
-    for path in [*(SOURCE / "web/static").iterdir(), *(SOURCE / "doc/guide").glob("*.md")]:
+    for path in [*(SOURCE / "web/static").iterdir(), *pages.MANUAL]:
         response = web.http1(member, "GET", f"/ui/{path.name}")
         assert response.body == path.read_bytes() and response.headers["content-type"].startswith(types[path.suffix]), path
     assert web.http1(member, "GET", "/ui").headers["location"] == "ui/"

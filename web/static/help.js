@@ -20,6 +20,7 @@ const MAIN_PAGES = {
   "leases-and-locks": "Locks",
   concepts: "Concepts",
 };
+const MANUAL_LINK = /^(?:\.\.\/(?:guide|reference|etcd)\/)?(?:([\w-]+)\.md)?(?:#([\w-]+))?$/;
 const pages = new Map();
 
 async function readPage(page) {
@@ -34,13 +35,13 @@ async function readPage(page) {
 
 export const preloadHelp = () => readPage(PROBLEMS_PAGE);
 
-// A link to anything outside the guide becomes plain text.
+// A link to anything outside the three parts of the manual becomes plain text.
 function nodeOf(tree, page) {
   if (typeof tree === "string") return tree;
   const [tag, attributes, ...rest] = tree;
   const children = rest.map((child) => nodeOf(child, page));
   if (tag !== "a") return h(tag, attributes, children);
-  const [isLocal, other = page, section] = attributes.target.match(/^(?:([\w-]+)\.md)?(?:#([\w-]+))?$/) ?? [];
+  const [isLocal, other = page, section] = attributes.target.match(MANUAL_LINK) ?? [];
   return isLocal ? h("a", { href: helpLink(other, section) }, children) : children;
 }
 

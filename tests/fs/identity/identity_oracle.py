@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Makes each call on a mount and on a local file system, and compares the results and then the whole trees.
 
-The local file system decides what a call does. The mount may deviate from it only as doc/guide/posix-differences.md says:
+The local file system decides what a call does. The mount may deviate from it only as doc/reference/posix-differences.md says:
 
 - A handle is *lost* once another client has moved or removed its file or directory, or one above it. A call through it may then fail.
   If the call succeeds, it must still do what it does locally.
