@@ -16,7 +16,15 @@ libfskeys_a_SOURCES = \
 	fskeys/private_store.c fskeys/private_store.h \
 	fskeys/quorum_check.c fskeys/quorum_check.h \
 	fskeys/ranges.c fskeys/ranges.h \
+	fskeys/renewal.c fskeys/renewal.h \
 	fskeys/request.c fskeys/request.h \
 	fskeys/reserved_ranges.c fskeys/reserved_ranges.h \
 	fskeys/view.c fskeys/view.h \
 	fskeys/wait_queue.c fskeys/wait_queue.h
+
+if HAVE_CMOCKA
+check_PROGRAMS += test_renewal
+TESTS += test_renewal
+test_renewal_SOURCES = tests/unit/fskeys/test_renewal.c tests/unit/check.h
+test_renewal_LDADD = $(fskeys_libs) $(CMOCKA_LIBS)
+endif

@@ -1,19 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/client/lease_keeper.h"
 
-#include "common/clock.h"
 #include "ctl/client/rpc.h"
+#include "fskeys/renewal.h"
 #include "proto/wire.h"
-
-#define RENEWALS_PER_TTL 3
-#define RETRY_NS (250 * NS_PER_MS)
 
 static int64_t next_renewal_ns(const struct lease_keeper *k)
 {
-    return loop_now_ns(k->client->loop) + k->ttl_s * NS_PER_S / RENEWALS_PER_TTL;
+    return renewal_next_ns(k->ttl_s, loop_now_ns(k->client->loop));
 }
 
-/* After a timeout or a failover the lease probably still exists, but two failures at the usual interval could lose it. */
 static void on_renewed(void *arg, enum status st, struct slice message, struct slice text)
 {
     struct lease_keeper *k = arg;
@@ -23,8 +19,8 @@ static void on_renewed(void *arg, enum status st, struct slice message, struct s
     (void)text;
     k->renewal = NULL;
     k->was_refused = response ? response->ttl <= 0 : st != ST_DEADLINE && status_grpc_code(st) != GRPC_UNAVAILABLE;
-    if (!response && !k->was_refused && loop_now_ns(k->client->loop) + RETRY_NS < k->timer.at_ns)
-        loop_timer_set(k->client->loop, &k->timer, loop_now_ns(k->client->loop) + RETRY_NS);
+    if (!response && !k->was_refused) /* after a timeout or a failover, the lease probably still exists */
+        loop_timer_set(k->client->loop, &k->timer, renewal_retry_ns(k->ttl_s, k->timer.at_ns, loop_now_ns(k->client->loop)));
     if (response)
         etcdserverpb__lease_keep_alive_response__free_unpacked(response, NULL);
 }
@@ -35,7 +31,7 @@ static void renew(void *arg)
     struct buf request = {0};
 
     wire_int(&request, 1, k->id);
-    if (k->renewal)
+    if (k->renewal) /* it has reached its deadline */
         grpc_cancel(k->renewal);
     k->renewal =
         grpc_unary(k->client->channel, rpc_methods[RPC_LEASE_KEEP_ALIVE].path, buf_slice(&request), next_renewal_ns(k), on_renewed, k);

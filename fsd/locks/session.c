@@ -5,12 +5,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
-
-#define RENEW_NS (SESSION_TTL_S * NS_PER_S / 3)
-#define RENEW_RETRY_NS (250 * NS_PER_MS) /* after a failed renewal: two failures at the usual interval would lose the session */
+#include "fskeys/renewal.h"
 
 struct session_request {
     struct lock *l; /* must be first, for lock_of() */
@@ -50,7 +47,7 @@ static void on_renewed(void *arg, enum status st, struct slice message, struct s
     (void)text;
     all->renewals--;
     if (!r && st != ST_CANCELED && !all->renewals)
-        loop_timer_set(all->fs->loop, &all->renew, loop_now_ns(all->fs->loop) + RENEW_RETRY_NS);
+        loop_timer_set(all->fs->loop, &all->renew, renewal_retry_ns(SESSION_TTL_S, all->renew.at_ns, loop_now_ns(all->fs->loop)));
     if (r && !r->ttl && r->id == all->lease)
         session_lose(all);
     if (r)
@@ -75,7 +72,7 @@ static void on_renewal(void *arg)
     store_call(fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), on_renewed, all);
     all->renewals++;
     buf_fini(&request);
-    loop_timer_set(fs->loop, &all->renew, loop_now_ns(fs->loop) + RENEW_NS);
+    loop_timer_set(fs->loop, &all->renew, renewal_next_ns(SESSION_TTL_S, loop_now_ns(fs->loop)));
 }
 
 static void on_session(struct op *op, enum status st, struct slice response)
@@ -90,7 +87,7 @@ static void on_session(struct op *op, enum status st, struct slice response)
     }
     if (!all->lease) { /* otherwise a concurrent request won, and this lease expires unused */
         all->lease = r->id;
-        loop_timer_set(op->fs->loop, &all->renew, loop_now_ns(op->fs->loop) + RENEW_NS);
+        loop_timer_set(op->fs->loop, &all->renew, renewal_next_ns(SESSION_TTL_S, loop_now_ns(op->fs->loop)));
     }
     f->then(op);
 }

@@ -16,9 +16,9 @@
 #include "common/text_file.h"
 #include "fsd/tree/closing.h"
 #include "fsd/tree/setattr.h"
+#include "fskeys/renewal.h"
 
-/* Renewal interval of a held lease. Any node may shorten the TTL without notice, so this is a third of the minimum TTL of 2 s. */
-#define RENEW_NS (2 * NS_PER_S / 3)
+#define HOLD_TTL_S RENEWAL_TTL_UNKNOWN /* any node may shorten the TTL of a held lease without notice */
 /* A hold file that is closed sooner may have been opened by accident: see ends_lease. */
 #define BRIEF_OPEN_NS NS_PER_S
 /* Tools that walk a tree, such as lsattr, grep and tar, open files with these flags. A shell's redirection uses none of them. */
@@ -209,12 +209,12 @@ static void on_renewal(void *arg)
 
     if (!f->is_holder)
         return;
-    loop_timer_set(f->fs->loop, &f->renew, loop_now_ns(f->fs->loop) + RENEW_NS);
+    loop_timer_set(f->fs->loop, &f->renew, renewal_next_ns(HOLD_TTL_S, loop_now_ns(f->fs->loop)));
     r.id = f->id;
     store_pack(&r.base, &request);
     if (!f->call)
         f->call = store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), on_held, f);
-    else if (grpc_channel_is_transferring(f->fs->channel)) /* the last response may be queued behind a large one */
+    else if (renewal_may_overlap(HOLD_TTL_S, grpc_channel_is_transferring(f->fs->channel)))
         store_call(f->fs, PATH_LEASE_KEEP_ALIVE, buf_slice(&request), ignore_response, f->fs);
     buf_fini(&request);
 }
@@ -374,7 +374,7 @@ static void begin_holding(struct lease_file *f, const struct lease_opening *o)
     f->is_deliberate = !f->is_tool && s->owner.is_this_mount && s->owner.uid == f->uid;
     f->is_holder = !f->fs->options.read_only;
     if (f->is_holder) /* not at once, if there is time: the opener may only read the file */
-        loop_timer_set(f->fs->loop, &f->renew, f->opened_ns + (s->remaining_s ? RENEW_NS : 0));
+        loop_timer_set(f->fs->loop, &f->renew, s->remaining_s ? renewal_next_ns(HOLD_TTL_S, f->opened_ns) : f->opened_ns);
 }
 
 static void reply_open(struct op *op)
