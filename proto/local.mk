@@ -25,7 +25,7 @@ nodist_libproto_a_SOURCES = \
 	proto/signer.pb-c.c proto/signer.pb-c.h \
 	proto/invitation.pb-c.c proto/invitation.pb-c.h \
 	proto/etcd_backend.pb-c.c proto/etcd_backend.pb-c.h
-libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h \
+libproto_a_SOURCES = proto/arena.c proto/arena.h proto/attributes.c proto/attributes.h proto/directory_ranges.c proto/directory_ranges.h proto/lock_keys.c proto/lock_keys.h proto/nesting.c proto/nesting.h proto/patches.h proto/pending.c proto/pending.h proto/strings.c proto/strings.h proto/view.c proto/view.h proto/wire.h \
 	proto/fields.h proto/json_decode.c proto/json_encode.c proto/proto_json.h proto/report.c proto/report.h proto/wire_read.h proto/staging.c proto/staging.h proto/signature_key.h \
 	proto/certificates.h proto/reserved.c proto/reserved.h \
 	proto/editor_names.c proto/editor_names.h \
@@ -43,11 +43,13 @@ $(PROTO_FILES:.proto=.pb-c.h): %.pb-c.h: %.pb-c.c
 	@:
 
 if HAVE_CMOCKA
-proto_tests = test_proto_json test_view
+proto_tests = test_directory_ranges test_proto_json test_view
 check_PROGRAMS += $(proto_tests)
 TESTS += $(proto_tests)
 test_proto_json_SOURCES = tests/unit/proto/test_proto_json.c tests/unit/check.h
 test_proto_json_LDADD = $(proto_libs) $(JSONC_LIBS) $(CMOCKA_LIBS)
+test_directory_ranges_SOURCES = tests/unit/proto/test_directory_ranges.c tests/unit/check.h
+test_directory_ranges_LDADD = $(proto_libs) $(CMOCKA_LIBS)
 test_view_SOURCES = tests/unit/proto/test_view.c tests/unit/check.h
 test_view_LDADD = $(proto_libs) $(CMOCKA_LIBS)
 endif
