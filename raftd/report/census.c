@@ -3,8 +3,9 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
-#include "proto/attributes.h"
+#include "proto/directory_ranges.h"
 #include "raftd/report/comparison.h"
 
 /* The unit of work is the visit of one key in the index. Parsing two bytes takes about as long. */
@@ -42,7 +43,7 @@ struct compared_version {
 };
 
 /* The steps for one directory, in order. STEP_COMPARE interrupts STEP_READ for one host. */
-enum step { STEP_IDLE, STEP_FIND, STEP_SCAN_FILES, STEP_SCAN_ATTRIBUTES, STEP_SCAN_REPORTS, STEP_READ, STEP_COMPARE };
+enum step { STEP_IDLE, STEP_FIND, STEP_SCAN_TREE, STEP_SCAN_REPORTS, STEP_READ, STEP_COMPARE };
 
 struct census {
     struct loop *loop;
@@ -57,6 +58,7 @@ struct census {
 
     /* the current directory */
     enum step step;
+    unsigned range;       /* in STEP_SCAN_TREE: its index in directory_ranges_of */
     struct buf from, end; /* the keys that the step has still to visit */
     struct buf prefix, begin, scratch;
     struct mvcc_mod_range files, reports;
@@ -155,15 +157,21 @@ static bool is_supported(struct census *c, struct slice prefix)
     return false;
 }
 
-/* Adds the key in c->scratch to the version of the files. */
-static void count_own_key(struct census *c)
+/* Scans one range of the directory, or the reports after the last one. */
+static void begin_range(struct census *c, unsigned index)
 {
-    mvcc_rev created, modified;
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_of(buf_slice(&c->prefix));
 
-    if (!mvcc_revisions(node_store(c->node), buf_slice(&c->scratch), &created, &modified))
+    if (index && ranges.list[index - 1].part == DIRECTORY_FILES)
+        c->has_files = c->files.keys > 0;
+    if (index == ranges.count) {
+        begin_step(c, STEP_SCAN_REPORTS, buf_slice(&c->begin));
         return;
-    c->files.keys++;
-    c->files.max = modified > c->files.max ? modified : c->files.max;
+    }
+    c->step = STEP_SCAN_TREE;
+    c->range = index;
+    set_key(&c->from, buf_slice(&ranges.list[index].from));
+    set_key(&c->end, buf_slice(&ranges.list[index].end));
 }
 
 static void find_directory(struct census *c)
@@ -185,18 +193,7 @@ static void find_directory(struct census *c)
     buf_clear(&c->begin);
     report_key(prefix, slice_of(NULL, 0), &c->begin);
     c->files = c->reports = (struct mvcc_mod_range){0};
-    begin_step(c, STEP_SCAN_FILES, buf_slice(&c->prefix));
-}
-
-static void begin_attributes(struct census *c)
-{
-    c->has_files = c->files.keys > 0;
-    attributes_key(true, buf_slice(&c->prefix), &c->scratch);
-    count_own_key(c);
-    attributes_stamp_key(buf_slice(&c->prefix), &c->scratch);
-    count_own_key(c);
-    attributes_below(buf_slice(&c->prefix), &c->scratch);
-    begin_step(c, STEP_SCAN_ATTRIBUTES, buf_slice(&c->scratch));
+    begin_range(c, 0);
 }
 
 /* Returns whether the step is complete. */
@@ -270,7 +267,7 @@ static void begin_reading(struct census *c)
                                     .cluster_id = header.cluster_id};
     if (c->tree.read_rev < c->tree.changed_rev) /* a large commit is being applied */
         c->tree.read_rev = c->tree.changed_rev;
-    /* With a NUL in the prefix, the scan may have counted the attributes of another directory (fskeys/reserved_ranges.h). */
+    /* With a NUL in the prefix, an older host may have counted the attributes of another directory (proto/directory_ranges.h). */
     host_tally_init(&c->tally, &c->tally_arena, prefix, memchr(prefix.data, 0, prefix.len) ? NULL : &c->tree);
     c->tally.is_deleted = !c->has_files;
     begin_step(c, STEP_READ, buf_slice(&c->begin));
@@ -355,10 +352,8 @@ static void run_step(struct census *c)
 {
     if (c->step == STEP_FIND) {
         find_directory(c);
-    } else if (c->step == STEP_SCAN_FILES && scan(c, &c->files)) {
-        begin_attributes(c);
-    } else if (c->step == STEP_SCAN_ATTRIBUTES && scan(c, &c->files)) {
-        begin_step(c, STEP_SCAN_REPORTS, buf_slice(&c->begin));
+    } else if (c->step == STEP_SCAN_TREE && scan(c, &c->files)) {
+        begin_range(c, c->range + 1);
     } else if (c->step == STEP_SCAN_REPORTS && scan(c, &c->reports)) {
         begin_reading(c);
     } else if (c->step == STEP_COMPARE) {

@@ -11,8 +11,6 @@
 #define BYTES_PER_WORK 64u
 #define ARENA_BYTES 512u
 
-enum range { RANGE_FILES, RANGE_OWN_ATTRIBUTES, RANGE_ATTRIBUTES_BELOW, RANGE_COUNT };
-
 /* ---- one file ---- */
 
 /* ret_kv->mod_rev is 0 if the key is absent. Returns false if the store fails. */
@@ -82,7 +80,7 @@ static bool is_whole(const struct comparison *c)
 
 static bool is_old_walk(const struct comparison *c)
 {
-    return c->walk >= RANGE_COUNT;
+    return c->walk >= c->ranges.count;
 }
 
 static bool has_key(const void *store, struct slice key)
@@ -108,29 +106,29 @@ static bool differs(struct comparison *c, struct mvcc *store)
     return is_different;
 }
 
+static const struct directory_range *walked_range(const struct comparison *c)
+{
+    return &c->ranges.list[is_old_walk(c) ? c->walk - c->ranges.count : c->walk];
+}
+
 static void begin_walk(struct comparison *c)
 {
-    enum range range = c->walk % RANGE_COUNT;
-    struct slice path = buf_slice(&c->path);
+    const struct directory_range *range = walked_range(c);
 
     buf_clear(&c->from);
-    if (range == RANGE_FILES)
-        buf_append_slice(&c->from, path);
-    else if (range == RANGE_OWN_ATTRIBUTES)
-        attributes_key(is_whole(c), path, &c->from);
-    else
-        attributes_below(path, &c->from);
+    buf_append_slice(&c->from, buf_slice(&range->from));
     buf_clear(&c->end);
-    buf_append(&c->end, buf_slice(&c->from).data, buf_len(&c->from) - is_whole(c));
-    buf_append_byte(&c->end, is_whole(c) ? '/' + 1 : 0);
+    buf_append_slice(&c->end, buf_slice(&range->end));
+    if (!buf_len(&c->end)) { /* a walk moves its start, so it needs an end even for one key */
+        buf_append_slice(&c->end, buf_slice(&range->from));
+        buf_append_byte(&c->end, 0);
+    }
 }
 
 static void end_walk(struct comparison *c)
 {
     c->walk++;
-    if (!is_whole(c) && c->walk % RANGE_COUNT == RANGE_ATTRIBUTES_BELOW)
-        c->walk++;
-    if (c->walk < 2 * RANGE_COUNT)
+    if (c->walk < 2 * c->ranges.count)
         begin_walk(c);
     else
         c->result = c->unfound_count > 0 ? COMPARISON_DIFFERENT : COMPARISON_SAME;
@@ -139,7 +137,7 @@ static void end_walk(struct comparison *c)
 static bool take_key(const struct mvcc_kv *kv, void *arg)
 {
     struct comparison *c = arg;
-    bool is_counted = is_whole(c) || c->walk % RANGE_COUNT == RANGE_FILES; /* attributes can outlive their file */
+    bool is_counted = is_whole(c) || walked_range(c)->part == DIRECTORY_FILES; /* attributes can outlive their file */
 
     buf_append_slice(&c->key, kv->key);
     c->mod_rev = kv->mod_rev;
@@ -177,6 +175,15 @@ uint64_t comparison_step(struct comparison *c, struct mvcc *store)
     return c->work;
 }
 
+static struct directory_ranges ranges_of_file(struct slice key)
+{
+    struct directory_ranges r = {.count = 2, .list = {{.part = DIRECTORY_FILES}, {.part = DIRECTORY_OWN_ATTRIBUTES}}};
+
+    buf_append_slice(&r.list[0].from, key);
+    attributes_key(false, key, &r.list[1].from);
+    return r;
+}
+
 void comparison_start(struct comparison *c, const struct mvcc *store, struct slice prefix, const struct report *r)
 {
     mvcc_rev oldest_rev = mvcc_compact_revision(store);
@@ -188,12 +195,14 @@ void comparison_start(struct comparison *c, const struct mvcc *store, struct sli
                              .unfound_count = r->file.len ? 1 : r->key_count};
     buf_append_slice(&c->path, prefix);
     buf_append_slice(&c->path, r->file);
+    c->ranges = is_whole(c) ? directory_ranges_of(buf_slice(&c->path)) : ranges_of_file(buf_slice(&c->path));
     begin_walk(c);
 }
 
 void comparison_fini(struct comparison *c)
 {
     buf_fini(&c->path);
+    directory_ranges_fini(&c->ranges);
     buf_fini(&c->from);
     buf_fini(&c->end);
     buf_fini(&c->key);

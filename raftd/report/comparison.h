@@ -9,6 +9,7 @@
 #define RAFTD_REPORT_COMPARISON_H
 
 #include "mvcc/mvcc.h"
+#include "proto/directory_ranges.h"
 #include "proto/host_report.h"
 
 enum comparison_result { COMPARISON_RUNNING, COMPARISON_SAME, COMPARISON_DIFFERENT };
@@ -19,6 +20,7 @@ struct comparison {
     struct buf path;                     /* the prefix of the directory, or the key of the one file that the host syncs */
     mvcc_rev seen_rev, old_rev, new_rev; /* old_rev is seen_rev, or stands in for it */
     int64_t unfound_count;               /* of the keys that the host has seen */
+    struct directory_ranges ranges;
     unsigned walk;
     struct buf from, end; /* the keys that the walk has still to visit */
     struct buf key;       /* that the last step has found, or empty */

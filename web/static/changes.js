@@ -4,7 +4,7 @@ import { trimEnd } from "./bytes.js";
 import { h, update } from "./dom.js";
 import { formatCount } from "./format.js";
 import { commonDirectory, keyRange, merge, pathsTo, prefixRange } from "./ranges.js";
-import { PENDING, attributeRangesBelow, attributesKeyOf, isMarker, noteOf, ownerOf, stampKeyOf } from "./records.js";
+import { PENDING, attributeRanges, isMarker, noteOf, ownerOf, stampKeyOf } from "./records.js";
 import { COMMIT_DIGITS } from "./rollouts.js";
 import { publicationLink } from "./route.js";
 import { readRevision, readableRanges, readsDirectory } from "./store.js";
@@ -41,9 +41,8 @@ function hiddenRanges(range) {
   const directory = [commonDirectory([range]), `${range.from}/`].find(readsDirectory);
   if (directory === undefined) return [];
   const ofOne = (path) => [keyRange(stampKeyOf(path)), prefixRange(`${PENDING}${path}\0`)];
-  const own = directory ? [keyRange(attributesKeyOf(directory)), keyRange(stampKeyOf(directory))] : [];
   const parents = pathsTo(directory).slice(0, -1).filter(readsDirectory);
-  return [...attributeRangesBelow(directory), prefixRange(PENDING + directory), ...own, ...parents.flatMap(ofOne)];
+  return [...attributeRanges(directory), prefixRange(PENDING + directory), ...parents.flatMap(ofOne)];
 }
 
 // The records of a revision come from several watches, in any order, and again when the list reaches further back.

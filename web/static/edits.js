@@ -6,9 +6,9 @@
 // that has no record, if one has written such a file.
 import { compareTrees, readTree } from "./change_set.js";
 import { isEditorFile } from "./editor_files.js";
-import { readLedger, treeRanges } from "./ledger_store.js";
+import { readLedger } from "./ledger_store.js";
 import { keyRange, pathsTo, prefixRange } from "./ranges.js";
-import { attributesKeyOf, isMarker, noteOf, stampKeyOf } from "./records.js";
+import { attributesKeyOf, isMarker, noteOf, stampKeyOf, treeRanges } from "./records.js";
 import { readKey, readVersion } from "./store.js";
 import { findEvent, readOldestRevision } from "./watch.js";
 

@@ -3,16 +3,11 @@
 import { compareTrees, readTree } from "./change_set.js";
 import { isEditorFile } from "./editor_files.js";
 import { adoptNote, entryAt, ledgerOf, plannedVersionOf, returnTo, wavesOf } from "./ledger.js";
-import { keyRange, prefixRange } from "./ranges.js";
-import { PARTS, PENDING, attributeRangesBelow, attributesKeyOf, noteOf, stagingKeyOf, stampKeyOf } from "./records.js";
+import { prefixRange } from "./ranges.js";
+import { PARTS, PENDING, attributeRangesBelow, noteOf, stagingKeyOf, stampKeyOf, treeRanges } from "./records.js";
 import { readKey, readMany, readPage, readVersion } from "./store.js";
 
 const WRITES_EXAMINED = 5000;
-
-export function treeRanges(directory) {
-  const own = [attributesKeyOf(directory), stampKeyOf(directory)].map(keyRange);
-  return [prefixRange(directory), ...attributeRangesBelow(directory), ...own];
-}
 
 // A stamp with a note does not count, because it can outlast a rollback.
 async function hasWrite(directory, written, revision, signal) {

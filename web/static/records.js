@@ -2,7 +2,7 @@
 // Decodes what the store returns, and the keys in which raftfs keeps attributes and locks (proto/attributes.h). Pure.
 import { fromBase64, hexOf, toArray } from "./bytes.js";
 import { formatLease } from "./format.js";
-import { parentOf, prefixRange } from "./ranges.js";
+import { keyRange, parentOf, prefixRange } from "./ranges.js";
 
 export const ATTRIBUTES = "\0attr:";
 export const LOCKS = "\0lock:";
@@ -62,7 +62,7 @@ export const ownerOf = (key) =>
     ?.slice(1)
     .join("") ?? null;
 
-// Returns the ranges with the attributes and stamps of everything below a directory, and of nothing else (fskeys/reserved_ranges.h).
+// Returns the ranges with the attributes and stamps of everything below a directory, and of nothing else (proto/directory_ranges.h).
 export function attributeRangesBelow(directory) {
   const all = prefixRange(ATTRIBUTES + directory);
   if (ownerOf(all.from) === null) return [all];
@@ -71,6 +71,14 @@ export function attributeRangesBelow(directory) {
     { from: `${all.from}\x01\0`, end: all.end },
   ];
 }
+
+// Adds the directory's own attributes and stamp. The empty prefix has neither.
+export function attributeRanges(directory) {
+  const own = directory ? [attributesKeyOf(directory), stampKeyOf(directory)] : [];
+  return [...attributeRangesBelow(directory), ...own.map(keyRange)];
+}
+
+export const treeRanges = (directory) => [prefixRange(directory), ...attributeRanges(directory)];
 
 // Returns the directory of a pending key, or null for any other key.
 export const pendingDirectoryOf = (key) => key.match(/^\0pending:([^]*\/)\0\d+$/)?.[1] ?? null;
