@@ -12,21 +12,6 @@
 
 #include "common/buf.h"
 
-#define ATTRIBUTE_RANGES_MAX 2u
-
-/*
- * The ranges [from, end) with exactly the attribute and stamp keys of everything below a directory, in key order. That is one range,
- * unless the directory's name starts with a NUL: the prefix of "/app/\0x/" also covers the attribute key and the stamp of "/app/x/".
- */
-struct attribute_ranges {
-    unsigned count;
-    struct buf from[ATTRIBUTE_RANGES_MAX], end[ATTRIBUTE_RANGES_MAX];
-};
-
-/* `prefix` ends with '/'. */
-void attribute_ranges_init(struct attribute_ranges *r, struct slice prefix);
-void attribute_ranges_fini(struct attribute_ranges *r);
-
 /*
  * Returns whether `key` is the pending key of the directory `prefix`, of one below it, or of one above it. pending_range_of_one also
  * covers the subdirectories whose names start with a NUL, and no range can exclude them.

@@ -6,13 +6,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "ctl/admin/commands.h"
 #include "ctl/admin/runner.h"
 #include "ctl/rollout/records/record_store.h"
 #include "ctl/tree/file_tree.h"
 #include "fskeys/ns.h"
-#include "fskeys/reserved_ranges.h"
+#include "proto/directory_ranges.h"
 
 #define READ_BYTES 65536u
 #define NO_END slice_of(NULL, 0)
@@ -209,23 +210,12 @@ static void delete_file(struct change *ch, struct slice key)
     buf_fini(&attributes);
 }
 
-static void delete_prefix(struct change *ch, struct slice prefix)
+static void delete_tree(struct change *ch, struct slice prefix)
 {
-    struct buf end = {0};
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_of(prefix);
 
-    ns_prefix_end(prefix, &end);
-    txn_delete(&ch->txn, TXN_THEN, prefix, buf_slice(&end));
-    buf_fini(&end);
-}
-
-static void delete_attributes_below(struct change *ch, struct slice prefix)
-{
-    struct attribute_ranges below;
-
-    attribute_ranges_init(&below, prefix);
-    for (unsigned i = 0; i < below.count; i++)
-        txn_delete(&ch->txn, TXN_THEN, buf_slice(&below.from[i]), buf_slice(&below.end[i]));
-    attribute_ranges_fini(&below);
+    for (unsigned i = 0; i < ranges.count; i++)
+        txn_delete(&ch->txn, TXN_THEN, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end));
 }
 
 /* Requires that the directory has no key but its marker. */
@@ -253,7 +243,6 @@ static enum status delete_directory(struct change *ch, struct slice prefix, stru
 {
     struct slice name = slice_of(prefix.data, prefix.len - 1);
     const Mvccpb__KeyValue *value = NULL; /* %value; the name of a directory %empty is its parent's marker instead */
-    struct buf key = {0};
     enum status st = slice_ends_with_slash(name) ? ST_OK : store_view_get(&ch->view, name, &value, ret_error);
 
     if (st != ST_OK && st != ST_PERMISSION_DENIED)
@@ -261,13 +250,7 @@ static enum status delete_directory(struct change *ch, struct slice prefix, stru
     ch->view.client->scope = prefix;
     if (value)
         delete_file(ch, name);
-    delete_prefix(ch, prefix);
-    delete_attributes_below(ch, prefix);
-    attributes_key(true, prefix, &key);
-    txn_delete(&ch->txn, TXN_THEN, buf_slice(&key), NO_END);
-    attributes_stamp_key(prefix, &key);
-    txn_delete(&ch->txn, TXN_THEN, buf_slice(&key), NO_END);
-    buf_fini(&key);
+    delete_tree(ch, prefix);
     st = records_plan_removal(&ch->records, ch->view.client, prefix, &ch->records_ops, ret_error);
     return st != ST_OK || ch->args->is_recursive ? st : require_empty(ch, prefix, value != NULL, ret_error);
 }

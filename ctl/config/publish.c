@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/config/delete_guard.h"
@@ -24,6 +25,7 @@
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/undo.h"
+#include "proto/directory_ranges.h"
 #include "proto/pending.h"
 
 struct publish_conf {
@@ -188,15 +190,14 @@ static enum status print_unchanged(struct publisher *p, const struct listing *cu
  */
 static enum status accept_edits(struct publisher *p, const struct listing *current, int64_t *ret_rev, struct error *ret_error)
 {
-    struct listing_ranges ranges;
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_in_key_order(buf_slice(&p->prefix));
     struct changes ch;
     int64_t rev = 0;
     enum status st;
 
     changes_init(&ch, buf_slice(&p->prefix), false);
-    listing_ranges_init(&ranges, ch.directory);
     for (unsigned i = 0; i < ranges.count; i++)
-        step_list_if_unchanged(&ch.head, buf_slice(&ranges.from[i]), buf_slice(&ranges.end[i]), current->keys.rev, 0);
+        step_list_if_unchanged(&ch.head, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end), current->keys.rev, 0);
     p->recording.record.confirm_s = 0; /* there is nothing to roll back */
     p->recording.record.accepts_edits = true;
     st = recording_commit(&p->recording, &ch, &rev, ret_error);
@@ -209,7 +210,6 @@ static enum status accept_edits(struct publisher *p, const struct listing *curre
     }
     if (st == ST_OK)
         *ret_rev = rev;
-    listing_ranges_fini(&ranges);
     changes_fini(&ch);
     return st;
 }

@@ -3,9 +3,11 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fskeys/ns.h"
 #include "proto/attributes.h"
+#include "proto/directory_ranges.h"
 
 enum status listing_read_prefix(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
 {
@@ -16,31 +18,6 @@ enum status listing_read_prefix(struct key_set *k, struct client *c, struct slic
     st = key_set_read(k, c, prefix, buf_slice(&end), ret_error);
     buf_fini(&end);
     return st;
-}
-
-void listing_ranges_init(struct listing_ranges *r, struct slice prefix)
-{
-    struct attribute_ranges below;
-
-    *r = (struct listing_ranges){0};
-    attributes_key(true, prefix, &r->from[r->count++]);
-    attributes_stamp_key(prefix, &r->from[r->count++]);
-    attribute_ranges_init(&below, prefix);
-    for (unsigned i = 0; i < below.count; i++) {
-        buf_append_slice(&r->from[r->count], buf_slice(&below.from[i]));
-        buf_append_slice(&r->end[r->count++], buf_slice(&below.end[i]));
-    }
-    attribute_ranges_fini(&below);
-    buf_append_slice(&r->from[r->count], prefix);
-    ns_prefix_end(prefix, &r->end[r->count++]);
-}
-
-void listing_ranges_fini(struct listing_ranges *r)
-{
-    for (unsigned i = 0; i < r->count; i++) {
-        buf_fini(&r->from[i]);
-        buf_fini(&r->end[i]);
-    }
 }
 
 void listing_init(struct listing *l, int64_t rev)
@@ -60,20 +37,18 @@ void listing_set_version(struct listing *l, uint64_t cluster_id)
 
 static enum status read_listing(struct listing *l, struct client *c, struct slice prefix, bool is_comparable, struct error *ret_error)
 {
-    struct listing_ranges r;
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_in_key_order(prefix);
     enum status st = ST_OK;
 
-    listing_ranges_init(&r, prefix);
-    for (unsigned i = 0; st == ST_OK && i < r.count; i++) {
-        bool has_files = i == r.count - 1;
+    for (unsigned i = 0; st == ST_OK && i < ranges.count; i++) {
+        bool has_files = ranges.list[i].part == DIRECTORY_FILES;
         l->keys.expects_small_values = !has_files;
         l->keys.is_keys_only = has_files && !is_comparable;
         l->keys.accepts_digests = has_files && is_comparable;
-        st = key_set_read(&l->keys, c, buf_slice(&r.from[i]), buf_slice(&r.end[i]), ret_error);
+        st = key_set_read(&l->keys, c, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end), ret_error);
         if (!has_files)
             l->first_file = l->keys.count;
     }
-    listing_ranges_fini(&r);
     listing_set_version(l, c->cluster_id);
     return st;
 }

@@ -4,25 +4,13 @@
 #define CTL_TREE_LISTING_H
 
 #include "ctl/client/key_set.h"
-#include "fskeys/reserved_ranges.h"
 #include "proto/tree_version.h"
-
-#define LISTING_RANGES_MAX (ATTRIBUTE_RANGES_MAX + 3)
 
 struct listing {
     struct key_set keys; /* sorted: the attribute keys with their values, then the keys of the files */
     size_t first_file;   /* index in keys */
     struct tree_version version;
 };
-
-/* The ranges of a listing, in key order. The last one has the files. An empty end selects one key. */
-struct listing_ranges {
-    unsigned count;
-    struct buf from[LISTING_RANGES_MAX], end[LISTING_RANGES_MAX];
-};
-
-void listing_ranges_init(struct listing_ranges *r, struct slice prefix);
-void listing_ranges_fini(struct listing_ranges *r);
 
 /* Makes an empty listing. The functions that read one call this themselves. */
 void listing_init(struct listing *l, int64_t rev);

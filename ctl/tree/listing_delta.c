@@ -3,7 +3,9 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
+#include "proto/directory_ranges.h"
 
 #define ETCD_SPAN_KEYS 4096 /* etcd loads all values of a range before it filters them */
 #define BATCH_SPANS 64      /* that one transaction splits */
@@ -152,7 +154,7 @@ enum status listing_read_delta(struct listing *l, const struct listing *old, str
                                struct error *ret_error)
 {
     struct delta d = {.client = c, .old = &old->keys, .keys = &l->keys, .error = ret_error};
-    struct listing_ranges ranges;
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_in_key_order(prefix);
     struct listing written;
     enum status st = ST_OK;
 
@@ -162,11 +164,10 @@ enum status listing_read_delta(struct listing *l, const struct listing *old, str
         return fail_stale(&d);
     written.keys.min_mod_rev = old->version.changed_rev + 1;
     written.keys.expects_small_values = true;
-    listing_ranges_init(&ranges, prefix);
     for (unsigned i = 0; st == ST_OK && i < ranges.count; i++) {
         written.first_file = written.keys.count;
-        written.keys.is_keys_only = i == ranges.count - 1;
-        st = read_range(&d, &written.keys, buf_slice(&ranges.from[i]), buf_slice(&ranges.end[i]));
+        written.keys.is_keys_only = ranges.list[i].part == DIRECTORY_FILES;
+        st = read_range(&d, &written.keys, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end));
     }
     if (st == ST_OK)
         st = listing_read_marker_sizes(&written, c, ret_error);
@@ -179,7 +180,6 @@ enum status listing_read_delta(struct listing *l, const struct listing *old, str
         l->first_file = key_set_lower_bound(&l->keys, prefix);
         listing_set_version(l, c->cluster_id);
     }
-    listing_ranges_fini(&ranges);
     listing_fini(&written);
     free(d.spans);
     return st;

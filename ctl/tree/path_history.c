@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/tree/path_history.h"
 
-#include "fskeys/ns.h"
-#include "fskeys/reserved_ranges.h"
+#include "common/cleanup.h"
 #include "proto/attributes.h"
+#include "proto/directory_ranges.h"
 #include "proto/fields.h"
 
 enum { DIR_PARTS = 3, FILE_PARTS = 2 }; /* ranges that read_dir and read_file watch */
@@ -62,24 +62,14 @@ static enum status read_file(struct path_reader *r, struct error *ret_error)
 
 static enum status read_dir(struct path_reader *r, struct slice prefix, struct error *ret_error)
 {
-    struct attribute_ranges below;
-    struct buf end = {0}, attributes = {0};
-    enum status st;
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_without_stamp(prefix);
 
-    ns_prefix_end(prefix, &end);
-    st = read_part(r, prefix, buf_slice(&end), ret_error);
-    attribute_ranges_init(&below, prefix);
-    for (unsigned i = 0; st == ST_OK && i < below.count; i++) {
-        r->progress.part -= i > 0; /* they count as one part */
-        st = read_part(r, buf_slice(&below.from[i]), buf_slice(&below.end[i]), ret_error);
+    for (unsigned i = 0; i < ranges.count; i++) {
+        if (i && ranges.list[i].part == ranges.list[i - 1].part)
+            r->progress.part--;
+        RETURN_IF_ERROR(read_part(r, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end), ret_error));
     }
-    attribute_ranges_fini(&below);
-    attributes_key(true, prefix, &attributes);
-    if (st == ST_OK)
-        st = read_part(r, buf_slice(&attributes), slice_of(NULL, 0), ret_error);
-    buf_fini(&end);
-    buf_fini(&attributes);
-    return st;
+    return ST_OK;
 }
 
 /* Reads the path as a directory and as a file. A user may have permission for only one of them; it is an error only if both are denied. */

@@ -4,10 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/client/sorted.h"
 #include "fskeys/ns.h"
-#include "fskeys/reserved_ranges.h"
+#include "proto/directory_ranges.h"
 
 /* ---- target keys ---- */
 
@@ -230,20 +231,18 @@ static void diff_stamps(struct diff_builder *m)
 
 static void add_conditions(const struct diff_builder *m, struct changes *ch)
 {
-    const Mvccpb__KeyValue *own;
-    struct attribute_ranges below;
-    struct buf key = {0};
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_in_key_order(m->root);
 
-    attributes_key(true, m->root, &key);
-    own = key_set_find(m->current, buf_slice(&key));
-    step_list_if_rev(&ch->head, buf_slice(&key), slice_of(NULL, 0), own ? own->mod_revision : 0);
-    attribute_ranges_init(&below, m->root);
-    for (unsigned i = 0; i < below.count; i++)
-        changes_require_unchanged(ch, m->current, buf_slice(&below.from[i]), buf_slice(&below.end[i]));
-    attribute_ranges_fini(&below);
-    ns_prefix_end(m->root, &key);
-    changes_require_unchanged(ch, m->current, m->root, buf_slice(&key));
-    buf_fini(&key);
+    for (unsigned i = 0; i < ranges.count; i++) {
+        const struct directory_range *range = &ranges.list[i];
+
+        if (range->part == DIRECTORY_OWN_ATTRIBUTES) {
+            const Mvccpb__KeyValue *own = key_set_find(m->current, buf_slice(&range->from));
+            step_list_if_rev(&ch->head, buf_slice(&range->from), slice_of(NULL, 0), own ? own->mod_revision : 0);
+        } else if (range->part != DIRECTORY_OWN_STAMP) {
+            changes_require_unchanged(ch, m->current, buf_slice(&range->from), buf_slice(&range->end));
+        }
+    }
 }
 
 static void add_writes(const struct diff_builder *m, struct step_list *steps)

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/log.h"
@@ -22,6 +23,7 @@
 #include "fsd/client/subscriber.h"
 #include "fsd/client/watch_progress.h"
 #include "fskeys/attributes.h"
+#include "proto/directory_ranges.h"
 
 #define RETRY_NS (200 * NS_PER_MS)
 #define PROGRESS_NS (5 * NS_PER_S)
@@ -362,8 +364,7 @@ static void add_watch(struct fs *fs, struct slice key, struct slice end, int64_t
 
 static void open_watch(struct fs *fs)
 {
-    struct slice root = buf_slice(&fs->root), key;
-    struct buf name = {0}, end = {0};
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_of(buf_slice(&fs->root));
     /* etcd sends no progress while a watch starts in the future, so the tree's watch would never be known to have caught up. */
     int64_t attributes_rev = fs->watch->rev && fs->watch->rev < fs->watch->attributes_rev ? fs->watch->rev : fs->watch->attributes_rev;
 
@@ -378,19 +379,14 @@ static void open_watch(struct fs *fs)
     fs->watch->uncreated = 0;
     fs->watch->tree_id = -1;
     fs->watch->is_new = !fs->watch->rev;
-    fs_root_range(fs, &key, &end);
-    add_watch(fs, key, buf_slice(&end), fs->watch->rev, WATCH_OF_TREE | (fs->keep ? WATCH_LARGE_VALUES : 0));
-    attributes_below(root, &name);
-    ns_prefix_end(buf_slice(&name), &end);
-    add_watch(fs, buf_slice(&name), buf_slice(&end), attributes_rev, 0);
-    if (root.len) { /* the root's own, and its stamp: beside those below it */
-        attributes_key(true, root, &name);
-        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), attributes_rev, 0);
-        attributes_stamp_key(root, &name);
-        add_watch(fs, buf_slice(&name), slice_of(NULL, 0), attributes_rev, 0);
+    for (unsigned i = 0; i < ranges.count; i++) {
+        struct slice from = buf_slice(&ranges.list[i].from), end = buf_slice(&ranges.list[i].end);
+
+        if (ranges.list[i].part == DIRECTORY_FILES)
+            add_watch(fs, from, end, fs->watch->rev, WATCH_OF_TREE | (fs->keep ? WATCH_LARGE_VALUES : 0));
+        else
+            add_watch(fs, from, end, attributes_rev, 0);
     }
-    buf_fini(&name);
-    buf_fini(&end);
 }
 
 /* What changes elsewhere in the store moves the point to go on from, too: else a compaction would pass it. */

@@ -10,13 +10,12 @@
 #include "fsd/client/watch.h"
 #include "fsd/inotify/key_index.h"
 #include "fsd/offline/offline_cache.h"
+#include "proto/directory_ranges.h"
 
 #define PAGE_KEYS 10000
 #define RETRY_NS (NS_PER_S / 2)
 
 /* The key ranges of a scan, in its order. */
-enum part { PART_FILES, PART_ATTRIBUTES, PART_ROOT_ATTRIBUTES };
-
 struct rescan {
     struct fs *fs;
     struct key_index *index;
@@ -28,9 +27,10 @@ struct rescan {
         RESCAN_RUNNING, /* a page is requested, or will be requested again */
         RESCAN_IDLE,
     } state;
-    int64_t watch_rev;   /* when the scan started */
-    enum part part;      /* of the next page */
-    struct buf next_key; /* where the next page starts; empty: at the first key of the part */
+    int64_t watch_rev; /* when the scan started */
+    struct directory_ranges ranges;
+    unsigned range;      /* of the next page */
+    struct buf next_key; /* where the next page starts; empty: at the first key of the range */
     struct grpc_request *call;
     struct loop_timer retry;
     bool has_logged_overflow, has_logged_failure;
@@ -71,31 +71,19 @@ static void log_overflow(struct rescan *s)
 static void encode_request(const struct rescan *s, bool serializable, struct buf *ret_request)
 {
     struct range_args a = {.limit = PAGE_KEYS, .keys_only = true, .serializable = serializable};
-    struct buf begin = {0}, end = {0};
+    const struct directory_range *range = &s->ranges.list[s->range];
 
-    if (s->part == PART_FILES) {
-        fs_root_range(s->fs, &a.key, &end);
-    } else if (s->part == PART_ATTRIBUTES) {
-        attributes_below(buf_slice(&s->fs->root), &begin);
-        a.key = buf_slice(&begin);
-        ns_prefix_end(a.key, &end);
-    } else {
-        attributes_key(true, buf_slice(&s->fs->root), &begin);
-        a.key = buf_slice(&begin);
-    }
-    if (buf_len(&s->next_key))
-        a.key = buf_slice(&s->next_key);
-    a.end = buf_slice(&end);
+    a.key = buf_slice(buf_len(&s->next_key) ? &s->next_key : &range->from);
+    a.end = buf_slice(&range->end);
     buf_clear(ret_request);
     request_range(ret_request, &a);
-    buf_fini(&begin);
-    buf_fini(&end);
 }
 
 /* Adds a Range response to the index. Returns false if it cannot be decoded. */
 static bool take_page(struct rescan *s, struct slice response, bool *ret_more)
 {
     Etcdserverpb__RangeResponse *r = etcdserverpb__range_response__unpack(NULL, response.len, response.data);
+    bool has_files = s->ranges.list[s->range].part == DIRECTORY_FILES;
     struct buf owner = {0};
 
     if (!r)
@@ -103,9 +91,9 @@ static bool take_page(struct rescan *s, struct slice response, bool *ret_more)
     for (size_t i = 0; i < r->n_kvs; i++) {
         struct slice key = slice_of(r->kvs[i]->key.data, r->kvs[i]->key.len);
         struct key_version version = version_of(r->kvs[i]);
-        if (s->part == PART_FILES && is_below_root(s, key))
+        if (has_files && is_below_root(s, key))
             key_index_scan(s->index, key, &version, s->watch_rev);
-        else if (s->part != PART_FILES && find_owner(s, key, &owner))
+        else if (!has_files && find_owner(s, key, &owner))
             key_index_scan_attributes(s->index, buf_slice(&owner), &version, s->watch_rev);
     }
     buf_fini(&owner);
@@ -114,8 +102,8 @@ static bool take_page(struct rescan *s, struct slice response, bool *ret_more)
     if (*ret_more) {
         buf_append(&s->next_key, r->kvs[r->n_kvs - 1]->key.data, r->kvs[r->n_kvs - 1]->key.len);
         buf_append_byte(&s->next_key, 0);
-    } else if (s->part < (buf_len(&s->fs->root) ? PART_ROOT_ATTRIBUTES : PART_ATTRIBUTES)) {
-        s->part++;
+    } else if (s->range + 1 < s->ranges.count) {
+        s->range++;
         *ret_more = true;
     }
     etcdserverpb__range_response__free_unpacked(r, NULL);
@@ -223,7 +211,7 @@ void rescan_on_watch(struct rescan *s)
     s->state = RESCAN_RUNNING;
     s->watch_rev = fs_watch_rev(s->fs);
     s->has_logged_failure = false;
-    s->part = PART_FILES;
+    s->range = 0;
     buf_clear(&s->next_key);
     request_page(s);
 }
@@ -261,6 +249,7 @@ struct rescan *rescan_new(struct fs *fs, void (*report)(void *arg, const struct 
 
     s->fs = fs;
     s->index = key_index_new(buf_slice(&fs->root), RESCAN_KEYS_MAX);
+    s->ranges = directory_ranges_without_stamp(buf_slice(&fs->root));
     s->report = report;
     s->arg = arg;
     loop_timer_init(&s->retry, request_page, s);
@@ -271,6 +260,7 @@ void rescan_free(struct rescan *s)
 {
     cancel_scan(s);
     key_index_free(s->index);
+    directory_ranges_fini(&s->ranges);
     buf_fini(&s->next_key);
     free(s);
 }

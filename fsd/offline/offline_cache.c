@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -13,6 +14,7 @@
 #include "fsd/offline/offline_file.h"
 #include "fsd/offline/offline_tree.h"
 #include "proto/attributes.h"
+#include "proto/directory_ranges.h"
 
 #define PAGE_KEYS 1000
 #define PAGE_DIVISOR 10                     /* divides the page size after a failed request */
@@ -28,9 +30,6 @@
 #define FRAME_OVERHEAD 64u /* approximate overhead per key in the file */
 
 enum event_source { SOURCE_FILES, SOURCE_ATTRIBUTES, SOURCES }; /* the watch that an event came from */
-
-/* The key ranges to download, in order. */
-enum { TREE, ATTRIBUTES, OWN_ATTRIBUTES, OWN_STAMP, RANGES };
 
 struct offline_cache {
     struct fs *fs;
@@ -287,30 +286,18 @@ void offline_cache_set_fresh_time(struct fs *fs, int64_t ns)
 
 static void request_page(void *arg);
 
-static bool next_range(struct offline_cache *c)
+/* Returns false if the mount has no range with this index. */
+static bool begin_range(struct offline_cache *c, unsigned index)
 {
-    struct slice root = buf_slice(&c->fs->root), key;
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_of(buf_slice(&c->fs->root));
 
-    buf_clear(&c->from);
-    buf_clear(&c->end);
-    switch (c->range) {
-    case TREE:
-        fs_root_range(c->fs, &key, &c->end);
-        buf_append_slice(&c->from, key);
-        break;
-    case ATTRIBUTES:
-        attributes_below(root, &c->from);
-        ns_prefix_end(buf_slice(&c->from), &c->end);
-        break;
-    case OWN_ATTRIBUTES:
-        attributes_key(true, root, &c->from);
-        break;
-    case OWN_STAMP:
-        attributes_stamp_key(root, &c->from);
-        break;
-    default:
+    if (index == ranges.count)
         return false;
-    }
+    c->range = index;
+    buf_fini(&c->from);
+    buf_fini(&c->end);
+    c->from = TAKE(ranges.list[index].from);
+    c->end = TAKE(ranges.list[index].end);
     return true;
 }
 
@@ -350,9 +337,7 @@ static void apply_page(struct offline_cache *c, const Etcdserverpb__RangeRespons
         request_page(c);
         return;
     }
-    for (c->range++; next_range(c) && !buf_len(&c->from); c->range++)
-        ; /* the empty prefix has no attribute keys of its own */
-    if (c->range < RANGES)
+    if (begin_range(c, c->range + 1))
         request_page(c);
     else
         finish_download(c);
@@ -376,8 +361,7 @@ static void start_download(void *arg)
     c->rev = 0;
     c->download_start_ns = clock_wall_ns();
     c->page = PAGE_KEYS;
-    c->range = TREE;
-    next_range(c);
+    begin_range(c, 0);
     request_page(c);
 }
 

@@ -7,17 +7,18 @@
  */
 #include <errno.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "fsd/cache/attr_state.h"
 #include "fsd/tree/rename.h"
 #include "fsd/tree/resolve.h"
-#include "fskeys/reserved_ranges.h"
+#include "proto/directory_ranges.h"
 
 #define KEYS_MAX (TXN_OPS_MAX - 13) /* beside one compare a key: those of names, attributes and the directory it leaves */
 #define BYTES_MAX (REQUEST_BYTES_MAX - 65536)
 
 /* What stands at a name: the key, all below it, and their attributes. */
-enum { OWN, BELOW, OWN_ATTRIBUTES, DIRECTORY_ATTRIBUTES, STAMP, ATTRIBUTES_BELOW, SPANS = ATTRIBUTES_BELOW + ATTRIBUTE_RANGES_MAX };
+enum { OWN, BELOW, OWN_ATTRIBUTES, DIRECTORY_ATTRIBUTES, STAMP, ATTRIBUTES_BELOW, SPANS = DIRECTORY_RANGES_MAX + 2 };
 
 struct tree {
     struct slice name, prefix;
@@ -28,21 +29,19 @@ struct tree {
 
 static void tree_init(struct tree *t, struct slice name, struct slice prefix)
 {
-    struct attribute_ranges below;
+    static const int spans[] = {[DIRECTORY_FILES] = BELOW, [DIRECTORY_OWN_ATTRIBUTES] = DIRECTORY_ATTRIBUTES, [DIRECTORY_OWN_STAMP] = STAMP};
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_of(prefix);
 
-    attribute_ranges_init(&below, prefix);
-    *t = (struct tree){.name = name, .prefix = prefix, .span_count = ATTRIBUTES_BELOW + (int)below.count};
+    *t = (struct tree){.name = name, .prefix = prefix, .span_count = ATTRIBUTES_BELOW};
     buf_append_slice(&t->from[OWN], name);
-    buf_append_slice(&t->from[BELOW], prefix);
     attributes_key(false, name, &t->from[OWN_ATTRIBUTES]);
-    attributes_key(true, prefix, &t->from[DIRECTORY_ATTRIBUTES]);
-    attributes_stamp_key(prefix, &t->from[STAMP]);
-    ns_prefix_end(prefix, &t->to[BELOW]);
-    for (unsigned i = 0; i < below.count; i++) {
-        buf_append_slice(&t->from[ATTRIBUTES_BELOW + i], buf_slice(&below.from[i]));
-        buf_append_slice(&t->to[ATTRIBUTES_BELOW + i], buf_slice(&below.end[i]));
+    for (unsigned i = 0; i < ranges.count; i++) {
+        struct directory_range *range = &ranges.list[i];
+        int span = range->part == DIRECTORY_ATTRIBUTES_BELOW ? t->span_count++ : spans[range->part];
+
+        t->from[span] = TAKE(range->from);
+        t->to[span] = TAKE(range->end);
     }
-    attribute_ranges_fini(&below);
 }
 
 static void tree_fini(struct tree *t)

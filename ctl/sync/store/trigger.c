@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sync/store/trigger.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/tree/path.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
-#include "fskeys/reserved_ranges.h"
 #include "proto/attributes.h"
+#include "proto/directory_ranges.h"
 
-#define WATCH_COUNT 2 /* the files, and the attributes of the directory itself */
 #define WAIT_STEP_MS 100
 
 void trigger_cancel(struct trigger *t)
@@ -104,15 +104,13 @@ static void send_watch(struct trigger *t, struct slice key, bool is_prefix)
 }
 
 /* Returns the number of watches. */
-static unsigned watch_attributes_below(struct trigger *t, struct slice prefix)
+static unsigned watch_tree(struct trigger *t, struct slice prefix)
 {
-    struct attribute_ranges below;
+    CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_without_stamp(prefix);
 
-    attribute_ranges_init(&below, prefix);
-    for (unsigned i = 0; i < below.count; i++)
-        watch_range(t, buf_slice(&below.from[i]), buf_slice(&below.end[i]));
-    attribute_ranges_fini(&below);
-    return below.count;
+    for (unsigned i = 0; i < ranges.count; i++)
+        watch_range(t, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end));
+    return ranges.count;
 }
 
 static void await_created(struct trigger *t, struct client *c, unsigned count)
@@ -129,7 +127,7 @@ static void await_created(struct trigger *t, struct client *c, unsigned count)
 
 static void open_watches(struct trigger *t, struct client *c, struct slice prefix, struct slice extra_key)
 {
-    unsigned count = WATCH_COUNT + (extra_key.len > 0);
+    unsigned count = extra_key.len > 0;
     struct buf key = {0};
 
     t->prefix = prefix;
@@ -139,10 +137,7 @@ static void open_watches(struct trigger *t, struct client *c, struct slice prefi
     t->is_extended = false;
     t->status = ST_OK;
     t->stream = grpc_stream_open(c->channel, PATH_WATCH, true, on_message, on_end, t);
-    send_watch(t, prefix, true);
-    count += watch_attributes_below(t, prefix);
-    attributes_key(true, prefix, &key);
-    send_watch(t, buf_slice(&key), false);
+    count += watch_tree(t, prefix);
     if (extra_key.len)
         send_watch(t, extra_key, false);
     for (; watches_parents(t) && prefix.len > t->scope.top_len; count++) {
