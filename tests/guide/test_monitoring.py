@@ -13,5 +13,5 @@ def test_the_page(page, mounted):
 
 
 def test_the_page_lists_every_alert():
-    listed = re.findall(r"\bRaft(?:d|fs)[A-Z]\w+", (pages.GUIDE / "monitoring.md").read_text())
+    listed = re.findall(r"\bRaft(?:d|fs)[A-Z]\w+", pages.find("metrics.md").read_text())
     assert sorted(listed) == sorted(re.findall(r"alert: (\w+)", scraping.RULES.read_text()))

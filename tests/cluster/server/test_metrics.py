@@ -306,7 +306,7 @@ def test_the_expiry_follows_a_renewed_certificate(raftd, tmp_path):
 
 
 def test_the_rules_the_dashboard_and_the_guide_name_only_what_exists(raftd, tmp_path):
-    guide = scraping.SOURCE / "doc/guide/monitoring.md"
+    guide = scraping.SOURCE / "doc/reference/metrics.md"
     with servers.Node(raftd, tmp_path, flags=[f"--backup-dir={tmp_path}/backups", "--backup-interval=10s"]) as node:
         wait_until("there is a backup", lambda: of(node).all("raftd_backup_last_success_timestamp_seconds"))
         exported = of(node).types.keys()
@@ -340,7 +340,7 @@ def test_etcds_names_have_etcds_types_labels_and_buckets(raftd, tmp_path):
     shared -= {"etcd_network_disconnected_peers_total", "etcd_debugging_server_alarms", "etcd_network_peer_sent_failures_total"}
     assert {name: ours.types[name] for name in shared} == {name: etcd.types.get(name) for name in shared}
     assert [ours(name) for name in COUNTS] == [etcd(name) for name in COUNTS]
-    omitted = re.findall(r"`([\w*]+)`(?=.* \| )", (scraping.SOURCE / "doc/guide/monitoring.md").read_text().split("raftd omits")[1])
+    omitted = re.findall(r"`([\w*]+)`(?=.* \| )", (scraping.SOURCE / "doc/etcd/etcd-metrics.md").read_text().split("raftd omits")[1])
     assert [name for name in etcd.types if (name in ours.types) == any(fnmatch.fnmatch(name, pattern) for pattern in omitted)] == []
     own, theirs = shapes(ours), shapes(etcd)
     assert {name: own[name] for name in own.keys() & theirs.keys()} == {name: theirs[name] for name in own.keys() & theirs.keys()}

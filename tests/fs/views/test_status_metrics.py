@@ -24,7 +24,7 @@ def test_the_metrics_follow_operations_and_the_loss_of_the_store(raftd, mount_on
         assert all(now(name) > before(name) for name in ("raftfs_revision", "raftfs_operations_total", "raftfs_store_requests_total"))
         assert now("raftfs_operation_errors_total", errno="EHOSTUNREACH") == 0
         assert scraping.names_in(scraping.RULES, ["raftfs"]) | scraping.names_in(scraping.DASHBOARD, ["raftfs"]) <= now.types.keys()
-        assert scraping.names_in(scraping.SOURCE / "doc/guide/monitoring.md", ["raftfs"]) == now.types.keys()
+        assert scraping.names_in(scraping.SOURCE / "doc/reference/metrics.md", ["raftfs"]) == now.types.keys()
 
         node.kill9()
         wait_until("the mount notices", lambda: metrics_of(mount)("raftfs_connected") == 0)
