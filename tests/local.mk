@@ -6,228 +6,21 @@ PY_LOG_COMPILER = $(top_srcdir)/tests/timed $(SHELL) $(top_srcdir)/tests/run-pyt
 LOG_COMPILER = $(top_srcdir)/tests/timed $(top_srcdir)/tests/isolate
 AM_TESTS_ENVIRONMENT = top_builddir='$(abs_top_builddir)'; export top_builddir; PYTHON='$(PYTHON)'; export PYTHON;
 
-pytest_files = \
-	tests/packages/test_debian.py tests/setup/test_setup_commands.py tests/setup/test_certificates.py tests/ui/test_page.py \
-	tests/cluster/test_damage.py \
-	tests/cluster/test_full_disk.py \
-	tests/cluster/api/test_cold_spans.py \
-	tests/fs/test_faults.py \
-	tests/cluster/test_membership.py \
-	tests/cluster/node/test_replicas.py \
-	tests/cluster/storage/test_shared_lock_space.py \
-	tests/cluster/ctl/test_slow_resolver.py \
-	tests/cluster/test_snapshot.py \
-	tests/cluster/test_interrupted_snapshot.py \
-	tests/cluster/api/test_heavy_requests.py \
-	tests/cluster/api/test_limiter.py \
-	tests/cluster/server/test_diagnostics.py \
-	tests/fs/tree/test_concurrent_workloads.py \
-	tests/fs/tree/test_content.py \
-	tests/cluster/storage/test_compaction.py \
-	tests/cluster/storage/test_failed_sync.py \
-	tests/cluster/api/test_cold_reads.py \
-	tests/compat/test_etcdctl.py \
-	tests/cluster/test_divergence.py \
-	tests/cluster/test_handshake.py \
-	tests/fs/client/test_keep.py \
-	tests/fs/client/test_keep_staleness.py \
-	tests/fs/client/test_keep_faults.py tests/fs/client/test_cached_reads.py \
-	tests/fs/client/test_dead_leader.py \
-	tests/rounds/test_rounds.py \
-	tests/cluster/upgrade/test_upgrade.py \
-	tests/cluster/server/test_command_lines.py \
-	tests/cluster/publish/test_diff.py \
-	tests/cluster/publish/test_dry_run.py \
-	tests/cluster/ctl/test_escaping.py \
-	tests/cluster/publish/test_publish.py \
-	tests/cluster/publish/test_publish_cost.py \
-	tests/cluster/publish/test_publish_large.py \
-	tests/cluster/api/test_large_effects.py \
-	tests/cluster/api/test_largest_records.py \
-	tests/cluster/publish/test_publish_message.py \
-	tests/cluster/publish/test_publish_source.py \
-	tests/cluster/publish/test_twin_names.py \
-	tests/cluster/auth/test_reserved_keys.py \
-	tests/cluster/auth/test_reserved_users.py \
-	tests/cluster/auth/test_large_leases.py \
-	tests/cluster/ctl/test_busy_member.py \
-	tests/cluster/tls/test_tls.py \
-	tests/cluster/tls/test_tls_flags.py \
-	tests/cluster/tls/test_tls_setups.py \
-	tests/cluster/test_partial_partition.py \
-	tests/cluster/test_partition.py \
-	tests/cluster/test_back_pressure.py \
-	tests/cluster/api/test_without_state.py \
-	tests/cluster/ctl/test_after_restore.py \
-	tests/cluster/ctl/test_backup.py \
-	tests/cluster/ctl/test_check.py \
-	tests/cluster/ctl/test_odd_keys.py \
-	tests/cluster/ctl/test_salvage.py \
-	tests/cluster/test_crash.py \
-	tests/cluster/api/test_crowds.py \
-	tests/cluster/test_disk_faults.py \
-	tests/cluster/node/test_failover.py \
-	tests/cluster/node/test_slow_links.py \
-	tests/cluster/node/test_stuck.py \
-	tests/cluster/storage/test_history_pressure.py \
-	tests/cluster/storage/test_latent_damage.py \
-	tests/cluster/storage/test_quota_recovery.py \
-	tests/cluster/api/test_require_leader.py \
-	tests/cluster/node/test_restart_replay.py \
-	tests/cluster/test_hash.py \
-	tests/cluster/test_leader.py \
-	tests/cluster/auth/test_machine_access.py \
-	tests/cluster/node/test_tiebreaker.py \
-	tests/cluster/node/test_leases.py \
-	tests/cluster/node/test_cluster_version.py \
-	tests/cluster/test_long_ranges.py \
-	tests/cluster/node/test_many_leases.py \
-	tests/cluster/server/test_memory.py \
-	tests/cluster/server/test_memory_count.py \
-	tests/cluster/server/test_memory_mix.py \
-	tests/cluster/server/test_memory_snapshot.py \
-	tests/cluster/server/test_metrics.py \
-	tests/cluster/test_names.py \
-	tests/cluster/storage/test_open_files.py \
-	tests/cluster/server/test_options.py \
-	tests/cluster/server/test_discovery.py \
-	tests/cluster/api/test_listeners.py \
-	tests/cluster/storage/test_wal_dir.py \
-	tests/cluster/server/test_logging.py \
-	tests/cluster/server/test_etcd_settings.py \
-	tests/cluster/server/test_config_file.py \
-	tests/cluster/storage/test_own_backups.py \
-	tests/cluster/ctl/test_status_command.py \
-	tests/cluster/server/test_prometheus.py \
-	tests/cluster/storage/test_patched_values.py \
-	tests/cluster/auth/test_permissions.py \
-	tests/cluster/test_power_cuts.py \
-	tests/cluster/server/test_privileges.py \
-	tests/cluster/server/test_volumes.py \
-	tests/cluster/upgrade/test_released.py \
-	tests/cluster/upgrade/test_released_commands.py \
-	tests/cluster/test_replication.py \
-	tests/cluster/ctl/test_restore.py \
-	tests/cluster/test_segments.py \
-	tests/cluster/storage/test_file_systems.py \
-	tests/cluster/test_stalled_disk.py \
-	tests/cluster/test_start.py \
-	tests/cluster/server/test_startup_signals.py \
-	tests/cluster/ctl/test_raftctl_errors.py \
-	tests/cluster/api/test_readiness.py \
-	tests/cluster/server/test_replaced_files.py \
-	tests/cluster/auth/test_emptied_password.py \
-	tests/cluster/tls/test_tls_refusals.py \
-	tests/cluster/tls/test_tls_renewal.py \
-	tests/cluster/tls/test_tls_revocation.py \
-	tests/cluster/auth/test_late_effects.py \
-	tests/cluster/auth/test_tokens.py \
-	tests/cluster/auth/test_users.py \
-	tests/cluster/auth/test_who_asked.py \
-	tests/cluster/test_windows.py \
-	tests/compat/test_browsers.py \
-	tests/compat/test_client.py \
-	tests/compat/test_compare.py \
-	tests/compat/test_compressed.py \
-	tests/compat/test_gateway.py \
-	tests/compat/test_gateway_differential.py \
-	tests/compat/test_h2spec.py \
-	tests/compat/test_heads.py \
-	tests/compat/test_json_clients.py \
-	tests/compat/test_keepalive.py \
-	tests/compat/test_locks.py \
-	tests/compat/test_login.py \
-	tests/compat/test_odd_credentials.py \
-	tests/compat/test_malformed.py \
-	tests/compat/test_members.py \
-	tests/compat/test_misuse.py \
-	tests/compat/test_move_leader.py \
-	tests/compat/test_no_space.py \
-	tests/compat/test_plain_keys.py \
-	tests/compat/test_probes.py \
-	tests/compat/test_stop.py \
-	tests/compat/test_streams.py \
-	tests/fs/access/test_access_matrix.py \
-	tests/fs/tree/test_any_keys.py \
-	tests/fs/tree/test_attributes.py \
-	tests/fs/mounting/test_boot.py \
-	tests/fs/client/test_waiting_calls.py \
-	tests/fs/client/test_slow_links.py \
-	tests/fs/client/test_unfit_members.py \
-	tests/fs/client/test_conflicts.py \
-	tests/fs/client/test_large_values.py \
-	tests/fs/locks/test_byte_locks.py \
-	tests/fs/client/test_clock_control.py \
-	tests/fs/tree/test_clocks.py \
-	tests/fs/locks/test_contenders.py \
-	tests/fs/locks/test_unavailable_store.py \
-	tests/fs/locks/test_won_names.py \
-	tests/fs/tree/test_deep_keys.py \
-	tests/fs/tree/test_directory_times.py \
-	tests/fs/mounting/test_unusable_mounts.py \
-	tests/fs/ctl/test_admin_files.py tests/fs/ctl/test_admin_locks.py tests/cluster/ctl/test_admin.py \
-	tests/fs/test_embedded.py \
-	tests/fs/tree/test_errors.py \
-	tests/fs/tree/test_everyday_tools.py \
-	tests/fs/views/test_following.py \
-	tests/fs/views/test_ways_of_reading.py \
-	tests/fs/identity/test_identity.py tests/fs/identity/test_lost_handles.py tests/fs/identity/test_races.py \
-	tests/fs/inotify/test_inotify.py \
-	tests/fs/inotify/test_inotify_missed.py \
-	tests/fs/locks/test_closed_descriptors.py \
-	tests/fs/tree/test_failed_calls.py \
-	tests/fs/tree/test_removed_while_open.py \
-	tests/fs/tree/test_truncation.py \
-	tests/fs/tree/test_late_writes.py \
-	tests/fs/tree/test_weeks.py \
-	tests/fs/locks/test_jobs.py \
-	tests/fs/mounting/test_killed_mount.py \
-	tests/fs/views/test_last_error.py \
-	tests/fs/views/test_lease_owners.py \
-	tests/fs/views/test_lease_view.py \
-	tests/fs/test_list.py \
-	tests/fs/tree/test_round_trips.py \
-	tests/fs/tree/test_implicit_directories.py \
-	tests/fs/tree/test_load.py \
-	tests/fs/locks/test_locks.py \
-	tests/fs/tree/test_mapped.py \
-	tests/fs/mounting/test_mounting.py \
-	tests/fs/tree/test_moved.py \
-	tests/fs/test_names.py \
-	tests/fs/views/test_one_read.py \
-	tests/fs/tree/test_open_files.py \
-	tests/fs/views/test_other_views.py \
-	tests/fs/tree/test_parts.py \
-	tests/fs/ctl/test_publish.py \
-	tests/fs/access/test_quiet_log.py \
-	tests/fs/test_random.py \
-	tests/fs/inotify/test_reactions.py \
-	tests/fs/views/test_recipes.py \
-	tests/fs/tree/test_rename.py \
-	tests/fs/tree/test_replaced.py \
-	tests/fs/client/test_restored.py \
-	tests/fs/locks/test_outages.py \
-	tests/fs/locks/test_restored_locks.py \
-	tests/fs/views/test_revisions.py \
-	tests/fs/locks/test_shared_locks.py \
-	tests/fs/mounting/test_signals.py \
-	tests/fs/views/test_status.py \
-	tests/fs/views/test_status_metrics.py \
-	tests/fs/mounting/test_text_files.py \
-	tests/fs/client/test_tls.py \
-	tests/fs/client/test_tls_setups.py \
-	tests/fs/access/test_token_renewal.py \
-	tests/fs/client/test_replica_mount.py \
-	tests/fs/tree/test_staged_files.py \
-	tests/fs/test_two_mounts.py \
-	tests/fs/access/test_users.py \
-	tests/fs/access/test_view_access.py \
-	tests/fs/views/test_watch_view.py \
-	tests/fs/views/test_watchers.py \
-	tests/fs/test_write.py \
-	tests/rounds/test_judge.py
-TESTS += tests/sim/test_sim tests/sim/test_few_seeds.sh $(pytest_files)
-EXTRA_DIST += tests/kernels/init tests/kernels/run tests/kernels/suite tests/kernels/xstate_preload.c
+test_files := $(sort $(shell cd $(srcdir) && find tests -name '.*' -prune -o -path tests/fuzz/corpus -prune -o ! -type d -print))
+
+# Every test_*.py is a test.
+pytest_files = $(filter-out $(archive_tests),$(foreach path,$(test_files),$(if $(filter test_%.py,$(notdir $(path))),$(path))))
+TESTS += tests/sim/test_sim tests/sim/test_few_seeds.sh
+# eval hides this from automake, which would take each word of a function call for a test.
+$(eval TESTS += $$(call longest_first,$$(pytest_files)))
+
+# The release takes files by their kind, because a build in the source tree leaves programs and logs among them.
+test_file_kinds = %.c %.expected %.go %.h %.help %.json %.md %.mk %.mod %.py %.sum %.toml %.txt %.xz %.yaml %/workshop \
+	tests/kernels/% tests/peers/bin/%
+EXTRA_DIST += $(filter-out $(DIST_SOURCES),$(filter $(test_file_kinds),$(test_files)))
+EXTRA_DIST += tests/bench/run tests/failed-seeds tests/isolate tests/migrate/make-samples tests/migrate/time-import tests/peers/build \
+	tests/released/make tests/run-pytest tests/timed
+
 # Enough to see that a release is whole, once all of them have passed in the tree: what looks at files, and one of each kind.
 release_programs = tests/scenarios/run test_node test_mvcc
 release_tests = $(CHECKS) $(release_programs) tests/cluster/test_replication.py tests/compat/test_client.py tests/fs/test_embedded.py
@@ -246,12 +39,13 @@ longest_tests = tests/packages/test_debian.py tests/sync/test_faults_enospc.py t
 	tests/fs/test_faults.py tests/cluster/tls/test_tls_setups.py tests/cluster/test_snapshot.py \
 	tests/cluster/test_interrupted_snapshot.py tests/cluster/storage/test_own_backups.py tests/cluster/tls/test_tls.py \
 	tests/fs/tree/test_content.py tests/sync/test_mixed_fleets.py tests/scripts/test_checks
+longest_first = $(filter $(1),$(longest_tests)) $(filter-out $(longest_tests),$(1))
 
 # For scripts/check, which builds only the programs that it runs and shows how many are done.
 SELECTED = $(TESTS)
 selected-test-programs: $(filter $(check_PROGRAMS),$(TESTS:tests/sim/test_few_seeds.sh=tests/sim/test_sim))
 list-tests:
-	@echo $(filter $(SELECTED),$(longest_tests)) $(filter-out $(longest_tests),$(SELECTED))
+	@echo $(call longest_first,$(SELECTED))
 .PHONY: selected-test-programs list-tests
 
 # What scripts/test runs: every C test, with fewer seeds for the simulator, and the main paths of the three programs.
@@ -270,7 +64,7 @@ other_tests = $(filter-out $(main_tests),$(TESTS))
 # $(call tests_at,PATH...) selects the tests that are one of these files or in one of these folders. A C test is also found by its source.
 test_paths = $(1) $(1).c $(foreach source,$($(subst /,_,$(1))_SOURCES),$(if $(filter test_%,$(notdir $(source))),$(source)))
 tests_below = $(strip $(foreach test,$(TESTS),$(if $(filter $(1) $(1)/%,$(call test_paths,$(test))),$(test))))
-tests_at = $(sort $(foreach path,$(1),$(or $(call tests_below,$(path)),$(error no local.mk lists a test at $(path)))))
+tests_at = $(sort $(foreach path,$(1),$(or $(call tests_below,$(path)),$(error make check has no test at $(path)))))
 
 # What the gate runs under ASan and UBSan, beside the fuzzers: the code that reads requests, peer frames, options, names and files.
 input_tests = tests/compat/test_malformed.py tests/compat/test_compressed.py tests/compat/test_misuse.py tests/compat/test_streams.py \
@@ -300,52 +94,10 @@ check-threads: $(threaded_tests)
 	for test in $(threaded_tests); do ./$$test || exit 1; done
 .PHONY: check-threads
 
-# Files, never a directory: of one, make dist also takes what a build has left there (the tests' own logs).
-EXTRA_DIST += $(pytest_files) \
-	tests/bench/README.md tests/bench/bench.py tests/bench/keys.py tests/bench/leases.py tests/bench/listings.py tests/bench/load.py tests/bench/minfuse.c tests/bench/mount.py tests/bench/parts.py tests/bench/publish.py tests/bench/report.py \
-	tests/bench/glusterfs.py \
-	tests/bench/trees.py tests/bench/latency.py tests/bench/moosefs.py tests/bench/publish_memory.py tests/bench/replicas.py \
-	tests/bench/dead_keys.py tests/bench/fairness.py tests/bench/fleet.py tests/bench/growth.py \
-	tests/bench/links.py tests/peers/delay_line.py \
-	tests/bench/calls.py \
-	tests/bench/change.py \
-	tests/bench/reload.py \
-	tests/bench/rollout.py \
-	tests/bench/simulated_hosts.py \
-	tests/bench/restart.py tests/bench/run tests/bench/space.py tests/bench/turn_cpu.c tests/bench/watch_delay.py tests/bench/watches.py \
-	tests/cluster/conftest.py tests/cluster/api/crowds.py tests/cluster/pacing.py tests/cluster/packed.py tests/cluster/releases.py tests/cluster/auth/families.py tests/cluster/auth/rights.py tests/cluster/ctl/crash_preload.c tests/cluster/node/long_log_pause.c tests/cluster/storage/odd_file_system.c tests/cluster/storage/spoil_backup.c tests/cluster/node/stalled_commit_file.c tests/cluster/traced.py tests/cluster/transfers.py tests/cluster/writers.py \
-	tests/compat/conftest.py tests/compat/etcdctl_script.py tests/compat/misuse.py tests/compat/normalise.py \
-	tests/compat/go/compare.go tests/compat/go/concurrency.go tests/compat/go/differences.go tests/compat/go/draw.go tests/compat/go/follow.go tests/compat/go/gateway.go tests/compat/go/go.mod tests/compat/go/go.sum tests/compat/go/login.go tests/compat/go/main.go tests/compat/go/range.go tests/compat/go/txn.go \
-	tests/compat/go/users.go tests/compat/go/watch.go \
-	tests/fs/identity/identity_draw.py tests/fs/identity/identity_oracle.py tests/fs/identity/identity_site.py tests/fs/identity/identity_tree.py \
-	tests/fs/access/access_model.py tests/fs/conftest.py tests/fs/random_calls.py tests/fs/views/stop_at_notice.c tests/fs/tree/workloads.py tests/fs/restoring.py tests/fs/timers.py tests/cluster/server/signal_at_log_line.c \
-	tests/fs/mounting/selinux_preload.c tests/peers/clock_preload.c tests/peers/sparse_log_preload.c tests/peers/clocks.py tests/peers/harness.py tests/peers/programs.py tests/peers/tiers.py tests/peers/tolerances.py tests/peers/waiting.py tests/peers/web.py \
-	tests/peers/README.md tests/peers/build tests/peers/bulk.py tests/peers/certificates.py tests/peers/cgroups.py tests/peers/pki.py tests/peers/tls_setups.py tests/peers/disks.py tests/peers/gateway.py tests/peers/h2c.py tests/peers/h2raw.py tests/peers/heavy.py tests/peers/inflater.py tests/peers/kv.py tests/peers/members.py tests/peers/preload.py tests/peers/terminals.py \
-	tests/peers/etcd-3.5.21/etcd/main.go \
-	tests/peers/etcd-3.5.21/go.mod tests/peers/etcd-3.5.21/go.sum \
-	tests/peers/etcd-3.6.18/etcd/main.go tests/peers/etcd-3.6.18/go.mod tests/peers/etcd-3.6.18/go.sum \
-	tests/peers/etcd-3.7.1/etcd/main.go \
-	tests/peers/etcd-3.7.1/etcdctl/main.go \
-	tests/peers/etcd-3.7.1/go.mod tests/peers/etcd-3.7.1/go.sum \
-	tests/peers/h2spec/batch.go tests/peers/h2spec/go.mod tests/peers/h2spec/go.sum tests/peers/h2spec/main.go \
-	tests/peers/bin/scp tests/peers/bin/ssh tests/peers/bin/systemctl tests/peers/machine_fixtures.py tests/peers/machines.py tests/peers/pages.py \
-	tests/peers/walkthrough.py \
-	tests/peers/admin.py tests/peers/mounts.py tests/peers/network.py tests/peers/raftctl.py tests/peers/traffic.py tests/peers/servers.py tests/peers/syncing.py \
-	tests/rounds/conftest.py tests/rounds/faults.py tests/rounds/nemesis.py \
-	tests/rounds/go/go.mod tests/rounds/go/go.sum tests/rounds/go/grpc.go tests/rounds/go/history.go tests/rounds/go/judge.go \
-	tests/rounds/go/load.go tests/rounds/go/main.go tests/rounds/go/model.go tests/rounds/go/mount.go tests/rounds/go/mounts.go \
-	tests/README.md tests/failed-seeds tests/isolate tests/run-pytest tests/timed tests/unit/temp_dir.h
-
 include tests/bench/local.mk
 include tests/generator/local.mk
-include tests/guide/local.mk
-include tests/migrate/local.mk
 include tests/packages/local.mk
-include tests/released/local.mk
 include tests/scenarios/local.mk
-include tests/setup/local.mk
-include tests/sync/local.mk
-include tests/ui/local.mk
 
 # Tests that need more than one room; those of a single room are named in its own fragment.
 
@@ -360,7 +112,6 @@ noinst_PROGRAMS += tests/cluster/auth/print_families
 tests_cluster_auth_print_families_SOURCES = tests/cluster/auth/print_families.c
 tests_cluster_auth_print_families_LDADD = $(proto_libs)
 
-pytest_files += tests/ui/test_problems.py
 noinst_PROGRAMS += tests/ui/print_problems
 tests_ui_print_problems_SOURCES = tests/ui/print_problems.c
 tests_ui_print_problems_LDADD = $(diagnosis_libs)
@@ -499,8 +250,7 @@ fuzz_programs = tests/fuzz/fuzz_requests tests/fuzz/fuzz_frame tests/fuzz/fuzz_t
 	tests/fuzz/fuzz_auth tests/fuzz/fuzz_backup tests/fuzz/fuzz_ctl tests/fuzz/fuzz_files tests/fuzz/fuzz_http tests/fuzz/fuzz_jwt \
 	tests/fuzz/fuzz_etcd tests/fuzz/fuzz_json tests/fuzz/fuzz_kept tests/fuzz/fuzz_mount tests/fuzz/fuzz_options tests/fuzz/fuzz_config \
 	tests/fuzz/fuzz_applicant tests/fuzz/fuzz_invitation tests/fuzz/fuzz_server tests/fuzz/fuzz_source tests/fuzz/fuzz_stored tests/fuzz/fuzz_sync tests/fuzz/fuzz_tls tests/fuzz/fuzz_transfer
-EXTRA_DIST += tests/fuzz/corpus tests/fuzz/make-corpus tests/fuzz/protocol.py tests/fuzz/protocol_seeds.py tests/fuzz/run
-pytest_files += tests/fuzz/test_seeds.py
+EXTRA_DIST += tests/fuzz/corpus tests/fuzz/make-corpus tests/fuzz/run
 if FUZZERS
 noinst_PROGRAMS += $(fuzz_programs)
 fuzz_main =
@@ -607,5 +357,3 @@ tests_fuzz_fuzz_tls_LDADD = $(net_libs)
 tests_fuzz_fuzz_transfer_SOURCES = tests/fuzz/fuzz_transfer.c $(drawn_store) $(fuzz_main)
 tests_fuzz_fuzz_transfer_LDFLAGS = $(fuzz_ldflags)
 tests_fuzz_fuzz_transfer_LDADD = $(mvcc_libs)
-EXTRA_DIST += tests/cluster/server/block_at_log_line.c tests/peers/scraping.py
-pytest_files += tests/fs/tree/test_future_times.py

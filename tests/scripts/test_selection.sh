@@ -52,6 +52,9 @@ done
 [ "$(selected tests/fs/test_write.py --enable-werror ./tests/fs/test_write.py)" = tests/fs/test_write.py ] || fail "a file is not selected"
 grep -q -- ' --enable-werror$' options || fail "an option did not reach configure"
 [ "$(selected tests/sync/ | sort)" = "$(grep '^tests/sync/' all)" ] || fail "a folder is not selected"
+(cd "$src" && find tests -name 'test_*.py') | while read -r test; do
+    grep -qF "$test" all scripts/stages || fail "neither --all nor a stage runs $test"
+done
 if grep -qx test_raft all; then # it needs cmocka
     [ "$(selected tests/unit/test_raft.c)" = test_raft ] || fail "a C test is not found by its source"
     selected tests/unit/mvcc | grep -qx test_compact || fail "a C test is not found by its folder"
