@@ -44,6 +44,13 @@ enum status subprocess_file_open(struct subprocess_file *f, const char *program,
     return ST_OK;
 }
 
+void subprocess_file_close(struct subprocess_file *f)
+{
+    if (f->fd >= 0)
+        close(f->fd);
+    f->fd = -1;
+}
+
 /* ---- waiting ---- */
 
 static bool has_passed(unsigned limit_s, int64_t start_ns)

@@ -76,7 +76,9 @@ struct subprocess_file {
     char path[sizeof "/proc/self/fd/2147483647"];
 };
 
-/* `program` is for the error message. Close the descriptor even after a failure. */
+/* `program` is for the error message. Close the file even after a failure. */
 enum status subprocess_file_open(struct subprocess_file *f, const char *program, struct slice content, struct error *ret_error) MUST_CHECK;
+/* Does nothing if the descriptor is negative. */
+void subprocess_file_close(struct subprocess_file *f);
 
 #endif
