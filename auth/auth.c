@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "auth/internal.h"
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -206,17 +207,13 @@ enum status auth_add_user(struct auth *a, struct slice name, struct slice passwo
     bool found;
     size_t at = lower_bound(a->users, a->user_count, user_name, name, &found);
     struct auth_user *u;
-    enum status st;
 
     if (!name.len)
         return ST_USER_EMPTY;
     if (found)
         return ST_USER_EXISTS;
-    st = check_name(name);
-    if (st == ST_OK)
-        st = charge_bytes(a, user_bytes(name.len, password.len));
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(check_name(name));
+    RETURN_IF_ERROR(charge_bytes(a, user_bytes(name.len, password.len)));
     u = mem_zero(sizeof *u);
     u->name = copy_text(name);
     u->password = copy_text(password);
@@ -246,14 +243,11 @@ enum status auth_set_password(struct auth *a, struct slice name, struct slice pa
 {
     struct auth_user *u = find_user(a, name);
     size_t old = u ? strlen(u->password) : 0;
-    enum status st;
 
     if (!u)
         return ST_USER_NOT_FOUND;
     if (old) {
-        st = charge_bytes(a, password.len);
-        if (st != ST_OK)
-            return st;
+        RETURN_IF_ERROR(charge_bytes(a, password.len));
         a->bytes -= old;
         free(u->password);
         u->password = copy_text(password);
@@ -266,7 +260,6 @@ enum status auth_set_password(struct auth *a, struct slice name, struct slice pa
 enum status auth_grant_role(struct auth *a, struct slice user, struct slice role)
 {
     struct auth_user *u = find_user(a, user);
-    enum status st;
     bool found;
     size_t at;
 
@@ -277,9 +270,7 @@ enum status auth_grant_role(struct auth *a, struct slice user, struct slice role
     at = lower_bound(u->roles, u->role_count, string_at, role, &found);
     if (found)
         return ST_OK;
-    st = charge_bytes(a, ENTRY_BYTES + role.len);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(charge_bytes(a, ENTRY_BYTES + role.len));
     u->roles = mem_grow(u->roles, &u->role_cap, u->role_count + 1, sizeof(char *));
     insert_at(u->roles, u->role_count++, at, copy_text(role));
     a->changes++;
@@ -341,17 +332,13 @@ enum status auth_add_role(struct auth *a, struct slice name)
     bool found;
     size_t at = lower_bound(a->roles, a->role_count, role_name, name, &found);
     struct auth_role *r;
-    enum status st;
 
     if (!name.len)
         return ST_ROLE_EMPTY;
     if (found)
         return ST_ROLE_EXISTS;
-    st = check_name(name);
-    if (st == ST_OK)
-        st = charge_bytes(a, ENTRY_BYTES + name.len);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(check_name(name));
+    RETURN_IF_ERROR(charge_bytes(a, ENTRY_BYTES + name.len));
     r = mem_zero(sizeof *r);
     r->name = copy_text(name);
     a->roles = mem_grow(a->roles, &a->role_cap, a->role_count + 1, sizeof(struct auth_role *));
@@ -411,7 +398,6 @@ static struct auth_permission copy_permission(const struct auth_permission *p)
 enum status auth_grant(struct auth *a, struct slice role, const struct auth_permission *permission)
 {
     struct auth_role *r = find_role(a, role);
-    enum status st;
     size_t at;
 
     if (!permission_is_valid(permission))
@@ -421,9 +407,7 @@ enum status auth_grant(struct auth *a, struct slice role, const struct auth_perm
     if (find_permission(r, permission->key, permission->range_end, &at)) {
         r->permissions[at].right = permission->right;
     } else {
-        st = charge_bytes(a, permission_bytes(permission));
-        if (st != ST_OK)
-            return st;
+        RETURN_IF_ERROR(charge_bytes(a, permission_bytes(permission)));
         r->permissions = mem_grow(r->permissions, &r->cap, r->count + 1, sizeof *r->permissions);
         memmove(&r->permissions[at + 1], &r->permissions[at], (r->count - at) * sizeof *r->permissions);
         r->permissions[at] = copy_permission(permission);

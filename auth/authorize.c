@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "auth/internal.h"
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "proto/attributes.h"
 #include "proto/reserved.h"
@@ -112,7 +113,7 @@ static bool covers(const struct span_set *set, const struct mvcc_span *span)
 /* Returns whether the span holds only attribute keys of files that the set covers. */
 static bool covers_attributes(const struct span_set *set, const struct mvcc_span *span)
 {
-    struct buf from = {0}, to = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, to = {0};
     bool covered =
         !span->open && !mvcc_span_is_empty(span) && attributes_owners(span->from, span->point ? slice_of(NULL, 0) : span->to, &from, &to);
 
@@ -121,8 +122,6 @@ static bool covers_attributes(const struct span_set *set, const struct mvcc_span
         covered = covers(set, &owners);
     }
 
-    buf_fini(&from);
-    buf_fini(&to);
     return covered;
 }
 
@@ -141,7 +140,7 @@ static bool permits_directly(const struct span_set *set, enum auth_right right, 
 
 static bool permits(const struct span_set *set, enum auth_right right, const struct mvcc_span *span, unsigned level)
 {
-    struct buf from = {0}, to = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, to = {0};
     bool is_permitted = permits_directly(set, right, span);
 
     if (!is_permitted && !span->open && !mvcc_span_is_empty(span) &&
@@ -149,8 +148,6 @@ static bool permits(const struct span_set *set, enum auth_right right, const str
         struct mvcc_span directories = mvcc_span_of(buf_slice(&from), buf_slice(&to));
         is_permitted = permits_directly(set, right, &directories);
     }
-    buf_fini(&from);
-    buf_fini(&to);
     return is_permitted;
 }
 

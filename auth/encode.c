@@ -3,6 +3,7 @@
 #include "auth/auth.h"
 
 #include "auth/internal.h"
+#include "common/cleanup.h"
 #include "proto/state.pb-c.h"
 #include "proto/wire.h"
 
@@ -55,50 +56,55 @@ void auth_encode(const struct auth *a, struct buf *out)
 static enum status decode_role(struct auth *a, const Raftfs__State__Role *message)
 {
     struct slice name = slice_of_text(message->name);
-    enum status st = auth_add_role(a, name);
 
-    for (size_t i = 0; st == ST_OK && i < message->n_permissions; i++) {
+    RETURN_IF_ERROR(auth_add_role(a, name));
+    for (size_t i = 0; i < message->n_permissions; i++) {
         const Raftfs__State__Permission *p = message->permissions[i];
-        st = auth_grant(a, name,
-                        &(struct auth_permission){(enum auth_right)p->right, slice_of(p->key.data, p->key.len),
-                                                  slice_of(p->range_end.data, p->range_end.len)});
+        RETURN_IF_ERROR(auth_grant(a, name,
+                                   &(struct auth_permission){(enum auth_right)p->right, slice_of(p->key.data, p->key.len),
+                                                             slice_of(p->range_end.data, p->range_end.len)}));
     }
-    return st;
+    return ST_OK;
 }
 
 static enum status decode_user(struct auth *a, const Raftfs__State__User *message)
 {
     struct slice name = slice_of_text(message->name);
-    enum status st = auth_add_user(a, name, slice_of_text(message->password));
 
-    for (size_t i = 0; st == ST_OK && i < message->n_roles; i++)
-        st = auth_grant_role(a, name, slice_of_text(message->roles[i]));
-    if (st == ST_OK)
-        auth_set_logins_from(a, name, message->logins_from);
-    return st;
+    RETURN_IF_ERROR(auth_add_user(a, name, slice_of_text(message->password)));
+    for (size_t i = 0; i < message->n_roles; i++)
+        RETURN_IF_ERROR(auth_grant_role(a, name, slice_of_text(message->roles[i])));
+    auth_set_logins_from(a, name, message->logins_from);
+    return ST_OK;
+}
+
+static enum status decode_table(struct auth *a, const Raftfs__State__AuthTable *table)
+{
+    if (table->auth_changes > CHANGES_MAX)
+        return ST_CORRUPT;
+    for (size_t i = 0; i < table->n_roles; i++)
+        RETURN_IF_ERROR(decode_role(a, table->roles[i]));
+    for (size_t i = 0; i < table->n_users; i++)
+        RETURN_IF_ERROR(decode_user(a, table->users[i]));
+    if (table->auth_is_on)
+        RETURN_IF_ERROR(auth_enable(a));
+    a->changes = table->auth_changes;
+    return ST_OK;
 }
 
 enum status auth_decode(struct auth *a, struct slice bytes)
 {
     Raftfs__State__AuthTable *table = raftfs__state__auth_table__unpack(NULL, bytes.len, bytes.data);
-    enum status st = table && table->auth_changes <= CHANGES_MAX ? ST_OK : ST_CORRUPT;
-    struct auth decoded = {0};
+    CLEANUP(auth_fini) struct auth decoded = {0};
+    enum status st;
 
-    for (size_t i = 0; st == ST_OK && i < table->n_roles; i++)
-        st = decode_role(&decoded, table->roles[i]);
-    for (size_t i = 0; st == ST_OK && i < table->n_users; i++)
-        st = decode_user(&decoded, table->users[i]);
-    if (st == ST_OK && table->auth_is_on)
-        st = auth_enable(&decoded);
-    if (st == ST_OK)
-        decoded.changes = table->auth_changes;
-    if (table)
-        raftfs__state__auth_table__free_unpacked(table, NULL);
-    if (st != ST_OK) {
-        auth_fini(&decoded);
+    if (!table)
         return ST_CORRUPT;
-    }
+    st = decode_table(&decoded, table);
+    raftfs__state__auth_table__free_unpacked(table, NULL);
+    if (st != ST_OK)
+        return ST_CORRUPT;
     auth_fini(a);
-    *a = decoded;
+    *a = TAKE(decoded);
     return ST_OK;
 }

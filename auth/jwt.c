@@ -9,6 +9,7 @@
 
 #include "auth/signer.h"
 #include "common/base64.h"
+#include "common/cleanup.h"
 #include "common/invariant.h"
 #include "common/mem.h"
 #include "common/options.h"
@@ -56,25 +57,21 @@ static enum status split_options(char *text, const char *ret_values[OPTION_COUNT
 enum status jwt_open(const char *options, struct jwt **ret_jwt, struct error *ret_error)
 {
     const char *values[OPTION_COUNT] = {0};
-    char *text = mem_text(options);
+    CLEANUP(free_cleanup) char *text = mem_text(options);
     struct jwt j = {.ttl_s = TTL_DEFAULT_S};
-    enum status st = split_options(text, values, ret_error);
     int64_t ns;
 
-    if (st == ST_OK && !values[METHOD])
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "sign-method is missing; add one, such as sign-method=RS256");
-    if (st == ST_OK && values[TTL]) {
-        if (options_parse_duration(values[TTL], &ns) && ns >= 1000000000)
-            j.ttl_s = ns / 1000000000;
-        else
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "invalid ttl \"%s\"; use a duration of at least 1s, such as 10m", values[TTL]);
+    RETURN_IF_ERROR(split_options(text, values, ret_error));
+    if (!values[METHOD])
+        return error_set(ret_error, ST_BAD_ARGUMENT, "sign-method is missing; add one, such as sign-method=RS256");
+    if (values[TTL]) {
+        if (!options_parse_duration(values[TTL], &ns) || ns < 1000000000)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "invalid ttl \"%s\"; use a duration of at least 1s, such as 10m", values[TTL]);
+        j.ttl_s = ns / 1000000000;
     }
-    if (st == ST_OK)
-        st = signer_open(values[METHOD], values[PRIVATE_KEY], values[PUBLIC_KEY], &j.signer, ret_error);
-    free(text);
-    if (st == ST_OK)
-        *ret_jwt = mem_copy(&j, sizeof j);
-    return st;
+    RETURN_IF_ERROR(signer_open(values[METHOD], values[PRIVATE_KEY], values[PUBLIC_KEY], &j.signer, ret_error));
+    *ret_jwt = mem_copy(&j, sizeof j);
+    return ST_OK;
 }
 
 void jwt_free(struct jwt *j)
@@ -89,37 +86,37 @@ void jwt_free(struct jwt *j)
 
 static void append_base64(struct buf *out, struct slice bytes)
 {
-    struct buf standard = {0};
+    CLEANUP(buf_fini) struct buf standard = {0};
 
     base64_encode(bytes, &standard);
     for (size_t i = 0; i < buf_len(&standard); i++) {
         uint8_t digit = buf_slice(&standard).data[i];
-        if (digit != '=')
-            buf_append_byte(out, digit == '+' ? '-' : digit == '/' ? '_' : digit);
+        if (digit == '+')
+            buf_append_byte(out, '-');
+        else if (digit == '/')
+            buf_append_byte(out, '_');
+        else if (digit != '=')
+            buf_append_byte(out, digit);
     }
-    buf_fini(&standard);
 }
 
 /* Replaces the contents of out. Returns false unless the text is canonical base64url, so that each token has one encoding. */
 static bool decode_base64(struct slice text, struct buf *out)
 {
-    struct buf canonical = {0};
-    bool is_canonical;
+    CLEANUP(buf_fini) struct buf canonical = {0};
 
     buf_clear(out);
     if (!base64_decode(text, out))
         return false;
     append_base64(&canonical, buf_slice(out));
-    is_canonical = slice_equal(text, buf_slice(&canonical));
-    buf_fini(&canonical);
-    return is_canonical;
+    return slice_equal(text, buf_slice(&canonical));
 }
 
 /* ---- signing ---- */
 
 bool jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t now_s, struct buf *out)
 {
-    struct buf part = {0};
+    CLEANUP(buf_fini) struct buf part = {0};
     size_t start = buf_len(out);
     struct json_object *name = json_object_new_string_len(user.len ? (const char *)user.data : "", (int)user.len);
     const char *quoted = json_object_to_json_string_ext(name, JSON_C_TO_STRING_NOSLASHESCAPE);
@@ -137,7 +134,6 @@ bool jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t
     done = signer_sign(j->signer, slice_of(buf_slice(out).data + start, buf_len(out) - start), &part);
     buf_append_byte(out, '.');
     append_base64(out, buf_slice(&part));
-    buf_fini(&part);
     return done;
 }
 
@@ -147,12 +143,11 @@ bool jwt_sign(const struct jwt *j, struct slice user, uint64_t revision, int64_t
 static struct json_object *parse_object(struct slice base64)
 {
     struct json_object *object = NULL;
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     struct error error;
 
     if (decode_base64(base64, &text))
         object = strict_json_parse(buf_slice(&text), DEPTH_MAX, &error);
-    buf_fini(&text);
     return object;
 }
 

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/invariant.h"
 #include "common/mem.h"
@@ -151,6 +152,7 @@ bool signer_verify(const struct signer *s, struct slice data, struct slice signa
 static enum status read_file(const char *path, struct buf *out, struct error *ret_error)
 {
     FILE *f = file_fopen_configured(path);
+    const char *why = NULL;
     size_t n;
 
     if (!f)
@@ -158,13 +160,14 @@ static enum status read_file(const char *path, struct buf *out, struct error *re
     setbuf(f, NULL); /* leaves no copy of the key in a stdio buffer */
     n = fread(buf_reserve(out, KEY_FILE_BYTES_MAX), 1, KEY_FILE_BYTES_MAX, f);
     buf_commit(out, n);
-    if (ferror(f) || n == KEY_FILE_BYTES_MAX || !n) {
-        const char *why = ferror(f) ? "reading failed" : n ? "the file is too large" : "the file is empty";
-        fclose(f);
-        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot load a key from %s: %s", path, why);
-    }
+    if (ferror(f))
+        why = "reading failed";
+    else if (n == KEY_FILE_BYTES_MAX)
+        why = "the file is too large";
+    else if (!n)
+        why = "the file is empty";
     fclose(f);
-    return ST_OK;
+    return why ? error_set(ret_error, ST_BAD_ARGUMENT, "cannot load a key from %s: %s", path, why) : ST_OK;
 }
 
 static void wipe(struct buf *b)
@@ -221,31 +224,27 @@ static bool key_matches_method(const struct method *m, const EVP_PKEY *key)
 static enum status read_key(const struct method *m, const char *path, EVP_PKEY *(*parse)(BIO *pem), EVP_PKEY **ret_key,
                             struct error *ret_error)
 {
-    struct buf file = {0};
-    enum status st = read_file(path, &file, ret_error);
-    EVP_PKEY *key = NULL;
+    CLEANUP(wipe) struct buf file = {0};
+    EVP_PKEY *key;
+    BIO *pem;
 
-    if (st == ST_OK) {
-        BIO *pem = BIO_new_mem_buf(buf_slice(&file).data, (int)buf_len(&file));
-        key = parse(pem);
-        BIO_free(pem);
-        if (!key)
-            st = error_set(ret_error, ST_BAD_ARGUMENT,
-                           "%s contains no unencrypted %s key in PEM format; check the path, or remove the passphrase with `openssl pkey`",
-                           path, parse == parse_private_key ? "private" : "public");
-        else if (!key_matches_method(m, key))
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "the key in %s has the wrong type for %s; change the key or sign-method", path,
-                           m->name);
-    }
-    wipe(&file);
-    *ret_key = key;
-    return st;
+    RETURN_IF_ERROR(read_file(path, &file, ret_error));
+    pem = BIO_new_mem_buf(buf_slice(&file).data, (int)buf_len(&file));
+    key = parse(pem);
+    BIO_free(pem);
+    *ret_key = key; /* the signer frees it, also after a failure */
+    if (!key)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s contains no unencrypted %s key in PEM format; check the path, or remove the passphrase with `openssl pkey`",
+                         path, parse == parse_private_key ? "private" : "public");
+    if (!key_matches_method(m, key))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the key in %s has the wrong type for %s; change the key or sign-method", path,
+                         m->name);
+    return ST_OK;
 }
 
 static enum status read_keys(struct signer *s, const char *private_path, const char *public_path, struct error *ret_error)
 {
-    enum status st = ST_OK;
-
     if (s->method->family == HMAC_SHA) {
         if (!private_path)
             return error_set(ret_error, ST_BAD_ARGUMENT, "%s needs priv-key=FILE, where FILE contains the shared secret", s->method->name);
@@ -255,11 +254,9 @@ static enum status read_keys(struct signer *s, const char *private_path, const c
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s needs priv-key=FILE to sign tokens, or pub-key=FILE to only verify them",
                          s->method->name);
     if (private_path)
-        st = read_key(s->method, private_path, parse_private_key, &s->private_key, ret_error);
-    if (st == ST_OK && public_path)
-        st = read_key(s->method, public_path, parse_public_key, &s->public_key, ret_error);
-    if (st != ST_OK)
-        return st;
+        RETURN_IF_ERROR(read_key(s->method, private_path, parse_private_key, &s->private_key, ret_error));
+    if (public_path)
+        RETURN_IF_ERROR(read_key(s->method, public_path, parse_public_key, &s->public_key, ret_error));
     if (!s->public_key) {
         s->public_key = s->private_key;
         EVP_PKEY_up_ref(s->public_key);
@@ -271,32 +268,28 @@ static enum status read_keys(struct signer *s, const char *private_path, const c
     return ST_OK;
 }
 
+DEFINE_POINTER_CLEANUP(struct signer *, signer_free)
+
 enum status signer_open(const char *method, const char *private_path, const char *public_path, struct signer **ret_signer,
                         struct error *ret_error)
 {
-    struct signer *s = mem_zero(sizeof *s);
-    struct buf signature = {0};
-    enum status st;
+    CLEANUP(signer_free_cleanup) struct signer *s = mem_zero(sizeof *s);
+    CLEANUP(buf_fini) struct buf signature = {0};
 
     for (size_t i = 0; i < sizeof methods / sizeof *methods; i++)
         if (strcmp(methods[i].name, method) == 0)
             s->method = &methods[i];
     if (!s->method)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "unknown sign-method \"%s\"; use EdDSA, or RS, PS, ES or HS followed by 256, 384 or 512",
-                       method);
-    else
-        st = read_keys(s, private_path, public_path, ret_error);
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "unknown sign-method \"%s\"; use EdDSA, or RS, PS, ES or HS followed by 256, 384 or 512", method);
+    RETURN_IF_ERROR(read_keys(s, private_path, public_path, ret_error));
     /* A test signature detects a corrupt key, or one too short for the digest, at startup instead of at the first login. */
-    if (st == ST_OK && (s->private_key || s->method->family == HMAC_SHA) &&
+    if ((s->private_key || s->method->family == HMAC_SHA) &&
         !(signer_sign(s, slice_of_text("?"), &signature) && signer_verify(s, slice_of_text("?"), buf_slice(&signature))))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "cannot sign with the key in %s using %s; use a larger key or another sign-method",
-                       private_path, method);
-    buf_fini(&signature);
-    if (st == ST_OK)
-        *ret_signer = s;
-    else
-        signer_free(s);
-    return st;
+        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot sign with the key in %s using %s; use a larger key or another sign-method",
+                         private_path, method);
+    *ret_signer = TAKE(s);
+    return ST_OK;
 }
 
 void signer_free(struct signer *s)
