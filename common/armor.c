@@ -4,20 +4,20 @@
 #include <stdlib.h>
 
 #include "common/base64.h"
+#include "common/cleanup.h"
 
 #define ALPHABET "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+/="
 #define HEX_DIGITS "0123456789abcdefABCDEF"
 
 void armor_encode(const char *label, struct slice bytes, int columns, struct buf *out)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     base64_encode(bytes, &text);
     buf_printf(out, "-----BEGIN %s-----\n", label);
     for (size_t at = 0; at < buf_len(&text); at += (size_t)columns)
         buf_printf(out, "%.*s\n", columns, buf_text(&text) + at);
     buf_printf(out, "-----END %s-----\n", label);
-    buf_fini(&text);
 }
 
 /* Removes `prefix` and two hexadecimal digits, if the text begins with them. */
@@ -53,14 +53,13 @@ static void append_letters(struct slice rest, struct buf *out)
 /* Returns the position of a BEGIN or END line in the letters, or NULL. *ret_len is its length there. */
 static const char *find_line(const char *letters, const char *word, const char *label, size_t *ret_len)
 {
-    struct buf line = {0};
+    CLEANUP(buf_fini) struct buf line = {0};
     const char *found;
 
     buf_append_text(&line, word);
     append_letters(slice_of_text(label), &line);
     found = strstr(letters, buf_text(&line));
     *ret_len = buf_len(&line);
-    buf_fini(&line);
     return found;
 }
 
@@ -80,7 +79,7 @@ static enum armor_result decode_letters(const char *label, const char *letters, 
 
 enum armor_result armor_decode(const char *label, struct slice text, struct buf *out)
 {
-    struct buf letters = {0}, inner = {0};
+    CLEANUP(buf_fini) struct buf letters = {0}, inner = {0};
     enum armor_result result;
 
     append_letters(text, &letters);
@@ -90,7 +89,5 @@ enum armor_result armor_decode(const char *label, struct slice text, struct buf 
         append_letters(buf_slice(&inner), &letters);
         result = decode_letters(label, buf_text(&letters), out);
     }
-    buf_fini(&letters);
-    buf_fini(&inner);
     return result;
 }

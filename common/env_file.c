@@ -6,6 +6,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
+
 struct parser {
     struct text_lines *lines;
     enum env_dialect dialect;
@@ -165,24 +167,16 @@ static enum status add_settings(struct env_file *f, const char *path, struct sli
 
 enum status env_file_read(struct env_file *f, const char *path, struct error *ret_error)
 {
-    struct buf bytes = {0}, text = {0};
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    enum status st;
+    CLEANUP(buf_fini) struct buf bytes = {0}, text = {0};
+    CLEANUP(close_cleanup) int fd = open(path, O_RDONLY | O_CLOEXEC);
 
     *f = (struct env_file){0};
     if (fd < 0 && (errno == ENOENT || errno == ENOTDIR))
         return ST_OK;
     if (fd < 0 || !text_file_read(fd, ENV_FILE_BYTES_MAX, &bytes))
-        st = error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
-    else
-        st = text_decode(path, buf_slice(&bytes), &text, ret_error);
-    if (st == ST_OK)
-        st = add_settings(f, path, buf_slice(&text), ret_error);
-    if (fd >= 0)
-        close(fd);
-    buf_fini(&bytes);
-    buf_fini(&text);
-    return st;
+        return error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
+    RETURN_IF_ERROR(text_decode(path, buf_slice(&bytes), &text, ret_error));
+    return add_settings(f, path, buf_slice(&text), ret_error);
 }
 
 const char *env_file_find(const struct env_file *f, const char *name)

@@ -13,7 +13,7 @@ static bool is_control(uint32_t point)
 enum char_class escape_classify(struct slice text, size_t *ret_len)
 {
     uint32_t point = text.data[0];
-    size_t len = point < 0xc0 ? 1 : point < 0xe0 ? 2 : point < 0xf0 ? 3 : 4;
+    size_t len = 1 + (point >= 0xc0) + (point >= 0xe0) + (point >= 0xf0);
 
     *ret_len = 1;
     if (point >= 0x80 && (len > text.len || !slice_is_utf8(slice_of(text.data, len))))

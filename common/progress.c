@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 
 void progress_append(struct progress *p, int64_t now_ns, const char *what, uint64_t done, uint64_t total, struct buf *out)
@@ -31,7 +32,7 @@ void progress_append(struct progress *p, int64_t now_ns, const char *what, uint6
 void progress_update(struct progress *p, const char *what, uint64_t done, uint64_t total)
 {
     static int is_terminal = -1; /* cached, because isatty is a system call and some callers report every record */
-    struct buf line = {0};
+    CLEANUP(buf_fini) struct buf line = {0};
 
     if (p->is_hidden)
         return;
@@ -41,7 +42,6 @@ void progress_update(struct progress *p, const char *what, uint64_t done, uint64
         return;
     progress_append(p, clock_monotonic_ns(), what, done, total, &line);
     fputs(buf_text(&line), stderr);
-    buf_fini(&line);
 }
 
 void progress_end(struct progress *p)

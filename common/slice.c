@@ -1,6 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "common/slice.h"
 
+/* Returns the number of bytes that follow the first byte of a character, or 4 if no character starts with it. */
+static unsigned count_continuation_bytes(uint8_t first)
+{
+    if (first < 0x80)
+        return 0;
+    if (first < 0xc0 || first >= 0xf8)
+        return 4;
+    return 1 + (first >= 0xe0) + (first >= 0xf0);
+}
+
 /* RFC 3629: rejects overlong encodings, surrogates and code points above U+10FFFF. */
 bool slice_is_utf8(struct slice s)
 {
@@ -8,7 +18,7 @@ bool slice_is_utf8(struct slice s)
 
     for (size_t i = 0; i < s.len;) {
         uint8_t c = s.data[i++];
-        unsigned more = c < 0x80 ? 0 : c < 0xc0 ? 4 : c < 0xe0 ? 1 : c < 0xf0 ? 2 : c < 0xf8 ? 3 : 4;
+        unsigned more = count_continuation_bytes(c);
         uint32_t point = more ? c & (0x3fu >> more) : c;
         if (more == 4 || more > s.len - i)
             return false;

@@ -11,6 +11,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/file.h"
 
@@ -229,9 +230,8 @@ enum status subprocess_start(struct subprocess *p, struct error *ret_error)
 
 enum status subprocess_run(struct subprocess *p, struct buf *out, struct error *ret_error)
 {
-    enum status st = subprocess_start(p, ret_error);
-
-    return st == ST_OK ? subprocess_finish(p, out, ret_error) : st;
+    RETURN_IF_ERROR(subprocess_start(p, ret_error));
+    return subprocess_finish(p, out, ret_error);
 }
 
 bool subprocess_run_quietly(const char *const *argv)

@@ -6,6 +6,8 @@
 #include <inttypes.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
+
 #define BOM_UTF8 "\xef\xbb\xbf"
 #define BOM_UTF16_LE "\xff\xfe"
 #define BOM_UTF16_BE "\xfe\xff"
@@ -132,7 +134,7 @@ bool text_next_line(struct text_lines *lines, struct slice *ret_line)
 
 enum text_content text_classify(struct slice bytes)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     enum status st = text_decode("", bytes, &text, NULL);
     struct text_lines lines = {.rest = buf_slice(&text)};
     struct slice line;
@@ -140,7 +142,6 @@ enum text_content text_classify(struct slice bytes)
 
     if (st != ST_OK || text_next_line(&lines, &line))
         content = TEXT_OTHER;
-    buf_fini(&text);
     return content;
 }
 
@@ -211,17 +212,17 @@ static int64_t number_of(struct slice line, int64_t max)
 
 enum status text_parse_number(const char *name, struct slice bytes, int64_t max, int64_t *ret_number, struct error *ret_error)
 {
-    struct buf text = {0};
-    enum status st = text_decode(name, bytes, &text, ret_error);
-    struct text_lines lines = {.rest = buf_slice(&text)};
+    CLEANUP(buf_fini) struct buf text = {0};
+    struct text_lines lines = {0};
     struct slice line;
-    int64_t n = st == ST_OK && text_next_line(&lines, &line) ? number_of(line, max) : 0;
+    int64_t n;
 
-    if (n && !text_next_line(&lines, &line))
-        *ret_number = n;
-    else if (st == ST_OK)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s:%u: expected a single whole number from 1 to %" PRId64, name,
-                       lines.number ? lines.number : 1, max);
-    buf_fini(&text);
-    return st;
+    RETURN_IF_ERROR(text_decode(name, bytes, &text, ret_error));
+    lines.rest = buf_slice(&text);
+    n = text_next_line(&lines, &line) ? number_of(line, max) : 0;
+    if (!n || text_next_line(&lines, &line))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s:%u: expected a single whole number from 1 to %" PRId64, name,
+                         lines.number ? lines.number : 1, max);
+    *ret_number = n;
+    return ST_OK;
 }

@@ -2,6 +2,7 @@
 #include "proto/editor_names.h"
 
 #include "common/buf.h"
+#include "common/cleanup.h"
 
 static bool strip_suffix(struct slice *name, const char *suffix)
 {
@@ -58,11 +59,10 @@ bool editor_file_matches(struct slice path, bool (*is_file_fn)(const void *arg, 
     if (needs_no_owner(slice_behind(path, directory_len)))
         return true;
     for (unsigned i = find_owners(slice_behind(path, directory_len), owners); !matches && i > 0; i--) {
-        struct buf owner = {0};
+        CLEANUP(buf_fini) struct buf owner = {0};
         buf_append(&owner, path.data, directory_len);
         buf_append_slice(&owner, owners[i - 1]);
         matches = is_file_fn(arg, buf_slice(&owner));
-        buf_fini(&owner);
     }
     return matches;
 }

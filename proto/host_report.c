@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "proto/host_report.h"
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "proto/json_fields.h"
 
@@ -45,12 +46,11 @@ bool report_key_parse(struct slice key, struct slice *ret_prefix, struct slice *
 
 static void add_file(struct json_object *object, struct slice file)
 {
-    struct buf escaped = {0};
+    CLEANUP(buf_fini) struct buf escaped = {0};
 
     escape_name(file, &escaped);
     if (file.len && buf_len(&escaped) == file.len)
         fields_add_text(object, "file", file);
-    buf_fini(&escaped);
 }
 
 void report_encode(const struct report *r, struct buf *out)
@@ -153,7 +153,9 @@ bool report_decode(struct slice value, struct arena *arena, struct report *ret_r
                                   .signer = fields_text(object, "signer", arena),
                                   .ticket_rev = fields_number(object, "ticket"),
                                   .health_error = fields_text(object, "health_error", arena)};
-    ret_report->installed_rev = ret_report->rev ? ret_report->rev : ret_report->is_old ? -1 : fields_number(object, "installed");
+    ret_report->installed_rev = ret_report->rev;
+    if (!ret_report->rev)
+        ret_report->installed_rev = ret_report->is_old ? -1 : fields_number(object, "installed");
     if (ret_report->is_modified)
         ret_report->seen_rev = fields_number(object, "modified");
     ret_report->left = decode_departure(fields_text(object, "left", arena), ret_report->error);
@@ -202,7 +204,9 @@ const char *report_label(const struct report *r, enum host_state state)
 {
     if (state != HOST_PENDING || !r->candidate)
         return host_state_name(state);
-    return r->is_modified ? host_state_name(HOST_MODIFIED) : r->error.len ? host_state_name(HOST_REJECTED) : "candidate";
+    if (r->is_modified)
+        return host_state_name(HOST_MODIFIED);
+    return r->error.len ? host_state_name(HOST_REJECTED) : "candidate";
 }
 
 const char *departure_reason(enum departure d)
@@ -217,7 +221,9 @@ const char *departure_error(enum departure d)
 
 const char *health_name(enum health health)
 {
-    return health == HEALTH_OK ? "ok" : health == HEALTH_FAILING ? "failing" : "unknown";
+    if (health == HEALTH_OK)
+        return "ok";
+    return health == HEALTH_FAILING ? "failing" : "unknown";
 }
 
 const char *host_state_name(enum host_state state)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/base64.h"
+#include "common/cleanup.h"
 #include "common/strict_json.h"
 #include "proto/nesting.h"
 #include "proto/proto_json.h"
@@ -104,10 +105,12 @@ static const char *decode_integer(ProtobufCType type, struct json_object *value,
     bool is_signed = type != PROTOBUF_C_TYPE_UINT64 && type != PROTOBUF_C_TYPE_UINT32;
     bool is_wide = type == PROTOBUF_C_TYPE_UINT64 || type == PROTOBUF_C_TYPE_INT64;
     uint64_t max = (is_wide ? UINT64_MAX : UINT32_MAX) >> is_signed;
+    uint64_t negative_max = is_signed ? max + 1 : 0;
+    const char *wide_name = is_signed ? "a 64-bit integer in decimal" : "an unsigned 64-bit integer in decimal";
     struct integer n = {0};
 
-    if (!parse_integer(value, &n) || n.magnitude > (!n.is_negative ? max : is_signed ? max + 1 : 0))
-        return !is_wide ? "a 32-bit integer" : is_signed ? "a 64-bit integer in decimal" : "an unsigned 64-bit integer in decimal";
+    if (!parse_integer(value, &n) || n.magnitude > (n.is_negative ? negative_max : max))
+        return is_wide ? wide_name : "a 32-bit integer";
     *ret_bits = n.is_negative ? -n.magnitude : n.magnitude;
     return NULL;
 }
@@ -182,9 +185,12 @@ static enum status decode_value(const ProtobufCFieldDescriptor *field, struct js
         else
             expected = "an object";
         close_field(out, opened);
-    } else if (!(expected = decode_varint(field, value, &bits)) && (bits || keeps_zero)) {
-        wire_tag(out, field->id, WIRE_VARINT);
-        wire_raw_varint(out, bits);
+    } else {
+        expected = decode_varint(field, value, &bits);
+        if (!expected && (bits || keeps_zero)) {
+            wire_tag(out, field->id, WIRE_VARINT);
+            wire_raw_varint(out, bits);
+        }
     }
     return expected ? reject(field, expected, ret_error) : st;
 }
@@ -192,15 +198,13 @@ static enum status decode_value(const ProtobufCFieldDescriptor *field, struct js
 static enum status decode_field(const ProtobufCFieldDescriptor *field, struct json_object *value, uint32_t id_end, struct buf *out,
                                 struct error *ret_error)
 {
-    enum status st = ST_OK;
-
     if (field->label != PROTOBUF_C_LABEL_REPEATED)
         return decode_value(field, value, id_end, out, ret_error);
     if (!json_object_is_type(value, json_type_array))
         return reject(field, "an array", ret_error);
-    for (size_t i = 0; i < json_object_array_length(value) && st == ST_OK; i++)
-        st = decode_value(field, json_object_array_get_idx(value, i), id_end, out, ret_error);
-    return st;
+    for (size_t i = 0; i < json_object_array_length(value); i++)
+        RETURN_IF_ERROR(decode_value(field, json_object_array_get_idx(value, i), id_end, out, ret_error));
+    return ST_OK;
 }
 
 /* ---- messages ---- */
@@ -227,9 +231,8 @@ static enum status decode_message(const ProtobufCMessageDescriptor *type, struct
 {
     const ProtobufCFieldDescriptor *chosen = NULL; /* the field of a oneof that is set */
     int members_left = json_object_object_length(object);
-    enum status st = ST_OK;
 
-    for (unsigned i = 0; i < type->n_fields && type->fields[i].id < id_end && members_left && st == ST_OK; i++) {
+    for (unsigned i = 0; i < type->n_fields && type->fields[i].id < id_end && members_left; i++) {
         const ProtobufCFieldDescriptor *field = &type->fields[i];
         bool is_duplicate;
         struct json_object *value = find_member(object, field->name, &is_duplicate);
@@ -243,9 +246,9 @@ static enum status decode_message(const ProtobufCMessageDescriptor *type, struct
             chosen = field;
         }
         members_left--;
-        st = decode_field(field, value, id_end, out, ret_error);
+        RETURN_IF_ERROR(decode_field(field, value, id_end, out, ret_error));
     }
-    return st;
+    return ST_OK;
 }
 
 /* Fields with numbers from id_end on count as unknown. */

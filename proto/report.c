@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/units.h"
 #include "proto/fields.h"
@@ -96,14 +97,13 @@ void report_merge_problems(struct arena *a, Raftfs__Problem ***list, size_t *cou
 Raftfs__Problem *report_add_problem(struct arena *a, Raftfs__ClusterReport *r, enum problem_id id, const char *detail)
 {
     const struct problem_type *type = &problem_types[id];
-    struct buf message = {0};
+    CLEANUP(buf_fini) struct buf message = {0};
     Raftfs__Problem *p;
 
     buf_printf(&message, "%s%s%s", type->title, *type->title && *detail ? " " : "", detail);
     p = report_new_problem(a, id, buf_text(&message));
     report_merge_problems(a, &r->problems, &r->n_problems, &p, 1);
     report_worsen(a, &r->health, type->severity);
-    buf_fini(&message);
     return p;
 }
 

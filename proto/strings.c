@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "proto/auth.pb-c.h"
 
@@ -38,10 +39,9 @@ struct slice proto_mask_nul(const ProtobufCMessageDescriptor *type, struct slice
 
 void *proto_unpack_masked(const ProtobufCMessageDescriptor *type, struct slice bytes, struct arena *a)
 {
-    struct buf copy = {0};
+    CLEANUP(buf_fini) struct buf copy = {0};
     struct slice masked = proto_mask_nul(type, bytes, &copy);
     ProtobufCMessage *m = protobuf_c_message_unpack(type, &a->allocator, masked.len, masked.data);
 
-    buf_fini(&copy);
     return m;
 }

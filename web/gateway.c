@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/strict_json.h"
@@ -42,11 +43,10 @@ static void append_stream_error(enum grpc_code code, const char *text, struct bu
 
 static void respond_error(struct http_call *call, enum grpc_code code, const char *text)
 {
-    struct buf body = {0};
+    CLEANUP(buf_fini) struct buf body = {0};
 
     append_error(code, text, &body);
     http_call_respond(call, &(struct http_response){.status = http_status_of_grpc(code), .type = JSON_TYPE, .body = buf_slice(&body)});
-    buf_fini(&body);
 }
 
 /* ---- the codec ---- */
