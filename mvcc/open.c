@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/planted.h"
@@ -30,23 +31,21 @@ static int compare_segments(const void *a, const void *b)
 
 static enum status open_segments(struct mvcc *s, struct error *ret_error)
 {
-    uint64_t *sequences = NULL;
+    CLEANUP(free_cleanup) uint64_t *sequences = NULL;
     size_t count = 0;
-    enum status st = segment_list(s->dir, s->only_looks, &sequences, &count, ret_error);
 
+    RETURN_IF_ERROR(segment_list(s->dir, s->only_looks, &sequences, &count, ret_error));
     /* A killed process may have left unsynced directory entries. Sync them, because the log will be truncated up to these segments. */
-    if (st == ST_OK && count && !s->no_sync && !s->only_looks)
-        st = segment_sync_names(s->dir, ret_error);
-    for (size_t i = 0; st == ST_OK && i < count; i++) {
+    if (count && !s->no_sync && !s->only_looks)
+        RETURN_IF_ERROR(segment_sync_names(s->dir, ret_error));
+    for (size_t i = 0; i < count; i++) {
         struct segment *seg;
-        st = segment_open(s->dir, sequences[i], &seg, ret_error);
-        if (st == ST_OK)
-            segment_set_insert(&s->segments, s->segments.count, seg);
+        RETURN_IF_ERROR(segment_open(s->dir, sequences[i], &seg, ret_error));
+        segment_set_insert(&s->segments, s->segments.count, seg);
     }
-    free(sequences);
     if (s->segments.count)
         qsort(s->segments.list, s->segments.count, sizeof(struct segment *), compare_segments);
-    return st;
+    return ST_OK;
 }
 
 /* Checks that the segments are contiguous. Removes those that a rewrite replaced but a crash left behind. */
@@ -142,33 +141,32 @@ static enum status read_keys(struct mvcc *s, struct segment *seg, uint64_t bytes
     bool has_sizes = m->format >= SEGMENT_FORMAT_PACKED || !m->record_count;
     struct key_reader reader = {
         .store = s, .bytes_max = bytes_max, .average_bytes = has_sizes ? 0 : segment_file_bytes(seg) / m->record_count};
-    enum status st = segment_read_keys(seg, s->base, on_key, &reader, ret_error);
 
-    if (st == ST_OK && reader.is_too_large)
-        st = error_set(ret_error, ST_OVER_MEMORY, "the index of keys does not fit into the memory");
-    if (st == ST_OK && reader.bad) {
+    RETURN_IF_ERROR(segment_read_keys(seg, s->base, on_key, &reader, ret_error));
+    if (reader.is_too_large)
+        return error_set(ret_error, ST_OVER_MEMORY, "the index of keys does not fit into the memory");
+    if (reader.bad) {
         char path[MVCC_FILE_BYTES];
         segment_path(s->dir, m->sequence, path);
-        st = error_set(ret_error, ST_CORRUPT, "%s: corrupt segment: it deletes a key that does not exist", path);
+        return error_set(ret_error, ST_CORRUPT, "%s: corrupt segment: it deletes a key that does not exist", path);
     }
     s->revision = m->next_rev - 1;
-    return st;
+    return ST_OK;
 }
 
 static enum status read_all_keys(struct mvcc *s, const struct mvcc_options *options, struct error *ret_error)
 {
     uint64_t done = 0, total = 0;
-    enum status st = ST_OK;
 
     for (size_t i = 0; i < s->segments.count; i++)
         total += segment_meta(s->segments.list[i])->record_count;
-    for (size_t i = 0; st == ST_OK && i < s->segments.count; i++) {
-        st = read_keys(s, s->segments.list[i], options->index_bytes_max, ret_error);
+    for (size_t i = 0; i < s->segments.count; i++) {
+        RETURN_IF_ERROR(read_keys(s, s->segments.list[i], options->index_bytes_max, ret_error));
         done += segment_meta(s->segments.list[i])->record_count;
-        if (st == ST_OK && options->progress_fn)
+        if (options->progress_fn)
             options->progress_fn(options->progress_arg, done, total);
     }
-    return st;
+    return ST_OK;
 }
 
 /* Finds the segment that was sealed last. Replay of the log resumes after its applied index. */
@@ -201,11 +199,12 @@ static enum status open_dir(struct mvcc *s, const char *dir, struct error *ret_e
     return ST_OK;
 }
 
+DEFINE_POINTER_CLEANUP(struct mvcc *, mvcc_close)
+
 static enum status open_files(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
 {
     unsigned cache_bits = options->cache_bits ? options->cache_bits : CACHE_BITS;
-    struct mvcc *s = mem_zero(sizeof *s + (sizeof *s->times << cache_bits));
-    enum status st;
+    CLEANUP(mvcc_close_cleanup) struct mvcc *s = mem_zero(sizeof *s + (sizeof *s->times << cache_bits));
 
     s->times_mask = ((size_t)1 << cache_bits) - 1;
     s->index = index_new(cache_bits);
@@ -222,24 +221,12 @@ static enum status open_files(const struct mvcc_options *options, struct mvcc **
     s->only_looks = options->only_looks;
     s->gc.room_bytes = UINT64_MAX;
     LIST_INIT(&s->gc.holds);
-    st = open_dir(s, options->dir, ret_error);
-    if (st == ST_OK)
-        st = open_segments(s, ret_error);
-    if (st == ST_OK)
-        st = order_segments(s, ret_error);
-    if (st == ST_OK)
-        find_checkpoint(s);
-    *ret_store = s;
-    return st;
-}
-
-static enum status end_opening(struct mvcc *s, enum status st, struct mvcc **ret_store)
-{
-    if (st == ST_OK)
-        *ret_store = s;
-    else
-        mvcc_close(s);
-    return st;
+    RETURN_IF_ERROR(open_dir(s, options->dir, ret_error));
+    RETURN_IF_ERROR(open_segments(s, ret_error));
+    RETURN_IF_ERROR(order_segments(s, ret_error));
+    find_checkpoint(s);
+    *ret_store = TAKE(s);
+    return ST_OK;
 }
 
 enum status mvcc_load_index(struct mvcc *s, const struct mvcc_options *options, struct error *ret_error)
@@ -255,10 +242,12 @@ enum status mvcc_load_index(struct mvcc *s, const struct mvcc_options *options, 
 
 enum status mvcc_open(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
 {
-    struct mvcc *s;
-    enum status st = open_files(options, &s, ret_error);
+    CLEANUP(mvcc_close_cleanup) struct mvcc *s = NULL;
 
-    return end_opening(s, st == ST_OK ? mvcc_load_index(s, options, ret_error) : st, ret_store);
+    RETURN_IF_ERROR(open_files(options, &s, ret_error));
+    RETURN_IF_ERROR(mvcc_load_index(s, options, ret_error));
+    *ret_store = TAKE(s);
+    return ST_OK;
 }
 
 static void ignore_key(void *arg, const struct segment_key *k)
@@ -269,12 +258,13 @@ static void ignore_key(void *arg, const struct segment_key *k)
 
 enum status mvcc_open_without_index(const struct mvcc_options *options, struct mvcc **ret_store, struct error *ret_error)
 {
-    struct mvcc *s;
-    enum status st = open_files(options, &s, ret_error);
+    CLEANUP(mvcc_close_cleanup) struct mvcc *s = NULL;
 
-    for (size_t i = 0; st == ST_OK && i < s->segments.count; i++)
-        st = segment_read_keys(s->segments.list[i], s->base, ignore_key, NULL, ret_error);
-    return end_opening(s, st, ret_store);
+    RETURN_IF_ERROR(open_files(options, &s, ret_error));
+    for (size_t i = 0; i < s->segments.count; i++)
+        RETURN_IF_ERROR(segment_read_keys(s->segments.list[i], s->base, ignore_key, NULL, ret_error));
+    *ret_store = TAKE(s);
+    return ST_OK;
 }
 
 void mvcc_drop_index(struct mvcc *s)

@@ -4,6 +4,8 @@
 #include "mvcc/store/internal.h"
 #include "mvcc/gc/gc.h"
 
+#include "common/cleanup.h"
+
 enum status mvcc_compact(struct mvcc *s, mvcc_rev rev)
 {
     INVARIANT(s->txn.writing && !s->txn.subs);
@@ -68,7 +70,7 @@ static mvcc_rev seen_from(const struct mvcc *s)
  */
 static bool trim_chained(struct mvcc *s, unsigned keys_max)
 {
-    struct buf key = {0}, ignored = {0};
+    CLEANUP(buf_fini) struct buf key = {0}, ignored = {0};
     unsigned done = 0;
 
     for (; done < keys_max && delta_chains_next(&s->chains, &key); done++) {
@@ -78,8 +80,6 @@ static bool trim_chained(struct mvcc *s, unsigned keys_max)
         s->gc.forgets_key = NULL;
         delta_chains_reap(&s->chains, store_forget, s);
     }
-    buf_fini(&key);
-    buf_fini(&ignored);
     return done == keys_max;
 }
 

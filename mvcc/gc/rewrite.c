@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/planted.h"
@@ -87,15 +88,13 @@ bool record_filter_keeps(struct record_filter *x, const uint8_t *record)
 enum status record_filter_materialize(const struct record_filter *x, uint8_t **record, delta_find_fn find_fn, void *arg, struct buf *out)
 {
     struct delta p;
-    enum status st;
 
     if (!x->dead.count || !delta_decode(*record, &p) || !dead_set_has(&x->dead, p.before.main, p.before.sub) ||
         PLANTED(patched_without_base))
         return ST_OK;
-    st = delta_materialize(*record, find_fn, arg, out);
-    if (st == ST_OK)
-        *record = out->data + out->start;
-    return st;
+    RETURN_IF_ERROR(delta_materialize(*record, find_fn, arg, out));
+    *record = out->data + out->start;
+    return ST_OK;
 }
 
 void record_filter_finish(struct record_filter *x, struct segment *seg)
@@ -225,11 +224,13 @@ static bool find_blocker(const struct mvcc *s, size_t *ret_at)
 /* Chooses the first run of segments that starts with one of an older format. */
 static size_t choose_outdated(const struct mvcc *s, size_t *ret_at)
 {
-    size_t count;
+    for (*ret_at = 0; s->format >= MVCC_FORMAT_0_3 && *ret_at < s->segments.count; ++*ret_at) {
+        bool is_outdated = segment_meta(s->segments.list[*ret_at])->format != SEGMENT_FORMAT_CHUNKED;
+        size_t count = is_outdated ? run_length(s, *ret_at, false) : 0;
 
-    for (*ret_at = 0; s->format >= MVCC_FORMAT_0_3 && *ret_at < s->segments.count; ++*ret_at)
-        if (segment_meta(s->segments.list[*ret_at])->format != SEGMENT_FORMAT_CHUNKED && (count = run_length(s, *ret_at, false)))
+        if (count)
             return count;
+    }
     return 0;
 }
 
@@ -351,24 +352,22 @@ struct base_lookup {
 static enum status find_in_segment(void *arg, struct mvcc_position at, const uint8_t **ret_record)
 {
     struct base_lookup *f = arg;
-    enum status st = segment_get(f->from, at.main, at.sub, true, &f->found);
 
-    if (st == ST_OK)
-        *ret_record = f->found.data + f->found.start;
-    return st;
+    RETURN_IF_ERROR(segment_get(f->from, at.main, at.sub, true, &f->found));
+    *ret_record = f->found.data + f->found.start;
+    return ST_OK;
 }
 
 static enum status write_record(struct mvcc_rewrite *r, struct segment *from, uint8_t *record)
 {
     struct base_lookup f = {.from = from};
-    struct buf whole = {0};
+    CLEANUP(buf_fini) struct buf whole = {0};
     enum status st = record_filter_materialize(&r->filter, &record, find_in_segment, &f, &whole);
 
     if (st == ST_OK) {
         segment_writer_add(r->writer, record);
         r->meta.record_count++;
     }
-    buf_fini(&whole);
     buf_fini(&f.found);
     return st;
 }
@@ -384,11 +383,12 @@ static enum status copy_next(struct mvcc_rewrite *r, struct buf *record)
             return st;
         return write_record(r, from, record->data + record->start);
     }
-    st = segment_salvage(from, r->next, record);
-    if (st == ST_OK && record_filter_keeps(&r->filter, record->data + record->start))
-        st = record_may_be_sent(record->data + record->start) ? write_record(r, from, record->data + record->start) : ST_CORRUPT;
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(segment_salvage(from, r->next, record));
+    if (record_filter_keeps(&r->filter, record->data + record->start)) {
+        if (!record_may_be_sent(record->data + record->start))
+            return ST_CORRUPT;
+        RETURN_IF_ERROR(write_record(r, from, record->data + record->start));
+    }
     position_advance(&r->next, record_is_last(record->data + record->start));
     r->is_repair = true;
     return ST_OK;
@@ -435,20 +435,21 @@ static void cancel_writing(struct mvcc_rewrite *r)
 
 enum status mvcc_rewrite_write(struct mvcc_rewrite *r, bool *ret_is_whole, struct error *ret_error)
 {
-    enum status st = ST_OK;
+    enum status st;
     uint64_t bytes = 0;
 
     if (!r->writer)
         begin_writing(r);
-    while (st == ST_OK && r->at < r->count && bytes < r->batch_bytes)
+    while (r->at < r->count && bytes < r->batch_bytes) {
         st = copy_batch(r, &bytes, ret_error);
-    if (st == ST_OK && r->at < r->count) {
+        if (st != ST_OK) {
+            cancel_writing(r);
+            return st;
+        }
+    }
+    if (r->at < r->count) {
         *ret_is_whole = false;
         return ST_OK;
-    }
-    if (st != ST_OK) {
-        cancel_writing(r);
-        return st;
     }
     st = segment_writer_end(r->writer, &r->meta, slice_of(NULL, 0), &r->segment, ret_error);
     r->writer = NULL;

@@ -2,6 +2,7 @@
 /* Encodes deltas, and rebuilds whole values from them. */
 #include "mvcc/record/delta.h"
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "mvcc/record/record.h"
 
@@ -145,29 +146,26 @@ static bool apply_chain(struct buf *chain, struct buf *value, size_t start)
 
 enum status delta_materialize(const uint8_t *record, delta_find_fn find_fn, void *arg, struct buf *ret_record)
 {
-    struct buf chain = {0};
+    CLEANUP(buf_fini) struct buf chain = {0};
     const uint8_t *whole;
     struct mvcc_kv kv;
     uint32_t flags;
     int64_t sub;
-    enum status st = collect_chain(record, find_fn, arg, &chain, &whole);
+    size_t end;
 
-    if (st == ST_OK) {
-        size_t end = chain.end;
-        record_decode(chain.data, &kv, &sub, &flags); /* use the copy: find_fn may have overwritten `record` */
-        buf_clear(ret_record);
-        buf_reserve(ret_record, record_bytes(&kv) + kv.value_len);
-        buf_commit(ret_record, RECORD_FIXED_BYTES);
-        buf_append_slice(ret_record, kv.key);
-        buf_append_slice(ret_record, record_own_value(whole));
-        st = apply_chain(&chain, ret_record, RECORD_FIXED_BYTES + kv.key.len) ? ST_OK : ST_CORRUPT;
-        chain.end = end;
-    }
-    if (st == ST_OK) {
-        kv.value.len = kv.value_len;
-        buf_append_slice(ret_record, kv.author);
-        record_encode_fixed(ret_record->data + ret_record->start, &kv, sub, flags & ~(uint32_t)RECORD_FORMS);
-    }
-    buf_fini(&chain);
-    return st;
+    RETURN_IF_ERROR(collect_chain(record, find_fn, arg, &chain, &whole));
+    end = chain.end;
+    record_decode(chain.data, &kv, &sub, &flags); /* use the copy: find_fn may have overwritten `record` */
+    buf_clear(ret_record);
+    buf_reserve(ret_record, record_bytes(&kv) + kv.value_len);
+    buf_commit(ret_record, RECORD_FIXED_BYTES);
+    buf_append_slice(ret_record, kv.key);
+    buf_append_slice(ret_record, record_own_value(whole));
+    if (!apply_chain(&chain, ret_record, RECORD_FIXED_BYTES + kv.key.len))
+        return ST_CORRUPT;
+    chain.end = end;
+    kv.value.len = kv.value_len;
+    buf_append_slice(ret_record, kv.author);
+    record_encode_fixed(ret_record->data + ret_record->start, &kv, sub, flags & ~(uint32_t)RECORD_FORMS);
+    return ST_OK;
 }

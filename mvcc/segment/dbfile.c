@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <tdb.h>
 #include <unistd.h>
 
@@ -133,7 +134,7 @@ int dbfile_create(struct dbfile_writer *w, const char *path, uint64_t hash_size,
 {
     int error;
 
-    hash_size = hash_size < HASH_SIZE_MIN ? HASH_SIZE_MIN : hash_size > HASH_SIZE_MAX ? HASH_SIZE_MAX : hash_size;
+    hash_size = MIN(MAX(hash_size, HASH_SIZE_MIN), HASH_SIZE_MAX);
     bytes = bytes > PRESIZE_BYTES_MAX ? PRESIZE_BYTES_MAX : bytes;
     unlink(path);
     *w = (struct dbfile_writer){.legacy_hash = legacy_hash, .no_sync = no_sync};

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/file.h"
@@ -139,7 +140,7 @@ static bool is_complete(const struct segment_meta *meta, struct reader r, bool n
 
 bool key_file_read(const char *path, const struct segment_meta *meta, bool with_numbers, segment_key_fn key_fn, void *arg)
 {
-    struct buf b = {0};
+    CLEANUP(buf_fini) struct buf b = {0};
     struct reader r;
     bool numbers, ok = read_file(path, &b) && buf_len(&b) >= HEADER_BYTES;
 
@@ -154,6 +155,5 @@ bool key_file_read(const char *path, const struct segment_meta *meta, bool with_
         struct segment_key k = read_row(&r, numbers);
         key_fn(arg, &k);
     }
-    buf_fini(&b);
     return ok;
 }

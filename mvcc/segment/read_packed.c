@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "common/planted.h"
@@ -90,11 +91,11 @@ static enum status get(struct segment *s, struct mvcc_position at, bool value, s
 {
     struct row_lookup l = {.at = at, .with_value = value, .value_max = s->file_size, .out = out};
     size_t block = segment_find_block(s, at);
-    enum status st = s->block_count ? find_row(s, block, &l) : ST_NOT_FOUND;
     struct slice gap;
 
-    if (st != ST_OK)
-        return st;
+    if (!s->block_count)
+        return ST_NOT_FOUND;
+    RETURN_IF_ERROR(find_row(s, block, &l));
     gap = record_stored_value(out->data + out->start);
     if (value && !read_value(s, block, l.value_offset, out->data + (gap.data - out->data), gap.len))
         return ST_CORRUPT;
@@ -137,23 +138,27 @@ static bool copy_block(struct segment *s, size_t i)
 static bool xor_group(struct segment *s, size_t group, size_t skip, struct buf *sum)
 {
     uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
-    bool ok = dbfile_fetch(s->db, segment_part_key(key, group, PART_PARITY), sum) == ST_OK;
 
-    for (size_t i = group; ok && i < s->block_count; i += segment_parity_groups(s->block_count))
-        if (i != skip && (ok = copy_block(s, i)))
-            packed_xor(sum, buf_slice(&s->block));
-    return ok;
+    if (dbfile_fetch(s->db, segment_part_key(key, group, PART_PARITY), sum) != ST_OK)
+        return false;
+    for (size_t i = group; i < s->block_count; i += segment_parity_groups(s->block_count)) {
+        if (i == skip)
+            continue;
+        if (!copy_block(s, i))
+            return false;
+        packed_xor(sum, buf_slice(&s->block));
+    }
+    return true;
 }
 
 static bool repair_block(struct segment *s, size_t i)
 {
-    struct buf sum = {0};
+    CLEANUP(buf_fini) struct buf sum = {0};
     size_t len =
         xor_group(s, i % segment_parity_groups(s->block_count), i, &sum) ? packed_len(buf_slice(&sum)) + SEGMENT_BLOCK_CRC_BYTES : 0;
 
     buf_clear(&s->block);
     buf_append(&s->block, buf_slice(&sum).data, len < buf_len(&sum) ? len : buf_len(&sum));
-    buf_fini(&sum);
     return is_block(s, i, buf_slice(&s->block));
 }
 
@@ -226,37 +231,48 @@ static bool load_or_rescue_block(struct segment *s, size_t i)
     return load_block(s, i);
 }
 
-enum status packed_read_keys(struct segment *s, segment_key_fn key_fn, void *arg, uint64_t *ret_count)
+static bool visit_keys(struct segment *s, segment_key_fn key_fn, void *arg, uint64_t *ret_count)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct segment_key k;
-    bool ok = true;
 
     *ret_count = 0;
-    for (size_t i = 0; ok && i < s->block_count && (ok = load_or_rescue_block(s, i)); i++) {
-        struct slice block = buf_slice(&s->block);
-        for (unsigned row = 0; row < packed_count(block) && (ok = packed_key(block, row, &k, &key)); row++, ++*ret_count) {
+    for (size_t i = 0; i < s->block_count; i++) {
+        struct slice block;
+
+        if (!load_or_rescue_block(s, i))
+            return false;
+        block = buf_slice(&s->block);
+        for (unsigned row = 0; row < packed_count(block); row++) {
+            if (!packed_key(block, row, &k, &key))
+                return false;
             s->waste.has_deltas |= k.patch_bytes > 0;
             key_fn(arg, &k);
+            ++*ret_count;
         }
     }
+    return true;
+}
+
+enum status packed_read_keys(struct segment *s, segment_key_fn key_fn, void *arg, uint64_t *ret_count)
+{
+    bool ok = visit_keys(s, key_fn, arg, ret_count);
+
     for (size_t i = 0; s->rescued && i < s->block_count; i++)
         buf_fini(&s->rescued[i]);
     free(s->rescued);
     s->rescued = NULL;
-    buf_fini(&key);
     return ok ? ST_NOT_FOUND : ST_CORRUPT;
 }
 
 bool packed_verify_group(struct segment *s, size_t group)
 {
-    struct buf sum = {0};
+    CLEANUP(buf_fini) struct buf sum = {0};
     bool ok = xor_group(s, group, SIZE_MAX, &sum);
 
     for (size_t at = sum.start; ok && at < sum.end; at++)
         ok = !sum.data[at];
     buf_clear(&s->block);
-    buf_fini(&sum);
     return ok;
 }
 

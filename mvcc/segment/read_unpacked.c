@@ -5,15 +5,14 @@
 #include "mvcc/record/record.h"
 #include "mvcc/segment/layout.h"
 
+#include "common/cleanup.h"
+
 static enum status get_whole(const struct segment *s, struct mvcc_position at, struct buf *out)
 {
     uint8_t key[SEGMENT_KEY_BYTES];
-    enum status st;
 
     segment_key(key, at);
-    st = dbfile_fetch(s->db, slice_of(key, sizeof key), out);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(dbfile_fetch(s->db, slice_of(key, sizeof key), out));
     return PLANTED(record_checksum_ignored) || record_is_valid(buf_slice(out), at.main, at.sub) ? ST_OK : ST_CORRUPT;
 }
 
@@ -96,10 +95,8 @@ static enum status read_block(struct segment *s, size_t number)
 static enum status seek(struct segment *s, struct mvcc_position *at)
 {
     size_t block = segment_find_block(s, *at), i;
-    enum status st = read_block(s, block);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_block(s, block));
     i = count_before(&s->block, *at);
     *at = i < buf_len(&s->block) / SEGMENT_POSITION_BYTES ? position_at(&s->block, i) : segment_block_start(s, block + 1);
     return ST_OK;

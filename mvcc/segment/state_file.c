@@ -14,6 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/file.h"
@@ -167,7 +168,7 @@ static enum status read_all(FILE *file, const char *path, mvcc_piece_fn piece_fn
 enum status state_file_read(const char *dir, uint64_t sequence, mvcc_piece_fn piece_fn, void *arg, struct error *ret_error)
 {
     char path[MVCC_FILE_BYTES];
-    struct buf b = {0};
+    CLEANUP(buf_fini) struct buf b = {0};
     enum status st;
     FILE *file;
 
@@ -177,7 +178,6 @@ enum status state_file_read(const char *dir, uint64_t sequence, mvcc_piece_fn pi
         return errno == ENOENT ? ST_OK : error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
     st = read_all(file, path, piece_fn, arg, &b, ret_error);
     fclose(file);
-    buf_fini(&b);
     return st;
 }
 

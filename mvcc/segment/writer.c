@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "common/planted.h"
@@ -133,12 +134,11 @@ static void store(struct segment_writer *w, struct slice key, struct slice value
 static void store_head(struct segment_writer *w, const uint8_t *record)
 {
     uint8_t key[SEGMENT_HEAD_KEY_BYTES] = {0};
-    struct buf head = {0};
+    CLEANUP(buf_fini) struct buf head = {0};
 
     memcpy(key, record + 16, SEGMENT_KEY_BYTES);
     record_make_head(record, &head);
     store(w, slice_of(key, sizeof key), buf_slice(&head));
-    buf_fini(&head);
 }
 
 static void add_position(struct buf *b, const uint8_t *record)
@@ -239,7 +239,7 @@ static void store_parity(struct segment_writer *w)
 {
     uint64_t groups = segment_parity_groups(w->block_count);
     uint8_t key[SEGMENT_BLOCK_KEY_BYTES];
-    struct buf parity = {0};
+    CLEANUP(buf_fini) struct buf parity = {0};
 
     for (uint64_t group = 0; group < groups; group++) {
         buf_clear(&parity);
@@ -247,7 +247,6 @@ static void store_parity(struct segment_writer *w)
             packed_xor(&parity, get_block(w, i));
         store(w, segment_part_key(key, group, PART_PARITY), buf_slice(&parity));
     }
-    buf_fini(&parity);
 }
 
 /* ---- all formats ---- */
@@ -268,7 +267,7 @@ void segment_writer_add(struct segment_writer *w, uint8_t *record)
 static void store_meta(struct segment_writer *w, const struct segment_meta *m, struct slice state)
 {
     uint64_t blocks = buf_len(&w->heads) / SEGMENT_POSITION_BYTES;
-    struct buf b = {0};
+    CLEANUP(buf_fini) struct buf b = {0};
     uint8_t *p = buf_reserve(&b, SEGMENT_META_BYTES + SEGMENT_PLACES_BYTES + sizeof(uint64_t)) + 4, key[] = SEGMENT_META_KEY;
 
     p = put_le32(p, w->format | w->overflow_count << SEGMENT_OVERFLOW_SHIFT);
@@ -287,7 +286,6 @@ static void store_meta(struct segment_writer *w, const struct segment_meta *m, s
     put_le32(b.data, crc32c(0, b.data + 4, buf_len(&b) - 4));
     if (!w->error)
         w->error = dbfile_store(&w->file, slice_of(key, sizeof key), buf_slice(&b));
-    buf_fini(&b);
 }
 
 /* Stores the remaining blocks and the meta record, and syncs the temporary file. */
@@ -326,28 +324,23 @@ static enum status make_visible(struct segment_writer *w, const struct segment_m
 {
     char tmp[MVCC_FILE_BYTES], keys_tmp[MVCC_FILE_BYTES], path[MVCC_FILE_BYTES], keys[MVCC_FILE_BYTES];
     bool has_keys = w->format != SEGMENT_FORMAT_CHUNKED;
-    enum status st = ST_OK;
 
     segment_file(tmp, w->dir, w->sequence, ".tdb.tmp");
     segment_file(keys_tmp, w->dir, w->sequence, ".keys.tmp");
     segment_file(path, w->dir, w->sequence, ".tdb");
     segment_file(keys, w->dir, w->sequence, ".keys");
     if (!end_records(w, meta, state) && !PLANTED(flush_ignores_error))
-        st = fail_to_write(ret_error, tmp, "cannot write the file");
-    else if (has_keys && !key_file_write(&w->keys, keys_tmp, w->sequence, w->no_sync))
-        st = fail_to_write(ret_error, keys_tmp, "cannot write the file");
-    else if (has_keys && rename(keys_tmp, keys) < 0)
-        st = fail_to_write(ret_error, keys, "cannot rename the file");
+        return fail_to_write(ret_error, tmp, "cannot write the file");
+    if (has_keys && !key_file_write(&w->keys, keys_tmp, w->sequence, w->no_sync))
+        return fail_to_write(ret_error, keys_tmp, "cannot write the file");
+    if (has_keys && rename(keys_tmp, keys) < 0)
+        return fail_to_write(ret_error, keys, "cannot rename the file");
     /* Renames may reach the disk in any order, and the segment must not appear without its other files. */
-    else if ((has_keys || w->overflow_count) && !w->no_sync)
-        st = segment_sync_names(w->dir, ret_error);
-    if (st == ST_OK && rename(tmp, path) < 0)
-        st = fail_to_write(ret_error, path, "cannot rename the file");
-    if (st != ST_OK)
-        remove_unfinished(w);
-    if (st == ST_OK && !w->no_sync && !PLANTED(segment_name_not_synced))
-        st = segment_sync_names(w->dir, ret_error);
-    return st;
+    if ((has_keys || w->overflow_count) && !w->no_sync)
+        RETURN_IF_ERROR(segment_sync_names(w->dir, ret_error));
+    if (rename(tmp, path) < 0)
+        return fail_to_write(ret_error, path, "cannot rename the file");
+    return ST_OK;
 }
 
 static void writer_free(struct segment_writer *w)
@@ -368,6 +361,10 @@ enum status segment_writer_end(struct segment_writer *w, const struct segment_me
 {
     enum status st = make_visible(w, meta, state, ret_error);
 
+    if (st != ST_OK)
+        remove_unfinished(w);
+    else if (!w->no_sync && !PLANTED(segment_name_not_synced))
+        st = segment_sync_names(w->dir, ret_error);
     if (st == ST_OK)
         st = segment_open(w->dir, w->sequence, ret_segment, ret_error);
     writer_free(w);

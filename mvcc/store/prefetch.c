@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "mvcc/store/internal.h"
 #include "mvcc/record/record.h"
@@ -156,7 +157,7 @@ static uint64_t load_target(const struct target *p, struct query *q, struct buf 
 void mvcc_prefetch_run(struct mvcc_prefetch *f)
 {
     struct segment *opened = NULL; /* at most one resting segment is open at a time, to save file descriptors */
-    struct buf scratch = {0};
+    CLEANUP(buf_fini) struct buf scratch = {0};
     uint64_t sum = 0;
 
     for (const struct target *p = f->targets; p < f->targets + f->count && sum < BYTES_MAX; p++) {
@@ -174,7 +175,6 @@ void mvcc_prefetch_run(struct mvcc_prefetch *f)
     }
     if (opened)
         segment_release_file(opened);
-    buf_fini(&scratch);
 }
 
 const struct mvcc_prefetch_stats *mvcc_prefetch_result(const struct mvcc_prefetch *f)

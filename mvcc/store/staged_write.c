@@ -3,6 +3,8 @@
 #include "mvcc/store/internal.h"
 #include "mvcc/record/record.h"
 
+#include "common/cleanup.h"
+
 static void stage(struct mvcc *s, const struct mvcc_kv *kv, bool tombstone)
 {
     size_t len = record_bytes(kv);
@@ -65,10 +67,8 @@ void mvcc_stage_put(struct mvcc *s, struct slice key, struct slice value, int64_
 enum status mvcc_stage_update(struct mvcc *s, struct slice key, struct slice value)
 {
     struct mvcc_kv kv;
-    enum status st = store_next_version(s, key, 0, &kv);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(store_next_version(s, key, 0, &kv));
     kv.value = value;
     stage(s, &kv, false);
     return ST_OK;

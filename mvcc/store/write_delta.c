@@ -4,6 +4,8 @@
 #include "mvcc/record/delta.h"
 #include "mvcc/record/record.h"
 
+#include "common/cleanup.h"
+
 bool mvcc_has_parts(const struct mvcc *s)
 {
     return !LIST_EMPTY(&s->chains.keys);
@@ -50,7 +52,7 @@ static bool find_shortcut_base(struct mvcc *s, const struct chain *chain, uint64
 /* Encodes all changes since an earlier record as one delta. Returns false unless that leaves a quarter of the cost limit unused. */
 static bool encode_shortcut(struct mvcc *s, const struct chain *chain, struct slice value, struct buf *out)
 {
-    struct buf overwrites = {0};
+    CLEANUP(buf_fini) struct buf overwrites = {0};
     const uint8_t *record;
     struct mvcc_position at;
     struct delta p;
@@ -67,7 +69,6 @@ static bool encode_shortcut(struct mvcc *s, const struct chain *chain, struct sl
          p.cost <= p.len - p.len / 4 && !is_too_long(chain, &p);
     if (ok)
         delta_encode(&p, out);
-    buf_fini(&overwrites);
     return ok;
 }
 
