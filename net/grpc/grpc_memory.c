@@ -11,6 +11,8 @@
 #include "net/grpc/grpc_server_internal.h"
 #include "net/grpc/http_internal.h"
 
+#include <sys/param.h>
+
 #define STREAM_BYTES 512u        /* nghttp2's state of a stream */
 #define FRAME_BYTES 256u         /* of a frame that waits in nghttp2 */
 #define LIGHT_BYTES (192u << 10) /* a connection that holds less has no large request or response */
@@ -63,7 +65,7 @@ static uint64_t burden(const struct server_conn *sc)
 {
     int64_t heavy_ns = held_bytes(sc) < LIGHT_BYTES ? 0 : now_ns(sc->server) - sc->light_at_ns;
 
-    return sc->is_evicted ? 0 : held_bytes(sc) * (uint64_t)(1 + (heavy_ns < HEAVY_NS_MAX ? heavy_ns : HEAVY_NS_MAX) / NS_PER_MS);
+    return sc->is_evicted ? 0 : held_bytes(sc) * (uint64_t)(1 + MIN(heavy_ns, HEAVY_NS_MAX) / NS_PER_MS);
 }
 
 /* Call it before the connection's memory changes. */

@@ -97,13 +97,20 @@ struct histogram grpc_stats_sum_durations(const struct grpc_server *s, const cha
 
 /* ---- export ---- */
 
+static const char *method_type(const struct grpc_method *method)
+{
+    if (method->client_streams)
+        return "bidi_stream";
+    return method->server_streams ? "server_stream" : "unary";
+}
+
 static void label_method(struct metrics *m, const struct grpc_method *method)
 {
     const char *service = method->path + 1, *slash = strrchr(method->path, '/');
 
     metrics_label_text(m, "grpc_method", slash + 1);
     metrics_label(m, "grpc_service", slice_of(service, (size_t)(slash - service)));
-    metrics_label_text(m, "grpc_type", method->client_streams ? "bidi_stream" : method->server_streams ? "server_stream" : "unary");
+    metrics_label_text(m, "grpc_type", method_type(method));
 }
 
 /* Writes one counter of struct grpc_method_stats for all methods. */

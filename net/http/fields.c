@@ -24,11 +24,13 @@ static bool is_value(struct slice value)
 
 static unsigned pseudo_bit(struct slice name)
 {
-    return slice_is(name, ":method")      ? METHOD
-           : slice_is(name, ":scheme")    ? SCHEME
-           : slice_is(name, ":path")      ? PATH
-           : slice_is(name, ":authority") ? AUTHORITY
-                                          : 0;
+    if (slice_is(name, ":method"))
+        return METHOD;
+    if (slice_is(name, ":scheme"))
+        return SCHEME;
+    if (slice_is(name, ":path"))
+        return PATH;
+    return slice_is(name, ":authority") ? AUTHORITY : 0;
 }
 
 static void add_pseudo(struct http_fields *f, struct slice name, struct slice value)

@@ -202,7 +202,9 @@ enum http_status http1_parse_body(struct http1_parser *p, struct slice bytes, si
     http1_parser_drop_head(p);
     result = bytes.len ? llhttp_execute(&p->llhttp, (const char *)bytes.data, bytes.len) : HPE_OK;
     *ret_len = result == HPE_PAUSED ? (size_t)(llhttp_get_error_pos(&p->llhttp) - (const char *)bytes.data) : bytes.len;
-    return result == HPE_PAUSED ? HTTP_OK : result == HPE_OK ? HTTP_UNFINISHED : HTTP_BAD_REQUEST;
+    if (result == HPE_PAUSED)
+        return HTTP_OK;
+    return result == HPE_OK ? HTTP_UNFINISHED : HTTP_BAD_REQUEST;
 }
 
 struct http1_parser *http1_parser_new(void (*body_fn)(void *arg, struct slice part), void *arg)

@@ -58,6 +58,9 @@ bool fd_passing_receive(int sock, void *ret_message, size_t len, int *ret_fd)
     }
     if (fd >= 0)
         close(fd);
-    errno = received == 0 ? EPIPE : m.msg_flags & MSG_CTRUNC ? EMFILE : EBADMSG;
+    if (received == 0)
+        errno = EPIPE;
+    else
+        errno = m.msg_flags & MSG_CTRUNC ? EMFILE : EBADMSG;
     return false;
 }

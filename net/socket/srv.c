@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 
 #define PORT_OFFSET 4 /* after the priority and the weight */
@@ -39,22 +40,21 @@ static enum status add_record(const ns_msg *message, const ns_rr *rr, struct srv
 
 enum status srv_parse(struct slice response, struct srv_records *ret_records, struct error *ret_error)
 {
-    enum status st = ST_OK;
     ns_msg message;
 
     ret_records->count = 0;
     if (response.len < NS_HFIXEDSZ || response.len > NS_MAXMSG || ns_initparse(response.data, (int)response.len, &message) < 0 ||
         ns_msg_getflag(message, ns_f_tc))
         return reject_malformed(ret_error);
-    for (int i = 0; st == ST_OK && i < ns_msg_count(message, ns_s_an); i++) {
+    for (int i = 0; i < ns_msg_count(message, ns_s_an); i++) {
         ns_rr rr;
 
         if (ns_parserr(&message, ns_s_an, i, &rr) < 0)
             return reject_malformed(ret_error);
         if (ns_rr_type(rr) == ns_t_srv)
-            st = add_record(&message, &rr, ret_records, ret_error);
+            RETURN_IF_ERROR(add_record(&message, &rr, ret_records, ret_error));
     }
-    return st;
+    return ST_OK;
 }
 
 enum status srv_look_up(const char *name, struct srv_records *ret_records, struct error *ret_error)

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -328,30 +329,24 @@ static void report(struct tls_context *c, const char *text)
 static enum status parse_options(struct tls_context *c, struct error *ret_error)
 {
     const struct tls_options *o = &c->options;
-    struct buf weak = {0};
-    enum status st = tls_parse_version(o->min_version ? o->min_version : "", &c->min_version, ret_error);
+    CLEANUP(buf_fini) struct buf weak = {0};
 
-    if (st == ST_OK)
-        st = tls_parse_version(o->max_version ? o->max_version : "", &c->max_version, ret_error);
-    if (st == ST_OK && c->max_version && c->min_version > c->max_version)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "min version (%s) is greater than max version (%s)", o->min_version, o->max_version);
-    if (st == ST_OK && o->ciphers && *o->ciphers && c->min_version == TLS1_3_VERSION)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "cipher suites cannot be configured when only TLS1.3 is enabled");
-    if (st == ST_OK && o->ciphers)
-        st = tls_parse_ciphers(o->ciphers, &c->ciphers, &weak, ret_error);
-    if (st == ST_OK && o->ciphers && *o->ciphers && !buf_len(&c->ciphers) && c->max_version == TLS1_2_VERSION)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: no supported TLS 1.2 cipher suite; add one with ECDHE and GCM", o->ciphers);
-    if (st != ST_OK) {
-        buf_fini(&weak);
-        return st;
-    }
+    RETURN_IF_ERROR(tls_parse_version(o->min_version ? o->min_version : "", &c->min_version, ret_error));
+    RETURN_IF_ERROR(tls_parse_version(o->max_version ? o->max_version : "", &c->max_version, ret_error));
+    if (c->max_version && c->min_version > c->max_version)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "min version (%s) is greater than max version (%s)", o->min_version, o->max_version);
+    if (o->ciphers && *o->ciphers && c->min_version == TLS1_3_VERSION)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "cipher suites cannot be configured when only TLS1.3 is enabled");
+    if (o->ciphers)
+        RETURN_IF_ERROR(tls_parse_ciphers(o->ciphers, &c->ciphers, &weak, ret_error));
+    if (o->ciphers && *o->ciphers && !buf_len(&c->ciphers) && c->max_version == TLS1_2_VERSION)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: no supported TLS 1.2 cipher suite; add one with ECDHE and GCM", o->ciphers);
     if (buf_len(&weak)) {
         struct error error;
         error_set(&error, ST_BAD_ARGUMENT, "weak cipher suites (RC4 and 3DES are never used): remove %s if no client needs them",
                   buf_text(&weak));
         report(c, error.text);
     }
-    buf_fini(&weak);
     if (!c->min_version)
         c->min_version = TLS1_2_VERSION;
     if (o->ciphers && *o->ciphers && !buf_len(&c->ciphers))
@@ -363,26 +358,22 @@ static enum status parse_options(struct tls_context *c, struct error *ret_error)
     return ST_OK;
 }
 
+DEFINE_POINTER_CLEANUP(struct tls_context *, tls_context_free)
+
 enum status tls_context_new(const struct tls_options *options, struct tls_context **ret_context, struct error *ret_error)
 {
-    struct tls_context *c = mem_zero(sizeof *c);
-    enum status st;
+    CLEANUP(tls_context_free_cleanup) struct tls_context *c = mem_zero(sizeof *c);
 
     c->options = *options;
     TAILQ_INIT(&c->subscribers);
-    st = parse_options(c, ret_error);
     c->material = (struct tls_material){.options = &c->options, .can_handshake_fn = can_handshake, .arg = c};
-    if (st == ST_OK)
-        st = tls_material_load(&c->material, ret_error);
-    if (st == ST_OK && !rebuild_ssl(c))
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "%s: unusable certificate: its key is too small or of an unsupported type; use RSA, ECDSA or Ed25519",
-                       options->cert_file);
-    if (st != ST_OK) {
-        tls_context_free(c);
-        return st;
-    }
-    *ret_context = c;
+    RETURN_IF_ERROR(parse_options(c, ret_error));
+    RETURN_IF_ERROR(tls_material_load(&c->material, ret_error));
+    if (!rebuild_ssl(c))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s: unusable certificate: its key is too small or of an unsupported type; use RSA, ECDSA or Ed25519",
+                         options->cert_file);
+    *ret_context = TAKE(c);
     return ST_OK;
 }
 

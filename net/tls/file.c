@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "net/tls/deny_list.h"
 #include "net/tls/pem.h"
@@ -153,7 +154,7 @@ static const char *read_content(int fd, bool may_block, struct buf *ret_content)
 enum status tls_file_read(const char *path, bool may_block, struct tls_file *ret_file, struct error *ret_error)
 {
     int fd = file_open_configured(path, may_block);
-    struct buf content = {0};
+    CLEANUP(buf_fini) struct buf content = {0};
     const char *why = fd < 0 ? strerror(errno) : read_content(fd, may_block, &content);
 
     if (fd >= 0)
@@ -162,7 +163,6 @@ enum status tls_file_read(const char *path, bool may_block, struct tls_file *ret
         tls_file_parse(buf_slice(&content), ret_file);
     if (content.data)
         explicit_bzero(content.data, buf_len(&content));
-    buf_fini(&content);
     return why ? error_set(ret_error, ST_IO, "cannot read %s: %s", path, why) : ST_OK;
 }
 

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "net/tls/chain.h"
@@ -458,18 +459,24 @@ static enum status read_plain(struct tls *t, uint8_t *ret_plain, size_t capacity
     return t->eof || error == SSL_ERROR_WANT_READ ? ST_OK : fail(t);
 }
 
+static enum status process_input(struct tls *t, uint8_t *ret_plain, size_t capacity, size_t *ret_len)
+{
+    if (t->failed)
+        return ST_IO;
+    if (t->is_handshake_done && !t->open)
+        RETURN_IF_ERROR(finish_handshake(t));
+    if (t->open && t->host)
+        RETURN_IF_ERROR(recheck_server(t));
+    return t->open ? read_plain(t, ret_plain, capacity, ret_len) : ST_OK;
+}
+
 enum status tls_finish_receive(struct tls *t, uint8_t *ret_plain, size_t capacity, size_t *ret_len)
 {
-    enum status st = t->failed ? ST_IO : ST_OK;
+    enum status st;
 
     INVARIANT(capacity >= t->in.len + TLS_RECORD_BYTES_MAX);
     *ret_len = 0;
-    if (st == ST_OK && t->is_handshake_done && !t->open)
-        st = finish_handshake(t);
-    if (st == ST_OK && t->open && t->host)
-        st = recheck_server(t);
-    if (st == ST_OK && t->open)
-        st = read_plain(t, ret_plain, capacity, ret_len);
+    st = process_input(t, ret_plain, capacity, ret_len);
     t->in = (struct slice){0};
     return st;
 }

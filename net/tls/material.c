@@ -6,7 +6,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/units.h"
 #include "net/tls/chain.h"
@@ -87,26 +89,24 @@ static enum status read_certificates(struct attempt *a, enum tls_part part, cons
 static enum status read_key(struct attempt *a)
 {
     const char *path = path_of(a->m, TLS_PAIR, 1);
-    struct tls_file file = {0};
-    enum status st = tls_file_read(path, !a->is_renewal, &file, &a->error);
+    CLEANUP(tls_file_fini) struct tls_file file = {0};
 
-    if (st == ST_OK && !file.key && file.has_encrypted_key)
-        st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: the private key is encrypted: remove its passphrase with `openssl pkey`", path);
-    else if (st == ST_OK && !file.key && !file.damaged && sk_X509_num(file.certificates) > 0)
-        st = error_set(&a->error, ST_BAD_ARGUMENT,
-                       "%s: no usable private key: the file contains only certificates; give the key file instead", path);
-    else if (st == ST_OK && !file.key)
-        st = error_set(&a->error, ST_BAD_ARGUMENT, "%s: no usable private key: %s", path,
-                       explain_missing_block(&file, "the file has no PEM block of type PRIVATE KEY"));
-    else if (st == ST_OK && X509_check_private_key(sk_X509_value(a->file.certificates, 0), file.key) != 1)
-        st = error_set(&a->error, ST_BAD_ARGUMENT,
-                       "%s: the private key does not match the certificate in %s; use the key that the certificate was issued for", path,
-                       path_of(a->m, TLS_PAIR, 0));
+    RETURN_IF_ERROR(tls_file_read(path, !a->is_renewal, &file, &a->error));
+    if (!file.key && file.has_encrypted_key)
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: the private key is encrypted: remove its passphrase with `openssl pkey`", path);
+    if (!file.key && !file.damaged && sk_X509_num(file.certificates) > 0)
+        return error_set(&a->error, ST_BAD_ARGUMENT,
+                         "%s: no usable private key: the file contains only certificates; give the key file instead", path);
+    if (!file.key)
+        return error_set(&a->error, ST_BAD_ARGUMENT, "%s: no usable private key: %s", path,
+                         explain_missing_block(&file, "the file has no PEM block of type PRIVATE KEY"));
+    if (X509_check_private_key(sk_X509_value(a->file.certificates, 0), file.key) != 1)
+        return error_set(&a->error, ST_BAD_ARGUMENT,
+                         "%s: the private key does not match the certificate in %s; use the key that the certificate was issued for", path,
+                         path_of(a->m, TLS_PAIR, 0));
     EVP_PKEY_free(a->file.key);
-    a->file.key = file.key;
-    file.key = NULL;
-    tls_file_fini(&file);
-    return st;
+    a->file.key = TAKE(file.key);
+    return ST_OK;
 }
 
 /* Returns the time from which the leaf and the intermediate CAs that lead from it are valid. */
@@ -164,12 +164,10 @@ static enum status check_renewed_pair(struct attempt *a)
 
 static enum status read_pair(struct attempt *a)
 {
-    enum status st = read_certificates(a, TLS_PAIR, "certificate");
+    enum status st;
 
-    if (st == ST_OK)
-        st = read_key(a);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_certificates(a, TLS_PAIR, "certificate"));
+    RETURN_IF_ERROR(read_key(a));
     if (a->is_renewal)
         return check_renewed_pair(a);
     st = check_dates(a);
@@ -240,10 +238,8 @@ static void keep_previous_lists(struct attempt *a)
 static enum status read_lists(struct attempt *a)
 {
     const char *path = path_of(a->m, a->part, 0);
-    enum status st = tls_file_read(path, !a->is_renewal, &a->file, &a->error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(tls_file_read(path, !a->is_renewal, &a->file, &a->error));
     if (sk_X509_CRL_num(a->file.lists) < 1)
         return error_set(&a->error, ST_BAD_ARGUMENT, "%s: no revocation list: %s", path,
                          a->file.damaged ? DAMAGED : "it is neither DER nor PEM of type X509 CRL");
@@ -333,7 +329,7 @@ static enum status load_part(struct tls_material *m, enum tls_part part, bool is
 {
     static enum status (*const read_fns[])(struct attempt * a) = {read_pair, read_cas, read_lists};
     struct attempt a = {.m = m, .part = part, .is_renewal = is_renewal, .now_s = now_s, .retry_s = NEVER};
-    enum status st = path_of(m, part, 0) ? read_fns[part < TLS_LISTS ? part : TLS_LISTS](&a) : ST_OK;
+    enum status st = path_of(m, part, 0) ? read_fns[MIN(part, TLS_LISTS)](&a) : ST_OK;
 
     ERR_clear_error();
     m->sources[part].retry_s = is_renewal ? a.retry_s : NEVER;

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "common/cleanup.h"
 #include "common/principal.h"
 
 #define HOST_BYTES_MAX 256u
@@ -37,13 +38,12 @@ const char *tls_common_name(const X509 *certificate, struct buf *ret_name)
 
 bool tls_has_name(const X509 *certificate, const char *names)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
     bool found = false;
 
     if (!tls_common_name(certificate, &name) && buf_len(&name))
         for (struct slice rest = slice_of_text(names); !found && rest.len;)
             found = slice_equal(slice_trim(slice_cut_at(&rest, ',')), buf_slice(&name));
-    buf_fini(&name);
     return found;
 }
 
