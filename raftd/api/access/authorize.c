@@ -2,6 +2,7 @@
 #include "raftd/api/access/authorize.h"
 
 #include "auth/auth.h"
+#include "common/cleanup.h"
 #include "proto/nesting.h"
 #include "proto/auth.pb-c.h"
 #include "proto/election.pb-c.h"
@@ -49,9 +50,8 @@ enum status api_may_user(struct api *a, struct access_request *q)
 
 enum status api_may_root(struct api *a, struct access_request *q)
 {
-    enum status st = auth_authorize_admin(node_auth(a->node), q->who);
-
-    return st == ST_OK ? auth_require_current_user(node_auth(a->node), q->who) : st;
+    RETURN_IF_ERROR(auth_authorize_admin(node_auth(a->node), q->who));
+    return auth_require_current_user(node_auth(a->node), q->who);
 }
 
 /* ---- commands: the command table defines their permissions ---- */
@@ -119,11 +119,11 @@ enum status api_may_renew_lease(struct api *a, struct access_request *q)
 {
     const Etcdserverpb__LeaseKeepAliveRequest *r =
         etcdserverpb__lease_keep_alive_request__unpack(&a->arena.allocator, q->message.len, q->message.data);
-    enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
-    if (st == ST_OK && r)
-        st = may_use_lease(a, q, AUTH_WRITE, r->id);
-    return st;
+    RETURN_IF_ERROR(auth_require_current_user(node_auth(a->node), q->who));
+    if (r)
+        RETURN_IF_ERROR(may_use_lease(a, q, AUTH_WRITE, r->id));
+    return ST_OK;
 }
 
 /* ---- reads ---- */
@@ -134,15 +134,13 @@ enum status api_may_renew_lease(struct api *a, struct access_request *q)
  */
 static bool may_list_metadata(const struct api *a, const struct access_request *q, const struct mvcc_span *span)
 {
-    struct buf from = {0}, to = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, to = {0};
     bool is_permitted = !span->point && !span->open && reserved_listing_subjects(span->from, span->to, &from, &to);
 
     if (is_permitted) {
         struct mvcc_span files = mvcc_span_of(buf_slice(&from), buf_slice(&to));
         is_permitted = auth_authorize(node_auth(a->node), q->who, AUTH_READ, &files) == ST_OK;
     }
-    buf_fini(&from);
-    buf_fini(&to);
     return is_permitted;
 }
 
@@ -212,15 +210,15 @@ enum status api_may_list_leases(struct api *a, struct access_request *q)
     const struct leases *leases = node_leases(a->node);
     struct chunk_table_cursor place = {0};
     const struct lease *lease;
-    enum status st = auth_require_current_user(node_auth(a->node), q->who);
 
-    if (st == ST_OK && auth_authorize_admin(node_auth(a->node), q->who) == ST_OK)
+    RETURN_IF_ERROR(auth_require_current_user(node_auth(a->node), q->who));
+    if (auth_authorize_admin(node_auth(a->node), q->who) == ST_OK)
         return ST_OK;
-    q->is_probe = st == ST_OK; /* any lease of another user denies it, and clients then list only the named leases */
-    while (st == ST_OK && (lease = leases_next_by_end(leases, &place)))
+    q->is_probe = true; /* any lease of another user denies it, and clients then list only the named leases */
+    while ((lease = leases_next_by_end(leases, &place)))
         if (!api_hides_lease(a, lease->id))
-            st = may_use_lease(a, q, AUTH_READ, lease->id);
-    return st;
+            RETURN_IF_ERROR(may_use_lease(a, q, AUTH_READ, lease->id));
+    return ST_OK;
 }
 
 /*
@@ -249,12 +247,10 @@ struct mvcc_span wait_queue_span(struct slice name, struct buf *keys)
 
 static enum status may_read_queue(struct api *a, struct access_request *q, const ProtobufCBinaryData *name)
 {
-    struct buf keys = {0};
+    CLEANUP(buf_fini) struct buf keys = {0};
     struct mvcc_span span = wait_queue_span(bytes_of(name), &keys);
-    enum status st = api_may_read_keys(a, q, &span);
 
-    buf_fini(&keys);
-    return st;
+    return api_may_read_keys(a, q, &span);
 }
 
 enum status api_may_lock(struct api *a, struct access_request *q)

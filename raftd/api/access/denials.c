@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "proto/attributes.h"
 #include "proto/pending.h"
@@ -139,7 +140,7 @@ void denial_log(struct api *a, const struct api_method *row, struct access_reque
 {
     const char *missing = buf_len(&q->missing) ? buf_text(&q->missing) : "the root role";
     char client[PRINCIPAL_TEXT_BYTES];
-    struct buf event = {0};
+    CLEANUP(buf_fini) struct buf event = {0};
 
     if (!auth_find_user(node_auth(a->node), q->who->user))
         missing = "a user account";
@@ -153,5 +154,4 @@ void denial_log(struct api *a, const struct api_method *row, struct access_reque
                     client, strrchr(row->path, '/') + 1, missing, a->denial_log.untold);
         a->denial_log.untold = 0;
     }
-    buf_fini(&event);
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/api/http/kv_request.h"
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "proto/fields.h"
 #include "proto/rpc.pb-c.h"
@@ -276,7 +277,7 @@ static void encode_write(const struct kv_request *r, struct slice body, struct b
 
 void kv_request_encode(const struct kv_request *r, struct slice body, struct buf *out)
 {
-    struct buf range_end = {0};
+    CLEANUP(buf_fini) struct buf range_end = {0};
 
     if (r->is_directory) {
         buf_append(&range_end, buf_slice(&r->key).data, buf_len(&r->key) - 1);
@@ -288,5 +289,4 @@ void kv_request_encode(const struct kv_request *r, struct slice body, struct buf
         encode_watch(r, buf_slice(&range_end), out);
     else
         encode_range(r, buf_slice(&range_end), out);
-    buf_fini(&range_end);
 }

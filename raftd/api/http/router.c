@@ -7,6 +7,8 @@
 #include "raftd/api/http/write_headers.h"
 #include "web/page.h"
 
+#include "common/cleanup.h"
+
 void api_set_http_options(struct api *a, const struct api_http_options *options)
 {
     a->http = *options;
@@ -60,7 +62,7 @@ static void route(struct api *a, struct http_call *call, const struct http_reque
 
 static void on_request(struct http_call *call, const struct http_request *request, void *service_arg)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     if (!http_path_decode(request->path, &path))
         http_call_respond_text(call, HTTP_BAD_REQUEST, "invalid percent-encoding in the path; write a percent sign as %25");
@@ -68,7 +70,6 @@ static void on_request(struct http_call *call, const struct http_request *reques
         route_page(service_arg, call, request, buf_slice(&path));
     else
         route(service_arg, call, request, buf_slice(&path));
-    buf_fini(&path);
 }
 
 /* Only probes wait without being forwarded. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "auth/auth.h"
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "raftd/api/access/authorize.h"
@@ -46,13 +47,10 @@ static void ignore(void *arg, enum status st, struct slice result)
 static enum status propose_message(struct api *a, const struct principal *who, enum command_kind kind, const ProtobufCMessage *request,
                                    node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
-    struct buf payload = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf payload = {0};
 
     api_pack(request, &payload);
-    st = node_propose(a->node, who, kind, buf_slice(&payload), INT64_MAX, done_fn, arg, ret_request);
-    buf_fini(&payload);
-    return st;
+    return node_propose(a->node, who, kind, buf_slice(&payload), INT64_MAX, done_fn, arg, ret_request);
 }
 
 /*
@@ -296,14 +294,11 @@ static bool visit_key(const struct mvcc_kv *kv, void *arg)
 
 static enum status search(struct api *a, struct slice name, struct search *s)
 {
-    struct buf keys = {0};
+    CLEANUP(buf_fini) struct buf keys = {0};
     struct mvcc_query q = {.span = wait_queue_span(name, &keys)};
     struct mvcc_range_result result;
-    enum status st;
 
-    st = mvcc_range(node_store(a->node), &q, visit_key, s, &result);
-    buf_fini(&keys);
-    return st;
+    return mvcc_range(node_store(a->node), &q, visit_key, s, &result);
 }
 
 Mvccpb__KeyValue *wait_queue_first(struct api *a, struct slice name)

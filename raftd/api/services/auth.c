@@ -4,6 +4,7 @@
 
 #include "auth/auth.h"
 #include "auth/password.h"
+#include "common/cleanup.h"
 #include "proto/auth.pb-c.h"
 #include "proto/strings.h"
 #include "proto/wire.h"
@@ -174,7 +175,7 @@ static void wipe_password(struct api *a, struct slice password)
 static void propose(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice message)
 {
     const struct command_row *row = command_row_of(kind);
-    struct buf copy = {0};
+    CLEANUP(buf_fini) struct buf copy = {0};
     struct slice masked = proto_mask_nul(row->request, message, &copy);
     bool is_valid = command_decode(row, &a->arena, masked);
 
@@ -185,7 +186,6 @@ static void propose(struct api *a, struct grpc_call *call, enum command_kind kin
     } else {
         api_fail(call, ST_BAD_MESSAGE);
     }
-    buf_fini(&copy);
 }
 
 /* Decodes a request without its password, and wipes the message. The request and the password are in the arena. NULL: it is invalid. */
@@ -193,8 +193,7 @@ static void *split_password(struct api *a, struct grpc_call *call, const Protobu
                             struct slice *ret_password)
 {
     Etcdserverpb__Credentials *credentials = etcdserverpb__credentials__unpack(&a->arena.allocator, message.len, message.data);
-    struct buf rest = {0};
-    void *request;
+    CLEANUP(buf_fini) struct buf rest = {0};
 
     grpc_call_wipe(call, message);
     if (!credentials)
@@ -202,21 +201,18 @@ static void *split_password(struct api *a, struct grpc_call *call, const Protobu
     *ret_password = bytes_of(&credentials->password);
     credentials->password = (ProtobufCBinaryData){0};
     api_pack(&credentials->base, &rest); /* the other fields survive as unknown fields */
-    request = proto_unpack_masked(type, buf_slice(&rest), &a->arena);
-    buf_fini(&rest);
-    return request;
+    return proto_unpack_masked(type, buf_slice(&rest), &a->arena);
 }
 
 /* Only the hash of a password enters the log. The request has waited without its password, and gets the hash field here. */
 static void propose_hashed(struct api *a, struct grpc_call *call, enum command_kind kind, struct slice message, uint32_t field,
                            const char *hash)
 {
-    struct buf payload = {0};
+    CLEANUP(buf_fini) struct buf payload = {0};
 
     buf_append_slice(&payload, message);
     wire_text(&payload, field, hash);
     propose(a, call, kind, buf_slice(&payload));
-    buf_fini(&payload);
 }
 
 static void add_user(struct api *a, struct grpc_call *call, struct slice message, const char *hash)
@@ -229,7 +225,7 @@ void api_user_add(struct api *a, struct grpc_call *call, struct slice message)
     struct slice password = {0};
     Etcdserverpb__AuthUserAddRequest *r = split_password(a, call, &etcdserverpb__auth_user_add_request__descriptor, message, &password);
     bool has_password = r && (!r->options || !r->options->no_password);
-    struct buf rest = {0};
+    CLEANUP(buf_fini) struct buf rest = {0};
 
     if (r) {
         r->hashedpassword = nothing;
@@ -244,7 +240,6 @@ void api_user_add(struct api *a, struct grpc_call *call, struct slice message)
     else
         propose(a, call, COMMAND_USER_ADD, buf_slice(&rest));
     wipe_password(a, password);
-    buf_fini(&rest);
 }
 
 static void change_password(struct api *a, struct grpc_call *call, struct slice message, const char *hash)
@@ -260,7 +255,7 @@ void api_user_change_password(struct api *a, struct grpc_call *call, struct slic
         split_password(a, call, &etcdserverpb__auth_user_change_password_request__descriptor, message, &password);
     struct slice given_hash = slice_of_text(r ? r->hashedpassword : "");
     char hash[PASSWORD_HASH_BYTES];
-    struct buf rest = {0};
+    CLEANUP(buf_fini) struct buf rest = {0};
 
     if (r) {
         r->hashedpassword = nothing;
@@ -275,7 +270,6 @@ void api_user_change_password(struct api *a, struct grpc_call *call, struct slic
     else
         api_fail(call, ST_NO_PASSWORD_USER); /* etcd's error for invalid base64 */
     wipe_password(a, password);
-    buf_fini(&rest);
 }
 
 void api_role_add(struct api *a, struct grpc_call *call, struct slice message)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "auth/auth.h"
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/mem.h"
@@ -101,7 +102,10 @@ static enum status step_backup(struct backup_stream *s, struct buf *out, uint64_
         return error_set(ret_error, st, "%s", backup_explain(st));
     backup_sum_add(&s->sum, out, is_last);
     node_get_sizes(s->api->node, &used, &quota);
-    *ret_remaining = is_last ? 0 : used > s->sum.bytes ? used - s->sum.bytes : 1;
+    if (is_last)
+        *ret_remaining = 0;
+    else
+        *ret_remaining = used > s->sum.bytes ? used - s->sum.bytes : 1;
     return ST_OK;
 }
 
@@ -119,7 +123,7 @@ static void step(void *arg)
 {
     struct backup_stream *s = arg;
     struct grpc_call *call = s->call;
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     struct error error;
     uint64_t remaining = 0;
     enum status st = reauthorize(s, &error);
@@ -138,7 +142,6 @@ static void step(void *arg)
         backup_stream_free(s);
         grpc_call_finish(call, st, st == ST_OK ? NULL : error.text);
     }
-    buf_fini(&bytes);
 }
 
 void api_snapshot(struct api *a, struct grpc_call *call, struct slice message)

@@ -9,6 +9,8 @@
 #include "raftd/api/services/services.h"
 #include "raftd/state/kv/kv_range.h"
 
+#include "common/cleanup.h"
+
 /* Field numbers of RangeResponse. */
 enum { RANGE_HEADER = 1, RANGE_KVS = 2, RANGE_MORE = 3, RANGE_COUNT = 4, RANGE_ATTRIBUTES = 1000, RANGE_NEXT = 1001 };
 
@@ -35,14 +37,11 @@ static enum status encode_response(struct api *a, const struct mvcc_query *q, st
     struct mvcc *store = node_store(a->node);
     struct mvcc_range_result result;
     struct kv_header header;
-    enum status st;
 
     node_get_header(a->node, &header);
     kv_encode_header(out, RANGE_HEADER, &header, mvcc_pending_revision(store));
     wire_int(out, RANGE_COUNT, mvcc_counts_at(store, q->rev) ? mvcc_count(store, &q->span) : 0);
-    st = mvcc_range(store, q, append_key, out, &result);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(mvcc_range(store, q, append_key, out, &result));
     wire_bool(out, RANGE_MORE, result.unfinished);
     wire_bool(out, RANGE_ATTRIBUTES, true);
     if (result.unfinished)

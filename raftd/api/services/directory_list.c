@@ -2,6 +2,7 @@
 #include "raftd/api/services/directory_list.h"
 
 #include "auth/auth.h"
+#include "common/cleanup.h"
 #include "proto/fields.h"
 #include "proto/host_report.h"
 
@@ -9,13 +10,12 @@
 static bool may_read_below(const struct auth *auth, struct slice user, struct slice prefix)
 {
     const struct principal who = {.user = user, .auth_revision = auth_revision(auth)};
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     enum status st;
 
     buf_append(&end, prefix.data, prefix.len - 1);
     buf_append_byte(&end, '/' + 1);
     st = auth_authorize(auth, &who, AUTH_READ, &(struct mvcc_span){.from = prefix, .to = buf_slice(&end)});
-    buf_fini(&end);
     return st == ST_OK;
 }
 
@@ -23,7 +23,7 @@ void directory_list_select(const struct api *a, struct slice user, const Raftfs_
                            Raftfs__ClusterReport *own)
 {
     const struct auth *auth = node_auth(a->node);
-    struct buf reports = {0};
+    CLEANUP(buf_fini) struct buf reports = {0};
     size_t bytes = 0;
 
     own->n_directories = own->omitted_directories = 0;
@@ -46,5 +46,4 @@ void directory_list_select(const struct api *a, struct slice user, const Raftfs_
         own->directories[own->n_directories++] = memcpy(arena_alloc(arena, sizeof d), &d, sizeof d);
     }
     report_set_overall_health(arena, own);
-    buf_fini(&reports);
 }

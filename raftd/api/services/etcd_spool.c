@@ -7,6 +7,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
 #include "net/event/loop_workers.h"
@@ -104,12 +105,10 @@ static enum status run_convert(struct etcd_spool *s)
     struct backup_file backup;
     mvcc_rev revision;
     FILE *file;
-    enum status st = write_backup(s, true);
+    enum status st;
 
-    if (st == ST_OK)
-        st = create_file(s, &s->snapshot_fd);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(write_backup(s, true));
+    RETURN_IF_ERROR(create_file(s, &s->snapshot_fd));
     file = lseek(s->backup_fd, 0, SEEK_SET) == 0 ? fdopen(s->backup_fd, "r") : NULL;
     if (!file)
         return fail_with_errno(s);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/mem.h"
 #include "proto/wire.h"
@@ -18,11 +19,10 @@
 
 static void propose(struct api *a, struct grpc_call *call, enum command_kind kind, const ProtobufCMessage *request)
 {
-    struct buf payload = {0};
+    CLEANUP(buf_fini) struct buf payload = {0};
 
     api_pack(request, &payload);
     api_propose(a, call, kind, buf_slice(&payload));
-    buf_fini(&payload);
 }
 
 void api_lease_grant(struct api *a, struct grpc_call *call, struct slice message)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/mem.h"
 #include "raftd/state/auth/rollback_rules.h"
@@ -17,7 +18,7 @@ static void add_entry(void *arg, const struct mvcc_kv *kv, struct slice director
 {
     struct pending_list *l = arg;
     struct pending_entry *e;
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     l->entries = mem_grow(l->entries, &l->cap, l->count + 1, sizeof *l->entries);
     e = &l->entries[l->count++];
@@ -27,7 +28,6 @@ static void add_entry(void *arg, const struct mvcc_kv *kv, struct slice director
     e->row.path = report_text(&l->arena, buf_text(&path));
     e->row.revision = kv->mod_rev;
     e->row.rollback_time = kv->mod_time_ns / NS_PER_S + seconds;
-    buf_fini(&path);
 }
 
 static int compare_deadlines(const void *a, const void *b)

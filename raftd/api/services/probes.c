@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "mvcc/counters.h"
 #include "proto/report.h"
@@ -116,7 +117,7 @@ static bool begin_checks(struct probe *p, struct slice query)
 
 static void reply_checks(struct probe *p, enum status read)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     bool is_healthy = true;
 
     for (size_t i = 0; i < CHECK_COUNT; i++) {
@@ -133,20 +134,18 @@ static void reply_checks(struct probe *p, enum status read)
         buf_clear(&text);
     buf_append_text(&text, is_healthy ? "ok\n" : "\n");
     reply_text(p->call, is_healthy ? HTTP_OK : HTTP_UNAVAILABLE, buf_slice(&text));
-    buf_fini(&text);
 }
 
 /* ---- /health ---- */
 
 static void reply_health(struct probe *p, const char *what, const char *why)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     count_check(&p->api->counters.health, !what);
     buf_printf(&text, "{\"health\":\"%s\",\"reason\":\"%s%s\"}%s", what ? "false" : "true", what ? what : "", why, what ? "\n" : "");
     http_call_respond(
         p->call, &(struct http_response){.status = what ? HTTP_UNAVAILABLE : HTTP_OK, .body = buf_slice(&text), .allows_sniffing = !what});
-    buf_fini(&text);
 }
 
 /* Returns the text of an active alarm that the query does not exclude, or NULL. */
@@ -204,14 +203,13 @@ static void reply_read(struct probe *p, enum status read)
 static bool begin_version(struct probe *p, struct slice query)
 {
     char cluster[API_VERSION_BYTES];
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     (void)query;
     api_cluster_version(p->api, cluster);
     buf_printf(&text, "{\"etcdserver\":\"" ETCD_API_VERSION "\",\"etcdcluster\":\"%s\",\"storage\":\"%s\"}", cluster, cluster);
     http_call_respond(
         p->call, &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text), .allows_sniffing = true});
-    buf_fini(&text);
     return false;
 }
 
@@ -259,12 +257,11 @@ static void append_debug_vars(const struct api *a, struct buf *out)
 
 static bool begin_debug_vars(struct probe *p, struct slice query)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     (void)query;
     append_debug_vars(p->api, &text);
     http_call_respond(p->call, &(struct http_response){.status = HTTP_OK, .type = "application/json", .body = buf_slice(&text)});
-    buf_fini(&text);
     return false;
 }
 

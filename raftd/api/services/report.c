@@ -132,13 +132,17 @@ void api_report(struct api *a, struct grpc_call *call, struct slice message)
 {
     Etcdserverpb__Credentials *r = etcdserverpb__credentials__unpack(&a->arena.allocator, message.len, message.data);
     struct report_call *c = mem_alloc(sizeof *c);
-    enum status st = !r ? ST_BAD_MESSAGE : a->request_report_fn ? ST_OK : ST_UNKNOWN_METHOD;
+    enum status st = ST_OK;
 
     *c = (struct report_call){.pending = {report_call_cancel}, .api = a, .call = call};
     grpc_call_set_data(call, c);
-    if (st == ST_OK && message.len && auth_is_on(node_auth(a->node)))
+    if (!r)
+        st = ST_BAD_MESSAGE;
+    else if (!a->request_report_fn)
+        st = ST_UNKNOWN_METHOD;
+    else if (message.len && auth_is_on(node_auth(a->node)))
         st = check_password(c, r);
-    else if (st == ST_OK)
+    else
         await_report(c);
     if (r && r->password.len)
         explicit_bzero(r->password.data, r->password.len);

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/mem.h"
 #include "proto/attributes.h"
@@ -36,7 +37,7 @@ static bool is_large(const struct mvcc_kv *kv, unsigned extras)
 static uint64_t written_file_id(struct event_encoder *encoder, const struct mvcc_kv *file)
 {
     struct mvcc *store = node_store(encoder->node);
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct mvcc_kv kv;
     enum status st;
     uint64_t id;
@@ -45,7 +46,6 @@ static uint64_t written_file_id(struct event_encoder *encoder, const struct mvcc
     st = mvcc_was_left(store, buf_slice(&key), file->mod_rev) ? ST_NOT_FOUND : mvcc_get(store, buf_slice(&key), file->mod_rev, true, &kv);
     id = st == ST_OK ? attributes_file_id(kv.value) : 0;
     encoder->is_unreadable |= st == ST_CORRUPT || st == ST_IO;
-    buf_fini(&key);
     return id ? id : FILE_ID_UNCHANGED;
 }
 
