@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "mvcc/record/record.h"
 #include "raftd/state/members/cluster_version.h"
@@ -54,7 +55,9 @@ static enum status read_end(const char *path, struct slice frame, struct backup_
 /* Passes on an import error. Invalid records mean that the backup is corrupt. */
 static enum status explain_import(enum status st, const struct error *why, struct error *ret_error)
 {
-    return st == ST_OK ? ST_OK : error_set(ret_error, st, "%s%s", why->text, st == ST_CORRUPT ? "; use another backup" : "");
+    if (st == ST_OK)
+        return ST_OK;
+    return error_set(ret_error, st, "%s%s", why->text, st == ST_CORRUPT ? "; use another backup" : "");
 }
 
 static enum status import_frame(const char *path, uint32_t kind, struct slice frame, struct mvcc_import *import, struct backup_info *c,
@@ -82,19 +85,17 @@ static enum status import_frame(const char *path, uint32_t kind, struct slice fr
 static enum status read_frames(struct backup_file *f, const char *label, struct mvcc_import *import, struct backup_info *c,
                                struct error *ret_error)
 {
-    struct buf frame = {0};
+    CLEANUP(buf_fini) struct buf frame = {0};
     uint32_t kind = 0;
-    enum status st = backup_file_begin(f, label, ret_error);
 
-    while (st == ST_OK && kind != BACKUP_END) {
-        st = backup_file_next(f, &kind, &frame, ret_error);
-        if (st == ST_OK)
-            st = import_frame(f->path, kind, buf_slice(&frame), import, c, ret_error);
-        if (st == ST_OK && c->frame_fn)
-            st = c->frame_fn(c->frame_arg, kind, buf_slice(&frame), ret_error);
+    RETURN_IF_ERROR(backup_file_begin(f, label, ret_error));
+    while (kind != BACKUP_END) {
+        RETURN_IF_ERROR(backup_file_next(f, &kind, &frame, ret_error));
+        RETURN_IF_ERROR(import_frame(f->path, kind, buf_slice(&frame), import, c, ret_error));
+        if (c->frame_fn)
+            RETURN_IF_ERROR(c->frame_fn(c->frame_arg, kind, buf_slice(&frame), ret_error));
     }
-    buf_fini(&frame);
-    return st;
+    return ST_OK;
 }
 
 /* ---- etcd snapshots ---- */
@@ -122,16 +123,14 @@ enum status backup_read(struct backup_file *f, const char *label, struct mvcc_im
     return f->is_etcd ? read_etcd(f, label, import, c, ret_error) : read_frames(f, label, import, c, ret_error);
 }
 
+DEFINE_POINTER_CLEANUP(struct mvcc_import *, mvcc_import_free)
+
 enum status backup_verify(struct backup_file *f, const char *label, struct backup_info *c, struct error *ret_error)
 {
-    struct mvcc_import *import = NULL;
+    CLEANUP(mvcc_import_free_cleanup) struct mvcc_import *import = NULL;
     struct error why;
-    enum status st = mvcc_import_open(&(struct mvcc_options){.dir = f->path, .only_looks = true}, &import, ret_error);
 
-    if (st == ST_OK)
-        st = backup_read(f, label, import, c, ret_error);
-    if (st == ST_OK)
-        st = explain_import(mvcc_import_finish(import, &(struct mvcc_import_end){.revision = c->revision}, &why), &why, ret_error);
-    mvcc_import_free(import);
-    return st;
+    RETURN_IF_ERROR(mvcc_import_open(&(struct mvcc_options){.dir = f->path, .only_looks = true}, &import, ret_error));
+    RETURN_IF_ERROR(backup_read(f, label, import, c, ret_error));
+    return explain_import(mvcc_import_finish(import, &(struct mvcc_import_end){.revision = c->revision}, &why), &why, ret_error);
 }

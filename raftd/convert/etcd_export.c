@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/rng.h"
 #include "mvcc/record/delta.h"
@@ -58,13 +59,11 @@ static enum status check_memory(const struct exporter *x, struct error *ret_erro
 /* Counts processed bytes. Fails if a write has failed, if the tables have outgrown their limit, or if the caller wants to stop. */
 static enum status advance(struct exporter *x, size_t bytes, struct error *ret_error)
 {
-    enum status st = explain_write(x, bolt_writer_error(x->writer), ret_error);
-
-    if (st == ST_OK)
-        st = check_memory(x, ret_error);
+    RETURN_IF_ERROR(explain_write(x, bolt_writer_error(x->writer), ret_error));
+    RETURN_IF_ERROR(check_memory(x, ret_error));
     x->unchecked_bytes += bytes;
-    if (st != ST_OK || !x->options->check_fn || x->unchecked_bytes < CHECK_BYTES)
-        return st;
+    if (!x->options->check_fn || x->unchecked_bytes < CHECK_BYTES)
+        return ST_OK;
     x->unchecked_bytes = 0;
     return x->options->check_fn(x->options->arg, ret_error);
 }
@@ -101,14 +100,11 @@ static enum status find_base(void *arg, struct mvcc_position at, const uint8_t *
     uint8_t key[POSITION_BYTES], *record;
     const uint8_t *location = chunk_table_get(&x->bases, position_key(at, key));
     size_t len = location ? get_le64(location + 8) : 0;
-    enum status st;
 
     if (!len)
         return ST_NOT_FOUND;
     record = buf_reserve(&x->base, len);
-    st = bolt_read_at(fileno(x->backup->file), get_le64(location), record, len, NULL);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(bolt_read_at(fileno(x->backup->file), get_le64(location), record, len, NULL));
     *ret_record = record;
     return record_is_valid(slice_of(record, len), at.main, at.sub) ? ST_OK : ST_CORRUPT;
 }
@@ -144,23 +140,18 @@ static enum status export_record(struct exporter *x, const uint8_t *record, uint
 static enum status export_frame(void *arg, uint32_t kind, struct slice payload, struct error *ret_error)
 {
     struct exporter *x = arg;
-    enum status st = ST_OK;
 
     if (kind == BACKUP_LEASES)
         return leases_restore_piece(&x->leases, &x->arena, payload, 0) == ST_OK ? advance(x, 0, ret_error) : reject(x, "leases", ret_error);
-    for (; st == ST_OK && kind == BACKUP_RECORDS && payload.len; payload = slice_behind(payload, record_len(payload.data)))
-        st = export_record(x, payload.data, x->backup->at - payload.len, ret_error);
-    return st;
+    for (; kind == BACKUP_RECORDS && payload.len; payload = slice_behind(payload, record_len(payload.data)))
+        RETURN_IF_ERROR(export_record(x, payload.data, x->backup->at - payload.len, ret_error));
+    return ST_OK;
 }
 
 static enum status write_snapshot(struct exporter *x, struct backup_info *c, struct error *ret_error)
 {
-    enum status st;
-
     etcd_write_begin(x->writer);
-    st = backup_verify(x->backup, "exporting", c, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(backup_verify(x->backup, "exporting", c, ret_error));
     if (leases_finish_restore(&x->leases, c->state, 0) != ST_OK)
         return reject(x, "leases", ret_error);
     if (c->members.compacted > x->compact_revision)

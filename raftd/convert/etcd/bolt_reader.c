@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/buf.h"
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "raftd/convert/etcd/bolt_format.h"
 
@@ -36,10 +37,7 @@ bool bolt_has_magic(int fd)
 
 static enum status read_meta(int fd, unsigned number, uint32_t page_bytes, uint8_t ret_page[BOLT_META_BYTES], struct error *ret_error)
 {
-    enum status st = bolt_read_at(fd, (uint64_t)number * page_bytes, ret_page, BOLT_META_BYTES, ret_error);
-
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(bolt_read_at(fd, (uint64_t)number * page_bytes, ret_page, BOLT_META_BYTES, ret_error));
     if (get_le32(ret_page + BOLT_META_MAGIC) != BOLT_MAGIC || get_le64(ret_page + BOLT_META_CHECKSUM) != bolt_meta_checksum(ret_page))
         return error_set(ret_error, ST_CORRUPT, "meta page %u does not match its checksum", number);
     if (get_le32(ret_page + BOLT_META_VERSION) != BOLT_VERSION)
@@ -55,17 +53,13 @@ enum status bolt_reader_init(struct bolt_reader *r, int fd, uint64_t bytes, stru
     const uint8_t *meta;
     uint32_t page_bytes;
     uint64_t page_count;
-    enum status st = read_meta(fd, 0, 0, first, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_meta(fd, 0, 0, first, ret_error));
     page_bytes = get_le32(first + BOLT_META_PAGE_BYTES);
     if (page_bytes < BOLT_PAGE_BYTES_MIN || page_bytes > BOLT_PAGE_BYTES_MAX)
         return error_set(ret_error, ST_BAD_ARGUMENT, "the page size is %" PRIu32 " bytes, but only %u to %u are supported", page_bytes,
                          BOLT_PAGE_BYTES_MIN, BOLT_PAGE_BYTES_MAX);
-    st = read_meta(fd, 1, page_bytes, second, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_meta(fd, 1, page_bytes, second, ret_error));
     meta = get_le64(second + BOLT_META_TRANSACTION) > get_le64(first + BOLT_META_TRANSACTION) ? second : first;
     page_count = get_le64(meta + BOLT_META_PAGE_COUNT);
     if (page_count > bytes / page_bytes)
@@ -142,14 +136,11 @@ static enum status read_node(struct walk *w, uint64_t page, struct buf *out, str
     struct bolt_reader *r = w->reader;
     struct slice head;
     uint64_t pages;
-    enum status st;
 
     if (page < BOLT_META_PAGES || page >= r->page_count)
         return reject_page(page, "is referenced, but is not a data page of the file", ret_error);
     buf_clear(out);
-    st = append_pages(r, page, 1, out, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(append_pages(r, page, 1, out, ret_error));
     head = buf_slice(out);
     if (get_le64(head.data) != page || (node_type(head) != BOLT_BRANCH && node_type(head) != BOLT_LEAF))
         return reject_page(page, "has an invalid header", ret_error);
@@ -158,17 +149,18 @@ static enum status read_node(struct walk *w, uint64_t page, struct buf *out, str
         return reject_page(page, "overflows past the end of the file", ret_error);
     if (pages * r->page_bytes > (node_type(head) == BOLT_LEAF ? BOLT_LEAF_BYTES_MAX : BOLT_BRANCH_BYTES_MAX))
         return reject_page(page, "has too many overflow pages", ret_error);
-    st = mark_visited(w, page, pages, ret_error);
-    return st == ST_OK ? append_pages(r, page + 1, pages - 1, out, ret_error) : st;
+    RETURN_IF_ERROR(mark_visited(w, page, pages, ret_error));
+    return append_pages(r, page + 1, pages - 1, out, ret_error);
 }
 
 /* `page` is only for messages. Elements must not overlap, so the bytes that a walk delivers are bounded by the size of the file. */
 static enum status walk_leaf(struct walk *w, uint64_t page, struct slice node, struct error *ret_error)
 {
     uint64_t used = BOLT_HEADER_BYTES + (uint64_t)node_count(node) * BOLT_ELEMENT_BYTES;
-    enum status st = used <= node.len ? ST_OK : reject_page(page, "has too many elements", ret_error);
 
-    for (unsigned i = 0; st == ST_OK && i < node_count(node); i++) {
+    if (used > node.len)
+        return reject_page(page, "has too many elements", ret_error);
+    for (unsigned i = 0; i < node_count(node); i++) {
         size_t at = BOLT_HEADER_BYTES + (size_t)i * BOLT_ELEMENT_BYTES;
         const uint8_t *element = node.data + at;
         uint64_t key_at = at + (uint64_t)get_le32(element + 4), key_len = get_le32(element + 8), value_len = get_le32(element + 12);
@@ -184,30 +176,27 @@ static enum status walk_leaf(struct walk *w, uint64_t page, struct slice node, s
             return reject_page(page, "has keys that are out of order", ret_error);
         buf_clear(&w->last_key);
         buf_append_slice(&w->last_key, key);
-        st = w->element_fn(w->arg, key, slice_of(key.data + key_len, value_len), ret_error);
+        RETURN_IF_ERROR(w->element_fn(w->arg, key, slice_of(key.data + key_len, value_len), ret_error));
     }
-    return st;
+    return ST_OK;
 }
 
 /* The keys of a branch only guide lookups. A walk follows every child and checks the order of the leaves' keys. */
 static enum status walk_node(struct walk *w, uint64_t page, unsigned depth, struct error *ret_error)
 {
     struct slice node;
-    enum status st;
 
     if (depth == BOLT_DEPTH_MAX)
         return reject_page(page, "is too deep in the tree", ret_error);
-    st = read_node(w, page, &w->nodes[depth], ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_node(w, page, &w->nodes[depth], ret_error));
     node = buf_slice(&w->nodes[depth]);
     if (node_type(node) == BOLT_LEAF)
         return walk_leaf(w, page, node, ret_error);
     if (!node_count(node) || BOLT_HEADER_BYTES + (size_t)node_count(node) * BOLT_ELEMENT_BYTES > node.len)
         return reject_page(page, "has an invalid number of children", ret_error);
-    for (unsigned i = 0; st == ST_OK && i < node_count(node); i++)
-        st = walk_node(w, get_le64(node.data + BOLT_HEADER_BYTES + (size_t)i * BOLT_ELEMENT_BYTES + 8), depth + 1, ret_error);
-    return st;
+    for (unsigned i = 0; i < node_count(node); i++)
+        RETURN_IF_ERROR(walk_node(w, get_le64(node.data + BOLT_HEADER_BYTES + (size_t)i * BOLT_ELEMENT_BYTES + 8), depth + 1, ret_error));
+    return ST_OK;
 }
 
 /* ---- buckets ---- */

@@ -2,6 +2,7 @@
 #include "raftd/convert/etcd/etcd_auth.h"
 
 #include "auth/password.h"
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "proto/arena.h"
 #include "proto/etcd_backend.pb-c.h"
@@ -97,14 +98,17 @@ static enum status add_user(struct auth_reader *r, struct slice name, const Raft
 {
     char hash[PASSWORD_HASH_BYTES];
     const char *password = copy_as_2b(slice_of(user->password.data, user->password.len), hash) ? hash : PASSWORD_LOCKED;
-    enum status st = auth_add_user(r->auth, name, slice_of_text(user->options && user->options->no_password ? "" : password));
 
-    for (size_t i = 0; st == ST_OK && i < user->n_roles; i++) {
-        st = auth_grant_role(r->auth, name, slice_of(user->roles[i].data, user->roles[i].len));
-        r->dropped += st == ST_ROLE_NOT_FOUND;
-        st = st == ST_ROLE_NOT_FOUND ? ST_OK : st;
+    RETURN_IF_ERROR(auth_add_user(r->auth, name, slice_of_text(user->options && user->options->no_password ? "" : password)));
+    for (size_t i = 0; i < user->n_roles; i++) {
+        enum status st = auth_grant_role(r->auth, name, slice_of(user->roles[i].data, user->roles[i].len));
+
+        if (st == ST_ROLE_NOT_FOUND)
+            r->dropped++;
+        else if (st != ST_OK)
+            return st;
     }
-    return st;
+    return ST_OK;
 }
 
 static enum status on_user(void *arg, struct slice name, struct slice value, struct error *ret_error)
@@ -133,20 +137,19 @@ static enum status on_setting(void *arg, struct slice name, struct slice value, 
     return ST_OK;
 }
 
+static void auth_reader_fini(struct auth_reader *r)
+{
+    arena_fini(&r->arena);
+}
+
 enum status etcd_auth_read(struct bolt_reader *bolt, struct auth *auth, uint64_t *ret_dropped, struct error *ret_error)
 {
-    struct auth_reader r = {.auth = auth};
-    enum status st;
+    CLEANUP(auth_reader_fini) struct auth_reader r = {.auth = auth};
 
     arena_init(&r.arena);
-    st = bolt_reader_walk(bolt, ETCD_BUCKET_AUTH, on_setting, &r, ret_error);
-    if (st == ST_OK)
-        st = bolt_reader_walk(bolt, ETCD_BUCKET_ROLES, on_role, &r, ret_error);
-    if (st == ST_OK)
-        st = bolt_reader_walk(bolt, ETCD_BUCKET_USERS, on_user, &r, ret_error);
-    arena_fini(&r.arena);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(bolt_reader_walk(bolt, ETCD_BUCKET_AUTH, on_setting, &r, ret_error));
+    RETURN_IF_ERROR(bolt_reader_walk(bolt, ETCD_BUCKET_ROLES, on_role, &r, ret_error));
+    RETURN_IF_ERROR(bolt_reader_walk(bolt, ETCD_BUCKET_USERS, on_user, &r, ret_error));
     if (r.is_enabled && auth_enable(auth) != ST_OK)
         return error_set(ret_error, ST_CORRUPT, "authentication is enabled, but there is no user root with the role root");
     auth->changes = r.revision ? r.revision - 1 : 0; /* JSON web tokens carry the auth revision */
@@ -192,7 +195,7 @@ static void encode_role(const struct auth_role *r, struct buf *out)
 void etcd_auth_write(struct bolt_writer *w, const struct auth *auth)
 {
     uint8_t is_enabled = auth_is_on(auth), revision[8];
-    struct buf value = {0};
+    CLEANUP(buf_fini) struct buf value = {0};
 
     put_be64(revision, auth_revision(auth));
     bolt_writer_begin_bucket(w, ETCD_BUCKET_AUTH);
@@ -210,5 +213,4 @@ void etcd_auth_write(struct bolt_writer *w, const struct auth *auth)
         encode_user(auth->users[i], &value);
         bolt_writer_put(w, slice_of_text(auth->users[i]->name), buf_slice(&value));
     }
-    buf_fini(&value);
 }

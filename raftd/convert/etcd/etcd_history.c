@@ -11,6 +11,7 @@
 
 #include <inttypes.h>
 
+#include "common/cleanup.h"
 #include "common/rng.h"
 #include "mvcc/record/record.h"
 #include "proto/arena.h"
@@ -81,25 +82,23 @@ static enum status add_record(struct converter *c, const struct mvcc_kv *kv, boo
 static enum status fill_compact_revision(struct converter *c, struct error *ret_error)
 {
     mvcc_rev rev = c->history->compact_revision;
-    enum status st;
 
     if (c->last.main >= rev)
         return ST_OK;
-    st = add_record(c, &(struct mvcc_kv){.create_rev = rev, .mod_rev = rev, .version = 1}, false, ret_error);
-    return st == ST_OK ? add_record(c, &(struct mvcc_kv){.mod_rev = rev}, true, ret_error) : st;
+    RETURN_IF_ERROR(add_record(c, &(struct mvcc_kv){.create_rev = rev, .mod_rev = rev, .version = 1}, false, ret_error));
+    return add_record(c, &(struct mvcc_kv){.mod_rev = rev}, true, ret_error);
 }
 
 /* ---- checking changes ---- */
 
 static enum status check_no_gap(struct converter *c, struct mvcc_position at, struct error *ret_error)
 {
-    enum status st = fill_compact_revision(c, ret_error);
-
-    if (st == ST_OK && at.main > c->last.main + 1)
+    RETURN_IF_ERROR(fill_compact_revision(c, ret_error));
+    if (at.main > c->last.main + 1)
         return error_set(ret_error, ST_CORRUPT, "revision %" PRId64 " is missing", c->last.main + 1);
-    if (st == ST_OK && at.sub != next_sub(c, at.main))
+    if (at.sub != next_sub(c, at.main))
         return reject((struct mvcc_position){at.main, next_sub(c, at.main)}, "is missing", ret_error);
-    return st;
+    return ST_OK;
 }
 
 /* Returns false for a deletion that raftd would reject at startup: one of a key that does not exist, unless a compaction explains it. */
@@ -109,7 +108,8 @@ static bool track_key(struct converter *c, struct slice key, mvcc_rev rev, bool 
     uint64_t hash = keyed_hash(&c->secret, key);
     unsigned at = 0;
     int64_t old = key_owners_next(&c->keys, hash, &at);
-    int64_t new = !is_deletion ? KEY_EXISTS : rev == compact_revision ? KEY_DELETED_AT_COMPACTION : KEY_UNKNOWN;
+    int64_t deleted = rev == compact_revision ? KEY_DELETED_AT_COMPACTION : KEY_UNKNOWN;
+    int64_t new = is_deletion ? deleted : KEY_EXISTS;
 
     if (is_deletion && old != KEY_EXISTS && (rev > compact_revision || old == KEY_DELETED_AT_COMPACTION))
         return false;
@@ -135,7 +135,6 @@ static enum status convert(struct converter *c, struct mvcc_position at, bool is
 {
     struct etcd_history *h = c->history;
     struct mvcc_kv kv = {.key = slice_of(m->key.data, m->key.len), .mod_rev = at.main};
-    enum status st;
 
     if (!kv.key.len && at.main <= h->compact_revision)
         return ST_OK;
@@ -147,9 +146,8 @@ static enum status convert(struct converter *c, struct mvcc_position at, bool is
             "revision %" PRId64
             " has a key and value of %zu bytes, above raftd's limit of %u; delete the key in etcd, compact, and save a new snapshot",
             at.main, m->key.len + m->value.len, RECORD_BYTES_MAX);
-    st = at.main > h->compact_revision ? check_no_gap(c, at, ret_error) : ST_OK;
-    if (st != ST_OK)
-        return st;
+    if (at.main > h->compact_revision)
+        RETURN_IF_ERROR(check_no_gap(c, at, ret_error));
     if (!track_key(c, kv.key, at.main, is_deletion))
         return reject(at, "deletes a key that does not exist", ret_error);
     if (!is_deletion) {
@@ -185,25 +183,26 @@ static enum status on_change(void *arg, struct slice revision, struct slice valu
     return st;
 }
 
+static void converter_fini(struct converter *c)
+{
+    key_owners_fini(&c->keys);
+    buf_fini(&c->held);
+    arena_fini(&c->arena);
+}
+
 enum status etcd_history_read(struct etcd_history *h, struct bolt_reader *bolt, struct error *ret_error)
 {
+    CLEANUP(converter_fini)
     struct converter c = {
         .history = h, .bolt = bolt, .last = {.main = FIRST_REVISION - 1}, .secret = {{rng_seed_from_system(), rng_seed_from_system()}}};
-    enum status st;
 
     arena_init(&c.arena);
     if (h->compact_revision >= FIRST_REVISION)
         hold(&c, &(struct mvcc_kv){.mod_rev = h->compact_revision - 1}, 0, RECORD_BASE);
-    st = release_held(&c, false, ret_error);
-    if (st == ST_OK)
-        st = bolt_reader_walk(bolt, ETCD_BUCKET_KEY, on_change, &c, ret_error);
-    if (st == ST_OK)
-        st = fill_compact_revision(&c, ret_error);
-    if (st == ST_OK)
-        st = release_held(&c, true, ret_error);
+    RETURN_IF_ERROR(release_held(&c, false, ret_error));
+    RETURN_IF_ERROR(bolt_reader_walk(bolt, ETCD_BUCKET_KEY, on_change, &c, ret_error));
+    RETURN_IF_ERROR(fill_compact_revision(&c, ret_error));
+    RETURN_IF_ERROR(release_held(&c, true, ret_error));
     h->revision = c.last.main;
-    key_owners_fini(&c.keys);
-    buf_fini(&c.held);
-    arena_fini(&c.arena);
-    return st;
+    return ST_OK;
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/file.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/rng.h"
@@ -181,15 +182,11 @@ static enum status on_alarm(void *arg, struct slice key, struct slice value, str
 /* etcd creates all of these buckets at its first start. */
 static enum status read_metadata(struct etcd_snapshot *s, struct etcd_contents *c, struct error *ret_error)
 {
-    enum status st;
-
     c->compact_revision = ETCD_NEVER_COMPACTED;
-    st = bolt_reader_walk(&s->bolt, ETCD_BUCKET_META, on_meta, c, ret_error);
-    if (st == ST_OK)
-        st = bolt_reader_walk(&s->bolt, ETCD_BUCKET_CLUSTER, on_cluster, c, ret_error);
-    if (st == ST_OK)
-        st = bolt_reader_walk(&s->bolt, ETCD_BUCKET_ALARM, on_alarm, c, ret_error);
-    return st == ST_OK ? etcd_auth_read(&s->bolt, &c->auth, &c->dropped_grants, ret_error) : st;
+    RETURN_IF_ERROR(bolt_reader_walk(&s->bolt, ETCD_BUCKET_META, on_meta, c, ret_error));
+    RETURN_IF_ERROR(bolt_reader_walk(&s->bolt, ETCD_BUCKET_CLUSTER, on_cluster, c, ret_error));
+    RETURN_IF_ERROR(bolt_reader_walk(&s->bolt, ETCD_BUCKET_ALARM, on_alarm, c, ret_error));
+    return etcd_auth_read(&s->bolt, &c->auth, &c->dropped_grants, ret_error);
 }
 
 /* ---- leases ---- */
@@ -214,55 +211,54 @@ static enum status on_lease(void *arg, struct slice key, struct slice value, str
         raftfs__etcd__lease__free_unpacked(m, NULL);
     if (st == ST_LIMIT)
         return error_set(ret_error, ST_BAD_ARGUMENT, "the leases exceed raftd's limit of %llu bytes", LEASES_BYTES_MAX);
-    return st == ST_OK ? ST_OK
-                       : error_set(ret_error, ST_CORRUPT, "lease %016" PRIx64 " is malformed", key.len == 8 ? get_be64(key.data) : 0);
+    if (st == ST_OK)
+        return ST_OK;
+    return error_set(ret_error, ST_CORRUPT, "lease %016" PRIx64 " is malformed", key.len == 8 ? get_be64(key.data) : 0);
 }
 
 static enum status import_leases(const struct leases *leases, struct mvcc_import *import, struct error *ret_error)
 {
-    struct lease_image image;
-    struct buf piece = {0};
-    enum status st = ST_OK;
+    CLEANUP(lease_image_fini) struct lease_image image = {0};
+    CLEANUP(buf_fini) struct buf piece = {0};
 
     lease_image_take(&image, leases, 0);
-    for (size_t i = 0; st == ST_OK && i < lease_image_pieces(&image); i++) {
+    for (size_t i = 0; i < lease_image_pieces(&image); i++) {
         buf_clear(&piece);
         lease_image_append(&image, i, &piece);
-        st = mvcc_import_add_piece(import, buf_slice(&piece), ret_error);
+        RETURN_IF_ERROR(mvcc_import_add_piece(import, buf_slice(&piece), ret_error));
     }
-    lease_image_fini(&image);
-    buf_fini(&piece);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the whole file ---- */
 
-enum status etcd_snapshot_read(struct etcd_snapshot *s, const char *label, struct mvcc_import *import, struct etcd_contents *contents,
-                               struct error *ret_error)
+static enum status read_buckets(struct etcd_snapshot *s, const char *label, struct mvcc_import *import, struct etcd_contents *contents,
+                                struct error *ret_error)
 {
-    struct leases leases;
+    CLEANUP(leases_fini) struct leases leases = {0};
     struct etcd_history history = {.import = import, .leases = &leases, .progress = s->progress, .label = label};
-    struct error why;
-    enum status st;
 
     leases_init(&leases, rng_seed_from_system());
     s->bolt.bytes_read = 0;
-    st = read_metadata(s, contents, &why);
+    RETURN_IF_ERROR(read_metadata(s, contents, ret_error));
     history.compact_revision = contents->compact_revision;
-    if (st == ST_OK)
-        st = bolt_reader_walk(&s->bolt, ETCD_BUCKET_LEASE, on_lease, &leases, &why);
-    if (st == ST_OK)
-        st = etcd_history_read(&history, &s->bolt, &why);
-    if (st == ST_OK)
-        st = import_leases(&leases, import, &why);
-    if (st == ST_OK)
-        st = check_unchanged(s, &why);
+    RETURN_IF_ERROR(bolt_reader_walk(&s->bolt, ETCD_BUCKET_LEASE, on_lease, &leases, ret_error));
+    RETURN_IF_ERROR(etcd_history_read(&history, &s->bolt, ret_error));
+    RETURN_IF_ERROR(import_leases(&leases, import, ret_error));
     contents->revision = history.revision;
     contents->key_count = history.key_count;
     contents->records_bytes = history.records_bytes;
     contents->lease_count = leases_count(&leases);
     leases_encode_summary(&leases, &contents->lease_summary);
-    leases_fini(&leases);
+    return check_unchanged(s, ret_error);
+}
+
+enum status etcd_snapshot_read(struct etcd_snapshot *s, const char *label, struct mvcc_import *import, struct etcd_contents *contents,
+                               struct error *ret_error)
+{
+    struct error why;
+    enum status st = read_buckets(s, label, import, contents, &why);
+
     return explain(s, st, &why, ret_error);
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/convert/etcd/etcd_writer.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "mvcc/record/record.h"
 #include "proto/wire.h"
@@ -55,7 +56,7 @@ static void write_meta(struct bolt_writer *w, mvcc_rev compact_revision)
 static void write_leases(struct bolt_writer *w, const struct leases *leases)
 {
     struct chunk_table_cursor cursor = {0};
-    struct buf value = {0};
+    CLEANUP(buf_fini) struct buf value = {0};
     const uint8_t *row;
     struct slice key;
 
@@ -70,7 +71,6 @@ static void write_leases(struct bolt_writer *w, const struct leases *leases)
         wire_int(&value, LEASE_REMAINING_TTL, lease->is_checkpointed ? remaining_s : 0);
         bolt_writer_put(w, key, buf_slice(&value));
     }
-    buf_fini(&value);
 }
 
 void etcd_write_end(struct bolt_writer *w, mvcc_rev compact_revision, const char *storage_version, const struct leases *leases,
