@@ -3,6 +3,7 @@
 #include "raftd/node/compaction/space_monitor.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/mem.h"
@@ -198,7 +199,7 @@ uint64_t node_available_bytes(const struct node *n)
 
     node_get_sizes(n, &used, &quota);
     of_quota = quota > used ? quota - used : 0;
-    return n->disk->space.is_short || space_cluster_is_short(n) ? 0 : left < of_quota ? left : of_quota;
+    return n->disk->space.is_short || space_cluster_is_short(n) ? 0 : MIN(left, of_quota);
 }
 
 uint64_t node_disk_floor_bytes(const struct node *n)
@@ -231,7 +232,8 @@ static void measure_disk_pressure(struct node *n, uint64_t used, uint64_t histor
     uint64_t left = left_for_writes(n), missing = minus(enough_bytes(n), disk_space(n).free_bytes);
     uint64_t least = (s->is_short ? missing : n->options.space_low_bytes) / 8 + 1;
     bool is_full = space_is_short_on_disk(n) || n->disk->checkpoint.starved;
-    unsigned pressure = is_full ? SPACE_PRESSURE_MAX : space_pressure_percent(left, left < UINT64_MAX - used ? left + used : UINT64_MAX);
+    uint64_t total = left < UINT64_MAX - used ? left + used : UINT64_MAX;
+    unsigned pressure = is_full ? SPACE_PRESSURE_MAX : space_pressure_percent(left, total);
 
     if (pressure && missing <= used) /* otherwise even an empty store would leave too little, and writes need not wait */
         add_pressure(s, pressure,

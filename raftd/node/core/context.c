@@ -7,6 +7,8 @@
 #include "raftd/state/auth/index_growth.h"
 #include "raftd/state/commands/command_table.h"
 
+#include "common/cleanup.h"
+
 #define REQUEST_TIMEOUT_NS (5 * NS_PER_S) /* etcd's ReqTimeout is this plus two election timeouts */
 
 int64_t node_election_timeout_ns(const struct node *n)
@@ -236,11 +238,9 @@ void node_update_lease_clock(struct node *n)
 
 enum status node_decode_state(struct node *n, struct slice metadata)
 {
-    enum status st = state_decode(&n->state, metadata);
-
-    if (st == ST_OK)
-        n->options.limits.level = n->state.members.level;
-    return st;
+    RETURN_IF_ERROR(state_decode(&n->state, metadata));
+    n->options.limits.level = n->state.members.level;
+    return ST_OK;
 }
 
 bool node_tell_voters(const struct node *n, raft_index index, const struct raft_conf *conf)

@@ -1,11 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/node/core/memory_plan.h"
 
+#include <sys/param.h>
+
 #include "common/limits.h"
 
 static uint64_t clamp(uint64_t bytes, uint64_t min, uint64_t max)
 {
-    return bytes < min ? min : bytes > max ? max : bytes;
+    return bytes < min ? min : MIN(bytes, max);
 }
 
 /* Of 32 parts, the keys get 16, the clients 6, the log 4, the memtables 3 and the tokens 1. The program gets the rest. */

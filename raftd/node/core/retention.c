@@ -2,6 +2,7 @@
 #include "raftd/node/core/retention.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/planted.h"
@@ -15,7 +16,7 @@ static unsigned samples_per_period(const struct retention *r)
 {
     int64_t hours = r->time_ns / PERIOD_MAX_NS;
 
-    return hours < SAMPLES_MIN ? SAMPLES_MIN : hours < RETENTION_SAMPLES_MAX ? (unsigned)hours : RETENTION_SAMPLES_MAX;
+    return hours < SAMPLES_MIN ? SAMPLES_MIN : (unsigned)MIN(hours, RETENTION_SAMPLES_MAX);
 }
 
 static void add_sample(struct retention *r, mvcc_rev revision)

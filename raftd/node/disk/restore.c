@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "raftd/node/core/requests.h"
 #include "raftd/node/disk/commit_mark.h"
 #include "raftd/node/internal.h"
@@ -155,12 +156,10 @@ static enum status restore_raft(struct node *n, const struct mvcc_checkpoint *ch
 enum status restore_all(struct node *n, struct error *ret_error)
 {
     struct mvcc_checkpoint checkpoint;
-    enum status st;
 
     mvcc_get_checkpoint(n->state.store, &checkpoint);
     storage_init(n, &checkpoint);
-    st = restore_members(n, checkpoint.state, ret_error);
-    if (st == ST_OK)
-        st = leases_restore(&n->state.leases, n->state.store, node_lease_clock(n), ret_error);
-    return st == ST_OK ? restore_raft(n, &checkpoint, ret_error) : st;
+    RETURN_IF_ERROR(restore_members(n, checkpoint.state, ret_error));
+    RETURN_IF_ERROR(leases_restore(&n->state.leases, n->state.store, node_lease_clock(n), ret_error));
+    return restore_raft(n, &checkpoint, ret_error);
 }

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/mem.h"
@@ -36,13 +37,11 @@ enum status node_request_lease(struct node *n, enum lease_question question, int
                                void *arg, struct node_request **ret_request)
 {
     const struct command_row *row = command_row_of(COMMAND_LEASE_KEEP_ALIVE);
-    enum status st = requests_admit(n);
     struct node_request *r;
 
-    if (st == ST_OK && !command_is_enabled(&n->state, row) && !version_is_upcoming(n, row->since))
-        st = ST_UNKNOWN_METHOD;
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(requests_admit(n));
+    if (!command_is_enabled(&n->state, row) && !version_is_upcoming(n, row->since))
+        return ST_UNKNOWN_METHOD;
     r = request_new(n, deadline_ns, done_fn, arg, &n->requests->asking_leases);
     r->lease = id;
     r->question = question;
@@ -99,7 +98,7 @@ static bool awaits_slow_link(const struct requests *q)
 void renewals_send(struct node *n)
 {
     struct requests *q = n->requests;
-    struct buf rows = {0};
+    CLEANUP(buf_fini) struct buf rows = {0};
     struct raft_status st;
 
     if (!TAILQ_EMPTY(&q->asked_leases) && n->now_ns >= n->lessor->ask_again_ns)
@@ -120,7 +119,6 @@ void renewals_send(struct node *n)
         }
         send_rows(n, RAFT_MSG_LEASES, st.leader, buf_slice(&rows));
     }
-    buf_fini(&rows);
 }
 
 static void receive_responses(struct node *n, struct slice rows)
@@ -172,7 +170,7 @@ static void on_logged(void *arg, enum status st, struct slice answer)
 {
     struct lease_batch *q = arg;
     struct reader r = reader_of(buf_slice(&q->rows));
-    struct buf responses = {0};
+    CLEANUP(buf_fini) struct buf responses = {0};
 
     (void)answer;
     while (st == ST_OK && reader_left(&r)) { /* on failure, the sender retries */
@@ -182,7 +180,6 @@ static void on_logged(void *arg, enum status st, struct slice answer)
     }
     if (buf_len(&responses))
         send_rows(q->node, RAFT_MSG_LEASES_RESPONSE, q->from, buf_slice(&responses));
-    buf_fini(&responses);
     batch_free(q);
 }
 
@@ -233,7 +230,7 @@ static void serve_batch(struct lease_batch *q)
     struct leases *l = &q->node->state.leases;
     struct lease_batch *logged = batch_new(q->node, q->from);
     struct reader r = reader_of(buf_slice(&q->rows));
-    struct buf responses = {0};
+    CLEANUP(buf_fini) struct buf responses = {0};
 
     while (reader_left(&r)) {
         uint64_t request = read_le64(&r);
@@ -257,7 +254,6 @@ static void serve_batch(struct lease_batch *q)
         reject_all(logged, &responses);
     if (buf_len(&responses))
         send_rows(q->node, RAFT_MSG_LEASES_RESPONSE, q->from, buf_slice(&responses));
-    buf_fini(&responses);
 }
 
 static void on_confirmed(void *arg, enum status st, struct slice answer)

@@ -2,6 +2,7 @@
 /* Proposes lease expirations and lease checkpoints. */
 #include "raftd/node/lease/lessor.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/planted.h"
 #include "proto/state.pb-c.h"
@@ -51,7 +52,7 @@ static void propose(struct node *n, const struct lease *lease, next_lease_fn nex
     struct leases *l = &n->state.leases;
     Raftfs__State__LeaseEnd message = RAFTFS__STATE__LEASE_END__INIT;
     Raftfs__State__EndedLease rows[ENDS_MAX], *all[ENDS_MAX];
-    struct buf payload = {0};
+    CLEANUP(buf_fini) struct buf payload = {0};
     size_t keys = 0;
 
     message.leases = all;
@@ -72,7 +73,6 @@ static void propose(struct node *n, const struct lease *lease, next_lease_fn nex
     buf_commit(&payload,
                raftfs__state__lease_end__pack(&message, buf_reserve(&payload, raftfs__state__lease_end__get_packed_size(&message))));
     n->lessor->ending += request_new_write(n, NULL, COMMAND_LEASE_END, buf_slice(&payload), INT64_MAX, on_ended, n) != NULL;
-    buf_fini(&payload);
 }
 
 bool lessor_is_primary(const struct node *n)
@@ -101,7 +101,7 @@ static int64_t propose_expiries(struct node *n)
         return due_ns;
     leads = lessor_is_primary(n);
     ends = space_admit(n, command_row_of(COMMAND_LEASE_END), slice_of(NULL, 0)) == ST_OK;
-    endings_max = leads ? ENDINGS_MAX : PLANTED(lease_ended_by_leader_alone) ? 0 : 1;
+    endings_max = leads ? ENDINGS_MAX : !PLANTED(lease_ended_by_leader_alone);
     over_ns = now_ns - (leads ? 0 : node_election_timeout_ns(n));
     while (n->lessor->ending < endings_max && (lease = leases_next_expired(l, leads, over_ns, &left)) && ends)
         propose(n, lease, leases_next_expired, leads, over_ns, &left);

@@ -2,6 +2,7 @@
 /* Writes and linearizable reads, from admission to Raft. */
 #include "raftd/node/propose/proposals.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "common/planted.h"
@@ -79,23 +80,19 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
         return ST_STOPPED;
     if (p->payload.len > payload_bytes_max(n, p))
         return ST_REQUEST_TOO_LARGE;
+    RETURN_IF_ERROR(st);
     /* A diverged replica stops no other member, but would compute the response from its own store. */
-    if (st == ST_OK && (command_is_blocked(&n->state, row) || (!row->is_vital && node_is_corrupt(n) && !PLANTED(replica_diverged_writes))))
-        st = ST_CORRUPT_CLUSTER;
-    if (st == ST_OK && n->applying->lacks_memory && !row->is_vital)
-        st = ST_MEMBER_TOO_SMALL;
-    if (st != ST_OK)
-        return st;
+    if (command_is_blocked(&n->state, row) || (!row->is_vital && node_is_corrupt(n) && !PLANTED(replica_diverged_writes)))
+        return ST_CORRUPT_CLUSTER;
+    if (n->applying->lacks_memory && !row->is_vital)
+        return ST_MEMBER_TOO_SMALL;
     /* As in etcd, writes are also rejected while the commit index is too far ahead of the applied index. */
     if ((n->requests->waiting >= bounds->pending_max && !PLANTED(requests_unbounded)) ||
         n->requests->queued_bytes > bounds->uncommitted_bytes_max || stall_is_log_full(n) ||
         (apply_lag(n) > bounds->apply_lag_max && !PLANTED(apply_lag_unbounded)))
         return ST_TOO_MANY_REQUESTS;
-    st = index_limit_check(n, who, p);
-    if (st == ST_OK)
-        st = apply_foresee(n, who, p);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(index_limit_check(n, who, p));
+    RETURN_IF_ERROR(apply_foresee(n, who, p));
     r = request_new_write(n, who, p->kind, p->payload, deadline_ns, done_fn, arg);
     if (!r)
         return ST_REQUEST_TOO_LARGE;
@@ -114,11 +111,9 @@ enum status node_submit_proposal(struct node *n, const struct principal *who, co
 
 enum status node_read(struct node *n, int64_t deadline_ns, node_done_fn done_fn, void *arg, struct node_request **ret_request)
 {
-    enum status st = requests_admit(n);
     struct node_request *r;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(requests_admit(n));
     if (n->applying->awaits_record)
         return ST_CORRUPT; /* the read index would never be applied */
     if (n->applying->lacks_memory)
@@ -139,7 +134,6 @@ static enum status send_some_writes(struct node *n)
     struct requests *q = n->requests;
     struct node_request *r;
     size_t count = 0, bytes = 0;
-    enum status st;
 
     TAILQ_FOREACH (r, &q->proposing, link) {
         if (count && bytes + r->entry->len + RAFT_ENTRY_OVERHEAD_BYTES > n->options.message_bytes_max)
@@ -148,10 +142,10 @@ static enum status send_some_writes(struct node *n)
         q->batch[count++] = r->entry;
         bytes += r->entry->len + RAFT_ENTRY_OVERHEAD_BYTES;
     }
-    st = raft_propose(n->raft, q->batch, count);
-    for (; st == ST_OK && count; count--)
+    RETURN_IF_ERROR(raft_propose(n->raft, q->batch, count));
+    for (; count; count--)
         lost_writes_on_proposed(n, TAILQ_FIRST(&q->proposing));
-    return st;
+    return ST_OK;
 }
 
 static void send_writes(struct node *n)

@@ -2,6 +2,7 @@
 /* Finds expired pending keys and proposes their transactions. */
 #include "raftd/node/services/rollback.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/planted.h"
 #include "proto/fields.h"
@@ -98,7 +99,7 @@ static void write_commit(const struct due_rollback *d, struct slice directory, R
     Raftfs__Step head = RAFTFS__STEP__INIT;
     Raftfs__Condition same_key = RAFTFS__CONDITION__INIT, same_chunks = RAFTFS__CONDITION__INIT, *conditions[] = {&same_key, &same_chunks};
     Raftfs__Write removal = RAFTFS__WRITE__INIT, *writes[] = {&removal};
-    struct buf first = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf first = {0}, end = {0};
 
     staging_key(directory, chunks->lease, chunks->first, &first);
     staging_key(directory, chunks->lease, chunks->first + chunks->count, &end);
@@ -116,8 +117,6 @@ static void write_commit(const struct due_rollback *d, struct slice directory, R
     r.chunks = chunks;
     r.head = &head;
     buf_commit(ret_payload, raftfs__commit_request__pack(&r, buf_reserve(ret_payload, raftfs__commit_request__get_packed_size(&r))));
-    buf_fini(&first);
-    buf_fini(&end);
 }
 
 /* ---- proposing ---- */
@@ -167,13 +166,12 @@ static enum status propose(struct node *n, struct due_rollback *d, const struct 
     struct principal who = {.rollback_rev = d->rev, .rollback_author = author};
     bool runs = d->attempt == ROLLBACK_RUN;
     const struct principal *as = runs && n->state.members.level >= LEVEL_0_4 ? &who : NULL;
-    enum status st = command_is_blocked(&n->state, row) ? ST_CORRUPT_CLUSTER : space_admit(n, row, p->payload);
     struct node_request *request;
 
-    if (st == ST_OK)
-        st = apply_foresee(n, as, p);
-    if (st != ST_OK)
-        return st;
+    if (command_is_blocked(&n->state, row))
+        return ST_CORRUPT_CLUSTER;
+    RETURN_IF_ERROR(space_admit(n, row, p->payload));
+    RETURN_IF_ERROR(apply_foresee(n, as, p));
     request = request_new_write(n, as, p->kind, p->payload, INT64_MAX, on_done, n);
     if (!request)
         return ST_REQUEST_TOO_LARGE;
@@ -220,11 +218,10 @@ static enum command_kind write_attempt(struct node *n, struct due_rollback *d, s
 /* Proposes the current attempt, unless the key has changed. */
 static enum status try_attempt(struct node *n, struct due_rollback *d)
 {
-    struct buf payload = {0}, author = {0};
+    CLEANUP(buf_fini) struct buf payload = {0}, author = {0};
     struct slice directory;
     struct mvcc_kv kv;
     enum command_kind kind;
-    enum status st;
     int64_t seconds;
 
     if (!pending_parse(buf_slice(&d->key), &directory, &seconds) || mvcc_get(n->state.store, buf_slice(&d->key), 0, true, &kv) != ST_OK ||
@@ -233,10 +230,7 @@ static enum status try_attempt(struct node *n, struct due_rollback *d)
     buf_append_slice(&author, kv.author);
     kind = write_attempt(n, d, directory, kv.value, &payload);
     arena_reset(&n->arena);
-    st = propose(n, d, &(struct proposal){.kind = kind, .payload = buf_slice(&payload)}, buf_slice(&author));
-    buf_fini(&payload);
-    buf_fini(&author);
-    return st;
+    return propose(n, d, &(struct proposal){.kind = kind, .payload = buf_slice(&payload)}, buf_slice(&author));
 }
 
 static void roll_back(struct node *n, struct due_rollback *d)

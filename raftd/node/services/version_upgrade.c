@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/planted.h"
 #include "proto/state.pb-c.h"
 #include "raftd/node/internal.h"
@@ -66,8 +67,7 @@ static enum status propose_record(struct node *n, const struct principal *who, c
 {
     Raftfs__State__Member m;
     Raftfs__State__LevelHold row = RAFTFS__STATE__LEVEL_HOLD__INIT;
-    struct buf b = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf b = {0};
     size_t len;
 
     raftfs__state__member__init(&m);
@@ -87,9 +87,7 @@ static enum status propose_record(struct node *n, const struct principal *who, c
     len = raftfs__state__member__get_packed_size(&m);
     raftfs__state__member__pack(&m, buf_reserve(&b, len));
     buf_commit(&b, len);
-    st = node_propose(n, who, COMMAND_MEMBER_PUBLISH, buf_slice(&b), deadline_ns, done_fn, arg, ret_request);
-    buf_fini(&b);
-    return st;
+    return node_propose(n, who, COMMAND_MEMBER_PUBLISH, buf_slice(&b), deadline_ns, done_fn, arg, ret_request);
 }
 
 /* Publishes the attributes from the local member table. They are current, because only this member changes them. */
