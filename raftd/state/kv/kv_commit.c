@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/attributes.h"
@@ -40,15 +41,13 @@ static bool is_below(const struct mvcc_span *span, struct slice directory)
 
 bool kv_span_is_in_directory(const struct mvcc_span *span, struct slice directory)
 {
-    struct buf from = {0}, to = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, to = {0};
     bool is_within = is_below(span, directory);
 
     if (!is_within && !span->open && attributes_owners(span->from, span->point ? slice_of(NULL, 0) : span->to, &from, &to)) {
         struct mvcc_span owners = mvcc_span_of(buf_slice(&from), buf_slice(&to));
         is_within = is_below(&owners, directory);
     }
-    buf_fini(&from);
-    buf_fini(&to);
     return is_within;
 }
 
@@ -97,7 +96,7 @@ static void report_writes(Raftfs__Write *const *writes, size_t count, kv_span_fn
 void kv_commit_spans(const Raftfs__CommitRequest *r, kv_span_fn fn, void *arg)
 {
     const Raftfs__Step *head = head_of(r);
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     struct mvcc_span span;
 
     if (kv_check_commit(r) != ST_OK)
@@ -112,7 +111,6 @@ void kv_commit_spans(const Raftfs__CommitRequest *r, kv_span_fn fn, void *arg)
     }
     report_writes(head->success, head->n_success, fn, arg);
     report_writes(head->failure, head->n_failure, fn, arg);
-    buf_fini(&end);
 }
 
 /* The records that a commit may read: its chunks, and the previous versions of the keys that it overwrites. */
@@ -152,44 +150,36 @@ static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
 static enum status precheck(struct mvcc *store, struct mvcc_query q)
 {
     struct mvcc_range_result result;
-    enum status st;
 
     q.visit_max = PRECHECK_KEYS;
     q.visit_bytes_max = PRECHECK_BYTES;
-    st = mvcc_range(store, &q, ignore_kv, NULL, &result);
-    return st == ST_OK && result.unfinished && mvcc_is_damaged(store) ? ST_CORRUPT : st;
+    RETURN_IF_ERROR(mvcc_range(store, &q, ignore_kv, NULL, &result));
+    return result.unfinished && mvcc_is_damaged(store) ? ST_CORRUPT : ST_OK;
 }
 
 static enum status precheck_puts(struct mvcc *store, Raftfs__Write *const *writes, size_t count)
 {
-    enum status st = ST_OK;
-
-    for (size_t i = 0; st == ST_OK && i < count; i++)
+    for (size_t i = 0; i < count; i++)
         if (!writes[i]->remove)
-            st = mvcc_foresee_put(store, bytes_of(&writes[i]->key));
-    return st;
+            RETURN_IF_ERROR(mvcc_foresee_put(store, bytes_of(&writes[i]->key)));
+    return ST_OK;
 }
 
 enum status kv_foresee_commit(struct mvcc *store, const Raftfs__CommitRequest *r)
 {
     const Raftfs__Step *head = head_of(r);
-    struct commit_reads x;
-    enum status st;
+    CLEANUP(commit_reads_fini) struct commit_reads x = {0};
 
     if (kv_check_commit(r) != ST_OK)
         return ST_OK;
     commit_reads_init(&x, r);
-    st = precheck(store, x.chunks);
-    if (st == ST_OK && !r->discard)
-        st = precheck(store, x.directory);
-    if (st == ST_OK && !r->discard)
-        st = precheck(store, x.attributes);
-    if (st == ST_OK)
-        st = precheck_puts(store, head->success, head->n_success);
-    if (st == ST_OK)
-        st = precheck_puts(store, head->failure, head->n_failure);
-    commit_reads_fini(&x);
-    return st;
+    RETURN_IF_ERROR(precheck(store, x.chunks));
+    if (!r->discard)
+        RETURN_IF_ERROR(precheck(store, x.directory));
+    if (!r->discard)
+        RETURN_IF_ERROR(precheck(store, x.attributes));
+    RETURN_IF_ERROR(precheck_puts(store, head->success, head->n_success));
+    return precheck_puts(store, head->failure, head->n_failure);
 }
 
 void kv_prefetch_commit(struct kv_prefetch *f, const Raftfs__CommitRequest *r)
@@ -347,12 +337,12 @@ static enum status stage_write(struct batch *b, struct slice key, const struct s
     if (!is_new)
         return PLANTED(commit_skips_duplicate) ? ST_OK : ST_DUPLICATE_KEY;
     if (value)
-        st = mvcc_stage_update(b->store, key, *value);
+        RETURN_IF_ERROR(mvcc_stage_update(b->store, key, *value));
     else
         mvcc_stage_delete(b->store, key);
-    if (st == ST_OK && (mvcc_staged_bytes(b->store) > COMMIT_BYTES_MAX || b->commit->written.count > COMMIT_KEYS_MAX))
-        st = ST_REQUEST_TOO_LARGE;
-    return st == ST_OK && !b->request->discard ? kv_budget_stage(&b->commit->budget, b->store, key.len) : st;
+    if (mvcc_staged_bytes(b->store) > COMMIT_BYTES_MAX || b->commit->written.count > COMMIT_KEYS_MAX)
+        return ST_REQUEST_TOO_LARGE;
+    return b->request->discard ? ST_OK : kv_budget_stage(&b->commit->budget, b->store, key.len);
 }
 
 static enum status run_write(struct batch *b, const Raftfs__Write *w)
@@ -360,7 +350,9 @@ static enum status run_write(struct batch *b, const Raftfs__Write *w)
     struct mvcc_span span = write_span(w);
     struct slice value = bytes_of(&w->value);
 
-    return is_allowed(b, &span) ? stage_write(b, span.from, w->remove ? NULL : &value) : ST_BAD_ARGUMENT;
+    if (!is_allowed(b, &span))
+        return ST_BAD_ARGUMENT;
+    return stage_write(b, span.from, w->remove ? NULL : &value);
 }
 
 /* Runs the next condition or write of a step, or moves on to the next step. */
@@ -400,41 +392,40 @@ static enum status decode_chunk(struct batch *b, struct slice value)
 static enum status load_chunk(struct batch *b)
 {
     const Raftfs__CommitRequest *r = b->request;
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct mvcc_kv kv;
     enum status st;
 
     staging_key(bytes_of(&r->directory), r->chunks->lease, r->chunks->first + b->commit->chunks_loaded++, &key);
     b->commit->step = 0;
     st = mvcc_get(b->store, buf_slice(&key), 0, !r->discard, &kv);
-    if (st == ST_NOT_FOUND && PLANTED(commit_skips_chunk))
-        st = decode_chunk(b, kv.value = slice_of(NULL, 0));
-    else if (st == ST_NOT_FOUND || (st == ST_OK && kv.lease != r->chunks->lease))
-        st = ST_LEASE_NOT_FOUND;
-    if (st == ST_OK && !r->discard)
+    if (st == ST_NOT_FOUND && PLANTED(commit_skips_chunk)) {
+        kv.value = slice_of(NULL, 0);
         st = decode_chunk(b, kv.value);
-    if (st == ST_OK)
-        st = stage_write(b, buf_slice(&key), NULL);
-    buf_fini(&key);
-    return st;
+    } else if (st == ST_NOT_FOUND || (st == ST_OK && kv.lease != r->chunks->lease)) {
+        return ST_LEASE_NOT_FOUND;
+    }
+    RETURN_IF_ERROR(st);
+    if (!r->discard)
+        RETURN_IF_ERROR(decode_chunk(b, kv.value));
+    return stage_write(b, buf_slice(&key), NULL);
 }
 
 static enum status stage_batch(struct batch *b)
 {
     struct kv_commit *c = b->commit;
-    enum status st = ST_OK;
 
-    while (st == ST_OK && b->keys_left && !c->is_staged) {
+    while (b->keys_left && !c->is_staged) {
         if (!c->chunks_loaded && !c->step)
-            st = advance_step(b, head_of(b->request));
+            RETURN_IF_ERROR(advance_step(b, head_of(b->request)));
         else if (c->chunk && c->step < c->chunk->n_steps)
-            st = advance_step(b, c->chunk->steps[c->step]);
+            RETURN_IF_ERROR(advance_step(b, c->chunk->steps[c->step]));
         else if (c->chunks_loaded < b->request->chunks->count)
-            st = load_chunk(b);
+            RETURN_IF_ERROR(load_chunk(b));
         else
             c->is_staged = true;
     }
-    return st;
+    return ST_OK;
 }
 
 static struct kv_commit *commit_new(const struct kv_header *h)
@@ -446,15 +437,16 @@ static struct kv_commit *commit_new(const struct kv_header *h)
     return c;
 }
 
+DEFINE_POINTER_CLEANUP(struct kv_commit *, kv_commit_free)
+
 enum status kv_preview_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r)
 {
-    struct kv_commit *c = commit_new(h);
-    enum status st = kv_check_commit(r);
+    CLEANUP(kv_commit_free_cleanup) struct kv_commit *c = commit_new(h);
 
-    for (unsigned i = 0; st == ST_OK && !c->is_staged && i < KV_PREVIEW_BATCHES; i++)
-        st = stage_batch(&(struct batch){.store = store, .header = h, .request = r, .commit = c, .keys_left = h->slice_keys});
-    kv_commit_free(c);
-    return st;
+    RETURN_IF_ERROR(kv_check_commit(r));
+    for (unsigned i = 0; !c->is_staged && i < KV_PREVIEW_BATCHES; i++)
+        RETURN_IF_ERROR(stage_batch(&(struct batch){.store = store, .header = h, .request = r, .commit = c, .keys_left = h->slice_keys}));
+    return ST_OK;
 }
 
 enum status kv_apply_commit(struct mvcc *store, const struct kv_header *h, const Raftfs__CommitRequest *r, struct kv_commit **commit,

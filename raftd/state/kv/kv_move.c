@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/attributes.h"
@@ -160,19 +161,18 @@ static bool ignore_kv(const struct mvcc_kv *kv, void *arg)
 enum status kv_foresee_move(struct mvcc *store, const Raftfs__MoveRequest *r)
 {
     const struct slice names[] = {bytes_of(&r->from), bytes_of(&r->to)};
-    enum status st = kv_foresee_txn(store, txn_of(r));
 
-    for (int i = 0; st == ST_OK && i < 1 + r->exchange; i++) {
-        struct tree t;
+    RETURN_IF_ERROR(kv_foresee_txn(store, txn_of(r)));
+    for (int i = 0; i < 1 + r->exchange; i++) {
+        CLEANUP(tree_fini) struct tree t = {0};
         tree_init(&t, names[i], true);
-        for (unsigned k = 0; st == ST_OK && k < WHOLE_SPANS; k++) {
+        for (unsigned k = 0; k < WHOLE_SPANS; k++) {
             struct mvcc_query q = {.span = whole_span_of(&t, k), .values = true, .limit = PRECHECK_KEYS, .no_count = true};
             struct mvcc_range_result result;
-            st = mvcc_range(store, &q, ignore_kv, NULL, &result);
+            RETURN_IF_ERROR(mvcc_range(store, &q, ignore_kv, NULL, &result));
         }
-        tree_fini(&t);
     }
-    return st;
+    return ST_OK;
 }
 
 void kv_prefetch_move(struct kv_prefetch *f, const Raftfs__MoveRequest *r)
@@ -238,13 +238,12 @@ struct put_batch {
 /* Returns the mod revision of a directory's stamp key, or 0 if it has none. */
 static int64_t stamp_revision(const struct mvcc *store, struct slice prefix)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     mvcc_rev created, rev = 0;
 
     attributes_stamp_key(prefix, &key);
     if (!mvcc_revisions(store, buf_slice(&key), &created, &rev))
         rev = 0;
-    buf_fini(&key);
     return rev;
 }
 
@@ -257,7 +256,7 @@ static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
     struct attributes_stored kept = {.rev = kv->mod_rev, .time_ns = kv->mod_time_ns};
     struct attributes_file from, to = {0};
     struct slice directory, component;
-    struct buf owner = {0}, message = {0};
+    CLEANUP(buf_fini) struct buf owner = {0}, message = {0};
     struct arena arena; /* for this key alone, because a decoded message can be 60 times as large */
     bool is_kept;
 
@@ -279,8 +278,6 @@ static bool move_attributes(struct put_batch *p, const struct mvcc_kv *kv)
         from.mod_rev = stamp_revision(p->store, buf_slice(&owner));
     is_kept = is_kept && attributes_moved(&kept, &from, &to, &arena, &p->value);
     arena_fini(&arena);
-    buf_fini(&owner);
-    buf_fini(&message);
     return is_kept;
 }
 
@@ -404,30 +401,27 @@ static void note_put(void *keys, enum key_use use, const struct mvcc_span *span,
 static enum status check_replaced(const struct kv_header *h, const Raftfs__MoveRequest *r, const struct kv_move *m, const struct tree *t)
 {
     struct mvcc_span spans[SPANS];
-    enum status st = ST_OK;
 
     for (unsigned k = 0; k < SPANS; k++)
         spans[k] = span_of(t, k);
     if (h->level >= LEVEL_0_6 && !PLANTED(patch_meets_moved_value))
-        st = kv_check_patches(txn_of(r), &m->path, spans, SPANS);
-    for (unsigned k = 0; st == ST_OK && k < WHOLE_SPANS; k++)
-        st = kv_check_write(h, &(struct kv_write){.span = whole_span_of(t, k), .is_delete = true});
-    return st;
+        RETURN_IF_ERROR(kv_check_patches(txn_of(r), &m->path, spans, SPANS));
+    for (unsigned k = 0; k < WHOLE_SPANS; k++)
+        RETURN_IF_ERROR(kv_check_write(h, &(struct kv_write){.span = whole_span_of(t, k), .is_delete = true}));
+    return ST_OK;
 }
 
 /* Checks what does not depend on the moved keys themselves. */
 static enum status check_trees(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, const struct kv_move *m)
 {
-    enum status st;
-
     if (h->level < LEVEL_0_6 && (overlaps(store, &m->from, &m->to) || overlaps(store, &m->to, &m->from)))
         return ST_MOVE_OVERLAPS;
     if (h->is_preview && (has_foreign_keys(store, &m->from) || has_foreign_keys(store, &m->to)))
         return ST_MOVE_OVERLAPS; /* the cluster would apply it with the foreign keys */
     if (count_keys(store, &m->from) + count_keys(store, &m->to) > MOVE_KEYS_MAX)
         return ST_MOVE_TOO_LARGE;
-    st = check_replaced(h, r, m, &m->from);
-    return st == ST_OK ? check_replaced(h, r, m, &m->to) : st;
+    RETURN_IF_ERROR(check_replaced(h, r, m, &m->from));
+    return check_replaced(h, r, m, &m->to);
 }
 
 static enum status begin(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move *m)
@@ -435,13 +429,10 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     struct kv_limits limits = {.txn_ops_max = TXN_OPS_CEILING, .request_bytes_max = REQUEST_BYTES_CEILING, .level = h->level};
     struct kv_header of_txn = *h;
     bool is_exact = h->level >= LEVEL_0_6 && !PLANTED(move_ranges_overlap);
-    enum status st = kv_check_move(r, &limits);
 
     of_txn.budget.delete_bytes /= TXN_DELETE_PART;
-    if (st == ST_OK)
-        st = kv_txn_evaluate(store, &of_txn, txn_of(r), &m->path);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(kv_check_move(r, &limits));
+    RETURN_IF_ERROR(kv_txn_evaluate(store, &of_txn, txn_of(r), &m->path));
     kv_txn_spans(txn_of(r), note_put, &m->txn_puts);
     tree_init(&m->from, bytes_of(&r->from), is_exact);
     tree_init(&m->to, bytes_of(&r->to), is_exact);
@@ -451,15 +442,16 @@ static enum status begin(struct mvcc *store, const struct kv_header *h, const Ra
     return ST_OK;
 }
 
+DEFINE_POINTER_CLEANUP(struct kv_move *, kv_move_free)
+
 enum status kv_preview_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r)
 {
-    struct kv_move *m = mem_zero(sizeof *m);
-    enum status st = begin(store, h, r, m);
+    CLEANUP(kv_move_free_cleanup) struct kv_move *m = mem_zero(sizeof *m);
 
-    for (unsigned i = 0; st == ST_OK && m->step < DONE && i < KV_PREVIEW_BATCHES; i++)
-        st = run_batch(store, h, r, m);
-    kv_move_free(m);
-    return st;
+    RETURN_IF_ERROR(begin(store, h, r, m));
+    for (unsigned i = 0; m->step < DONE && i < KV_PREVIEW_BATCHES; i++)
+        RETURN_IF_ERROR(run_batch(store, h, r, m));
+    return ST_OK;
 }
 
 enum status kv_apply_move(struct mvcc *store, const struct kv_header *h, const Raftfs__MoveRequest *r, struct kv_move **move,

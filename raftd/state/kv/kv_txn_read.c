@@ -5,6 +5,7 @@
  */
 #include "raftd/state/kv/kv_txn_read.h"
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "proto/wire.h"
 #include "raftd/state/kv/kv_compare.h"
@@ -197,14 +198,16 @@ static void switch_range(struct kv_range *x, struct kv_range next)
 
 enum status kv_txn_read_advance(struct kv_range *x)
 {
-    enum status st = x->txn->is_evaluated ? ST_OK : evaluate(x->txn, x);
     const Etcdserverpb__RangeRequest *r;
 
-    if (st != ST_OK)
-        return st;
     if (!x->txn->is_evaluated)
+        RETURN_IF_ERROR(evaluate(x->txn, x));
+    if (!x->txn->is_evaluated) {
         switch_range(x, range_of_compare(x, &x->txn->comparing));
-    else if ((r = next_range(x->txn, x, x->out)))
+        return ST_OK;
+    }
+    r = next_range(x->txn, x, x->out);
+    if (r)
         switch_range(x, range_of(x, r));
     return ST_OK;
 }

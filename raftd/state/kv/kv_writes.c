@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/keyed_hash.h"
 #include "common/mem.h"
 #include "proto/patches.h"
@@ -132,29 +133,24 @@ static enum status collect(Etcdserverpb__RequestOp *const *ops, size_t count, st
 /* Adds a nested transaction. Its puts are checked against earlier writes; its deletes are not. */
 static enum status collect_nested(const Etcdserverpb__TxnRequest *txn, struct write_set *w)
 {
-    struct write_set success = {0}, failure = {0};
-    enum status st = collect(txn->success, txn->n_success, &success);
+    CLEANUP(write_set_fini) struct write_set success = {0}, failure = {0};
 
-    if (st == ST_OK)
-        st = collect(txn->failure, txn->n_failure, &failure);
-    for (size_t i = 0; st == ST_OK && i < success.put_count; i++)
-        st = add_put(w, success.puts[i], NULL);
-    for (size_t i = 0; st == ST_OK && i < failure.put_count; i++)
-        st = add_put(w, failure.puts[i], &success);
-    for (size_t i = 0; st == ST_OK && i < success.delete_count; i++)
+    RETURN_IF_ERROR(collect(txn->success, txn->n_success, &success));
+    RETURN_IF_ERROR(collect(txn->failure, txn->n_failure, &failure));
+    for (size_t i = 0; i < success.put_count; i++)
+        RETURN_IF_ERROR(add_put(w, success.puts[i], NULL));
+    for (size_t i = 0; i < failure.put_count; i++)
+        RETURN_IF_ERROR(add_put(w, failure.puts[i], &success));
+    for (size_t i = 0; i < success.delete_count; i++)
         append_delete(w, success.deletes[i]);
-    for (size_t i = 0; st == ST_OK && i < failure.delete_count; i++)
+    for (size_t i = 0; i < failure.delete_count; i++)
         append_delete(w, failure.deletes[i]);
-    write_set_fini(&success);
-    write_set_fini(&failure);
-    return st;
+    return ST_OK;
 }
 
 /* Uses etcd's order regardless of the request's: deletes, nested transactions, puts. An open-ended delete conflicts with nothing. */
 static enum status collect(Etcdserverpb__RequestOp *const *ops, size_t count, struct write_set *w)
 {
-    enum status st = ST_OK;
-
     for (size_t i = 0; i < count; i++) {
         const Etcdserverpb__DeleteRangeRequest *r = ops[i]->request_delete_range;
         struct mvcc_span span;
@@ -164,25 +160,21 @@ static enum status collect(Etcdserverpb__RequestOp *const *ops, size_t count, st
         if (!span.open)
             append_delete(w, span);
     }
-    for (size_t i = 0; st == ST_OK && i < count; i++)
+    for (size_t i = 0; i < count; i++)
         if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            st = collect_nested(ops[i]->request_txn, w);
-    for (size_t i = 0; st == ST_OK && i < count; i++)
+            RETURN_IF_ERROR(collect_nested(ops[i]->request_txn, w));
+    for (size_t i = 0; i < count; i++)
         if (put_key(ops[i]))
-            st = add_put(w, bytes_of(put_key(ops[i])), NULL);
-    return st;
+            RETURN_IF_ERROR(add_put(w, bytes_of(put_key(ops[i])), NULL));
+    return ST_OK;
 }
 
 enum status kv_check_writes(const Etcdserverpb__TxnRequest *r)
 {
-    struct write_set success = {0}, failure = {0};
-    enum status st = collect(r->success, r->n_success, &success);
+    CLEANUP(write_set_fini) struct write_set success = {0}, failure = {0};
 
-    if (st == ST_OK)
-        st = collect(r->failure, r->n_failure, &failure);
-    write_set_fini(&success);
-    write_set_fini(&failure);
-    return st;
+    RETURN_IF_ERROR(collect(r->success, r->n_success, &success));
+    return collect(r->failure, r->n_failure, &failure);
 }
 
 /* ---- patches ---- */
@@ -191,18 +183,17 @@ static enum status follow_path(const Etcdserverpb__TxnRequest *r, struct kv_path
 {
     bool succeeds = kv_path_next(path);
     Etcdserverpb__RequestOp *const *ops = succeeds ? r->success : r->failure;
-    enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < (succeeds ? r->n_success : r->n_failure); i++) {
+    for (size_t i = 0; i < (succeeds ? r->n_success : r->n_failure); i++) {
         const Etcdserverpb__RequestOp *op = ops[i];
         if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            st = follow_path(op->request_txn, path, w);
+            RETURN_IF_ERROR(follow_path(op->request_txn, path, w));
         else if (op->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_DELETE_RANGE)
             append_delete(w, mvcc_span_of(bytes_of(&op->request_delete_range->key), bytes_of(&op->request_delete_range->range_end)));
         else if (patch_request_of(op) && has_delete(w, bytes_of(put_key(op))))
-            st = ST_DUPLICATE_KEY;
+            return ST_DUPLICATE_KEY;
     }
-    return st;
+    return ST_OK;
 }
 
 enum status kv_check_patches(const Etcdserverpb__TxnRequest *r, const struct kv_path *path, const struct mvcc_span *replaced, size_t count)
@@ -252,45 +243,35 @@ static void legacy_merge(struct write_set *into, const struct write_set *from, s
 
 static enum status legacy_collect_txn(const Etcdserverpb__TxnRequest *txn, struct write_set *w)
 {
-    struct write_set other = {0};
+    CLEANUP(write_set_fini) struct write_set other = {0};
     size_t puts = w->put_count, deletes = w->delete_count;
-    enum status st;
 
     /* Check each branch against the earlier writes, then count both as written. */
     other.puts = mem_copy(w->puts ? (void *)w->puts : (void *)&other, puts * sizeof *w->puts);
     other.put_count = other.put_cap = puts;
     other.deletes = mem_copy(w->deletes ? (void *)w->deletes : (void *)&other, deletes * sizeof *w->deletes);
     other.delete_count = other.delete_cap = deletes;
-    st = legacy_collect_branch(txn->success, txn->n_success, w);
-    if (st == ST_OK)
-        st = legacy_collect_branch(txn->failure, txn->n_failure, &other);
-    if (st == ST_OK)
-        legacy_merge(w, &other, puts, deletes);
-    write_set_fini(&other);
-    return st;
+    RETURN_IF_ERROR(legacy_collect_branch(txn->success, txn->n_success, w));
+    RETURN_IF_ERROR(legacy_collect_branch(txn->failure, txn->n_failure, &other));
+    legacy_merge(w, &other, puts, deletes);
+    return ST_OK;
 }
 
 static enum status legacy_collect_branch(Etcdserverpb__RequestOp *const *ops, size_t count, struct write_set *w)
 {
-    enum status st = ST_OK;
-
-    for (size_t i = 0; st == ST_OK && i < count; i++) {
+    for (size_t i = 0; i < count; i++) {
         if (ops[i]->request_case == ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_TXN)
-            st = legacy_collect_txn(ops[i]->request_txn, w);
+            RETURN_IF_ERROR(legacy_collect_txn(ops[i]->request_txn, w));
         else if (ops[i]->request_case != ETCDSERVERPB__REQUEST_OP__REQUEST_REQUEST_RANGE)
-            st = legacy_add_op(w, ops[i]);
+            RETURN_IF_ERROR(legacy_add_op(w, ops[i]));
     }
-    return st;
+    return ST_OK;
 }
 
 enum status kv_check_writes_legacy(const Etcdserverpb__TxnRequest *r)
 {
-    struct write_set success = {0}, failure = {0};
-    enum status st = legacy_collect_branch(r->success, r->n_success, &success);
+    CLEANUP(write_set_fini) struct write_set success = {0}, failure = {0};
 
-    if (st == ST_OK)
-        st = legacy_collect_branch(r->failure, r->n_failure, &failure);
-    write_set_fini(&success);
-    write_set_fini(&failure);
-    return st;
+    RETURN_IF_ERROR(legacy_collect_branch(r->success, r->n_success, &success));
+    return legacy_collect_branch(r->failure, r->n_failure, &failure);
 }
