@@ -2,6 +2,7 @@
 /* Creates the state, and saves and restores it for checkpoints and snapshots. */
 #include "raftd/state/state.h"
 
+#include "common/cleanup.h"
 #include "common/planted.h"
 #include "proto/certificates.h"
 #include "proto/pending.h"
@@ -130,23 +131,17 @@ static void keep_newer_hold(const struct state *s, struct members *members)
 
 enum status state_decode(struct state *s, struct slice metadata)
 {
-    struct members members = {0};
+    CLEANUP(members_fini) struct members members = {0};
     struct auth auth = {0};
-    enum status st = decode_members(metadata, &members);
 
-    if (st == ST_OK)
-        st = auth_decode(&auth, metadata);
-    if (st != ST_OK) {
-        members_fini(&members);
-        auth_fini(&auth);
-        return st;
-    }
+    RETURN_IF_ERROR(decode_members(metadata, &members));
+    RETURN_IF_ERROR(auth_decode(&auth, metadata));
     auth_fini(&s->auth);
     s->auth = auth;
     tokens_drop_all(s->tokens); /* the skipped entries may have revoked some of them */
     keep_newer_hold(s, &members);
     members_fini(&s->members);
-    s->members = members;
+    s->members = TAKE(members);
     mvcc_raise_format(s->store, level_store_format(s->members.level));
     s->cluster_changed = true;
     version_drop_unknown(s);
@@ -156,26 +151,19 @@ enum status state_decode(struct state *s, struct slice metadata)
 
 enum status state_import(const struct state *s, struct slice metadata, struct buf *out, struct members *ret_members)
 {
-    struct members members;
-    struct auth auth = {0};
-    enum status st = decode_members(metadata, &members);
+    CLEANUP(members_fini) struct members members = {0};
+    CLEANUP(auth_fini) struct auth auth = {0};
 
-    if (st != ST_OK)
-        return st;
-    st = auth_decode(&auth, metadata);
+    RETURN_IF_ERROR(decode_members(metadata, &members));
+    RETURN_IF_ERROR(auth_decode(&auth, metadata));
     if (members.level > s->program_level)
-        st = ST_CORRUPT; /* a correct leader never sends this */
+        return ST_CORRUPT; /* a correct leader never sends this */
     keep_newer_hold(s, &members);
-    if (st == ST_OK) {
-        members_encode(&members, out);
-        leases_copy_summary(metadata, out);
-        auth_encode(&auth, out);
-        *ret_members = members;
-    } else {
-        members_fini(&members);
-    }
-    auth_fini(&auth);
-    return st;
+    members_encode(&members, out);
+    leases_copy_summary(metadata, out);
+    auth_encode(&auth, out);
+    *ret_members = TAKE(members);
+    return ST_OK;
 }
 
 /* ---- leases ---- */
@@ -204,12 +192,12 @@ enum status leases_verify(const struct mvcc *store, struct error *ret_error)
 {
     struct mvcc_checkpoint checkpoint;
     size_t pieces = 0;
-    enum status st = mvcc_read_pieces(store, count_piece, &pieces, ret_error);
 
+    RETURN_IF_ERROR(mvcc_read_pieces(store, count_piece, &pieces, ret_error));
     mvcc_get_checkpoint(store, &checkpoint);
-    if (st == ST_OK && !pieces && leases_has_summary(checkpoint.state))
-        st = error_set(ret_error, ST_CORRUPT, "store: the leases of the newest segment are missing");
-    return st;
+    if (!pieces && leases_has_summary(checkpoint.state))
+        return error_set(ret_error, ST_CORRUPT, "store: the leases of the newest segment are missing");
+    return ST_OK;
 }
 
 enum status leases_restore(struct leases *l, const struct mvcc *store, int64_t now_ns, struct error *ret_error)

@@ -2,6 +2,7 @@
 /* The result of an entry depends only on the entry and on the state before it. */
 #include "raftd/state/state_apply.h"
 
+#include "common/cleanup.h"
 #include "common/planted.h"
 #include "raftd/state/auth/index_growth.h"
 #include "raftd/state/auth/write_gate.h"
@@ -168,13 +169,12 @@ void state_apply_conf(struct state *s, const struct raft_entry *e, const struct 
 
 void state_forecast_init(struct state *forecast, const struct state *s)
 {
-    struct buf users = {0};
+    CLEANUP(buf_fini) struct buf users = {0};
 
     *forecast = (struct state){.program_level = s->program_level, .tokens = tokens_new(0)};
     members_copy(&forecast->members, &s->members);
     auth_encode(&s->auth, &users);
     INVARIANT(auth_decode(&forecast->auth, buf_slice(&users)) == ST_OK);
-    buf_fini(&users);
 }
 
 void state_forecast_fini(struct state *forecast)
@@ -204,18 +204,15 @@ enum status state_forecast_entry(struct state *forecast, const struct raft_entry
 {
     struct conf_entry change = {0};
     struct command c;
-    struct arena arena;
-    enum status st = ST_OK;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
     forecast->index = e->index;
     if (e->type == RAFT_ENTRY_CONF) {
-        st = state_check_conf(forecast, e, &arena, &change);
-        if (st == ST_OK)
-            change_members(forecast, e, &change);
+        RETURN_IF_ERROR(state_check_conf(forecast, e, &arena, &change));
+        change_members(forecast, e, &change);
     } else if (command_parse(e, &c)) {
         forecast_command(forecast, &c, &arena);
     }
-    arena_fini(&arena);
-    return st;
+    return ST_OK;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/key_usage.h"
 
+#include "common/cleanup.h"
 #include "raftd/state/kv/author.h"
 
 /* Rows with keys of any length are not aligned, so this is copied in and out. */
@@ -62,7 +63,7 @@ enum status key_usage_load(struct key_usage *u, struct mvcc *store, const struct
     struct family_usage *usage = &u->families[f - key_families];
     struct mvcc_query query = {.no_count = true};
     struct mvcc_range_result result;
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     enum status st;
 
     if (usage->is_loaded)
@@ -74,7 +75,6 @@ enum status key_usage_load(struct key_usage *u, struct mvcc *store, const struct
     st = mvcc_range(store, &query, add_key, usage, &result);
     if (st != ST_OK)
         family_usage_fini(usage);
-    buf_fini(&end);
     return st;
 }
 

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/lease_access.h"
 
+#include "common/cleanup.h"
 #include "proto/reserved.h"
 #include "raftd/state/auth/lease_permissions.h"
 #include "raftd/state/kv/author.h"
@@ -35,9 +36,9 @@ static enum status check_authors(const struct state *s, const struct principal *
     struct search search = {.user = who->user};
     struct mvcc_query query = {.span = *span, .no_count = true};
     struct mvcc_range_result result;
-    enum status st = mvcc_range(s->store, &query, check_author, &search, &result);
 
-    return st == ST_OK && search.found_other_owner ? ST_PERMISSION_DENIED : st;
+    RETURN_IF_ERROR(mvcc_range(s->store, &query, check_author, &search, &result));
+    return search.found_other_owner ? ST_PERMISSION_DENIED : ST_OK;
 }
 
 static enum status check_owner(const struct state *s, const struct principal *who, int64_t id)
@@ -60,9 +61,8 @@ static enum status check_owner(const struct state *s, const struct principal *wh
 
 enum status state_authorize_lease(const struct state *s, const struct principal *who, enum auth_right right, int64_t id)
 {
-    enum status st = lease_permissions_check(s, who, right, id);
-
-    return st == ST_OK && right == AUTH_WRITE ? check_owner(s, who, id) : st;
+    RETURN_IF_ERROR(lease_permissions_check(s, who, right, id));
+    return right == AUTH_WRITE ? check_owner(s, who, id) : ST_OK;
 }
 
 /* Returns false if the span has no key in the range. */
@@ -82,20 +82,18 @@ static bool intersect(const struct mvcc_span *span, const struct mvcc_span *rang
 
 enum status lease_access_check_keys(const struct state *s, const struct principal *who, const struct mvcc_span *span)
 {
-    enum status st = ST_OK;
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
 
     if (span->point && !family_of(span->from))
         return ST_OK;
-    for (const struct key_family *f = key_families; st == ST_OK && f < key_families + FAMILY_COUNT; f++) {
+    for (const struct key_family *f = key_families; f < key_families + FAMILY_COUNT; f++) {
         struct mvcc_span range, part;
         if (!has_owners(s, f))
             continue;
         family_range_end(f, &end);
         range = mvcc_span_of(f->prefix, buf_slice(&end));
         if (intersect(span, &range, &part) && !is_exempt(s, who))
-            st = check_authors(s, who, &part);
+            RETURN_IF_ERROR(check_authors(s, who, &part));
     }
-    buf_fini(&end);
-    return st;
+    return ST_OK;
 }

@@ -6,6 +6,7 @@
 #include <sys/queue.h>
 #include <uthash.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/mem.h"
 #include "proto/attributes.h"
@@ -191,7 +192,7 @@ enum status lease_permissions_check(const struct state *s, const struct principa
 {
     const struct check k = {s, who, right, id};
     struct slice next = {0};
-    enum status st = walk(&k, &next, UNCACHED_STEPS);
 
-    return st == ST_OK && next.len ? resume(&k, progress_of(&k)) : st;
+    RETURN_IF_ERROR(walk(&k, &next, UNCACHED_STEPS));
+    return next.len ? resume(&k, progress_of(&k)) : ST_OK;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/reserved_writes.h"
 
+#include "common/cleanup.h"
 #include "proto/staging.h"
 #include "raftd/state/auth/rollback_rules.h"
 #include "raftd/state/kv/author.h"
@@ -84,30 +85,25 @@ static bool is_valid_rollback(const struct state *s, struct slice directory, str
 /* A permission on the pending key alone must not give its author the directory. */
 static enum status authorize_directory(const struct state *s, const struct principal *who, struct slice directory)
 {
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     struct mvcc_span span = kv_directory_span(directory, &end);
-    enum status st = auth_authorize_at(&s->auth, who, AUTH_READ, &span, s->members.level);
 
-    if (st == ST_OK)
-        st = auth_authorize_at(&s->auth, who, AUTH_WRITE, &span, s->members.level);
-    buf_fini(&end);
-    return st;
+    RETURN_IF_ERROR(auth_authorize_at(&s->auth, who, AUTH_READ, &span, s->members.level));
+    return auth_authorize_at(&s->auth, who, AUTH_WRITE, &span, s->members.level);
 }
 
 enum status reserved_check_form(const struct state *s, const struct principal *who, const struct key_family *f, const struct kv_write *w)
 {
-    struct buf subject = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf subject = {0};
 
     if (!family_parse(f, w->span.from, &subject) || (w->is_partial && !f->is_in_tree) || !has_allowed_lease(s, f, w) ||
         (f->holds_rollback && !is_valid_rollback(s, buf_slice(&subject), w->value)))
-        st = ST_RESERVED_KEY;
-    else if (f->value_bytes_max && w->value.len > f->value_bytes_max)
-        st = f->over_limit;
-    else if (f->holds_rollback && who->user.len)
-        st = authorize_directory(s, who, buf_slice(&subject));
-    buf_fini(&subject);
-    return st;
+        return ST_RESERVED_KEY;
+    if (f->value_bytes_max && w->value.len > f->value_bytes_max)
+        return f->over_limit;
+    if (f->holds_rollback && who->user.len)
+        RETURN_IF_ERROR(authorize_directory(s, who, buf_slice(&subject)));
+    return ST_OK;
 }
 
 static int64_t stored_bytes(struct key_amount amount)
@@ -119,10 +115,8 @@ static int64_t stored_bytes(struct key_amount amount)
 static enum status charge_user(struct state *s, const struct key_family *f, const struct kv_write *w, uint64_t user)
 {
     struct key_amount *added = &s->added[f - key_families], total, old;
-    enum status st = key_usage_load(&s->usage, s->store, f);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(key_usage_load(&s->usage, s->store, f));
     total = key_usage_of_user(&s->usage, f, user);
     old = key_usage_of_key(&s->usage, f, user, w->span.from);
     added->keys += 1 - old.keys;
@@ -140,9 +134,8 @@ static enum status charge_user(struct state *s, const struct key_family *f, cons
 /* Returns whether a write can change a key of the family. A wide deletion counts only while the family has keys. */
 static bool touches_family(const struct state *s, const struct key_family *f, const struct mvcc_span *span)
 {
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     struct mvcc_span all;
-    bool has_keys;
 
     if (slice_has_prefix(span->from, f->prefix))
         return true;
@@ -150,9 +143,7 @@ static bool touches_family(const struct state *s, const struct key_family *f, co
         return false;
     family_range_end(f, &end);
     all = mvcc_span_of(f->prefix, buf_slice(&end));
-    has_keys = mvcc_count(s->store, &all) > 0;
-    buf_fini(&end);
-    return has_keys;
+    return mvcc_count(s->store, &all) > 0;
 }
 
 /* A permission on all keys must not let a user invite a voter, or readmit a removed machine. */
@@ -177,13 +168,12 @@ enum status reserved_charge_key(struct state *s, const struct key_family *f, con
 
 enum status reserved_check_move(const struct state *s, struct slice name)
 {
-    struct buf directory = {0};
+    CLEANUP(buf_fini) struct buf directory = {0};
     bool is_reserved;
 
     buf_append_slice(&directory, name);
     buf_append_byte(&directory, '/');
     is_reserved = s->members.level >= LEVEL_0_4 && family_of(buf_slice(&directory));
-    buf_fini(&directory);
     return is_reserved ? ST_RESERVED_KEY : ST_OK;
 }
 

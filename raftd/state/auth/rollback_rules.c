@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/rollback_rules.h"
 
+#include "common/cleanup.h"
 #include "common/planted.h"
 #include "proto/attributes.h"
 #include "proto/nesting.h"
@@ -76,10 +77,8 @@ static bool has_changed_since(const struct publication *p, struct slice key)
 static enum status check_old_value(const struct publication *p, const struct kv_write *w)
 {
     struct mvcc_kv old;
-    enum status st = read_old(p, w->span.from, !w->is_delete, &old);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_old(p, w->span.from, !w->is_delete, &old));
     return (w->is_delete ? !old.mod_rev : old.mod_rev && slice_equal(old.value, w->value)) ? ST_OK : ST_NOT_A_RESTORE;
 }
 
@@ -87,18 +86,14 @@ static enum status check_old_value(const struct publication *p, const struct kv_
 static enum status check_old_attributes(const struct publication *p, const struct kv_write *w, struct slice file_key)
 {
     struct mvcc_kv file, old;
-    struct buf message = {0};
+    CLEANUP(buf_fini) struct buf message = {0};
     struct arena arena;
     bool existed, is_restored;
-    enum status st;
 
     if (p->level >= LEVEL_0_6 && has_changed_since(p, file_key))
         return ST_NOT_A_RESTORE; /* the old mode could expose the new content */
-    st = read_old(p, file_key, false, &file);
-    if (st == ST_OK)
-        st = read_old(p, w->span.from, true, &old);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_old(p, file_key, false, &file));
+    RETURN_IF_ERROR(read_old(p, w->span.from, true, &old));
     if (p->level >= LEVEL_0_6 && !(attributes_have_few_parts(old.value) && attributes_have_few_parts(w->value)))
         return ST_NOT_A_RESTORE;
     arena_init(&arena);
@@ -107,15 +102,13 @@ static enum status check_old_attributes(const struct publication *p, const struc
                                &(struct attributes_file){file.create_rev, file.mod_rev}, &(struct attributes_file){0}, &arena, &message);
     is_restored = w->is_delete ? !existed : existed && attributes_equal_but_for_times(buf_slice(&message), w->value, &arena);
     arena_fini(&arena);
-    buf_fini(&message);
     return is_restored ? ST_OK : ST_NOT_A_RESTORE;
 }
 
 static enum status check_restore(const struct publication *p, const struct kv_write *w)
 {
     struct slice directory, component;
-    struct buf file_key = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf file_key = {0};
 
     if (!w->span.point || w->is_partial || mvcc_check_rev(p->store, p->rev - 1) != ST_OK)
         return ST_NOT_A_RESTORE;
@@ -123,9 +116,7 @@ static enum status check_restore(const struct publication *p, const struct kv_wr
         return w->value.len ? ST_NOT_A_RESTORE : ST_OK;
     if (has_changed_since(p, w->span.from))
         return ST_NOT_A_RESTORE;
-    st = attributes_owner_key(w->span.from, &file_key) ? check_old_attributes(p, w, buf_slice(&file_key)) : check_old_value(p, w);
-    buf_fini(&file_key);
-    return st;
+    return attributes_owner_key(w->span.from, &file_key) ? check_old_attributes(p, w, buf_slice(&file_key)) : check_old_value(p, w);
 }
 
 /* ---- each write ---- */
@@ -174,16 +165,13 @@ static bool list_key(const struct mvcc_kv *kv, void *arg)
 
 enum status rollback_for_each(struct mvcc *store, pending_key_fn fn, void *arg)
 {
-    struct buf from = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0};
     struct mvcc_query query = {.no_count = true};
     struct mvcc_range_result result;
-    enum status st = ST_OK;
 
     pending_range(slice_of(NULL, 0), &from, &end);
     query.span = mvcc_span_of(buf_slice(&from), buf_slice(&end));
     if (mvcc_count(store, &query.span)) /* a walk would also pass the deleted keys */
-        st = mvcc_range(store, &query, list_key, &(struct listing){fn, arg}, &result);
-    buf_fini(&from);
-    buf_fini(&end);
-    return st;
+        RETURN_IF_ERROR(mvcc_range(store, &query, list_key, &(struct listing){fn, arg}, &result));
+    return ST_OK;
 }

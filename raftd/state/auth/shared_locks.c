@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/shared_locks.h"
 
+#include "common/cleanup.h"
 #include "proto/attributes.h"
 #include "proto/lock_keys.h"
 #include "raftd/state/kv/author.h"
@@ -76,20 +77,20 @@ enum status shared_lock_may_release(const struct state *s, const struct principa
     struct mvcc_query query = {.span = mvcc_span_of(key, slice_of(NULL, 0)), .values = true, .no_count = true};
     struct mvcc_range_result result;
     int64_t session;
-    enum status st;
 
     if (s->members.level < LEVEL_0_3 || !lock_key_parse(key, &session))
         return ST_PERMISSION_DENIED;
-    st = auth_authorize_at(&s->auth, who, AUTH_READ, &query.span, s->members.level);
-    if (st == ST_OK)
-        st = mvcc_range(s->store, &query, check_record, &o, &result);
-    return st == ST_OK && o.is_foreign ? ST_PERMISSION_DENIED : st;
+    RETURN_IF_ERROR(auth_authorize_at(&s->auth, who, AUTH_READ, &query.span, s->members.level));
+    RETURN_IF_ERROR(mvcc_range(s->store, &query, check_record, &o, &result));
+    return o.is_foreign ? ST_PERMISSION_DENIED : ST_OK;
 }
 
 enum status shared_lock_may_put(const struct state *s, const struct principal *who, const ProtobufCMessage *request)
 {
     const Etcdserverpb__PutRequest *put = find_lock_put(request);
-    enum status st = put ? shared_lock_may_release(s, who, bytes_of(&put->key)) : ST_PERMISSION_DENIED;
 
-    return st == ST_OK && s->members.level < LEVEL_0_4 && !is_within_limits(s, put) ? ST_LIMIT : st;
+    if (!put)
+        return ST_PERMISSION_DENIED;
+    RETURN_IF_ERROR(shared_lock_may_release(s, who, bytes_of(&put->key)));
+    return s->members.level < LEVEL_0_4 && !is_within_limits(s, put) ? ST_LIMIT : ST_OK;
 }

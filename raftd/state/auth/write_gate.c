@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/state/auth/write_gate.h"
 
+#include "common/cleanup.h"
 #include "common/planted.h"
 #include "proto/pending.h"
 #include "raftd/state/auth/index_growth.h"
@@ -37,7 +38,6 @@ static enum status authorize_lease(const struct writer *x, int64_t lease)
 static enum status check_authority(const struct writer *x, const struct key_family *f, const struct kv_write *w)
 {
     const struct state *s = x->state;
-    enum status st = ST_OK;
 
     if (x->who->rollback_rev)
         return rollback_check_write(s, x->who, x->level, w);
@@ -48,31 +48,29 @@ static enum status check_authority(const struct writer *x, const struct key_fami
     if (x->level < LEVEL_0_6)
         return ST_OK;
     if (!f || f->is_in_tree)
-        st = auth_authorize_at(&s->auth, x->who, AUTH_WRITE, &w->span, s->members.level);
-    return st == ST_OK && w->lease && !PLANTED(moved_lease_unchecked) ? authorize_lease(x, w->lease) : st;
+        RETURN_IF_ERROR(auth_authorize_at(&s->auth, x->who, AUTH_WRITE, &w->span, s->members.level));
+    return w->lease && !PLANTED(moved_lease_unchecked) ? authorize_lease(x, w->lease) : ST_OK;
 }
 
 static enum status check_rules(const struct writer *x, const struct key_family *f, const struct kv_write *w)
 {
     bool has_form = f && !w->is_delete && (w->moved_key_len ? x->level >= LEVEL_0_6 : x->state->members.level >= LEVEL_0_4);
-    enum status st = check_authority(x, f, w);
 
-    if (st == ST_OK && has_form)
-        st = reserved_check_form(x->state, x->who, f, w);
-    return st == ST_OK ? check_size(x, f, w) : st;
+    RETURN_IF_ERROR(check_authority(x, f, w));
+    if (has_form)
+        RETURN_IF_ERROR(reserved_check_form(x->state, x->who, f, w));
+    return check_size(x, f, w);
 }
 
 enum status write_gate_check(void *state, const struct kv_write *w)
 {
     struct state *s = state;
     const struct key_family *f = family_of(w->span.from);
-    enum status st = check_rules(&(struct writer){s, &s->who, s->members.level, &s->passed_leases}, f, w);
 
-    if (st == ST_OK)
-        st = reserved_charge_lease(s, w);
-    if (st == ST_OK)
-        st = index_growth_charge(s, w);
-    return st == ST_OK && f && !w->is_delete ? reserved_charge_key(s, f, w) : st;
+    RETURN_IF_ERROR(check_rules(&(struct writer){s, &s->who, s->members.level, &s->passed_leases}, f, w));
+    RETURN_IF_ERROR(reserved_charge_lease(s, w));
+    RETURN_IF_ERROR(index_growth_charge(s, w));
+    return f && !w->is_delete ? reserved_charge_key(s, f, w) : ST_OK;
 }
 
 enum status write_gate_preview(void *preview, const struct kv_write *w)

@@ -3,6 +3,7 @@
 #include "raftd/state/commands/auth_commands.h"
 
 #include "auth/token.h"
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/planted.h"
 #include "proto/auth.pb-c.h"
@@ -88,10 +89,7 @@ static enum status change_auth(struct state *s, const ProtobufCMessage *request)
 
 enum status auth_apply_change(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
-    enum status st = change_auth(s, request);
-
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(change_auth(s, request));
     s->cluster_changed = true; /* a watcher may have lost its permission */
     if (out)
         kv_encode_header(out, ANSWER_HEADER, h, mvcc_revision(s->store));

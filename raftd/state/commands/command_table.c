@@ -2,6 +2,7 @@
 /* What each kind of command does. */
 #include "raftd/state/commands/command_table.h"
 
+#include "common/cleanup.h"
 #include "common/planted.h"
 #include "proto/auth.pb-c.h"
 #include "proto/nesting.h"
@@ -100,11 +101,10 @@ static unsigned txn_operations(const ProtobufCMessage *request)
 static enum status apply_move(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Raftfs__MoveRequest *r = (const Raftfs__MoveRequest *)request;
-    enum status st = reserved_check_move(s, bytes_of(&r->from));
 
-    if (st == ST_OK)
-        st = reserved_check_move(s, bytes_of(&r->to));
-    return st == ST_OK ? kv_apply_move(s->store, h, r, &s->move, out) : st;
+    RETURN_IF_ERROR(reserved_check_move(s, bytes_of(&r->from)));
+    RETURN_IF_ERROR(reserved_check_move(s, bytes_of(&r->to)));
+    return kv_apply_move(s->store, h, r, &s->move, out);
 }
 
 static void move_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -138,14 +138,15 @@ static unsigned move_operations(const ProtobufCMessage *request)
 static enum status apply_commit(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Raftfs__CommitRequest *r = (const Raftfs__CommitRequest *)request;
-    enum status st = kv_apply_commit(s->store, h, r, &s->commit, out);
-    const struct lease *lease = st == ST_OK && !s->commit ? leases_find(&s->leases, r->chunks->lease) : NULL;
+    const struct lease *lease;
 
+    RETURN_IF_ERROR(kv_apply_commit(s->store, h, r, &s->commit, out));
+    lease = s->commit ? NULL : leases_find(&s->leases, r->chunks->lease);
     if (lease && (!lease->key_count || PLANTED(commit_ends_lease)))
         leases_remove(&s->leases, r->chunks->lease);
     else if (lease && r->lease_ttl && !PLANTED(commit_keeps_ttl))
         leases_set_ttl(&s->leases, r->chunks->lease, r->lease_ttl, s->index, s->now_ns);
-    return st;
+    return ST_OK;
 }
 
 static void commit_spans(const ProtobufCMessage *request, kv_span_fn fn, void *arg)
@@ -172,14 +173,11 @@ static enum status apply_compact(struct state *s, const struct kv_header *h, con
 {
     mvcc_rev rev = ((const Etcdserverpb__CompactionRequest *)request)->revision;
     struct apply_result *result = s->result;
-    enum status st;
 
     result->previous_compact_rev = mvcc_compact_revision(s->store);
     if (rev <= 0 || mvcc_hash_begin(s->store, rev, &result->compacted_hash) != ST_OK)
         result->compacted_hash.rev = 0;
-    st = mvcc_compact(s->store, rev);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(mvcc_compact(s->store, rev));
     s->members.compacted = rev + 1;
     result->is_compacted = true;
     if (out)

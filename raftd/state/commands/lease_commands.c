@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/planted.h"
 #include "proto/attributes.h"
@@ -27,19 +28,19 @@ enum status lease_apply_grant(struct state *s, const struct kv_header *h, const 
 {
     const Etcdserverpb__LeaseGrantRequest *r = (const Etcdserverpb__LeaseGrantRequest *)request;
     struct leases *l = &s->leases;
-    enum status st = ST_BAD_MESSAGE;
 
-    if (r->id && r->ttl > 0 && r->change)
-        st = leases_set_ttl(l, r->id, r->ttl, s->index, s->now_ns) ? ST_OK : ST_LEASE_NOT_FOUND;
-    else if (r->id && r->ttl > 0)
-        st = reserved_check_grant(s);
-    if (st == ST_OK && !r->change)
-        st = leases_grant_as(l, state_limited_user(s), r->id, r->ttl, s->index, s->now_ns);
-    if (st == ST_OK)
-        encode_response(s, h, r->id, r->ttl, out);
-    if (st == ST_OK && out)
+    if (!r->id || r->ttl <= 0)
+        return ST_BAD_MESSAGE;
+    if (!r->change) {
+        RETURN_IF_ERROR(reserved_check_grant(s));
+        RETURN_IF_ERROR(leases_grant_as(l, state_limited_user(s), r->id, r->ttl, s->index, s->now_ns));
+    } else if (!leases_set_ttl(l, r->id, r->ttl, s->index, s->now_ns)) {
+        return ST_LEASE_NOT_FOUND;
+    }
+    encode_response(s, h, r->id, r->ttl, out);
+    if (out)
         wire_bool(out, ANSWER_CHANGED, r->change);
-    return st;
+    return ST_OK;
 }
 
 enum status lease_apply_keep_alive(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
@@ -143,45 +144,40 @@ void lease_revocation_drop(struct state *s)
 /* An expiry has no user, so the gate never rejects it. */
 static enum status stage_delete(struct state *s, const struct kv_header *h, struct slice key)
 {
-    enum status st = ST_OK;
-
     if (h->level >= LEVEL_0_6)
-        st = kv_check_write(h, &(struct kv_write){.span = {.from = key, .point = true}, .is_delete = true});
-    if (st == ST_OK)
-        mvcc_stage_delete(s->store, key);
-    return st;
+        RETURN_IF_ERROR(kv_check_write(h, &(struct kv_write){.span = {.from = key, .point = true}, .is_delete = true}));
+    mvcc_stage_delete(s->store, key);
+    return ST_OK;
 }
 
 /* Deletes a file's attributes key with the file, unless that key has its own lease. */
 static enum status stage_key(struct state *s, const struct kv_header *h, struct slice key, struct buf *attributes)
 {
-    enum status st = stage_delete(s, h, key);
     struct mvcc_span span;
 
+    RETURN_IF_ERROR(stage_delete(s, h, key));
     attributes_key(slice_ends_with_slash(key), key, attributes);
     span = (struct mvcc_span){.from = buf_slice(attributes), .point = true};
-    if (st == ST_OK && span.from.len && mvcc_count(s->store, &span) && !leases_owner(&s->leases, span.from))
-        st = stage_delete(s, h, span.from);
-    return st;
+    if (span.from.len && mvcc_count(s->store, &span) && !leases_owner(&s->leases, span.from))
+        RETURN_IF_ERROR(stage_delete(s, h, span.from));
+    return ST_OK;
 }
 
 static enum status stage_keys(struct state *s, const struct kv_header *h, struct lease_revocation *e, unsigned *keys_left)
 {
     struct leases *l = &s->leases;
-    struct buf attributes = {0};
+    CLEANUP(buf_fini) struct buf attributes = {0};
     struct slice key;
-    enum status st = ST_OK;
 
-    while (st == ST_OK && e->staged < e->count && *keys_left) {
+    while (e->staged < e->count && *keys_left) {
         if (lease_next_key(l, e->ids[e->staged], &e->place, &key)) {
-            st = stage_key(s, h, key, &attributes);
+            RETURN_IF_ERROR(stage_key(s, h, key, &attributes));
             --*keys_left;
         } else if (++e->staged < e->count) {
             e->place = lease_keys(l, e->ids[e->staged]);
         }
     }
-    buf_fini(&attributes);
-    return st;
+    return ST_OK;
 }
 
 /* Runs one batch, and leaves state.revocation set if more remain. The store reports each delete, which detaches the key from its lease. */
@@ -217,7 +213,6 @@ void lease_revoke_spans(const ProtobufCMessage *request, kv_span_fn fn, void *ar
 enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const ProtobufCMessage *request, struct buf *out)
 {
     const Etcdserverpb__LeaseRevokeRequest *r = (const Etcdserverpb__LeaseRevokeRequest *)request;
-    enum status st;
 
     if (!s->revocation) {
         struct lease_revocation *e;
@@ -227,10 +222,10 @@ enum status lease_apply_revoke(struct state *s, const struct kv_header *h, const
         revocation_add(e, r->id);
         revocation_begin(s, h, e);
     }
-    st = revocation_step(s, h);
-    if (st == ST_OK && !s->revocation)
+    RETURN_IF_ERROR(revocation_step(s, h));
+    if (!s->revocation)
         encode_response(s, h, 0, 0, out);
-    return st;
+    return ST_OK;
 }
 
 /* Collects the expired leases, and records the remaining TTL of the others. */

@@ -5,6 +5,7 @@
 #include <stdalign.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/codec.h"
 #include "common/mem.h"
@@ -162,7 +163,7 @@ static struct chunk_table_cursor split_chunk(struct chunk_table *r, struct chunk
     struct chunk_table_chunk *c = make_writable(r, cursor.chunk, 0), *after;
     unsigned keep = cursor.row * 4 >= c->count * 3 ? cursor.row : c->count / 2, moved = c->count - keep;
 
-    after = chunk_new(moved ? CHUNK_BYTES > used(c) ? CHUNK_BYTES : used(c) : CHUNK_BYTES_MIN);
+    after = chunk_new(moved ? MAX(CHUNK_BYTES, used(c)) : CHUNK_BYTES_MIN);
     append(after, c, keep, moved);
     c->count = keep;
     insert_chunk(r, cursor.chunk + 1, after);

@@ -2,6 +2,7 @@
 /* Each chunk of rows (chunk_table.h) becomes one piece. */
 #include "raftd/state/lease/lease_image.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/planted.h"
@@ -117,13 +118,10 @@ void leases_copy_summary(struct slice state, struct buf *out)
 
 bool leases_has_summary(struct slice state)
 {
-    struct buf summary = {0};
-    bool found;
+    CLEANUP(buf_fini) struct buf summary = {0};
 
     leases_copy_summary(state, &summary); /* a state without leases has no summary */
-    found = buf_len(&summary);
-    buf_fini(&summary);
-    return found;
+    return buf_len(&summary);
 }
 
 /* ---- restoring ---- */

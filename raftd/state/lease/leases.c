@@ -2,6 +2,7 @@
 /* The lease table and its indexes by key, by due time and by checkpoint time. */
 #include "raftd/state/lease/leases.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/mem.h"
@@ -344,12 +345,11 @@ struct chunk_table_cursor lease_keys_from(const struct leases *l, int64_t id, st
 {
     struct id_key first = key_of(id);
     struct chunk_table_cursor cursor;
-    struct buf row = {0};
+    CLEANUP(buf_fini) struct buf row = {0};
 
     buf_append(&row, first.bytes, sizeof first.bytes);
     buf_append_slice(&row, key);
     cursor = chunk_table_seek(&l->keys, buf_slice(&row));
-    buf_fini(&row);
     return cursor;
 }
 

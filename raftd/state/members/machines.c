@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/crc32c.h"
 #include "common/mem.h"
 #include "proto/certificates.h"
@@ -41,14 +42,13 @@ static enum status walk_prefix(struct mvcc *store, struct walk *w, mvcc_emit_fn 
 {
     struct mvcc_query query = {.values = true, .no_count = true};
     struct mvcc_range_result result;
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     enum status st;
 
     buf_append(&end, w->prefix.data, w->prefix.len - 1);
     buf_append_byte(&end, '/' + 1);
     query.span = mvcc_span_of(w->prefix, buf_slice(&end));
     st = mvcc_range(store, &query, emit_fn, w, &result);
-    buf_fini(&end);
     buf_fini(&w->suffix);
     return st;
 }
