@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -16,7 +17,7 @@
 static enum status read_file(const char *path, struct buf *ret_text, struct error *ret_error)
 {
     int fd = file_open_configured(path, true);
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     struct error inner = {0};
     enum status st = ST_OK;
 
@@ -30,7 +31,6 @@ static enum status read_file(const char *path, struct buf *ret_text, struct erro
         st = error_set(ret_error, ST_BAD_ARGUMENT, "--client-limits-file: %s", inner.text);
     if (fd >= 0)
         close(fd);
-    buf_fini(&bytes);
     return st;
 }
 
@@ -53,7 +53,7 @@ static enum status apply_variable(struct slice name, struct slice value, struct 
 {
     struct option_row *rows = mem_copy(conf_options.rows, conf_options.row_count * sizeof *rows);
     struct option_table table = conf_options;
-    struct buf variable = {0};
+    CLEANUP(buf_fini) struct buf variable = {0};
     char *environment[] = {NULL, NULL}, *no_arguments[] = {NULL};
     enum status st;
 
@@ -63,7 +63,6 @@ static enum status apply_variable(struct slice name, struct slice value, struct 
     buf_printf(&variable, "%.*s=%.*s", (int)name.len, (const char *)name.data, (int)value.len, (const char *)value.data);
     environment[0] = (char *)(uintptr_t)buf_text(&variable);
     st = options_parse(&table, flags, 0, no_arguments, environment, NULL, ret_warning, ret_error);
-    buf_fini(&variable);
     free(rows);
     return st;
 }
@@ -100,29 +99,24 @@ static enum status parse_file(const char *path, struct slice text, struct limite
     struct conf_flags flags = {0};
     struct text_lines lines = {.rest = text};
     struct slice line = {0};
-    enum status st = options_parse(&conf_options, &flags, 0, empty, empty, NULL, NULL, ret_error); /* the defaults */
 
-    while (st == ST_OK && text_next_line(&lines, &line))
-        st = parse_line(path, lines.number, line, &flags, ret_error);
-    if (st == ST_OK)
-        *ret_rates = flags.client_rates;
-    return st;
+    RETURN_IF_ERROR(options_parse(&conf_options, &flags, 0, empty, empty, NULL, NULL, ret_error)); /* the defaults */
+    while (text_next_line(&lines, &line))
+        RETURN_IF_ERROR(parse_line(path, lines.number, line, &flags, ret_error));
+    *ret_rates = flags.client_rates;
+    return ST_OK;
 }
 
 enum status client_limits_read(const struct conf *conf, struct limiter_rates *ret_rates, struct error *ret_error)
 {
     const char *path = conf->flags.client_limits_file;
-    struct buf text = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     *ret_rates = conf->flags.client_rates;
     if (!*path)
         return ST_OK;
-    st = read_file(path, &text, ret_error);
-    if (st == ST_OK)
-        st = parse_file(path, buf_slice(&text), ret_rates, ret_error);
-    buf_fini(&text);
-    return st;
+    RETURN_IF_ERROR(read_file(path, &text, ret_error));
+    return parse_file(path, buf_slice(&text), ret_rates, ret_error);
 }
 
 void client_limits_log(const struct limiter_rates *r)

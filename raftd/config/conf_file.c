@@ -6,9 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/param.h>
 #include <unistd.h>
 #include <yaml.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/file.h"
@@ -81,13 +83,11 @@ static enum status append_scalar(struct reader *r, const yaml_node_t *key, const
 /* Joins a list with commas. */
 static enum status append_value(struct reader *r, const yaml_node_t *key, const yaml_node_t *node, struct buf *out)
 {
-    enum status st = ST_OK;
-
     if (node->type != YAML_SEQUENCE_NODE)
         return append_scalar(r, key, node, out);
-    for (const yaml_node_item_t *item = node->data.sequence.items.start; st == ST_OK && item < node->data.sequence.items.top; item++)
-        st = append_scalar(r, key, yaml_document_get_node(&r->document, *item), out);
-    return st;
+    for (const yaml_node_item_t *item = node->data.sequence.items.start; item < node->data.sequence.items.top; item++)
+        RETURN_IF_ERROR(append_scalar(r, key, yaml_document_get_node(&r->document, *item), out));
+    return ST_OK;
 }
 
 /* Rewrites the booleans of YAML 1.1, which etcd accepts. */
@@ -108,7 +108,11 @@ static int base_of(const char *digits)
 {
     int letter = digits[0] == '0' ? tolower((unsigned char)digits[1]) : 0;
 
-    return letter == 'x' ? 16 : letter == 'o' ? 8 : letter == 'b' ? 2 : 10;
+    if (letter == 'x')
+        return 16;
+    if (letter == 'o')
+        return 8;
+    return letter == 'b' ? 2 : 10;
 }
 
 /* Rewrites whole numbers such as 10_000, 0x400, or the 8.589934592e+09 that templates produce, as plain digits. */
@@ -164,7 +168,7 @@ static void fit_range(struct reader *r, const struct option_row *row, size_t lin
         return;
     fitted = number;
     if (row->kind == OPTION_DURATION && !row->min)
-        fitted = number < 0 ? 0 : number < row->max ? number : row->max;
+        fitted = number < 0 ? 0 : MIN(number, row->max);
     for (size_t i = 0; i < COUNT_OF(unbounded); i++)
         if (strcmp(row->name, unbounded[i]) == 0 && number > row->max)
             fitted = row->max;
@@ -216,19 +220,17 @@ static enum status collect_pair(struct reader *r, const yaml_node_pair_t *pair, 
 /* `depth` counts the merges that lead to the node. In a list of merged mappings, the first one has priority. */
 static enum status collect(struct reader *r, const yaml_node_t *node, unsigned depth, struct entries *out)
 {
-    enum status st = ST_OK;
-
     if (depth > CONF_FILE_DEPTH_MAX || ++r->visits > CONF_FILE_KEYS_MAX)
         return FAIL(r, line_of(node), "the merge keys (<<) form a cycle or expand too far; write the settings out");
     if (node->type == YAML_MAPPING_NODE)
-        for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start; st == ST_OK && pair < node->data.mapping.pairs.top; pair++)
-            st = collect_pair(r, pair, depth, out);
+        for (const yaml_node_pair_t *pair = node->data.mapping.pairs.start; pair < node->data.mapping.pairs.top; pair++)
+            RETURN_IF_ERROR(collect_pair(r, pair, depth, out));
     else if (node->type == YAML_SEQUENCE_NODE && depth)
-        for (const yaml_node_item_t *item = node->data.sequence.items.top; st == ST_OK && item > node->data.sequence.items.start; item--)
-            st = collect(r, yaml_document_get_node(&r->document, item[-1]), depth + 1, out);
+        for (const yaml_node_item_t *item = node->data.sequence.items.top; item > node->data.sequence.items.start; item--)
+            RETURN_IF_ERROR(collect(r, yaml_document_get_node(&r->document, item[-1]), depth + 1, out));
     else if (!is_null(node))
-        st = FAIL(r, line_of(node), "expected lines of the form \"key: value\", with a space after the colon");
-    return st;
+        return FAIL(r, line_of(node), "expected lines of the form \"key: value\", with a space after the colon");
+    return ST_OK;
 }
 
 /* `winner` is the entry that replaces this one, or NULL if the key is unknown. */
@@ -283,25 +285,21 @@ static enum status read_setting(struct reader *r, enum conf_section section, con
 {
     const char *usual_section = section == SECTION_TOP ? conf_key_tls_section(row) : NULL;
     size_t line = line_of(e->key);
-    struct buf value = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf value = {0};
 
     if (row->kind == OPTION_IDLE || row->kind == OPTION_IDLE_BOOL) /* any value causes the same warning */
         buf_append_text(&value, is_null(e->value) ? "" : "true");
     else if (is_discovery_detail(row) && !is_null(e->value))
         WARN(r, line, "--%s is ignored: %s\n", row->name, row->help);
     else
-        st = append_value(r, e->key, e->value, &value);
-    if (st == ST_OK) {
-        normalize(row, &value);
-        fit_range(r, row, line, &value);
-        if (usual_section && buf_len(&value))
-            WARN(r, line, "etcd ignores --%s outside of %s, but raftd reads it; move it there\n", row->name, usual_section);
-        add_setting(r, (struct conf_setting){.row = row, .value = mem_text(buf_text(&value)), .line = line},
-                    section != SECTION_TOP || (!usual_section && strcmp(e->name, row->name) == 0));
-    }
-    buf_fini(&value);
-    return st;
+        RETURN_IF_ERROR(append_value(r, e->key, e->value, &value));
+    normalize(row, &value);
+    fit_range(r, row, line, &value);
+    if (usual_section && buf_len(&value))
+        WARN(r, line, "etcd ignores --%s outside of %s, but raftd reads it; move it there\n", row->name, usual_section);
+    add_setting(r, (struct conf_setting){.row = row, .value = mem_text(buf_text(&value)), .line = line},
+                section != SECTION_TOP || (!usual_section && strcmp(e->name, row->name) == 0));
+    return ST_OK;
 }
 
 static const struct entry *find_winner(const struct entries *all, size_t at)
@@ -312,29 +310,33 @@ static const struct entry *find_winner(const struct entries *all, size_t at)
     return NULL;
 }
 
+static void entries_fini(struct entries *all)
+{
+    for (size_t i = 0; i < all->count; i++)
+        free(all->list[i].name);
+    free(all->list);
+}
+
 /* Only the top level has sections, so the recursion is one level deep. */
 static enum status read_mapping(struct reader *r, enum conf_section section, const yaml_node_t *mapping)
 {
-    struct entries all = {0};
-    enum status st = collect(r, mapping, 0, &all);
+    CLEANUP(entries_fini) struct entries all = {0};
 
-    for (size_t i = 0; st == ST_OK && i < all.count; i++) {
+    RETURN_IF_ERROR(collect(r, mapping, 0, &all));
+    for (size_t i = 0; i < all.count; i++) {
         const struct entry *e = &all.list[i], *winner = find_winner(&all, i);
         const struct option_row *row = conf_key_option(section, e->name);
 
         if (winner && e->is_merged) /* overriding is the purpose of a merge */
             continue;
         if (!winner && section == SECTION_TOP && conf_key_section(e->name) != SECTION_TOP)
-            st = read_mapping(r, conf_key_section(e->name), e->value);
+            RETURN_IF_ERROR(read_mapping(r, conf_key_section(e->name), e->value));
         else if (!winner && row)
-            st = read_setting(r, section, e, row);
+            RETURN_IF_ERROR(read_setting(r, section, e, row));
         else
             warn_ignored(r, section, e, winner);
     }
-    for (size_t i = 0; i < all.count; i++)
-        free(all.list[i].name);
-    free(all.list);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the file ---- */
@@ -409,30 +411,27 @@ static enum status read_documents(struct reader *r, yaml_parser_t *parser, struc
 enum status conf_file_parse(struct conf_file *f, const char *name, struct slice bytes, struct error *ret_error)
 {
     struct reader r = {.file = f, .name = name, .error = ret_error};
-    struct buf text = {0};
-    yaml_parser_t parser;
-    enum status st;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (bytes.len > CONF_FILE_BYTES_MAX)
         return error_set(ret_error, ST_BAD_ARGUMENT, "--config-file: %s is larger than the maximum of %u KiB", name,
                          CONF_FILE_BYTES_MAX >> 10);
-    st = text_decode(name, bytes, &text, ret_error);
-    for (int pass = 0; st == ST_OK && pass < 2; pass++) {
+    RETURN_IF_ERROR(text_decode(name, bytes, &text, ret_error));
+    for (int pass = 0; pass < 2; pass++) {
+        CLEANUP(yaml_parser_delete) yaml_parser_t parser = {0};
         const unsigned char *input = (const unsigned char *)buf_text(&text);
 
         INVARIANT(yaml_parser_initialize(&parser));
         yaml_parser_set_input_string(&parser, input, buf_len(&text));
-        st = pass ? read_documents(&r, &parser, buf_slice(&text)) : check_depth(&r, &parser);
-        yaml_parser_delete(&parser);
+        RETURN_IF_ERROR(pass ? read_documents(&r, &parser, buf_slice(&text)) : check_depth(&r, &parser));
     }
-    buf_fini(&text);
-    return st;
+    return ST_OK;
 }
 
 enum status conf_file_read(struct conf_file *f, const char *path, struct error *ret_error)
 {
     int fd = file_open_configured(path, true);
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     enum status st;
 
     if (fd < 0 || !text_file_read(fd, CONF_FILE_BYTES_MAX + 1, &bytes))
@@ -441,7 +440,6 @@ enum status conf_file_read(struct conf_file *f, const char *path, struct error *
         st = conf_file_parse(f, path, buf_slice(&bytes), ret_error);
     if (fd >= 0)
         close(fd);
-    buf_fini(&bytes);
     return st;
 }
 
@@ -455,26 +453,24 @@ static bool is_tiny_duration(const struct conf_setting *s)
 
 enum status conf_file_apply(const struct conf_file *f, const char *name, void *flags, struct buf *ret_warnings, struct error *ret_error)
 {
-    struct buf source = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf source = {0};
 
     buf_append_slice(ret_warnings, buf_slice(&f->warnings));
     if (!f->count)
         buf_append_text(ret_warnings, "--config-file: the file has no settings, so the defaults apply; check that it is complete\n");
-    for (size_t i = 0; st == ST_OK && i < f->count; i++) {
+    for (size_t i = 0; i < f->count; i++) {
         const struct conf_setting *s = &f->settings[i];
 
         if (!*s->value)
             continue;
         buf_clear(&source);
         append_source(name, s->line, &source);
-        st = options_apply(s->row, flags, buf_text(&source), s->value, ret_warnings, ret_error);
-        if (st == ST_OK && is_tiny_duration(s))
+        RETURN_IF_ERROR(options_apply(s->row, flags, buf_text(&source), s->value, ret_warnings, ret_error));
+        if (is_tiny_duration(s))
             buf_printf(ret_warnings, "%s--%s is only %s; a number without a unit means nanoseconds, so add a unit as in 30s\n",
                        buf_text(&source), s->row->name, s->value);
     }
-    buf_fini(&source);
-    return st;
+    return ST_OK;
 }
 
 size_t conf_file_line(const struct conf_file *f, const char *option)

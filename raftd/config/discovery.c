@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "net/socket/srv.h"
 
@@ -23,16 +24,16 @@ static enum status append_service(const struct conf *conf, bool is_tls, struct b
 {
     const char *suffix = conf->flags.discovery_srv_name;
     struct srv_records records;
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
     struct error why;
     enum status st;
 
     buf_printf(&name, "_etcd-server%s%s%s._tcp.%s", is_tls ? "-ssl" : "", *suffix ? "-" : "", suffix, conf->flags.discovery_srv);
     st = srv_look_up(buf_text(&name), &records, &why);
     if (st != ST_OK)
-        error_set(ret_error, st, "--discovery-srv: cannot look up %s: %s; check the name server and its records", buf_text(&name),
-                  why.text);
-    for (unsigned i = 0; st == ST_OK && i < records.count; i++) {
+        return error_set(ret_error, st, "--discovery-srv: cannot look up %s: %s; check the name server and its records", buf_text(&name),
+                         why.text);
+    for (unsigned i = 0; i < records.count; i++) {
         struct url url = {.tls = is_tls, .port = records.list[i].port};
 
         snprintf(url.host, sizeof url.host, "%s", records.list[i].host);
@@ -46,33 +47,29 @@ static enum status append_service(const struct conf *conf, bool is_tls, struct b
         }
         buf_printf(cluster, "=%s://%s:%u", is_tls ? "https" : "http", url.host, url.port);
     }
-    buf_fini(&name);
-    return st;
+    return ST_OK;
 }
 
 enum status discovery_run(struct conf *conf, struct error *ret_error)
 {
-    struct buf cluster = {0};
+    CLEANUP(buf_fini) struct buf cluster = {0};
     bool has_self = false;
     struct error why;
-    enum status st = append_service(conf, true, &cluster, &has_self, ret_error);
 
-    if (st == ST_OK)
-        st = append_service(conf, false, &cluster, &has_self, ret_error);
-    if (st == ST_OK && !buf_len(&cluster))
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "--discovery-srv: %s has no SRV records for _etcd-server-ssl._tcp or _etcd-server._tcp; check the domain and "
-                       "--discovery-srv-name",
-                       conf->flags.discovery_srv);
-    if (st == ST_OK && !has_self)
-        st =
-            error_set(ret_error, ST_BAD_ARGUMENT,
-                      "--discovery-srv: no SRV record matches --initial-advertise-peer-urls %s; check the scheme, host and port. Found: %s",
-                      conf->flags.initial_advertise_peer_urls, buf_text(&cluster));
-    if (st == ST_OK && conf_set_cluster(conf, buf_text(&cluster), &why) != ST_OK)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "--discovery-srv: the SRV records are not a valid cluster: %s", why.text);
-    if (st == ST_OK)
-        log_info("config.members_discovered", "found the initial cluster in DNS members=%s", buf_text(&cluster));
-    buf_fini(&cluster);
-    return st;
+    RETURN_IF_ERROR(append_service(conf, true, &cluster, &has_self, ret_error));
+    RETURN_IF_ERROR(append_service(conf, false, &cluster, &has_self, ret_error));
+    if (!buf_len(&cluster))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--discovery-srv: %s has no SRV records for _etcd-server-ssl._tcp or _etcd-server._tcp; check the domain and "
+                         "--discovery-srv-name",
+                         conf->flags.discovery_srv);
+    if (!has_self)
+        return error_set(
+            ret_error, ST_BAD_ARGUMENT,
+            "--discovery-srv: no SRV record matches --initial-advertise-peer-urls %s; check the scheme, host and port. Found: %s",
+            conf->flags.initial_advertise_peer_urls, buf_text(&cluster));
+    if (conf_set_cluster(conf, buf_text(&cluster), &why) != ST_OK)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--discovery-srv: the SRV records are not a valid cluster: %s", why.text);
+    log_info("config.members_discovered", "found the initial cluster in DNS members=%s", buf_text(&cluster));
+    return ST_OK;
 }

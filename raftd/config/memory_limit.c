@@ -134,7 +134,9 @@ static uint64_t limit_of_cgroup(const struct cgroup *c)
     free(line);
     if (mounts)
         (void)fclose(mounts);
-    return is_mounted ? bytes : limit_below(c, c->is_v1 ? CGROUP_ROOT "/memory" : CGROUP_ROOT, c->path);
+    if (is_mounted)
+        return bytes;
+    return limit_below(c, c->is_v1 ? CGROUP_ROOT "/memory" : CGROUP_ROOT, c->path);
 }
 
 /* A line is ID:CONTROLLERS:PATH, with no controllers in cgroup v2 (cgroups(7)). */
