@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/file.h"
 #include "common/mem.h"
@@ -22,10 +23,12 @@
 /* Sets the error from errno. A restart helps root, which keeps CAP_DAC_OVERRIDE only if it needs the capability at startup. */
 static enum status fail(const struct backup_files *f, const char *what, struct error *ret_error)
 {
-    const char *advice = errno == ENOENT   ? "; create or mount the directory"
-                         : errno == EACCES ? "; check its owner and mode, and restart raftd if they are right"
-                                           : "";
+    const char *advice = "";
 
+    if (errno == ENOENT)
+        advice = "; create or mount the directory";
+    else if (errno == EACCES)
+        advice = "; check its owner and mode, and restart raftd if they are right";
     return error_set(ret_error, ST_IO, "%s: %s: %s%s", f->dir, what, strerror(errno), advice);
 }
 
@@ -122,10 +125,8 @@ static enum status remove_oldest(const struct backup_files *f, const char *suffi
 enum status backup_files_find_newest(const struct backup_files *f, int64_t *ret_newest_ns, struct error *ret_error)
 {
     struct times times;
-    enum status st = list_times(f, SUFFIX, &times, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(list_times(f, SUFFIX, &times, ret_error));
     *ret_newest_ns = times.count ? times.list[times.count - 1] : 0;
     free(times.list);
     return ST_OK;
@@ -140,14 +141,11 @@ enum status backup_files_begin(struct backup_files *f, int64_t now_ns, struct er
 {
     char part[BACKUP_NAME_BYTES + sizeof PART_SUFFIX];
     int64_t newest_ns = 0;
-    enum status st = remove_oldest(f, PART_SUFFIX, 0, ret_error);
 
     f->is_complete = false;
     f->batch_bytes_max = 0;
-    if (st == ST_OK)
-        st = backup_files_find_newest(f, &newest_ns, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(remove_oldest(f, PART_SUFFIX, 0, ret_error));
+    RETURN_IF_ERROR(backup_files_find_newest(f, &newest_ns, ret_error));
     /* The new backup must sort last, even if the clock was set back. */
     format_name(f, now_ns > newest_ns ? now_ns : newest_ns + NS_PER_S, f->name);
     format_part_name(f, part);

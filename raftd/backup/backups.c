@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mem.h"
@@ -98,15 +99,12 @@ static enum status finish_file(struct backups *b, struct error *ret_error)
 
 static enum status run_append(struct backups *b, struct error *ret_error)
 {
-    enum status st = ST_OK;
-
     if (b->is_first) {
         backup_files_discard(&b->files); /* left over if the last backup was aborted during a write */
-        st = backup_files_begin(&b->files, b->attempt_ns, ret_error);
+        RETURN_IF_ERROR(backup_files_begin(&b->files, b->attempt_ns, ret_error));
     }
-    if (st == ST_OK)
-        st = backup_files_append(&b->files, &b->bytes, b->is_last, ret_error);
-    return st == ST_OK && b->is_last ? finish_file(b, ret_error) : st;
+    RETURN_IF_ERROR(backup_files_append(&b->files, &b->bytes, b->is_last, ret_error));
+    return b->is_last ? finish_file(b, ret_error) : ST_OK;
 }
 
 static enum status run_discard(struct backups *b, struct error *ret_error)

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 
 static enum status fail(const char *path, const char *what, struct error *ret_error)
@@ -81,9 +82,8 @@ static enum status protect(const char *path, int fd, enum private_dir_kind kind,
 
 enum status private_dir_open(const char *path, enum private_dir_kind kind, struct privacy *privacy, int *ret_fd, struct error *ret_error)
 {
-    enum status st;
+    CLEANUP(close_cleanup) int fd = -1;
     char target;
-    int fd;
 
     if (mkdir(path, S_IRWXU) < 0 && errno != EEXIST)
         return fail(path,
@@ -99,10 +99,7 @@ enum status private_dir_open(const char *path, enum private_dir_kind kind, struc
                          strerror(errno), geteuid());
     if (fd < 0)
         return fail(path, "cannot open the directory", ret_error);
-    st = protect(path, fd, kind, privacy, ret_error);
-    if (st == ST_OK)
-        *ret_fd = fd;
-    else
-        close(fd);
-    return st;
+    RETURN_IF_ERROR(protect(path, fd, kind, privacy, ret_error));
+    *ret_fd = fd_take(&fd);
+    return ST_OK;
 }

@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "raftd/datadir/small_file.h"
 #include "raftd/wal/promise.h"
@@ -129,7 +130,6 @@ static enum status check_content(const struct data_dir *d, struct error *ret_err
 static enum status open_outside(struct data_dir *d, const char *wanted, struct error *ret_error)
 {
     char real[PATH_MAX];
-    enum status st;
 
     if (d->has_log && access(wanted, F_OK) < 0 && errno == ENOENT)
         return reject_empty(wanted, ret_error);
@@ -141,9 +141,7 @@ static enum status open_outside(struct data_dir *d, const char *wanted, struct e
         return error_set(ret_error, ST_BAD_ARGUMENT, "--wal-dir: the path is too long; use a shorter one");
     if (is_same_directory(real, d->member_path))
         return error_set(ret_error, ST_BAD_ARGUMENT, "--wal-dir: %s holds the store; use a directory of its own", wanted);
-    st = private_dir_open(real, PRIVATE_DIR_NAMED, &d->privacy, &d->wal_fd, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(private_dir_open(real, PRIVATE_DIR_NAMED, &d->privacy, &d->wal_fd, ret_error));
     d->has_wal_fd = true;
     if (flock(d->wal_fd, LOCK_EX | LOCK_NB) < 0)
         return errno == EWOULDBLOCK

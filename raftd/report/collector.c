@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "proto/certificates.h"
 #include "raftd/report/summary.h"
 #include "raftd/state/members/machines.h"
@@ -55,7 +56,7 @@ static void add_strays(const struct collector *c, struct arena *a, Raftfs__Membe
 static void add_clones(const struct collector *c, struct arena *a, Raftfs__MemberSummary *summary)
 {
     const struct members *members = node_members(c->node);
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     for (unsigned i = 0; i < members->count && summary->n_stray_peers < STRAYS_MAX; i++) {
         const char *address = peers_clone_address(c->peers, members->list[i].id, loop_now_ns(c->loop) - STRAY_GONE_NS);
@@ -65,7 +66,6 @@ static void add_clones(const struct collector *c, struct arena *a, Raftfs__Membe
         buf_printf(&text, "a clone of %s at %s", members->list[i].name, address);
         report_append_text(a, &summary->stray_peers, &summary->n_stray_peers, buf_text(&text));
     }
-    buf_fini(&text);
 }
 
 /* ---- this member's summary ---- */
@@ -136,11 +136,18 @@ static void send_summary(const struct collector *c, const struct raft_message *r
 
 /* ---- a round ---- */
 
+static const char *role_of(const struct members *members, const struct member *m)
+{
+    if (m->is_replica)
+        return ROLE_REPLICA;
+    return members_is_learner(members, m->id) ? ROLE_LEARNER : ROLE_FOLLOWER;
+}
+
 static Raftfs__MemberReport *add_member(struct report_round *r, const struct member *m, const char *state)
 {
     const struct collector *c = r->collector;
     struct arena *a = &r->arena;
-    const char *role = m->is_replica ? ROLE_REPLICA : members_is_learner(node_members(c->node), m->id) ? ROLE_LEARNER : ROLE_FOLLOWER;
+    const char *role = role_of(node_members(c->node), m);
     Raftfs__MemberReport *row = report_add_member(a, r->report, m->id, m->name, role, state);
 
     row->is_tiebreaker = m->is_tiebreaker;

@@ -2,6 +2,7 @@
 /* Each range of the tree is walked twice: at the new revision for the keys that were written, and at the old one for the deleted keys. */
 #include "raftd/report/comparison.h"
 
+#include "common/cleanup.h"
 #include "proto/attributes.h"
 #include "proto/attributes.pb-c.h"
 #include "proto/editor_names.h"
@@ -45,7 +46,7 @@ static uint32_t mode_of(const struct mvcc_kv *attributes, const struct attribute
 /* Appends the content and the mode of a file or marker, or nothing if it is absent. Returns false if the store fails. */
 static bool append_file(struct comparison *c, struct mvcc *store, struct slice key, mvcc_rev rev, struct buf *out)
 {
-    struct buf attributes = {0};
+    CLEANUP(buf_fini) struct buf attributes = {0};
     struct mvcc_kv kv;
     bool is_read = read_key(c, store, key, rev, &kv);
     const struct attributes_file file = {kv.create_rev, kv.mod_rev};
@@ -56,19 +57,15 @@ static bool append_file(struct comparison *c, struct mvcc *store, struct slice k
     attributes_key(slice_ends_with_slash(key), key, &attributes);
     is_read = read_key(c, store, buf_slice(&attributes), rev, &kv);
     buf_printf(out, " %o", kv.value.len ? mode_of(&kv, &file) : 0);
-    buf_fini(&attributes);
     return is_read;
 }
 
 static bool is_same_file(struct comparison *c, struct mvcc *store, struct slice key)
 {
-    struct buf then = {0}, now = {0};
-    bool is_same = append_file(c, store, key, c->old_rev, &then) && append_file(c, store, key, c->new_rev, &now) &&
-                   slice_equal(buf_slice(&then), buf_slice(&now));
+    CLEANUP(buf_fini) struct buf then = {0}, now = {0};
 
-    buf_fini(&then);
-    buf_fini(&now);
-    return is_same;
+    return append_file(c, store, key, c->old_rev, &then) && append_file(c, store, key, c->new_rev, &now) &&
+           slice_equal(buf_slice(&then), buf_slice(&now));
 }
 
 /* ---- the walks ---- */
@@ -95,15 +92,12 @@ static bool differs(struct comparison *c, struct mvcc *store)
 {
     struct slice key = buf_slice(&c->key), file, directory, component;
     bool is_lost = c->mod_rev > c->seen_rev && c->mod_rev <= c->old_rev; /* the value that the host has seen is compacted */
-    struct buf owner = {0};
-    bool is_different;
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     if ((is_old_walk(c) && !is_lost && has_key(store, key)) || attributes_stamp_owner(key, &directory, &component))
         return false;
     file = attributes_owner_key(key, &owner) ? buf_slice(&owner) : key;
-    is_different = !editor_file_matches(file, has_key, store) && (is_lost || !is_same_file(c, store, file));
-    buf_fini(&owner);
-    return is_different;
+    return !editor_file_matches(file, has_key, store) && (is_lost || !is_same_file(c, store, file));
 }
 
 static const struct directory_range *walked_range(const struct comparison *c)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/buf.h"
+#include "common/cleanup.h"
 #include "common/planted.h"
 #include "common/units.h"
 #include "proto/fields.h"
@@ -95,7 +96,8 @@ static void correct_member(struct arena *a, Raftfs__MemberReport *m, const Raftf
 {
     const Raftfs__FollowerProgress *progress = find_progress(leader, m->id);
     bool is_unreachable = report_is(m->state, STATE_UNREACHABLE), is_unknown = report_is(m->state, STATE_UNKNOWN);
-    uint64_t index = m->summary ? m->summary->applied_index : progress ? progress->match_index : commit_index;
+    uint64_t match_index = progress ? progress->match_index : commit_index;
+    uint64_t index = m->summary ? m->summary->applied_index : match_index;
 
     m->lag = commit_index > index ? commit_index - index : 0;
     m->slow_link_rate = progress ? progress->slow_link_rate : 0;
@@ -426,7 +428,7 @@ static void apply_rule(struct arena *a, Raftfs__ClusterReport *r, const struct r
 {
     const Raftfs__MemberSummary *none = report_new_summary(a);
     struct name_list names = {0};
-    struct buf detail = {0};
+    CLEANUP(buf_fini) struct buf detail = {0};
     Raftfs__Problem *p;
     char **ids = NULL;
     size_t count = 0;
@@ -444,7 +446,6 @@ static void apply_rule(struct arena *a, Raftfs__ClusterReport *r, const struct r
         p->members = ids;
         p->n_members = count;
     }
-    buf_fini(&detail);
 }
 
 /* ---- which members can be spared ---- */
@@ -563,7 +564,7 @@ void report_check_machine(struct arena *a, Raftfs__ClusterReport *r, const char 
 static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
 {
     struct name_list stranded = {0}, missing = {0}, overdue = {0}, replaced = {0};
-    struct buf detail = {0};
+    CLEANUP(buf_fini) struct buf detail = {0};
 
     for (size_t i = 0; i < r->n_machines; i++) {
         const Raftfs__MachineReport *m = r->machines[i];
@@ -583,7 +584,6 @@ static void check_machines(struct arena *a, Raftfs__ClusterReport *r)
     name_list_finish(&stranded, a, r, PROBLEM_MACHINE_STRANDED);
     name_list_finish(&missing, a, r, PROBLEM_MACHINE_MISSING);
     name_list_finish(&overdue, a, r, PROBLEM_RENEWAL_FAILING);
-    buf_fini(&detail);
 }
 
 /* A notice, because it follows every removal of a member for a moment, and machines that only mount may be off for long. */
@@ -601,7 +601,7 @@ static void check_removed_keys(struct arena *a, Raftfs__ClusterReport *r)
 
 static void check_quorum(struct arena *a, Raftfs__ClusterReport *r)
 {
-    struct buf message = {0};
+    CLEANUP(buf_fini) struct buf message = {0};
 
     if (r->has_quorum)
         return;
@@ -616,7 +616,6 @@ static void check_quorum(struct arena *a, Raftfs__ClusterReport *r)
         buf_printf(&message, "although %u of %u voters are up", r->voters_up, r->voters);
         report_add_problem(a, r, PROBLEM_NO_LEADER, buf_text(&message));
     }
-    buf_fini(&message);
 }
 
 /* A voter that is up and has sent no summary may have a signer. */

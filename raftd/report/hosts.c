@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/invariant.h"
 #include "common/mem.h"
@@ -31,24 +32,20 @@ static const struct {
 
 static char *copy_escaped(struct arena *a, struct slice name, size_t bytes_max)
 {
-    struct buf text = {0};
-    char *copy;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     escape_name(slice_of(name.data, name.len < bytes_max ? name.len : bytes_max), &text);
-    copy = report_text(a, buf_text(&text));
-    buf_fini(&text);
-    return copy;
+    return report_text(a, buf_text(&text));
 }
 
 /* The error is escaped already. escape_message cuts it between characters. */
 static char *copy_error(struct arena *a, struct slice error)
 {
     char shown[ERROR_BYTES_SHOWN];
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     buf_append_slice(&text, error);
     escape_message(buf_text(&text), shown, sizeof shown);
-    buf_fini(&text);
     return report_text(a, shown);
 }
 
@@ -153,7 +150,7 @@ static enum severity add_problem(struct host_tally *t, enum problem_id id, const
     Raftfs__DirectoryReport *d = t->directory;
     unsigned total = d->host_count - (is_missing ? 0 : t->groups[TALLY_MISSING].count);
     enum severity severity = g->count == total && !(is_missing && t->is_deleted) ? problem_severity_max(id) : type->severity;
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     Raftfs__Problem *p;
 
     buf_printf(&text, "%s %s %u of %u %shost%s", d->path, type->title, g->count, total, is_missing ? "" : "running ",
@@ -177,7 +174,6 @@ static enum severity add_problem(struct host_tally *t, enum problem_id id, const
     report_merge_problems(t->arena, &d->problems, &d->n_problems, &p, 1);
     if (id != PROBLEM_HOSTS_OUTDATED) /* raftctl 0.7.0 would show it in its first line */
         report_worsen(t->arena, &d->health, severity);
-    buf_fini(&text);
     return severity;
 }
 

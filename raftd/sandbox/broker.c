@@ -166,7 +166,9 @@ static int send_request(const struct request *r)
     }
     close(sockets[0]);
     errno = error;
-    return error ? -1 : opens_file(r->op) ? fd : 0;
+    if (error)
+        return -1;
+    return opens_file(r->op) ? fd : 0;
 }
 
 int broker_call(enum broker_op op, const char *path, const char *name, const char *new_name)

@@ -14,6 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "common/mem.h"
 #include "common/sanitized.h"
@@ -158,6 +159,24 @@ static bool switch_user(const struct account *user, uint64_t needed)
            keep_capabilities(needed) && prctl(PR_SET_PDEATHSIG, death_signal) == 0 && prctl(PR_SET_DUMPABLE, 1) == 0;
 }
 
+static enum status become_user(const struct conf *conf, struct account *user, struct error *ret_error)
+{
+    const char *text = conf->flags.run_as;
+
+    if (user->uid == getuid() && user->uid == geteuid())
+        return ST_OK;
+    if (geteuid() != 0)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--run-as: only root can switch users; remove the option, or start raftd as %s", text);
+    RETURN_IF_ERROR(make_directory(conf->data_dir, user, ret_error));
+    if (*conf->flags.wal_dir) /* wal_dir_open reports a failure, if the directory is needed */
+        (void)make_directory(conf->flags.wal_dir, user, NULL);
+    if (*conf->flags.backup_dir)
+        RETURN_IF_ERROR(make_directory(conf->flags.backup_dir, user, ret_error));
+    if (!switch_user(user, capabilities_for_ports(conf)))
+        return error_set(ret_error, ST_IO, "--run-as: cannot switch to user %s: %s", text, strerror(errno));
+    return ST_OK;
+}
+
 enum status privileges_change_user(const struct conf *conf, struct error *ret_error)
 {
     const char *text = conf->flags.run_as, *switched = getenv(SWITCHED_VARIABLE);
@@ -171,19 +190,7 @@ enum status privileges_change_user(const struct conf *conf, struct error *ret_er
         return ST_OK;
     if (!find_user(text, &user))
         return error_set(ret_error, ST_BAD_ARGUMENT, "--run-as: unknown user \"%s\"; create the user or correct the name", text);
-    if (user.uid == getuid() && user.uid == geteuid()) {
-        st = ST_OK;
-    } else if (geteuid() != 0) {
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "--run-as: only root can switch users; remove the option, or start raftd as %s", text);
-    } else {
-        st = make_directory(conf->data_dir, &user, ret_error);
-        if (st == ST_OK && *conf->flags.wal_dir) /* wal_dir_open reports a failure, if the directory is needed */
-            (void)make_directory(conf->flags.wal_dir, &user, NULL);
-        if (st == ST_OK && *conf->flags.backup_dir)
-            st = make_directory(conf->flags.backup_dir, &user, ret_error);
-        if (st == ST_OK && !switch_user(&user, capabilities_for_ports(conf)))
-            st = error_set(ret_error, ST_IO, "--run-as: cannot switch to user %s: %s", text, strerror(errno));
-    }
+    st = become_user(conf, &user, ret_error);
     if (st == ST_OK)
         setenv(SWITCHED_VARIABLE, text, 1);
     free(user.name);

@@ -213,9 +213,10 @@ const char *sandbox_paths_find_denied(const struct sandbox_paths *paths)
 {
     for (size_t i = 0; i < paths->count; i++) {
         const struct sandbox_path *p = &paths->list[i];
-        bool is_writable = p->access == SANDBOX_WRITE;
-        if (is_writable ? is_denied(p->path, R_OK) || nftw(p->path, check_tree_entry, 16, FTW_PHYS) > 0
-                        : is_denied(p->path, p->access == SANDBOX_SOCKETS ? W_OK | X_OK : R_OK))
+
+        if (is_denied(p->path, p->access == SANDBOX_SOCKETS ? W_OK | X_OK : R_OK))
+            return p->path;
+        if (p->access == SANDBOX_WRITE && nftw(p->path, check_tree_entry, 16, FTW_PHYS) > 0)
             return p->path;
     }
     return NULL;

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "common/rng.h"
 #include "raftd/cluster/join.h"
@@ -26,16 +27,16 @@ static enum status join_cluster(const struct conf *conf, struct data_dir *dir, s
 /* Checks the stored identity against the --initial-* flags. */
 static enum status check_identity(const struct conf *conf, const struct data_dir *dir, struct error *ret_error)
 {
-    enum status st = data_dir_check_owner(dir, conf->member_id, ret_error);
     /* A cluster that was restored from a backup has a cluster id of its own. */
     bool differs = dir->member_id != conf->member_id || (dir->cluster_id != conf->cluster_id && !dir->is_restored);
 
-    if (st == ST_OK && conf->tells_cluster && !conf->join && differs)
+    RETURN_IF_ERROR(data_dir_check_owner(dir, conf->member_id, ret_error));
+    if (conf->tells_cluster && !conf->join && differs)
         log_warning("server.initial_flags_ignored",
                     "the --initial-* flags are ignored, because they differ from those that created the data directory; change peer URLs "
                     "with etcdctl member update, or use an empty directory for a new member path=%s",
                     conf->data_dir);
-    return st;
+    return ST_OK;
 }
 
 static void log_version_hold(const struct data_dir *dir)
@@ -72,19 +73,16 @@ static enum status open_wal_dir(const struct conf *conf, struct data_dir *dir, s
 enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, struct certificates *certificates, struct error *ret_error)
 {
     bool has_auto_tls = conf->flags.client_tls.auto_tls || conf->flags.peer_tls.auto_tls;
-    enum status st = data_dir_is_inhabited(conf->data_dir) ? ST_OK : conf_check_self(conf, ret_error);
 
+    if (!data_dir_is_inhabited(conf->data_dir))
+        RETURN_IF_ERROR(conf_check_self(conf, ret_error));
     /* Certificates come first, so that a bad file leaves the disk unchanged. Generated ones need the data directory. */
-    if (st == ST_OK && !has_auto_tls)
-        st = certificates_open(certificates, conf, ret_error);
-    if (st == ST_OK)
-        st = data_dir_open(dir, conf->data_dir, rng_seed_from_system(), ret_error);
-    if (st == ST_OK)
-        st = open_wal_dir(conf, dir, ret_error);
-    if (st == ST_OK && has_auto_tls)
-        st = certificates_open(certificates, conf, ret_error);
-    if (st != ST_OK)
-        return st;
+    if (!has_auto_tls)
+        RETURN_IF_ERROR(certificates_open(certificates, conf, ret_error));
+    RETURN_IF_ERROR(data_dir_open(dir, conf->data_dir, rng_seed_from_system(), ret_error));
+    RETURN_IF_ERROR(open_wal_dir(conf, dir, ret_error));
+    if (has_auto_tls)
+        RETURN_IF_ERROR(certificates_open(certificates, conf, ret_error));
     make_backup_dir(conf->flags.backup_dir);
     privileges_drop(conf, dir->has_wal_fd ? dir->wal_path : NULL);
     if (*dir->privacy.restricted)
@@ -103,13 +101,11 @@ enum status bootstrap_member(const struct conf *conf, struct data_dir *dir, stru
 enum status bootstrap_identity(const struct conf *conf, struct data_dir *dir, const struct certificates *certificates,
                                struct error *ret_error)
 {
-    enum status st;
-
     if (!dir->is_new)
-        st = check_identity(conf, dir, ret_error);
+        RETURN_IF_ERROR(check_identity(conf, dir, ret_error));
     else if (conf->join)
-        st = join_cluster(conf, dir, certificates->peer_dialer, ret_error);
+        RETURN_IF_ERROR(join_cluster(conf, dir, certificates->peer_dialer, ret_error));
     else
-        st = data_dir_begin(dir, conf->cluster_id, conf->member_id, &conf->initial, ret_error);
-    return st == ST_OK ? wal_dir_claim(dir, ret_error) : st;
+        RETURN_IF_ERROR(data_dir_begin(dir, conf->cluster_id, conf->member_id, &conf->initial, ret_error));
+    return wal_dir_claim(dir, ret_error);
 }

@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "net/tls/deny_list.h"
@@ -111,7 +112,7 @@ static void warn_of_unused_crl(const char *name, const struct conf_urls *urls, c
 static enum status write_self_signed(const char *directory, const struct conf_urls *urls, int days, struct error *ret_error)
 {
     const char *hosts[CONF_URLS_MAX];
-    struct buf certificate = {0}, key = {0};
+    CLEANUP(buf_fini) struct buf certificate = {0}, key = {0};
     int fd = open(directory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     unsigned count = 0;
     enum status st;
@@ -126,8 +127,6 @@ static enum status write_self_signed(const char *directory, const struct conf_ur
     if (st == ST_OK)
         st = small_file_replace(fd, "cert.pem", certificate.data, buf_len(&certificate), ret_error);
     explicit_bzero(key.data, key.cap);
-    buf_fini(&certificate);
-    buf_fini(&key);
     close(fd);
     return st;
 }
@@ -241,21 +240,17 @@ static enum status open_for_peers(struct certificates *c, const struct conf *con
 
 enum status certificates_open(struct certificates *c, const struct conf *conf, struct error *ret_error)
 {
-    enum status st;
-
     c->denied = tls_deny_list_new();
     c->client_flags = conf->flags.client_tls;
     c->peer_flags = conf->flags.peer_tls;
     warn_of_unused_crl("client", client_tls_urls(conf), &c->client_flags);
     warn_of_unused_crl("peer", &conf->listen_peer, &c->peer_flags);
-    st = prepare_auto_tls(conf, "client", client_tls_urls(conf), &c->client_flags, &c->client_files, ret_error);
-    if (st == ST_OK)
-        st = prepare_auto_tls(conf, "peer", &conf->listen_peer, &c->peer_flags, &c->peer_files, ret_error);
+    RETURN_IF_ERROR(prepare_auto_tls(conf, "client", client_tls_urls(conf), &c->client_flags, &c->client_files, ret_error));
+    RETURN_IF_ERROR(prepare_auto_tls(conf, "peer", &conf->listen_peer, &c->peer_flags, &c->peer_files, ret_error));
     if (c->peer_flags.cert_file == c->peer_files.cert)
         relax_for_auto_tls(&c->peer_flags);
-    if (st == ST_OK)
-        st = open_for_clients(c, conf, ret_error);
-    return st == ST_OK ? open_for_peers(c, conf, ret_error) : st;
+    RETURN_IF_ERROR(open_for_clients(c, conf, ret_error));
+    return open_for_peers(c, conf, ret_error);
 }
 
 enum status certificates_open_for_startup(const struct certificates *c, const struct conf *conf, struct tls_context **ret_context,

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "net/socket/socket.h"
 
 static void on_accept(void *arg, int fd)
@@ -52,10 +53,10 @@ enum status client_listeners_open(struct client_listeners *c, struct loop *loop,
                                   struct tls_context *tls, struct error *ret_error)
 {
     struct client_listener model = {.server = server, .port = {.tls = tls}};
-    enum status st = open_urls(c, loop, &conf->listen_client, model, ret_error);
 
+    RETURN_IF_ERROR(open_urls(c, loop, &conf->listen_client, model, ret_error));
     model.port.rejects_grpc = true;
-    return st == ST_OK ? open_urls(c, loop, &conf->listen_client_http, model, ret_error) : st;
+    return open_urls(c, loop, &conf->listen_client_http, model, ret_error);
 }
 
 void client_listeners_close(struct client_listeners *c)

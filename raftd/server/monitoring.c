@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/server/monitoring.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "raftd/state/members/machines.h"
 
@@ -101,7 +102,7 @@ static void summarize(void *arg, struct arena *a, Raftfs__MemberSummary *s)
 {
     const struct monitoring *m = arg;
     const struct node_owner *o = m->clients->owner;
-    struct buf error = {0};
+    CLEANUP(buf_fini) struct buf error = {0};
 
     s->quota_bytes = o->conf->flags.quota_bytes > 0 ? (uint64_t)o->conf->flags.quota_bytes : 0;
     s->start_time = m->process.started_ns / NS_PER_S;
@@ -116,7 +117,6 @@ static void summarize(void *arg, struct arena *a, Raftfs__MemberSummary *s)
     note_expiry(m->certificates->peer_dialer, &s->certificate_expiry_time);
     if (api_describe_errors(o->api, &error))
         report_append_text(a, &s->errors, &s->n_errors, buf_text(&error));
-    buf_fini(&error);
 }
 
 static void on_report(void *arg, Raftfs__ClusterReport *report)
@@ -144,12 +144,11 @@ enum status monitoring_listen(struct monitoring *m, struct error *ret_error)
 {
     const struct conf *conf = m->clients->owner->conf;
     struct tls_context *tls = NULL;
-    enum status st;
 
     if (!conf->listen_metrics.count)
         return ST_OK;
-    st = certificates_open_for_startup(m->certificates, conf, &tls, ret_error);
-    return st == ST_OK ? metrics_port_open(&conf->listen_metrics, tls, &m->process, &m->port, ret_error) : st;
+    RETURN_IF_ERROR(certificates_open_for_startup(m->certificates, conf, &tls, ret_error));
+    return metrics_port_open(&conf->listen_metrics, tls, &m->process, &m->port, ret_error);
 }
 
 void monitoring_start(struct monitoring *m)

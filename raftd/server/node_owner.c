@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/log.h"
@@ -520,23 +521,18 @@ static enum status open_node(struct node_owner *o, struct error *ret_error)
 
 enum status node_owner_open(struct node_owner *o, struct error *ret_error)
 {
-    enum status st;
-
     loop_task_init(&o->run, LOOP_WORK, on_run, o);
     loop_timer_init(&o->tick, on_tick, o);
     o->quorum.election_ns = o->conf->flags.election_ms * NS_PER_MS;
     plan_memory(o);
-    st = open_storage(o, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(open_storage(o, ret_error));
     start_threads(o);
     if (o->conf->flags.force_new_cluster)
         log_warning("cluster.forced_new", "--force-new-cluster: removing all other members and dropping entries not known to be committed; "
                                           "remove the flag before the next start");
-    st = open_node(o, ret_error);
-    if (st == ST_OK)
-        load_deny_list(o);
-    return st;
+    RETURN_IF_ERROR(open_node(o, ret_error));
+    load_deny_list(o);
+    return ST_OK;
 }
 
 void node_owner_start(struct node_owner *o)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "raftd/server/peer_transport.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 
 /* ---- callbacks to the node ---- */
@@ -133,10 +134,8 @@ enum status peer_transport_open(struct peer_transport *t, struct error *ret_erro
         .drained_fn = on_drained,
         .arg = t,
     };
-    enum status st = roster_open(&roster, &t->roster, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(roster_open(&roster, &t->roster, ret_error));
     t->peers = peers_new(&peers);
     roster_set_peers(t->roster, t->peers);
     o->roster = t->roster;

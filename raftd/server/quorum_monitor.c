@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "common/buf.h"
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 
@@ -32,7 +33,7 @@ static void append_member(const struct member *m, struct buf *list)
 
 static void log_outage(const struct members *members, const struct view *v)
 {
-    struct buf unreachable = {0};
+    CLEANUP(buf_fini) struct buf unreachable = {0};
     unsigned voters = 0, reachable = 0;
 
     for (unsigned i = 0; i < members->count; i++) {
@@ -55,7 +56,6 @@ static void log_outage(const struct members *members, const struct view *v)
                     "no quorum: writes and linearizable reads fail; start the unreachable members or repair the network reachable=%u "
                     "voters=%u unreachable=\"%s\"",
                     reachable, voters, buf_text(&unreachable));
-    buf_fini(&unreachable);
 }
 
 void quorum_monitor_on_tick(struct quorum_monitor *m, struct node *node, const struct peers *peers, int64_t now_ns)

@@ -39,11 +39,18 @@ static void schedule_update(struct service_status *s)
     loop_timer_set(s->publisher->loop, &s->timer, loop_now_ns(s->publisher->loop) + INTERVAL_NS);
 }
 
+static const char *role_of(const struct raft_status *raft)
+{
+    if (!raft->leader)
+        return "no leader";
+    return raft->leader == raft->id ? "leader" : "follower";
+}
+
 static void send_status(struct service_status *s, bool is_spare)
 {
     struct raft_status raft;
     const struct voter_counts v = count_voters(s, &raft);
-    const char *role = !raft.leader ? "no leader" : raft.leader == raft.id ? "leader" : "follower";
+    const char *role = role_of(&raft);
     bool is_outdated = v.connected < s->polled_count; /* a voter has stopped during the round */
     char text[SERVICE_STATUS_BYTES_MAX];
     struct error error;
