@@ -52,6 +52,10 @@ libapi_a_SOURCES = \
 	raftd/api/services/page.c \
 	raftd/api/services/directory_list.c raftd/api/services/directory_list.h \
 	raftd/api/services/pending_list.c raftd/api/services/pending_list.h \
+	raftd/api/services/probe.h \
+	raftd/api/services/probe_debug.c \
+	raftd/api/services/probe_health.c \
+	raftd/api/services/probe_metrics.c \
 	raftd/api/services/probes.c \
 	raftd/api/services/report.c \
 	raftd/api/services/services.h \
