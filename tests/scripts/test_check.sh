@@ -67,6 +67,7 @@ expect skips 1 '^skipped 1: t: SKIP: no /dev/fuse$' # and nothing passed
 expect breaks 1 'see .*check.log'
 expect pytest 0 '^skipped 2: no root$'
 expect pytest 0 '^skipped 3: they need peers.*: a b$'
+expect pytest 0 '^1 passed, 0 failed, 5 skipped$'
 expect all_skipped 1 '^skipped 1: no etcd here$'
 expect unbuilt 1 'cannot compile'
 
