@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/certs/applicant.h"
 
+#include "common/cleanup.h"
 #include "proto/certificates.h"
 
 #define PEM_BYTES_MAX 8192u /* bounds the time to decode a certificate */
@@ -39,11 +40,9 @@ static enum status prove(const struct applicant *a, size_t index, ProtobufCBinar
 
 enum status applicant_prove_keys(struct applicant *a, struct error *ret_error)
 {
-    enum status st = ST_OK;
-
-    for (size_t i = 0; st == ST_OK && i < a->count; i++)
-        st = prove(a, i, a->request->certificates[i], &a->certificates[i], ret_error);
-    return st;
+    for (size_t i = 0; i < a->count; i++)
+        RETURN_IF_ERROR(prove(a, i, a->request->certificates[i], &a->certificates[i], ret_error));
+    return ST_OK;
 }
 
 static enum status identify_by_invitation(struct applicant *a, struct slice bundle, struct error *ret_error)
@@ -59,14 +58,11 @@ static enum status identify_by_invitation(struct applicant *a, struct slice bund
 static enum status identify_machine(struct applicant *a, struct slice bundle, struct error *ret_error)
 {
     bool is_valid = true;
-    enum status st;
 
     for (size_t i = 0; i < a->count; i++)
         if (!is_issued(a->request->certificates[i], bundle))
             return error_set(ret_error, ST_PERMISSION_DENIED, NOT_ISSUED);
-    st = applicant_prove_keys(a, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(applicant_prove_keys(a, ret_error));
     a->identity = a->certificates[KIND_MOUNT];
     if (a->identity.role == ROLE_UNKNOWN) /* from raftctl 0.3.0; a voter replaces such certificates by itself */
         a->identity.role = a->count > KIND_MEMBER ? ROLE_REPLICA : ROLE_MOUNT_ONLY;
@@ -74,25 +70,25 @@ static enum status identify_machine(struct applicant *a, struct slice bundle, st
         const struct identity *id = &a->certificates[i];
         is_valid &= identity_is_kind(id, (enum certificate_kind)i) && (!*id->machine || strcmp(id->machine, a->identity.machine) == 0);
     }
-    return is_valid && a->count == role_certificate_count(a->identity.role) ? ST_OK
-                                                                            : error_set(ret_error, ST_PERMISSION_DENIED, NOT_ISSUED);
+    if (!is_valid || a->count != role_certificate_count(a->identity.role))
+        return error_set(ret_error, ST_PERMISSION_DENIED, NOT_ISSUED);
+    return ST_OK;
 }
 
 static enum status identify_program(struct applicant *a, struct slice bundle, struct error *ret_error)
 {
     const struct identity *id = &a->identity;
-    enum status st;
 
     if (a->count != 1 || a->request->invitation.len || !is_issued(a->request->certificates[0], bundle))
         return error_set(ret_error, ST_PERMISSION_DENIED,
                          "the certificate is not from the cluster's current CA; issue another with raftctl certificate");
-    st = applicant_prove_keys(a, ret_error);
+    RETURN_IF_ERROR(applicant_prove_keys(a, ret_error));
     a->identity = a->certificates[0];
-    if (st == ST_OK && (!id->is_renewable || *id->machine || identity_is_kind(id, KIND_MEMBER) || identity_is_kind(id, KIND_ROOT)))
+    if (!id->is_renewable || *id->machine || identity_is_kind(id, KIND_MEMBER) || identity_is_kind(id, KIND_ROOT))
         return error_set(
             ret_error, ST_PERMISSION_DENIED,
             "this certificate is not renewed; issue one with raftctl certificate --renewable, for a user other than root and mount-NAME");
-    return st;
+    return ST_OK;
 }
 
 enum status applicant_authenticate(struct slice bytes, struct slice bundle, struct arena *arena, struct applicant *ret_applicant,
@@ -100,7 +96,6 @@ enum status applicant_authenticate(struct slice bytes, struct slice bundle, stru
 {
     struct applicant a = {0};
     const Raftfs__SignerRequest *r = envelope_decode(bytes, &raftfs__signer_request__descriptor, arena, &a.envelope);
-    enum status st;
 
     if (!r || !r->n_certificates || r->n_certificates > KIND_COUNT || !identity_are_valid_sans(r->sans) ||
         (r->lifetime_s && (r->lifetime_s < LIFETIME_MIN_S || r->lifetime_s > LIFETIME_MAX_S)))
@@ -108,12 +103,13 @@ enum status applicant_authenticate(struct slice bytes, struct slice bundle, stru
     a.request = r;
     a.count = r->n_certificates;
     if (r->is_program)
-        st = identify_program(&a, bundle, ret_error);
+        RETURN_IF_ERROR(identify_program(&a, bundle, ret_error));
+    else if (r->invitation.len)
+        RETURN_IF_ERROR(identify_by_invitation(&a, bundle, ret_error));
     else
-        st = r->invitation.len ? identify_by_invitation(&a, bundle, ret_error) : identify_machine(&a, bundle, ret_error);
-    if (st == ST_OK)
-        *ret_applicant = a;
-    return st;
+        RETURN_IF_ERROR(identify_machine(&a, bundle, ret_error));
+    *ret_applicant = a;
+    return ST_OK;
 }
 
 Raftfs__Rotation__Phase applicant_get_phase(const struct applicant *a, const Raftfs__Rotation *rotation)

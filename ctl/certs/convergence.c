@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/crc32c.h"
 #include "net/tls/deny_list.h"
 #include "proto/certificates.h"
@@ -25,13 +26,12 @@ struct lineage lineage_of(struct slice ca)
 {
     struct lineage l = {0};
     char id[TLS_KEY_ID_BYTES];
-    struct buf hosts = {0};
+    CLEANUP(buf_fini) struct buf hosts = {0};
 
     tls_list_hosts(ca, &hosts);
     l.is_stated = strstr(buf_text(&hosts), LINEAGE_SUFFIX) != NULL;
     if (l.is_stated || tls_get_key_id(ca, id))
         snprintf(l.name, sizeof l.name, "%.*s" LINEAGE_SUFFIX, (int)TLS_KEY_ID_DIGITS, l.is_stated ? buf_text(&hosts) : id);
-    buf_fini(&hosts);
     return l;
 }
 
@@ -89,7 +89,7 @@ bool convergence_set_cas(struct buf *bundle, const Raftfs__SignerResponse *respo
     const Raftfs__Rotation *rotation = response->rotation;
     struct slice current = slice_of_field(response->current_ca);
     bool differs = rotation && insert_next_ca(bundle, rotation);
-    struct buf related = {0};
+    CLEANUP(buf_fini) struct buf related = {0};
     struct bundle_entry ca;
 
     differs |= bundle_add(bundle, current);
@@ -99,7 +99,6 @@ bool convergence_set_cas(struct buf *bundle, const Raftfs__SignerResponse *respo
             differs |= bundle_remove(bundle, ca.id);
     for (size_t i = 0; rotation && rotation->phase == RAFTFS__ROTATION__PHASE__RETIRE && i < rotation->n_retired_ids; i++)
         differs |= bundle_remove(bundle, rotation->retired_ids[i]);
-    buf_fini(&related);
     return differs;
 }
 
@@ -150,13 +149,10 @@ bool convergence_set_removed_keys(struct buf *bundle, const Raftfs__SignerRespon
 
 uint32_t convergence_digest_removed_keys(struct slice bundle)
 {
-    struct buf ids = {0};
-    uint32_t digest;
+    CLEANUP(buf_fini) struct buf ids = {0};
 
     tls_removed_keys_parse(bundle, &ids);
-    digest = crc32c(0, buf_text(&ids), buf_len(&ids));
-    buf_fini(&ids);
-    return digest;
+    return crc32c(0, buf_text(&ids), buf_len(&ids));
 }
 
 static void copy_removed_keys(struct slice bundle, struct buf *out)

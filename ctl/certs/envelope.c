@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/certs/envelope.h"
 
+#include "common/cleanup.h"
 #include "ctl/certs/bundle.h"
 #include "net/tls/message.h"
 #include "proto/strings.h"
@@ -21,7 +22,7 @@ bool field_has_text(char *const *list, size_t count, const char *text)
 
 bool envelope_encode(const ProtobufCMessage *message, const struct slice *keys, size_t key_count, struct buf *out)
 {
-    struct buf bytes = {0}, signature = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0}, signature = {0};
     bool ok = true;
 
     message_encode(message, &bytes);
@@ -31,8 +32,6 @@ bool envelope_encode(const ProtobufCMessage *message, const struct slice *keys, 
         ok = tls_message_sign(keys[i], message->descriptor->name, buf_slice(&bytes), &signature);
         wire_bytes(out, 2, buf_slice(&signature));
     }
-    buf_fini(&bytes);
-    buf_fini(&signature);
     return ok;
 }
 

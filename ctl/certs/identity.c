@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "proto/certificates.h"
 
@@ -96,15 +97,15 @@ bool identity_is_due(struct slice certificate, enum certificate_kind kind, const
 bool identity_issue(const struct machine_terms *terms, enum certificate_kind kind, struct slice key, struct slice bundle,
                     struct slice ca_key, struct buf *out)
 {
-    char space[COMMON_NAME_BYTES], *sans = mem_text(terms->sans ? terms->sans : ""), *save = NULL;
-    const char **hosts = mem_zero((strlen(sans) + 3) * sizeof *hosts);
+    char space[COMMON_NAME_BYTES], *save = NULL;
+    CLEANUP(free_cleanup) char *sans = mem_text(terms->sans ? terms->sans : "");
+    CLEANUP(free_cleanup) const char **hosts = mem_zero((strlen(sans) + 3) * sizeof *hosts);
     struct tls_subject subject = {.common_name = common_name(kind, terms->name, space),
                                   .unit = terms->name,
                                   .title = role_name(terms->role),
                                   .hosts = hosts,
                                   .key = key,
                                   .lifetime_s = terms->lifetime_s};
-    bool is_issued;
 
     if (kind == KIND_MEMBER) {
         hosts[subject.host_count++] = terms->address;
@@ -113,10 +114,7 @@ bool identity_issue(const struct machine_terms *terms, enum certificate_kind kin
         for (const char *name = strtok_r(sans, ",", &save); name; name = strtok_r(NULL, ",", &save))
             hosts[subject.host_count++] = name;
     }
-    is_issued = tls_issue(&subject, bundle, ca_key, out);
-    free(hosts);
-    free(sans);
-    return is_issued;
+    return tls_issue(&subject, bundle, ca_key, out);
 }
 
 /* ---- extra names ---- */
@@ -150,7 +148,7 @@ bool identity_are_valid_sans(const char *sans)
 
 void identity_list_sans(struct slice certificate, struct buf *out)
 {
-    struct buf hosts = {0};
+    CLEANUP(buf_fini) struct buf hosts = {0};
     struct slice rest, after_address;
 
     tls_list_hosts(certificate, &hosts);
@@ -163,7 +161,6 @@ void identity_list_sans(struct slice certificate, struct buf *out)
         if (is_valid_san(name) && !slice_is(name, LOCAL_ADDRESS) && !slice_is(name, LOCAL_NAME))
             buf_printf(out, "%s%.*s", buf_len(out) ? "," : "", (int)name.len, (const char *)name.data);
     }
-    buf_fini(&hosts);
 }
 
 void identity_name_in_group(const char *group, const char *key_id, char ret_name[TLS_NAME_BYTES])

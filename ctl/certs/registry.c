@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/certs/registry.h"
 
+#include "common/cleanup.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/ns.h"
 #include "fskeys/request.h"
@@ -40,18 +41,14 @@ struct key_range {
 /* A NULL name selects the whole table. */
 static struct key_range locate(struct registry *r, enum registry_table table, const char *name)
 {
-    struct buf key = {0}, end = {0};
-    struct key_range range;
+    CLEANUP(buf_fini) struct buf key = {0}, end = {0};
 
     buf_append(&key, tables[table].prefix, tables[table].prefix_len);
     if (name)
         buf_append_text(&key, name);
     else
         ns_prefix_end(buf_slice(&key), &end);
-    range = (struct key_range){arena_copy(&r->read.arena, buf_slice(&key)), arena_copy(&r->read.arena, buf_slice(&end))};
-    buf_fini(&key);
-    buf_fini(&end);
-    return range;
+    return (struct key_range){arena_copy(&r->read.arena, buf_slice(&key)), arena_copy(&r->read.arena, buf_slice(&end))};
 }
 
 /* Leaves the current keys in r->read.list. */
@@ -63,9 +60,12 @@ static enum status read_keys(struct registry *r, enum registry_table table, cons
     r->read.count = 0;
     r->read.rev = 0;
     st = key_set_read(&r->read, r->client, range.key, range.end, ret_error);
-    if (st == ST_OK && name)
+    if (st == ST_PERMISSION_DENIED)
+        return error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT);
+    RETURN_IF_ERROR(st);
+    if (name)
         txn_if_mod(&r->compares, range.key, r->read.count ? r->read.list[0]->mod_revision : 0);
-    return st == ST_PERMISSION_DENIED ? error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT) : st;
+    return ST_OK;
 }
 
 /* A record that cannot be decoded counts as missing, so the next report or invitation replaces it. */
@@ -76,43 +76,36 @@ static void *decode(struct registry *r, enum registry_table table, size_t index)
 
 enum status registry_get(struct registry *r, enum registry_table table, const char *name, void *ret_record, struct error *ret_error)
 {
-    enum status st = read_keys(r, table, name, ret_error);
-    void *record = decode(r, table, 0);
+    void *record;
 
-    if (st == ST_OK)
-        memcpy(ret_record, &record, sizeof record);
-    return st;
+    RETURN_IF_ERROR(read_keys(r, table, name, ret_error));
+    record = decode(r, table, 0);
+    memcpy(ret_record, &record, sizeof record);
+    return ST_OK;
 }
 
 enum status registry_is_denied(struct registry *r, const char *key_id, bool *ret_denied, struct error *ret_error)
 {
-    enum status st = read_keys(r, REGISTRY_DENIED, key_id, ret_error);
-
-    if (st == ST_OK)
-        *ret_denied = r->read.count > 0;
-    return st;
+    RETURN_IF_ERROR(read_keys(r, REGISTRY_DENIED, key_id, ret_error));
+    *ret_denied = r->read.count > 0;
+    return ST_OK;
 }
 
 enum status registry_has_denied_keys(struct registry *r, const char *machine, bool *ret_has_keys, struct error *ret_error)
 {
-    enum status st = read_keys(r, REGISTRY_DENIED, NULL, ret_error);
-    bool is_found = false;
-
+    RETURN_IF_ERROR(read_keys(r, REGISTRY_DENIED, NULL, ret_error));
+    *ret_has_keys = false;
     for (size_t i = 0; i < r->read.count; i++)
-        is_found |= slice_is(value_of(r->read.list[i]), machine);
-    if (st == ST_OK)
-        *ret_has_keys = is_found;
-    return st;
+        *ret_has_keys |= slice_is(value_of(r->read.list[i]), machine);
+    return ST_OK;
 }
 
 enum status registry_get_rotation(struct registry *r, struct slice bundle, Raftfs__Rotation **ret_rotation, struct error *ret_error)
 {
-    enum status st = read_keys(r, REGISTRY_ROTATION, "", ret_error);
     Raftfs__Rotation *rotation = NULL;
     struct envelope e = {0};
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_keys(r, REGISTRY_ROTATION, "", ret_error));
     if (r->read.count)
         rotation = envelope_decode(value_of(r->read.list[0]), &raftfs__rotation__descriptor, &r->read.arena, &e);
     if (rotation && !envelope_is_from_ca(&e, bundle))
@@ -131,10 +124,10 @@ bool registry_is_shared_name(const Raftfs__MachineRecord *record)
 
 enum status registry_list(struct registry *r, enum registry_table table, registry_record_fn record_fn, void *arg, struct error *ret_error)
 {
-    enum status st = read_keys(r, table, NULL, ret_error);
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
-    for (size_t i = 0; st == ST_OK && i < r->read.count; i++) {
+    RETURN_IF_ERROR(read_keys(r, table, NULL, ret_error));
+    for (size_t i = 0; i < r->read.count; i++) {
         const void *record = decode(r, table, i);
         size_t changes_len = buf_len(&r->changes);
         buf_clear(&name);
@@ -144,8 +137,7 @@ enum status registry_list(struct registry *r, enum registry_table table, registr
         if (buf_len(&r->changes) != changes_len)
             txn_if_mod(&r->compares, key_of(r->read.list[i]), r->read.list[i]->mod_revision);
     }
-    buf_fini(&name);
-    return st;
+    return ST_OK;
 }
 
 void registry_put(struct registry *r, enum registry_table table, const char *name, struct slice value)
@@ -155,15 +147,13 @@ void registry_put(struct registry *r, enum registry_table table, const char *nam
 
 void registry_update(struct registry *r, enum registry_table table, const char *name, const void *old, const void *record)
 {
-    struct buf before = {0}, after = {0};
+    CLEANUP(buf_fini) struct buf before = {0}, after = {0};
 
     if (old)
         message_encode(old, &before);
     message_encode(record, &after);
     if (!slice_equal(buf_slice(&before), buf_slice(&after)))
         registry_put(r, table, name, buf_slice(&after));
-    buf_fini(&before);
-    buf_fini(&after);
 }
 
 void registry_delete(struct registry *r, enum registry_table table, const char *name)
@@ -176,7 +166,7 @@ void registry_delete(struct registry *r, enum registry_table table, const char *
 enum status registry_commit_part(struct registry *r, struct error *ret_error)
 {
     const Etcdserverpb__TxnResponse *response = NULL;
-    struct buf txn = {0};
+    CLEANUP(buf_fini) struct buf txn = {0};
     enum status st;
 
     if (!buf_len(&r->changes))
@@ -184,7 +174,6 @@ enum status registry_commit_part(struct registry *r, struct error *ret_error)
     buf_append_slice(&txn, buf_slice(&r->compares));
     buf_append_slice(&txn, buf_slice(&r->changes));
     st = rpc_call(r->client, RPC_TXN, buf_slice(&txn), &r->read.arena, &response, ret_error);
-    buf_fini(&txn);
     buf_clear(&r->changes);
     r->has_conflict = st == ST_OK && !response->succeeded;
     return r->has_conflict ? error_set(ret_error, ST_CANCELED, "another command has changed the same record; try again") : st;
