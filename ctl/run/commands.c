@@ -10,6 +10,7 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/log.h"
 #include "ctl/run/requests.h"
 #include "ctl/setup/machine/machine.h"
@@ -34,13 +35,11 @@ struct supervisor {
 /* The lock lasts until the process ends. */
 static enum status open_supervisor(struct supervisor *s, struct error *ret_error)
 {
-    enum status st = machine_make_dirs(MANAGER_DIR, ret_error);
     sigset_t handled;
 
-    if (st == ST_OK)
-        st = machine_try_lock(MANAGER_DIR "/lock", "another raftctl run is running on this machine; see raftctl service", ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(machine_make_dirs(MANAGER_DIR, ret_error));
+    RETURN_IF_ERROR(
+        machine_try_lock(MANAGER_DIR "/lock", "another raftctl run is running on this machine; see raftctl service", ret_error));
     signal(SIGPIPE, SIG_IGN);
     sigemptyset(&handled);
     sigaddset(&handled, SIGCHLD);
@@ -72,11 +71,19 @@ static void receive_signals(struct supervisor *s)
     services_reap(&s->services);
 }
 
+static int get_poll_timeout_ms(int64_t deadline_ns)
+{
+    int64_t wait_ns = deadline_ns - clock_monotonic_ns();
+
+    if (deadline_ns == INT64_MAX)
+        return -1;
+    return wait_ns > 0 ? (int)(wait_ns / NS_PER_MS + 1) : 0;
+}
+
 static void handle_events(struct supervisor *s, int64_t deadline_ns)
 {
     struct pollfd fds[2 + REQUESTS_MAX + UNIT_COUNT] = {{s->signal_fd, POLLIN, 0}, {-1, POLLIN, 0}};
     struct pollfd *listener = &fds[1], *requests = &fds[2], *notifiers = requests + REQUESTS_MAX;
-    int64_t wait_ns = deadline_ns - clock_monotonic_ns();
     struct request *unused = NULL;
 
     for (size_t i = 0; i < REQUESTS_MAX; i++) {
@@ -86,7 +93,7 @@ static void handle_events(struct supervisor *s, int64_t deadline_ns)
     for (size_t i = 0; i < UNIT_COUNT; i++) /* instances come last in the list, and do not notify */
         notifiers[i] = (struct pollfd){i < s->services.count ? s->services.list[i].process.notify_fd : -1, POLLIN, 0};
     listener->fd = unused ? s->listener : -1;
-    poll(fds, sizeof fds / sizeof *fds, deadline_ns == INT64_MAX ? -1 : wait_ns > 0 ? (int)(wait_ns / NS_PER_MS + 1) : 0);
+    poll(fds, sizeof fds / sizeof *fds, get_poll_timeout_ms(deadline_ns));
     for (size_t i = 0; i < UNIT_COUNT; i++)
         if (notifiers[i].revents)
             service_receive(&s->services.list[i]);
@@ -117,18 +124,14 @@ static enum status reset_descriptors(struct error *ret_error)
 static enum status supervise(struct command_call *call, struct error *ret_error)
 {
     static struct supervisor s;
-    enum status st;
 
     (void)call;
     if (manager_has_systemd())
         return error_set(ret_error, ST_BUSY, "systemd runs the services of this machine; raftctl run is for machines without it");
     if (access("/proc/self/fd", F_OK) < 0)
         return error_set(ret_error, ST_IO, "the services need /proc; mount it");
-    st = reset_descriptors(ret_error);
-    if (st == ST_OK)
-        st = open_supervisor(&s, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(reset_descriptors(ret_error));
+    RETURN_IF_ERROR(open_supervisor(&s, ret_error));
     log_init("raftctl");
     log_info("run.ready", "ready for raftctl init, join and service");
     for (;;) {
@@ -160,25 +163,26 @@ static enum status remove_dead_mount(const char *name, struct error *ret_error)
 {
     char bare[UNIT_NAME_BYTES];
     const struct unit *u = NULL;
-    enum status st = unit_find(name, &u, bare, ret_error);
 
-    if (st == ST_OK && u->where && statfs(u->where, &(struct statfs){0}) < 0 && errno == ENOTCONN && umount2(u->where, MNT_DETACH) < 0)
+    RETURN_IF_ERROR(unit_find(name, &u, bare, ret_error));
+    if (u->where && statfs(u->where, &(struct statfs){0}) < 0 && errno == ENOTCONN && umount2(u->where, MNT_DETACH) < 0)
         return error_set(ret_error, ST_IO, "%s: cannot unmount the directory: %s", u->where, strerror(errno));
-    return st;
+    return ST_OK;
 }
 
 static enum status control_service(struct command_call *call, struct error *ret_error)
 {
     const struct arguments *a = call->conf;
     const char *verb = a->words[0] ? a->words[0] : "status";
-    struct buf output = {0};
+    CLEANUP(buf_fini) struct buf output = {0};
     bool is_inactive = false;
-    enum status st = manager_call(verb, a->words[1], &output, &is_inactive, ret_error);
 
+    RETURN_IF_ERROR(manager_call(verb, a->words[1], &output, &is_inactive, ret_error));
     call->exit_status = is_inactive ? EXIT_INACTIVE : 0;
     fputs(buf_text(&output), stdout);
-    buf_fini(&output);
-    return st == ST_OK && (strcmp(verb, "stop") == 0 || strcmp(verb, "disable") == 0) ? remove_dead_mount(a->words[1], ret_error) : st;
+    if (strcmp(verb, "stop") == 0 || strcmp(verb, "disable") == 0)
+        return remove_dead_mount(a->words[1], ret_error);
+    return ST_OK;
 }
 
 const struct command service_command = {

@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
 #include "ctl/setup/machine/machine.h"
@@ -57,50 +58,60 @@ static enum status lock_service(struct error *ret_error)
     return ST_OK;
 }
 
+static enum status load_variables(const char *path, struct error *ret_error)
+{
+    CLEANUP(env_file_fini) struct env_file file = {0};
+
+    RETURN_IF_ERROR(env_file_read(&file, path, ret_error));
+    for (struct slice rest = buf_slice(&file.settings); rest.len;) {
+        const char *name = (const char *)slice_cut_at(&rest, 0).data;
+        const char *value = (const char *)slice_cut_at(&rest, 0).data;
+        setenv(name, value, true);
+    }
+    return ST_OK;
+}
+
 static enum status set_variables(struct error *ret_error)
 {
     const struct unit *u = child.unit;
-    enum status st = ST_OK;
 
     setenv("PATH", DEFAULT_PATH, false);
     for (size_t i = 0; i < UNIT_LIST_MAX && u->variables[i]; i++)
         putenv(mem_text(u->variables[i]));
-    for (size_t i = 0; st == ST_OK && i < UNIT_LIST_MAX && u->variable_files[i]; i++) {
-        struct env_file file;
-        st = env_file_read(&file, u->variable_files[i], ret_error);
-        for (struct slice rest = buf_slice(&file.settings); rest.len;) {
-            const char *name = (const char *)slice_cut_at(&rest, 0).data;
-            setenv(name, (const char *)slice_cut_at(&rest, 0).data, true);
-        }
-        env_file_fini(&file);
-    }
+    for (size_t i = 0; i < UNIT_LIST_MAX && u->variable_files[i]; i++)
+        RETURN_IF_ERROR(load_variables(u->variable_files[i], ret_error));
     if (u->notifies)
         setenv("NOTIFY_SOCKET", child.notify_path, true);
     else
         unsetenv("NOTIFY_SOCKET");
-    return st;
+    return ST_OK;
+}
+
+/* Returns false if the line has syntax that only systemd understands. */
+static bool parse_drop_in_line(struct slice line, struct env_file *settings)
+{
+    struct slice name, value;
+    bool is_setting = text_setting(line, &name, &value);
+
+    if (is_setting && (slice_is(name, "What") || slice_is(name, "Options"))) {
+        env_file_add(settings, name, slice_trim(value));
+        return !memchr(value.data, '\\', value.len);
+    }
+    return line.data[line.len - 1] != '\\' && (is_setting || *line.data == '[');
 }
 
 static enum status read_drop_in(const char *path, struct env_file *settings, struct error *ret_error)
 {
-    struct buf bytes = {0}, text = {0};
-    enum status st = machine_read(path, &bytes, ret_error);
-    struct slice line, name, value;
+    CLEANUP(buf_fini) struct buf bytes = {0}, text = {0};
+    struct slice line;
 
-    if (st == ST_OK)
-        st = text_decode(path, buf_slice(&bytes), &text, ret_error);
-    for (struct text_lines lines = {.rest = buf_slice(&text)}; st == ST_OK && text_next_line(&lines, &line);) {
-        bool is_setting = text_setting(line, &name, &value);
-        bool is_used = is_setting && (slice_is(name, "What") || slice_is(name, "Options"));
-        if (is_used)
-            env_file_add(settings, name, slice_trim(value));
-        if (is_used ? memchr(value.data, '\\', value.len) != NULL : line.data[line.len - 1] == '\\' || (!is_setting && *line.data != '['))
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s:%u: write each setting as NAME=VALUE, on one line and without a backslash", path,
-                           lines.number);
-    }
-    buf_fini(&bytes);
-    buf_fini(&text);
-    return st;
+    RETURN_IF_ERROR(machine_read(path, &bytes, ret_error));
+    RETURN_IF_ERROR(text_decode(path, buf_slice(&bytes), &text, ret_error));
+    for (struct text_lines lines = {.rest = buf_slice(&text)}; text_next_line(&lines, &line);)
+        if (!parse_drop_in_line(line, settings))
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s:%u: write each setting as NAME=VALUE, on one line and without a backslash",
+                             path, lines.number);
+    return ST_OK;
 }
 
 static enum status prepare_mount(struct error *ret_error)
@@ -108,19 +119,19 @@ static enum status prepare_mount(struct error *ret_error)
     static struct env_file settings;
     const struct unit *u = child.unit;
     const char *what, *options;
-    enum status st = machine_make_dirs(u->where, ret_error);
     glob_t drop_ins = {0};
 
+    RETURN_IF_ERROR(machine_make_dirs(u->where, ret_error));
     glob(MACHINE_MOUNT_DROP_IN_DIR "/*.conf", 0, NULL, &drop_ins); /* the directory may be missing */
-    for (size_t i = 0; st == ST_OK && i < drop_ins.gl_pathc; i++)
-        st = read_drop_in(drop_ins.gl_pathv[i], &settings, ret_error);
+    for (size_t i = 0; i < drop_ins.gl_pathc; i++)
+        RETURN_IF_ERROR(read_drop_in(drop_ins.gl_pathv[i], &settings, ret_error));
     what = env_file_get(&settings, "What");
     options = env_file_get(&settings, "Options");
     child.argv[child.argc++] = "-o";
     child.argv[child.argc++] = options ? options : u->options;
     child.argv[child.argc++] = what ? what : u->what;
     child.argv[child.argc++] = u->where;
-    return st;
+    return ST_OK;
 }
 
 /* Uses descriptors, because the earlier owner could replace a directory of a path by a link. It is a callback of walk_each. */
@@ -139,12 +150,10 @@ static bool change_owner(void *arg, int dir_fd, const char *name)
  */
 static enum status prepare_state_dir(const char *dir, struct error *ret_error)
 {
-    enum status st = machine_make_dirs(dir, ret_error);
     char real[PATH_MAX];
     struct stat s;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(machine_make_dirs(dir, ret_error));
     if (!realpath(dir, real) || stat(real, &s) < 0 || (s.st_uid != child.uid && !change_owner(NULL, AT_FDCWD, real) && errno != EPERM))
         return fail("set the owner of", dir, ret_error);
     return ST_OK;
@@ -162,20 +171,20 @@ static void restore_key_group(const char *path)
 static enum status become_user(struct error *ret_error)
 {
     const struct unit *u = child.unit;
-    enum status st = machine_find_account(&child.uid, &child.gid, ret_error);
 
-    if (st == ST_OK && u->state_dir)
-        st = prepare_state_dir(u->state_dir, ret_error);
-    if (st == ST_OK && ((u->notifies && chown(child.notify_path, child.uid, child.gid) < 0) || initgroups(u->user, child.gid) < 0))
-        st = fail("become the user", u->user, ret_error);
-    if (st == ST_OK && u->key_file)
+    RETURN_IF_ERROR(machine_find_account(&child.uid, &child.gid, ret_error));
+    if (u->state_dir)
+        RETURN_IF_ERROR(prepare_state_dir(u->state_dir, ret_error));
+    if ((u->notifies && chown(child.notify_path, child.uid, child.gid) < 0) || initgroups(u->user, child.gid) < 0)
+        return fail("become the user", u->user, ret_error);
+    if (u->key_file)
         restore_key_group(u->key_file);
-    if (st == ST_OK && (setgid(child.gid) < 0 || setuid(child.uid) < 0))
-        st = fail("become the user", u->user, ret_error);
+    if (setgid(child.gid) < 0 || setuid(child.uid) < 0)
+        return fail("become the user", u->user, ret_error);
     /* The owner sets the mode, because root may lack CAP_FOWNER in a container. */
-    if (st == ST_OK && u->state_dir && chmod(u->state_dir, S_IRWXU) < 0 && errno != EPERM)
-        st = fail("set the mode of", u->state_dir, ret_error);
-    return st;
+    if (u->state_dir && chmod(u->state_dir, S_IRWXU) < 0 && errno != EPERM)
+        return fail("set the mode of", u->state_dir, ret_error);
+    return ST_OK;
 }
 
 /* Prefers the program that was installed with this raftctl, because the PATH of an init system may lack its directory. */
@@ -192,21 +201,18 @@ static void find_program(char ret_path[PATH_MAX])
 static enum status execute(pid_t parent, struct error *ret_error)
 {
     const struct unit *u = child.unit;
-    enum status st = lock_service(ret_error);
     char program[PATH_MAX];
     sigset_t none;
 
     for (child.argc = 0; child.argc < UNIT_LIST_MAX && u->command[child.argc]; child.argc++)
         child.argv[child.argc] = unit_expand(child.name, u->command[child.argc]);
     find_program(program);
-    if (st == ST_OK)
-        st = set_variables(ret_error);
-    if (st == ST_OK && u->where)
-        st = prepare_mount(ret_error);
-    if (st == ST_OK && u->user)
-        st = become_user(ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(lock_service(ret_error));
+    RETURN_IF_ERROR(set_variables(ret_error));
+    if (u->where)
+        RETURN_IF_ERROR(prepare_mount(ret_error));
+    if (u->user)
+        RETURN_IF_ERROR(become_user(ret_error));
     umask(u->umask);
     for (int number = 1; number < NSIG; number++)
         signal(number, SIG_DFL);
@@ -245,18 +251,17 @@ static enum status spawn(pid_t *ret_pid, struct error *ret_error)
 
 enum status launch(const struct unit *u, const char *name, struct process *ret_process, struct error *ret_error)
 {
-    struct process p = {.notify_fd = -1};
-    enum status st;
+    CLEANUP(close_cleanup) int notify_fd = -1;
 
     child.unit = u;
     child.name = name;
     snprintf(child.notify_path, sizeof child.notify_path, MANAGER_DIR "/%s.notify", name);
-    if (u->notifies)
-        p.notify_fd = unix_packet_bind(child.notify_path);
-    st = u->notifies && p.notify_fd < 0 ? fail("create", child.notify_path, ret_error) : spawn(&p.pid, ret_error);
-    if (st == ST_OK)
-        *ret_process = p;
-    else if (p.notify_fd >= 0)
-        close(p.notify_fd);
-    return st;
+    if (u->notifies) {
+        notify_fd = unix_packet_bind(child.notify_path);
+        if (notify_fd < 0)
+            return fail("create", child.notify_path, ret_error);
+    }
+    RETURN_IF_ERROR(spawn(&ret_process->pid, ret_error));
+    ret_process->notify_fd = fd_take(&notify_fd);
+    return ST_OK;
 }

@@ -3,6 +3,7 @@
 
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/setup/machine/manager.h"
 #include "net/socket/unix_packet.h"
 
@@ -40,8 +41,8 @@ static enum status change_service(struct request *r, const char *verb, struct se
     for (const struct verb *v = verbs; v < verbs + sizeof verbs / sizeof *verbs; v++) {
         if (strcmp(verb, v->name) != 0)
             continue;
-        if (v->persists && service_set_enabled(s, v->starts, ret_error) != ST_OK)
-            return ret_error->status;
+        if (v->persists)
+            RETURN_IF_ERROR(service_set_enabled(s, v->starts, ret_error));
         if (v->stops)
             lifecycle_stop(&s->life);
         if (v->starts)
@@ -72,10 +73,11 @@ static enum status perform(struct request *r, struct services *all, const char *
                            enum manager_result *ret_result, struct error *ret_error)
 {
     struct service *named = NULL;
-    enum status st = *name ? services_get(all, name, &named, ret_error) : ST_OK;
 
-    if (st != ST_OK || strcmp(verb, "daemon-reload") == 0) /* each start reads the files */
-        return st;
+    if (*name)
+        RETURN_IF_ERROR(services_get(all, name, &named, ret_error));
+    if (strcmp(verb, "daemon-reload") == 0) /* each start reads the files */
+        return ST_OK;
     if (strcmp(verb, "status") == 0) {
         for (const struct service *s = all->list; s < all->list + all->count; s++)
             if (!named || s == named)
@@ -99,7 +101,7 @@ void request_receive(struct request *r, struct services *all)
 {
     char text[PACKET_BYTES_MAX + 1] = "", *name = text;
     enum manager_result result = MANAGER_DONE;
-    struct buf output = {0};
+    CLEANUP(buf_fini) struct buf output = {0};
     struct error error;
     const char *verb;
 
@@ -112,14 +114,13 @@ void request_receive(struct request *r, struct services *all)
         respond(r, MANAGER_FAILED, error.text);
     else if (!r->awaited)
         respond(r, result, buf_text(&output));
-    buf_fini(&output);
 }
 
 void request_settle(struct request *r)
 {
     const struct service *s = r->awaited;
     enum lifecycle_outcome outcome = s ? lifecycle_get_outcome(&s->life, r->is_start) : LIFECYCLE_PENDING;
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (outcome == LIFECYCLE_PENDING)
         return;
@@ -132,5 +133,4 @@ void request_settle(struct request *r)
     if (!lifecycle_has_process(&s->life) && !s->is_skipped)
         buf_append_text(&text, "; see the output of raftctl run, fix the cause, then run the same command again");
     respond(r, s->is_skipped ? MANAGER_SKIPPED : MANAGER_FAILED, buf_text(&text));
-    buf_fini(&text);
 }

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/file.h"
 #include "common/log.h"
@@ -21,10 +22,8 @@
 enum status services_get(struct services *all, const char *name, struct service **ret_service, struct error *ret_error)
 {
     struct service added = {.process.notify_fd = -1}, *s = all->list;
-    enum status st = unit_find(name, &added.unit, added.name, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(unit_find(name, &added.unit, added.name, ret_error));
     while (s < all->list + all->count && strcmp(s->name, added.name) != 0)
         s++;
     if (s == all->list + SERVICES_MAX)
@@ -33,6 +32,17 @@ enum status services_get(struct services *all, const char *name, struct service 
     if (s == all->list + all->count)
         all->list[all->count++] = added;
     *ret_service = s;
+    return ST_OK;
+}
+
+static enum status start_enabled(struct services *all, const char *file_name, struct error *ret_error)
+{
+    struct service *s = NULL;
+
+    RETURN_IF_ERROR(services_get(all, file_name, &s, ret_error));
+    if (strcmp(s->name, file_name) != 0) /* a disable would not find the file */
+        return error_set(ret_error, ST_BAD_ARGUMENT, "rename it to %s", s->name);
+    lifecycle_start(&s->life);
     return ST_OK;
 }
 
@@ -47,14 +57,9 @@ enum status services_load(struct services *all, struct error *ret_error)
         INVARIANT(strchr(u->name, '@') || services_get(all, u->name, &s, ret_error) == ST_OK);
     if (!dir)
         return ST_OK;
-    for (const struct dirent *entry; (entry = file_next(dir));) {
+    for (const struct dirent *entry = file_next(dir); entry; entry = file_next(dir)) {
         struct error error;
-        enum status st = services_get(all, entry->d_name, &s, &error);
-        if (st == ST_OK && strcmp(s->name, entry->d_name) != 0) /* a disable would not find the file */
-            st = error_set(&error, ST_BAD_ARGUMENT, "rename it to %s", s->name);
-        if (st == ST_OK)
-            lifecycle_start(&s->life);
-        else
+        if (start_enabled(all, entry->d_name, &error) != ST_OK)
             log_warning("run.service_failed", "ignoring " SERVICES_DIR "/%s: %s", entry->d_name, error.text);
     }
     closedir(dir);
@@ -77,15 +82,12 @@ bool service_is_enabled(const struct service *s)
 enum status service_set_enabled(const struct service *s, bool is_enabled, struct error *ret_error)
 {
     char path[PATH_MAX];
-    enum status st;
     int fd;
 
     format_marker(s, path);
     if (!is_enabled)
         return machine_remove(path, ret_error);
-    st = machine_make_dirs(SERVICES_DIR, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(machine_make_dirs(SERVICES_DIR, ret_error));
     fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);
     if (fd < 0)
         return error_set(ret_error, ST_IO, "%s: cannot create the file: %s", path, strerror(errno));
@@ -126,7 +128,7 @@ static void end_process(struct service *s, bool may_restart, const char *why)
 
 static void spawn_process(struct service *s)
 {
-    char *condition = s->unit->condition ? unit_expand(s->name, s->unit->condition) : NULL;
+    CLEANUP(free_cleanup) char *condition = s->unit->condition ? unit_expand(s->name, s->unit->condition) : NULL;
     struct error error;
 
     *s->text = 0;
@@ -144,7 +146,6 @@ static void spawn_process(struct service *s)
         if (!s->unit->notifies)
             lifecycle_on_ready(&s->life);
     }
-    free(condition);
 }
 
 /* Returns false if the service has no process. */
@@ -170,10 +171,9 @@ void service_receive(struct service *s)
         if (slice_is(line, "READY=1"))
             lifecycle_on_ready(&s->life);
         if (slice_strip_prefix(&line, slice_of_text("STATUS="))) {
-            struct buf shown = {0};
+            CLEANUP(buf_fini) struct buf shown = {0};
             escape_name(line, &shown);
             snprintf(s->text, sizeof s->text, "%s", buf_text(&shown));
-            buf_fini(&shown);
         }
     }
 }
@@ -182,7 +182,7 @@ void services_reap(struct services *all)
 {
     int status;
 
-    for (pid_t pid; (pid = waitpid(-1, &status, WNOHANG)) > 0;)
+    for (pid_t pid = waitpid(-1, &status, WNOHANG); pid > 0; pid = waitpid(-1, &status, WNOHANG))
         for (struct service *s = all->list; s < all->list + all->count; s++) {
             char why[SERVICE_TEXT_BYTES];
             if (s->process.pid != pid)
@@ -210,17 +210,26 @@ void services_shut_down(struct services *all)
         lifecycle_stop(&s->life);
 }
 
+static void perform_due_actions(struct service *s, bool may_terminate)
+{
+    for (;;) {
+        enum lifecycle_action action = lifecycle_step(&s->life, may_terminate, clock_monotonic_ns());
+        if (action == LIFECYCLE_WAIT)
+            return;
+        if (action == LIFECYCLE_SPAWN)
+            spawn_process(s);
+        else
+            send_signal(s, action == LIFECYCLE_KILL ? SIGKILL : SIGTERM);
+    }
+}
+
 int64_t services_advance(struct services *all)
 {
     int64_t next_ns = INT64_MAX;
 
     for (struct service *s = all->list; s < all->list + all->count; s++) {
         bool may_terminate = !all->is_shutting_down || !services_run_from(all, s->unit + 1);
-        for (enum lifecycle_action action; (action = lifecycle_step(&s->life, may_terminate, clock_monotonic_ns())) != LIFECYCLE_WAIT;)
-            if (action == LIFECYCLE_SPAWN)
-                spawn_process(s);
-            else
-                send_signal(s, action == LIFECYCLE_KILL ? SIGKILL : SIGTERM);
+        perform_due_actions(s, may_terminate);
         if (lifecycle_get_deadline_ns(&s->life) < next_ns)
             next_ns = lifecycle_get_deadline_ns(&s->life);
     }

@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 #include <sysexits.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/setup/machine/machine.h"
 #include "ctl/sync/commands/unit_settings.h"
@@ -95,15 +96,12 @@ enum status unit_find(const char *name, const struct unit **ret_unit, char ret_n
 char *unit_expand(const char *name, const char *text)
 {
     const char *mark = strstr(text, "%i"), *at = strchr(name, '@');
-    struct buf expanded = {0};
-    char *result;
+    CLEANUP(buf_fini) struct buf expanded = {0};
 
     if (!mark || !at)
         return mem_text(text);
     buf_printf(&expanded, "%.*s%s%s", (int)(mark - text), text, at + 1, mark + strlen("%i"));
-    result = mem_text(buf_text(&expanded));
-    buf_fini(&expanded);
-    return result;
+    return mem_text(buf_text(&expanded));
 }
 
 bool unit_restarts_after(const struct unit *u, int wait_status)

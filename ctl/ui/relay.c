@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/mem.h"
 #include "proto/view.h"
@@ -58,7 +59,7 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
     struct relayed_call *c = arg;
     const struct grpc_channel *channel = c->relay->client->channel;
     bool is_unary = !(c->route->flags & GATEWAY_STREAMS_OUT);
-    struct buf why = {0};
+    CLEANUP(buf_fini) struct buf why = {0};
 
     c->request = NULL;
     if (is_unary && status_has_rule(st, RETRY_WITH_NEW_TOKEN) && c->resends++ < GRPC_TOKEN_RESENDS_MAX) {
@@ -73,7 +74,6 @@ static void on_done(void *arg, enum status st, struct slice message, struct slic
     else
         buf_append_slice(&why, text);
     finish(c, st, buf_len(&why) ? buf_text(&why) : NULL);
-    buf_fini(&why);
 }
 
 static void send_unary(struct relayed_call *c)

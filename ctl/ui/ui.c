@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <sys/random.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "ctl/client/rpc.h"
 #include "ctl/ui/commands.h"
@@ -153,15 +154,11 @@ static enum status check_access(struct client *client, struct error *ret_error)
 static enum status run_ui(struct command_call *call, struct error *ret_error)
 {
     struct ui_conf *conf = call->conf;
-    enum status st;
 
     conf->client.awaits_lookups = true;
-    st = client_open(call->client, &conf->client, ret_error);
-    if (st == ST_OK)
-        st = check_access(call->client, ret_error);
-    if (st == ST_OK)
-        st = serve(call->client, (uint16_t)conf->port, ret_error);
-    return st;
+    RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
+    RETURN_IF_ERROR(check_access(call->client, ret_error));
+    return serve(call->client, (uint16_t)conf->port, ret_error);
 }
 
 const struct command ui_command = {
