@@ -33,7 +33,9 @@ struct setup_arguments {
 
 static inline int64_t setup_get_lifetime_s(const struct setup_arguments *a, int64_t default_s)
 {
-    return a->lifetime_s ? a->lifetime_s : a->days ? a->days * DAY_S : default_s;
+    if (a->lifetime_s)
+        return a->lifetime_s;
+    return a->days ? a->days * DAY_S : default_s;
 }
 
 #define SETUP_SAN_NEEDS_MEMBER "--san is for the certificate of a member, and this machine only mounts; leave the option out"

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/text_file.h"
 #include "ctl/setup/machine/arguments.h"
 #include "ctl/setup/machine/machine.h"
@@ -21,31 +22,24 @@
 
 enum status client_config_write(const char *endpoints, bool is_root, struct error *ret_error)
 {
-    struct buf text = {0};
-    int lock = -1;
-    enum status st = machine_wait_for_lock(DEFAULTS_LOCK, &lock, ret_error);
+    CLEANUP(buf_fini) struct buf text = {0};
+    CLEANUP(close_cleanup) int lock = -1;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(machine_wait_for_lock(DEFAULTS_LOCK, &lock, ret_error));
     buf_printf(&text,
                DEFAULTS_MARK ", which uses this file if no endpoints are given. For etcdctl: set -a; . " CLIENT_DEFAULTS_FILE "\n"
                              "# raftfs-renew.service updates the endpoints. To choose them yourself, delete these two lines.\n"
                              "ETCDCTL_ENDPOINTS=%s\nETCDCTL_CACERT=" MACHINE_CLIENT_CA "\nETCDCTL_CERT=%s\nETCDCTL_KEY=%s\n",
                endpoints, is_root ? MACHINE_ROOT_CERT : MACHINE_MOUNT_CERT, is_root ? MACHINE_ROOT_KEY : MACHINE_MOUNT_KEY);
-    st = machine_write(CLIENT_DEFAULTS_FILE, buf_slice(&text), MACHINE_PUBLIC, ret_error);
-    close(lock);
-    buf_fini(&text);
-    return st;
+    return machine_write(CLIENT_DEFAULTS_FILE, buf_slice(&text), MACHINE_PUBLIC, ret_error);
 }
 
 bool client_config_is_managed(void)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     struct error ignored;
-    bool is_managed = machine_read(CLIENT_DEFAULTS_FILE, &text, &ignored) == ST_OK && strstr(buf_text(&text), DEFAULTS_MARK);
 
-    buf_fini(&text);
-    return is_managed;
+    return machine_read(CLIENT_DEFAULTS_FILE, &text, &ignored) == ST_OK && strstr(buf_text(&text), DEFAULTS_MARK);
 }
 
 static void replace_endpoints(struct slice old, const char *endpoints, struct buf *out)
@@ -73,24 +67,16 @@ static void replace_endpoints(struct slice old, const char *endpoints, struct bu
 enum status client_config_set_endpoints(const struct machine_endpoints *expected, const char *endpoints, struct error *ret_error)
 {
     struct machine_endpoints found;
-    struct buf old = {0}, text = {0};
-    int lock = -1;
-    enum status st = machine_wait_for_lock(DEFAULTS_LOCK, &lock, ret_error);
+    CLEANUP(buf_fini) struct buf old = {0}, text = {0};
+    CLEANUP(close_cleanup) int lock = -1;
 
-    if (st != ST_OK)
-        return st;
-    st = machine_endpoints_read(&found, ret_error);
-    if (st == ST_OK && !machine_endpoints_equal(&found, expected))
-        st = error_set(ret_error, ST_STALE, CLIENT_DEFAULTS_FILE " has just changed; run the command again");
-    if (st == ST_OK)
-        st = machine_read(CLIENT_DEFAULTS_FILE, &old, ret_error);
+    RETURN_IF_ERROR(machine_wait_for_lock(DEFAULTS_LOCK, &lock, ret_error));
+    RETURN_IF_ERROR(machine_endpoints_read(&found, ret_error));
+    if (!machine_endpoints_equal(&found, expected))
+        return error_set(ret_error, ST_STALE, CLIENT_DEFAULTS_FILE " has just changed; run the command again");
+    RETURN_IF_ERROR(machine_read(CLIENT_DEFAULTS_FILE, &old, ret_error));
     replace_endpoints(buf_slice(&old), endpoints, &text);
-    if (st == ST_OK)
-        st = machine_write(CLIENT_DEFAULTS_FILE, buf_slice(&text), MACHINE_PUBLIC, ret_error);
-    close(lock);
-    buf_fini(&old);
-    buf_fini(&text);
-    return st;
+    return machine_write(CLIENT_DEFAULTS_FILE, buf_slice(&text), MACHINE_PUBLIC, ret_error);
 }
 
 static bool is_mounted(void)
@@ -113,32 +99,26 @@ enum status client_config_apply_no_mount(const struct command_call *call, struct
 {
     static const char text[] = "# Written by --no-mount. While this file exists, raftctl init and raftctl join do not start the mount.\n";
     const struct setup_arguments *a = call->conf;
-    enum status st;
 
     if (!a->omits_mount)
         return command_has_option(call, "no-mount") ? machine_remove(NO_MOUNT_FILE, ret_error) : ST_OK;
-    st = machine_write(NO_MOUNT_FILE, slice_of_text(text), MACHINE_PUBLIC, ret_error);
-    return st == ST_OK ? manager_do("disable", MACHINE_MOUNT_UNIT, ret_error) : st;
+    RETURN_IF_ERROR(machine_write(NO_MOUNT_FILE, slice_of_text(text), MACHINE_PUBLIC, ret_error));
+    return manager_do("disable", MACHINE_MOUNT_UNIT, ret_error);
 }
 
 /* The settings are written even if the mount is unwanted, so that enabling its unit is all that a later mount needs. */
 static enum status write_drop_in(const struct mount_config *m, bool *ret_has_changed, struct error *ret_error)
 {
-    struct buf text = {0}, old = {0};
-    enum status st = machine_read(MACHINE_MOUNT_DROP_IN, &old, ret_error);
+    CLEANUP(buf_fini) struct buf text = {0}, old = {0};
 
     buf_printf(&text,
                "# Written by raftctl. Override it with: systemctl edit " MACHINE_MOUNT_UNIT "\n[Mount]\nWhat=%s\nOptions=%s,prefix=%s%s\n",
                m->endpoints, MOUNT_OPTIONS, m->prefix, m->is_read_only ? ",ro" : "");
-    if (st == ST_OK)
-        st = machine_make_dirs(MACHINE_MOUNT_DROP_IN_DIR, ret_error);
-    if (st == ST_OK)
-        st = machine_write(MACHINE_MOUNT_DROP_IN, buf_slice(&text), MACHINE_PUBLIC, ret_error);
-    if (st == ST_OK)
-        *ret_has_changed = !slice_equal(buf_slice(&old), buf_slice(&text));
-    buf_fini(&text);
-    buf_fini(&old);
-    return st == ST_OK ? manager_do("daemon-reload", NULL, ret_error) : st;
+    RETURN_IF_ERROR(machine_read(MACHINE_MOUNT_DROP_IN, &old, ret_error));
+    RETURN_IF_ERROR(machine_make_dirs(MACHINE_MOUNT_DROP_IN_DIR, ret_error));
+    RETURN_IF_ERROR(machine_write(MACHINE_MOUNT_DROP_IN, buf_slice(&text), MACHINE_PUBLIC, ret_error));
+    *ret_has_changed = !slice_equal(buf_slice(&old), buf_slice(&text));
+    return manager_do("daemon-reload", NULL, ret_error);
 }
 
 static enum status start_mount(const struct mount_config *m, bool has_new_settings, struct error *ret_error)
@@ -151,28 +131,28 @@ static enum status start_mount(const struct mount_config *m, bool has_new_settin
             fprintf(stderr, "raftctl: warning: " MOUNT_POINT " is not mounted: %s\n", ret_error->text);
         return ST_OK;
     }
-    if (st == ST_OK && is_outdated)
+    RETURN_IF_ERROR(st);
+    if (is_outdated)
         printf(MOUNT_POINT " is still mounted with its previous settings; to apply the new ones: %s restart " MACHINE_MOUNT_UNIT "\n",
                manager_get_command());
-    else if (st == ST_OK)
+    else
         printf("mounted %s on " MOUNT_POINT "%s\n", m->prefix, m->is_read_only ? ", read-only" : "");
-    return st;
+    return ST_OK;
 }
 
 enum status client_config_mount(const struct mount_config *m, struct error *ret_error)
 {
     bool has_new_settings = false;
-    enum status st = write_drop_in(m, &has_new_settings, ret_error);
 
-    if (st == ST_OK)
-        st = manager_do("enable", "raftfs-members.service", ret_error);
-    if (st == ST_OK && access(NO_MOUNT_FILE, F_OK) < 0)
+    RETURN_IF_ERROR(write_drop_in(m, &has_new_settings, ret_error));
+    RETURN_IF_ERROR(manager_do("enable", "raftfs-members.service", ret_error));
+    if (access(NO_MOUNT_FILE, F_OK) < 0)
         return start_mount(m, has_new_settings, ret_error);
-    if (st == ST_OK && is_mounted())
+    if (is_mounted())
         fputs("raftctl: warning: " MOUNT_POINT " is mounted, although this machine was set up with --no-mount; repeat that option to "
               "unmount it, or remove " NO_MOUNT_FILE " to keep it\n",
               stderr);
-    else if (st == ST_OK)
+    else
         printf(MOUNT_POINT " is not mounted, because of --no-mount\n");
-    return st;
+    return ST_OK;
 }

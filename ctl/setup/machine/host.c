@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "common/buf.h"
+#include "common/cleanup.h"
 #include "net/socket/socket.h"
 
 static bool is_plain_word(const char *text, size_t bytes_max)
@@ -88,20 +89,21 @@ static enum status list_addresses(struct buf *out, struct error *ret_error)
 enum status host_detect(const char *name, const char *address, struct host *ret_host, struct error *ret_error)
 {
     char own_name[HOST_NAME_MAX + 1] = "";
-    struct buf found = {0};
-    enum status st = address ? ST_OK : list_addresses(&found, ret_error);
+    CLEANUP(buf_fini) struct buf found = {0};
 
     if (!name && gethostname(own_name, sizeof own_name - 1) == 0)
         own_name[strcspn(own_name, ".")] = 0;
-    if (st == ST_OK && !address && (!buf_len(&found) || strchr(buf_text(&found), ',')))
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD,
-                       "cannot choose among this machine's IPv4 addresses (%s); run raftctl init NAME ADDRESS with the address at which "
-                       "other machines reach it",
-                       buf_len(&found) ? buf_text(&found) : "none");
-    if (st == ST_OK)
-        st = host_parse(name ? name : own_name, address ? address : buf_text(&found), ret_host, ret_error);
-    buf_fini(&found);
-    return st;
+    if (!name)
+        name = own_name;
+    if (address)
+        return host_parse(name, address, ret_host, ret_error);
+    RETURN_IF_ERROR(list_addresses(&found, ret_error));
+    if (!buf_len(&found) || strchr(buf_text(&found), ','))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "cannot choose among this machine's IPv4 addresses (%s); run raftctl init NAME ADDRESS with the address at which "
+                         "other machines reach it",
+                         buf_len(&found) ? buf_text(&found) : "none");
+    return host_parse(name, buf_text(&found), ret_host, ret_error);
 }
 
 static void close_connection(void *arg, int fd)
@@ -112,13 +114,14 @@ static void close_connection(void *arg, int fd)
 
 static enum status try_listening(const char *text, struct error *ret_error)
 {
-    struct loop *loop = loop_new();
     struct listener *listener = NULL;
+    struct loop *loop;
     struct url url;
-    enum status st = url_parse(text, &url, ret_error);
+    enum status st;
 
-    if (st == ST_OK)
-        st = listener_open(loop, &url, close_connection, NULL, &listener, ret_error);
+    RETURN_IF_ERROR(url_parse(text, &url, ret_error));
+    loop = loop_new();
+    st = listener_open(loop, &url, close_connection, NULL, &listener, ret_error);
     listener_close(listener);
     loop_free(loop);
     return st;
@@ -129,14 +132,12 @@ enum address_kind host_classify_address(const char *address)
     const struct addrinfo hints = {.ai_flags = AI_NUMERICHOST, .ai_socktype = SOCK_STREAM};
     struct addrinfo *found = NULL;
     bool is_floating;
-    int fd;
+    CLEANUP(close_cleanup) int fd = -1;
 
     if (getaddrinfo(address, NULL, &hints, &found) != 0)
         return ADDRESS_NAME;
     fd = socket(found->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     is_floating = fd >= 0 && bind(fd, found->ai_addr, found->ai_addrlen) < 0 && errno == EADDRNOTAVAIL;
-    if (fd >= 0)
-        close(fd);
     freeaddrinfo(found);
     return is_floating ? ADDRESS_FOREIGN : ADDRESS_OWN;
 }

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
 #include "common/text_file.h"
@@ -21,14 +22,18 @@
 
 enum status machine_sync_dir(const char *path, struct error *ret_error)
 {
-    int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    enum status st = ST_OK;
+    CLEANUP(close_cleanup) int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 
     if (fd < 0 || fsync(fd) < 0)
-        st = error_set(ret_error, ST_IO, "%s: cannot sync the directory: %s", path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    return st;
+        return error_set(ret_error, ST_IO, "%s: cannot sync the directory: %s", path, strerror(errno));
+    return ST_OK;
+}
+
+static enum status sync_parent(const char *path, struct error *ret_error)
+{
+    CLEANUP(free_cleanup) char *copy = mem_text(path);
+
+    return machine_sync_dir(dirname(copy), ret_error);
 }
 
 /* Ignores the umask, because raftd and other users must reach the files. */
@@ -36,40 +41,31 @@ static enum status make_dir(const char *path, struct error *ret_error)
 {
     mode_t mask = umask(0);
     int error = mkdir(path, 0755) < 0 ? errno : 0;
-    char *parent;
-    enum status st;
 
     umask(mask);
     if (error)
         return error == EEXIST ? ST_OK : error_set(ret_error, ST_IO, "%s: cannot create the directory: %s", path, strerror(error));
-    parent = mem_text(path);
-    st = machine_sync_dir(dirname(parent), ret_error);
-    free(parent);
-    return st;
+    return sync_parent(path, ret_error);
 }
 
 enum status machine_make_dirs(const char *path, struct error *ret_error)
 {
-    char *parent = mem_text(path);
-    enum status st = strcmp(path, "/") == 0 ? ST_OK : machine_make_dirs(dirname(parent), ret_error);
+    CLEANUP(free_cleanup) char *parent = mem_text(path);
 
-    free(parent);
-    return st == ST_OK ? make_dir(path, ret_error) : st;
+    if (strcmp(path, "/") != 0)
+        RETURN_IF_ERROR(machine_make_dirs(dirname(parent), ret_error));
+    return make_dir(path, ret_error);
 }
 
 /* Only root can open the file, so no other user can hold the lock. */
 static enum status lock_file(const char *path, int how, int *ret_fd, struct error *ret_error)
 {
-    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    CLEANUP(close_cleanup) int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
 
-    if (fd >= 0 && flock(fd, how) == 0) {
-        *ret_fd = fd;
-        return ST_OK;
-    }
-    error_set(ret_error, errno == EWOULDBLOCK ? ST_BUSY : ST_IO, "%s: cannot lock the file: %s", path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    return ret_error->status;
+    if (fd < 0 || flock(fd, how) < 0)
+        return error_set(ret_error, errno == EWOULDBLOCK ? ST_BUSY : ST_IO, "%s: cannot lock the file: %s", path, strerror(errno));
+    *ret_fd = fd_take(&fd);
+    return ST_OK;
 }
 
 enum status machine_wait_for_lock(const char *path, int *ret_fd, struct error *ret_error)
@@ -87,14 +83,9 @@ enum status machine_try_lock(const char *path, const char *busy_text, struct err
 
 enum status machine_lock(const char *unit, struct error *ret_error)
 {
-    enum status st = manager_check(unit, ret_error);
-
-    if (st == ST_OK)
-        st = make_dir(CLIENT_DIR, ret_error);
-    if (st == ST_OK)
-        st =
-            machine_try_lock(CLIENT_DIR "/.lock", "another raftctl init or join is running on this machine; wait until it ends", ret_error);
-    return st;
+    RETURN_IF_ERROR(manager_check(unit, ret_error));
+    RETURN_IF_ERROR(make_dir(CLIENT_DIR, ret_error));
+    return machine_try_lock(CLIENT_DIR "/.lock", "another raftctl init or join is running on this machine; wait until it ends", ret_error);
 }
 
 enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *ret_error)
@@ -112,51 +103,37 @@ enum status machine_find_account(uid_t *ret_uid, gid_t *ret_gid, struct error *r
 
 enum status machine_read(const char *path, struct buf *content, struct error *ret_error)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    enum status st = ST_OK;
+    CLEANUP(close_cleanup) int fd = -1;
 
     buf_fini(content);
-    buf_init(content);
-    if (fd < 0 ? errno != ENOENT : !text_file_read(fd, MACHINE_FILE_BYTES_MAX, content))
-        st = error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    return st;
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 && errno == ENOENT)
+        return ST_OK;
+    if (fd < 0 || !text_file_read(fd, MACHINE_FILE_BYTES_MAX, content))
+        return error_set(ret_error, ST_IO, "%s: cannot read the file: %s", path, strerror(errno));
+    return ST_OK;
 }
 
 enum status machine_write(const char *path, struct slice content, enum machine_access access, struct error *ret_error)
 {
     static const mode_t modes[] = {[MACHINE_PUBLIC] = 0644, [MACHINE_ROOT] = 0600, [MACHINE_RAFTD] = 0640};
-    char *dir = mem_text(path);
-    struct output_file file;
+    CLEANUP(free_cleanup) char *dir = mem_text(path);
+    CLEANUP(output_file_close) struct output_file file = {.fd = -1, .dir_fd = -1};
     uid_t uid = 0;
     gid_t gid = 0;
-    enum status st = make_dir(dirname(dir), ret_error);
 
-    free(dir);
-    if (st == ST_OK && access == MACHINE_RAFTD)
-        st = machine_find_account(&uid, &gid, ret_error);
-    if (st != ST_OK)
-        return st;
-    st = output_file_open(&file, path, ret_error);
-    if (st == ST_OK &&
-        (fchown(file.fd, 0, gid) < 0 || fchmod(file.fd, modes[access]) < 0 || !file_write_all(file.fd, content.data, content.len)))
-        st = output_file_fail(&file, errno, ret_error);
-    if (st == ST_OK)
-        st = output_file_commit(&file, ret_error);
-    output_file_close(&file);
-    return st;
+    RETURN_IF_ERROR(make_dir(dirname(dir), ret_error));
+    if (access == MACHINE_RAFTD)
+        RETURN_IF_ERROR(machine_find_account(&uid, &gid, ret_error));
+    RETURN_IF_ERROR(output_file_open(&file, path, ret_error));
+    if (fchown(file.fd, 0, gid) < 0 || fchmod(file.fd, modes[access]) < 0 || !file_write_all(file.fd, content.data, content.len))
+        return output_file_fail(&file, errno, ret_error);
+    return output_file_commit(&file, ret_error);
 }
 
 enum status machine_remove(const char *path, struct error *ret_error)
 {
-    char *dir;
-    enum status st;
-
     if (unlink(path) < 0)
         return errno == ENOENT ? ST_OK : error_set(ret_error, ST_IO, "%s: cannot remove the file: %s", path, strerror(errno));
-    dir = mem_text(path);
-    st = machine_sync_dir(dirname(dir), ret_error);
-    free(dir);
-    return st;
+    return sync_parent(path, ret_error);
 }

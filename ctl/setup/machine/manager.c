@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "net/socket/unix_packet.h"
 #include "net/socket/unix_probe.h"
 
@@ -63,14 +64,12 @@ static enum status receive_response(struct manager_job *job, bool may_block, str
 enum status manager_call(const char *verb, const char *unit, struct buf *output, bool *ret_is_inactive, struct error *ret_error)
 {
     struct manager_job job;
-    enum status st;
 
     if (!send_request(&job, verb, unit))
         return error_set(ret_error, ST_UNREACHABLE, "raftctl run is not running; %s", manager_has_systemd() ? "use systemctl" : "start it");
-    st = receive_response(&job, true, output, ret_error);
-    if (st == ST_OK)
-        *ret_is_inactive = job.result == MANAGER_INACTIVE;
-    return st;
+    RETURN_IF_ERROR(receive_response(&job, true, output, ret_error));
+    *ret_is_inactive = job.result == MANAGER_INACTIVE;
+    return ST_OK;
 }
 
 /* ---- systemd ---- */
@@ -90,24 +89,22 @@ static bool changes_links(const struct manager_job *job)
     return strcmp(job->verb, "enable") == 0 || strcmp(job->verb, "disable") == 0;
 }
 
-/* systemd does not sync the links of enabled units. After a power cut, a new voter would not start. */
+/*
+ * systemd does not sync the links of enabled units. After a power cut, a new voter would not start. Most of these directories belong to
+ * other units, so unlike machine_sync_dir this skips one that cannot be opened, is read-only or does not support fsync.
+ */
 static enum status sync_links(struct error *ret_error)
 {
-    glob_t dirs = {0};
-    enum status st = ST_OK;
+    CLEANUP(globfree) glob_t dirs = {0};
 
     glob("/etc/systemd/system/*.wants/", 0, NULL, &dirs);
     glob("/etc/systemd/system/", GLOB_APPEND, NULL, &dirs);
-    for (size_t i = 0; st == ST_OK && i < dirs.gl_pathc; i++) {
-        int fd = open(dirs.gl_pathv[i], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-        if (fd < 0)
-            continue;
-        if (fsync(fd) < 0 && errno != EINVAL && errno != EROFS)
-            st = error_set(ret_error, ST_IO, "%s: cannot sync the directory: %s", dirs.gl_pathv[i], strerror(errno));
-        close(fd);
+    for (size_t i = 0; i < dirs.gl_pathc; i++) {
+        CLEANUP(close_cleanup) int fd = open(dirs.gl_pathv[i], O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+        if (fd >= 0 && fsync(fd) < 0 && errno != EINVAL && errno != EROFS)
+            return error_set(ret_error, ST_IO, "%s: cannot sync the directory: %s", dirs.gl_pathv[i], strerror(errno));
     }
-    globfree(&dirs);
-    return st;
+    return ST_OK;
 }
 
 static enum status spawn_systemctl(struct manager_job *job, struct error *ret_error)
@@ -124,16 +121,14 @@ static enum status spawn_systemctl(struct manager_job *job, struct error *ret_er
 
 static enum status wait_for_systemctl(struct manager_job *job, bool may_block, struct error *ret_error)
 {
-    enum status st;
-
     if (!may_block && !subprocess_has_ended(&job->systemctl))
         return ST_OK;
     job->is_pending = false;
-    st = subprocess_finish(&job->systemctl, NULL, ret_error);
-    if (st == ST_OK && changes_links(job))
-        st = sync_links(ret_error);
-    if (st != ST_OK || job->systemctl.status == 0)
-        return st;
+    RETURN_IF_ERROR(subprocess_finish(&job->systemctl, NULL, ret_error));
+    if (changes_links(job))
+        RETURN_IF_ERROR(sync_links(ret_error));
+    if (job->systemctl.status == 0)
+        return ST_OK;
     if (!job->unit)
         return error_set(ret_error, ST_IO, "systemctl %s failed; fix the cause, then run the same command again", job->verb);
     return error_set(ret_error, ST_IO, "cannot %s %s; see journalctl -u %s, fix the cause, then run the same command again",
@@ -146,43 +141,49 @@ static enum status read_property(const char *unit, const char *option, struct bu
     const char *argv[] = {"systemctl", "show", option, unit, NULL};
     struct subprocess p = {.argv = argv, .streams = {[STDOUT_FILENO] = SUBPROCESS_CAPTURE}, .limit_s = SUBPROCESS_BRIEF_S};
     char line[SHOW_BYTES_MAX];
-    bool has_line = subprocess_start(&p, ret_error) == ST_OK && fgets(line, sizeof line, p.output);
-    struct slice state = slice_trim(slice_of_text(has_line ? line : ""));
-    enum status st = subprocess_finish(&p, NULL, ret_error);
+    struct slice state = slice_of_text("");
 
-    if (st != ST_OK)
-        return st;
-    if (!slice_strip_prefix(&state, slice_of_text(strchr(option, '=') + 1)) || !slice_strip_prefix(&state, slice_of_text("=")))
-        st = manager_has_systemd() ? error_set(ret_error, ST_IO, "systemctl cannot reach systemd; check systemctl status %s", unit)
-                                   : fail_without_manager(ret_error);
+    if (subprocess_start(&p, ret_error) == ST_OK && fgets(line, sizeof line, p.output))
+        state = slice_trim(slice_of_text(line));
+    RETURN_IF_ERROR(subprocess_finish(&p, NULL, ret_error));
+    if (!slice_strip_prefix(&state, slice_of_text(strchr(option, '=') + 1)) || !slice_strip_prefix(&state, slice_of_text("="))) {
+        if (!manager_has_systemd())
+            return fail_without_manager(ret_error);
+        return error_set(ret_error, ST_IO, "systemctl cannot reach systemd; check systemctl status %s", unit);
+    }
     buf_append_slice(value, state);
-    return st;
+    return ST_OK;
 }
 
 static enum status check_systemd_unit(const char *unit, struct error *ret_error)
 {
-    struct buf state = {0};
-    enum status st = read_property(unit, "--property=LoadState", &state, ret_error);
+    CLEANUP(buf_fini) struct buf state = {0};
 
-    if (st == ST_OK && !slice_is(buf_slice(&state), "loaded"))
-        st = error_set(ret_error, ST_NOT_FOUND,
-                       "systemd cannot start %s, which is %s; install or unmask it (on Debian, a member needs the package raftd)", unit,
-                       buf_text(&state));
-    buf_fini(&state);
-    return st;
+    RETURN_IF_ERROR(read_property(unit, "--property=LoadState", &state, ret_error));
+    if (!slice_is(buf_slice(&state), "loaded"))
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "systemd cannot start %s, which is %s; install or unmask it (on Debian, a member needs the package raftd)", unit,
+                         buf_text(&state));
+    return ST_OK;
 }
 
 /* ---- either ---- */
 
-/* A chroot that shares /run reaches the manager outside, whose services would not see the files written here. */
-static enum status check_root(const char *manager, pid_t pid, struct error *ret_error)
+static bool may_share_root(pid_t pid)
 {
     char path[sizeof "/proc/-2147483648/root"];
     struct stat own, other;
 
     snprintf(path, sizeof path, "/proc/%d/root", (int)pid);
-    if (stat(path, &other) < 0 ? errno != ENOENT /* a container may deny the access */
-                               : stat("/", &own) == 0 && own.st_dev == other.st_dev && own.st_ino == other.st_ino)
+    if (stat(path, &other) < 0)
+        return errno != ENOENT; /* a container may deny the access */
+    return stat("/", &own) == 0 && own.st_dev == other.st_dev && own.st_ino == other.st_ino;
+}
+
+/* A chroot that shares /run reaches the manager outside, whose services would not see the files written here. */
+static enum status check_root(const char *manager, pid_t pid, struct error *ret_error)
+{
+    if (may_share_root(pid))
         return ST_OK;
     return error_set(ret_error, ST_IO,
                      "%s runs outside this chroot or container, or /proc is not mounted; run the command where the services run", manager);
@@ -190,27 +191,30 @@ static enum status check_root(const char *manager, pid_t pid, struct error *ret_
 
 enum status manager_check(const char *unit, struct error *ret_error)
 {
-    enum status st;
     pid_t pid;
 
     if (find_run(&pid))
         return check_root("raftctl run", pid, ret_error);
-    st = manager_has_systemd() ? check_root("systemd", 1, ret_error) : ST_OK;
-    return st == ST_OK ? check_systemd_unit(unit, ret_error) : st;
+    if (manager_has_systemd())
+        RETURN_IF_ERROR(check_root("systemd", 1, ret_error));
+    return check_systemd_unit(unit, ret_error);
 }
 
 enum status manager_check_active(const char *unit, struct error *ret_error)
 {
     bool is_run = has_run(), is_inactive = false;
-    struct buf state = {0};
-    enum status st = is_run ? manager_call("status", unit, &state, &is_inactive, ret_error)
-                            : read_property(unit, "--property=ActiveState", &state, ret_error);
+    CLEANUP(buf_fini) struct buf state = {0};
 
-    if (st == ST_OK && (is_run ? is_inactive : !slice_is(buf_slice(&state), "active")))
-        st = error_set(ret_error, ST_IO, "%s does not stay up; see %s%s, fix the cause, then run the same command again", unit,
-                       is_run ? "the output of raftctl run" : "journalctl -u ", is_run ? "" : unit);
-    buf_fini(&state);
-    return st;
+    if (is_run) {
+        RETURN_IF_ERROR(manager_call("status", unit, &state, &is_inactive, ret_error));
+    } else {
+        RETURN_IF_ERROR(read_property(unit, "--property=ActiveState", &state, ret_error));
+        is_inactive = !slice_is(buf_slice(&state), "active");
+    }
+    if (is_inactive)
+        return error_set(ret_error, ST_IO, "%s does not stay up; see %s%s, fix the cause, then run the same command again", unit,
+                         is_run ? "the output of raftctl run" : "journalctl -u ", is_run ? "" : unit);
+    return ST_OK;
 }
 
 const char *manager_get_command(void)
@@ -249,7 +253,7 @@ void manager_job_stop(struct manager_job *job)
 enum status manager_do(const char *verb, const char *unit, struct error *ret_error)
 {
     struct manager_job job;
-    enum status st = manager_job_start(&job, verb, unit, ret_error);
 
-    return st == ST_OK ? manager_job_poll(&job, true, ret_error) : st;
+    RETURN_IF_ERROR(manager_job_start(&job, verb, unit, ret_error));
+    return manager_job_poll(&job, true, ret_error);
 }

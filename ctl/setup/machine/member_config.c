@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/env_file.h"
 #include "ctl/setup/machine/authority.h"
 #include "ctl/setup/machine/machine.h"
@@ -33,35 +34,42 @@ static const char *const reserved_variables[] = {
 };
 /* clang-format on */
 
+static bool has_setting(const struct env_file *file, const char *name, const char *value)
+{
+    const char *found = env_file_get(file, name);
+
+    return found && value && strcmp(found, value) == 0;
+}
+
+static bool parse_host(const char *name, const char *peer_url, struct host *ret_host)
+{
+    struct error ignored;
+    struct url url;
+
+    return name && peer_url && url_parse(peer_url, &url, &ignored) == ST_OK && host_parse(name, url.host, ret_host, &ignored) == ST_OK;
+}
+
 enum status member_config_read(struct local_member *ret_member, struct error *ret_error)
 {
     struct local_member m = {.has_data = data_dir_is_inhabited(MACHINE_DATA_DIR)};
-    struct env_file file;
-    enum status st = env_file_read(&file, MACHINE_CLUSTER_ENV, ret_error);
-    const char *name = env_file_get(&file, "ETCD_NAME"), *peer_url = env_file_get(&file, "ETCD_INITIAL_ADVERTISE_PEER_URLS"),
-               *state = env_file_get(&file, "ETCD_INITIAL_CLUSTER_STATE"), *listen_url = env_file_get(&file, "ETCD_LISTEN_PEER_URLS");
-    const char *client_urls = env_file_get(&file, "ETCD_LISTEN_CLIENT_URLS");
-    struct error ignored;
-    struct buf text = {0};
-    struct url url;
+    CLEANUP(env_file_fini) struct env_file file = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
+    const char *peer_url;
 
-    if (st == ST_OK)
-        st = machine_read(MACHINE_CLUSTER_ENV, &text, ret_error);
+    RETURN_IF_ERROR(env_file_read(&file, MACHINE_CLUSTER_ENV, ret_error));
+    RETURN_IF_ERROR(machine_read(MACHINE_CLUSTER_ENV, &text, ret_error));
+    peer_url = env_file_get(&file, "ETCD_INITIAL_ADVERTISE_PEER_URLS");
     m.is_configured = buf_len(&file.settings) > 0;
     m.is_tiebreaker = env_file_get(&file, "ETCD_TIEBREAKER") != NULL;
-    m.binds_address = peer_url && listen_url && strcmp(peer_url, listen_url) == 0;
-    m.is_hidden = client_urls && strcmp(client_urls, MEMBER_HIDDEN_URL) == 0;
-    m.is_founding = (state && strcmp(state, "new") == 0) || strstr(buf_text(&text), FOUNDING_COMMENT);
+    m.binds_address = has_setting(&file, "ETCD_LISTEN_PEER_URLS", peer_url);
+    m.is_hidden = has_setting(&file, "ETCD_LISTEN_CLIENT_URLS", MEMBER_HIDDEN_URL);
+    m.is_founding = has_setting(&file, "ETCD_INITIAL_CLUSTER_STATE", "new") || strstr(buf_text(&text), FOUNDING_COMMENT);
     m.keeps_host_files = strstr(buf_text(&text), KEEP_COMMENT) != NULL;
-    buf_fini(&text);
-    if (st == ST_OK && m.is_configured &&
-        (!name || !peer_url || url_parse(peer_url, &url, &ignored) != ST_OK || host_parse(name, url.host, &m.host, &ignored) != ST_OK))
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       MACHINE_CLUSTER_ENV ": ETCD_NAME or ETCD_INITIAL_ADVERTISE_PEER_URLS is missing or invalid; correct the file");
-    env_file_fini(&file);
-    if (st == ST_OK)
-        *ret_member = m;
-    return st;
+    if (m.is_configured && !parse_host(env_file_get(&file, "ETCD_NAME"), peer_url, &m.host))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         MACHINE_CLUSTER_ENV ": ETCD_NAME or ETCD_INITIAL_ADVERTISE_PEER_URLS is missing or invalid; correct the file");
+    *ret_member = m;
+    return ST_OK;
 }
 
 bool local_member_is(const struct local_member *local, const struct host *host)
@@ -74,21 +82,24 @@ bool local_member_has_lost_address(const struct local_member *local)
     return local->binds_address && host_is_floating(&local->host);
 }
 
+static enum status check_unset(const struct env_file *overrides, const char *name, struct error *ret_error)
+{
+    if (!env_file_get(overrides, name))
+        return ST_OK;
+    return error_set(ret_error, ST_BAD_ARGUMENT, OVERRIDES_FILE " sets %s, which would override this command's setting; remove that line",
+                     name);
+}
+
 static enum status check_overrides(struct error *ret_error)
 {
-    const char *found = NULL;
-    struct env_file file;
-    enum status st = env_file_read(&file, OVERRIDES_FILE, ret_error);
+    CLEANUP(env_file_fini) struct env_file file = {0};
 
-    for (size_t i = 0; !found && i < sizeof reserved_variables / sizeof *reserved_variables; i++)
-        found = env_file_get(&file, reserved_variables[i]) ? reserved_variables[i] : NULL;
-    for (size_t i = 0; !found && i < sizeof tls_settings / sizeof *tls_settings; i++)
-        found = env_file_get(&file, tls_settings[i][0]) ? tls_settings[i][0] : NULL;
-    env_file_fini(&file);
-    if (st == ST_OK && found)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, OVERRIDES_FILE " sets %s, which would override this command's setting; remove that line",
-                       found);
-    return st;
+    RETURN_IF_ERROR(env_file_read(&file, OVERRIDES_FILE, ret_error));
+    for (size_t i = 0; i < sizeof reserved_variables / sizeof *reserved_variables; i++)
+        RETURN_IF_ERROR(check_unset(&file, reserved_variables[i], ret_error));
+    for (size_t i = 0; i < sizeof tls_settings / sizeof *tls_settings; i++)
+        RETURN_IF_ERROR(check_unset(&file, tls_settings[i][0], ret_error));
+    return ST_OK;
 }
 
 static enum status check_data(const struct host *host, const struct local_member *local, struct error *ret_error)
@@ -114,16 +125,14 @@ enum status member_config_prepare(const struct host *host, struct local_member *
 {
     uid_t uid;
     gid_t gid;
-    enum status st = machine_find_account(&uid, &gid, ret_error);
 
-    if (st == ST_OK && !local->has_data)
-        st = check_overrides(ret_error);
-    if (st == ST_OK && !local->has_data && local->is_configured) {
-        st = manager_do("stop", MACHINE_SERVICE, ret_error);
+    RETURN_IF_ERROR(machine_find_account(&uid, &gid, ret_error));
+    if (!local->has_data)
+        RETURN_IF_ERROR(check_overrides(ret_error));
+    if (!local->has_data && local->is_configured) {
+        RETURN_IF_ERROR(manager_do("stop", MACHINE_SERVICE, ret_error));
         local->has_data = data_dir_is_inhabited(MACHINE_DATA_DIR);
     }
-    if (st != ST_OK)
-        return st;
     if (local->has_data)
         return check_data(host, local, ret_error);
     if (host_is_floating(host))
@@ -156,8 +165,7 @@ static void append_urls(const struct host *host, bool is_hidden, struct buf *out
 enum status member_config_write(const struct member_config *config, struct error *ret_error)
 {
     const struct host *host = config->host;
-    struct buf text = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     buf_append_text(&text, "# Written by raftctl. Put your own settings in " OVERRIDES_FILE ", which overrides this file.\n");
     if (config->is_founding)
@@ -180,9 +188,7 @@ enum status member_config_write(const struct member_config *config, struct error
     buf_append_text(&text, "ETCD_CORRUPT_CHECK_TIME=" CORRUPT_CHECK_TIME "\n");
     for (size_t i = 0; i < sizeof tls_settings / sizeof *tls_settings; i++)
         buf_printf(&text, "%s=%s\n", tls_settings[i][0], tls_settings[i][1]);
-    st = machine_write(MACHINE_CLUSTER_ENV, buf_slice(&text), MACHINE_PUBLIC, ret_error);
-    buf_fini(&text);
-    return st;
+    return machine_write(MACHINE_CLUSTER_ENV, buf_slice(&text), MACHINE_PUBLIC, ret_error);
 }
 
 static void read_listen_urls(const char *path, struct buf *urls)
@@ -200,7 +206,7 @@ static void read_listen_urls(const char *path, struct buf *urls)
 /* The address may move to another machine, as that of a load balancer does, and raftd could then not start. So the user decides. */
 void member_config_warn_of_sans(const char *sans)
 {
-    struct buf urls = {0}, name = {0};
+    CLEANUP(buf_fini) struct buf urls = {0}, name = {0};
 
     if (!sans)
         return;
@@ -222,6 +228,4 @@ void member_config_warn_of_sans(const char *sans)
                 "ETCD_LISTEN_CLIENT_URLS=%s to " OVERRIDES_FILE ", and run %s restart raftd\n",
                 extra.address, buf_text(&urls), manager_get_command());
     }
-    buf_fini(&urls);
-    buf_fini(&name);
 }

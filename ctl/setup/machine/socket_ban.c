@@ -105,7 +105,8 @@ enum status socket_ban_start(struct error *ret_error)
     if (!value || strcmp(value, "yes") != 0)
         return ST_OK;
     INVARIANT(prctl(PR_SET_DUMPABLE, 0) == 0); /* or the service could write to the memory of its child through /proc */
-    if (!fd_passing_pair(ends) || (pid = fork()) < 0)
+    pid = fd_passing_pair(ends) ? fork() : -1;
+    if (pid < 0)
         return error_set(ret_error, ST_IO, "cannot start the lookup process: %s", strerror(errno));
     close(ends[pid ? 1 : 0]);
     if (!pid)
