@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/certs/bundle.h"
@@ -98,36 +99,35 @@ static void note_record(void *arg, const char *name, const void *record)
 static enum status find_incomplete(struct step *s, struct client *c, struct error *ret_error)
 {
     const Etcdserverpb__AuthUserListResponse *users = NULL;
-    struct member_set members;
-    enum status st = member_set_read(&members, c, true, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
 
-    if (st == ST_OK)
-        st = registry_list(&s->registry, REGISTRY_MACHINES, note_record, s, ret_error);
-    if (st == ST_OK)
-        st = rpc_call(c, RPC_USER_LIST, slice_of(NULL, 0), &members.arena, &users, ret_error);
-    for (size_t i = 0; st == ST_OK && i < members.count; i++)
+    RETURN_IF_ERROR(member_set_read(&members, c, true, ret_error));
+    RETURN_IF_ERROR(registry_list(&s->registry, REGISTRY_MACHINES, note_record, s, ret_error));
+    RETURN_IF_ERROR(rpc_call(c, RPC_USER_LIST, slice_of(NULL, 0), &members.arena, &users, ret_error));
+    for (size_t i = 0; i < members.count; i++)
         if (*members.list[i]->name && account_for(s, members.list[i]->name))
             name_list_add(&s->machines, members.list[i]->name);
-    for (size_t i = 0; st == ST_OK && i < users->n_users; i++) {
+    for (size_t i = 0; i < users->n_users; i++) {
         struct slice name = slice_of_text(users->users[i]);
         bool is_machine = slice_strip_prefix(&name, slice_of_text(CERT_USER_BEGIN));
-        if (is_machine ? account_for(s, (const char *)name.data) : !slice_is(name, "root"))
-            name_list_add(is_machine ? &s->machines : &s->programs, (const char *)name.data);
+        if (is_machine && account_for(s, (const char *)name.data))
+            name_list_add(&s->machines, (const char *)name.data);
+        if (!is_machine && !slice_is(name, "root"))
+            name_list_add(&s->programs, users->users[i]);
     }
-    member_set_fini(&members);
-    return st;
+    return ST_OK;
 }
 
 static enum status store_rotation(struct step *s, const Raftfs__Rotation *rotation, struct slice key, struct error *ret_error)
 {
-    struct buf value = {0};
-    bool is_signed = envelope_encode(&rotation->base, &key, 1, &value);
+    CLEANUP(buf_fini) struct buf value = {0};
 
+    if (!envelope_encode(&rotation->base, &key, 1, &value))
+        return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
     registry_put(&s->registry, REGISTRY_ROTATION, "", buf_slice(&value));
-    buf_fini(&value);
     if (rotation->phase != RAFTFS__ROTATION__PHASE__RETIRE) /* the old CA has issued them */
         registry_delete(&s->registry, REGISTRY_INVITATIONS, NULL);
-    return is_signed ? registry_commit(&s->registry, ret_error) : error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    return registry_commit(&s->registry, ret_error);
 }
 
 /* Also replaces a rotation in its first phase whose key is out of reach. Its CA is then retired too. */
@@ -136,9 +136,8 @@ static enum status start(struct step *s, struct error *ret_error)
     size_t kept = s->rotation ? s->rotation->n_retired_ids : 0;
     char old_id[TLS_KEY_ID_BYTES], id[TLS_KEY_ID_BYTES];
     struct slice old = bundle_find_for_key(buf_slice(&s->own.ca.certificate), buf_slice(&s->own.ca.key));
-    struct key_pair next = {0};
+    CLEANUP(key_pair_fini) struct key_pair next = {0};
     Raftfs__Rotation rotation;
-    enum status st;
 
     if (!tls_get_key_id(old, old_id))
         return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
@@ -153,23 +152,17 @@ static enum status start(struct step *s, struct error *ret_error)
         rotation.retired_ids[i] = s->rotation->retired_ids[i];
     rotation.retired_ids[kept] = s->rotation ? s->rotation->id : old_id;
     rotation.n_retired_ids = kept + 1;
-    st = machine_write(MACHINE_NEXT_CA_KEY, buf_slice(&next.key), MACHINE_ROOT, ret_error);
-    if (st == ST_OK)
-        st = store_rotation(s, &rotation, buf_slice(&s->own.ca.key), ret_error);
-    if (st == ST_OK)
-        printf("created the CA %s%s, and revoked all invitations\n", id,
-               s->rotation ? " in place of one whose key no reachable voter has" : "");
-    key_pair_fini(&next);
-    return st;
+    RETURN_IF_ERROR(machine_write(MACHINE_NEXT_CA_KEY, buf_slice(&next.key), MACHINE_ROOT, ret_error));
+    RETURN_IF_ERROR(store_rotation(s, &rotation, buf_slice(&s->own.ca.key), ret_error));
+    printf("created the CA %s%s, and revoked all invitations\n", id,
+           s->rotation ? " in place of one whose key no reachable voter has" : "");
+    return ST_OK;
 }
 
 static enum status advance(struct rotate *r, struct step *s, struct error *ret_error)
 {
-    enum status st = find_incomplete(s, s->registry.client, ret_error);
-
     snprintf(r->id, sizeof r->id, "%s", s->rotation->id);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(find_incomplete(s, s->registry.client, ret_error));
     if (s->shared_names.count) /* in every phase, because a machine can join at any time */
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "cannot track machines that share a name: %s; join each of them again under a new name of its own, "
@@ -204,47 +197,43 @@ static enum status decide(struct rotate *r, struct step *s, struct error *ret_er
     return s->rotation && credentials_find_ca_key(&s->own, s->rotation->id).len ? advance(r, s, ret_error) : start(s, ret_error);
 }
 
+static void step_fini(struct step *s)
+{
+    buf_fini(&s->accounted);
+    buf_fini(&s->machines.text);
+    buf_fini(&s->programs.text);
+    buf_fini(&s->shared_names.text);
+    credentials_fini(&s->own);
+    registry_fini(&s->registry);
+}
+
 static enum status take_step(struct client *c, void *arg, struct error *ret_error)
 {
     struct rotate *r = arg;
-    struct step s = {0};
-    struct buf held = {0};
-    int lock = -1;
-    enum status st = credentials_lock(&lock, ret_error);
+    CLEANUP(step_fini) struct step s = {0};
+    CLEANUP(buf_fini) struct buf held = {0};
+    CLEANUP(close_cleanup) int lock = -1;
 
-    if (st != ST_OK)
-        return st;
-    buf_clear(&r->waiting);
     registry_init(&s.registry, c);
-    st = credentials_load(&s.own, ret_error);
+    RETURN_IF_ERROR(credentials_lock(&lock, ret_error));
+    buf_clear(&r->waiting);
+    RETURN_IF_ERROR(credentials_load(&s.own, ret_error));
     credentials_append_held_cas(&s.own, &held);
-    if (st == ST_OK)
-        st = registry_get_rotation(&s.registry, buf_slice(&held), &s.rotation, ret_error);
-    if (st == ST_OK)
-        st = decide(r, &s, ret_error);
-    close(lock);
-    buf_fini(&held);
-    buf_fini(&s.accounted);
-    buf_fini(&s.machines.text);
-    buf_fini(&s.programs.text);
-    buf_fini(&s.shared_names.text);
-    credentials_fini(&s.own);
-    registry_fini(&s.registry);
-    return st;
+    RETURN_IF_ERROR(registry_get_rotation(&s.registry, buf_slice(&held), &s.rotation, ret_error));
+    return decide(r, &s, ret_error);
 }
 
 static enum status rotate(struct rotate *r, const struct client_conf *cluster, struct error *ret_error)
 {
     struct retry retry = retry_begin(NULL, POLL_NS, r->arguments->timeout_ns);
-    struct buf shown = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf shown = {0};
 
-    while (st == ST_OK && !r->is_finished) {
+    while (!r->is_finished) {
         /* The renewal also fetches the key of a rotation that began elsewhere. */
         if (!buf_len(&r->waiting) && renewal_run(&(struct renewal_options){0}, ret_error) != ST_OK)
             fprintf(stderr, "raftctl: warning: %s\n", ret_error->text);
-        st = cluster_run(cluster, r->arguments->timeout_ns, take_step, r, ret_error);
-        if (st != ST_OK || !buf_len(&r->waiting))
+        RETURN_IF_ERROR(cluster_run(cluster, r->arguments->timeout_ns, take_step, r, ret_error));
+        if (!buf_len(&r->waiting))
             continue;
         if (!slice_equal(buf_slice(&shown), buf_slice(&r->waiting))) {
             puts(buf_text(&r->waiting));
@@ -253,34 +242,31 @@ static enum status rotate(struct rotate *r, const struct client_conf *cluster, s
             retry_note_progress(&retry);
         }
         if (!retry_wait(&retry))
-            st = error_set(ret_error, ST_DEADLINE,
-                           "%s; see the log of raftfs-renew there, or remove a lost machine with raftctl member remove NAME or "
-                           "raftctl user remove mount-NAME; then run raftctl rotate-ca again",
-                           buf_text(&shown));
+            return error_set(ret_error, ST_DEADLINE,
+                             "%s; see the log of raftfs-renew there, or remove a lost machine with raftctl member remove NAME or "
+                             "raftctl user remove mount-NAME; then run raftctl rotate-ca again",
+                             buf_text(&shown));
     }
-    buf_fini(&shown);
-    return st;
+    return ST_OK;
+}
+
+static void rotate_fini(struct rotate *r)
+{
+    buf_fini(&r->waiting);
 }
 
 static enum status run_rotate(struct command_call *call, struct error *ret_error)
 {
-    struct rotate r = {.arguments = call->conf};
-    struct buf endpoints = {0};
-    struct key_pair ca = {0};
+    CLEANUP(rotate_fini) struct rotate r = {.arguments = call->conf};
+    CLEANUP(buf_fini) struct buf endpoints = {0};
     struct client_conf cluster;
-    enum status st = authority_load(&ca, ret_error);
 
-    key_pair_fini(&ca);
-    if (st == ST_OK)
-        st = cluster_read_endpoints(&endpoints, ret_error);
+    RETURN_IF_ERROR(authority_check_held(ret_error));
+    RETURN_IF_ERROR(cluster_read_endpoints(&endpoints, ret_error));
     cluster = cluster_client_conf(buf_text(&endpoints), true);
-    if (st == ST_OK)
-        st = rotate(&r, &cluster, ret_error);
-    if (st == ST_OK)
-        printf("all machines use the CA %s; replace your copies of " MACHINE_CA " and " MACHINE_CA_KEY "\n", r.id);
-    buf_fini(&r.waiting);
-    buf_fini(&endpoints);
-    return st;
+    RETURN_IF_ERROR(rotate(&r, &cluster, ret_error));
+    printf("all machines use the CA %s; replace your copies of " MACHINE_CA " and " MACHINE_CA_KEY "\n", r.id);
+    return ST_OK;
 }
 
 const struct command rotate_ca_command = {

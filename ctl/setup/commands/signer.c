@@ -8,6 +8,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "ctl/client/retry.h"
@@ -38,7 +39,7 @@ static bool is_new(const struct error *error, struct error *last)
 static void serve(struct client *client, struct uptime_meter *meter, struct error *last, struct error *ret_error)
 {
     struct grantor grantor = {.client = client, .meter = meter};
-    struct buf sent = {0}, received = {0}, response = {0};
+    CLEANUP(buf_fini) struct buf sent = {0}, received = {0}, response = {0};
 
     while (client_call(client, CERT_NEXT_PATH, buf_slice(&sent), &received, ret_error) == ST_OK) {
         Raftfs__Relayed *next = raftfs__relayed__unpack(NULL, buf_len(&received), buf_slice(&received).data);
@@ -54,9 +55,6 @@ static void serve(struct client *client, struct uptime_meter *meter, struct erro
         wire_bytes(&sent, 2, buf_slice(&response));
         raftfs__relayed__free_unpacked(next, NULL);
     }
-    buf_fini(&sent);
-    buf_fini(&received);
-    buf_fini(&response);
 }
 
 static void *renew_own_certificates(void *arg)
@@ -65,29 +63,17 @@ static void *renew_own_certificates(void *arg)
     agent_run(AGENT_CERTIFICATES);
 }
 
-static enum status check_ca(struct error *ret_error)
-{
-    struct key_pair ca = {0};
-    enum status st = authority_load(&ca, ret_error);
-
-    key_pair_fini(&ca);
-    return st;
-}
-
 static enum status run_signer(struct command_call *call, struct error *ret_error)
 {
     struct client_conf conf = cluster_client_conf(HOST_LOCAL_URL, true);
-    enum status st = socket_ban_start(ret_error);
     struct error last = {0};
     struct uptime_meter meter = {0};
     pthread_t thread;
     int error;
 
     (void)call;
-    if (st == ST_OK)
-        st = check_ca(ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(socket_ban_start(ret_error));
+    RETURN_IF_ERROR(authority_check_held(ret_error));
     INVARIANT(prctl(PR_SET_DUMPABLE, 0) == 0); /* the agent has the same user, and could otherwise reach the key through /proc */
     log_init("raftctl");
     error = pthread_create(&thread, NULL, renew_own_certificates, NULL);
@@ -102,7 +88,7 @@ static enum status run_signer(struct command_call *call, struct error *ret_error
         if (is_new(ret_error, &last))
             log_warning("signer.waiting", "waiting for raftd: %s", ret_error->text);
         retry_pause(NULL, RECONNECT_PAUSE_NS);
-    } while (check_ca(ret_error) == ST_OK);
+    } while (authority_check_held(ret_error) == ST_OK);
     log_error("signer.ca_lost", "%s", ret_error->text);
     _exit(EXIT_FAILURE); /* exit would free OpenSSL's state while the other thread uses it */
 }

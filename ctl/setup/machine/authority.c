@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/certs/convergence.h"
 #include "proto/certificates.h"
 
@@ -19,22 +20,25 @@ void key_pair_fini(struct key_pair *pair)
 
 static enum status read_ca(struct key_pair *ca, struct error *ret_error)
 {
-    enum status st = machine_read(MACHINE_CA, &ca->certificate, ret_error);
-
-    return st == ST_OK ? machine_read(MACHINE_CA_KEY, &ca->key, ret_error) : st;
+    RETURN_IF_ERROR(machine_read(MACHINE_CA, &ca->certificate, ret_error));
+    return machine_read(MACHINE_CA_KEY, &ca->key, ret_error);
 }
 
 enum status authority_load(struct key_pair *ca, struct error *ret_error)
 {
-    enum status st = read_ca(ca, ret_error);
-
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_ca(ca, ret_error));
     if (!buf_len(&ca->key) || !buf_len(&ca->certificate))
         return error_set(ret_error, ST_NOT_FOUND,
                          "this machine does not have the cluster's CA (" MACHINE_CA_KEY "); run the command on a voting member that "
                          "raftctl init or raftctl join has set up, and that is not a tiebreaker");
     return authority_check_machine(buf_slice(&ca->certificate), ret_error);
+}
+
+enum status authority_check_held(struct error *ret_error)
+{
+    CLEANUP(key_pair_fini) struct key_pair ca = {0};
+
+    return authority_load(&ca, ret_error);
 }
 
 bool authority_sign_successor(struct key_pair *ca, struct slice predecessor)
@@ -60,10 +64,8 @@ bool authority_self_sign(struct key_pair *ca)
 enum status authority_load_or_create(struct key_pair *ca, struct error *ret_error)
 {
     char id[TLS_KEY_ID_BYTES];
-    enum status st = read_ca(ca, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(read_ca(ca, ret_error));
     if (!buf_len(&ca->key)) {
         tls_make_key(&ca->key);
         buf_clear(&ca->certificate);
@@ -77,36 +79,31 @@ enum status authority_load_or_create(struct key_pair *ca, struct error *ret_erro
 
 char **authority_list_others(struct slice bundle, const char *id, struct arena *arena, size_t *ret_count)
 {
-    struct buf related = {0};
-    char **list;
+    CLEANUP(buf_fini) struct buf related = {0};
 
     convergence_select_cas(bundle, bundle_find(bundle, id), &related);
     bundle_remove(&related, id);
-    list = bundle_list_ids(buf_slice(&related), arena, ret_count);
-    buf_fini(&related);
-    return list;
+    return bundle_list_ids(buf_slice(&related), arena, ret_count);
 }
 
 enum status authority_check_machine(struct slice certificate, struct error *ret_error)
 {
     static const char *const paths[] = {MACHINE_CA, MACHINE_CA_KEY, MACHINE_CLIENT_CA};
     char id[TLS_KEY_ID_BYTES];
-    struct buf content = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf content = {0};
 
     if (!tls_get_key_id(certificate, id))
         return error_set(ret_error, ST_BAD_ARGUMENT, MACHINE_CA ": not a certificate in PEM; copy the file from another member");
-    for (size_t i = 0; st == ST_OK && i < sizeof paths / sizeof *paths; i++) {
-        st = machine_read(paths[i], &content, ret_error);
-        if (st == ST_OK && buf_len(&content) && !bundle_find_for_key(certificate, buf_slice(&content)).len &&
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        RETURN_IF_ERROR(machine_read(paths[i], &content, ret_error));
+        if (buf_len(&content) && !bundle_find_for_key(certificate, buf_slice(&content)).len &&
             !bundle_overlaps(certificate, buf_slice(&content)))
-            st = error_set(ret_error, ST_BAD_ARGUMENT,
-                           "%s belongs to another cluster or to a replaced CA, or is damaged; if this machine has left that cluster, "
-                           "move " MACHINE_SERVER_DIR " and " CLIENT_DIR " away",
-                           paths[i]);
+            return error_set(ret_error, ST_BAD_ARGUMENT,
+                             "%s belongs to another cluster or to a replaced CA, or is damaged; if this machine has left that cluster, "
+                             "move " MACHINE_SERVER_DIR " and " CLIENT_DIR " away",
+                             paths[i]);
     }
-    buf_fini(&content);
-    return st;
+    return ST_OK;
 }
 
 /* An existing file is kept, because the operator may have added CAs or revocation lists to it. */
@@ -117,9 +114,9 @@ static enum status write_if_missing(const char *path, struct slice content, enum
 
 enum status authority_install(struct slice certificate, struct slice key, bool is_member, struct error *ret_error)
 {
-    enum status st = key.len ? write_if_missing(MACHINE_CA_KEY, key, MACHINE_ROOT, ret_error) : ST_OK;
-
-    if (st == ST_OK && is_member)
-        st = write_if_missing(MACHINE_CA, certificate, MACHINE_PUBLIC, ret_error);
-    return st == ST_OK ? write_if_missing(MACHINE_CLIENT_CA, certificate, MACHINE_PUBLIC, ret_error) : st;
+    if (key.len)
+        RETURN_IF_ERROR(write_if_missing(MACHINE_CA_KEY, key, MACHINE_ROOT, ret_error));
+    if (is_member)
+        RETURN_IF_ERROR(write_if_missing(MACHINE_CA, certificate, MACHINE_PUBLIC, ret_error));
+    return write_if_missing(MACHINE_CLIENT_CA, certificate, MACHINE_PUBLIC, ret_error);
 }

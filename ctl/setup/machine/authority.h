@@ -17,6 +17,8 @@ void key_pair_fini(struct key_pair *pair);
 
 /* Reads this machine's CA key, and the certificates of all CAs that it trusts. Fails with ST_NOT_FOUND if it has no key. */
 enum status authority_load(struct key_pair *ca, struct error *ret_error) MUST_CHECK;
+/* Fails like authority_load, and keeps no key in memory. */
+enum status authority_check_held(struct error *ret_error) MUST_CHECK;
 /* Reads this machine's CA, and creates the parts that are missing. Writes nothing. */
 enum status authority_load_or_create(struct key_pair *ca, struct error *ret_error) MUST_CHECK;
 /* Creates the certificate of a cluster's first CA for ca->key. Returns false if the key is invalid. */

@@ -4,6 +4,7 @@
 
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/certs/convergence.h"
 #include "net/tls/message.h"
 
@@ -18,22 +19,17 @@ const struct credential_files credential_files[KIND_COUNT] = {
 /* In this order, a reader without the lock finds a key that is moving from MACHINE_NEXT_CA_KEY to MACHINE_CA_KEY. */
 enum status credentials_load(struct credentials *c, struct error *ret_error)
 {
-    enum status st = machine_read(MACHINE_NEXT_CA_KEY, &c->next_ca.key, ret_error);
-
-    if (st == ST_OK)
-        st = machine_read(MACHINE_CA_KEY, &c->ca.key, ret_error);
-    if (st == ST_OK)
-        st = machine_read(MACHINE_CLIENT_CA, &c->ca.certificate, ret_error);
-    if (st == ST_OK)
-        st = machine_read(MACHINE_CA, &c->member_cas, ret_error);
-    for (size_t i = 0; st == ST_OK && i < KIND_COUNT; i++) {
-        st = machine_read(credential_files[i].key, &c->pairs[i].key, ret_error);
-        if (st == ST_OK)
-            st = machine_read(credential_files[i].certificate, &c->pairs[i].certificate, ret_error);
+    RETURN_IF_ERROR(machine_read(MACHINE_NEXT_CA_KEY, &c->next_ca.key, ret_error));
+    RETURN_IF_ERROR(machine_read(MACHINE_CA_KEY, &c->ca.key, ret_error));
+    RETURN_IF_ERROR(machine_read(MACHINE_CLIENT_CA, &c->ca.certificate, ret_error));
+    RETURN_IF_ERROR(machine_read(MACHINE_CA, &c->member_cas, ret_error));
+    for (size_t i = 0; i < KIND_COUNT; i++) {
+        RETURN_IF_ERROR(machine_read(credential_files[i].key, &c->pairs[i].key, ret_error));
+        RETURN_IF_ERROR(machine_read(credential_files[i].certificate, &c->pairs[i].certificate, ret_error));
     }
     buf_clear(&c->next_ca.certificate);
     buf_append_slice(&c->next_ca.certificate, bundle_find_for_key(buf_slice(&c->ca.certificate), buf_slice(&c->next_ca.key)));
-    return st;
+    return ST_OK;
 }
 
 void credentials_fini(struct credentials *c)
@@ -47,25 +43,23 @@ void credentials_fini(struct credentials *c)
 
 bool credentials_read_identity(struct identity *ret_identity)
 {
-    struct buf pem = {0};
+    CLEANUP(buf_fini) struct buf pem = {0};
     struct error ignored;
-    bool is_read = machine_read(MACHINE_MOUNT_CERT, &pem, &ignored) == ST_OK && identity_read(buf_slice(&pem), ret_identity);
 
-    buf_fini(&pem);
-    return is_read;
+    return machine_read(MACHINE_MOUNT_CERT, &pem, &ignored) == ST_OK && identity_read(buf_slice(&pem), ret_identity);
 }
 
 enum status credentials_choose_sans(const struct host *host, struct buf *out, struct error *ret_error)
 {
-    struct buf pem = {0};
-    enum status st = host->sans ? ST_OK : machine_read(MACHINE_MEMBER_CERT, &pem, ret_error);
+    CLEANUP(buf_fini) struct buf pem = {0};
 
-    if (host->sans)
+    if (host->sans) {
         buf_append_text(out, host->sans);
-    else
-        identity_list_sans(buf_slice(&pem), out);
-    buf_fini(&pem);
-    return st;
+        return ST_OK;
+    }
+    RETURN_IF_ERROR(machine_read(MACHINE_MEMBER_CERT, &pem, ret_error));
+    identity_list_sans(buf_slice(&pem), out);
+    return ST_OK;
 }
 
 void credentials_append_held_cas(const struct credentials *c, struct buf *bundle)
@@ -104,61 +98,56 @@ enum status credentials_lock(int *ret_fd, struct error *ret_error)
 /* raftd reads the removed keys from the store, and they would only make invitations larger. */
 static enum status update_bundle(const char *path, const Raftfs__SignerResponse *response, bool *has_changed, struct error *ret_error)
 {
-    struct buf bundle = {0};
-    enum status st = machine_read(path, &bundle, ret_error);
-    bool differs = buf_len(&bundle) && convergence_set_cas(&bundle, response);
+    CLEANUP(buf_fini) struct buf bundle = {0};
+    bool differs;
 
-    if (buf_len(&bundle) && strcmp(path, MACHINE_CLIENT_CA) == 0)
+    RETURN_IF_ERROR(machine_read(path, &bundle, ret_error));
+    if (!buf_len(&bundle))
+        return ST_OK;
+    differs = convergence_set_cas(&bundle, response);
+    if (strcmp(path, MACHINE_CLIENT_CA) == 0)
         differs |= convergence_set_removed_keys(&bundle, response);
-    if (st == ST_OK && differs)
-        st = machine_write(path, buf_slice(&bundle), MACHINE_PUBLIC, ret_error);
     *has_changed |= differs;
-    buf_fini(&bundle);
-    return st;
+    return differs ? machine_write(path, buf_slice(&bundle), MACHINE_PUBLIC, ret_error) : ST_OK;
 }
 
 static enum status install_trust(const struct credentials *c, const Raftfs__SignerResponse *response, bool *has_changed,
                                  struct error *ret_error)
 {
     const Raftfs__Rotation *rotation = response->rotation;
-    enum status st = update_bundle(MACHINE_CA, response, has_changed, ret_error);
 
-    if (st == ST_OK) /* second, because the machine reports this file */
-        st = update_bundle(MACHINE_CLIENT_CA, response, has_changed, ret_error);
-    if (st != ST_OK || !rotation || rotation->phase < RAFTFS__ROTATION__PHASE__REISSUE || !has_id(&c->next_ca.key, rotation->id))
-        return st;
+    RETURN_IF_ERROR(update_bundle(MACHINE_CA, response, has_changed, ret_error));
+    RETURN_IF_ERROR(update_bundle(MACHINE_CLIENT_CA, response, has_changed, ret_error)); /* second, because the machine reports this file */
+    if (!rotation || rotation->phase < RAFTFS__ROTATION__PHASE__REISSUE || !has_id(&c->next_ca.key, rotation->id))
+        return ST_OK;
     *has_changed = true;
-    st = machine_write(MACHINE_CA_KEY, buf_slice(&c->next_ca.key), MACHINE_ROOT, ret_error);
-    return st == ST_OK ? machine_remove(MACHINE_NEXT_CA_KEY, ret_error) : st;
+    RETURN_IF_ERROR(machine_write(MACHINE_CA_KEY, buf_slice(&c->next_ca.key), MACHINE_ROOT, ret_error));
+    return machine_remove(MACHINE_NEXT_CA_KEY, ret_error);
 }
 
 static enum status install_ca_key(const struct credentials *c, const char *path, ProtobufCBinaryData ciphertext, struct error *ret_error)
 {
-    struct key_pair ca = {0};
-    enum status st;
+    CLEANUP(key_pair_fini) struct key_pair ca = {0};
 
-    if (tls_message_decrypt(buf_slice(&c->pairs[KIND_MOUNT].key), slice_of_field(ciphertext), &ca.key))
-        st = machine_write(path, buf_slice(&ca.key), MACHINE_ROOT, ret_error);
-    else
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decrypt the CA's key; install the members' release of raftfs");
-    key_pair_fini(&ca);
-    return st;
+    if (!tls_message_decrypt(buf_slice(&c->pairs[KIND_MOUNT].key), slice_of_field(ciphertext), &ca.key))
+        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decrypt the CA's key; install the members' release of raftfs");
+    return machine_write(path, buf_slice(&ca.key), MACHINE_ROOT, ret_error);
 }
 
 enum status credentials_install(const struct credentials *c, const Raftfs__SignerResponse *response, bool *has_changed,
                                 struct error *ret_error)
 {
-    enum status st = install_trust(c, response, has_changed, ret_error);
-
     INVARIANT(response->n_certificates <= KIND_COUNT);
-    if (st == ST_OK && response->ca_key.len)
-        st = install_ca_key(c, MACHINE_CA_KEY, response->ca_key, ret_error);
-    if (st == ST_OK && response->next_key.len)
-        st = install_ca_key(c, MACHINE_NEXT_CA_KEY, response->next_key, ret_error);
-    for (size_t i = response->n_certificates; st == ST_OK && i--;)
-        st = machine_write(credential_files[i].certificate, slice_of_field(response->certificates[i]), MACHINE_PUBLIC, ret_error);
     *has_changed |= response->ca_key.len || response->next_key.len || response->n_certificates;
-    return st;
+    RETURN_IF_ERROR(install_trust(c, response, has_changed, ret_error));
+    if (response->ca_key.len)
+        RETURN_IF_ERROR(install_ca_key(c, MACHINE_CA_KEY, response->ca_key, ret_error));
+    if (response->next_key.len)
+        RETURN_IF_ERROR(install_ca_key(c, MACHINE_NEXT_CA_KEY, response->next_key, ret_error));
+    for (size_t i = response->n_certificates; i--;)
+        RETURN_IF_ERROR(
+            machine_write(credential_files[i].certificate, slice_of_field(response->certificates[i]), MACHINE_PUBLIC, ret_error));
+    return ST_OK;
 }
 
 static enum status certify(const struct key_pair *ca, const struct machine_terms *terms, enum certificate_kind kind,
@@ -166,37 +155,30 @@ static enum status certify(const struct key_pair *ca, const struct machine_terms
 {
     const struct credential_files *files = &credential_files[kind];
     char id[TLS_KEY_ID_BYTES];
-    struct key_pair pair = {0};
-    enum status st = machine_read(files->key, &pair.key, ret_error);
+    CLEANUP(key_pair_fini) struct key_pair pair = {0};
 
+    RETURN_IF_ERROR(machine_read(files->key, &pair.key, ret_error));
     if (!tls_get_key_id(buf_slice(&pair.key), id)) {
         buf_clear(&pair.key);
         tls_make_key(&pair.key);
     }
-    if (st == ST_OK &&
-        !identity_issue(terms, kind, buf_slice(&pair.key), buf_slice(&ca->certificate), buf_slice(&ca->key), &pair.certificate))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
-    if (st == ST_OK) /* also corrects the owner and mode of a key that was copied here */
-        st = machine_write(files->key, buf_slice(&pair.key), files->key_access, ret_error);
-    if (st == ST_OK)
-        st = machine_write(files->certificate, buf_slice(&pair.certificate), MACHINE_PUBLIC, ret_error);
-    key_pair_fini(&pair);
-    return st;
+    if (!identity_issue(terms, kind, buf_slice(&pair.key), buf_slice(&ca->certificate), buf_slice(&ca->key), &pair.certificate))
+        return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    /* This also corrects the owner and mode of a key that was copied here. */
+    RETURN_IF_ERROR(machine_write(files->key, buf_slice(&pair.key), files->key_access, ret_error));
+    return machine_write(files->certificate, buf_slice(&pair.certificate), MACHINE_PUBLIC, ret_error);
 }
 
 enum status credentials_certify_voter(const struct host *host, int64_t lifetime_s, struct error *ret_error)
 {
     struct machine_terms terms = {host->name, host->address, ROLE_VOTER, lifetime_s, NULL};
-    struct key_pair ca = {0};
-    struct buf sans = {0};
-    enum status st = authority_load(&ca, ret_error);
+    CLEANUP(key_pair_fini) struct key_pair ca = {0};
+    CLEANUP(buf_fini) struct buf sans = {0};
 
-    if (st == ST_OK)
-        st = credentials_choose_sans(host, &sans, ret_error);
+    RETURN_IF_ERROR(authority_load(&ca, ret_error));
+    RETURN_IF_ERROR(credentials_choose_sans(host, &sans, ret_error));
     terms.sans = buf_text(&sans);
-    for (size_t i = KIND_COUNT; st == ST_OK && i--;)
-        st = certify(&ca, &terms, (enum certificate_kind)i, ret_error);
-    buf_fini(&sans);
-    key_pair_fini(&ca);
-    return st;
+    for (size_t i = KIND_COUNT; i--;)
+        RETURN_IF_ERROR(certify(&ca, &terms, (enum certificate_kind)i, ret_error));
+    return ST_OK;
 }
