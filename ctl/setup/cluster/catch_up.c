@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/progress.h"
 #include "ctl/client/retry.h"
@@ -49,6 +50,11 @@ struct display {
     unsigned printed_columns;
 };
 
+static void display_end(struct display *d)
+{
+    progress_end(&d->line);
+}
+
 /* Through ssh, standard error is usually not a terminal. The bar is then printed as a new line whenever it grows. */
 static void show(struct display *d, unsigned percent)
 {
@@ -69,49 +75,44 @@ static void show(struct display *d, unsigned percent)
  */
 static void observe(struct client_conf *local, struct member_progress *now)
 {
-    struct client client;
+    CLEANUP(client_close) struct client client = {0};
     struct error ignored;
-    enum status st;
+    bool responds;
 
-    st = client_open(&client, local, &ignored);
-    if (st == ST_OK)
-        st = cluster_get_progress(&client, now, &ignored);
-    if (st != ST_OK && local->timeout_ns < local->connect_timeout_ns)
+    responds = client_open(&client, local, &ignored) == ST_OK && cluster_get_progress(&client, now, &ignored) == ST_OK;
+    if (!responds && local->timeout_ns < local->connect_timeout_ns)
         local->timeout_ns *= 2;
-    client_close(&client);
     now->store_bytes = measure_store();
 }
 
 enum status catch_up(const struct client_conf *local, const struct member_progress *goal, int64_t timeout_ns, struct error *ret_error)
 {
-    struct display display = {.line.in_percent = true, .start_ns = clock_monotonic_ns()};
+    CLEANUP(manager_job_stop) struct manager_job job = {0};
+    CLEANUP(display_end) struct display display = {.line.in_percent = true, .start_ns = clock_monotonic_ns()};
     struct member_progress now = {0};
     struct retry retry = retry_begin(NULL, POLL_NS, timeout_ns);
     struct client_conf conf = *local;
-    struct manager_job job;
-    enum status st = manager_job_start(&job, "enable", MACHINE_SERVICE, ret_error);
 
     conf.timeout_ns = POLL_NS;
-    while (st == ST_OK && (job.is_pending || now.applied_index < goal->applied_index)) {
+    RETURN_IF_ERROR(manager_job_start(&job, "enable", MACHINE_SERVICE, ret_error));
+    while (job.is_pending || now.applied_index < goal->applied_index) {
         struct member_progress before = now;
         retry_pause(NULL, retry.pause_ns);
         observe(&conf, &now);
         show(&display, estimate_percent(&now, goal));
         if (now.applied_index != before.applied_index || now.store_bytes != before.store_bytes)
             retry_note_progress(&retry);
-        st = manager_job_poll(&job, false, ret_error);
-        if (st == ST_OK && now.member_id && now.member_id != goal->member_id)
-            st = error_set(ret_error, ST_OTHER_INCARNATION,
-                           MACHINE_DATA_DIR " holds the data of member %" PRIx64 ", not of %" PRIx64 "; stop raftd, move " MACHINE_DATA_DIR
-                                            "/member away, and run the same command again",
-                           now.member_id, goal->member_id);
-        if (st == ST_OK && retry_elapsed_ns(&retry) > retry.limit_ns)
-            st = error_set(ret_error, ST_TIMEOUT,
-                           "the member receives no data; check that the other members reach its port " HOST_PEER_PORT
-                           ", and see %s. Then run the same command again, or give up with raftctl member remove %" PRIx64,
-                           manager_get_raftd_log(), goal->member_id);
+        RETURN_IF_ERROR(manager_job_poll(&job, false, ret_error));
+        if (now.member_id && now.member_id != goal->member_id)
+            return error_set(ret_error, ST_OTHER_INCARNATION,
+                             MACHINE_DATA_DIR " holds the data of member %" PRIx64 ", not of %" PRIx64
+                                              "; stop raftd, move " MACHINE_DATA_DIR "/member away, and run the same command again",
+                             now.member_id, goal->member_id);
+        if (retry_elapsed_ns(&retry) > retry.limit_ns)
+            return error_set(ret_error, ST_TIMEOUT,
+                             "the member receives no data; check that the other members reach its port " HOST_PEER_PORT
+                             ", and see %s. Then run the same command again, or give up with raftctl member remove %" PRIx64,
+                             manager_get_raftd_log(), goal->member_id);
     }
-    progress_end(&display.line);
-    manager_job_stop(&job);
-    return st;
+    return ST_OK;
 }

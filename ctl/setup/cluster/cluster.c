@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/env_file.h"
 #include "ctl/certs/envelope.h"
@@ -33,13 +34,21 @@ struct client_conf cluster_client_conf(const char *endpoints, bool is_root)
 
 enum status cluster_read_endpoints(struct buf *out, struct error *ret_error)
 {
-    struct env_file defaults;
-    enum status st = env_file_read(&defaults, CLIENT_DEFAULTS_FILE, ret_error);
-    const char *endpoints = machine_endpoints_text(&defaults);
+    CLEANUP(env_file_fini) struct env_file defaults = {0};
+    const char *endpoints;
 
+    RETURN_IF_ERROR(env_file_read(&defaults, CLIENT_DEFAULTS_FILE, ret_error));
+    endpoints = machine_endpoints_text(&defaults);
     buf_append_text(out, endpoints ? endpoints : HOST_LOCAL_URL);
-    env_file_fini(&defaults);
-    return st;
+    return ST_OK;
+}
+
+static enum status attempt_step(const struct client_conf *conf, cluster_step_fn step_fn, void *arg, struct error *ret_error)
+{
+    CLEANUP(client_close) struct client client = {0};
+
+    RETURN_IF_ERROR(client_open(&client, conf, ret_error));
+    return step_fn(&client, arg, ret_error);
 }
 
 enum status cluster_run(const struct client_conf *conf, int64_t timeout_ns, cluster_step_fn step_fn, void *arg, struct error *ret_error)
@@ -48,11 +57,7 @@ enum status cluster_run(const struct client_conf *conf, int64_t timeout_ns, clus
     enum status reported = ST_OK;
 
     for (;;) {
-        struct client client;
-        enum status st = client_open(&client, conf, ret_error);
-        if (st == ST_OK)
-            st = step_fn(&client, arg, ret_error);
-        client_close(&client);
+        enum status st = attempt_step(conf, step_fn, arg, ret_error);
         if (!status_has_rule(st, RETRY_LATER | RETRY_AFTER_JOIN) || !retry_wait(&retry))
             return st;
         if (retry_elapsed_ns(&retry) >= QUIET_NS && st != reported) {
@@ -65,15 +70,12 @@ enum status cluster_run(const struct client_conf *conf, int64_t timeout_ns, clus
 enum status cluster_get_progress(struct client *c, struct member_progress *ret_progress, struct error *ret_error)
 {
     Etcdserverpb__StatusResponse *r = NULL;
-    struct arena arena;
-    enum status st;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
-    st = rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &arena, &r, ret_error);
-    if (st == ST_OK)
-        *ret_progress = (struct member_progress){r->header ? r->header->member_id : 0, r->raftappliedindex, (uint64_t)r->dbsize};
-    arena_fini(&arena);
-    return st;
+    RETURN_IF_ERROR(rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &arena, &r, ret_error));
+    *ret_progress = (struct member_progress){r->header ? r->header->member_id : 0, r->raftappliedindex, (uint64_t)r->dbsize};
+    return ST_OK;
 }
 
 enum status cluster_find_host(const struct member_set *members, const struct host *host, bool is_replica,
@@ -83,9 +85,7 @@ enum status cluster_find_host(const struct member_set *members, const struct hos
 
     for (size_t i = 0; i < members->count; i++) {
         const Etcdserverpb__Member *m = members->list[i];
-        bool has_name = strcmp(m->name, host->name) == 0, has_url = false;
-        for (size_t k = 0; k < m->n_peerurls; k++)
-            has_url |= strcmp(m->peerurls[k], host->peer_url) == 0;
+        bool has_name = strcmp(m->name, host->name) == 0, has_url = field_has_text(m->peerurls, m->n_peerurls, host->peer_url);
         if (has_name && !has_url)
             return error_set(ret_error, ST_MEMBER_EXISTS,
                              "the cluster already has a member %s, at %s; choose another name, or use raftctl member replace", m->name,

@@ -16,6 +16,7 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/rng.h"
@@ -111,7 +112,8 @@ static enum status save_backup(struct client *c, void *arg, struct error *ret_er
         return error_set(ret_error, ST_IO, "cannot open the private store; see the message of raftd above");
     if (st == ST_USER_EMPTY)
         return error_set(ret_error, st, "the private store needs a login; save a backup with raftctl snapshot save, and give it to --from");
-    return st == ST_OK ? backup_save(c, WORK_BACKUP, true, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    return backup_save(c, WORK_BACKUP, true, ret_error);
 }
 
 static enum status export_store(const char *home, struct error *ret_error)
@@ -122,10 +124,9 @@ static enum status export_store(const char *home, struct error *ret_error)
     struct subprocess raftd = {.command = "raftd --name " PRIVATE_STORE_NAME, .limit_s = SUBPROCESS_LONG_S};
     struct error hang;
     pid_t parent = getpid();
-    enum status st = locate_store(home, &store, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(locate_store(home, &store, ret_error));
     raftd.pid = stat(store.data_dir, &owner) < 0 ? -1 : fork();
     if (raftd.pid < 0)
         return error_set(ret_error, ST_IO, "%s: cannot start the private store: %s", home, strerror(errno));
@@ -150,35 +151,29 @@ static void append_proof(const char *source, int64_t bump_revision, struct buf *
 
 static enum status write_proof(const char *source, int64_t bump_revision, struct error *ret_error)
 {
-    struct buf text = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     append_proof(source, bump_revision, &text);
-    st = machine_write(WORK_DATA PROOF, buf_slice(&text), MACHINE_ROOT, ret_error);
-    buf_fini(&text);
-    return st;
+    return machine_write(WORK_DATA PROOF, buf_slice(&text), MACHINE_ROOT, ret_error);
 }
 
 /* Up to release 0.7.0, the file was empty, and cluster.env got the lines before the import began. They prove nothing without the file. */
 enum status import_read_proof(const char *source, struct import_proof *proof, struct error *ret_error)
 {
-    struct buf text = {0}, line = {0};
+    CLEANUP(buf_fini) struct buf text = {0}, line = {0};
     struct stat file;
     const char *bump;
-    enum status st;
 
     if (lstat(MACHINE_DATA_DIR PROOF, &file) < 0 || !S_ISREG(file.st_mode))
         return ST_OK;
-    st = machine_read(file.st_size ? MACHINE_DATA_DIR PROOF : MACHINE_CLUSTER_ENV, &text, ret_error);
+    RETURN_IF_ERROR(machine_read(file.st_size ? MACHINE_DATA_DIR PROOF : MACHINE_CLUSTER_ENV, &text, ret_error));
     append_proof(source, -1, &line);
     proof->is_from_source = strstr(buf_text(&text), buf_text(&line)) != NULL;
     bump = strstr(buf_text(&text), BUMP_COMMENT);
     proof->bump_revision = bump ? strtoll(bump + strlen(BUMP_COMMENT), NULL, 10) : -1;
     if (proof->is_from_source && !file.st_size)
         append_proof(source, proof->bump_revision, &proof->comments);
-    buf_fini(&text);
-    buf_fini(&line);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the data directory ---- */
@@ -188,13 +183,12 @@ static gid_t raftd_gid;
 
 static int change_owner(const char *path, const struct stat *file, int kind, struct FTW *position)
 {
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-    bool ok = fd >= 0 && fchown(fd, raftd_uid, raftd_gid) == 0 && fsync(fd) == 0; /* or the rename could reach the disk first */
+    CLEANUP(close_cleanup) int fd = open(path, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 
     (void)file, (void)kind, (void)position;
-    if (fd >= 0)
-        close(fd);
-    return ok ? 0 : -1;
+    if (fd < 0 || fchown(fd, raftd_uid, raftd_gid) < 0)
+        return -1;
+    return fsync(fd); /* or the rename could reach the disk first */
 }
 
 static int remove_file(const char *path, const struct stat *file, int kind, struct FTW *position)
@@ -211,24 +205,19 @@ static bool remove_work_dir(void)
 /* The token is random, so that clients also notice a second restore of the same backup. raftd ignores the token of restored data. */
 static enum status restore(const char *backup, const struct host *host, int64_t bump_revision, struct error *ret_error)
 {
-    static struct conf conf;
+    CLEANUP(conf_fini) struct conf conf = {0};
     static const char data[] = WORK_DATA;
     char cluster[sizeof host->name + sizeof host->peer_url], token[sizeof "ffffffffffffffff"], *no_variables[] = {NULL};
     /* clang-format off */
     const char *argv[] = {"raftd", "--name", host->name, "--data-dir", data, "--initial-advertise-peer-urls", host->peer_url,
                           "--initial-cluster", cluster, "--initial-cluster-token", token};
     /* clang-format on */
-    enum status st;
 
     snprintf(cluster, sizeof cluster, "%s=%s", host->name, host->peer_url);
     snprintf(token, sizeof token, "%" PRIx64, rng_seed_from_system());
-    st = conf_parse(&conf, sizeof argv / sizeof *argv, (char **)(uintptr_t)argv, no_variables, ret_error);
-    if (st == ST_OK)
-        st = conf_check_self(&conf, ret_error);
-    if (st == ST_OK)
-        st = backup_restore(&(struct restore_options){.path = backup, .conf = &conf, .bump_revision = bump_revision}, ret_error);
-    conf_fini(&conf);
-    return st;
+    RETURN_IF_ERROR(conf_parse(&conf, sizeof argv / sizeof *argv, (char **)(uintptr_t)argv, no_variables, ret_error));
+    RETURN_IF_ERROR(conf_check_self(&conf, ret_error));
+    return backup_restore(&(struct restore_options){.path = backup, .conf = &conf, .bump_revision = bump_revision}, ret_error);
 }
 
 static enum status move_into_place(struct error *ret_error)
@@ -249,10 +238,10 @@ static bool make_work_dir(void)
 enum status import_clean_up(struct error *ret_error)
 {
     struct stat dir;
-    enum status st = machine_find_account(&raftd_uid, &raftd_gid, ret_error);
 
-    if (st != ST_OK || stat(MACHINE_DATA_DIR, &dir) < 0)
-        return st;
+    RETURN_IF_ERROR(machine_find_account(&raftd_uid, &raftd_gid, ret_error));
+    if (stat(MACHINE_DATA_DIR, &dir) < 0)
+        return ST_OK;
     if (dir.st_uid != 0) { /* a service manager has given the files to raftd, which could now redirect their removal with a link */
         if (access(WORK_DIR, F_OK) == 0)
             fputs("raftctl: an interrupted import has left " WORK_DIR ", which you can delete\n", stderr);
@@ -268,31 +257,25 @@ enum status import_clean_up(struct error *ret_error)
 enum status import_stage(const char *source, const struct host *host, int64_t bump_revision, struct error *ret_error)
 {
     bool is_store = is_directory(source);
-    enum status st = machine_find_account(&raftd_uid, &raftd_gid, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(machine_find_account(&raftd_uid, &raftd_gid, ret_error));
     if (!make_work_dir())
-        st = error_set(ret_error, ST_IO, WORK_DIR ": cannot create an empty directory: %s", strerror(errno));
-    if (st == ST_OK && is_store)
-        st = export_store(source, ret_error);
-    if (st == ST_OK)
-        st = restore(is_store ? WORK_BACKUP : source, host, bump_revision, ret_error);
-    return st == ST_OK ? write_proof(source, bump_revision, ret_error) : st;
+        return error_set(ret_error, ST_IO, WORK_DIR ": cannot create an empty directory: %s", strerror(errno));
+    if (is_store)
+        RETURN_IF_ERROR(export_store(source, ret_error));
+    RETURN_IF_ERROR(restore(is_store ? WORK_BACKUP : source, host, bump_revision, ret_error));
+    return write_proof(source, bump_revision, ret_error);
 }
 
 enum status import_commit(const char *source, struct error *ret_error)
 {
-    struct buf shown = {0};
-    enum status st = move_into_place(ret_error);
+    CLEANUP(buf_fini) struct buf shown = {0};
 
-    if (st == ST_OK)
-        st = import_clean_up(ret_error);
+    RETURN_IF_ERROR(move_into_place(ret_error));
+    RETURN_IF_ERROR(import_clean_up(ret_error));
     escape_name(slice_of_text(source), &shown);
-    if (st == ST_OK)
-        printf("copied the data of %s, which you can delete when you no longer need it\n", buf_text(&shown));
-    buf_fini(&shown);
-    return st;
+    printf("copied the data of %s, which you can delete when you no longer need it\n", buf_text(&shown));
+    return ST_OK;
 }
 
 /* ---- the records of the old cluster ---- */
@@ -305,6 +288,13 @@ struct update {
     enum status status;
     struct error *error;
 };
+
+static void update_fini(struct update *u)
+{
+    registry_fini(&u->read);
+    registry_fini(&u->changes);
+    credentials_fini(&u->own);
+}
 
 static void count_change(struct update *u)
 {
@@ -340,15 +330,13 @@ static enum status update_rotation(struct update *u, struct error *ret_error)
     struct slice bundle = buf_slice(&u->own.ca.certificate), key = buf_slice(&u->own.ca.key);
     struct slice newest = has_next ? buf_slice(&u->own.next_ca.certificate) : bundle_find_for_key(bundle, key);
     Raftfs__Rotation *stored = NULL, rotation;
-    struct buf held = {0}, value = {0};
+    CLEANUP(buf_fini) struct buf held = {0}, value = {0};
     char id[TLS_KEY_ID_BYTES];
-    enum status st;
 
     credentials_append_held_cas(&u->own, &held);
-    st = registry_get_rotation(&u->read, buf_slice(&held), &stored, ret_error);
-    buf_fini(&held);
-    if (st != ST_OK || stored)
-        return st;
+    RETURN_IF_ERROR(registry_get_rotation(&u->read, buf_slice(&held), &stored, ret_error));
+    if (stored)
+        return ST_OK;
     if (!tls_get_key_id(newest, id))
         return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
     raftfs__rotation__init(&rotation);
@@ -361,93 +349,86 @@ static enum status update_rotation(struct update *u, struct error *ret_error)
     else if (envelope_encode(&rotation.base, &key, 1, &value))
         registry_put(&u->changes, REGISTRY_ROTATION, "", buf_slice(&value));
     else
-        st = error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
-    buf_fini(&value);
-    return st;
+        return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+    return ST_OK;
 }
 
 enum status import_update_registry(struct client *c, const struct host *host, struct error *ret_error)
 {
-    struct update u = {.host = host, .error = ret_error};
-    enum status st = credentials_load(&u.own, ret_error);
+    CLEANUP(update_fini) struct update u = {.host = host, .error = ret_error};
 
     registry_init(&u.read, c);
     registry_init(&u.changes, c);
-    if (st == ST_OK)
-        st = registry_list(&u.read, REGISTRY_MACHINES, update_machine, &u, ret_error);
-    if (st == ST_OK)
-        st = u.status;
-    if (st == ST_OK && u.change_count) {
+    RETURN_IF_ERROR(credentials_load(&u.own, ret_error));
+    RETURN_IF_ERROR(registry_list(&u.read, REGISTRY_MACHINES, update_machine, &u, ret_error));
+    RETURN_IF_ERROR(u.status);
+    if (u.change_count) {
         registry_delete(&u.changes, REGISTRY_INVITATIONS, NULL); /* they may have been used or revoked since the backup */
-        st = update_rotation(&u, ret_error);
+        RETURN_IF_ERROR(update_rotation(&u, ret_error));
     }
-    if (st == ST_OK)
-        st = registry_commit(&u.changes, ret_error);
-    registry_fini(&u.read);
-    registry_fini(&u.changes);
-    credentials_fini(&u.own);
-    return st;
+    return registry_commit(&u.changes, ret_error);
 }
 
 /* ---- the rollouts of the old cluster ---- */
 
 static enum status handle_pending(struct client *c, Mvccpb__KeyValue *pending, bool cancels, struct error *ret_error)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
     struct slice prefix;
     int64_t seconds, rev = 0;
     enum status st;
 
     if (!pending_parse(key_of(pending), &prefix, &seconds))
         return ST_OK;
-    st = cancels ? rollback_cancel(c, prefix, &pending, 1, false, &rev, ret_error) : ST_OK;
     key_to_shell_path(prefix, &path);
+    if (!cancels) {
+        printf("the backup has an unconfirmed publication, which will be rolled back unless you run raftctl confirm %s\n", buf_text(&path));
+        return ST_OK;
+    }
+    st = rollback_cancel(c, prefix, &pending, 1, false, &rev, ret_error);
     if (rev) {
         rollback_discard(c, pending);
         printf("canceled the rollback of the backup's unconfirmed publication to %s\n", buf_text(&path));
-    } else if (!cancels) {
-        printf("the backup has an unconfirmed publication, which will be rolled back unless you run raftctl confirm %s\n", buf_text(&path));
     }
-    buf_fini(&path);
     return st;
+}
+
+static enum status revoke_if_plan(struct client *c, const Mvccpb__KeyValue *kv, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf key = {0};
+    struct slice prefix;
+    enum status st;
+
+    if (!kv->lease || !staging_parse(key_of(kv), &prefix))
+        return ST_OK;
+    plan_key(prefix, PART_PLAN, &key);
+    if (!slice_equal(key_of(kv), buf_slice(&key)))
+        return ST_OK;
+    st = rpc_revoke_lease(c, kv->lease, ret_error);
+    return st == ST_LEASE_NOT_FOUND ? ST_OK : st; /* the plans of one rollout share a lease */
 }
 
 /* A plan of release 0.5.0 or earlier names no cluster, so its canaries would load the candidate again. */
 static enum status revoke_plans(struct client *c, struct error *ret_error)
 {
-    struct key_set staged;
-    struct buf key = {0};
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set staged = {0};
 
     key_set_init(&staged);
     staged.is_keys_only = true;
-    st = listing_read_prefix(&staged, c, slice_of(STAGING_BEGIN, sizeof STAGING_BEGIN - 1), ret_error);
-    for (size_t i = 0; st == ST_OK && i < staged.count; i++) {
-        const Mvccpb__KeyValue *kv = staged.list[i];
-        struct slice prefix;
-        if (!kv->lease || !staging_parse(key_of(kv), &prefix))
-            continue;
-        plan_key(prefix, PART_PLAN, &key);
-        if (slice_equal(key_of(kv), buf_slice(&key)))
-            st = rpc_revoke_lease(c, kv->lease, ret_error);
-        if (st == ST_LEASE_NOT_FOUND) /* the plans of one rollout share a lease */
-            st = ST_OK;
-    }
-    buf_fini(&key);
-    key_set_fini(&staged);
-    return st;
+    RETURN_IF_ERROR(listing_read_prefix(&staged, c, slice_of(STAGING_BEGIN, sizeof STAGING_BEGIN - 1), ret_error));
+    for (size_t i = 0; i < staged.count; i++)
+        RETURN_IF_ERROR(revoke_if_plan(c, staged.list[i], ret_error));
+    return ST_OK;
 }
 
 enum status import_update_rollouts(struct client *c, bool keeps_host_files, struct error *ret_error)
 {
-    struct key_set pending;
-    enum status st = revoke_plans(c, ret_error);
+    CLEANUP(key_set_fini) struct key_set pending = {0};
 
     key_set_init(&pending);
-    if (st == ST_OK)
-        st = rollback_read_pending(c, slice_of(NULL, 0), &pending, ret_error);
-    for (size_t i = 0; st == ST_OK && i < pending.count; i++)
-        st = handle_pending(c, pending.list[i], keeps_host_files, ret_error);
-    key_set_fini(&pending);
-    return st == ST_OK ? keep_lease_set(c, keeps_host_files, ret_error) : st;
+    RETURN_IF_ERROR(revoke_plans(c, ret_error));
+    RETURN_IF_ERROR(rollback_read_pending(c, slice_of(NULL, 0), &pending, ret_error));
+    for (size_t i = 0; i < pending.count; i++)
+        RETURN_IF_ERROR(handle_pending(c, pending.list[i], keeps_host_files, ret_error));
+    return keep_lease_set(c, keeps_host_files, ret_error);
 }

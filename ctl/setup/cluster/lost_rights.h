@@ -12,8 +12,9 @@ struct machine_rights {
     struct buf prefixes; /* see rights_list.h */
 };
 
-/* Reads the rights of the installed certificate, in one attempt. Blocks. The caller frees ret_rights->prefixes. */
+/* Reads the rights of the installed certificate, in one attempt. Blocks. */
 void machine_rights_read(const char *endpoints, struct machine_rights *ret_rights);
+void machine_rights_fini(struct machine_rights *r);
 /* Warns on standard error if the installed certificate names another machine than `before`, with fewer rights. Blocks. */
 void machine_rights_warn_of_loss(const char *endpoints, const struct machine_rights *before);
 
