@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/setup/issuing/grant.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/crc32c.h"
 #include "common/log.h"
@@ -46,11 +47,12 @@ static bool is_reissuing(const struct grant *g)
 
 static enum status read_rotation(struct grant *g, struct error *ret_error)
 {
-    enum status st = registry_get_rotation(&g->registry, buf_slice(&g->issuers), &g->response.rotation, ret_error);
-    const Raftfs__Rotation *rotation = g->response.rotation;
+    const Raftfs__Rotation *rotation;
 
-    if (st != ST_OK || !is_reissuing(g))
-        return st;
+    RETURN_IF_ERROR(registry_get_rotation(&g->registry, buf_slice(&g->issuers), &g->response.rotation, ret_error));
+    if (!is_reissuing(g))
+        return ST_OK;
+    rotation = g->response.rotation;
     g->ca_key = credentials_find_ca_key(&g->own, rotation->id);
     for (size_t i = 0; rotation->phase == RAFTFS__ROTATION__PHASE__REISSUE && i < rotation->n_retired_ids; i++)
         bundle_add(&g->issuers, bundle_find(buf_slice(&g->own.ca.certificate), rotation->retired_ids[i]));
@@ -139,23 +141,24 @@ static enum status share_next_key(struct grant *g, struct error *ret_error)
 
 static enum status check_deny_list(struct grant *g, struct error *ret_error)
 {
-    enum status st = ST_OK;
-    bool is_denied = false;
-
-    for (size_t i = 0; st == ST_OK && !is_denied && i < g->applicant.count; i++)
-        st = registry_is_denied(&g->registry, g->applicant.certificates[i].key_id, &is_denied, ret_error);
-    return is_denied ? error_set(ret_error, ST_STALE, "the keys of %s were withdrawn; join with a new invitation", g->host.name) : st;
+    for (size_t i = 0; i < g->applicant.count; i++) {
+        bool is_denied = false;
+        RETURN_IF_ERROR(registry_is_denied(&g->registry, g->applicant.certificates[i].key_id, &is_denied, ret_error));
+        if (is_denied)
+            return error_set(ret_error, ST_STALE, "the keys of %s were withdrawn; join with a new invitation", g->host.name);
+    }
+    return ST_OK;
 }
 
 static enum status check_user(struct grant *g, struct error *ret_error)
 {
     bool exists = false;
-    enum status st = user_exists(g->client, g->host.user, &exists, ret_error);
 
-    if (st == ST_OK && !exists)
+    RETURN_IF_ERROR(user_exists(g->client, g->host.user, &exists, ret_error));
+    if (!exists)
         return error_set(ret_error, ST_PERMISSION_DENIED,
                          "the user %s was removed, or is newer than a restored backup; join with a new invitation", g->host.user);
-    return st;
+    return ST_OK;
 }
 
 static enum status commit_record(struct grant *g, bool denies_other_keys, struct error *ret_error);
@@ -168,44 +171,41 @@ static enum status handle_non_member(struct grant *g, const struct member_set *m
 {
     const Raftfs__MachineRecord *old = NULL;
     const Etcdserverpb__Member *ignored;
-    enum status st = registry_get(&g->registry, REGISTRY_MACHINES, g->host.name, &old, ret_error);
-    bool has_role = old && (int)old->role == (int)g->terms.role;
+    bool has_role;
 
+    RETURN_IF_ERROR(registry_get(&g->registry, REGISTRY_MACHINES, g->host.name, &old, ret_error));
+    has_role = old && (int)old->role == (int)g->terms.role;
     if (has_role && old->is_missing && g->terms.role == ROLE_REPLICA &&
         field_has_text(old->key_ids, old->n_key_ids, g->applicant.certificates[KIND_MEMBER].key_id)) {
         if (!g->applicant.request->rejoins)
             return error_set(ret_error, ST_PERMISSION_DENIED, "the cluster was restored without %s; run raftctl member rejoin",
                              g->host.name);
-        st = cluster_find_host(members, &g->host, true, &ignored, ret_error);
-        return st == ST_OK ? cluster_add_learner(g->client, &g->host, true, ret_error) : st;
+        RETURN_IF_ERROR(cluster_find_host(members, &g->host, true, &ignored, ret_error));
+        return cluster_add_learner(g->client, &g->host, true, ret_error);
     }
-    if (st == ST_OK && (!old || has_role))
-        st = commit_record(g, false, ret_error);
-    if (st != ST_OK)
-        return st;
+    if (!old || has_role)
+        RETURN_IF_ERROR(commit_record(g, false, ret_error));
     return error_set(ret_error, ST_PERMISSION_DENIED, "%s is not a member any more; join with a new invitation", g->host.name);
 }
 
 /* A member has no name until it has started, and its address may be about to change. */
 static enum status check_membership(struct grant *g, struct error *ret_error)
 {
-    struct member_set members;
-    enum status st = member_set_read(&members, g->client, false, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
     bool is_member = false;
 
+    RETURN_IF_ERROR(member_set_read(&members, g->client, false, ret_error));
     for (size_t i = 0; i < members.count; i++) {
         const Etcdserverpb__Member *m = members.list[i];
         is_member |= *m->name ? strcmp(m->name, g->host.name) == 0 : field_has_text(m->peerurls, m->n_peerurls, g->host.peer_url);
-        if (st == ST_OK && m->isreplica && g->terms.role == ROLE_REPLICA && g->applicant.request->is_forced &&
-            strcmp(m->name, g->host.name) == 0)
-            st = cluster_move_member(g->client, m, &g->host, ret_error); /* for raftctl member move */
+        if (m->isreplica && g->terms.role == ROLE_REPLICA && g->applicant.request->is_forced && strcmp(m->name, g->host.name) == 0)
+            RETURN_IF_ERROR(cluster_move_member(g->client, m, &g->host, ret_error)); /* for raftctl member move */
     }
-    if (st == ST_OK && !is_member && g->terms.role != ROLE_MOUNT_ONLY)
-        st = handle_non_member(g, &members, ret_error);
-    member_set_fini(&members);
-    if (st == ST_OK && is_member && g->terms.role == ROLE_MOUNT_ONLY)
+    if (!is_member && g->terms.role != ROLE_MOUNT_ONLY)
+        return handle_non_member(g, &members, ret_error);
+    if (is_member && g->terms.role == ROLE_MOUNT_ONLY)
         return error_set(ret_error, ST_PERMISSION_DENIED, "%s is the name of a member; join with a new invitation", g->host.name);
-    return st;
+    return ST_OK;
 }
 
 static void describe_applicant(struct grant *g, Raftfs__MachineRecord *record)
@@ -238,14 +238,15 @@ static bool is_recent(int64_t stamp_s, int64_t now_s)
 /* Keeps recent times, so that most reports write nothing. */
 static enum status stamp_record(struct grant *g, const Raftfs__MachineRecord *old, Raftfs__MachineRecord *record, struct error *ret_error)
 {
-    bool is_host = g->terms.role == ROLE_MOUNT_ONLY;
-    enum status st = is_host ? uptime_note_report(g->meter, g->client, ret_error) : ST_OK;
-    bool keeps = old && is_recent(old->seen_s, g->now_s) && (!is_host || is_recent(old->seen_uptime_s, g->meter->uptime_s));
+    bool is_host = g->terms.role == ROLE_MOUNT_ONLY, keeps;
 
+    if (is_host)
+        RETURN_IF_ERROR(uptime_note_report(g->meter, g->client, ret_error));
+    keeps = old && is_recent(old->seen_s, g->now_s) && (!is_host || is_recent(old->seen_uptime_s, g->meter->uptime_s));
     record->seen_s = keeps ? old->seen_s : g->now_s;
     if (is_host)
         record->seen_uptime_s = keeps ? old->seen_uptime_s : g->meter->uptime_s;
-    return st;
+    return ST_OK;
 }
 
 /* Machines that share a name would otherwise overwrite each other's dates with every report. */
@@ -265,8 +266,8 @@ static enum status commit_record(struct grant *g, bool denies_other_keys, struct
     const Raftfs__MachineRecord *old = NULL;
     char *ids[RECORD_KEYS_MAX];
     Raftfs__MachineRecord record;
-    enum status st = registry_get(&g->registry, REGISTRY_MACHINES, g->host.name, &old, ret_error);
 
+    RETURN_IF_ERROR(registry_get(&g->registry, REGISTRY_MACHINES, g->host.name, &old, ret_error));
     raftfs__machine_record__init(&record);
     record.key_ids = ids;
     describe_applicant(g, &record);
@@ -284,14 +285,13 @@ static enum status commit_record(struct grant *g, bool denies_other_keys, struct
                              "more than %d keys (RECORD_KEYS_MAX) use the name %s; invite each machine under its own name", RECORD_KEYS_MAX,
                              g->host.name);
     }
-    if (st == ST_OK)
-        st = stamp_record(g, old, &record, ret_error);
+    RETURN_IF_ERROR(stamp_record(g, old, &record, ret_error));
     record.lifetime_max_s = g->lifetime_max_s;
     if (old && registry_is_shared_name(&record) && old->lifetime_max_s > record.lifetime_max_s)
         record.lifetime_max_s = old->lifetime_max_s;
     if (denies_other_keys || !is_redundant_report(g, old, &record))
         registry_update(&g->registry, REGISTRY_MACHINES, g->host.name, old, &record);
-    return st == ST_OK ? registry_commit(&g->registry, ret_error) : st;
+    return registry_commit(&g->registry, ret_error);
 }
 
 /* ---- a renewal ---- */
@@ -314,13 +314,14 @@ static enum status keep_terms(struct grant *g, const Raftfs__MachineRecord *reco
     const Raftfs__SignerRequest *r = g->applicant.request;
     const struct identity *id = &g->applicant.identity;
     int64_t max_s = record && record->lifetime_max_s && id->role != ROLE_VOTER ? record->lifetime_max_s : id->lifetime_s;
+    int64_t kept_s = id->lifetime_s < max_s ? id->lifetime_s : max_s;
 
     if (r->lifetime_s > max_s)
         return error_set(ret_error, ST_PERMISSION_DENIED,
                          "the lifetime of this machine is limited to %s; for a longer one, join again with raftctl invite --lifetime",
                          units_format_seconds(max_s).text);
     g->lifetime_max_s = max_s;
-    return set_terms(g, r->address, r->lifetime_s ? r->lifetime_s : id->lifetime_s < max_s ? id->lifetime_s : max_s, ret_error);
+    return set_terms(g, r->address, r->lifetime_s ? r->lifetime_s : kept_s, ret_error);
 }
 
 /* Release 0.3.0 had no deny list. It relied on expiry to end an old invitation, and the access of a machine whose name was used again. */
@@ -337,43 +338,44 @@ static enum status check_superseded(const struct grant *g, const Raftfs__Machine
 }
 
 /* The record has the certificates that the machine has presented, so a machine that cannot store new ones becomes overdue. */
-static enum status grant_renewal(struct grant *g, struct error *ret_error)
+static enum status accept_report(struct grant *g, struct error *ret_error)
 {
     const Raftfs__MachineRecord *record = NULL;
-    enum status st = registry_get(&g->registry, REGISTRY_MACHINES, g->applicant.identity.machine, &record, ret_error);
 
-    if (st == ST_OK)
-        st = keep_terms(g, record, ret_error);
-    if (st == ST_OK)
-        st = check_deny_list(g, ret_error);
-    if (st == ST_OK)
-        st = check_superseded(g, record, ret_error);
-    if (st == ST_OK && g->terms.role == ROLE_MOUNT_ONLY) /* a member needs its certificates even if its mount has no user */
-        st = check_user(g, ret_error);
-    if (st == ST_OK)
-        st = check_membership(g, ret_error);
-    if (st == ST_OK)
-        st = commit_record(g, false, ret_error);
+    RETURN_IF_ERROR(registry_get(&g->registry, REGISTRY_MACHINES, g->applicant.identity.machine, &record, ret_error));
+    RETURN_IF_ERROR(keep_terms(g, record, ret_error));
+    RETURN_IF_ERROR(check_deny_list(g, ret_error));
+    RETURN_IF_ERROR(check_superseded(g, record, ret_error));
+    if (g->terms.role == ROLE_MOUNT_ONLY) /* a member needs its certificates even if its mount has no user */
+        RETURN_IF_ERROR(check_user(g, ret_error));
+    RETURN_IF_ERROR(check_membership(g, ret_error));
+    return commit_record(g, false, ret_error);
+}
+
+static enum status grant_renewal(struct grant *g, struct error *ret_error)
+{
+    enum status st = accept_report(g, ret_error);
+
     /* A full store must not keep a machine's files outdated. The next report shows the error. */
     if (st == ST_NO_SPACE && (needs_certificates(g) || has_outdated_trust(g)))
         st = ST_OK;
-    if (st == ST_OK && needs_certificates(g))
-        st = issue_certificates(g, ret_error);
-    return st == ST_OK ? share_next_key(g, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    if (needs_certificates(g))
+        RETURN_IF_ERROR(issue_certificates(g, ret_error));
+    return share_next_key(g, ret_error);
 }
 
 /* The quorum may depend on a tiebreaker's renewal. A removed one gains nothing, because its keys stay the same and stay denied. */
 static enum status grant_without_store(struct grant *g, const struct error *cause, struct error *ret_error)
 {
     const Raftfs__SignerRequest *r = g->applicant.request;
-    enum status st;
 
     if (r->invitation.len || g->applicant.identity.role != ROLE_TIEBREAKER)
         return error_set(ret_error, ST_UNREACHABLE, "the CA service cannot read the store: %s", cause->text);
     if (tls_has_issuer(slice_of_field(r->certificates[KIND_MOUNT]), buf_slice(&g->own.next_ca.certificate)))
         g->ca_key = buf_slice(&g->own.next_ca.key);
-    st = keep_terms(g, NULL, ret_error);
-    return st == ST_OK && needs_certificates(g) ? issue_certificates(g, ret_error) : st;
+    RETURN_IF_ERROR(keep_terms(g, NULL, ret_error));
+    return needs_certificates(g) ? issue_certificates(g, ret_error) : ST_OK;
 }
 
 /* ---- a join ---- */
@@ -384,7 +386,6 @@ static enum status find_invitation(struct grant *g, struct registry *registry, R
     const struct identity *id = &g->applicant.identity;
     struct slice presented = slice_of_field(g->applicant.request->invitation);
     Raftfs__InvitationRecord *v = NULL;
-    enum status st;
 
     if (g->now_s > id->expires_s)
         return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation for %s has expired" NEW_INVITATION, id->machine);
@@ -393,9 +394,7 @@ static enum status find_invitation(struct grant *g, struct registry *registry, R
                          id->machine);
     if (is_reissuing(g) && !tls_has_issuer(presented, slice_of_field(g->response.rotation->certificate)))
         return error_set(ret_error, ST_PERMISSION_DENIED, "the invitation is from the CA that is being replaced" NEW_INVITATION);
-    st = registry_get(registry, REGISTRY_INVITATIONS, id->machine, &v, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(registry_get(registry, REGISTRY_INVITATIONS, id->machine, &v, ret_error));
     if (!v || !slice_equal(slice_of_field(v->certificate), presented))
         return error_set(ret_error, ST_PERMISSION_DENIED,
                          "the invitation for %s was revoked, or a later one has replaced it" NEW_INVITATION, id->machine);
@@ -427,19 +426,13 @@ static enum status claim_share(struct grant *g, Raftfs__InvitationRecord *v, con
     char *name = g->applicant.identity.machine;
     const Raftfs__MachineRecord *machine = NULL;
     bool has_user = false;
-    enum status st;
 
     memcpy(g->group, name, sizeof g->group);
     identity_name_in_group(g->group, key_id, name);
-    st = host_parse(name, NULL, &g->host, ret_error);
-    if (st == ST_OK)
-        st = registry_get(&g->claim, REGISTRY_MACHINES, name, &machine, ret_error);
-    if (st == ST_OK)
-        st = registry_get(&g->claim, REGISTRY_INVITATIONS, name, &earlier, ret_error);
-    if (st == ST_OK)
-        st = user_exists(g->client, g->host.user, &has_user, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(host_parse(name, NULL, &g->host, ret_error));
+    RETURN_IF_ERROR(registry_get(&g->claim, REGISTRY_MACHINES, name, &machine, ret_error));
+    RETURN_IF_ERROR(registry_get(&g->claim, REGISTRY_INVITATIONS, name, &earlier, ret_error));
+    RETURN_IF_ERROR(user_exists(g->client, g->host.user, &has_user, ret_error));
     v->is_granted = machine && field_has_text(machine->key_ids, machine->n_key_ids, key_id);
     if (v->is_granted || (earlier && strcmp(earlier->used_by, key_id) == 0 &&
                           slice_equal(slice_of_field(earlier->certificate), slice_of_field(v->certificate))))
@@ -461,23 +454,22 @@ static enum status claim_share(struct grant *g, Raftfs__InvitationRecord *v, con
 static enum status redeem(struct grant *g, Raftfs__InvitationRecord **ret_record, struct error *ret_error)
 {
     Raftfs__InvitationRecord *v = NULL;
-    struct buf key_ids = {0};
-    enum status st = find_invitation(g, &g->claim, &v, ret_error);
+    CLEANUP(buf_fini) struct buf key_ids = {0};
 
-    if (!v)
-        return st;
-    st = applicant_prove_keys(&g->applicant, ret_error);
-    if (st == ST_OK)
-        st = check_deny_list(g, ret_error);
+    RETURN_IF_ERROR(find_invitation(g, &g->claim, &v, ret_error));
+    RETURN_IF_ERROR(applicant_prove_keys(&g->applicant, ret_error));
+    RETURN_IF_ERROR(check_deny_list(g, ret_error));
     for (size_t i = 0; i < g->applicant.count; i++)
         buf_append_text(&key_ids, g->applicant.certificates[i].key_id);
     g->is_in_group = v->uses_max && g->applicant.identity.role == ROLE_MOUNT_ONLY;
-    if (st == ST_OK)
-        st = (g->is_in_group ? claim_share : claim_invitation)(g, v, buf_text(&key_ids), ret_error);
-    buf_fini(&key_ids);
-    if (st == ST_OK && v->is_granted)
-        *ret_record = v;
-    return st == ST_OK && !v->is_granted ? find_invitation(g, &g->registry, ret_record, ret_error) : st;
+    if (g->is_in_group)
+        RETURN_IF_ERROR(claim_share(g, v, buf_text(&key_ids), ret_error));
+    else
+        RETURN_IF_ERROR(claim_invitation(g, v, buf_text(&key_ids), ret_error));
+    if (!v->is_granted)
+        return find_invitation(g, &g->registry, ret_record, ret_error);
+    *ret_record = v;
+    return ST_OK;
 }
 
 static struct user_spec describe_user(const struct grant *g, const Raftfs__InvitationRecord *v)
@@ -493,17 +485,17 @@ static struct user_spec describe_user(const struct grant *g, const Raftfs__Invit
 static enum status readmit(struct grant *g, const Raftfs__InvitationRecord *v, struct error *ret_error)
 {
     const struct user_spec user = describe_user(g, v);
-    enum status st = check_user(g, ret_error);
     bool has_rights = false;
 
-    if (st != ST_OK || !g->is_in_group)
-        return st;
-    st = user_is_in_group(g->client, &user, &has_rights, ret_error);
-    if (st == ST_OK && !has_rights)
+    RETURN_IF_ERROR(check_user(g, ret_error));
+    if (!g->is_in_group)
+        return ST_OK;
+    RETURN_IF_ERROR(user_is_in_group(g->client, &user, &has_rights, ret_error));
+    if (!has_rights)
         return error_set(ret_error, ST_PERMISSION_DENIED,
                          "%s has other rights than the invitation; first run raftctl user remove %s on a voter", g->host.name,
                          g->host.user);
-    return st == ST_OK ? commit_record(g, false, ret_error) : st;
+    return commit_record(g, false, ret_error);
 }
 
 /* Creates the machine's user, and adds a replica, which has no right to add itself. */
@@ -511,44 +503,39 @@ static enum status admit(struct grant *g, Raftfs__InvitationRecord *v, struct er
 {
     const struct user_spec user = describe_user(g, v);
     const Etcdserverpb__Member *member = NULL;
-    struct member_set members;
-    enum status st = member_set_read(&members, g->client, false, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
 
-    if (st == ST_OK)
-        st = cluster_find_host(&members, &g->host, g->terms.role == ROLE_REPLICA, &member, ret_error);
-    if (st == ST_OK && g->terms.role == ROLE_REPLICA && !member)
-        st = cluster_add_learner(g->client, &g->host, true, ret_error);
-    if (st == ST_OK)
-        st = user_ensure(g->client, &user, ret_error);
+    RETURN_IF_ERROR(member_set_read(&members, g->client, false, ret_error));
+    RETURN_IF_ERROR(cluster_find_host(&members, &g->host, g->terms.role == ROLE_REPLICA, &member, ret_error));
+    if (g->terms.role == ROLE_REPLICA && !member)
+        RETURN_IF_ERROR(cluster_add_learner(g->client, &g->host, true, ret_error));
+    RETURN_IF_ERROR(user_ensure(g->client, &user, ret_error));
     v->is_granted = true;
     if (g->is_in_group)
         registry_delete(&g->registry, REGISTRY_INVITATIONS, g->host.name);
     else
         registry_update(&g->registry, REGISTRY_INVITATIONS, g->host.name, NULL, v);
-    if (st == ST_OK) /* only a removal takes the keys from a member that has run, or from machines that only mount */
-        st = commit_record(g, g->terms.role != ROLE_MOUNT_ONLY && (!member || !*member->name), ret_error);
-    member_set_fini(&members);
-    return st;
+    /* Only a removal takes the keys from a member that has run, or from machines that only mount. */
+    return commit_record(g, g->terms.role != ROLE_MOUNT_ONLY && (!member || !*member->name), ret_error);
 }
 
 static enum status grant_join(struct grant *g, struct error *ret_error)
 {
     Raftfs__InvitationRecord *v = NULL;
-    enum status st = redeem(g, &v, ret_error);
 
-    if (!v)
-        return st;
+    RETURN_IF_ERROR(redeem(g, &v, ret_error));
     g->lifetime_max_s = v->lifetime_s;
-    st = set_terms(g, v->address, v->lifetime_s, ret_error);
-    if (st == ST_OK)
-        st = issue_certificates(g, ret_error);
-    for (size_t i = 0; st == ST_OK && i < g->applicant.count; i++)
+    RETURN_IF_ERROR(set_terms(g, v->address, v->lifetime_s, ret_error));
+    RETURN_IF_ERROR(issue_certificates(g, ret_error));
+    for (size_t i = 0; i < g->applicant.count; i++)
         INVARIANT(identity_read(slice_of_field(g->issued[i]), &g->applicant.certificates[i]));
-    if (st == ST_OK) /* a repeated join does not bring back rights that were taken away since */
-        st = v->is_granted ? readmit(g, v, ret_error) : admit(g, v, ret_error);
-    if (st == ST_OK && g->terms.role == ROLE_VOTER)
-        st = encrypt_key(g, g->ca_key, &g->response.ca_key, ret_error);
-    return st == ST_OK ? share_next_key(g, ret_error) : st;
+    if (v->is_granted) /* a repeated join does not bring back rights that were taken away since */
+        RETURN_IF_ERROR(readmit(g, v, ret_error));
+    else
+        RETURN_IF_ERROR(admit(g, v, ret_error));
+    if (g->terms.role == ROLE_VOTER)
+        RETURN_IF_ERROR(encrypt_key(g, g->ca_key, &g->response.ca_key, ret_error));
+    return share_next_key(g, ret_error);
 }
 
 /* ---- a program ---- */
@@ -556,29 +543,28 @@ static enum status grant_join(struct grant *g, struct error *ret_error)
 /* A program that has a certificate of the new CA can only connect to members that trust it. */
 static enum status members_trust_next_ca(struct grant *g, bool *ret_trust, struct error *ret_error)
 {
-    struct member_set members;
-    enum status st = member_set_read(&members, g->client, false, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
     bool trust = true;
 
-    for (size_t i = 0; st == ST_OK && trust && i < members.count; i++) {
+    RETURN_IF_ERROR(member_set_read(&members, g->client, false, ret_error));
+    for (size_t i = 0; trust && i < members.count; i++) {
         const Raftfs__MachineRecord *m = NULL;
-        st = registry_get(&g->registry, REGISTRY_MACHINES, members.list[i]->name, &m, ret_error);
+        RETURN_IF_ERROR(registry_get(&g->registry, REGISTRY_MACHINES, members.list[i]->name, &m, ret_error));
         trust = !*members.list[i]->name ||
                 (m && strcmp(m->rotation_id, g->response.rotation->id) == 0 && m->rotation_phase >= RAFTFS__ROTATION__PHASE__TRUST);
     }
-    member_set_fini(&members);
-    if (st == ST_OK)
-        *ret_trust = trust;
-    return st;
+    *ret_trust = trust;
+    return ST_OK;
 }
 
 static enum status choose_program_ca(struct grant *g, struct slice *ret_key, struct error *ret_error)
 {
     bool uses_next = false;
-    enum status st = g->response.rotation && !is_reissuing(g) ? members_trust_next_ca(g, &uses_next, ret_error) : ST_OK;
 
+    if (g->response.rotation && !is_reissuing(g))
+        RETURN_IF_ERROR(members_trust_next_ca(g, &uses_next, ret_error));
     *ret_key = uses_next ? credentials_find_ca_key(&g->own, g->response.rotation->id) : g->ca_key;
-    return st;
+    return ST_OK;
 }
 
 /* A program has no record, and only the removal of its user ends its access. Expiry is therefore final, so that the name can be reused. */
@@ -593,18 +579,14 @@ static enum status grant_program(struct grant *g, struct error *ret_error)
     struct buf text = {0};
     struct bundle_entry ca;
     bool exists = false;
-    enum status st = check_deny_list(g, ret_error);
 
-    if (st == ST_OK)
-        st = user_exists(g->client, id->common_name, &exists, ret_error);
-    if (st == ST_OK && !exists)
+    RETURN_IF_ERROR(check_deny_list(g, ret_error));
+    RETURN_IF_ERROR(user_exists(g->client, id->common_name, &exists, ret_error));
+    if (!exists)
         return error_set(ret_error, ST_PERMISSION_DENIED, "the certificate's user does not exist; see raftctl user list");
-    if (st == ST_OK && g->now_s > id->expires_s)
+    if (g->now_s > id->expires_s)
         return error_set(ret_error, ST_PERMISSION_DENIED, "the certificate has expired; issue another with raftctl certificate on a voter");
-    if (st == ST_OK)
-        st = choose_program_ca(g, &key, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(choose_program_ca(g, &key, ret_error));
     for (struct slice rest = bundle; bundle_next(&rest, &ca);)
         bundle_add(&text, ca.certificate);
     g->response.ca_bundle = move_to_arena(g, &text);
@@ -627,6 +609,7 @@ static enum status decide(struct grant *g, struct grantor *grantor, const Raftfs
     bool has_store = clock_monotonic_ns() >= grantor->skips_store_ns;
     enum status st;
 
+    RETURN_IF_ERROR(credentials_load(&g->own, ret_error));
     credentials_append_held_cas(&g->own, &g->issuers);
     g->ca_key = buf_slice(&g->own.ca.key);
     if (has_store && read_rotation(g, &grantor->store_error) != ST_OK) {
@@ -654,18 +637,40 @@ static Raftfs__SignerResponse__Outcome outcome_of(enum status st)
                                                                : RAFTFS__SIGNER_RESPONSE__OUTCOME__REFUSED;
 }
 
+static void log_grant(const struct grant *g)
+{
+    const struct applicant *a = &g->applicant;
+
+    if (g->response.n_certificates && a->request->is_program)
+        log_notice("signer.issued", "issued a certificate: user=%s key=%s", a->identity.common_name, a->identity.key_id);
+    else if (g->response.n_certificates)
+        log_notice("signer.issued", "issued certificates: machine=%s role=%s key=%s", g->host.name, role_name(g->terms.role),
+                   a->certificates[0].key_id);
+    if (g->response.ca_key.len || g->response.next_key.len)
+        log_notice("signer.sent_ca_key", "sent the key of a CA: machine=%s key=%s", g->host.name, a->certificates[0].key_id);
+}
+
+static void grant_fini(struct grant *g)
+{
+    buf_fini(&g->issuers);
+    credentials_fini(&g->own);
+    registry_fini(&g->registry);
+    registry_fini(&g->claim);
+    buf_fini(&g->sans);
+    arena_fini(&g->arena);
+}
+
 enum status grant_request(struct grantor *grantor, const Raftfs__Relayed *relayed, struct buf *out, struct error *ret_error)
 {
-    struct grant g = {.client = grantor->client, .meter = grantor->meter, .now_s = clock_wall_ns() / NS_PER_S};
+    CLEANUP(grant_fini) struct grant g = {.client = grantor->client, .meter = grantor->meter, .now_s = clock_wall_ns() / NS_PER_S};
     uint8_t digest[DIGEST_SHA256_BYTES];
-    enum status st = credentials_load(&g.own, ret_error);
+    enum status st;
 
     arena_init(&g.arena);
     registry_init(&g.registry, g.client);
     registry_init(&g.claim, g.client);
     raftfs__signer_response__init(&g.response);
-    if (st == ST_OK)
-        st = decide(&g, grantor, relayed, ret_error);
+    st = decide(&g, grantor, relayed, ret_error);
     if (st != ST_OK) {
         raftfs__signer_response__init(&g.response);
         g.response.reason = ret_error->text;
@@ -675,20 +680,9 @@ enum status grant_request(struct grantor *grantor, const Raftfs__Relayed *relaye
     g.response.outcome = outcome_of(st);
     if (!envelope_encode(&g.response.base, &g.ca_key, 1, out)) {
         buf_clear(out);
-        st = error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
+        return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
     }
-    if (st == ST_OK && g.response.n_certificates && g.applicant.request->is_program)
-        log_notice("signer.issued", "issued a certificate: user=%s key=%s", g.applicant.identity.common_name, g.applicant.identity.key_id);
-    else if (st == ST_OK && g.response.n_certificates)
-        log_notice("signer.issued", "issued certificates: machine=%s role=%s key=%s", g.host.name, role_name(g.terms.role),
-                   g.applicant.certificates[0].key_id);
-    if (st == ST_OK && (g.response.ca_key.len || g.response.next_key.len))
-        log_notice("signer.sent_ca_key", "sent the key of a CA: machine=%s key=%s", g.host.name, g.applicant.certificates[0].key_id);
-    buf_fini(&g.issuers);
-    credentials_fini(&g.own);
-    registry_fini(&g.registry);
-    registry_fini(&g.claim);
-    buf_fini(&g.sans);
-    arena_fini(&g.arena);
-    return st;
+    RETURN_IF_ERROR(st);
+    log_grant(&g);
+    return ST_OK;
 }
