@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "ctl/setup/cluster/cluster.h"
 #include "ctl/setup/issuing/signer_call.h"
@@ -25,12 +26,12 @@ struct enrollment {
 static enum status install_ca(const struct enrollment *e, const char *key, struct error *ret_error)
 {
     bool is_member = e->role != ROLE_MOUNT_ONLY;
-    enum status st = ST_OK;
 
     /* This comes first, so that raftctl init never finds the CA of this cluster on a machine that seems unused. */
     if (is_member && !e->local->has_data && (e->local->is_founding || !local_member_is(e->local, e->host)))
-        st = member_config_write(&(struct member_config){.host = e->host, .is_tiebreaker = e->role == ROLE_TIEBREAKER}, ret_error);
-    return st == ST_OK ? authority_install(slice_of_text(e->invitation->ca_certificate), slice_of_text(key), is_member, ret_error) : st;
+        RETURN_IF_ERROR(
+            member_config_write(&(struct member_config){.host = e->host, .is_tiebreaker = e->role == ROLE_TIEBREAKER}, ret_error));
+    return authority_install(slice_of_text(e->invitation->ca_certificate), slice_of_text(key), is_member, ret_error);
 }
 
 /* ---- an invitation of raftctl 0.3.0, which contains the keys ---- */
@@ -38,21 +39,21 @@ static enum status install_ca(const struct enrollment *e, const char *key, struc
 static enum status install_pair(enum certificate_kind kind, const char *certificate, const char *key, struct error *ret_error)
 {
     const struct credential_files *files = &credential_files[kind];
-    enum status st = machine_write(files->key, slice_of_text(key), files->key_access, ret_error);
 
-    return st == ST_OK ? machine_write(files->certificate, slice_of_text(certificate), MACHINE_PUBLIC, ret_error) : st;
+    RETURN_IF_ERROR(machine_write(files->key, slice_of_text(key), files->key_access, ret_error));
+    return machine_write(files->certificate, slice_of_text(certificate), MACHINE_PUBLIC, ret_error);
 }
 
 static enum status install_contained_keys(const struct enrollment *e, struct error *ret_error)
 {
     const Raftfs__Invitation *v = e->invitation;
-    enum status st = install_ca(e, e->role == ROLE_VOTER ? v->ca_key : "", ret_error);
 
-    if (st == ST_OK && e->role == ROLE_VOTER)
+    RETURN_IF_ERROR(install_ca(e, e->role == ROLE_VOTER ? v->ca_key : "", ret_error));
+    if (e->role == ROLE_VOTER)
         return credentials_certify_voter(e->host, LIFETIME_DEFAULT_S, ret_error);
-    if (st == ST_OK && e->role == ROLE_REPLICA)
-        st = install_pair(KIND_MEMBER, v->member_certificate, v->member_key, ret_error);
-    return st == ST_OK ? install_pair(KIND_MOUNT, v->mount_certificate, v->mount_key, ret_error) : st;
+    if (e->role == ROLE_REPLICA)
+        RETURN_IF_ERROR(install_pair(KIND_MEMBER, v->member_certificate, v->member_key, ret_error));
+    return install_pair(KIND_MOUNT, v->mount_certificate, v->mount_key, ret_error);
 }
 
 /* ---- a single-use invitation ---- */
@@ -73,12 +74,11 @@ static bool self_sign(struct key_pair *pair)
 /* A new key is stored before it is sent, because afterwards the invitation works only with that key. */
 static enum status choose_key(const struct credential_files *files, enum key_choice choice, struct key_pair *pair, struct error *ret_error)
 {
-    enum status st = machine_read(files->staged_key, &pair->key, ret_error);
-
-    if (st == ST_OK && !buf_len(&pair->key) && choice == KEYS_INSTALLED)
-        st = machine_read(files->key, &pair->key, ret_error);
-    if (st != ST_OK || (choice != KEYS_NEW && self_sign(pair)))
-        return st;
+    RETURN_IF_ERROR(machine_read(files->staged_key, &pair->key, ret_error));
+    if (!buf_len(&pair->key) && choice == KEYS_INSTALLED)
+        RETURN_IF_ERROR(machine_read(files->key, &pair->key, ret_error));
+    if (choice != KEYS_NEW && self_sign(pair))
+        return ST_OK;
     buf_clear(&pair->key);
     tls_make_key(&pair->key);
     INVARIANT(self_sign(pair));
@@ -100,54 +100,53 @@ static enum status memory_file_open(struct memory_file *f, const char *text, str
     return ST_OK;
 }
 
+static void memory_file_close(const struct memory_file *f)
+{
+    close_cleanup(&f->fd);
+}
+
 static enum status request_certificates(struct enrollment *e, enum key_choice choice, struct error *ret_error)
 {
     const Raftfs__Invitation *v = e->invitation;
-    const char *texts[] = {v->ca_certificate, v->certificate, v->key};
-    struct memory_file files[] = {{.fd = -1}, {.fd = -1}, {.fd = -1}};
+    CLEANUP(memory_file_close) struct memory_file ca = {.fd = -1}, certificate = {.fd = -1}, key = {.fd = -1};
     struct signer_call call = {.cluster = cluster_client_conf(v->endpoints, false),
                                .timeout_ns = e->timeout_ns,
                                .credentials = &e->own,
                                .certificate_count = role_certificate_count(e->role),
                                .invitation_key = slice_of_text(v->key)};
-    struct buf sans = {0};
-    enum status st = e->role == ROLE_MOUNT_ONLY ? ST_OK : credentials_choose_sans(e->host, &sans, ret_error);
+    CLEANUP(buf_fini) struct buf sans = {0};
 
+    if (e->role != ROLE_MOUNT_ONLY)
+        RETURN_IF_ERROR(credentials_choose_sans(e->host, &sans, ret_error));
     call.sans = buf_text(&sans);
-    for (size_t i = 0; st == ST_OK && i < call.certificate_count; i++)
-        st = choose_key(&credential_files[i], choice, &e->own.pairs[i], ret_error);
-    for (size_t i = 0; st == ST_OK && i < sizeof files / sizeof *files; i++)
-        st = memory_file_open(&files[i], texts[i], ret_error);
-    call.cluster.ca_file = files[0].path;
-    call.cluster.cert_file = files[1].path;
-    call.cluster.key_file = files[2].path;
+    for (size_t i = 0; i < call.certificate_count; i++)
+        RETURN_IF_ERROR(choose_key(&credential_files[i], choice, &e->own.pairs[i], ret_error));
+    RETURN_IF_ERROR(memory_file_open(&ca, v->ca_certificate, ret_error));
+    RETURN_IF_ERROR(memory_file_open(&certificate, v->certificate, ret_error));
+    RETURN_IF_ERROR(memory_file_open(&key, v->key, ret_error));
+    call.cluster.ca_file = ca.path;
+    call.cluster.cert_file = certificate.path;
+    call.cluster.key_file = key.path;
     raftfs__signer_request__init(&call.request);
     call.request.invitation = field_of_slice(slice_of_text(v->certificate));
-    if (st == ST_OK)
-        st = signer_call(&call, &e->arena, &e->response, ret_error);
-    for (size_t i = 0; i < sizeof files / sizeof *files; i++)
-        if (files[i].fd >= 0)
-            close(files[i].fd);
-    buf_fini(&sans);
-    return st;
+    return signer_call(&call, &e->arena, &e->response, ret_error);
 }
 
 static enum status install_response(const struct enrollment *e, struct error *ret_error)
 {
-    enum status st = install_ca(e, "", ret_error);
     bool has_changed = false;
 
-    if (st == ST_OK && e->role != ROLE_VOTER) /* the machine may have been a voter before */
-        st = machine_remove(MACHINE_CA_KEY, ret_error);
-    if (st == ST_OK && e->role != ROLE_VOTER)
-        st = machine_remove(MACHINE_NEXT_CA_KEY, ret_error);
-    for (size_t i = 0; st == ST_OK && i < role_certificate_count(e->role); i++)
-        st = machine_write(credential_files[i].key, buf_slice(&e->own.pairs[i].key), credential_files[i].key_access, ret_error);
-    if (st == ST_OK)
-        st = credentials_install(&e->own, e->response, &has_changed, ret_error);
-    for (size_t i = 0; st == ST_OK && i < KIND_COUNT; i++)
-        st = machine_remove(credential_files[i].staged_key, ret_error);
-    return st;
+    RETURN_IF_ERROR(install_ca(e, "", ret_error));
+    if (e->role != ROLE_VOTER) { /* the machine may have been a voter before */
+        RETURN_IF_ERROR(machine_remove(MACHINE_CA_KEY, ret_error));
+        RETURN_IF_ERROR(machine_remove(MACHINE_NEXT_CA_KEY, ret_error));
+    }
+    for (size_t i = 0; i < role_certificate_count(e->role); i++)
+        RETURN_IF_ERROR(machine_write(credential_files[i].key, buf_slice(&e->own.pairs[i].key), credential_files[i].key_access, ret_error));
+    RETURN_IF_ERROR(credentials_install(&e->own, e->response, &has_changed, ret_error));
+    for (size_t i = 0; i < KIND_COUNT; i++)
+        RETURN_IF_ERROR(machine_remove(credential_files[i].staged_key, ret_error));
+    return ST_OK;
 }
 
 static bool has_invited_name(const struct enrollment *e, const struct identity *id)
@@ -162,32 +161,34 @@ static bool has_invited_name(const struct enrollment *e, const struct identity *
 static enum status redeem(struct enrollment *e, struct error *ret_error)
 {
     struct buf *installed = &e->own.pairs[KIND_MOUNT].certificate;
-    enum status st = machine_read(MACHINE_MOUNT_CERT, installed, ret_error);
     struct identity id;
-    bool is_same = identity_read(buf_slice(installed), &id) && has_invited_name(e, &id) && (id.role == e->role || id.role == ROLE_UNKNOWN);
+    enum status st;
+    bool is_same;
 
+    RETURN_IF_ERROR(machine_read(MACHINE_MOUNT_CERT, installed, ret_error));
+    is_same = identity_read(buf_slice(installed), &id) && has_invited_name(e, &id) && (id.role == e->role || id.role == ROLE_UNKNOWN);
     buf_append_text(&e->own.ca.certificate, e->invitation->ca_certificate);
-    if (st == ST_OK)
-        st = request_certificates(e, is_same ? KEYS_INSTALLED : KEYS_STAGED, ret_error);
+    st = request_certificates(e, is_same ? KEYS_INSTALLED : KEYS_STAGED, ret_error);
     if (st == ST_STALE)
         st = request_certificates(e, KEYS_NEW, ret_error);
-    return st == ST_OK ? install_response(e, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    return install_response(e, ret_error);
+}
+
+static void enrollment_fini(struct enrollment *e)
+{
+    arena_fini(&e->arena);
+    credentials_fini(&e->own);
 }
 
 enum status enroll(const Raftfs__Invitation *invitation, const struct host *host, const struct local_member *local, int64_t timeout_ns,
                    struct error *ret_error)
 {
-    struct enrollment e = {
-        .invitation = invitation, .host = host, .local = local, .timeout_ns = timeout_ns, .role = (enum machine_role)invitation->role};
-    int lock = -1;
-    enum status st = credentials_lock(&lock, ret_error);
+    CLEANUP(close_cleanup) int lock = -1;
+    CLEANUP(enrollment_fini) struct enrollment e = {.invitation = invitation, .host = host, .local = local, .timeout_ns = timeout_ns};
 
-    if (st != ST_OK)
-        return st;
+    e.role = (enum machine_role)invitation->role;
     arena_init(&e.arena);
-    st = *invitation->certificate ? redeem(&e, ret_error) : install_contained_keys(&e, ret_error);
-    arena_fini(&e.arena);
-    credentials_fini(&e.own);
-    close(lock);
-    return st;
+    RETURN_IF_ERROR(credentials_lock(&lock, ret_error));
+    return *invitation->certificate ? redeem(&e, ret_error) : install_contained_keys(&e, ret_error);
 }

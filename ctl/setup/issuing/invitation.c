@@ -2,6 +2,7 @@
 #include "ctl/setup/issuing/invitation.h"
 
 #include "common/armor.h"
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/crc32c.h"
 #include "common/escape.h"
@@ -15,22 +16,20 @@
 void invitation_encode(const Raftfs__Invitation *invitation, struct buf *out)
 {
     size_t len = raftfs__invitation__get_packed_size(invitation);
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     uint8_t *packed = buf_reserve(&bytes, len + CRC_BYTES);
 
     raftfs__invitation__pack(invitation, packed);
     put_le32(packed + len, crc32c(0, packed, len));
     buf_commit(&bytes, len + CRC_BYTES);
     armor_encode(LABEL, buf_slice(&bytes), LINE_COLUMNS, out);
-    buf_fini(&bytes);
 }
 
 bool invitation_is_complete(struct slice text)
 {
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     enum armor_result result = armor_decode(LABEL, text, &bytes);
 
-    buf_fini(&bytes);
     return result == ARMOR_OK || result == ARMOR_CORRUPT;
 }
 
@@ -82,7 +81,7 @@ static bool strip_crc(struct slice bytes, struct slice *ret_message)
 enum status invitation_decode(struct slice text, struct arena *arena, Raftfs__Invitation **ret_invitation, struct host *ret_host,
                               struct error *ret_error)
 {
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     struct slice message = {0};
     enum armor_result result = armor_decode(LABEL, text, &bytes);
     const char *problem = NULL;
@@ -95,11 +94,9 @@ enum status invitation_decode(struct slice text, struct arena *arena, Raftfs__In
         problem = "the invitation is cut short";
     else if (result != ARMOR_OK || !strip_crc(buf_slice(&bytes), &message))
         problem = "the invitation has lost or gained characters, and does not match its checksum";
-    else
-        v = raftfs__invitation__unpack(&arena->allocator, message.len, message.data);
-    buf_fini(&bytes);
     if (problem)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s; pass the whole output of raftctl invite, with its BEGIN and END lines", problem);
+    v = raftfs__invitation__unpack(&arena->allocator, message.len, message.data);
     if (!v || !is_valid(v, &host))
         return error_set(ret_error, ST_BAD_ARGUMENT, "the invitation is not valid for raftctl %s; install the members' release of raftfs",
                          PACKAGE_VERSION);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/units.h"
@@ -38,13 +39,10 @@ static enum machine_role infer_role(const struct renewal *r)
 
 static enum status read_machine(struct renewal *r, struct error *ret_error)
 {
-    enum status st = credentials_load(&r->own, ret_error);
     struct machine_terms *t = &r->terms;
 
-    if (st == ST_OK)
-        st = member_config_read(&r->local, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(credentials_load(&r->own, ret_error));
+    RETURN_IF_ERROR(member_config_read(&r->local, ret_error));
     if (!identity_read(buf_slice(&r->own.pairs[KIND_MOUNT].certificate), &r->mount))
         r->mount = (struct identity){.lifetime_s = LIFETIME_DEFAULT_S};
     *t = (struct machine_terms){r->mount.machine, r->local.host.address, r->mount.role,
@@ -65,7 +63,7 @@ static enum status read_machine(struct renewal *r, struct error *ret_error)
 
 static void print_change(const struct renewal *r, bool has_certificates)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (has_certificates)
         buf_printf(&text, "renewed the certificates of %s for %s; new connections use them", r->terms.name,
@@ -76,14 +74,12 @@ static void print_change(const struct renewal *r, bool has_certificates)
         log_notice(has_certificates ? "agent.renewed" : "agent.ca_updated", "%s", buf_text(&text));
     else
         puts(buf_text(&text));
-    buf_fini(&text);
 }
 
 static enum status renew_locally(struct renewal *r, struct error *ret_error)
 {
     struct slice ca = bundle_find_for_key(buf_slice(&r->own.ca.certificate), buf_slice(&r->own.ca.key));
     bool is_due = r->options.is_forced;
-    enum status st;
 
     for (enum certificate_kind kind = 0; !is_due && kind < KIND_COUNT; kind++) {
         struct slice certificate = buf_slice(&r->own.pairs[kind].certificate);
@@ -91,9 +87,7 @@ static enum status renew_locally(struct renewal *r, struct error *ret_error)
     }
     if (!is_due)
         return ST_OK;
-    st = credentials_certify_voter(&r->local.host, r->terms.lifetime_s, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(credentials_certify_voter(&r->local.host, r->terms.lifetime_s, ret_error));
     print_change(r, true);
     return credentials_load(&r->own, ret_error);
 }
@@ -105,74 +99,62 @@ static enum status call_signer(struct renewal *r, struct error *ret_error)
                                .credentials = &r->own,
                                .certificate_count = role_certificate_count(r->terms.role)};
     const Raftfs__SignerResponse *response = NULL;
-    struct buf endpoints = {0}, sans = {0};
-    struct arena arena;
-    enum status st = cluster_read_endpoints(&endpoints, ret_error);
+    CLEANUP(buf_fini) struct buf endpoints = {0}, sans = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
+    RETURN_IF_ERROR(cluster_read_endpoints(&endpoints, ret_error));
     call.cluster = cluster_client_conf(r->options.endpoints ? r->options.endpoints : buf_text(&endpoints), false);
     raftfs__signer_request__init(&call.request);
     call.request.address = field_of_text(r->terms.address);
     call.request.is_forced = r->options.is_forced;
     call.request.lifetime_s = r->options.lifetime_s;
-    if (st == ST_OK && r->terms.role != ROLE_MOUNT_ONLY)
-        st = credentials_choose_sans(&r->local.host, &sans, ret_error);
+    if (r->terms.role != ROLE_MOUNT_ONLY)
+        RETURN_IF_ERROR(credentials_choose_sans(&r->local.host, &sans, ret_error));
     call.sans = buf_text(&sans);
-    if (st == ST_OK)
-        st = signer_call(&call, &arena, &response, ret_error);
-    if (st == ST_OK)
-        st = credentials_install(&r->own, response, &r->has_changed, ret_error);
-    if (st == ST_OK && (response->n_certificates || r->has_changed))
+    RETURN_IF_ERROR(signer_call(&call, &arena, &response, ret_error));
+    RETURN_IF_ERROR(credentials_install(&r->own, response, &r->has_changed, ret_error));
+    if (response->n_certificates || r->has_changed)
         print_change(r, response->n_certificates > 0);
-    arena_fini(&arena);
-    buf_fini(&endpoints);
-    buf_fini(&sans);
-    return st;
+    return ST_OK;
 }
 
 static enum status run_round(struct renewal *r, struct error *ret_error)
 {
-    enum status st = read_machine(r, ret_error);
-    bool is_voter = r->terms.role == ROLE_VOTER;
-
     r->has_changed = false;
-    if (st == ST_OK && is_voter)
-        st = renew_locally(r, ret_error);
-    if (st == ST_OK && !(is_voter && r->options.is_forced))
-        st = call_signer(r, ret_error);
+    RETURN_IF_ERROR(read_machine(r, ret_error));
+    if (r->terms.role == ROLE_VOTER)
+        RETURN_IF_ERROR(renew_locally(r, ret_error));
+    if (r->terms.role != ROLE_VOTER || !r->options.is_forced)
+        RETURN_IF_ERROR(call_signer(r, ret_error));
     r->options.is_forced = false;
     r->options.lifetime_s = 0;
     r->options.sans = NULL;
-    return st;
+    return ST_OK;
 }
 
-static enum status renew(struct renewal *r, struct error *ret_error)
+static void renewal_fini(struct renewal *r)
 {
-    int lock = -1;
-    enum status st = credentials_lock(&lock, ret_error);
-
-    if (st != ST_OK)
-        return st;
-    for (unsigned i = 0; st == ST_OK && i < ROUNDS_MAX && (i == 0 || r->has_changed); i++)
-        st = run_round(r, ret_error);
     credentials_fini(&r->own);
-    close(lock);
-    return st;
 }
 
 enum status renewal_run(const struct renewal_options *options, struct error *ret_error)
 {
-    return renew(&(struct renewal){.options = *options}, ret_error);
+    CLEANUP(close_cleanup) int lock = -1;
+    CLEANUP(renewal_fini) struct renewal r = {.options = *options};
+
+    RETURN_IF_ERROR(credentials_lock(&lock, ret_error));
+    for (unsigned i = 0; i < ROUNDS_MAX && (i == 0 || r.has_changed); i++)
+        RETURN_IF_ERROR(run_round(&r, ret_error));
+    return ST_OK;
 }
 
 /* Both are stopped first, because a running service cannot write to directories that were created after its start. */
 enum status renewal_enable(struct error *ret_error)
 {
-    enum status st = manager_do("stop", MACHINE_RENEW_SERVICE, ret_error);
-
-    if (st == ST_OK)
-        st = manager_do("stop", SIGNER_SERVICE, ret_error);
-    if (st == ST_OK && access(MACHINE_CA_KEY, F_OK) == 0)
-        st = manager_do("enable", SIGNER_SERVICE, ret_error);
-    return st == ST_OK ? manager_do("enable", MACHINE_RENEW_SERVICE, ret_error) : st;
+    RETURN_IF_ERROR(manager_do("stop", MACHINE_RENEW_SERVICE, ret_error));
+    RETURN_IF_ERROR(manager_do("stop", SIGNER_SERVICE, ret_error));
+    if (access(MACHINE_CA_KEY, F_OK) == 0)
+        RETURN_IF_ERROR(manager_do("enable", SIGNER_SERVICE, ret_error));
+    return manager_do("enable", MACHINE_RENEW_SERVICE, ret_error);
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <sys/random.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/certs/convergence.h"
 #include "ctl/client/retry.h"
@@ -29,7 +30,7 @@ struct exchange {
 static void describe_trust(const struct credentials *own, struct arena *arena, Raftfs__SignerRequest *r)
 {
     struct slice bundle = buf_slice(&own->ca.certificate);
-    struct buf held = {0}, related = {0};
+    CLEANUP(buf_fini) struct buf held = {0}, related = {0};
     struct bundle_entry ca;
 
     credentials_append_held_cas(own, &held);
@@ -42,8 +43,6 @@ static void describe_trust(const struct credentials *own, struct arena *arena, R
     r->trusted_ids = bundle_list_ids(bundle, arena, &r->n_trusted_ids);
     r->cluster_ids = bundle_list_ids(buf_slice(&related), arena, &r->n_cluster_ids);
     r->removed_digest = convergence_digest_removed_keys(bundle);
-    buf_fini(&held);
-    buf_fini(&related);
 }
 
 static enum status encode_request(struct exchange *x, struct error *ret_error)
@@ -53,8 +52,7 @@ static enum status encode_request(struct exchange *x, struct error *ret_error)
     ProtobufCBinaryData certificates[KIND_COUNT];
     struct slice keys[KIND_COUNT + 1];
     uint8_t nonce[NONCE_BYTES];
-    struct buf body = {0};
-    bool ok;
+    CLEANUP(buf_fini) struct buf body = {0};
 
     r.sets_sans = x->call->sans != NULL;
     r.sans = field_of_text(r.sets_sans ? x->call->sans : "");
@@ -68,13 +66,11 @@ static enum status encode_request(struct exchange *x, struct error *ret_error)
     INVARIANT(getrandom(nonce, sizeof nonce, 0) == sizeof nonce);
     r.nonce = field_of_slice(slice_of(nonce, sizeof nonce));
     describe_trust(own, x->arena, &r);
-    ok = envelope_encode(&r.base, keys, r.n_certificates + (r.invitation.len > 0), &body);
-    digest_sha256(buf_slice(&body), x->digest);
-    wire_bytes(&x->request, 2, buf_slice(&body));
-    buf_fini(&body);
-    if (!ok)
+    if (!envelope_encode(&r.base, keys, r.n_certificates + (r.invitation.len > 0), &body))
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "a key in " CLIENT_DIR " or " MACHINE_SERVER_DIR " is missing or damaged; join with a new invitation");
+    digest_sha256(buf_slice(&body), x->digest);
+    wire_bytes(&x->request, 2, buf_slice(&body));
     return ST_OK;
 }
 
@@ -126,7 +122,7 @@ static enum status call_member(struct exchange *x, struct client *client, struct
 {
     const struct client_conf *own = client->conf;
     struct client_conf patient = *own;
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     struct error error;
     enum status st;
 
@@ -135,20 +131,17 @@ static enum status call_member(struct exchange *x, struct client *client, struct
     st = client_call(client, CERT_REQUEST_PATH, buf_slice(&x->request), &bytes, &error);
     client->conf = own;
     if (st == ST_OK)
-        st = decode_response(x, buf_slice(&bytes), ret_error);
-    else if (x->reason) /* what a signer has said is the better explanation */
-        st = error_set(ret_error, ST_UNREACHABLE, "%s", x->reason);
-    else
-        st = error_set(ret_error, ST_UNREACHABLE, "cannot reach raftfs-signer.service on any voter: %s", error.text);
-    buf_fini(&bytes);
-    return st;
+        return decode_response(x, buf_slice(&bytes), ret_error);
+    if (x->reason) /* what a signer has said is the better explanation */
+        return error_set(ret_error, ST_UNREACHABLE, "%s", x->reason);
+    return error_set(ret_error, ST_UNREACHABLE, "cannot reach raftfs-signer.service on any voter: %s", error.text);
 }
 
 /* Calls the first of the untried endpoints that accepts a connection, and leaves those after it. An empty list starts a new round. */
 static enum status call_next(struct exchange *x, struct buf *untried, struct error *ret_error)
 {
     struct client_conf conf = x->call->cluster;
-    struct client client;
+    CLEANUP(client_close) struct client client = {0};
     enum status st;
 
     if (buf_len(untried))
@@ -160,14 +153,13 @@ static enum status call_next(struct exchange *x, struct buf *untried, struct err
     buf_clear(untried);
     if (client.channel && grpc_channel_is_connected(client.channel))
         machine_endpoints_format(client.endpoints + client.connected + 1, client.endpoint_count - client.connected - 1, untried);
-    client_close(&client);
     return st;
 }
 
 /* A certificate without the extra names is still better than an expired one. */
 static void warn_of_lost_sans(const struct exchange *x)
 {
-    struct buf found = {0};
+    CLEANUP(buf_fini) struct buf found = {0};
 
     if (!x->call->sans || !*x->call->sans || x->response->n_certificates <= KIND_MEMBER)
         return;
@@ -176,26 +168,38 @@ static void warn_of_lost_sans(const struct exchange *x)
         fprintf(stderr,
                 "raftctl: warning: the CA service has left out the extra names; upgrade all voters, and run raftctl renew --san %s\n",
                 x->call->sans);
-    buf_fini(&found);
+}
+
+static enum status call_any(struct exchange *x, struct error *ret_error)
+{
+    struct retry retry = retry_begin(NULL, RETRY_PAUSE_NS, x->call->timeout_ns);
+    CLEANUP(buf_fini) struct buf untried = {0};
+    enum status st;
+
+    if (x->call->client) {
+        st = call_member(x, x->call->client, ret_error);
+        if (st != ST_UNREACHABLE)
+            return st;
+    }
+    do
+        st = call_next(x, &untried, ret_error);
+    while (st == ST_UNREACHABLE && (buf_len(&untried) || retry_wait(&retry)));
+    return st;
+}
+
+static void exchange_fini(struct exchange *x)
+{
+    buf_fini(&x->request);
 }
 
 enum status signer_call(const struct signer_call *call, struct arena *arena, const Raftfs__SignerResponse **ret_response,
                         struct error *ret_error)
 {
-    struct retry retry = retry_begin(NULL, RETRY_PAUSE_NS, call->timeout_ns);
-    struct buf untried = {0};
-    struct exchange x = {.call = call, .arena = arena};
-    enum status st = encode_request(&x, ret_error);
+    CLEANUP(exchange_fini) struct exchange x = {.call = call, .arena = arena};
 
-    if (st == ST_OK)
-        st = call->client ? call_member(&x, call->client, ret_error) : ST_UNREACHABLE;
-    for (bool is_first = true; st == ST_UNREACHABLE && (is_first || buf_len(&untried) || retry_wait(&retry)); is_first = false)
-        st = call_next(&x, &untried, ret_error);
-    if (st == ST_OK) {
-        warn_of_lost_sans(&x);
-        *ret_response = x.response;
-    }
-    buf_fini(&untried);
-    buf_fini(&x.request);
-    return st;
+    RETURN_IF_ERROR(encode_request(&x, ret_error));
+    RETURN_IF_ERROR(call_any(&x, ret_error));
+    warn_of_lost_sans(&x);
+    *ret_response = x.response;
+    return ST_OK;
 }
