@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/admin/users.h"
 #include "ctl/data/restore.h"
 #include "ctl/rollout/plan/keep_lease.h"
@@ -65,10 +66,7 @@ static enum status choose_host(struct init *i, struct error *ret_error)
 /* The data is imported only once. The choice of --keep-host-files stays open for as long as raftd is hidden. */
 static enum status check_imported(struct init *i, struct error *ret_error)
 {
-    enum status st = import_read_proof(i->source, &i->proof, ret_error);
-
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(import_read_proof(i->source, &i->proof, ret_error));
     if (!i->proof.is_from_source)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          MACHINE_DATA_DIR " already holds data that is not from %s; to replace it, " REPLACE_DATA, i->source);
@@ -101,17 +99,12 @@ static enum status check_data(struct init *i, struct error *ret_error)
 
 static enum status check_machine(struct init *i, struct error *ret_error)
 {
-    enum status st = member_config_read(&i->local, ret_error);
-
-    if (st == ST_OK)
-        st = choose_host(i, ret_error);
-    if (st == ST_OK)
-        st = client_config_check_mount(ret_error);
-    if (st == ST_OK)
-        st = member_config_prepare(&i->host, &i->local, ret_error);
-    if (st == ST_OK)
-        st = check_data(i, ret_error);
-    return st == ST_OK ? authority_load_or_create(&i->ca, ret_error) : st;
+    RETURN_IF_ERROR(member_config_read(&i->local, ret_error));
+    RETURN_IF_ERROR(choose_host(i, ret_error));
+    RETURN_IF_ERROR(client_config_check_mount(ret_error));
+    RETURN_IF_ERROR(member_config_prepare(&i->host, &i->local, ret_error));
+    RETURN_IF_ERROR(check_data(i, ret_error));
+    return authority_load_or_create(&i->ca, ret_error);
 }
 
 static enum status write_member_config(struct init *i, bool is_founding, struct error *ret_error)
@@ -130,37 +123,39 @@ static enum status write_member_config(struct init *i, bool is_founding, struct 
 /* The files may be copies of another machine's, whose keys the backup denies or a later removal will deny. */
 static enum status discard_keys(struct error *ret_error)
 {
-    enum status st = ST_OK;
-
-    for (size_t kind = 0; st == ST_OK && kind < KIND_COUNT; kind++) {
-        st = machine_remove(credential_files[kind].key, ret_error);
-        if (st == ST_OK)
-            st = machine_remove(credential_files[kind].staged_key, ret_error);
+    for (size_t kind = 0; kind < KIND_COUNT; kind++) {
+        RETURN_IF_ERROR(machine_remove(credential_files[kind].key, ret_error));
+        RETURN_IF_ERROR(machine_remove(credential_files[kind].staged_key, ret_error));
     }
-    return st;
+    return ST_OK;
+}
+
+static enum status write_locked_files(struct init *i, struct error *ret_error)
+{
+    CLEANUP(close_cleanup) int lock = -1;
+
+    RETURN_IF_ERROR(credentials_lock(&lock, ret_error));
+    if (i->source)
+        RETURN_IF_ERROR(discard_keys(ret_error));
+    RETURN_IF_ERROR(credentials_certify_voter(&i->host, setup_get_lifetime_s(&i->arguments, LIFETIME_DEFAULT_S), ret_error));
+    RETURN_IF_ERROR(client_config_write(HOST_LOCAL_URL, true, ret_error));
+    return write_member_config(i, true, ret_error);
 }
 
 static enum status write_files(struct init *i, struct error *ret_error)
 {
-    enum status st = authority_install(buf_slice(&i->ca.certificate), buf_slice(&i->ca.key), true, ret_error);
-    int lock = -1;
+    RETURN_IF_ERROR(authority_install(buf_slice(&i->ca.certificate), buf_slice(&i->ca.key), true, ret_error));
+    RETURN_IF_ERROR(write_locked_files(i, ret_error));
+    printf("installed the CA and the certificates of %s\n", i->host.name);
+    return ST_OK;
+}
 
-    if (st == ST_OK)
-        st = credentials_lock(&lock, ret_error);
-    if (st != ST_OK)
-        return st;
-    if (i->source)
-        st = discard_keys(ret_error);
-    if (st == ST_OK)
-        st = credentials_certify_voter(&i->host, setup_get_lifetime_s(&i->arguments, LIFETIME_DEFAULT_S), ret_error);
-    if (st == ST_OK)
-        st = client_config_write(HOST_LOCAL_URL, true, ret_error);
-    if (st == ST_OK)
-        st = write_member_config(i, true, ret_error);
-    close(lock);
-    if (st == ST_OK)
-        printf("installed the CA and the certificates of %s\n", i->host.name);
-    return st;
+static enum status stage_and_commit(struct init *i, bool was_member, struct error *ret_error)
+{
+    RETURN_IF_ERROR(import_stage(i->source, &i->host, i->arguments.bump_revision, ret_error));
+    if (was_member)
+        RETURN_IF_ERROR(write_files(i, ret_error));
+    return import_commit(i->source, ret_error);
 }
 
 /*
@@ -170,15 +165,11 @@ static enum status write_files(struct init *i, struct error *ret_error)
 static enum status import_source(struct init *i, struct error *ret_error)
 {
     bool was_member = i->local.is_configured && !i->local.is_founding;
-    enum status st = was_member ? ST_OK : write_files(i, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
-    st = import_stage(i->source, &i->host, i->arguments.bump_revision, ret_error);
-    if (st == ST_OK && was_member)
-        st = write_files(i, ret_error);
-    if (st == ST_OK)
-        st = import_commit(i->source, ret_error);
+    if (!was_member)
+        RETURN_IF_ERROR(write_files(i, ret_error));
+    st = stage_and_commit(i, was_member, ret_error);
     if (st != ST_OK)
         (void)!import_clean_up(&(struct error){0}); /* the first failure is the one to report */
     return st;
@@ -187,26 +178,22 @@ static enum status import_source(struct init *i, struct error *ret_error)
 static enum status prepare_store(struct client *c, void *arg, struct error *ret_error)
 {
     const struct init *i = arg;
-    enum status st = user_ensure(c, &(struct user_spec){.name = "root", .is_admin = true}, ret_error);
 
-    if (st == ST_OK)
-        st = import_update_registry(c, &i->host, ret_error);
-    if (st == ST_OK)
-        st = user_ensure(c, &(struct user_spec){.name = i->host.user, .prefix = slice_of_text("/")}, ret_error);
-    if (st == ST_OK)
-        st = users_enforce(c, ret_error);
-    return st == ST_OK && (i->source || i->is_hidden) ? import_update_rollouts(c, i->keeps_host_files, ret_error) : st;
+    RETURN_IF_ERROR(user_ensure(c, &(struct user_spec){.name = "root", .is_admin = true}, ret_error));
+    RETURN_IF_ERROR(import_update_registry(c, &i->host, ret_error));
+    RETURN_IF_ERROR(user_ensure(c, &(struct user_spec){.name = i->host.user, .prefix = slice_of_text("/")}, ret_error));
+    RETURN_IF_ERROR(users_enforce(c, ret_error));
+    return i->source || i->is_hidden ? import_update_rollouts(c, i->keeps_host_files, ret_error) : ST_OK;
 }
 
 /* raftd is hidden until the store checks permissions, and says whether the hosts keep their files. */
 static enum status open_to_clients(struct init *i, struct error *ret_error)
 {
-    enum status st = i->is_hidden ? manager_do("stop", MACHINE_SERVICE, ret_error) : ST_OK;
-
+    if (i->is_hidden)
+        RETURN_IF_ERROR(manager_do("stop", MACHINE_SERVICE, ret_error));
     /* From here on, a raftd that has lost its data fails to start. It would otherwise found a second cluster, without users. */
-    if (st == ST_OK)
-        st = write_member_config(i, false, ret_error);
-    return st == ST_OK && i->is_hidden ? manager_do("enable", MACHINE_SERVICE, ret_error) : st;
+    RETURN_IF_ERROR(write_member_config(i, false, ret_error));
+    return i->is_hidden ? manager_do("enable", MACHINE_SERVICE, ret_error) : ST_OK;
 }
 
 static void print_result(const struct init *i)
@@ -222,69 +209,63 @@ static void print_result(const struct init *i)
 static enum status found_cluster(struct init *i, struct error *ret_error)
 {
     struct client_conf local = cluster_client_conf(i->is_hidden ? MEMBER_HIDDEN_URL : HOST_LOCAL_URL, true);
-    enum status st;
 
     INVARIANT(tls_get_key_id(buf_slice(&i->ca.certificate), i->token));
     if (i->local.has_data)
-        st = import_clean_up(ret_error);
+        RETURN_IF_ERROR(import_clean_up(ret_error));
+    else if (i->source)
+        RETURN_IF_ERROR(import_source(i, ret_error));
     else
-        st = i->source ? import_source(i, ret_error) : write_files(i, ret_error);
-    if (st == ST_OK) /* no machine may report or join before prepare_store has run */
-        st = manager_do("stop", "raftfs-signer.service", ret_error);
-    if (st == ST_OK)
-        st = manager_do("enable", MACHINE_SERVICE, ret_error);
-    if (st == ST_OK)
-        st = cluster_run(&local, i->arguments.timeout_ns, prepare_store, i, ret_error);
-    if (st == ST_OK)
-        st = open_to_clients(i, ret_error);
-    if (st == ST_OK)
-        print_result(i);
-    return st;
+        RETURN_IF_ERROR(write_files(i, ret_error));
+    /* No machine may report or join before prepare_store has run. */
+    RETURN_IF_ERROR(manager_do("stop", "raftfs-signer.service", ret_error));
+    RETURN_IF_ERROR(manager_do("enable", MACHINE_SERVICE, ret_error));
+    RETURN_IF_ERROR(cluster_run(&local, i->arguments.timeout_ns, prepare_store, i, ret_error));
+    RETURN_IF_ERROR(open_to_clients(i, ret_error));
+    print_result(i);
+    return ST_OK;
 }
 
 static enum status init(struct init *i, const struct command_call *call, struct error *ret_error)
 {
-    enum status st = machine_lock(MACHINE_SERVICE, ret_error);
-
-    if (st == ST_OK)
-        st = check_machine(i, ret_error);
-    if (st == ST_OK)
-        st = client_config_apply_no_mount(call, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(machine_lock(MACHINE_SERVICE, ret_error));
+    RETURN_IF_ERROR(check_machine(i, ret_error));
+    RETURN_IF_ERROR(client_config_apply_no_mount(call, ret_error));
     i->host.sans = i->sans;
     i->is_hidden = i->local.has_data ? i->local.is_hidden : i->arguments.keeps_host_files || access(MACHINE_CA_KEY, F_OK) == 0;
     i->keeps_host_files = i->source ? i->arguments.keeps_host_files : i->local.has_data && i->local.keeps_host_files;
     if (i->source && i->local.has_data && !i->local.is_founding)
         fputs("raftctl: the data was imported earlier, and stays as it is now; to import it again, " REPLACE_DATA "\n", stderr);
     if (!i->local.has_data || i->local.is_founding) {
-        st = found_cluster(i, ret_error);
+        RETURN_IF_ERROR(found_cluster(i, ret_error));
     } else {
         printf("this machine is already member %s at %s\n", i->host.name, i->host.address);
-        st = manager_do("enable", MACHINE_SERVICE, ret_error);
+        RETURN_IF_ERROR(manager_do("enable", MACHINE_SERVICE, ret_error));
     }
-    if (st == ST_OK && i->sans && i->local.has_data)
-        st = renewal_run(&(struct renewal_options){.is_forced = true, .sans = i->sans}, ret_error);
-    if (st == ST_OK)
-        st = renewal_enable(ret_error);
+    if (i->sans && i->local.has_data)
+        RETURN_IF_ERROR(renewal_run(&(struct renewal_options){.is_forced = true, .sans = i->sans}, ret_error));
+    RETURN_IF_ERROR(renewal_enable(ret_error));
     /* The first report shows that the signer works, which every join needs. */
-    if (st == ST_OK && renewal_run(&(struct renewal_options){.timeout_ns = i->arguments.timeout_ns}, ret_error) != ST_OK)
+    if (renewal_run(&(struct renewal_options){.timeout_ns = i->arguments.timeout_ns}, ret_error) != ST_OK)
         fprintf(stderr, "raftctl: warning: %s\n", ret_error->text);
-    if (st == ST_OK)
-        st = client_config_mount(&(struct mount_config){.endpoints = HOST_LOCAL_URL, .prefix = "/", .has_member = true}, ret_error);
-    if (st == ST_OK)
-        printf("To add a machine: raftctl invite NAME ADDRESS | ssh ADDRESS raftctl join\n");
-    return st;
+    RETURN_IF_ERROR(client_config_mount(&(struct mount_config){.endpoints = HOST_LOCAL_URL, .prefix = "/", .has_member = true}, ret_error));
+    printf("To add a machine: raftctl invite NAME ADDRESS | ssh ADDRESS raftctl join\n");
+    return ST_OK;
+}
+
+static void init_fini(struct init *i)
+{
+    key_pair_fini(&i->ca);
+    buf_fini(&i->proof.comments);
+    free(i->source);
 }
 
 static enum status run_init(struct command_call *call, struct error *ret_error)
 {
-    struct init i = {.arguments = *(const struct setup_arguments *)call->conf};
-    enum status st = setup_check_sans(&i.arguments, ret_error);
+    CLEANUP(init_fini) struct init i = {.arguments = *(const struct setup_arguments *)call->conf};
 
+    RETURN_IF_ERROR(setup_check_sans(&i.arguments, ret_error));
     i.sans = i.arguments.san;
-    if (st != ST_OK)
-        return st;
     if (i.arguments.bump_revision && !*i.arguments.from)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--bump-revision needs --from BACKUP");
     if (i.arguments.keeps_host_files && !*i.arguments.from)
@@ -294,13 +275,9 @@ static enum status run_init(struct command_call *call, struct error *ret_error)
         if (!i.source)
             return error_set(ret_error, ST_NOT_FOUND, "--from %s: %s", i.arguments.from, strerror(errno));
     }
-    st = init(&i, call, ret_error);
-    if (st == ST_OK)
-        member_config_warn_of_sans(i.sans);
-    key_pair_fini(&i.ca);
-    buf_fini(&i.proof.comments);
-    free(i.source);
-    return st;
+    RETURN_IF_ERROR(init(&i, call, ret_error));
+    member_config_warn_of_sans(i.sans);
+    return ST_OK;
 }
 
 const struct command init_command = {

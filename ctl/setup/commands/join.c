@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/cluster/catch_up.h"
 #include "ctl/setup/cluster/lost_rights.h"
@@ -38,23 +39,28 @@ struct join {
     size_t voter_count;   /* without this member */
 };
 
+/* Returns false with errno. */
+static bool read_until_complete(int fd, struct buf *text)
+{
+    if (isatty(fd))
+        fputs("Paste the invitation:\n", stderr);
+    while (buf_len(text) < INVITATION_BYTES_MAX && !invitation_is_complete(buf_slice(text))) {
+        ssize_t n = read(fd, buf_reserve(text, READ_BYTES), READ_BYTES);
+        if (n <= 0)
+            return n == 0;
+        buf_commit(text, (size_t)n);
+    }
+    return true;
+}
+
 static enum status read_text(const char *path, struct buf *text, struct error *ret_error)
 {
     bool is_stdin = !path || strcmp(path, "-") == 0;
-    int fd = is_stdin ? STDIN_FILENO : open(path, O_RDONLY | O_CLOEXEC), error;
-    ssize_t n = fd < 0 ? -1 : 1;
+    CLEANUP(close_cleanup) int opened = is_stdin ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    int fd = is_stdin ? STDIN_FILENO : opened;
 
-    if (fd >= 0 && isatty(fd))
-        fputs("Paste the invitation:\n", stderr);
-    while (n > 0 && buf_len(text) < INVITATION_BYTES_MAX && !invitation_is_complete(buf_slice(text))) {
-        n = read(fd, buf_reserve(text, READ_BYTES), READ_BYTES);
-        buf_commit(text, n > 0 ? (size_t)n : 0);
-    }
-    error = n < 0 ? errno : 0;
-    if (!is_stdin && fd >= 0)
-        close(fd);
-    if (error)
-        return error_set(ret_error, ST_IO, "%s: cannot read the invitation: %s", is_stdin ? "standard input" : path, strerror(error));
+    if (fd < 0 || !read_until_complete(fd, text))
+        return error_set(ret_error, ST_IO, "%s: cannot read the invitation: %s", is_stdin ? "standard input" : path, strerror(errno));
     return ST_OK;
 }
 
@@ -62,18 +68,15 @@ static enum status read_text(const char *path, struct buf *text, struct error *r
 
 static enum status check_machine(struct join *j, struct error *ret_error)
 {
-    enum status st = member_config_read(&j->local, ret_error);
-
-    if (st == ST_OK)
-        st = authority_check_machine(slice_of_text(j->invitation->ca_certificate), ret_error);
-    if (st == ST_OK)
-        st = client_config_check_mount(ret_error);
-    if (st == ST_OK && j->is_member)
-        st = member_config_prepare(&j->host, &j->local, ret_error);
-    if (st == ST_OK && !j->is_member && j->local.is_configured && j->local.has_data)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "this machine is member %s, but the invitation is for a machine that only mounts",
-                       j->local.host.name);
-    return st;
+    RETURN_IF_ERROR(member_config_read(&j->local, ret_error));
+    RETURN_IF_ERROR(authority_check_machine(slice_of_text(j->invitation->ca_certificate), ret_error));
+    RETURN_IF_ERROR(client_config_check_mount(ret_error));
+    if (j->is_member)
+        RETURN_IF_ERROR(member_config_prepare(&j->host, &j->local, ret_error));
+    if (!j->is_member && j->local.is_configured && j->local.has_data)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "this machine is member %s, but the invitation is for a machine that only mounts",
+                         j->local.host.name);
+    return ST_OK;
 }
 
 static enum status set_up_mount(const struct join *j, const char *endpoints, struct error *ret_error)
@@ -109,68 +112,55 @@ static enum status check_membership(const struct join *j, const Etcdserverpb__Me
 
 static enum status write_member_config(const struct join *j, const struct member_set *members, struct error *ret_error)
 {
-    struct buf list = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf list = {0};
 
     cluster_append_peers(members, &j->host, j->goal.member_id, &list);
-    st = member_config_write(
+    return member_config_write(
         &(struct member_config){.host = &j->host, .initial_cluster = buf_text(&list), .is_tiebreaker = j->is_tiebreaker}, ret_error);
-    buf_fini(&list);
-    return st;
 }
 
 static enum status find_self(struct join *j, struct client *c, struct member_set *members, const Etcdserverpb__Member **ret_self,
                              struct error *ret_error)
 {
-    enum status st = member_set_read(members, c, true, ret_error);
-
+    RETURN_IF_ERROR(member_set_read(members, c, true, ret_error));
     j->local.has_data = data_dir_is_inhabited(MACHINE_DATA_DIR); /* an interrupted join may have started raftd only just now */
-    if (st == ST_OK)
-        st = cluster_find_host(members, &j->host, !j->is_voter, ret_self, ret_error);
-    return st == ST_OK ? check_membership(j, *ret_self, ret_error) : st;
+    RETURN_IF_ERROR(cluster_find_host(members, &j->host, !j->is_voter, ret_self, ret_error));
+    return check_membership(j, *ret_self, ret_error);
 }
 
 static enum status register_member(struct client *c, void *arg, struct error *ret_error)
 {
     struct join *j = arg;
     const Etcdserverpb__Member *self = NULL;
-    struct member_set members;
-    enum status st = find_self(j, c, &members, &self, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
 
-    if (st == ST_OK && !self && j->is_voter) {
-        st = cluster_add_learner(c, &j->host, false, ret_error);
-        if (st == ST_OK) {
-            printf("added %s as a learner\n", j->host.name);
-            member_set_fini(&members);
-            st = find_self(j, c, &members, &self, ret_error);
-        }
+    RETURN_IF_ERROR(find_self(j, c, &members, &self, ret_error));
+    if (!self && j->is_voter) {
+        RETURN_IF_ERROR(cluster_add_learner(c, &j->host, false, ret_error));
+        printf("added %s as a learner\n", j->host.name);
+        member_set_fini(&members);
+        RETURN_IF_ERROR(find_self(j, c, &members, &self, ret_error));
     }
-    if (st == ST_OK && !self)
-        st = error_set(ret_error, ST_MEMBER_NOT_FOUND, "%s was removed from the cluster; get a new invitation", j->host.name);
-    if (st == ST_OK)
-        st = cluster_get_progress(c, &j->goal, ret_error);
-    if (st == ST_OK && self) {
-        j->goal.member_id = self->id;
-        buf_clear(&j->endpoints);
-        buf_append_text(&j->endpoints, HOST_LOCAL_URL);
-        cluster_append_endpoints(&members, self, &j->endpoints);
-        for (size_t i = 0; i < members.count; i++)
-            j->voter_count += members.list[i] != self && !members.list[i]->islearner;
-        st = j->local.has_data ? ST_OK : write_member_config(j, &members, ret_error);
-    }
-    member_set_fini(&members);
-    return st;
+    if (!self)
+        return error_set(ret_error, ST_MEMBER_NOT_FOUND, "%s was removed from the cluster; get a new invitation", j->host.name);
+    RETURN_IF_ERROR(cluster_get_progress(c, &j->goal, ret_error));
+    j->goal.member_id = self->id;
+    buf_clear(&j->endpoints);
+    buf_append_text(&j->endpoints, HOST_LOCAL_URL);
+    cluster_append_endpoints(&members, self, &j->endpoints);
+    for (size_t i = 0; i < members.count; i++)
+        j->voter_count += members.list[i] != self && !members.list[i]->islearner;
+    return j->local.has_data ? ST_OK : write_member_config(j, &members, ret_error);
 }
 
 static enum status promote(struct client *c, void *arg, struct error *ret_error)
 {
     const struct join *j = arg;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     enum status st;
 
     wire_uint(&request, 1, j->goal.member_id);
     st = rpc_send(c, RPC_MEMBER_PROMOTE, buf_slice(&request), ret_error);
-    buf_fini(&request);
     return st == ST_MEMBER_NOT_LEARNER ? ST_OK : st;
 }
 
@@ -186,21 +176,17 @@ static void print_voters(const struct join *j)
 static enum status join_as_member(struct join *j, const struct client_conf *cluster, struct error *ret_error)
 {
     struct client_conf local = cluster_client_conf(HOST_LOCAL_URL, j->is_voter);
-    enum status st = cluster_run(cluster, j->timeout_ns, register_member, j, ret_error);
 
-    if (st == ST_OK)
-        st = client_config_write(buf_text(&j->endpoints), j->is_voter, ret_error);
-    if (st == ST_OK)
-        st = renewal_enable(ret_error);
-    if (st == ST_OK)
-        st = catch_up(&local, &j->goal, j->timeout_ns, ret_error);
-    if (st == ST_OK)
-        printf("%s has caught up\n", j->host.name);
-    if (st == ST_OK && j->is_voter)
-        st = cluster_run(cluster, j->timeout_ns, promote, j, ret_error);
-    if (st == ST_OK && j->is_voter)
+    RETURN_IF_ERROR(cluster_run(cluster, j->timeout_ns, register_member, j, ret_error));
+    RETURN_IF_ERROR(client_config_write(buf_text(&j->endpoints), j->is_voter, ret_error));
+    RETURN_IF_ERROR(renewal_enable(ret_error));
+    RETURN_IF_ERROR(catch_up(&local, &j->goal, j->timeout_ns, ret_error));
+    printf("%s has caught up\n", j->host.name);
+    if (j->is_voter) {
+        RETURN_IF_ERROR(cluster_run(cluster, j->timeout_ns, promote, j, ret_error));
         print_voters(j);
-    return st == ST_OK ? set_up_mount(j, HOST_LOCAL_URL, ret_error) : st;
+    }
+    return set_up_mount(j, HOST_LOCAL_URL, ret_error);
 }
 
 /* ---- a machine that only mounts ---- */
@@ -208,88 +194,72 @@ static enum status join_as_member(struct join *j, const struct client_conf *clus
 static enum status list_voters(struct client *c, void *arg, struct error *ret_error)
 {
     struct join *j = arg;
-    struct member_set members;
-    enum status st = member_set_read(&members, c, false, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
 
-    if (st == ST_OK)
-        cluster_append_endpoints(&members, NULL, &j->endpoints);
-    member_set_fini(&members);
-    return st;
+    RETURN_IF_ERROR(member_set_read(&members, c, false, ret_error));
+    cluster_append_endpoints(&members, NULL, &j->endpoints);
+    return ST_OK;
 }
 
 static enum status join_to_mount(struct join *j, const struct client_conf *cluster, struct error *ret_error)
 {
-    enum status st = cluster_run(cluster, j->timeout_ns, list_voters, j, ret_error);
-
-    if (st == ST_OK)
-        st = client_config_write(buf_text(&j->endpoints), false, ret_error);
-    if (st == ST_OK)
-        st = renewal_enable(ret_error);
-    return st == ST_OK ? set_up_mount(j, buf_text(&j->endpoints), ret_error) : st;
+    RETURN_IF_ERROR(cluster_run(cluster, j->timeout_ns, list_voters, j, ret_error));
+    RETURN_IF_ERROR(client_config_write(buf_text(&j->endpoints), false, ret_error));
+    RETURN_IF_ERROR(renewal_enable(ret_error));
+    return set_up_mount(j, buf_text(&j->endpoints), ret_error);
 }
 
 static enum status exchange_invitation(struct join *j, struct error *ret_error)
 {
-    struct machine_rights before;
-    enum status st;
+    CLEANUP(machine_rights_fini) struct machine_rights before = {0};
 
     machine_rights_read(j->invitation->endpoints, &before);
-    st = enroll(j->invitation, &j->host, &j->local, j->timeout_ns, ret_error);
-    if (st == ST_OK)
-        machine_rights_warn_of_loss(j->invitation->endpoints, &before);
-    buf_fini(&before.prefixes);
-    return st;
+    RETURN_IF_ERROR(enroll(j->invitation, &j->host, &j->local, j->timeout_ns, ret_error));
+    machine_rights_warn_of_loss(j->invitation->endpoints, &before);
+    return ST_OK;
 }
 
 static enum status join(struct join *j, const struct command_call *call, struct error *ret_error)
 {
     struct client_conf cluster = cluster_client_conf(j->invitation->endpoints, j->is_voter);
-    enum status st = machine_lock(j->is_member ? MACHINE_SERVICE : MACHINE_RENEW_SERVICE, ret_error);
     struct identity id;
 
-    if (st == ST_OK)
-        st = check_machine(j, ret_error);
-    if (st == ST_OK)
-        st = client_config_apply_no_mount(call, ret_error);
-    if (st == ST_OK)
-        st = exchange_invitation(j, ret_error);
-    if (st != ST_OK)
-        return st;
-    printf("installed the certificates of %s\n",
-           credentials_read_identity(&id) ? id.machine : j->host.name); /* a signer names the machines of a group */
+    RETURN_IF_ERROR(machine_lock(j->is_member ? MACHINE_SERVICE : MACHINE_RENEW_SERVICE, ret_error));
+    RETURN_IF_ERROR(check_machine(j, ret_error));
+    RETURN_IF_ERROR(client_config_apply_no_mount(call, ret_error));
+    RETURN_IF_ERROR(exchange_invitation(j, ret_error));
+    /* A signer names the machines of a group. */
+    printf("installed the certificates of %s\n", credentials_read_identity(&id) ? id.machine : j->host.name);
     return j->is_member ? join_as_member(j, &cluster, ret_error) : join_to_mount(j, &cluster, ret_error);
+}
+
+static void join_fini(struct join *j)
+{
+    buf_fini(&j->endpoints);
 }
 
 static enum status run_join(struct command_call *call, struct error *ret_error)
 {
     const struct setup_arguments *a = call->conf;
     Raftfs__Invitation *invitation = NULL;
-    struct join j = {0};
-    struct buf text = {0};
-    struct arena arena;
-    enum status st;
+    CLEANUP(join_fini) struct join j = {.timeout_ns = a->timeout_ns};
+    CLEANUP(buf_fini) struct buf text = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
-    st = setup_check_sans(a, ret_error);
-    if (st == ST_OK)
-        st = read_text(a->words[0], &text, ret_error);
-    if (st == ST_OK)
-        st = invitation_decode(buf_slice(&text), &arena, &invitation, &j.host, ret_error);
-    if (st == ST_OK) {
-        j.invitation = invitation;
-        j.is_tiebreaker = invitation->role == RAFTFS__INVITATION__ROLE__TIEBREAKER;
-        j.is_voter = j.is_tiebreaker || invitation->role == RAFTFS__INVITATION__ROLE__VOTER;
-        j.is_member = invitation->role != RAFTFS__INVITATION__ROLE__MOUNT_ONLY;
-        j.timeout_ns = a->timeout_ns;
-        j.host.sans = a->san;
-        st = a->san && !j.is_member ? error_set(ret_error, ST_NOT_UNDERSTOOD, SETUP_SAN_NEEDS_MEMBER) : join(&j, call, ret_error);
-    }
-    if (st == ST_OK)
-        member_config_warn_of_sans(a->san);
-    buf_fini(&j.endpoints);
-    buf_fini(&text);
-    arena_fini(&arena);
-    return st;
+    RETURN_IF_ERROR(setup_check_sans(a, ret_error));
+    RETURN_IF_ERROR(read_text(a->words[0], &text, ret_error));
+    RETURN_IF_ERROR(invitation_decode(buf_slice(&text), &arena, &invitation, &j.host, ret_error));
+    j.invitation = invitation;
+    j.is_tiebreaker = invitation->role == RAFTFS__INVITATION__ROLE__TIEBREAKER;
+    j.is_voter = j.is_tiebreaker || invitation->role == RAFTFS__INVITATION__ROLE__VOTER;
+    j.is_member = invitation->role != RAFTFS__INVITATION__ROLE__MOUNT_ONLY;
+    j.host.sans = a->san;
+    if (a->san && !j.is_member)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, SETUP_SAN_NEEDS_MEMBER);
+    RETURN_IF_ERROR(join(&j, call, ret_error));
+    member_config_warn_of_sans(a->san);
+    return ST_OK;
 }
 
 const struct command join_command = {
