@@ -2,6 +2,7 @@
 /* raftctl invitations and raftctl invitations revoke. */
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/admin/runner.h"
 #include "ctl/certs/identity.h"
@@ -31,7 +32,10 @@ static void add_row(void *arg, const char *name, const void *record)
         table_add_unknown(t);
     table_add_text(t, slice_of_text(v->prefix));
     table_add_bool(t, !v->read_only);
-    table_add_text(t, slice_of_text(!left ? "used" : clock_wall_ns() / NS_PER_S > id.expires_s ? "expired" : "open"));
+    if (left)
+        table_add_text(t, slice_of_text(clock_wall_ns() / NS_PER_S > id.expires_s ? "expired" : "open"));
+    else
+        table_add_text(t, slice_of_text("used"));
     table_add_time(t, id.expires_s);
     table_add_number(t, left);
 }
@@ -39,18 +43,21 @@ static void add_row(void *arg, const char *name, const void *record)
 static enum status run_list(struct command_call *call, struct error *ret_error)
 {
     const struct admin_args *a = call->conf;
-    struct registry registry;
-    struct table t;
-    enum status st;
+    CLEANUP(registry_fini) struct registry registry = {0};
+    CLEANUP(table_fini) struct table t = {0};
 
     registry_init(&registry, call->client);
     table_init(&t, columns, sizeof columns / sizeof *columns, a->is_json);
-    st = registry_list(&registry, REGISTRY_INVITATIONS, add_row, &t, ret_error);
-    if (st == ST_OK)
-        table_print(&t);
-    table_fini(&t);
-    registry_fini(&registry);
-    return st;
+    RETURN_IF_ERROR(registry_list(&registry, REGISTRY_INVITATIONS, add_row, &t, ret_error));
+    table_print(&t);
+    return ST_OK;
+}
+
+static const char *describe_kept_access(const Raftfs__InvitationRecord *v)
+{
+    if (v->uses_max)
+        return "; machines that have joined keep their access until you remove them";
+    return *v->used_by ? "; the machine that has used it keeps its access until you remove it" : "";
 }
 
 static enum status run_revoke(struct command_call *call, struct error *ret_error)
@@ -58,24 +65,16 @@ static enum status run_revoke(struct command_call *call, struct error *ret_error
     const struct admin_args *a = call->conf;
     const Raftfs__InvitationRecord *v = NULL;
     const char *name = a->words[0];
-    struct registry registry;
-    enum status st;
+    CLEANUP(registry_fini) struct registry registry = {0};
 
     registry_init(&registry, call->client);
-    st = registry_get(&registry, REGISTRY_INVITATIONS, name, &v, ret_error);
-    if (v) {
-        registry_delete(&registry, REGISTRY_INVITATIONS, name);
-        st = registry_commit(&registry, ret_error);
-        if (st == ST_OK)
-            printf("revoked the invitation for %s%s\n", name,
-                   v->uses_max   ? "; machines that have joined keep their access until you remove them"
-                   : *v->used_by ? "; the machine that has used it keeps its access until you remove it"
-                                 : "");
-    } else if (st == ST_OK) {
-        st = error_set(ret_error, ST_NOT_FOUND, "there is no invitation for \"%s\"; see raftctl invitations", name);
-    }
-    registry_fini(&registry);
-    return st;
+    RETURN_IF_ERROR(registry_get(&registry, REGISTRY_INVITATIONS, name, &v, ret_error));
+    if (!v)
+        return error_set(ret_error, ST_NOT_FOUND, "there is no invitation for \"%s\"; see raftctl invitations", name);
+    registry_delete(&registry, REGISTRY_INVITATIONS, name);
+    RETURN_IF_ERROR(registry_commit(&registry, ret_error));
+    printf("revoked the invitation for %s%s\n", name, describe_kept_access(v));
+    return ST_OK;
 }
 
 const struct command invitations_command = {

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/file.h"
 #include "common/units.h"
@@ -40,12 +41,10 @@ static const struct option_row invite_rows[] = {
 
 enum status invite_open(struct invite *v, struct error *ret_error)
 {
-    enum status st = authority_load(&v->ca, ret_error);
-
-    if (st == ST_OK)
-        st = cluster_read_endpoints(&v->own_endpoints, ret_error);
+    RETURN_IF_ERROR(authority_load(&v->ca, ret_error));
+    RETURN_IF_ERROR(cluster_read_endpoints(&v->own_endpoints, ret_error));
     v->cluster = cluster_client_conf(buf_text(&v->own_endpoints), true);
-    return st;
+    return ST_OK;
 }
 
 void invite_close(struct invite *v)
@@ -85,14 +84,14 @@ static void find_root_prefix(void *arg, const char *role, const Authpb__Permissi
 
 static enum status check_user(const struct invite *v, struct client *c, bool *ret_exists, struct error *ret_error)
 {
-    enum status st = user_exists(c, v->host.user, ret_exists, ret_error);
     struct root_search all_keys = {.needs_write = is_voter(v)};
 
-    if (st != ST_OK || !*ret_exists || (!is_voter(v) && v->has_prefix))
-        return st;
-    st = user_list_rights(c, v->host.user, find_root_prefix, &all_keys, ret_error);
-    if (st != ST_OK || all_keys.is_found)
-        return st;
+    RETURN_IF_ERROR(user_exists(c, v->host.user, ret_exists, ret_error));
+    if (!*ret_exists || (!is_voter(v) && v->has_prefix))
+        return ST_OK;
+    RETURN_IF_ERROR(user_list_rights(c, v->host.user, find_root_prefix, &all_keys, ret_error));
+    if (all_keys.is_found)
+        return ST_OK;
     if (is_voter(v))
         return error_set(ret_error, ST_USER_EXISTS,
                          "%s has restricted rights, and a voter has all; choose another name, or run raftctl user remove %s", v->host.name,
@@ -106,26 +105,23 @@ static enum status check_user(const struct invite *v, struct client *c, bool *re
 static enum status finish_removal(const struct invite *v, struct client *c, struct error *ret_error)
 {
     Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
-    enum status st = removal_get_role(c, v->host.name, &role, ret_error);
     bool has_user = true;
 
-    if (st == ST_OK && role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
-        st = user_exists(c, v->host.user, &has_user, ret_error);
-    return st == ST_OK && !has_user ? removal_remove_user(c, v->host.user, ret_error) : st;
+    RETURN_IF_ERROR(removal_get_role(c, v->host.name, &role, ret_error));
+    if (role != RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY)
+        return ST_OK;
+    RETURN_IF_ERROR(user_exists(c, v->host.user, &has_user, ret_error));
+    return has_user ? ST_OK : removal_remove_user(c, v->host.user, ret_error);
 }
 
 static enum status finish_group_removal(const struct invite *v, struct client *c, struct error *ret_error)
 {
     const Raftfs__GroupRecord *group = NULL;
-    struct registry registry;
-    enum status st;
+    CLEANUP(registry_fini) struct registry registry = {0};
 
     registry_init(&registry, c);
-    st = registry_get(&registry, REGISTRY_GROUPS, v->host.name, &group, ret_error);
-    if (group && group->is_withdrawn)
-        st = removal_remove_group(c, v->host.name, ret_error);
-    registry_fini(&registry);
-    return st;
+    RETURN_IF_ERROR(registry_get(&registry, REGISTRY_GROUPS, v->host.name, &group, ret_error));
+    return group && group->is_withdrawn ? removal_remove_group(c, v->host.name, ret_error) : ST_OK;
 }
 
 static bool has_expired(const Raftfs__InvitationRecord *record)
@@ -140,15 +136,14 @@ static enum status check_records(const struct invite *v, struct registry *regist
     const Raftfs__InvitationRecord *earlier = NULL;
     const Raftfs__MachineRecord *machine = NULL;
     const char *name = v->host.name;
-    enum status st = registry_get(registry, REGISTRY_MACHINES, name, &machine, ret_error);
 
-    if (st == ST_OK)
-        st = registry_get(registry, REGISTRY_INVITATIONS, name, &earlier, ret_error);
+    RETURN_IF_ERROR(registry_get(registry, REGISTRY_MACHINES, name, &machine, ret_error));
     if (machine && (int)machine->role != (int)v->role)
         return error_set(ret_error, ST_MEMBER_EXISTS,
                          "%s is a machine with another role than %s; choose another name, or first run raftctl member remove %s "
                          "or, if it is not a member, raftctl user remove %s",
                          name, role_name((enum machine_role)v->role), name, v->host.user);
+    RETURN_IF_ERROR(registry_get(registry, REGISTRY_INVITATIONS, name, &earlier, ret_error));
     if (earlier && !earlier->is_granted && !has_expired(earlier) && !v->has_prefix && strcmp(earlier->prefix, "/") != 0)
         return error_set(ret_error, ST_USER_EXISTS,
                          "the open invitation for %s has restricted rights; repeat --prefix %s%s, or run raftctl invitations revoke %s",
@@ -157,7 +152,7 @@ static enum status check_records(const struct invite *v, struct registry *regist
         fprintf(stderr, "raftctl: warning: the expired invitation for %s was restricted to %s, and this one gives all keys\n", name,
                 earlier->prefix);
     *ret_is_open = earlier && earlier->use_count < earlier->uses_max && !has_expired(earlier);
-    return st;
+    return ST_OK;
 }
 
 /* An invitation without --uses is checked too, because it replaces that of the group. */
@@ -165,15 +160,14 @@ static enum status prepare_group(const struct invite *v, struct client *c, bool 
 {
     const struct user_spec spec = {
         .group = v->host.name, .prefix = buf_slice(&v->prefix), .has_commas = true, .is_read_only = is_read_only(v)};
-    struct machine_group g;
-    enum status st = machine_group_read(&g, c, spec.group, ret_error);
+    CLEANUP(machine_group_fini) struct machine_group g = {0};
 
-    if (st == ST_OK && !v->has_prefix)
-        st = group_rights_check_unrestricted(&g, ret_error);
-    if (st == ST_OK && v->arguments.uses)
-        st = group_rights_set(&g, &spec, has_open_invitation, ret_error);
-    machine_group_fini(&g);
-    return st;
+    RETURN_IF_ERROR(machine_group_read(&g, c, spec.group, ret_error));
+    if (!v->has_prefix)
+        RETURN_IF_ERROR(group_rights_check_unrestricted(&g, ret_error));
+    if (v->arguments.uses)
+        RETURN_IF_ERROR(group_rights_set(&g, &spec, has_open_invitation, ret_error));
+    return ST_OK;
 }
 
 /* ---- the invitation ---- */
@@ -199,9 +193,9 @@ static void delete_if_expired(void *arg, const char *name, const void *record)
 static enum status store_invitation(struct invite *v, struct client *c, struct error *ret_error)
 {
     Raftfs__InvitationRecord record;
-    struct registry registry;
+    CLEANUP(registry_fini) struct registry registry = {0};
+    struct sweep sweep = {.registry = &registry, .kept_name = v->host.name};
     bool is_open = false;
-    enum status st;
 
     raftfs__invitation_record__init(&record);
     record.certificate = field_of_slice(buf_slice(&v->credential.certificate));
@@ -213,15 +207,11 @@ static enum status store_invitation(struct invite *v, struct client *c, struct e
     record.used_by = field_of_text(record.uses_max ? "a group" : "");
     registry_init(&registry, c);
     registry_update(&registry, REGISTRY_INVITATIONS, v->host.name, NULL, &record);
-    st = check_records(v, &registry, &is_open, ret_error);
-    if (st == ST_OK && !is_voter(v))
-        st = prepare_group(v, c, is_open, ret_error);
-    if (st == ST_OK)
-        st = registry_list(&registry, REGISTRY_INVITATIONS, delete_if_expired, &(struct sweep){&registry, v->host.name, 0}, ret_error);
-    if (st == ST_OK)
-        st = registry_commit(&registry, ret_error);
-    registry_fini(&registry);
-    return st;
+    RETURN_IF_ERROR(check_records(v, &registry, &is_open, ret_error));
+    if (!is_voter(v))
+        RETURN_IF_ERROR(prepare_group(v, c, is_open, ret_error));
+    RETURN_IF_ERROR(registry_list(&registry, REGISTRY_INVITATIONS, delete_if_expired, &sweep, ret_error));
+    return registry_commit(&registry, ret_error);
 }
 
 /* The user and the membership change only when the invitation is used (grant.c). */
@@ -229,35 +219,28 @@ static enum status prepare_cluster(struct client *c, void *arg, struct error *re
 {
     struct invite *v = arg;
     const Etcdserverpb__Member *member = NULL;
-    struct member_set members;
+    CLEANUP(member_set_fini) struct member_set members = {0};
     bool has_user = false;
-    enum status st = member_set_read(&members, c, true, ret_error);
 
-    if (st == ST_OK)
-        st = cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error);
-    if (st == ST_OK)
-        st = finish_removal(v, c, ret_error);
-    if (st == ST_OK)
-        st = finish_group_removal(v, c, ret_error);
-    if (st == ST_OK && !v->arguments.uses)
-        st = check_user(v, c, &has_user, ret_error);
-    if (st == ST_OK)
-        st = store_invitation(v, c, ret_error);
-    if (st == ST_OK && has_user && !is_voter(v))
+    RETURN_IF_ERROR(member_set_read(&members, c, true, ret_error));
+    RETURN_IF_ERROR(cluster_find_host(&members, &v->host, v->arguments.is_replica, &member, ret_error));
+    RETURN_IF_ERROR(finish_removal(v, c, ret_error));
+    RETURN_IF_ERROR(finish_group_removal(v, c, ret_error));
+    if (!v->arguments.uses)
+        RETURN_IF_ERROR(check_user(v, c, &has_user, ret_error));
+    RETURN_IF_ERROR(store_invitation(v, c, ret_error));
+    if (has_user && !is_voter(v))
         fprintf(stderr, "raftctl: the user %s already exists, and keeps any rights that it has on other prefixes%s\n", v->host.user,
                 v->arguments.is_mount_only ? "; earlier machines with this name keep their access until you remove that user" : "");
-    if (st == ST_OK)
-        cluster_append_endpoints(&members, NULL, &v->endpoints);
-    member_set_fini(&members);
-    return st;
+    cluster_append_endpoints(&members, NULL, &v->endpoints);
+    return ST_OK;
 }
 
 static enum status print_invitation(struct invite *v, int64_t valid_s, struct error *ret_error)
 {
     const char *comma = strrchr(buf_text(&v->prefix), ',');
     Raftfs__Invitation invitation;
-    struct buf text = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     raftfs__invitation__init(&invitation);
     invitation.role = v->role;
@@ -272,12 +255,11 @@ static enum status print_invitation(struct invite *v, int64_t valid_s, struct er
     invitation.key = field_of_text(buf_text(&v->credential.key));
     invitation_encode(&invitation, &text);
     if (!file_write_all(STDOUT_FILENO, buf_text(&text), buf_len(&text)))
-        st = error_set(ret_error, ST_IO, "cannot write the invitation: %s", strerror(errno));
-    if (st == ST_OK && isatty(STDOUT_FILENO))
+        return error_set(ret_error, ST_IO, "cannot write the invitation: %s", strerror(errno));
+    if (isatty(STDOUT_FILENO))
         fprintf(stderr, "Run raftctl join on %s within %s, and paste the text above. Keep it secret until then: it gives %s.\n",
                 v->host.name, units_format_seconds(valid_s).text, is_voter(v) ? "full control of the cluster" : "access to the cluster");
-    buf_fini(&text);
-    return st;
+    return ST_OK;
 }
 
 enum status invite(struct invite *v, struct error *ret_error)
@@ -286,45 +268,47 @@ enum status invite(struct invite *v, struct error *ret_error)
                                   .unit = v->host.name,
                                   .title = role_name((enum machine_role)v->role),
                                   .lifetime_s = v->arguments.valid_s ? v->arguments.valid_s : VALID_DEFAULT_S};
-    enum status st;
 
     tls_make_key(&v->credential.key);
     subject.key = buf_slice(&v->credential.key);
     if (!tls_issue(&subject, buf_slice(&v->ca.certificate), buf_slice(&v->ca.key), &v->credential.certificate))
         return error_set(ret_error, ST_BAD_ARGUMENT, AUTHORITY_CANNOT_SIGN);
-    st = cluster_run(&v->cluster, v->arguments.timeout_ns, prepare_cluster, v, ret_error);
-    return st == ST_OK ? print_invitation(v, subject.lifetime_s, ret_error) : st;
+    RETURN_IF_ERROR(cluster_run(&v->cluster, v->arguments.timeout_ns, prepare_cluster, v, ret_error));
+    return print_invitation(v, subject.lifetime_s, ret_error);
 }
 
 static enum status join_prefixes(struct slice paths, struct buf *prefixes, struct error *ret_error)
 {
-    struct buf prefix = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf prefix = {0};
 
-    for (const char *path; st == ST_OK && (path = options_next_value(&paths));) {
+    while (paths.len) {
+        const char *path = options_next_value(&paths);
         buf_clear(&prefix);
-        st = path_to_prefix(path, &prefix, ret_error);
-        if (st == ST_OK && !invitation_is_valid_prefix(buf_slice(&prefix)))
-            st = error_set(ret_error, ST_NOT_UNDERSTOOD,
-                           "--prefix %s: a mount unit cannot take a prefix with a blank, a quote, a control character or any of ,%%\\*?[",
-                           path);
+        RETURN_IF_ERROR(path_to_prefix(path, &prefix, ret_error));
+        if (!invitation_is_valid_prefix(buf_slice(&prefix)))
+            return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                             "--prefix %s: a mount unit cannot take a prefix with a blank, a quote, a control character or any of ,%%\\*?[",
+                             path);
         buf_printf(prefixes, "%s%s", buf_len(prefixes) ? "," : "", buf_text(&prefix));
     }
-    buf_fini(&prefix);
-    return st;
+    return ST_OK;
+}
+
+static Raftfs__Invitation__Role choose_role(const struct setup_arguments *a)
+{
+    if (a->is_mount_only)
+        return RAFTFS__INVITATION__ROLE__MOUNT_ONLY;
+    if (a->is_replica)
+        return RAFTFS__INVITATION__ROLE__REPLICA;
+    return a->is_tiebreaker ? RAFTFS__INVITATION__ROLE__TIEBREAKER : RAFTFS__INVITATION__ROLE__VOTER;
 }
 
 static enum status check_arguments(struct invite *v, struct error *ret_error)
 {
     const struct setup_arguments *a = &v->arguments;
-    enum status st = join_prefixes(a->prefixes, &v->prefix, ret_error);
 
-    v->role = a->is_mount_only   ? RAFTFS__INVITATION__ROLE__MOUNT_ONLY
-              : a->is_replica    ? RAFTFS__INVITATION__ROLE__REPLICA
-              : a->is_tiebreaker ? RAFTFS__INVITATION__ROLE__TIEBREAKER
-                                 : RAFTFS__INVITATION__ROLE__VOTER;
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(join_prefixes(a->prefixes, &v->prefix, ret_error));
+    v->role = choose_role(a);
     if (a->is_mount_only + a->is_replica + a->is_tiebreaker > 1)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--mount-only, --replica and --tiebreaker exclude each other; keep one");
     if (a->uses && !a->is_mount_only)
@@ -343,15 +327,12 @@ static enum status check_arguments(struct invite *v, struct error *ret_error)
 
 static enum status run_invite(struct command_call *call, struct error *ret_error)
 {
-    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf, .has_prefix = command_has_option(call, "prefix")};
-    enum status st = check_arguments(&v, ret_error);
+    const struct setup_arguments *a = call->conf;
+    CLEANUP(invite_close) struct invite v = {.arguments = *a, .has_prefix = command_has_option(call, "prefix")};
 
-    if (st == ST_OK)
-        st = invite_open(&v, ret_error);
-    if (st == ST_OK)
-        st = invite(&v, ret_error);
-    invite_close(&v);
-    return st;
+    RETURN_IF_ERROR(check_arguments(&v, ret_error));
+    RETURN_IF_ERROR(invite_open(&v, ret_error));
+    return invite(&v, ret_error);
 }
 
 const struct command invite_command = {

@@ -2,6 +2,7 @@
 /* raftctl user prune. Silence is measured by the fleet's uptime, so neither an outage nor a wrong clock counts. */
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/admin/machine_group.h"
 #include "ctl/admin/removal.h"
@@ -50,32 +51,39 @@ static void note_if_silent(void *arg, const char *name, const void *record)
         s->spared_count += seems_silent;
 }
 
+static enum status survey_read(struct survey *s, struct client *c, struct error *ret_error)
+{
+    CLEANUP(registry_fini) struct registry registry = {0};
+
+    registry_init(&registry, c);
+    RETURN_IF_ERROR(uptime_read(&registry, &s->uptime_s, ret_error));
+    return registry_list(&registry, REGISTRY_MACHINES, note_if_silent, s, ret_error);
+}
+
+static void survey_fini(struct survey *s)
+{
+    buf_fini(&s->users);
+}
+
 static enum status run_prune(struct command_call *call, struct error *ret_error)
 {
     const struct arguments *a = call->conf;
-    struct survey s = {.arguments = a, .now_s = clock_wall_ns() / NS_PER_S};
-    struct registry registry;
-    enum status st;
+    CLEANUP(survey_fini) struct survey s = {.arguments = a, .now_s = clock_wall_ns() / NS_PER_S};
 
-    registry_init(&registry, call->client);
-    st = uptime_read(&registry, &s.uptime_s, ret_error);
-    if (st == ST_OK)
-        st = registry_list(&registry, REGISTRY_MACHINES, note_if_silent, &s, ret_error);
-    registry_fini(&registry);
-    if (st == ST_OK && !s.group_size)
+    RETURN_IF_ERROR(survey_read(&s, call->client, ret_error));
+    if (!s.group_size)
         fprintf(stderr, "raftctl: warning: that machine group has no machines; give the NAME of raftctl invite --uses\n");
-    if (st == ST_OK && s.spared_count)
+    if (s.spared_count)
         fprintf(stderr,
                 "raftctl: kept %zu silent machine%s, because only time in which other hosts reported counts; see raftctl user remove\n",
                 s.spared_count, s.spared_count == 1 ? "" : "s");
-    for (struct slice rest = buf_slice(&s.users); st == ST_OK && rest.len;) {
+    for (struct slice rest = buf_slice(&s.users); rest.len;) {
         const char *user = (const char *)slice_cut_at(&rest, 0).data;
-        st = a->is_dry_run ? ST_OK : removal_remove_user(call->client, user, ret_error);
-        if (st == ST_OK)
-            admin_print("%s %s", a->is_dry_run ? "would remove" : "removed", user + strlen(CERT_USER_BEGIN));
+        if (!a->is_dry_run)
+            RETURN_IF_ERROR(removal_remove_user(call->client, user, ret_error));
+        admin_print("%s %s", a->is_dry_run ? "would remove" : "removed", user + strlen(CERT_USER_BEGIN));
     }
-    buf_fini(&s.users);
-    return st;
+    return ST_OK;
 }
 
 const struct command user_prune_command = {

@@ -2,6 +2,7 @@
 /* raftctl member replace. Standard output gets only the invitation. */
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/admin/removal.h"
 #include "ctl/client/rpc.h"
 #include "ctl/setup/commands/commands.h"
@@ -17,16 +18,14 @@ static bool responds_directly(const Etcdserverpb__Member *m)
 {
     struct client_conf conf;
     struct member_progress progress = {0};
-    struct client client;
+    CLEANUP(client_close) struct client client = {0};
     struct error ignored;
-    bool responds;
 
     if (!m->n_clienturls)
         return false;
     conf = cluster_client_conf(m->clienturls[0], true);
-    responds = client_open(&client, &conf, &ignored) == ST_OK && cluster_get_progress(&client, &progress, &ignored) == ST_OK;
-    client_close(&client);
-    return responds && progress.member_id == m->id;
+    return client_open(&client, &conf, &ignored) == ST_OK && cluster_get_progress(&client, &progress, &ignored) == ST_OK &&
+           progress.member_id == m->id;
 }
 
 /* Asks the cluster too, because a firewall may keep only this machine from the member's client URL. */
@@ -38,9 +37,7 @@ static enum status check_running(struct client *c, struct arena *a, const Etcdse
     for (unsigned i = 0; i < REPORTS_MAX && report_is(state, STATE_UNRESPONSIVE); i++) {
         const Raftfs__ClusterReport *report = NULL;
         const Raftfs__MemberReport *row;
-        enum status st = rpc_call(c, RPC_REPORT, slice_of(NULL, 0), a, &report, ret_error);
-        if (st != ST_OK)
-            return st;
+        RETURN_IF_ERROR(rpc_call(c, RPC_REPORT, slice_of(NULL, 0), a, &report, ret_error));
         row = report_find_member(report, report_id(a, m->id));
         state = row ? row->state : STATE_UNKNOWN;
     }
@@ -54,12 +51,9 @@ static enum status withdraw_predecessor(struct client *c, struct invite *v, bool
 {
     Raftfs__MachineRecord__Role role = RAFTFS__MACHINE_RECORD__ROLE__UNKNOWN;
     struct local_member local = {0};
-    enum status st = removal_get_role(c, v->host.name, &role, ret_error);
 
-    if (st == ST_OK)
-        st = member_config_read(&local, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(removal_get_role(c, v->host.name, &role, ret_error));
+    RETURN_IF_ERROR(member_config_read(&local, ret_error));
     if (role == RAFTFS__MACHINE_RECORD__ROLE__MOUNT_ONLY || role == RAFTFS__MACHINE_RECORD__ROLE__REPLICA)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s was not a voter; use raftctl invite for it", v->host.name);
     if (role == RAFTFS__MACHINE_RECORD__ROLE__TIEBREAKER)
@@ -74,31 +68,27 @@ static enum status withdraw_predecessor(struct client *c, struct invite *v, bool
 static enum status choose_successor(struct invite *v, struct member_set *members, const Etcdserverpb__Member *old, struct error *ret_error)
 {
     struct url url = {0};
-    enum status st = ST_OK;
 
     if (!*v->host.address && old->n_peerurls)
-        st = url_parse(old->peerurls[0], &url, ret_error);
-    if (st == ST_OK && !*v->host.address)
-        st = host_parse(v->arguments.words[0], url.host, &v->host, ret_error);
-    for (size_t i = 0; st == ST_OK && i < members->count; i++) {
+        RETURN_IF_ERROR(url_parse(old->peerurls[0], &url, ret_error));
+    if (!*v->host.address)
+        RETURN_IF_ERROR(host_parse(v->arguments.words[0], url.host, &v->host, ret_error));
+    for (size_t i = 0; i < members->count; i++) {
         const struct member_set other = {.list = &members->list[i], .count = 1};
         const Etcdserverpb__Member *ignored;
         if (members->list[i] != old)
-            st = cluster_find_host(&other, &v->host, false, &ignored, ret_error);
+            RETURN_IF_ERROR(cluster_find_host(&other, &v->host, false, &ignored, ret_error));
     }
-    return st;
+    return ST_OK;
 }
 
 static enum status remove_member(struct client *c, struct invite *v, struct member_set *members, const Etcdserverpb__Member *old,
                                  struct error *ret_error)
 {
     bool is_running = false;
-    enum status st = choose_successor(v, members, old, ret_error);
 
-    if (st == ST_OK)
-        st = check_running(c, &members->arena, old, &is_running, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(choose_successor(v, members, old, ret_error));
+    RETURN_IF_ERROR(check_running(c, &members->arena, old, &is_running, ret_error));
     if (old->isreplica)
         return error_set(ret_error, ST_BAD_ARGUMENT, "%s is a replica; run raftctl member remove %s, and invite it again with --replica",
                          old->name, old->name);
@@ -110,51 +100,41 @@ static enum status remove_member(struct client *c, struct invite *v, struct memb
             "member %s is running; to replace it, stop raftd there first; to finish its raftctl join, use raftctl invite %s %s",
             v->host.name, v->host.name, v->host.address);
     }
-    st = member_remove(members, c, old, ret_error);
-    if (st == ST_OK)
-        fprintf(stderr, "raftctl: removed member %s; if raftctl join fails, continue with raftctl member replace %s %s\n", v->host.name,
-                v->host.name, v->host.address);
-    return st == ST_OK ? withdraw_predecessor(c, v, true, ret_error) : st;
+    RETURN_IF_ERROR(member_remove(members, c, old, ret_error));
+    fprintf(stderr, "raftctl: removed member %s; if raftctl join fails, continue with raftctl member replace %s %s\n", v->host.name,
+            v->host.name, v->host.address);
+    return withdraw_predecessor(c, v, true, ret_error);
 }
 
 static enum status remove_predecessor(struct client *c, void *arg, struct error *ret_error)
 {
     struct invite *v = arg;
     const Etcdserverpb__Member *old = NULL;
-    struct member_set members;
-    enum status st = member_set_read(&members, c, true, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
 
-    for (size_t i = 0; st == ST_OK && i < members.count; i++)
+    RETURN_IF_ERROR(member_set_read(&members, c, true, ret_error));
+    for (size_t i = 0; i < members.count; i++)
         if (strcmp(members.list[i]->name, v->host.name) == 0)
             old = members.list[i];
     if (old)
-        st = remove_member(c, v, &members, old, ret_error);
-    else if (st == ST_OK && !*v->host.address)
-        st = error_set(ret_error, ST_MEMBER_NOT_FOUND, "the cluster has no member %s; if it is already removed, add its ADDRESS",
-                       v->host.name);
-    else if (st == ST_OK)
-        fprintf(stderr, "raftctl: the cluster has no member %s to remove\n", v->host.name);
-    if (st == ST_OK && !old)
-        st = withdraw_predecessor(c, v, false, ret_error);
-    member_set_fini(&members);
-    return st;
+        return remove_member(c, v, &members, old, ret_error);
+    if (!*v->host.address)
+        return error_set(ret_error, ST_MEMBER_NOT_FOUND, "the cluster has no member %s; if it is already removed, add its ADDRESS",
+                         v->host.name);
+    fprintf(stderr, "raftctl: the cluster has no member %s to remove\n", v->host.name);
+    return withdraw_predecessor(c, v, false, ret_error);
 }
 
 static enum status run_member_replace(struct command_call *call, struct error *ret_error)
 {
-    struct invite v = {.arguments = *(const struct setup_arguments *)call->conf, .role = RAFTFS__INVITATION__ROLE__VOTER};
-    enum status st;
+    const struct setup_arguments *a = call->conf;
+    CLEANUP(invite_close) struct invite v = {.arguments = *a, .role = RAFTFS__INVITATION__ROLE__VOTER};
 
     buf_append_text(&v.prefix, "/");
-    st = host_parse(v.arguments.words[0], v.arguments.words[1], &v.host, ret_error);
-    if (st == ST_OK)
-        st = invite_open(&v, ret_error);
-    if (st == ST_OK)
-        st = cluster_run(&v.cluster, v.arguments.timeout_ns, remove_predecessor, &v, ret_error);
-    if (st == ST_OK)
-        st = invite(&v, ret_error);
-    invite_close(&v);
-    return st;
+    RETURN_IF_ERROR(host_parse(v.arguments.words[0], v.arguments.words[1], &v.host, ret_error));
+    RETURN_IF_ERROR(invite_open(&v, ret_error));
+    RETURN_IF_ERROR(cluster_run(&v.cluster, v.arguments.timeout_ns, remove_predecessor, &v, ret_error));
+    return invite(&v, ret_error);
 }
 
 const struct command member_replace_command = {
