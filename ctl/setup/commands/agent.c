@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rng.h"
@@ -122,7 +123,9 @@ static void list_members(struct agent *a)
     a->list.is_wanted = false;
     st = member_link_refresh(&a->link, a->duties & AGENT_ENDPOINTS ? ENDPOINTS_FOLLOW : ENDPOINTS_CONNECT, &error);
     a->listed_ns = clock_monotonic_ns();
-    if (st != ST_STALE && (a->duties & AGENT_ENDPOINTS) && task_has_news(&a->list, st == ST_OK ? &(struct error){0} : &error)) {
+    if (st == ST_OK)
+        error = (struct error){0};
+    if (st != ST_STALE && (a->duties & AGENT_ENDPOINTS) && task_has_news(&a->list, &error)) {
         if (st == ST_OK)
             log_notice("agent.endpoints_recovered", "the endpoints are up to date again");
         else
@@ -164,13 +167,11 @@ static void read_certificate(struct agent *a)
 
 static bool lacks_removed_keys(const struct agent *a)
 {
-    struct buf bundle = {0};
+    CLEANUP(buf_fini) struct buf bundle = {0};
     struct error ignored;
-    bool lacks = a->watch && a->removed_digest && machine_read(MACHINE_CLIENT_CA, &bundle, &ignored) == ST_OK &&
-                 convergence_digest_removed_keys(buf_slice(&bundle)) != a->removed_digest;
 
-    buf_fini(&bundle);
-    return lacks;
+    return a->watch && a->removed_digest && machine_read(MACHINE_CLIENT_CA, &bundle, &ignored) == ST_OK &&
+           convergence_digest_removed_keys(buf_slice(&bundle)) != a->removed_digest;
 }
 
 /* The endpoints that the administrator has chosen may all be replicas, and the last list may come from a member that was removed. */
@@ -191,7 +192,7 @@ static void list_signer_endpoints(struct agent *a, struct buf *out)
 static void report(struct agent *a)
 {
     struct renewal_options options = {.is_service = true};
-    struct buf endpoints = {0};
+    CLEANUP(buf_fini) struct buf endpoints = {0};
     struct error error = {0};
     int64_t pause_max_ns;
 
@@ -203,7 +204,6 @@ static void report(struct agent *a)
     a->reported_s = clock_wall_ns() / NS_PER_S;
     if (renewal_run(&options, &error) == ST_OK)
         error = (struct error){0};
-    buf_fini(&endpoints);
     if (task_has_news(&a->report, &error)) {
         if (*error.text)
             log_warning("agent.renewal_failed", "cannot renew or report the certificates: %s", error.text);

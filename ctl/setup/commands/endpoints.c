@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "ctl/client/rpc.h"
@@ -47,8 +48,6 @@ bool member_link_is_connected(const struct member_link *r)
 /* Fails at once if the member refuses the connection, whereas a request would wait until its timeout. */
 static enum status connect_to(struct member_link *r, const char *url, struct error *ret_error)
 {
-    enum status st;
-
     if (member_link_is_connected(r) && strcmp(url, r->url) == 0)
         return ST_OK;
     member_link_close(r);
@@ -57,10 +56,10 @@ static enum status connect_to(struct member_link *r, const char *url, struct err
     r->conf.allows_expired = true;
     r->conf.counts_silence = true; /* a member that receives a backlog is not stalled */
     r->conf.idle_probe_ns = r->local.is_configured ? 0 : REMOTE_PROBE_NS;
-    st = client_open(&r->client, &r->conf, ret_error);
-    if (st == ST_OK && !client_await_connection(&r->client, r->conf.timeout_ns))
+    RETURN_IF_ERROR(client_open(&r->client, &r->conf, ret_error));
+    if (!client_await_connection(&r->client, r->conf.timeout_ns))
         return client_explain(&r->client, ST_UNREACHABLE, slice_of(NULL, 0), ret_error);
-    return st;
+    return ST_OK;
 }
 
 static int compare_names(const void *a, const void *b)
@@ -69,25 +68,14 @@ static int compare_names(const void *a, const void *b)
 }
 
 /* Unlike member_set_read, it sends only a request that an expired certificate allows. The caller has initialized the arena. */
-static enum status read_members(struct member_link *r, const struct url *endpoint, struct member_set *members, struct error *ret_error)
+static enum status request_members(struct member_link *r, const char *url, struct member_set *members, struct error *ret_error)
 {
     const Etcdserverpb__MemberListResponse *response = NULL;
-    struct buf request = {0};
-    char url[sizeof r->url];
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
-    url_format(endpoint, url, sizeof url);
     wire_bool(&request, 1, true);
-    st = connect_to(r, url, ret_error);
-    if (st == ST_OK)
-        st = rpc_call(&r->client, RPC_MEMBERS, buf_slice(&request), &members->arena, &response, ret_error);
-    buf_fini(&request);
-    if (strcmp(url, HOST_LOCAL_URL) == 0)
-        r->is_local_stalled = st != ST_OK && member_link_is_connected(r);
-    if (st != ST_OK) {
-        member_link_close(r);
-        return st;
-    }
+    RETURN_IF_ERROR(connect_to(r, url, ret_error));
+    RETURN_IF_ERROR(rpc_call(&r->client, RPC_MEMBERS, buf_slice(&request), &members->arena, &response, ret_error));
     members->list = response->members;
     members->count = response->n_members;
     members->connected_id = response->header ? response->header->member_id : 0;
@@ -96,14 +84,28 @@ static enum status read_members(struct member_link *r, const struct url *endpoin
     return ST_OK;
 }
 
+static enum status read_members(struct member_link *r, const struct url *endpoint, struct member_set *members, struct error *ret_error)
+{
+    char url[sizeof r->url];
+    enum status st;
+
+    url_format(endpoint, url, sizeof url);
+    st = request_members(r, url, members, ret_error);
+    if (strcmp(url, HOST_LOCAL_URL) == 0)
+        r->is_local_stalled = st != ST_OK && member_link_is_connected(r);
+    if (st != ST_OK)
+        member_link_close(r);
+    return st;
+}
+
 /* The agent of a voter cannot read MACHINE_SERVER_DIR, and takes the member's name from the mount's certificate. */
 static enum status read_local_member(struct member_link *r, struct error *ret_error)
 {
-    enum status st = member_config_read(&r->local, ret_error);
     struct identity id;
 
-    if (st != ST_OK || r->local.is_configured || !credentials_read_identity(&id) || id.role != ROLE_VOTER)
-        return st;
+    RETURN_IF_ERROR(member_config_read(&r->local, ret_error));
+    if (r->local.is_configured || !credentials_read_identity(&id) || id.role != ROLE_VOTER)
+        return ST_OK;
     r->local.is_configured = true;
     return host_parse(id.machine, NULL, &r->local.host, ret_error);
 }
@@ -178,7 +180,7 @@ static enum status find_endpoints(struct member_link *r, const struct machine_en
                                   struct error *ret_error)
 {
     struct machine_endpoints candidates = {0};
-    struct member_set members = {0};
+    CLEANUP(member_set_fini) struct member_set members = {0};
     enum status st = ST_UNREACHABLE;
 
     arena_init(&members.arena);
@@ -190,14 +192,14 @@ static enum status find_endpoints(struct member_link *r, const struct machine_en
         postpone_current(r, &candidates);
     for (unsigned i = 0; st != ST_OK && i < candidates.count; i++)
         st = read_members(r, &candidates.list[i], &members, ret_error);
-    if (st == ST_OK)
-        choose_endpoints(r, &members, chosen);
-    member_set_fini(&members);
     if (st != ST_OK && !r->hint) {
         struct error cause = *ret_error;
-        error_set(ret_error, st, "cannot list the members (if all have new addresses, run raftctl endpoints ADDRESS): %s", cause.text);
+        return error_set(ret_error, st, "cannot list the members (if all have new addresses, run raftctl endpoints ADDRESS): %s",
+                         cause.text);
     }
-    return st;
+    RETURN_IF_ERROR(st);
+    choose_endpoints(r, &members, chosen);
+    return ST_OK;
 }
 
 /* ---- the command ---- */
@@ -205,29 +207,26 @@ static enum status find_endpoints(struct member_link *r, const struct machine_en
 enum status member_link_refresh(struct member_link *r, enum endpoints_mode mode, struct error *ret_error)
 {
     struct machine_endpoints stored, chosen = {0};
-    enum status st = machine_endpoints_read(&stored, ret_error);
-    bool is_managed = client_config_is_managed(), has_changed;
+    bool is_managed, has_changed;
 
-    if (st == ST_OK && !is_managed && mode == ENDPOINTS_COMMAND)
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       CLIENT_DEFAULTS_FILE " is maintained by hand; to have it updated, add the line \"# Written by raftctl\"");
-    if (st == ST_OK)
-        st = read_local_member(r, ret_error);
-    if (st == ST_OK)
-        st = find_endpoints(r, &stored, &chosen, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(machine_endpoints_read(&stored, ret_error));
+    is_managed = client_config_is_managed();
+    if (!is_managed && mode == ENDPOINTS_COMMAND)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         CLIENT_DEFAULTS_FILE " is maintained by hand; to have it updated, add the line \"# Written by raftctl\"");
+    RETURN_IF_ERROR(read_local_member(r, ret_error));
+    RETURN_IF_ERROR(find_endpoints(r, &stored, &chosen, ret_error));
     machine_endpoints_format(chosen.list, chosen.count, &r->listed);
     if (!is_managed || mode == ENDPOINTS_CONNECT)
         return ST_OK;
     has_changed = !machine_endpoints_equal(&stored, &chosen);
     if (has_changed)
-        st = client_config_set_endpoints(&stored, buf_text(&r->listed), ret_error);
-    if (st == ST_OK && mode == ENDPOINTS_COMMAND)
+        RETURN_IF_ERROR(client_config_set_endpoints(&stored, buf_text(&r->listed), ret_error));
+    if (mode == ENDPOINTS_COMMAND)
         puts(buf_text(&r->listed));
-    else if (st == ST_OK && has_changed)
+    else if (has_changed)
         log_notice("agent.endpoints_updated", "updated the endpoints: %s", buf_text(&r->listed));
-    return st;
+    return ST_OK;
 }
 
 bool member_link_uses_fallback(const struct member_link *r)
@@ -240,10 +239,10 @@ static enum status run_endpoints(struct command_call *call, struct error *ret_er
     const struct arguments *a = call->conf;
     struct host host = {0};
     struct member_link r = {.hint = a->words[0] ? host.client_url : NULL};
-    enum status st = r.hint ? host_parse("member", a->words[0], &host, ret_error) : ST_OK;
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
+    if (r.hint)
+        RETURN_IF_ERROR(host_parse("member", a->words[0], &host, ret_error));
     if (a->watches && r.hint)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--watch takes no ADDRESS; run raftctl endpoints ADDRESS first");
     if (a->watches)

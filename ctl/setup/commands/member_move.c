@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "ctl/setup/cluster/catch_up.h"
 #include "ctl/setup/cluster/cluster.h"
 #include "ctl/setup/commands/commands.h"
@@ -30,13 +31,32 @@ struct move {
     struct manager_job restart;
 };
 
+static void move_fini(struct move *m)
+{
+    manager_job_stop(&m->restart);
+}
+
+static enum status check_address(const struct host *host, struct error *ret_error)
+{
+    struct url_addresses addresses;
+    struct url url;
+
+    if (host_is_floating(host))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "no interface of this machine has %s; correct the address, or add --floating if the network forwards it here",
+                         host->address);
+    if (!host->has_host_name)
+        return ST_OK;
+    RETURN_IF_ERROR(url_parse(host->peer_url, &url, ret_error));
+    return url_resolve(&url, &addresses, ret_error);
+}
+
 static enum status choose_address(struct move *m, struct error *ret_error)
 {
     const char *address = m->arguments->words[0];
-    enum status st = member_config_read(&m->local, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(member_config_read(&m->local, ret_error));
     if (!m->local.is_configured || !m->local.has_data || m->local.is_founding)
         return error_set(
             ret_error, ST_NOT_FOUND,
@@ -45,61 +65,42 @@ static enum status choose_address(struct move *m, struct error *ret_error)
     if (st != ST_OK && !address)
         return error_set(ret_error, st,
                          "this machine does not have exactly one IPv4 address; give the ADDRESS at which other machines reach it");
-    if (st == ST_OK && !m->arguments->is_floating && host_is_floating(&m->host))
-        return error_set(ret_error, ST_BAD_ARGUMENT,
-                         "no interface of this machine has %s; correct the address, or add --floating if the network forwards it here",
-                         m->host.address);
-    if (st == ST_OK && !m->arguments->is_floating && m->host.has_host_name) {
-        struct url_addresses addresses;
-        struct url url;
-        st = url_parse(m->host.peer_url, &url, ret_error);
-        return st == ST_OK ? url_resolve(&url, &addresses, ret_error) : st;
-    }
-    return st;
+    RETURN_IF_ERROR(st);
+    return m->arguments->is_floating ? ST_OK : check_address(&m->host, ret_error);
 }
 
 static enum status register_address(struct client *c, void *arg, struct error *ret_error)
 {
     struct move *m = arg;
-    struct member_set members;
-    enum status st = manager_job_poll(&m->restart, false, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(manager_job_poll(&m->restart, false, ret_error));
     if (m->restart.is_pending) /* raftd becomes ready when it has a leader */
         return error_set(ret_error, ST_NO_LEADER,
                          "raftd has not found a quorum at %s; start the other members, check that they reach port " HOST_PEER_PORT
                          " there, and run the same command again; if the cluster was restored, join it again instead",
                          m->host.address);
-    st = member_set_read(&members, c, true, ret_error);
-    for (size_t i = 0; st == ST_OK && i < members.count; i++)
+    RETURN_IF_ERROR(member_set_read(&members, c, true, ret_error));
+    for (size_t i = 0; i < members.count; i++)
         if (members.list[i]->id == members.connected_id)
-            st = cluster_move_member(c, members.list[i], &m->host, ret_error);
-    member_set_fini(&members);
-    return st;
+            RETURN_IF_ERROR(cluster_move_member(c, members.list[i], &m->host, ret_error));
+    return ST_OK;
 }
 
 static enum status run_move(struct command_call *call, struct error *ret_error)
 {
-    struct move m = {.arguments = call->conf};
+    CLEANUP(move_fini) struct move m = {.arguments = call->conf};
     struct client_conf local = cluster_client_conf(HOST_LOCAL_URL, access(MACHINE_ROOT_CERT, F_OK) == 0);
-    enum status st = machine_lock(MACHINE_SERVICE, ret_error);
 
-    if (st == ST_OK)
-        st = choose_address(&m, ret_error);
-    if (st == ST_OK)
-        st = member_config_write(&(struct member_config){.host = &m.host, .is_tiebreaker = m.local.is_tiebreaker}, ret_error);
-    if (st == ST_OK)
-        st = renewal_run(&(struct renewal_options){.is_forced = true, .timeout_ns = m.arguments->timeout_ns}, ret_error);
-    if (st == ST_OK)
-        st = manager_job_start(&m.restart, "restart", MACHINE_SERVICE, ret_error);
-    if (st == ST_OK)
-        st = cluster_run(&local, m.arguments->timeout_ns, register_address, &m, ret_error);
-    manager_job_stop(&m.restart);
-    if (st == ST_OK)
-        printf("member %s now runs at %s\nOn machines that know no other member, run: raftctl endpoints %s\n", m.host.name, m.host.address,
-               m.host.address);
-    return st;
+    RETURN_IF_ERROR(machine_lock(MACHINE_SERVICE, ret_error));
+    RETURN_IF_ERROR(choose_address(&m, ret_error));
+    RETURN_IF_ERROR(member_config_write(&(struct member_config){.host = &m.host, .is_tiebreaker = m.local.is_tiebreaker}, ret_error));
+    RETURN_IF_ERROR(renewal_run(&(struct renewal_options){.is_forced = true, .timeout_ns = m.arguments->timeout_ns}, ret_error));
+    RETURN_IF_ERROR(manager_job_start(&m.restart, "restart", MACHINE_SERVICE, ret_error));
+    RETURN_IF_ERROR(cluster_run(&local, m.arguments->timeout_ns, register_address, &m, ret_error));
+    printf("member %s now runs at %s\nOn machines that know no other member, run: raftctl endpoints %s\n", m.host.name, m.host.address,
+           m.host.address);
+    return ST_OK;
 }
 
 const struct command member_move_command = {
@@ -127,29 +128,32 @@ struct rejoin {
     struct member_progress goal;
 };
 
+static void rejoin_fini(struct rejoin *r)
+{
+    credentials_fini(&r->own);
+    buf_fini(&r->endpoints);
+}
+
 static enum status check_replica(struct rejoin *r, const char *address, struct error *ret_error)
 {
-    enum status st = member_config_read(&r->local, ret_error);
     struct identity id;
 
-    if (st == ST_OK)
-        st = credentials_load(&r->own, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(member_config_read(&r->local, ret_error));
+    RETURN_IF_ERROR(credentials_load(&r->own, ret_error));
     if (!r->local.is_configured || !identity_read(buf_slice(&r->own.pairs[KIND_MOUNT].certificate), &id) || id.role != ROLE_REPLICA)
         return error_set(ret_error, ST_NOT_FOUND,
                          "this machine is not a replica that raftctl join has set up; any other member needs a new invitation");
     if (!address && !local_member_has_lost_address(&r->local))
         address = r->local.host.address;
-    st = host_detect(r->local.host.name, address, &r->host, ret_error);
-    if (st == ST_OK && !r->local.has_data)
-        st = member_config_prepare(&r->host, &r->local, ret_error);
-    if (st == ST_OK && r->local.has_data)
+    RETURN_IF_ERROR(host_detect(r->local.host.name, address, &r->host, ret_error));
+    if (!r->local.has_data)
+        RETURN_IF_ERROR(member_config_prepare(&r->host, &r->local, ret_error));
+    if (r->local.has_data)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          MACHINE_DATA_DIR " holds data; if it is from before the restore, stop raftd, move " MACHINE_DATA_DIR
                                           "/member away, and run the same command again; otherwise run %s start raftd",
                          manager_get_command());
-    return st;
+    return ST_OK;
 }
 
 /* The response may have certificates for the address, but the renewal below installs them, under its lock. */
@@ -160,70 +164,53 @@ static enum status request_membership(struct rejoin *r, struct error *ret_error)
                                .credentials = &r->own,
                                .certificate_count = role_certificate_count(ROLE_REPLICA)};
     const Raftfs__SignerResponse *response = NULL;
-    struct arena arena;
-    enum status st;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
     raftfs__signer_request__init(&call.request);
     call.request.address = r->host.address;
     call.request.rejoins = true;
-    st = signer_call(&call, &arena, &response, ret_error);
-    arena_fini(&arena);
-    if (st == ST_OK)
-        st = member_config_write(&(struct member_config){.host = &r->host}, ret_error);
-    return st == ST_OK ? renewal_run(&(struct renewal_options){.timeout_ns = r->timeout_ns}, ret_error) : st;
+    RETURN_IF_ERROR(signer_call(&call, &arena, &response, ret_error));
+    RETURN_IF_ERROR(member_config_write(&(struct member_config){.host = &r->host}, ret_error));
+    return renewal_run(&(struct renewal_options){.timeout_ns = r->timeout_ns}, ret_error);
 }
 
 static enum status configure_replica(struct client *c, void *arg, struct error *ret_error)
 {
     const Etcdserverpb__Member *self = NULL;
     struct rejoin *r = arg;
-    struct member_set members;
-    struct buf peers = {0};
-    enum status st = member_set_read(&members, c, true, ret_error);
+    CLEANUP(member_set_fini) struct member_set members = {0};
+    CLEANUP(buf_fini) struct buf peers = {0};
 
-    if (st == ST_OK)
-        st = cluster_find_host(&members, &r->host, true, &self, ret_error);
-    if (st == ST_OK && (!self || *self->name))
-        st = error_set(ret_error, ST_OTHER_INCARNATION,
-                       "replica %s has lost its data or its membership since the restore; run raftctl member remove %s on a voting member, "
-                       "and get a new invitation",
-                       r->host.name, r->host.name);
-    if (st == ST_OK)
-        st = cluster_get_progress(c, &r->goal, ret_error);
-    if (st == ST_OK && self) {
-        r->goal.member_id = self->id;
-        cluster_append_peers(&members, &r->host, self->id, &peers);
-        st = member_config_write(&(struct member_config){.host = &r->host, .initial_cluster = buf_text(&peers)}, ret_error);
-    }
-    buf_fini(&peers);
-    member_set_fini(&members);
-    return st;
+    RETURN_IF_ERROR(member_set_read(&members, c, true, ret_error));
+    RETURN_IF_ERROR(cluster_find_host(&members, &r->host, true, &self, ret_error));
+    if (!self || *self->name)
+        return error_set(
+            ret_error, ST_OTHER_INCARNATION,
+            "replica %s has lost its data or its membership since the restore; run raftctl member remove %s on a voting member, "
+            "and get a new invitation",
+            r->host.name, r->host.name);
+    RETURN_IF_ERROR(cluster_get_progress(c, &r->goal, ret_error));
+    r->goal.member_id = self->id;
+    cluster_append_peers(&members, &r->host, self->id, &peers);
+    return member_config_write(&(struct member_config){.host = &r->host, .initial_cluster = buf_text(&peers)}, ret_error);
 }
 
 static enum status run_rejoin(struct command_call *call, struct error *ret_error)
 {
     const struct setup_arguments *a = call->conf;
     struct client_conf local = cluster_client_conf(HOST_LOCAL_URL, false), cluster;
-    struct rejoin r = {.timeout_ns = a->timeout_ns};
-    enum status st = machine_lock(MACHINE_SERVICE, ret_error);
+    CLEANUP(rejoin_fini) struct rejoin r = {.timeout_ns = a->timeout_ns};
 
-    if (st == ST_OK)
-        st = check_replica(&r, a->words[0], ret_error);
-    if (st == ST_OK)
-        st = cluster_read_endpoints(&r.endpoints, ret_error);
+    RETURN_IF_ERROR(machine_lock(MACHINE_SERVICE, ret_error));
+    RETURN_IF_ERROR(check_replica(&r, a->words[0], ret_error));
+    RETURN_IF_ERROR(cluster_read_endpoints(&r.endpoints, ret_error));
     cluster = cluster_client_conf(buf_text(&r.endpoints), false);
-    if (st == ST_OK)
-        st = request_membership(&r, ret_error);
-    if (st == ST_OK)
-        st = cluster_run(&cluster, r.timeout_ns, configure_replica, &r, ret_error);
-    if (st == ST_OK)
-        st = catch_up(&local, &r.goal, r.timeout_ns, ret_error);
-    if (st == ST_OK)
-        printf("%s is a replica again, and has caught up\n", r.host.name);
-    credentials_fini(&r.own);
-    buf_fini(&r.endpoints);
-    return st;
+    RETURN_IF_ERROR(request_membership(&r, ret_error));
+    RETURN_IF_ERROR(cluster_run(&cluster, r.timeout_ns, configure_replica, &r, ret_error));
+    RETURN_IF_ERROR(catch_up(&local, &r.goal, r.timeout_ns, ret_error));
+    printf("%s is a replica again, and has caught up\n", r.host.name);
+    return ST_OK;
 }
 
 const struct command member_rejoin_command = {

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "ctl/certs/convergence.h"
 #include "ctl/setup/commands/agent.h"
@@ -33,64 +34,53 @@ static enum status run_renew(struct command_call *call, struct error *ret_error)
     const struct setup_arguments *a = call->conf;
     struct renewal_options options = {
         .is_forced = true, .sans = a->san, .lifetime_s = setup_get_lifetime_s(a, 0), .timeout_ns = a->timeout_ns};
-    enum status st = setup_check_sans(a, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(setup_check_sans(a, ret_error));
     if (a->is_watching && options.sans)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--watch keeps the extra names; to change them, run raftctl renew without --watch");
     if (a->is_watching && options.lifetime_s)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--watch keeps the lifetime; to change it, run raftctl renew without --watch");
     if (access(MACHINE_CLIENT_CA, F_OK) < 0)
         return error_set(ret_error, ST_NOT_FOUND, MACHINE_CLIENT_CA " is missing; set up this machine with raftctl init or raftctl join");
-    if (a->is_watching && socket_ban_start(ret_error) != ST_OK)
-        return ret_error->status;
-    if (a->is_watching)
+    if (a->is_watching) {
+        RETURN_IF_ERROR(socket_ban_start(ret_error));
         agent_run(AGENT_ENDPOINTS | AGENT_CERTIFICATES);
-    st = renewal_run(&options, ret_error);
-    if (st == ST_OK)
-        member_config_warn_of_sans(a->san);
-    return st;
+    }
+    RETURN_IF_ERROR(renewal_run(&options, ret_error));
+    member_config_warn_of_sans(a->san);
+    return ST_OK;
 }
 
 static enum status write_file(const char *dir, const char *name, const char *suffix, const struct buf *content, enum machine_access mode,
                               struct error *ret_error)
 {
-    struct buf path = {0}, shown = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf path = {0}, shown = {0};
 
     buf_printf(&path, "%s/%s.%s", dir, name, suffix);
-    st = machine_write(buf_text(&path), buf_slice(content), mode, ret_error);
+    RETURN_IF_ERROR(machine_write(buf_text(&path), buf_slice(content), mode, ret_error));
     escape_name(buf_slice(&path), &shown);
-    if (st == ST_OK)
-        printf("wrote %s\n", buf_text(&shown));
-    buf_fini(&path);
-    buf_fini(&shown);
-    return st;
+    printf("wrote %s\n", buf_text(&shown));
+    return ST_OK;
 }
 
 /* Keeps an existing key, so that a repeated command renews the certificate. Never replaces a file of another CA. */
 static enum status read_existing(const char *dir, const char *user, const struct key_pair *ca, struct buf *key, struct error *ret_error)
 {
-    struct buf path = {0}, found = {0};
+    CLEANUP(buf_fini) struct buf path = {0}, found = {0};
     char id[TLS_KEY_ID_BYTES];
-    enum status st;
 
     buf_printf(&path, "%s/ca.pem", dir);
-    st = machine_read(buf_text(&path), &found, ret_error);
-    if (st == ST_OK && buf_len(&found) && !bundle_overlaps(buf_slice(&found), buf_slice(&ca->certificate)))
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "%s belongs to another CA, or to one that was replaced; delete the file, or choose another directory",
-                       buf_text(&path));
+    RETURN_IF_ERROR(machine_read(buf_text(&path), &found, ret_error));
+    if (buf_len(&found) && !bundle_overlaps(buf_slice(&found), buf_slice(&ca->certificate)))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s belongs to another CA, or to one that was replaced; delete the file, or choose another directory",
+                         buf_text(&path));
     buf_clear(&path);
     buf_printf(&path, "%s/%s.key", dir, user);
-    if (st == ST_OK)
-        st = machine_read(buf_text(&path), key, ret_error);
-    if (st == ST_OK && buf_len(key) && !tls_get_key_id(buf_slice(key), id))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s is not a private key in PEM; move it away", buf_text(&path));
-    buf_fini(&path);
-    buf_fini(&found);
-    return st;
+    RETURN_IF_ERROR(machine_read(buf_text(&path), key, ret_error));
+    if (buf_len(key) && !tls_get_key_id(buf_slice(key), id))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s is not a private key in PEM; move it away", buf_text(&path));
+    return ST_OK;
 }
 
 /* During a rotation the new CA signs, so that the certificate outlasts it. */
@@ -100,34 +90,31 @@ static enum status issue(const char *user, const struct setup_arguments *a, stru
                                         .title = a->is_renewable ? CERT_RENEWABLE_TITLE : NULL,
                                         .key = buf_slice(&pair->key),
                                         .lifetime_s = setup_get_lifetime_s(a, LIFETIME_DEFAULT_S)};
-    struct credentials own = {0};
-    enum status st = credentials_load(&own, ret_error);
-    const struct key_pair *ca = buf_len(&own.next_ca.certificate) ? &own.next_ca : &own.ca;
+    CLEANUP(credentials_fini) struct credentials own = {0};
+    const struct key_pair *ca;
 
-    if (st == ST_OK && !tls_issue(&subject, buf_slice(&ca->certificate), buf_slice(&ca->key), &pair->certificate))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "cannot issue a certificate for \"%s\"; a name is 1 to 64 characters of UTF-8", user);
-    credentials_fini(&own);
-    return st;
+    RETURN_IF_ERROR(credentials_load(&own, ret_error));
+    ca = buf_len(&own.next_ca.certificate) ? &own.next_ca : &own.ca;
+    if (!tls_issue(&subject, buf_slice(&ca->certificate), buf_slice(&ca->key), &pair->certificate))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "cannot issue a certificate for \"%s\"; a name is 1 to 64 characters of UTF-8", user);
+    return ST_OK;
 }
 
 static enum status add_removed_keys(struct buf *bundle, struct error *ret_error)
 {
-    struct buf own = {0}, ids = {0};
-    enum status st = machine_read(MACHINE_CLIENT_CA, &own, ret_error);
+    CLEANUP(buf_fini) struct buf own = {0}, ids = {0};
 
+    RETURN_IF_ERROR(machine_read(MACHINE_CLIENT_CA, &own, ret_error));
     tls_removed_keys_parse(buf_slice(&own), &ids);
     convergence_set_removed_keys(bundle,
                                  &(Raftfs__SignerResponse){.removed_keys = field_of_slice(buf_slice(&ids)), .has_removed_keys = true});
-    buf_fini(&own);
-    buf_fini(&ids);
-    return st;
+    return ST_OK;
 }
 
 static enum status run_certificate(struct command_call *call, struct error *ret_error)
 {
     const struct setup_arguments *a = call->conf;
-    struct key_pair ca = {0}, pair = {0};
-    enum status st;
+    CLEANUP(key_pair_fini) struct key_pair ca = {0}, pair = {0};
     const char *user = a->words[0], *dir = a->words[1];
     bool has_key;
 
@@ -137,25 +124,17 @@ static enum status run_certificate(struct command_call *call, struct error *ret_
                          "\"%s\": USER must not contain '/', or be ca, member, " CERT_MEMBER_NAME " or " CERT_INVITATION_NAME, user);
     if (!*dir)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "DIR is empty; give the directory for the files");
-    st = authority_load(&ca, ret_error);
-    if (st == ST_OK)
-        st = add_removed_keys(&ca.certificate, ret_error);
-    if (st == ST_OK)
-        st = read_existing(dir, user, &ca, &pair.key, ret_error);
+    RETURN_IF_ERROR(authority_load(&ca, ret_error));
+    RETURN_IF_ERROR(add_removed_keys(&ca.certificate, ret_error));
+    RETURN_IF_ERROR(read_existing(dir, user, &ca, &pair.key, ret_error));
     has_key = buf_len(&pair.key) > 0;
     if (!has_key)
         tls_make_key(&pair.key);
-    if (st == ST_OK)
-        st = issue(user, a, &pair, ret_error);
-    if (st == ST_OK)
-        st = write_file(dir, "ca", "pem", &ca.certificate, MACHINE_PUBLIC, ret_error);
-    if (st == ST_OK && !has_key)
-        st = write_file(dir, user, "key", &pair.key, MACHINE_ROOT, ret_error);
-    if (st == ST_OK)
-        st = write_file(dir, user, "pem", &pair.certificate, MACHINE_PUBLIC, ret_error);
-    key_pair_fini(&ca);
-    key_pair_fini(&pair);
-    return st;
+    RETURN_IF_ERROR(issue(user, a, &pair, ret_error));
+    RETURN_IF_ERROR(write_file(dir, "ca", "pem", &ca.certificate, MACHINE_PUBLIC, ret_error));
+    if (!has_key)
+        RETURN_IF_ERROR(write_file(dir, user, "key", &pair.key, MACHINE_ROOT, ret_error));
+    return write_file(dir, user, "pem", &pair.certificate, MACHINE_PUBLIC, ret_error);
 }
 
 const struct command renew_command = {
