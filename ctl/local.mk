@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 noinst_LIBRARIES += libctl.a
-ctl_layers = client cli tree rollout/plan rollout/records rollout/hosts rollout/steps sign config data certs admin status setup/machine setup/cluster setup/issuing setup/commands sync/disk sync/state sync/prepare sync/switch sync/store sync/follow sync/commands run ui
+ctl_layers = client cli tree rollout/plan rollout/records rollout/hosts rollout/steps sign config data certs admin status setup/machine setup/cluster setup/issuing setup/agent setup/commands sync/disk sync/state sync/prepare sync/switch sync/store sync/follow sync/commands run ui
 ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs) $(datadir_libs) $(auth_crypto_libs) $(SECCOMP_LIBS)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
@@ -173,6 +173,8 @@ libctl_a_SOURCES = \
 	ctl/certs/envelope.c ctl/certs/envelope.h \
 	ctl/certs/identity.c ctl/certs/identity.h \
 	ctl/certs/registry.c ctl/certs/registry.h \
+	ctl/setup/agent/agent.c ctl/setup/agent/agent.h \
+	ctl/setup/agent/member_link.c ctl/setup/agent/member_link.h \
 	ctl/setup/cluster/catch_up.c ctl/setup/cluster/catch_up.h \
 	ctl/setup/cluster/cluster.c ctl/setup/cluster/cluster.h \
 	ctl/setup/cluster/group_rights.c ctl/setup/cluster/group_rights.h \
@@ -180,9 +182,8 @@ libctl_a_SOURCES = \
 	ctl/setup/cluster/lost_rights.c ctl/setup/cluster/lost_rights.h \
 	ctl/setup/cluster/rights_list.c ctl/setup/cluster/rights_list.h \
 	ctl/setup/cluster/uptime.c ctl/setup/cluster/uptime.h \
-	ctl/setup/commands/agent.c ctl/setup/commands/agent.h \
 	ctl/setup/commands/commands.h \
-	ctl/setup/commands/endpoints.c ctl/setup/commands/endpoints.h \
+	ctl/setup/commands/endpoints.c \
 	ctl/setup/commands/init.c \
 	ctl/setup/commands/invitations.c \
 	ctl/setup/commands/invite.c ctl/setup/commands/invite.h \

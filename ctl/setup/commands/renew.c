@@ -6,7 +6,7 @@
 #include "common/cleanup.h"
 #include "common/escape.h"
 #include "ctl/certs/convergence.h"
-#include "ctl/setup/commands/agent.h"
+#include "ctl/setup/agent/agent.h"
 #include "ctl/setup/commands/commands.h"
 #include "ctl/setup/issuing/renewal.h"
 #include "ctl/setup/machine/arguments.h"

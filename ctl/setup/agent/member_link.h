@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* This machine's connection to a member, and the list of endpoints that it reads there. An expired certificate is enough for both. */
-#ifndef CTL_SETUP_COMMANDS_ENDPOINTS_H
-#define CTL_SETUP_COMMANDS_ENDPOINTS_H
+#ifndef CTL_SETUP_AGENT_MEMBER_LINK_H
+#define CTL_SETUP_AGENT_MEMBER_LINK_H
 
-#include "ctl/setup/machine/member_config.h"
 #include "ctl/client/client.h"
+#include "ctl/setup/machine/member_config.h"
 
 /* A zeroed struct has no connection. The connection stays open from one refresh to the next. */
 struct member_link {

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The agent keeps this machine's endpoints and certificates up to date, over one connection. See doc/design/certificates.md. */
-#ifndef CTL_SETUP_COMMANDS_AGENT_H
-#define CTL_SETUP_COMMANDS_AGENT_H
+#ifndef CTL_SETUP_AGENT_AGENT_H
+#define CTL_SETUP_AGENT_AGENT_H
 
 enum agent_duty {
     AGENT_ENDPOINTS = 1,

@@ -4,7 +4,7 @@
  * task wanted: a response of the watch, a lost connection, a changed file or a date. A task that fails stays wanted, and is repeated after
  * a growing pause. Neither task depends on the success of the other.
  */
-#include "ctl/setup/commands/agent.h"
+#include "ctl/setup/agent/agent.h"
 
 #include <poll.h>
 #include <stdlib.h>
@@ -17,7 +17,7 @@
 #include "common/rng.h"
 #include "ctl/certs/convergence.h"
 #include "ctl/client/retry.h"
-#include "ctl/setup/commands/endpoints.h"
+#include "ctl/setup/agent/member_link.h"
 #include "ctl/setup/issuing/renewal.h"
 #include "ctl/setup/machine/credentials.h"
 #include "proto/certificates.h"
