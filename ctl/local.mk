@@ -189,6 +189,7 @@ libctl_a_SOURCES = \
 	ctl/setup/commands/invite.c ctl/setup/commands/invite.h \
 	ctl/setup/commands/join.c \
 	ctl/setup/commands/member_move.c \
+	ctl/setup/commands/member_rejoin.c \
 	ctl/setup/commands/prune.c \
 	ctl/setup/commands/renew.c \
 	ctl/setup/commands/renew_program.c \
