@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A connection to the control socket of raftctl run, and its one request. ctl/setup/machine/manager.h defines the protocol. Nothing blocks. */
+/* A connection to the control socket of raftctl run, and its one request. manager.h defines the protocol. Nothing blocks. */
 #ifndef CTL_RUN_REQUESTS_H
 #define CTL_RUN_REQUESTS_H
 

@@ -72,12 +72,11 @@ static void task_retry(struct task *t, struct rng *rng, int64_t pause_max_ns)
     t->is_wanted = true;
 }
 
-/* Records the result of an attempt, in which an empty text is a success. Returns whether it differs from the previous one. */
-static bool task_has_news(struct task *t, const struct error *error)
+bool agent_note_result(struct error *last, const struct error *result)
 {
-    bool differs = strcmp(error->text, t->reported.text) != 0;
+    bool differs = strcmp(result->text, last->text) != 0;
 
-    t->reported = *error;
+    *last = *result;
     return differs;
 }
 
@@ -125,7 +124,7 @@ static void list_members(struct agent *a)
     a->listed_ns = clock_monotonic_ns();
     if (st == ST_OK)
         error = (struct error){0};
-    if (st != ST_STALE && (a->duties & AGENT_ENDPOINTS) && task_has_news(&a->list, &error)) {
+    if (st != ST_STALE && (a->duties & AGENT_ENDPOINTS) && agent_note_result(&a->list.reported, &error)) {
         if (st == ST_OK)
             log_notice("agent.endpoints_recovered", "the endpoints are up to date again");
         else
@@ -204,7 +203,7 @@ static void report(struct agent *a)
     a->reported_s = clock_wall_ns() / NS_PER_S;
     if (renewal_run(&options, &error) == ST_OK)
         error = (struct error){0};
-    if (task_has_news(&a->report, &error)) {
+    if (agent_note_result(&a->report.reported, &error)) {
         if (*error.text)
             log_warning("agent.renewal_failed", "cannot renew or report the certificates: %s", error.text);
         else

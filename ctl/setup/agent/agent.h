@@ -3,6 +3,10 @@
 #ifndef CTL_SETUP_AGENT_AGENT_H
 #define CTL_SETUP_AGENT_AGENT_H
 
+#include <stdbool.h>
+
+#include "common/error.h"
+
 enum agent_duty {
     AGENT_ENDPOINTS = 1,
     AGENT_CERTIFICATES = 2,
@@ -10,5 +14,7 @@ enum agent_duty {
 
 /* Runs until the process ends, and prints its changes and errors. `duties` is a set of enum agent_duty. */
 _Noreturn void agent_run(unsigned duties);
+/* Stores the result of an attempt in *last, and returns whether its text is new, and so worth logging. A success has an empty text. */
+bool agent_note_result(struct error *last, const struct error *result);
 
 #endif

@@ -218,7 +218,7 @@ static enum status found_cluster(struct init *i, struct error *ret_error)
     else
         RETURN_IF_ERROR(write_files(i, ret_error));
     /* No machine may report or join before prepare_store has run. */
-    RETURN_IF_ERROR(manager_do("stop", "raftfs-signer.service", ret_error));
+    RETURN_IF_ERROR(manager_do("stop", MACHINE_SIGNER_SERVICE, ret_error));
     RETURN_IF_ERROR(manager_do("enable", MACHINE_SERVICE, ret_error));
     RETURN_IF_ERROR(cluster_run(&local, i->arguments.timeout_ns, prepare_store, i, ret_error));
     RETURN_IF_ERROR(open_to_clients(i, ret_error));

@@ -26,15 +26,6 @@
 #define TIMEOUT_NS (3 * NS_PER_S) /* raftd responds to CERT_NEXT_PATH within 1 s */
 #define RECONNECT_PAUSE_NS (200 * NS_PER_MS)
 
-/* Keeps a repetition of the previous error out of the log. */
-static bool is_new(const struct error *error, struct error *last)
-{
-    bool differs = strcmp(error->text, last->text) != 0;
-
-    *last = *error;
-    return differs;
-}
-
 /* Returns when a call to raftd has failed. Each call delivers the previous response. */
 static void serve(struct client *client, struct uptime_meter *meter, struct error *last, struct error *ret_error)
 {
@@ -49,7 +40,7 @@ static void serve(struct client *client, struct uptime_meter *meter, struct erro
         }
         buf_clear(&sent);
         buf_clear(&response);
-        if (next->id && grant_request(&grantor, next, &response, ret_error) != ST_OK && is_new(ret_error, last))
+        if (next->id && grant_request(&grantor, next, &response, ret_error) != ST_OK && agent_note_result(last, ret_error))
             log_warning("signer.refused", "refused a request: %s", ret_error->text);
         wire_uint(&sent, 1, next->id);
         wire_bytes(&sent, 2, buf_slice(&response));
@@ -85,7 +76,7 @@ static enum status run_signer(struct command_call *call, struct error *ret_error
         if (client_open(&client, &conf, ret_error) == ST_OK)
             serve(&client, &meter, &last, ret_error);
         client_close(&client);
-        if (is_new(ret_error, &last))
+        if (agent_note_result(&last, ret_error))
             log_warning("signer.waiting", "waiting for raftd: %s", ret_error->text);
         retry_pause(NULL, RECONNECT_PAUSE_NS);
     } while (authority_check_held(ret_error) == ST_OK);

@@ -15,7 +15,6 @@
 #include "ctl/setup/machine/manager.h"
 #include "ctl/setup/machine/member_config.h"
 
-#define SIGNER_SERVICE "raftfs-signer.service"
 #define ROUNDS_MAX 4 /* a change is reported by the next round, which may bring another change */
 
 struct renewal {
@@ -153,8 +152,8 @@ enum status renewal_run(const struct renewal_options *options, struct error *ret
 enum status renewal_enable(struct error *ret_error)
 {
     RETURN_IF_ERROR(manager_do("stop", MACHINE_RENEW_SERVICE, ret_error));
-    RETURN_IF_ERROR(manager_do("stop", SIGNER_SERVICE, ret_error));
+    RETURN_IF_ERROR(manager_do("stop", MACHINE_SIGNER_SERVICE, ret_error));
     if (access(MACHINE_CA_KEY, F_OK) == 0)
-        RETURN_IF_ERROR(manager_do("enable", SIGNER_SERVICE, ret_error));
+        RETURN_IF_ERROR(manager_do("enable", MACHINE_SIGNER_SERVICE, ret_error));
     return manager_do("enable", MACHINE_RENEW_SERVICE, ret_error);
 }

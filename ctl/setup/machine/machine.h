@@ -22,6 +22,7 @@
 #define MACHINE_DATA_DIR "/var/lib/raftd"
 #define MACHINE_SERVICE "raftd.service"
 #define MACHINE_RENEW_SERVICE "raftfs-renew.service"
+#define MACHINE_SIGNER_SERVICE "raftfs-signer.service"
 #define MACHINE_FILE_BYTES_MAX (1u << 20)
 
 enum machine_access {
