@@ -7,7 +7,7 @@ import struct
 import subprocess
 import tempfile
 
-from test_handshake import crc32c
+from peer_frames import crc32c
 
 PART_BLOCK, PART_VALUES, PART_PARITY, CHUNK_BYTES = 0, 1, 2, 8192
 ROWS_AT, ROWS = 24, 30

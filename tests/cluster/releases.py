@@ -15,6 +15,7 @@ import mounts
 import programs
 import pytest
 import servers
+from rpcs import DOWNGRADE
 
 DIRECTORY = pathlib.Path(__file__).resolve().parent.parent / "released"
 FIRST = "748e9a9"
@@ -26,6 +27,7 @@ TOKEN = "released"
 FIRST_CLIENT_PORT = 24400
 FIRST_PEER_PORT = 24410
 ALL_KEYS = h2c.field(1, b"\0") + h2c.field(2, b"\0")
+VALIDATE, ENABLE, CANCEL = 0, 1, 2
 
 
 def with_file(name):
@@ -129,3 +131,13 @@ class Content:
             assert found.revision == self.revision, node.name
             wrong = {key for key in found.keys.keys() | self.keys.keys() if found.keys.get(key) != self.keys.get(key)}
             assert not wrong, f"{node.name}: {len(wrong)} keys differ: {sorted(wrong)[:5]}"
+
+
+def ask(node, action, version="3.6"):
+    """Returns the cluster version in the response."""
+    return h2c.parse(node.call(DOWNGRADE, h2c.field(1, action) + h2c.field(2, version)))[2][0]
+
+
+def cluster_version(node):
+    """Returns the storage version, as etcdctl endpoint status shows it."""
+    return h2c.parse(node.call(kv.STATUS))[11][0]

@@ -7,62 +7,20 @@ import disks
 import h2c
 import kv
 import members
-import packed
 import programs
 import pytest
 import servers
 import tiers
+from damage import log_text
+from divergence import CORRUPT, KEY, REFUSED, VALUE, WORDS, alarms, alter, refusal, write
 from h2raw import RawConnection
 from pacing import paced
-from test_damage import log_text, store_of
+from rpcs import ALARM
 
-ALARM = "/etcdserverpb.Maintenance/Alarm"
 WATCH = "/etcdserverpb.Watch/Watch"
-CORRUPT = 2
-DATA_LOSS = 15
-WORDS = "etcdserver: corrupt cluster"
-REFUSED = (DATA_LOSS, WORDS)
 ELSEWHERE = (14, "the data of this member is damaged: ask another one")  # UNAVAILABLE: clients resume a watch after that
 FLAGS = ["--memtable-bytes=65536", "--corrupt-check-time=1s", "--strict-reconfig-check=false"]
 KEYS = tiers.size(300, 600)
-KEY, VALUE = b"key/000007", b"value of 000007 " * 20
-
-
-def write(node, first, count):
-    with node.channel() as channel:
-        for i in range(first, first + count):
-            kv.put(channel, b"key/%06d" % i, b"value of %06d " % i * 20)
-
-
-def alter(node):
-    """Another value in a segment of a member that does not run; all checksums are right. Nothing but the others can tell."""
-    for path in sorted(store_of(node).glob("*.tdb")):
-        data = bytearray(path.read_bytes())
-        row = packed.find(data, KEY)
-        if row:
-            before = bytes(data)
-            row.seal(data)
-            assert data == before, "no record as it is understood here"
-            data[row.value_at] ^= 0x20
-            row.seal(data)
-            path.write_bytes(data)
-            return
-    pytest.fail("the key is in no segment")
-
-
-def alarms(node):
-    """(member, type) of those that are on; None: nobody can tell now."""
-    try:
-        answer = h2c.parse(node.call(ALARM))
-    except h2c.CallFailed:
-        return None
-    return [(alarm.get(1, [0])[0], alarm[2][0]) for alarm in map(h2c.parse, answer.get(2, []))]
-
-
-def refusal(node, path, message):
-    with RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as raw:
-        answer = raw.call(path, message)
-        return answer.code, answer.text
 
 
 def disarm(node, member_id):

@@ -9,43 +9,24 @@ import re
 import shutil
 
 import bulk
-import disks
+import full_disks
 import h2c
-import h2raw
 import kv
 import members
 import pytest
 import servers
 import tiers
+from full_disks import FLAGS, MIB, alarms, is_refused, refusal
 from pacing import paced
-from test_handshake import GREETING, Dialler, Ids, greeting
+from peer_frames import GREETING, Dialler, Ids, greeting
+from rpcs import ALARM
 
-ALARM = "/etcdserverpb.Maintenance/Alarm"
-NO_SPACE = (8, "etcdserver: mvcc: database space exceeded")  # RESOURCE_EXHAUSTED
-MIB = 1 << 20
+disk_of = full_disks.disk_of  # a fixture
+small = full_disks.small  # a fixture
+
 WRITERS, WRITES = tiers.size((40, 6), (100, 8))  # 120 or 400 MiB
 # For tests that race the member's timers, and so cannot slow its clock: a request may take 25 s.
 PATIENT = ["--election-timeout=10000"]
-FLAGS = ["--memtable-bytes", str(4 * MIB)]  # so on a disk of 200 MB it is short of space below 2 * (4 + 4) MiB
-
-
-def refusal(node):
-    """Code and words with which a write is refused; None if it is not."""
-    with h2raw.RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as connection:
-        answer = connection.call(kv.PUT, kv.put_message(b"refused?", b"v"))
-    return None if answer.code == 0 else (answer.code, answer.text)
-
-
-def is_refused(node):
-    return refusal(node) == NO_SPACE
-
-
-def alarms(node):
-    """The ids of the members for which there is an alarm."""
-    with node.channel() as channel:
-        answer = h2c.parse(channel.call(ALARM))
-    found = map(h2c.parse, answer.get(2, []))
-    return [alarm[1][0] for alarm in found if alarm[2][0] == 1]
 
 
 def health(node, target):
@@ -69,32 +50,6 @@ def fill_by_writing(node, value, most):
                 if is_refused(node):
                     return i
     raise AssertionError("no write was refused")
-
-
-@pytest.fixture
-def disk_of(tmp_path):
-    """Gives a node, before its start, a disk of that size."""
-    made = []
-
-    def make(node, mib=200):
-        try:
-            made.append(disks.Disk(tmp_path, node.data_dir, mib))
-        except disks.NoDisk as why:
-            pytest.skip(str(why))
-        return made[-1]
-
-    yield make
-    for disk in made:
-        disk.unmount()
-
-
-@pytest.fixture
-def small(request, raftd, tmp_path, disk_of):
-    """One member and its disk, of 200 MiB unless the test gives a size."""
-    node = servers.Node(raftd, tmp_path, flags=FLAGS)
-    disk = disk_of(node, getattr(request, "param", 200))
-    with paced(node):
-        yield node, disk
 
 
 def test_writes_are_refused_before_it_is_full_and_go_on_by_themselves(small):

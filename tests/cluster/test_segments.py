@@ -14,8 +14,8 @@ import packed
 import pytest
 import servers
 import tiers
-from conftest import rounds
-from test_start import flip, refused
+from conftest import refused, rounds
+from damage import flip
 from writers import Writers
 
 VALUE_BYTES = 32 << 10

@@ -14,8 +14,9 @@ import tiers
 from conftest import rounds, terms
 from disks import Disk, NoDisk
 from h2raw import RawConnection
+from node.leasing import grant, put
 from pacing import TICK_SECONDS, paced
-from node.test_leases import KEEP_ALIVE, grant, put
+from rpcs import KEEP_ALIVE
 from waiting import wait_until
 from writers import Writers
 

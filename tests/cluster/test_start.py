@@ -13,6 +13,7 @@ import kv
 import pytest
 import servers
 from conftest import START_SECONDS, refused
+from damage import flip
 from waiting import wait_until
 
 PEER = "http://127.0.0.1:2380"
@@ -310,14 +311,6 @@ def test_a_name_that_no_client_could_read_is_refused(raftd, tmp_path, where):
 
 def wal_segments(node):
     return node.files("member/wal/*-*.wal")
-
-
-def flip(path, offset):
-    with open(path, "r+b") as file:
-        file.seek(offset)
-        byte = file.read(1)[0]
-        file.seek(offset)
-        file.write(bytes([byte ^ 0x40]))
 
 
 def filled(node):

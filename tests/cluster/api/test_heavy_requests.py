@@ -10,10 +10,11 @@ import heavy
 import kv
 import pytest
 import servers
+from api.rate_limits import OTHER, PATIENT, TOO_MANY, Greedy, accepted, ended_responses, limited_node
 from conftest import SteppedCluster
 from h2c import field
 from h2raw import RST_STREAM, RawConnection, frame, request_headers
-from api.test_limiter import AUTH, OTHER, PATIENT, TOO_MANY, Greedy, accepted, ended_responses, limited_node
+from rpcs import AUTH
 from waiting import wait_until
 
 KEYS = 4200  # more than HEAVY_WRITE_KEYS

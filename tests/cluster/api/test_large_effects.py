@@ -4,10 +4,8 @@
 import concurrent.futures
 import contextlib
 import hashlib
-import http.client
 import itertools
 import os
-import re
 
 import cgroups
 import disks
@@ -19,11 +17,10 @@ import pytest
 import raftctl
 import servers
 from h2c import field
+from memory_use import MIB, SMALL, gauge
 from waiting import wait_until
 
-MIB = 1 << 20
 VALUE = os.urandom(MIB)
-SMALL = "--memory-bytes=64MiB"  # a command gets 16 MiB, spills after 1 MiB, and applying waits at a memtable of 2 MiB
 MOVE = "/raftfs.Tree/Move"
 ALL_DIFFER = field(1, field(1, 3) + field(2, 3) + field(3, "/a/") + field(7, "x") + field(64, "/a0"))  # reads every value below /a/
 
@@ -47,12 +44,6 @@ def refusal(channel, path, request):
         channel.call(path, request)
     assert kv.put(channel, b"next", b"1") == before + 1
     return str(failure.value)
-
-
-def gauge(node, name):
-    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", node.client_port)) as connection:
-        connection.request("GET", "/metrics")
-        return float(re.search(f"^{name} (.*)", connection.getresponse().read().decode(), re.MULTILINE)[1])
 
 
 def assert_equal(nodes):

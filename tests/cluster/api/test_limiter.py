@@ -8,7 +8,6 @@ import select
 import signal
 import statistics
 import struct
-import threading
 
 import h2c
 import kv
@@ -16,41 +15,26 @@ import pytest
 import servers
 import tiers
 import web
+from api.rate_limits import NO_LEASE, OTHER, PATIENT, TOO_MANY, Greedy, accepted, ended_responses, limited_node
 from conftest import SteppedCluster
-from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers
+from h2raw import DATA, END_HEADERS, HEADERS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers
+from rpcs import AUTH, TXN
 from scraping import scrape
 from waiting import wait_until
 
-TOO_MANY = "etcdserver: too many requests"
-PATIENT = ["--election-timeout=50000"]  # a read waits for a leader for twice this plus 5 s; a busy machine needs a minute
 REQUEST_SECONDS = 105  # the request timeout with PATIENT
 SHARED = 256 << 20  # WAITING_BYTES_MAX
 LARGEST = 1_510_000  # a key that fills nearly a whole request
 TTL = 600
 KEEP_ALIVES, WATCHES = 40_000, 300_000  # raftd's limits
-OTHER = "127.0.0.2"  # another client
-TXN = "/etcdserverpb.KV/Txn"
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 GRANT = "/etcdserverpb.Lease/LeaseGrant"
 REVOKE = "/etcdserverpb.Lease/LeaseRevoke"
-NO_LEASE = "etcdserver: requested lease not found"
-PERMISSION_DENIED = "etcdserver: permission denied"
-AUTH = "/etcdserverpb.Auth/"
 ALARM = "/etcdserverpb.Maintenance/Alarm"
 
 
 def status_errors(node):
     return [error.decode() for error in h2c.parse(node.call(kv.STATUS)).get(8, [])]
-
-
-def ended_responses(raw):
-    """Reads what has arrived, and returns the complete responses."""
-    raw.timeout = 0.0
-    with contextlib.suppress(TimeoutError, BlockingIOError):
-        raw.read_until_closed()
-    raw.timeout = servers.CALL_SECONDS
-    raw.sock.settimeout(raw.timeout)
-    return [answer for answer in raw.answers.values() if answer.ended]
 
 
 # ---- fair shares ----
@@ -214,41 +198,6 @@ DEMAND = 6000  # the number of HEAVY transactions
 WRITES = 12000
 
 
-class Greedy:
-    """A client that sends all of its requests at once."""
-
-    def __init__(self, node, messages, path=TXN):
-        block = header_block(request_headers(path))
-        self.raw = RawConnection(node.client_port, source=OTHER)
-        self.raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
-        assert self.raw.ping()  # the handshake is done, so only the sender thread writes from here on
-        streams = [(self.raw.next_stream(), h2c.grpc_frame(message)) for message in messages]
-        requests = b"".join(frame(HEADERS, END_HEADERS, s, block) + frame(DATA, END_STREAM, s, body) for s, body in streams)
-        self.sender = threading.Thread(target=self.send, args=(self.raw.sock.dup(), requests), daemon=True)
-        self.sender.start()
-
-    @staticmethod
-    def send(sock, requests):
-        """Runs on a thread while the test reads responses. The test may end first."""
-        sock.settimeout(servers.CALL_SECONDS)
-        with sock, contextlib.suppress(OSError):
-            sock.sendall(requests)
-
-    def answers(self):
-        """Returns the responses received so far."""
-        return ended_responses(self.raw)
-
-    def wait_sent(self):
-        """Waits until raftd has read all requests."""
-        while self.sender.is_alive():
-            self.answers()  # raftd stops reading from a client that reads no responses
-        assert self.raw.ping()
-
-    def wait_all_succeed(self, count):
-        streams = range(1, 2 * count, 2)
-        assert {self.raw.answer(stream).code for stream in streams} == {0}
-
-
 def revision_in(answer):
     return kv.revision_of(h2c.parse(bytes(answer.body[5:])))
 
@@ -344,27 +293,6 @@ def test_revoking_an_unknown_lease_writes_no_log_entry(raftd, tmp_path):
 
 
 # ---- rate limits ----
-
-
-@contextlib.contextmanager
-def limited_node(raftd, tmp_path, clock, flags):
-    """A member whose token buckets are full, and hardly refill."""
-    with servers.Node(raftd, tmp_path, flags=flags, clock=clock) as node:
-        node.wait_idle()
-        clock.advance(30)
-        with clock.slowed():
-            yield node
-
-
-def accepted(node, count, source="127.0.0.1", path=kv.RANGE, message=kv.get_message(b"key", serializable=True), token=None):
-    """Sends `count` requests at once, and returns how many pass the rate limit."""
-    headers = request_headers(path, extra=[("token", token)] if token else [])
-    with RawConnection(node.client_port, source=source) as raw:
-        raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
-        streams = [raw.open(path, h2c.grpc_frame(message), headers=headers) for _ in range(count)]
-        texts = [raw.answer(stream).text for stream in streams]
-    assert set(texts) <= {"", None, TOO_MANY, NO_LEASE, PERMISSION_DENIED}
-    return len(texts) - texts.count(TOO_MANY)
 
 
 def test_sighup_reloads_the_limits(raftd, tmp_path, clock):

@@ -11,9 +11,10 @@ import kv
 import members
 import pytest
 import servers
-from auth.test_tokens import AUTH, FLAGS, LEASE, MAINTENANCE, OTHER_PASSWORD, enable_auth, log_in
+from auth.logins import FLAGS, OTHER_PASSWORD, enable_auth, log_in
 from families import Store, failure_of
 from h2c import field
+from rpcs import AUTH, LEASE, MAINTENANCE
 from waiting import wait_until
 
 LEASE_ID = 7

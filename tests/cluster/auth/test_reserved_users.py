@@ -15,9 +15,12 @@ import releases
 import servers
 from families import APP, FAMILIES, FLAGS, LEASE, OTHER, Store, claim, failure_of, put_op
 from h2c import field
+from publish import publishing
+from publish.publishing import CONFIRM, CONFIRM_SECONDS, PENDING, values
 from syncing import fill
-from publish.test_publish import CONFIRM, CONFIRM_SECONDS, PENDING, pass_deadline, values  # noqa: F401
 from waiting import wait_until
+
+pass_deadline = publishing.pass_deadline  # a fixture
 
 OLD = {"limit": "1", "secret": "s", "gone/x": "x", **{f"many/{i}": "old" * 100 for i in range(60)}}
 NEW = {"limit": "2", "secret": "s", "new/y": "y", **{f"many/{i}": "new" * 100 for i in range(60)}}
@@ -44,7 +47,7 @@ def wait_none_pending(store):
 
 
 @each_size
-def test_a_rollback_runs_after_its_author_was_removed_and_names_it(store, tmp_path, pass_deadline):  # noqa: F811
+def test_a_rollback_runs_after_its_author_was_removed_and_names_it(store, tmp_path, pass_deadline):
     old = fill(tmp_path / "old", OLD)
     (old / "secret").chmod(0o600)
     (old / "link").symlink_to("limit")
@@ -86,7 +89,7 @@ def staged(store, key, value):
     return field(1000, field(1, lease) + field(3, 1))
 
 
-def test_a_removed_user_cannot_leave_a_change_behind(store, pass_deadline):  # noqa: F811
+def test_a_removed_user_cannot_leave_a_change_behind(store, pass_deadline):
     kv.put(store["root"], b"/app/x", b"root's")
     before = kv.scan(store["root"], APP)
     rollbacks = [
@@ -107,7 +110,7 @@ def test_a_removed_user_cannot_leave_a_change_behind(store, pass_deadline):  # n
 
 
 @pytest.mark.parametrize("trick", ["lock", "later chunk"])
-def test_a_staged_rollback_does_only_what_its_author_stored_and_could_do(store, pass_deadline, trick):  # noqa: F811
+def test_a_staged_rollback_does_only_what_its_author_stored_and_could_do(store, pass_deadline, trick):
     key = store.add("root", next(family for family in FAMILIES if family.name == "locks")) if trick == "lock" else b"/app/x"
     before = kv.get(store["root"], key)
     kv.put(store["owner"], PENDING + b"/app/\0%d" % CONFIRM_SECONDS, staged(store, key, b"planted"))
@@ -119,7 +122,7 @@ def test_a_staged_rollback_does_only_what_its_author_stored_and_could_do(store, 
     assert kv.get(store["root"], key) == before and not kv.scan(store["root"], b"\0stage:")
 
 
-def test_the_rollbacks_of_one_user_do_not_delay_those_of_another(store, pass_deadline):  # noqa: F811
+def test_the_rollbacks_of_one_user_do_not_delay_those_of_another(store, pass_deadline):
     store["owner"].call(kv.TXN, b"".join(put_op(PENDING + b"/app/%d/\0%d" % (i, CONFIRM_SECONDS - 60)) for i in range(640)))
     last = kv.put(store["other"], PENDING + OTHER + b"\0%d" % (CONFIRM_SECONDS - 30), put_op(OTHER + b"x", b"old"))
     pass_deadline()
@@ -271,7 +274,7 @@ def test_members_with_different_quotas_decide_alike_through_an_upgrade(raftd, tm
     ],
     indirect=["store"],
 )
-def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path, pass_deadline, release):  # noqa: F811
+def test_an_earlier_raftctl_publishes_and_recognizes_a_rollback(store, tmp_path, pass_deadline, release):
     def run(name, *words, user=OWNER, status=0):
         command = [releases.program("raftctl", release), name, f"--endpoints={store.node.client_url}", user, *words]
         done = subprocess.run(command, capture_output=True, text=True)

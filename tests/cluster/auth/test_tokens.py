@@ -5,28 +5,19 @@ import contextlib
 import re
 import secrets
 
-import pytest
-
 import h2c
 import kv
 import members
+import pytest
 import servers
+from auth.logins import FLAGS, OTHER_PASSWORD, PASSWORD, TTL_SECONDS, enable_auth, log_in
 from h2c import field
 from h2raw import RawConnection, request_headers
+from rpcs import AUTH, LEASE, MAINTENANCE
 from waiting import wait_until
 
-AUTH = "/etcdserverpb.Auth/"
-MAINTENANCE = "/etcdserverpb.Maintenance/"
 WATCH = "/etcdserverpb.Watch/Watch"
-LEASE = "/etcdserverpb.Lease/"
 LEASE_SECONDS = 600
-PASSWORD, OTHER_PASSWORD = "a-secret-nobody-keeps", "another-one-of-these"
-TTL_SECONDS = 1000
-FLAGS = ["--bcrypt-cost=4", f"--auth-token-ttl={TTL_SECONDS}"]
-
-
-def log_in(node, password=PASSWORD, user="root"):
-    return h2c.parse(node.call(AUTH + "Authenticate", field(1, user) + field(2, password)))[2][0].decode()
 
 
 def with_token(node, token):
@@ -42,13 +33,6 @@ def is_valid(node, token):
         return True
     except h2c.CallFailed:
         return False
-
-
-def enable_auth(node):
-    """Adds root with PASSWORD, and enables authentication."""
-    node.call(AUTH + "UserAdd", field(1, "root") + field(2, PASSWORD))
-    node.call(AUTH + "UserGrantRole", field(1, "root") + field(2, "root"))
-    node.call(AUTH + "AuthEnable")
 
 
 @pytest.fixture

@@ -9,8 +9,10 @@ import members
 import pytest
 import releases
 import servers
-from ctl.test_backup import LEASE, run
-from node.test_cluster_version import ENABLE, ask, cluster_version
+from ctl.data_commands import run
+from releases import ENABLE, ask, cluster_version
+
+LEASE = "/etcdserverpb.Lease/Lease"
 
 LEASE_ID = 7
 TTL = 500  # too short for a lease checkpoint

@@ -14,17 +14,12 @@ import members
 import programs
 import pytest
 import servers
-from storage.test_compaction import compact
+from ctl.data_commands import run
+from storage.store_space import compact
 
 KEYS = {b"app/%d" % i: b"%d" % i * 500 for i in range(300)}
 LEASE = "/etcdserverpb.Lease/Lease"
 PATIENT = f"--command-timeout={servers.PATIENCE_SECONDS}s"
-
-
-def run(*command, ok=True):
-    done = subprocess.run(command, capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
-    assert (done.returncode == 0) == ok, done
-    return done.stdout if ok else done.stderr
 
 
 @pytest.fixture(scope="module")

@@ -2,7 +2,6 @@
 """raftctl check reports whether a data directory is intact, names the corrupt files, and modifies nothing."""
 
 import contextlib
-import hashlib
 import os
 import pathlib
 import re
@@ -14,34 +13,9 @@ import kv
 import packed
 import pytest
 import servers
+from ctl.data_commands import DAMAGED, INTACT, REFUSED, check
+from damage import flip
 from pacing import paced
-
-INTACT, REFUSED, DAMAGED = 0, 1, 3
-
-
-def check(raftctl, directory):
-    """Returns the exit status and the output, after asserting that no file was modified."""
-    before = contents(directory)
-    done = subprocess.run([raftctl, "check", directory], capture_output=True, text=True, timeout=servers.PATIENCE_SECONDS, check=False)
-    assert contents(directory) == before
-    return done.returncode, done.stdout + done.stderr
-
-
-def contents(directory):
-    """Returns the mode, owner and timestamps of each path, and a digest of each file."""
-    found = {}
-    for path in directory.rglob("*"):
-        status = path.lstat()
-        found[path] = (status.st_mode, status.st_uid, status.st_mtime_ns, status.st_ctime_ns)
-        if path.is_file():
-            found[path] += (hashlib.sha256(path.read_bytes()).digest(),)
-    return found
-
-
-def flip(path, offset):
-    data = bytearray(path.read_bytes())
-    data[offset] ^= 0x40
-    path.write_bytes(data)
 
 
 @contextlib.contextmanager

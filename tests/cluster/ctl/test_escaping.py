@@ -8,7 +8,7 @@ import kv
 import pytest
 import raftctl
 import servers
-from publish.test_publish import CONFIRM, fill, let_in
+from publish.publishing import CONFIRM, fill, let_in
 
 CONTROLS = "a\x1b[2J\n\x9b\u202eb"
 ESCAPED = r"a\033[2J\012\302\233\342\200\256b"

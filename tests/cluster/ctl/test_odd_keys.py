@@ -7,9 +7,9 @@ import kv
 import pytest
 import releases
 import servers
-from ctl.test_check import INTACT, check
+from ctl.data_commands import INTACT, check
 from h2c import field
-from storage.test_compaction import compact
+from storage.store_space import compact
 
 MOVE = "/raftfs.Tree/Move"
 MIB = 1 << 20

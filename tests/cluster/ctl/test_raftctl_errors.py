@@ -12,8 +12,8 @@ import programs
 import pytest
 import raftctl
 import servers
-from server.test_command_lines import TIMEOUT, run
-from publish.test_publish import fill, let_in
+from command_lines import TIMEOUT, run
+from publish.publishing import fill, let_in
 from waiting import wait_until
 
 

@@ -21,9 +21,10 @@ import preload
 import pytest
 import releases
 import servers
-from ctl.test_check import contents, flip
+from ctl.data_commands import contents
+from damage import flip
 from h2c import field
-from storage.test_compaction import compact
+from storage.store_space import compact
 from waiting import wait_until
 
 AUTH, LEASE, MOVE = "/etcdserverpb.Auth/", "/etcdserverpb.Lease/", "/raftfs.Tree/Move"

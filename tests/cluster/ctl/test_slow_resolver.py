@@ -14,7 +14,7 @@ import mounts
 import pytest
 import raftctl
 import servers
-from server.test_discovery import WITH_RESOLVER, NameServer, is_isolated
+from name_server import WITH_RESOLVER, NameServer, is_isolated
 from waiting import wait_until
 
 

@@ -9,23 +9,12 @@ import members
 import pytest
 import releases
 import servers
+from releases import CANCEL, ENABLE, VALIDATE, ask, cluster_version
 from waiting import wait_until
 from writers import IS_PACED, Writers
 
-DOWNGRADE = "/etcdserverpb.Maintenance/Downgrade"
-VALIDATE, ENABLE, CANCEL = 0, 1, 2
 RAISED = "event=cluster.version_raised"
 MORE_WRITES = 20
-
-
-def ask(node, action, version="3.6"):
-    """Returns the cluster version in the response."""
-    return h2c.parse(node.call(DOWNGRADE, h2c.field(1, action) + h2c.field(2, version)))[2][0]
-
-
-def cluster_version(node):
-    """Returns the storage version, as etcdctl endpoint status shows it."""
-    return h2c.parse(node.call(kv.STATUS))[11][0]
 
 
 def replace(cluster, node, program, writers):

@@ -6,11 +6,10 @@ import kv
 import pytest
 import tiers
 from conftest import SteppedCluster, leader_id_of
+from node.leasing import grant, put
+from rpcs import KEEP_ALIVE, LEFT, REVOKE
 from waiting import wait_until
 
-TTL = 2
-GRANT, REVOKE, LEFT = (f"/etcdserverpb.Lease/Lease{name}" for name in ("Grant", "Revoke", "TimeToLive"))
-KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 LOCK = "/v3lockpb.Lock/Lock"
 STEPPED_TTL = 2 * SteppedCluster.ELECTION_SECONDS  # what TTL is at the default election timeout
 LONG_TTL = 300 * STEPPED_TTL
@@ -19,15 +18,6 @@ LONG_TTL = 300 * STEPPED_TTL
 @pytest.fixture
 def cluster(stepped_cluster):
     return stepped_cluster
-
-
-def grant(channel, ttl=TTL, lease=0):
-    """Grants a lease and returns its ID."""
-    return h2c.parse(channel.call(GRANT, h2c.field(1, ttl) + h2c.field(2, lease)))[2][0]
-
-
-def put(channel, key, value, lease):
-    channel.call(kv.PUT, kv.put_message(key, value) + h2c.field(3, lease))
 
 
 def remaining_ttl(channel, lease):

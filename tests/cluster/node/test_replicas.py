@@ -14,9 +14,10 @@ import members
 import pytest
 import servers
 from conftest import SteppedCluster, terms
+from divergence import CORRUPT, KEY, REFUSED, alarms, alter, refusal, write
 from h2c import field
-from test_divergence import CORRUPT, KEY, REFUSED, alarms, alter, refusal, write
-from storage.test_quota_recovery import GRANT, QUOTA_BYTES, QUOTA_FLAG, USED_UP, VALUE, accepts, has_logged
+from rpcs import GRANT
+from storage.store_space import QUOTA_BYTES, QUOTA_FLAG, USED_UP, VALUE, accepts, has_logged
 
 FLAGS = ["--snapshot-count=20", "--snapshot-catchup-entries=10", "--memtable-bytes=65536", "--corrupt-check-time=1s"]
 NOSPACE = 1

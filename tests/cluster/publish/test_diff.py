@@ -10,7 +10,7 @@ import raftctl
 import servers
 import terminals
 from h2c import field
-from publish.test_publish import fill, let_in
+from publish.publishing import fill, let_in
 
 
 @pytest.fixture

@@ -14,7 +14,8 @@ import pytest
 import raftctl
 import servers
 from h2c import field
-from publish.test_publish import APP, AUTH, CONFIRM, everything, fill, is_waiting, let_in, values
+from publish.publishing import APP, CONFIRM, everything, fill, is_waiting, let_in, values
+from rpcs import AUTH
 
 LIMITS = ["--max-txn-ops=8", "--max-request-bytes=10000"]
 QUOTA = 1 << 20

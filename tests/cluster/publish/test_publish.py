@@ -1,17 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl publish copies a directory into the store in one revision or not at all, even with concurrent writers."""
 
-import contextlib
 import datetime
 import os
 import pathlib
 import pty
 import re
-import select
 import shutil
 import socket
 import subprocess
-import threading
 import time
 
 import certificates
@@ -25,48 +22,26 @@ import servers
 import terminals
 import tiers
 from h2c import field
+from publish import publishing
+from publish.publishing import (
+    APP,
+    CONFIRM,
+    CONFIRM_SECONDS,
+    PENDING,
+    disturbance,
+    everything,
+    fill,
+    is_waiting,
+    let_in,
+    relay,
+    values,
+    wait_rolled_back,
+)
+from rpcs import AUTH
 from waiting import wait_until
 
-APP = b"/app/"
-AUTH = "/etcdserverpb.Auth/"
-CONFIRM_SECONDS = 600  # no test waits that long: pass_deadline moves the clock
-CONFIRM = f"--confirm={CONFIRM_SECONDS}s"
-
-
-@pytest.fixture
-def node(raftd, tmp_path, clock):
-    with servers.Node(raftd, tmp_path, flags=["--bcrypt-cost=4"], clock=clock) as node:
-        servers.wait_version_raised([node])
-        yield node
-
-
-@pytest.fixture
-def pass_deadline(clock):
-    """A function that makes every unconfirmed publication on a single member due."""
-    ahead = 0
-
-    def move_clock():
-        nonlocal ahead
-        ahead += CONFIRM_SECONDS
-        clock.set_wall_ahead(ahead)
-        clock.advance(CONFIRM_SECONDS)
-
-    return move_clock
-
-
-def fill(directory, files):
-    directory.mkdir(exist_ok=True)
-    for name, value in files.items():
-        path = directory / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(value)
-    directory.chmod(0o755)
-    return directory
-
-
-def values(channel, revision=0):
-    found = map(h2c.parse, kv.pages(channel, APP, revision))
-    return {pair[1][0].removeprefix(APP).decode(): pair.get(5, [b""])[0].decode() for pair in found}
+node = publishing.node  # a fixture
+pass_deadline = publishing.pass_deadline  # a fixture
 
 
 def test_a_publication_is_one_revision_and_touches_nothing_else(node, tmp_path):
@@ -101,31 +76,6 @@ def test_a_file_replaces_a_directory_and_vice_versa(raftd, tmp_path, flags):
             kv.put(channel, APP + b"a", b"behind it")
             raftctl.run(node, "publish", source, "/app")
             assert values(channel) == {"": "", **files}  # the marker stays, because the directory's attributes are bound to it
-
-
-@contextlib.contextmanager
-def disturbance(node, changes):
-    """Deletes, changes and adds published keys. The changes are limited, so that a publication gets through on a slow machine."""
-    stop = threading.Event()
-
-    def disturb():
-        with node.channel(servers.PATIENCE_SECONDS) as channel:
-            for i in changes:
-                key = APP + b"%03d" % (i * 7 % 120)
-                if i % 3:
-                    kv.delete(channel, key)
-                else:
-                    kv.put(channel, key, b"%d" % i)
-                if stop.wait(i % 10 / 500):
-                    return
-
-    thread = threading.Thread(target=disturb)
-    thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        thread.join()
 
 
 def test_concurrent_writes_are_never_mixed_into_a_publication(cluster, tmp_path):
@@ -248,19 +198,6 @@ def test_a_long_history_shows_progress_on_a_terminal(node, tmp_path):
     assert re.match(r"\rhistory: \d+ %", text) and text.endswith(" \r"), text
 
 
-def relay(client, server, limit=float("inf")):
-    """Copies bytes both ways. Returns True once the server has sent `limit` bytes, and False when the connection ends."""
-    with contextlib.suppress(ConnectionError):
-        while limit > 0:
-            readable = select.select([client, server], [], [], servers.PATIENCE_SECONDS)[0]
-            assert readable, "the connection is silent"
-            if not (data := readable[0].recv(1 << 18)):
-                break
-            (client if readable[0] is server else server).sendall(data)
-            limit -= len(data) if readable[0] is server else 0
-    return limit <= 0
-
-
 def test_revert_undoes_a_change_unless_there_is_a_newer_one(node, tmp_path):
     made = fill(tmp_path / "made", {"limit": "1", "db/host": "a", "gone/x": "x"})
     raftctl.run(node, "publish", made, "/app")
@@ -295,19 +232,6 @@ def seconds_between(output, first, last):
     """Returns the time between two revisions in the output of raftctl log."""
     times = {int(line.split()[0]): datetime.datetime.fromisoformat(line.split()[1]) for line in output.splitlines()}
     return (times[last] - times[first]).total_seconds()
-
-
-PENDING = b"\0pending:"
-
-
-def is_waiting(channel):
-    return bool(kv.scan(channel, PENDING))
-
-
-def wait_rolled_back(node):
-    with node.channel(servers.PATIENCE_SECONDS) as channel:
-        wait_until("the publication is taken back", lambda: not is_waiting(channel))
-        return values(channel)
 
 
 @pytest.fixture
@@ -415,12 +339,6 @@ def test_a_rollback_removes_a_new_directory(node, tmp_path, pass_deadline, mode,
     assert "event=rollback.failed" not in node.log_path.read_text()
 
 
-def everything(channel):
-    """Returns all keys and values, including those that mounts hide, but without the notes and the records of directories."""
-    found = (item for first in (b"\0", b"/") for item in kv.scan(channel, first).items() if not item[0].endswith(kv.RECORDS_END))
-    return {key: b"" if key.startswith(b"\0attr:") and key.endswith(b"\1") else value for key, (value, _) in found}
-
-
 def test_rollback_and_revert_leave_no_keys_behind(node, tmp_path, pass_deadline):
     """The timestamps of new directories are removed too. A directory that another client has written to stays, with its timestamp."""
     made = fill(tmp_path / "made", {"limit": "1", "new/a/b": "2", "old/x": "1"})
@@ -465,19 +383,6 @@ def test_confirm_needs_a_raised_cluster_version(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=["--hold-cluster-version"]) as node:
         assert "upgrade all members" in raftctl.refusal(node, "publish", "--confirm=5m", made, "/app")
         assert raftctl.revision(raftctl.run(node, "publish", made, "/app"))
-
-
-def let_in(node, **users):
-    """Enables authentication with root and these users. Each may read and write one key or one directory. Passwords equal the names."""
-    for name, key in {"root": b"", **users}.items():
-        user = name.encode()
-        node.call(AUTH + "UserAdd", field(1, user) + field(2, user))
-        if key:
-            end = kv.prefix_end(key) if key.endswith(b"/") else b""
-            node.call(AUTH + "RoleAdd", field(1, user))
-            node.call(AUTH + "RoleGrantPermission", field(1, user) + field(2, field(1, 2) + field(2, key) + field(3, end)))
-        node.call(AUTH + "UserGrantRole", field(1, user) + field(2, user))
-    node.call(AUTH + "AuthEnable")
 
 
 def test_permission_on_one_key_suffices_to_revert_its_changes(raftd, tmp_path):

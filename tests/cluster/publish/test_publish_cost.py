@@ -13,8 +13,10 @@ import servers
 import tiers
 import traffic
 from h2c import field
-from publish.test_publish import APP, CONFIRM, fill, let_in, pass_deadline, values, wait_rolled_back  # noqa: F401
-from publish.test_publish_large import log_in
+from publish import publishing
+from publish.publishing import APP, CONFIRM, fill, let_in, log_in, values, wait_rolled_back
+
+pass_deadline = publishing.pass_deadline  # a fixture
 
 DIGESTS = "/raftfs.Tree/Digests"
 FILES = 200
@@ -85,7 +87,7 @@ def test_the_writes_of_other_clients_are_found(raftd, tmp_path, store):
         assert len(raftctl.run(node, "log", "/app").splitlines()) == 12
 
 
-def test_a_rollback_restores_values_and_not_digests(node, tmp_path, pass_deadline):  # noqa: F811
+def test_a_rollback_restores_values_and_not_digests(node, tmp_path, pass_deadline):
     old = {"changed": "c" * 100, "removed": "r" * 100, "kept": "k" * 100}
     raftctl.run(node, "publish", fill(tmp_path / "old", old), "/app")
     raftctl.run(node, "publish", CONFIRM, fill(tmp_path / "new", {"changed": "n" * 100, "kept": old["kept"]}), "/app")

@@ -17,10 +17,9 @@ import pytest
 import raftctl
 import servers
 from h2c import field
-from scraping import scrape
-from publish.test_publish import (
+from publish import publishing
+from publish.publishing import (
     APP,
-    AUTH,
     CONFIRM,
     CONFIRM_SECONDS,
     PENDING,
@@ -29,12 +28,15 @@ from publish.test_publish import (
     fill,
     is_waiting,
     let_in,
-    pass_deadline,  # noqa: F401
+    log_in,
     relay,
     values,
     wait_rolled_back,
 )
+from scraping import scrape
 from waiting import wait_until
+
+pass_deadline = publishing.pass_deadline  # a fixture
 
 LIMITS = ["--max-txn-ops=8", "--max-request-bytes=10000", "--bcrypt-cost=4"]
 STAGE = b"\0stage:"
@@ -68,12 +70,6 @@ def has_garbage(channel):
     keys = chunks(channel)
     leases = h2c.parse(channel.call(LEASE + "LeaseLeases", b"")).get(2, [])
     return keys or [{**h2c.parse(channel.call(LEASE + "LeaseTimeToLive", lease)), 1: None} for lease in leases]
-
-
-def log_in(node, name):
-    channel = node.channel(servers.PATIENCE_SECONDS)
-    channel.metadata = {"token": h2c.parse(node.call(AUTH + "Authenticate", field(1, name) + field(2, name)))[2][0].decode()}
-    return channel
 
 
 def test_it_is_one_revision_and_can_be_reverted(node, tmp_path):
@@ -120,7 +116,7 @@ def test_the_upload_enforces_a_lowered_limit(raftd, tmp_path, size):
         assert kv.get(channel, APP + b"a") is None and not has_garbage(channel)
 
 
-def test_the_largest_file_can_be_restored(raftd, tmp_path, clock, pass_deadline):  # noqa: F811
+def test_the_largest_file_can_be_restored(raftd, tmp_path, clock, pass_deadline):
     """One file is the largest that can be published, and the other the largest that any client can write."""
     name, limit = "long/" * 100 + "file", 1572864
     with servers.Node(raftd, tmp_path, clock=clock) as node, node.channel(servers.PATIENCE_SECONDS) as channel:
@@ -146,7 +142,7 @@ def test_the_largest_file_can_be_restored(raftd, tmp_path, clock, pass_deadline)
         assert wait_rolled_back(node) == files
 
 
-def test_the_rollback_needs_no_history_and_skips_later_changes(node, tmp_path, pass_deadline):  # noqa: F811
+def test_the_rollback_needs_no_history_and_skips_later_changes(node, tmp_path, pass_deadline):
     publish(node, tmp_path, OLD)
     with node.channel() as channel:
         before = everything(channel)
@@ -197,7 +193,7 @@ def test_a_failed_write_after_the_commit_is_repeated(node, tmp_path, verb, metho
     assert record["live"] and "@" in record["by"]
 
 
-def test_a_rollback_without_its_chunks_is_dropped(node, tmp_path, pass_deadline):  # noqa: F811
+def test_a_rollback_without_its_chunks_is_dropped(node, tmp_path, pass_deadline):
     publish(node, tmp_path, OLD, CONFIRM)
     with node.channel() as channel:
         kv.delete(channel, max(kv.scan(channel, STAGE)))
@@ -221,7 +217,7 @@ def test_an_interrupted_publication_changes_nothing_and_expires(node, tmp_path, 
         assert not everything(channel)
 
 
-def test_the_permission_on_the_directory_suffices(node, tmp_path, pass_deadline):  # noqa: F811
+def test_the_permission_on_the_directory_suffices(node, tmp_path, pass_deadline):
     let_in(node, alice=APP, bob=b"/app/d0/")
     publish(node, tmp_path, OLD, "--user=alice:alice")
     raftctl.run(node, "revert", publish(node, tmp_path, NEW, "--user=alice:alice"), "/app", "--user=alice:alice")

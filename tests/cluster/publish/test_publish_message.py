@@ -11,9 +11,13 @@ import pytest
 import raftctl
 import releases
 import servers
-from publish.test_publish import CONFIRM, fill, let_in, node, pass_deadline  # noqa: F401
-from publish.test_publish_source import commit
+from publish import publishing
+from publish.publishing import CONFIRM, fill, let_in
+from publish.repositories import commit
 from waiting import wait_until
+
+node = publishing.node  # a fixture
+pass_deadline = publishing.pass_deadline  # a fixture
 
 
 def log(store, path, *options):
@@ -34,7 +38,7 @@ def publish_and_revert(store, directory, *options):
         assert messages(store, path, *options) == ["first", None, "third", "undone"]
 
 
-def test_the_user_of_one_prefix_writes_and_reads_messages(node, tmp_path):  # noqa: F811
+def test_the_user_of_one_prefix_writes_and_reads_messages(node, tmp_path):
     let_in(node, bob=b"/app/", eve=b"/app/new")
     publish_and_revert(node, tmp_path / "source", "--user=bob:bob")
     assert "api.permission_denied" not in node.log_path.read_text()
@@ -52,7 +56,7 @@ def test_messages_work_with_etcd_and_released_members(tmp_path, program):
         publish_and_revert(store, tmp_path / "source", *(["--user=bob:bob"] if program.startswith("raftd") else []))
 
 
-def test_the_log_keeps_its_columns_and_shows_any_message_as_text(node, tmp_path):  # noqa: F811
+def test_the_log_keeps_its_columns_and_shows_any_message_as_text(node, tmp_path):
     text = 'a\tb \x1b[2J\u202e é "\\\n\n2  forged line'
     source = fill(tmp_path / "source", {"a b": "1"})
     revision = raftctl.revision(raftctl.run(node, "publish", source, "/app", "--message", text + os.fsdecode(b"\xff")))
@@ -68,7 +72,7 @@ def test_the_log_keeps_its_columns_and_shows_any_message_as_text(node, tmp_path)
         assert "shorten it" in raftctl.refusal(node, *words, "--message", "x" * 16385, status=2)
 
 
-def test_the_log_lists_a_revert_that_only_restores_the_default_mode(node, tmp_path):  # noqa: F811
+def test_the_log_lists_a_revert_that_only_restores_the_default_mode(node, tmp_path):
     source = fill(tmp_path / "source", {"f": "1"})
     raftctl.run(node, "publish", source, "/app")
     (source / "f").chmod(0o700)
@@ -77,7 +81,7 @@ def test_the_log_lists_a_revert_that_only_restores_the_default_mode(node, tmp_pa
     assert [(row["action"], row["message"]) for row in log(node, "/app")] == [("mode", "undone"), ("mode", None), ("add", None)]
 
 
-def test_git_gives_the_commit_and_the_default_message(node, tmp_path):  # noqa: F811
+def test_git_gives_the_commit_and_the_default_message(node, tmp_path):
     source = tmp_path / "source"
     first = commit(source, {"f": "1"}, "Raise the limit\n\nThe body.")
     raftctl.run(node, "publish", source, "/app", "--git=HEAD")
@@ -87,7 +91,7 @@ def test_git_gives_the_commit_and_the_default_message(node, tmp_path):  # noqa: 
     assert raftctl.run(node, "log", "/app").endswith(f"/app/f\t{first[:12]} Raise the limit\n")
 
 
-def test_a_message_takes_no_revision_and_no_lasting_space(node, tmp_path):  # noqa: F811
+def test_a_message_takes_no_revision_and_no_lasting_space(node, tmp_path):
     source = tmp_path / "source"
     with node.channel() as channel:
         first = kv.revision(channel)
@@ -99,7 +103,7 @@ def test_a_message_takes_no_revision_and_no_lasting_space(node, tmp_path):  # no
         assert not [value for value, _ in kv.scan(channel, b"\0attr:").values() if value]
 
 
-def test_a_large_publication_has_its_message_and_a_rollback_has_none(node, tmp_path, pass_deadline):  # noqa: F811
+def test_a_large_publication_has_its_message_and_a_rollback_has_none(node, tmp_path, pass_deadline):
     source = fill(tmp_path / "source", {"a": "x" * 1_000_000, "b": "y" * 1_000_000})
     first = raftctl.revision(raftctl.run(node, "publish", source, "/app", "--message=large"))
     raftctl.run(node, "publish", fill(source, {"c": "1"}), "/app", "--message=risky", CONFIRM)
@@ -110,7 +114,7 @@ def test_a_large_publication_has_its_message_and_a_rollback_has_none(node, tmp_p
 
 
 @pytest.mark.parametrize("release", [None, pytest.param("d41f0b5", marks=pytest.mark.full)])
-def test_mounts_syncs_and_older_commands_do_not_see_messages(node, tmp_path, release):  # noqa: F811
+def test_mounts_syncs_and_older_commands_do_not_see_messages(node, tmp_path, release):
     today = releases.todays_raftfs()
     raftfs, program = (releases.program("raftfs", release), releases.program("raftctl", release)) if release else (today, raftctl.find())
     source = fill(tmp_path / "source", {"f": "1"})

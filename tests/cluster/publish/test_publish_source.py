@@ -15,11 +15,10 @@ import pytest
 import raftctl
 import servers
 import tiers
-from publish.test_publish import fill
+from publish.publishing import fill
+from publish.repositories import PATIENCE, commit, git
 from waiting import wait_until
 
-PATIENCE = 2 * servers.PATIENCE_SECONDS
-GIT_ENVIRONMENT = {"GIT_CONFIG_GLOBAL": "/dev/null", "GIT_CONFIG_NOSYSTEM": "1", "PATH": os.environ["PATH"]}
 prefixes = (f"/app{number}" for number in itertools.count())
 
 
@@ -33,22 +32,6 @@ def node(raftd, tmp_path_factory):
 @pytest.fixture
 def app():
     return next(prefixes)
-
-
-def git(directory, *words, stdin=None, statuses=(0,)):
-    if not shutil.which("git"):
-        pytest.skip("no git")
-    command = ["git", "-C", directory, "-c", "user.name=test", "-c", "user.email=test@example.com", *words]
-    done = subprocess.run(command, input=stdin, env=GIT_ENVIRONMENT, capture_output=True, text=True, timeout=PATIENCE, check=False)
-    assert done.returncode in statuses, done
-    return done.stdout.removesuffix("\n")
-
-
-def commit(directory, files, message="change"):
-    git(fill(directory, files), "init", "--quiet")
-    git(directory, "add", "--all")
-    git(directory, "commit", "--quiet", "--message", message)
-    return git(directory, "rev-parse", "HEAD")
 
 
 def stored(node, app):

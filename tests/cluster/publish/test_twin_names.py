@@ -10,15 +10,19 @@ import pytest
 import raftctl
 import syncing
 from h2c import field
-from publish.test_publish import CONFIRM, fill, node, pass_deadline  # noqa: F401
+from publish import publishing
+from publish.publishing import CONFIRM, fill
 from waiting import wait_until
+
+node = publishing.node  # a fixture
+pass_deadline = publishing.pass_deadline  # a fixture
 
 PLAIN, TWIN = "/app/x", "/app/%00x"
 ATTRIBUTES_OF_PLAIN = b"\0attr:/app/\0x/"
 
 
 @pytest.fixture
-def store(node, tmp_path):  # noqa: F811
+def store(node, tmp_path):
     """PLAIN has a mode, and a stamp with a message. Both must stay as they are."""
 
     def read():
@@ -52,13 +56,13 @@ def test_publish_revert_and_rm_leave_the_attributes_of_the_twin(store, tmp_path,
     assert len(kv.scan(store, ATTRIBUTES_OF_PLAIN)) == 2
 
 
-def test_a_rollback_leaves_the_attributes_of_the_twin(store, tmp_path, pass_deadline):  # noqa: F811
+def test_a_rollback_leaves_the_attributes_of_the_twin(store, tmp_path, pass_deadline):
     raftctl.run(store, "publish", fill(tmp_path / "source", {"file": "1"}), TWIN, CONFIRM)
     pass_deadline()
     wait_until("it is rolled back", lambda: not kv.scan(store, b"/app/\0x/"))
 
 
-def test_sync_takes_its_version_from_its_own_keys(node, tmp_path):  # noqa: F811
+def test_sync_takes_its_version_from_its_own_keys(node, tmp_path):
     revision = raftctl.revision(raftctl.run(node, "publish", fill(tmp_path / "source", {"file": "1"}), TWIN))
     kv.put(node, ATTRIBUTES_OF_PLAIN, b"")
     with contextlib.closing(syncing.Sync(node, tmp_path, "host", path=TWIN)) as host:
@@ -71,7 +75,7 @@ def test_sync_takes_its_version_from_its_own_keys(node, tmp_path):  # noqa: F811
 
 
 @pytest.mark.parametrize("name", ["%00x", "%005"])
-def test_an_unconfirmed_publication_blocks_its_parent_but_not_its_sibling(node, tmp_path, name):  # noqa: F811
+def test_an_unconfirmed_publication_blocks_its_parent_but_not_its_sibling(node, tmp_path, name):
     source = fill(tmp_path / "source", {"file": "1"})
     raftctl.run(node, "publish", source, f"/app/{name}", CONFIRM)
     raftctl.run(node, "publish", source, "/app/y")
@@ -80,7 +84,7 @@ def test_an_unconfirmed_publication_blocks_its_parent_but_not_its_sibling(node, 
     assert len(kv.scan(node, b"\0pending:")) == 1
 
 
-def test_the_hosts_of_a_directory_are_not_those_of_its_subdirectory_with_the_empty_name(node, tmp_path):  # noqa: F811
+def test_the_hosts_of_a_directory_are_not_those_of_its_subdirectory_with_the_empty_name(node, tmp_path):
     raftctl.run(node, "publish", fill(tmp_path / "source", {"%empty/file": "1"}), "/app")
     for path, name in ("/app", "outer"), ("/app/%empty/", "inner"):
         with contextlib.closing(syncing.Sync(node, tmp_path, name, path=path)):
@@ -89,7 +93,7 @@ def test_the_hosts_of_a_directory_are_not_those_of_its_subdirectory_with_the_emp
         assert [row["host"] for row in json.loads(raftctl.run(node, "rollout", path, "--json"))] == [name]
 
 
-def test_the_locks_of_a_file_are_not_those_of_a_longer_name(node):  # noqa: F811
+def test_the_locks_of_a_file_are_not_those_of_a_longer_name(node):
     """The queue of the second file lies between the two entries of the first."""
 
     def listed(path):

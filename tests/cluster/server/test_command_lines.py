@@ -12,18 +12,11 @@ import members
 import pytest
 import raftctl
 import servers
-from publish.test_publish import fill, let_in
+from command_lines import TIMEOUT, run
+from publish.publishing import fill, let_in
 
 MANUAL = pathlib.Path(__file__).resolve().parents[3] / "doc" / "raftd.8"
 PATIENCE = 2 * servers.PATIENCE_SECONDS
-TIMEOUT = f"--command-timeout={servers.PATIENCE_SECONDS}s"
-
-
-def run(*words, program=None, cwd=None, status=0):
-    command = [program or raftctl.find(), *map(str, words)]
-    done = subprocess.run(command, cwd=cwd, capture_output=True, text=True, timeout=2 * servers.PATIENCE_SECONDS, check=False)
-    assert done.returncode == status, done
-    return done
 
 
 @pytest.fixture(scope="module")

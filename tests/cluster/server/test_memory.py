@@ -10,14 +10,12 @@ import members
 import pytest
 import raftctl
 import servers
-from api.test_large_effects import MIB, SMALL, gauge
 from h2c import field
 from h2raw import RawConnection
+from memory_use import CLIENTS, INDEX, MIB, SMALL, enable_auth, gauge, index_full, watch
 from waiting import wait_until
 
 LIMIT = 16 * MIB  # of the index, with SMALL
-INDEX, CLIENTS = "raftd_store_index_bytes", "raftd_client_memory_bytes"
-AUTH = "/etcdserverpb.Auth/"
 
 
 @pytest.fixture
@@ -25,24 +23,6 @@ def node(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=[SMALL, "--bcrypt-cost=4"]) as node:
         servers.wait_version_raised([node])
         yield node
-
-
-def index_full():
-    return pytest.raises(h2c.CallFailed, match="the index of keys and leases")
-
-
-def enable_auth(node, *users):
-    """Gives each user the directory of its name, and returns the tokens of these users and of root."""
-    with node.channel() as channel:
-        for user in "root", *users:
-            channel.call(AUTH + "UserAdd", field(1, user) + field(2, "secret"))
-            channel.call(AUTH + "RoleAdd", field(1, user))
-            permission = field(1, 2) + field(2, f"/{user}/") + field(3, f"/{user}0")
-            channel.call(AUTH + "RoleGrantPermission", field(1, user) + field(2, permission))
-            channel.call(AUTH + "UserGrantRole", field(1, user) + field(2, user))
-        channel.call(AUTH + "AuthEnable")
-        logins = {user: channel.call(AUTH + "Authenticate", field(1, user) + field(2, "secret")) for user in ("root", *users)}
-    return {user: h2c.parse(response)[2][0].decode() for user, response in logins.items()}
 
 
 def stage(channel, directory, names):
@@ -190,12 +170,6 @@ def test_a_small_replica_falls_behind_alone(raftd, tmp_path, joins_late):
 
 
 # ---- clients ----
-
-
-def watch(node, request):
-    channel = node.channel()
-    channel.open(kv.WATCH, field(1, request))
-    return channel
 
 
 def test_watches_of_long_keys_stay_within_the_pool(node):

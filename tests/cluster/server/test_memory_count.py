@@ -6,96 +6,19 @@ the full tier also with the growth of the process.
 
 import contextlib
 import http.client
-import json
 import re
-import socket
-from base64 import b64encode
 
 import h2c
 import heavy
-import kv
 import pytest
 import servers
-from api.test_large_effects import SMALL, gauge
 from h2c import field
-from h2raw import DATA, RawConnection, frame
+from memory_use import SMALL, Client, gauge, name
+from rpcs import LOCK
 from waiting import wait_until
 
 CLIENTS = "raftd_client_memory_bytes"
-LOCK, CAMPAIGN, OBSERVE = "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign", "/v3electionpb.Election/Observe"
 LONG, HEADER = 120_000, 12_000  # bytes of a key in a message, and of one in a header
-
-
-def name(i, size):
-    """Watches of equal keys share memory, so each request has its own."""
-    return b"%06d" % i + b"k" * size
-
-
-def watch_json(key):
-    return json.dumps({"create_request": {"key": b64encode(key).decode()}}).encode()
-
-
-class Client:
-    """Each method opens one call that stays open, for a number and a size."""
-
-    def __init__(self, node, stack):
-        self.node, self.stack = node, stack
-        self.raw = stack.enter_context(RawConnection(node.client_port))
-        self.channel = stack.enter_context(node.channel())
-        self.stream = None
-
-    def _grpc(self, method, message, end=True):
-        return self.raw.open(method, h2c.grpc_frame(message), end=end)
-
-    def _http1(self, head, body=b""):
-        connection = self.stack.enter_context(socket.create_connection(("127.0.0.1", self.node.client_port)))
-        connection.sendall(b"%s\r\nHost: 127.0.0.1\r\nContent-Length: %d\r\n\r\n%s" % (head, len(body), body))
-        return connection
-
-    def _http2(self, method, path, body, *headers):
-        pseudo = [(":method", method), (":scheme", "http"), (":path", path), (":authority", "127.0.0.1")]
-        self.raw.open(path, body, headers=pseudo + list(headers))
-
-    def watch(self, i, size):
-        self._grpc(kv.WATCH, field(1, field(1, name(i, size))), end=False)
-
-    def watch_on_one_stream(self, i, size):
-        self.stream = self.stream or self.raw.open(kv.WATCH, end=False)
-        self.raw.send(frame(DATA, 0, self.stream, h2c.grpc_frame(field(1, heavy.span(name(i, size))))))
-
-    def observe(self, i, size):
-        self._grpc(OBSERVE, field(1, name(i, size)))
-
-    def lock(self, i, size):
-        """The first call holds the lock."""
-        self._grpc(LOCK, field(1, name(0, size)) + field(2, heavy.grant(self.channel)))
-
-    def campaign(self, i, size):
-        self._grpc(CAMPAIGN, field(1, name(0, size)) + field(2, heavy.grant(self.channel)) + field(3, name(i, size)))
-
-    def keep_alive(self, i, size):
-        self._grpc("/etcdserverpb.Lease/LeaseKeepAlive", field(1, 1), end=False)
-
-    def gateway_watch(self, i, size):
-        return self._http1(b"POST /v3/watch HTTP/1.1", watch_json(name(i, size)))
-
-    def gateway_watch_http2(self, i, size):
-        self._http2("POST", "/v3/watch", watch_json(name(i, size)))
-
-    def gateway_token(self, i, size):
-        self._http1(b"POST /v3/watch HTTP/1.1\r\nAuthorization: " + name(i, size), watch_json(b"k"))
-
-    def gateway_token_http2(self, i, size):
-        self._http2("POST", "/v3/watch", watch_json(b"k"), ("authorization", name(i, size)))
-
-    def long_poll(self, i, size):
-        self._http1(b"GET /kv/%s?wait HTTP/1.1" % name(i, size))
-
-    def long_poll_http2(self, i, size):
-        self._http2("GET", b"/kv/%s?wait" % name(i, size), None)
-
-    def long_poll_origin(self, i, size):
-        self._http2("GET", b"/kv/k?wait", None, ("origin", b"http://" + name(i, size)))
 
 
 def received(node):

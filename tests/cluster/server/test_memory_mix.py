@@ -23,11 +23,10 @@ import kv
 import pytest
 import servers
 import tiers
-from api.test_large_effects import gauge
 from h2c import field
 from h2raw import RawConnection, frame, header_block, request_headers
-from server.test_memory import AUTH, enable_auth
-from server.test_memory_count import CAMPAIGN, OBSERVE, Client, watch_json
+from memory_use import Client, enable_auth, gauge, sample_peak, watch_json
+from rpcs import AUTH, CAMPAIGN, OBSERVE
 from waiting import wait_until
 
 pytestmark = pytest.mark.full
@@ -275,14 +274,6 @@ def administer(node, token, stop):
             with contextlib.suppress(h2c.CallFailed):
                 channel.call(kv.COMPACT, field(1, kv.revision(channel)))
                 channel.call(kv.HASH_KV)
-
-
-def sample_peak(nodes, stop):
-    """Returns the most memory that a member has had, without mapped files."""
-    peak = 0
-    while not stop.wait(0.005):
-        peak = max(peak, *(node.own_bytes() for node in nodes))
-    return peak
 
 
 @pytest.mark.parametrize(("mib", "count"), [(128, 3), (512, 3), (2048, 1)])

@@ -11,10 +11,8 @@ import kv
 import members
 import pytest
 import servers
-from api.test_large_effects import MIB, SMALL, gauge
 from h2c import field
-from server.test_memory import INDEX, index_full, watch
-from server.test_memory_mix import sample_peak
+from memory_use import INDEX, MIB, SMALL, gauge, index_full, sample_peak, watch
 from waiting import wait_until
 
 pytestmark = pytest.mark.full

@@ -11,11 +11,11 @@ import subprocess
 import sys
 import tempfile
 
+import damage
 import kv
 import members
 import pytest
 import servers
-import test_damage as damage
 from conftest import refused
 from traced import Traced, why_not
 

@@ -7,11 +7,11 @@ import shutil
 import signal
 
 import certificates
+import damage
 import h2c
 import kv
 import pytest
 import servers
-import test_damage as damage
 from traced import Traced, why_not
 from waiting import wait_until
 

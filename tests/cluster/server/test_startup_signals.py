@@ -5,12 +5,12 @@ import contextlib
 import pathlib
 import signal
 
+import damage
 import kv
 import members
 import preload
 import pytest
 import servers
-import test_damage as damage
 from waiting import wait_until
 
 OPENING = "--hold-cluster-version"  # the option is logged before the store and the log are read

@@ -9,24 +9,16 @@ import kv
 import pytest
 import servers
 import tiers
+from rpcs import SNAPSHOT
+from storage.store_space import compact, stored_bytes
 from waiting import wait_until
 from writers import Writers
 
-COMPACT = "/etcdserverpb.KV/Compact"
-SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot"
 VALUE = b"v" * (100 << 10)
 WRITES = tiers.size(80, 200)
 MEMTABLE_FLAG = "--memtable-bytes=1048576"
 # A write waits while history is compacted. Its timeout is five seconds plus two election timeouts.
 PATIENT_FLAG = "--election-timeout=50000"
-
-
-def compact(node, revision, physical=False):
-    node.call(COMPACT, h2c.field(1, revision) + h2c.field(2, int(physical)), timeout_seconds=servers.PATIENCE_SECONDS)
-
-
-def stored_bytes(node):
-    return sum(servers.bytes_in(path) for path in node.files("member/store*"))
 
 
 def segments(nodes):

@@ -12,9 +12,9 @@ import preload
 import pytest
 import releases
 import servers
+from divergence import alarms
 from h2c import field
-from test_divergence import alarms
-from storage.test_quota_recovery import accepts
+from storage.store_space import accepts
 from waiting import wait_until
 
 VALUES = {b"/key/%d" % i: b"%d " % i * 4000 for i in range(40)}

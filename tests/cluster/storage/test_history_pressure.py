@@ -9,10 +9,10 @@ import heavy
 import kv
 import pytest
 import servers
-from api.test_large_effects import MIB, SMALL, gauge
+from full_disks import FLAGS, alarms
 from h2c import field
+from memory_use import MIB, SMALL, gauge
 from pacing import paced
-from test_full_disk import FLAGS, alarms
 from waiting import wait_until
 
 INDEX_LIMIT = 16 * MIB  # with SMALL

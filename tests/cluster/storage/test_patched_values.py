@@ -10,9 +10,10 @@ import pytest
 import releases
 import servers
 import tiers
-from ctl.test_backup import run
-from storage.test_compaction import SNAPSHOT, compact, stored_bytes
-from test_damage import flip, log_text, store_of
+from ctl.data_commands import run
+from damage import flip, log_text, store_of
+from rpcs import SNAPSHOT
+from storage.store_space import compact, stored_bytes
 
 MEMTABLE = 256 << 10
 FLAGS = [f"--memtable-bytes={MEMTABLE}", "--snapshot-count=50", "--snapshot-catchup-entries=20"]

@@ -4,31 +4,16 @@
 import contextlib
 
 import clocks
-import h2c
 import h2raw
 import kv
 import servers
 from h2c import field, grpc_frame
+from rpcs import GRANT, REVOKE
+from storage.store_space import QUOTA_BYTES, QUOTA_FLAG, USED_UP, VALUE, accepts, has_logged
 from waiting import wait_until
 
-GRANT, REVOKE = "/etcdserverpb.Lease/LeaseGrant", "/etcdserverpb.Lease/LeaseRevoke"
-QUOTA_BYTES = 4 << 20
-QUOTA_FLAG = f"--quota-backend-bytes={QUOTA_BYTES}"
-VALUE = b"v" * (100 << 10)
-USED_UP = "event=storage.quota_exceeded"
 LEASE = 7
 NEARLY_STOPPED = 100_000  # raftd measures its space every 10 ms, which then takes longer than any wait of a test
-
-
-def accepts(node, key, value=b"1"):
-    try:
-        return bool(node.call(kv.PUT, kv.put_message(key, value)))
-    except h2c.CallFailed:
-        return False
-
-
-def has_logged(node, text):
-    return text in node.log_path.read_text()
 
 
 def test_a_member_that_frees_its_space_last_does_not_refuse_writes(raftd, tmp_path):

@@ -3,13 +3,17 @@
 
 import os
 
+import full_disks
 import h2c
 import h2raw
 import kv
 import members
 import pytest
 import servers
-from test_full_disk import MIB, NO_SPACE, disk_of, is_refused, small  # noqa: F401
+from full_disks import MIB, NO_SPACE, is_refused
+
+disk_of = full_disks.disk_of  # a fixture
+small = full_disks.small  # a fixture
 
 LOCK_RESERVE_MIB = 128
 
@@ -26,7 +30,7 @@ def lock_refusal(node, session):
     return (answer.code, answer.text) if answer.code else None
 
 
-def test_shared_locks_leave_half_of_the_disk_reserve(small):  # noqa: F811
+def test_shared_locks_leave_half_of_the_disk_reserve(small):
     node, disk = small  # the reserve is 16 MiB
     session = grant_session(node)
     disk.fill(leave=14 * MIB)
