@@ -5,7 +5,6 @@ import concurrent.futures
 import contextlib
 import errno
 import os
-import pathlib
 import shutil
 import signal
 import subprocess
@@ -20,9 +19,7 @@ import pytest
 import servers
 import tiers
 from conftest import PATIENT, SHELL_SECONDS, WAIT_SECONDS, read, refusal, rounds, sh, wait_until, write
-
-TIMEOUT = 1.5  # of the mounts here
-LATE_SECONDS = 20  # on the virtual clock; the kernel may repeat a request that has timed out
+from stalls import LATE_SECONDS, TIMEOUT, prefix_of
 
 
 @pytest.fixture
@@ -43,10 +40,6 @@ def lonely(cluster, mount_on):
     cluster[1].kill9()
     cluster[2].kill9()
     return mount
-
-
-def prefix_of(mount):
-    return mount.options[0].removeprefix("prefix=").encode()
 
 
 def times_out(mount, call, name=""):
@@ -163,12 +156,6 @@ def test_any_address_of_a_name_will_do(raftfs, raftd_cluster, tmp_path):
     sh(f"unshare --mount sh -c '{script}'", cwd=tmp_path)
     with raftd_cluster[0].channel() as channel:
         assert kv.get(channel, b"/named/f") == b"value\n"
-
-
-def has_stuck_thread(pid):
-    """In a state that no signal ends."""
-    stats = pathlib.Path(f"/proc/{pid}/task").glob("*/stat")
-    return any(stat.read_text().rsplit(")", 1)[1].split()[0] == "D" for stat in stats)
 
 
 @pytest.mark.parametrize("answer", [{"grpc_code": 12}, {"http_status": 404}, {"grpc_code": 5}, {"grpc_code": 1}], ids=str)

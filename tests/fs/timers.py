@@ -15,6 +15,7 @@ from waiting import PATIENCE_SECONDS, wait_until
 LEASE = "/etcdserverpb.Lease/Lease"
 # A lock session lasts 100 s, and the 2 ms pause between two watch responses stays short.
 SLOWDOWN = 10
+SESSION_SECONDS = 10
 
 
 @pytest.fixture(scope="module")

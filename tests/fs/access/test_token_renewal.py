@@ -12,10 +12,11 @@ import pytest
 import raftctl
 import servers
 import timers
+from access.local_users import follow
+from access.store_users import PASSWORD, Users, secret
 from conftest import PATIENT, read, wait_until, write
-from locks.test_locks import SESSION_SECONDS, is_taken, locked
-from access.test_users import PASSWORD, Users, secret
-from access.test_view_access import follow
+from file_calls import is_taken, locked
+from timers import SESSION_SECONDS
 
 CHANGE_SECONDS = 0.5
 

@@ -4,7 +4,6 @@
 import contextlib
 import errno
 import os
-import select
 import stat
 import subprocess
 
@@ -12,55 +11,17 @@ import mounts
 import programs
 import pytest
 import servers
+from access.local_users import GROUP, USER, follow, run_as_user
 from conftest import PATIENT, WAIT_SECONDS, read, refusal, sh, wait_until, write
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to act as other users")
 
-USER, GROUP = 2001, 3000
 PASSWORD = "password"
 DENIED = "Permission denied"
 
 
-def run_as_user(mount, command, groups=()):
-    """Returns what the command prints, with its errors."""
-    return subprocess.run(
-        ["sh", "-c", command],
-        user=USER,
-        group=USER,
-        extra_groups=groups,
-        cwd=mount.path,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        timeout=WAIT_SECONDS,
-        check=False,
-    ).stdout
-
-
 def current(mount):
     return os.readlink(mount.at(".revisions", "current"))
-
-
-@contextlib.contextmanager
-def follow(path, uid=USER):
-    """Opens a file below .watch as that user. Yields until(last), which returns the paths of the lines before the one about last."""
-    os.seteuid(uid)
-    try:
-        fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
-    finally:
-        os.seteuid(0)
-
-    def until(last):
-        text = ""
-        while not text.endswith(f" {last}\n"):
-            assert select.select([fd], [], [], WAIT_SECONDS)[0], text
-            text += os.read(fd, 1 << 16).decode()
-        return [line.split()[2] for line in text.splitlines()[:-1]]
-
-    try:
-        yield until
-    finally:
-        os.close(fd)
 
 
 @pytest.fixture

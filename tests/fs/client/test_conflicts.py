@@ -10,8 +10,8 @@ import kv
 import mounts
 import pytest
 import tiers
+from call_counts import CountingProxy
 from conftest import read, sh, wait_until, write
-from test_list import CountingProxy
 
 MOUNTS = tiers.size(40, 100)
 CALLS = 2

@@ -12,13 +12,12 @@ import gateway
 import kv
 import mounts
 import network
-import programs
 import pytest
 import servers
 import tiers
+from access.store_users import etcdctl, with_users
 from conftest import PATIENT, SHELL_SECONDS, meanwhile, read, refusal, rounds, sh, wait_until, write
-from tree.test_mapped import mapped
-from tree.test_parts import BLOCK, LONG, write_apart
+from file_calls import BLOCK, LONG, mapped, write_apart
 
 A_WHILE = AT_ONCE_SECONDS = 1
 BOOTS = tiers.size(1, 3)
@@ -219,19 +218,6 @@ def test_a_mount_waits_for_its_store(cluster, mount_on):
         assert not mounted.done()
         cluster.start()
         write(mounted.result().at("f"), b"1")
-
-
-def etcdctl(node):
-    return f"{programs.any_etcdctl()} --endpoints={node.client_url} --command-timeout={SHELL_SECONDS}s"
-
-
-def with_users(node, tmp_path):
-    """Enables authentication. Returns a function that gives the mount options for a user name; all users have root's password."""
-    users = etcdctl(node)
-    sh(f"{users} user add root:secret && {users} user grant-role root root && {users} auth enable")
-    (tmp_path / "password").write_text("secret\n")
-    (tmp_path / "password").chmod(0o600)
-    return lambda name: [f"user={name}", f"credentials={tmp_path}/password"]
 
 
 def test_a_mount_with_a_password_waits_for_its_store(cluster, mount_on, tmp_path):

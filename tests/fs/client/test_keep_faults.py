@@ -12,8 +12,8 @@ import h2c
 import kv
 import pytest
 import tiers
+from access.store_users import etcdctl, with_users
 from conftest import read, sh, wait_until, write
-from test_keep import etcdctl, with_users
 
 NAMES = [f"f{n}" for n in range(20)]
 VALUE_BYTES = 3000

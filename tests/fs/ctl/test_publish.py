@@ -13,7 +13,7 @@ import pytest
 import raftctl
 import servers
 from conftest import read, refusal, wait_until, write
-from tree.test_replaced import opened
+from tree.descriptors import opened
 
 NAMES = ["plain", "a b", "100%", "%00", "%2500", "%empty", "dir/%value", ".hidden", "new\nline", "ä", "x" * 255]
 

@@ -8,10 +8,10 @@ import threading
 
 import identity_tree as calls
 import pytest
+from call_counts import CountingProxy
 from conftest import read, sh, wait_until
 from identity_tree import At, attempt
-from test_list import CountingProxy
-from tree.test_truncation import is_in_fuse_request
+from stalls import is_in_fuse_request
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to act as other users")
 

@@ -2,12 +2,9 @@
 """-o inotify: a directory watcher gets each change from another node once, and can then read it. Local changes are not reported twice."""
 
 import contextlib
-import ctypes
 import errno
 import os
-import select
 import shutil
-import struct
 import subprocess
 import threading
 
@@ -15,61 +12,7 @@ import pytest
 import tiers
 from conftest import WAIT_SECONDS, meanwhile, read, rounds, sh, wait_until, write
 from gateway import Gateway
-
-MODIFY, CLOSE_WRITE, MOVED_FROM, MOVED_TO, CREATE, DELETE, DELETE_SELF, ISDIR = 0x2, 0x8, 0x40, 0x80, 0x100, 0x200, 0x400, 0x40000000
-ATTRIB = 0x4
-NAMES = {
-    MODIFY: "modify",
-    CLOSE_WRITE: "close",
-    MOVED_FROM: "from",
-    MOVED_TO: "to",
-    CREATE: "create",
-    DELETE: "delete",
-    DELETE_SELF: "gone",
-}
-WITH_ATTRIB = {**NAMES, ATTRIB: "attrib"}
-HEADER = struct.Struct("iIII")
-LIBC = ctypes.CDLL(None, use_errno=True)
-END = "the end"
-
-
-class Watcher:
-    """An inotify instance that watches these paths. Events are (kind, name); the name of a directory ends in a slash."""
-
-    def __init__(self, *paths, names=NAMES):
-        self.names = names
-        self.fd = LIBC.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
-        for path in paths:
-            assert LIBC.inotify_add_watch(self.fd, os.fsencode(path), sum(names)) >= 0, os.strerror(ctypes.get_errno())
-
-    def close(self):
-        os.close(self.fd)
-
-    def some(self):
-        """Waits for an event, and returns all that are queued."""
-        assert select.select([self.fd], [], [], WAIT_SECONDS)[0], "nothing is heard"
-        data, at, found = os.read(self.fd, 65536), 0, []
-        while at < len(data):
-            _, mask, _, size = HEADER.unpack_from(data, at)
-            name = data[at + HEADER.size : at + HEADER.size + size].rstrip(b"\0").decode()
-            found += [(text, name + "/" * bool(mask & ISDIR)) for bit, text in self.names.items() if mask & bit]
-            at += HEADER.size + size
-        return found
-
-    def until(self, last):
-        found = []
-        while last not in found:
-            found += self.some()
-        return found
-
-
-@contextlib.contextmanager
-def watching(*paths, names=NAMES):
-    watcher = Watcher(*paths, names=names)
-    try:
-        yield watcher
-    finally:
-        watcher.close()
+from inotify.inotify_events import ATTRIB, END, WITH_ATTRIB, WRITTEN, watching
 
 
 def events_so_far(watcher, mount, directory="d"):
@@ -87,7 +30,6 @@ def prepare(here, there):
         watcher.until(("close", "other"))
 
 
-WRITTEN = ["modify", "close"]
 ACTIONS = {
     "echo x > new": [(what, "new") for what in ["create", *WRITTEN]],
     "echo x > old": [(what, "old") for what in WRITTEN],

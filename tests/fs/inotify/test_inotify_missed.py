@@ -9,7 +9,7 @@ import pytest
 import servers
 from conftest import Keys, read, sh, wait_until, write
 from gateway import Gateway
-from inotify.test_inotify import END, WITH_ATTRIB, WRITTEN, watching
+from inotify.inotify_events import END, WITH_ATTRIB, WRITTEN, watching
 
 UNAVAILABLE = 14
 CREATED = ["create", *WRITTEN]

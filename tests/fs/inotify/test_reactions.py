@@ -16,7 +16,7 @@ import time
 import pytest
 import tiers
 from conftest import WAIT_SECONDS, read, rounds, write
-from inotify.test_inotify import CLOSE_WRITE, CREATE, DELETE, DELETE_SELF, LIBC, MOVED_FROM, MOVED_TO
+from inotify.inotify_events import CLOSE_WRITE, CREATE, DELETE, DELETE_SELF, LIBC, MOVED_FROM, MOVED_TO
 from timers import catch_up
 
 SOON_SECONDS = 0.05  # limit for the 99th percentile

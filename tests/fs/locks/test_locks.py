@@ -18,27 +18,8 @@ import pytest
 import tiers
 import timers
 from conftest import SHELL_SECONDS, WAIT_SECONDS, read, refusal, rounds, sh, wait_until, write
-from timers import cut_off, raftd_cluster, wait_blocked  # noqa: F401
-
-SESSION_SECONDS = 10
-
-
-def locked(path, how):
-    fd = os.open(path, os.O_RDONLY | os.O_CREAT)
-    try:
-        fcntl.flock(fd, how)
-    except OSError:
-        os.close(fd)  # else the mount stays busy
-        raise
-    return fd
-
-
-def is_taken(path, how=fcntl.LOCK_EX):
-    try:
-        os.close(locked(path, how | fcntl.LOCK_NB))
-    except BlockingIOError:
-        return True
-    return False
+from file_calls import is_taken, locked
+from timers import SESSION_SECONDS, cut_off, raftd_cluster, wait_blocked  # noqa: F401
 
 
 @pytest.fixture

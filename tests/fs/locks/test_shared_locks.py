@@ -16,9 +16,10 @@ import mounts
 import programs
 import pytest
 import servers
+from access.store_users import PASSWORD, ROOT_PASSWORD, Users, secret
 from conftest import ETCD, PATIENT, read, refusal, sh, wait_until, write
-from locks.test_locks import SESSION_SECONDS, is_taken, locked
-from access.test_users import PASSWORD, ROOT_PASSWORD, Users, secret
+from file_calls import is_taken, locked
+from timers import SESSION_SECONDS
 
 LEASE = "/etcdserverpb.Lease/Lease"
 WHOLE_FILE = b"s0-9223372036854775807"

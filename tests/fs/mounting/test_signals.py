@@ -13,7 +13,7 @@ import kv
 import pytest
 import servers
 from conftest import SHELL_SECONDS, WAIT_SECONDS, read, wait_until, write
-from test_faults import LATE_SECONDS, TIMEOUT, has_stuck_thread, prefix_of
+from stalls import LATE_SECONDS, TIMEOUT, has_stuck_thread, prefix_of
 
 
 @pytest.fixture

@@ -11,8 +11,8 @@ import mounts
 import programs
 import pytest
 import servers
+from access.store_users import PASSWORD, Users
 from conftest import PATIENT, WAIT_SECONDS, read, refusal, wait_until, write
-from access.test_users import PASSWORD, Users
 
 BOM = "\ufeff"
 OTHER_GROUP = 54321

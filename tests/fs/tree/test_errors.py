@@ -19,7 +19,7 @@ import programs
 import pytest
 import servers
 from conftest import ETCD, WAIT_SECONDS, read, sh, wait_until, write
-from test_faults import has_stuck_thread, prefix_of
+from stalls import has_stuck_thread, prefix_of
 
 TIMEOUT = 1.5  # the timeout option of the mounts in this file
 LATE_SECONDS = 20  # on the virtual clock; the kernel may repeat a request that has timed out

@@ -8,7 +8,7 @@ import gateway
 import pytest
 import raftctl
 from conftest import Keys, sh, wait_until, write
-from tree.test_replaced import waiting_shell
+from tree.descriptors import waiting_shell
 
 UNAVAILABLE = 14  # a gRPC code
 VIEWS = ["", ".linearizable"]

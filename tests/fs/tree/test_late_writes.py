@@ -8,14 +8,17 @@ import subprocess
 import pytest
 import servers
 from conftest import WAIT_SECONDS, meanwhile, read, refusal, rounds, sh, wait_until, write
-from tree.test_replaced import IDLE_SECONDS, REPLACE, opened, pair  # noqa: F401
+from tree import descriptors
+from tree.descriptors import IDLE_SECONDS, REPLACE, opened
+
+pair = descriptors.pair  # a fixture
 
 BLOCK = 4096
 TIMEOUT = 1.5
 
 
 @pytest.fixture(params=["truncation", "creation"])
-def overtaken(request, pair, clock):  # noqa: F811
+def overtaken(request, pair, clock):
     """A descriptor as of `exec 3> out`, which another machine has overtaken."""
     here, there = pair
     if request.param == "truncation":
@@ -28,7 +31,7 @@ def overtaken(request, pair, clock):  # noqa: F811
 
 
 @pytest.mark.parametrize("first", [b"mine;", b"m" * BLOCK], ids=["line", "block"])
-def test_the_first_write_replaces_the_content(overtaken, pair, keys, clock, first):  # noqa: F811
+def test_the_first_write_replaces_the_content(overtaken, pair, keys, clock, first):
     os.write(overtaken, first)
     clock.advance(IDLE_SECONDS)
     wait_until("it is committed", lambda: keys.get(b"out") == first)
@@ -37,7 +40,7 @@ def test_the_first_write_replaces_the_content(overtaken, pair, keys, clock, firs
     assert not pair[0].last_error()
 
 
-def test_other_calls_before_the_first_write_erase_nothing(overtaken, pair, keys):  # noqa: F811
+def test_other_calls_before_the_first_write_erase_nothing(overtaken, pair, keys):
     os.fsync(overtaken)
     os.utime(overtaken)
     sh("printf 'appended;' >> out", cwd=pair[0].path)
@@ -46,14 +49,14 @@ def test_other_calls_before_the_first_write_erase_nothing(overtaken, pair, keys)
     assert keys.get(b"out") == b"mine;"
 
 
-def test_a_child_reaches_the_file_through_dev_stdout(overtaken, pair, keys):  # noqa: F811
+def test_a_child_reaches_the_file_through_dev_stdout(overtaken, pair, keys):
     script = "printf 'one;' > /dev/stdout; printf 'first;'; mv out moved; printf 'second;' >> /dev/stdout"
     script += "; stat -Lc %s /dev/fd/3 3>&1 >&2"
     child = subprocess.run(["sh", "-ec", script], cwd=pair[0].path, stdout=overtaken, stderr=subprocess.PIPE, timeout=WAIT_SECONDS)
     assert (keys.get(b"out"), keys.get(b"moved"), child.stderr) == (None, b"first;second;", b"13\n")
 
 
-def test_a_close_without_a_write_is_no_error(overtaken, pair, keys):  # noqa: F811
+def test_a_close_without_a_write_is_no_error(overtaken, pair, keys):
     os.dup2(null := os.open(os.devnull, os.O_RDONLY), overtaken)
     os.close(null)
     pair[0].wait_idle(ignore=["delayed-invalidations"])
@@ -61,14 +64,14 @@ def test_a_close_without_a_write_is_no_error(overtaken, pair, keys):  # noqa: F8
 
 
 @pytest.mark.parametrize("change, left", [("rm out", None), ("echo new > new; mv new out", b"new\n")], ids=["removed", "replaced"])
-def test_the_first_write_does_not_undo_what_this_mount_did_to_the_name(overtaken, pair, keys, change, left):  # noqa: F811
+def test_the_first_write_does_not_undo_what_this_mount_did_to_the_name(overtaken, pair, keys, change, left):
     sh(change, cwd=pair[0].path)
     os.write(overtaken, b"mine;")
     assert os.fstat(overtaken).st_size == len(b"mine;")
     assert keys.get(b"out") == left
 
 
-def test_a_close_without_a_write_does_not_bring_a_removed_file_back(overtaken, pair, keys):  # noqa: F811
+def test_a_close_without_a_write_does_not_bring_a_removed_file_back(overtaken, pair, keys):
     os.unlink(pair[1].linearizable("out"))
     os.dup2(null := os.open(os.devnull, os.O_RDONLY), overtaken)
     os.close(null)
@@ -77,7 +80,7 @@ def test_a_close_without_a_write_does_not_bring_a_removed_file_back(overtaken, p
 
 
 @pytest.mark.parametrize("knows", [True, False])
-def test_setting_the_times_of_a_replaced_file_succeeds_and_spares_the_new_one(pair, knows):  # noqa: F811
+def test_setting_the_times_of_a_replaced_file_succeeds_and_spares_the_new_one(pair, knows):
     here, there = pair
     sh("echo old > f; echo new > new; touch -d @5 new", cwd=here.path)
     with opened(here.at("f") if knows else here.linearizable("f"), os.O_WRONLY) as fd:
@@ -108,7 +111,7 @@ CAUSES = {
 
 
 @pytest.mark.parametrize("change", CAUSES)
-def test_last_error_names_the_cause_of_estale(pair, clock, change):  # noqa: F811
+def test_last_error_names_the_cause_of_estale(pair, clock, change):
     here, there = pair
     before, other, cause = CAUSES[change]
     sh(f"mkdir d; {before}", cwd=here.path)

@@ -7,20 +7,11 @@ import os
 
 import pytest
 from conftest import wait_until, write
+from file_calls import mapped
 from gateway import Gateway
 
 UNAVAILABLE = 14
 VALUE = b"0123456789" * 1000
-
-
-def mapped(path, flags, how=os.O_RDONLY, protection=mmap.PROT_READ):
-    """Maps the whole file, and returns its bytes."""
-    fd = os.open(path, how)
-    try:
-        with mmap.mmap(fd, 0, flags=flags, prot=protection) as data:
-            return data[:]
-    finally:
-        os.close(fd)
 
 
 def test_a_file_without_writers_is_mapped_as_on_a_disk(mount):

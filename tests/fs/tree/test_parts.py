@@ -12,20 +12,11 @@ import pytest
 import servers
 import tiers
 from conftest import ETCD, WAIT_SECONDS, read, sh, wait_until, write
+from file_calls import BLOCK, LONG, write_apart
 
-LONG = 1000000
-BLOCK = 4096
 # Allows for a few whole values: below cluster version 4, some changes are stored and sent whole, and a mount that has lost its connection
 # reads the file again.
 SOME_WHOLE = 10 * LONG
-
-
-def write_apart(path, value, *offsets):
-    """Writes a random block at each offset (a multiple of 4096) as one revision, and updates `value` to match."""
-    with open(path, "r+b", buffering=0) as file:
-        for offset in offsets:
-            value[offset : offset + BLOCK] = os.urandom(BLOCK)
-            os.pwrite(file.fileno(), value[offset : offset + BLOCK], offset)
 
 
 def changes(path):

@@ -3,7 +3,6 @@
 
 import concurrent.futures
 import contextlib
-import ctypes
 import errno
 import os
 import time
@@ -14,20 +13,9 @@ import pytest
 import servers
 import tiers
 from conftest import WAIT_SECONDS, meanwhile, read, sh, wait_until
+from file_calls import RENAME_EXCHANGE, RENAME_NOREPLACE, exchange, renameat2
 
-RENAME_NOREPLACE, RENAME_EXCHANGE = 1, 2
 MANY = tiers.size(1500, 5000)  # more than a transaction holds, and several pages of a listing
-
-_libc = ctypes.CDLL(None, use_errno=True)
-
-
-def renameat2(old, new, flags):
-    if _libc.renameat2(-100, os.fsencode(old), -100, os.fsencode(new), flags):
-        raise OSError(ctypes.get_errno(), "renameat2")
-
-
-def exchange(mount, one, other):
-    renameat2(mount.at(one), mount.at(other), RENAME_EXCHANGE)
 
 
 def content(*path):

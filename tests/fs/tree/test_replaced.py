@@ -1,50 +1,24 @@
 # SPDX-License-Identifier: Apache-2.0
 """Descriptors and working directories that stay idle while another machine replaces, creates or writes their file."""
 
-import contextlib
 import errno
 import os
-import subprocess
 
 import pytest
 import raftctl
-from access.test_users import PASSWORD, secret, users  # noqa: F401
-from conftest import WAIT_SECONDS, read, refusal, sh, write
-from tree.test_rename import exchange
+from access import store_users
+from access.store_users import PASSWORD, secret
+from conftest import read, refusal, sh, write
+from file_calls import exchange
+from tree import descriptors
+from tree.descriptors import IDLE_SECONDS, REPLACE, opened, waiting_shell
 
-IDLE_SECONDS = 2  # a descriptor counts as just opened for one second
-REPLACE = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+pair = descriptors.pair  # a fixture
+users = store_users.users  # a fixture
+
 OTHER_USER = 4001
 
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root to act as another local user")
-
-
-@contextlib.contextmanager
-def opened(path, flags, mode=0o644):
-    fd = os.open(path, flags, mode)
-    try:
-        yield fd
-    finally:
-        refusal(lambda: os.close(fd))
-
-
-@contextlib.contextmanager
-def waiting_shell(script, cwd, user=None):
-    """Runs the script up to `pause`, and the rest when the block ends. Afterwards the process has its exit status and `errors`."""
-    command = ["bash", "-ec", "pause() { echo; read -r; }; " + script]
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
-    with subprocess.Popen(command, cwd=cwd, user=user, group=user, text=True, env={**os.environ, "LC_ALL": "C"}, **pipes) as shell:
-        assert shell.stdout.readline() == "\n", shell.stderr.read()
-        try:
-            yield shell
-        finally:
-            shell.errors = shell.communicate("\n", timeout=WAIT_SECONDS)[1]
-
-
-@pytest.fixture
-def pair(store, mount_on, clock):
-    """The first mount holds the descriptors, and has the test's clock."""
-    return mount_on(store.followers()[0], "allow_other" if os.geteuid() == 0 else "rw", clock=clock), mount_on(store.followers()[1])
 
 
 def assert_replacement_is_safe(path, stored, replace):
@@ -71,14 +45,14 @@ def test_a_file_from_outside_the_prefix_makes_a_descriptor_stale(store, mount_on
     assert_replacement_is_safe(here.at("f"), target, lambda: os.rename(there.linearizable("new"), target))
 
 
-def test_a_restricted_mount_notices_a_replacement(users, mount_on, tmp_path):  # noqa: F811
+def test_a_restricted_mount_notices_a_replacement(users, mount_on, tmp_path):
     here, there = (mount_on(users.node, "prefix=/", "user=alice", f"credentials={secret(tmp_path, PASSWORD)}") for _ in range(2))
     write(there.at("app", "new"), b"limit=100 port=80")
     target = there.linearizable("app", "f")
     assert_replacement_is_safe(here.at("app", "f"), target, lambda: os.rename(there.linearizable("app", "new"), target))
 
 
-def test_a_restricted_mount_does_not_cache_a_directory_that_it_wrote_to(users, mount_on, tmp_path):  # noqa: F811
+def test_a_restricted_mount_does_not_cache_a_directory_that_it_wrote_to(users, mount_on, tmp_path):
     here, there = (mount_on(users.node, "prefix=/", "user=alice", f"credentials={secret(tmp_path, PASSWORD)}") for _ in range(2))
     sh("mkdir -p app/v/now app/v/next; echo > app/v/next/new", cwd=there.path)
     sh("ls app/v/now; echo > .linearizable/app/v/now/old; ls -l app/v", cwd=here.path)

@@ -7,8 +7,8 @@ import os
 import subprocess
 
 import pytest
+from call_counts import CountingProxy, counting
 from conftest import read, refusal, sh
-from test_list import CountingProxy, counting
 
 DIRECTORIES, FILES, LINKS = 3, 15, 10
 NAMES = [b"d/%03d" % n for n in range(40)]

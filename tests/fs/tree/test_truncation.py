@@ -8,6 +8,7 @@ import threading
 import pytest
 from conftest import WAIT_SECONDS, read, sh, wait_until, write
 from gateway import Gateway
+from stalls import is_in_fuse_request
 
 CLOSING_WAIT_SECONDS = 0.5
 
@@ -20,13 +21,6 @@ def gateway(store):
 
 def truncate(path):
     os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o644))
-
-
-def is_in_fuse_request(thread_id):
-    function = read(f"/proc/self/task/{thread_id}/wchan")
-    if b"set_signals" in function:  # User-Mode Linux names it for every waiting thread
-        return b"request_wait_answer" in read(f"/proc/self/task/{thread_id}/stack")
-    return function.startswith((b"request_wait_answer", b"fuse"))
 
 
 @pytest.mark.parametrize("shell", ["bash", "dash"])

@@ -17,7 +17,7 @@ import raftctl
 import servers
 import tiers
 from conftest import Keys, read, sh, wait_until, write
-from views.test_watch_view import is_quiet, opened, read_lines
+from views.watch_files import is_quiet, opened, read_lines
 
 EVENTS = "%events"
 on_raftd = pytest.mark.parametrize("store", ["raftd"], indirect=True)

@@ -8,8 +8,8 @@ import subprocess
 
 import pytest
 import raftctl
+from access.local_users import run_as_user
 from conftest import WAIT_SECONDS, read, refusal, write
-from access.test_view_access import run_as_user
 
 
 def test_it_is_empty_until_a_call_fails(mount):

@@ -14,8 +14,8 @@ import programs
 import pytest
 import servers
 import timers
+from access.store_users import PASSWORD, ROOT_PASSWORD, Users, secret
 from conftest import ETCD, PATIENT, WAIT_SECONDS, read, sh, wait_until, write
-from access.test_users import PASSWORD, ROOT_PASSWORD, Users, secret
 from timers import catch_up, raftd_cluster  # noqa: F401
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root to act as other local users")

@@ -11,8 +11,8 @@ import shutil
 
 import pytest
 import tiers
+from call_counts import counting
 from conftest import read, rounds, sh, write
-from test_list import counting
 
 FILES = 300
 LS = "ls -s" if b"llistxattr" in read(shutil.which("ls")) else "ls -l"  # raftfs(8): listxattr is a read of its own

@@ -18,6 +18,7 @@ import servers
 import tiers
 from conftest import SHELL_SECONDS, WAIT_SECONDS, Keys, read, sh, wait_until, write
 from timers import catch_up, wait_blocked
+from views.watch_files import is_quiet, opened, read_lines
 
 READERS_MAX = PARKED_MAX = 1024
 CHANGES = tiers.size(70, 1000)
@@ -61,31 +62,6 @@ def following(*where):
     finally:
         rest = [follower.close() for follower in followers]
     assert rest == [[] for _ in followers]
-
-
-@contextlib.contextmanager
-def opened(mount, name, flags=os.O_NONBLOCK):
-    fd = os.open(mount.at(".watch", name), os.O_RDONLY | flags)
-    try:
-        yield fd
-    finally:
-        os.close(fd)
-
-
-def read_lines(fd, count, seconds=WAIT_SECONDS):
-    """Reads `count` lines from a nonblocking descriptor."""
-    text, poll = b"", select.poll()
-    poll.register(fd, select.POLLIN)
-    while text.count(b"\n") < count:
-        assert poll.poll(seconds * 1000), f"only {text.count(10)} lines"
-        text += os.read(fd, 4096)
-    return text.decode().splitlines()
-
-
-def is_quiet(fd):
-    with pytest.raises(BlockingIOError):
-        os.read(fd, 1)
-    return True
 
 
 def expected_lines(keys, since, name):
