@@ -6,12 +6,14 @@ import random
 
 import h2c
 import kv
+import servers
 from h2c import field, parse
 
 AUTH, LEASE = "/etcdserverpb.Auth/", "/etcdserverpb.Lease/"
 ALL_KEYS = field(1, b"\0") + field(2, b"\0")
 PASSWORDS = {"root": "root-password", "alice": "pässword"}
 LEASES = {7: 3600, 0x1234567890ABCDEF: 7200, 9: 86400}
+LONG_BYTES = 100_000
 
 
 def authenticate(node, user, password):
@@ -137,3 +139,17 @@ def describe(node):
     found = history(node)
     changes = events(node, min(found), max(found))
     return {"history": found, "events": changes, "leases": leases(node), "users": users(node), "roles": roles(node)}
+
+
+def write_deltas(node):
+    """Changes parts of a long value, and compacts the first changes. Returns the final value."""
+    servers.wait_version_raised([node])
+    value = bytes(range(250)) * (LONG_BYTES // 250)
+    with node.channel() as channel:
+        first = kv.put(channel, b"/long", value)
+        for i in range(40):
+            part = b"change %d" % i
+            kv.patch(channel, b"/long", len(value), i * 1000, 3, part)
+            value = value[: i * 1000] + part + value[i * 1000 + 3 :]
+        channel.call(kv.COMPACT, field(1, first + 5) + field(2, 1))
+    return value

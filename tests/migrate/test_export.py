@@ -6,28 +6,11 @@ import shutil
 import signal
 
 import contents
-import kv
 import moves
 import pytest
 import servers
-from h2c import field
+from contents import LONG_BYTES, write_deltas
 from moves import CORRUPT, REFUSED, USAGE_ERROR, snapshot
-
-LONG_BYTES = 100_000
-
-
-def write_deltas(node):
-    """Changes parts of a long value, and compacts the first changes. Returns the final value."""
-    servers.wait_version_raised([node])
-    value = bytes(range(250)) * (LONG_BYTES // 250)
-    with node.channel() as channel:
-        first = kv.put(channel, b"/long", value)
-        for i in range(40):
-            part = b"change %d" % i
-            kv.patch(channel, b"/long", len(value), i * 1000, 3, part)
-            value = value[: i * 1000] + part + value[i * 1000 + 3 :]
-        channel.call(kv.COMPACT, field(1, first + 5) + field(2, 1))
-    return value
 
 
 @pytest.fixture(scope="module")

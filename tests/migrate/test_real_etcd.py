@@ -9,8 +9,8 @@ import programs
 import pytest
 import servers
 import tiers
+from contents import write_deltas
 from h2c import field
-from test_export import write_deltas
 
 pytestmark = pytest.mark.full
 

@@ -17,7 +17,7 @@ import programs
 import pytest
 import raftctl
 import servers
-from test_export import write_deltas
+from contents import write_deltas
 from waiting import wait_until
 
 FLAGS = [*moves.FLAGS, "--snapshot-format=etcd"]

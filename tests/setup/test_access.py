@@ -5,7 +5,7 @@ import re
 
 import pytest
 import tiers
-from test_certificates import MOUNT_ONLY, set_up
+from deployments import MOUNT_ONLY, set_up
 from walkthrough import install, refusal, wait_for
 
 # Each loop writes without a pause, and leaves its count in a file.

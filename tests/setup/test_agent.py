@@ -3,13 +3,15 @@
 
 import json
 import pathlib
-import re
 
+import deployments
 import preload
 import programs
 import pytest
-from test_certificates import DAY, MOUNT_ONLY, calendar, check_one_new_ca, read, renew_all, set_up  # noqa: F401
+from deployments import DAY, MOUNT_ONLY, check_one_new_ca, host_name, read, renew_all, set_up
 from walkthrough import install, refusal, wait_for
+
+calendar = deployments.calendar  # a fixture
 
 pytestmark = pytest.mark.full
 DEFAULTS = "/etc/raftfs/raftctl.env"
@@ -23,10 +25,6 @@ def agent_connections(machine):
 
 def extra_names(machine):
     return machine.run("openssl x509 -in /etc/raftd/member.pem -noout -ext subjectAltName").strip().split(", ")[3:]
-
-
-def host_name(machine):
-    return re.search(r"mount-(web-[0-9a-f]{8})$", machine.run("openssl x509 -in /etc/raftfs/mount.pem -noout -subject"))[1]
 
 
 def test_one_connection_brings_new_members_and_a_rotation_to_agents_without_the_key(machines):
@@ -45,7 +43,7 @@ def test_one_connection_brings_new_members_and_a_rotation_to_agents_without_the_
     assert "raftfs-signer.service renews" in a.run("cat agent.log")
 
 
-def test_an_expired_machine_finds_a_signer_through_a_member_without_one(calendar, machines):  # noqa: F811
+def test_an_expired_machine_finds_a_signer_through_a_member_without_one(calendar, machines):
     _, _, admin = set_up(machines, b="10.0.0.2 --replica", admin=f"{MOUNT_ONLY} --lifetime 1d")
     admin.run("systemctl stop raftfs-renew")
     calendar.skip(2 * DAY)
@@ -54,7 +52,7 @@ def test_an_expired_machine_finds_a_signer_through_a_member_without_one(calendar
     renew_all([admin], lambda: admin.run(f"{forget}\nsed -i '/^#/d' {DEFAULTS}\nsystemctl start raftfs-renew"))
 
 
-def test_an_agent_without_unix_sockets_renews_through_a_local_name(calendar, machines, tmp_path):  # noqa: F811
+def test_an_agent_without_unix_sockets_renews_through_a_local_name(calendar, machines, tmp_path):
     a, b = set_up(machines, b=MOUNT_ONLY)
     library = preload.build(pathlib.Path(__file__).with_name("mdns_preload.c"), tmp_path)
     a.run("raftctl renew --san a.local")
@@ -93,7 +91,7 @@ def test_the_signer_checks_the_invitation_and_then_the_type_of_the_key(machines)
     b.run("openssl genpkey -algorithm RSA -out /etc/raftfs/mount.key.new\nssh a cat open | raftctl join")
 
 
-def test_extra_names_survive_renewals_and_a_move(calendar, machines):  # noqa: F811
+def test_extra_names_survive_renewals_and_a_move(calendar, machines):
     install(machines, "ab")
     a, b, admin = machines["a"], machines["b"], machines["admin"]
     assert "without a scheme" in refusal(a, "raftctl init --san https://lb", 2)
@@ -111,7 +109,7 @@ def test_extra_names_survive_renewals_and_a_move(calendar, machines):  # noqa: F
         assert extra_names(machine) == []
 
 
-def test_a_program_renews_through_a_rotation_until_its_user_is_removed(calendar, machines):  # noqa: F811
+def test_a_program_renews_through_a_rotation_until_its_user_is_removed(calendar, machines):
     (a,), admin = set_up(machines), machines["admin"]
     a.run(
         "raftctl user add app /app --no-password\nfor user in app root mount-a; do raftctl certificate $user tls --days 10 --renewable; done"
@@ -139,7 +137,7 @@ def test_a_program_renews_through_a_rotation_until_its_user_is_removed(calendar,
     assert "does not exist" in refusal(admin, renew("app") + " --force")
 
 
-def test_the_hosts_of_a_group_join_alone_and_are_removed_when_silent(calendar, clock, machines):  # noqa: F811
+def test_the_hosts_of_a_group_join_alone_and_are_removed_when_silent(calendar, clock, machines):
     a, admin = set_up(machines, admin=MOUNT_ONLY)
     b, c, d = (machines[name] for name in "bcd")
     join, get = "ssh a cat group | raftctl join", "ETCDCTL_COMMAND_TIMEOUT=2s raftctl get /app/limit"

@@ -4,18 +4,15 @@
 import base64
 import itertools
 import json
-import shlex
 
-import clocks
+import deployments
 import programs
 import pytest
-from waiting import wait_until
+from deployments import DAY, MOUNT_ONLY, POWER_OFF, WAKE, check_one_new_ca, read, renew_all, set_up
 from walkthrough import install, refusal, stored, voters, wait_for
 
-DAY = 86400
-MOUNT_ONLY = "--mount-only --prefix /app"
-WAKE = "touch /etc/raftfs/mount.pem"  # ends the agent's pause after a failure
-POWER_OFF = "umount /mnt/raftfs\nfor unit in raftfs-renew raftfs-signer raftd; do systemctl stop $unit; done"
+calendar = deployments.calendar  # a fixture
+
 # The mount keeps its connection, and each raftctl makes a new one.
 WRITER = """
 name=$(uname -n)
@@ -28,58 +25,6 @@ for ((n = 1; ; n++)); do
 done &
 writer=$!
 """
-
-
-class Calendar:
-    """The wall clock of the services. Shells and mounts keep the real one, so skip less than the year by which certificates are backdated."""
-
-    def __init__(self, clock):
-        self._clock, self._ahead = clock, 0
-        self.raftctl = shlex.join(["env", *(f"{name}={value}" for name, value in clock.add_to({}).items()), "raftctl"])
-
-    def skip(self, seconds, *awake):
-        self._ahead += seconds
-        self._clock.set_wall_ahead(self._ahead)
-        for machine in awake:
-            machine.run(WAKE)
-
-
-@pytest.fixture
-def calendar(clock, monkeypatch):
-    monkeypatch.setattr(clocks, "default", clock)
-    return Calendar(clock)
-
-
-def set_up(machines, raftctl="raftctl", **invited):
-    """Creates a cluster on a with the key /app/limit, and joins each named machine with these arguments. Returns all their shells."""
-    install(machines, ["a", *invited])
-    machines["a"].run(f"{raftctl} init\nmkdir /mnt/raftfs/app\necho 10 >/mnt/raftfs/app/limit")
-    for name, arguments in invited.items():
-        machines[name].run(f"ssh a {raftctl} invite {name} {arguments} | {raftctl} join")
-    return [machines[name] for name in ("a", *invited)]
-
-
-def read(machine, path):
-    return (machine.directory / "upper" / path.lstrip("/")).read_text()
-
-
-def certificate(machine):
-    return read(machine, "/etc/raftfs/mount.pem")
-
-
-def renew_all(shells, trigger):
-    before = [certificate(machine) for machine in shells]
-    trigger()
-    wait_until("every machine has a new certificate", lambda: all(certificate(machine) not in before for machine in shells))
-
-
-def check_one_new_ca(shells, old):
-    (bundle,) = {read(machine, "/etc/raftfs/ca.pem") for machine in shells}
-    assert bundle.count("BEGIN") == 1
-    assert bundle != old
-    for machine in shells:
-        machine.run("test ! -e /etc/raftd/ca-next.key\nopenssl verify -no_check_time -CAfile /etc/raftfs/ca.pem /etc/raft*/*.pem")
-        machine.run("test ! -e /etc/raftd/ca.pem || grep -v '^# raftfs removed key' /etc/raftfs/ca.pem | cmp /etc/raftd/ca.pem")
 
 
 def pem_bytes(text):

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Root does not write through a link that it finds in a directory of another user."""
 
-from test_certificates import set_up
+from deployments import set_up
 from walkthrough import wait_for
 
 

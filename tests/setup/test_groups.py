@@ -5,8 +5,7 @@ import itertools
 
 import programs
 import pytest
-from test_agent import host_name
-from test_certificates import MOUNT_ONLY, set_up
+from deployments import MOUNT_ONLY, host_name, set_up
 from walkthrough import refusal, wait_for
 
 INVITE = f"raftctl invite web {MOUNT_ONLY} --uses 5 2>&1 >group"

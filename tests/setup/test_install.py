@@ -5,8 +5,7 @@ import shlex
 
 import network
 import pytest
-from test_certificates import set_up
-from test_run import remove_systemd, start
+from deployments import remove_systemd, set_up, start
 from waiting import wait_until
 from walkthrough import install, refusal, succeeds, wait_for
 

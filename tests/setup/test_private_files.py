@@ -4,7 +4,7 @@
 import shutil
 
 import pytest
-from test_run import AS_USER, remove_systemd, start
+from deployments import AS_USER, remove_systemd, start
 from walkthrough import install, refusal, succeeds, wait_for
 
 OTHER = AS_USER(4711)

@@ -6,10 +6,10 @@ import shlex
 
 import pages
 import pytest
+from deployments import AS_USER, remove_systemd, start
 from waiting import wait_until
 from walkthrough import install, refusal, voters, wait_for
 
-AS_USER = "setpriv --reuid={0} --regid={0} --clear-groups".format
 SERVICES = ["raftd", "raftfs-signer", "raftfs-renew", "mnt-raftfs.mount", "raftfs-sync@app"]
 RESTART = shlex.join(["sh", "-c", (pages.SOURCE / "etc/raftd-restart").read_text()])  # a machine may not see the clone
 SYNC = """mkdir -p /etc/raftfs/sync
@@ -21,19 +21,6 @@ CHROOT = """mount -t tmpfs none /media
 for path in /bin /dev /etc /lib* /proc /run /usr /var; do mkdir /media$path && mount --rbind $path /media$path; done
 exec chroot /media "$@"
 """
-
-
-def remove_systemd(machines, names):
-    install(machines, names)
-    for name in names:
-        machines[name].run("mount --bind /dev/null /usr/local/bin/systemctl")
-
-
-def start(machine, prefix=""):
-    """Starts raftctl run, with its process ID in $run. The log's name makes the fixture look for the sanitizers' reports."""
-    log = shlex.quote(str(machine.directory / "raftctl-run.log"))
-    machine.run(f"log={log}\n{prefix} env $GUIDE_SERVICE_ENVIRONMENT raftctl run >>$log 2>&1 &\nrun=$!")
-    wait_for(machine, "raftctl service")
 
 
 def services(machine):

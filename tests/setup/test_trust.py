@@ -3,11 +3,14 @@
 
 import json
 
+import deployments
 import programs
 import pytest
-from test_certificates import DAY, MOUNT_ONLY, POWER_OFF, Calendar, calendar, certificate, check_one_new_ca, read, renew_all, set_up  # noqa: F401
+from deployments import DAY, MOUNT_ONLY, POWER_OFF, Calendar, certificate, check_one_new_ca, read, renew_all, set_up
 from waiting import wait_until
 from walkthrough import install, on_first_member, refusal, stored, wait_for
+
+calendar = deployments.calendar  # a fixture
 
 CA = "/etc/raftfs/ca.pem"
 REPLICA = "10.0.0.2 --replica"
@@ -103,7 +106,7 @@ def check_cut_off(b, c, reason):
     c.run("grep before /srv/app/limit")
 
 
-def test_hosts_and_programs_refuse_a_removed_replica(calendar, clock, machines):  # noqa: F811
+def test_hosts_and_programs_refuse_a_removed_replica(calendar, clock, machines):
     a, b, c = set_up(machines, b=REPLICA, c=MOUNT_ONLY)
     a.run("raftctl user add app /app --no-password\nraftctl certificate app early --renewable")
     serve_other_data(b, c, calendar.raftctl)
@@ -119,7 +122,7 @@ def test_hosts_and_programs_refuse_a_removed_replica(calendar, clock, machines):
 
 
 @pytest.mark.full
-def test_a_client_leaves_a_server_of_a_replaced_ca(calendar, clock, machines):  # noqa: F811
+def test_a_client_leaves_a_server_of_a_replaced_ca(calendar, clock, machines):
     a, b, c = set_up(machines, b=REPLICA, c=MOUNT_ONLY)
     serve_other_data(b, c, calendar.raftctl)
     member_id = next(m["id"] for m in json.loads(a.run("raftctl status --json || true"))["members"] if m["name"] == "b")
@@ -131,7 +134,7 @@ def test_a_client_leaves_a_server_of_a_replaced_ca(calendar, clock, machines):  
 
 @pytest.mark.full
 @pytest.mark.parametrize("seconds", [YEARS, -YEARS])
-def test_a_host_keeps_its_certificate_while_the_voters_clock_is_wrong(calendar, clock, machines, seconds):  # noqa: F811
+def test_a_host_keeps_its_certificate_while_the_voters_clock_is_wrong(calendar, clock, machines, seconds):
     a, b = set_up(machines, b=MOUNT_ONLY)
     b.run(f"echo '# raftfs removed key {'0' * 16}' >>{CA}")
     wait_until("the agent has connected and reported", lambda: "removed key" not in read(b, CA))
@@ -146,7 +149,7 @@ def test_a_host_keeps_its_certificate_while_the_voters_clock_is_wrong(calendar, 
 
 @pytest.mark.full
 @pytest.mark.parametrize("seconds", [YEARS, -YEARS])
-def test_a_cluster_recovers_from_a_rotation_under_a_wrong_clock(calendar, machines, seconds):  # noqa: F811
+def test_a_cluster_recovers_from_a_rotation_under_a_wrong_clock(calendar, machines, seconds):
     shells = a, _ = set_up(machines, b=MOUNT_ONLY)
     renew_all(shells, lambda: calendar.skip(seconds))
     a.run(f"{calendar.raftctl} rotate-ca")

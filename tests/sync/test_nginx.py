@@ -14,9 +14,8 @@ import raftctl
 import servers
 from conftest import needs_mounts, wait_states
 from observer import observing
+from real_services import find, request
 from syncing import fill, texts
-from test_services import find
-from test_waves_full import request
 from waiting import PATIENCE_SECONDS, wait_until
 
 pytestmark = pytest.mark.full

@@ -5,32 +5,16 @@ import contextlib
 import http.client
 import os
 import re
-import shutil
-import signal
 import socket
-import subprocess
 
 import pages
 import pytest
 from conftest import needs_mounts, wait_states
+from real_services import find, service
 from syncing import fill, texts
 from waiting import PATIENCE_SECONDS, wait_until
 
 pytestmark = [pytest.mark.full, needs_mounts]
-
-
-@contextlib.contextmanager
-def service(*command):
-    process = subprocess.Popen(command, start_new_session=True)
-    try:
-        yield process
-    finally:
-        os.killpg(process.pid, signal.SIGKILL)
-        process.wait()
-
-
-def find(name):
-    return shutil.which(name, path=f"{os.environ['PATH']}:/usr/sbin") or pytest.skip(f"no {name}: run scripts/install-deps --full-tests")
 
 
 def wait_answer(path, text):

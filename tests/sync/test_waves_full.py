@@ -3,8 +3,6 @@
 
 import collections
 import contextlib
-import http.client
-import socket
 import subprocess
 
 import programs
@@ -13,23 +11,12 @@ import raftctl
 import servers
 from conftest import CHECK, wait_states
 from observer import observing
+from real_services import find, request, service
 from syncing import fill, texts
-from test_services import find, service
-from waiting import PATIENCE_SECONDS, wait_until
+from waiting import wait_until
 
 pytestmark = pytest.mark.full
 RECORD = "--reload=cat app/limit >> loaded; echo >> loaded"
-
-
-def request(path):
-    with socket.socket(socket.AF_UNIX) as connection, contextlib.suppress(OSError, http.client.HTTPException):
-        connection.settimeout(PATIENCE_SECONDS)
-        connection.connect(str(path))
-        connection.sendall(b"GET / HTTP/1.0\r\n\r\n")
-        response = http.client.HTTPResponse(connection)
-        response.begin()
-        return response.status, response.read().decode()
-    return None
 
 
 def test_of_ten_nginx_hosts_one_ever_serves_a_bad_configuration(node, publish, start, tmp_path_factory):
