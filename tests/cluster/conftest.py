@@ -19,6 +19,9 @@ import network  # noqa: E402
 import servers  # noqa: E402
 from waiting import POLL_SECONDS, wait_until  # noqa: E402
 
+pytest.register_assert_rewrite("api.rate_limits", "command_lines", "ctl.data_commands", "divergence", "peer_frames")
+pytest.register_assert_rewrite("publish.publishing", "publish.repositories")
+
 # How often the tests that repeat themselves do: a handful always, more on demand (RAFTFS_ROUNDS=100).
 ROUNDS_ASKED = int(os.environ.get("RAFTFS_ROUNDS", "0"))
 

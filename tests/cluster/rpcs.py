@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The paths of etcd's gRPC services and methods."""
+"""The paths of etcd's gRPC services and methods. kv.py has those of the KV service."""
 
-TXN = "/etcdserverpb.KV/Txn"
 AUTH = "/etcdserverpb.Auth/"
 MAINTENANCE = "/etcdserverpb.Maintenance/"
 LEASE = "/etcdserverpb.Lease/"
@@ -9,6 +8,5 @@ DOWNGRADE = "/etcdserverpb.Maintenance/Downgrade"
 GRANT, REVOKE, LEFT = (f"/etcdserverpb.Lease/Lease{name}" for name in ("Grant", "Revoke", "TimeToLive"))
 KEEP_ALIVE = "/etcdserverpb.Lease/LeaseKeepAlive"
 LOCK, CAMPAIGN, OBSERVE = "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign", "/v3electionpb.Election/Observe"
-COMPACT = "/etcdserverpb.KV/Compact"
 SNAPSHOT = "/etcdserverpb.Maintenance/Snapshot"
 ALARM = "/etcdserverpb.Maintenance/Alarm"

@@ -23,6 +23,8 @@ import servers  # noqa: E402
 import tiers  # noqa: E402
 from waiting import wait_until  # noqa: E402, F401
 
+pytest.register_assert_rewrite("access.local_users", "access.store_users", "inotify.inotify_events", "tree.descriptors", "views.watch_files")
+
 ETCD = "etcd-3.7.1"
 WAIT_SECONDS = SHELL_SECONDS = servers.PATIENCE_SECONDS
 PATIENT = f"timeout={WAIT_SECONDS}"  # a busy machine is no fault

@@ -7,6 +7,8 @@ import preload
 import pytest
 from machine_fixtures import installed, machines  # noqa: F401
 
+pytest.register_assert_rewrite("deployments")
+
 KILLED = "137"
 
 

@@ -9,7 +9,6 @@ import h2c
 import kv
 import servers
 from h2raw import DATA, END_HEADERS, END_STREAM, HEADERS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers
-from rpcs import TXN
 
 TOO_MANY = "etcdserver: too many requests"
 PATIENT = ["--election-timeout=50000"]  # a read waits for a leader for twice this plus 5 s; a busy machine needs a minute
@@ -31,7 +30,7 @@ def ended_responses(raw):
 class Greedy:
     """A client that sends all of its requests at once."""
 
-    def __init__(self, node, messages, path=TXN):
+    def __init__(self, node, messages, path=kv.TXN):
         block = header_block(request_headers(path))
         self.raw = RawConnection(node.client_port, source=OTHER)
         self.raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))

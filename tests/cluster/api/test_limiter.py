@@ -18,7 +18,8 @@ import web
 from api.rate_limits import NO_LEASE, OTHER, PATIENT, TOO_MANY, Greedy, accepted, ended_responses, limited_node
 from conftest import SteppedCluster
 from h2raw import DATA, END_HEADERS, HEADERS, WINDOW_UPDATE, RawConnection, frame, header_block, request_headers
-from rpcs import AUTH, TXN
+from kv import TXN
+from rpcs import AUTH
 from scraping import scrape
 from waiting import wait_until
 

@@ -4,7 +4,6 @@
 import h2c
 import kv
 import servers
-from rpcs import COMPACT
 
 QUOTA_BYTES = 4 << 20
 QUOTA_FLAG = f"--quota-backend-bytes={QUOTA_BYTES}"
@@ -13,7 +12,7 @@ USED_UP = "event=storage.quota_exceeded"
 
 
 def compact(node, revision, physical=False):
-    node.call(COMPACT, h2c.field(1, revision) + h2c.field(2, int(physical)), timeout_seconds=servers.PATIENCE_SECONDS)
+    node.call(kv.COMPACT, h2c.field(1, revision) + h2c.field(2, int(physical)), timeout_seconds=servers.PATIENCE_SECONDS)
 
 
 def stored_bytes(node):
