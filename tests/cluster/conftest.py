@@ -145,14 +145,6 @@ def refused(command, directory, environment=None):
 
 
 @pytest.fixture(scope="session")
-def raftd():
-    program = servers.find_raftd()
-    if not program:
-        pytest.skip("no raftd: set RAFTD, or build it first")
-    return program
-
-
-@pytest.fixture(scope="session")
 def raftctl():
     program = pathlib.Path(os.environ.get("top_builddir", "."), "ctl", "raftctl").resolve()
     if not program.exists():

@@ -20,6 +20,7 @@ import h2c  # noqa: E402
 import members  # noqa: E402
 import programs  # noqa: E402
 import servers  # noqa: E402
+from programs import raftd_or_skip  # noqa: E402, F401
 from waiting import PATIENCE_SECONDS, wait_until  # noqa: E402
 
 PATIENT = "--election-timeout=50000"
@@ -30,13 +31,6 @@ MOVE_LEADER = "/etcdserverpb.Maintenance/MoveLeader"
 
 def reference_or_skip():
     return programs.peer("etcd-3.7.1")
-
-
-def raftd_or_skip():
-    program = servers.find_raftd()
-    if not program:
-        pytest.skip("no raftd: set RAFTD, or build it first")
-    return program
 
 
 def is_etcd(program):

@@ -22,7 +22,7 @@ def framed(message, form=1):
 
 
 @pytest.fixture(scope="module")
-def raftd(start_node):
+def member(start_node):
     return start_node(raftd_or_skip(), "raftd")
 
 
@@ -37,14 +37,14 @@ def call(node, body, encoding, path=KV + "Put"):
         return raw.answer(raw.open("", body, headers=request_headers(path, extra=extra)))
 
 
-def test_a_compressed_request_is_accepted(raftd):
-    assert call(raftd, framed(GZIPPED_PUT), "gzip").code == OK
-    with RawConnection(raftd.client_port) as raw:
+def test_a_compressed_request_is_accepted(member):
+    assert call(member, framed(GZIPPED_PUT), "gzip").code == OK
+    with RawConnection(member.client_port) as raw:
         answer = parse(bytes(raw.call(KV + "Range", field(1, "packed")).body[5:]))
     assert parse(answer[2][0])[5] == [b"value" * 1000]
 
 
-def test_queued_writes_do_not_overwrite_each_others_data(raftd):
+def test_queued_writes_do_not_overwrite_each_others_data(member):
     """Compressed requests share one decompression buffer; the others stay in the receive buffer.
 
     The test sends more operations than a node accepts at once, so that writes are queued.
@@ -56,7 +56,7 @@ def test_queued_writes_do_not_overwrite_each_others_data(raftd):
     headers = request_headers(KV + "Txn", extra=[("grpc-encoding", "gzip")])
     writes = [b"".join(put(number, operation) for operation in range(128)) for number in range(400)]
     bodies = [framed(gzip.compress(write)) if number % 4 else framed(write, 0) for number, write in enumerate(writes)]
-    with RawConnection(raftd.client_port) as raw:
+    with RawConnection(member.client_port) as raw:
         raw.send(frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", 1 << 30)))
         streams = [raw.open("", body, headers=headers) for body in bodies]
         assert {raw.answer(stream).code for stream in streams} == {OK}
@@ -65,8 +65,8 @@ def test_queued_writes_do_not_overwrite_each_others_data(raftd):
             assert parse(answer[2][0])[5] == [b"%03d" % number * 100]
 
 
-def test_a_watch_stream_accepts_compressed_messages(raftd):
-    with RawConnection(raftd.client_port) as raw:
+def test_a_watch_stream_accepts_compressed_messages(member):
+    with RawConnection(member.client_port) as raw:
         create = framed(gzip.compress(field(1, field(1, "packed"))))
         stream = raw.open("", create[:9], end=False, headers=request_headers(WATCH, extra=[("grpc-encoding", "gzip")]))
         raw.send(frame(DATA, 0, stream, create[9:] + create))
@@ -98,13 +98,13 @@ each_odd_request = pytest.mark.parametrize(
 
 
 @each_odd_request
-def test_encoding_edge_cases_return_the_expected_code(raftd, body, encoding, code):
-    assert call(raftd, body, encoding).code == code
+def test_encoding_edge_cases_return_the_expected_code(member, body, encoding, code):
+    assert call(member, body, encoding).code == code
 
 
 @each_odd_request
-def test_encoding_edge_cases_match_etcd(etcd, raftd, body, encoding, code):
-    ours, theirs = call(raftd, body, encoding), call(etcd, body, encoding)
+def test_encoding_edge_cases_match_etcd(etcd, member, body, encoding, code):
+    ours, theirs = call(member, body, encoding), call(etcd, body, encoding)
     assert ours.code == theirs.code == code
     if "decompress" not in theirs.text or "larger" in theirs.text:  # Go's gzip and zlib describe corrupt data differently
         assert ours.text == theirs.text
@@ -112,11 +112,11 @@ def test_encoding_edge_cases_match_etcd(etcd, raftd, body, encoding, code):
 
 
 @pytest.mark.full
-def test_gzip_bombs_use_bounded_memory(raftd, memory):
-    before = raftd.rss_bytes()
+def test_gzip_bombs_use_bounded_memory(member, memory):
+    before = member.rss_bytes()
     for _ in range(20):
-        assert call(raftd, framed(BOMB), "gzip").code == RESOURCE_EXHAUSTED
-    memory.at_most("growth in bytes", raftd.rss_bytes() - before, 30 << 20)
+        assert call(member, framed(BOMB), "gzip").code == RESOURCE_EXHAUSTED
+    memory.at_most("growth in bytes", member.rss_bytes() - before, 30 << 20)
 
 
 @pytest.mark.parametrize(
@@ -124,11 +124,11 @@ def test_gzip_bombs_use_bounded_memory(raftd, memory):
     [(KV + "Range", field(1, bytes(1_500_000)) + field(7, 1), END_STREAM), (WATCH, field(1, field(1, bytes(1_500_000))), 0)],
     ids=["requests", "watches"],
 )
-def test_highly_compressed_requests_do_not_block_the_connection(raftd, path, message, end):
+def test_highly_compressed_requests_do_not_block_the_connection(member, path, message, end):
     """Sends many tiny, highly compressed requests in one write. A ping after them is answered long before all are decompressed."""
     block, body = header_block(request_headers(path, extra=[("grpc-encoding", "gzip")])), framed(gzip.compress(message))
     count = tiers.size(60, 600)
-    with RawConnection(raftd.client_port) as raw:
+    with RawConnection(member.client_port) as raw:
         assert raw.ping()
         streams = [raw.next_stream() for _ in range(count)]
         assert raw.ping(after=b"".join(frame(HEADERS, END_HEADERS, stream, block) + frame(DATA, end, stream, body) for stream in streams))
@@ -138,11 +138,11 @@ def test_highly_compressed_requests_do_not_block_the_connection(raftd, path, mes
         assert not raw.closed and (not end or all(raw.answer(stream).code == OK for stream in streams))
 
 
-def test_compressed_stream_messages_stay_in_order(raftd):
+def test_compressed_stream_messages_stay_in_order(member):
     """The order holds even if most messages are queued and the client half-closes the stream meanwhile."""
     creates = b"".join(framed(gzip.compress(field(1, field(1, b"k%02d" % i + bytes(1_000_000)) + field(7, i + 1)))) for i in range(20))
     cancels = b"".join(framed(gzip.compress(field(2, field(1, i + 1)))) for i in range(20))
-    with RawConnection(raftd.client_port) as raw:
+    with RawConnection(member.client_port) as raw:
         stream = raw.open("", None, end=False, headers=request_headers(WATCH, extra=[("grpc-encoding", "gzip")]))
         rest = creates + cancels
         while rest:

@@ -49,7 +49,7 @@ def exchange(node, *parts):
 
 
 @pytest.fixture(scope="module")
-def raftd(start_node):
+def member(start_node):
     return start_node(raftd_or_skip(), "raftd")
 
 
@@ -70,8 +70,8 @@ def etcd(start_node):
         "/readyz/data_corruption?exclude=data_corruption&verbose", "/version", "/", "/nothing",
     ],
 )  # fmt: skip
-def test_answers_are_those_of_etcd(etcd, raftd, method, target):
-    assert answer(raftd, target, method) == answer(etcd, target, method)
+def test_answers_are_those_of_etcd(etcd, member, method, target):
+    assert answer(member, target, method) == answer(etcd, target, method)
 
 
 def without_a_leader(program, directory, clock, targets):
@@ -106,20 +106,20 @@ def test_a_member_without_a_leader_answers_as_etcd(tmp_path, clock):
     assert got == expected
 
 
-def test_pipelined_and_fragmented_requests(raftd):
+def test_pipelined_and_fragmented_requests(member):
     ask = f"GET /health HTTP/1.1\r\n{HOST}\r\n".encode()
     last = f"GET /livez HTTP/1.1\r\n{HOST}Connection: close\r\n\r\n".encode()
-    assert exchange(raftd, ask * 50 + last).count(HEALTHY) == 50
-    assert exchange(raftd, ask, ask, last + ask).count(HEALTHY) == 2  # requests after "Connection: close" are ignored
-    assert exchange(raftd, *(bytes([byte]) for byte in last)).endswith(b"\r\n\r\nok\n")
-    assert exchange(raftd, b"P", b"OST /health HTTP/1.0\r\n\r\n").startswith(b"HTTP/1.1 405 ")
+    assert exchange(member, ask * 50 + last).count(HEALTHY) == 50
+    assert exchange(member, ask, ask, last + ask).count(HEALTHY) == 2  # requests after "Connection: close" are ignored
+    assert exchange(member, *(bytes([byte]) for byte in last)).endswith(b"\r\n\r\nok\n")
+    assert exchange(member, b"P", b"OST /health HTTP/1.0\r\n\r\n").startswith(b"HTTP/1.1 405 ")
 
 
-def test_a_body_is_skipped_and_the_connection_is_reused(raftd):
+def test_a_body_is_skipped_and_the_connection_is_reused(member):
     """Patroni sends GET /version with a body."""
     body = f"GET /livez HTTP/1.1\r\n{HOST}\r\n"
     head = f"GET /health HTTP/1.1\r\n{HOST}Content-Length: {len(body)}\r\n\r\n"
-    received = exchange(raftd, head.encode(), body.encode(), b"GET /version HTTP/1.0\r\n\r\n")
+    received = exchange(member, head.encode(), body.encode(), b"GET /version HTTP/1.0\r\n\r\n")
     assert received.count(b"HTTP/1.1 200 OK") == 2 and HEALTHY in received and b"etcdserver" in received
 
 
@@ -132,13 +132,13 @@ def test_a_body_is_skipped_and_the_connection_is_reused(raftd):
         "GET /health HTTP/1.0\r\nConnection: keep-alive\r\n\r\n" * 2,
     ],
 )
-def test_a_probe_that_half_closes_gets_its_response(raftd, request_text):
+def test_a_probe_that_half_closes_gets_its_response(member, request_text):
     """The member is stopped while the request and the end of the input arrive, so that it reads both before it can respond."""
-    with socket.create_connection(("127.0.0.1", raftd.client_port), servers.CALL_SECONDS) as client:
-        raftd.pause()
+    with socket.create_connection(("127.0.0.1", member.client_port), servers.CALL_SECONDS) as client:
+        member.pause()
         client.sendall(request_text.encode())
         client.shutdown(socket.SHUT_WR)
-        raftd.resume()
+        member.resume()
         received = client.makefile("rb").read()
     assert received.count(HEALTHY) == request_text.count("GET")
     assert (b"Connection: keep-alive" in received) == ("keep-alive" in request_text)
@@ -197,23 +197,23 @@ def test_incomplete_requests_and_idle_connections_time_out(start_node, clock):
     ],
     ids=lambda data: repr(data)[:30],
 )
-def test_a_malformed_request_gets_an_error_response(raftd, data, status):
-    received = exchange(raftd, data)
+def test_a_malformed_request_gets_an_error_response(member, data, status):
+    received = exchange(member, data)
     assert received.startswith(b"HTTP/1.1 %d " % status) and b"Connection: close" in received
-    assert answer(raftd, "/livez")[0] == 200
+    assert answer(member, "/livez")[0] == 200
 
 
-def test_a_client_that_pipelines_without_reading_is_disconnected(raftd, memory):
+def test_a_client_that_pipelines_without_reading_is_disconnected(member, memory):
     """Both the memory for pipelined requests and the time until the disconnect are bounded."""
     ask = f"GET /readyz HTTP/1.1\r\n{HOST}\r\n".encode()
-    with socket.create_connection(("127.0.0.1", raftd.client_port), servers.CALL_SECONDS) as client:
+    with socket.create_connection(("127.0.0.1", member.client_port), servers.CALL_SECONDS) as client:
         with pytest.raises(OSError):
             while True:
                 client.sendall(ask * 10000)
-    memory.at_most("resident bytes", raftd.rss_bytes(), 200 << 20)
-    assert answer(raftd, "/livez")[0] == 200
+    memory.at_most("resident bytes", member.rss_bytes(), 200 << 20)
+    assert answer(member, "/livez")[0] == 200
 
 
-def test_the_same_port_speaks_grpc(raftd):
-    assert answer(raftd, "/health")[0] == 200
-    assert h2c.parse(raftd.call(servers.STATUS))
+def test_the_same_port_speaks_grpc(member):
+    assert answer(member, "/health")[0] == 200
+    assert h2c.parse(member.call(servers.STATUS))

@@ -200,14 +200,6 @@ def raftfs():
 
 
 @pytest.fixture(scope="session")
-def raftd():
-    program = servers.find_raftd()
-    if not program:
-        pytest.skip("no raftd: set RAFTD, or build it first")
-    return program
-
-
-@pytest.fixture(scope="session")
 def raftd_cluster(raftd, tmp_path_factory):
     with servers.Cluster(raftd, 3, tmp_path_factory.mktemp("raftd")) as cluster:
         yield cluster

@@ -44,10 +44,6 @@ def measure(*words):
     return usage
 
 
-def find_raftd():
-    return servers.find_raftd() or pytest.skip("no raftd: build it first")
-
-
 def find_etcd(version):
     if version != "3.4":
         return programs.peer({"3.5": "etcd-3.5.21", "3.6": "etcd-3.6.18", "3.7": "etcd-3.7.1"}[version])
@@ -119,7 +115,7 @@ def _restored(program, tool, path, name, options):
 
 def raftd_from(path, *options):
     """Yields a running raftd that was restored from the file."""
-    return _restored(find_raftd(), raftctl.find(), path, f"raftd-from-{path.stem}", options)
+    return _restored(programs.raftd_or_skip(), raftctl.find(), path, f"raftd-from-{path.stem}", options)
 
 
 def etcd_from(version, path, *options):

@@ -7,6 +7,7 @@ import signal
 
 import contents
 import moves
+import programs
 import pytest
 import servers
 from contents import LONG_BYTES, write_deltas
@@ -16,7 +17,7 @@ from moves import CORRUPT, REFUSED, USAGE_ERROR, snapshot
 @pytest.fixture(scope="module")
 def backup(tmp_path_factory):
     """A backup with deltas, and the history that it holds."""
-    with servers.Node(moves.find_raftd(), tmp_path_factory.mktemp("deltas")) as node:
+    with servers.Node(programs.raftd_or_skip(), tmp_path_factory.mktemp("deltas")) as node:
         write_deltas(node)
         return moves.save(node, node.directory / "backup"), contents.history(node)
 

@@ -10,6 +10,7 @@ import contents
 import h2c
 import kv
 import moves
+import programs
 import pytest
 import raftctl
 import servers
@@ -52,7 +53,7 @@ def test_raftd_serves_what_etcd_served(version, tmp_path):
 
 def test_members_that_restore_the_same_snapshot_form_a_cluster(path, tmp_path):
     path.write_bytes(bolt.snapshot(key=[put(3, b"a"), put(5, b"b"), put(6, b"a", created=3, version=2)], meta=bolt.compacted(5)))
-    with contextlib.closing(servers.Cluster(moves.find_raftd(), 3, tmp_path)) as cluster:
+    with contextlib.closing(servers.Cluster(programs.raftd_or_skip(), 3, tmp_path)) as cluster:
         for node in cluster:
             snapshot("restore", path, *node.command()[1:])
             assert "store     whole: revision 6, 2 keys" in moves.run(raftctl.find(), "check", node.data_dir)

@@ -167,7 +167,7 @@ def test_every_object_keeps_its_resource_version(tmp_path):
         path = save(cluster, ca, tmp_path / "etcd.db")
     assert all(expected.values())
 
-    with started(moves.find_raftd(), tmp_path / "raftd", ca, (raftctl.find(), path)) as cluster:
+    with started(programs.raftd_or_skip(), tmp_path / "raftd", ca, (raftctl.find(), path)) as cluster:
         with contextlib.closing(ApiServer(cluster, ca, port)) as api:
             assert api.objects() == expected
             version = api.call("GET", MAPS)["metadata"]["resourceVersion"]
@@ -186,7 +186,7 @@ def test_every_object_keeps_its_resource_version(tmp_path):
 
 def test_a_member_without_a_quorum_is_alive_but_not_ready(tmp_path):
     """The kubelet restarts a member that fails its liveness probe, which would not bring the quorum back."""
-    with started(moves.find_raftd(), tmp_path / "raftd", certificates.Authority(tmp_path / "ca")) as cluster:
+    with started(programs.raftd_or_skip(), tmp_path / "raftd", certificates.Authority(tmp_path / "ca")) as cluster:
         survivor, *others = cluster
         for node in others:
             node.kill9()

@@ -6,6 +6,7 @@ import os
 import bulk
 import kv
 import moves
+import programs
 import pytest
 import servers
 
@@ -16,7 +17,7 @@ KEY_COUNT = 32 << 10  # 384 MiB in all
 @pytest.mark.full
 def test_the_memory_is_a_fraction_of_the_snapshot(disk_path, memory):
     value, exported = os.urandom(VALUE_BYTES), disk_path / "exported.db"
-    with servers.Node(moves.find_raftd(), disk_path) as node:
+    with servers.Node(programs.raftd_or_skip(), disk_path) as node:
         bulk.load(node, ((b"/%08d" % i, value) for i in range(KEY_COUNT)))
         backup = moves.save(node, disk_path / "backup")
     node.wipe()

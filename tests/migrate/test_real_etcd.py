@@ -39,7 +39,7 @@ def test_a_round_trip_keeps_everything(version, tmp_path):
 
 
 def test_etcd_serves_what_was_written_to_raftd(tmp_path):
-    with servers.Node(moves.find_raftd(), tmp_path, flags=moves.FLAGS) as raftd:
+    with servers.Node(programs.raftd_or_skip(), tmp_path, flags=moves.FLAGS) as raftd:
         value = write_deltas(raftd)
         contents.fill(raftd, changes=100, seed=tiers.seed())
         kv.patch(raftd, b"/long", len(value), 0, 1, b"after the compaction")
@@ -78,7 +78,7 @@ def test_the_database_file_of_a_stopped_member_is_imported(tmp_path):
 @pytest.mark.parametrize("release", [None, "7d33b9f"])
 def test_a_locked_user_stays_locked_in_etcd(release, tmp_path):
     """Emptying a password locks the user. Release 0.2.0 stored a hash of the empty password instead, which etcd would accept."""
-    with servers.Node(programs.peer(f"raftd-{release}") if release else moves.find_raftd(), tmp_path, flags=moves.FLAGS) as raftd:
+    with servers.Node(programs.peer(f"raftd-{release}") if release else programs.raftd_or_skip(), tmp_path, flags=moves.FLAGS) as raftd:
         servers.wait_version_raised([raftd])
         contents.fill(raftd, changes=1)
         raftd.call(contents.AUTH + "UserChangePassword", field(1, "alice"))

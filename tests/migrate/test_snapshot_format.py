@@ -26,8 +26,8 @@ LARGE = os.urandom(1 << 20)
 
 
 @pytest.fixture
-def raftd(tmp_path):
-    with servers.Node(moves.find_raftd(), tmp_path, flags=FLAGS) as node:
+def member(tmp_path):
+    with servers.Node(programs.raftd_or_skip(), tmp_path, flags=FLAGS) as node:
         yield node
 
 
@@ -48,24 +48,24 @@ def inflate(node, megabytes):
         kv.patch(node, b"/large", len(LARGE), offset, 1, b"x")
 
 
-def test_raftd_starts_from_its_snapshot_in_etcds_format(raftd, tmp_path):
-    write_deltas(raftd)
-    contents.fill(raftd, changes=20)
-    expected = contents.describe(raftd)
-    path = moves.save(raftd, tmp_path / "saved.db")
+def test_raftd_starts_from_its_snapshot_in_etcds_format(member, tmp_path):
+    write_deltas(member)
+    contents.fill(member, changes=20)
+    expected = contents.describe(member)
+    path = moves.save(member, tmp_path / "saved.db")
     assert b"storageVersion3.7.0" in path.read_bytes()
     with moves.raftd_from(path) as restored:
         assert contents.describe(restored) == expected
 
 
-def test_a_dash_is_standard_output(raftd, tmp_path):
+def test_a_dash_is_standard_output(member, tmp_path):
     def save(output):
-        command = [raftctl.find(), "snapshot", "save", "-", *moves.client_options(raftd)]
+        command = [raftctl.find(), "snapshot", "save", "-", *moves.client_options(member)]
         return subprocess.run(command, stdout=output, stderr=subprocess.PIPE, cwd=tmp_path, timeout=servers.PATIENCE_SECONDS, check=False)
 
-    inflate(raftd, 2)
+    inflate(member, 2)
     done = save(subprocess.PIPE)
-    assert (done.returncode, done.stdout) == (0, moves.save(raftd, tmp_path / "saved.db").read_bytes())
+    assert (done.returncode, done.stdout) == (0, moves.save(member, tmp_path / "saved.db").read_bytes())
     with open("/dev/full", "wb") as full:
         done = save(full)
     assert done.returncode and b"standard output: cannot write the file: No space" in done.stderr
@@ -77,7 +77,7 @@ def test_a_dash_is_standard_output(raftd, tmp_path):
 
 @pytest.mark.parametrize("end", ["cancel", pytest.param("stop", marks=pytest.mark.full), pytest.param("kill9", marks=pytest.mark.full)])
 def test_an_interrupted_snapshot_leaves_nothing_behind(tmp_path, end):
-    with servers.Node(moves.find_raftd(), tmp_path, flags=[*FLAGS, "--sandbox=false"]) as node:
+    with servers.Node(programs.raftd_or_skip(), tmp_path, flags=[*FLAGS, "--sandbox=false"]) as node:
         inflate(node, 30)
         with node.channel() as channel:
             channel.send(SNAPSHOT)
@@ -99,7 +99,7 @@ def test_a_snapshot_that_does_not_fit_costs_no_history_and_no_write(tmp_path):
         disk = disks.Disk(tmp_path, tmp_path / "disk", 120)
     except disks.NoDisk as error:
         pytest.skip(str(error))
-    with disk, servers.Node(moves.find_raftd(), disk.where, flags=FLAGS) as node:
+    with disk, servers.Node(programs.raftd_or_skip(), disk.where, flags=FLAGS) as node:
         first = kv.put(node, b"/first", b"1")
         inflate(node, 130)
         assert "too full to prepare" in moves.snapshot("save", tmp_path / "saved.db", *moves.client_options(node), status=moves.REFUSED)
@@ -108,32 +108,32 @@ def test_a_snapshot_that_does_not_fit_costs_no_history_and_no_write(tmp_path):
 
 
 @pytest.mark.full
-def test_etcdutl_verifies_and_restores_a_snapshot_taken_under_load(raftd, tmp_path):
+def test_etcdutl_verifies_and_restores_a_snapshot_taken_under_load(member, tmp_path):
     path, stop = tmp_path / "saved.db", threading.Event()
 
     def write(name):
-        with raftd.channel() as channel:
+        with member.channel() as channel:
             while not stop.is_set():
                 revision = kv.put(channel, name, os.urandom(100))
                 kv.put(channel, b"/load/%d" % (revision % 500), name)
                 kv.delete(channel, b"/load/%d" % (revision * 7 % 500))
 
     for number in range(10):
-        kv.put(raftd, b"/filler/%d" % number, LARGE)
-    inflate(raftd, 10)
+        kv.put(member, b"/filler/%d" % number, LARGE)
+    inflate(member, 10)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         writers = [pool.submit(write, name) for name in (b"/a", b"/b")]
         try:
-            wait_until("the load runs", lambda: kv.revision(raftd) > 500)
-            before = kv.revision(raftd)
-            moves.run(programs.peer("etcdctl-3.7.1"), "snapshot", "save", path, *moves.client_options(raftd))
+            wait_until("the load runs", lambda: kv.revision(member) > 500)
+            before = kv.revision(member)
+            moves.run(programs.peer("etcdctl-3.7.1"), "snapshot", "save", path, *moves.client_options(member))
         finally:
             stop.set()
     assert [writer.exception() for writer in writers] == [None, None]
     status = json.loads(moves.run(programs.peer("etcdutl-3.7.1"), "snapshot", "status", "-w", "json", path))
-    expected = contents.keys_at(raftd, status["revision"])
+    expected = contents.keys_at(member, status["revision"])
     assert status["revision"] >= before and (status["version"], status["totalKey"]) == ("3.7.0", len(expected))
     for restored in moves.etcd_from("3.7", path), moves.raftd_from(path):
         with restored as node:
             assert (kv.revision(node), contents.keys_at(node)) == (status["revision"], expected)
-            assert contents.keys_at(node, before) == contents.keys_at(raftd, before)
+            assert contents.keys_at(node, before) == contents.keys_at(member, before)

@@ -14,11 +14,6 @@ def build():
 
 
 @pytest.fixture(scope="session")
-def raftd(build):
-    return str(build / "raftd/raftd")
-
-
-@pytest.fixture(scope="session")
 def images(tmp_path_factory):
     with podman.engine():
         podman.build_images(tmp_path_factory.mktemp("images"))

@@ -100,6 +100,12 @@ def _seed_random():
     random.seed(tiers.seed())
 
 
+@pytest.fixture(scope="session")
+def raftd():
+    """The path of the raftd under test."""
+    return programs.raftd_or_skip()
+
+
 @pytest.fixture
 def disk_path():
     """A directory on a real disk, for tests of the page cache. tmp_path is in memory, where a sync never waits for another test."""

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Finds the third-party programs that tests run. A missing one skips the test."""
+"""Finds the programs that tests run. A missing one skips the test."""
 
 import os
 import shutil
@@ -10,6 +10,10 @@ import servers
 
 # scripts/summary groups these skips, and harness.py lists their tests for a second run.
 MISSING_PEER = "missing peer: "
+
+
+def raftd_or_skip():
+    return servers.find_raftd() or pytest.skip("no raftd: set RAFTD, or build it first")
 
 
 def peer(name):

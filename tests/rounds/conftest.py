@@ -12,7 +12,6 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "peers")
 import mounts  # noqa: E402
 import network  # noqa: E402
 import programs  # noqa: E402
-import servers  # noqa: E402
 
 ROUNDS_ASKED = int(os.environ.get("RAFTFS_ROUNDS", "0"))
 
@@ -21,14 +20,6 @@ ROUNDS_ASKED = int(os.environ.get("RAFTFS_ROUNDS", "0"))
 def program():
     """The Go program that records and judges."""
     return programs.peer("rounds")
-
-
-@pytest.fixture(scope="session")
-def raftd():
-    found = servers.find_raftd()
-    if not found:
-        pytest.skip("no raftd: set RAFTD, or build it first")
-    return found
 
 
 @pytest.fixture(scope="session")

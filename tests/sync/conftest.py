@@ -37,11 +37,6 @@ needs_mounts = pytest.mark.skipif(
 )
 
 
-@pytest.fixture(scope="session")
-def raftd():
-    return servers.find_raftd() or pytest.skip("no raftd: set RAFTD, or build it first")
-
-
 @pytest.fixture
 def node(raftd, tmp_path):
     with servers.Node(raftd, tmp_path) as node:

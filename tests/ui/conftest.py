@@ -44,11 +44,6 @@ def raftctl_ui(store, *options):
     assert process.returncode == 0
 
 
-@pytest.fixture(scope="session")
-def raftd():
-    return servers.find_raftd() or pytest.skip("no raftd: set RAFTD, or build it first")
-
-
 @pytest.fixture
 def node(raftd, tmp_path):
     with servers.Node(raftd, tmp_path, flags=FLAGS) as node:
