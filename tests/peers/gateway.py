@@ -16,6 +16,7 @@ import contextlib
 import socket
 import threading
 
+import relays
 from h2c import DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST_STREAM, grpc_frame
 from h2raw import frame, header_block
 from inflater import Inflater
@@ -25,35 +26,15 @@ CANCEL = (8).to_bytes(4, "big")  # an HTTP/2 error code
 GARBLED = b"\xff" * 8  # not a valid protobuf message
 
 
-class Gateway:
+class Gateway(relays.Relay):
     def __init__(self, server_port):
-        self.server_port = server_port
         self.calls = []  # paths, in order
-        self.pings = self.connections = 0  # counts of client pings and connections
+        self.pings = 0  # of the clients
         self._refusals = []  # (path suffix, response as a list of (kind, flags, payload) frames); each applies to one call
         self._standing_responses = []  # like _refusals, but each applies to every matching call
         self._held = []  # path suffixes
         self._changed = threading.Condition()
-        self._sockets = []
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.port = self._listener.getsockname()[1]
-        self.url = f"http://127.0.0.1:{self.port}"
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self._listener.close()
-        self.cut()
-
-    def cut(self):
-        """Closes all connections."""
-        with self._changed:
-            sockets, self._sockets = self._sockets, []
-        for sock in sockets:
-            with contextlib.suppress(OSError):
-                sock.shutdown(socket.SHUT_RDWR)
+        super().__init__(server_port)
 
     def refuse(self, path, grpc_code=None, http_status=None, text=None, after=0):
         """Lets `after` calls of this path pass, and rejects the next one with that gRPC code or bare HTTP status."""
@@ -103,8 +84,7 @@ class Gateway:
     def lose_answer(self, path, for_good=False, after=0):
         """Lets `after` calls pass, drops the next one's response, and closes all connections. for_good: also refuses new connections."""
         if for_good:
-            self._listener.shutdown(socket.SHUT_RDWR)  # also interrupts a blocked accept(2)
-            self._listener.close()
+            self.stop_listening()
         with self._changed:
             self._refusals += [(path, None)] * after + [(path, LOST)]
 
@@ -119,47 +99,13 @@ class Gateway:
                 self._held.remove(path)
                 self._changed.notify_all()
 
-    def _accept(self):
-        while True:
-            try:
-                client, _ = self._listener.accept()
-                server = socket.create_connection(("127.0.0.1", self.server_port))
-            except OSError:
-                if self._listener.fileno() < 0:
-                    return
-                client.close()
-                continue
-            for sock in (client, server):
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self.connections += 1
-            with self._changed:
-                self._sockets += [client, server]
-            lock = threading.Lock()
-            lost = set()  # streams
-            threading.Thread(target=self._run, args=(self._forward_requests, client, server, lock, lost), daemon=True).start()
-            threading.Thread(target=self._run, args=(self._forward_responses, client, server, lock, lost), daemon=True).start()
-
-    @staticmethod
-    def _run(pump, client, server, lock, lost):
-        with contextlib.suppress(OSError, EOFError):
-            pump(client, server, lock, lost)
-        for sock in (client, server):
-            with contextlib.suppress(OSError):
-                sock.shutdown(socket.SHUT_RDWR)
-
-    @staticmethod
-    def _read(file, size):
-        data = file.read(size)
-        if len(data) < size:
-            raise EOFError
-        return data
+    def _forward(self, client, server):
+        client_lock, lost_streams = threading.Lock(), set()
+        super()._forward(client, server, client_lock, lost_streams)
 
     def _frames(self, sock):
-        """Yields (header, payload) for each frame."""
-        with sock.makefile("rb") as file:
-            while True:
-                head = self._read(file, 9)
-                yield head, self._read(file, int.from_bytes(head[:3], "big"))
+        """A subclass can change the frames of both directions here."""
+        return relays.http2_frames(sock)
 
     def _forward_responses(self, client, server, lock, lost):
         for head, payload in self._frames(server):
