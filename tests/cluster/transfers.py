@@ -13,11 +13,10 @@ A relay owns the member's advertised peer port while the member runs. It holds a
 """
 
 import concurrent.futures
-import contextlib
-import socket
 import struct
 import threading
 
+import relays
 import servers
 from waiting import PATIENCE_SECONDS
 
@@ -26,73 +25,28 @@ SNAPSHOT_FRAME = 4
 CHUNK, END, PIECE = 1, 2, 7
 
 
-def _shut_down(*sockets):
-    """Unlike close(), this wakes the threads that are blocked on the sockets."""
-    for sock in sockets:
-        with contextlib.suppress(OSError):
-            sock.shutdown(socket.SHUT_RDWR)
+class _FrameFilter(relays.Relay):
+    """Drops the frames to the member that admits(payload) rejects."""
 
-
-class _Relay:
-    """Forwards connections from `address` to `target`, except for the frames that admits(payload) rejects."""
-
-    def __init__(self, host, address, target, admits):
-        self._target, self._admits = target, admits
-        self._connections = set()
+    def __init__(self, port, address, admits):
+        self._admits = admits
         self._half_open = set()
-        with concurrent.futures.ThreadPoolExecutor(1) as pool:  # entering a host moves only the calling thread
-            pool.submit(self._listen, host, address).result()
+        super().__init__(port, address)
 
-    def _listen(self, host, address):
-        if host:
-            host.enter()
-        self._listener = socket.create_server(address)
-        self._acceptor = threading.Thread(target=self._accept, daemon=True)
-        self._acceptor.start()
+    def _forward_requests(self, peer, member):
+        with peer.makefile("rb") as frames:
+            while len(header := frames.read(FRAME_HEADER.size)) == FRAME_HEADER.size:
+                payload = frames.read(FRAME_HEADER.unpack(header)[0])
+                if peer not in self._half_open and self._admits(payload):
+                    member.sendall(header + payload)
 
-    def _accept(self):
-        with self._listener, contextlib.suppress(OSError):
-            while True:
-                peer, _ = self._listener.accept()
-                self._connections.add(peer)
-                threading.Thread(target=self._forward_frames, args=[peer], daemon=True).start()
-
-    def _forward_frames(self, peer):
-        with contextlib.suppress(OSError), peer, peer.makefile("rb") as frames, socket.create_connection(self._target) as member:
-            member.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            responder = threading.Thread(target=self._forward_responses, args=[member, peer], daemon=True)
-            responder.start()
-            try:
-                while len(header := frames.read(FRAME_HEADER.size)) == FRAME_HEADER.size:
-                    payload = frames.read(FRAME_HEADER.unpack(header)[0])
-                    if peer not in self._half_open and self._admits(payload):
-                        member.sendall(header + payload)
-            finally:
-                _shut_down(member)
-                responder.join()
-        self._connections.discard(peer)
-
-    def _forward_responses(self, member, peer):
-        with contextlib.suppress(OSError):
-            while data := member.recv(1 << 16):
-                if peer not in self._half_open:
-                    peer.sendall(data)
-        _shut_down(peer)
-
-    def connection_count(self):
-        return len(self._connections)
+    def _forward_responses(self, peer, member):
+        while data := member.recv(relays.CHUNK_BYTES):
+            if peer not in self._half_open:
+                peer.sendall(data)
 
     def go_half_open(self):
-        self._half_open = self._connections.copy()
-
-    def disconnect(self):
-        _shut_down(*self._connections.copy())
-
-    def close(self):
-        _shut_down(self._listener)
-        self._acceptor.join()
-        self.disconnect()
+        self._half_open = self.clients()
 
 
 class Receiver(servers.Node):
@@ -112,9 +66,16 @@ class Receiver(servers.Node):
         return words
 
     def start(self, wait=True):
-        address = (self.host.address if self.host else "127.0.0.1", self.peer_port)
-        self._relay = self._relay or _Relay(self.host, address, ("127.0.0.1", self._listen_port), self._admits)
+        if not self._relay:
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:  # entering a host moves only the calling thread
+                self._relay = pool.submit(self._open_relay).result()
         super().start(wait)
+
+    def _open_relay(self):
+        if self.host:
+            self.host.enter()
+        address = (self.host.address if self.host else "127.0.0.1", self.peer_port)
+        return _FrameFilter(self._listen_port, address, self._admits)
 
     def stop(self):
         status = super().stop()
@@ -159,10 +120,10 @@ class Receiver(servers.Node):
 
     def disconnect(self):
         """Closes the connections that the other members have opened to this one."""
-        self._relay.disconnect()
+        self._relay.cut()
 
     def connection_count(self):
-        return self._relay.connection_count()
+        return len(self._relay.clients())
 
     def go_half_open(self):
         """Keeps the current connections to this member open, but discards their data."""

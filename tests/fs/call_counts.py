@@ -5,14 +5,13 @@ import contextlib
 import socket
 import threading
 
+import relays
 from conftest import wait_until
+from h2c import DATA, HEADERS, PREFACE
 from timers import catch_up
 
-DATA, HEADERS = 0, 1
-PREFACE_BYTES, FRAME_HEAD_BYTES = 24, 9
 
-
-class CountingProxy:
+class CountingProxy(relays.Relay):
     """Passes bytes on to a server and counts the gRPC calls in them: a HEADERS frame of a client begins one."""
 
     def __init__(self, port, clock):
@@ -22,36 +21,13 @@ class CountingProxy:
         self._lock = threading.Lock()
         self._held_call = self._held_stream = self._held_bytes = None
         self._held = []  # (socket, DATA frame)
-        self._target = port
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.port = self._listener.getsockname()[1]
-        threading.Thread(target=self._accept, daemon=True).start()
+        super().__init__(port)
 
-    def _accept(self):
-        while True:
-            try:
-                client, _ = self._listener.accept()
-            except OSError:
-                return
-            server = socket.create_connection(("127.0.0.1", self._target))
-            for end in (client, server):
-                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            threading.Thread(target=self._pass_requests, args=(client, server), daemon=True).start()
-            threading.Thread(target=self._pass_responses, args=(server, client), daemon=True).start()
-
-    @staticmethod
-    def _pass_responses(server, client):
-        with client, contextlib.suppress(OSError):
-            while chunk := server.recv(65536):
-                client.sendall(chunk)
-
-    def _pass_requests(self, client, server):
-        with server, client.makefile("rb") as source, contextlib.suppress(OSError):
-            server.sendall(source.read(PREFACE_BYTES))
-            while head := source.read(FRAME_HEAD_BYTES):
-                frame = head + source.read(int.from_bytes(head[:3], "big"))
-                with self._lock:
-                    self._pass_frame(server, frame, kind=head[3], stream=head[5:])
+    def _forward_requests(self, client, server):
+        server.sendall(client.recv(len(PREFACE), socket.MSG_WAITALL))
+        for head, payload in relays.http2_frames(client):
+            with self._lock:
+                self._pass_frame(server, head + payload, kind=head[3], stream=head[5:])
 
     def _pass_frame(self, server, frame, kind, stream):
         if kind == HEADERS:
@@ -81,7 +57,8 @@ class CountingProxy:
                     server.sendall(frame)
 
     def close(self):
-        self._listener.close()
+        """Leaves the connections open, because the fixture mount_on unmounts later."""
+        self.stop_listening()
 
 
 @contextlib.contextmanager

@@ -1,15 +1,13 @@
 # SPDX-License-Identifier: Apache-2.0
 """Keys for the tests of signatures, and a member that lies."""
 
-import contextlib
 import json
 import shutil
-import socket
 import subprocess
-import threading
 
 import pytest
 import raftctl
+import relays
 from waiting import wait_until
 
 SIGNATURE = ".raftfs-signature"
@@ -49,44 +47,18 @@ class Key:
         return f"{self.sign}-cert.pub"
 
 
-class Liar:
+class Liar(relays.Relay):
     """Relays a member's client port on loopback. In its responses, each key of `lies` becomes the value, which has the same length."""
 
     def __init__(self, node):
         self.lies, self.lie_count, self.response_bytes, self.call_count = {}, 0, 0, 0
-        host, port = node.client_url.removeprefix("http://").split(":")
-        self._member = (host, int(port))
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.client_url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
-        threading.Thread(target=self._accept, daemon=True).start()
+        super().__init__(node.client_port)
 
-    def close(self):
-        self._listener.shutdown(socket.SHUT_RDWR)
-        self._listener.close()
-
-    def _accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                threading.Thread(target=self._serve, args=(self._listener.accept()[0],), daemon=True).start()
-
-    def _serve(self, client):
-        with contextlib.suppress(OSError), client, socket.create_connection(self._member) as member, member.makefile("rb") as frames:
-            for end in client, member:
-                end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            threading.Thread(target=self._pass_requests, args=(client, member), daemon=True).start()
-            while head := frames.read(9):  # of an HTTP/2 frame
-                payload = frames.read(int.from_bytes(head[:3], "big"))
-                for truth, lie in self.lies.items():
-                    self.lie_count += truth in payload
-                    payload = payload.replace(truth, lie)
-                self.response_bytes += len(payload)
-                self.call_count += head[3] == 1 and head[4] & 1  # HEADERS with END_STREAM
-                client.sendall(head + payload)
-
-    @staticmethod
-    def _pass_requests(client, member):
-        with contextlib.suppress(OSError):
-            while data := client.recv(1 << 16):
-                member.sendall(data)
-        with contextlib.suppress(OSError):
-            member.shutdown(socket.SHUT_RDWR)
+    def _forward_responses(self, client, member):
+        for head, payload in relays.http2_frames(member):
+            for truth, lie in self.lies.items():
+                self.lie_count += truth in payload
+                payload = payload.replace(truth, lie)
+            self.response_bytes += len(payload)
+            self.call_count += head[3] == 1 and head[4] & 1  # HEADERS with END_STREAM
+            client.sendall(head + payload)

@@ -209,7 +209,7 @@ def test_no_command_sees_an_altered_tree(node, tmp_path):
     rng, key = random.Random(tiers.seed()), Key(tmp_path, "ci")
     kinds = list(itertools.product(PATHS, MODES))
     cases = [(alter, kind) for i, alter in enumerate(ALTERATIONS) for kind in tiers.size([kinds[i % len(kinds)]], kinds)]
-    with contextlib.closing(Liar(node)) as liar:
+    with Liar(node) as liar:
         for number, (alter, (path, how)) in enumerate(cases):
             print(number, alter.__name__, path, how)
             (home := tmp_path / f"round{number}").mkdir()
@@ -239,7 +239,7 @@ def test_no_command_sees_an_altered_tree(node, tmp_path):
 def test_one_changed_file_is_all_that_is_transferred(server, raftd, start, tmp_path):
     key, size = Key(tmp_path, "ci"), 20_000
     files = {f"{parent}/{i}": str(i % 10) * size for parent in ("sub", "other") for i in range(20)}
-    with servers.Node(raftd if server == "raftd" else programs.peer("etcd-3.7.1"), tmp_path) as node, contextlib.closing(Liar(node)) as meter:
+    with servers.Node(raftd if server == "raftd" else programs.peer("etcd-3.7.1"), tmp_path) as node, Liar(node) as meter:
         raftctl.run(node, "publish", fill(tmp_path / "source", files), "/app", key.sign)
         host = start(meter, "host", key.verify, path="/app/sub")
         host.wait_logged("sync.applied")

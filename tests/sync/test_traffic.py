@@ -39,7 +39,7 @@ def node(request, raftd, tmp_path):
 
 @pytest.fixture
 def relay(node):
-    with contextlib.closing(Liar(node)) as relay:
+    with Liar(node) as relay:
         yield relay
 
 

@@ -11,18 +11,35 @@ import os
 import pathlib
 import select
 import signal
-import socket
 import subprocess
-import threading
 import time
 
 import clocks
 import h2c
 import kv
 import raftctl
+import relays
 import servers
 import syncing
-from trial_draw import APPEND, BACKUP, CHMOD, CONFIGS, FATAL, FILES, FOREIGN, HANG, HARM, ILL, INVALID, LATE, PICKY, RELEASE_3, RIVAL, SICK, STALL
+from trial_draw import (
+    APPEND,
+    BACKUP,
+    CHMOD,
+    CONFIGS,
+    FATAL,
+    FILES,
+    FOREIGN,
+    HANG,
+    HARM,
+    ILL,
+    INVALID,
+    LATE,
+    PICKY,
+    RELEASE_3,
+    RIVAL,
+    SICK,
+    STALL,
+)
 from waiting import PATIENCE_SECONDS, POLL_SECONDS
 
 HEALTH_INTERVAL = "150ms"
@@ -44,53 +61,6 @@ def has_flaw(files, *flaws):
 def open_fifo(path):
     os.mkfifo(path)
     return os.open(path, os.O_RDWR)
-
-
-class Link:
-    """Relays a host's connections to the member, and closes them all while it is cut."""
-
-    def __init__(self, node):
-        self.is_cut, self.refusals = False, 0
-        self._member, self._sockets, self._lock = ("127.0.0.1", node.client_port), [], threading.Lock()
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.client_url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
-        threading.Thread(target=self._accept, daemon=True).start()
-
-    def cut(self):
-        with self._lock:
-            self.is_cut = True
-            while self._sockets:
-                with contextlib.suppress(OSError), self._sockets.pop() as end:
-                    end.shutdown(socket.SHUT_RDWR)
-
-    def close(self):
-        with self._listener:
-            self._listener.shutdown(socket.SHUT_RDWR)
-        self.cut()
-
-    def _accept(self):
-        with contextlib.suppress(OSError):
-            while True:
-                client, _ = self._listener.accept()
-                with self._lock:
-                    if self.is_cut:
-                        self.refusals += 1
-                        client.close()
-                        continue
-                    ends = client, socket.create_connection(self._member)
-                    self._sockets += ends
-                    for pair in ends, ends[::-1]:
-                        pair[0].setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                        threading.Thread(target=self._pass, args=[end.dup() for end in pair], daemon=True).start()
-
-    @staticmethod
-    def _pass(source, sink):
-        with source, sink:
-            with contextlib.suppress(OSError):
-                while data := source.recv(1 << 16):
-                    sink.sendall(data)
-            with contextlib.suppress(OSError):
-                sink.shutdown(socket.SHUT_RDWR)
 
 
 class Service:
@@ -147,7 +117,7 @@ class Host:
         self.dir = self.home / "etc"
         (self.dir if plan.is_file else self.home).mkdir(parents=True)
         self.clock = clocks.Clock() if has_clock else None
-        self.link = Link(fleet.node) if has_link else None
+        self.link = relays.Relay(fleet.node.client_port) if has_link else None
         self.options = []  # for its user and its allowed signers
         self.process = self.replies = None
         self.starts = self.attempts = 0
@@ -162,7 +132,7 @@ class Host:
 
     @property
     def is_reachable(self):
-        return self.process is not None and not self.is_frozen and not (self.link and self.link.is_cut)
+        return self.process is not None and not self.is_frozen and not (self.link and self.link.is_refusing)
 
     @property
     def is_obstructed(self):
@@ -276,6 +246,7 @@ class Host:
         self.is_frozen = True
 
     def cut(self):
+        self.link.is_refusing = True
         self.link.cut()
         self.link.refusals = self.attempts = 0
         self.end_lease()
@@ -286,7 +257,7 @@ class Host:
 
     def recover(self):
         if self.link:
-            self.link.is_cut = False
+            self.link.is_refusing = False
         if self.is_frozen:
             self.process.send_signal(signal.SIGCONT)
             self.is_frozen = False

@@ -1,7 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Authenticated mounts: passwords and tokens, the key permissions of the user, and keeping the credentials secret."""
 
-import contextlib
 import errno
 import fcntl
 import mmap
@@ -9,15 +8,14 @@ import os
 import pathlib
 import re
 import signal
-import socket
 import stat
 import subprocess
-import threading
 
 import certificates
 import mounts
 import programs
 import pytest
+import relays
 import servers
 from access import store_users
 from access.store_users import PASSWORD, ROOT_PASSWORD, Users, secret
@@ -104,32 +102,24 @@ def test_a_login_without_a_quorum_names_the_missing_endpoint(raftd, tmp_path, mo
             mount_on(None, *options, source=f"{cluster[0].client_url},{cluster[1].client_url}")
 
 
-class Tap:
-    """A proxy that records everything that the member sends."""
+class Tap(relays.Relay):
+    """Records everything that the member sends."""
 
-    def __init__(self, port):
-        self._port, self.recorded = port, b""
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.url = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
-        threading.Thread(target=self._accept, daemon=True).start()
+    recorded = b""
 
-    def _accept(self):
-        while True:
-            client, server = self._listener.accept()[0], socket.create_connection(("127.0.0.1", self._port))
-            for ends in ((client, server, False), (server, client, True)):
-                threading.Thread(target=self._copy, args=ends, daemon=True).start()
-
-    def _copy(self, source, target, is_recorded):
-        with contextlib.suppress(OSError):
-            while data := source.recv(65536):
-                self.recorded += data if is_recorded else b""
-                target.sendall(data)
-            target.shutdown(socket.SHUT_WR)
+    def _observe(self, data, is_response):
+        if is_response:
+            self.recorded += data
 
 
-def test_no_password_is_shown(users, mount_as):
+@pytest.fixture
+def tap(users):
+    with Tap(users.node.client_port) as relay:
+        yield relay
+
+
+def test_no_password_is_shown(users, tap, mount_as):
     """Neither the password nor the tokens that replace it appear in ps, mount or the log."""
-    tap = Tap(users.node.client_port)
     m = mount_as("alice", PASSWORD, "prefix=/app/", source=tap.url)
     with pytest.raises(OSError):
         read(m.at("no/such"))

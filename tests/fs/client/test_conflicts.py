@@ -98,12 +98,12 @@ def overtaking_proxy(store, keys, clock, rivals, seconds):
             super()._pass_frame(server, frame, kind, stream)
 
     keys.put(b"log", b"")
-    return contextlib.closing(OvertakingProxy(store.leader().client_port, clock))
+    return OvertakingProxy(store.leader().client_port, clock)
 
 
 def test_lost_races_do_not_make_another_writer_stale(store, mount_on, keys, clock):
     with overtaking_proxy(store, keys, clock, [b"rival"] * 6, 0.05) as proxy:
-        mount = mount_on(store.leader(), source=f"http://127.0.0.1:{proxy.port}", clock=clock)
+        mount = mount_on(store.leader(), source=proxy.url, clock=clock)
         with clock.slowed(30), open(mount.at("log"), "ab", 0) as first, open(mount.at("log"), "ab", 0) as second:
             first.write(b"appended")
             keys.delete(b"log")
@@ -117,7 +117,7 @@ def test_lost_races_do_not_count_against_the_default_timeout(raftfs, store, keys
     rivals = [b"%d\n" % n for n in range(7)]
     with (
         overtaking_proxy(store, keys, clock, rivals, 0.9) as proxy,
-        mounts.Mount(raftfs, f"http://127.0.0.1:{proxy.port}", [f"prefix={prefix}"], clock=clock) as mount,
+        mounts.Mount(raftfs, proxy.url, [f"prefix={prefix}"], clock=clock) as mount,
         concurrent.futures.ThreadPoolExecutor(1) as pool,
     ):
         appending = pool.submit(sh, "printf appended >>log", cwd=mount.path)
@@ -141,8 +141,8 @@ def test_a_removal_outlasts_those_of_its_neighbors(raftfs, store, keys, prefix, 
 
     keys.put_all([*neighbors, b"d/mine"])
     with (
-        contextlib.closing(OvertakingProxy(store.leader().client_port, clock)) as proxy,
-        mounts.Mount(raftfs, f"http://127.0.0.1:{proxy.port}", [f"prefix={prefix}"], clock=clock) as mount,
+        OvertakingProxy(store.leader().client_port, clock) as proxy,
+        mounts.Mount(raftfs, proxy.url, [f"prefix={prefix}"], clock=clock) as mount,
     ):
         os.unlink(mount.at("d", "mine"))
     assert keys.all() == {b"d/": b""}

@@ -2,7 +2,6 @@
 """Another machine acts after the kernel has checked a call, and before the store receives one of the call's requests."""
 
 import concurrent.futures
-import contextlib
 import os
 import threading
 
@@ -20,14 +19,14 @@ USER = 2001
 
 @pytest.fixture
 def proxy(store, clock):
-    with contextlib.closing(CountingProxy(store.leader().client_port, clock)) as found:
+    with CountingProxy(store.leader().client_port, clock) as found:
         yield found
 
 
 @pytest.fixture
 def held(store, mount_on, proxy, clock):
     """A mount whose requests the proxy can hold."""
-    return mount_on(store.leader(), "allow_other", source=f"http://127.0.0.1:{proxy.port}", clock=clock)
+    return mount_on(store.leader(), "allow_other", source=proxy.url, clock=clock)
 
 
 def race(mount, holding, meanwhile, user, call, *arguments):

@@ -103,8 +103,8 @@ def events_delayed(mount, proxy):
 
 def test_a_listing_does_not_hide_what_was_read_ahead_of_the_watch(store, new_mount, keys, there, clock):
     keys.put_all(NAMES)
-    with contextlib.closing(CountingProxy(store.leader().client_port, clock)) as proxy:
-        mount = new_mount(source=f"http://127.0.0.1:{proxy.port}")
+    with CountingProxy(store.leader().client_port, clock) as proxy:
+        mount = new_mount(source=proxy.url)
         prefetch(mount)
         with events_delayed(mount, proxy):
             keys.put(b"d/002", b"longer")
@@ -132,8 +132,8 @@ def test_requests_of_everyday_changes(new_mount, command, count):
 @contextlib.contextmanager
 def saved_files_with_events_delayed(store, new_mount, clock):
     """Yields a directory in which a mount has written tmp and f. The mount learns nothing more from its watch."""
-    with contextlib.closing(CountingProxy(store.leader().client_port, clock)) as proxy:
-        mount = new_mount(source=f"http://127.0.0.1:{proxy.port}")
+    with CountingProxy(store.leader().client_port, clock) as proxy:
+        mount = new_mount(source=proxy.url)
         sh("mkdir d; echo new >d/tmp; echo old >d/f", cwd=mount.path)
         mount.wait_idle(ignore=["delayed-invalidations"])
         with events_delayed(mount, proxy):
