@@ -1,9 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """raftctl member and raftctl user."""
 
-import contextlib
-import select
-import socket
 import subprocess
 
 import kv
@@ -11,6 +8,7 @@ import members
 import programs
 import pytest
 import raftctl
+import relays
 import servers
 from admin import Admin
 from h2c import field
@@ -132,20 +130,18 @@ def test_a_removal_judges_an_invitation_again_if_it_changes_meanwhile(raftd, tmp
     """A relay lets the signer's write in between the command's read of the invitation and its next request about it."""
     key, mentions = b"\0cert:invitation/web", 0
     changed = field(6, "key ID") + field(7, int(is_granted))
-    with servers.Node(raftd, tmp_path) as node, socket.create_server(("127.0.0.1", 0)) as listener:
+
+    def change_at_second_mention(data, is_response):
+        nonlocal mentions
+        if not is_response and key in data:
+            mentions += 1
+            if mentions == 2:
+                node.call(kv.PUT, kv.put_message(key, changed))
+
+    with servers.Node(raftd, tmp_path) as node, relays.SteppedRelay(node.client_port) as relay:
         node.call(kv.PUT, kv.put_message(key, field(3, "/app")))
-        listener.settimeout(servers.PATIENCE_SECONDS)
-        command = raftctl.command(f"127.0.0.1:{listener.getsockname()[1]}", "user", "remove", "mount-web")
-        with (
-            (notes := tmp_path / "notes").open("w") as stderr,
-            subprocess.Popen(command, stderr=stderr),
-            listener.accept()[0] as client,
-            socket.create_connection(("127.0.0.1", node.client_port)) as server,
-            contextlib.suppress(ConnectionError),
-        ):
-            while data := (source := select.select([client, server], [], [], servers.PATIENCE_SECONDS)[0][0]).recv(1 << 16):
-                if source is client and key in data and (mentions := mentions + 1) == 2:
-                    node.call(kv.PUT, kv.put_message(key, changed))
-                (client if source is server else server).sendall(data)
+        command = raftctl.command(relay, "user", "remove", "mount-web")
+        with (notes := tmp_path / "notes").open("w") as stderr, subprocess.Popen(command, stderr=stderr):
+            relay.copy(change_at_second_mention)
         assert ("revoked the invitation" in notes.read_text()) != is_granted
         assert kv.value_in(node.call(kv.RANGE, kv.get_message(key))) == (changed if is_granted else None)

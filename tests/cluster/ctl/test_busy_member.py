@@ -3,7 +3,6 @@
 
 import ctypes
 import os
-import select
 import socket
 import struct
 import subprocess
@@ -11,21 +10,13 @@ import subprocess
 import kv
 import pytest
 import raftctl
+import relays
 import servers
 from syncing import fill
 
 OVERDUE_SECONDS = 2.5  # raftctl probes after 1 s, and expects the response within another
 TIMEOUT_SECONDS = 3600
 SO_ATTACH_FILTER, BPF_RETURN = 26, 6
-
-
-def relay(client, server, until=None):
-    """Copies bytes both ways until it has copied that text, or a connection ends."""
-    while readable := select.select([client, server], [], [], servers.PATIENCE_SECONDS)[0]:
-        data = readable[0].recv(1 << 18)
-        (client if readable[0] is server else server).sendall(data)
-        if not data or (until and until in data):
-            return
 
 
 def drop_packets(sock):
@@ -38,23 +29,19 @@ def drop_packets(sock):
 def test_a_call_waits_for_a_silent_member_while_its_machine_responds(raftd, tmp_path, clock, member):
     """A relay withholds the response to the write, or to the first read if the member is busy. It accepts no second connection."""
     source = fill(tmp_path / "source", {"file": "new value"})
-    with servers.Node(raftd, tmp_path) as node, socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.settimeout(servers.PATIENCE_SECONDS)
-        command = raftctl.command(f"127.0.0.1:{listener.getsockname()[1]}", "publish", source, "/app", f"--command-timeout={TIMEOUT_SECONDS}s")
-        with (
-            subprocess.Popen(command, env=clock.add_to(os.environ), stderr=subprocess.PIPE, text=True) as process,
-            listener.accept()[0] as client,
-            socket.create_connection(("127.0.0.1", node.client_port)) as server,
-        ):
+    last_text = b"/app" if member == "busy" else b"new value"
+    with servers.Node(raftd, tmp_path) as node, relays.SteppedRelay(node.client_port) as relay:
+        command = raftctl.command(relay, "publish", source, "/app", f"--command-timeout={TIMEOUT_SECONDS}s")
+        with subprocess.Popen(command, env=clock.add_to(os.environ), stderr=subprocess.PIPE, text=True) as process:
             try:
-                relay(client, server, until=b"/app" if member == "busy" else b"new value")
+                relay.copy(until=lambda data, _: last_text in data)
                 if member == "gone":
-                    drop_packets(client)
+                    drop_packets(relay.client)
                 else:
                     with pytest.raises(subprocess.TimeoutExpired):
                         process.wait(OVERDUE_SECONDS)
                 if member == "busy":
-                    relay(client, server)
+                    relay.copy()
                 elif member == "frozen":
                     clock.advance(TIMEOUT_SECONDS)
                 error = process.communicate(timeout=servers.PATIENCE_SECONDS)[1]

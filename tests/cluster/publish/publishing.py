@@ -2,7 +2,6 @@
 """A member to publish to, its users, and what a publication leaves in its store."""
 
 import contextlib
-import select
 import threading
 
 import h2c
@@ -78,19 +77,6 @@ def disturbance(node, changes):
     finally:
         stop.set()
         thread.join()
-
-
-def relay(client, server, limit=float("inf")):
-    """Copies bytes both ways. Returns True once the server has sent `limit` bytes, and False when the connection ends."""
-    with contextlib.suppress(ConnectionError):
-        while limit > 0:
-            readable = select.select([client, server], [], [], servers.PATIENCE_SECONDS)[0]
-            assert readable, "the connection is silent"
-            if not (data := readable[0].recv(1 << 18)):
-                break
-            (client if readable[0] is server else server).sendall(data)
-            limit -= len(data) if readable[0] is server else 0
-    return limit <= 0
 
 
 def is_waiting(channel):

@@ -7,7 +7,6 @@ import pathlib
 import pty
 import re
 import shutil
-import socket
 import subprocess
 import time
 
@@ -18,6 +17,7 @@ import kv
 import members
 import pytest
 import raftctl
+import relays
 import servers
 import terminals
 import tiers
@@ -33,7 +33,6 @@ from publish.publishing import (
     fill,
     is_waiting,
     let_in,
-    relay,
     values,
     wait_rolled_back,
 )
@@ -184,15 +183,13 @@ def test_a_long_history_shows_progress_on_a_terminal(node, tmp_path):
             kv.put(channel, APP + b"%02d" % i * 500_000, b"")
     clock = clocks.Clock()
     screen, terminal = pty.openpty()
-    command = raftctl.command(f"unix://{tmp_path}/relay", "log", "/app")
-    with socket.create_server(f"{tmp_path}/relay", family=socket.AF_UNIX) as listener, open(screen, "rb", 0) as shown:
-        listener.settimeout(servers.PATIENCE_SECONDS)
+    with relays.SteppedRelay(node.client_port, tmp_path / "relay") as relay, open(screen, "rb", 0) as shown:
+        command = raftctl.command(relay, "log", "/app")
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=terminal, env=clocks.environment(clock, os.environ)) as process:
             os.close(terminal)
-            with listener.accept()[0] as client, socket.create_connection(("127.0.0.1", node.client_port)) as server:
-                assert relay(client, server, count // 2 * 1_000_000)
-                clock.advance(2.2)
-                relay(client, server)
+            assert relay.copy(until=lambda *_: relay.response_bytes >= count // 2 * 1_000_000)
+            clock.advance(2.2)
+            relay.copy()
             assert len(process.stdout.read().splitlines()) == count
         text = terminals.read_to_end(shown).decode()
     assert re.match(r"\rhistory: \d+ %", text) and text.endswith(" \r"), text

@@ -7,7 +7,6 @@ import json
 import os
 import re
 import shutil
-import socket
 import subprocess
 
 import gateway
@@ -15,6 +14,7 @@ import h2c
 import kv
 import pytest
 import raftctl
+import relays
 import servers
 from h2c import field
 from publish import publishing
@@ -29,7 +29,6 @@ from publish.publishing import (
     is_waiting,
     let_in,
     log_in,
-    relay,
     values,
     wait_rolled_back,
 )
@@ -205,14 +204,12 @@ def test_a_rollback_without_its_chunks_is_dropped(node, tmp_path, pass_deadline)
 def test_an_interrupted_publication_changes_nothing_and_expires(node, tmp_path, clock):
     """The relay stops in the middle of the upload."""
     made = fill(tmp_path / "made", OLD)
-    command = raftctl.command(f"unix://{tmp_path}/relay", "publish", made, "/app", CONFIRM)
-    with socket.create_server(f"{tmp_path}/relay", family=socket.AF_UNIX) as listener, node.channel() as channel:
-        listener.settimeout(servers.PATIENCE_SECONDS)
-        with subprocess.Popen(command) as process, listener.accept()[0] as client:
-            with socket.create_connection(("127.0.0.1", node.client_port)) as server:
-                while not kv.scan(channel, STAGE):
-                    assert relay(client, server, 1)
+    with relays.SteppedRelay(node.client_port, tmp_path / "relay") as relay, node.channel() as channel:
+        with subprocess.Popen(raftctl.command(relay, "publish", made, "/app", CONFIRM)) as process:
+            while not kv.scan(channel, STAGE):
+                assert relay.copy(until=lambda _, is_response: is_response)
             process.kill()
+        relay.close()
         wait_until("the chunks expire", lambda: clock.advance(STAGING_SECONDS) or not has_garbage(channel))
         assert not everything(channel)
 
