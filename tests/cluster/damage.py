@@ -33,7 +33,7 @@ def write_to(node, first, count):
 
 
 def holds(node, count):
-    """The member itself, whoever leads."""
+    """Checks the member's own copy, with a serializable read."""
     try:
         with node.channel() as channel:
             counted = channel.call(kv.RANGE, kv.get_message(b"key/", serializable=True) + h2c.field(2, b"key0") + h2c.field(9, 1))

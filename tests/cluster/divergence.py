@@ -24,7 +24,7 @@ def write(node, first, count):
 
 
 def alter(node):
-    """Another value in a segment of a member that does not run; all checksums are right. Nothing but the others can tell."""
+    """Changes a value in a segment of a stopped member. The checksums stay valid, so only a comparison of members finds it."""
     for path in sorted(store_of(node).glob("*.tdb")):
         data = bytearray(path.read_bytes())
         row = packed.find(data, KEY)
@@ -40,7 +40,7 @@ def alter(node):
 
 
 def alarms(node):
-    """(member, type) of those that are on; None: nobody can tell now."""
+    """Returns (member, type) for each active alarm, or None if the call fails."""
     try:
         answer = h2c.parse(node.call(ALARM))
     except h2c.CallFailed:

@@ -16,7 +16,7 @@ FLAGS = ["--memtable-bytes", str(4 * MIB)]  # so on a disk of 200 MB it is short
 
 
 def refusal(node):
-    """Code and words with which a write is refused; None if it is not."""
+    """Tries a write. Returns the code and the message of its error, or None."""
     with h2raw.RawConnection(node.client_port, timeout_seconds=servers.CALL_SECONDS) as connection:
         answer = connection.call(kv.PUT, kv.put_message(b"refused?", b"v"))
     return None if answer.code == 0 else (answer.code, answer.text)

@@ -11,7 +11,7 @@ import servers
 GREETING, REFUSAL, MESSAGE, QUESTION, CLUSTER, DISMISSAL = 1, 2, 3, 5, 6, 7
 MAGIC = 0x50544652
 VERSION = 4
-OLD_VERSION = 3  # of the first release: without a level
+OLD_VERSION = 3  # of the first release, whose handshake has no cluster version
 
 
 def _crc_table():

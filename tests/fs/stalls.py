@@ -5,7 +5,7 @@ import pathlib
 
 from conftest import read
 
-TIMEOUT = 1.5  # of the mounts here
+TIMEOUT = 1.5  # in seconds, for the mounts whose calls must time out
 LATE_SECONDS = 20  # on the virtual clock; the kernel may repeat a request that has timed out
 
 
@@ -14,7 +14,7 @@ def prefix_of(mount):
 
 
 def has_stuck_thread(pid):
-    """In a state that no signal ends."""
+    """Returns whether a thread is in uninterruptible sleep."""
     stats = pathlib.Path(f"/proc/{pid}/task").glob("*/stat")
     return any(stat.read_text().rsplit(")", 1)[1].split()[0] == "D" for stat in stats)
 
