@@ -63,6 +63,7 @@ EXTRA_DIST += doc/reference/limits.md
 EXTRA_DIST += doc/reference/metrics.md
 EXTRA_DIST += doc/reference/platforms.md
 EXTRA_DIST += doc/reference/posix-differences.md
+EXTRA_DIST += doc/reference/rollout-messages.md
 EXTRA_DIST += doc/reference/security-model.md
 EXTRA_DIST += doc/reference/sizing.md
 EXTRA_DIST += doc/reference/status.md

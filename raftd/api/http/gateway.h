@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The routes of etcd's JSON gateway below /v3/ (doc/guide/http.md). */
+/* The routes of etcd's JSON gateway below /v3/ (doc/reference/http.md). */
 #ifndef RAFTD_API_HTTP_GATEWAY_H
 #define RAFTD_API_HTTP_GATEWAY_H
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * /kv/PATH: keys as plain HTTP resources (doc/guide/http.md). Each request becomes one ordinary call of the KV or Watch service
+ * /kv/PATH: keys as plain HTTP resources (doc/reference/http.md). Each request becomes one ordinary call of the KV or Watch service
  * (net/grpc/http_call.h), so the rate limits, authentication and authorization of the method table apply.
  */
 #ifndef RAFTD_API_HTTP_KV_ENDPOINT_H

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A request to /kv/PATH (doc/guide/http.md): parses its query and conditions, and builds the etcd request that serves it. Pure. */
+/* A request to /kv/PATH (doc/reference/http.md): parses its query and conditions, and builds the etcd request that serves it. Pure. */
 #ifndef RAFTD_API_HTTP_KV_REQUEST_H
 #define RAFTD_API_HTTP_KV_REQUEST_H
 
