@@ -8,23 +8,11 @@ import urllib.parse
 
 import pages
 import pytest
+from pages import anchors, without_blocks
 
-FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
 CODE_SPAN = re.compile(r"`[^`\n]*`")
 LINK = re.compile(r"\]\(([^)\s]+)[^)]*\)|^\[[^]]+\]: +(\S+)", re.MULTILINE)
-HEADING = re.compile(r"^#+ +(.*\S)", re.MULTILINE)
 PAGE_DIRECTORIES = ("doc", "examples", "scripts", "tests")  # a search of the whole tree would enter build directories and mounts
-
-
-def without_blocks(path):
-    """Returns the text of a page without its fenced blocks. The line numbers stay the same."""
-    return FENCED.sub(lambda found: "\n" * found[0].count("\n"), path.read_text(encoding="utf-8"))
-
-
-def anchors(path):
-    """Returns the anchors of a page's headings, as GitHub forms them: a repeated heading gets a number."""
-    names = [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in HEADING.findall(without_blocks(path))]
-    return {f"{name}-{earlier}" if (earlier := names[:index].count(name)) else name for index, name in enumerate(names)}
 
 
 def broken_links(path):

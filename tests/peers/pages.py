@@ -34,6 +34,8 @@ GUIDE = SOURCE / "doc" / "guide"
 POINTERS = [GUIDE / "migrating.md"]  # addresses that programs print, whose text is in another part
 MANUAL = [path for part in ("guide", "reference", "etcd") for path in sorted(SOURCE.glob(f"doc/{part}/*.md")) if path not in POINTERS]
 BLOCK_SECONDS = 2 * PATIENCE_SECONDS
+FENCED = re.compile(r"^ *```.*?^ *```", re.DOTALL | re.MULTILINE)
+HEADING = re.compile(r"^#+ +(.*\S)", re.MULTILINE)
 MACHINES = re.compile(r"# On (\w+(?:(?:, | and )\w+)*)(?:$|[:,])")
 MUST_FAIL = re.compile(r"^\s*([^#\s].*?)\s+# fails\b.*")
 # The tests' long timeouts do not apply to a command that must fail.
@@ -75,6 +77,17 @@ def find(name):
     """Returns the path of a page. Names are unique across the parts of the manual."""
     (path,) = [path for path in MANUAL if path.name == name]
     return path
+
+
+def without_blocks(path):
+    """Returns the text of a page without its fenced blocks. The line numbers stay the same."""
+    return FENCED.sub(lambda found: "\n" * found[0].count("\n"), path.read_text(encoding="utf-8"))
+
+
+def anchors(path):
+    """Returns the anchors of a page's headings, as GitHub forms them: a repeated heading gets a number."""
+    names = [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in HEADING.findall(without_blocks(path))]
+    return {f"{name}-{earlier}" if (earlier := names[:index].count(name)) else name for index, name in enumerate(names)}
 
 
 def read_blocks(path):

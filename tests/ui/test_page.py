@@ -174,6 +174,10 @@ def test_the_guide_links_to_its_main_pages(browser, node):
         assert web.http1(node, "GET", f"/ui/{link.split('=')[1]}.md").status == 200
     browser.click(".guide nav a", "Rollouts")
     browser.wait_text(".guide h1", "Distributing configuration")
+    browser.click(".guide nav a", "Contents")
+    browser.wait_text(".guide h1", "The raftfs manual")
+    browser.click(".guide td a", "Log events")  # a link into another folder
+    browser.wait_text(".guide h1", "Log events")
 
 
 def test_markup_and_odd_bytes_stay_text(browser, cluster):
