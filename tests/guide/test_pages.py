@@ -9,12 +9,12 @@ import pytest
 
 
 def test_every_page_with_commands_has_a_test():
-    listed = [word for folder in ("guide", "packages") for word in (pages.SOURCE / f"tests/{folder}/local.mk").read_text().split()]
+    listed = [str(test) for folder in ("guide", "packages") for test in pages.SOURCE.glob(f"tests/{folder}/test_*.py")]
     for path in pages.MANUAL:
         name = f"test_{path.stem.replace('-', '_')}.py"
         if pages.read_blocks(path):
             test = next((word for word in listed if word.endswith(f"/{name}")), None)
-            assert test, f"{path.name} has sh blocks: write tests/guide/{name}, and list it in tests/guide/local.mk"
+            assert test, f"{path.name} has sh blocks: write tests/guide/{name}"
             assert f'page("{path.name}")' in (pages.SOURCE / test).read_text(), f"{test} does not open {path.name}"
 
 
