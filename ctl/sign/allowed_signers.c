@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/base64.h"
+#include "common/cleanup.h"
 
 #define KEY_START "AAAA" /* the base64 of the first three bytes of a length */
 
@@ -17,26 +18,27 @@
 enum status allowed_signers_read(const char *path, struct buf *ret_text, struct error *ret_error)
 {
     static struct buf piped; /* a process has one such file */
-    int fd = buf_len(&piped) ? -1 : open(path, O_RDONLY | O_CLOEXEC);
-    struct buf bytes = {0};
-    struct stat s = {0};
-    enum status st = ST_OK;
+    CLEANUP(close_cleanup) int fd = -1;
+    CLEANUP(buf_fini) struct buf bytes = {0};
+    struct stat s;
 
-    if (buf_len(&piped))
+    if (buf_len(&piped)) {
         buf_append_slice(ret_text, buf_slice(&piped));
-    else if (fd < 0 || fstat(fd, &s) < 0 || !text_file_read(fd, ALLOWED_SIGNERS_BYTES_MAX, &bytes))
-        st = error_set(ret_error, ST_IO, "--allowed-signers: cannot read %s: %s", path, strerror(errno));
-    else if (buf_len(&bytes) >= ALLOWED_SIGNERS_BYTES_MAX)
-        st = error_set(ret_error, ST_IO, "--allowed-signers: %s has %u MiB or more; give a list of signers, as in ssh-keygen(1)", path,
-                       ALLOWED_SIGNERS_BYTES_MAX >> 20);
-    else
-        st = text_decode(path, buf_slice(&bytes), ret_text, ret_error);
-    if (st == ST_OK && S_ISFIFO(s.st_mode))
+        return ST_OK;
+    }
+    fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &s) < 0 || !text_file_read(fd, ALLOWED_SIGNERS_BYTES_MAX, &bytes))
+        return error_set(ret_error, ST_IO, "--allowed-signers: cannot read %s: %s", path, strerror(errno));
+    if (buf_len(&bytes) >= ALLOWED_SIGNERS_BYTES_MAX)
+        return error_set(ret_error, ST_IO, "--allowed-signers: %s has %u MiB or more; give a list of signers, as in ssh-keygen(1)", path,
+                         ALLOWED_SIGNERS_BYTES_MAX >> 20);
+    if (text_decode(path, buf_slice(&bytes), ret_text, ret_error) != ST_OK) {
+        ret_error->status = ST_IO;
+        return ST_IO;
+    }
+    if (S_ISFIFO(s.st_mode))
         buf_append_slice(&piped, buf_slice(ret_text));
-    if (fd >= 0)
-        close(fd);
-    buf_fini(&bytes);
-    return st == ST_OK ? ST_OK : (ret_error->status = ST_IO);
+    return ST_OK;
 }
 
 /* ---- parsing a line ---- */
@@ -191,11 +193,9 @@ static bool list_matches(struct slice patterns, struct slice text)
 
 bool signer_line_has_key(const struct signer_line *l, const struct sshsig *s)
 {
-    struct buf key = {0};
-    bool has_key = !l->is_malformed && base64_decode(l->key, &key) && slice_equal(buf_slice(&key), l->is_ca ? s->ca_key : s->key);
+    CLEANUP(buf_fini) struct buf key = {0};
 
-    buf_fini(&key);
-    return has_key;
+    return !l->is_malformed && base64_decode(l->key, &key) && slice_equal(buf_slice(&key), l->is_ca ? s->ca_key : s->key);
 }
 
 /* A plain key has no name of its own, so a pattern of the line serves as its principal. */

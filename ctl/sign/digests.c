@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/order.h"
 #include "ctl/rollout/plan/candidate.h"
@@ -63,8 +64,7 @@ static enum status scan(struct files *files, const struct digest_source *source,
                            .is_transient = true,
                            .key_fn = on_key,
                            .arg = files};
-    struct buf end = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf end = {0};
 
     for (const struct file *f = files->list; source->accepts_digests && f < files->list + files->count; f++)
         if (!f->is_known && (!s.min_mod_rev || f->entry->mod_rev < s.min_mod_rev))
@@ -72,9 +72,7 @@ static enum status scan(struct files *files, const struct digest_source *source,
     buf_append_slice(&end, files->list[files->count - 1].key);
     buf_append_byte(&end, 0);
     s.end = buf_slice(&end);
-    st = store_view_scan(&v, &s, ret_error);
-    buf_fini(&end);
-    return st;
+    return store_view_scan(&v, &s, ret_error);
 }
 
 /* Returns how many files the scan covers that starts with the first one. */
@@ -93,9 +91,8 @@ static size_t count_scanned(const struct file *list, size_t count, size_t gap_fi
 enum status digests_fill(struct manifest *m, const struct digest_source *source, struct error *ret_error)
 {
     const struct manifest *known = source->known && slice_equal(source->known->prefix, m->prefix) ? source->known : NULL;
-    struct file *list = mem_alloc(m->count * sizeof *list);
+    CLEANUP(free_cleanup) struct file *list = mem_alloc(m->count * sizeof *list);
     size_t count = 0, unknown_count = 0;
-    enum status st = ST_OK;
     bool is_sorted = true;
 
     for (struct manifest_entry *e = m->entries; e < m->entries + m->count; e++)
@@ -106,12 +103,14 @@ enum status digests_fill(struct manifest *m, const struct digest_source *source,
         }
     if (unknown_count && !is_sorted)
         qsort(list, count, sizeof *list, order_slices);
-    for (size_t first = 0, last = 0; st == ST_OK && first < count; first = ++last) {
-        if (list[first].is_known)
-            continue;
-        last += count_scanned(list + first, count - first, source->accepts_digests ? GAP_FILES_MAX : 0) - 1;
-        st = scan(&(struct files){list + first, last - first + 1, source->accepts_digests}, source, ret_error);
+    for (size_t first = 0; first < count;) {
+        struct files run = {list + first, 1, source->accepts_digests};
+
+        if (!list[first].is_known) {
+            run.count = count_scanned(run.list, count - first, source->accepts_digests ? GAP_FILES_MAX : 0);
+            RETURN_IF_ERROR(scan(&run, source, ret_error));
+        }
+        first += run.count;
     }
-    free(list);
-    return st;
+    return ST_OK;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/sign/signed_tree.h"
 
+#include "common/cleanup.h"
 #include "ctl/rollout/plan/candidate.h"
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/sign/digests.h"
@@ -13,11 +14,10 @@
 
 static enum status reject(struct slice prefix, const char *verdict, const char *why, struct error *ret_error)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     key_to_path(prefix, &path);
     error_set(ret_error, REJECTED, "%.200s is %s: %s", buf_text(&path), verdict, why);
-    buf_fini(&path);
     return REJECTED;
 }
 
@@ -28,15 +28,13 @@ enum status signed_tree_fail_altered(struct slice prefix, const char *why, struc
 
 static enum status fail_mismatch(const struct manifest *files, struct error *ret_error)
 {
-    struct buf why = {0};
+    CLEANUP(buf_fini) struct buf why = {0};
 
     buf_printf(&why, "its files are not those that %.*s signed; publish with --sign, or take back an edit with raftctl undo ",
                (int)files->signer.len, (const char *)files->signer.data);
     key_to_shell_path(slice_of(files->prefix.data, files->prefix.len - (files->prefix.len > 1)), &why);
     buf_append_text(&why, " --edits");
-    signed_tree_fail_altered(files->prefix, buf_text(&why), ret_error);
-    buf_fini(&why);
-    return REJECTED;
+    return signed_tree_fail_altered(files->prefix, buf_text(&why), ret_error);
 }
 
 /* ---- the signature ---- */
@@ -46,33 +44,29 @@ static enum status verify_statement(struct manifest *files, const struct signer_
                                     struct error *ret_error)
 {
     struct verification v;
-    struct buf why = {0};
+    CLEANUP(buf_fini) struct buf why = {0};
     struct signature s = {0};
-    enum status st = verification_run(policy, files->signature, &v, ret_error);
 
-    if (st != ST_OK)
-        return st;
-    if (v.result == SIGNATURE_CORRUPT || !signature_parse(files->signature, &s)) {
-        st = signed_tree_fail_altered(files->prefix, SIGNATURE_NAME " is not a valid signature; publish again with --sign", ret_error);
-    } else if (v.result == SIGNATURE_UNTRUSTED) {
-        st = reject(files->prefix, "untrusted", v.refusal.text, ret_error);
-    } else if (!signature_is_for(&s, files->prefix)) {
+    RETURN_IF_ERROR(verification_run(policy, files->signature, &v, ret_error));
+    if (v.result == SIGNATURE_CORRUPT || !signature_parse(files->signature, &s))
+        return signed_tree_fail_altered(files->prefix, SIGNATURE_NAME " is not a valid signature; publish again with --sign", ret_error);
+    if (v.result == SIGNATURE_UNTRUSTED)
+        return reject(files->prefix, "untrusted", v.refusal.text, ret_error);
+    if (!signature_is_for(&s, files->prefix)) {
         buf_printf(&why, "its signature is for %.*s; publish again with --sign", (int)s.path.len, (const char *)s.path.data);
-        st = signed_tree_fail_altered(files->prefix, buf_text(&why), ret_error);
-    } else {
-        manifest_set_signer(files, slice_of_text(v.signer));
-        *ret_signature = s;
+        return signed_tree_fail_altered(files->prefix, buf_text(&why), ret_error);
     }
-    buf_fini(&why);
-    return st;
+    manifest_set_signer(files, slice_of_text(v.signer));
+    *ret_signature = s;
+    return ST_OK;
 }
 
 enum status signed_tree_reverify(struct manifest *files, const struct signer_policy *policy, struct error *ret_error)
 {
     struct signature s;
-    enum status st = verify_statement(files, policy, &s, ret_error);
 
-    return st == ST_OK && !signature_covers(&s, files) ? fail_mismatch(files, ret_error) : st;
+    RETURN_IF_ERROR(verify_statement(files, policy, &s, ret_error));
+    return signature_covers(&s, files) ? ST_OK : fail_mismatch(files, ret_error);
 }
 
 /* ---- finding the signed directory ---- */
@@ -98,42 +92,44 @@ static enum status read_whole_candidate(struct signed_tree *t, const struct sign
 {
     struct slice top = NO_END;
     struct plan found = {0};
-    struct buf key = {0};
-    struct key_set k;
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf key = {0};
+    CLEANUP(key_set_fini) struct key_set k = {0};
     int64_t id = 0;
 
     key_set_init(&k);
-    for (struct slice dir = q->prefix; st == ST_OK && dir.len > 1;) {
+    for (struct slice dir = q->prefix; dir.len > 1;) {
+        enum status st;
+
         dir = parent_prefix(dir);
         plan_key(dir, PART_PLAN, &key);
         st = read_key(q, buf_slice(&key), &k, ret_error);
+        if (st == ST_PERMISSION_DENIED)
+            break;
+        RETURN_IF_ERROR(st);
         if (k.count && k.list[0]->lease == q->lease) {
             top = dir;
             id = k.list[0]->mod_revision;
         }
     }
-    if (st == ST_PERMISSION_DENIED)
-        st = ST_OK;
-    if (st == ST_OK && id && (st = read_outer(t, q, top, ret_error)) == ST_OK)
-        st = plan_read_candidate(q->client, top, id, &t->outer, &found, ret_error);
     *ret_len = top.len;
-    key_set_fini(&k);
-    buf_fini(&key);
-    return st;
+    if (!id)
+        return ST_OK;
+    RETURN_IF_ERROR(read_outer(t, q, top, ret_error));
+    return plan_read_candidate(q->client, top, id, &t->outer, &found, ret_error);
 }
 
-/* Sets t->scope, and lists a signed parent in t->outer. A parent that the user may not read ends the search. */
+/* Sets t->scope, and lists a signed parent in t->outer. After a failure, the scope covers the parents that were searched. */
 static enum status find_signed_parent(struct signed_tree *t, const struct signed_query *q, struct error *ret_error)
 {
     size_t listed_len = 0;
-    struct buf key = {0};
-    struct key_set k;
-    enum status st = q->lease ? read_whole_candidate(t, q, &listed_len, ret_error) : ST_OK;
+    CLEANUP(buf_fini) struct buf key = {0};
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
+    if (q->lease)
+        RETURN_IF_ERROR(read_whole_candidate(t, q, &listed_len, ret_error));
     key_set_init(&k);
     k.is_keys_only = true;
-    for (struct slice dir = q->prefix; st == ST_OK && !t->scope.is_signed && dir.len > 1;) {
+    for (struct slice dir = q->prefix; !t->scope.is_signed && dir.len > 1;) {
         bool is_signed;
         dir = parent_prefix(dir);
         if (listed_len && dir.len >= listed_len) {
@@ -141,49 +137,41 @@ static enum status find_signed_parent(struct signed_tree *t, const struct signed
             if (is_signed)
                 listing_narrow(&t->outer, dir);
         } else {
-            st = read_key(q, signature_key(dir, &key), &k, ret_error);
-            is_signed = st == ST_OK && k.count;
+            RETURN_IF_ERROR(read_key(q, signature_key(dir, &key), &k, ret_error));
+            is_signed = k.count > 0;
             if (is_signed)
-                st = read_outer(t, q, dir, ret_error);
+                RETURN_IF_ERROR(read_outer(t, q, dir, ret_error));
         }
-        if (st == ST_OK)
-            t->scope = (struct signed_scope){dir.len, is_signed};
+        t->scope = (struct signed_scope){dir.len, is_signed};
     }
-    key_set_fini(&k);
-    buf_fini(&key);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return ST_OK;
 }
 
 static enum status fail_unsigned(const struct signed_tree *t, const struct signed_query *q, struct error *ret_error)
 {
-    struct buf why = {0};
+    CLEANUP(buf_fini) struct buf why = {0};
 
     buf_append_text(&why, "publish it with --sign");
     if (t->scope.top_len > 1 && parent_prefix(slice_of(q->prefix.data, t->scope.top_len)).len > 1)
         buf_append_text(&why, " or, if a directory above it is signed, let this user read that directory");
-    reject(q->prefix, "unsigned", buf_text(&why), ret_error);
-    buf_fini(&why);
-    return REJECTED;
+    return reject(q->prefix, "unsigned", buf_text(&why), ret_error);
 }
 
 /* A file that is too large is left empty, and so is not valid. */
 static enum status read_signature(struct signed_tree *t, const struct signed_query *q, const struct listing *l, struct error *ret_error)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     const Mvccpb__KeyValue *kv = key_set_find(&l->keys, signature_key(t->files.prefix, &key));
-    struct key_set k;
-    enum status st = ST_OK;
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
     key_set_init(&k);
     if (kv && !key_is_candidate(kv) && kv->value_size <= SIGNATURE_BYTES_MAX) {
-        st = read_key(q, buf_slice(&key), &k, ret_error);
+        RETURN_IF_ERROR(read_key(q, buf_slice(&key), &k, ret_error));
         kv = k.count ? k.list[0] : NULL;
     }
     if (kv && kv->value.len <= SIGNATURE_BYTES_MAX)
         t->files.signature = arena_copy(&t->files.arena, value_of(kv));
-    key_set_fini(&k);
-    buf_fini(&key);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the whole ---- */
@@ -204,9 +192,9 @@ static enum status verify_files(struct signed_tree *t, const struct signed_query
     struct digest_source source = {q->client, q->listing->version.read_rev, q->listing->keys.is_raftd && !q->reads_values, q->known};
 
     for (;;) {
-        enum status st = from_store(t, digests_fill(&t->files, &source, ret_error));
-        if (st != ST_OK || signature_covers(s, &t->files))
-            return st;
+        RETURN_IF_ERROR(from_store(t, digests_fill(&t->files, &source, ret_error)));
+        if (signature_covers(s, &t->files))
+            return ST_OK;
         if (!q->doubts_known || !source.known || !source.known->count)
             break;
         source.known = NULL;
@@ -220,27 +208,25 @@ static enum status verify_files(struct signed_tree *t, const struct signed_query
 enum status signed_tree_read(struct signed_tree *t, const struct signed_query *q, struct error *ret_error)
 {
     const struct listing *l = q->listing;
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct signature s;
-    enum status st = ST_OK;
 
     *t = (struct signed_tree){.scope = {q->prefix.len, key_set_find(&l->keys, signature_key(q->prefix, &key)) != NULL}};
     manifest_init(&t->files);
     key_set_init(&t->outer.keys);
-    buf_fini(&key);
     if (!t->scope.is_signed) {
-        st = from_store(t, find_signed_parent(t, q, ret_error));
+        enum status st = find_signed_parent(t, q, ret_error);
+
+        if (st != ST_OK && st != ST_PERMISSION_DENIED) /* a parent that the user may not read ends the search */
+            return from_store(t, st);
         l = &t->outer;
     }
-    if (st == ST_OK && !t->scope.is_signed)
-        st = fail_unsigned(t, q, ret_error);
-    if (st == ST_OK)
-        st = manifest_list(&t->files, l, slice_of(q->prefix.data, t->scope.top_len), ret_error);
-    if (st == ST_OK)
-        st = from_store(t, read_signature(t, q, l, ret_error));
-    if (st == ST_OK)
-        st = verify_statement(&t->files, &q->policy, &s, ret_error);
-    return st == ST_OK ? verify_files(t, q, &s, ret_error) : st;
+    if (!t->scope.is_signed)
+        return fail_unsigned(t, q, ret_error);
+    RETURN_IF_ERROR(manifest_list(&t->files, l, slice_of(q->prefix.data, t->scope.top_len), ret_error));
+    RETURN_IF_ERROR(from_store(t, read_signature(t, q, l, ret_error)));
+    RETURN_IF_ERROR(verify_statement(&t->files, &q->policy, &s, ret_error));
+    return verify_files(t, q, &s, ret_error);
 }
 
 void signed_tree_fini(struct signed_tree *t)

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "ctl/rollout/plan/candidate.h"
@@ -27,37 +28,29 @@ static struct entry *find_signature(const struct tree *t)
 /* The manifest comes from the keys that the tree will have, so that it is made by the same code as on a host. */
 static enum status write_statement(const struct tree *t, struct buf *out, struct error *ret_error)
 {
-    struct listing l = {0};
-    struct tree_diff d;
-    struct changes ch;
-    struct manifest m;
-    enum status st;
+    CLEANUP(listing_fini) struct listing l = {0};
+    CLEANUP(tree_diff_fini) struct tree_diff d = {0};
+    CLEANUP(changes_fini) struct changes ch = {0};
+    CLEANUP(manifest_fini) struct manifest m = {0};
 
     key_set_init(&l.keys);
     changes_init(&ch, t->prefix, false);
     manifest_init(&m);
     tree_diff_compute(&d, &l.keys, t, &ch);
     candidate_predict(&l, t->prefix, &ch.steps);
-    st = manifest_list(&m, &l, t->prefix, ret_error);
-    if (st == ST_OK && (st = digests_fill(&m, &(struct digest_source){0}, ret_error)) == ST_OK)
-        signature_write_statement(&m, out);
-    manifest_fini(&m);
-    changes_fini(&ch);
-    tree_diff_fini(&d);
-    listing_fini(&l);
-    return st;
+    RETURN_IF_ERROR(manifest_list(&m, &l, t->prefix, ret_error));
+    RETURN_IF_ERROR(digests_fill(&m, &(struct digest_source){0}, ret_error));
+    signature_write_statement(&m, out);
+    return ST_OK;
 }
 
 /* Appends why hosts reject the certificate of a signature file at present, if they do. */
 static bool is_out_of_date(struct slice file, struct buf *out)
 {
-    struct sshsig claims = {0};
+    CLEANUP(sshsig_fini) struct sshsig claims = {0};
     struct signature s;
-    bool is_invalid =
-        signature_parse(file, &s) && sshsig_parse(&claims, s.armor) && sshsig_is_out_of_date(&claims, clock_wall_ns() / NS_PER_S, out);
 
-    sshsig_fini(&claims);
-    return is_invalid;
+    return signature_parse(file, &s) && sshsig_parse(&claims, s.armor) && sshsig_is_out_of_date(&claims, clock_wall_ns() / NS_PER_S, out);
 }
 
 /* Returns the bits that a signature may have if it covers an entry with this mode. A directory must grant both r and x. */
@@ -79,39 +72,31 @@ static mode_t choose_signature_mode(const struct tree *t)
 enum status signing_sign(struct tree *t, const char *key, bool is_check, struct error *ret_error)
 {
     struct entry *old = find_signature(t);
-    struct buf file = {0}, armor = {0}, why = {0};
+    CLEANUP(buf_fini) struct buf file = {0}, armor = {0}, why = {0};
     struct signature s;
-    enum status st = write_statement(t, &file, ret_error);
 
-    if (st == ST_OK)
-        st = ssh_keygen_sign(key, is_check ? NAMESPACE_CHECK : NAMESPACE_TREE, buf_slice(&file), &armor, ret_error);
+    RETURN_IF_ERROR(write_statement(t, &file, ret_error));
+    RETURN_IF_ERROR(ssh_keygen_sign(key, is_check ? NAMESPACE_CHECK : NAMESPACE_TREE, buf_slice(&file), &armor, ret_error));
     buf_append_slice(&file, buf_slice(&armor));
-    if (st == ST_OK && !signature_parse(buf_slice(&file), &s))
-        st =
-            error_set(ret_error, ST_BAD_ARGUMENT, "the signature is empty or exceeds %u bytes; sign with another key", SIGNATURE_BYTES_MAX);
-    if (st == ST_OK && is_out_of_date(buf_slice(&file), &why))
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "--sign: the certificate %s %s, so nothing was published; get a new one, or correct this machine's clock", key,
-                       buf_text(&why));
-    if (st == ST_OK && old)
+    if (!signature_parse(buf_slice(&file), &s))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "the signature is empty or exceeds %u bytes; sign with another key",
+                         SIGNATURE_BYTES_MAX);
+    if (is_out_of_date(buf_slice(&file), &why))
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "--sign: the certificate %s %s, so nothing was published; get a new one, or correct this machine's clock", key,
+                         buf_text(&why));
+    if (old)
         *old = t->list[--t->count];
-    if (st == ST_OK)
-        st = tree_add(t, "", SIGNATURE_NAME, choose_signature_mode(t), buf_slice(&file), ret_error);
+    RETURN_IF_ERROR(tree_add(t, "", SIGNATURE_NAME, choose_signature_mode(t), buf_slice(&file), ret_error));
     tree_sort(t);
-    buf_fini(&file);
-    buf_fini(&armor);
-    buf_fini(&why);
-    return st;
+    return ST_OK;
 }
 
 static bool has_same_key(const struct signature *a, const struct signature *b)
 {
-    struct sshsig first, second = {0};
-    bool is_same = sshsig_parse(&first, a->armor) && sshsig_parse(&second, b->armor) && slice_equal(first.key, second.key);
+    CLEANUP(sshsig_fini) struct sshsig first = {0}, second = {0};
 
-    sshsig_fini(&first);
-    sshsig_fini(&second);
-    return is_same;
+    return sshsig_parse(&first, a->armor) && sshsig_parse(&second, b->armor) && slice_equal(first.key, second.key);
 }
 
 enum status signing_keep_stored(struct tree *t, struct listing *current, struct client *c, struct error *ret_error)
@@ -120,17 +105,16 @@ enum status signing_keep_stored(struct tree *t, struct listing *current, struct 
     const Mvccpb__KeyValue *kv = key_set_find(&current->keys, e->key);
     struct keygen_answer intact = {0};
     struct signature own, stored;
-    enum status st;
 
     if (!kv || value_size_of(kv) > SIGNATURE_BYTES_MAX)
         return ST_OK;
-    st = key_set_fetch_values(&current->keys, c, (struct slice[]){e->key}, 1, ret_error);
-    if (st == ST_OK && !slice_equal(e->value, value_of(kv)) && signature_parse(e->value, &own) && signature_parse(value_of(kv), &stored) &&
+    RETURN_IF_ERROR(key_set_fetch_values(&current->keys, c, (struct slice[]){e->key}, 1, ret_error));
+    if (!slice_equal(e->value, value_of(kv)) && signature_parse(e->value, &own) && signature_parse(value_of(kv), &stored) &&
         slice_equal(own.statement, stored.statement) && has_same_key(&own, &stored))
-        st = ssh_keygen_check(&stored, NAMESPACE_TREE, &intact, ret_error);
+        RETURN_IF_ERROR(ssh_keygen_check(&stored, NAMESPACE_TREE, &intact, ret_error));
     if (intact.is_good)
         e->value = arena_copy(&t->arena, value_of(kv));
-    return st;
+    return ST_OK;
 }
 
 /* ---- warning ---- */
@@ -140,11 +124,11 @@ enum status signing_keep_stored(struct tree *t, struct listing *current, struct 
 /* Appends the signature files that exist in the written directories, up to ch->directory. The steps are nearly in key order. */
 static enum status read_inner_signatures(const struct changes *ch, struct client *c, struct key_set *found, struct error *ret_error)
 {
-    struct slice *list = NULL, last = {0};
-    struct buf owner = {0}, key = {0};
+    CLEANUP(free_cleanup) struct slice *list = NULL;
+    struct slice last = {0};
+    CLEANUP(buf_fini) struct buf owner = {0}, key = {0};
     struct ancestor_budget budget = {0};
     size_t count = 0, cap = 0;
-    enum status st;
 
     for (size_t i = 0; i < ch->steps.count; i++)
         for (size_t k = 0; k < ch->steps.list[i]->n_success; k++) {
@@ -164,24 +148,18 @@ static enum status read_inner_signatures(const struct changes *ch, struct client
                     list[count++] = arena_copy(&found->arena, signature_key(dir, &key));
                 }
         }
-    st = count ? key_set_read_each(found, c, list, count, ret_error) : ST_OK;
-    free(list);
-    buf_fini(&owner);
-    buf_fini(&key);
-    return st;
+    return count ? key_set_read_each(found, c, list, count, ret_error) : ST_OK;
 }
 
 static enum status read_outer_signatures(struct slice dir, struct client *c, struct key_set *found, struct error *ret_error)
 {
-    struct buf key = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf key = {0};
 
-    while (st == ST_OK && dir.len > 1) {
+    while (dir.len > 1) {
         dir = parent_prefix(dir);
-        st = key_set_read(found, c, signature_key(dir, &key), slice_of(NULL, 0), ret_error);
+        RETURN_IF_ERROR(key_set_read(found, c, signature_key(dir, &key), slice_of(NULL, 0), ret_error));
     }
-    buf_fini(&key);
-    return st;
+    return ST_OK;
 }
 
 static bool has_signed_parent(const struct key_set *found, struct slice key)
@@ -194,7 +172,7 @@ static bool has_signed_parent(const struct key_set *found, struct slice key)
 
 static void warn_if_out_of_date(struct slice prefix, struct slice file)
 {
-    struct buf path = {0}, why = {0};
+    CLEANUP(buf_fini) struct buf path = {0}, why = {0};
 
     key_to_path(prefix, &path);
     if (is_out_of_date(file, &why))
@@ -202,8 +180,6 @@ static void warn_if_out_of_date(struct slice prefix, struct slice file)
                 "raftctl: warning: the certificate that signed this version of %s %s, so hosts that verify it accept it only if it is "
                 "one of the last two that they ran; for the others, publish it again with --sign\n",
                 buf_text(&path), buf_text(&why));
-    buf_fini(&path);
-    buf_fini(&why);
 }
 
 struct prediction {
@@ -217,38 +193,37 @@ struct prediction {
 static enum status predict(const struct prediction *p, struct client *c, struct slice key, const char **ret_verdict,
                            struct error *ret_error)
 {
-    const Mvccpb__KeyValue *kv = NULL;
+    const Mvccpb__KeyValue *kv;
     struct slice prefix = parent_prefix(key);
-    struct store_view v;
+    CLEANUP(listing_fini) struct listing l = {0};
+    CLEANUP(store_view_fini) struct store_view v = {0};
+    CLEANUP(manifest_fini) struct manifest m = {0};
     struct signature s;
-    struct manifest m;
-    struct listing l;
     struct error ignored; /* hosts reject such a tree for its own sake */
-    enum status st = listing_read(&l, c, prefix, p->rev, ret_error);
+    bool is_covered = false;
 
+    RETURN_IF_ERROR(listing_read(&l, c, prefix, p->rev, ret_error));
+    RETURN_IF_ERROR(listing_read_marker_sizes(&l, c, ret_error));
     store_view_init(&v, c);
     v.rev = l.version.read_rev;
-    manifest_init(&m);
-    if (st == ST_OK && (st = listing_read_marker_sizes(&l, c, ret_error)) == ST_OK) {
-        if (p->changes)
-            candidate_predict(&l, prefix, &p->changes->steps);
-        kv = key_set_find(&l.keys, key);
-    }
+    if (p->changes)
+        candidate_predict(&l, prefix, &p->changes->steps);
+    kv = key_set_find(&l.keys, key);
     if (kv && !key_is_candidate(kv))
-        st = store_view_get(&v, key, &kv, ret_error);
-    *ret_verdict = kv ? "altered" : p->is_nested ? NULL : "unsigned";
-    if (st == ST_OK && kv && signature_parse(value_of(kv), &s) && manifest_list(&m, &l, prefix, &ignored) == ST_OK) {
-        st = digests_fill(&m, &(struct digest_source){c, v.rev, l.keys.is_raftd, NULL}, ret_error);
-        if (st == ST_OK && signature_covers(&s, &m)) {
-            *ret_verdict = NULL;
-            if (!p->is_quiet)
-                warn_if_out_of_date(prefix, value_of(kv));
-        }
+        RETURN_IF_ERROR(store_view_get(&v, key, &kv, ret_error));
+    if (!kv) {
+        *ret_verdict = p->is_nested ? NULL : "unsigned";
+        return ST_OK;
     }
-    manifest_fini(&m);
-    store_view_fini(&v);
-    listing_fini(&l);
-    return st;
+    manifest_init(&m);
+    if (signature_parse(value_of(kv), &s) && manifest_list(&m, &l, prefix, &ignored) == ST_OK) {
+        RETURN_IF_ERROR(digests_fill(&m, &(struct digest_source){c, v.rev, l.keys.is_raftd, NULL}, ret_error));
+        is_covered = signature_covers(&s, &m);
+    }
+    if (is_covered && !p->is_quiet)
+        warn_if_out_of_date(prefix, value_of(kv));
+    *ret_verdict = is_covered ? NULL : "altered";
+    return ST_OK;
 }
 
 /* What the user may not read, or what a compaction has just removed, must not prevent the change. */
@@ -261,21 +236,21 @@ static enum status tolerate(enum status st)
 static enum status check_signatures(const struct changes *ch, bool is_signed, struct client *c, struct buf *ret_first,
                                     struct error *ret_error)
 {
-    struct buf path = {0};
-    struct key_set found;
+    CLEANUP(buf_fini) struct buf path = {0};
+    CLEANUP(key_set_fini) struct key_set found = {0};
     size_t checked = 0;
-    enum status st;
 
     key_set_init(&found);
     found.is_keys_only = true;
-    st = tolerate(read_inner_signatures(ch, c, &found, ret_error));
-    if (st == ST_OK)
-        st = tolerate(read_outer_signatures(ch->directory, c, &found, ret_error));
-    for (size_t i = 0; st == ST_OK && i < found.count; i++) {
+    RETURN_IF_ERROR(tolerate(read_inner_signatures(ch, c, &found, ret_error)));
+    RETURN_IF_ERROR(tolerate(read_outer_signatures(ch->directory, c, &found, ret_error)));
+    for (size_t i = 0; i < found.count; i++) {
         struct slice key = key_of(found.list[i]);
         bool is_covered = is_signed && slice_has_prefix(key, ch->directory);
         bool is_replaced = is_covered && parent_prefix(key).len == ch->directory.len;
         const char *verdict = NULL;
+        struct prediction p = {.changes = ch, .is_quiet = ret_first != NULL};
+
         if (is_replaced || (i && slice_equal(key, key_of(found.list[i - 1]))))
             continue;
         if (checked++ == CHECKED_SIGNATURES_MAX) {
@@ -283,24 +258,22 @@ static enum status check_signatures(const struct changes *ch, bool is_signed, st
                     CHECKED_SIGNATURES_MAX);
             break;
         }
-        st = predict(&(struct prediction){ch, 0, is_covered || has_signed_parent(&found, key), ret_first != NULL}, c, key, &verdict,
-                     ret_error);
-        if (st == ST_OK && verdict && ret_first) {
+        p.is_nested = is_covered || has_signed_parent(&found, key);
+        RETURN_IF_ERROR(tolerate(predict(&p, c, key, &verdict, ret_error)));
+        if (!verdict)
+            continue;
+        if (ret_first) {
             buf_append_slice(ret_first, parent_prefix(key));
             break;
         }
         buf_clear(&path);
         key_to_path(parent_prefix(key), &path);
-        if (st == ST_OK && verdict)
-            fprintf(stderr,
-                    "raftctl: warning: %s is signed, and this change leaves it without a valid signature, so hosts that verify it will "
-                    "reject it as %s; publish all of it with --sign, or revert --to a signed revision\n",
-                    buf_text(&path), verdict);
-        st = tolerate(st);
+        fprintf(stderr,
+                "raftctl: warning: %s is signed, and this change leaves it without a valid signature, so hosts that verify it will "
+                "reject it as %s; publish all of it with --sign, or revert --to a signed revision\n",
+                buf_text(&path), verdict);
     }
-    key_set_fini(&found);
-    buf_fini(&path);
-    return st;
+    return ST_OK;
 }
 
 enum status signing_warn(const struct changes *ch, bool is_signed, struct client *c, struct error *ret_error)
@@ -316,12 +289,10 @@ enum status signing_find_broken(const struct changes *ch, struct client *c, stru
 enum status signing_is_altered(struct client *c, struct slice prefix, int64_t rev, bool *ret_is_altered, struct error *ret_error)
 {
     const char *verdict = NULL;
-    struct buf key = {0};
-    enum status st =
-        predict(&(struct prediction){.rev = rev, .is_nested = true, .is_quiet = true}, c, signature_key(prefix, &key), &verdict, ret_error);
+    CLEANUP(buf_fini) struct buf key = {0};
 
-    if (st == ST_OK)
-        *ret_is_altered = verdict != NULL;
-    buf_fini(&key);
-    return st;
+    RETURN_IF_ERROR(predict(&(struct prediction){.rev = rev, .is_nested = true, .is_quiet = true}, c, signature_key(prefix, &key), &verdict,
+                            ret_error));
+    *ret_is_altered = verdict != NULL;
+    return ST_OK;
 }

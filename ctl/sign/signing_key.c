@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/armor.h"
+#include "common/cleanup.h"
 #include "common/text_file.h"
 
 #define LABEL "OPENSSH PRIVATE KEY"
@@ -26,6 +27,11 @@ struct source {
     struct buf bytes;
     bool has_public_file;
 };
+
+static void source_fini(struct source *s)
+{
+    buf_fini(&s->bytes);
+}
 
 static enum status fail(const struct source *s, const char *problem, struct error *ret_error)
 {
@@ -48,59 +54,55 @@ static enum status take_private(struct signing_key *f, const struct source *s, s
 
 static enum status take_other(struct signing_key *f, struct source *s, struct error *ret_error)
 {
-    struct buf text = {0};
-    enum status st = text_decode(s->path, buf_slice(&s->bytes), &text, ret_error);
-    bool is_pem = strstr(buf_text(&text), "PRIVATE KEY-----") && !strstr(buf_text(&text), LABEL);
+    CLEANUP(buf_fini) struct buf text = {0};
+    bool is_pem;
 
+    RETURN_IF_ERROR(text_decode(s->path, buf_slice(&s->bytes), &text, ret_error));
+    is_pem = strstr(buf_text(&text), "PRIVATE KEY-----") && !strstr(buf_text(&text), LABEL);
     f->advice = is_pem ? PEM_ADVICE : PUBLIC_ADVICE;
-    if (st == ST_OK && !slice_trim(buf_slice(&text)).len)
-        st = fail(s, "is empty; check that this job may read the secret", ret_error);
-    else if (st == ST_OK && !is_pem && !strstr(buf_text(&text), " AAAA"))
-        st = fail(s, "has no key in the format of OpenSSH; store all that ssh-keygen wrote, with its BEGIN and END lines", ret_error);
-    else if (!S_ISREG(s->stat.st_mode) || buf_len(&text) != buf_len(&s->bytes))
+    if (!slice_trim(buf_slice(&text)).len)
+        return fail(s, "is empty; check that this job may read the secret", ret_error);
+    if (!is_pem && !strstr(buf_text(&text), " AAAA"))
+        return fail(s, "has no key in the format of OpenSSH; store all that ssh-keygen wrote, with its BEGIN and END lines", ret_error);
+    if (!S_ISREG(s->stat.st_mode) || buf_len(&text) != buf_len(&s->bytes))
         buf_append_slice(&f->copy, buf_slice(&text));
-    buf_fini(&text);
-    return st;
+    return ST_OK;
 }
 
 static enum status take(struct signing_key *f, struct source *s, struct error *ret_error)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     enum armor_result result = armor_decode(LABEL, buf_slice(&s->bytes), &key);
-    enum status st;
 
     if (result == ARMOR_OK)
-        st = take_private(f, s, buf_slice(&key), ret_error);
-    else if (result == ARMOR_ABSENT)
-        st = take_other(f, s, ret_error);
-    else if (result == ARMOR_CUT_SHORT)
-        st = fail(s, "is cut short; store the whole key, up to its END line", ret_error);
-    else
-        st = fail(s, "has lost or gained characters; store the key again, for example in base64", ret_error);
-    buf_fini(&key);
-    return st;
+        return take_private(f, s, buf_slice(&key), ret_error);
+    if (result == ARMOR_ABSENT)
+        return take_other(f, s, ret_error);
+    if (result == ARMOR_CUT_SHORT)
+        return fail(s, "is cut short; store the whole key, up to its END line", ret_error);
+    return fail(s, "has lost or gained characters; store the key again, for example in base64", ret_error);
+}
+
+void signing_key_fini(struct signing_key *f)
+{
+    buf_fini(&f->copy);
 }
 
 enum status signing_key_read(struct signing_key *f, const char *path, struct error *ret_error)
 {
-    struct source s = {.path = path};
-    struct buf public_path = {0};
-    enum status st = ST_OK;
-    int fd;
+    CLEANUP(source_fini) struct source s = {.path = path};
+    CLEANUP(buf_fini) struct buf public_path = {0};
+    CLEANUP(close_cleanup) int fd = -1;
 
     *f = (struct signing_key){.advice = PUBLIC_ADVICE};
     buf_printf(&public_path, "%s.pub", path);
     s.has_public_file = access(buf_text(&public_path), F_OK) == 0;
     fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd >= 0 && fstat(fd, &s.stat) == 0 && text_file_read(fd, KEY_BYTES_MAX, &s.bytes))
-        st = take(f, &s, ret_error);
-    else if (strlen(path) > PATH_BYTES_MAX || strstr(path, "PRIVATE KEY"))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "--sign needs the name of a file, and not the key; in bash, write <(printenv NAME)");
-    else if (fd >= 0 || !s.has_public_file) /* with only the public file, ssh-keygen uses the agent */
-        st = error_set(ret_error, ST_IO, "--sign: cannot read %s: %s", path, strerror(errno));
-    if (fd >= 0)
-        close(fd);
-    buf_fini(&public_path);
-    buf_fini(&s.bytes);
-    return st;
+        return take(f, &s, ret_error);
+    if (strlen(path) > PATH_BYTES_MAX || strstr(path, "PRIVATE KEY"))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "--sign needs the name of a file, and not the key; in bash, write <(printenv NAME)");
+    if (fd < 0 && s.has_public_file) /* with only the public file, ssh-keygen uses the agent */
+        return ST_OK;
+    return error_set(ret_error, ST_IO, "--sign: cannot read %s: %s", path, strerror(errno));
 }

@@ -14,7 +14,8 @@ struct signing_key {
     const char *advice; /* in case ssh-keygen cannot sign with it */
 };
 
-/* Blocks. Fails if the file has no usable key. Free f->copy even then. */
+/* Blocks. Fails if the file has no usable key. Call signing_key_fini even then. */
 enum status signing_key_read(struct signing_key *f, const char *path, struct error *ret_error) MUST_CHECK;
+void signing_key_fini(struct signing_key *f);
 
 #endif

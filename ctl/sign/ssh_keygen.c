@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/subprocess.h"
 #include "ctl/sign/signing_key.h"
 #include "ctl/sign/sshsig.h"
@@ -25,10 +26,15 @@
 
 struct run {
     bool is_interactive; /* it keeps the standard error, and has no time limit */
-    /* Results. Free `output`. */
+    /* Results. */
     struct subprocess process;
     struct buf output;
 };
+
+static void run_fini(struct run *r)
+{
+    buf_fini(&r->output);
+}
 
 /* ssh-keygen has refused to start, because the user ID of this process has no account. */
 static bool lacks_account;
@@ -78,7 +84,6 @@ static enum status start_without_account(struct subprocess *p, struct error *ret
 static enum status run_once(struct run *r, const char *const *argv, struct slice input, struct error *ret_error)
 {
     struct subprocess *p = &r->process;
-    enum status st;
 
     *p = (struct subprocess){
         .argv = argv,
@@ -87,22 +92,20 @@ static enum status run_once(struct run *r, const char *const *argv, struct slice
         .advice = INSTALL_ADVICE,
         .limit_s = r->is_interactive ? SUBPROCESS_NO_LIMIT : SILENCE_S_MAX};
     buf_clear(&r->output);
-    st = lacks_account ? start_without_account(p, ret_error) : subprocess_start(p, ret_error);
-    if (st == ST_OK)
-        st = subprocess_finish(p, &r->output, ret_error);
-    if (st == ST_OK && WIFSIGNALED(p->status))
-        st = error_set(ret_error, ST_IO, "ssh-keygen crashed or was killed (%s); check its memory limit, or upgrade OpenSSH",
-                       strsignal(WTERMSIG(p->status)));
-    return st;
+    RETURN_IF_ERROR(lacks_account ? start_without_account(p, ret_error) : subprocess_start(p, ret_error));
+    RETURN_IF_ERROR(subprocess_finish(p, &r->output, ret_error));
+    if (WIFSIGNALED(p->status))
+        return error_set(ret_error, ST_IO, "ssh-keygen crashed or was killed (%s); check its memory limit, or upgrade OpenSSH",
+                         strsignal(WTERMSIG(p->status)));
+    return ST_OK;
 }
 
 /* The complaint of an interactive run is not seen, so ssh_keygen_probe must come before it. */
 static enum status run(struct run *r, const char *const *argv, struct slice input, struct error *ret_error)
 {
-    enum status st = run_once(r, argv, input, ret_error);
-
-    if (st != ST_OK || lacks_account || buf_len(&r->output) || !strstr(r->process.complaint, NO_ACCOUNT))
-        return st;
+    RETURN_IF_ERROR(run_once(r, argv, input, ret_error));
+    if (lacks_account || buf_len(&r->output) || !strstr(r->process.complaint, NO_ACCOUNT))
+        return ST_OK;
     lacks_account = true;
     return run_once(r, argv, input, ret_error);
 }
@@ -112,7 +115,7 @@ static enum status run(struct run *r, const char *const *argv, struct slice inpu
 /* Joins the lines of the complaint, without the "FILE:LINE: " that names a file in memory. */
 static void quote_complaint(const struct run *r, struct keygen_answer *ret_answer)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     for (struct slice rest = slice_trim(slice_of_text(r->process.complaint)); rest.len;) {
         struct slice line = slice_trim(slice_cut_at(&rest, '\n'));
@@ -122,59 +125,49 @@ static void quote_complaint(const struct run *r, struct keygen_answer *ret_answe
         buf_append_slice(&text, line);
     }
     snprintf(ret_answer->text, sizeof ret_answer->text, "%s", buf_text(&text));
-    buf_fini(&text);
 }
 
 /* ssh-keygen prints its verdict on the standard output. Without one, it has failed before it looked at the signature. */
 static enum status ask(const char *const *argv, struct slice statement, struct keygen_answer *ret_answer, struct error *ret_error)
 {
     struct keygen_answer a = {0};
-    struct run r = {0};
-    enum status st = run(&r, argv, statement, ret_error);
-    const char *key = strstr(buf_text(&r.output), KEY_LABEL);
+    CLEANUP(run_fini) struct run r = {0};
+    const char *key;
 
+    RETURN_IF_ERROR(run(&r, argv, statement, ret_error));
+    key = strstr(buf_text(&r.output), KEY_LABEL);
     a.is_good = r.process.status == 0 && key;
     if (a.is_good)
         snprintf(a.text, sizeof a.text, "%.*s", (int)strcspn(key + strlen(KEY_LABEL), "\n"), key + strlen(KEY_LABEL));
     else
         quote_complaint(&r, &a);
-    if (st == ST_OK && strstr(r.process.complaint, "usage: ssh-keygen"))
-        st = error_set(ret_error, ST_IO,
-                       "ssh-keygen is too old for signatures, as are those of Red Hat 8 and Debian 10; " INSTALL_ADVICE
-                       ", or run raftctl in a container that has it");
-    else if (st == ST_OK && !buf_len(&r.output))
-        st = error_set(ret_error, ST_IO, "ssh-keygen does not work: %s; repair it, or " INSTALL_ADVICE, *a.text ? a.text : "no output");
-    if (st == ST_OK)
-        *ret_answer = a;
-    buf_fini(&r.output);
-    return st;
+    if (strstr(r.process.complaint, "usage: ssh-keygen"))
+        return error_set(ret_error, ST_IO,
+                         "ssh-keygen is too old for signatures, as are those of Red Hat 8 and Debian 10; " INSTALL_ADVICE
+                         ", or run raftctl in a container that has it");
+    if (!buf_len(&r.output))
+        return error_set(ret_error, ST_IO, "ssh-keygen does not work: %s; repair it, or " INSTALL_ADVICE, *a.text ? a.text : "no output");
+    *ret_answer = a;
+    return ST_OK;
 }
 
 enum status ssh_keygen_check(const struct signature *s, const char *namespace, struct keygen_answer *ret_answer, struct error *ret_error)
 {
-    struct subprocess_file armor;
-    enum status st = subprocess_file_open(&armor, "ssh-keygen", s->armor, ret_error);
+    CLEANUP(subprocess_file_close) struct subprocess_file armor = {.fd = -1};
 
-    if (st == ST_OK)
-        st = ask(COMMAND("check-novalidate", "-n", namespace, "-s", armor.path), s->statement, ret_answer, ret_error);
-    close(armor.fd);
-    return st;
+    RETURN_IF_ERROR(subprocess_file_open(&armor, "ssh-keygen", s->armor, ret_error));
+    return ask(COMMAND("check-novalidate", "-n", namespace, "-s", armor.path), s->statement, ret_answer, ret_error);
 }
 
 enum status ssh_keygen_verify(const struct signature *s, const char *namespace, struct slice line, const char *principal,
                               struct keygen_answer *ret_answer, struct error *ret_error)
 {
-    struct subprocess_file armor, signers = {.fd = -1};
-    enum status st = subprocess_file_open(&armor, "ssh-keygen", s->armor, ret_error);
+    CLEANUP(subprocess_file_close) struct subprocess_file armor = {.fd = -1}, signers = {.fd = -1};
 
-    if (st == ST_OK)
-        st = subprocess_file_open(&signers, "ssh-keygen", line, ret_error);
-    if (st == ST_OK)
-        st = ask(COMMAND("verify", "-n", namespace, "-f", signers.path, "-s", armor.path, "-I", principal), s->statement, ret_answer,
-                 ret_error);
-    close(armor.fd);
-    close(signers.fd);
-    return st;
+    RETURN_IF_ERROR(subprocess_file_open(&armor, "ssh-keygen", s->armor, ret_error));
+    RETURN_IF_ERROR(subprocess_file_open(&signers, "ssh-keygen", line, ret_error));
+    return ask(COMMAND("verify", "-n", namespace, "-f", signers.path, "-s", armor.path, "-I", principal), s->statement, ret_answer,
+               ret_error);
 }
 
 enum status ssh_keygen_probe(struct error *ret_error)
@@ -189,25 +182,20 @@ enum status ssh_keygen_probe(struct error *ret_error)
 /* Since the standard input is no terminal, ssh-keygen would prefer a graphical prompt for the passphrase, even if none is installed. */
 enum status ssh_keygen_sign(const char *key, const char *namespace, struct slice statement, struct buf *out, struct error *ret_error)
 {
-    struct run r = {.is_interactive = true};
-    struct subprocess_file copy = {.fd = -1};
-    struct signing_key file;
-    enum status st = signing_key_read(&file, key, ret_error);
+    CLEANUP(run_fini) struct run r = {.is_interactive = true};
+    CLEANUP(subprocess_file_close) struct subprocess_file copy = {.fd = -1};
+    CLEANUP(signing_key_fini) struct signing_key file = {0};
 
+    RETURN_IF_ERROR(signing_key_read(&file, key, ret_error));
     if (isatty(STDIN_FILENO))
         setenv("SSH_ASKPASS_REQUIRE", "never", false);
-    if (st == ST_OK)
-        st = ssh_keygen_probe(ret_error);
-    if (st == ST_OK && buf_len(&file.copy))
-        st = subprocess_file_open(&copy, "ssh-keygen", buf_slice(&file.copy), ret_error);
-    if (st == ST_OK)
-        st = run(&r, COMMAND("sign", "-q", "-n", namespace, "-f", copy.fd < 0 ? key : copy.path), statement, ret_error);
+    RETURN_IF_ERROR(ssh_keygen_probe(ret_error));
+    if (buf_len(&file.copy))
+        RETURN_IF_ERROR(subprocess_file_open(&copy, "ssh-keygen", buf_slice(&file.copy), ret_error));
+    RETURN_IF_ERROR(run(&r, COMMAND("sign", "-q", "-n", namespace, "-f", copy.fd < 0 ? key : copy.path), statement, ret_error));
+    if (r.process.status)
+        return error_set(ret_error, ST_IO, "ssh-keygen cannot sign with %s, so nothing was published; %s%s", key, file.advice,
+                         lacks_account && copy.fd < 0 ? OWN_COPY_ADVICE : "");
     buf_append_slice(out, buf_slice(&r.output));
-    if (st == ST_OK && r.process.status)
-        st = error_set(ret_error, ST_IO, "ssh-keygen cannot sign with %s, so nothing was published; %s%s", key, file.advice,
-                       lacks_account && copy.fd < 0 ? OWN_COPY_ADVICE : "");
-    close(copy.fd);
-    buf_fini(&file.copy);
-    buf_fini(&r.output);
-    return st;
+    return ST_OK;
 }

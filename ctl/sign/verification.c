@@ -2,6 +2,7 @@
 #include "ctl/sign/verification.h"
 
 #include "common/base64.h"
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/units.h"
@@ -22,6 +23,13 @@ struct search {
     struct buf refusal; /* by the line that came closest */
     struct verification result;
 };
+
+static void search_fini(struct search *s)
+{
+    sshsig_fini(&s->claims);
+    buf_fini(&s->text);
+    buf_fini(&s->refusal);
+}
 
 static const char *namespace_of(const struct search *s)
 {
@@ -60,7 +68,7 @@ static unsigned find_damaged_line(struct search *s)
     struct text_lines lines = {.rest = buf_slice(&s->text)};
     struct slice key = s->claims.ca_key.len ? s->claims.ca_key : s->claims.key, tail;
     unsigned number = 0;
-    struct buf letters = {0};
+    CLEANUP(buf_fini) struct buf letters = {0};
     struct signer_line l;
 
     base64_encode(key, &letters);
@@ -68,7 +76,6 @@ static unsigned find_damaged_line(struct search *s)
     while (!number && signer_line_next(&lines, &l))
         if (l.is_malformed || memmem(l.text.data, l.text.len, tail.data, tail.len))
             number = lines.number;
-    buf_fini(&letters);
     return number;
 }
 
@@ -89,10 +96,10 @@ static void explain_absence(struct search *s, const char *key)
 static enum status explain(struct search *s, bool accepts_checks, struct error *ret_error)
 {
     struct keygen_answer a;
-    enum status st = ssh_keygen_check(&s->signature, namespace_of(s), &a, ret_error);
 
-    if (st != ST_OK || !a.is_good)
-        return st;
+    RETURN_IF_ERROR(ssh_keygen_check(&s->signature, namespace_of(s), &a, ret_error));
+    if (!a.is_good)
+        return ST_OK;
     if (s->claims.is_check && !accepts_checks)
         buf_append_text(&s->refusal, "its signature is valid only for --check-only; publish it with --sign");
     else if (!buf_len(&s->refusal))
@@ -109,8 +116,7 @@ static enum status ask_keygen(struct search *s, const struct signer_line *l, con
                               struct error *ret_error)
 {
     struct slice rest = l->text;
-    struct buf line = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf line = {0};
 
     if (s->claims.is_check && l->namespaces.data) {
         size_t len = (size_t)(l->namespaces.data - rest.data);
@@ -120,18 +126,15 @@ static enum status ask_keygen(struct search *s, const struct signer_line *l, con
     }
     buf_append_slice(&line, rest);
     buf_append_byte(&line, '\n');
-    st = ssh_keygen_verify(&s->signature, namespace_of(s), buf_slice(&line), principal, ret_answer, ret_error);
-    buf_fini(&line);
-    return st;
+    return ssh_keygen_verify(&s->signature, namespace_of(s), buf_slice(&line), principal, ret_answer, ret_error);
 }
 
 static enum status try_line(struct search *s, const struct signer_line *l, unsigned number, struct error *ret_error)
 {
     struct keygen_answer a = {.is_good = s->verified_s && s->verified_s <= l->valid_before_s && !l->has_unknown_option};
-    struct buf principal = {0};
+    CLEANUP(buf_fini) struct buf principal = {0};
     struct slice name;
     const char *problem = NULL;
-    enum status st = ST_OK;
 
     if (!signer_line_allows(l, s->claims.is_check))
         problem = signer_line_allows(l, true) ? "the key that signed it may sign only for --check-only; publish with another key"
@@ -143,15 +146,17 @@ static enum status try_line(struct search *s, const struct signer_line *l, unsig
     if (problem)
         return ST_OK;
     buf_append_slice(&principal, name);
-    if (!a.is_good && s->attempt_count++ < ATTEMPTS_MAX && (st = ask_keygen(s, l, buf_text(&principal), &a, ret_error)) == ST_OK &&
-        !a.is_good)
-        explain_refusal(s, l, number, a.text);
+    if (!a.is_good && s->attempt_count < ATTEMPTS_MAX) {
+        s->attempt_count++;
+        RETURN_IF_ERROR(ask_keygen(s, l, buf_text(&principal), &a, ret_error));
+        if (!a.is_good)
+            explain_refusal(s, l, number, a.text);
+    }
     if (a.is_good) {
         s->result.result = SIGNATURE_TRUSTED;
         escape_message(buf_text(&principal), s->result.signer, sizeof s->result.signer);
     }
-    buf_fini(&principal);
-    return st;
+    return ST_OK;
 }
 
 static enum status decide(struct search *s, bool accepts_checks, struct error *ret_error)
@@ -160,9 +165,10 @@ static enum status decide(struct search *s, bool accepts_checks, struct error *r
     struct signer_line l;
 
     while ((accepts_checks || !s->claims.is_check) && signer_line_next(&lines, &l)) {
-        enum status st = signer_line_has_key(&l, &s->claims) ? try_line(s, &l, lines.number, ret_error) : ST_OK;
-        if (st != ST_OK || s->result.result == SIGNATURE_TRUSTED)
-            return st;
+        if (signer_line_has_key(&l, &s->claims))
+            RETURN_IF_ERROR(try_line(s, &l, lines.number, ret_error));
+        if (s->result.result == SIGNATURE_TRUSTED)
+            return ST_OK;
     }
     return explain(s, accepts_checks, ret_error);
 }
@@ -170,18 +176,14 @@ static enum status decide(struct search *s, bool accepts_checks, struct error *r
 enum status verification_run(const struct signer_policy *p, struct slice file, struct verification *ret_verification,
                              struct error *ret_error)
 {
-    struct search s = {.path = p->allowed_signers, .result.result = SIGNATURE_CORRUPT};
-    enum status st = allowed_signers_read(p->allowed_signers, &s.text, ret_error);
+    CLEANUP(search_fini) struct search s = {.path = p->allowed_signers, .result.result = SIGNATURE_CORRUPT};
 
+    RETURN_IF_ERROR(allowed_signers_read(p->allowed_signers, &s.text, ret_error));
     for (size_t i = 0; p->ran && i < p->ran->n_list; i++)
         if (slice_equal(slice_of_field(p->ran->list[i]->file), file))
             s.verified_s = p->ran->list[i]->verified;
-    if (st == ST_OK && signature_parse(file, &s.signature) && sshsig_parse(&s.claims, s.signature.armor))
-        st = decide(&s, p->accepts_checks, ret_error);
-    if (st == ST_OK)
-        *ret_verification = s.result;
-    sshsig_fini(&s.claims);
-    buf_fini(&s.text);
-    buf_fini(&s.refusal);
-    return st;
+    if (signature_parse(file, &s.signature) && sshsig_parse(&s.claims, s.signature.armor))
+        RETURN_IF_ERROR(decide(&s, p->accepts_checks, ret_error));
+    *ret_verification = s.result;
+    return ST_OK;
 }
