@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/tree/editor_files.h"
@@ -27,7 +28,7 @@ static bool concerns(const Raftfs__Write *w, struct slice prefix, struct buf *ow
 void candidate_encode(const struct step_list *steps, struct slice prefix, struct buf *out)
 {
     Raftfs__Chunk chunk = RAFTFS__CHUNK__INIT;
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     chunk.steps = mem_alloc((steps->count + 1) * sizeof(Raftfs__Step *));
     for (size_t i = 0; i < steps->count; i++)
@@ -35,14 +36,13 @@ void candidate_encode(const struct step_list *steps, struct slice prefix, struct
             chunk.steps[chunk.n_steps++] = steps->list[i];
     buf_commit(out, raftfs__chunk__pack(&chunk, buf_reserve(out, raftfs__chunk__get_packed_size(&chunk) + 1)));
     free(chunk.steps);
-    buf_fini(&owner);
 }
 
 /* The second part of a signature file can differ each time that the same files are signed. */
 size_t candidate_identify(const struct step_list *steps, const struct key_set *base, struct buf *out)
 {
     struct digest *d = digest_new_sha256();
-    struct buf bytes = {0};
+    CLEANUP(buf_fini) struct buf bytes = {0};
     uint8_t sha256[DIGEST_SHA256_BYTES];
     size_t size = 0;
 
@@ -65,7 +65,6 @@ size_t candidate_identify(const struct step_list *steps, const struct key_set *b
     }
     digest_end(d, sha256);
     digest_free(d);
-    buf_fini(&bytes);
     escape_hex(slice_of(sha256, sizeof sha256), out);
     return size;
 }
@@ -117,7 +116,10 @@ static void merge(struct listing *l, struct slice prefix, const struct plan *p, 
     k->list = NULL;
     k->count = k->cap = 0;
     for (size_t i = 0, s = 0; i < old_count || s < c->n_steps;) {
-        int order = i == old_count ? 1 : s == c->n_steps ? -1 : slice_compare(key_of(old[i]), key_of_step(c->steps[s]));
+        int order = i < old_count ? -1 : 1;
+
+        if (i < old_count && s < c->n_steps)
+            order = slice_compare(key_of(old[i]), key_of_step(c->steps[s]));
         if (order < 0)
             key_set_append(k, old[i]);
         else if (!c->steps[s]->success[0]->remove)
@@ -157,7 +159,7 @@ bool candidate_apply(struct listing *l, struct slice prefix, const struct plan *
 void candidate_predict(struct listing *l, struct slice prefix, const struct step_list *steps)
 {
     Raftfs__Chunk c = RAFTFS__CHUNK__INIT;
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
     size_t cap = 0;
 
     for (size_t i = 0; i < steps->count; i++)
@@ -173,5 +175,4 @@ void candidate_predict(struct listing *l, struct slice prefix, const struct step
     INVARIANT(sort_steps(&c, prefix));
     merge(l, prefix, &(struct plan){.id = l->version.read_rev + 1}, &c);
     free(c.steps);
-    buf_fini(&owner);
 }

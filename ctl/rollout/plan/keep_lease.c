@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/rollout/plan/keep_lease.h"
 
+#include "common/cleanup.h"
 #include "ctl/client/store_view.h"
 #include "ctl/rollout/plan/plan.h"
 #include "proto/fields.h"
@@ -21,64 +22,58 @@ static bool is_valid(const struct client *c, const Mvccpb__KeyValue *kv)
 static enum status read_name(struct store_view *v, const Mvccpb__KeyValue **ret_kv, struct error *ret_error)
 {
     Etcdserverpb__RangeResponse *r = NULL;
-    enum status st = store_view_range(v, &(struct range_args){.key = KEEP_LEASE_KEY, .authors = true}, &r, ret_error);
 
-    if (st == ST_OK)
-        *ret_kv = r->n_kvs ? r->kvs[0] : NULL;
-    return st;
+    RETURN_IF_ERROR(store_view_range(v, &(struct range_args){.key = KEEP_LEASE_KEY, .authors = true}, &r, ret_error));
+    *ret_kv = r->n_kvs ? r->kvs[0] : NULL;
+    return ST_OK;
 }
 
 /* Reads the name back, because a store from an early release records authors only after it has raised its cluster version. */
 static enum status create(struct client *c, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     int64_t rev = 0;
     enum status st;
 
     wire_int(&request, 1, ENDLESS_TTL_S);
     wire_int(&request, 2, lease_id(c));
     st = rpc_send(c, RPC_LEASE_GRANT, buf_slice(&request), ret_error);
+    if (st != ST_OK && st != ST_LEASE_EXISTS)
+        return st;
     buf_clear(&request);
     txn_put(&request, TXN_THEN, KEEP_LEASE_KEY, slice_of(NULL, 0), lease_id(c));
-    if (st == ST_OK || st == ST_LEASE_EXISTS)
-        st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
-    buf_fini(&request);
-    if (st == ST_OK)
-        st = keep_lease_read(c, 0, &rev, ret_error);
-    if (st == ST_OK && !rev)
+    RETURN_IF_ERROR(rpc_send(c, RPC_TXN, buf_slice(&request), ret_error));
+    RETURN_IF_ERROR(keep_lease_read(c, 0, &rev, ret_error));
+    if (!rev)
         return error_set(ret_error, ST_UNREACHABLE,
                          "the cluster version is too old for --keep-host-files; repeat the command without that option, or after you "
                          "have removed ETCD_HOLD_CLUSTER_VERSION and restarted raftd");
-    return st;
+    return ST_OK;
 }
 
 enum status keep_lease_set(struct client *c, bool keeps, struct error *ret_error)
 {
     const Mvccpb__KeyValue *old = NULL;
-    struct store_view v;
-    enum status st;
+    CLEANUP(store_view_fini) struct store_view v = {0};
 
     store_view_init(&v, c);
-    st = read_name(&v, &old, ret_error);
+    RETURN_IF_ERROR(read_name(&v, &old, ret_error));
     if (old && old->lease)
-        st = rpc_revoke_lease(c, old->lease, ret_error);
-    store_view_fini(&v);
-    return st == ST_OK && keeps ? create(c, ret_error) : st;
+        RETURN_IF_ERROR(rpc_revoke_lease(c, old->lease, ret_error));
+    return keeps ? create(c, ret_error) : ST_OK;
 }
 
 enum status keep_lease_read(struct client *c, int64_t rev, int64_t *ret_rev, struct error *ret_error)
 {
     const Mvccpb__KeyValue *kv = NULL;
-    struct store_view v;
+    CLEANUP(store_view_fini) struct store_view v = {0};
     enum status st;
 
     store_view_init(&v, c);
     v.rev = rev;
     st = read_name(&v, &kv, ret_error);
-    if (st == ST_PERMISSION_DENIED) /* etcd */
-        st = ST_OK;
-    if (st == ST_OK)
-        *ret_rev = kv && is_valid(c, kv) ? kv->mod_revision : 0;
-    store_view_fini(&v);
-    return st;
+    if (st != ST_OK && st != ST_PERMISSION_DENIED) /* etcd denies it */
+        return st;
+    *ret_rev = kv && is_valid(c, kv) ? kv->mod_revision : 0;
+    return ST_OK;
 }

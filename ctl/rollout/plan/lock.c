@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/tree/path.h"
 #include "proto/json_fields.h"
@@ -13,8 +14,7 @@ static enum status put_lock(const struct lease_keeper *lease, struct client *c, 
                             struct error *ret_error)
 {
     struct json_object *object = fields_new();
-    struct buf value = {0}, request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf value = {0}, request = {0};
 
     fields_add_text(object, "by", owner->by);
     fields_add_text(object, "what", owner->what);
@@ -22,17 +22,14 @@ static enum status put_lock(const struct lease_keeper *lease, struct client *c, 
     if (!takes_over)
         txn_if_mod(&request, key, 0);
     txn_put(&request, TXN_THEN, key, buf_slice(&value), lease->id);
-    st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
-    buf_fini(&value);
-    buf_fini(&request);
-    return st;
+    return rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
 }
 
 static enum status describe(struct client *c, struct slice key, int64_t rev, const char *verb, struct buf *out, struct error *ret_error)
 {
     struct json_object *object;
     struct slice prefix = NO_END;
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     enum status st;
 
     key_set_init(&k);
@@ -51,7 +48,6 @@ static enum status describe(struct client *c, struct slice key, int64_t rev, con
     buf_append_text(out, " to ");
     key_to_shell_path(prefix, out);
     fields_free(object);
-    key_set_fini(&k);
     return st;
 }
 
@@ -59,141 +55,134 @@ static enum status describe(struct client *c, struct slice key, int64_t rev, con
 static enum status find_holder(const struct lease_keeper *lease, struct client *c, struct slice prefix, struct slice key, bool *ret_is_held,
                                struct buf *ret_holder, struct error *ret_error)
 {
-    const Mvccpb__KeyValue *oldest = NULL;
-    struct key_set k;
-    enum status st;
+    const Mvccpb__KeyValue *oldest;
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
     key_set_init(&k);
-    st = key_set_read(&k, c, key, NO_END, ret_error);
-    oldest = k.count ? k.list[0] : NULL;
-    if (st == ST_OK && oldest && oldest->lease == lease->id)
-        st = plan_list_overlapping(&k, c, prefix, PART_LOCK, ret_error);
-    for (size_t i = 0; oldest && i < k.count; i++)
+    RETURN_IF_ERROR(key_set_read(&k, c, key, NO_END, ret_error));
+    *ret_is_held = k.count > 0;
+    if (!k.count)
+        return ST_OK;
+    oldest = k.list[0];
+    if (oldest->lease == lease->id)
+        RETURN_IF_ERROR(plan_list_overlapping(&k, c, prefix, PART_LOCK, ret_error));
+    for (size_t i = 0; i < k.count; i++)
         if (staging_is_lock(key_of(k.list[i])) && k.list[i]->create_revision < oldest->create_revision)
             oldest = k.list[i];
-    *ret_is_held = oldest != NULL;
-    if (st == ST_OK && oldest && oldest->lease != lease->id)
-        st = describe(c, key_of(oldest), k.rev, "is rolling out", ret_holder, ret_error);
-    key_set_fini(&k);
-    return st;
+    if (oldest->lease == lease->id)
+        return ST_OK;
+    return describe(c, key_of(oldest), k.rev, "is rolling out", ret_holder, ret_error);
 }
 
 enum status lock_try(struct lease_keeper *lease, struct client *c, struct slice prefix, const struct plan *owner, bool takes_over,
                      struct buf *ret_holder, struct error *ret_error)
 {
-    struct buf key = {0};
-    enum status st = lease->id && !lease->was_refused ? ST_OK : lease_keeper_grant(lease, c, LOCK_TTL_S, ret_error);
+    CLEANUP(buf_fini) struct buf key = {0};
 
+    if (!lease->id || lease->was_refused)
+        RETURN_IF_ERROR(lease_keeper_grant(lease, c, LOCK_TTL_S, ret_error));
     plan_key(prefix, PART_LOCK, &key);
-    for (bool is_held = false; st == ST_OK && !is_held;) {
-        st = put_lock(lease, c, buf_slice(&key), owner, takes_over, ret_error);
-        if (st == ST_OK)
-            st = find_holder(lease, c, prefix, buf_slice(&key), &is_held, ret_holder, ret_error);
+    for (bool is_held = false; !is_held;) {
+        RETURN_IF_ERROR(put_lock(lease, c, buf_slice(&key), owner, takes_over, ret_error));
+        RETURN_IF_ERROR(find_holder(lease, c, prefix, buf_slice(&key), &is_held, ret_holder, ret_error));
     }
-    buf_fini(&key);
-    return st;
+    return ST_OK;
 }
 
 /* ---- waiting publishers ---- */
 
 void lock_begin_wait(struct lease_keeper *lease, struct client *c, struct slice prefix, const struct plan *owner)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     struct error why;
     enum status st = lease->id ? ST_OK : lease_keeper_grant(lease, c, LOCK_TTL_S, &why);
 
     plan_waiter_key(prefix, lease->id, &key);
     if (st != ST_OK || put_lock(lease, c, buf_slice(&key), owner, true, &why) != ST_OK)
         fprintf(stderr, "note: raftctl undo will not know that this command waits: %s\n", why.text);
-    buf_fini(&key);
 }
 
 void lock_end_wait(const struct lease_keeper *lease, struct client *c, struct slice prefix)
 {
-    struct buf key = {0}, request = {0};
+    CLEANUP(buf_fini) struct buf key = {0}, request = {0};
     struct error ignored; /* the key then ends with the lease */
 
     plan_waiter_key(prefix, lease->id, &key);
     txn_delete(&request, TXN_THEN, buf_slice(&key), NO_END);
     (void)!rpc_send(c, RPC_TXN, buf_slice(&request), &ignored);
-    buf_fini(&key);
-    buf_fini(&request);
 }
 
 /* The keys of a parent itself have a NUL after its prefix. */
 static enum status list_with_parents(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
 {
-    struct buf own = {0};
-    enum status st = plan_list_staged(k, c, prefix, ret_error);
+    CLEANUP(buf_fini) struct buf own = {0};
 
-    while (st == ST_OK && prefix.len > 1) {
+    RETURN_IF_ERROR(plan_list_staged(k, c, prefix, ret_error));
+    while (prefix.len > 1) {
         prefix = parent_prefix(prefix);
         buf_clear(&own);
         buf_append_slice(&own, prefix);
         buf_append_byte(&own, 0);
-        st = plan_list_staged(k, c, buf_slice(&own), ret_error);
+        RETURN_IF_ERROR(plan_list_staged(k, c, buf_slice(&own), ret_error));
     }
-    buf_fini(&own);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return ST_OK;
 }
 
 void lock_warn_of_waiters(struct client *c, struct slice prefix)
 {
-    struct buf text = {0};
-    struct key_set k;
+    CLEANUP(buf_fini) struct buf text = {0};
+    CLEANUP(key_set_fini) struct key_set k = {0};
     struct error ignored; /* the caller's next request meets the same failure */
     enum status st;
 
     key_set_init(&k);
     st = list_with_parents(&k, c, prefix, &ignored);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
+    if (st != ST_OK && st != ST_PERMISSION_DENIED)
+        return;
+    for (size_t i = 0; i < k.count; i++) {
         if (!plan_is_waiter_key(key_of(k.list[i])))
             continue;
         buf_clear(&text);
-        st = describe(c, key_of(k.list[i]), k.rev, "is waiting to roll out", &text, &ignored);
-        if (st == ST_OK)
-            fprintf(stderr, "raftctl: warning: %s, and starts when this rollout ends; cancel that job if it has the same change\n",
-                    buf_text(&text));
+        if (describe(c, key_of(k.list[i]), k.rev, "is waiting to roll out", &text, &ignored) != ST_OK)
+            return;
+        fprintf(stderr, "raftctl: warning: %s, and starts when this rollout ends; cancel that job if it has the same change\n",
+                buf_text(&text));
     }
-    key_set_fini(&k);
-    buf_fini(&text);
 }
 
 /* ---- reverts ---- */
 
-enum status lock_note_revert(struct client *c, struct slice prefix, struct slice key, struct error *ret_error)
+static enum status put_revert_note(struct client *c, struct slice directory, int64_t lease, struct slice key, struct error *ret_error)
 {
-    struct buf note = {0}, request = {0};
-    struct key_set k;
+    CLEANUP(buf_fini) struct buf note = {0}, request = {0}, path = {0};
     enum status st;
 
+    plan_revert_key(directory, key, &note);
+    txn_put(&request, TXN_THEN, buf_slice(&note), key, lease);
+    st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
+    if (st != ST_PERMISSION_DENIED)
+        return st == ST_LEASE_NOT_FOUND ? ST_OK : st;
+    key_to_path(directory, &path);
+    fprintf(stderr, "warning: another user is rolling out a change to %s, whose rollback may change the reverted files\n", buf_text(&path));
+    return ST_OK;
+}
+
+enum status lock_note_revert(struct client *c, struct slice prefix, struct slice key, struct error *ret_error)
+{
+    CLEANUP(key_set_fini) struct key_set k = {0};
+    struct slice directory;
+
     key_set_init(&k);
-    st = plan_list_overlapping(&k, c, prefix, PART_LOCK, ret_error);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
-        struct slice directory;
-        if (!staging_is_lock(key_of(k.list[i])) || !staging_parse(key_of(k.list[i]), &directory))
-            continue;
-        plan_revert_key(directory, key, &note);
-        buf_clear(&request);
-        txn_put(&request, TXN_THEN, buf_slice(&note), key, k.list[i]->lease);
-        st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
-        if (st == ST_PERMISSION_DENIED) {
-            buf_clear(&note);
-            key_to_path(directory, &note);
-            fprintf(stderr, "warning: another user is rolling out a change to %s, whose rollback may change the reverted files\n",
-                    buf_text(&note));
-        }
-        st = st == ST_PERMISSION_DENIED || st == ST_LEASE_NOT_FOUND ? ST_OK : st;
-    }
-    key_set_fini(&k);
-    buf_fini(&note);
-    buf_fini(&request);
-    return st;
+    RETURN_IF_ERROR(plan_list_overlapping(&k, c, prefix, PART_LOCK, ret_error));
+    for (size_t i = 0; i < k.count; i++)
+        if (staging_is_lock(key_of(k.list[i])) && staging_parse(key_of(k.list[i]), &directory))
+            RETURN_IF_ERROR(put_revert_note(c, directory, k.list[i]->lease, key, ret_error));
+    return ST_OK;
 }
 
 enum status lock_read_reverts(struct client *c, struct slice prefix, int64_t rev, struct key_set *notes, struct error *ret_error)
 {
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     enum status st;
 
     key_set_init(&k);
@@ -201,6 +190,5 @@ enum status lock_read_reverts(struct client *c, struct slice prefix, int64_t rev
     for (size_t i = 0; st == ST_OK && i < k.count; i++)
         if (plan_is_revert_key(key_of(k.list[i])) && k.list[i]->mod_revision > rev)
             st = key_set_read(notes, c, key_of(k.list[i]), NO_END, ret_error);
-    key_set_fini(&k);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/cleanup.h"
 #include "ctl/tree/editor_files.h"
 #include "ctl/tree/note.h"
 #include "net/tls/digest.h"
@@ -21,7 +22,7 @@ void plan_key(struct slice prefix, enum plan_part part, struct buf *ret_key)
 
 bool plan_key_parse(struct slice key, enum plan_part part, struct slice *ret_prefix)
 {
-    struct buf expected = {0};
+    CLEANUP(buf_fini) struct buf expected = {0};
     struct slice prefix;
     bool is_part;
 
@@ -31,7 +32,6 @@ bool plan_key_parse(struct slice key, enum plan_part part, struct slice *ret_pre
     is_part = slice_equal(key, buf_slice(&expected));
     if (is_part)
         *ret_prefix = prefix;
-    buf_fini(&expected);
     return is_part;
 }
 
