@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/client/sorted.h"
 #include "ctl/rollout/plan/plan_store.h"
@@ -28,26 +29,23 @@ struct reader {
 static enum status count_keys(struct client *c, struct slice prefix, int64_t rev, int64_t *ret_count, struct error *ret_error)
 {
     Etcdserverpb__RangeResponse *r = NULL;
-    struct buf end = {0};
-    struct store_view v;
-    enum status st;
+    CLEANUP(buf_fini) struct buf end = {0};
+    CLEANUP(store_view_fini) struct store_view v = {0};
 
     ns_prefix_end(prefix, &end);
     store_view_init(&v, c);
-    st = store_view_range(&v, &(struct range_args){.key = prefix, .end = buf_slice(&end), .rev = rev, .count_only = true}, &r, ret_error);
-    if (st == ST_OK)
-        *ret_count = r->count;
-    store_view_fini(&v);
-    buf_fini(&end);
-    return st;
+    RETURN_IF_ERROR(
+        store_view_range(&v, &(struct range_args){.key = prefix, .end = buf_slice(&end), .rev = rev, .count_only = true}, &r, ret_error));
+    *ret_count = r->count;
+    return ST_OK;
 }
 
 /* A deletion by an etcd client shows only in the number of keys. */
 bool edits_are_ruled_out(const struct listing *l, struct client *c, struct slice prefix)
 {
     const Mvccpb__KeyValue *stamp;
-    struct buf key = {0};
-    struct arena arena;
+    CLEANUP(buf_fini) struct buf key = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
     struct error ignored; /* edits_read meets the same failure */
     struct note n;
     int64_t count = 0, rev = l->version.changed_rev;
@@ -58,8 +56,6 @@ bool edits_are_ruled_out(const struct listing *l, struct client *c, struct slice
     attributes_stamp_key(prefix, &key);
     stamp = key_set_find(&l->keys, buf_slice(&key));
     is_last = stamp && stamp->mod_revision == rev && note_decode(stamp, &arena, &n) && !n.rollback_of && !n.revert_of;
-    arena_fini(&arena);
-    buf_fini(&key);
     if (!is_last || rev == l->keys.rev)
         return is_last;
     st = count_keys(c, prefix, rev, &count, &ignored);
@@ -97,10 +93,11 @@ static int compare_bases(const void *a, const void *b)
 static enum status add_base(struct reader *r, struct slice directory, struct error *ret_error)
 {
     struct edits *e = r->edits;
-    struct records rs;
-    enum status st = records_read(&rs, r->client, directory, e->rev, ret_error);
-    struct edit_base b = {.published = arena_copy(&e->arena, directory), .rev = rs.live_rev, .files_rev = rs.live_rev};
+    CLEANUP(records_fini) struct records rs = {0};
+    struct edit_base b;
 
+    RETURN_IF_ERROR(records_read(&rs, r->client, directory, e->rev, ret_error));
+    b = (struct edit_base){.published = arena_copy(&e->arena, directory), .rev = rs.live_rev, .files_rev = rs.live_rev};
     e->rev = rs.keys.rev;
     b.prefix = directory.len < e->prefix.len ? e->prefix : b.published;
     for (const struct record *record = rs.list; record < rs.list + rs.count; record++) {
@@ -115,8 +112,7 @@ static enum status add_base(struct reader *r, struct slice directory, struct err
         e->bases = mem_grow(e->bases, &e->base_cap, e->base_count + 1, sizeof *e->bases);
         e->bases[e->base_count++] = b;
     }
-    records_fini(&rs);
-    return st;
+    return ST_OK;
 }
 
 static void drop_replaced_bases(struct edits *e)
@@ -136,36 +132,31 @@ static enum status read_bases(struct reader *r, struct error *ret_error)
 {
     struct edits *e = r->edits;
     struct slice directory;
-    struct key_set k;
-    enum status st = add_base(r, e->prefix, ret_error);
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
+    RETURN_IF_ERROR(add_base(r, e->prefix, ret_error));
     key_set_init(&k);
     k.rev = e->rev;
-    if (st == ST_OK)
-        st = plan_list_overlapping(&k, r->client, e->prefix, PART_RECORDS, ret_error);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++)
+    RETURN_IF_ERROR(plan_list_overlapping(&k, r->client, e->prefix, PART_RECORDS, ret_error));
+    for (size_t i = 0; i < k.count; i++)
         if (plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory) && directory.len != e->prefix.len)
-            st = add_base(r, directory, ret_error);
-    key_set_fini(&k);
+            RETURN_IF_ERROR(add_base(r, directory, ret_error));
     if (e->base_count)
         drop_replaced_bases(e);
     if (r->recorded_count)
         qsort(r->recorded_revs, r->recorded_count, sizeof *r->recorded_revs, compare_revs);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the files of one base ---- */
 
 static struct slice author_of(struct edits *e, const Mvccpb__KeyValue *kv)
 {
-    struct buf text = {0};
-    struct slice author;
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (kv->author)
         author_append(&text, kv->author);
-    author = arena_copy(&e->arena, buf_slice(&text));
-    buf_fini(&text);
-    return author;
+    return arena_copy(&e->arena, buf_slice(&text));
 }
 
 /* `old` is the key of an old edit, or NULL. */
@@ -188,34 +179,31 @@ static bool is_recorded(const struct reader *r, int64_t rev)
 /* Moves files_rev to a readable revision at which the publication was live. */
 static enum status skip_compacted(struct reader *r, struct edit_base *b, struct error *ret_error)
 {
-    struct records then;
-    enum status st = history_find_oldest(r->client, b->prefix, b->rev, &b->files_rev, ret_error);
+    CLEANUP(records_fini) struct records then = {0};
 
-    if (st != ST_OK || b->returned_rev <= b->files_rev)
-        return st;
-    st = records_read(&then, r->client, b->published, b->files_rev, ret_error);
+    RETURN_IF_ERROR(history_find_oldest(r->client, b->prefix, b->rev, &b->files_rev, ret_error));
+    if (b->returned_rev <= b->files_rev)
+        return ST_OK;
+    RETURN_IF_ERROR(records_read(&then, r->client, b->published, b->files_rev, ret_error));
     if (then.live_rev != b->rev)
         b->files_rev = b->returned_rev;
-    records_fini(&then);
-    return st;
+    return ST_OK;
 }
 
 static enum status add_old_edits(struct reader *r, struct edit_base *b, struct error *ret_error)
 {
-    struct key_set k;
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
     key_set_init(&k);
     k.rev = b->files_rev;
     k.is_keys_only = k.has_authors = true;
-    st = listing_read_prefix(&k, r->client, b->prefix, ret_error);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
+    RETURN_IF_ERROR(listing_read_prefix(&k, r->client, b->prefix, ret_error));
+    for (size_t i = 0; i < k.count; i++) {
         const Mvccpb__KeyValue *kv = k.list[i];
         if (kv->mod_revision > b->rev && key_is_file(kv) && !is_recorded(r, kv->mod_revision) && !editor_file_is_key(&k, key_of(kv)))
             add_edit(r->edits, b, key_of(kv), kv);
     }
-    key_set_fini(&k);
-    return st;
+    return ST_OK;
 }
 
 /* A directory that has entries exists without its marker too. */
@@ -236,40 +224,35 @@ static bool differs(struct listing *then, const struct listing *now, struct slic
 /* It compares digests, because a rollback rewrites many files without editing any. `now` may also have files outside the base. */
 static enum status add_differences(struct reader *r, struct edit_base *b, const struct listing *now, struct error *ret_error)
 {
-    struct listing then;
-    enum status st = listing_read_comparable(&then, r->client, b->prefix, b->files_rev, ret_error);
+    CLEANUP(listing_fini) struct listing then = {0};
 
-    for (size_t i = then.first_file; st == ST_OK && i < then.keys.count; i++) {
+    RETURN_IF_ERROR(listing_read_comparable(&then, r->client, b->prefix, b->files_rev, ret_error));
+    for (size_t i = then.first_file; i < then.keys.count; i++) {
         struct slice key = key_of(then.keys.list[i]);
         if (differs(&then, now, key) && (then.keys.list[i]->mod_revision <= b->rev || !editor_file_is_key(&then.keys, key)))
             add_edit(r->edits, b, key, NULL);
     }
-    for (size_t i = key_set_lower_bound(&now->keys, b->prefix); st == ST_OK && i < now->keys.count; i++) {
+    for (size_t i = key_set_lower_bound(&now->keys, b->prefix); i < now->keys.count; i++) {
         struct slice key = key_of(now->keys.list[i]);
         if (!slice_has_prefix(key, b->prefix))
             break;
         if (!key_set_find(&then.keys, key) && differs(&then, now, key) && !editor_file_is_key(&now->keys, key))
             add_edit(r->edits, b, key, NULL);
     }
-    listing_fini(&then);
-    return st;
+    return ST_OK;
 }
 
 /* The member reads every value for the digests, so this first finds out whether anything was written or deleted. */
 static enum status compare_if_changed(struct reader *r, struct edit_base *b, int64_t old_count, struct error *ret_error)
 {
-    struct listing now;
-    enum status st = listing_read(&now, r->client, b->prefix, r->edits->rev, ret_error);
-    bool has_changed = now.version.changed_rev > b->files_rev || (size_t)old_count != now.keys.count - now.first_file;
+    CLEANUP(listing_fini) struct listing now = {0};
 
+    RETURN_IF_ERROR(listing_read(&now, r->client, b->prefix, r->edits->rev, ret_error));
+    if (now.version.changed_rev <= b->files_rev && (size_t)old_count == now.keys.count - now.first_file)
+        return ST_OK;
     listing_fini(&now);
-    if (st != ST_OK || !has_changed)
-        return st;
-    st = listing_read_comparable(&now, r->client, b->prefix, r->edits->rev, ret_error);
-    if (st == ST_OK)
-        st = add_differences(r, b, &now, ret_error);
-    listing_fini(&now);
-    return st;
+    RETURN_IF_ERROR(listing_read_comparable(&now, r->client, b->prefix, r->edits->rev, ret_error));
+    return add_differences(r, b, &now, ret_error);
 }
 
 static enum status read_files(struct reader *r, struct edit_base *b, struct error *ret_error)
@@ -278,27 +261,23 @@ static enum status read_files(struct reader *r, struct edit_base *b, struct erro
     enum status st = count_keys(r->client, b->prefix, b->rev, &count, ret_error);
 
     if (st == ST_COMPACTED) {
-        st = skip_compacted(r, b, ret_error);
-        if (st == ST_OK)
-            st = add_old_edits(r, b, ret_error);
-        if (st == ST_OK)
-            st = count_keys(r->client, b->prefix, b->files_rev, &count, ret_error);
+        RETURN_IF_ERROR(skip_compacted(r, b, ret_error));
+        RETURN_IF_ERROR(add_old_edits(r, b, ret_error));
+        st = count_keys(r->client, b->prefix, b->files_rev, &count, ret_error);
     }
+    RETURN_IF_ERROR(st);
     b->is_absent = !count;
-    if (st != ST_OK || b->is_absent)
-        return st;
+    if (b->is_absent)
+        return ST_OK;
     return r->current ? add_differences(r, b, r->current, ret_error) : compare_if_changed(r, b, count, ret_error);
 }
 
 static enum status find_unrecorded(struct reader *r, const struct edit_base *b, struct error *ret_error)
 {
-    struct records rs;
-    enum status st = records_read(&rs, r->client, b->published, r->edits->rev, ret_error);
+    CLEANUP(records_fini) struct records rs = {0};
 
-    if (st == ST_OK)
-        st = unrecorded_find(&r->edits->unrecorded, &rs, r->client, b->files_rev, ret_error);
-    records_fini(&rs);
-    return st;
+    RETURN_IF_ERROR(records_read(&rs, r->client, b->published, r->edits->rev, ret_error));
+    return unrecorded_find(&r->edits->unrecorded, &rs, r->client, b->files_rev, ret_error);
 }
 
 /* ---- the list ---- */
@@ -346,18 +325,18 @@ static enum status read_edits(struct reader *r, struct error *ret_error)
 {
     struct edits *e = r->edits;
     struct path_query authors = {.key = e->prefix, .first_rev = INT64_MAX, .change_fn = on_change, .arg = r};
-    enum status st = read_bases(r, ret_error);
 
-    for (size_t i = 0; st == ST_OK && i < e->base_count; i++) {
+    RETURN_IF_ERROR(read_bases(r, ret_error));
+    for (size_t i = 0; i < e->base_count; i++) {
         struct edit_base *b = &e->bases[i];
-        st = read_files(r, b, ret_error);
-        if (st == ST_OK && b->edit_count && !e->unrecorded.count)
-            st = find_unrecorded(r, b, ret_error);
+        RETURN_IF_ERROR(read_files(r, b, ret_error));
+        if (b->edit_count && !e->unrecorded.count)
+            RETURN_IF_ERROR(find_unrecorded(r, b, ret_error));
         if (b->edit_count && b->files_rev < authors.first_rev)
             authors.first_rev = b->files_rev + 1;
     }
-    if (st != ST_OK || !e->count)
-        return st;
+    if (!e->count)
+        return ST_OK;
     sort_edits(e);
     authors.last_rev = e->rev;
     return authors.first_rev <= e->rev ? history_read_path(&authors, r->client, ret_error) : ST_OK;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/rng.h"
@@ -27,7 +28,7 @@ struct record record_begin(enum record_action action)
     if (!*by) {
         const struct passwd *account = getpwuid(geteuid());
         char host[HOST_NAME_MAX + 1] = "";
-        struct buf text = {0};
+        CLEANUP(buf_fini) struct buf text = {0};
 
         gethostname(host, sizeof host - 1);
         if (account)
@@ -35,77 +36,69 @@ struct record record_begin(enum record_action action)
         else
             buf_printf(&text, "%ju@%s", (uintmax_t)geteuid(), host);
         escape_message(buf_text(&text), by, sizeof by);
-        buf_fini(&text);
     }
     return (struct record){.id = THIS_REV, .is_new = true, .action = action, .time_s = clock_wall_ns() / NS_PER_S, .by = slice_of_text(by)};
 }
 
 /* ---- reading ---- */
 
-/* Reads a key at the revision of the records, and frees its name. *ret_kv is NULL if it is absent, or after a failure. */
-static enum status take_key(struct records *rs, struct client *c, struct buf *key, bool needs_value, const Mvccpb__KeyValue **ret_kv,
+/* Reads a key at the revision of the records. *ret_kv is NULL if it is absent. */
+static enum status read_key(struct records *rs, struct client *c, struct slice key, bool needs_value, const Mvccpb__KeyValue **ret_kv,
                             struct error *ret_error)
 {
     size_t count = rs->keys.count;
-    enum status st;
 
     rs->keys.has_authors = needs_value;
     rs->keys.is_keys_only = !needs_value;
-    st = key_set_read(&rs->keys, c, buf_slice(key), NONE, ret_error);
-    *ret_kv = st == ST_OK && rs->keys.count > count ? rs->keys.list[count] : NULL;
-    buf_fini(key);
-    return st;
+    RETURN_IF_ERROR(key_set_read(&rs->keys, c, key, NONE, ret_error));
+    *ret_kv = rs->keys.count > count ? rs->keys.list[count] : NULL;
+    return ST_OK;
 }
 
 enum status records_has_publisher(struct records *rs, const struct record *r, struct client *c, bool *ret_is_alive, struct error *ret_error)
 {
-    const Mvccpb__KeyValue *lock;
-    struct buf key = {0};
-    enum status st;
+    const Mvccpb__KeyValue *lock = NULL;
+    CLEANUP(buf_fini) struct buf key = {0};
 
     plan_key(rs->prefix, PART_LOCK, &key);
-    st = take_key(rs, c, &key, true, &lock, ret_error);
-    if (st == ST_OK)
-        *ret_is_alive = lock && lock->lease == r->lease;
-    return st;
+    RETURN_IF_ERROR(read_key(rs, c, buf_slice(&key), true, &lock, ret_error));
+    *ret_is_alive = lock && lock->lease == r->lease;
+    return ST_OK;
 }
 
 /* raftctl confirm records the confirmation, but its earlier releases and a restore only delete the pending key. The files then decide. */
 static enum status settle_deadline(struct records *rs, struct record *r, struct client *c, struct error *ret_error)
 {
-    const Mvccpb__KeyValue *pending;
-    struct buf key = {0};
-    struct listing l;
-    enum status st;
+    const Mvccpb__KeyValue *pending = NULL;
+    CLEANUP(buf_fini) struct buf key = {0};
+    CLEANUP(listing_fini) struct listing l = {0};
 
     pending_key(rs->prefix, r->confirm_s, &key);
-    st = take_key(rs, c, &key, false, &pending, ret_error);
-    if (st != ST_OK || (pending && pending->mod_revision == r->rev))
-        return st;
+    RETURN_IF_ERROR(read_key(rs, c, buf_slice(&key), false, &pending, ret_error));
+    if (pending && pending->mod_revision == r->rev)
+        return ST_OK;
     r->confirm_s = 0;
     if (r->rev != rs->live_rev)
         return ST_OK;
-    st = listing_read_since(&l, c, rs->prefix, r->rev, rs->keys.rev, ret_error);
-    if (st == ST_OK && !listing_has_write(&l, r->rev)) {
-        records_end(rs, r, RECORD_ROLLED_BACK, NONE, slice_of_text("it was not confirmed in time"));
-        records_return(rs, r->before_rev, l.version.changed_rev > r->rev ? l.version.changed_rev : rs->keys.rev);
-    }
-    listing_fini(&l);
-    return st;
+    RETURN_IF_ERROR(listing_read_since(&l, c, rs->prefix, r->rev, rs->keys.rev, ret_error));
+    if (listing_has_write(&l, r->rev))
+        return ST_OK;
+    records_end(rs, r, RECORD_ROLLED_BACK, NONE, slice_of_text("it was not confirmed in time"));
+    records_return(rs, r->before_rev, l.version.changed_rev > r->rev ? l.version.changed_rev : rs->keys.rev);
+    return ST_OK;
 }
 
 /* A change without a record still has its note, until the next write of the stamp. What preceded it is unknown. */
 static enum status adopt_note(struct records *rs, struct client *c, struct error *ret_error)
 {
-    const Mvccpb__KeyValue *stamp;
-    struct buf key = {0};
+    const Mvccpb__KeyValue *stamp = NULL;
+    CLEANUP(buf_fini) struct buf key = {0};
     struct note n;
-    enum status st;
 
     attributes_stamp_key(rs->prefix, &key);
-    st = take_key(rs, c, &key, true, &stamp, ret_error);
+    RETURN_IF_ERROR(read_key(rs, c, buf_slice(&key), true, &stamp, ret_error));
     if (!stamp || stamp->mod_revision <= rs->last_rev || !note_decode(stamp, &rs->keys.arena, &n) || n.pending_key.len)
-        return st;
+        return ST_OK;
     if (!n.rollback_of && !n.revert_of) {
         struct record r = {.id = stamp->mod_revision,
                            .time_s = stamp->mod_time / NS_PER_S,
@@ -118,34 +111,40 @@ static enum status adopt_note(struct records *rs, struct client *c, struct error
         const struct record *undone = records_find_rev(rs, n.rollback_of ? n.rollback_of : n.revert_of);
         records_return(rs, undone ? undone->before_rev : 0, stamp->mod_revision);
     }
-    return st;
+    return ST_OK;
 }
 
-enum status records_read(struct records *rs, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
+static enum status read_and_settle(struct records *rs, struct client *c, struct error *ret_error)
 {
-    const Mvccpb__KeyValue *kv;
-    struct buf key = {0};
-    enum status st;
+    const Mvccpb__KeyValue *kv = NULL;
+    CLEANUP(buf_fini) struct buf key = {0};
 
-    records_init(rs, prefix);
-    rs->keys.rev = rev;
-    plan_key(prefix, PART_RECORDS, &key);
-    st = take_key(rs, c, &key, true, &kv, ret_error);
+    plan_key(rs->prefix, PART_RECORDS, &key);
+    RETURN_IF_ERROR(read_key(rs, c, buf_slice(&key), true, &kv, ret_error));
     if (kv && kv->lease)
         records_decode(rs, kv);
     else if (kv) /* a mirror has copied it, so it names the revisions of another cluster */
         rs->last_rev = rs->key_rev = kv->mod_revision;
-    if (st == ST_OK)
-        st = adopt_note(rs, c, ret_error);
-    for (struct record *r = rs->list; st == ST_OK && r < rs->list + rs->count; r++) {
+    RETURN_IF_ERROR(adopt_note(rs, c, ret_error));
+    for (struct record *r = rs->list; r < rs->list + rs->count; r++) {
         bool is_alive = true;
         if (r->outcome == RECORD_RUNNING)
-            st = records_has_publisher(rs, r, c, &is_alive, ret_error);
+            RETURN_IF_ERROR(records_has_publisher(rs, r, c, &is_alive, ret_error));
         if (!is_alive)
             r->outcome = RECORD_ABANDONED;
-        if (st == ST_OK && r->confirm_s)
-            st = settle_deadline(rs, r, c, ret_error);
+        if (r->confirm_s)
+            RETURN_IF_ERROR(settle_deadline(rs, r, c, ret_error));
     }
+    return ST_OK;
+}
+
+enum status records_read(struct records *rs, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
+{
+    enum status st;
+
+    records_init(rs, prefix);
+    rs->keys.rev = rev;
+    st = read_and_settle(rs, c, ret_error);
     rs->is_denied = st == ST_PERMISSION_DENIED;
     return rs->is_denied ? ST_OK : st;
 }
@@ -154,7 +153,7 @@ enum status records_recover_acceptance(struct records *rs, struct client *c, str
 {
     struct record *live = records_find_rev(rs, rs->live_rev);
     const struct record *original;
-    struct records then;
+    CLEANUP(records_fini) struct records then = {0};
     enum status st;
 
     if (!live || live->accepts_edits || rs->key_rev <= live->rev)
@@ -162,7 +161,6 @@ enum status records_recover_acceptance(struct records *rs, struct client *c, str
     st = records_read(&then, c, rs->prefix, live->rev, ret_error);
     original = records_find_rev(&then, live->rev);
     live->accepts_edits = original && original->accepts_edits;
-    records_fini(&then);
     return st == ST_COMPACTED ? ST_OK : st;
 }
 
@@ -170,92 +168,82 @@ enum status records_recover_acceptance(struct records *rs, struct client *c, str
 
 void records_require_unchanged(struct slice prefix, int64_t rev, struct changes *ch)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     plan_key(prefix, PART_RECORDS, &key);
     step_list_if_unchanged(&ch->head, buf_slice(&key), NONE, rev, 0);
-    buf_fini(&key);
 }
 
 static enum status check_successor(const struct successor_query *q, struct client *c, struct slice directory, int64_t *ret_rev,
                                    struct buf *ret_directory, struct error *ret_error)
 {
-    struct records rs;
-    enum status st = records_read(&rs, c, directory, 0, ret_error);
-    bool has_returned = q->rollback && rs.live_rev < q->rev && records_find_rev(&rs, q->rev) && records_find_rev(&rs, rs.last_rev);
-    const struct record *live = records_find_rev(&rs, rs.live_rev);
+    CLEANUP(records_fini) struct records rs = {0};
+    const struct record *live;
     int64_t changed_rev;
+    bool has_returned;
 
-    if (st == ST_OK && q->skips_accepted_edits && rs.live_rev > q->rev)
-        st = records_recover_acceptance(&rs, c, ret_error);
+    RETURN_IF_ERROR(records_read(&rs, c, directory, 0, ret_error));
+    if (q->skips_accepted_edits && rs.live_rev > q->rev)
+        RETURN_IF_ERROR(records_recover_acceptance(&rs, c, ret_error));
+    has_returned = q->rollback && rs.live_rev < q->rev && records_find_rev(&rs, q->rev) && records_find_rev(&rs, rs.last_rev);
+    live = records_find_rev(&rs, rs.live_rev);
     changed_rev = q->skips_accepted_edits && live && live->accepts_edits ? live->before_rev : rs.live_rev;
-    if (st == ST_OK && (changed_rev > q->rev || has_returned)) {
+    if (changed_rev > q->rev || has_returned) {
         *ret_rev = has_returned ? rs.last_rev : rs.live_rev;
         buf_append_slice(ret_directory, directory);
     }
-    if (st == ST_OK && q->rollback && !rs.is_denied)
+    if (q->rollback && !rs.is_denied)
         records_require_unchanged(directory, rs.keys.rev, q->rollback);
-    records_fini(&rs);
-    return st;
+    return ST_OK;
 }
 
 enum status records_find_successor(const struct successor_query *q, struct client *c, int64_t *ret_rev, struct buf *ret_directory,
                                    struct error *ret_error)
 {
     struct slice directory;
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     int64_t rev = 0;
-    enum status st = check_successor(q, c, q->prefix, &rev, ret_directory, ret_error);
 
+    RETURN_IF_ERROR(check_successor(q, c, q->prefix, &rev, ret_directory, ret_error));
     key_set_init(&k);
-    if (st == ST_OK)
-        st = plan_list_overlapping(&k, c, q->prefix, PART_RECORDS, ret_error);
-    for (size_t i = 0; st == ST_OK && !rev && i < k.count; i++)
+    RETURN_IF_ERROR(plan_list_overlapping(&k, c, q->prefix, PART_RECORDS, ret_error));
+    for (size_t i = 0; !rev && i < k.count; i++)
         if (plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory) && directory.len != q->prefix.len &&
             (directory.len < q->prefix.len || !q->concerns_fn || q->concerns_fn(q->arg, directory)))
-            st = check_successor(q, c, directory, &rev, ret_directory, ret_error);
-    key_set_fini(&k);
-    if (st == ST_OK)
-        *ret_rev = rev;
-    return st;
+            RETURN_IF_ERROR(check_successor(q, c, directory, &rev, ret_directory, ret_error));
+    *ret_rev = rev;
+    return ST_OK;
 }
 
 /* Returns true if the key cannot be read. */
 static bool was_written_at(struct client *c, struct slice key, int64_t rev)
 {
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     struct error ignored;
-    bool was_written;
 
     key_set_init(&k);
     k.rev = rev;
-    was_written = key_set_read(&k, c, key, NONE, &ignored) != ST_OK || (k.count && k.list[0]->mod_revision == rev);
-    key_set_fini(&k);
-    return was_written;
+    return key_set_read(&k, c, key, NONE, &ignored) != ST_OK || (k.count && k.list[0]->mod_revision == rev);
 }
 
 enum status records_follow_commit(struct client *c, struct slice prefix, int64_t rev, bool *ret_follows, struct error *ret_error)
 {
     struct slice directory;
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     bool follows = false;
-    enum status st;
 
     key_set_init(&k);
     k.rev = rev;
-    st = plan_list_overlapping(&k, c, prefix, PART_RECORDS, ret_error);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
-        struct records rs;
+    RETURN_IF_ERROR(plan_list_overlapping(&k, c, prefix, PART_RECORDS, ret_error));
+    for (size_t i = 0; i < k.count; i++) {
+        CLEANUP(records_fini) struct records rs = {0};
         if (k.list[i]->mod_revision != rev || !plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory))
             continue;
-        st = records_read(&rs, c, directory, rev, ret_error);
+        RETURN_IF_ERROR(records_read(&rs, c, directory, rev, ret_error));
         follows = rs.count && rs.list[rs.count - 1].rev == rev - 1 && !was_written_at(c, key_of(k.list[i]), rev - 1);
-        records_fini(&rs);
     }
-    key_set_fini(&k);
-    if (st == ST_OK)
-        *ret_follows = follows;
-    return st;
+    *ret_follows = follows;
+    return ST_OK;
 }
 
 /* ---- writing ---- */
@@ -272,7 +260,7 @@ struct attempt {
 static void grant_lease(struct attempt *a, struct client *c)
 {
     int64_t id = (int64_t)(rng_seed_from_system() >> 1 | 1);
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     struct error why;
     unsigned repeats = 0;
     enum status st;
@@ -286,7 +274,6 @@ static void grant_lease(struct attempt *a, struct client *c)
         a->put.lease = id;
     else
         a->refusal = why;
-    buf_fini(&request);
 }
 
 static void encode_put(struct attempt *a)
@@ -298,10 +285,9 @@ static void encode_put(struct attempt *a)
 
 static enum status begin_attempt(struct attempt *a, const struct record_edit *e, struct client *c, struct error *ret_error)
 {
-    enum status st = records_read(&a->records, c, e->prefix, 0, ret_error);
-
-    if (st != ST_OK || !e->edit_fn(e->arg, &a->records))
-        return st;
+    RETURN_IF_ERROR(records_read(&a->records, c, e->prefix, 0, ret_error));
+    if (!e->edit_fn(e->arg, &a->records))
+        return ST_OK;
     plan_key(e->prefix, PART_RECORDS, &a->key);
     a->put = (struct leased_put){.key = buf_slice(&a->key), .lease = a->records.lease, .old_rev = a->records.key_rev};
     encode_put(a);
@@ -315,7 +301,7 @@ static enum status begin_attempt(struct attempt *a, const struct record_edit *e,
 /* Returns the revision at which the key got the attempt's value, or 0. */
 static int64_t find_own_put(const struct attempt *a, struct client *c)
 {
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     struct error ignored; /* the caller reports the failure of the put */
     int64_t rev = 0;
 
@@ -323,7 +309,6 @@ static int64_t find_own_put(const struct attempt *a, struct client *c)
     if (key_set_read(&k, c, a->put.key, NONE, &ignored) == ST_OK && k.count && k.list[0]->lease == a->put.lease &&
         slice_equal(value_of(k.list[0]), a->put.value))
         rev = k.list[0]->mod_revision;
-    key_set_fini(&k);
     return rev;
 }
 
@@ -331,7 +316,7 @@ static int64_t find_own_put(const struct attempt *a, struct client *c)
 static int64_t put_alone(struct attempt *a, struct client *c)
 {
     const Etcdserverpb__TxnResponse *response = NULL;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     struct error why = {0}, doubt = {0};
     unsigned repeats = 0;
     int64_t rev = 0;
@@ -351,7 +336,6 @@ static int64_t put_alone(struct attempt *a, struct client *c)
     if (!rev)
         a->refusal = st == ST_OK || doubt.status != ST_OK ? doubt : why;
     a->put.is_written = rev != 0;
-    buf_fini(&request);
     return rev;
 }
 
@@ -404,17 +388,14 @@ static void put_afterwards(struct attempt *a, struct client *c, int64_t rev)
 
 static bool has_conflict(const struct attempt *a, struct client *c)
 {
-    struct records now;
+    CLEANUP(records_fini) struct records now = {0};
     struct error ignored; /* the caller's next request meets the same failure */
-    bool has_changed = records_read(&now, c, a->records.prefix, 0, &ignored) == ST_OK && now.key_rev != a->put.old_rev;
 
-    records_fini(&now);
-    return has_changed;
+    return records_read(&now, c, a->records.prefix, 0, &ignored) == ST_OK && now.key_rev != a->put.old_rev;
 }
 
 enum status records_commit(const struct record_edit *e, struct changes *ch, struct client *c, int64_t *ret_rev, struct error *ret_error)
 {
-    enum status st = ST_OK;
     int64_t rev = 0;
     bool repeats = true;
 
@@ -422,7 +403,8 @@ enum status records_commit(const struct record_edit *e, struct changes *ch, stru
         return changes_commit(ch, c, ret_rev, ret_error);
     for (unsigned i = 0; repeats && i < ATTEMPTS_MAX; i++) {
         struct attempt a = {0};
-        st = begin_attempt(&a, e, c, ret_error);
+        enum status st = begin_attempt(&a, e, c, ret_error);
+
         ch->extra = a.put.lease ? &a.put : NULL;
         if (st == ST_OK)
             st = changes_commit(ch, c, &rev, ret_error);
@@ -433,10 +415,10 @@ enum status records_commit(const struct record_edit *e, struct changes *ch, stru
         repeats = st == ST_OK && !rev && ch->extra && !ch->was_staged && has_conflict(&a, c);
         ch->extra = NULL;
         end_attempt(&a, c, rev ? a.refusal.status : st);
+        RETURN_IF_ERROR(st);
     }
-    if (st == ST_OK)
-        *ret_rev = rev;
-    return st;
+    *ret_rev = rev;
+    return ST_OK;
 }
 
 /* ---- removed users and directories ---- */
@@ -458,19 +440,18 @@ static enum status revoke_lease(struct client *c, int64_t lease, struct error *r
 
 enum status records_take_over(struct client *c, struct slice prefix, struct error *ret_error)
 {
-    struct listing l;
+    CLEANUP(listing_fini) struct listing l = {0};
     int64_t old_lease = 0;
-    enum status st = listing_read(&l, c, prefix, 0, ret_error);
 
-    if (st == ST_OK && l.first_file < l.keys.count && records_update(&(struct record_edit){prefix, on_take_over, &old_lease}, c))
-        st = revoke_lease(c, old_lease, ret_error);
-    listing_fini(&l);
-    return st;
+    RETURN_IF_ERROR(listing_read(&l, c, prefix, 0, ret_error));
+    if (l.first_file < l.keys.count && records_update(&(struct record_edit){prefix, on_take_over, &old_lease}, c))
+        RETURN_IF_ERROR(revoke_lease(c, old_lease, ret_error));
+    return ST_OK;
 }
 
 static void add_deletion(struct slice prefix, int64_t read_rev, struct buf *txn)
 {
-    struct buf from = {0}, end = {0}, nested = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0}, nested = {0};
 
     buf_append(&from, STAGING_BEGIN, sizeof STAGING_BEGIN - 1);
     buf_append_slice(&from, prefix);
@@ -478,15 +459,12 @@ static void add_deletion(struct slice prefix, int64_t read_rev, struct buf *txn)
     txn_if_all_older(&nested, buf_slice(&from), buf_slice(&end), read_rev + 1);
     txn_delete(&nested, TXN_THEN, buf_slice(&from), buf_slice(&end));
     txn_nest(txn, TXN_THEN, buf_slice(&nested));
-    buf_fini(&from);
-    buf_fini(&end);
-    buf_fini(&nested);
 }
 
 /* A listing of keys is not enough, because etcd leaves their leases out. */
 enum status records_plan_removal(struct key_set *records, struct client *c, struct slice prefix, struct buf *txn, struct error *ret_error)
 {
-    struct key_set staged;
+    CLEANUP(key_set_fini) struct key_set staged = {0};
     enum status st;
 
     key_set_init(&staged);
@@ -497,22 +475,19 @@ enum status records_plan_removal(struct key_set *records, struct client *c, stru
             st = key_set_read(records, c, key_of(staged.list[i]), NONE, ret_error);
     if (records->count && records->count == staged.count)
         add_deletion(prefix, staged.rev, txn);
-    key_set_fini(&staged);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
 /* A later publication keeps its records. */
 static enum status revoke_unless_used(struct client *c, const Mvccpb__KeyValue *old, int64_t rev, struct error *ret_error)
 {
-    struct key_set k;
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
     key_set_init(&k);
-    st = key_set_read(&k, c, key_of(old), NONE, ret_error);
-    if (st == ST_OK && (!k.count || k.list[0]->mod_revision < rev || k.list[0]->lease != old->lease))
-        st = revoke_lease(c, old->lease, ret_error);
-    key_set_fini(&k);
-    return st;
+    RETURN_IF_ERROR(key_set_read(&k, c, key_of(old), NONE, ret_error));
+    if (k.count && k.list[0]->mod_revision >= rev && k.list[0]->lease == old->lease)
+        return ST_OK;
+    return revoke_lease(c, old->lease, ret_error);
 }
 
 void records_finish_removal(const struct key_set *records, struct client *c, int64_t rev)

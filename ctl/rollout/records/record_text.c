@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/cleanup.h"
 #include "ctl/client/table.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
@@ -71,7 +72,7 @@ static void add_known(struct table *t, void (*add_fn)(struct table *, int64_t), 
 
 static void add_row(struct table *t, const struct record *r, bool is_live, struct slice edits)
 {
-    struct buf author = {0}, subject = {0};
+    CLEANUP(buf_fini) struct buf author = {0}, subject = {0};
 
     append_author(r, &author);
     append_subject(r, &subject);
@@ -92,8 +93,6 @@ static void add_row(struct table *t, const struct record *r, bool is_live, struc
     add_text(t, r->error);
     table_add_bool(t, is_live && edits.len);
     add_text(t, is_live ? edits : slice_of(NULL, 0));
-    buf_fini(&author);
-    buf_fini(&subject);
 }
 
 void records_print(const struct records *rs, struct slice edits, bool is_json)

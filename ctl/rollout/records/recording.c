@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/rollout/records/recording.h"
 
+#include "common/cleanup.h"
+
 #define NONE slice_of(NULL, 0)
 
 static bool is_open(const struct record *r)
@@ -10,27 +12,26 @@ static bool is_open(const struct record *r)
 
 bool recording_abort(struct records *rs, struct record *r)
 {
-    struct buf reason = {0};
+    CLEANUP(buf_fini) struct buf reason = {0};
 
     if (!is_open(r))
         return false;
     buf_append_text(&reason, "it was aborted by ");
     buf_append_slice(&reason, record_begin(ACTION_UNDO).by);
     records_end(rs, r, RECORD_ABORTED, NONE, buf_slice(&reason));
-    buf_fini(&reason);
     return true;
 }
 
 enum status recording_check_aborted(const struct recording *g, struct buf *ret_reason, struct error *ret_error)
 {
-    struct records rs;
-    enum status st = records_read(&rs, g->client, g->prefix, 0, ret_error);
-    const struct record *r = records_find(&rs, g->record.id);
+    CLEANUP(records_fini) struct records rs = {0};
+    const struct record *r;
 
-    if (st == ST_OK && r && r->outcome == RECORD_ABORTED)
+    RETURN_IF_ERROR(records_read(&rs, g->client, g->prefix, 0, ret_error));
+    r = records_find(&rs, g->record.id);
+    if (r && r->outcome == RECORD_ABORTED)
         buf_append_slice(ret_reason, r->error);
-    records_fini(&rs);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the waves ---- */
@@ -101,14 +102,13 @@ static bool on_return(void *arg, struct records *rs)
 enum status recording_commit(struct recording *g, struct changes *ch, int64_t *ret_rev, struct error *ret_error)
 {
     const struct record_edit edit = {g->prefix, g->record.action == ACTION_PUBLISH ? on_publish : on_return, g};
-    enum status st;
 
     if (!g->prefix.len)
         return changes_commit(ch, g->client, ret_rev, ret_error);
-    st = records_commit(&edit, ch, g->client, ret_rev, ret_error);
-    if (st == ST_OK && !ch->is_dry_run)
+    RETURN_IF_ERROR(records_commit(&edit, ch, g->client, ret_rev, ret_error));
+    if (!ch->is_dry_run)
         take_id(g, *ret_rev);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the outcome ---- */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/rollout/records/records.h"
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "proto/json_fields.h"
 
@@ -70,12 +71,11 @@ struct record *records_last_rollout(struct records *rs)
 static struct slice copy_text(struct records *rs, struct slice text, size_t bytes_max)
 {
     char escaped[RECORD_ERROR_BYTES_MAX + 1];
-    struct buf raw = {0};
+    CLEANUP(buf_fini) struct buf raw = {0};
     size_t len;
 
     buf_append_slice(&raw, text);
     len = escape_message(buf_text(&raw), escaped, bytes_max + 1);
-    buf_fini(&raw);
     return arena_copy(&rs->keys.arena, slice_of(escaped, len));
 }
 

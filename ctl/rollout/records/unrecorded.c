@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/cleanup.h"
 #include "ctl/client/history.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/undo.h"
@@ -43,16 +44,14 @@ static void on_stamp(void *arg, const Mvccpb__Event *e)
 static enum status clear_if_returned(struct unrecorded *u, struct client *c, struct slice prefix, int64_t base_rev, int64_t rev,
                                      struct error *ret_error)
 {
-    struct undo difference;
-    enum status st;
+    CLEANUP(undo_fini) struct undo difference = {0};
 
     if (!u->count || rev < u->revs[u->count - 1])
         return ST_OK;
-    st = undo_read_since(&difference, c, prefix, base_rev, rev, ret_error);
-    if (st == ST_OK && !difference.count)
+    RETURN_IF_ERROR(undo_read_since(&difference, c, prefix, base_rev, rev, ret_error));
+    if (!difference.count)
         u->count = 0;
-    undo_fini(&difference);
-    return st;
+    return ST_OK;
 }
 
 enum status unrecorded_find(struct unrecorded *u, struct records *rs, struct client *c, int64_t base_rev, struct error *ret_error)
@@ -60,20 +59,18 @@ enum status unrecorded_find(struct unrecorded *u, struct records *rs, struct cli
     struct search s = {u, rs};
     struct history_query h = {
         .first_rev = base_rev + 1, .last_rev = rs->keys.rev, .is_exact = true, .needs_values = true, .event_fn = on_stamp, .arg = &s};
-    struct buf stamp = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf stamp = {0};
 
     *u = (struct unrecorded){0};
     if (h.first_rev > h.last_rev)
         return ST_OK;
     attributes_stamp_key(rs->prefix, &stamp);
     h.from = buf_slice(&stamp);
-    st = history_read(&h, c, ret_error);
-    buf_fini(&stamp);
-    for (size_t i = 0; st == ST_OK && i < rs->count; i++)
+    RETURN_IF_ERROR(history_read(&h, c, ret_error));
+    for (size_t i = 0; i < rs->count; i++)
         if (rs->list[i].action != ACTION_PUBLISH)
-            st = clear_if_returned(u, c, rs->prefix, base_rev, rs->list[i].rev, ret_error);
-    return st == ST_OK ? clear_if_returned(u, c, rs->prefix, base_rev, rs->keys.rev, ret_error) : st;
+            RETURN_IF_ERROR(clear_if_returned(u, c, rs->prefix, base_rev, rs->list[i].rev, ret_error));
+    return clear_if_returned(u, c, rs->prefix, base_rev, rs->keys.rev, ret_error);
 }
 
 void unrecorded_describe(const struct unrecorded *u, struct buf *out)
