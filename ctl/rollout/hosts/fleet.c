@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/client/rpc.h"
 #include "ctl/rollout/hosts/hidden_parents.h"
@@ -57,7 +58,7 @@ static void list_hosts(struct fleet *f)
 /* A report key has two slashes before the host, and so has the prefix of a subdirectory with the empty name. Their ranges overlap. */
 static void drop_other_directories(struct key_set *reports, size_t first, struct slice prefix, bool is_exact)
 {
-    struct buf directory = {0};
+    CLEANUP(buf_fini) struct buf directory = {0};
     size_t kept = first;
 
     for (size_t i = first; i < reports->count; i++)
@@ -65,38 +66,52 @@ static void drop_other_directories(struct key_set *reports, size_t first, struct
             (is_exact ? slice_equal : slice_has_prefix)(buf_slice(&directory), prefix))
             reports->list[kept++] = reports->list[i];
     reports->count = kept;
-    buf_fini(&directory);
 }
 
 static enum status read_reports(struct fleet *f, struct client *c, struct slice prefix, enum fleet_scope scope, struct error *ret_error)
 {
     bool is_exact = scope == FLEET_EXACT;
     size_t first = f->reports.count;
-    struct buf begin = {0};
+    CLEANUP(buf_fini) struct buf begin = {0};
     enum status st;
 
     report_key(prefix, slice_of(NULL, 0), &begin);
     st = listing_read_prefix(&f->reports, c, slice_of(buf_text(&begin), buf_len(&begin) - !is_exact), ret_error);
     if (scope != FLEET_RANGE)
         drop_other_directories(&f->reports, first, prefix, is_exact);
-    buf_fini(&begin);
     return st;
 }
 
 static enum status note_hidden(struct fleet *f, struct client *c, struct slice prefix, struct error *ret_error)
 {
-    struct buf begin = {0};
+    CLEANUP(buf_fini) struct buf begin = {0};
     bool exists = false;
     enum status st;
 
-    report_key(prefix, slice_of(NULL, 0), &begin);
-    st = f->hidden_hosts.len || f->may_hide_hosts ? ST_OK : hidden_has_prefix(c, buf_slice(&begin), &exists, ret_error);
     f->has_hidden_parents = true;
-    f->may_hide_hosts |= st == ST_PERMISSION_DENIED;
+    if (f->hidden_hosts.len || f->may_hide_hosts)
+        return ST_OK;
+    report_key(prefix, slice_of(NULL, 0), &begin);
+    st = hidden_has_prefix(c, buf_slice(&begin), &exists, ret_error);
+    f->may_hide_hosts = st == ST_PERMISSION_DENIED;
     if (exists)
         f->hidden_hosts = prefix;
-    buf_fini(&begin);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return f->may_hide_hosts ? ST_OK : st;
+}
+
+static enum status read_scope(struct fleet *f, struct client *c, struct slice prefix, enum fleet_scope scope, struct error *ret_error)
+{
+    RETURN_IF_ERROR(read_reports(f, c, prefix, scope, ret_error));
+    while (scope == FLEET_ALL && prefix.len > 1) {
+        enum status st;
+
+        prefix = parent_prefix(prefix);
+        st = read_reports(f, c, prefix, FLEET_EXACT, ret_error);
+        if (st == ST_PERMISSION_DENIED)
+            st = note_hidden(f, c, prefix, ret_error);
+        RETURN_IF_ERROR(st);
+    }
+    return ST_OK;
 }
 
 enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, enum fleet_scope scope, struct error *ret_error)
@@ -107,13 +122,7 @@ enum status fleet_read(struct fleet *f, struct client *c, struct slice prefix, e
     key_set_init(&f->reports);
     f->reports.expects_small_values = true;
     f->reports.has_authors = scope == FLEET_EXACT || scope == FLEET_RANGE; /* the others are polled */
-    st = read_reports(f, c, prefix, scope, ret_error);
-    while (st == ST_OK && scope == FLEET_ALL && prefix.len > 1) {
-        prefix = parent_prefix(prefix);
-        st = read_reports(f, c, prefix, FLEET_EXACT, ret_error);
-        if (st == ST_PERMISSION_DENIED)
-            st = note_hidden(f, c, prefix, ret_error);
-    }
+    st = read_scope(f, c, prefix, scope, ret_error);
     list_hosts(f);
     return st == ST_PERMISSION_DENIED ? report_explain_denial(prefix, ret_error) : st;
 }
@@ -129,46 +138,39 @@ void fleet_fini(struct fleet *f)
 enum status fleet_read_version(struct client *c, struct slice prefix, int64_t rev, struct tree_version *ret_version,
                                struct error *ret_error)
 {
-    struct listing l;
+    CLEANUP(listing_fini) struct listing l = {0};
     enum status st = listing_read(&l, c, prefix, rev, ret_error);
 
     if (st == ST_COMPACTED) {
         listing_fini(&l);
         st = listing_read(&l, c, prefix, 0, ret_error);
     }
-    if (st == ST_OK)
-        *ret_version = l.version;
-    listing_fini(&l);
-    return st;
+    RETURN_IF_ERROR(st);
+    *ret_version = l.version;
+    return ST_OK;
 }
 
 enum status fleet_forget(struct client *c, struct slice prefix, struct slice host, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     enum status st;
 
     report_add_deletes(prefix, host, &request);
     st = rpc_send(c, RPC_TXN, buf_slice(&request), ret_error);
-    buf_fini(&request);
     return st == ST_PERMISSION_DENIED ? report_explain_denial(prefix, ret_error) : st;
 }
 
 enum status fleet_forget_listed(struct client *c, const struct host *h, bool *ret_is_forgotten, struct error *ret_error)
 {
     const Etcdserverpb__TxnResponse *result = NULL;
-    struct buf key = {0}, request = {0};
-    struct arena arena;
-    enum status st;
+    CLEANUP(buf_fini) struct buf key = {0}, request = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
     report_key(h->prefix, h->name, &key);
     txn_if_mod(&request, buf_slice(&key), h->report_rev);
     report_add_deletes(h->prefix, h->name, &request);
-    st = rpc_call(c, RPC_TXN, buf_slice(&request), &arena, &result, ret_error);
-    if (st == ST_OK)
-        *ret_is_forgotten = result->succeeded;
-    arena_fini(&arena);
-    buf_fini(&key);
-    buf_fini(&request);
-    return st;
+    RETURN_IF_ERROR(rpc_call(c, RPC_TXN, buf_slice(&request), &arena, &result, ret_error));
+    *ret_is_forgotten = result->succeeded;
+    return ST_OK;
 }

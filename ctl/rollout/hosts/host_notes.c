@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/rollout/hosts/hidden_parents.h"
 #include "ctl/rollout/hosts/publication.h"
@@ -14,7 +15,7 @@
 
 void host_notes_add(const struct fleet *f, const struct note *n, struct changes *ch)
 {
-    struct publication changed = {0};
+    CLEANUP(publication_fini) struct publication changed = {0};
 
     publication_of_changes(&changed, ch);
     for (size_t i = 0; i < f->count; i++) {
@@ -22,14 +23,13 @@ void host_notes_add(const struct fleet *f, const struct note *n, struct changes 
         if (prefix.len > ch->directory.len && (!i || !slice_equal(prefix, f->hosts[i - 1].prefix)) && publication_touches(&changed, prefix))
             note_add(n, prefix, ch);
     }
-    publication_fini(&changed);
 }
 
 void host_notes_add_pending(const struct tree *t, struct changes *ch)
 {
-    struct slice *directories = mem_alloc((t->count + 1) * sizeof *directories);
-    struct publication changed = {0};
-    struct buf pending = {0};
+    CLEANUP(free_cleanup) struct slice *directories = mem_alloc((t->count + 1) * sizeof *directories);
+    CLEANUP(publication_fini) struct publication changed = {0};
+    CLEANUP(buf_fini) struct buf pending = {0};
     size_t count = 0;
 
     publication_of_changes(&changed, ch);
@@ -41,9 +41,6 @@ void host_notes_add_pending(const struct tree *t, struct changes *ch)
     }
     pending_key(ch->directory, ch->confirm_seconds, &pending);
     note_add_each(&(struct note){.pending_key = buf_slice(&pending)}, directories, count, ch);
-    publication_fini(&changed);
-    buf_fini(&pending);
-    free(directories);
 }
 
 static bool is_any_owner(const void *arg, struct slice owner)
@@ -72,16 +69,14 @@ void host_notes_add_for_editor_names(const struct note *n, struct changes *ch)
 static bool has_vanished(struct client *c, struct slice key, bool is_file)
 {
     struct error ignored;
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     bool exists = true;
 
     if (!is_file)
         return hidden_has_prefix(c, key, &exists, &ignored) == ST_OK && !exists;
     key_set_init(&k);
     k.is_keys_only = true;
-    exists = key_set_read(&k, c, key, slice_of(NULL, 0), &ignored) != ST_OK || k.count;
-    key_set_fini(&k);
-    return !exists;
+    return key_set_read(&k, c, key, slice_of(NULL, 0), &ignored) == ST_OK && !k.count;
 }
 
 /* Returns whether an earlier host of the fleet syncs the same path. */
@@ -97,8 +92,8 @@ static bool is_repeated(const struct fleet *f, size_t at)
 
 void host_notes_warn_vanished(const struct fleet *f, const struct changes *ch, struct client *c)
 {
-    struct publication changed = {0};
-    struct buf key = {0}, path = {0};
+    CLEANUP(publication_fini) struct publication changed = {0};
+    CLEANUP(buf_fini) struct buf key = {0}, path = {0};
 
     publication_of_changes(&changed, ch);
     fflush(stdout);
@@ -114,7 +109,4 @@ void host_notes_warn_vanished(const struct fleet *f, const struct changes *ch, s
         fprintf(stderr, "warning: %s no longer exists, so its hosts keep the files of their last proven version. To remove them, %s\n",
                 buf_text(&path), is_file ? "stop sync on each host, and delete the file there" : "publish an empty directory at that path");
     }
-    publication_fini(&changed);
-    buf_fini(&key);
-    buf_fini(&path);
 }

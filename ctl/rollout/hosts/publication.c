@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/client/sorted.h"
 #include "ctl/tree/editor_files.h"
@@ -48,7 +49,7 @@ static int compare_files(const void *a, const void *b)
 /* Another writer's chmod does not make a published value theirs, so a file is judged by its value if that is written. */
 void publication_of_changes(struct publication *p, const struct changes *ch)
 {
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
     size_t kept = 0;
 
     for (size_t i = 0; i < ch->steps.count; i++)
@@ -66,7 +67,6 @@ void publication_of_changes(struct publication *p, const struct changes *ch)
         if (!kept || !slice_equal(p->files[kept - 1].key, p->files[i].key))
             p->files[kept++] = p->files[i];
     p->count = kept;
-    buf_fini(&owner);
 }
 
 void publication_of_listing(struct publication *p, const struct listing *l)
@@ -121,22 +121,18 @@ enum status publication_save(struct publication *p, struct client *c, const stru
 static enum status read_files(const struct publication *p, struct client *c, struct key_set *keys, struct key_set *values,
                               struct error *ret_error)
 {
-    struct slice *list = mem_alloc((p->count + 1) * sizeof *list);
+    CLEANUP(free_cleanup) struct slice *list = mem_alloc((p->count + 1) * sizeof *list);
     size_t count = 0;
-    enum status st;
 
     for (size_t i = 0; i < p->count; i++)
         list[i] = p->files[i].written_key;
     keys->is_keys_only = true;
-    st = key_set_read_each(keys, c, list, p->count, ret_error);
+    RETURN_IF_ERROR(key_set_read_each(keys, c, list, p->count, ret_error));
     for (size_t i = 0; i < keys->count; i++)
         if (keys->list[i]->mod_revision > p->rev)
             list[count++] = key_of(keys->list[i]);
     values->rev = keys->rev;
-    if (st == ST_OK)
-        st = key_set_read_each(values, c, list, count, ret_error);
-    free(list);
-    return st;
+    return key_set_read_each(values, c, list, count, ret_error);
 }
 
 static bool is_reverted(const struct key_set *reverts, struct slice key)
@@ -153,14 +149,13 @@ static enum status check_at(struct publication *p, struct client *c, int64_t rev
                             struct liveness *ret_liveness, struct error *ret_error)
 {
     struct liveness l = {.written_rev = p->rev};
-    struct key_set keys, values;
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set keys = {0}, values = {0};
 
     key_set_init(&keys);
     key_set_init(&values);
     keys.rev = rev;
-    st = read_files(p, c, &keys, &values, ret_error);
-    for (struct published_file *f = p->files; st == ST_OK && f < p->files + p->count; f++) {
+    RETURN_IF_ERROR(read_files(p, c, &keys, &values, ret_error));
+    for (struct published_file *f = p->files; f < p->files + p->count; f++) {
         const Mvccpb__KeyValue *kv = key_set_find(&keys, f->written_key), *rewritten = key_set_find(&values, f->written_key);
         f->is_live = f->is_removed ? !kv : kv && (!rewritten || (f->has_value && slice_equal(value_of(rewritten), f->value)));
         f->is_live &= !is_reverted(reverts, f->key);
@@ -171,11 +166,8 @@ static enum status check_at(struct publication *p, struct client *c, int64_t rev
             l.first_lost = f->key;
     }
     l.read_rev = keys.rev;
-    if (st == ST_OK)
-        *ret_liveness = l;
-    key_set_fini(&keys);
-    key_set_fini(&values);
-    return st;
+    *ret_liveness = l;
+    return ST_OK;
 }
 
 enum status publication_check(struct publication *p, struct client *c, struct liveness *ret_liveness, struct error *ret_error)
@@ -189,12 +181,11 @@ enum status publication_undo(struct publication *p, struct client *c, const stru
     struct undo *u = &p->saved;
     struct undo_file *all = u->list;
     size_t count = u->count;
-    enum status st = undo_read_now(u, c, ret_error);
 
-    if (st == ST_OK)
-        st = check_at(p, c, u->now->rev, reverts, ret_liveness, ret_error);
-    if (st != ST_OK || !ret_liveness->live_count)
-        return st;
+    RETURN_IF_ERROR(undo_read_now(u, c, ret_error));
+    RETURN_IF_ERROR(check_at(p, c, u->now->rev, reverts, ret_liveness, ret_error));
+    if (!ret_liveness->live_count)
+        return ST_OK;
     u->rev = p->rev;
     u->list = mem_alloc(count * sizeof *all);
     u->count = 0;

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/rollout/hosts/hidden_parents.h"
 #include "ctl/rollout/plan/candidate.h"
@@ -35,7 +36,8 @@ struct site *roster_site(struct roster *r, struct slice prefix)
     if (at && slice_equal(r->sites[at - 1]->prefix, prefix))
         return r->sites[at - 1];
     r->sites = mem_grow(r->sites, &r->site_cap, r->site_count + 1, sizeof(struct site *));
-    memmove(r->sites + at + 1, r->sites + at, (r->site_count++ - at) * sizeof(struct site *));
+    memmove(r->sites + at + 1, r->sites + at, (r->site_count - at) * sizeof(struct site *));
+    r->site_count++;
     r->sites[at] = arena_alloc(&r->arena, sizeof(struct site));
     *r->sites[at] = (struct site){.prefix = arena_copy(&r->arena, prefix)};
     return r->sites[at];
@@ -114,8 +116,8 @@ static void mark_verifiers(struct roster *r, struct buf *path)
 
 static void match_reports(struct roster *r)
 {
-    bool *is_known = mem_zero(r->fleet.count + 1);
-    struct buf path = {0};
+    CLEANUP(free_cleanup) bool *is_known = mem_zero(r->fleet.count + 1);
+    CLEANUP(buf_fini) struct buf path = {0};
     size_t count = r->count;
 
     for (struct participant *p = r->hosts; p < r->hosts + count; p++) {
@@ -131,26 +133,22 @@ static void match_reports(struct roster *r)
     mark_verifiers(r, &path);
     if (r->count > count)
         qsort(r->hosts, r->count, sizeof *r->hosts, compare_participants);
-    buf_fini(&path);
-    free(is_known);
 }
 
 /* A request that was denied once is not repeated with each poll, unless a parent has hosts. */
 enum status roster_poll(struct roster *r, struct client *c, struct error *ret_error)
 {
     enum fleet_scope scope = !r->has_hidden_parents || roster_is_parent(r, r->sites[0]) ? FLEET_ALL : FLEET_BELOW;
-    struct fleet f;
-    enum status st = fleet_read(&f, c, r->prefix, scope, ret_error);
+    CLEANUP(fleet_fini) struct fleet f = {0};
 
-    fleet_fini(st == ST_OK ? &r->fleet : &f);
-    if (st != ST_OK)
-        return st;
-    r->fleet = f;
+    RETURN_IF_ERROR(fleet_read(&f, c, r->prefix, scope, ret_error));
     if (scope == FLEET_ALL) {
         r->has_hidden_parents = f.has_hidden_parents;
         r->hidden_hosts = f.hidden_hosts;
         r->may_hide_hosts = f.may_hide_hosts;
     }
+    fleet_fini(&r->fleet);
+    r->fleet = TAKE(f);
     match_reports(r);
     return ST_OK;
 }
@@ -159,65 +157,76 @@ enum status roster_poll(struct roster *r, struct client *c, struct error *ret_er
 static enum status read_signature_rev(const struct participant *p, struct client *c, struct error *ret_error)
 {
     struct slice dir = p->site->prefix;
-    struct buf key = {0};
-    struct key_set k;
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf key = {0};
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
     key_set_init(&k);
     k.is_keys_only = true;
-    for (int64_t i = 0; st == ST_OK && !k.count && i < p->seen->report.signed_parents && dir.len > 1; i++) {
+    for (int64_t i = 0; !k.count && i < p->seen->report.signed_parents && dir.len > 1; i++) {
+        enum status st;
+
         dir = limit_depth(parent_prefix(dir));
         st = key_set_read(&k, c, signature_key(dir, &key), slice_of(NULL, 0), ret_error);
+        if (st == ST_PERMISSION_DENIED)
+            break;
+        RETURN_IF_ERROR(st);
     }
-    if (st == ST_PERMISSION_DENIED)
-        st = ST_OK;
-    if (st == ST_OK)
-        p->site->written_rev = k.count ? k.list[0]->mod_revision : p->site->version.changed_rev;
-    key_set_fini(&k);
-    buf_fini(&key);
-    return st;
+    p->site->written_rev = k.count ? k.list[0]->mod_revision : p->site->version.changed_rev;
+    return ST_OK;
 }
 
 /*
  * A user may read the reports of a parent without its files. Its hosts must then have seen the last write to the published directory, and
  * the number of keys proves nothing.
  */
+static enum status infer_version(const struct roster *r, struct site *site, struct client *c, int64_t rev, struct error *ret_error)
+{
+    struct tree_version own = {0};
+    int64_t last_rev;
+
+    RETURN_IF_ERROR(fleet_read_version(c, r->prefix, rev, &own, ret_error));
+    last_rev = own.changed_rev > site->written_rev ? own.changed_rev : site->written_rev;
+    site->version = (struct tree_version){last_rev ? last_rev : 1, last_rev, -1, own.cluster_id};
+    return ST_OK;
+}
+
 static enum status read_version(const struct roster *r, struct site *site, struct client *c, int64_t rev, struct error *ret_error)
 {
     bool exists;
-    enum status st = roster_is_parent(r, site) && r->has_hidden_parents ? hidden_has_prefix(c, site->prefix, &exists, ret_error) : ST_OK;
-    struct tree_version own = {0};
 
-    if (st == ST_OK)
-        st = fleet_read_version(c, site->prefix, rev, &site->version, ret_error);
-    if (st == ST_PERMISSION_DENIED && roster_is_parent(r, site) && (st = fleet_read_version(c, r->prefix, rev, &own, ret_error)) == ST_OK) {
-        int64_t last_rev = own.changed_rev > site->written_rev ? own.changed_rev : site->written_rev;
-        site->version = (struct tree_version){last_rev ? last_rev : 1, last_rev, -1, own.cluster_id};
-    }
-    if (st == ST_OK)
-        site->version_rev = rev;
-    return st;
+    if (roster_is_parent(r, site) && r->has_hidden_parents)
+        RETURN_IF_ERROR(hidden_has_prefix(c, site->prefix, &exists, ret_error));
+    return fleet_read_version(c, site->prefix, rev, &site->version, ret_error);
+}
+
+static enum status update_version(const struct roster *r, struct site *site, struct client *c, int64_t rev, struct error *ret_error)
+{
+    enum status st = read_version(r, site, c, rev, ret_error);
+
+    if (st == ST_PERMISSION_DENIED && roster_is_parent(r, site))
+        st = infer_version(r, site, c, rev, ret_error);
+    RETURN_IF_ERROR(st);
+    site->version_rev = rev;
+    return ST_OK;
 }
 
 enum status roster_read_versions(struct roster *r, struct client *c, int64_t rev, struct error *ret_error)
 {
-    enum status st = ST_OK;
-
-    for (struct participant *p = r->hosts; st == ST_OK && p < r->hosts + r->count; p++) {
+    for (struct participant *p = r->hosts; p < r->hosts + r->count; p++) {
         if (p->site->version.read_rev < rev && p->site->version_rev < rev)
-            st = read_version(r, p->site, c, rev, ret_error);
-        if (st == ST_OK && !r->publication && p->follows_parent && p->seen && !p->site->written_rev)
-            st = read_signature_rev(p, c, ret_error);
+            RETURN_IF_ERROR(update_version(r, p->site, c, rev, ret_error));
+        if (!r->publication && p->follows_parent && p->seen && !p->site->written_rev)
+            RETURN_IF_ERROR(read_signature_rev(p, c, ret_error));
     }
-    return st;
+    return ST_OK;
 }
 
 /* ---- storing ---- */
 
 void roster_encode(const struct roster *r, struct buf *out)
 {
-    struct buf key = {0}, value = {0};
-    struct step_list steps;
+    CLEANUP(buf_fini) struct buf key = {0}, value = {0};
+    CLEANUP(step_list_fini) struct step_list steps = {0};
 
     step_list_init(&steps);
     for (const struct participant *p = r->hosts; p < r->hosts + r->count; p++) {
@@ -230,9 +239,6 @@ void roster_encode(const struct roster *r, struct buf *out)
         step_list_put(&steps, buf_slice(&key), arena_copy(&steps.arena, buf_slice(&value)));
     }
     candidate_encode(&steps, slice_of(NULL, 0), out);
-    step_list_fini(&steps);
-    buf_fini(&key);
-    buf_fini(&value);
 }
 
 void roster_decode(struct roster *r, struct slice bytes)

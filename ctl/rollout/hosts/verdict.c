@@ -3,7 +3,9 @@
 
 enum condition condition_of(const struct host *h)
 {
-    return !h->is_alive ? WAS_MISSING : h->report.health == HEALTH_FAILING ? WAS_UNHEALTHY : WAS_HEALTHY;
+    if (!h->is_alive)
+        return WAS_MISSING;
+    return h->report.health == HEALTH_FAILING ? WAS_UNHEALTHY : WAS_HEALTHY;
 }
 
 bool participant_is_judged(const struct participant *p)

@@ -150,7 +150,8 @@ static const struct participant *find_unproven(const struct waves *w, bool is_so
         bool has_proof = false;
         for (const struct participant *p = g.begin; p < g.end; p++) {
             has_proof |= p->role == ROLE_ADMITTED && (!is_soak_over || participant_is_well(p));
-            tried = p->is_exposed || (!tried && p->role != ROLE_UNCHANGED && p->role != ROLE_GONE && p->before != WAS_MISSING) ? p : tried;
+            if (p->is_exposed || (!tried && p->role != ROLE_UNCHANGED && p->role != ROLE_GONE && p->before != WAS_MISSING))
+                tried = p;
         }
         if (!has_proof && g.waiting_count)
             return tried;
@@ -217,7 +218,11 @@ void waves_step(struct waves *w, int64_t now_ns)
         enter(w, WAVE_APPLYING, now_ns);
     } else if (w->phase == WAVE_APPLYING && !waves_count(w, ROLE_ADMITTED)) {
         enter(w, WAVE_PROVEN, now_ns);
+    } else if (have_all_answered && w->phase == WAVE_PREPARING) {
+        enter(w, WAVE_PREPARED, now_ns);
+    } else if (have_all_answered && w->phase == WAVE_APPLYING) {
+        enter(w, WAVE_SOAKING, now_ns);
     } else if (have_all_answered) {
-        enter(w, w->phase == WAVE_PREPARING ? WAVE_PREPARED : w->phase == WAVE_APPLYING ? WAVE_SOAKING : begin_next_wave(w), now_ns);
+        enter(w, begin_next_wave(w), now_ns);
     }
 }
