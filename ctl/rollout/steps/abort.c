@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/rollout/records/recording.h"
 
@@ -30,40 +31,33 @@ static bool on_abort(void *arg, struct records *rs)
 /* A publisher that is still uploading its candidate has a record, but no plan yet. It reads the record after it has written the plan. */
 static enum status try_abort(struct client *c, struct slice prefix, bool *ret_exists, int64_t *ret_rev, struct error *ret_error)
 {
-    struct records rs;
-    struct stored_plan s;
-    struct changes ch;
-    enum status st = records_read(&rs, c, prefix, 0, ret_error);
-    const struct record *r = records_last_rollout(&rs);
+    CLEANUP(records_fini) struct records rs = {0};
+    CLEANUP(stored_plan_fini) struct stored_plan s = {0};
+    CLEANUP(changes_fini) struct changes ch = {0};
+    const struct record *r;
 
-    *ret_exists = r && !r->rev && r->outcome == RECORD_RUNNING;
+    RETURN_IF_ERROR(records_read(&rs, c, prefix, 0, ret_error));
+    RETURN_IF_ERROR(stored_plan_read(&s, c, prefix, ret_error));
+    r = records_last_rollout(&rs);
+    *ret_exists = s.plan_rev || (r && !r->rev && r->outcome == RECORD_RUNNING);
     changes_init(&ch, prefix, false);
-    if (st == ST_OK) {
-        st = stored_plan_read(&s, c, prefix, ret_error);
-        *ret_exists |= s.plan_rev != 0;
-        plan_add_deletion(PART_PLAN, s.plan_rev, &ch);
-        records_require_unchanged(prefix, rs.keys.rev, &ch);
-        if (st == ST_OK && *ret_exists)
-            st = records_commit(&(struct record_edit){prefix, on_abort, NULL}, &ch, c, ret_rev, ret_error);
-        if (st == ST_OK && s.lease && (*ret_rev || !s.plan_rev)) /* a process that died after deleting the plan has left the lease */
-            st = release_subdirectories(c, s.lease, ret_error);
-        stored_plan_fini(&s);
-    }
-    changes_fini(&ch);
-    records_fini(&rs);
-    return st;
+    plan_add_deletion(PART_PLAN, s.plan_rev, &ch);
+    records_require_unchanged(prefix, rs.keys.rev, &ch);
+    if (*ret_exists)
+        RETURN_IF_ERROR(records_commit(&(struct record_edit){prefix, on_abort, NULL}, &ch, c, ret_rev, ret_error));
+    if (s.lease && (*ret_rev || !s.plan_rev)) /* a process that died after deleting the plan has left the lease */
+        return release_subdirectories(c, s.lease, ret_error);
+    return ST_OK;
 }
 
 enum status abort_waves(struct client *c, struct slice prefix, bool *ret_is_aborted, struct error *ret_error)
 {
-    enum status st = ST_OK;
     int64_t rev = 0;
 
-    for (bool exists = true; st == ST_OK && exists && !rev;)
-        st = try_abort(c, prefix, &exists, &rev, ret_error);
-    if (st == ST_OK && rev)
+    for (bool exists = true; exists && !rev;)
+        RETURN_IF_ERROR(try_abort(c, prefix, &exists, &rev, ret_error));
+    if (rev)
         puts("the rollout is aborted, and its hosts return to the proven version");
-    if (st == ST_OK)
-        *ret_is_aborted = rev != 0;
-    return st;
+    *ret_is_aborted = rev != 0;
+    return ST_OK;
 }

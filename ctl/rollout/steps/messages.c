@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/units.h"
@@ -13,12 +14,11 @@
 
 static void append_path(const struct participant *p, struct buf *out)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     buf_append_slice(&key, p->site->prefix);
     buf_append_slice(&key, p->file);
     key_to_path(slice_of(buf_text(&key), buf_len(&key) - (!p->file.len && buf_len(&key) > 1)), out);
-    buf_fini(&key);
 }
 
 void narrate_host(const struct narrator *n, const struct participant *p, struct buf *out)
@@ -62,12 +62,11 @@ void narrate_fault(const struct narrator *n, const struct participant *p, const 
 
 void narrate_line(struct narrator *n, const char *label, const struct participant *p, const char *text)
 {
-    struct buf host = {0};
+    CLEANUP(buf_fini) struct buf host = {0};
 
     narrate_host(n, p, &host);
     status_line_end(&n->line);
     fprintf(stderr, "%s: %s %s\n", label, buf_text(&host), text);
-    buf_fini(&host);
 }
 
 /* ---- before the change ---- */
@@ -75,7 +74,7 @@ void narrate_line(struct narrator *n, const char *label, const struct participan
 void narrate_hidden_hosts(const struct narrator *n, struct buf *out)
 {
     struct slice prefix = n->roster->hidden_hosts;
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     buf_append_text(out, "the hosts of the parent directory ");
     key_to_path(slice_of(prefix.data, prefix.len - (prefix.len > 1)), out);
@@ -83,13 +82,12 @@ void narrate_hidden_hosts(const struct narrator *n, struct buf *out)
                          "etcdctl role grant-permission ROLE --prefix read ");
     report_key(prefix, slice_of(NULL, 0), &key);
     escape_shell_word(buf_slice(&key), out);
-    buf_fini(&key);
 }
 
 void narrate_gaps(struct narrator *n, bool has_waves)
 {
     const struct roster *r = n->roster;
-    struct buf hidden = {0};
+    CLEANUP(buf_fini) struct buf hidden = {0};
 
     for (struct participant *p = r->hosts; p < r->hosts + r->count; p++) {
         p->is_named = p->before == WAS_MISSING;
@@ -108,7 +106,6 @@ void narrate_gaps(struct narrator *n, bool has_waves)
     } else if (r->may_hide_hosts) {
         fputs("not covered: any host that syncs a parent directory, because this user may not read its reports\n", stderr);
     }
-    buf_fini(&hidden);
 }
 
 enum weakness { WEAK_0_3, WEAK_0_4, WEAK_NO_HEALTH, WEAK_0_5_FIRST, WEAK_0_5 };
@@ -126,7 +123,7 @@ static bool has_weakness(const struct participant *p, enum weakness w)
 
 static void note_hosts(const struct narrator *n, enum weakness w, const char *text)
 {
-    struct buf names = {0};
+    CLEANUP(buf_fini) struct buf names = {0};
     size_t count = 0;
 
     for (const struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++)
@@ -138,7 +135,6 @@ static void note_hosts(const struct narrator *n, enum weakness w, const char *te
         buf_printf(&names, " and %zu more", count - NAMES_MAX);
     if (count)
         fprintf(stderr, "note: %s: %s\n", text, buf_text(&names));
-    buf_fini(&names);
 }
 
 void narrate_weaknesses(struct narrator *n, bool has_waves)
@@ -164,7 +160,7 @@ void narrate_lost_originals(struct narrator *n)
 
 void narrate_losses(struct narrator *n)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     for (struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++) {
         buf_clear(&text);
@@ -183,7 +179,6 @@ void narrate_losses(struct narrator *n)
         if (p->is_named)
             narrate_line(n, n->is_revert && p->role == ROLE_FAILED ? "failed" : "not covered", p, buf_text(&text));
     }
-    buf_fini(&text);
 }
 
 void narrate_second_attempts(struct narrator *n)
@@ -205,22 +200,27 @@ void narrate_slow_host(const struct narrator *n, int64_t waited_ns, bool needs_f
         }
 }
 
+static const char *activity_of(const struct waves *w)
+{
+    if (w->phase == WAVE_APPLYING)
+        return "applying";
+    if (w->phase == WAVE_SOAKING)
+        return "soaking";
+    for (size_t i = 0; i < w->count; i++)
+        if (w->hosts[i].role == ROLE_ADMITTED && w->hosts[i].seen && w->hosts[i].seen->report.health != HEALTH_UNKNOWN)
+            return "checking health";
+    return "calling the roll";
+}
+
 void narrate_waves(struct narrator *n, const struct waves *w, int64_t now_ns, int64_t soak_left_s)
 {
     size_t admitted = waves_count(w, ROLE_ADMITTED), count = admitted + waves_count(w, ROLE_WAITING);
-    struct buf text = {0}, detail = {0};
-    bool has_health = false;
+    CLEANUP(buf_fini) struct buf text = {0}, detail = {0};
 
-    for (size_t i = 0; i < w->count; i++)
-        has_health |= w->hosts[i].role == ROLE_ADMITTED && w->hosts[i].seen && w->hosts[i].seen->report.health != HEALTH_UNKNOWN;
     if (w->phase == WAVE_PREPARING)
         buf_append_text(&text, "the hosts check the change");
     else
-        buf_printf(&text, "wave %zu of %zu: %zu of %zu hosts, %s", w->wave + 1, w->options->count, admitted, count,
-                   w->phase == WAVE_APPLYING  ? "applying"
-                   : w->phase == WAVE_SOAKING ? "soaking"
-                   : has_health               ? "checking health"
-                                              : "calling the roll");
+        buf_printf(&text, "wave %zu of %zu: %zu of %zu hosts, %s", w->wave + 1, w->options->count, admitted, count, activity_of(w));
     if (w->phase != WAVE_SOAKING)
         narrate_slow_host(n, now_ns - w->since_ns, w->phase == WAVE_CALLING, &text);
     if (w->phase == WAVE_SOAKING)
@@ -228,8 +228,6 @@ void narrate_waves(struct narrator *n, const struct waves *w, int64_t now_ns, in
     else
         buf_printf(&detail, ", waiting for %zu", waves_count_unanswered(w));
     status_line_show(&n->line, buf_text(&text), buf_text(&detail));
-    buf_fini(&text);
-    buf_fini(&detail);
 }
 
 size_t narrate_return(struct narrator *n, int64_t published_rev, int64_t rollback_rev)
@@ -241,10 +239,12 @@ size_t narrate_return(struct narrator *n, int64_t published_rev, int64_t rollbac
         bool is_rejecting = r && !r->candidate && r->error.len && !r->is_modified;
         if (participant_return_state(p, published_rev, rollback_rev) != RETURN_DONE) {
             count++;
-            narrate_line(n, "not returned", p,
-                         !r             ? "is missing, and may still have the change"
-                         : is_rejecting ? "reports an error, and may still have the change"
-                                        : "has not answered, and may still have the change");
+            if (!r)
+                narrate_line(n, "not returned", p, "is missing, and may still have the change");
+            else if (is_rejecting)
+                narrate_line(n, "not returned", p, "reports an error, and may still have the change");
+            else
+                narrate_line(n, "not returned", p, "has not answered, and may still have the change");
         } else if (r && p->before == WAS_HEALTHY && r->health == HEALTH_FAILING) {
             narrate_line(n, "warning", p, "has the proven files, but is unhealthy; check its service");
         } else if (r && p->was_modified && !r->is_modified && !is_rejecting) {
@@ -256,10 +256,19 @@ size_t narrate_return(struct narrator *n, int64_t published_rev, int64_t rollbac
     return count;
 }
 
+static const char *explain_unchecked(const struct narrator *n, const struct participant *p)
+{
+    if (roster_is_parent(n->roster, p->site))
+        return "syncs a parent directory";
+    if (p->seen && report_rejects_signed_checks(&p->seen->report) && p->seen->report.joins_waves)
+        return "runs raftctl 0.5.0, which cannot verify a signature for --check-only; upgrade it";
+    return "runs a raftctl before 0.5.0, or may not read the plan";
+}
+
 void narrate_answers(struct narrator *n)
 {
     size_t changed = 0, rejecting = 0, unchanged = 0;
-    struct buf line = {0};
+    CLEANUP(buf_fini) struct buf line = {0};
 
     for (struct participant *p = n->roster->hosts; p < n->roster->hosts + n->roster->count; p++) {
         bool is_rejecting = p->fault == FAULT_REJECTED, is_changed = p->role == ROLE_WAITING && p->ticket_rev;
@@ -267,11 +276,7 @@ void narrate_answers(struct narrator *n)
         rejecting += is_rejecting;
         unchanged += p->role == ROLE_UNCHANGED;
         if (!p->is_named && participant_is_judged(p) && !p->ticket_rev)
-            narrate_line(n, "not covered", p,
-                         roster_is_parent(n->roster, p->site) ? "syncs a parent directory"
-                         : p->seen && report_rejects_signed_checks(&p->seen->report) && p->seen->report.joins_waves
-                             ? "runs raftctl 0.5.0, which cannot verify a signature for --check-only; upgrade it"
-                             : "runs a raftctl before 0.5.0, or may not read the plan");
+            narrate_line(n, "not covered", p, explain_unchecked(n, p));
         if (!is_changed && !is_rejecting)
             continue;
         p->is_named = true;
@@ -288,5 +293,4 @@ void narrate_answers(struct narrator *n)
     printf("%s%zu host%s would change, %zu would reject the change, and %zu would stay the same\n", buf_text(&line), changed,
            changed == 1 ? "" : "s", rejecting, unchanged);
     fflush(stdout);
-    buf_fini(&line);
 }

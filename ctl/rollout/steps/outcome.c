@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "ctl/client/interrupt.h"
 #include "ctl/rollout/plan/lock.h"
@@ -43,7 +44,8 @@ static enum status read_hosts(struct rollout *r, struct error *ret_error)
 
     for (size_t i = 0; r->roster.publication && i < r->roster.site_count; i++)
         r->roster.sites[i]->written_rev = r->rollback_rev ? r->rollback_rev : r->publication.rev;
-    return st == ST_OK ? roster_read_versions(&r->roster, r->client, r->wanted_rev, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    return roster_read_versions(&r->roster, r->client, r->wanted_rev, ret_error);
 }
 
 /* ---- the reason ---- */
@@ -110,15 +112,13 @@ static void end_record(struct rollout *r, enum record_outcome outcome)
 /* The message has the reason, the present state, and the next step. */
 static enum status fail(struct rollout *r, const char *state, const char *step, struct error *ret_error)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     fflush(stdout); /* in a log of both streams, the error comes last */
     if (r->client->has_lost_history)
         return client_explain_lost_history(ret_error);
     key_to_shell_path(slice_of(r->prefix.data, r->prefix.len - (r->prefix.len > 1)), &path);
-    error_set(ret_error, ST_STALE, "%s; %s. %s %s", buf_text(&r->reason), state, step, buf_text(&path));
-    buf_fini(&path);
-    return ST_STALE;
+    return error_set(ret_error, ST_STALE, "%s; %s. %s %s", buf_text(&r->reason), state, step, buf_text(&path));
 }
 
 /* ---- returning ---- */
@@ -127,10 +127,10 @@ static enum status poll_return(void *arg, struct poll *p, struct error *ret_erro
 {
     struct rollout *r = arg;
     size_t pending = 0;
-    enum status st = outcome_is_interrupted(r, p) ? ST_OK : read_hosts(r, ret_error);
 
-    if (st != ST_OK || p->is_done)
-        return st;
+    if (outcome_is_interrupted(r, p))
+        return ST_OK;
+    RETURN_IF_ERROR(read_hosts(r, ret_error));
     for (size_t i = 0; i < r->roster.count; i++)
         pending += participant_return_state(&r->roster.hosts[i], r->publication.rev, r->wanted_rev) == RETURN_PENDING;
     p->is_done = !pending || is_late(r, p);
@@ -139,28 +139,37 @@ static enum status poll_return(void *arg, struct poll *p, struct error *ret_erro
     return ST_OK;
 }
 
-/* `state` says what has happened in the store. */
-static enum status fail_after_return(struct rollout *r, struct buf *state, struct error *ret_error)
+/* Waits for the hosts, and appends the result to `state`. Returns whether all of them are known to run the proven version. */
+static bool await_return(struct rollout *r, struct buf *state)
 {
     bool was_loaded = r->publication.rev != 0;
-    size_t count = 0;
-    enum status st;
+    struct error ignored; /* the rollout's own failure is reported */
+    size_t count;
 
     for (size_t i = 0; i < r->roster.count; i++)
         was_loaded |= r->roster.hosts[i].is_exposed;
-    st = was_loaded ? wait_for(r, r->options->waves.answer_ns, poll_return, ret_error) : ST_OK;
-    if (st == ST_OK && was_loaded)
-        count = narrate_return(&r->narrator, r->publication.rev, r->wanted_rev);
-    if (st != ST_OK)
+    if (!was_loaded) {
+        buf_append_text(state, ", and no host has loaded the change");
+        return true;
+    }
+    if (wait_for(r, r->options->waves.answer_ns, poll_return, &ignored) != ST_OK) {
         buf_append_text(state, ", but the store does not say whether the hosts have returned");
-    else if (count)
+        return false;
+    }
+    count = narrate_return(&r->narrator, r->publication.rev, r->wanted_rev);
+    if (count)
         buf_printf(state, ", but %zu host%s may still have the change", count, count == 1 ? "" : "s");
     else
-        buf_append_text(state, was_loaded ? ", and the hosts are back on the proven version" : ", and no host has loaded the change");
-    return fail(r, buf_text(state),
-                st != ST_OK || count ? "Check the hosts with raftctl rollout"
-                                     : "Remove the cause, and publish again; for the hosts, see raftctl rollout",
-                ret_error);
+        buf_append_text(state, ", and the hosts are back on the proven version");
+    return !count;
+}
+
+/* `state` says what has happened in the store. */
+static enum status fail_after_return(struct rollout *r, struct buf *state, struct error *ret_error)
+{
+    if (!await_return(r, state))
+        return fail(r, buf_text(state), "Check the hosts with raftctl rollout", ret_error);
+    return fail(r, buf_text(state), "Remove the cause, and publish again; for the hosts, see raftctl rollout", ret_error);
 }
 
 static enum status poll_stop(void *arg, struct poll *p, struct error *ret_error)
@@ -173,19 +182,15 @@ static enum status poll_stop(void *arg, struct poll *p, struct error *ret_error)
 
 enum status outcome_stop(struct rollout *r, struct error *ret_error)
 {
-    struct buf state = {0};
-    enum status st = wait_for(r, r->driver.plan.hold_s * NS_PER_S, poll_stop, ret_error); /* after that, the hosts have returned anyway */
+    int64_t patience_ns = r->driver.plan.hold_s * NS_PER_S; /* after that, the hosts have returned anyway */
+    CLEANUP(buf_fini) struct buf state = {0};
 
+    if (wait_for(r, patience_ns, poll_stop, ret_error) != ST_OK)
+        return fail(r, "nothing was published, but the store cannot end the rollout, so its hosts return only after --hold",
+                    "Check the cluster with raftctl status, and the hosts with raftctl rollout", ret_error);
+    end_record(r, RECORD_STOPPED);
     buf_append_text(&state, "nothing was published");
-    if (st == ST_OK)
-        end_record(r, RECORD_STOPPED);
-    if (st == ST_OK)
-        st = fail_after_return(r, &state, ret_error);
-    else
-        st = fail(r, "nothing was published, but the store cannot end the rollout, so its hosts return only after --hold",
-                  "Check the cluster with raftctl status, and the hosts with raftctl rollout", ret_error);
-    buf_fini(&state);
-    return st;
+    return fail_after_return(r, &state, ret_error);
 }
 
 /* ---- rolling back ---- */
@@ -193,8 +198,8 @@ enum status outcome_stop(struct rollout *r, struct error *ret_error)
 /* Each synced directory that changes gets the note, because its hosts may not be allowed to read that of a parent. */
 void outcome_mark_rollback(const struct rollout *r, struct changes *ch)
 {
-    struct publication undone = {0};
-    struct buf lock = {0};
+    CLEANUP(publication_fini) struct publication undone = {0};
+    CLEANUP(buf_fini) struct buf lock = {0};
 
     publication_of_changes(&undone, ch);
     ch->directory = r->prefix;
@@ -205,8 +210,6 @@ void outcome_mark_rollback(const struct rollout *r, struct changes *ch)
     plan_key(r->prefix, PART_LOCK, &lock);
     if (!r->is_lock_denied) /* this always holds, but lets the rollback use the reserve of a full index */
         step_list_if_unchanged(&ch->head, buf_slice(&lock), slice_of(NULL, 0), INT64_MAX - 1, 0);
-    publication_fini(&undone);
-    buf_fini(&lock);
 }
 
 static bool is_touched(const void *publication, struct slice directory)
@@ -218,11 +221,26 @@ static bool is_touched(const void *publication, struct slice directory)
 static enum status find_successor(struct rollout *r, struct changes *rollback, struct error *ret_error)
 {
     const struct successor_query q = {r->prefix, r->publication.rev, is_touched, &r->publication, rollback, false};
-    struct buf directory = {0};
-    enum status st = records_find_successor(&q, r->client, &r->successor_rev, &directory, ret_error);
+    CLEANUP(buf_fini) struct buf directory = {0};
 
-    buf_fini(&directory);
-    return st;
+    return records_find_successor(&q, r->client, &r->successor_rev, &directory, ret_error);
+}
+
+static enum status try_rollback(struct rollout *r, struct liveness *live, struct error *ret_error)
+{
+    CLEANUP(key_set_fini) struct key_set reverts = {0};
+    CLEANUP(changes_fini) struct changes ch = {0};
+
+    key_set_init(&reverts);
+    if (!r->is_lock_denied)
+        RETURN_IF_ERROR(lock_read_reverts(r->client, r->prefix, r->publication.rev, &reverts, ret_error));
+    RETURN_IF_ERROR(publication_undo(&r->publication, r->client, &reverts, live, &ch, ret_error));
+    if (!live->live_count)
+        return find_successor(r, NULL, ret_error);
+    outcome_mark_rollback(r, &ch);
+    explain_in_record(r);
+    RETURN_IF_ERROR(find_successor(r, &ch, ret_error));
+    return r->successor_rev ? ST_OK : recording_commit_rollback(r->recording, &ch, &r->rollback_rev, ret_error);
 }
 
 /* It is repeated after a conflict with another writer. */
@@ -230,59 +248,40 @@ static enum status poll_rollback(void *arg, struct poll *p, struct error *ret_er
 {
     struct rollout *r = arg;
     struct liveness live = {0};
-    struct changes ch;
-    struct key_set reverts;
-    enum status st;
 
-    key_set_init(&reverts);
-    st = r->is_lock_denied ? ST_OK : lock_read_reverts(r->client, r->prefix, r->publication.rev, &reverts, ret_error);
-    if (st == ST_OK)
-        st = publication_undo(&r->publication, r->client, &reverts, &live, &ch, ret_error);
-    key_set_fini(&reverts);
-    if (st == ST_OK && live.live_count) {
-        outcome_mark_rollback(r, &ch);
-        explain_in_record(r);
-        st = find_successor(r, &ch, ret_error);
-        if (st == ST_OK && !r->successor_rev)
-            st = recording_commit_rollback(r->recording, &ch, &r->rollback_rev, ret_error);
-        changes_fini(&ch);
-    } else if (st == ST_OK) {
-        st = find_successor(r, NULL, ret_error);
-    }
+    RETURN_IF_ERROR(try_rollback(r, &live, ret_error));
     if (r->rollback_rev)
         printf("revision %" PRId64 ": %zu change%s undone\n", r->rollback_rev, live.live_count, live.live_count == 1 ? "" : "s");
     r->wanted_rev = r->rollback_rev ? r->rollback_rev : live.read_rev;
     p->is_done = r->rollback_rev || r->successor_rev || !live.live_count;
-    if (st == ST_OK && !p->is_done && is_late(r, p))
+    if (!p->is_done && is_late(r, p))
         return error_set(ret_error, ST_STALE, "other clients keep changing the files");
-    return st;
+    return ST_OK;
 }
 
 static enum status roll_back(struct rollout *r, struct error *ret_error)
 {
-    struct buf state = {0};
+    CLEANUP(buf_fini) struct buf state = {0};
     enum status st = wait_for(r, r->options->waves.answer_ns, poll_rollback, ret_error);
 
     if (st != ST_OK) {
         fprintf(stderr, "raftctl: cannot roll back: %s\n", ret_error->text);
         if (!status_has_rule(st, RETRY_OUTCOME_UNKNOWN))
             end_record(r, RECORD_FAILED);
-        st = fail(r, "the rollback has failed, so the change may still be published",
-                  "If raftctl rollout --history shows it as live, run raftctl undo", ret_error);
-    } else if (r->successor_rev) {
+        return fail(r, "the rollback has failed, so the change may still be published",
+                    "If raftctl rollout --history shows it as live, run raftctl undo", ret_error);
+    }
+    if (r->successor_rev) {
         end_record(r, RECORD_SUPERSEDED);
         buf_printf(&state, "revision %" PRId64 " was published since, so nothing was rolled back", r->successor_rev);
-        st = fail(r, buf_text(&state), "Check the hosts with raftctl rollout", ret_error);
-    } else {
-        if (r->rollback_rev)
-            buf_printf(&state, "rolled back in revision %" PRId64, r->rollback_rev);
-        else
-            buf_append_text(&state, "its files have been replaced already");
-        end_record(r, r->rollback_rev ? RECORD_ROLLED_BACK : RECORD_SUPERSEDED);
-        st = fail_after_return(r, &state, ret_error);
+        return fail(r, buf_text(&state), "Check the hosts with raftctl rollout", ret_error);
     }
-    buf_fini(&state);
-    return st;
+    if (r->rollback_rev)
+        buf_printf(&state, "rolled back in revision %" PRId64, r->rollback_rev);
+    else
+        buf_append_text(&state, "its files have been replaced already");
+    end_record(r, r->rollback_rev ? RECORD_ROLLED_BACK : RECORD_SUPERSEDED);
+    return fail_after_return(r, &state, ret_error);
 }
 
 /* ---- the verdict ---- */
@@ -291,7 +290,7 @@ static void show_progress(struct rollout *r)
 {
     size_t applied = count_state(r, HOST_APPLIED), missing = count_state(r, HOST_MISSING), modified = count_state(r, HOST_MODIFIED);
     size_t pending = count_state(r, HOST_PENDING), count = applied + missing + modified + pending + count_state(r, HOST_REJECTED);
-    struct buf line = {0};
+    CLEANUP(buf_fini) struct buf line = {0};
 
     buf_printf(&line, "waiting: applied on %zu of %zu host%s", applied, count, count == 1 ? "" : "s");
     if (missing)
@@ -300,43 +299,38 @@ static void show_progress(struct rollout *r)
         buf_printf(&line, ", %zu modified", modified);
     narrate_slow_host(&r->narrator, loop_now_ns(r->client->loop) - r->since_ns, true, &line);
     status_line_show(&r->narrator.line, buf_text(&line), pending ? "" : ", checking health");
-    buf_fini(&line);
 }
 
 /* A later revision proves nothing by itself, because it can be a rollback. So the files must be live, and the hosts must have seen that. */
 static enum status check_files(struct rollout *r, struct poll *p, struct error *ret_error)
 {
-    struct buf file = {0}, path = {0};
+    CLEANUP(buf_fini) struct buf file = {0}, path = {0};
     struct liveness live = {0};
-    enum status st = publication_check(&r->publication, r->client, &live, ret_error);
 
+    RETURN_IF_ERROR(publication_check(&r->publication, r->client, &live, ret_error));
     p->is_done = live.written_rev <= r->wanted_rev;
     if (!p->is_done)
         r->wanted_rev = live.written_rev;
-    if (st != ST_OK || !live.first_lost.len)
-        return st;
+    if (!live.first_lost.len)
+        return ST_OK;
     key_to_path(live.first_lost, &file);
     key_to_shell_path(r->prefix, &path);
-    error_set(ret_error, ST_STALE, "revision %" PRId64 " is %s in effect: %s was rolled back or overwritten; see raftctl log %s",
-              r->publication.rev, live.live_count ? "only partly" : "no longer", buf_text(&file), buf_text(&path));
-    buf_fini(&file);
-    buf_fini(&path);
-    return ST_STALE;
+    return error_set(ret_error, ST_STALE, "revision %" PRId64 " is %s in effect: %s was rolled back or overwritten; see raftctl log %s",
+                     r->publication.rev, live.live_count ? "only partly" : "no longer", buf_text(&file), buf_text(&path));
 }
 
 /* An undo ends the wait, even for a host that hangs. */
 static enum status check_not_undone(struct rollout *r, struct error *ret_error)
 {
-    struct buf reason = {0}, path = {0};
-    enum status st = r->publication.is_saved ? recording_check_aborted(r->recording, &reason, ret_error) : ST_OK;
+    CLEANUP(buf_fini) struct buf reason = {0}, path = {0};
 
+    if (r->publication.is_saved)
+        RETURN_IF_ERROR(recording_check_aborted(r->recording, &reason, ret_error));
+    if (!buf_len(&reason))
+        return ST_OK;
     key_to_shell_path(r->prefix, &path);
-    if (buf_len(&reason))
-        st = error_set(ret_error, ST_STALE, "revision %" PRId64 " is no longer in effect: %s; see raftctl rollout %s --history",
-                       r->publication.rev, buf_text(&reason), buf_text(&path));
-    buf_fini(&reason);
-    buf_fini(&path);
-    return st;
+    return error_set(ret_error, ST_STALE, "revision %" PRId64 " is no longer in effect: %s; see raftctl rollout %s --history",
+                     r->publication.rev, buf_text(&reason), buf_text(&path));
 }
 
 static bool has_proof(const struct rollout *r)
@@ -352,10 +346,10 @@ static enum status poll_verdict(void *arg, struct poll *p, struct error *ret_err
     struct rollout *r = arg;
     char change[sizeof "revision 9223372036854775807"];
     size_t unanswered = 0, failed, gone;
-    enum status st = outcome_is_interrupted(r, p) ? ST_OK : read_hosts(r, ret_error);
 
-    if (st != ST_OK || p->is_done)
-        return st;
+    if (outcome_is_interrupted(r, p))
+        return ST_OK;
+    RETURN_IF_ERROR(read_hosts(r, ret_error));
     for (struct participant *h = r->roster.hosts; h < r->roster.hosts + r->roster.count; h++) {
         participant_judge(h, is_late(r, p));
         unanswered += participant_is_judged(h) && !participant_has_answered(h, true);
@@ -376,9 +370,10 @@ static enum status poll_verdict(void *arg, struct poll *p, struct error *ret_err
     p->is_done = buf_len(&r->reason) > 0;
     if (p->is_done)
         return ST_OK;
-    if (unanswered)
-        show_progress(r);
-    return unanswered ? check_not_undone(r, ret_error) : check_files(r, p, ret_error);
+    if (!unanswered)
+        return check_files(r, p, ret_error);
+    show_progress(r);
+    return check_not_undone(r, ret_error);
 }
 
 /*
@@ -411,28 +406,34 @@ static enum status conclude(struct rollout *r, struct error *ret_error)
     return fail(r, "the others are missing", "To drop a retired host, run raftctl rollout --forget HOST", ret_error);
 }
 
+static enum status fail_without_rollback(struct rollout *r, struct error *ret_error)
+{
+    return fail(r, r->options->is_revert ? "the revert stays in effect" : "the revision stays published",
+                "Check the hosts with raftctl rollout", ret_error);
+}
+
 enum status outcome_judge(struct rollout *r, struct error *ret_error)
 {
     enum status st;
 
     r->wanted_rev = r->publication.rev;
     st = wait_for(r, r->options->waves.answer_ns, poll_verdict, ret_error);
-    if (st == ST_OK && !buf_len(&r->reason)) {
-        st = conclude(r, ret_error);
-        end_record(r, st == ST_OK ? RECORD_APPLIED : RECORD_FAILED);
-        return st;
-    }
     if (st == ST_STALE) {
         buf_append_text(&r->reason, ret_error->text);
         end_record(r, RECORD_SUPERSEDED);
         return st;
     }
-    if (st != ST_OK)
+    if (st != ST_OK) {
         buf_printf(&r->reason, "cannot follow the hosts: %.*s", REASON_BYTES_MAX, ret_error->text);
-    if (st == ST_OK && r->publication.is_saved)
+        return fail_without_rollback(r, ret_error);
+    }
+    if (buf_len(&r->reason) && r->publication.is_saved)
         return roll_back(r, ret_error);
-    if (st == ST_OK)
+    if (buf_len(&r->reason)) {
         end_record(r, RECORD_FAILED);
-    return fail(r, r->options->is_revert ? "the revert stays in effect" : "the revision stays published",
-                "Check the hosts with raftctl rollout", ret_error);
+        return fail_without_rollback(r, ret_error);
+    }
+    st = conclude(r, ret_error);
+    end_record(r, st == ST_OK ? RECORD_APPLIED : RECORD_FAILED);
+    return st;
 }

@@ -16,10 +16,14 @@ enum status poll_until(struct client *c, int64_t patience_ns, poll_fn fn, void *
     for (int64_t contact_ns = loop_now_ns(c->loop);;) {
         struct poll p = {.start_ns = loop_now_ns(c->loop), .pause_ns = PAUSE_MIN_NS};
         enum status st = fn(arg, &p, ret_error);
-        if (st == ST_OK ? p.is_done : !(status_has_rule(st, RETRY_LATER) || st == ST_COMPACTED) || p.start_ns - contact_ns > patience_ns)
-            return st;
+        bool is_transient = status_has_rule(st, RETRY_LATER) || st == ST_COMPACTED;
+
+        if (st == ST_OK && p.is_done)
+            return ST_OK;
         if (st == ST_OK)
             contact_ns = p.start_ns;
+        else if (!is_transient || p.start_ns - contact_ns > patience_ns)
+            return st;
         p.pause_ns += loop_now_ns(c->loop) - p.start_ns;
         retry_pause(c->loop, p.pause_ns < PAUSE_MAX_NS ? p.pause_ns : PAUSE_MAX_NS);
     }

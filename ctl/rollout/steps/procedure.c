@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "ctl/client/interrupt.h"
@@ -52,45 +53,73 @@ struct turn {
     bool has_waited;
 };
 
+static void turn_fini(struct turn *t)
+{
+    buf_fini(&t->holder);
+}
+
 static bool has_same_candidate(const struct plan *own, const struct plan *p)
 {
     return p->digest.len && own->digest.len && (slice_equal(p->digest, own->digest) || slice_equal(p->files_digest, own->files_digest));
 }
 
 /* A plan is in the way even without a lock: its publisher may have died, or be of release 0.4.0. */
+static enum status try_turn(struct turn *t, struct error *ret_error)
+{
+    struct rollout *r = t->rollout;
+    CLEANUP(stored_plan_fini) struct stored_plan s = {0};
+
+    t->running = (struct plan){0};
+    buf_clear(&t->holder);
+    RETURN_IF_ERROR(stored_plan_read(&s, r->client, r->prefix, ret_error));
+    if (s.is_current && !has_same_candidate(&r->driver.plan, &s.plan)) {
+        stored_plan_describe(&s, r->prefix, &t->holder);
+        return ST_OK;
+    }
+    if (s.is_current)
+        t->running = s.plan;
+    RETURN_IF_ERROR(lock_try(&r->lock, r->client, r->prefix, &r->driver.plan, t->running.id != 0, &t->holder, ret_error));
+    if (!buf_len(&t->holder) && s.lease && !s.is_current) /* its subdirectories would hold their candidates */
+        rpc_revoke_lease(r->client, s.lease, NULL);
+    return ST_OK;
+}
+
 static enum status poll_turn(void *arg, struct poll *p, struct error *ret_error)
 {
     struct turn *t = arg;
     struct rollout *r = t->rollout;
-    struct stored_plan s;
+    bool had_waited = t->has_waited;
     enum status st;
 
     if (outcome_is_interrupted(r, p))
         return ST_OK;
-    st = stored_plan_read(&s, r->client, r->prefix, ret_error);
-    t->running = s.is_current && has_same_candidate(&r->driver.plan, &s.plan) ? s.plan : (struct plan){0};
-    buf_clear(&t->holder);
-    if (st == ST_OK && s.is_current && !t->running.id)
-        stored_plan_describe(&s, r->prefix, &t->holder);
-    else if (st == ST_OK)
-        st = lock_try(&r->lock, r->client, r->prefix, &r->driver.plan, t->running.id != 0, &t->holder, ret_error);
-    if (st == ST_OK && !buf_len(&t->holder) && s.lease && !s.is_current) /* its subdirectories would hold their candidates */
-        rpc_revoke_lease(r->client, s.lease, NULL);
-    stored_plan_fini(&s);
-    p->is_done = !buf_len(&t->holder) || p->start_ns - r->since_ns > r->options->waves.answer_ns;
     p->pause_ns = SLOW_POLL_NS;
-    if (st == ST_OK && buf_len(&t->holder) && !t->has_waited) {
+    st = try_turn(t, ret_error);
+    t->has_waited |= buf_len(&t->holder) > 0;
+    RETURN_IF_ERROR(st);
+    p->is_done = !buf_len(&t->holder) || p->start_ns - r->since_ns > r->options->waves.answer_ns;
+    if (buf_len(&t->holder) && !had_waited) {
         if (r->options->mode != ROLLOUT_CHECK)
             lock_begin_wait(&r->lock, r->client, r->prefix, &r->driver.plan);
         fprintf(stderr, "waiting for its turn, because %s\n", buf_text(&t->holder));
     }
-    if (st == ST_OK && !buf_len(&t->holder) && t->has_waited)
+    if (!buf_len(&t->holder) && had_waited)
         lock_end_wait(&r->lock, r->client, r->prefix);
-    t->has_waited |= buf_len(&t->holder) > 0;
-    return st;
+    return ST_OK;
 }
 
 /* Since release 0.3.0, --wait needs no more than the permissions of a publication, which on etcd do not include the lock. */
+static enum status go_without_lock(struct rollout *r, struct error *ret_error)
+{
+    if (r->options->mode != ROLLOUT_WAIT)
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "permission denied for the plan. --waves and --check-only need write permission on all of PATH and, with "
+                         "authentication, raftd 0.3.0 or later, or on etcd the grant under USERS in raftfs(8)");
+    r->is_lock_denied = true;
+    fputs("note: this user may not take the lock of the directory, so publishers do not wait for each other\n", stderr);
+    return ST_OK;
+}
+
 static enum status take_turn(struct turn *t, struct error *ret_error)
 {
     struct rollout *r = t->rollout;
@@ -99,20 +128,15 @@ static enum status take_turn(struct turn *t, struct error *ret_error)
     interrupt_catch();
     r->since_ns = loop_now_ns(r->client->loop);
     st = r->is_lock_denied ? ST_OK : poll_until(r->client, r->client->conf->timeout_ns, poll_turn, t, ret_error);
-    if (st == ST_OK && buf_len(&r->reason))
+    if (st == ST_PERMISSION_DENIED)
+        return go_without_lock(r, ret_error);
+    RETURN_IF_ERROR(st);
+    if (buf_len(&r->reason))
         return error_set(ret_error, ST_STALE, "%s; nothing was published", buf_text(&r->reason));
-    if (st == ST_OK && buf_len(&t->holder))
+    if (buf_len(&t->holder))
         return error_set(ret_error, ST_BUSY,
                          "%s; nothing was published. Raise --wait-timeout, or end a rollout in waves with raftctl rollout PATH --abort",
                          buf_text(&t->holder));
-    if (st == ST_PERMISSION_DENIED && r->options->mode != ROLLOUT_WAIT)
-        return error_set(ret_error, st,
-                         "permission denied for the plan. --waves and --check-only need write permission on all of PATH and, with "
-                         "authentication, raftd 0.3.0 or later, or on etcd the grant under USERS in raftfs(8)");
-    if (st != ST_PERMISSION_DENIED)
-        return st;
-    r->is_lock_denied = true;
-    fputs("note: this user may not take the lock of the directory, so publishers do not wait for each other\n", stderr);
     return ST_OK;
 }
 
@@ -122,7 +146,7 @@ static enum status take_turn(struct turn *t, struct error *ret_error)
 static enum status fail_with_parent_hosts(const struct rollout *r, struct slice parent, struct error *ret_error)
 {
     bool is_wait = r->options->mode == ROLLOUT_WAIT;
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (!is_wait) {
         buf_append_text(&text, "the change concerns only hosts that sync the parent directory ");
@@ -136,24 +160,20 @@ static enum status fail_with_parent_hosts(const struct rollout *r, struct slice 
         buf_append_text(&text, is_wait ? "raftctl cannot wait for " : ". But --wait does not cover ");
         narrate_hidden_hosts(&r->narrator, &text);
     }
-    error_set(ret_error, ST_NOT_FOUND, "%s", buf_text(&text));
-    buf_fini(&text);
-    return ST_NOT_FOUND;
+    return error_set(ret_error, ST_NOT_FOUND, "%s", buf_text(&text));
 }
 
 static enum status fail_without_hosts(const struct rollout *r, struct error *ret_error)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     if (r->roster.hidden_hosts.len)
         return fail_with_parent_hosts(r, r->roster.hidden_hosts, ret_error);
     escape_shell_word(slice_of(r->prefix.data, r->prefix.len - (r->prefix.len > 1)), &path);
-    error_set(ret_error, ST_NOT_FOUND,
-              "no running host syncs %s%s, so there is nothing to wait for; start raftctl sync %s DIR, or omit --wait%s",
-              r->roster.count && r->roster.publication ? "the changed files of " : "", buf_text(&path), buf_text(&path),
-              r->roster.may_hide_hosts ? " if no host syncs a parent directory either, whose reports this user may not read" : "");
-    buf_fini(&path);
-    return ST_NOT_FOUND;
+    return error_set(ret_error, ST_NOT_FOUND,
+                     "no running host syncs %s%s, so there is nothing to wait for; start raftctl sync %s DIR, or omit --wait%s",
+                     r->roster.count && r->roster.publication ? "the changed files of " : "", buf_text(&path), buf_text(&path),
+                     r->roster.may_hide_hosts ? " if no host syncs a parent directory either, whose reports this user may not read" : "");
 }
 
 /* It is no failure if running hosts sync the directory, and the change concerns none of them. */
@@ -174,19 +194,18 @@ static enum status poll_hosts(void *arg, struct poll *p, struct error *ret_error
     struct rollout *r = arg;
     const struct publication *publication = r->roster.publication;
     bool is_returning = false;
-    enum status st;
 
     if (outcome_is_interrupted(r, p))
         return error_set(ret_error, ST_STALE, "%s; nothing was published", buf_text(&r->reason));
     roster_fini(&r->roster);
     roster_init(&r->roster, r->prefix, publication);
-    st = roster_poll(&r->roster, r->client, ret_error);
+    RETURN_IF_ERROR(roster_poll(&r->roster, r->client, ret_error));
     for (size_t i = 0; i < r->roster.count; i++)
         is_returning |= r->roster.hosts[i].seen->is_alive && r->roster.hosts[i].seen->report.candidate;
     p->is_done = !is_returning || r->options->is_dry_run || p->start_ns - r->since_ns > r->options->waves.answer_ns;
     if (!p->is_done)
         status_line_show(&r->narrator.line, "waiting for hosts to return from an earlier rollout", "");
-    return st;
+    return ST_OK;
 }
 
 static enum status list_hosts(struct rollout *r, struct error *ret_error)
@@ -196,7 +215,8 @@ static enum status list_hosts(struct rollout *r, struct error *ret_error)
     r->since_ns = loop_now_ns(r->client->loop);
     st = poll_until(r->client, r->client->conf->timeout_ns, poll_hosts, r, ret_error);
     status_line_end(&r->narrator.line);
-    return st == ST_OK ? check_hosts(r, ret_error) : st;
+    RETURN_IF_ERROR(st);
+    return check_hosts(r, ret_error);
 }
 
 static bool can_take_part(const struct rollout *r, const struct participant *p)
@@ -221,24 +241,22 @@ static enum status mark_canary(struct rollout *r, struct slice name, bool is_res
             return error_set(ret_error, ST_BAD_ARGUMENT, "--canary: choose another one, because host %s %s", (const char *)name.data,
                              p->before == WAS_MISSING ? "is missing" : "cannot take part in waves");
     }
-    return exists ? ST_OK
-                  : error_set(ret_error, ST_NOT_FOUND, "--canary: no host named \"%s\" syncs this PATH; raftctl rollout lists the hosts",
-                              (const char *)name.data);
+    if (!exists)
+        return error_set(ret_error, ST_NOT_FOUND, "--canary: no host named \"%s\" syncs this PATH; raftctl rollout lists the hosts",
+                         (const char *)name.data);
+    return ST_OK;
 }
 
 static enum status assign_roles(struct rollout *r, bool is_resumed, struct error *ret_error)
 {
     bool has_waves = r->options->mode == ROLLOUT_WAVES, has_any = is_resumed || !r->roster.count;
-    enum status st = ST_OK;
 
     for (struct participant *p = r->roster.hosts; p < r->roster.hosts + r->roster.count; p++) {
         p->role = can_take_part(r, p) ? ROLE_WAITING : ROLE_BYSTANDER;
         has_any |= p->role == ROLE_WAITING && !p->only_verifies;
     }
-    for (struct slice rest = r->options->canaries; st == ST_OK && has_waves && rest.len;)
-        st = mark_canary(r, slice_cut_at(&rest, 0), is_resumed, ret_error);
-    if (st != ST_OK)
-        return st;
+    for (struct slice rest = r->options->canaries; has_waves && rest.len;)
+        RETURN_IF_ERROR(mark_canary(r, slice_cut_at(&rest, 0), is_resumed, ret_error));
     narrate_gaps(&r->narrator, has_waves);
     if (has_waves)
         narrate_weaknesses(&r->narrator, true);
@@ -268,11 +286,9 @@ static enum status poll_save(void *arg, struct poll *p, struct error *ret_error)
 /* Saves what the change replaces, and warns if that could not be brought back. */
 static enum status prepare_return(struct rollout *r, const struct changes *ch, struct error *ret_error)
 {
-    enum status st = poll_until(r->client, r->client->conf->timeout_ns, poll_save, &(struct saving){r, ch}, ret_error);
-
-    if (st == ST_OK)
-        return_check_rollout(r, ch);
-    return st;
+    RETURN_IF_ERROR(poll_until(r->client, r->client->conf->timeout_ns, poll_save, &(struct saving){r, ch}, ret_error));
+    return_check_rollout(r, ch);
+    return ST_OK;
 }
 
 /* ---- 3. and 4. the check and the waves ---- */
@@ -282,6 +298,13 @@ static int64_t soak_left_s(const struct rollout *r)
     int64_t left_ns = r->waves.since_ns + r->waves.options->soak_ns - loop_now_ns(r->client->loop);
 
     return r->waves.phase == WAVE_SOAKING && left_ns > 0 ? (left_ns + NS_PER_S - 1) / NS_PER_S : 0;
+}
+
+static const char *explain_unproven(const struct participant *p)
+{
+    if (p->role == ROLE_FAILED)
+        return "has failed";
+    return p->is_exposed ? "is missing" : "is not in the waves";
 }
 
 static void explain_stop(struct rollout *r)
@@ -295,10 +318,7 @@ static void explain_stop(struct rollout *r)
     if (unproven->role == ROLE_ADMITTED)
         buf_append_text(&r->reason, " is still failing with the change, so it proves nothing (--canary chooses another host)");
     else
-        buf_printf(&r->reason, " %s, and no other host has proven the change",
-                   unproven->role == ROLE_FAILED ? "has failed"
-                   : unproven->is_exposed        ? "is missing"
-                                                 : "is not in the waves");
+        buf_printf(&r->reason, " %s, and no other host has proven the change", explain_unproven(unproven));
 }
 
 static enum status write_changes(struct rollout *r, struct error *ret_error)
@@ -319,15 +339,17 @@ static enum status poll_waves(void *arg, struct poll *p, struct error *ret_error
     struct rollout *r = arg;
     struct waves *w = &r->waves;
     enum wave_phase last = r->options->mode == ROLLOUT_CHECK ? WAVE_PREPARED : WAVE_PROVEN, old;
-    enum status st = outcome_is_interrupted(r, p) ? ST_OK : roster_poll(&r->roster, r->client, ret_error);
+    enum status st;
 
-    if (st == ST_OK && !p->is_done)
-        st = driver_check(&r->driver, &r->reason, ret_error);
-    if (st == ST_OK && !buf_len(&r->reason) && w->phase == WAVE_PREPARING) /* an undo may have come before the plan */
-        st = recording_check_aborted(r->recording, &r->reason, ret_error);
+    if (outcome_is_interrupted(r, p))
+        return ST_OK;
+    RETURN_IF_ERROR(roster_poll(&r->roster, r->client, ret_error));
+    RETURN_IF_ERROR(driver_check(&r->driver, &r->reason, ret_error));
+    if (!buf_len(&r->reason) && w->phase == WAVE_PREPARING) /* an undo may have come before the plan */
+        RETURN_IF_ERROR(recording_check_aborted(r->recording, &r->reason, ret_error));
     p->is_done = buf_len(&r->reason) > 0;
-    if (st != ST_OK || p->is_done)
-        return st;
+    if (p->is_done)
+        return ST_OK;
     w->hosts = r->roster.hosts;
     w->count = r->roster.count;
     do {
@@ -413,20 +435,21 @@ static enum status start_waves(struct rollout *r, const struct rollout_change *c
 
 static enum status prove(struct rollout *r, const struct rollout_change *change, const struct plan *running, struct error *ret_error)
 {
-    enum status st = running->id ? driver_take_over(&r->driver, running, ret_error) : list_hosts(r, ret_error);
+    bool is_resumed = running->id != 0;
 
-    if (st == ST_OK && running->id) {
+    if (is_resumed) {
+        RETURN_IF_ERROR(driver_take_over(&r->driver, running, ret_error));
         fputs("resuming the rollout of these files\n", stderr);
-        st = roster_poll(&r->roster, r->client, ret_error);
+        RETURN_IF_ERROR(roster_poll(&r->roster, r->client, ret_error));
+    } else {
+        RETURN_IF_ERROR(list_hosts(r, ret_error));
     }
-    if (st == ST_OK)
-        st = prepare_return(r, change->changes, ret_error);
-    if (st == ST_OK)
-        st = assign_roles(r, running->id != 0, ret_error);
-    if (st != ST_OK || r->options->is_dry_run)
-        return st;
-    st = start_waves(r, change, running->id != 0, ret_error);
-    return st == ST_OK ? run_waves(r, ret_error) : st;
+    RETURN_IF_ERROR(prepare_return(r, change->changes, ret_error));
+    RETURN_IF_ERROR(assign_roles(r, is_resumed, ret_error));
+    if (r->options->is_dry_run)
+        return ST_OK;
+    RETURN_IF_ERROR(start_waves(r, change, is_resumed, ret_error));
+    return run_waves(r, ret_error);
 }
 
 /* ---- the steps together ---- */
@@ -466,39 +489,36 @@ static enum status describe(struct rollout *r, const struct rollout_change *chan
 static enum status check_unchanged(struct rollout *r, const struct listing *base, bool *ret_is_unchanged, struct error *ret_error)
 {
     struct tree_version now = {0};
-    enum status st = fleet_read_version(r->client, r->prefix, 0, &now, ret_error);
 
+    RETURN_IF_ERROR(fleet_read_version(r->client, r->prefix, 0, &now, ret_error));
     *ret_is_unchanged = now.changed_rev == base->version.changed_rev && now.key_count == base->version.key_count;
-    return st;
+    return ST_OK;
 }
 
 static enum status observe(struct rollout *r, const struct listing *current, struct error *ret_error)
 {
-    enum status st;
-
     roster_fini(&r->roster);
     roster_init(&r->roster, r->prefix, NULL);
     publication_of_listing(&r->publication, current);
-    st = roster_poll(&r->roster, r->client, ret_error);
-    return st == ST_OK ? check_hosts(r, ret_error) : st;
+    RETURN_IF_ERROR(roster_poll(&r->roster, r->client, ret_error));
+    return check_hosts(r, ret_error);
 }
 
 enum status rollout_prepare(struct rollout *r, const struct rollout_change *change, bool *ret_is_ready, struct error *ret_error)
 {
     bool has_candidate = change->changes && r->options->mode != ROLLOUT_WAIT;
-    struct turn t = {.rollout = r};
-    enum status st = describe(r, change, ret_error);
+    CLEANUP(turn_fini) struct turn t = {.rollout = r};
 
-    if (st == ST_OK && !r->options->is_dry_run)
-        st = take_turn(&t, ret_error);
-    buf_fini(&t.holder);
+    RETURN_IF_ERROR(describe(r, change, ret_error));
+    if (!r->options->is_dry_run)
+        RETURN_IF_ERROR(take_turn(&t, ret_error));
     r->recording->record.lease = r->lock.id;
     r->recording->record.outcome = RECORD_RUNNING;
-    *ret_is_ready = st == ST_OK && !t.has_waited;
+    *ret_is_ready = !t.has_waited;
     if (*ret_is_ready && (has_candidate || !change->changes))
-        st = check_unchanged(r, change->current, ret_is_ready, ret_error);
-    if (st != ST_OK || !*ret_is_ready)
-        return st;
+        RETURN_IF_ERROR(check_unchanged(r, change->current, ret_is_ready, ret_error));
+    if (!*ret_is_ready)
+        return ST_OK;
     publication_fini(&r->publication);
     if (!change->changes)
         return observe(r, change->current, ret_error);
@@ -506,19 +526,18 @@ enum status rollout_prepare(struct rollout *r, const struct rollout_change *chan
     r->roster.publication = &r->publication;
     if (has_candidate)
         return prove(r, change, &t.running, ret_error);
-    st = list_hosts(r, ret_error);
-    return st == ST_OK ? prepare_return(r, change->changes, ret_error) : st;
+    RETURN_IF_ERROR(list_hosts(r, ret_error));
+    return prepare_return(r, change->changes, ret_error);
 }
 
 void rollout_prepare_revert(struct rollout *r, const struct rollout_change *change)
 {
-    struct buf holder = {0};
+    CLEANUP(buf_fini) struct buf holder = {0};
     struct error ignored; /* the commit or the verdict meets the same failure, if that matters */
 
     interrupt_catch();
     if (describe(r, change, &ignored) == ST_OK && !r->options->is_dry_run)
         (void)!lock_try(&r->lock, r->client, r->prefix, &r->driver.plan, false, &holder, &ignored);
-    buf_fini(&holder);
     publication_fini(&r->publication);
     publication_of_changes(&r->publication, change->changes);
     roster_fini(&r->roster);
@@ -547,8 +566,8 @@ enum status rollout_commit(struct rollout *r, struct changes *ch, int64_t *ret_r
         return st;
     if (st != ST_OK)
         buf_append_text(&r->reason, ret_error->text);
-    else if (is_sent && (st = driver_check(&r->driver, &r->reason, ret_error)) != ST_OK)
-        return st;
+    else if (is_sent)
+        RETURN_IF_ERROR(driver_check(&r->driver, &r->reason, ret_error));
     if (!buf_len(&r->reason))
         buf_append_text(&r->reason, "another publication is waiting for confirmation");
     return stop(r, ret_error);
@@ -567,11 +586,9 @@ static enum status check_hosts_of_revert(struct rollout *r, struct error *ret_er
 /* Without waves, the remarks on the hosts follow the line with the revision, which scripts expect first. */
 enum status rollout_conclude(struct rollout *r, struct error *ret_error)
 {
-    enum status st = r->options->is_revert && r->roster.publication ? check_hosts_of_revert(r, ret_error) : ST_OK;
-
     fflush(stdout);
-    if (st != ST_OK)
-        return st;
+    if (r->options->is_revert && r->roster.publication)
+        RETURN_IF_ERROR(check_hosts_of_revert(r, ret_error));
     if (!r->driver.plan.id)
         narrate_gaps(&r->narrator, false);
     if (!r->driver.plan.id && r->publication.is_saved)
@@ -582,16 +599,11 @@ enum status rollout_conclude(struct rollout *r, struct error *ret_error)
 
 enum status rollout_wait(struct client *c, struct slice prefix, const struct rollout_options *options, struct error *ret_error)
 {
-    struct rollout r;
-    struct listing l;
-    enum status st = listing_read(&l, c, prefix, 0, ret_error);
+    CLEANUP(listing_fini) struct listing l = {0};
+    CLEANUP(rollout_fini) struct rollout r = {0};
 
+    RETURN_IF_ERROR(listing_read(&l, c, prefix, 0, ret_error));
     rollout_init(&r, c, prefix, options, NULL);
-    if (st == ST_OK)
-        st = observe(&r, &l, ret_error);
-    if (st == ST_OK)
-        st = rollout_conclude(&r, ret_error);
-    rollout_fini(&r);
-    listing_fini(&l);
-    return st;
+    RETURN_IF_ERROR(observe(&r, &l, ret_error));
+    return rollout_conclude(&r, ret_error);
 }

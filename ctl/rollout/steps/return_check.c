@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/rollout/steps/outcome.h"
 
 #define HOSTS_NAMED_MAX 20
@@ -47,7 +48,7 @@ static void check_hosts(struct narrator *n, bool has_trial)
 /* A rollback writes the keys that the publication writes, so it has the permissions. But it can be far larger, as after a deletion. */
 static void check_rollback(struct rollout *r)
 {
-    struct changes ch;
+    CLEANUP(changes_fini) struct changes ch = {0};
     struct error why;
     size_t bytes = 0;
     int64_t rev;
@@ -64,7 +65,6 @@ static void check_rollback(struct rollout *r)
     st = bytes > SMALL_ROLLBACK_BYTES ? changes_commit(&ch, r->client, &rev, &why) : ST_OK;
     if (st != ST_OK && st != ST_INDEX_FULL) /* the rollback may use the reserve of the index */
         fprintf(stderr, LABEL ": any host, because a dry run of the rollback has failed: %s\n", why.text);
-    changes_fini(&ch);
 }
 
 void return_check_rollout(struct rollout *r, const struct changes *ch)
@@ -75,16 +75,12 @@ void return_check_rollout(struct rollout *r, const struct changes *ch)
 
 enum status return_check_unconfirmed(struct client *c, const struct changes *ch, struct error *ret_error)
 {
-    struct publication changed = {0};
-    struct roster roster;
-    enum status st;
+    CLEANUP(publication_fini) struct publication changed = {0};
+    CLEANUP(roster_fini) struct roster roster = {0};
 
     publication_of_changes(&changed, ch);
     roster_init(&roster, ch->directory, &changed);
-    st = roster_poll(&roster, c, ret_error);
-    if (st == ST_OK)
-        check_hosts(&(struct narrator){.roster = &roster}, true);
-    roster_fini(&roster);
-    publication_fini(&changed);
-    return st;
+    RETURN_IF_ERROR(roster_poll(&roster, c, ret_error));
+    check_hosts(&(struct narrator){.roster = &roster}, true);
+    return ST_OK;
 }
