@@ -6,6 +6,7 @@
 #include <strings.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/options.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/signature.h"
@@ -69,9 +70,8 @@ enum status delete_guard_check(struct delete_guard *g, const struct listing *cur
                                struct error *ret_error)
 {
     size_t before = 0, deleted = 0, after = 0;
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
     const char *exceeded;
-    enum status st = ST_OK;
 
     for (size_t i = current->first_file; i < current->keys.count; i++)
         before += is_counted(current->keys.list[i]);
@@ -82,12 +82,11 @@ enum status delete_guard_check(struct delete_guard *g, const struct listing *cur
     key_to_path(tree->prefix, &path);
     exceeded = find_exceeded(g->limits, deleted, before);
     if (exceeded)
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "the publication would delete %zu of the %zu files in %s, more than --max-delete %s, so nothing was published; "
-                       "raftctl diff --brief lists them",
-                       deleted, before, buf_text(&path), exceeded);
-    else if (!g->limits.len && deleted && !after && !g->may_empty)
-        st = check_emptying(g, buf_text(&path), deleted, ret_error);
-    buf_fini(&path);
-    return st;
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "the publication would delete %zu of the %zu files in %s, more than --max-delete %s, so nothing was published; "
+                         "raftctl diff --brief lists them",
+                         deleted, before, buf_text(&path), exceeded);
+    if (!g->limits.len && deleted && !after && !g->may_empty)
+        return check_emptying(g, buf_text(&path), deleted, ret_error);
+    return ST_OK;
 }

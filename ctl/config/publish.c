@@ -85,6 +85,16 @@ struct publisher {
     struct rollout rollout; /* used if conf->waits */
 };
 
+static void publisher_fini(struct publisher *p)
+{
+    if (p->rollout.client)
+        rollout_fini(&p->rollout);
+    publish_checks_fini(&p->checks);
+    tree_fini(&p->tree);
+    source_close(&p->source);
+    buf_fini(&p->prefix);
+}
+
 /* Rounds up to whole seconds. */
 static int64_t confirm_seconds(const struct publish_conf *conf)
 {
@@ -93,14 +103,13 @@ static int64_t confirm_seconds(const struct publish_conf *conf)
 
 static void print_published(const struct publish_conf *conf, size_t count, int64_t rev)
 {
-    struct buf advice = {0};
+    CLEANUP(buf_fini) struct buf advice = {0};
 
     if (conf->confirm_ns) {
         buf_append_text(&advice, ", rolled back unless you confirm in time: raftctl confirm ");
         escape_shell_word(slice_of_text(conf->words[1]), &advice);
     }
     printf("revision %" PRId64 ": %zu change%s%s\n", rev, count, count == 1 ? "" : "s", buf_text(&advice));
-    buf_fini(&advice);
 }
 
 static struct note note_of(const struct publisher *p)
@@ -118,19 +127,23 @@ static struct note note_of(const struct publisher *p)
 static enum status prepare_rollback(struct publisher *p, struct key_set *current, struct tree_diff *d, struct changes *ch,
                                     struct error *ret_error)
 {
-    enum status st = p->conf->confirm_ns ? rollback_check_supported(p->client, current, ret_error) : ST_OK;
-
     rollback_add_conditions(ch, &p->pending);
     ch->confirm_seconds = confirm_seconds(p->conf);
-    return st == ST_OK && ch->confirm_seconds ? undo_build_rollback(d, current, p->client, ch, ret_error) : st;
+    if (!ch->confirm_seconds)
+        return ST_OK;
+    RETURN_IF_ERROR(rollback_check_supported(p->client, current, ret_error));
+    return undo_build_rollback(d, current, p->client, ch, ret_error);
 }
 
 /* A rollback makes the automatic one obsolete. If that is not canceled here, the next publication does it. */
 static enum status conclude(struct publisher *p, struct error *ret_error)
 {
     struct error ignored;
-    enum status st = p->conf->waits && !p->conf->is_dry_run ? rollout_conclude(&p->rollout, ret_error) : ST_OK;
+    enum status st;
 
+    if (!p->conf->waits || p->conf->is_dry_run)
+        return ST_OK;
+    st = rollout_conclude(&p->rollout, ret_error);
     if (p->rollout.rollback_rev && p->conf->confirm_ns)
         (void)!rollback_check_none_pending(p->client, buf_slice(&p->prefix), false, &p->pending, &ignored);
     return st;
@@ -153,35 +166,36 @@ static enum status commit(struct publisher *p, struct tree_diff *d, struct chang
 {
     struct note note = note_of(p);
     int64_t rev = 0;
-    enum status st = ch->confirm_seconds ? protect_hosts(p, ch, ret_error) : ST_OK;
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
-    if (!ch->confirm_seconds) /* protect_hosts adds notes there */
+    if (ch->confirm_seconds)
+        RETURN_IF_ERROR(protect_hosts(p, ch, ret_error)); /* it adds its own notes */
+    else
         host_notes_add_for_editor_names(&note, ch);
     note_add(&note, ch->directory, ch);
     st = p->conf->waits ? rollout_commit(&p->rollout, ch, &rev, ret_error) : recording_commit(&p->recording, ch, &rev, ret_error);
     p->is_done = rev != 0;
-    if (rev && p->conf->is_dry_run)
+    if (!rev)
+        return st;
+    if (p->conf->is_dry_run)
         summary_print(&d->summary);
-    else if (rev)
+    else
         print_published(p->conf, d->summary.count, rev);
-    return rev ? conclude(p, ret_error) : st;
+    return conclude(p, ret_error);
 }
 
 /* A publication without a change writes no file, so it does not end the effect of init --keep-host-files. */
 static enum status print_unchanged(struct publisher *p, const struct listing *current, int64_t rev, struct error *ret_error)
 {
     int64_t keep_rev = 0;
-    enum status st = keep_lease_read(p->client, 0, &keep_rev, ret_error);
 
-    if (st == ST_OK)
-        printf("revision %" PRId64 ": nothing to change\n", rev);
+    RETURN_IF_ERROR(keep_lease_read(p->client, 0, &keep_rev, ret_error));
+    printf("revision %" PRId64 ": nothing to change\n", rev);
     if (current->version.changed_rev < keep_rev)
         fputs("note: hosts that kept other files at the restore still keep them; when you have published all directories, run raftctl "
               "leases revoke " KEEP_LEASE_NAME "\n",
               stderr);
-    return st;
+    return ST_OK;
 }
 
 /*
@@ -191,7 +205,7 @@ static enum status print_unchanged(struct publisher *p, const struct listing *cu
 static enum status accept_edits(struct publisher *p, const struct listing *current, int64_t *ret_rev, struct error *ret_error)
 {
     CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_in_key_order(buf_slice(&p->prefix));
-    struct changes ch;
+    CLEANUP(changes_fini) struct changes ch = {0};
     int64_t rev = 0;
     enum status st;
 
@@ -206,26 +220,26 @@ static enum status accept_edits(struct publisher *p, const struct listing *curre
     if (st == ST_PERMISSION_DENIED || st == ST_NO_SPACE || st == ST_INDEX_FULL) { /* equal files have never needed a write */
         fprintf(stderr, "raftctl: warning: the directory still counts as edited: %s\n", ret_error->text);
         rev = current->keys.rev;
-        st = ST_OK;
+    } else if (st != ST_OK) {
+        return st;
     }
-    if (st == ST_OK)
-        *ret_rev = rev;
-    changes_fini(&ch);
-    return st;
+    *ret_rev = rev;
+    return ST_OK;
 }
 
 static enum status conclude_unchanged(struct publisher *p, const struct listing *current, bool is_edited, struct error *ret_error)
 {
     const struct publish_conf *conf = p->conf;
     int64_t rev = current->keys.rev;
-    enum status st = is_edited && !conf->is_dry_run && !conf->is_check_only ? accept_edits(p, current, &rev, ret_error) : ST_OK;
 
+    if (is_edited && !conf->is_dry_run && !conf->is_check_only)
+        RETURN_IF_ERROR(accept_edits(p, current, &rev, ret_error));
     p->is_done = rev != 0;
-    if (st != ST_OK || !p->is_done)
-        return st;
+    if (!p->is_done)
+        return ST_OK;
     if (!conf->is_dry_run)
-        st = print_unchanged(p, current, rev, ret_error);
-    return st != ST_OK || conf->is_check_only ? st : conclude(p, ret_error);
+        RETURN_IF_ERROR(print_unchanged(p, current, rev, ret_error));
+    return conf->is_check_only ? ST_OK : conclude(p, ret_error);
 }
 
 static enum status publish_diff(struct publisher *p, struct listing *current, struct tree_diff *d, struct changes *ch,
@@ -234,26 +248,25 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
     const struct publish_conf *conf = p->conf;
     const struct rollout_change change = {d->summary.count ? ch : NULL, current, d->summary.count, note_of(p).message};
     bool is_ready = true, is_edited;
-    /* Even if there is no difference: the files may be about to be rolled back. */
-    enum status st = rollback_check_none_pending(p->client, buf_slice(&p->prefix), ch->is_dry_run, &p->pending, ret_error);
 
-    if (st == ST_OK && change.count && conf->source.ref)
-        st = publish_check_commit(&p->checks, current, ch, ret_error);
-    is_edited = st == ST_OK && publish_check_edits(&p->checks, current, ch);
-    if (st == ST_OK && change.count && !p->has_checked_signatures) {
-        st = signing_warn(ch, conf->key != NULL, p->client, ret_error);
-        if (st == ST_OK)
-            st = hidden_warn(p->client, p->pending.top, ret_error);
+    /* Even if there is no difference: the files may be about to be rolled back. */
+    RETURN_IF_ERROR(rollback_check_none_pending(p->client, buf_slice(&p->prefix), ch->is_dry_run, &p->pending, ret_error));
+    if (change.count && conf->source.ref)
+        RETURN_IF_ERROR(publish_check_commit(&p->checks, current, ch, ret_error));
+    is_edited = publish_check_edits(&p->checks, current, ch);
+    if (change.count && !p->has_checked_signatures) {
+        RETURN_IF_ERROR(signing_warn(ch, conf->key != NULL, p->client, ret_error));
+        RETURN_IF_ERROR(hidden_warn(p->client, p->pending.top, ret_error));
         p->has_checked_signatures = true;
     }
-    if (st == ST_OK && change.count)
-        st = prepare_rollback(p, &current->keys, d, ch, ret_error);
-    if (st == ST_OK && (!conf->waits || conf->is_dry_run))
-        st = plan_check_none(p->client, buf_slice(&p->prefix), ret_error);
-    if (st == ST_OK && conf->waits && (change.count || !conf->is_check_only))
-        st = rollout_prepare(&p->rollout, &change, &is_ready, ret_error);
-    if (st != ST_OK || !is_ready)
-        return st;
+    if (change.count)
+        RETURN_IF_ERROR(prepare_rollback(p, &current->keys, d, ch, ret_error));
+    if (!conf->waits || conf->is_dry_run)
+        RETURN_IF_ERROR(plan_check_none(p->client, buf_slice(&p->prefix), ret_error));
+    if (conf->waits && (change.count || !conf->is_check_only))
+        RETURN_IF_ERROR(rollout_prepare(&p->rollout, &change, &is_ready, ret_error));
+    if (!is_ready)
+        return ST_OK;
     if (change.count && !conf->is_check_only)
         return commit(p, d, ch, ret_error);
     p->is_done = true;
@@ -262,37 +275,33 @@ static enum status publish_diff(struct publisher *p, struct listing *current, st
 
 static enum status try_publish(struct publisher *p, struct error *ret_error)
 {
-    struct listing current;
-    struct tree_diff d = {0};
-    struct changes ch;
-    enum status st = listing_read_comparable(&current, p->client, buf_slice(&p->prefix), 0, ret_error);
+    CLEANUP(listing_fini) struct listing current = {0};
+    CLEANUP(tree_diff_fini) struct tree_diff d = {0};
+    CLEANUP(changes_fini) struct changes ch = {0};
 
+    RETURN_IF_ERROR(listing_read_comparable(&current, p->client, buf_slice(&p->prefix), 0, ret_error));
+    if (p->conf->key)
+        RETURN_IF_ERROR(signing_keep_stored(&p->tree, &current, p->client, ret_error));
     changes_init(&ch, buf_slice(&p->prefix), p->conf->is_dry_run || p->conf->is_check_only);
-    if (st == ST_OK && p->conf->key)
-        st = signing_keep_stored(&p->tree, &current, p->client, ret_error);
-    if (st == ST_OK) {
-        tree_diff_compute(&d, &current.keys, &p->tree, &ch);
-        st = delete_guard_check(&p->guard, &current, &p->tree, &d, ret_error);
-    }
-    if (st == ST_OK)
-        st = publish_diff(p, &current, &d, &ch, ret_error);
-    changes_fini(&ch);
-    tree_diff_fini(&d);
-    listing_fini(&current);
-    return st;
+    tree_diff_compute(&d, &current.keys, &p->tree, &ch);
+    RETURN_IF_ERROR(delete_guard_check(&p->guard, &current, &p->tree, &d, ret_error));
+    return publish_diff(p, &current, &d, &ch, ret_error);
+}
+
+static enum status read_source(struct publisher *p, struct error *ret_error)
+{
+    const struct publish_conf *conf = p->conf;
+
+    RETURN_IF_ERROR(source_open(&p->source, &conf->source, ret_error));
+    RETURN_IF_ERROR(source_read(&p->source, conf->words[0], &p->tree, ret_error));
+    source_warn(&p->source, conf->words[0], &p->tree);
+    return conf->key ? signing_sign(&p->tree, conf->key, conf->is_check_only || conf->is_dry_run, ret_error) : ST_OK;
 }
 
 static enum status publish(struct publisher *p, struct error *ret_error)
 {
-    int64_t deadline_ns = 0;
-    enum status st = source_read(&p->source, p->conf->words[0], &p->tree, ret_error);
+    int64_t deadline_ns;
 
-    if (st == ST_OK)
-        source_warn(&p->source, p->conf->words[0], &p->tree);
-    if (st == ST_OK && p->conf->key)
-        st = signing_sign(&p->tree, p->conf->key, p->conf->is_check_only || p->conf->is_dry_run, ret_error);
-    if (st == ST_OK)
-        st = client_open(p->client, &p->conf->client, ret_error);
     p->client->scope = buf_slice(&p->prefix);
     p->checks = (struct publish_checks){
         .client = p->client, .source = p->conf->words[0], .commit = buf_text(&p->source.commit.id), .is_ff_only = p->conf->is_ff_only};
@@ -302,18 +311,22 @@ static enum status publish(struct publisher *p, struct error *ret_error)
     p->recording.record.confirm_s = confirm_seconds(p->conf);
     if (p->conf->waits)
         rollout_init(&p->rollout, p->client, buf_slice(&p->prefix), &p->options, &p->recording);
-    while (st == ST_OK && !p->is_done && (!deadline_ns || loop_now_ns(p->client->loop) < deadline_ns)) {
-        st = try_publish(p, ret_error);
-        if (!deadline_ns) /* the first attempt may have waited for the user, or for its turn */
-            deadline_ns = loop_now_ns(p->client->loop) + p->conf->client.timeout_ns;
-    }
-    if (p->conf->waits)
-        rollout_fini(&p->rollout);
-    if (st == ST_OK && !p->is_done)
-        st = error_set(ret_error, ST_BUSY,
-                       "%s: other clients kept changing these keys, so nothing was published; retry, or raise --command-timeout",
-                       p->conf->words[1]);
-    return st;
+    RETURN_IF_ERROR(try_publish(p, ret_error)); /* the first attempt may wait for the user, or for its turn */
+    deadline_ns = loop_now_ns(p->client->loop) + p->conf->client.timeout_ns;
+    while (!p->is_done && loop_now_ns(p->client->loop) < deadline_ns)
+        RETURN_IF_ERROR(try_publish(p, ret_error));
+    if (!p->is_done)
+        return error_set(ret_error, ST_BUSY,
+                         "%s: other clients kept changing these keys, so nothing was published; retry, or raise --command-timeout",
+                         p->conf->words[1]);
+    return ST_OK;
+}
+
+static enum rollout_mode mode_of(const struct publish_conf *conf)
+{
+    if (conf->is_check_only)
+        return ROLLOUT_CHECK;
+    return conf->waves ? ROLLOUT_WAVES : ROLLOUT_WAIT;
 }
 
 static enum status parse_waves(struct publisher *p, const struct command_call *call, struct error *ret_error)
@@ -324,9 +337,7 @@ static enum status parse_waves(struct publisher *p, const struct command_call *c
     for (size_t i = 0; !conf->waves && i < sizeof dependent / sizeof *dependent; i++)
         if (command_has_option(call, dependent[i]))
             return error_set(ret_error, ST_NOT_UNDERSTOOD, "--%s needs --waves; add it, for example --waves 1,10%%,100%%", dependent[i]);
-    p->options = (struct rollout_options){.mode = conf->is_check_only ? ROLLOUT_CHECK
-                                                  : conf->waves       ? ROLLOUT_WAVES
-                                                                      : ROLLOUT_WAIT,
+    p->options = (struct rollout_options){.mode = mode_of(conf),
                                           .waves = {.failed_max = conf->is_check_only ? SIZE_MAX : (size_t)conf->max_failed,
                                                     .soak_ns = conf->soak_ns,
                                                     .answer_ns = conf->wait_timeout_ns},
@@ -340,8 +351,7 @@ static enum status parse_waves(struct publisher *p, const struct command_call *c
 static enum status run_publish(struct command_call *call, struct error *ret_error)
 {
     struct publish_conf *conf = call->conf;
-    struct publisher p = {.conf = conf, .client = call->client};
-    enum status st;
+    CLEANUP(publisher_fini) struct publisher p = {.conf = conf, .client = call->client};
 
     conf->waits |= conf->waves || conf->is_check_only;
     if (conf->is_check_only && conf->is_dry_run)
@@ -352,23 +362,14 @@ static enum status run_publish(struct command_call *call, struct error *ret_erro
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--ff-only compares commits, so it needs --git; add --git HEAD");
     if (conf->key && !*conf->key) /* probably an unset variable */
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--sign is empty; give the file of an SSH key");
-    st = path_to_prefix(conf->words[1], &p.prefix, ret_error);
+    RETURN_IF_ERROR(path_to_prefix(conf->words[1], &p.prefix, ret_error));
     tree_init(&p.tree, buf_slice(&p.prefix));
-    if (st == ST_OK)
-        st = parse_waves(&p, call, ret_error);
-    if (st == ST_OK)
-        st = note_check_message(conf->message, ret_error);
-    if (st == ST_OK)
-        st = delete_guard_init(&p.guard, conf->delete_limits, conf->is_dry_run || conf->is_check_only, ret_error);
-    if (st == ST_OK)
-        st = source_open(&p.source, &conf->source, ret_error);
-    if (st == ST_OK)
-        st = publish(&p, ret_error);
-    publish_checks_fini(&p.checks);
-    tree_fini(&p.tree);
-    source_close(&p.source);
-    buf_fini(&p.prefix);
-    return st;
+    RETURN_IF_ERROR(parse_waves(&p, call, ret_error));
+    RETURN_IF_ERROR(note_check_message(conf->message, ret_error));
+    RETURN_IF_ERROR(delete_guard_init(&p.guard, conf->delete_limits, conf->is_dry_run || conf->is_check_only, ret_error));
+    RETURN_IF_ERROR(read_source(&p, ret_error));
+    RETURN_IF_ERROR(client_open(p.client, &conf->client, ret_error));
+    return publish(&p, ret_error);
 }
 
 const struct command publish_command = {

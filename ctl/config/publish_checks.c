@@ -3,6 +3,7 @@
 
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/rollout/hosts/publication.h"
 #include "ctl/rollout/records/edit_text.h"
 #include "ctl/rollout/records/record_store.h"
@@ -39,26 +40,26 @@ static const struct record *find_last_commit(const struct records *rs)
 static enum status compare_commit(const struct publish_checks *k, const struct record *last, bool is_live, struct error *ret_error)
 {
     enum git_ancestry ancestry = GIT_CONTAINS;
-    struct buf text = {0};
-    enum status st = git_find_ancestry(k->source, k->commit, last->commit, &ancestry, ret_error);
+    CLEANUP(buf_fini) struct buf text = {0};
 
+    RETURN_IF_ERROR(git_find_ancestry(k->source, k->commit, last->commit, &ancestry, ret_error));
     buf_printf(&text, "commit %.*s %s not contain the %s one, ", NOTE_COMMIT_DIGITS, k->commit, ancestry == GIT_SHALLOW ? "may" : "does",
                is_live ? "live" : "last published");
     record_describe(last, &text);
     if (ancestry != GIT_CONTAINS && k->is_ff_only && is_live)
-        st = error_set(ret_error, ST_STALE, "--ff-only: %s; nothing was published. %s", buf_text(&text),
-                       ancestry == GIT_SHALLOW ? "This clone is shallow; run git fetch --unshallow" : "Fetch and merge that commit first");
-    else if (ancestry == GIT_LACKS || (ancestry == GIT_SHALLOW && k->is_ff_only))
+        return error_set(ret_error, ST_STALE, "--ff-only: %s; nothing was published. %s", buf_text(&text),
+                         ancestry == GIT_SHALLOW ? "This clone is shallow; run git fetch --unshallow"
+                                                 : "Fetch and merge that commit first");
+    if (ancestry == GIT_LACKS || (ancestry == GIT_SHALLOW && k->is_ff_only))
         fprintf(stderr, "raftctl: warning: %s, so publishing it discards that change; --ff-only %s\n", buf_text(&text),
                 is_live ? "refuses such a commit" : "does not refuse it, because the live publication has no commit");
-    buf_fini(&text);
-    return st;
+    return ST_OK;
 }
 
 static void warn_of_hotfix(const struct record *live, const struct record *last, const struct listing *current, const struct changes *ch)
 {
-    struct publication changed = {0};
-    struct buf text = {0};
+    CLEANUP(publication_fini) struct publication changed = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     size_t count = 0;
 
     publication_of_changes(&changed, ch);
@@ -77,27 +78,29 @@ static void warn_of_hotfix(const struct record *live, const struct record *last,
     if (count)
         fprintf(stderr, "raftctl: warning: publishing overwrites %s, which was published without --git; commit that change to keep it\n",
                 buf_text(&text));
-    publication_fini(&changed);
-    buf_fini(&text);
 }
 
 enum status publish_check_commit(struct publish_checks *k, const struct listing *current, const struct changes *ch, struct error *ret_error)
 {
-    struct records rs;
-    enum status st = records_read(&rs, k->client, ch->directory, 0, ret_error);
-    const struct record *live = records_find_rev(&rs, rs.live_rev);
-    const struct record *last = live && live->commit.len ? live : find_last_commit(&rs);
+    CLEANUP(records_fini) struct records rs = {0};
+    const struct record *live, *last;
+    int64_t compared_rev = k->compared_rev;
+    enum status st;
 
+    RETURN_IF_ERROR(records_read(&rs, k->client, ch->directory, 0, ret_error));
     if (rs.is_denied && k->is_ff_only)
-        st = error_set(ret_error, ST_PERMISSION_DENIED,
-                       "--ff-only: this user may not read the records; on etcd, add the grant under USERS in raftfs(8)");
-    if (st == ST_OK && live && last && live->rev != k->compared_rev) {
-        st = compare_commit(k, last, last == live, ret_error);
-        if (last != live)
-            warn_of_hotfix(live, last, current, ch);
-    }
+        return error_set(ret_error, ST_PERMISSION_DENIED,
+                         "--ff-only: this user may not read the records; on etcd, add the grant under USERS in raftfs(8)");
     k->compared_rev = rs.live_rev;
-    records_fini(&rs);
+    live = records_find_rev(&rs, rs.live_rev);
+    if (!live || live->rev == compared_rev)
+        return ST_OK;
+    last = live->commit.len ? live : find_last_commit(&rs);
+    if (!last)
+        return ST_OK;
+    st = compare_commit(k, last, last == live, ret_error);
+    if (last != live)
+        warn_of_hotfix(live, last, current, ch);
     return st;
 }
 
@@ -105,7 +108,7 @@ enum status publish_check_commit(struct publish_checks *k, const struct listing 
 
 static void keep_overwritten(struct edits *e, const struct changes *ch)
 {
-    struct publication changed = {0};
+    CLEANUP(publication_fini) struct publication changed = {0};
     size_t kept = 0;
 
     publication_of_changes(&changed, ch);
@@ -113,12 +116,11 @@ static void keep_overwritten(struct edits *e, const struct changes *ch)
         if (publication_touches(&changed, e->list[i].key))
             e->list[kept++] = e->list[i];
     e->count = kept;
-    publication_fini(&changed);
 }
 
 static void warn_of_edits(struct publish_checks *k, const struct edits *e)
 {
-    struct buf files = {0}, diff = {0};
+    CLEANUP(buf_fini) struct buf files = {0}, diff = {0};
 
     edits_describe(e, EDITS_ALL, &files);
     edits_append_diff(e, &diff);
@@ -127,13 +129,12 @@ static void warn_of_edits(struct publish_checks *k, const struct edits *e)
                 "raftctl: warning: publishing overwrites the edits to %s; to keep them, add them to the source. To see them, run %s\n",
                 buf_text(&files), buf_text(&diff));
     buf_fini(&k->named_edits);
-    k->named_edits = files;
-    buf_fini(&diff);
+    k->named_edits = TAKE(files);
 }
 
 bool publish_check_edits(struct publish_checks *k, const struct listing *current, const struct changes *ch)
 {
-    struct edits e;
+    CLEANUP(edits_fini) struct edits e = {0};
     struct error why;
     bool is_edited;
 
@@ -145,6 +146,5 @@ bool publish_check_edits(struct publish_checks *k, const struct listing *current
     keep_overwritten(&e, ch);
     if (is_edited && e.count)
         warn_of_edits(k, &e);
-    edits_fini(&e);
     return is_edited;
 }

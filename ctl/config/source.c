@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "ctl/tree/git_filters.h"
 #include "ctl/tree/links.h"
@@ -19,7 +20,7 @@
 /* Appends the absolute path of a directory, with a trailing '/'. Links are resolved in the part of it that exists. */
 static void append_real_directory(struct slice dir, struct buf *out)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     char real[PATH_MAX];
     size_t len = dir.len;
 
@@ -35,7 +36,6 @@ static void append_real_directory(struct slice dir, struct buf *out)
         if (dir.len && !slice_is(dir, "."))
             buf_printf(out, "%.*s/", (int)dir.len, (const char *)dir.data);
     }
-    buf_fini(&text);
 }
 
 /* If the file is one that git reads, adds its patterns for the directory in which git applies them. */
@@ -45,20 +45,19 @@ static void add_gitignore(struct source *s, const char *path, struct slice text)
 
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         size_t dir_len = strlen(path) - strlen(names[i]);
-        struct buf base = {0};
+        CLEANUP(buf_fini) struct buf base = {0};
 
         if (strlen(path) < strlen(names[i]) || strcmp(path + dir_len, names[i]) != 0 || (dir_len && path[dir_len - 1] != '/'))
             continue;
         append_real_directory(slice_of(path, dir_len), &base);
         exclude_add_lines(exclude_scopes_add(&s->gitignores, buf_slice(&base)), text);
-        buf_fini(&base);
     }
 }
 
 static enum status add_file(struct source *s, const char *path, struct error *ret_error)
 {
     FILE *file = fopen(path, "re");
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     const char *problem = NULL;
 
     if (file)
@@ -75,14 +74,12 @@ static enum status add_file(struct source *s, const char *path, struct error *re
         add_gitignore(s, path, buf_slice(&text));
     if (file)
         fclose(file);
-    buf_fini(&text);
     return problem ? error_set(ret_error, ST_IO, "--exclude-from %s: %s", path, problem) : ST_OK;
 }
 
 enum status source_open(struct source *s, const struct source_conf *conf, struct error *ret_error)
 {
     struct slice files = conf->exclude_files, patterns = conf->excludes;
-    enum status st;
 
     *s = (struct source){.ref = conf->ref, .copies_unsafe_links = conf->copies_unsafe_links, .has_files = files.len > 0};
     if (s->ref && !*s->ref) /* probably an unset variable */
@@ -91,12 +88,12 @@ enum status source_open(struct source *s, const struct source_conf *conf, struct
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--chmod is empty; give modes as for rsync, such as D750,F640 or go-w");
     s->chmod = (struct chmod_rules){conf->chmod ? conf->chmod : "", umask(0)};
     umask(s->chmod.umask);
-    st = chmod_validate_for_tree(&s->chmod, ret_error);
-    for (const char *path; st == ST_OK && (path = options_next_value(&files));)
-        st = add_file(s, path, ret_error);
+    RETURN_IF_ERROR(chmod_validate_for_tree(&s->chmod, ret_error));
+    for (const char *path; (path = options_next_value(&files));)
+        RETURN_IF_ERROR(add_file(s, path, ret_error));
     while (patterns.len)
         exclude_add(&s->patterns, slice_cut_at(&patterns, 0));
-    return st;
+    return ST_OK;
 }
 
 void source_close(struct source *s)
@@ -138,14 +135,13 @@ static void findings_print(struct findings *f, const char *problem, const char *
 static void add_if_writable(struct findings *f, const char *dir, const struct tree *t, struct slice key, mode_t mode)
 {
     bool is_dir = S_ISDIR(mode);
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     if (S_ISLNK(mode) || !(mode & S_IWOTH) || (is_dir && mode & S_ISVTX))
         return;
     if (key.len > t->prefix.len || !is_dir)
         ns_path_of(slice_of(key.data, key.len - is_dir), t->prefix, &path);
     findings_add(f, dir, buf_text(&path));
-    buf_fini(&path);
 }
 
 static bool has_blocked_directory(const struct source *s, const struct tree *t)
@@ -159,7 +155,7 @@ static bool has_blocked_directory(const struct source *s, const struct tree *t)
 void source_warn(const struct source *s, const char *dir, const struct tree *t)
 {
     struct findings git_dir = {0}, writable = {0};
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     buf_append_slice(&path, buf_slice(&s->git_dir));
     if (buf_len(&path)) {
@@ -181,7 +177,6 @@ void source_warn(const struct source *s, const char *dir, const struct tree *t)
                    "add --chmod o-w, or create the files with umask 022");
     buf_fini(&git_dir.text);
     buf_fini(&writable.text);
-    buf_fini(&path);
 }
 
 /* ---- reading ---- */
@@ -196,12 +191,19 @@ struct reading {
     bool has_links;
 };
 
+static void reading_fini(struct reading *r)
+{
+    path_map_fini(&r->paths);
+    path_map_fini(&r->roots);
+    buf_fini(&r->filtered.text);
+    buf_fini(&r->real_dir);
+}
+
 /* As in git, the patterns on the command line override those in files. */
 static bool is_excluded(const struct source *s, struct slice real_dir, const char *path, bool is_dir)
 {
     enum exclude_verdict verdict = exclude_match(&s->patterns, path, is_dir);
-    struct buf real = {0};
-    bool is_ignored;
+    CLEANUP(buf_fini) struct buf real = {0};
 
     if (verdict != EXCLUDE_NO_MATCH)
         return verdict == EXCLUDE_MATCHED;
@@ -211,9 +213,7 @@ static bool is_excluded(const struct source *s, struct slice real_dir, const cha
         return false;
     buf_append_slice(&real, real_dir);
     buf_append_text(&real, path);
-    is_ignored = exclude_scopes_match(&s->gitignores, buf_text(&real), is_dir);
-    buf_fini(&real);
-    return is_ignored;
+    return exclude_scopes_match(&s->gitignores, buf_text(&real), is_dir);
 }
 
 /* A .gitignore that ignores all of the directory's entries marks a build's output. Obeying it would delete every published file. */
@@ -277,12 +277,11 @@ static void warn_of_links(struct reading *r)
 /* Adds the files at or below a root that git ignores, unless they are excluded, or --exclude has included them on purpose. */
 static enum status find_ignored(struct reading *r, const char *root, struct findings *ignored, struct error *ret_error)
 {
-    struct buf path = {0}, list = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf path = {0}, list = {0};
 
     buf_printf(&path, "%s%s%s", r->dir, *root ? "/" : "", root);
-    st = git_list_ignored(buf_text(&path), &list, ret_error);
-    for (const char *name = buf_text(&list), *end = name + buf_len(&list); st == ST_OK && name < end; name += strlen(name) + 1) {
+    RETURN_IF_ERROR(git_list_ignored(buf_text(&path), &list, ret_error));
+    for (const char *name = buf_text(&list), *end = name + buf_len(&list); name < end; name += strlen(name) + 1) {
         const struct path_node *node;
 
         buf_clear(&path);
@@ -293,9 +292,7 @@ static enum status find_ignored(struct reading *r, const char *root, struct find
         if (node && exclude_match(&r->source->patterns, node->path, S_ISDIR(node->mode)) != EXCLUDE_NEGATED)
             findings_add(ignored, r->dir, node->path);
     }
-    buf_fini(&path);
-    buf_fini(&list);
-    return st;
+    return ST_OK;
 }
 
 /* A user who names an ignored directory, such as a build's output, means its files, unless --exclude-from asks for git's view. */
@@ -319,7 +316,7 @@ static void warn_of_ignored(struct reading *r)
 
 static void warn_of_ambiguous_name(struct git_commit *c)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     const char *name;
 
     escape_name(buf_slice(&c->ambiguous_name), &text);
@@ -329,12 +326,11 @@ static void warn_of_ambiguous_name(struct git_commit *c)
                 "raftctl: warning: --git: the name %s is ambiguous, and git chose the commit %.12s; give a full name, such as refs/tags/%s "
                 "or refs/heads/%s\n",
                 name, buf_text(&c->id), name, name);
-    buf_fini(&text);
 }
 
 enum status source_read(struct source *s, const char *dir, struct tree *t, struct error *ret_error)
 {
-    struct reading r = {.source = s, .dir = dir};
+    CLEANUP(reading_fini) struct reading r = {.source = s, .dir = dir};
     const struct tree_filter filter = {on_entry, on_added, &r, s->copies_unsafe_links};
     enum status st;
 
@@ -343,32 +339,25 @@ enum status source_read(struct source *s, const char *dir, struct tree *t, struc
     find_real_dir(&r);
     st = s->ref ? tree_read_git(t, dir, s->ref, &filter, &s->commit, ret_error) : tree_read_directory(t, dir, &filter, ret_error);
     warn_of_ambiguous_name(&s->commit); /* it may explain a failure */
-    if (st == ST_OK) {
-        chmod_apply_to_tree(&s->chmod, t);
-        if (r.has_links)
-            warn_of_links(&r);
-        findings_print(&r.filtered, "still encrypted or otherwise changed by a git filter, such as git-crypt",
-                       s->ref ? "use an unlocked checkout without --git, or --exclude them"
-                              : "restore them first (git-crypt unlock, git lfs pull), or --exclude them");
-    }
-    if (st == ST_OK && !s->ref)
+    RETURN_IF_ERROR(st);
+    chmod_apply_to_tree(&s->chmod, t);
+    if (r.has_links)
+        warn_of_links(&r);
+    findings_print(&r.filtered, "still encrypted or otherwise changed by a git filter, such as git-crypt",
+                   s->ref ? "use an unlocked checkout without --git, or --exclude them"
+                          : "restore them first (git-crypt unlock, git lfs pull), or --exclude them");
+    if (!s->ref)
         warn_of_ignored(&r);
-    path_map_fini(&r.paths);
-    path_map_fini(&r.roots);
-    buf_fini(&r.filtered.text);
-    buf_fini(&r.real_dir);
-    return st;
+    return ST_OK;
 }
 
 static bool matches_key(const struct source *s, struct slice prefix, struct slice key)
 {
-    bool is_dir = slice_ends_with_slash(key), is_found;
-    struct buf path = {0};
+    bool is_dir = slice_ends_with_slash(key);
+    CLEANUP(buf_fini) struct buf path = {0};
 
     ns_path_of(slice_of(key.data, key.len - is_dir), prefix, &path);
-    is_found = is_excluded(s, slice_of(NULL, 0), buf_text(&path), is_dir);
-    buf_fini(&path);
-    return is_found;
+    return is_excluded(s, slice_of(NULL, 0), buf_text(&path), is_dir);
 }
 
 bool source_excludes_key(const struct source *s, struct key_filter *f, struct slice prefix, struct slice key)
