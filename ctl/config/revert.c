@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "ctl/config/commands.h"
 #include "ctl/config/revert_checks.h"
 #include "ctl/config/rollback.h"
@@ -33,6 +34,16 @@ struct reverter {
     struct rollout rollout;
 };
 
+static void reverter_fini(struct reverter *r)
+{
+    if (buf_len(&r->directory))
+        rollout_fini(&r->rollout);
+    records_fini(&r->earlier);
+    key_set_fini(&r->pending);
+    fleet_fini(&r->fleet);
+    buf_fini(&r->directory);
+}
+
 /* ---- the record ---- */
 
 /* Returns whether the revert brings back a whole earlier version of the directory. */
@@ -55,62 +66,60 @@ static enum status check_still_live(const struct reverter *r, struct records *rs
 static enum status choose_records(struct reverter *r, const struct undo *u, struct slice directory, struct error *ret_error)
 {
     struct recording *g = &r->recording;
-    enum status st = ST_OK;
 
-    for (bool is_last = false; st == ST_OK && !is_last; directory = parent_prefix(directory)) {
-        struct records rs;
-        st = records_read(&rs, r->client, directory, 0, ret_error);
-        if (st == ST_OK && r->q->undone_rev)
-            st = check_still_live(r, &rs, ret_error);
+    for (;; directory = parent_prefix(directory)) {
+        CLEANUP(records_fini) struct records rs = {0};
+
+        RETURN_IF_ERROR(records_read(&rs, r->client, directory, 0, ret_error));
+        if (r->q->undone_rev)
+            RETURN_IF_ERROR(check_still_live(r, &rs, ret_error));
         if (rs.count && (!g->prefix.len || is_whole(r, u, &rs))) {
             g->prefix = directory;
             g->sets_live = is_whole(r, u, &rs);
             g->record.before_rev = rs.live_rev;
         }
-        is_last = rs.is_denied || directory.len == 1 || (g->prefix.len && directory.len <= u->top.len);
-        records_fini(&rs);
+        if (rs.is_denied || directory.len == 1 || (g->prefix.len && directory.len <= u->top.len))
+            return ST_OK;
     }
-    return st;
 }
 
 /* A publication after read_rev may have changed other files, so it makes the revert of a whole version start again. */
 static enum status prepare_record(struct reverter *r, const struct undo *u, struct changes *ch, int64_t read_rev, struct error *ret_error)
 {
     struct recording *g = &r->recording;
-    enum status st;
 
     *g = (struct recording){.client = r->client, .record = record_begin(r->q->undone_rev ? ACTION_UNDO : ACTION_REVERT)};
     g->record.message = slice_of_text(r->q->message);
-    st = choose_records(r, u, r->q->undone_rev ? u->top : ch->directory, ret_error);
-    if (st != ST_OK || !g->sets_live)
-        return st;
+    RETURN_IF_ERROR(choose_records(r, u, r->q->undone_rev ? u->top : ch->directory, ret_error));
+    if (!g->sets_live)
+        return ST_OK;
     records_require_unchanged(g->prefix, read_rev, ch);
     g->sets_live = !r->q->edits;
     if (!g->sets_live)
         return ST_OK;
     records_fini(&r->earlier);
-    st = records_read(&r->earlier, r->client, g->prefix, u->before->rev, ret_error);
+    RETURN_IF_ERROR(records_read(&r->earlier, r->client, g->prefix, u->before->rev, ret_error));
     g->restored = records_find_rev(&r->earlier, r->earlier.live_rev);
-    return st;
+    return ST_OK;
 }
 
 struct inner_return {
     const struct reverter *reverter;
     const struct undo *undo;
     int64_t rev; /* of the revert */
-    struct records earlier;
+    struct records *earlier;
 };
 
 /* A publisher that still runs records its own outcome. The revert's note may have moved `live` already, but the next new file erases it. */
 static bool on_inner_return(void *arg, struct records *rs)
 {
     struct inner_return *n = arg;
-    const struct record *last = records_last_rollout(rs), *restored = records_find_rev(&n->earlier, n->earlier.live_rev);
+    const struct record *last = records_last_rollout(rs), *restored = records_find_rev(n->earlier, n->earlier->live_rev);
     struct record record = record_begin(ACTION_REVERT);
 
     if (rs->last_rev > n->rev || (last && last->outcome == RECORD_RUNNING))
         return false;
-    if (rs->last_rev < n->rev && (rs->live_rev == n->earlier.live_rev || !is_whole(n->reverter, n->undo, rs)))
+    if (rs->last_rev < n->rev && (rs->live_rev == n->earlier->live_rev || !is_whole(n->reverter, n->undo, rs)))
         return false;
     record.rev = n->rev;
     record.message = slice_of_text(n->reverter->q->message);
@@ -118,33 +127,38 @@ static bool on_inner_return(void *arg, struct records *rs)
     records_add(rs, &record);
     if (restored && !records_find_rev(rs, restored->rev))
         records_add(rs, restored);
-    records_return(rs, n->earlier.live_rev, n->rev);
+    records_return(rs, n->earlier->live_rev, n->rev);
     return true;
+}
+
+static enum status update_inner_records(const struct reverter *r, const struct undo *u, int64_t rev, struct error *ret_error)
+{
+    CLEANUP(key_set_fini) struct key_set k = {0};
+
+    key_set_init(&k);
+    RETURN_IF_ERROR(plan_list_staged(&k, r->client, u->top, ret_error));
+    for (size_t i = 0; i < k.count; i++) {
+        CLEANUP(records_fini) struct records earlier = {0};
+        struct inner_return n = {.reverter = r, .undo = u, .rev = rev, .earlier = &earlier};
+        struct slice directory;
+
+        if (k.list[i]->mod_revision <= u->before->rev || !plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory) ||
+            slice_equal(directory, r->recording.prefix))
+            continue;
+        RETURN_IF_ERROR(records_read(&earlier, r->client, directory, u->before->rev, ret_error));
+        records_update(&(struct record_edit){directory, on_inner_return, &n}, r->client);
+    }
+    return ST_OK;
 }
 
 /* Published subdirectories return too. Otherwise the revert would count as their edit, and undo --edits would bring the bad files back. */
 static void record_inner_returns(const struct reverter *r, const struct undo *u, int64_t rev)
 {
-    struct slice directory;
-    struct key_set k;
     struct error why;
-    enum status st;
+    enum status st = update_inner_records(r, u, rev, &why);
 
-    key_set_init(&k);
-    st = plan_list_staged(&k, r->client, u->top, &why);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++) {
-        struct inner_return n = {.reverter = r, .undo = u, .rev = rev};
-        if (k.list[i]->mod_revision <= u->before->rev || !plan_key_parse(key_of(k.list[i]), PART_RECORDS, &directory) ||
-            slice_equal(directory, r->recording.prefix))
-            continue;
-        st = records_read(&n.earlier, r->client, directory, u->before->rev, &why);
-        if (st == ST_OK)
-            records_update(&(struct record_edit){directory, on_inner_return, &n}, r->client);
-        records_fini(&n.earlier);
-    }
     if (st != ST_OK && st != ST_PERMISSION_DENIED)
         fprintf(stderr, "raftctl: warning: published subdirectories may show this revert as an edit: %s\n", why.text);
-    key_set_fini(&k);
 }
 
 /* ---- committing ---- */
@@ -162,7 +176,7 @@ static void begin_rollout(struct reverter *r, struct slice directory)
 
 static bool deletes_own_stamp(const struct changes *ch)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     bool is_found = false;
 
     attributes_stamp_key(ch->directory, &key);
@@ -170,7 +184,6 @@ static bool deletes_own_stamp(const struct changes *ch)
         const Raftfs__Write *w = ch->steps.list[i]->n_success ? ch->steps.list[i]->success[0] : NULL;
         is_found |= w && w->remove && slice_equal(slice_of_field(w->key), buf_slice(&key));
     }
-    buf_fini(&key);
     return is_found;
 }
 
@@ -217,15 +230,12 @@ static void explain(const struct revert_request *q)
 /* *ret_rev stays 0 after a conflict with a concurrent change. */
 static enum status commit(struct reverter *r, struct changes *ch, size_t count, int64_t *ret_rev, struct error *ret_error)
 {
-    enum status st = r->has_warned ? ST_OK : revert_check_waves(r->q, ch, r->client, ret_error);
-
-    if (st == ST_OK && !r->has_warned)
-        st = signing_warn(ch, false, r->client, ret_error);
-    r->has_warned = true;
-    if (st == ST_OK)
-        st = add_notes(r, ch, ret_error);
-    if (st != ST_OK)
-        return st;
+    if (!r->has_warned) {
+        r->has_warned = true;
+        RETURN_IF_ERROR(revert_check_waves(r->q, ch, r->client, ret_error));
+        RETURN_IF_ERROR(signing_warn(ch, false, r->client, ret_error));
+    }
+    RETURN_IF_ERROR(add_notes(r, ch, ret_error));
     if (!r->q->waits)
         return recording_commit(&r->recording, ch, ret_rev, ret_error);
     begin_rollout(r, ch->directory);
@@ -233,10 +243,40 @@ static enum status commit(struct reverter *r, struct changes *ch, size_t count, 
     return rollout_commit(&r->rollout, ch, ret_rev, ret_error);
 }
 
+/* Returns ST_OK if the revert is worth another attempt that writes only the files. */
+static enum status confine_after(struct reverter *r, enum status st, struct error *error)
+{
+    /* The user may write the file, but perhaps not its directory's stamp. A full store may have no room for a new one. */
+    if ((st == ST_PERMISSION_DENIED || st == ST_INDEX_FULL || st == ST_NO_SPACE) && !r->is_confined) {
+        r->is_confined = true;
+        return ST_OK;
+    }
+    if (st == ST_PERMISSION_DENIED && *r->q->message) {
+        struct error denial = *error;
+
+        return error_set(error, st, "%s; --message also needs write permission on the directory of the files", denial.text);
+    }
+    return st;
+}
+
+static enum status conclude(struct reverter *r, const struct undo *u, const struct changes *ch, int64_t rev, struct error *ret_error)
+{
+    enum status st;
+
+    printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
+    explain(r->q);
+    host_notes_warn_vanished(&r->fleet, ch, r->client);
+    st = stop_rollbacks(r, u, ret_error);
+    if (!r->q->edits) /* the files are reverted even if a rollback could not be stopped */
+        record_inner_returns(r, u, rev);
+    RETURN_IF_ERROR(st);
+    return r->q->waits ? rollout_conclude(&r->rollout, ret_error) : ST_OK;
+}
+
 static enum status apply(struct reverter *r, struct undo *u, int64_t read_rev, struct error *ret_error)
 {
-    struct summary summary = {0};
-    struct changes ch;
+    CLEANUP(summary_fini) struct summary summary = {0};
+    CLEANUP(changes_fini) struct changes ch = {0};
     int64_t rev = 0;
     enum status st;
 
@@ -245,33 +285,17 @@ static enum status apply(struct reverter *r, struct undo *u, int64_t read_rev, s
     st = prepare_record(r, u, &ch, read_rev, ret_error);
     if (st == ST_OK)
         st = commit(r, &ch, u->count, &rev, ret_error);
-    /* The user may write the file, but perhaps not its directory's stamp. A full store may have no room for a new one. */
-    if ((st == ST_PERMISSION_DENIED || st == ST_INDEX_FULL || st == ST_NO_SPACE) && !r->is_confined) {
-        r->is_confined = true;
-        st = ST_OK;
-    } else if (st == ST_PERMISSION_DENIED && *r->q->message) {
-        struct error denial = *ret_error;
-
-        error_set(ret_error, st, "%s; --message also needs write permission on the directory of the files", denial.text);
-    }
+    if (st != ST_OK)
+        return confine_after(r, st, ret_error);
     r->is_done = rev != 0;
-    if (rev && r->q->is_dry_run) {
-        undo_summarize(u, r->client, &summary);
-        summary_print(&summary);
-        explain(r->q);
-    } else if (rev) {
-        printf("revision %" PRId64 ": %zu change%s undone\n", rev, u->count, u->count == 1 ? "" : "s");
-        explain(r->q);
-        host_notes_warn_vanished(&r->fleet, &ch, r->client);
-        st = stop_rollbacks(r, u, ret_error);
-        if (!r->q->edits)
-            record_inner_returns(r, u, rev);
-        if (st == ST_OK && r->q->waits)
-            st = rollout_conclude(&r->rollout, ret_error);
-    }
-    changes_fini(&ch);
-    summary_fini(&summary);
-    return st;
+    if (!rev)
+        return ST_OK;
+    if (!r->q->is_dry_run)
+        return conclude(r, u, &ch, rev, ret_error);
+    undo_summarize(u, r->client, &summary);
+    summary_print(&summary);
+    explain(r->q);
+    return ST_OK;
 }
 
 /* The hosts of a file report on its directory. */
@@ -279,58 +303,56 @@ static enum status wait_unchanged(struct reverter *r, const struct undo *u, stru
 {
     struct listing l;
     enum status st = listing_read(&l, r->client, u->top, 0, ret_error);
-    struct slice directory = st == ST_OK && l.first_file == l.keys.count ? parent_prefix(u->top) : u->top;
+    bool is_directory = l.first_file < l.keys.count;
 
-    listing_fini(&l);
-    return st == ST_OK ? rollout_wait(r->client, directory, &r->options, ret_error) : st;
+    listing_fini(&l); /* the wait reads its own */
+    RETURN_IF_ERROR(st);
+    return rollout_wait(r->client, is_directory ? u->top : parent_prefix(u->top), &r->options, ret_error);
 }
 
 /* Only a write ends a rollout in waves, so its hosts would keep their candidate in silence. */
 static enum status warn_of_waves(struct reverter *r, struct slice prefix, struct error *ret_error)
 {
-    struct buf text = {0};
-    struct stored_plan s;
+    CLEANUP(buf_fini) struct buf text = {0};
+    CLEANUP(stored_plan_fini) struct stored_plan s = {0};
     enum status st = stored_plan_read(&s, r->client, prefix, ret_error);
 
-    if (st == ST_OK && s.is_current && !s.plan.is_check_only) {
-        stored_plan_describe(&s, prefix, &text);
-        buf_append_text(&text, "; that goes on. To end it, run raftctl rollout ");
-        key_to_shell_path(prefix, &text);
-        fflush(stdout);
-        fprintf(stderr, "warning: %s --abort\n", buf_text(&text));
-    }
-    stored_plan_fini(&s);
-    buf_fini(&text);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    if (st != ST_OK)
+        return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    if (!s.is_current || s.plan.is_check_only)
+        return ST_OK;
+    stored_plan_describe(&s, prefix, &text);
+    buf_append_text(&text, "; that goes on. To end it, run raftctl rollout ");
+    key_to_shell_path(prefix, &text);
+    fflush(stdout);
+    fprintf(stderr, "warning: %s --abort\n", buf_text(&text));
+    return ST_OK;
 }
 
 /* The files are as wanted, but the records may still name another publication as the live one. */
 static enum status conclude_unchanged(struct reverter *r, const struct undo *u, int64_t rev, struct error *ret_error)
 {
     struct recording *g = &r->recording;
-    struct changes ch;
-    enum status st;
+    CLEANUP(changes_fini) struct changes ch = {0};
 
     changes_init(&ch, u->top, r->q->is_dry_run);
-    st = prepare_record(r, u, &ch, rev, ret_error);
-    if (st == ST_OK && g->sets_live && r->earlier.live_rev != g->record.before_rev)
-        st = recording_commit(g, &ch, &rev, ret_error);
-    changes_fini(&ch);
+    RETURN_IF_ERROR(prepare_record(r, u, &ch, rev, ret_error));
+    if (g->sets_live && r->earlier.live_rev != g->record.before_rev)
+        RETURN_IF_ERROR(recording_commit(g, &ch, &rev, ret_error));
     r->is_done = rev != 0;
-    if (st != ST_OK || !rev)
-        return st;
+    if (!rev)
+        return ST_OK;
     if (!r->q->is_dry_run)
         printf("revision %" PRId64 ": nothing to change\n", rev);
     explain(r->q);
-    st = stop_rollbacks(r, u, ret_error);
-    if (st == ST_OK)
-        st = warn_of_waves(r, u->top, ret_error);
-    return st == ST_OK && r->q->waits && !r->q->is_dry_run ? wait_unchanged(r, u, ret_error) : st;
+    RETURN_IF_ERROR(stop_rollbacks(r, u, ret_error));
+    RETURN_IF_ERROR(warn_of_waves(r, u->top, ret_error));
+    return r->q->waits && !r->q->is_dry_run ? wait_unchanged(r, u, ret_error) : ST_OK;
 }
 
 static enum status read_pending(struct reverter *r, struct error *ret_error)
 {
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     struct slice top = {0};
     enum status st;
 
@@ -340,13 +362,12 @@ static enum status read_pending(struct reverter *r, struct error *ret_error)
     key_set_fini(&r->pending);
     key_set_init(&r->pending);
     st = rollback_read_overlapping(r->client, buf_slice(&prefix), &r->pending, &top, ret_error);
-    if (st == ST_PERMISSION_DENIED) /* the user may have permission for only one file */
-        st = ST_OK;
-    if (st == ST_OK && !r->has_checked_parents)
-        st = hidden_warn(r->client, top, ret_error);
+    if (st != ST_OK && st != ST_PERMISSION_DENIED) /* the user may have permission for only one file */
+        return st;
+    if (r->has_checked_parents)
+        return ST_OK;
     r->has_checked_parents = true;
-    buf_fini(&prefix);
-    return st;
+    return hidden_warn(r->client, top, ret_error);
 }
 
 /* It works at the revision of the edits, so that it cannot undo a publication that has come since. */
@@ -355,71 +376,50 @@ static enum status try_revert_edits(struct reverter *r, struct error *ret_error)
     const struct edits *e = r->q->edits;
     bool was_confined = r->is_confined;
     size_t kept = 0;
-    struct undo u;
-    enum status st = undo_read_since(&u, r->client, r->q->key, r->q->rev, e->rev, ret_error);
+    CLEANUP(undo_fini) struct undo u = {0};
 
+    RETURN_IF_ERROR(undo_read_since(&u, r->client, r->q->key, r->q->rev, e->rev, ret_error));
     for (size_t i = 0; i < u.count; i++)
         if (edits_find_base(e, u.list[i].key) == r->q->base)
             u.list[kept++] = u.list[i];
     u.count = kept;
-    if (st == ST_OK)
-        st = u.count ? apply(r, &u, e->rev, ret_error) : conclude_unchanged(r, &u, e->rev, ret_error);
-    undo_fini(&u);
-    if (st == ST_OK && !r->is_done && r->is_confined == was_confined)
+    RETURN_IF_ERROR(u.count ? apply(r, &u, e->rev, ret_error) : conclude_unchanged(r, &u, e->rev, ret_error));
+    if (!r->is_done && r->is_confined == was_confined)
         return error_set(ret_error, ST_BUSY, "other clients kept changing these files, so their edits were not undone; retry");
-    return st;
+    return ST_OK;
 }
 
 static enum status try_revert(struct reverter *r, struct error *ret_error)
 {
-    struct undo u;
+    CLEANUP(undo_fini) struct undo u = {0};
     int64_t newest = 0;
-    enum status st = read_pending(r, ret_error);
 
-    if (st == ST_OK)
-        st = read_current_revision(r->client, r->q->key, &newest, ret_error);
-    if (st == ST_OK && r->q->rev > newest)
-        st = error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, r->q->rev,
-                       newest);
-    if (st != ST_OK)
-        return st;
-    st = revert_read(&u, r->q, r->client, newest, ret_error);
-    if (st == ST_OK)
-        st = u.count ? apply(r, &u, newest, ret_error) : conclude_unchanged(r, &u, newest, ret_error);
-    undo_fini(&u);
-    return st;
-}
-
-static enum status revert(struct reverter *r, struct error *ret_error)
-{
-    enum status (*try_fn)(struct reverter *, struct error *) = r->q->edits ? try_revert_edits : try_revert;
-    enum status st = try_fn(r, ret_error); /* a large one must not use up the time for a retry */
-    int64_t deadline_ns = loop_now_ns(r->client->loop) + r->client->conf->timeout_ns;
-
-    while (st == ST_OK && !r->is_done)
-        st = loop_now_ns(r->client->loop) < deadline_ns
-                 ? try_fn(r, ret_error)
-                 : error_set(ret_error, ST_BUSY,
-                             "other clients kept changing these keys, so nothing was reverted; retry, or raise --command-timeout");
-    if (buf_len(&r->directory))
-        rollout_fini(&r->rollout);
-    return st;
+    RETURN_IF_ERROR(read_pending(r, ret_error));
+    RETURN_IF_ERROR(read_current_revision(r->client, r->q->key, &newest, ret_error));
+    if (r->q->rev > newest)
+        return error_set(ret_error, ST_FUTURE_REV, "revision %" PRId64 " does not exist yet; the current revision is %" PRId64, r->q->rev,
+                         newest);
+    RETURN_IF_ERROR(revert_read(&u, r->q, r->client, newest, ret_error));
+    return u.count ? apply(r, &u, newest, ret_error) : conclude_unchanged(r, &u, newest, ret_error);
 }
 
 enum status revert_run(const struct revert_request *q, struct client *c, struct error *ret_error)
 {
-    struct reverter r = {
-        .q = q, .client = c, .options = {.waves.answer_ns = q->wait_timeout_ns, .is_dry_run = q->is_dry_run, .is_revert = true}};
-    enum status st;
+    enum status (*try_fn)(struct reverter *, struct error *) = q->edits ? try_revert_edits : try_revert;
+    CLEANUP(reverter_fini) struct reverter r = {.q = q, .client = c};
+    int64_t deadline_ns;
 
+    r.options = (struct rollout_options){.waves.answer_ns = q->wait_timeout_ns, .is_dry_run = q->is_dry_run, .is_revert = true};
     key_set_init(&r.pending);
     records_init(&r.earlier, q->key);
-    st = revert(&r, ret_error);
-    records_fini(&r.earlier);
-    key_set_fini(&r.pending);
-    fleet_fini(&r.fleet);
-    buf_fini(&r.directory);
-    return st;
+    RETURN_IF_ERROR(try_fn(&r, ret_error)); /* a large one must not use up the time for a retry */
+    deadline_ns = loop_now_ns(c->loop) + c->conf->timeout_ns;
+    while (!r.is_done && loop_now_ns(c->loop) < deadline_ns)
+        RETURN_IF_ERROR(try_fn(&r, ret_error));
+    if (!r.is_done)
+        return error_set(ret_error, ST_BUSY,
+                         "other clients kept changing these keys, so nothing was reverted; retry, or raise --command-timeout");
+    return ST_OK;
 }
 
 /* ---- the command ---- */
@@ -461,7 +461,7 @@ static enum status parse_revision(const char *text, int64_t *ret_rev, struct err
 /* Scripts revert the store's current revision after a publication. After a staged commit, that is the revision of its record. */
 static enum status revert_commit_or_record(struct revert_request *q, const char *path, struct client *c, struct error *ret_error)
 {
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     struct error ignored; /* the revert's own error stays */
     bool follows = false;
     enum status st = revert_run(q, c, ret_error);
@@ -471,7 +471,6 @@ static enum status revert_commit_or_record(struct revert_request *q, const char 
         q->rev--;
         st = revert_run(q, c, ret_error);
     }
-    buf_fini(&prefix);
     return st;
 }
 
@@ -486,25 +485,20 @@ static enum status run_revert(struct command_call *call, struct error *ret_error
                                .is_dry_run = conf->is_dry_run,
                                .waits = conf->waits,
                                .explanation = ""};
-    struct buf key = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf key = {0};
 
     if (conf->to && conf->words[1])
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "with --to, PATH is the only argument, for example: raftctl revert --to 42 /app");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
-    st = parse_revision(conf->to ? conf->to : conf->words[0], &q.rev, ret_error);
-    if (st == ST_OK)
-        st = note_check_message(conf->message, ret_error);
-    if (st == ST_OK)
-        st = path_to_key(path ? path : "/", &key, ret_error);
-    if (st == ST_OK)
-        st = client_open(call->client, &conf->client, ret_error);
+    RETURN_IF_ERROR(parse_revision(conf->to ? conf->to : conf->words[0], &q.rev, ret_error));
+    RETURN_IF_ERROR(note_check_message(conf->message, ret_error));
+    if (!path)
+        path = "/";
+    RETURN_IF_ERROR(path_to_key(path, &key, ret_error));
+    RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
     call->client->scope = q.key = buf_slice(&key);
-    if (st == ST_OK)
-        st = revert_commit_or_record(&q, path ? path : "/", call->client, ret_error);
-    buf_fini(&key);
-    return st;
+    return revert_commit_or_record(&q, path, call->client, ret_error);
 }
 
 const struct command revert_command = {

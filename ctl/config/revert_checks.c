@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/config/rollback_history.h"
 #include "ctl/rollout/hosts/publication.h"
 #include "ctl/rollout/plan/plan_store.h"
@@ -35,48 +36,38 @@ static void describe_outdated(const struct undo *u, struct buf *out)
 /* Advises --force only if the hosts would accept its result. */
 static enum status refuse(struct undo *u, struct client *c, const char *problem, const char *effect, struct error *ret_error)
 {
-    struct buf broken = {0}, path = {0};
-    struct changes ch;
-    enum status st;
+    CLEANUP(buf_fini) struct buf broken = {0}, path = {0};
+    CLEANUP(changes_fini) struct changes ch = {0};
 
     undo_build(u, true, &ch);
-    st = signing_find_broken(&ch, c, &broken, ret_error);
-    if (st == ST_OK && buf_len(&broken)) {
-        key_to_shell_path(buf_slice(&broken), &path);
-        st =
-            error_set(ret_error, ST_STALE,
-                      "%s: nothing was reverted. The directory is signed, so hosts accept only a whole version: run raftctl undo %s "
-                      "--edits after an edit, the same without --edits for the previous publication, or raftctl revert --to %" PRId64 " %s",
-                      problem, buf_text(&path), u->rev - 1, buf_text(&path));
-    } else if (st == ST_OK) {
-        st = error_set(ret_error, ST_STALE, "%s: nothing was reverted; use --force to %s", problem, effect);
-    }
-    changes_fini(&ch);
-    buf_fini(&broken);
-    buf_fini(&path);
-    return st;
+    RETURN_IF_ERROR(signing_find_broken(&ch, c, &broken, ret_error));
+    if (!buf_len(&broken))
+        return error_set(ret_error, ST_STALE, "%s: nothing was reverted; use --force to %s", problem, effect);
+    key_to_shell_path(buf_slice(&broken), &path);
+    return error_set(ret_error, ST_STALE,
+                     "%s: nothing was reverted. The directory is signed, so hosts accept only a whole version: run raftctl undo %s "
+                     "--edits after an edit, the same without --edits for the previous publication, or raftctl revert --to %" PRId64 " %s",
+                     problem, buf_text(&path), u->rev - 1, buf_text(&path));
 }
 
 static enum status read_one(struct undo *u, const struct revert_request *q, struct client *c, struct error *ret_error)
 {
-    struct buf problem = {0};
+    CLEANUP(buf_fini) struct buf problem = {0};
     bool is_rollback = false;
-    enum status st = undo_read(u, c, q->key, q->rev, ret_error);
 
-    if (st == ST_OK && !u->count)
+    RETURN_IF_ERROR(undo_read(u, c, q->key, q->rev, ret_error));
+    if (!u->count)
         return error_set(ret_error, ST_NOT_FOUND,
                          "revision %" PRId64 " changed nothing at that path; raftctl log lists the revisions that did", q->rev);
-    if (st != ST_OK || q->is_forced)
-        return st;
-    st = rollback_history_find(c, q->key, q->rev, &is_rollback, ret_error);
-    if (is_rollback)
+    if (q->is_forced)
+        return ST_OK;
+    RETURN_IF_ERROR(rollback_history_find(c, q->key, q->rev, &is_rollback, ret_error));
+    if (is_rollback) {
         buf_printf(&problem, "revision %" PRId64 " is the rollback of a publication that failed or was not confirmed", q->rev);
-    else
-        describe_outdated(u, &problem);
-    if (st == ST_OK && buf_len(&problem))
-        st = refuse(u, c, buf_text(&problem), is_rollback ? "restore the publication" : "overwrite the later changes", ret_error);
-    buf_fini(&problem);
-    return st;
+        return refuse(u, c, buf_text(&problem), "restore the publication", ret_error);
+    }
+    describe_outdated(u, &problem);
+    return buf_len(&problem) ? refuse(u, c, buf_text(&problem), "overwrite the later changes", ret_error) : ST_OK;
 }
 
 /* ---- all revisions since one ---- */
@@ -85,23 +76,22 @@ static enum status read_one(struct undo *u, const struct revert_request *q, stru
 static enum status read_since(struct undo *u, const struct revert_request *q, struct client *c, int64_t rev, int64_t current_rev,
                               struct error *ret_error)
 {
-    enum status st = undo_read_since(u, c, q->key, rev, current_rev, ret_error);
-    struct listing then;
+    CLEANUP(listing_fini) struct listing then = {0};
 
-    if (st != ST_OK || q->is_forced || key_set_find(u->before, q->key) || key_set_has_prefix(u->before, u->top) || !u->count)
-        return st;
-    st = listing_read(&then, c, u->top, rev, ret_error);
-    if (st == ST_OK && then.first_file == then.keys.count)
-        st = error_set(ret_error, ST_NOT_FOUND,
-                       "that path did not exist in revision %" PRId64 ", so nothing was reverted; use --force to delete it", rev);
-    listing_fini(&then);
-    return st;
+    RETURN_IF_ERROR(undo_read_since(u, c, q->key, rev, current_rev, ret_error));
+    if (q->is_forced || key_set_find(u->before, q->key) || key_set_has_prefix(u->before, u->top) || !u->count)
+        return ST_OK;
+    RETURN_IF_ERROR(listing_read(&then, c, u->top, rev, ret_error));
+    if (then.first_file == then.keys.count)
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "that path did not exist in revision %" PRId64 ", so nothing was reverted; use --force to delete it", rev);
+    return ST_OK;
 }
 
 /* Raises *last_rev to the mod revision that a key has at `rev`. A user may have permission for only the file, or only the directory. */
 static enum status read_mod_rev(struct client *c, struct slice key, int64_t rev, int64_t *last_rev, struct error *ret_error)
 {
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     enum status st;
 
     key_set_init(&k);
@@ -110,7 +100,6 @@ static enum status read_mod_rev(struct client *c, struct slice key, int64_t rev,
     st = key_set_read(&k, c, key, slice_of(NULL, 0), ret_error);
     if (k.count && k.list[0]->mod_revision > *last_rev)
         *last_rev = k.list[0]->mod_revision;
-    key_set_fini(&k);
     return st == ST_PERMISSION_DENIED ? ST_OK : st;
 }
 
@@ -125,9 +114,12 @@ static enum status find_oldest(const struct revert_request *q, struct client *c,
         enum status st = read_mod_rev(c, top, middle, &ignored, ret_error);
         if (st == ST_OK)
             st = read_mod_rev(c, q->key, middle, &ignored, ret_error);
-        if (st != ST_OK && st != ST_COMPACTED)
+        if (st == ST_OK)
+            readable = middle;
+        else if (st == ST_COMPACTED)
+            compacted = middle;
+        else
             return st;
-        *(st == ST_OK ? &readable : &compacted) = middle;
     }
     *ret_rev = readable;
     return ST_OK;
@@ -137,19 +129,18 @@ static enum status find_oldest(const struct revert_request *q, struct client *c,
 static enum status find_last_write(const struct revert_request *q, struct client *c, struct slice top, int64_t rev, int64_t *ret_rev,
                                    struct error *ret_error)
 {
-    struct buf attributes = {0};
-    struct listing l;
+    CLEANUP(buf_fini) struct buf attributes = {0};
+    CLEANUP(listing_fini) struct listing l = {0};
     enum status st = listing_read(&l, c, top, rev, ret_error);
 
+    if (st != ST_OK && st != ST_PERMISSION_DENIED)
+        return st;
     *ret_rev = st == ST_OK && l.first_file < l.keys.count ? l.version.changed_rev : 0;
+    RETURN_IF_ERROR(read_mod_rev(c, q->key, rev, ret_rev, ret_error));
+    if (!*ret_rev)
+        return ST_OK;
     attributes_key(false, q->key, &attributes);
-    if (st == ST_OK || st == ST_PERMISSION_DENIED)
-        st = read_mod_rev(c, q->key, rev, ret_rev, ret_error);
-    if (st == ST_OK && *ret_rev)
-        st = read_mod_rev(c, buf_slice(&attributes), rev, ret_rev, ret_error);
-    listing_fini(&l);
-    buf_fini(&attributes);
-    return st;
+    return read_mod_rev(c, buf_slice(&attributes), rev, ret_rev, ret_error);
 }
 
 /* A compaction keeps the files that were current at its revision. If none was written after the wanted revision, they are the wanted ones. */
@@ -157,12 +148,9 @@ static enum status read_since_compacted(struct undo *u, const struct revert_requ
                                         struct error *ret_error)
 {
     int64_t oldest = 0, written = 0;
-    enum status st = find_oldest(q, c, u->top, current_rev, &oldest, ret_error);
 
-    if (st == ST_OK)
-        st = find_last_write(q, c, u->top, oldest, &written, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(find_oldest(q, c, u->top, current_rev, &oldest, ret_error));
+    RETURN_IF_ERROR(find_last_write(q, c, u->top, oldest, &written, ret_error));
     if ((!written || written > q->rev) && q->undone_rev)
         return error_set(ret_error, ST_COMPACTED,
                          "cannot undo revision %" PRId64 ": the publication before it has been compacted; publish the old files again",
@@ -204,25 +192,23 @@ enum status revert_read(struct undo *u, const struct revert_request *q, struct c
  */
 enum status revert_check_waves(const struct revert_request *q, const struct changes *ch, struct client *c, struct error *ret_error)
 {
-    struct buf directory = {0}, text = {0}, path = {0};
-    struct publication changed = {0};
-    enum status st = q->is_to || q->is_forced ? ST_OK : plan_find_running(c, ch->directory, &directory, &text, ret_error);
+    CLEANUP(buf_fini) struct buf directory = {0}, text = {0}, path = {0};
+    CLEANUP(publication_fini) struct publication changed = {0};
 
-    if (st == ST_OK && buf_len(&directory))
-        publication_of_changes(&changed, ch);
-    if (changed.count && publication_touches(&changed, buf_slice(&directory))) {
-        key_to_shell_path(buf_slice(&directory), &path);
-        buf_printf(&text, ". Revision %" PRId64 " is an earlier change", q->rev);
-        if (q->waits)
-            st = error_set(ret_error, ST_BUSY, "%s, so nothing was reverted; to stop the rollout, run raftctl undo %s", buf_text(&text),
-                           buf_text(&path));
-        else
-            fprintf(stderr, "raftctl: warning: %s, and reverting it also stops the rollout; raftctl undo %s would stop only that\n",
-                    buf_text(&text), buf_text(&path));
-    }
-    publication_fini(&changed);
-    buf_fini(&directory);
-    buf_fini(&text);
-    buf_fini(&path);
-    return st;
+    if (q->is_to || q->is_forced)
+        return ST_OK;
+    RETURN_IF_ERROR(plan_find_running(c, ch->directory, &directory, &text, ret_error));
+    if (!buf_len(&directory))
+        return ST_OK;
+    publication_of_changes(&changed, ch);
+    if (!changed.count || !publication_touches(&changed, buf_slice(&directory)))
+        return ST_OK;
+    key_to_shell_path(buf_slice(&directory), &path);
+    buf_printf(&text, ". Revision %" PRId64 " is an earlier change", q->rev);
+    if (q->waits)
+        return error_set(ret_error, ST_BUSY, "%s, so nothing was reverted; to stop the rollout, run raftctl undo %s", buf_text(&text),
+                         buf_text(&path));
+    fprintf(stderr, "raftctl: warning: %s, and reverting it also stops the rollout; raftctl undo %s would stop only that\n",
+            buf_text(&text), buf_text(&path));
+    return ST_OK;
 }
