@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/config/undo_edits.h"
 #include "ctl/rollout/plan/lock.h"
 #include "ctl/rollout/records/edit_text.h"
@@ -48,6 +49,13 @@ struct undoer {
     struct buf explanation, warnings;
 };
 
+static void undoer_fini(struct undoer *u)
+{
+    records_fini(&u->records);
+    buf_fini(&u->explanation);
+    buf_fini(&u->warnings);
+}
+
 static void add_line(struct undoer *u, const char *label, const struct record *r)
 {
     buf_append_text(&u->explanation, label);
@@ -57,14 +65,12 @@ static void add_line(struct undoer *u, const char *label, const struct record *r
 
 static enum status refer_to(struct slice directory, const char *reason, struct error *ret_error)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     key_to_shell_path(directory, &path);
-    error_set(ret_error, ST_BUSY,
-              "%s, so nothing was undone; run raftctl undo %s , or choose a version with raftctl revert --to REVISION PATH", reason,
-              buf_text(&path));
-    buf_fini(&path);
-    return ST_BUSY;
+    return error_set(ret_error, ST_BUSY,
+                     "%s, so nothing was undone; run raftctl undo %s , or choose a version with raftctl revert --to REVISION PATH", reason,
+                     buf_text(&path));
 }
 
 /* ---- a running rollout ---- */
@@ -73,41 +79,38 @@ static enum status refer_to(struct slice directory, const char *reason, struct e
 static enum status stop_waves(struct undoer *u, const struct record *rollout, struct error *ret_error)
 {
     bool is_aborted = true;
-    enum status st = ST_OK;
 
     if (u->conf->is_dry_run)
         puts("the rollout in waves would be aborted");
     else
-        st = abort_waves(u->client, u->prefix, &is_aborted, ret_error);
+        RETURN_IF_ERROR(abort_waves(u->client, u->prefix, &is_aborted, ret_error));
     if (!is_aborted)
         return error_set(ret_error, ST_STALE, "the waves have just ended, so nothing was undone; see raftctl rollout %s --history",
                          u->path);
     if (rollout && !rollout->rev && (rollout->outcome == RECORD_RUNNING || rollout->outcome == RECORD_ABANDONED))
         add_line(u, "undone: ", rollout);
-    return st;
+    return ST_OK;
 }
 
 /* *ret_is_running is also true while the publisher of a failed rollout waits for its hosts to return. */
 static enum status stop_rollout(struct undoer *u, bool *ret_is_running, struct error *ret_error)
 {
     const struct record *r = records_last_rollout(&u->records);
-    struct buf directory = {0}, text = {0};
-    enum status st = plan_find_running(u->client, u->prefix, &directory, &text, ret_error);
     bool is_newest = r && r == &u->records.list[u->records.count - 1];
+    CLEANUP(buf_fini) struct buf directory = {0}, text = {0};
 
+    RETURN_IF_ERROR(plan_find_running(u->client, u->prefix, &directory, &text, ret_error));
+    if (buf_len(&directory) && buf_len(&directory) != u->prefix.len)
+        return refer_to(buf_slice(&directory), buf_text(&text), ret_error);
     *ret_is_running = buf_len(&directory) || (is_newest && !r->rev && r->outcome == RECORD_RUNNING);
-    if (st == ST_OK && buf_len(&directory) && buf_len(&directory) != u->prefix.len) {
-        st = refer_to(buf_slice(&directory), buf_text(&text), ret_error);
-    } else if (st == ST_OK && *ret_is_running) {
-        st = stop_waves(u, r, ret_error);
-    } else if (st == ST_OK && is_newest && !u->conf->is_forced && (r->outcome == RECORD_STOPPED || r->outcome == RECORD_ROLLED_BACK)) {
-        st = records_has_publisher(&u->records, r, u->client, ret_is_running, ret_error);
-        if (*ret_is_running)
-            puts("the rollout has failed already, and its hosts return to the proven version");
-    }
-    buf_fini(&directory);
-    buf_fini(&text);
-    return st;
+    if (*ret_is_running)
+        return stop_waves(u, r, ret_error);
+    if (!is_newest || u->conf->is_forced || (r->outcome != RECORD_STOPPED && r->outcome != RECORD_ROLLED_BACK))
+        return ST_OK;
+    RETURN_IF_ERROR(records_has_publisher(&u->records, r, u->client, ret_is_running, ret_error));
+    if (*ret_is_running)
+        puts("the rollout has failed already, and its hosts return to the proven version");
+    return ST_OK;
 }
 
 /* ---- the live publication ---- */
@@ -126,148 +129,143 @@ static void append_files(const struct undo *edits, struct buf *out)
 static enum status explain_edits(struct undoer *u, const char *label, int64_t from_rev, int64_t to_rev, size_t *ret_count,
                                  struct error *ret_error)
 {
-    struct undo edits;
-    enum status st = undo_read_since(&edits, u->client, u->prefix, from_rev, to_rev, ret_error);
+    CLEANUP(undo_fini) struct undo edits = {0};
 
-    *ret_count = st == ST_OK ? edits.count : 0;
-    if (*ret_count) {
-        buf_printf(&u->explanation, "%s: the edits after revision %" PRId64 " to ", label, from_rev);
-        append_files(&edits, &u->explanation);
-        buf_append_byte(&u->explanation, '\n');
-    }
-    undo_fini(&edits);
-    return st;
+    RETURN_IF_ERROR(undo_read_since(&edits, u->client, u->prefix, from_rev, to_rev, ret_error));
+    *ret_count = edits.count;
+    if (!edits.count)
+        return ST_OK;
+    buf_printf(&u->explanation, "%s: the edits after revision %" PRId64 " to ", label, from_rev);
+    append_files(&edits, &u->explanation);
+    buf_append_byte(&u->explanation, '\n');
+    return ST_OK;
 }
 
-/* The version before is what the live publication has replaced, unless edits had left that without a valid signature. */
-static enum status choose_target(struct undoer *u, const struct record *previous, bool skips_edits, struct error *ret_error)
+/*
+ * The version before is what the live publication has replaced, unless edits had left that without a valid signature, or had deleted it.
+ * After ST_COMPACTED, u->target_rev and *is_altered hold what is known so far.
+ */
+static enum status choose_target(struct undoer *u, const struct record *previous, bool was_deleted, bool *is_altered,
+                                 struct error *ret_error)
 {
-    bool is_altered = false;
+    int64_t replaced_rev = u->live->rev - 1;
     size_t count;
-    enum status st = signing_is_altered(u->client, u->prefix, u->target_rev, &is_altered, ret_error);
 
-    skips_edits |= is_altered;
-    if (st == ST_OK && previous)
-        st = explain_edits(u, skips_edits ? "discarded" : "kept", previous->rev, u->target_rev, &count, ret_error);
-    if (previous && skips_edits)
-        u->target_rev = previous->rev;
-    if (st == ST_OK && previous && skips_edits)
-        st = signing_is_altered(u->client, u->prefix, u->target_rev, &is_altered, ret_error);
-    if (st != ST_OK && st != ST_COMPACTED)
-        return st;
-    return is_altered ? error_set(ret_error, ST_STALE,
-                                  "the files before revision %" PRId64 " do not match their signature, so nothing was undone; publish the "
-                                  "wanted version with --sign. raftctl rollout %s --history lists the commits",
-                                  u->live->rev, u->path)
-                      : ST_OK;
+    u->target_rev = previous && was_deleted ? previous->rev : replaced_rev;
+    RETURN_IF_ERROR(signing_is_altered(u->client, u->prefix, replaced_rev, is_altered, ret_error));
+    if (!previous)
+        return ST_OK;
+    if (!was_deleted && !*is_altered)
+        return explain_edits(u, "kept", previous->rev, replaced_rev, &count, ret_error);
+    u->target_rev = previous->rev;
+    RETURN_IF_ERROR(explain_edits(u, "discarded", previous->rev, replaced_rev, &count, ret_error));
+    return signing_is_altered(u->client, u->prefix, u->target_rev, is_altered, ret_error);
+}
+
+static enum status read_existence(const struct undoer *u, int64_t rev, bool *ret_existed, struct error *ret_error)
+{
+    CLEANUP(listing_fini) struct listing l = {0};
+
+    RETURN_IF_ERROR(listing_read(&l, u->client, u->prefix, rev, ret_error));
+    *ret_existed = l.first_file < l.keys.count;
+    return ST_OK;
 }
 
 static enum status find_target(struct undoer *u, struct error *ret_error)
 {
+    int64_t replaced_rev = u->live->rev - 1;
+    CLEANUP(records_fini) struct records then = {0};
     const struct record *previous;
-    struct records then;
-    struct listing l;
-    enum status st = listing_read(&l, u->client, u->prefix, u->live->rev - 1, ret_error);
-    bool existed = l.first_file < l.keys.count;
+    bool existed = false, is_altered = false;
+    enum status st;
 
-    listing_fini(&l);
-    if (st != ST_OK)
-        return st;
-    u->target_rev = u->live->rev - 1;
-    st = records_read(&then, u->client, u->prefix, u->target_rev, ret_error);
+    RETURN_IF_ERROR(read_existence(u, replaced_rev, &existed, ret_error));
+    RETURN_IF_ERROR(records_read(&then, u->client, u->prefix, replaced_rev, ret_error));
     previous = records_find_rev(&then, then.live_rev);
-    if (st == ST_OK && !existed && !previous)
-        st = error_set(ret_error, ST_NOT_FOUND,
-                       "revision %" PRId64 " is the first version of %s since it was last created, so nothing was undone; publish a "
-                       "correction instead, or look for an earlier version with raftctl log",
-                       u->live->rev, u->path);
+    if (!existed && !previous)
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "revision %" PRId64 " is the first version of %s since it was last created, so nothing was undone; publish a "
+                         "correction instead, or look for an earlier version with raftctl log",
+                         u->live->rev, u->path);
     add_line(u, "undone: ", u->live);
     if (previous)
         add_line(u, "live: ", previous);
     else
-        buf_printf(&u->explanation, "live: the files of revision %" PRId64 "\n", u->target_rev);
-    if (st == ST_OK)
-        st = choose_target(u, previous, !existed, ret_error);
-    records_fini(&then);
-    return st;
+        buf_printf(&u->explanation, "live: the files of revision %" PRId64 "\n", replaced_rev);
+    st = choose_target(u, previous, !existed, &is_altered, ret_error);
+    if (st != ST_OK && st != ST_COMPACTED)
+        return st;
+    if (is_altered)
+        return error_set(ret_error, ST_STALE,
+                         "the files before revision %" PRId64 " do not match their signature, so nothing was undone; publish the "
+                         "wanted version with --sign. raftctl rollout %s --history lists the commits",
+                         u->live->rev, u->path);
+    return ST_OK;
 }
 
 /* A publication of a parent or a subdirectory is no edit: discarding it would undo two publications at once. */
 static enum status check_later_edits(struct undoer *u, struct error *ret_error)
 {
     const struct successor_query later = {.prefix = u->prefix, .rev = u->live->rev, .skips_accepted_edits = true};
-    struct buf directory = {0}, reason = {0};
+    CLEANUP(buf_fini) struct buf directory = {0}, reason = {0};
     int64_t rev = 0;
-    size_t count;
-    enum status st = explain_edits(u, "discarded", u->live->rev, u->records.keys.rev, &count, ret_error);
+    size_t count = 0;
 
+    RETURN_IF_ERROR(explain_edits(u, "discarded", u->live->rev, u->records.keys.rev, &count, ret_error));
     if (count)
-        st = records_find_successor(&later, u->client, &rev, &directory, ret_error);
-    if (rev) {
-        buf_printf(&reason, "the last publication of these files is revision %" PRId64 " of ", rev);
-        key_to_path(buf_slice(&directory), &reason);
-        st = refer_to(buf_slice(&directory), buf_text(&reason), ret_error);
-    }
-    buf_fini(&directory);
-    buf_fini(&reason);
-    return st;
+        RETURN_IF_ERROR(records_find_successor(&later, u->client, &rev, &directory, ret_error));
+    if (!rev)
+        return ST_OK;
+    buf_printf(&reason, "the last publication of these files is revision %" PRId64 " of ", rev);
+    key_to_path(buf_slice(&directory), &reason);
+    return refer_to(buf_slice(&directory), buf_text(&reason), ret_error);
 }
 
 /* The operator probably means the newest change, and may not know that it has ended. The live publication is then the good one. */
 static enum status check_newest_stayed(struct undoer *u, struct error *ret_error)
 {
     const struct record *r = &u->records.list[u->records.count - 1];
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     while (r > u->live && r->accepts_edits)
         r--;
     if (u->conf->is_forced || r == u->live || (r->rev && r->outcome != RECORD_ROLLED_BACK))
         return ST_OK;
     record_describe(u->live, &text);
-    error_set(ret_error, ST_STALE,
-              "the last change of %s has ended as %s and is not live, so nothing was undone; add --force to undo the live publication, %s",
-              u->path, record_outcome_name(r->outcome), buf_text(&text));
-    buf_fini(&text);
-    return ST_STALE;
+    return error_set(
+        ret_error, ST_STALE,
+        "the last change of %s has ended as %s and is not live, so nothing was undone; add --force to undo the live publication, %s",
+        u->path, record_outcome_name(r->outcome), buf_text(&text));
 }
 
 /* Returning to the version before the recorded publication would undo all the later ones too. */
 static enum status check_records_complete(struct undoer *u, struct error *ret_error)
 {
     struct unrecorded later;
-    struct buf text = {0};
-    enum status st = unrecorded_find(&later, &u->records, u->client, u->live->rev, ret_error);
+    CLEANUP(buf_fini) struct buf text = {0};
 
-    if (st != ST_OK || (!later.count && (!later.rolled_back_rev || u->conf->is_forced)))
-        return st;
+    RETURN_IF_ERROR(unrecorded_find(&later, &u->records, u->client, u->live->rev, ret_error));
+    if (!later.count && (!later.rolled_back_rev || u->conf->is_forced))
+        return ST_OK;
     if (!later.count)
         return error_set(ret_error, ST_STALE,
                          "the last change of %s, revision %" PRId64 ", was rolled back, so nothing was undone; add --force to undo the "
                          "live publication, revision %" PRId64,
                          u->path, later.rolled_back_rev, u->live->rev);
     unrecorded_describe(&later, &text);
-    error_set(ret_error, ST_STALE,
-              "the records name revision %" PRId64 " as live, but %s; nothing was undone. Choose a version with raftctl log, and run "
-              "raftctl revert --to REVISION %s",
-              u->live->rev, buf_text(&text), u->path);
-    buf_fini(&text);
-    return ST_STALE;
+    return error_set(ret_error, ST_STALE,
+                     "the records name revision %" PRId64
+                     " as live, but %s; nothing was undone. Choose a version with raftctl log, and run "
+                     "raftctl revert --to REVISION %s",
+                     u->live->rev, buf_text(&text), u->path);
 }
 
 static enum status plan_undo(struct undoer *u, struct error *ret_error)
 {
-    enum status st = check_records_complete(u, ret_error);
-
-    if (st == ST_OK)
-        st = find_target(u, ret_error);
-    if (st == ST_OK)
-        st = check_later_edits(u, ret_error);
-    if (st == ST_COMPACTED)
-        return error_set(ret_error, st,
-                         "cannot undo revision %" PRId64 ": the history before it has been compacted; publish the old files again. "
-                         "raftctl rollout %s --history lists the commits",
-                         u->live->rev, u->path);
-    return st == ST_OK ? check_newest_stayed(u, ret_error) : st;
+    RETURN_IF_ERROR(check_records_complete(u, ret_error));
+    RETURN_IF_ERROR(find_target(u, ret_error));
+    RETURN_IF_ERROR(check_later_edits(u, ret_error));
+    return check_newest_stayed(u, ret_error);
 }
 
 /* The edits serve only for advice, so a failure must not prevent the undo. */
@@ -306,8 +304,8 @@ static void warn_of_edits(struct undoer *u)
 /* The operator may have meant an edit, and must not be sent to --force for that. */
 static enum status advise_after_refusal(struct undoer *u, struct error *error)
 {
-    struct buf text = {0};
-    struct edits e;
+    CLEANUP(buf_fini) struct buf text = {0};
+    CLEANUP(edits_fini) struct edits e = {0};
 
     read_edits(u, u->records.keys.rev, &e);
     if (e.count && e.has_recent && !e.unrecorded.count) {
@@ -321,8 +319,6 @@ static enum status advise_after_refusal(struct undoer *u, struct error *error)
                   "%s. Revision %" PRId64 " has only accepted edits; to take them back, run raftctl revert --to %" PRId64 " %s",
                   buf_text(&text), u->records.live_rev, u->live->rev, u->path);
     }
-    edits_fini(&e);
-    buf_fini(&text);
     return error->status;
 }
 
@@ -341,10 +337,14 @@ static enum status undo_publication(struct undoer *u, struct error *ret_error)
     struct revert_request q = request_of(u);
     enum status st = plan_undo(u, ret_error);
 
+    if (st == ST_COMPACTED)
+        error_set(ret_error, st,
+                  "cannot undo revision %" PRId64 ": the history before it has been compacted; publish the old files again. "
+                  "raftctl rollout %s --history lists the commits",
+                  u->live->rev, u->path);
     if (st == ST_NOT_FOUND || st == ST_STALE || st == ST_COMPACTED || st == ST_BUSY)
         return advise_after_refusal(u, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(st);
     warn_of_edits(u);
     if (!q.is_dry_run)
         buf_printf(&u->explanation, "to redo: raftctl revert --to %" PRId64 " %s\n", u->records.keys.rev, u->path);
@@ -360,23 +360,18 @@ static enum status undo_publication(struct undoer *u, struct error *ret_error)
 static enum status undo(struct undoer *u, struct error *ret_error)
 {
     bool is_running = false;
-    enum status st = records_read(&u->records, u->client, u->prefix, 0, ret_error);
 
-    if (st == ST_OK && !u->conf->is_edits)
-        st = records_recover_acceptance(&u->records, u->client, ret_error);
-    u->live = records_live_change(&u->records);
+    RETURN_IF_ERROR(records_read(&u->records, u->client, u->prefix, 0, ret_error));
     if (u->records.is_denied)
         return client_explain_denial(u->client, ADVICE_READ_WRITE, u->prefix, ret_error);
-    if (st != ST_OK)
-        return st;
     if (u->conf->is_edits) {
         const struct revert_request q = request_of(u);
         return undo_edits(&q, u->path, u->client, ret_error);
     }
+    RETURN_IF_ERROR(records_recover_acceptance(&u->records, u->client, ret_error));
+    u->live = records_live_change(&u->records);
     lock_warn_of_waiters(u->client, u->prefix);
-    st = stop_rollout(u, &is_running, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(stop_rollout(u, &is_running, ret_error));
     if (!is_running && !u->live) {
         error_set(ret_error, ST_NOT_FOUND,
                   "%s has no record of a live publication, so nothing was undone; give the PATH of the publish command, or find a "
@@ -398,31 +393,20 @@ static enum status undo(struct undoer *u, struct error *ret_error)
 static enum status run_undo(struct command_call *call, struct error *ret_error)
 {
     const struct undo_conf *conf = call->conf;
-    struct buf prefix = {0}, path = {0};
-    enum status st = note_check_message(conf->message, ret_error);
+    CLEANUP(buf_fini) struct buf prefix = {0}, path = {0};
+    CLEANUP(undoer_fini) struct undoer u = {.conf = conf, .client = call->client};
 
     if (conf->is_edits && conf->is_forced)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--force undoes the live publication, and --edits keeps it; give one of them");
     if (!conf->waits && command_has_option(call, "wait-timeout"))
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "--wait-timeout needs --wait; add it to wait for the hosts");
-    if (st == ST_OK)
-        st = path_to_prefix(conf->words[0], &prefix, ret_error);
-    if (st == ST_OK)
-        st = client_open(call->client, &conf->client, ret_error);
-    if (st == ST_OK) {
-        struct undoer u = {.conf = conf, .client = call->client, .prefix = buf_slice(&prefix)};
-
-        key_to_shell_path(u.prefix, &path);
-        u.path = buf_text(&path);
-        u.client->scope = u.prefix;
-        st = undo(&u, ret_error);
-        records_fini(&u.records);
-        buf_fini(&u.explanation);
-        buf_fini(&u.warnings);
-    }
-    buf_fini(&prefix);
-    buf_fini(&path);
-    return st;
+    RETURN_IF_ERROR(note_check_message(conf->message, ret_error));
+    RETURN_IF_ERROR(path_to_prefix(conf->words[0], &prefix, ret_error));
+    RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
+    u.client->scope = u.prefix = buf_slice(&prefix);
+    key_to_shell_path(u.prefix, &path);
+    u.path = buf_text(&path);
+    return undo(&u, ret_error);
 }
 
 const struct command undo_command = {

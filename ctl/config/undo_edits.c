@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/rollout/records/edit_text.h"
 #include "ctl/rollout/records/record_text.h"
@@ -15,7 +16,7 @@
 
 static enum status check_possible(const struct edits *e, const char *path, struct error *ret_error)
 {
-    struct buf advice = {0};
+    CLEANUP(buf_fini) struct buf advice = {0};
 
     if (!e->base_count || (e->bases[0].is_absent && !e->count))
         return error_set(ret_error, ST_NOT_FOUND,
@@ -25,36 +26,34 @@ static enum status check_possible(const struct edits *e, const char *path, struc
     if ((e->has_recent || !e->has_old) && !e->unrecorded.count)
         return ST_OK;
     edits_advise(e, &advice);
-    error_set(ret_error, ST_STALE, "nothing was undone, because %s", buf_text(&advice));
-    buf_fini(&advice);
-    return ST_STALE;
+    return error_set(ret_error, ST_STALE, "nothing was undone, because %s", buf_text(&advice));
 }
 
 static enum status explain(const struct revert_request *q, const char *path, struct client *c, struct buf *out, struct error *ret_error)
 {
-    struct records rs;
-    enum status st = records_read(&rs, c, q->base->published, q->edits->rev, ret_error);
-    const struct record *live = records_find_rev(&rs, rs.live_rev);
+    CLEANUP(records_fini) struct records rs = {0};
+    const struct record *live;
 
+    RETURN_IF_ERROR(records_read(&rs, c, q->base->published, q->edits->rev, ret_error));
+    live = records_find_rev(&rs, rs.live_rev);
     if (live) {
         buf_append_text(out, "live: ");
         record_describe(live, out);
         buf_append_text(out, q->edits->count ? "\n" : ", which has no edits\n");
     }
-    records_fini(&rs);
     if (!q->edits->count)
-        return st;
+        return ST_OK;
     buf_append_text(out, "discarded: the edits to ");
     edits_describe(q->edits, EDITS_RECENT, out);
     buf_append_byte(out, '\n');
     if (!q->is_dry_run)
         buf_printf(out, "to redo: raftctl revert --to %" PRId64 " %s\n", q->edits->rev, path);
-    return st;
+    return ST_OK;
 }
 
 static void warn_of_deadline(const struct edit_base *base, struct buf *out)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     key_to_shell_path(base->published, &path);
     buf_printf(out,
@@ -63,14 +62,14 @@ static void warn_of_deadline(const struct edit_base *base, struct buf *out)
                "to roll all of it back now, run raftctl undo %s\n"
                "to complete the rollback after the deadline, run raftctl undo %s --edits\n",
                base->rev, buf_text(&path), buf_text(&path), buf_text(&path));
-    buf_fini(&path);
 }
 
 static enum status add_warnings(const struct revert_request *q, struct client *c, struct buf *out, struct error *ret_error)
 {
-    struct buf directory = {0}, rollout = {0};
-    enum status st = q->base->edit_count ? plan_find_running(c, q->key, &directory, &rollout, ret_error) : ST_OK;
+    CLEANUP(buf_fini) struct buf directory = {0}, rollout = {0};
 
+    if (q->base->edit_count)
+        RETURN_IF_ERROR(plan_find_running(c, q->key, &directory, &rollout, ret_error));
     if (buf_len(&directory))
         buf_printf(out, "raftctl: warning: %s; a change of its files stops that rollout\n", buf_text(&rollout));
     if (q->base->edit_count && q->base->is_unconfirmed)
@@ -84,46 +83,37 @@ static enum status add_warnings(const struct revert_request *q, struct client *c
         buf_printf(out,
                    "note: revision %" PRId64 " has been compacted, so a deletion or a new mode from before revision %" PRId64 " stays\n",
                    q->base->rev, q->rev);
-    buf_fini(&directory);
-    buf_fini(&rollout);
-    return st;
+    return ST_OK;
 }
 
 /* Without edits, only a signature that an editor's file has broken is worth a revision, and not if that would stop a rollout. */
 static enum status skip_if_needless(struct revert_request *q, struct client *c, struct error *ret_error)
 {
-    struct buf directory = {0}, rollout = {0};
+    CLEANUP(buf_fini) struct buf directory = {0}, rollout = {0};
     bool is_altered = false;
-    enum status st = signing_is_altered(c, q->key, q->edits->rev, &is_altered, ret_error);
 
-    if (st == ST_OK && is_altered)
-        st = plan_find_running(c, q->key, &directory, &rollout, ret_error);
+    RETURN_IF_ERROR(signing_is_altered(c, q->key, q->edits->rev, &is_altered, ret_error));
+    if (is_altered)
+        RETURN_IF_ERROR(plan_find_running(c, q->key, &directory, &rollout, ret_error));
     if (!is_altered || buf_len(&directory))
         q->rev = q->edits->rev;
-    buf_fini(&directory);
-    buf_fini(&rollout);
-    return st;
+    return ST_OK;
 }
 
 static enum status revert_base(struct revert_request q, bool is_last, const char *path, struct client *c, struct error *ret_error)
 {
-    struct buf explanation = {0}, warnings = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf explanation = {0}, warnings = {0};
 
     q.key = q.base->prefix;
     q.rev = q.base->files_rev;
-    st = add_warnings(&q, c, &warnings, ret_error);
-    if (st == ST_OK && !q.base->edit_count)
-        st = skip_if_needless(&q, c, ret_error);
-    if (st == ST_OK && is_last)
-        st = explain(&q, path, c, &explanation, ret_error);
+    RETURN_IF_ERROR(add_warnings(&q, c, &warnings, ret_error));
+    if (!q.base->edit_count)
+        RETURN_IF_ERROR(skip_if_needless(&q, c, ret_error));
+    if (is_last)
+        RETURN_IF_ERROR(explain(&q, path, c, &explanation, ret_error));
     q.explanation = buf_text(&explanation);
     q.warnings = buf_text(&warnings);
-    if (st == ST_OK)
-        st = revert_run(&q, c, ret_error);
-    buf_fini(&explanation);
-    buf_fini(&warnings);
-    return st;
+    return revert_run(&q, c, ret_error);
 }
 
 /* Each subdirectory that was published later takes a revision of its own. */
@@ -132,34 +122,35 @@ static enum status revert_bases(const struct revert_request *options, const stru
 {
     struct revert_request q = *options;
     size_t last = e->base_count - 1;
-    enum status st = ST_OK;
 
     while (last && !e->bases[last].edit_count)
         last--;
     q.edits = e;
     q.waits &= e->base_count == 1;
-    for (size_t i = 0; st == ST_OK && i <= last; i++) {
+    for (size_t i = 0; i <= last; i++) {
         q.base = &e->bases[i];
         if (q.base->edit_count || i == last)
-            st = revert_base(q, i == last, path, c, ret_error);
+            RETURN_IF_ERROR(revert_base(q, i == last, path, c, ret_error));
     }
-    if (st != ST_OK || q.waits || !options->waits || q.is_dry_run)
-        return st;
+    if (q.waits || !options->waits || q.is_dry_run)
+        return ST_OK;
     return rollout_wait(c, e->prefix, &(struct rollout_options){.waves.answer_ns = q.wait_timeout_ns, .is_revert = true}, ret_error);
+}
+
+static enum status try_undo_edits(const struct revert_request *options, const char *path, struct client *c, struct error *ret_error)
+{
+    CLEANUP(edits_fini) struct edits e = {0};
+
+    RETURN_IF_ERROR(edits_read(&e, c, options->key, 0, ret_error));
+    RETURN_IF_ERROR(check_possible(&e, path, ret_error));
+    return revert_bases(options, &e, path, c, ret_error);
 }
 
 enum status undo_edits(const struct revert_request *options, const char *path, struct client *c, struct error *ret_error)
 {
     enum status st = ST_BUSY;
 
-    for (unsigned i = 0; st == ST_BUSY && i < ATTEMPTS_MAX; i++) {
-        struct edits e;
-        st = edits_read(&e, c, options->key, 0, ret_error);
-        if (st == ST_OK)
-            st = check_possible(&e, path, ret_error);
-        if (st == ST_OK)
-            st = revert_bases(options, &e, path, c, ret_error);
-        edits_fini(&e);
-    }
+    for (unsigned i = 0; st == ST_BUSY && i < ATTEMPTS_MAX; i++)
+        st = try_undo_edits(options, path, c, ret_error);
     return st;
 }
