@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/config/commands.h"
 #include "ctl/config/pending_state.h"
 #include "ctl/config/rollback.h"
@@ -25,7 +26,7 @@ static bool is_obsolete(struct client *client, const Mvccpb__KeyValue *pending)
 
 static void print_confirmed(struct client *client, const struct key_set *k)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
     struct slice prefix;
     int64_t seconds;
 
@@ -37,46 +38,41 @@ static void print_confirmed(struct client *client, const struct key_set *k)
                    is_obsolete(client, k->list[i]) ? "was already reverted or overwritten; its rollback is cancelled"
                                                    : "is confirmed and stays");
         }
-    buf_fini(&path);
 }
 
 /* *ret_done is false if a rollback key changed concurrently, so that the caller must retry. */
 static enum status try_confirm(struct client *client, struct slice prefix, bool *ret_done, struct error *ret_error)
 {
-    struct key_set k;
+    CLEANUP(key_set_fini) struct key_set k = {0};
     int64_t rev = 0;
-    enum status st;
 
     key_set_init(&k);
-    st = rollback_read_pending(client, prefix, &k, ret_error);
-    if (st == ST_OK && !k.count)
-        st = error_set(ret_error, ST_NOT_FOUND,
-                       "no publication at that path awaits confirmation; it may already be confirmed or rolled back (see raftctl log)");
-    if (st == ST_OK)
-        st = rollback_cancel(client, prefix, k.list, k.count, false, &rev, ret_error);
-    if (rev)
-        print_confirmed(client, &k);
-    for (size_t i = 0; rev && i < k.count; i++)
-        rollback_discard(client, k.list[i]);
+    RETURN_IF_ERROR(rollback_read_pending(client, prefix, &k, ret_error));
+    if (!k.count)
+        return error_set(ret_error, ST_NOT_FOUND,
+                         "no publication at that path awaits confirmation; it may already be confirmed or rolled back (see raftctl log)");
+    RETURN_IF_ERROR(rollback_cancel(client, prefix, k.list, k.count, false, &rev, ret_error));
     *ret_done = rev != 0;
-    key_set_fini(&k);
-    return st;
+    if (!rev)
+        return ST_OK;
+    print_confirmed(client, &k);
+    for (size_t i = 0; i < k.count; i++)
+        rollback_discard(client, k.list[i]);
+    return ST_OK;
 }
 
 static enum status run_confirm(struct command_call *call, struct error *ret_error)
 {
     const struct confirm_conf *conf = call->conf;
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     bool is_done = false;
-    enum status st = path_to_prefix(conf->words[0] ? conf->words[0] : "/", &prefix, ret_error);
 
-    if (st == ST_OK)
-        st = client_open(call->client, &conf->client, ret_error);
+    RETURN_IF_ERROR(path_to_prefix(conf->words[0] ? conf->words[0] : "/", &prefix, ret_error));
+    RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
     call->client->scope = buf_slice(&prefix);
-    while (st == ST_OK && !is_done)
-        st = try_confirm(call->client, buf_slice(&prefix), &is_done, ret_error);
-    buf_fini(&prefix);
-    return st;
+    while (!is_done)
+        RETURN_IF_ERROR(try_confirm(call->client, buf_slice(&prefix), &is_done, ret_error));
+    return ST_OK;
 }
 
 const struct command confirm_command = {

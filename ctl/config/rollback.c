@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/client/staged_commit.h"
 #include "ctl/config/pending_state.h"
 #include "ctl/rollout/records/record_store.h"
@@ -18,53 +19,48 @@
 enum status rollback_check_supported(struct client *c, const struct key_set *current, struct error *ret_error)
 {
     Etcdserverpb__StatusResponse r = {0};
-    enum status st;
 
     if (!current->is_raftd)
         return error_set(ret_error, ST_BAD_ARGUMENT,
                          "--confirm: the store is etcd, which has no automatic rollback; publish without --confirm");
-    st = rpc_get_status(c, &r, ret_error);
-    if (st == ST_OK && r.level < LEVEL_0_2)
-        st = error_set(
+    RETURN_IF_ERROR(rpc_get_status(c, &r, ret_error));
+    if (r.level < LEVEL_0_2)
+        return error_set(
             ret_error, ST_BAD_ARGUMENT,
             "--confirm: the cluster version is too old for automatic rollback; upgrade all members, or publish without --confirm");
-    return st;
+    return ST_OK;
 }
 
 /* ---- unconfirmed publications ---- */
 
 enum status rollback_read_pending(struct client *c, struct slice prefix, struct key_set *k, struct error *ret_error)
 {
-    struct buf from = {0}, end = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0};
 
     pending_range(prefix, &from, &end);
-    st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
-    buf_fini(&from);
-    buf_fini(&end);
-    return st;
+    return key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
 }
 
 /* Reads the rollback keys of each parent of *top, which moves up. Stops at the first that is denied, since those above it are denied too. */
 static enum status read_parents(struct client *c, struct key_set *k, struct slice *top, struct error *ret_error)
 {
-    struct buf from = {0}, end = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0};
 
-    while (st == ST_OK && top->len > 1) {
+    while (top->len > 1) {
+        enum status st;
+
         pending_range_of_one(parent_prefix(*top), &from, &end);
         st = key_set_read(k, c, buf_slice(&from), buf_slice(&end), ret_error);
-        if (st == ST_OK)
-            *top = parent_prefix(*top);
+        if (st != ST_OK)
+            return st == ST_PERMISSION_DENIED ? ST_OK : st;
+        *top = parent_prefix(*top);
     }
-    buf_fini(&from);
-    buf_fini(&end);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return ST_OK;
 }
 
 static enum status reject_pending(struct slice prefix, int64_t rev, enum pending_state state, struct error *ret_error)
 {
-    struct buf text = {0}, word = {0};
+    CLEANUP(buf_fini) struct buf text = {0}, word = {0};
 
     key_to_path(prefix, &text);
     key_to_shell_path(prefix, &word);
@@ -81,15 +77,12 @@ static enum status reject_pending(struct slice prefix, int64_t rev, enum pending
     else
         buf_append_text(&text, " is no longer in effect, but you lack permission to cancel its rollback. Wait for its deadline, or have a "
                                "user with write permission run");
-    error_set(ret_error, ST_BUSY, "%s raftctl confirm %s", buf_text(&text), buf_text(&word));
-    buf_fini(&text);
-    buf_fini(&word);
-    return ST_BUSY;
+    return error_set(ret_error, ST_BUSY, "%s raftctl confirm %s", buf_text(&text), buf_text(&word));
 }
 
 void rollback_discard(struct client *c, const Mvccpb__KeyValue *pending)
 {
-    struct arena arena;
+    CLEANUP(arena_fini) struct arena arena = {0};
     struct slice prefix;
     int64_t seconds;
     Raftfs__Chunks *chunks;
@@ -98,7 +91,6 @@ void rollback_discard(struct client *c, const Mvccpb__KeyValue *pending)
     chunks = staging_parse_rollback(value_of(pending), &arena);
     if (chunks && pending_parse(key_of(pending), &prefix, &seconds))
         staged_commit_discard(c, prefix, chunks);
-    arena_fini(&arena);
 }
 
 static bool on_cancel(void *pending, struct records *rs)
@@ -115,9 +107,8 @@ enum status rollback_cancel(struct client *c, struct slice prefix, Mvccpb__KeyVa
                             int64_t *ret_rev, struct error *ret_error)
 {
     struct record_edit edit = {prefix, on_cancel, pending[0]};
-    struct changes ch;
+    CLEANUP(changes_fini) struct changes ch = {0};
     int64_t seconds;
-    enum status st;
 
     changes_init(&ch, prefix, is_dry_run);
     for (size_t i = 0; i < count; i++) {
@@ -125,14 +116,13 @@ enum status rollback_cancel(struct client *c, struct slice prefix, Mvccpb__KeyVa
         step_list_delete(&ch.head, key_of(pending[i]));
     }
     (void)pending_parse(key_of(pending[0]), &edit.prefix, &seconds);
-    st = records_commit(&edit, &ch, c, ret_rev, ret_error);
-    for (size_t i = 1; st == ST_OK && *ret_rev && !is_dry_run && i < count; i++) {
+    RETURN_IF_ERROR(records_commit(&edit, &ch, c, ret_rev, ret_error));
+    for (size_t i = 1; *ret_rev && !is_dry_run && i < count; i++) {
         edit.arg = pending[i];
         if (pending_parse(key_of(pending[i]), &edit.prefix, &seconds))
             records_update(&edit, c);
     }
-    changes_fini(&ch);
-    return st;
+    return ST_OK;
 }
 
 static enum status check_pending(struct client *c, Mvccpb__KeyValue *pending, bool is_dry_run, struct error *ret_error)
@@ -144,9 +134,7 @@ static enum status check_pending(struct client *c, Mvccpb__KeyValue *pending, bo
 
     if (!pending_parse(key_of(pending), &prefix, &seconds))
         return ST_OK;
-    st = pending_state_read(c, pending, &state, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(pending_state_read(c, pending, &state, ret_error));
     if (state == PENDING_OBSOLETE) { /* if the key has changed meanwhile, it stays, and the conditions of the publication notice it */
         st = rollback_cancel(c, prefix, &pending, 1, is_dry_run, &rev, ret_error);
         if (rev && !is_dry_run)
@@ -160,73 +148,69 @@ static enum status check_pending(struct client *c, Mvccpb__KeyValue *pending, bo
 enum status rollback_read_overlapping(struct client *c, struct slice prefix, struct key_set *k, struct slice *ret_top,
                                       struct error *ret_error)
 {
-    enum status st = rollback_read_pending(c, prefix, k, ret_error);
-
     *ret_top = prefix;
-    return st == ST_OK ? read_parents(c, k, ret_top, ret_error) : st;
+    RETURN_IF_ERROR(rollback_read_pending(c, prefix, k, ret_error));
+    return read_parents(c, k, ret_top, ret_error);
 }
 
 static enum status supersede(struct client *c, Mvccpb__KeyValue *pending, struct slice directory, bool is_inside, struct error *ret_error)
 {
     enum pending_state state = PENDING_INTACT;
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
     int64_t rev = 0;
-    enum status st = pending_state_read(c, pending, &state, ret_error);
+    enum status st;
 
-    if (st != ST_OK || state == PENDING_OBSOLETE)
-        return st;
+    RETURN_IF_ERROR(pending_state_read(c, pending, &state, ret_error));
+    if (state == PENDING_OBSOLETE)
+        return ST_OK;
     st = is_inside ? rollback_cancel(c, directory, &pending, 1, false, &rev, ret_error) : ST_PERMISSION_DENIED;
-    key_to_shell_path(directory, &path);
-    if (rev) {
-        rollback_discard(c, pending);
-        fprintf(stderr, "note: revision %" PRId64 " is reverted, so its automatic rollback is canceled\n", pending->mod_revision);
-    } else if (st == ST_PERMISSION_DENIED) {
+    if (st == ST_PERMISSION_DENIED) {
+        key_to_shell_path(directory, &path);
         fprintf(stderr,
                 "warning: revision %" PRId64
                 " is waiting for confirmation, and its rollback may change the reverted files; to cancel it, run raftctl confirm %s\n",
                 pending->mod_revision, buf_text(&path));
-        st = ST_OK;
-    } else if (st == ST_OK) {
-        st = error_set(ret_error, ST_STALE, "revision %" PRId64 " was confirmed or rolled back during the revert; run the command again",
-                       pending->mod_revision);
+        return ST_OK;
     }
-    buf_fini(&path);
-    return st;
+    RETURN_IF_ERROR(st);
+    if (!rev)
+        return error_set(ret_error, ST_STALE, "revision %" PRId64 " was confirmed or rolled back during the revert; run the command again",
+                         pending->mod_revision);
+    rollback_discard(c, pending);
+    fprintf(stderr, "note: revision %" PRId64 " is reverted, so its automatic rollback is canceled\n", pending->mod_revision);
+    return ST_OK;
 }
 
 enum status rollback_supersede(struct client *c, struct slice prefix, const struct key_set *k, int64_t rev, struct error *ret_error)
 {
     struct slice directory;
     int64_t seconds;
-    enum status st = ST_OK;
 
-    for (size_t i = 0; st == ST_OK && i < k->count; i++)
+    for (size_t i = 0; i < k->count; i++)
         if (k->list[i]->mod_revision > rev && pending_key_concerns(key_of(k->list[i]), prefix) &&
             pending_parse(key_of(k->list[i]), &directory, &seconds))
-            st = supersede(c, k->list[i], directory, directory.len >= prefix.len, ret_error);
-    return st;
+            RETURN_IF_ERROR(supersede(c, k->list[i], directory, directory.len >= prefix.len, ret_error));
+    return ST_OK;
 }
 
 enum status rollback_check_none_pending(struct client *c, struct slice prefix, bool is_dry_run, struct pending_check *ret_check,
                                         struct error *ret_error)
 {
-    struct key_set k;
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set k = {0};
 
     key_set_init(&k);
-    st = rollback_read_overlapping(c, prefix, &k, &ret_check->top, ret_error);
-    for (size_t i = 0; st == ST_OK && i < k.count; i++)
+    RETURN_IF_ERROR(rollback_read_overlapping(c, prefix, &k, &ret_check->top, ret_error));
+    for (size_t i = 0; i < k.count; i++)
         if (pending_key_concerns(key_of(k.list[i]), prefix))
-            st = check_pending(c, k.list[i], is_dry_run, ret_error);
+            RETURN_IF_ERROR(check_pending(c, k.list[i], is_dry_run, ret_error));
     ret_check->rev = k.rev;
-    key_set_fini(&k);
-    return st;
+    return ST_OK;
 }
 
 /* The range of a parent can hold keys that do not concern the directory, so the condition only excludes new keys there. */
 void rollback_add_conditions(struct changes *ch, const struct pending_check *check)
 {
-    struct buf from = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0};
 
     pending_range(ch->directory, &from, &end);
     step_list_if_rev(&ch->head, buf_slice(&from), buf_slice(&end), 0);
@@ -235,6 +219,4 @@ void rollback_add_conditions(struct changes *ch, const struct pending_check *che
         pending_range_of_one(prefix, &from, &end);
         step_list_if_unchanged(&ch->head, buf_slice(&from), buf_slice(&end), check->rev, 0);
     }
-    buf_fini(&from);
-    buf_fini(&end);
 }

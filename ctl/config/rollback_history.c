@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/client/history.h"
 #include "ctl/tree/note.h"
@@ -38,9 +39,8 @@ static int compare(const void *a, const void *b)
 enum status rollback_history_read(struct rollback_history *t, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
                                   struct error *ret_error)
 {
-    struct buf prefix = {0}, from = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0}, from = {0}, end = {0};
     struct slice directory;
-    enum status st = ST_OK;
     bool is_last = false;
 
     buf_append_slice(&prefix, key);
@@ -48,26 +48,25 @@ enum status rollback_history_read(struct rollback_history *t, struct client *c, 
         buf_append_byte(&prefix, '/');
     directory = buf_slice(&prefix);
     pending_range(directory, &from, &end);
-    while (st == ST_OK && !is_last) {
-        st = history_read(&(struct history_query){.from = buf_slice(&from),
-                                                  .end = buf_slice(&end),
-                                                  .first_rev = first_rev,
-                                                  .last_rev = last_rev,
-                                                  .event_fn = on_event,
-                                                  .arg = &(struct history_reader){t, buf_slice(&prefix)}},
-                          c, ret_error);
-        if (st == ST_PERMISSION_DENIED || st == ST_COMPACTED) /* not readable by this user, or no history is left */
-            st = ST_OK;
+    while (!is_last) {
+        struct history_reader reader = {t, buf_slice(&prefix)};
+        struct history_query query = {.from = buf_slice(&from),
+                                      .end = buf_slice(&end),
+                                      .first_rev = first_rev,
+                                      .last_rev = last_rev,
+                                      .event_fn = on_event,
+                                      .arg = &reader};
+        enum status st = history_read(&query, c, ret_error);
+
+        if (st != ST_OK && st != ST_PERMISSION_DENIED && st != ST_COMPACTED) /* history that cannot be read is skipped */
+            return st;
         is_last = directory.len <= 1;
         directory = parent_prefix(directory);
         pending_range_of_one(directory, &from, &end);
     }
     if (t->count)
         qsort(t->revs, t->count, sizeof *t->revs, compare);
-    buf_fini(&prefix);
-    buf_fini(&from);
-    buf_fini(&end);
-    return st;
+    return ST_OK;
 }
 
 void rollback_history_fini(struct rollback_history *t)
@@ -95,20 +94,15 @@ static void on_stamp(void *arg, const Mvccpb__Event *e)
 
 enum status rollback_history_find(struct client *c, struct slice key, int64_t rev, bool *ret_is_rollback, struct error *ret_error)
 {
-    struct rollback_history t = {0};
-    struct note_history notes;
+    CLEANUP(rollback_history_fini) struct rollback_history t = {0};
+    CLEANUP(note_history_fini) struct note_history notes = {0};
     const struct path_query query = {
         .key = key, .first_rev = rev, .last_rev = rev, .change_fn = on_change, .stamp_fn = on_stamp, .arg = &notes};
-    enum status st = rollback_history_read(&t, c, key, rev, rev, ret_error);
 
     note_history_init(&notes);
-    if (st == ST_OK)
-        st = history_read_path(&query, c, ret_error);
-    if (st == ST_OK)
-        st = note_history_read_above(&notes, c, key, rev, rev, ret_error);
-    if (st == ST_OK)
-        *ret_is_rollback = t.count || note_history_find(&notes, rev).rollback_of;
-    note_history_fini(&notes);
-    rollback_history_fini(&t);
-    return st;
+    RETURN_IF_ERROR(rollback_history_read(&t, c, key, rev, rev, ret_error));
+    RETURN_IF_ERROR(history_read_path(&query, c, ret_error));
+    RETURN_IF_ERROR(note_history_read_above(&notes, c, key, rev, rev, ret_error));
+    *ret_is_rollback = t.count || note_history_find(&notes, rev).rollback_of;
+    return ST_OK;
 }
