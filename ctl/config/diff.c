@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "ctl/config/commands.h"
 #include "ctl/config/source.h"
 #include "ctl/config/text_diff.h"
@@ -48,6 +49,17 @@ struct comparison {
     struct error *error;
 };
 
+static void comparison_fini(struct comparison *c)
+{
+    tree_fini(&c->old.files);
+    listing_fini(&c->old.listing);
+    tree_fini(&c->new.files);
+    listing_fini(&c->new.listing);
+    source_close(&c->source);
+    buf_fini(&c->key);
+    buf_fini(&c->prefix);
+}
+
 /* ---- reading ---- */
 
 static bool is_number(const char *word)
@@ -70,16 +82,12 @@ static enum status parse_side(const char *word, struct side *s, struct error *re
 
 static enum status read_file(struct key_set *k, struct client *client, struct slice key, struct error *ret_error)
 {
-    struct buf attributes = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf attributes = {0};
 
     attributes_key(false, key, &attributes);
-    st = key_set_read_each(k, client, (struct slice[]){buf_slice(&attributes)}, 1, ret_error);
+    RETURN_IF_ERROR(key_set_read_each(k, client, (struct slice[]){buf_slice(&attributes)}, 1, ret_error));
     k->accepts_digests = true;
-    if (st == ST_OK)
-        st = key_set_read(k, client, key, slice_of(NULL, 0), ret_error);
-    buf_fini(&attributes);
-    return st;
+    return key_set_read(k, client, key, slice_of(NULL, 0), ret_error);
 }
 
 static int compare_keys(const void *a, const void *b)
@@ -114,9 +122,9 @@ static enum status read_side(struct comparison *c, struct side *s, struct client
         return error_set(ret_error, st, "revision %" PRId64 " has been compacted; raftctl log lists the revisions that remain", s->rev);
     if (st == ST_FUTURE_REV)
         return error_set(ret_error, st, "revision %" PRId64 " does not exist yet; raftctl log lists the revisions", s->rev);
-    if (st == ST_OK)
-        tree_add_keys(&s->files, &s->listing.keys);
-    return st;
+    RETURN_IF_ERROR(st);
+    tree_add_keys(&s->files, &s->listing.keys);
+    return ST_OK;
 }
 
 /* ---- printing ---- */
@@ -145,20 +153,14 @@ static enum status fetch_value(struct comparison *c, struct side *s, const struc
 
 static enum status print_lines(struct comparison *c, const struct entry *old, const struct entry *new)
 {
-    struct buf old_label = {0}, new_label = {0};
-    enum status st = fetch_value(c, &c->old, old);
+    CLEANUP(buf_fini) struct buf old_label = {0}, new_label = {0};
 
-    if (st == ST_OK)
-        st = fetch_value(c, &c->new, new);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(fetch_value(c, &c->old, old));
+    RETURN_IF_ERROR(fetch_value(c, &c->new, new));
     append_label(&c->old, old, &old_label);
     append_label(&c->new, new, &new_label);
-    st = text_diff_print(buf_text(&old_label), old ? entry_value(old) : slice_of(NULL, 0), buf_text(&new_label),
-                         new ? entry_value(new) : slice_of(NULL, 0), c->error);
-    buf_fini(&old_label);
-    buf_fini(&new_label);
-    return st;
+    return text_diff_print(buf_text(&old_label), old ? entry_value(old) : slice_of(NULL, 0), buf_text(&new_label),
+                           new ? entry_value(new) : slice_of(NULL, 0), c->error);
 }
 
 static enum status print_change(void *arg, const struct entry *old, const struct entry *new)
@@ -181,53 +183,48 @@ static enum status print_change(void *arg, const struct entry *old, const struct
 
 static enum status parse_words(const char *const *words, struct comparison *c, struct error *ret_error)
 {
-    const char *path = words[2] ? words[2] : words[1];
-    const char *old = words[2] || is_number(words[0]) ? words[0] : NULL, *new = words[2] ? words[1] : old ? NULL : words[0];
-    enum status st = parse_side(old, &c->old, ret_error);
+    const char *old = words[0], *new = words[1], *path = words[2];
 
-    if (st == ST_OK)
-        st = parse_side(new, &c->new, ret_error);
-    if (st == ST_OK && c->old.dir && c->new.dir)
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "diff needs a revision on one side, for example: raftctl diff 42 ./app /app");
-    if (st == ST_OK)
-        st = path_to_key(path, &c->key, ret_error);
-    if (st == ST_OK)
-        st = path_to_prefix(path, &c->prefix, ret_error);
-    return st;
+    if (!path) {
+        old = is_number(words[0]) ? words[0] : NULL;
+        new = old ? NULL : words[0];
+        path = words[1];
+    }
+    RETURN_IF_ERROR(parse_side(old, &c->old, ret_error));
+    RETURN_IF_ERROR(parse_side(new, &c->new, ret_error));
+    if (c->old.dir && c->new.dir)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "diff needs a revision on one side, for example: raftctl diff 42 ./app /app");
+    RETURN_IF_ERROR(path_to_key(path, &c->key, ret_error));
+    return path_to_prefix(path, &c->prefix, ret_error);
+}
+
+static enum status reject_local_options(const struct source_conf *conf, struct error *ret_error)
+{
+    if (conf->ref)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--git needs a local directory, for example: raftctl diff ./app /app --git HEAD");
+    if (conf->copies_unsafe_links)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--copy-unsafe-links needs a local directory, for example: raftctl diff ./app /app");
+    if (conf->chmod)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "--chmod needs a local directory, for example: raftctl diff ./app /app --chmod F600");
+    return ST_OK;
 }
 
 static enum status run_diff(struct command_call *call, struct error *ret_error)
 {
     const struct diff_conf *conf = call->conf;
     struct client *client = call->client;
-    struct comparison c = {.client = client, .is_brief = conf->is_brief, .error = ret_error};
-    struct side *const sides[] = {&c.old, &c.new};
-    enum status st;
+    CLEANUP(comparison_fini) struct comparison c = {.client = client, .is_brief = conf->is_brief, .error = ret_error};
 
-    st = parse_words(conf->words, &c, ret_error);
-    if (st == ST_OK && conf->source.ref && !c.old.dir && !c.new.dir)
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--git needs a local directory, for example: raftctl diff ./app /app --git HEAD");
-    if (st == ST_OK && conf->source.copies_unsafe_links && !c.old.dir && !c.new.dir)
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--copy-unsafe-links needs a local directory, for example: raftctl diff ./app /app");
-    if (st == ST_OK && conf->source.chmod && !c.old.dir && !c.new.dir)
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--chmod needs a local directory, for example: raftctl diff ./app /app --chmod F600");
-    if (st == ST_OK)
-        st = source_open(&c.source, &conf->source, ret_error);
-    if (st == ST_OK)
-        st = client_open(client, &conf->client, ret_error);
+    RETURN_IF_ERROR(parse_words(conf->words, &c, ret_error));
+    if (!c.old.dir && !c.new.dir)
+        RETURN_IF_ERROR(reject_local_options(&conf->source, ret_error));
+    RETURN_IF_ERROR(source_open(&c.source, &conf->source, ret_error));
+    RETURN_IF_ERROR(client_open(client, &conf->client, ret_error));
     client->scope = buf_slice(&c.prefix);
-    for (int i = 0; st == ST_OK && i < 2; i++)
-        st = read_side(&c, sides[i], client, ret_error);
-    if (st == ST_OK)
-        st = tree_compare(&c.old.files, &c.new.files, print_change, &c);
-    for (int i = 0; i < 2; i++) {
-        tree_fini(&sides[i]->files);
-        listing_fini(&sides[i]->listing);
-    }
-    source_close(&c.source);
-    buf_fini(&c.key);
-    buf_fini(&c.prefix);
-    return st;
+    RETURN_IF_ERROR(read_side(&c, &c.old, client, ret_error));
+    RETURN_IF_ERROR(read_side(&c, &c.new, client, ret_error));
+    return tree_compare(&c.old.files, &c.new.files, print_change, &c);
 }
 
 const struct command diff_command = {

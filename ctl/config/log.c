@@ -10,6 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/mem.h"
@@ -56,13 +57,20 @@ struct entries {
     struct note_history notes;
 };
 
+static void entries_fini(struct entries *e)
+{
+    free(e->list);
+    note_history_fini(&e->notes);
+    arena_fini(&e->arena);
+}
+
 #define ROLLBACK_FOR "taken back for " /* followed by the publisher */
 static const char no_author[] = "-", rollback_author[] = "taken back";
 
 static struct slice intern_author(struct entries *e, const Mvccpb__KeyValue *kv)
 {
     const Mvccpb__Author *a = kv->rollback_author ? kv->rollback_author : kv->author;
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (kv->rollback_author)
         buf_append_text(&text, ROLLBACK_FOR);
@@ -72,7 +80,6 @@ static struct slice intern_author(struct entries *e, const Mvccpb__KeyValue *kv)
         buf_append_text(&text, no_author);
     if (!slice_equal(buf_slice(&text), e->author))
         e->author = arena_copy(&e->arena, buf_slice(&text));
-    buf_fini(&text);
     return e->author;
 }
 
@@ -89,13 +96,19 @@ static void add(struct entries *e, const Mvccpb__Event *event, const char *what,
                                          .is_attributes = is_attributes};
 }
 
+static const char *action_of(const Mvccpb__Event *event)
+{
+    if (event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE)
+        return "remove";
+    return event->kv->create_revision == event->kv->mod_revision ? "add" : "change";
+}
+
 /* A deletion of attributes counts too: that is how a revert restores the default mode. */
 static void on_change(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *event)
 {
     struct entries *e = arg;
-    bool is_delete = event->type == MVCCPB__EVENT__EVENT_TYPE__DELETE, is_new = event->kv->create_revision == event->kv->mod_revision;
 
-    add(e, event, is_attributes ? "mode" : is_delete ? "remove" : is_new ? "add" : "change", arena_copy(&e->arena, key), is_attributes);
+    add(e, event, is_attributes ? "mode" : action_of(event), arena_copy(&e->arena, key), is_attributes);
 }
 
 static void on_stamp(void *arg, const Mvccpb__Event *event)
@@ -132,7 +145,7 @@ static void append_note(struct note n, struct buf *out)
 
 static void print_entry(const struct entry *e, struct note note)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
     time_t seconds = (time_t)(e->time_ns / NS_PER_S);
     struct tm tm;
     char when[40] = "-";
@@ -143,7 +156,6 @@ static void print_entry(const struct entry *e, struct note note)
     append_note(note, &path);
     printf("%" PRId64 "  %s  %s%.*s  %-6s  %s\n", e->rev, when, note.rollback_of ? ROLLBACK_FOR : "", (int)e->author.len,
            (const char *)e->author.data, e->what, buf_text(&path));
-    buf_fini(&path);
 }
 
 static const struct table_column json_columns[] = {{.field = "revision"}, {.field = "time"}, {.field = "author"},  {.field = "rollback"},
@@ -162,7 +174,7 @@ static void print_json_entry(struct table *t, const struct entry *e, struct note
 {
     struct slice author = e->author;
     bool is_rollback = slice_strip_prefix(&author, slice_of_text(ROLLBACK_FOR)) || slice_is(author, rollback_author);
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     key_to_path(e->key, &path);
     table_add_number(t, e->rev);
@@ -177,7 +189,6 @@ static void print_json_entry(struct table *t, const struct entry *e, struct note
     add_known(t, note.message);
     add_known(t, note.commit);
     table_print_part(t);
-    buf_fini(&path);
 }
 
 static void print_entries(struct entries *e, int64_t limit, bool is_json)
@@ -216,9 +227,8 @@ static bool may_be_rollback(const struct entry *e)
 /* Labels rollbacks from before cluster version 6. Otherwise they look like a user's change and might be reverted by mistake. */
 static enum status mark_rollbacks(struct entries *e, struct client *c, struct slice key, struct error *ret_error)
 {
-    struct rollback_history t = {0};
+    CLEANUP(rollback_history_fini) struct rollback_history t = {0};
     int64_t first_rev = INT64_MAX, last_rev = 0;
-    enum status st = ST_OK;
 
     for (size_t i = 0; i < e->count; i++)
         if (may_be_rollback(&e->list[i])) {
@@ -226,12 +236,11 @@ static enum status mark_rollbacks(struct entries *e, struct client *c, struct sl
             last_rev = e->list[i].rev > last_rev ? e->list[i].rev : last_rev;
         }
     if (last_rev)
-        st = rollback_history_read(&t, c, key, first_rev, last_rev, ret_error);
+        RETURN_IF_ERROR(rollback_history_read(&t, c, key, first_rev, last_rev, ret_error));
     for (size_t i = 0; i < e->count && t.count; i++)
         if (may_be_rollback(&e->list[i]) && rollback_history_has(&t, e->list[i].rev))
             e->list[i].author = slice_of_text(rollback_author);
-    rollback_history_fini(&t);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the command ---- */
@@ -258,7 +267,7 @@ static size_t mount_point_len(const char *path)
 static void report_no_match(const char *path)
 {
     size_t len = mount_point_len(path);
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     buf_append_text(&text, "raftctl: no changes found at or below ");
     escape_name(slice_of_text(path), &text);
@@ -268,75 +277,61 @@ static void report_no_match(const char *path)
         escape_shell_word(slice_of_text(path[len] ? path + len : "/"), &text);
     }
     fprintf(stderr, "%s\n", buf_text(&text));
-    buf_fini(&text);
 }
 
 /* Waves change no file, and a compaction removes the changes. The records have both. */
 static enum status mention_records(struct client *c, const char *path, bool is_log_empty, struct error *ret_error)
 {
-    struct buf prefix = {0}, text = {0};
-    struct records rs;
-    enum status st = path_to_prefix(path, &prefix, ret_error);
+    CLEANUP(buf_fini) struct buf prefix = {0}, text = {0};
+    CLEANUP(records_fini) struct records rs = {0};
+    enum status st;
 
-    if (st == ST_OK) {
-        st = records_read(&rs, c, buf_slice(&prefix), 0, ret_error);
-        if (isatty(STDERR_FILENO))
-            records_describe_rollout(&rs, &text);
-        if (is_log_empty && rs.count) {
-            buf_append_text(&text, "for the earlier publications, run raftctl rollout --history ");
-            key_to_shell_path(rs.prefix, &text);
-            buf_append_byte(&text, '\n');
-        }
-        records_fini(&rs);
+    RETURN_IF_ERROR(path_to_prefix(path, &prefix, ret_error));
+    st = records_read(&rs, c, buf_slice(&prefix), 0, ret_error); /* a partial result is mentioned too */
+    if (isatty(STDERR_FILENO))
+        records_describe_rollout(&rs, &text);
+    if (is_log_empty && rs.count) {
+        buf_append_text(&text, "for the earlier publications, run raftctl rollout --history ");
+        key_to_shell_path(rs.prefix, &text);
+        buf_append_byte(&text, '\n');
     }
     fflush(stdout);
     fputs(buf_text(&text), stderr);
-    buf_fini(&prefix);
-    buf_fini(&text);
     return st;
 }
 
 static enum status read_entries(struct client *c, struct slice key, struct entries *e, struct error *ret_error)
 {
     struct path_query p = {.key = key, .first_rev = 1, .change_fn = on_change, .stamp_fn = on_stamp, .arg = e};
-    enum status st = read_current_revision(c, key, &p.last_rev, ret_error);
 
-    if (st == ST_OK)
-        st = history_read_path(&p, c, ret_error);
+    RETURN_IF_ERROR(read_current_revision(c, key, &p.last_rev, ret_error));
+    RETURN_IF_ERROR(history_read_path(&p, c, ret_error));
     p.first_rev = p.last_rev;
     for (size_t i = 0; i < e->count; i++)
         p.first_rev = e->list[i].rev < p.first_rev ? e->list[i].rev : p.first_rev;
-    if (st == ST_OK && e->count)
-        st = note_history_read_above(&e->notes, c, key, p.first_rev, p.last_rev, ret_error);
-    return st == ST_OK ? mark_rollbacks(e, c, key, ret_error) : st;
+    if (e->count)
+        RETURN_IF_ERROR(note_history_read_above(&e->notes, c, key, p.first_rev, p.last_rev, ret_error));
+    return mark_rollbacks(e, c, key, ret_error);
 }
 
 static enum status run_log(struct command_call *call, struct error *ret_error)
 {
     const struct log_conf *conf = call->conf;
-    struct entries entries = {0};
-    struct buf key = {0};
-    enum status st;
+    CLEANUP(entries_fini) struct entries entries = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     arena_init(&entries.arena);
     note_history_init(&entries.notes);
-    st = path_to_key(conf->words[0], &key, ret_error);
-    if (st == ST_OK)
-        st = client_open(call->client, &conf->client, ret_error);
+    RETURN_IF_ERROR(path_to_key(conf->words[0], &key, ret_error));
+    RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
     call->client->scope = buf_slice(&key);
-    if (st == ST_OK)
-        st = read_entries(call->client, buf_slice(&key), &entries, ret_error);
-    if (st == ST_OK)
-        print_entries(&entries, conf->limit, conf->is_json);
-    if (st == ST_OK && !entries.count)
+    RETURN_IF_ERROR(read_entries(call->client, buf_slice(&key), &entries, ret_error));
+    print_entries(&entries, conf->limit, conf->is_json);
+    if (!entries.count)
         report_no_match(conf->words[0]);
-    if (st == ST_OK && !conf->is_json && (!entries.count || isatty(STDERR_FILENO)))
-        st = mention_records(call->client, conf->words[0], !entries.count, ret_error);
-    free(entries.list);
-    note_history_fini(&entries.notes);
-    arena_fini(&entries.arena);
-    buf_fini(&key);
-    return st;
+    if (!conf->is_json && (!entries.count || isatty(STDERR_FILENO)))
+        return mention_records(call->client, conf->words[0], !entries.count, ret_error);
+    return ST_OK;
 }
 
 const struct command log_command = {

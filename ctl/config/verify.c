@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "ctl/sign/signed_tree.h"
 #include "ctl/tree/path.h"
 
@@ -23,18 +24,19 @@ static const struct option_row rows[] = {
 static enum status read_directory(struct listing *l, struct client *c, const char *path, struct slice *prefix, struct error *ret_error)
 {
     struct slice file = slice_of(prefix->data, prefix->len - 1);
-    enum status st = listing_read(l, c, *prefix, 0, ret_error);
-    bool exists = l->first_file < l->keys.count;
+    bool exists;
 
-    if (st == ST_OK && !exists && file.len) {
+    RETURN_IF_ERROR(listing_read(l, c, *prefix, 0, ret_error));
+    exists = l->first_file < l->keys.count;
+    if (!exists && file.len) {
         *prefix = parent_prefix(file);
         listing_fini(l);
-        st = listing_read(l, c, *prefix, 0, ret_error);
+        RETURN_IF_ERROR(listing_read(l, c, *prefix, 0, ret_error));
         exists = key_set_find(&l->keys, file) != NULL;
     }
-    if (st == ST_OK && !exists)
+    if (!exists)
         return error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", path);
-    return st == ST_OK ? listing_read_marker_sizes(l, c, ret_error) : st;
+    return listing_read_marker_sizes(l, c, ret_error);
 }
 
 static enum status verify_listing(const struct verify_conf *conf, struct client *c, struct slice prefix, const struct listing *l,
@@ -42,68 +44,53 @@ static enum status verify_listing(const struct verify_conf *conf, struct client 
 {
     struct signed_query q = {
         .client = c, .policy.allowed_signers = conf->allowed_signers, .prefix = prefix, .listing = l, .reads_values = true};
-    struct signed_tree t;
-    struct buf path = {0};
-    enum status st = signed_tree_read(&t, &q, ret_error);
+    CLEANUP(signed_tree_fini) struct signed_tree t = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
-    if (st == ST_OK) {
-        key_to_path(t.files.prefix, &path);
-        printf("revision %" PRId64 ": %s is signed by %.*s\n", l->version.read_rev, buf_text(&path), (int)t.files.signer.len,
-               (const char *)t.files.signer.data);
-    }
-    signed_tree_fini(&t);
-    buf_fini(&path);
-    return st;
+    RETURN_IF_ERROR(signed_tree_read(&t, &q, ret_error));
+    key_to_path(t.files.prefix, &path);
+    printf("revision %" PRId64 ": %s is signed by %.*s\n", l->version.read_rev, buf_text(&path), (int)t.files.signer.len,
+           (const char *)t.files.signer.data);
+    return ST_OK;
 }
 
 static enum status verify_nested(const struct verify_conf *conf, struct client *c, struct slice prefix, int64_t rev,
                                  struct error *ret_error)
 {
-    struct listing l;
-    enum status st = listing_read(&l, c, prefix, rev, ret_error);
+    CLEANUP(listing_fini) struct listing l = {0};
 
-    if (st == ST_OK)
-        st = listing_read_marker_sizes(&l, c, ret_error);
-    if (st == ST_OK)
-        st = verify_listing(conf, c, prefix, &l, ret_error);
-    listing_fini(&l);
-    return st;
+    RETURN_IF_ERROR(listing_read(&l, c, prefix, rev, ret_error));
+    RETURN_IF_ERROR(listing_read_marker_sizes(&l, c, ret_error));
+    return verify_listing(conf, c, prefix, &l, ret_error);
 }
 
 /* A signature does not cover the signature files below it, but the hosts of those subdirectories go by them. */
 static enum status verify(const struct verify_conf *conf, struct client *c, struct error *ret_error)
 {
     struct slice prefix = c->scope;
-    struct listing l;
-    enum status st = read_directory(&l, c, conf->words[0], &prefix, ret_error);
+    CLEANUP(listing_fini) struct listing l = {0};
 
-    if (st == ST_OK)
-        st = verify_listing(conf, c, prefix, &l, ret_error);
-    for (size_t i = l.first_file; st == ST_OK && i < l.keys.count; i++) {
+    RETURN_IF_ERROR(read_directory(&l, c, conf->words[0], &prefix, ret_error));
+    RETURN_IF_ERROR(verify_listing(conf, c, prefix, &l, ret_error));
+    for (size_t i = l.first_file; i < l.keys.count; i++) {
         struct slice key = key_of(l.keys.list[i]), dir = parent_prefix(key);
         if (signature_is_key(key) && dir.len > c->scope.len && slice_has_prefix(dir, c->scope))
-            st = verify_nested(conf, c, dir, l.version.read_rev, ret_error);
+            RETURN_IF_ERROR(verify_nested(conf, c, dir, l.version.read_rev, ret_error));
     }
-    listing_fini(&l);
-    return st;
+    return ST_OK;
 }
 
 static enum status run_verify(struct command_call *call, struct error *ret_error)
 {
     const struct verify_conf *conf = call->conf;
-    struct buf prefix = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf prefix = {0};
 
     if (!*conf->allowed_signers)
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "verify needs --allowed-signers FILE; give the file that the hosts use");
-    st = path_to_prefix(conf->words[0], &prefix, ret_error);
-    if (st == ST_OK)
-        st = client_open(call->client, &conf->client, ret_error);
+    RETURN_IF_ERROR(path_to_prefix(conf->words[0], &prefix, ret_error));
+    RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
     call->client->scope = buf_slice(&prefix);
-    if (st == ST_OK)
-        st = verify(conf, call->client, ret_error);
-    buf_fini(&prefix);
-    return st;
+    return verify(conf, call->client, ret_error);
 }
 
 const struct command verify_command = {
