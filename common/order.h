@@ -3,6 +3,7 @@
 #ifndef COMMON_ORDER_H
 #define COMMON_ORDER_H
 
+#include <stdint.h>
 #include <string.h>
 
 #include "common/slice.h"
@@ -15,6 +16,13 @@ static inline int order_slices(const void *a, const void *b)
 static inline int order_texts(const void *a, const void *b)
 {
     return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+static inline int order_int64s(const void *a, const void *b)
+{
+    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
+
+    return (x > y) - (x < y);
 }
 
 #endif

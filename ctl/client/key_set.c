@@ -155,6 +155,17 @@ static struct slice key_at(const void *list, size_t at)
     return key_of(((Mvccpb__KeyValue *const *)list)[at]);
 }
 
+static int compare_keys(const void *a, const void *b)
+{
+    return slice_compare(key_of(*(Mvccpb__KeyValue *const *)a), key_of(*(Mvccpb__KeyValue *const *)b));
+}
+
+void key_set_sort(struct key_set *k)
+{
+    if (k->count)
+        qsort(k->list, k->count, sizeof(Mvccpb__KeyValue *), compare_keys);
+}
+
 size_t key_set_lower_bound(const struct key_set *k, struct slice key)
 {
     return sorted_lower_bound(k->list, k->count, key_at, key);

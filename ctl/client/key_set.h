@@ -56,6 +56,7 @@ static inline struct slice user_of(const Mvccpb__KeyValue *kv)
     return has_user ? slice_of(kv->author->user.data, kv->author->user.len) : slice_of(NULL, 0);
 }
 
+void key_set_sort(struct key_set *k);
 /* Search a sorted set: for the index of the first key not less than `key`, and for the key itself (NULL if absent). */
 size_t key_set_lower_bound(const struct key_set *k, struct slice key);
 const Mvccpb__KeyValue *key_set_find(const struct key_set *k, struct slice key);

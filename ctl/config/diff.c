@@ -90,11 +90,6 @@ static enum status read_file(struct key_set *k, struct client *client, struct sl
     return key_set_read(k, client, key, slice_of(NULL, 0), ret_error);
 }
 
-static int compare_keys(const void *a, const void *b)
-{
-    return slice_compare(key_of(*(Mvccpb__KeyValue *const *)a), key_of(*(Mvccpb__KeyValue *const *)b));
-}
-
 /* Between two revisions the path may also be a file. A user may have permission for only the file or only the directory. */
 static enum status read_keys(const struct comparison *c, struct side *s, struct client *client, struct error *ret_error)
 {
@@ -104,8 +99,7 @@ static enum status read_keys(const struct comparison *c, struct side *s, struct 
     if (c->old.dir || c->new.dir || buf_len(&c->key) == buf_len(&c->prefix) || (st != ST_OK && st != ST_PERMISSION_DENIED))
         return st;
     file_status = read_file(k, client, buf_slice(&c->key), ret_error);
-    if (k->count)
-        qsort(k->list, k->count, sizeof(Mvccpb__KeyValue *), compare_keys);
+    key_set_sort(k);
     return file_status == ST_PERMISSION_DENIED ? st : file_status;
 }
 

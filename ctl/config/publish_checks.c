@@ -138,7 +138,7 @@ bool publish_check_edits(struct publish_checks *k, const struct listing *current
     struct error why;
     bool is_edited;
 
-    if (current->first_file == current->keys.count || edits_are_ruled_out(current, k->client, ch->directory))
+    if (!listing_has_files(current) || edits_are_ruled_out(current, k->client, ch->directory))
         return false;
     if (edits_of_listing(&e, k->client, ch->directory, current, &why) != ST_OK)
         fprintf(stderr, "raftctl: warning: cannot look for edits that publishing overwrites: %s\n", why.text);

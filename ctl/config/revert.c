@@ -303,7 +303,7 @@ static enum status wait_unchanged(struct reverter *r, const struct undo *u, stru
 {
     struct listing l;
     enum status st = listing_read(&l, r->client, u->top, 0, ret_error);
-    bool is_directory = l.first_file < l.keys.count;
+    bool is_directory = listing_has_files(&l);
 
     listing_fini(&l); /* the wait reads its own */
     RETURN_IF_ERROR(st);

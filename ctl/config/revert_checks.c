@@ -82,7 +82,7 @@ static enum status read_since(struct undo *u, const struct revert_request *q, st
     if (q->is_forced || key_set_find(u->before, q->key) || key_set_has_prefix(u->before, u->top) || !u->count)
         return ST_OK;
     RETURN_IF_ERROR(listing_read(&then, c, u->top, rev, ret_error));
-    if (then.first_file == then.keys.count)
+    if (!listing_has_files(&then))
         return error_set(ret_error, ST_NOT_FOUND,
                          "that path did not exist in revision %" PRId64 ", so nothing was reverted; use --force to delete it", rev);
     return ST_OK;
@@ -135,7 +135,7 @@ static enum status find_last_write(const struct revert_request *q, struct client
 
     if (st != ST_OK && st != ST_PERMISSION_DENIED)
         return st;
-    *ret_rev = st == ST_OK && l.first_file < l.keys.count ? l.version.changed_rev : 0;
+    *ret_rev = st == ST_OK && listing_has_files(&l) ? l.version.changed_rev : 0;
     RETURN_IF_ERROR(read_mod_rev(c, q->key, rev, ret_rev, ret_error));
     if (!*ret_rev)
         return ST_OK;

@@ -6,6 +6,7 @@
 
 #include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/client/history.h"
 #include "ctl/tree/note.h"
 #include "ctl/tree/path.h"
@@ -27,13 +28,6 @@ static void on_event(void *arg, const Mvccpb__Event *e)
         return;
     t->revs = mem_grow(t->revs, &t->cap, t->count + 1, sizeof *t->revs);
     t->revs[t->count++] = e->kv->mod_revision;
-}
-
-static int compare(const void *a, const void *b)
-{
-    const int64_t *x = a, *y = b;
-
-    return (*x > *y) - (*x < *y);
 }
 
 enum status rollback_history_read(struct rollback_history *t, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
@@ -65,7 +59,7 @@ enum status rollback_history_read(struct rollback_history *t, struct client *c, 
         pending_range_of_one(directory, &from, &end);
     }
     if (t->count)
-        qsort(t->revs, t->count, sizeof *t->revs, compare);
+        qsort(t->revs, t->count, sizeof *t->revs, order_int64s);
     return ST_OK;
 }
 
@@ -76,7 +70,7 @@ void rollback_history_fini(struct rollback_history *t)
 
 bool rollback_history_has(const struct rollback_history *t, int64_t rev)
 {
-    return t->count && bsearch(&rev, t->revs, t->count, sizeof rev, compare);
+    return t->count && bsearch(&rev, t->revs, t->count, sizeof rev, order_int64s);
 }
 
 static void on_change(void *arg, struct slice key, bool is_attributes, const Mvccpb__Event *e)

@@ -167,7 +167,7 @@ static enum status read_existence(const struct undoer *u, int64_t rev, bool *ret
     CLEANUP(listing_fini) struct listing l = {0};
 
     RETURN_IF_ERROR(listing_read(&l, u->client, u->prefix, rev, ret_error));
-    *ret_existed = l.first_file < l.keys.count;
+    *ret_existed = listing_has_files(&l);
     return ST_OK;
 }
 

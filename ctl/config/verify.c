@@ -27,7 +27,7 @@ static enum status read_directory(struct listing *l, struct client *c, const cha
     bool exists;
 
     RETURN_IF_ERROR(listing_read(l, c, *prefix, 0, ret_error));
-    exists = l->first_file < l->keys.count;
+    exists = listing_has_files(l);
     if (!exists && file.len) {
         *prefix = parent_prefix(file);
         listing_fini(l);

@@ -32,7 +32,7 @@ static enum status fail_mismatch(const struct manifest *files, struct error *ret
 
     buf_printf(&why, "its files are not those that %.*s signed; publish with --sign, or take back an edit with raftctl undo ",
                (int)files->signer.len, (const char *)files->signer.data);
-    key_to_shell_path(slice_of(files->prefix.data, files->prefix.len - (files->prefix.len > 1)), &why);
+    key_to_shell_path(prefix_without_slash(files->prefix), &why);
     buf_append_text(&why, " --edits");
     return signed_tree_fail_altered(files->prefix, buf_text(&why), ret_error);
 }

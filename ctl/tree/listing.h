@@ -34,6 +34,11 @@ bool listing_has_write(const struct listing *l, int64_t rev);
 const Mvccpb__KeyValue *listing_find_last_write(const struct listing *l);
 void listing_fini(struct listing *l);
 
+static inline bool listing_has_files(const struct listing *l)
+{
+    return l->first_file < l->keys.count;
+}
+
 /* Appends the keys that start with `prefix` to a set. */
 enum status listing_read_prefix(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error) MUST_CHECK;
 

@@ -50,6 +50,11 @@ struct slice parent_prefix(struct slice key)
     return ns_parent(key, slice_of_text("/"));
 }
 
+struct slice prefix_without_slash(struct slice prefix)
+{
+    return slice_of(prefix.data, prefix.len - (prefix.len > 1));
+}
+
 struct slice common_directory(struct slice directory, struct slice key)
 {
     size_t len = slice_common_prefix_len(directory, key);

@@ -12,6 +12,8 @@ enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret
 enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct error *ret_error) MUST_CHECK;
 /* Returns the prefix of the directory that contains a key. The root is its own parent. */
 struct slice parent_prefix(struct slice key);
+/* Returns a prefix without its final slash. The root keeps it. */
+struct slice prefix_without_slash(struct slice prefix);
 /* Returns the prefix of the deepest directory that contains both. Both start with '/', and `directory` ends with one. */
 struct slice common_directory(struct slice directory, struct slice key);
 /*

@@ -493,11 +493,6 @@ static void predict_key(struct undo *u, struct slice key, bool is_changed, bool 
     key_set_append(&u->own_now, kv);
 }
 
-static int compare_keys(const void *a, const void *b)
-{
-    return slice_compare(key_of(*(Mvccpb__KeyValue *const *)a), key_of(*(Mvccpb__KeyValue *const *)b));
-}
-
 void undo_predict_now(struct undo *u)
 {
     u->rev = u->before->rev + 1;
@@ -505,8 +500,7 @@ void undo_predict_now(struct undo *u)
         predict_key(u, f->key, f->is_changed, f->is_removed);
         predict_key(u, f->attributes, f->are_attributes_changed, f->are_attributes_removed);
     }
-    if (u->own_now.count)
-        qsort(u->own_now.list, u->own_now.count, sizeof(Mvccpb__KeyValue *), compare_keys);
+    key_set_sort(&u->own_now);
 }
 
 /* Predicts the keys after the publication. Written keys get PENDING_REV, because their revision is not known yet. */

@@ -6,6 +6,7 @@
 #include "common/metrics.h"
 #include "common/units.h"
 #include "ctl/client/table.h"
+#include "ctl/tree/path.h"
 #include "proto/certificates.h"
 
 #define HEALTH_COLUMN 2
@@ -131,7 +132,7 @@ void overview_metrics(const struct overview *o, struct buf *out)
     const struct plan_progress p = o->rollout ? o->rollout->progress : (struct plan_progress){0};
     struct metrics m = {0};
 
-    metrics_label(&m, "path", slice_of(o->prefix.data, o->prefix.len - (o->prefix.len > 1)));
+    metrics_label(&m, "path", prefix_without_slash(o->prefix));
     metrics_share_labels(&m);
     metrics_family(&m, "raftfs_rollout_hosts", METRIC_GAUGE, "Hosts that sync the directory, by state.");
     for (size_t i = 0; i < sizeof labels / sizeof *labels; i++) {

@@ -5,6 +5,7 @@
 
 #include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/client/sorted.h"
 #include "ctl/rollout/plan/plan_store.h"
 #include "ctl/rollout/records/record_store.h"
@@ -75,19 +76,12 @@ const struct edit_base *edits_find_base(const struct edits *e, struct slice key)
     return NULL;
 }
 
-static int compare_revs(const void *a, const void *b)
-{
-    int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 static int compare_bases(const void *a, const void *b)
 {
     const struct edit_base *x = a, *y = b;
     int order = slice_compare(x->prefix, y->prefix);
 
-    return order ? order : compare_revs(&y->rev, &x->rev);
+    return order ? order : order_int64s(&y->rev, &x->rev);
 }
 
 static enum status add_base(struct reader *r, struct slice directory, struct error *ret_error)
@@ -144,7 +138,7 @@ static enum status read_bases(struct reader *r, struct error *ret_error)
     if (e->base_count)
         drop_replaced_bases(e);
     if (r->recorded_count)
-        qsort(r->recorded_revs, r->recorded_count, sizeof *r->recorded_revs, compare_revs);
+        qsort(r->recorded_revs, r->recorded_count, sizeof *r->recorded_revs, order_int64s);
     return ST_OK;
 }
 
@@ -173,7 +167,7 @@ static void add_edit(struct edits *e, struct edit_base *b, struct slice key, con
 
 static bool is_recorded(const struct reader *r, int64_t rev)
 {
-    return r->recorded_count && bsearch(&rev, r->recorded_revs, r->recorded_count, sizeof rev, compare_revs);
+    return r->recorded_count && bsearch(&rev, r->recorded_revs, r->recorded_count, sizeof rev, order_int64s);
 }
 
 /* Moves files_rev to a readable revision at which the publication was live. */

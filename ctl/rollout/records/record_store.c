@@ -444,7 +444,7 @@ enum status records_take_over(struct client *c, struct slice prefix, struct erro
     int64_t old_lease = 0;
 
     RETURN_IF_ERROR(listing_read(&l, c, prefix, 0, ret_error));
-    if (l.first_file < l.keys.count && records_update(&(struct record_edit){prefix, on_take_over, &old_lease}, c))
+    if (listing_has_files(&l) && records_update(&(struct record_edit){prefix, on_take_over, &old_lease}, c))
         RETURN_IF_ERROR(revoke_lease(c, old_lease, ret_error));
     return ST_OK;
 }

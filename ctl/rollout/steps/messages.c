@@ -77,7 +77,7 @@ void narrate_hidden_hosts(const struct narrator *n, struct buf *out)
     CLEANUP(buf_fini) struct buf key = {0};
 
     buf_append_text(out, "the hosts of the parent directory ");
-    key_to_path(slice_of(prefix.data, prefix.len - (prefix.len > 1)), out);
+    key_to_path(prefix_without_slash(prefix), out);
     buf_append_text(out, ", because this user may not read their reports. An administrator can allow that with: "
                          "etcdctl role grant-permission ROLE --prefix read ");
     report_key(prefix, slice_of(NULL, 0), &key);

@@ -117,7 +117,7 @@ static enum status fail(struct rollout *r, const char *state, const char *step, 
     fflush(stdout); /* in a log of both streams, the error comes last */
     if (r->client->has_lost_history)
         return client_explain_lost_history(ret_error);
-    key_to_shell_path(slice_of(r->prefix.data, r->prefix.len - (r->prefix.len > 1)), &path);
+    key_to_shell_path(prefix_without_slash(r->prefix), &path);
     return error_set(ret_error, ST_STALE, "%s; %s. %s %s", buf_text(&r->reason), state, step, buf_text(&path));
 }
 

@@ -150,7 +150,7 @@ static enum status fail_with_parent_hosts(const struct rollout *r, struct slice 
 
     if (!is_wait) {
         buf_append_text(&text, "the change concerns only hosts that sync the parent directory ");
-        key_to_path(slice_of(parent.data, parent.len - (parent.len > 1)), &text);
+        key_to_path(prefix_without_slash(parent), &text);
         buf_append_text(&text, r->options->mode == ROLLOUT_WAVES
                                    ? ", and they join only its waves; nothing was published. Publish that directory, or use --wait"
                                    : ", and they check only its changes. Check that directory instead");
@@ -169,7 +169,7 @@ static enum status fail_without_hosts(const struct rollout *r, struct error *ret
 
     if (r->roster.hidden_hosts.len)
         return fail_with_parent_hosts(r, r->roster.hidden_hosts, ret_error);
-    escape_shell_word(slice_of(r->prefix.data, r->prefix.len - (r->prefix.len > 1)), &path);
+    escape_shell_word(prefix_without_slash(r->prefix), &path);
     return error_set(ret_error, ST_NOT_FOUND,
                      "no running host syncs %s%s, so there is nothing to wait for; start raftctl sync %s DIR, or omit --wait%s",
                      r->roster.count && r->roster.publication ? "the changed files of " : "", buf_text(&path), buf_text(&path),
