@@ -5,12 +5,16 @@ ctl_libs = libctl.a libconvert.a $(diagnosis_libs) $(fskeys_libs) $(config_libs)
 libctl_a_SOURCES = \
 	ctl/cli/command.c ctl/cli/command.h \
 	ctl/cli/mount_warning.c ctl/cli/mount_warning.h \
-	ctl/client/client.c ctl/client/client.h \
+	ctl/client/call.c \
+	ctl/client/client.c ctl/client/client.h ctl/client/internal.h \
+	ctl/client/explain.c \
 	ctl/client/history.c ctl/client/history.h \
 	ctl/client/interrupt.c ctl/client/interrupt.h \
 	ctl/client/lease_keeper.c ctl/client/lease_keeper.h \
 	ctl/client/key_set.c ctl/client/key_set.h \
+	ctl/client/login.c \
 	ctl/client/methods.c ctl/client/methods.h \
+	ctl/client/options.c ctl/client/options.h \
 	ctl/client/retry.c ctl/client/retry.h \
 	ctl/client/rpc.c ctl/client/rpc.h \
 	ctl/client/sorted.h \
