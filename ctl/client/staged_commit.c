@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/limits.h"
 #include "common/progress.h"
@@ -37,13 +38,10 @@ static void append_message(const ProtobufCMessage *m, struct buf *out)
 static enum status call(struct client *c, enum rpc_method method, const ProtobufCMessage *request, struct arena *arena, void *ret_response,
                         struct error *ret_error)
 {
-    struct buf bytes = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf bytes = {0};
 
     append_message(request, &bytes);
-    st = rpc_call(c, method, buf_slice(&bytes), arena, ret_response, ret_error);
-    buf_fini(&bytes);
-    return st;
+    return rpc_call(c, method, buf_slice(&bytes), arena, ret_response, ret_error);
 }
 
 bool staged_commit_is_supported(struct client *c)
@@ -65,6 +63,7 @@ struct upload {
     Raftfs__Step *largest;
     size_t largest_bytes, largest_extra_bytes, chunk_bytes;
     bool upload_checks_size; /* of the largest step, which the probe then leaves out */
+    bool is_uploaded;
     int64_t lease;
     struct lease_keeper keeper;
     uint32_t chunk_count;
@@ -119,8 +118,8 @@ static void explain_if_too_large(const Raftfs__Step *step, enum status st, struc
 /* Sends the largest step as a dry run, so that the store checks its size, the user's permission and the alarms. */
 static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_error)
 {
-    struct buf key = {0}, chunk = {0};
-    struct txn_batch batch = {.key = u->s->directory, .is_dry_run = true};
+    CLEANUP(buf_fini) struct buf key = {0}, chunk = {0};
+    CLEANUP(txn_batch_fini) struct txn_batch batch = {.key = u->s->directory, .is_dry_run = true};
     enum status st;
 
     staging_key(u->s->directory, 0, 0, &key);
@@ -131,9 +130,6 @@ static enum status probe(struct upload *u, int64_t *ret_rev, struct error *ret_e
     if (st == ST_PERMISSION_DENIED)
         st = client_explain_denial(u->client, ADVICE_READ_WRITE, u->s->directory, ret_error);
     explain_if_too_large(u->largest, st, ret_error);
-    txn_batch_fini(&batch);
-    buf_fini(&key);
-    buf_fini(&chunk);
     return st;
 }
 
@@ -193,10 +189,10 @@ static enum status check_space(struct upload *u, struct error *ret_error)
 /* The lease is renewed during the requests too, because one chunk can take a minute to reach the members over slow links. */
 static enum status keep_lease(struct upload *u, struct error *ret_error)
 {
-    enum status st = u->lease ? ST_OK : lease_keeper_grant(&u->keeper, u->client, STAGING_TTL_S, ret_error);
-
+    if (!u->lease)
+        RETURN_IF_ERROR(lease_keeper_grant(&u->keeper, u->client, STAGING_TTL_S, ret_error));
     u->lease = u->keeper.id;
-    return st;
+    return ST_OK;
 }
 
 static bool needs_size_check(const struct upload *u, Raftfs__Step **steps, size_t count)
@@ -211,8 +207,7 @@ static bool needs_size_check(const struct upload *u, Raftfs__Step **steps, size_
 static enum status send_chunk(struct upload *u, struct slice key, struct slice chunk, bool checks_size, struct error *ret_error)
 {
     Etcdserverpb__PutRequest put = ETCDSERVERPB__PUT_REQUEST__INIT;
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     put.key = field_of_slice(key);
     put.value = field_of_slice(chunk);
@@ -221,67 +216,65 @@ static enum status send_chunk(struct upload *u, struct slice key, struct slice c
         txn_put(&request, TXN_THEN, key, chunk, u->lease);
     else
         append_message(&put.base, &request);
-    st = rpc_call(u->client, checks_size ? RPC_TXN : RPC_PUT, buf_slice(&request), &u->arena, NULL, ret_error);
-    buf_fini(&request);
-    return st;
+    return rpc_call(u->client, checks_size ? RPC_TXN : RPC_PUT, buf_slice(&request), &u->arena, NULL, ret_error);
 }
 
 static enum status put_chunk(struct upload *u, Raftfs__Step **steps, size_t count, struct error *ret_error)
 {
-    struct buf key = {0}, chunk = {0};
+    CLEANUP(buf_fini) struct buf key = {0}, chunk = {0};
     enum status st;
 
+    RETURN_IF_ERROR(keep_lease(u, ret_error));
     staging_key(u->s->directory, u->lease, u->chunk_count, &key);
     encode_chunk(steps, count, &chunk);
     st = send_chunk(u, buf_slice(&key), buf_slice(&chunk), needs_size_check(u, steps, count), ret_error);
     if (count == 1)
         explain_if_too_large(steps[0], st, ret_error);
-    if (st == ST_OK) {
-        u->chunk_count++;
-        u->sent_bytes += buf_len(&chunk);
-        for (size_t i = 0; i < count; i++)
-            u->sent_bytes += RECORD_OVERHEAD_BYTES * steps[i]->n_success;
-    }
-    buf_fini(&key);
-    buf_fini(&chunk);
-    return st;
+    RETURN_IF_ERROR(st);
+    u->chunk_count++;
+    u->sent_bytes += buf_len(&chunk);
+    for (size_t i = 0; i < count; i++)
+        u->sent_bytes += RECORD_OVERHEAD_BYTES * steps[i]->n_success;
+    return ST_OK;
 }
 
 /* Returns how many steps from `first` on fit into one chunk; at least one. */
 static size_t count_fitting(const struct upload *u, const struct step_list *l, size_t first)
 {
-    size_t end = first + 1, bytes = raftfs__step__get_packed_size(l->list[first]);
+    size_t bytes = raftfs__step__get_packed_size(l->list[first]);
 
-    while (end < l->count && (bytes += 1 + WIRE_LEN_BYTES + raftfs__step__get_packed_size(l->list[end])) <= u->chunk_bytes)
-        end++;
-    return end - first;
+    for (size_t i = first + 1; i < l->count; i++) {
+        bytes += 1 + WIRE_LEN_BYTES + raftfs__step__get_packed_size(l->list[i]);
+        if (bytes > u->chunk_bytes)
+            return i - first;
+    }
+    return l->count - first;
 }
 
 static enum status upload_steps(struct upload *u, const struct step_list *l, Raftfs__Chunks *ret_chunks, struct error *ret_error)
 {
     uint64_t total = u->change_bytes + u->rollback_bytes;
     uint32_t first = u->chunk_count;
-    enum status st = ST_OK;
 
-    for (size_t done = 0; st == ST_OK && done < l->count;) {
+    for (size_t done = 0; done < l->count;) {
         size_t count = count_fitting(u, l, done);
-        st = !u->s->is_rollback && interrupt_take() != INTERRUPT_NONE
-                 ? error_set(ret_error, ST_BAD_ARGUMENT, "a signal has interrupted the upload")
-                 : keep_lease(u, ret_error);
-        if (st == ST_OK)
-            st = put_chunk(u, l->list + done, count, ret_error);
+        enum status st;
+
+        if (!u->s->is_rollback && interrupt_take() != INTERRUPT_NONE)
+            return error_set(ret_error, ST_BAD_ARGUMENT, "a signal has interrupted the upload");
+        st = put_chunk(u, l->list + done, count, ret_error);
         if (status_has_rule(st, RETRY_SMALLER) && count > 1) { /* the members have a lower --max-request-bytes than the default */
             u->chunk_bytes /= 2;
-            st = ST_OK;
             continue;
         }
+        RETURN_IF_ERROR(st);
         done += count;
         progress_update(&u->progress, "uploading", u->sent_bytes < total ? u->sent_bytes : total, total);
     }
     ret_chunks->lease = u->lease;
     ret_chunks->first = first;
     ret_chunks->count = u->chunk_count - first;
-    return st;
+    return ST_OK;
 }
 
 /* Uploads the rollback, and adds the pending key that refers to it. */
@@ -289,16 +282,14 @@ static enum status upload_rollback(struct upload *u, struct error *ret_error)
 {
     Raftfs__StagedRollback rollback = RAFTFS__STAGED_ROLLBACK__INIT;
     Raftfs__Chunks chunks = RAFTFS__CHUNKS__INIT;
-    struct buf key = {0}, value = {0};
-    enum status st = upload_steps(u, u->s->rollback, &chunks, ret_error);
+    CLEANUP(buf_fini) struct buf key = {0}, value = {0};
 
+    RETURN_IF_ERROR(upload_steps(u, u->s->rollback, &chunks, ret_error));
     rollback.chunks = &chunks;
     append_message(&rollback.base, &value);
     pending_key(u->s->directory, u->s->confirm_seconds, &key);
     step_list_put(u->s->head, buf_slice(&key), arena_copy(&u->s->head->arena, buf_slice(&value)));
-    buf_fini(&key);
-    buf_fini(&value);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the commit ---- */
@@ -335,24 +326,23 @@ static enum status commit(struct upload *u, Raftfs__Chunks *chunks, int64_t *ret
 static enum status upload_and_commit(struct upload *u, int64_t *ret_rev, struct error *ret_error)
 {
     Raftfs__Chunks chunks = RAFTFS__CHUNKS__INIT;
-    enum status st = upload_steps(u, u->s->changes, &chunks, ret_error);
-    bool is_uploaded;
-    struct error inner;
 
-    if (st == ST_OK && u->s->confirm_seconds)
-        st = upload_rollback(u, ret_error);
-    is_uploaded = st == ST_OK;
-    if (is_uploaded)
-        st = commit(u, &chunks, ret_rev, ret_error);
-    lease_keeper_stop(&u->keeper);
-    progress_end(&u->progress);
-    if (st == ST_OK)
-        return ST_OK;
-    inner = *ret_error;
-    if (is_uploaded && (status_has_rule(st, RETRY_OUTCOME_UNKNOWN) || st == ST_BAD_MESSAGE))
+    RETURN_IF_ERROR(upload_steps(u, u->s->changes, &chunks, ret_error));
+    if (u->s->confirm_seconds)
+        RETURN_IF_ERROR(upload_rollback(u, ret_error));
+    u->is_uploaded = true;
+    return commit(u, &chunks, ret_rev, ret_error);
+}
+
+/* Removes the chunks if that is safe, and adds the outcome to the message. A failed condition is not an error. */
+static enum status handle_failure(struct upload *u, enum status st, int64_t *ret_rev, struct error *ret_error)
+{
+    struct error inner = *ret_error;
+
+    if (u->is_uploaded && (status_has_rule(st, RETRY_OUTCOME_UNKNOWN) || st == ST_BAD_MESSAGE))
         return error_set(ret_error, st, "%s. " OUTCOME_UNKNOWN, inner.text);
     /* In any doubt the lease is left to expire, because the rollback of an applied commit needs it. */
-    if (u->lease && !status_has_rule(st, RETRY_OUTCOME_UNKNOWN) && (!is_uploaded || !u->s->confirm_seconds || st == ST_STALE))
+    if (u->lease && !status_has_rule(st, RETRY_OUTCOME_UNKNOWN) && (!u->is_uploaded || !u->s->confirm_seconds || st == ST_STALE))
         rpc_revoke_lease(u->client, u->lease, NULL);
     if (st == ST_STALE) {
         *ret_rev = 0;
@@ -366,22 +356,25 @@ static enum status upload_and_commit(struct upload *u, int64_t *ret_rev, struct 
 enum status staged_commit_run(struct staged_commit *s, struct client *c, int64_t *ret_rev, struct error *ret_error)
 {
     struct upload u = {.s = s, .client = c, .chunk_bytes = CHUNK_BYTES};
-    int64_t rev = 0;
-    enum status st = rpc_get_status(c, &u.status, ret_error);
+    int64_t probed_rev = 0;
+    enum status st;
 
-    arena_init(&u.arena);
+    RETURN_IF_ERROR(rpc_get_status(c, &u.status, ret_error));
     u.change_bytes = measure(&u, s->changes);
     u.rollback_bytes = measure(&u, s->rollback);
-    if (st == ST_OK && !s->is_rollback) /* a full index refuses the probe, but not the rollback */
-        st = probe(&u, &rev, ret_error);
-    if (st == ST_OK)
-        st = check_space(&u, ret_error);
-    if (st == ST_OK && !s->is_dry_run)
-        st = upload_and_commit(&u, &rev, ret_error);
-    if (st == ST_OK)
-        *ret_rev = rev;
+    if (!s->is_rollback) /* a full index refuses the probe, but not the rollback */
+        RETURN_IF_ERROR(probe(&u, &probed_rev, ret_error));
+    RETURN_IF_ERROR(check_space(&u, ret_error));
+    if (s->is_dry_run) {
+        *ret_rev = probed_rev;
+        return ST_OK;
+    }
+    arena_init(&u.arena);
+    st = upload_and_commit(&u, ret_rev, ret_error);
+    lease_keeper_stop(&u.keeper);
+    progress_end(&u.progress);
     arena_fini(&u.arena);
-    return st;
+    return st == ST_OK ? ST_OK : handle_failure(&u, st, ret_rev, ret_error);
 }
 
 void staged_commit_discard(struct client *c, struct slice directory, Raftfs__Chunks *chunks)

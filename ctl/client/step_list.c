@@ -38,7 +38,8 @@ static Raftfs__Condition *add_condition(struct step_list *l, struct slice from, 
     if (end.len)
         c->range_end = field_of_slice(arena_copy(&l->arena, end));
     s->conditions = field_grow(&l->arena, s->conditions, s->n_conditions);
-    return s->conditions[s->n_conditions++] = c;
+    s->conditions[s->n_conditions++] = c;
+    return c;
 }
 
 void step_list_if_rev(struct step_list *l, struct slice from, struct slice end, int64_t rev)
@@ -66,7 +67,8 @@ static Raftfs__Write *add_write(struct step_list *l, bool on_success, struct sli
     raftfs__write__init(w);
     w->key = field_of_slice(arena_copy(&l->arena, key));
     *writes = field_grow(&l->arena, *writes, *count);
-    return (*writes)[(*count)++] = w;
+    (*writes)[(*count)++] = w;
+    return w;
 }
 
 void step_list_put(struct step_list *l, struct slice key, struct slice value)

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "common/escape.h"
 #include "common/limits.h"
@@ -86,7 +87,7 @@ static size_t count_fields(struct slice fields)
 static void put_absent_key(const struct txn_batch *c, struct buf *txn)
 {
     size_t op = wire_open(txn, TXN_ELSE), put = wire_open(txn, 2);
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     buf_append(&key, LOCK_KEY_BEGIN, LOCK_KEY_BEGIN_BYTES);
     buf_append_slice(&key, c->key);
@@ -96,14 +97,13 @@ static void put_absent_key(const struct txn_batch *c, struct buf *txn)
     wire_bool(txn, 5, true); /* ignore_value */
     wire_close(txn, put);
     wire_close(txn, op);
-    buf_fini(&key);
 }
 
 static void encode(const struct txn_batch *c, struct buf *txn)
 {
     struct slice conditions = buf_slice(&c->conditions), writes = buf_slice(&c->writes);
     size_t count = count_fields(conditions) + count_fields(writes), fanout = FANOUT_MIN;
-    struct buf middle = {0}, leaf = {0};
+    CLEANUP(buf_fini) struct buf middle = {0}, leaf = {0};
 
     while (fanout * fanout * fanout < 2 * count) /* wide leaves, because each nested transaction counts as an operation too */
         fanout++;
@@ -119,22 +119,19 @@ static void encode(const struct txn_batch *c, struct buf *txn)
         }
         txn_nest(txn, c->is_dry_run ? TXN_ELSE : TXN_THEN, buf_slice(&middle));
     }
-    buf_fini(&middle);
-    buf_fini(&leaf);
 }
 
 /* ---- committing ---- */
 
 void txn_batch_explain_large_value(struct slice key, size_t bytes, struct error *ret_error)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     escape_name(key, &name);
     error_set(ret_error, ST_REQUEST_TOO_LARGE,
               "%s: the file has %zu bytes, which exceeds the store's limit for a value (1.5 MiB by default, including the key). "
               "Raise --max-request-bytes on all members; raftd allows up to 15MiB",
               buf_text(&name), bytes);
-    buf_fini(&name);
 }
 
 /* The store's limit is unknown. A file gets the blame if it makes up nearly all of the request, or exceeds the default limit. */
@@ -181,30 +178,36 @@ static enum status check_etcd_quota(const struct txn_batch *c, size_t txn_bytes,
     Etcdserverpb__StatusResponse r = {0};
     enum status st = rpc_get_status(client, &r, ret_error);
 
-    if (st == ST_OK && !r.available && r.dbsizequota > 0 && r.dbsize >= r.dbsizequota - bytes) /* only raftd sets available */
-        st = error_set(ret_error, ST_NO_SPACE,
-                       "database space exceeded: the changes need up to %" PRId64 " bytes, and etcd uses %" PRId64 " of its %" PRId64
-                       ". Compact and defragment it, or raise its --quota-backend-bytes",
-                       bytes, r.dbsize, r.dbsizequota);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st; /* some versions of etcd give their status only to root */
+    if (st == ST_PERMISSION_DENIED) /* some versions of etcd give their status only to root */
+        return ST_OK;
+    RETURN_IF_ERROR(st);
+    if (!r.available && r.dbsizequota > 0 && r.dbsize >= r.dbsizequota - bytes) /* only raftd sets available */
+        return error_set(ret_error, ST_NO_SPACE,
+                         "database space exceeded: the changes need up to %" PRId64 " bytes, and etcd uses %" PRId64 " of its %" PRId64
+                         ". Compact and defragment it, or raise its --quota-backend-bytes",
+                         bytes, r.dbsize, r.dbsizequota);
+    return ST_OK;
+}
+
+static enum status send_batch(const struct txn_batch *c, struct client *client, int64_t *ret_rev, struct error *ret_error)
+{
+    CLEANUP(buf_fini) struct buf txn = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
+    const Etcdserverpb__TxnResponse *r = NULL;
+
+    arena_init(&arena);
+    encode(c, &txn);
+    if (c->is_dry_run)
+        RETURN_IF_ERROR(check_etcd_quota(c, buf_len(&txn), client, ret_error));
+    RETURN_IF_ERROR(rpc_call(client, RPC_TXN, buf_slice(&txn), &arena, &r, ret_error));
+    *ret_rev = r->header->revision;
+    return ST_OK;
 }
 
 enum status txn_batch_commit(struct txn_batch *c, struct client *client, int64_t *ret_rev, struct error *ret_error)
 {
-    struct buf txn = {0};
-    const Etcdserverpb__TxnResponse *r = NULL;
-    struct arena arena;
-    enum status st;
+    enum status st = send_batch(c, client, ret_rev, ret_error);
 
-    arena_init(&arena);
-    encode(c, &txn);
-    st = c->is_dry_run ? check_etcd_quota(c, buf_len(&txn), client, ret_error) : ST_OK;
-    if (st == ST_OK)
-        st = rpc_call(client, RPC_TXN, buf_slice(&txn), &arena, &r, ret_error);
-    if (r)
-        *ret_rev = r->header->revision;
-    arena_fini(&arena);
-    buf_fini(&txn);
     if (st == ST_KEY_NOT_FOUND) { /* the put of the absent key ran, so a condition failed */
         *ret_rev = 0;
         return ST_OK;

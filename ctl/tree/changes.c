@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "ctl/client/staged_commit.h"
@@ -131,7 +132,7 @@ static void add_step(const struct changes *ch, const Raftfs__Step *s, struct bas
  */
 static void add_guarded(const struct key_set *base, const struct base_key *marks, size_t first, size_t end, struct txn_batch *batch)
 {
-    struct buf run_end = {0};
+    CLEANUP(buf_fini) struct buf run_end = {0};
 
     for (size_t i = first; i < end; i++) {
         struct slice key = key_of(base->list[i]), directory, component;
@@ -146,7 +147,6 @@ static void add_guarded(const struct key_set *base, const struct base_key *marks
         buf_append_byte(&run_end, 0);
         txn_batch_delete(batch, key, buf_slice(&run_end));
     }
-    buf_fini(&run_end);
 }
 
 static size_t first_guarded(const struct changes *ch, const Raftfs__Condition *c)
@@ -157,7 +157,7 @@ static size_t first_guarded(const struct changes *ch, const Raftfs__Condition *c
 static void add_steps(const struct changes *ch, struct txn_batch *batch)
 {
     const Raftfs__Step *head = ch->head.list[0];
-    struct base_key *marks = mem_zero(((ch->base ? ch->base->count : 0) + 1) * sizeof *marks);
+    CLEANUP(free_cleanup) struct base_key *marks = mem_zero(((ch->base ? ch->base->count : 0) + 1) * sizeof *marks);
 
     for (size_t i = 0; i < head->n_conditions; i++)
         for (int64_t k = 0; k < head->conditions[i]->min_keys; k++)
@@ -170,13 +170,12 @@ static void add_steps(const struct changes *ch, struct txn_batch *batch)
             size_t first = first_guarded(ch, head->conditions[i]);
             add_guarded(ch->base, marks, first, first + (size_t)head->conditions[i]->min_keys, batch);
         }
-    free(marks);
 }
 
 /* Adds the rollback key. The members nest its value in another transaction. */
 static enum status add_rollback(const struct changes *ch, struct txn_batch *batch, struct error *ret_error)
 {
-    struct buf key = {0}, txn = {0};
+    CLEANUP(buf_fini) struct buf key = {0}, txn = {0};
     size_t parts = NESTING_PARTS;
 
     for (size_t i = 0; i < ch->rollback.count; i++)
@@ -190,28 +189,27 @@ static enum status add_rollback(const struct changes *ch, struct txn_batch *batc
         encode_optional(ch->rollback.list[i], &txn);
     pending_key(ch->directory, ch->confirm_seconds, &key);
     txn_batch_put(batch, buf_slice(&key), buf_slice(&txn));
-    buf_fini(&key);
-    buf_fini(&txn);
     return ST_OK;
 }
 
 static enum status commit_txn(const struct changes *ch, struct leased_put *extra, struct client *c, int64_t *ret_rev,
                               struct error *ret_error)
 {
-    struct txn_batch batch = {.key = ch->permitted, .is_dry_run = ch->is_dry_run};
-    enum status st = ch->confirm_seconds ? add_rollback(ch, &batch, ret_error) : ST_OK;
+    CLEANUP(txn_batch_fini) struct txn_batch batch = {.key = ch->permitted, .is_dry_run = ch->is_dry_run};
 
+    if (extra)
+        extra->is_written = false;
+    if (ch->confirm_seconds)
+        RETURN_IF_ERROR(add_rollback(ch, &batch, ret_error));
     add_steps(ch, &batch);
     if (extra) {
         txn_if_mod(&batch.conditions, extra->key, extra->old_rev);
         txn_put(&batch.writes, TXN_THEN, extra->key, extra->value, extra->lease);
     }
-    if (st == ST_OK)
-        st = txn_batch_commit(&batch, c, ret_rev, ret_error);
+    RETURN_IF_ERROR(txn_batch_commit(&batch, c, ret_rev, ret_error));
     if (extra)
-        extra->is_written = st == ST_OK && *ret_rev;
-    txn_batch_fini(&batch);
-    return st;
+        extra->is_written = *ret_rev != 0;
+    return ST_OK;
 }
 
 /* ---- choosing the encoding ---- */
@@ -223,7 +221,10 @@ static bool needs_staging(const struct changes *ch)
 
     for (size_t i = 0; i < ch->steps.count; i++) {
         const Raftfs__Step *s = ch->steps.list[i];
-        *(ch->base && s->n_success && s->success[0]->remove ? &saved : &parts) += 1;
+        if (ch->base && s->n_success && s->success[0]->remove)
+            saved++;
+        else
+            parts++;
         bytes += raftfs__step__get_packed_size(s);
     }
     for (size_t i = 0; i < ch->rollback.count; i++)
