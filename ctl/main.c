@@ -178,7 +178,8 @@ static struct invocation find_command(int *argc, char **argv)
             v.wants_help |= slice_is(a.name, "help");
             v.wants_version |= slice_is(a.name, "version");
         } else if (take_command_word(&v, argv[a.first])) {
-            memmove(&argv[a.first], &argv[a.first + 1], (size_t)(--*argc - a.first) * sizeof *argv);
+            --*argc;
+            memmove(&argv[a.first], &argv[a.first + 1], (size_t)(*argc - a.first) * sizeof *argv);
             s.argc--;
             s.next--;
         } else if (!may_be_value) {
@@ -271,6 +272,14 @@ static enum status check_output(struct error *ret_error)
     return error_set(ret_error, ST_IO, "cannot write to standard output: %s; any change that the command made is in effect", reason);
 }
 
+static int report_failure(enum status st, const struct error *error)
+{
+    fprintf(stderr, "raftctl: %s\n", error->text);
+    if (st == ST_NOT_UNDERSTOOD)
+        return EXIT_NOT_UNDERSTOOD;
+    return st == ST_CORRUPT ? EXIT_DAMAGED : EXIT_FAILURE;
+}
+
 int main(int argc, char **argv)
 {
     struct error error = {0};
@@ -281,8 +290,5 @@ int main(int argc, char **argv)
     st = run(argc, argv, &exit_status, &error);
     if (st == ST_OK)
         st = check_output(&error);
-    if (st == ST_OK)
-        return exit_status;
-    fprintf(stderr, "raftctl: %s\n", error.text);
-    return st == ST_NOT_UNDERSTOOD ? EXIT_NOT_UNDERSTOOD : st == ST_CORRUPT ? EXIT_DAMAGED : EXIT_FAILURE;
+    return st == ST_OK ? exit_status : report_failure(st, &error);
 }

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/cli/mount_warning.h"
 
@@ -83,11 +84,18 @@ static struct option_table make_table(const struct command *c, size_t parsed_off
     return table;
 }
 
+static enum status connect_and_run(const struct command *c, struct command_call *call, struct error *ret_error)
+{
+    if (c->kind == COMMAND_CONNECTED)
+        RETURN_IF_ERROR(client_open(call->client, call->conf, ret_error));
+    return c->run_fn(call, ret_error);
+}
+
 static enum status run_parsed(const struct command *c, const char *const *words, struct command_call *call, struct error *ret_error)
 {
     struct syntax s = syntax_of(c);
     unsigned count = 0;
-    enum status st = ST_OK;
+    enum status st;
 
     while (words[count])
         count++;
@@ -106,10 +114,7 @@ static enum status run_parsed(const struct command *c, const char *const *words,
         return error_set(ret_error, ST_PERMISSION_DENIED, "this command uses the machine's keys and services; run it as root");
     if (c->kind == COMMAND_SETUP)
         setvbuf(stdout, NULL, _IOLBF, 0); /* so that each step appears at once, even through ssh */
-    if (c->kind == COMMAND_CONNECTED)
-        st = client_open(call->client, call->conf, ret_error);
-    if (st == ST_OK)
-        st = c->run_fn(call, ret_error);
+    st = connect_and_run(c, call, ret_error);
     if (st == ST_PERMISSION_DENIED && c->kind == COMMAND_CONNECTED && s.path_position && !count)
         error_set(ret_error, st, "permission denied: the default PATH is /; give a directory that this user may read: raftctl %s %s",
                   c->name, c->arguments);
@@ -120,32 +125,29 @@ static enum status run_parsed(const struct command *c, const char *const *words,
 enum status command_run(const struct command *c, int argc, char **argv, int *ret_exit_status, struct error *ret_error)
 {
     size_t parsed_offset = (c->conf_size / sizeof(max_align_t) + 1) * sizeof(max_align_t);
-    char *conf = mem_zero(parsed_offset + sizeof(struct parsed) + (size_t)argc * sizeof(char *));
+    CLEANUP(free_cleanup) char *conf = mem_zero(parsed_offset + sizeof(struct parsed) + (size_t)argc * sizeof(char *));
     const struct parsed *parsed = (const void *)(conf + parsed_offset);
-    struct option_row *rows;
+    CLEANUP(free_cleanup) struct option_row *rows = NULL;
     struct option_table table = make_table(c, parsed_offset, argc, &rows);
-    struct option_texts texts = {0};
-    struct client_sources sources = {0};
+    CLEANUP(client_sources_fini) struct client_sources sources = {0};
+    CLEANUP(option_texts_fini) struct option_texts texts = {0};
+    CLEANUP(buf_fini) struct buf warnings = {0};
     struct command_call call = {.conf = conf, .client = &(struct client){0}, .table = &table, .texts = &texts, .argc = argc, .argv = argv};
-    struct buf warnings = {0};
-    enum status st = c->kind < COMMAND_LOCAL ? client_parse(&table, conf, argc, argv, &texts, &sources, &warnings, ret_error)
-                                             : options_parse(&table, conf, argc, argv, NULL, &texts, &warnings, ret_error);
+    enum status st;
 
+    if (c->kind < COMMAND_LOCAL)
+        st = client_parse(&table, conf, argc, argv, &texts, &sources, &warnings, ret_error);
+    else
+        st = options_parse(&table, conf, argc, argv, NULL, &texts, &warnings, ret_error);
     command_print_warnings(buf_slice(&warnings));
-    buf_fini(&warnings);
     if (st != ST_OK)
-        st = ST_NOT_UNDERSTOOD;
-    else if (parsed->wants_help)
+        return ST_NOT_UNDERSTOOD;
+    if (parsed->wants_help)
         print_help(c, table);
     else
-        st = run_parsed(c, parsed->words, &call, ret_error);
-    if (st == ST_OK)
-        *ret_exit_status = call.exit_status;
-    option_texts_fini(&texts);
-    client_sources_fini(&sources);
-    free(rows);
-    free(conf);
-    return st;
+        RETURN_IF_ERROR(run_parsed(c, parsed->words, &call, ret_error));
+    *ret_exit_status = call.exit_status;
+    return ST_OK;
 }
 
 bool command_has_option(const struct command_call *call, const char *name)

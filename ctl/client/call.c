@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
 #include "fskeys/request.h"
@@ -60,7 +61,7 @@ static bool has_only_ranges(struct slice txn)
     enum { COMPARE_TAG = 0x0a, SUCCESS_TAG = 0x12, RANGE_TAG = 0x0a };
     struct reader r = reader_of(txn);
 
-    for (uint64_t tag; (tag = read_varint(&r));) {
+    for (uint64_t tag = read_varint(&r); tag; tag = read_varint(&r)) {
         struct slice field = read_slice(&r, (size_t)read_varint(&r));
         if (tag != COMPARE_TAG && (tag != SUCCESS_TAG || !field.len || field.data[0] != RANGE_TAG))
             return false;
@@ -105,11 +106,10 @@ enum status client_call_voter(struct client *c, const char *path, struct slice r
 
 enum status client_try_call(struct client *c, const char *path, struct slice request)
 {
-    struct buf response = {0};
+    CLEANUP(buf_fini) struct buf response = {0};
     struct call call = {.response = &response};
 
     call_with_failover(c, path, request, &call);
-    buf_fini(&response);
     buf_fini(&call.text);
     return call.status;
 }

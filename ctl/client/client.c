@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/escape.h"
 #include "common/limits.h"
@@ -31,46 +32,51 @@ static bool wants_tls(const struct client_conf *conf)
 static enum status find_private_store(struct url *ret_url, struct error *ret_error)
 {
     struct private_store s;
-    enum status st = private_store_locate(&s, ret_error);
 
-    if (st == ST_OK && !private_store_is_locked(&s))
+    RETURN_IF_ERROR(private_store_locate(&s, ret_error));
+    if (!private_store_is_locked(&s))
         return error_set(ret_error, ST_UNREACHABLE, "the private store in %s is not running; mount it with raftfs to start it", s.home);
-    return st == ST_OK ? url_parse(s.client_url, ret_url, ret_error) : st;
+    return url_parse(s.client_url, ret_url, ret_error);
+}
+
+static enum status add_endpoint(struct client *c, const char *word, struct error *ret_error)
+{
+    const unsigned max = sizeof c->endpoints / sizeof *c->endpoints;
+    struct error inner = {0};
+    struct url *url;
+
+    if (c->endpoint_count == max)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: at most %u endpoints are allowed", max);
+    url = &c->endpoints[c->endpoint_count++];
+    if (strcmp(word, PRIVATE_STORE_NAME) == 0)
+        return find_private_store(url, ret_error);
+    if (url_parse(word, url, &inner) != ST_OK)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: %s", inner.text);
+    if (!strstr(word, "://"))
+        url->tls = wants_tls(c->conf);
+    return ST_OK;
 }
 
 /* Parses --endpoints. As in etcdctl, a bare HOST:PORT uses TLS if any TLS option is given. */
 static enum status parse_endpoints(struct client *c, struct error *ret_error)
 {
-    const unsigned max = sizeof c->endpoints / sizeof *c->endpoints;
-    char *text = mem_text(c->conf->endpoints), *save = NULL;
-    enum status st = ST_OK;
+    CLEANUP(free_cleanup) char *text = mem_text(c->conf->endpoints);
+    char *save = NULL;
 
-    for (char *word = strtok_r(text, ", ", &save); st == ST_OK && word; word = strtok_r(NULL, ", ", &save)) {
-        struct error inner = {0};
-        if (c->endpoint_count == max)
-            st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: at most %u endpoints are allowed", max);
-        else if (strcmp(word, PRIVATE_STORE_NAME) == 0)
-            st = find_private_store(&c->endpoints[c->endpoint_count], ret_error);
-        else if (url_parse(word, &c->endpoints[c->endpoint_count], &inner) != ST_OK)
-            st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: %s", inner.text);
-        else if (!strstr(word, "://"))
-            c->endpoints[c->endpoint_count].tls = wants_tls(c->conf);
-        c->endpoint_count++;
-    }
-    free(text);
-    if (st == ST_OK && !c->endpoint_count)
-        st = error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: the list is empty; give the client URL of a member");
-    return st;
+    for (char *word = strtok_r(text, ", ", &save); word; word = strtok_r(NULL, ", ", &save))
+        RETURN_IF_ERROR(add_endpoint(c, word, ret_error));
+    if (!c->endpoint_count)
+        return error_set(ret_error, ST_NOT_UNDERSTOOD, "--endpoints: the list is empty; give the client URL of a member");
+    return ST_OK;
 }
 
 static void on_tls_problem(void *arg, const char *text)
 {
-    struct buf shown = {0};
+    CLEANUP(buf_fini) struct buf shown = {0};
 
     (void)arg;
     escape_name(slice_of_text(text), &shown);
     fprintf(stderr, "raftctl: warning: %s\n", buf_text(&shown));
-    buf_fini(&shown);
 }
 
 static enum status open_tls(struct client *c, struct error *ret_error)
@@ -121,14 +127,10 @@ enum status client_open(struct client *c, const struct client_conf *conf, struct
                                            .idle_patience_ns = conf->idle_probe_ns ? conf->idle_probe_ns : IDLE_PROBE_NS,
                                            .on_state = on_state,
                                            .arg = c};
-    enum status st;
 
     *c = (struct client){.conf = conf};
-    st = parse_endpoints(c, ret_error);
-    if (st == ST_OK)
-        st = open_tls(c, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(parse_endpoints(c, ret_error));
+    RETURN_IF_ERROR(open_tls(c, ret_error));
     signal(SIGPIPE, SIG_IGN);
     c->loop = options.loop = loop_new();
     options.tls = c->tls;

@@ -4,14 +4,14 @@
 
 #include <string.h>
 
+#include "common/cleanup.h"
+
 static enum status set_advice(const struct url *url, enum status st, struct advice *a, struct error *ret_error)
 {
     char endpoint[300];
 
     url_format(url, endpoint, sizeof endpoint);
-    error_set(ret_error, st, "%s: %s%s%s", endpoint, buf_text(&a->cause), buf_len(&a->remedy) ? "; " : "", buf_text(&a->remedy));
-    advice_fini(a);
-    return st;
+    return error_set(ret_error, st, "%s: %s%s%s", endpoint, buf_text(&a->cause), buf_len(&a->remedy) ? "; " : "", buf_text(&a->remedy));
 }
 
 /* The name stays empty for a token, which raftctl does not decode. */
@@ -25,8 +25,8 @@ static void append_user(const struct client *c, struct buf *out)
 
 enum status client_explain_denial(const struct client *c, enum advice_permission permission, struct slice key, struct error *ret_error)
 {
-    struct advice a = {0};
-    struct buf user = {0};
+    CLEANUP(advice_fini) struct advice a = {0};
+    CLEANUP(buf_fini) struct buf user = {0};
 
     append_user(c, &user);
     if (key.len) {
@@ -37,36 +37,39 @@ enum status client_explain_denial(const struct client *c, enum advice_permission
         if (buf_len(&user))
             buf_printf(&a.cause, " for user \"%s\"", buf_text(&user));
     }
-    buf_fini(&user);
     return set_advice(&c->endpoints[c->connected], ST_PERMISSION_DENIED, &a, ret_error);
 }
 
 /* Appends the TLS options of CLIENT_DEFAULTS_FILE that the client lacks. It can lack them only because the user has given endpoints. */
 static void append_unused_defaults(const struct client_conf *conf, struct buf *out)
 {
-    struct env_file file;
+    CLEANUP(env_file_fini) struct env_file file = {0};
     struct error ignored;
-    bool is_read = env_file_read(&file, CLIENT_DEFAULTS_FILE, &ignored) == ST_OK;
-    const char *ca = env_file_get(&file, "ETCDCTL_CACERT"), *cert = env_file_get(&file, "ETCDCTL_CERT"),
-               *key = env_file_get(&file, "ETCDCTL_KEY");
-    bool lacks_ca = ca && !*conf->ca_file, lacks_cert = cert && key && !*conf->cert_file;
+    const char *ca, *cert, *key;
+    bool lacks_ca, lacks_cert;
 
-    if (is_read && (lacks_ca || lacks_cert)) {
-        buf_append_text(out, ". With endpoints, raftctl ignores " CLIENT_DEFAULTS_FILE "; for a member of this machine's cluster, add");
-        if (lacks_ca)
-            buf_printf(out, " --cacert %s", ca);
-        if (lacks_cert)
-            buf_printf(out, " --cert %s --key %s", cert, key);
-    }
-    env_file_fini(&file);
+    if (env_file_read(&file, CLIENT_DEFAULTS_FILE, &ignored) != ST_OK)
+        return;
+    ca = env_file_get(&file, "ETCDCTL_CACERT");
+    cert = env_file_get(&file, "ETCDCTL_CERT");
+    key = env_file_get(&file, "ETCDCTL_KEY");
+    lacks_ca = ca && !*conf->ca_file;
+    lacks_cert = cert && key && !*conf->cert_file;
+    if (!lacks_ca && !lacks_cert)
+        return;
+    buf_append_text(out, ". With endpoints, raftctl ignores " CLIENT_DEFAULTS_FILE "; for a member of this machine's cluster, add");
+    if (lacks_ca)
+        buf_printf(out, " --cacert %s", ca);
+    if (lacks_cert)
+        buf_printf(out, " --cert %s --key %s", cert, key);
 }
 
 static enum status explain_connection(const struct client *c, enum status st, struct error *ret_error)
 {
     const struct missing_tls_options missing = {.ca = *c->conf->ca_file ? NULL : "--cacert FILE",
                                                 .cert = *c->conf->cert_file ? NULL : "--cert FILE --key FILE"};
-    struct buf failures = {0};
-    struct advice a = {0};
+    CLEANUP(buf_fini) struct buf failures = {0};
+    CLEANUP(advice_fini) struct advice a = {0};
 
     grpc_channel_list_failures(c->channel, &failures);
     advice_for_connection(&a, grpc_channel_main_failure(c->channel), buf_text(&failures), &missing);
@@ -74,10 +77,7 @@ static enum status explain_connection(const struct client *c, enum status st, st
         append_unused_defaults(c->conf, &a.remedy);
     else if (strcmp(c->conf->endpoints, CLIENT_DEFAULT_ENDPOINT) == 0)
         buf_append_text(&a.remedy, ". That URL is the default; to reach another store, set ETCDCTL_ENDPOINTS or run raftctl join");
-    error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
-    advice_fini(&a);
-    buf_fini(&failures);
-    return st;
+    return error_set(ret_error, st, "%s; %s", buf_text(&a.cause), buf_text(&a.remedy));
 }
 
 enum status client_status_of_cancel_reason(const char *reason)
@@ -91,7 +91,7 @@ enum status client_status_of_cancel_reason(const char *reason)
 enum status client_explain(struct client *c, enum status st, struct slice text, struct error *ret_error)
 {
     const struct url failed = c->endpoints[c->connected]; /* the channel may move on during the quorum check */
-    struct advice a = {0};
+    CLEANUP(advice_fini) struct advice a = {0};
 
     c->quorum = QUORUM_UNKNOWN;
     if (st == ST_OK)
@@ -114,11 +114,10 @@ enum status client_explain(struct client *c, enum status st, struct slice text, 
     if (st == ST_DEADLINE || st == ST_TIMEOUT || st == ST_NO_LEADER) {
         c->quorum = quorum_check_run(c->loop, c->channel, &a);
     } else if (st == ST_TIMEOUT_LEADER_FAIL || st == ST_TIMEOUT_CONNECTION || st == ST_LEADER_CHANGED) {
-        struct advice checked = {0};
+        CLEANUP(advice_fini) struct advice checked = {0};
         c->quorum = quorum_check_run(c->loop, c->channel, &checked);
         if (c->quorum == QUORUM_LOST)
             advice_set(&a, buf_text(&checked.cause), buf_text(&checked.remedy));
-        advice_fini(&checked);
     }
     return set_advice(&failed, st, &a, ret_error);
 }

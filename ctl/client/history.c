@@ -2,6 +2,7 @@
 /* A watch does not signal that it has caught up, so the reader sends progress requests until a response reaches last_rev. */
 #include "ctl/client/history.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "fskeys/request.h"
 #include "proto/wire.h"
@@ -107,7 +108,7 @@ static void on_end(void *arg, enum status st, struct slice message, struct slice
 
 static void open_watch(struct history_reader *r)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     size_t opened = wire_open(&request, 1);
 
     wire_bytes(&request, 1, r->h->from);
@@ -120,7 +121,6 @@ static void open_watch(struct history_reader *r)
     wire_close(&request, opened);
     r->stream = grpc_stream_open(r->client->channel, PATH_WATCH, false, on_message, on_end, r);
     grpc_stream_send(r->stream, buf_slice(&request));
-    buf_fini(&request);
 }
 
 static enum status read_from(struct history_reader *r, int64_t rev, struct error *ret_error)

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/order.h"
 #include "ctl/client/sorted.h"
@@ -63,51 +64,54 @@ enum status key_set_read(struct key_set *k, struct client *c, struct slice from,
 
 static enum status read_batch(struct key_set *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     const Etcdserverpb__TxnResponse *r = NULL;
-    enum status st;
 
     for (size_t i = 0; i < count; i++)
         txn_range(&request, TXN_THEN, &(struct range_args){.key = list[i], .rev = k->rev, .keys_only = k->is_keys_only});
-    st = rpc_call(c, RPC_TXN, buf_slice(&request), &k->arena, &r, ret_error);
-    if (st == ST_OK)
-        st = client_note_read(c, r->header->cluster_id, k->rev ? 0 : r->header->revision, ret_error);
-    if (st == ST_OK)
-        k->rev = k->rev ? k->rev : r->header->revision;
-    for (size_t i = 0; st == ST_OK && i < count; i++)
+    RETURN_IF_ERROR(rpc_call(c, RPC_TXN, buf_slice(&request), &k->arena, &r, ret_error));
+    RETURN_IF_ERROR(client_note_read(c, r->header->cluster_id, k->rev ? 0 : r->header->revision, ret_error));
+    k->rev = k->rev ? k->rev : r->header->revision;
+    for (size_t i = 0; i < count; i++)
         if (txn_answer(r, i) && txn_answer(r, i)->n_kvs)
             key_set_append(k, txn_answer(r, i)->kvs[0]);
-    buf_fini(&request);
-    return st;
+    return ST_OK;
+}
+
+static enum status read_batches(struct key_set *k, struct client *c, const struct slice *list, size_t count, struct error *ret_error)
+{
+    size_t page = BATCH_KEYS;
+
+    for (size_t done = 0; done < count;) {
+        size_t batch = count - done < page ? count - done : page;
+        enum status st = read_batch(k, c, list + done, batch, ret_error);
+
+        /* The members have a lower --max-txn-ops than the default, or the values are large. */
+        if ((st == ST_TOO_MANY_OPS || st == ST_ANSWER_TOO_LARGE) && batch > 1) {
+            page = batch / 2;
+            continue;
+        }
+        RETURN_IF_ERROR(st);
+        done += batch;
+        progress_update(&k->progress, "reading the store", done, count);
+    }
+    return ST_OK;
 }
 
 enum status key_set_read_each(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error)
 {
-    size_t page = BATCH_KEYS;
-    enum status st = ST_OK;
+    enum status st;
 
     qsort(list, count, sizeof *list, order_slices);
-    for (size_t done = 0; st == ST_OK && done < count;) {
-        size_t batch = count - done < page ? count - done : page;
-        st = read_batch(k, c, list + done, batch, ret_error);
-        /* The members have a lower --max-txn-ops than the default, or the values are large. */
-        if ((st == ST_TOO_MANY_OPS || st == ST_ANSWER_TOO_LARGE) && batch > 1) {
-            page = batch / 2;
-            st = ST_OK;
-            continue;
-        }
-        done += batch;
-        progress_update(&k->progress, "reading the store", done, count);
-    }
+    st = read_batches(k, c, list, count, ret_error);
     progress_end(&k->progress);
     return st;
 }
 
 enum status key_set_fetch_values(struct key_set *k, struct client *c, struct slice *list, size_t count, struct error *ret_error)
 {
-    struct key_set values;
+    CLEANUP(key_set_fini) struct key_set values = {0};
     size_t missing = 0;
-    enum status st;
 
     for (size_t i = 0; i < count; i++) {
         const Mvccpb__KeyValue *kv = key_set_find(k, list[i]);
@@ -116,23 +120,22 @@ enum status key_set_fetch_values(struct key_set *k, struct client *c, struct sli
     }
     key_set_init(&values);
     values.rev = k->rev;
-    st = missing ? key_set_read_each(&values, c, list, missing, ret_error) : ST_OK;
-    for (size_t i = 0; st == ST_OK && i < missing; i++) {
+    if (missing)
+        RETURN_IF_ERROR(key_set_read_each(&values, c, list, missing, ret_error));
+    for (size_t i = 0; i < missing; i++) {
         Mvccpb__KeyValue *kv = k->list[key_set_lower_bound(k, list[i])];
         const Mvccpb__KeyValue *whole = key_set_find(&values, list[i]);
-        if (whole && whole->value.len == kv->value_size)
-            kv->value = field_of_slice(arena_copy(&k->arena, value_of(whole)));
-        else
-            st = error_set(ret_error, ST_BAD_MESSAGE, "the store returned two different states of one revision; run the command again");
+        if (!whole || whole->value.len != kv->value_size)
+            return error_set(ret_error, ST_BAD_MESSAGE, "the store returned two different states of one revision; run the command again");
+        kv->value = field_of_slice(arena_copy(&k->arena, value_of(whole)));
     }
-    key_set_fini(&values);
-    return st;
+    return ST_OK;
 }
 
 enum status read_current_revision(struct client *c, struct slice key, int64_t *ret_rev, struct error *ret_error)
 {
-    struct buf directory = {0};
-    struct key_set k;
+    CLEANUP(buf_fini) struct buf directory = {0};
+    CLEANUP(key_set_fini) struct key_set k = {0};
     enum status st;
 
     key_set_init(&k);
@@ -143,11 +146,9 @@ enum status read_current_revision(struct client *c, struct slice key, int64_t *r
         buf_append_byte(&directory, '/');
         st = key_set_read(&k, c, buf_slice(&directory), slice_of(NULL, 0), ret_error);
     }
-    if (st == ST_OK)
-        *ret_rev = k.rev;
-    key_set_fini(&k);
-    buf_fini(&directory);
-    return st;
+    RETURN_IF_ERROR(st);
+    *ret_rev = k.rev;
+    return ST_OK;
 }
 
 static struct slice key_at(const void *list, size_t at)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/client/lease_keeper.h"
 
+#include "common/cleanup.h"
 #include "ctl/client/rpc.h"
 #include "fskeys/renewal.h"
 #include "proto/wire.h"
@@ -28,7 +29,7 @@ static void on_renewed(void *arg, enum status st, struct slice message, struct s
 static void renew(void *arg)
 {
     struct lease_keeper *k = arg;
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
 
     wire_int(&request, 1, k->id);
     if (k->renewal) /* it has reached its deadline */
@@ -36,7 +37,6 @@ static void renew(void *arg)
     k->renewal =
         grpc_unary(k->client->channel, rpc_methods[RPC_LEASE_KEEP_ALIVE].path, buf_slice(&request), next_renewal_ns(k), on_renewed, k);
     loop_timer_set(k->client->loop, &k->timer, next_renewal_ns(k));
-    buf_fini(&request);
 }
 
 void lease_keeper_adopt(struct lease_keeper *k, struct client *c, int64_t id, int64_t ttl_s)
@@ -50,22 +50,17 @@ void lease_keeper_adopt(struct lease_keeper *k, struct client *c, int64_t id, in
 enum status lease_keeper_grant(struct lease_keeper *k, struct client *c, int64_t ttl_s, struct error *ret_error)
 {
     const Etcdserverpb__LeaseGrantResponse *granted = NULL;
-    struct buf request = {0};
-    struct arena arena;
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     lease_keeper_stop(k);
     arena_init(&arena);
     wire_int(&request, 1, ttl_s);
-    st = rpc_call(c, RPC_LEASE_GRANT, buf_slice(&request), &arena, &granted, ret_error);
-    if (st == ST_OK) {
-        lease_keeper_adopt(k, c, granted->id, ttl_s);
-        loop_timer_set(c->loop, &k->timer, next_renewal_ns(k));
-        k->cluster_id = granted->header ? granted->header->cluster_id : 0;
-    }
-    buf_fini(&request);
-    arena_fini(&arena);
-    return st;
+    RETURN_IF_ERROR(rpc_call(c, RPC_LEASE_GRANT, buf_slice(&request), &arena, &granted, ret_error));
+    lease_keeper_adopt(k, c, granted->id, ttl_s);
+    loop_timer_set(c->loop, &k->timer, next_renewal_ns(k));
+    k->cluster_id = granted->header ? granted->header->cluster_id : 0;
+    return ST_OK;
 }
 
 void lease_keeper_stop(struct lease_keeper *k)

@@ -6,13 +6,14 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "proto/rpc.pb-c.h"
 #include "proto/wire.h"
 
 static enum status authenticate(struct client *c, struct slice name, struct slice password, struct error *ret_error)
 {
-    struct buf request = {0}, response = {0};
-    Etcdserverpb__AuthenticateResponse *r = NULL;
+    CLEANUP(buf_fini) struct buf request = {0}, response = {0};
+    Etcdserverpb__AuthenticateResponse *r;
     enum status st;
 
     buf_reserve(&request, name.len + password.len + 32); /* a reallocation would leave a copy of the password behind */
@@ -21,19 +22,15 @@ static enum status authenticate(struct client *c, struct slice name, struct slic
     grpc_channel_set_token(c->channel, slice_of(NULL, 0));
     st = client_call_voter(c, rpc_methods[RPC_AUTHENTICATE].path, buf_slice(&request), &response, ret_error);
     explicit_bzero(request.data, request.cap);
-    buf_fini(&request);
-    if (st == ST_OK)
-        r = etcdserverpb__authenticate_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
-    if (r)
-        grpc_channel_set_token(c->channel, slice_of_text(r->token));
-    else if (st == ST_AUTH_NOT_ENABLED) /* no token is needed */
-        st = ST_OK;
-    else if (st == ST_OK)
-        st = error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response to the login; check that the endpoint is raftd or etcd");
-    if (r)
-        etcdserverpb__authenticate_response__free_unpacked(r, NULL);
-    buf_fini(&response);
-    return st;
+    if (st == ST_AUTH_NOT_ENABLED) /* no token is needed */
+        return ST_OK;
+    RETURN_IF_ERROR(st);
+    r = etcdserverpb__authenticate_response__unpack(NULL, buf_len(&response), buf_slice(&response).data);
+    if (!r)
+        return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response to the login; check that the endpoint is raftd or etcd");
+    grpc_channel_set_token(c->channel, slice_of_text(r->token));
+    etcdserverpb__authenticate_response__free_unpacked(r, NULL);
+    return ST_OK;
 }
 
 /* Returns NULL if there is no way to ask. Like etcdctl, it takes a line from a pipe with either line ending. */
@@ -94,6 +91,8 @@ bool client_renew_token(struct client *c, enum status st, unsigned *renewals)
 {
     struct error ignored = {0}; /* the caller reports the rejection */
 
-    return status_has_rule(st, RETRY_WITH_NEW_TOKEN) && c->user.len && ++*renewals <= GRPC_TOKEN_RESENDS_MAX &&
-           authenticate(c, c->user, c->password, &ignored) == ST_OK;
+    if (!status_has_rule(st, RETRY_WITH_NEW_TOKEN) || !c->user.len)
+        return false;
+    ++*renewals;
+    return *renewals <= GRPC_TOKEN_RESENDS_MAX && authenticate(c, c->user, c->password, &ignored) == ST_OK;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fskeys/machine_endpoints.h"
 
@@ -98,22 +99,22 @@ static enum status apply_defaults(const struct option_table *table, void *conf, 
 {
     struct env_file *file = &sources->defaults;
     char **variables = sources->variables;
-    enum status st;
 
     if (options_given(table, argc, argv, variables, "endpoints")) /* this machine's certificate is not for arbitrary servers */
         return ST_OK;
     if (access(CLIENT_DEFAULTS_FILE, F_OK) < 0) /* also EACCES: the directory may be private, and hold only the files of a mount */
         return ST_OK;
-    st = env_file_read(file, CLIENT_DEFAULTS_FILE, ret_error);
     ((struct client_conf *)conf)->uses_defaults = true;
-    for (size_t i = 0; st == ST_OK && i < sizeof default_options / sizeof *default_options; i++) {
+    RETURN_IF_ERROR(env_file_read(file, CLIENT_DEFAULTS_FILE, ret_error));
+    for (size_t i = 0; i < sizeof default_options / sizeof *default_options; i++) {
         const char *name = default_options[i].name, *value = env_file_get(file, default_options[i].variable);
         if (strcmp(name, "endpoints") == 0)
             value = machine_endpoints_text(file);
         if (value && !options_given(table, argc, argv, variables, name))
-            st = options_apply(options_find(table, slice_of_text(name)), conf, CLIENT_DEFAULTS_FILE ": ", value, NULL, ret_error);
+            RETURN_IF_ERROR(
+                options_apply(options_find(table, slice_of_text(name)), conf, CLIENT_DEFAULTS_FILE ": ", value, NULL, ret_error));
     }
-    return st;
+    return ST_OK;
 }
 
 enum status client_parse(const struct option_table *table, void *conf, int argc, char **argv, struct option_texts *texts,
@@ -121,7 +122,6 @@ enum status client_parse(const struct option_table *table, void *conf, int argc,
 {
     char **variables = options_environment(table, environ);
     size_t kept = 0;
-    enum status st;
 
     sources->variables = variables;
     client_hide_secrets(table, argc, argv);
@@ -129,9 +129,9 @@ enum status client_parse(const struct option_table *table, void *conf, int argc,
         if (!is_ignored_variable(variables[i]))
             variables[kept++] = variables[i];
     variables[kept] = NULL;
-    st = options_parse(table, conf, argc, argv, variables, texts, ret_warnings, ret_error);
-    ((struct client_conf *)conf)->counts_silence = st == ST_OK && !options_given(table, argc, argv, variables, "command-timeout");
-    return st == ST_OK ? apply_defaults(table, conf, argc, argv, sources, ret_error) : st;
+    RETURN_IF_ERROR(options_parse(table, conf, argc, argv, variables, texts, ret_warnings, ret_error));
+    ((struct client_conf *)conf)->counts_silence = !options_given(table, argc, argv, variables, "command-timeout");
+    return apply_defaults(table, conf, argc, argv, sources, ret_error);
 }
 
 void client_sources_fini(struct client_sources *s)

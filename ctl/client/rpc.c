@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "ctl/client/retry.h"
 #include "proto/strings.h"
 #include "proto/wire.h"
@@ -22,15 +23,16 @@ enum status rpc_call(struct client *c, enum rpc_method method, struct slice requ
                      struct error *ret_error)
 {
     const struct rpc_method_row *row = &rpc_methods[method];
-    struct buf response = {0};
-    enum status st = client_call(c, row->path, request, &response, ret_error);
-    void *message = st == ST_OK && ret_response ? proto_unpack_masked(row->response, buf_slice(&response), arena) : NULL;
+    CLEANUP(buf_fini) struct buf response = {0};
+    void *message;
+    enum status st;
 
-    buf_fini(&response);
+    st = client_call(c, row->path, request, &response, ret_error);
     if (st == ST_PERMISSION_DENIED && row->rule == RPC_NEEDS_ROOT && !c->scope.len)
         return error_set(ret_error, st, RPC_NEEDS_ROOT_TEXT);
     if (st != ST_OK || !ret_response)
         return st;
+    message = proto_unpack_masked(row->response, buf_slice(&response), arena);
     if (!message || (row->rule == RPC_HAS_HEADER && !has_header(message)))
         return error_set(ret_error, ST_BAD_MESSAGE, "cannot decode the response to %s; check that the endpoint is raftd or etcd",
                          row->path);
@@ -50,32 +52,28 @@ bool rpc_should_repeat(struct client *c, enum status st, unsigned *repeats)
 
     if (!status_has_rule(st, RETRY_LATER) || c->quorum == QUORUM_LOST || *repeats >= (is_alive ? REPEATS_MAX : 1))
         return false;
-    retry_pause(c->loop, ++*repeats * REPEAT_PAUSE_NS);
+    ++*repeats;
+    retry_pause(c->loop, *repeats * REPEAT_PAUSE_NS);
     return true;
 }
 
 enum status rpc_revoke_lease(struct client *c, int64_t id, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     struct error ignored;
-    enum status st;
 
     wire_int(&request, 1, id);
-    st = rpc_send(c, RPC_LEASE_REVOKE, buf_slice(&request), ret_error ? ret_error : &ignored);
-    buf_fini(&request);
-    return st;
+    return rpc_send(c, RPC_LEASE_REVOKE, buf_slice(&request), ret_error ? ret_error : &ignored);
 }
 
 enum status rpc_get_status(struct client *c, Etcdserverpb__StatusResponse *ret_status, struct error *ret_error)
 {
     const Etcdserverpb__StatusResponse *r = NULL;
-    struct arena arena;
-    enum status st;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
-    st = rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &arena, &r, ret_error);
+    RETURN_IF_ERROR(rpc_call(c, RPC_STATUS, slice_of(NULL, 0), &arena, &r, ret_error));
     if (r)
         *ret_status = *r;
-    arena_fini(&arena);
-    return st;
+    return ST_OK;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/client/store_view.h"
 
+#include "common/cleanup.h"
 #include "fskeys/ns.h"
 
 #define PAGE_KEYS 16         /* small, because each key may have a value of the maximum size */
@@ -23,17 +24,12 @@ static enum status read_into(struct store_view *v, enum rpc_method method, struc
                              Etcdserverpb__RangeResponse **ret_response, struct error *ret_error)
 {
     Etcdserverpb__RangeResponse *r = NULL;
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     a.rev = a.rev ? a.rev : v->rev;
     request_range(&request, &a);
-    st = rpc_call(v->client, method, buf_slice(&request), arena, &r, ret_error);
-    buf_fini(&request);
-    if (st == ST_OK)
-        st = client_note_read(v->client, r->header->cluster_id, a.rev || a.serializable ? 0 : r->header->revision, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(rpc_call(v->client, method, buf_slice(&request), arena, &r, ret_error));
+    RETURN_IF_ERROR(client_note_read(v->client, r->header->cluster_id, a.rev || a.serializable ? 0 : r->header->revision, ret_error));
     v->rev = v->rev ? v->rev : r->header->revision;
     v->is_raftd = r->attributes;
     *ret_response = r;
@@ -49,11 +45,10 @@ enum status store_view_range(struct store_view *v, const struct range_args *a, E
 enum status store_view_get(struct store_view *v, struct slice key, const Mvccpb__KeyValue **ret_kv, struct error *ret_error)
 {
     Etcdserverpb__RangeResponse *r = NULL;
-    enum status st = store_view_range(v, &(struct range_args){.key = key}, &r, ret_error);
 
-    if (st == ST_OK)
-        *ret_kv = r->n_kvs ? r->kvs[0] : NULL;
-    return st;
+    RETURN_IF_ERROR(store_view_range(v, &(struct range_args){.key = key}, &r, ret_error));
+    *ret_kv = r->n_kvs ? r->kvs[0] : NULL;
+    return ST_OK;
 }
 
 /* Builds the first key of the page after `last`. */
@@ -107,24 +102,24 @@ enum status store_view_scan(struct store_view *v, const struct store_scan *s, st
                            .min_mod_rev = s->min_mod_rev,
                            .children = s->only_children,
                            .group_offset = (uint32_t)s->prefix.len};
-    struct buf from = {0}, end = {0};
-    struct arena page, *arena = s->is_transient ? &page : s->arena ? s->arena : &v->arena;
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0};
+    CLEANUP(arena_fini) struct arena page = {0};
+    struct arena *arena = s->arena ? s->arena : &v->arena;
     enum rpc_method method = s->accepts_digests ? RPC_DIGESTS : RPC_RANGE;
     uint64_t done = 0;
     bool has_more = true;
-    enum status st = ST_OK;
 
     arena_init(&page);
+    if (s->is_transient)
+        arena = &page;
     buf_append_slice(&from, s->prefix.len ? s->prefix : s->from);
     ns_prefix_end(s->prefix, &end);
     a.end = s->prefix.len ? buf_slice(&end) : s->end;
-    while (st == ST_OK && has_more) {
+    while (has_more) {
         Etcdserverpb__RangeResponse *r = NULL;
         a.key = buf_slice(&from);
         a.keys_only = s->is_keys_only || (v->is_raftd && !s->needs_values); /* etcd reports a size only by sending the value */
-        st = read_page(v, &method, &a, arena, &r, ret_error);
-        if (st != ST_OK || !r)
-            break;
+        RETURN_IF_ERROR(read_page(v, &method, &a, arena, &r, ret_error));
         if (!done)
             v->range_count = r->count;
         a.limit = deliver_page(s, r, a.limit);
@@ -140,8 +135,5 @@ enum status store_view_scan(struct store_view *v, const struct store_scan *s, st
         done += r->n_kvs;
         arena_reset(&page);
     }
-    arena_fini(&page);
-    buf_fini(&from);
-    buf_fini(&end);
-    return st;
+    return ST_OK;
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/units.h"
 
@@ -72,11 +73,10 @@ void table_add_escaped(struct table *t, struct slice text)
 
 void table_add_text(struct table *t, struct slice text)
 {
-    struct buf escaped = {0};
+    CLEANUP(buf_fini) struct buf escaped = {0};
 
     escape_name(text, &escaped);
     table_add_escaped(t, buf_slice(&escaped));
-    buf_fini(&escaped);
 }
 
 /* Returns the code point of a valid UTF-8 character. */
@@ -229,11 +229,10 @@ void table_format(const struct table *t, struct buf *out)
 
 void table_print_part(struct table *t)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     format_rows(t, &text);
     fputs(buf_text(&text), stdout);
-    buf_fini(&text);
     buf_clear(&t->cells);
     t->cell_count = 0;
     t->has_printed = true;
@@ -241,9 +240,8 @@ void table_print_part(struct table *t)
 
 void table_print(const struct table *t)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     table_format(t, &text);
     fputs(buf_text(&text), stdout);
-    buf_fini(&text);
 }
