@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/progress.h"
 #include "ctl/data/check_keys.h"
@@ -164,10 +165,9 @@ enum status check_data(const char *path, struct error *ret_error)
     static struct checker c;
     struct error why;
     struct user_ids before;
-    enum status st = stopped_member_become_owner(path, &before, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(stopped_member_become_owner(path, &before, ret_error));
     st = data_dir_look(&c.dir, path, &why);
     if (st == ST_OK) {
         check_small_files(&c);

@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/limits.h"
 #include "mvcc/record/record.h"
@@ -60,10 +61,11 @@ static void check_record(struct key_checker *c, const struct mvcc_kv *kv)
 static enum status check_records(struct key_checker *c)
 {
     struct mvcc_position at = mvcc_export_begin(c->store, 1);
-    struct buf records = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf records = {0};
 
-    while (st == ST_OK && at.main <= mvcc_revision(c->store)) {
+    while (at.main <= mvcc_revision(c->store)) {
+        enum status st;
+
         buf_clear(&records);
         st = mvcc_export(c->store, &at, mvcc_revision(c->store), BATCH_BYTES, BATCH_RECORDS, &records);
         for (struct slice rest = buf_slice(&records); rest.len; rest = slice_behind(rest, record_len(rest.data))) {
@@ -74,9 +76,9 @@ static enum status check_records(struct key_checker *c)
             record_decode(rest.data, &kv, &sub, &flags);
             check_record(c, &kv);
         }
+        RETURN_IF_ERROR(st); /* the records before a failure are checked too */
     }
-    buf_fini(&records);
-    return st;
+    return ST_OK;
 }
 
 /* A record that cannot be read ends the search. The check of the store reports it. */

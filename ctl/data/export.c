@@ -5,44 +5,36 @@
 #include <stddef.h>
 #include <sys/stat.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "ctl/data/output_file.h"
 #include "raftd/convert/etcd_export.h"
 
 static enum status export_to(struct backup_file *backup, const char *path, struct error *ret_error)
 {
-    struct output_file output;
-    struct buf shown = {0};
+    CLEANUP(output_file_close) struct output_file output = {.fd = -1, .dir_fd = -1};
+    CLEANUP(buf_fini) struct buf shown = {0};
     mvcc_rev revision = 0;
-    enum status st = output_file_open(&output, path, ret_error);
 
-    if (st == ST_OK)
-        st = etcd_export(backup, &(struct etcd_export_options){.fd = output.fd, .name = path}, &revision, ret_error);
+    RETURN_IF_ERROR(output_file_open(&output, path, ret_error));
+    RETURN_IF_ERROR(etcd_export(backup, &(struct etcd_export_options){.fd = output.fd, .name = path}, &revision, ret_error));
     progress_end(&backup->progress);
-    if (st == ST_OK)
-        st = output_file_verify_backup(&output, ret_error);
-    if (st == ST_OK)
-        st = output_file_commit(&output, ret_error);
-    output_file_close(&output);
+    RETURN_IF_ERROR(output_file_verify_backup(&output, ret_error));
+    RETURN_IF_ERROR(output_file_commit(&output, ret_error));
     escape_name(slice_of_text(path), &shown);
-    if (st == ST_OK)
-        printf("%s: exported at revision %" PRId64 "; restore it with etcdutl snapshot restore\n"
-               "An etcd snapshot has no authors or commit times; keep the backup if you need them.\n",
-               buf_text(&shown), revision);
-    buf_fini(&shown);
-    return st;
+    printf("%s: exported at revision %" PRId64 "; restore it with etcdutl snapshot restore\n"
+           "An etcd snapshot has no authors or commit times; keep the backup if you need them.\n",
+           buf_text(&shown), revision);
+    return ST_OK;
 }
 
 static bool is_backup_itself(const struct backup_file *f, const char *path, const char *suffix)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
     struct stat a, b;
-    bool is_same;
 
     buf_printf(&name, "%s%s", path, suffix);
-    is_same = fstat(fileno(f->file), &a) == 0 && stat(buf_text(&name), &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
-    buf_fini(&name);
-    return is_same;
+    return fstat(fileno(f->file), &a) == 0 && stat(buf_text(&name), &b) == 0 && a.st_dev == b.st_dev && a.st_ino == b.st_ino;
 }
 
 static enum status validate_paths(const struct backup_file *f, const char *path, struct error *ret_error)
@@ -60,15 +52,11 @@ static enum status validate_paths(const struct backup_file *f, const char *path,
 
 enum status backup_export(const char *backup_path, const char *path, struct error *ret_error)
 {
-    struct backup_file backup;
-    enum status st = backup_file_open(&backup, backup_path, false, ret_error);
+    CLEANUP(backup_file_close) struct backup_file backup = {0};
 
-    if (st == ST_OK)
-        st = validate_paths(&backup, path, ret_error);
-    if (st == ST_OK)
-        st = export_to(&backup, path, ret_error);
-    backup_file_close(&backup);
-    return st;
+    RETURN_IF_ERROR(backup_file_open(&backup, backup_path, false, ret_error));
+    RETURN_IF_ERROR(validate_paths(&backup, path, ret_error));
+    return export_to(&backup, path, ret_error);
 }
 
 /* ---- the command ---- */

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/mem.h"
 #include "ctl/data/check.h"
@@ -75,32 +76,35 @@ static enum status parse_member(struct conf *conf, int argc, char **argv, struct
     return conf_check_self(conf, ret_error) == ST_OK ? ST_OK : ST_NOT_UNDERSTOOD;
 }
 
+static enum status restore_member(const struct restore_conf *a, struct conf *conf, int argc, char **argv, struct error *ret_error)
+{
+    const struct restore_options options = {
+        .path = a->words[0], .conf = conf, .bump_revision = a->bump_revision, .skip_hash_check = a->skip_hash_check};
+    CLEANUP(buf_fini) struct buf shown = {0};
+
+    RETURN_IF_ERROR(parse_member(conf, argc, argv, ret_error));
+    RETURN_IF_ERROR(backup_restore(&options, ret_error));
+    escape_name(slice_of_text(conf->data_dir), &shown);
+    printf("%s: restored; start raftd with the same options\n", buf_text(&shown));
+    return ST_OK;
+}
+
 static enum status run_restore(struct command_call *call, struct error *ret_error)
 {
     static struct conf conf;
     const struct restore_conf *a = call->conf;
-    struct buf shown = {0};
-    char **argv = call->argv, **raftd_argv = mem_zero(((size_t)call->argc + 1) * sizeof *raftd_argv);
-    int argc = 0;
-    enum status st = check_bump(a, ret_error);
+    CLEANUP(free_cleanup) char **raftd_argv = mem_zero(((size_t)call->argc + 1) * sizeof *raftd_argv);
+    char **argv = call->argv;
+    int argc = 0, raftd_argc;
+    enum status st;
 
+    RETURN_IF_ERROR(check_bump(a, ret_error));
     for (int i = 0; i < call->argc; i++)
         if (argv[i] != a->words[0]) /* raftd's table would take a file named 0 for the value of a switch */
             argv[argc++] = argv[i];
-    if (st == ST_OK)
-        st = parse_member(&conf, options_pick(&conf_options, &argc, argv, raftd_argv), raftd_argv, ret_error);
-    if (st == ST_OK)
-        st = backup_restore(
-            &(struct restore_options){
-                .path = a->words[0], .conf = &conf, .bump_revision = a->bump_revision, .skip_hash_check = a->skip_hash_check},
-            ret_error);
-    if (st == ST_OK) {
-        escape_name(slice_of_text(conf.data_dir), &shown);
-        printf("%s: restored; start raftd with the same options\n", buf_text(&shown));
-    }
-    buf_fini(&shown);
+    raftd_argc = options_pick(&conf_options, &argc, argv, raftd_argv);
+    st = restore_member(a, &conf, raftd_argc, raftd_argv, ret_error);
     conf_fini(&conf);
-    free(raftd_argv);
     return st;
 }
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/buf.h"
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/mem.h"
 #include "raftd/convert/backup_info.h"
@@ -45,13 +46,12 @@ static const char *last_name(const char *path)
 
 enum status output_file_open(struct output_file *f, const char *path, struct error *ret_error)
 {
-    struct buf part = {0};
+    CLEANUP(buf_fini) struct buf part = {0};
 
     buf_printf(&part, "%s" OUTPUT_FILE_SUFFIX, path);
     *f = (struct output_file){.path = path, .part = mem_text(buf_text(&part))};
     f->dir_fd = open(dirname((char *)part.data), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     f->fd = f->dir_fd < 0 ? -1 : file_create_fresh(f->dir_fd, last_name(f->part));
-    buf_fini(&part);
     return f->fd < 0 ? output_file_fail(f, errno, ret_error) : ST_OK;
 }
 
@@ -80,7 +80,7 @@ enum status output_file_note_verified(struct output_file *f, enum status st, con
 enum status output_file_verify_backup(struct output_file *f, struct error *ret_error)
 {
     struct backup_file backup;
-    struct backup_info info = {0};
+    CLEANUP(backup_info_fini) struct backup_info info = {0};
     struct error why;
     enum status st;
 
@@ -94,9 +94,7 @@ enum status output_file_verify_backup(struct output_file *f, struct error *ret_e
     backup_file_close(&backup);
     if (f->needs_etcd)
         fprintf(stderr, "raftctl: warning: only etcd can restore this snapshot: %s\n", why.text);
-    st = output_file_note_verified(f, f->needs_etcd ? ST_OK : st, &info, &why, ret_error);
-    backup_info_fini(&info);
-    return st;
+    return output_file_note_verified(f, f->needs_etcd ? ST_OK : st, &info, &why, ret_error);
 }
 
 static bool has_own_part(const struct output_file *f)

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "auth/auth.h"
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/escape.h"
@@ -44,7 +45,7 @@ static void print_warning(const struct backup_file *f, const char *text)
 
 static void print_warnings(struct backup_file *f, const struct backup_info *c)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     progress_end(&f->progress);
     if (f->is_etcd && f->etcd.hash == ETCD_HASH_WRONG)
@@ -56,7 +57,6 @@ static void print_warnings(struct backup_file *f, const struct backup_info *c)
                    c->etcd.dropped_grants);
         print_warning(f, buf_text(&text));
     }
-    buf_fini(&text);
 }
 
 static void print_etcd_info(const struct backup_file *f, const struct backup_info *c)
@@ -70,19 +70,18 @@ static void print_etcd_info(const struct backup_file *f, const struct backup_inf
 
 static void print_cluster(const struct backup_info *c)
 {
-    struct buf shown = {0};
+    CLEANUP(buf_fini) struct buf shown = {0};
 
     for (unsigned i = 0; i < c->members.count; i++) {
         buf_append_text(&shown, i ? ", " : "");
         escape_name(slice_of_text(c->members.list[i].name), &shown);
     }
     printf("cluster    %" PRIx64 "\nmembers    %s\n", c->cluster_id, buf_text(&shown));
-    buf_fini(&shown);
 }
 
 static void print_info(const struct backup_file *f, const struct backup_info *c)
 {
-    struct buf shown = {0};
+    CLEANUP(buf_fini) struct buf shown = {0};
 
     escape_name(slice_of_text(f->path), &shown);
     printf("file       %s\nbytes      %" PRIu64 "\nrevision   %" PRId64 "\n", buf_text(&shown), f->at, c->revision);
@@ -95,24 +94,18 @@ static void print_info(const struct backup_file *f, const struct backup_info *c)
         print_etcd_info(f, c);
     else
         print_cluster(c);
-    buf_fini(&shown);
 }
 
 enum status backup_describe(const char *path, struct error *ret_error)
 {
-    struct backup_file f;
-    struct backup_info c = {0};
-    enum status st = backup_file_open(&f, path, false, ret_error);
+    CLEANUP(backup_file_close) struct backup_file f = {0};
+    CLEANUP(backup_info_fini) struct backup_info c = {0};
 
-    if (st == ST_OK)
-        st = backup_verify(&f, "checking", &c, ret_error);
-    if (st == ST_OK) {
-        print_warnings(&f, &c);
-        print_info(&f, &c);
-    }
-    backup_info_fini(&c);
-    backup_file_close(&f);
-    return st;
+    RETURN_IF_ERROR(backup_file_open(&f, path, false, ret_error));
+    RETURN_IF_ERROR(backup_verify(&f, "checking", &c, ret_error));
+    print_warnings(&f, &c);
+    print_info(&f, &c);
+    return ST_OK;
 }
 
 /* ---- restoring ---- */
@@ -120,7 +113,7 @@ enum status backup_describe(const char *path, struct error *ret_error)
 /* Encodes the new cluster's state: its initial members, and everything else from the backup. */
 static void encode_state(const struct restore_options *options, const struct backup_info *c, struct buf *out)
 {
-    struct members members = {0};
+    CLEANUP(members_fini) struct members members = {0};
 
     members_copy(&members, &options->conf->initial);
     members.level = c->members.level;
@@ -129,7 +122,6 @@ static void encode_state(const struct restore_options *options, const struct bac
     members_encode(&members, out);
     leases_copy_summary(c->state, out);
     auth_encode(&c->auth, out);
-    members_fini(&members);
 }
 
 static enum status finish(const struct restore_options *options, struct mvcc_import *import, const struct backup_info *c,
@@ -137,16 +129,16 @@ static enum status finish(const struct restore_options *options, struct mvcc_imp
 {
     struct mvcc_import_end end = {
         .applied_index = INITIAL_INDEX, .applied_term = INITIAL_TERM, .revision = c->revision + options->bump_revision};
-    struct buf state = {0};
-    enum status st = options->bump_revision ? mvcc_import_leap(import, end.revision, ret_error) : ST_OK;
+    CLEANUP(buf_fini) struct buf state = {0};
 
+    if (options->bump_revision)
+        RETURN_IF_ERROR(mvcc_import_leap(import, end.revision, ret_error));
     encode_state(options, c, &state);
     end.state = buf_slice(&state);
-    if (st == ST_OK)
-        st = mvcc_import_finish(import, &end, ret_error);
-    buf_fini(&state);
-    return st;
+    return mvcc_import_finish(import, &end, ret_error);
 }
+
+DEFINE_POINTER_CLEANUP(struct mvcc_import *, mvcc_import_free)
 
 /* `level` is the backup's cluster version, found by backup_verify. The identity file will lock out older programs. */
 static enum status import_store(struct backup_file *f, const struct restore_options *options, const char *store, unsigned level,
@@ -154,19 +146,14 @@ static enum status import_store(struct backup_file *f, const struct restore_opti
 {
     struct mvcc_options import_options = {
         .dir = store, .memtable_bytes = SEGMENT_BYTES, .spill_bytes = SEGMENT_BYTES, .format = level_store_format(level)};
-    struct mvcc_import *import = NULL;
-    struct backup_info c = {0};
-    enum status st = mvcc_import_open(&import_options, &import, ret_error);
+    CLEANUP(backup_info_fini) struct backup_info c = {0};
+    CLEANUP(mvcc_import_free_cleanup) struct mvcc_import *import = NULL;
 
-    if (st == ST_OK)
-        st = backup_read(f, "restoring", import, &c, ret_error);
-    if (st == ST_OK && c.members.level != level)
-        st = error_set(ret_error, ST_IO, "%s: the file changed during the restore", f->path);
-    if (st == ST_OK)
-        st = finish(options, import, &c, ret_error);
-    mvcc_import_free(import);
-    backup_info_fini(&c);
-    return st;
+    RETURN_IF_ERROR(mvcc_import_open(&import_options, &import, ret_error));
+    RETURN_IF_ERROR(backup_read(f, "restoring", import, &c, ret_error));
+    if (c.members.level != level)
+        return error_set(ret_error, ST_IO, "%s: the file changed during the restore", f->path);
+    return finish(options, import, &c, ret_error);
 }
 
 /*
@@ -189,15 +176,12 @@ static uint64_t make_cluster_id(const struct backup_file *f, const struct restor
 /* Removes the store files that a restore creates, and nothing else. */
 static enum status remove_store(const struct data_dir *dir, struct error *ret_error)
 {
-    struct buf store = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf store = {0};
 
     if (unlinkat(dir->member_fd, "current", 0) < 0 && errno != ENOENT)
         return error_set(ret_error, ST_IO, "cannot remove %s/current: %s", dir->member_path, strerror(errno));
     buf_printf(&store, "%s/store.%d", dir->member_path, INITIAL_GENERATION);
-    st = mvcc_remove(buf_text(&store), ret_error);
-    buf_fini(&store);
-    return st;
+    return mvcc_remove(buf_text(&store), ret_error);
 }
 
 /* Writes the identity last. Until then the directory counts as half restored, whatever a crash leaves in it. */
@@ -205,23 +189,17 @@ static enum status make_member(struct backup_file *f, const struct restore_optio
                                struct store_dir *stores, struct error *ret_error)
 {
     char store[STORE_PATH_BYTES];
-    struct members initial_members = {0};
-    enum status st;
+    CLEANUP(members_fini) struct members initial_members = {0};
 
     stores->generation = INITIAL_GENERATION;
     stores->installed_index = INITIAL_INDEX;
     stores->installed_term = INITIAL_TERM;
     store_dir_name(stores, stores->generation, store);
-    st = import_store(f, options, store, level, ret_error);
-    if (st == ST_OK)
-        st = store_dir_write(stores, ret_error);
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(import_store(f, options, store, level, ret_error));
+    RETURN_IF_ERROR(store_dir_write(stores, ret_error));
     members_copy(&initial_members, &options->conf->initial);
     initial_members.level = level;
-    st = data_dir_begin_restored(dir, make_cluster_id(f, options), options->conf->member_id, &initial_members, ret_error);
-    members_fini(&initial_members);
-    return st;
+    return data_dir_begin_restored(dir, make_cluster_id(f, options), options->conf->member_id, &initial_members, ret_error);
 }
 
 /* A failed restore frees its disk space but leaves the restore marker. Without it, raftd would start a new, empty cluster there. */
@@ -230,14 +208,12 @@ static enum status restore_into(struct backup_file *f, const struct restore_opti
 {
     struct store_dir stores;
     struct error why;
-    enum status st = dir->is_half_restored ? remove_store(dir, ret_error) : ST_OK;
+    enum status st;
 
-    if (st == ST_OK)
-        st = store_dir_look(&stores, dir->member_path, ret_error);
-    if (st == ST_OK)
-        st = data_dir_note_restoring(dir, ret_error);
-    if (st != ST_OK)
-        return st;
+    if (dir->is_half_restored)
+        RETURN_IF_ERROR(remove_store(dir, ret_error));
+    RETURN_IF_ERROR(store_dir_look(&stores, dir->member_path, ret_error));
+    RETURN_IF_ERROR(data_dir_note_restoring(dir, ret_error));
     st = make_member(f, options, level, dir, &stores, &why);
     if (st == ST_OK)
         return ST_OK;
@@ -255,18 +231,20 @@ static enum status reject_target(const char *path, const char *what, struct erro
 /* Rejects a path that holds a member or lies inside one, before anything is read or created. */
 static enum status validate_target(const char *path, struct error *ret_error)
 {
-    char *copy = mem_text(path), *real = realpath(access(path, F_OK) == 0 ? path : dirname(copy), NULL);
-    enum status st = data_dir_is_inhabited(path) ? reject_target(path, "a member's data", ret_error) : ST_OK;
+    CLEANUP(free_cleanup) char *copy = mem_text(path), *real = NULL;
 
-    for (char *slash; st == ST_OK && real && (slash = strrchr(real, '/'));) {
+    if (data_dir_is_inhabited(path))
+        return reject_target(path, "a member's data", ret_error);
+    real = realpath(access(path, F_OK) == 0 ? path : dirname(copy), NULL);
+    if (!real)
+        return ST_OK;
+    for (char *slash = strrchr(real, '/'); slash; slash = strrchr(real, '/')) {
         *slash = 0;
         if (strcmp(slash + 1, "member") == 0 && data_dir_is_inhabited(real))
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: the path is inside the data directory %s; choose another --data-dir", path,
-                           real);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s: the path is inside the data directory %s; choose another --data-dir", path,
+                             real);
     }
-    free(real);
-    free(copy);
-    return st;
+    return ST_OK;
 }
 
 static enum status open_target(struct data_dir *dir, const struct restore_options *options, struct error *ret_error)
@@ -283,29 +261,20 @@ static enum status open_target(struct data_dir *dir, const struct restore_option
 
 enum status backup_restore(const struct restore_options *options, struct error *ret_error)
 {
-    struct backup_file f = {0};
-    struct backup_info c = {0};
-    struct data_dir dir = {.lock_fd = -1, .member_fd = -1};
-    enum status st = validate_target(options->conf->data_dir, ret_error);
+    CLEANUP(backup_file_close) struct backup_file f = {0};
+    CLEANUP(backup_info_fini) struct backup_info c = {0};
+    CLEANUP(data_dir_close) struct data_dir dir = {.lock_fd = -1, .member_fd = -1};
 
-    if (st == ST_OK)
-        st = backup_file_open(&f, options->path, options->skip_hash_check, ret_error);
-    if (st == ST_OK && !f.is_regular)
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: cannot restore from a pipe or device; copy the backup to a regular file first",
-                       f.path);
-    if (st == ST_OK)
-        st = backup_verify(&f, "checking", &c, ret_error);
-    if (st == ST_OK && f.is_etcd && f.etcd.hash == ETCD_HASH_MISSING && !options->skip_hash_check)
-        st = error_set(ret_error, ST_BAD_ARGUMENT,
-                       "%s: the etcd snapshot has no SHA-256 checksum; if it is a copy of member/snap/db, add --skip-hash-check", f.path);
-    if (st == ST_OK) {
-        print_warnings(&f, &c);
-        st = open_target(&dir, options, ret_error);
-    }
-    if (st == ST_OK)
-        st = restore_into(&f, options, c.members.level, &dir, ret_error);
-    data_dir_close(&dir);
-    backup_info_fini(&c);
-    backup_file_close(&f);
-    return st;
+    RETURN_IF_ERROR(validate_target(options->conf->data_dir, ret_error));
+    RETURN_IF_ERROR(backup_file_open(&f, options->path, options->skip_hash_check, ret_error));
+    if (!f.is_regular)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: cannot restore from a pipe or device; copy the backup to a regular file first",
+                         f.path);
+    RETURN_IF_ERROR(backup_verify(&f, "checking", &c, ret_error));
+    if (f.is_etcd && f.etcd.hash == ETCD_HASH_MISSING && !options->skip_hash_check)
+        return error_set(ret_error, ST_BAD_ARGUMENT,
+                         "%s: the etcd snapshot has no SHA-256 checksum; if it is a copy of member/snap/db, add --skip-hash-check", f.path);
+    print_warnings(&f, &c);
+    RETURN_IF_ERROR(open_target(&dir, options, ret_error));
+    return restore_into(&f, options, c.members.level, &dir, ret_error);
 }

@@ -9,6 +9,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "common/file.h"
 #include "common/progress.h"
@@ -61,52 +62,44 @@ static enum status flush(struct salvage *s, struct buf *out, struct error *ret_e
 static enum status write_records(struct salvage *s, struct mvcc *store, struct buf *out, struct error *ret_error)
 {
     struct mvcc_position at = mvcc_export_begin(store, 1);
-    enum status st = ST_OK;
 
-    while (st == ST_OK && at.main <= s->revision) {
-        st = backup_append_records(store, &at, s->revision, out);
+    while (at.main <= s->revision) {
+        enum status st = backup_append_records(store, &at, s->revision, out);
+
         if (st == ST_CORRUPT || st == ST_IO)
             return error_set(ret_error, st, "%s: cannot read a record of the store: %s; " USE_ANOTHER, s->path, status_text(st));
         if (st != ST_OK)
             return error_set(ret_error, st, "%s: %s", s->path, backup_explain(st));
-        st = flush(s, out, ret_error);
+        RETURN_IF_ERROR(flush(s, out, ret_error));
     }
-    return st;
+    return ST_OK;
 }
 
 static enum status write_trailer(struct salvage *s, struct buf *out, struct error *ret_error)
 {
     static const uint8_t padding[BACKUP_BLOCK_BYTES];
     uint8_t digest[DIGEST_SHA256_BYTES];
-    enum status st;
 
     buf_append(out, padding, (sizeof padding - s->bytes % sizeof padding) % sizeof padding);
-    st = flush(s, out, ret_error);
+    RETURN_IF_ERROR(flush(s, out, ret_error));
     digest_end(s->sum, digest);
-    return st != ST_OK || file_write_all(s->file.fd, digest, sizeof digest) ? st : output_file_fail(&s->file, errno, ret_error);
+    return file_write_all(s->file.fd, digest, sizeof digest) ? ST_OK : output_file_fail(&s->file, errno, ret_error);
 }
 
 static enum status write_backup(struct salvage *s, const struct state *state, struct error *ret_error)
 {
-    struct backup_tail tail;
-    struct buf out = {0};
-    enum status st;
+    CLEANUP(backup_tail_fini) struct backup_tail tail = {0};
+    CLEANUP(buf_fini) struct buf out = {0};
 
-    s->sum = digest_new_sha256();
     s->revision = mvcc_revision(state->store);
     buf_append(&out, BACKUP_MAGIC, BACKUP_MAGIC_BYTES);
-    st = write_records(s, state->store, &out, ret_error);
+    RETURN_IF_ERROR(write_records(s, state->store, &out, ret_error));
     backup_tail_init(&tail, state, s->dir.cluster_id, REPLAY_CLOCK_NS);
-    for (bool is_last = false; st == ST_OK && !is_last;) {
+    for (bool is_last = false; !is_last;) {
         is_last = backup_tail_append(&tail, &out);
-        st = flush(s, &out, ret_error);
+        RETURN_IF_ERROR(flush(s, &out, ret_error));
     }
-    if (st == ST_OK)
-        st = write_trailer(s, &out, ret_error);
-    backup_tail_fini(&tail);
-    buf_fini(&out);
-    digest_free(s->sum);
-    return st;
+    return write_trailer(s, &out, ret_error);
 }
 
 /* ---- reading the directory ---- */
@@ -140,51 +133,48 @@ static enum status check_entry(const struct salvage *s, const struct mvcc *store
 static enum status replay_and_write(struct salvage *s, const struct storage *storage, const struct storage_findings *log,
                                     struct error *ret_error)
 {
-    struct state state;
+    CLEANUP(state_fini) struct state state = {0};
     struct error why;
     enum status st = replay_log(storage, log, s->index - 1, &s->report->position, &state, &why);
 
-    if (st == ST_OK)
-        st = write_backup(s, &state, ret_error);
-    else
-        st = error_set(ret_error, st, "%s: %s; %s", s->path, why.text, st == ST_BAD_ARGUMENT ? "upgrade raftctl" : USE_ANOTHER);
-    state_fini(&state);
+    if (st != ST_OK)
+        return error_set(ret_error, st, "%s: %s; %s", s->path, why.text, st == ST_BAD_ARGUMENT ? "upgrade raftctl" : USE_ANOTHER);
+    s->sum = digest_new_sha256();
+    st = write_backup(s, &state, ret_error);
+    digest_free(s->sum);
     return st;
+}
+
+static void close_store(struct storage *storage)
+{
+    mvcc_close(storage->store);
 }
 
 static enum status salvage_files(struct salvage *s, struct error *ret_error)
 {
-    struct storage storage;
-    struct storage_findings found;
-    enum status st;
+    CLEANUP(close_store) struct storage storage = {0};
+    CLEANUP(storage_findings_fini) struct storage_findings found = {0};
 
     stopped_member_look(&s->dir, &s->progress, &storage, &found);
     if (found.store != ST_OK)
-        st = error_set(ret_error, found.store, "%s; " USE_ANOTHER, found.of_store.text);
-    else if (found.log != ST_OK)
-        st = error_set(ret_error, found.log, "%s; " USE_ANOTHER, found.of_log.text);
-    else
-        st = check_entry(s, storage.store, &found, ret_error);
-    if (st == ST_OK)
-        st = replay_and_write(s, &storage, &found, ret_error);
-    storage_findings_fini(&found);
-    mvcc_close(storage.store);
-    return st;
+        return error_set(ret_error, found.store, "%s; " USE_ANOTHER, found.of_store.text);
+    if (found.log != ST_OK)
+        return error_set(ret_error, found.log, "%s; " USE_ANOTHER, found.of_log.text);
+    RETURN_IF_ERROR(check_entry(s, storage.store, &found, ret_error));
+    return replay_and_write(s, &storage, &found, ret_error);
 }
 
 /* Only the directory is read as its owner. The backup belongs to the user who runs the command. */
 static enum status salvage_as_owner(struct salvage *s, struct error *ret_error)
 {
-    struct user_ids before;
-    enum status st = stopped_member_become_owner(s->path, &before, ret_error);
+    CLEANUP(stopped_member_restore_user) struct user_ids before = {geteuid(), getegid()};
+    enum status st;
 
-    if (st == ST_OK) {
-        st = data_dir_look(&s->dir, s->path, ret_error);
-        if (st == ST_OK)
-            st = salvage_files(s, ret_error);
-        data_dir_close(&s->dir);
-    }
-    stopped_member_restore_user(&before);
+    RETURN_IF_ERROR(stopped_member_become_owner(s->path, &before, ret_error));
+    st = data_dir_look(&s->dir, s->path, ret_error);
+    if (st == ST_OK)
+        st = salvage_files(s, ret_error);
+    data_dir_close(&s->dir);
     progress_end(&s->progress);
     return st;
 }
@@ -227,36 +217,31 @@ static enum status salvage_in_child(struct salvage *s, struct error *ret_error)
     return s->report->status;
 }
 
+/* The caller closes s->file. */
 static enum status salvage_to(struct salvage *s, const char *path, struct error *ret_error)
 {
-    struct buf shown = {0};
-    enum status st = output_file_open(&s->file, path, ret_error);
+    CLEANUP(buf_fini) struct buf shown = {0};
 
-    if (st == ST_OK)
-        st = salvage_in_child(s, ret_error);
-    if (st == ST_OK)
-        st = output_file_verify_backup(&s->file, ret_error);
-    if (st == ST_OK)
-        st = output_file_commit(&s->file, ret_error);
-    output_file_close(&s->file);
+    RETURN_IF_ERROR(output_file_open(&s->file, path, ret_error));
+    RETURN_IF_ERROR(salvage_in_child(s, ret_error));
+    RETURN_IF_ERROR(output_file_verify_backup(&s->file, ret_error));
+    RETURN_IF_ERROR(output_file_commit(&s->file, ret_error));
     escape_name(slice_of_text(path), &shown);
-    if (st == ST_OK)
-        printf("%s: saved at revision %" PRId64 ", with all writes before entry %" PRIu64 "\n", buf_text(&shown), s->revision, s->index);
-    buf_fini(&shown);
-    return st;
+    printf("%s: saved at revision %" PRId64 ", with all writes before entry %" PRIu64 "\n", buf_text(&shown), s->revision, s->index);
+    return ST_OK;
 }
 
 enum status backup_salvage(const char *dir, uint64_t index, uint64_t term, const char *path, struct error *ret_error)
 {
     struct salvage s = {.path = dir, .index = index, .term = term};
-    enum status st = output_file_validate(path, ret_error);
+    enum status st;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(output_file_validate(path, ret_error));
     s.report = mmap(NULL, sizeof *s.report, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (s.report == MAP_FAILED)
         return error_set(ret_error, ST_IO, "cannot allocate memory: %s", strerror(errno));
     st = salvage_to(&s, path, ret_error);
+    output_file_close(&s.file);
     munmap(s.report, sizeof *s.report);
     return st;
 }

@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/codec.h"
 #include "common/escape.h"
@@ -141,7 +142,7 @@ static ssize_t read_stream(void *arg, char *ret_bytes, size_t len)
 static enum status verify_stream(struct download *s, struct error *ret_error)
 {
     struct backup_file backup;
-    struct backup_info info = {0};
+    CLEANUP(backup_info_fini) struct backup_info info = {0};
     struct error why;
     enum status st = ST_OK;
 
@@ -152,11 +153,11 @@ static enum status verify_stream(struct download *s, struct error *ret_error)
 
         INVARIANT(file != NULL);
         backup_file_adopt(&backup, file, s->file.path);
-        st = output_file_note_verified(&s->file, backup_verify(&backup, "checking", &info, &why), &info, &why, ret_error);
+        st = backup_verify(&backup, "checking", &info, &why);
+        st = output_file_note_verified(&s->file, st, &info, &why, ret_error);
         backup_file_close(&backup);
     }
     s->is_verifying = false;
-    backup_info_fini(&info);
     buf_fini(&s->unread);
     return st;
 }
@@ -195,12 +196,11 @@ static bool digest_matches(struct download *s)
  */
 static enum status confirm_member(struct download *s, struct error *ret_error)
 {
-    struct buf request = {0};
+    CLEANUP(buf_fini) struct buf request = {0};
     enum status st;
 
     current_check_request(&request, slice_of(NULL, 0));
     st = client_try_call(s->client, PATH_RANGE, buf_slice(&request));
-    buf_fini(&request);
     failover_stop(s->client->failover); /* a download cannot continue on another member */
     if (st == ST_OK)
         s->confirmed_connection = s->client->connection_count;
@@ -217,30 +217,32 @@ static enum status reject_if_empty(const struct download *s, struct error *ret_e
                      s->file.path);
 }
 
+static void download_fini(struct download *s)
+{
+    if (s->file.part) /* not standard output */
+        output_file_close(&s->file);
+    digest_free(s->digest);
+    buf_fini(&s->tail);
+    buf_fini(&s->text);
+}
+
 static enum status download_file(struct download *s, struct error *ret_error)
 {
     struct error why;
-    enum status verified, st = confirm_member(s, ret_error);
+    enum status verified;
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(confirm_member(s, ret_error));
     s->digest = digest_new_sha256();
     verified = receive(s, &why);
     progress_end(&s->progress);
     if (s->write_error)
-        st = output_file_fail(&s->file, s->write_error, ret_error);
-    else if (s->status == ST_PERMISSION_DENIED)
-        st = error_set(ret_error, s->status, RPC_NEEDS_ROOT_TEXT);
-    else
-        st = client_explain(s->client, s->status, buf_slice(&s->text), ret_error);
-    if (st == ST_OK && !digest_matches(s))
-        st = error_set(ret_error, ST_CORRUPT, "%s: the downloaded backup does not match its SHA-256 checksum; try again", s->file.path);
-    if (st == ST_OK && verified != ST_OK)
-        st = error_set(ret_error, verified, "%s", why.text);
-    digest_free(s->digest);
-    buf_fini(&s->tail);
-    buf_fini(&s->text);
-    return st;
+        return output_file_fail(&s->file, s->write_error, ret_error);
+    if (s->status == ST_PERMISSION_DENIED)
+        return error_set(ret_error, s->status, RPC_NEEDS_ROOT_TEXT);
+    RETURN_IF_ERROR(client_explain(s->client, s->status, buf_slice(&s->text), ret_error));
+    if (!digest_matches(s))
+        return error_set(ret_error, ST_CORRUPT, "%s: the downloaded backup does not match its SHA-256 checksum; try again", s->file.path);
+    return verified == ST_OK ? ST_OK : error_set(ret_error, verified, "%s", why.text);
 }
 
 static void warn_if_unconfirmed(const struct download *s)
@@ -259,51 +261,44 @@ static void warn_if_unconfirmed(const struct download *s)
 
 enum status backup_save(struct client *client, const char *path, bool is_quiet, struct error *ret_error)
 {
-    struct download s = {.client = client};
-    struct buf shown = {0};
-    enum status st = output_file_open(&s.file, path, ret_error);
+    CLEANUP(download_fini) struct download s = {.client = client};
+    CLEANUP(buf_fini) struct buf shown = {0};
 
-    if (st == ST_OK)
-        st = download_file(&s, ret_error);
-    if (st == ST_OK)
-        st = output_file_verify_backup(&s.file, ret_error);
-    if (st == ST_OK)
-        st = reject_if_empty(&s, ret_error);
-    if (st == ST_OK)
-        st = output_file_commit(&s.file, ret_error);
-    if (st == ST_OK)
-        warn_if_unconfirmed(&s);
+    RETURN_IF_ERROR(output_file_open(&s.file, path, ret_error));
+    RETURN_IF_ERROR(download_file(&s, ret_error));
+    RETURN_IF_ERROR(output_file_verify_backup(&s.file, ret_error));
+    RETURN_IF_ERROR(reject_if_empty(&s, ret_error));
+    RETURN_IF_ERROR(output_file_commit(&s.file, ret_error));
+    warn_if_unconfirmed(&s);
+    if (is_quiet)
+        return ST_OK;
     escape_name(slice_of_text(path), &shown);
-    if (st == ST_OK && !is_quiet)
-        printf("%s: saved%s\n", buf_text(&shown),
-               bolt_has_magic(s.file.fd) && !s.file.needs_etcd ? "; this is an etcd snapshot, which both raftctl and etcdutl can restore"
-                                                               : "");
-    output_file_close(&s.file);
-    buf_fini(&shown);
-    return st;
+    printf("%s: saved%s\n", buf_text(&shown),
+           bolt_has_magic(s.file.fd) && !s.file.needs_etcd ? "; this is an etcd snapshot, which both raftctl and etcdutl can restore" : "");
+    return ST_OK;
+}
+
+static enum status save_to_stdout(struct client *client, struct error *ret_error)
+{
+    CLEANUP(download_fini) struct download s = {.client = client, .file = {.path = "standard output", .fd = STDOUT_FILENO}};
+
+    RETURN_IF_ERROR(download_file(&s, ret_error));
+    RETURN_IF_ERROR(reject_if_empty(&s, ret_error));
+    warn_if_unconfirmed(&s);
+    return ST_OK;
 }
 
 static enum status run_save(struct command_call *call, struct error *ret_error)
 {
     const struct save_conf *conf = call->conf;
-    struct download to_stdout = {.client = call->client, .file = {.path = "standard output", .fd = STDOUT_FILENO}};
     bool is_stdout = strcmp(conf->words[0], "-") == 0;
-    enum status st = is_stdout ? ST_OK : output_file_validate(conf->words[0], ret_error);
 
     if (is_stdout && isatty(STDOUT_FILENO))
         return error_set(ret_error, ST_BAD_ARGUMENT, "refusing to write a backup to a terminal; redirect the output, or specify a file");
-    if (st == ST_OK)
-        st = client_open(call->client, &conf->client, ret_error);
-    if (st != ST_OK)
-        return st;
     if (!is_stdout)
-        return backup_save(call->client, conf->words[0], false, ret_error);
-    st = download_file(&to_stdout, ret_error);
-    if (st == ST_OK)
-        st = reject_if_empty(&to_stdout, ret_error);
-    if (st == ST_OK)
-        warn_if_unconfirmed(&to_stdout);
-    return st;
+        RETURN_IF_ERROR(output_file_validate(conf->words[0], ret_error));
+    RETURN_IF_ERROR(client_open(call->client, &conf->client, ret_error));
+    return is_stdout ? save_to_stdout(call->client, ret_error) : backup_save(call->client, conf->words[0], false, ret_error);
 }
 
 const struct command save_command = {
