@@ -24,9 +24,13 @@ static bool parse_octal(struct slice text, struct rule *ret_rule)
 {
     mode_t bits = 0;
 
-    for (size_t i = 0; i < text.len; i++)
-        if (text.data[i] < '0' || text.data[i] > '7' || (bits = bits * 8 + text.data[i] - '0') > ALLPERMS)
+    for (size_t i = 0; i < text.len; i++) {
+        if (text.data[i] < '0' || text.data[i] > '7')
             return false;
+        bits = bits * 8 + text.data[i] - '0';
+        if (bits > ALLPERMS)
+            return false;
+    }
     *ret_rule = (struct rule){ALLPERMS, bits};
     return text.len > 0;
 }
@@ -41,13 +45,19 @@ static bool parse_symbolic(struct slice text, mode_t mode, mode_t umask, struct 
 
     while (take_letter(&text, "ugoa", classes, &who))
         continue;
-    if (!text.len || !strchr("+-=", op = text.data[0]))
+    if (!text.len || !strchr("+-=", text.data[0]))
         return false;
+    op = text.data[0];
     text = slice_behind(text, 1);
     while (take_letter(&text, "rwxXst", permissions, &bits))
         continue;
     bits &= who ? who | S_ISVTX : ~umask;
-    *ret_rule = (struct rule){op == '-' ? bits : op == '=' ? (who ? who & ACCESSPERMS : ACCESSPERMS) : 0, op == '-' ? 0 : bits};
+    if (op == '-')
+        *ret_rule = (struct rule){.clears = bits};
+    else if (op == '=')
+        *ret_rule = (struct rule){.clears = who ? who & ACCESSPERMS : ACCESSPERMS, .sets = bits};
+    else
+        *ret_rule = (struct rule){.sets = bits};
     return !text.len;
 }
 

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/file.h"
 #include "common/limits.h"
 #include "ctl/tree/links.h"
@@ -32,26 +33,25 @@ static enum status fail(struct walk *w, const char *what)
 /* Sets f->mode. Stops beyond the largest possible value, which tree_add then rejects. */
 static enum status read_file(struct walk *w, int dir_fd, const char *name, int flags, struct tree_file *f)
 {
-    int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY | flags);
+    CLEANUP(close_cleanup) int fd = openat(dir_fd, name, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY | flags);
     struct stat s = {0};
-    enum status st;
 
     if (fd < 0)
         return fail(w, "cannot open");
-    st = fstat(fd, &s) < 0 ? fail(w, "cannot stat") : ST_OK;
+    if (fstat(fd, &s) < 0)
+        return fail(w, "cannot stat");
     f->mode = s.st_mode;
-    while (st == ST_OK && S_ISREG(s.st_mode) && buf_len(&w->value) <= REQUEST_BYTES_CEILING) {
+    while (S_ISREG(s.st_mode) && buf_len(&w->value) <= REQUEST_BYTES_CEILING) {
         ssize_t n = read(fd, buf_reserve(&w->value, READ_BYTES), READ_BYTES);
         if (n < 0 && errno != EINTR)
-            st = fail(w, "cannot read");
+            return fail(w, "cannot read");
         buf_commit(&w->value, n > 0 ? (size_t)n : 0);
         if (!n || (n > 0 && n < (ssize_t)READ_BYTES && (off_t)buf_len(&w->value) == s.st_size)) /* saves the read that returns 0 */
             break;
     }
-    close(fd);
     w->bytes += buf_len(&w->value);
     progress_update(&w->progress, "reading the directory", w->bytes, 0);
-    return st;
+    return ST_OK;
 }
 
 static enum status read_link(struct walk *w, int dir_fd, const char *name)
@@ -66,26 +66,31 @@ static enum status read_link(struct walk *w, int dir_fd, const char *name)
 
 static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool is_regular);
 
-static enum status add_children(struct walk *w, int fd)
+static enum status add_listed(struct walk *w, DIR *dir)
 {
     size_t path_len = buf_len(&w->path);
-    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
-    enum status st = dir ? ST_OK : fail(w, "cannot open");
-    const struct dirent *d;
 
-    while (dir && st == ST_OK && (d = file_next(dir))) {
+    for (const struct dirent *d = file_next(dir); d; d = file_next(dir)) {
         if (path_len)
             buf_append_byte(&w->path, '/');
         buf_append_text(&w->path, d->d_name);
-        st = add_entry(w, fd, d->d_name, d->d_type == DT_REG);
+        RETURN_IF_ERROR(add_entry(w, dirfd(dir), d->d_name, d->d_type == DT_REG));
         w->path.end = w->path.start + path_len;
     }
-    if (st == ST_OK && errno)
-        st = fail(w, "cannot list");
-    if (dir)
-        closedir(dir);
-    else if (fd >= 0)
-        close(fd);
+    return errno ? fail(w, "cannot list") : ST_OK;
+}
+
+static enum status add_children(struct walk *w, int dir_fd, const char *name, int flags)
+{
+    CLEANUP(close_cleanup) int fd = openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags);
+    DIR *dir = fd < 0 ? NULL : fdopendir(fd);
+    enum status st;
+
+    if (!dir)
+        return fail(w, "cannot open");
+    fd_take(&fd); /* closedir closes it */
+    st = add_listed(w, dir);
+    closedir(dir);
     return st;
 }
 
@@ -93,7 +98,6 @@ static enum status add_children(struct walk *w, int fd)
 static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool is_regular)
 {
     struct tree_file f = {.path = buf_text(&w->path)};
-    enum status st = ST_OK;
     int flags, copy_error = 0;
     bool is_top = !buf_len(&w->path);
     struct stat s = {.st_mode = S_IFREG};
@@ -101,8 +105,8 @@ static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool 
     buf_clear(&w->value);
     if (!is_regular && fstatat(dir_fd, name, &s, is_top ? 0 : AT_SYMLINK_NOFOLLOW) < 0)
         return fail(w, is_top ? "cannot open" : "cannot stat");
-    if (S_ISLNK(s.st_mode) && (st = read_link(w, dir_fd, name)) != ST_OK)
-        return st;
+    if (S_ISLNK(s.st_mode))
+        RETURN_IF_ERROR(read_link(w, dir_fd, name));
     f.is_copy = S_ISLNK(s.st_mode) && w->filter->copies_unsafe_links && link_is_unsafe(f.path, buf_slice(&w->value));
     if (f.is_copy && fstatat(dir_fd, name, &s, 0) < 0)
         copy_error = errno;
@@ -118,15 +122,14 @@ static enum status add_entry(struct walk *w, int dir_fd, const char *name, bool 
         buf_clear(&w->value);
     flags = is_top || f.is_copy ? 0 : O_NOFOLLOW;
     if (S_ISREG(f.mode))
-        st = read_file(w, dir_fd, name, flags, &f);
+        RETURN_IF_ERROR(read_file(w, dir_fd, name, flags, &f));
     f.value = buf_slice(&w->value);
-    if (st == ST_OK)
-        st = tree_add_file(w->tree, w->dir, &f, w->filter, w->error);
+    RETURN_IF_ERROR(tree_add_file(w->tree, w->dir, &f, w->filter, w->error));
     w->copies += f.is_copy;
-    if (st == ST_OK && S_ISDIR(f.mode))
-        st = add_children(w, openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | flags));
+    if (S_ISDIR(f.mode))
+        RETURN_IF_ERROR(add_children(w, dir_fd, name, flags));
     w->copies -= f.is_copy;
-    return st;
+    return ST_OK;
 }
 
 enum status tree_read_directory(struct tree *t, const char *dir, const struct tree_filter *filter, struct error *ret_error)

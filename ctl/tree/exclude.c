@@ -5,6 +5,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 
 struct exclude_pattern {
@@ -144,16 +145,15 @@ static bool globs_match(struct slice globs, const char *name, const char *names_
 
 enum exclude_verdict exclude_match(const struct exclude_list *x, const char *path, bool is_dir)
 {
-    char *names = mem_text(path), *end = names + strlen(names) + 1;
-    const struct exclude_pattern *found = NULL;
+    CLEANUP(free_cleanup) char *names = mem_text(path);
+    const char *end = names + strlen(names) + 1;
 
-    for (char *slash = names; (slash = strchr(slash, '/'));)
-        *slash++ = 0;
-    for (size_t i = x->count; i-- > 0 && !found;)
+    for (char *slash = strchr(names, '/'); slash; slash = strchr(slash + 1, '/'))
+        *slash = 0;
+    for (size_t i = x->count; i-- > 0;)
         if ((is_dir || !x->list[i].is_for_directories) && globs_match(buf_slice(&x->list[i].globs), names, end))
-            found = &x->list[i];
-    free(names);
-    return !found ? EXCLUDE_NO_MATCH : found->is_negated ? EXCLUDE_NEGATED : EXCLUDE_MATCHED;
+            return x->list[i].is_negated ? EXCLUDE_NEGATED : EXCLUDE_MATCHED;
+    return EXCLUDE_NO_MATCH;
 }
 
 struct exclude_list *exclude_scopes_add(struct exclude_scopes *s, struct slice base)

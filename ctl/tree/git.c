@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "common/subprocess.h"
@@ -144,21 +145,22 @@ static struct slice split_existing(struct reader *r)
 /* Appends the path of r->cwd in the repository. In a bare repository git reports none, even in a directory such as hooks/. */
 static enum status append_prefix(struct reader *r, struct buf *out)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     char real[PATH_MAX];
-    enum status st = run(r, WORDS("rev-parse", "--is-inside-git-dir"), &text);
-    bool is_in_git_dir = slice_is(buf_slice(&text), "true");
+    bool is_in_git_dir;
 
-    if (st == ST_OK)
-        st = run(r, WORDS("rev-parse", is_in_git_dir ? "--absolute-git-dir" : "--show-prefix"), &text);
-    if (st == ST_OK && !is_in_git_dir)
+    RETURN_IF_ERROR(run(r, WORDS("rev-parse", "--is-inside-git-dir"), &text));
+    is_in_git_dir = slice_is(buf_slice(&text), "true");
+    RETURN_IF_ERROR(run(r, WORDS("rev-parse", is_in_git_dir ? "--absolute-git-dir" : "--show-prefix"), &text));
+    if (!is_in_git_dir) {
         buf_append_slice(out, buf_slice(&text));
-    else if (st == ST_OK && (!realpath(buf_text(&r->cwd), real) || !slice_has_prefix(slice_of_text(real), buf_slice(&text))))
-        st = error_set(r->error, ST_IO, "%s: cannot find its place in the repository %s", r->dir, buf_text(&text));
-    else if (st == ST_OK && real[buf_len(&text)])
+        return ST_OK;
+    }
+    if (!realpath(buf_text(&r->cwd), real) || !slice_has_prefix(slice_of_text(real), buf_slice(&text)))
+        return error_set(r->error, ST_IO, "%s: cannot find its place in the repository %s", r->dir, buf_text(&text));
+    if (real[buf_len(&text)])
         buf_printf(out, "%s/", real + buf_len(&text) + 1);
-    buf_fini(&text);
-    return st;
+    return ST_OK;
 }
 
 /* Only git knows which part of a ref such as v1~2 is a name, and it reports an ambiguous one only as a warning. */
@@ -172,43 +174,52 @@ static void take_ambiguous_name(const struct reader *r, struct buf *out)
 
 static enum status read_commit(struct reader *r, const char *ref, struct git_commit *c)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
+    struct slice rest;
     enum status st;
 
     buf_printf(&name, "%s^{commit}", ref);
     st = run(r, WORDS("-c", "core.warnAmbiguousRefs=true", "rev-parse", "--verify", "--end-of-options", buf_text(&name)), &c->id);
     take_ambiguous_name(r, &c->ambiguous_name);
-    buf_fini(&name);
     if (r->git.has_hung)
         return st;
     if (st != ST_OK || strspn(buf_text(&c->id), HEX_DIGITS) != buf_len(&c->id)) /* ^REF yields ^ID */
         return error_set(r->error, ST_NOT_FOUND,
                          "--git %s: the repository of %s has no such commit; give a branch, tag or ID, or fetch it first", ref, r->dir);
-    st = run(r, WORDS("rev-list", "-1", "--encoding=UTF-8", "--format=%s", buf_text(&c->id), "--"), &c->subject);
-    if (st == ST_OK) { /* the first line is "commit ID" */
-        struct slice rest = buf_slice(&c->subject);
-
-        slice_cut_at(&rest, '\n');
-        buf_consume(&c->subject, buf_len(&c->subject) - rest.len);
-    }
-    return st;
+    RETURN_IF_ERROR(run(r, WORDS("rev-list", "-1", "--encoding=UTF-8", "--format=%s", buf_text(&c->id), "--"), &c->subject));
+    rest = buf_slice(&c->subject);
+    slice_cut_at(&rest, '\n'); /* the first line is "commit ID" */
+    buf_consume(&c->subject, buf_len(&c->subject) - rest.len);
+    return ST_OK;
 }
 
 static enum status find_prefix(struct reader *r)
 {
     struct slice rest = split_existing(r);
-    enum status st = append_prefix(r, &r->prefix);
 
+    RETURN_IF_ERROR(append_prefix(r, &r->prefix));
     while (rest.len) {
         struct slice name = slice_cut_at(&rest, '/');
 
         if (name.len && !slice_is(name, "."))
             buf_printf(&r->prefix, "%.*s/", (int)name.len, (const char *)name.data);
     }
-    return st;
+    return ST_OK;
 }
 
 /* ---- listing the entries ---- */
+
+/* Returns 0 for a submodule or an unknown mode. */
+static mode_t published_mode(struct slice git_mode)
+{
+    if (slice_is(git_mode, "040000"))
+        return S_IFDIR | 0755;
+    if (slice_is(git_mode, "120000"))
+        return S_IFLNK | 0777;
+    if (slice_is(git_mode, "100755"))
+        return S_IFREG | 0755;
+    return slice_is(git_mode, "100644") ? S_IFREG | 0644 : 0;
+}
 
 /* A record is "MODE TYPE ID<tab>PATH". */
 bool git_entry_parse(const char *record, struct git_entry *ret_entry)
@@ -221,11 +232,7 @@ bool git_entry_parse(const char *record, struct git_entry *ret_entry)
     e.id = head;
     if (!e.id.len || strspn((const char *)e.id.data, HEX_DIGITS) != e.id.len)
         return false;
-    e.mode = slice_is(mode, "040000")   ? S_IFDIR | 0755
-             : slice_is(mode, "120000") ? S_IFLNK | 0777
-             : slice_is(mode, "100755") ? S_IFREG | 0755
-             : slice_is(mode, "100644") ? S_IFREG | 0644
-                                        : 0;
+    e.mode = published_mode(mode);
     if (!e.mode && !slice_is(mode, "160000"))
         return false;
     for (const char *name = e.path; name; name = strchr(name, '/') ? strchr(name, '/') + 1 : NULL)
@@ -239,10 +246,10 @@ bool git_entry_parse(const char *record, struct git_entry *ret_entry)
 static enum status run_ls_tree(struct reader *r, const char *commit)
 {
     const char *const first[] = {"--literal-pathspecs", "ls-tree", "-r", "-t", "-z", "--full-tree", commit, "--"};
-    const char *prefix = buf_text(&r->prefix), **words = mem_zero(sizeof first + (strlen(prefix) + 2) * sizeof *words);
+    const char *prefix = buf_text(&r->prefix);
+    CLEANUP(free_cleanup) const char **words = mem_zero(sizeof first + (strlen(prefix) + 2) * sizeof *words);
     size_t count = sizeof first / sizeof *first;
-    struct buf paths = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf paths = {0};
 
     memcpy(words, first, sizeof first);
     if (*prefix && !r->filter->copies_unsafe_links) {
@@ -254,20 +261,18 @@ static enum status run_ls_tree(struct reader *r, const char *commit)
     }
     for (const char *path = buf_text(&paths); *path; path += strlen(path) + 1)
         words[count++] = path;
-    st = run(r, words, &r->listing);
-    buf_fini(&paths);
-    free(words);
-    return st;
+    return run(r, words, &r->listing);
 }
 
 /* Asks for no sizes: a partial clone would fetch each file separately to learn them. */
 static enum status read_listing(struct reader *r, const char *commit)
 {
-    enum status st = run_ls_tree(r, commit);
-    const char *record = buf_text(&r->listing), *end = record + buf_len(&r->listing);
+    const char *end;
 
+    RETURN_IF_ERROR(run_ls_tree(r, commit));
     path_map_add(&r->map, "", S_IFDIR | 0755);
-    for (; st == ST_OK && record < end; record += strlen(record) + 1) {
+    end = buf_text(&r->listing) + buf_len(&r->listing);
+    for (const char *record = buf_text(&r->listing); record < end; record += strlen(record) + 1) {
         struct git_entry e;
 
         if (!git_entry_parse(record, &e))
@@ -275,7 +280,7 @@ static enum status read_listing(struct reader *r, const char *commit)
         path_map_add(&r->map, e.path, e.mode)->id = e.id;
     }
     path_map_sort(&r->map);
-    return st;
+    return ST_OK;
 }
 
 /* ---- reading the contents ---- */
@@ -345,27 +350,31 @@ static enum status fetch_missing(struct reader *r, struct slice ids)
                      r->dir, (int)strcspn(r->git.complaint, "\n"), r->git.complaint);
 }
 
+/* Call finish even after a failure. */
+static enum status read_batch(struct reader *r)
+{
+    CLEANUP(buf_fini) struct buf scratch = {0};
+
+    RETURN_IF_ERROR(start(r, WORDS("cat-file", "--batch", "--buffer")));
+    for (size_t i = 0; i < r->blob_count; i++)
+        RETURN_IF_ERROR(read_blob(r, r->git.output, &r->blobs[i], &scratch));
+    return ST_OK;
+}
+
 static enum status read_blobs(struct reader *r)
 {
-    struct buf ids = {0}, scratch = {0};
+    CLEANUP(buf_fini) struct buf ids = {0};
     enum status st;
 
     if (!r->blob_count)
         return ST_OK;
     for (size_t i = 0; i < r->blob_count; i++)
         buf_printf(&ids, "%.*s\n", (int)r->blobs[i].node->id.len, (const char *)r->blobs[i].node->id.data);
-    st = fetch_missing(r, buf_slice(&ids));
-    if (st == ST_OK) {
-        r->git = (struct subprocess){.input = buf_slice(&ids), .streams[STDOUT_FILENO] = SUBPROCESS_CAPTURE, .limit_s = SUBPROCESS_LONG_S};
-        st = start(r, WORDS("cat-file", "--batch", "--buffer"));
-        for (size_t i = 0; st == ST_OK && i < r->blob_count; i++)
-            st = read_blob(r, r->git.output, &r->blobs[i], &scratch);
-        st = finish(r, NULL, st);
-    }
+    RETURN_IF_ERROR(fetch_missing(r, buf_slice(&ids)));
+    r->git = (struct subprocess){.input = buf_slice(&ids), .streams[STDOUT_FILENO] = SUBPROCESS_CAPTURE, .limit_s = SUBPROCESS_LONG_S};
+    st = read_batch(r);
     forget_blobs(r);
-    buf_fini(&ids);
-    buf_fini(&scratch);
-    return st;
+    return finish(r, NULL, st);
 }
 
 /* ---- choosing the entries ---- */
@@ -396,11 +405,11 @@ static enum status add_entry(struct reader *r, struct path_node *node, const cha
 
 static enum status add_directory(struct reader *r, const struct path_node *dir, const struct tree_file *f, unsigned copies)
 {
-    struct buf prefix = {0}, path = {0};
-    enum status st = tree_add_file(r->tree, r->dir, f, r->filter, r->error);
+    CLEANUP(buf_fini) struct buf prefix = {0}, path = {0};
 
+    RETURN_IF_ERROR(tree_add_file(r->tree, r->dir, f, r->filter, r->error));
     buf_printf(&prefix, "%s%s", dir->path, *dir->path ? "/" : "");
-    for (size_t i = path_map_seek(&r->map, buf_text(&prefix)); st == ST_OK && i < r->map.count; i++) {
+    for (size_t i = path_map_seek(&r->map, buf_text(&prefix)); i < r->map.count; i++) {
         struct slice name = slice_of_text(r->map.list[i].path);
 
         if (!slice_strip_prefix(&name, buf_slice(&prefix)))
@@ -409,11 +418,9 @@ static enum status add_directory(struct reader *r, const struct path_node *dir, 
             continue;
         buf_clear(&path);
         buf_printf(&path, "%s%s%s", f->path, *f->path ? "/" : "", (const char *)name.data);
-        st = add_entry(r, &r->map.list[i], buf_text(&path), copies);
+        RETURN_IF_ERROR(add_entry(r, &r->map.list[i], buf_text(&path), copies));
     }
-    buf_fini(&prefix);
-    buf_fini(&path);
-    return st;
+    return ST_OK;
 }
 
 /* The attributes must be read before the files, and those of the top directory first. */
@@ -433,48 +440,46 @@ static void want_attributes(struct reader *r)
 
 static enum status read_entries(struct reader *r, const char *ref)
 {
-    char *path = mem_text(buf_text(&r->prefix));
+    CLEANUP(free_cleanup) char *path = mem_text(buf_text(&r->prefix));
     const struct path_node *top;
-    enum status st;
 
     if (*path)
         path[strlen(path) - 1] = 0;
     top = path_map_find(&r->map, path);
-    free(path);
     if (!top || !S_ISDIR(top->mode))
         return error_set(r->error, ST_NOT_FOUND, "--git %s: this commit has no directory %s; commit it, or correct DIR", ref,
                          buf_text(&r->prefix));
     for (size_t i = 0; r->filter->copies_unsafe_links && i < r->map.count; i++)
         if (S_ISLNK(r->map.list[i].mode))
             want_blob(r, &r->map.list[i], NULL, false);
-    st = read_blobs(r);
+    RETURN_IF_ERROR(read_blobs(r));
     want_attributes(r);
-    if (st == ST_OK)
-        st = add_directory(r, top, &(struct tree_file){.path = "", .mode = top->mode}, 0);
-    return st == ST_OK ? read_blobs(r) : st;
+    RETURN_IF_ERROR(add_directory(r, top, &(struct tree_file){.path = "", .mode = top->mode}, 0));
+    return read_blobs(r);
+}
+
+static void reader_fini(struct reader *r)
+{
+    forget_blobs(r);
+    free(r->blobs);
+    git_filters_fini(&r->filters);
+    path_map_fini(&r->map);
+    buf_fini(&r->listing);
+    buf_fini(&r->prefix);
+    buf_fini(&r->cwd);
 }
 
 enum status tree_read_git(struct tree *t, const char *dir, const char *ref, const struct tree_filter *filter, struct git_commit *ret_commit,
                           struct error *ret_error)
 {
-    struct reader r = {.tree = t, .filter = filter, .dir = dir, .error = ret_error};
-    enum status st = find_prefix(&r);
+    CLEANUP(reader_fini) struct reader r = {.tree = t, .filter = filter, .dir = dir, .error = ret_error};
 
-    if (st == ST_OK)
-        st = read_commit(&r, ref, ret_commit);
-    if (st == ST_OK)
-        st = read_listing(&r, buf_text(&ret_commit->id));
-    if (st == ST_OK)
-        st = read_entries(&r, ref);
+    RETURN_IF_ERROR(find_prefix(&r));
+    RETURN_IF_ERROR(read_commit(&r, ref, ret_commit));
+    RETURN_IF_ERROR(read_listing(&r, buf_text(&ret_commit->id)));
+    RETURN_IF_ERROR(read_entries(&r, ref));
     tree_sort(t);
-    forget_blobs(&r);
-    free(r.blobs);
-    git_filters_fini(&r.filters);
-    path_map_fini(&r.map);
-    buf_fini(&r.listing);
-    buf_fini(&r.prefix);
-    buf_fini(&r.cwd);
-    return st;
+    return ST_OK;
 }
 
 void git_commit_fini(struct git_commit *c)
@@ -486,20 +491,21 @@ void git_commit_fini(struct git_commit *c)
 
 enum status git_find_ancestry(const char *dir, const char *id, struct slice other, enum git_ancestry *ret_ancestry, struct error *ret_error)
 {
-    struct reader r = {.dir = dir, .error = ret_error};
-    struct buf text = {0};
-    enum status st = ST_OK;
+    CLEANUP(reader_fini) struct reader r = {.dir = dir, .error = ret_error};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     (void)split_existing(&r);
     buf_append_slice(&text, other);
     if (strspn(buf_text(&text), HEX_DIGITS) == other.len &&
-        run(&r, WORDS("merge-base", "--is-ancestor", buf_text(&text), id), NULL) == ST_OK)
+        run(&r, WORDS("merge-base", "--is-ancestor", buf_text(&text), id), NULL) == ST_OK) {
         *ret_ancestry = GIT_CONTAINS;
-    else if ((st = r.git.has_hung ? ST_IO : run(&r, WORDS("rev-parse", "--is-shallow-repository"), &text)) == ST_OK)
-        *ret_ancestry = slice_is(buf_slice(&text), "true") ? GIT_SHALLOW : GIT_LACKS;
-    buf_fini(&text);
-    buf_fini(&r.cwd);
-    return st;
+        return ST_OK;
+    }
+    if (r.git.has_hung)
+        return ST_IO;
+    RETURN_IF_ERROR(run(&r, WORDS("rev-parse", "--is-shallow-repository"), &text));
+    *ret_ancestry = slice_is(buf_slice(&text), "true") ? GIT_SHALLOW : GIT_LACKS;
+    return ST_OK;
 }
 
 /* ---- the working tree ---- */
@@ -507,7 +513,7 @@ enum status git_find_ancestry(const char *dir, const char *id, struct slice othe
 /* `real` is an absolute path without links. */
 static bool is_in_working_tree(const char *real)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
     bool is_found = false;
 
     for (size_t len = 0; !is_found && len <= strlen(real); len += strcspn(real + len + (real[len] != 0), "/") + 1) {
@@ -515,17 +521,15 @@ static bool is_in_working_tree(const char *real)
         buf_printf(&path, "%.*s/.git", (int)len, real);
         is_found = access(buf_text(&path), F_OK) == 0;
     }
-    buf_fini(&path);
     return is_found;
 }
 
 enum status git_list_ignored(const char *path, struct buf *ret_paths, struct error *ret_error)
 {
-    struct reader r = {.dir = path, .error = ret_error};
+    CLEANUP(reader_fini) struct reader r = {.dir = path, .error = ret_error};
     char real[PATH_MAX];
     const char *name;
     struct stat s;
-    enum status st;
 
     buf_clear(ret_paths);
     if (!realpath(path, real) || stat(real, &s) < 0)
@@ -534,31 +538,28 @@ enum status git_list_ignored(const char *path, struct buf *ret_paths, struct err
         return ST_OK;
     name = S_ISDIR(s.st_mode) ? real + strlen(real) : strrchr(real, '/') + 1;
     buf_append(&r.cwd, real, (size_t)(name - real));
-    st = run(&r,
-             WORDS("--literal-pathspecs", "-c", "core.fsmonitor=", "ls-files", "-z", "--others", "--ignored", "--exclude-standard", "--",
-                   *name ? name : "."),
-             ret_paths);
-    if (st == ST_OK && buf_len(ret_paths)) /* relative to itself, a file has the empty path */
+    RETURN_IF_ERROR(run(&r,
+                        WORDS("--literal-pathspecs", "-c", "core.fsmonitor=", "ls-files", "-z", "--others", "--ignored",
+                              "--exclude-standard", "--", *name ? name : "."),
+                        ret_paths));
+    if (buf_len(ret_paths)) /* relative to itself, a file has the empty path */
         buf_consume(ret_paths, strlen(name));
-    buf_fini(&r.cwd);
-    return st;
+    return ST_OK;
 }
 
 /* Asks from the parent: inside the directory, git reports "." as ignored if a pattern matches all of its entries. */
 bool git_ignores_directory(const char *dir)
 {
     struct error ignored;
-    struct reader r = {.dir = dir, .error = &ignored};
+    CLEANUP(reader_fini) struct reader r = {.dir = dir, .error = &ignored};
     char real[PATH_MAX];
-    bool is_ignored;
 
     if (!realpath(dir, real))
         return false;
     buf_printf(&r.cwd, "%s/.git", real);
-    is_ignored = access(buf_text(&r.cwd), F_OK) < 0; /* the top of a working tree is never ignored */
+    if (access(buf_text(&r.cwd), F_OK) == 0) /* the top of a working tree is never ignored */
+        return false;
     buf_clear(&r.cwd);
     buf_printf(&r.cwd, "%s/..", real);
-    is_ignored = is_ignored && run(&r, WORDS("-c", "core.fsmonitor=", "check-ignore", "--quiet", real), NULL) == ST_OK;
-    buf_fini(&r.cwd);
-    return is_ignored;
+    return run(&r, WORDS("-c", "core.fsmonitor=", "check-ignore", "--quiet", real), NULL) == ST_OK;
 }

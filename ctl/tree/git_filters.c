@@ -2,6 +2,8 @@
 /* A line that sets the filter becomes a pattern, and a line that unsets it becomes a negated pattern. */
 #include "ctl/tree/git_filters.h"
 
+#include "common/cleanup.h"
+
 #define BLANKS " \t\r"
 #define LFS_POINTER_BEGIN "version https://git-lfs.github.com/spec/v1\noid sha256:"
 #define GIT_CRYPT_BEGIN "\0GITCRYPT\0"
@@ -34,7 +36,7 @@ static const char *take_word(const char *text, struct buf *out)
 static enum exclude_verdict match_attributes(const struct git_filters *f, const char *text)
 {
     enum exclude_verdict verdict = EXCLUDE_NO_MATCH;
-    struct buf word = {0};
+    CLEANUP(buf_fini) struct buf word = {0};
 
     while (*text) {
         enum exclude_verdict own;
@@ -50,14 +52,13 @@ static enum exclude_verdict match_attributes(const struct git_filters *f, const 
             own = EXCLUDE_MATCHED;
         verdict = own == EXCLUDE_NO_MATCH ? verdict : own;
     }
-    buf_fini(&word);
     return verdict;
 }
 
 /* Adds either the definitions of macros, or the other lines. */
 static void add_lines(struct git_filters *f, struct slice text, struct exclude_list *list)
 {
-    struct buf line = {0}, word = {0}, pattern = {0};
+    CLEANUP(buf_fini) struct buf line = {0}, word = {0}, pattern = {0};
 
     slice_strip_prefix(&text, slice_of_text(EXCLUDE_BYTE_ORDER_MARK));
     while (text.len) {
@@ -77,9 +78,6 @@ static void add_lines(struct git_filters *f, struct slice text, struct exclude_l
         buf_append_slice(&pattern, name);
         exclude_add(list, buf_slice(&pattern));
     }
-    buf_fini(&line);
-    buf_fini(&word);
-    buf_fini(&pattern);
 }
 
 void git_filters_add(struct git_filters *f, struct slice base, struct slice text)

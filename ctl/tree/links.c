@@ -3,7 +3,9 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/client/sorted.h"
 
 struct path_node *path_map_add(struct path_map *m, const char *path, mode_t mode)
@@ -16,23 +18,17 @@ struct path_node *path_map_add(struct path_map *m, const char *path, mode_t mode
 
 void path_node_set_target(struct path_node *n, struct slice target)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     buf_append_slice(&text, target);
     free(n->target);
     n->target = mem_text(buf_text(&text));
-    buf_fini(&text);
-}
-
-static int compare_nodes(const void *a, const void *b)
-{
-    return strcmp(((const struct path_node *)a)->path, ((const struct path_node *)b)->path);
 }
 
 void path_map_sort(struct path_map *m)
 {
     if (m->count && !m->is_sorted)
-        qsort(m->list, m->count, sizeof *m->list, compare_nodes);
+        qsort(m->list, m->count, sizeof *m->list, order_texts);
     m->is_sorted = true;
 }
 
@@ -66,8 +62,7 @@ struct path_node *path_map_find(const struct path_map *m, const char *path)
 static struct path_node *find_entry(const struct path_map *m, struct path_node *dir, struct slice name)
 {
     const char *slash = strrchr(dir->path, '/');
-    struct buf path = {0};
-    struct path_node *found;
+    CLEANUP(buf_fini) struct buf path = {0};
 
     if (!name.len || slice_is(name, "."))
         return dir;
@@ -75,9 +70,7 @@ static struct path_node *find_entry(const struct path_map *m, struct path_node *
         buf_append(&path, dir->path, slash ? (size_t)(slash - dir->path) : 0);
     else
         buf_printf(&path, "%s%s%.*s", dir->path, *dir->path ? "/" : "", (int)name.len, (const char *)name.data);
-    found = path_map_find(m, buf_text(&path));
-    buf_fini(&path);
-    return found;
+    return path_map_find(m, buf_text(&path));
 }
 
 /* Moves *at, which starts as a directory, along the path. */

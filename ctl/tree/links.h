@@ -12,7 +12,7 @@
 #define LINK_LOOP_PROBLEM "--copy-unsafe-links would copy more than 8 links inside each other; remove the loop, or --exclude this link"
 
 struct path_node {
-    char *path; /* relative, without a trailing '/'; empty for the top directory */
+    char *path; /* relative, without a trailing '/'; empty for the top directory. It must be first, for order_texts. */
     mode_t mode;
     char *target;    /* of a link; owned by the map */
     struct slice id; /* borrowed, and only for the caller */

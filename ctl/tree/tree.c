@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/limits.h"
 #include "common/mem.h"
 #include "fskeys/ns.h"
@@ -92,6 +93,13 @@ static const char *check_file(mode_t mode, size_t bytes)
     return bytes > REQUEST_BYTES_CEILING ? "the file exceeds the largest possible value (15 MiB); split or remove it" : NULL;
 }
 
+static enum entry_kind kind_of(mode_t mode)
+{
+    if (S_ISDIR(mode))
+        return ENTRY_DIR;
+    return S_ISLNK(mode) ? ENTRY_LINK : ENTRY_FILE;
+}
+
 /* Drops a directory's set-group-ID bit, which only sets the group of new files on the local disk. */
 enum status tree_add(struct tree *t, const char *origin, const char *path, mode_t mode, struct slice value, struct error *ret_error)
 {
@@ -100,24 +108,21 @@ enum status tree_add(struct tree *t, const char *origin, const char *path, mode_
 
     if (!problem)
         problem = make_key(t, slice_of_text(path), S_ISDIR(mode), &key);
-    if (!problem)
-        append(t, (struct entry){.kind = S_ISDIR(mode)   ? ENTRY_DIR
-                                         : S_ISLNK(mode) ? ENTRY_LINK
-                                                         : ENTRY_FILE,
-                                 .mode = S_ISLNK(mode) ? S_IFLNK | ACCESSPERMS : mode & (S_IFMT | S_ISVTX | ACCESSPERMS),
-                                 .key = key,
-                                 .value = arena_copy(&t->arena, value)});
-    return problem ? error_set(ret_error, ST_BAD_ARGUMENT, "%s/%s: %s", origin, path, problem) : ST_OK;
+    if (problem)
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s/%s: %s", origin, path, problem);
+    append(t, (struct entry){.kind = kind_of(mode),
+                             .mode = S_ISLNK(mode) ? S_IFLNK | ACCESSPERMS : mode & (S_IFMT | S_ISVTX | ACCESSPERMS),
+                             .key = key,
+                             .value = arena_copy(&t->arena, value)});
+    return ST_OK;
 }
 
 enum status tree_add_file(struct tree *t, const char *origin, const struct tree_file *f, const struct tree_filter *filter,
                           struct error *ret_error)
 {
-    enum status st = tree_add(t, origin, f->path, f->mode, f->value, ret_error);
-
-    if (st == ST_OK)
-        filter->added_fn(filter->arg, f);
-    return st;
+    RETURN_IF_ERROR(tree_add(t, origin, f->path, f->mode, f->value, ret_error));
+    filter->added_fn(filter->arg, f);
+    return ST_OK;
 }
 
 /* Sorts by key, and the file %empty before its directory, which has the same key. */
@@ -184,23 +189,30 @@ static enum status compare_directory_mode(const struct entry *old, const struct 
     return before.mode == after.mode ? ST_OK : fn(arg, &before, &after);
 }
 
+/* Compares the next keys of two trees, at least one of which has a key left. The end of a tree sorts last. */
+static int compare_next(const struct tree *old, size_t old_at, const struct tree *new, size_t new_at)
+{
+    if (old_at == old->count)
+        return 1;
+    return new_at == new->count ? -1 : slice_compare(old->list[old_at].key, new->list[new_at].key);
+}
+
 enum status tree_compare(const struct tree *old, const struct tree *new, tree_change_fn fn, void *arg)
 {
-    enum status st = ST_OK;
     struct entry implied;
 
-    for (size_t i = 0, k = 0; st == ST_OK && (i < old->count || k < new->count);) {
-        int order = i == old->count ? 1 : k == new->count ? -1 : slice_compare(old->list[i].key, new->list[k].key);
+    for (size_t i = 0, k = 0; i < old->count || k < new->count;) {
+        int order = compare_next(old, i, new, k);
         if (order < 0 && find_counterpart(old, i, false, new, k, &implied))
-            st = fn(arg, &old->list[i], implied.mode ? &implied : NULL);
+            RETURN_IF_ERROR(fn(arg, &old->list[i], implied.mode ? &implied : NULL));
         else if (order > 0 && find_counterpart(new, k, true, old, i, &implied))
-            st = fn(arg, implied.mode ? &implied : NULL, &new->list[k]);
+            RETURN_IF_ERROR(fn(arg, implied.mode ? &implied : NULL, &new->list[k]));
         else if (!order && (old->list[i].mode != new->list[k].mode || !entry_has_same_value(&old->list[i], &new->list[k])))
-            st = fn(arg, &old->list[i], &new->list[k]);
-        if (st == ST_OK && order >= 0 && new->list[k].directory_mode)
-            st = compare_directory_mode(order ? NULL : &old->list[i], &new->list[k], fn, arg);
+            RETURN_IF_ERROR(fn(arg, &old->list[i], &new->list[k]));
+        if (order >= 0 && new->list[k].directory_mode)
+            RETURN_IF_ERROR(compare_directory_mode(order ? NULL : &old->list[i], &new->list[k], fn, arg));
         i += order <= 0;
         k += order >= 0;
     }
-    return st;
+    return ST_OK;
 }
