@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/tree/editor_files.h"
 
+#include "common/cleanup.h"
 #include "common/codec.h"
 #include "net/tls/digest.h"
 #include "proto/attributes.h"
@@ -12,11 +13,11 @@ static bool has_key(const void *keys, struct slice key)
 
 bool editor_file_is_key(const struct key_set *keys, struct slice key)
 {
-    struct buf file = {0};
-    bool matches = editor_file_matches(attributes_owner_key(key, &file) ? buf_slice(&file) : key, has_key, keys);
+    CLEANUP(buf_fini) struct buf file = {0};
 
-    buf_fini(&file);
-    return matches;
+    if (attributes_owner_key(key, &file))
+        key = buf_slice(&file);
+    return editor_file_matches(key, has_key, keys);
 }
 
 bool editor_may_write(const struct key_set *keys, struct slice key)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/tree/entry.h"
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/rng.h"
 #include "net/tls/digest.h"
@@ -21,7 +22,10 @@ void entry_set_attributes(struct entry *e, bool is_dir, const Mvccpb__KeyValue *
     bool has_own_key = e->kv && (e->kv->group ? e->kv->group_is_key : e->kv->key.len == e->key.len);
     struct attributes *a;
 
-    e->kind = is_dir ? ENTRY_DIR : e->kv ? ENTRY_FILE : ENTRY_MISSING;
+    if (is_dir)
+        e->kind = ENTRY_DIR;
+    else
+        e->kind = e->kv ? ENTRY_FILE : ENTRY_MISSING;
     e->mode = entry_default_mode(is_dir);
     if (!stored || !has_own_key) /* a directory's attributes are bound to its marker */
         return;
@@ -42,11 +46,10 @@ void entry_set_attributes(struct entry *e, bool is_dir, const Mvccpb__KeyValue *
 struct entry entry_of_key(const struct key_set *keys, struct slice key, bool is_dir, struct arena *arena)
 {
     struct entry e = {.key = key, .kv = key_set_find(keys, key)};
-    struct buf attributes = {0};
+    CLEANUP(buf_fini) struct buf attributes = {0};
 
     attributes_key(is_dir, key, &attributes);
     entry_set_attributes(&e, is_dir, key_set_find(keys, buf_slice(&attributes)), arena);
-    buf_fini(&attributes);
     return e;
 }
 
@@ -95,17 +98,13 @@ struct slice entry_encode_mode(const struct entry *e, const Mvccpb__KeyValue *st
                                    .mod_rev = e->kv && !is_written ? e->kv->mod_revision : 0};
     bool keeps_old = e->attributes && !(is_written && e->kind == ENTRY_LINK);
     bool is_replaced = e->kv && (e->kind == ENTRY_LINK || S_ISLNK(mode));
-    struct attributes old = {0};
-    struct buf message = {0};
-    struct slice result;
+    CLEANUP(attributes_fini) struct attributes old = {0};
+    CLEANUP(buf_fini) struct buf message = {0};
 
     attributes_read_retained(&old, stored, stored ? stored->mod_time : 0, arena);
     /* The only possible error is ENOSPC, and the message is complete then too. */
     (void)attributes_change(keeps_old ? &old : NULL, &(struct attributes_change){.set = ATTRIBUTE_MODE, .mode = mode}, &file, arena,
                             &message);
     attributes_set_file_id(&message, is_replaced ? entry_next_id(e) : e->file_id);
-    result = arena_copy(arena, buf_slice(&message));
-    attributes_fini(&old);
-    buf_fini(&message);
-    return result;
+    return arena_copy(arena, buf_slice(&message));
 }

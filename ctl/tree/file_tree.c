@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "fskeys/ns.h"
 
@@ -27,15 +28,15 @@ static struct slice join(struct store_view *v, struct slice first, struct slice 
 static enum status read_file(struct store_view *v, struct entry *e, struct error *ret_error)
 {
     const Mvccpb__KeyValue *stored = NULL;
-    struct buf key = {0};
-    enum status st = store_view_get(v, e->key, &e->kv, ret_error);
+    CLEANUP(buf_fini) struct buf key = {0};
+    enum status st;
 
-    if (st != ST_OK || !key_is_file(e->kv))
-        return st;
+    RETURN_IF_ERROR(store_view_get(v, e->key, &e->kv, ret_error));
+    if (!key_is_file(e->kv))
+        return ST_OK;
     attributes_key(false, e->key, &key);
     st = store_view_get(v, buf_slice(&key), &stored, ret_error);
     entry_set_attributes(e, false, stored, &v->arena);
-    buf_fini(&key);
     return st;
 }
 
@@ -44,13 +45,12 @@ static enum status read_entry(struct store_view *v, struct entry *e, struct erro
 {
     struct slice prefix = join(v, e->key, ROOT);
     Etcdserverpb__RangeResponse *r = NULL;
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
     enum status dir_status, file_status;
 
     ns_prefix_end(prefix, &end);
     dir_status =
         store_view_range(v, &(struct range_args){.key = prefix, .end = buf_slice(&end), .limit = 1, .keys_only = true}, &r, ret_error);
-    buf_fini(&end);
     if (dir_status == ST_OK && r->n_kvs) {
         e->key = prefix;
         e->kv = r->kvs[0];
@@ -69,7 +69,7 @@ struct lister {
     struct store_view *view;
     struct slice prefix;
     struct entry_list *entries;
-    struct key_set attributes; /* of the children, with their stamps */
+    const struct key_set *attributes; /* of the children, with their stamps */
 };
 
 static void add_entry(struct entry_list *entries, const struct entry *e)
@@ -84,7 +84,7 @@ static void on_child(void *arg, Mvccpb__KeyValue *kv)
     struct slice key = slice_of_field(kv->key), rest = slice_behind(key, l->prefix.len), component = slice_cut_at(&rest, '/');
     bool is_dir = l->prefix.len + component.len < key.len;
     struct entry e = {.parent = l->prefix, .kv = kv};
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     e.key = slice_of(key.data, l->prefix.len + component.len + is_dir);
     if (!is_dir && !key_is_file(kv))
@@ -94,13 +94,12 @@ static void on_child(void *arg, Mvccpb__KeyValue *kv)
     ns_name_of(component, l->prefix.len == 1, &text);
     e.name = arena_copy(&l->view->arena, buf_slice(&text));
     attributes_key(is_dir, e.key, &text);
-    entry_set_attributes(&e, is_dir, key_set_find(&l->attributes, buf_slice(&text)), &l->view->arena);
+    entry_set_attributes(&e, is_dir, key_set_find(l->attributes, buf_slice(&text)), &l->view->arena);
     if (is_dir) {
         attributes_stamp_key(e.key, &text);
-        e.stamp = key_set_find(&l->attributes, buf_slice(&text));
+        e.stamp = key_set_find(l->attributes, buf_slice(&text));
     }
     add_entry(l->entries, &e);
-    buf_fini(&text);
 }
 
 static struct entry value_entry(struct slice prefix)
@@ -112,11 +111,17 @@ static struct entry value_entry(struct slice prefix)
 static enum status add_value(struct lister *l, struct error *ret_error)
 {
     struct entry e = value_entry(l->prefix);
-    enum status st = l->prefix.len > 1 ? read_file(l->view, &e, ret_error) : ST_OK;
+    enum status st;
 
-    if (st == ST_OK && e.kind != ENTRY_MISSING)
+    if (l->prefix.len <= 1)
+        return ST_OK;
+    st = read_file(l->view, &e, ret_error);
+    if (st == ST_PERMISSION_DENIED)
+        return ST_OK;
+    RETURN_IF_ERROR(st);
+    if (e.kind != ENTRY_MISSING)
         add_entry(l->entries, &e);
-    return st == ST_PERMISSION_DENIED ? ST_OK : st;
+    return ST_OK;
 }
 
 /* Sorts by name, and a directory before a file of the same name. */
@@ -142,25 +147,21 @@ static void sort_entries(struct entry_list *entries)
 
 enum status file_tree_list(struct store_view *v, struct slice prefix, struct entry_list *ret_entries, struct error *ret_error)
 {
-    struct lister l = {.view = v, .prefix = prefix, .entries = ret_entries};
-    struct buf from = {0}, end = {0};
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set attributes = {0};
+    struct lister l = {.view = v, .prefix = prefix, .entries = ret_entries, .attributes = &attributes};
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0};
 
     v->client->scope = prefix;
     attributes_of_children(prefix, &from, &end);
-    st = key_set_scan(&l.attributes, v, (struct store_scan){.prefix = buf_slice(&from), .needs_values = true}, ret_error);
-    if (st == ST_OK)
-        st = store_view_scan(v, &(struct store_scan){.prefix = prefix, .only_children = true, .key_fn = on_child, .arg = &l}, ret_error);
-    if (st == ST_OK)
-        st = add_value(&l, ret_error);
+    RETURN_IF_ERROR(key_set_scan(&attributes, v, (struct store_scan){.prefix = buf_slice(&from), .needs_values = true}, ret_error));
+    RETURN_IF_ERROR(
+        store_view_scan(v, &(struct store_scan){.prefix = prefix, .only_children = true, .key_fn = on_child, .arg = &l}, ret_error));
+    RETURN_IF_ERROR(add_value(&l, ret_error));
     sort_entries(ret_entries);
-    for (size_t i = 0; st == ST_OK && i < ret_entries->count; i++)
+    for (size_t i = 0; i < ret_entries->count; i++)
         if (ret_entries->list[i].kind == ENTRY_LINK)
-            st = store_view_get(v, ret_entries->list[i].key, &ret_entries->list[i].kv, ret_error);
-    key_set_fini(&l.attributes);
-    buf_fini(&from);
-    buf_fini(&end);
-    return st;
+            RETURN_IF_ERROR(store_view_get(v, ret_entries->list[i].key, &ret_entries->list[i].kv, ret_error));
+    return ST_OK;
 }
 
 /* ---- paths ---- */
@@ -185,35 +186,43 @@ static enum status find_long_name(struct walk *w, struct error *ret_error)
         if (slice_equal(entries.list[i].name, e->name))
             e->key = slice_of(entries.list[i].key.data, entries.list[i].key.len - (entries.list[i].kind == ENTRY_DIR));
     free(entries.list);
-    if (st == ST_OK && !e->key.len)
+    RETURN_IF_ERROR(st);
+    if (!e->key.len)
         return error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", w->path);
-    return st;
+    return ST_OK;
+}
+
+/* Sets the key of the current entry, from what ns_parse has made of its name. */
+static enum status find_key(struct walk *w, enum ns_kind kind, struct slice component, struct error *ret_error)
+{
+    struct slice prefix = w->entry.parent;
+
+    if (ns_is_too_deep(prefix))
+        return error_set(ret_error, ST_NAME_TOO_LONG, "%.100s: the path has too many levels; use etcdctl for the keys below it", w->path);
+    if (kind == NS_VIEW || (kind == NS_VALUE && prefix.len == 1))
+        return error_set(ret_error, ST_BAD_ARGUMENT, "%s: this name is reserved; views such as .leases exist only in a mount", w->path);
+    if (kind == NS_LONG)
+        return find_long_name(w, ret_error);
+    if (kind == NS_VALUE)
+        w->entry = value_entry(prefix);
+    else
+        w->entry.key = join(w->view, prefix, component);
+    return ST_OK;
 }
 
 /* Replaces the current entry by that of `name` in the directory with this prefix. */
 static enum status look_up(struct walk *w, struct slice prefix, struct slice name, struct error *ret_error)
 {
     struct entry *e = &w->entry;
-    struct buf component = {0};
+    CLEANUP(buf_fini) struct buf component = {0};
     enum ns_kind kind;
-    enum status st = ns_parse(name, prefix.len == 1, &kind, &component);
+    enum status st;
 
     *e = (struct entry){.name = name, .parent = prefix};
+    st = ns_parse(name, prefix.len == 1, &kind, &component);
     if (st != ST_OK)
-        st = error_set(ret_error, st, "%s: a name has more than %u bytes", w->path, NAME_BYTES_MAX);
-    else if (ns_is_too_deep(prefix))
-        st = error_set(ret_error, ST_NAME_TOO_LONG, "%.100s: the path has too many levels; use etcdctl for the keys below it", w->path);
-    else if (kind == NS_VIEW || (kind == NS_VALUE && prefix.len == 1))
-        st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: this name is reserved; views such as .leases exist only in a mount", w->path);
-    else if (kind == NS_LONG)
-        st = find_long_name(w, ret_error);
-    else if (kind == NS_VALUE)
-        *e = value_entry(prefix);
-    else
-        e->key = join(w->view, prefix, buf_slice(&component));
-    buf_fini(&component);
-    if (st != ST_OK)
-        return st;
+        return error_set(ret_error, st, "%s: a name has more than %u bytes", w->path, NAME_BYTES_MAX);
+    RETURN_IF_ERROR(find_key(w, kind, buf_slice(&component), ret_error));
     w->view->client->scope = w->rest.len ? join(w->view, e->key, ROOT) : e->key;
     return kind == NS_VALUE ? read_file(w->view, e, ret_error) : read_entry(w->view, e, ret_error);
 }
@@ -278,35 +287,31 @@ static enum status step(struct walk *w, struct error *ret_error)
 enum status file_tree_find(struct store_view *v, const char *path, bool follows, struct entry *ret_entry, struct error *ret_error)
 {
     struct walk w = {.view = v, .path = path, .rest = slice_of_text(path), .existing_dir = ROOT};
-    enum status st = ST_OK;
 
     if (*path != '/')
         return error_set(ret_error, ST_NOT_UNDERSTOOD, "%s: not a valid PATH; give one that starts with /, such as /app/limit", path);
     v->client->scope = ROOT;
     enter(&w, ROOT);
-    while (st == ST_OK) {
+    for (;;) {
         if (w.entry.kind == ENTRY_LINK && (follows || w.rest.len))
-            st = follow_link(&w, ret_error);
+            RETURN_IF_ERROR(follow_link(&w, ret_error));
         else if (w.rest.len && (w.entry.kind == ENTRY_FILE || (w.entry.kind == ENTRY_MISSING && slice_equal(w.entry.name, VALUE_NAME))))
-            st = error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory", path);
+            return error_set(ret_error, ST_BAD_ARGUMENT, "%s: not a directory", path);
         else if (has_names(w.rest))
-            st = step(&w, ret_error);
+            RETURN_IF_ERROR(step(&w, ret_error));
         else
             break;
     }
     w.entry.existing_parent = w.existing_dir;
-    if (st == ST_OK)
-        *ret_entry = w.entry;
-    return st;
+    *ret_entry = w.entry;
+    return ST_OK;
 }
 
 enum status file_tree_find_existing(struct store_view *v, const char *path, bool follows, struct entry *ret_entry, struct error *ret_error)
 {
     struct entry e = {0};
-    enum status st = file_tree_find(v, path, follows, &e, ret_error);
 
-    if (st != ST_OK)
-        return st;
+    RETURN_IF_ERROR(file_tree_find(v, path, follows, &e, ret_error));
     if (e.kind == ENTRY_MISSING)
         return error_set(ret_error, ST_NOT_FOUND, "%s: no such file or directory", path);
     *ret_entry = e;

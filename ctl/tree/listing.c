@@ -11,13 +11,10 @@
 
 enum status listing_read_prefix(struct key_set *k, struct client *c, struct slice prefix, struct error *ret_error)
 {
-    struct buf end = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf end = {0};
 
     ns_prefix_end(prefix, &end);
-    st = key_set_read(k, c, prefix, buf_slice(&end), ret_error);
-    buf_fini(&end);
-    return st;
+    return key_set_read(k, c, prefix, buf_slice(&end), ret_error);
 }
 
 void listing_init(struct listing *l, int64_t rev)
@@ -74,10 +71,9 @@ enum status listing_read_since(struct listing *l, struct client *c, struct slice
 
 enum status listing_read_marker_sizes(struct listing *l, struct client *c, struct error *ret_error)
 {
-    struct slice *markers;
-    struct key_set values;
+    CLEANUP(free_cleanup) struct slice *markers = NULL;
+    CLEANUP(key_set_fini) struct key_set values = {0};
     size_t count = 0;
-    enum status st;
 
     if (l->keys.is_raftd)
         return ST_OK;
@@ -89,15 +85,13 @@ enum status listing_read_marker_sizes(struct listing *l, struct client *c, struc
     }
     key_set_init(&values);
     values.rev = l->keys.rev;
-    st = key_set_read_each(&values, c, markers, count, ret_error);
-    for (size_t i = l->first_file; st == ST_OK && i < l->keys.count; i++) {
+    RETURN_IF_ERROR(key_set_read_each(&values, c, markers, count, ret_error));
+    for (size_t i = l->first_file; i < l->keys.count; i++) {
         const Mvccpb__KeyValue *marker = key_set_find(&values, key_of(l->keys.list[i]));
         if (marker)
             l->keys.list[i]->value_size = marker->value.len;
     }
-    key_set_fini(&values);
-    free(markers);
-    return st;
+    return ST_OK;
 }
 
 void listing_narrow(struct listing *l, struct slice prefix)

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "ctl/tree/listing_delta.h"
 
@@ -42,7 +43,8 @@ static struct cached_listing *use_slot(struct listing_cache *cache, struct slice
     }
     for (; at; at--)
         cache->slots[at] = cache->slots[at - 1];
-    return cache->slots[0] = s;
+    cache->slots[0] = s;
+    return s;
 }
 
 /* Copies the fields that a listing has. */
@@ -77,7 +79,7 @@ static void adopt(struct cached_listing *s, const struct listing *next)
     struct key_set *k = &s->listing.keys;
     int64_t old_rev = s->listing.version.changed_rev;
     bool packs = arena_bytes(&k->arena) > 2 * s->packed_bytes;
-    struct arena garbage;
+    CLEANUP(arena_fini) struct arena garbage = {0};
 
     arena_init(&garbage);
     if (packs)
@@ -88,7 +90,6 @@ static void adopt(struct cached_listing *s, const struct listing *next)
             k->list[i] = copy_key(k->list[i], &k->arena);
     if (packs)
         s->packed_bytes = arena_bytes(&k->arena);
-    arena_fini(&garbage);
 }
 
 /* ---- reading ---- */
@@ -100,23 +101,18 @@ static void adopt(struct cached_listing *s, const struct listing *next)
 static enum status check_history(const struct cached_listing *s, struct client *c, struct error *ret_error)
 {
     const Mvccpb__KeyValue *last = listing_find_last_write(&s->listing);
-    struct listing then;
-    enum status st;
+    CLEANUP(key_set_fini) struct key_set found = {0};
+    CLEANUP(listing_fini) struct listing then = {0};
 
     if (!last || !last->mod_time)
         return ST_STALE;
-    listing_init(&then, last->mod_revision);
-    then.keys.is_keys_only = true;
-    st = key_set_read(&then.keys, c, key_of(last), slice_of(NULL, 0), ret_error);
-    if (st == ST_OK &&
-        (!then.keys.count || then.keys.list[0]->mod_revision != last->mod_revision || then.keys.list[0]->mod_time != last->mod_time))
-        st = ST_STALE;
-    listing_fini(&then);
-    if (st != ST_OK)
-        return st;
-    st = listing_read_delta(&then, &s->listing, c, buf_slice(&s->prefix), last->mod_revision, ret_error);
-    listing_fini(&then);
-    return st;
+    key_set_init(&found);
+    found.rev = last->mod_revision;
+    found.is_keys_only = true;
+    RETURN_IF_ERROR(key_set_read(&found, c, key_of(last), slice_of(NULL, 0), ret_error));
+    if (!found.count || found.list[0]->mod_revision != last->mod_revision || found.list[0]->mod_time != last->mod_time)
+        return ST_STALE;
+    return listing_read_delta(&then, &s->listing, c, buf_slice(&s->prefix), last->mod_revision, ret_error);
 }
 
 /* A failure leaves the slot as it was. ST_STALE may come without a message. */
@@ -124,28 +120,22 @@ static enum status refresh(struct cached_listing *s, struct client *c, int64_t r
 {
     const struct tree_version *old = &s->listing.version;
     uint64_t connection = c->connection_count;
-    enum status st = s->connection == connection ? ST_OK : check_history(s, c, ret_error);
-    struct listing next;
+    CLEANUP(listing_fini) struct listing next = {0};
 
-    if (st != ST_OK)
-        return st;
-    st = listing_read_delta(&next, &s->listing, c, buf_slice(&s->prefix), rev, ret_error);
-    if (st == ST_OK &&
-        (c->connection_count != connection || next.version.cluster_id != old->cluster_id || next.version.read_rev < old->read_rev))
-        st = ST_STALE;
-    if (st == ST_OK) {
-        adopt(s, &next);
-        s->connection = connection;
-    }
-    listing_fini(&next);
-    return st;
+    if (s->connection != connection)
+        RETURN_IF_ERROR(check_history(s, c, ret_error));
+    RETURN_IF_ERROR(listing_read_delta(&next, &s->listing, c, buf_slice(&s->prefix), rev, ret_error));
+    if (c->connection_count != connection || next.version.cluster_id != old->cluster_id || next.version.read_rev < old->read_rev)
+        return ST_STALE;
+    adopt(s, &next);
+    s->connection = connection;
+    return ST_OK;
 }
 
 static enum status read_all(struct listing *l, struct client *c, struct slice prefix, int64_t rev, struct error *ret_error)
 {
-    enum status st = listing_read(l, c, prefix, rev, ret_error);
-
-    return st == ST_OK ? listing_read_marker_sizes(l, c, ret_error) : st;
+    RETURN_IF_ERROR(listing_read(l, c, prefix, rev, ret_error));
+    return listing_read_marker_sizes(l, c, ret_error);
 }
 
 static enum status refill(struct cached_listing *s, struct client *c, int64_t rev, struct error *ret_error)
@@ -179,9 +169,9 @@ enum status listing_cache_read(struct listing_cache *cache, struct listing *l, s
     if (st == ST_STALE || (st != ST_OK && !is_outage(st)))
         st = refill(s, c, rev, ret_error);
     listing_init(l, rev);
-    if (st == ST_OK)
-        share_keys(l, &s->listing);
-    return st;
+    RETURN_IF_ERROR(st);
+    share_keys(l, &s->listing);
+    return ST_OK;
 }
 
 void listing_cache_note_new_client(struct listing_cache *cache)

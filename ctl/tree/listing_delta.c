@@ -80,8 +80,7 @@ static enum status split_spans(struct delta *d, size_t first, size_t count)
 {
     const Etcdserverpb__TxnResponse *r = NULL;
     struct range_args range = {.rev = d->keys->rev, .count_only = true};
-    struct buf request = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf request = {0};
 
     for (const struct span *s = d->spans + first; s < d->spans + first + count; s++)
         for (size_t i = 1, parts = count_parts(*s, count); i < parts; i++) {
@@ -89,28 +88,26 @@ static enum status split_spans(struct delta *d, size_t first, size_t count)
             range.end = key_of(d->keys->list[part_start(*s, i, parts)]);
             txn_range(&request, TXN_THEN, &range);
         }
-    st = rpc_call(d->client, RPC_TXN, buf_slice(&request), &d->keys->arena, &r, d->error);
-    for (size_t i = first, at = 0; st == ST_OK && i < first + count; i++)
-        st = add_parts(d, d->spans[i], count_parts(d->spans[i], count), r, &at);
-    buf_fini(&request);
-    return st;
+    RETURN_IF_ERROR(rpc_call(d->client, RPC_TXN, buf_slice(&request), &d->keys->arena, &r, d->error));
+    for (size_t i = first, at = 0; i < first + count; i++)
+        RETURN_IF_ERROR(add_parts(d, d->spans[i], count_parts(d->spans[i], count), r, &at));
+    return ST_OK;
 }
 
 static enum status drop_deleted(struct delta *d)
 {
     struct key_set *k = d->keys;
-    enum status st = ST_OK;
     size_t kept = 0;
 
-    for (size_t done = 0, batch; st == ST_OK && done < d->span_count; done += batch) {
+    for (size_t done = 0, batch; done < d->span_count; done += batch) {
         batch = d->span_count - done < BATCH_SPANS ? d->span_count - done : BATCH_SPANS;
-        st = split_spans(d, done, batch);
+        RETURN_IF_ERROR(split_spans(d, done, batch));
     }
     for (size_t i = 0; i < k->count; i++)
         if (k->list[i])
             k->list[kept++] = k->list[i];
     k->count = kept;
-    return st;
+    return ST_OK;
 }
 
 /* ---- written keys ---- */
@@ -119,7 +116,10 @@ static enum status drop_deleted(struct delta *d)
 static void merge(struct delta *d, size_t at, size_t old_end, Mvccpb__KeyValue *const *written, size_t written_count)
 {
     for (size_t w = 0; at < old_end || w < written_count;) {
-        int order = at >= old_end ? 1 : w == written_count ? -1 : slice_compare(key_of(d->old->list[at]), key_of(written[w]));
+        int order = at < old_end ? -1 : 1;
+
+        if (at < old_end && w < written_count)
+            order = slice_compare(key_of(d->old->list[at]), key_of(written[w]));
         key_set_append(d->keys, order < 0 ? d->old->list[at] : written[w]);
         at += order <= 0;
         w += order >= 0;
@@ -136,27 +136,30 @@ static enum status read_range(struct delta *d, struct key_set *written, struct s
         bool is_last = d->old->is_raftd || at + ETCD_SPAN_KEYS >= old_end;
         struct slice until = is_last ? end : key_of(d->old->list[at + ETCD_SPAN_KEYS]);
         size_t first = d->keys->count, before = written->count;
-        enum status st = key_set_read(written, d->client, from, until, d->error);
-        if (st != ST_OK)
-            return st;
+
+        RETURN_IF_ERROR(key_set_read(written, d->client, from, until, d->error));
         for (size_t i = before; i < written->count; i++)
             if (written->list[i]->mod_revision < written->min_mod_rev) /* the server ignores the filter */
                 return fail_stale(d);
         merge(d, at, is_last ? old_end : at + ETCD_SPAN_KEYS, written->count ? written->list + before : NULL, written->count - before);
-        st = add_span(d, (struct span){first, d->keys->count - first, written->range_count});
-        if (st != ST_OK || is_last)
-            return st;
+        RETURN_IF_ERROR(add_span(d, (struct span){first, d->keys->count - first, written->range_count}));
+        if (is_last)
+            return ST_OK;
         from = until;
     }
+}
+
+static void delta_fini(struct delta *d)
+{
+    free(d->spans);
 }
 
 enum status listing_read_delta(struct listing *l, const struct listing *old, struct client *c, struct slice prefix, int64_t rev,
                                struct error *ret_error)
 {
-    struct delta d = {.client = c, .old = &old->keys, .keys = &l->keys, .error = ret_error};
+    CLEANUP(delta_fini) struct delta d = {.client = c, .old = &old->keys, .keys = &l->keys, .error = ret_error};
     CLEANUP(directory_ranges_fini) struct directory_ranges ranges = directory_ranges_in_key_order(prefix);
-    struct listing written;
-    enum status st = ST_OK;
+    CLEANUP(listing_fini) struct listing written = {0};
 
     listing_init(l, rev);
     listing_init(&written, rev);
@@ -164,23 +167,17 @@ enum status listing_read_delta(struct listing *l, const struct listing *old, str
         return fail_stale(&d);
     written.keys.min_mod_rev = old->version.changed_rev + 1;
     written.keys.expects_small_values = true;
-    for (unsigned i = 0; st == ST_OK && i < ranges.count; i++) {
+    for (unsigned i = 0; i < ranges.count; i++) {
         written.first_file = written.keys.count;
         written.keys.is_keys_only = ranges.list[i].part == DIRECTORY_FILES;
-        st = read_range(&d, &written.keys, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end));
+        RETURN_IF_ERROR(read_range(&d, &written.keys, buf_slice(&ranges.list[i].from), buf_slice(&ranges.list[i].end)));
     }
-    if (st == ST_OK)
-        st = listing_read_marker_sizes(&written, c, ret_error);
+    RETURN_IF_ERROR(listing_read_marker_sizes(&written, c, ret_error));
     arena_take(&l->keys.arena, &written.keys.arena);
     l->keys.rev = written.keys.rev;
     l->keys.is_raftd = written.keys.is_raftd;
-    if (st == ST_OK)
-        st = drop_deleted(&d);
-    if (st == ST_OK) {
-        l->first_file = key_set_lower_bound(&l->keys, prefix);
-        listing_set_version(l, c->cluster_id);
-    }
-    listing_fini(&written);
-    free(d.spans);
-    return st;
+    RETURN_IF_ERROR(drop_deleted(&d));
+    l->first_file = key_set_lower_bound(&l->keys, prefix);
+    listing_set_version(l, c->cluster_id);
+    return ST_OK;
 }

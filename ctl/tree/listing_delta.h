@@ -13,7 +13,7 @@
 /*
  * Works as listing_read followed by listing_read_marker_sizes, and blocks. `old` is such a result from the same history of the store. `l`
  * borrows the keys up to its changed_rev, and owns the newer ones. Fails with ST_STALE if the store contradicts `old`, or if too many
- * scattered keys were deleted.
+ * scattered keys were deleted. After a failure, `l` is fit only for listing_fini.
  */
 enum status listing_read_delta(struct listing *l, const struct listing *old, struct client *c, struct slice prefix, int64_t rev,
                                struct error *ret_error) MUST_CHECK;

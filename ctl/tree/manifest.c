@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/clock.h"
 #include "common/mem.h"
 #include "ctl/tree/editor_files.h"
@@ -138,7 +139,7 @@ void manifest_adopt_signature(struct manifest *m, const struct manifest *from)
 
 static struct slice digest_source(const struct manifest *m, uint8_t ret_sha256[DIGEST_SHA256_BYTES])
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
 
     if (m->source.len)
         return m->source;
@@ -149,7 +150,6 @@ static struct slice digest_source(const struct manifest *m, uint8_t ret_sha256[D
         buf_append(&text, e->sha256, S_ISDIR(e->mode) ? 0 : sizeof e->sha256);
     }
     digest_sha256(buf_slice(&text), ret_sha256);
-    buf_fini(&text);
     return slice_of(ret_sha256, DIGEST_SHA256_BYTES);
 }
 
@@ -176,12 +176,11 @@ void manifest_keep_one(struct manifest *m, const struct manifest_entry *e, const
 
 static bool has_file(const void *manifest, struct slice path)
 {
-    struct buf text = {0};
+    CLEANUP(buf_fini) struct buf text = {0};
     const struct manifest_entry *e;
 
     buf_append_slice(&text, path);
     e = manifest_find(manifest, buf_text(&text));
-    buf_fini(&text);
     return e && !S_ISDIR(e->mode);
 }
 
@@ -322,11 +321,19 @@ static enum status plan_key(struct planner *p, size_t at, struct slice previous,
     return ST_OK;
 }
 
+static void planner_fini(struct planner *p)
+{
+    arena_fini(&p->scratch);
+    buf_fini(&p->path);
+    buf_fini(&p->key);
+    buf_fini(&p->dir_path);
+}
+
 enum status manifest_list(struct manifest *m, const struct listing *l, struct slice prefix, struct error *ret_error)
 {
-    struct planner p = {.manifest = m, .keys = &l->keys, .attributes = {.list = l->keys.list, .count = l->first_file}};
+    const struct key_set attributes = {.list = l->keys.list, .count = l->first_file};
+    CLEANUP(planner_fini) struct planner p = {.manifest = m, .keys = &l->keys, .attributes = attributes};
     struct slice previous = prefix;
-    enum status st = ST_OK;
 
     m->prefix = arena_copy(&m->arena, prefix);
     m->entries = mem_grow(m->entries, &m->cap, 1 + l->keys.count - l->first_file, sizeof *m->entries);
@@ -334,20 +341,15 @@ enum status manifest_list(struct manifest *m, const struct listing *l, struct sl
     set_path(&p, prefix);
     p.root_len = buf_len(&p.path) - strlen(MANIFEST_EMPTY_NAME);
     plan_dir(&p, prefix);
-    for (size_t i = l->first_file; st == ST_OK && i < l->keys.count; i++) {
+    for (size_t i = l->first_file; i < l->keys.count; i++) {
         const Mvccpb__KeyValue *kv = l->keys.list[i];
         if (!slice_has_prefix(key_of(kv), prefix) || (i > l->first_file && slice_compare(previous, key_of(kv)) >= 0))
-            st = error_set(ret_error, ST_BAD_MESSAGE, "the store listed keys out of order; check that the endpoint is raftd or etcd");
-        else
-            st = plan_key(&p, i, previous, ret_error);
+            return error_set(ret_error, ST_BAD_MESSAGE, "the store listed keys out of order; check that the endpoint is raftd or etcd");
+        RETURN_IF_ERROR(plan_key(&p, i, previous, ret_error));
         previous = key_of(kv);
     }
     manifest_sort(m);
-    arena_fini(&p.scratch);
-    buf_fini(&p.path);
-    buf_fini(&p.key);
-    buf_fini(&p.dir_path);
-    return st;
+    return ST_OK;
 }
 
 mode_t manifest_installed_mode(mode_t stored)
@@ -357,11 +359,10 @@ mode_t manifest_installed_mode(mode_t stored)
 
 enum status manifest_plan(struct manifest *m, const struct listing *l, struct slice prefix, struct error *ret_error)
 {
-    enum status st = manifest_list(m, l, prefix, ret_error);
-
+    RETURN_IF_ERROR(manifest_list(m, l, prefix, ret_error));
     for (size_t i = 0; i < m->count; i++)
         m->entries[i].mode = manifest_installed_mode(m->entries[i].mode);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the stored form ---- */
@@ -474,15 +475,13 @@ static void copy_stored(struct manifest *m, const Raftfs__SyncManifest *stored)
 
 bool manifest_decode(struct manifest *m, struct slice bytes)
 {
+    CLEANUP(arena_fini) struct arena arena = {0};
     const Raftfs__SyncManifest *stored;
-    struct arena arena;
-    bool is_ok;
 
     arena_init(&arena);
     stored = raftfs__sync_manifest__unpack(&arena.allocator, bytes.len, bytes.data);
-    is_ok = stored && is_valid(stored);
-    if (is_ok)
-        copy_stored(m, stored);
-    arena_fini(&arena);
-    return is_ok;
+    if (!stored || !is_valid(stored))
+        return false;
+    copy_stored(m, stored);
+    return true;
 }

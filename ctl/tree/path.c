@@ -3,46 +3,48 @@
 
 #include <string.h>
 
+#include "common/cleanup.h"
 #include "common/escape.h"
 #include "fskeys/ns.h"
 
 #define ANCESTOR_OVERHEAD_BYTES 256 /* what an ancestor costs besides its prefix */
 
+static bool append_components(const char *path, struct buf *key)
+{
+    CLEANUP(buf_fini) struct buf component = {0};
+
+    for (const char *at = path + strspn(path, "/"); *at; at += strspn(at, "/")) {
+        struct slice name = slice_of(at, strcspn(at, "/"));
+        enum ns_kind kind;
+
+        if (slice_is(name, ".") || slice_is(name, ".."))
+            return false;
+        if (ns_parse(name, buf_len(key) == 1, &kind, &component) != ST_OK || kind != NS_COMPONENT)
+            return false;
+        buf_append_slice(key, buf_slice(&component));
+        at += name.len;
+        if (*at)
+            buf_append_byte(key, '/');
+    }
+    return true;
+}
+
 enum status path_to_key(const char *path, struct buf *ret_key, struct error *ret_error)
 {
-    struct buf component = {0};
-    enum status st = *path == '/' ? ST_OK : ST_BAD_ARGUMENT;
-
     buf_clear(ret_key);
     buf_append_byte(ret_key, '/');
-    for (const char *name = path; st == ST_OK && *name;) {
-        enum ns_kind kind;
-        size_t len;
-        name += strspn(name, "/");
-        len = strcspn(name, "/");
-        if (!len)
-            break;
-        st = ns_parse(slice_of(name, len), buf_len(ret_key) == 1, &kind, &component);
-        if (kind != NS_COMPONENT || (len == 1 && *name == '.') || (len == 2 && memcmp(name, "..", 2) == 0))
-            st = ST_BAD_ARGUMENT;
-        buf_append_slice(ret_key, buf_slice(&component));
-        if (name[len])
-            buf_append_byte(ret_key, '/');
-        name += len;
-    }
-    buf_fini(&component);
-    return st == ST_OK ? ST_OK
-                       : error_set(ret_error, ST_NOT_UNDERSTOOD,
-                                   "%s: not a valid PATH; give a key or key prefix such as /app/limit, without . and .. or a view", path);
+    if (*path != '/' || !append_components(path, ret_key))
+        return error_set(ret_error, ST_NOT_UNDERSTOOD,
+                         "%s: not a valid PATH; give a key or key prefix such as /app/limit, without . and .. or a view", path);
+    return ST_OK;
 }
 
 enum status path_to_prefix(const char *path, struct buf *ret_prefix, struct error *ret_error)
 {
-    enum status st = path_to_key(path, ret_prefix, ret_error);
-
-    if (st == ST_OK && !slice_ends_with_slash(buf_slice(ret_prefix)))
+    RETURN_IF_ERROR(path_to_key(path, ret_prefix, ret_error));
+    if (!slice_ends_with_slash(buf_slice(ret_prefix)))
         buf_append_byte(ret_prefix, '/');
-    return st;
+    return ST_OK;
 }
 
 struct slice parent_prefix(struct slice key)
@@ -84,7 +86,7 @@ struct slice ancestor_budget_take(struct ancestor_budget *b, struct slice direct
 
 static void append_path(struct slice key, void (*escape_fn)(struct slice text, struct buf *out), struct buf *out)
 {
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     buf_append_byte(&path, '/');
     if (key.len > 1)
@@ -92,7 +94,6 @@ static void append_path(struct slice key, void (*escape_fn)(struct slice text, s
     if (key.len > 1 && slice_ends_with_slash(key)) /* a directory, not its file %empty */
         path.end -= strlen("%empty");
     escape_fn(buf_slice(&path), out);
-    buf_fini(&path);
 }
 
 void key_to_path(struct slice key, struct buf *ret_path)

@@ -18,7 +18,7 @@ static void on_event(void *arg, const Mvccpb__Event *e)
 {
     const struct path_query *p = ((struct path_reader *)arg)->p;
     struct slice key = slice_of_field(e->kv->key);
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     if (key.len && key.data[0])
         p->change_fn(p->arg, key, false, e);
@@ -26,7 +26,6 @@ static void on_event(void *arg, const Mvccpb__Event *e)
         p->change_fn(p->arg, buf_slice(&owner), true, e);
     else if (p->stamp_fn)
         p->stamp_fn(p->arg, e);
-    buf_fini(&owner);
 }
 
 static enum status read_part(struct path_reader *r, struct slice from, struct slice end, struct error *ret_error)
@@ -50,14 +49,11 @@ static enum status read_part(struct path_reader *r, struct slice from, struct sl
 
 static enum status read_file(struct path_reader *r, struct error *ret_error)
 {
-    struct buf attributes = {0};
-    enum status st = read_part(r, r->p->key, slice_of(NULL, 0), ret_error);
+    CLEANUP(buf_fini) struct buf attributes = {0};
 
+    RETURN_IF_ERROR(read_part(r, r->p->key, slice_of(NULL, 0), ret_error));
     attributes_key(false, r->p->key, &attributes);
-    if (st == ST_OK)
-        st = read_part(r, buf_slice(&attributes), slice_of(NULL, 0), ret_error);
-    buf_fini(&attributes);
-    return st;
+    return read_part(r, buf_slice(&attributes), slice_of(NULL, 0), ret_error);
 }
 
 static enum status read_dir(struct path_reader *r, struct slice prefix, struct error *ret_error)
@@ -75,14 +71,13 @@ static enum status read_dir(struct path_reader *r, struct slice prefix, struct e
 /* Reads the path as a directory and as a file. A user may have permission for only one of them; it is an error only if both are denied. */
 static enum status read_path(struct path_reader *r, bool is_dir, struct error *ret_error)
 {
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
     enum status dir_status, file_status;
 
     buf_append_slice(&prefix, r->p->key);
     if (!is_dir)
         buf_append_byte(&prefix, '/');
     dir_status = read_dir(r, buf_slice(&prefix), ret_error);
-    buf_fini(&prefix);
     if (is_dir || (dir_status != ST_OK && dir_status != ST_PERMISSION_DENIED))
         return dir_status;
     r->progress.part = DIR_PARTS;

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/tree/signature.h"
 
+#include "common/cleanup.h"
+
 #define FIRST_LINE "raftfs tree 1"
 #define PATH_LABEL "path "
 #define LISTING_LABEL "listing "
@@ -24,6 +26,7 @@ static void append_path(struct slice prefix, struct buf *out)
             buf_append_byte(out, *c);
 }
 
+/* It runs for each file, so it avoids the printf of escape_hex. */
 static void append_digest(const uint8_t sha256[DIGEST_SHA256_BYTES], struct buf *out)
 {
     static const uint8_t digits[] = "0123456789abcdef";
@@ -36,9 +39,16 @@ static void append_digest(const uint8_t sha256[DIGEST_SHA256_BYTES], struct buf 
     buf_commit(out, 2 * DIGEST_SHA256_BYTES);
 }
 
+static char type_letter(mode_t mode)
+{
+    if (S_ISDIR(mode))
+        return 'd';
+    return S_ISLNK(mode) ? 'l' : 'f';
+}
+
 static void append_mode(mode_t mode, struct buf *out)
 {
-    buf_printf(out, "%s %o ", S_ISDIR(mode) ? "d" : S_ISLNK(mode) ? "l" : "f", mode & ALLPERMS);
+    buf_printf(out, "%c %o ", type_letter(mode), mode & ALLPERMS);
 }
 
 static void append_digest_and_path(const struct manifest_entry *e, bool is_root, struct buf *out)
@@ -55,7 +65,7 @@ void signature_write_statement(const struct manifest *m, struct buf *out)
 {
     struct digest *listing = digest_new_sha256();
     uint8_t sha256[DIGEST_SHA256_BYTES];
-    struct buf record = {0};
+    CLEANUP(buf_fini) struct buf record = {0};
 
     for (size_t i = 0, mode_end = 0; i < m->count; i++) {
         if (!i || m->entries[i].mode != m->entries[i - 1].mode) { /* formatting takes as long as hashing */
@@ -74,7 +84,6 @@ void signature_write_statement(const struct manifest *m, struct buf *out)
     append_digest(sha256, out);
     buf_append_byte(out, '\n');
     digest_free(listing);
-    buf_fini(&record);
 }
 
 bool signature_parse(struct slice file, struct signature *ret_signature)
@@ -90,22 +99,16 @@ bool signature_parse(struct slice file, struct signature *ret_signature)
 
 bool signature_is_for(const struct signature *s, struct slice prefix)
 {
-    struct buf path = {0};
-    bool is_equal;
+    CLEANUP(buf_fini) struct buf path = {0};
 
     append_path(prefix, &path);
-    is_equal = slice_equal(buf_slice(&path), s->path);
-    buf_fini(&path);
-    return is_equal;
+    return slice_equal(buf_slice(&path), s->path);
 }
 
 bool signature_covers(const struct signature *s, const struct manifest *m)
 {
-    struct buf statement = {0};
-    bool is_equal;
+    CLEANUP(buf_fini) struct buf statement = {0};
 
     signature_write_statement(m, &statement);
-    is_equal = slice_equal(buf_slice(&statement), s->statement);
-    buf_fini(&statement);
-    return is_equal;
+    return slice_equal(buf_slice(&statement), s->statement);
 }
