@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
 #include "common/order.h"
 #include "ctl/client/history.h"
@@ -59,8 +60,8 @@ static void put_note(const struct note *n, struct slice directory, struct slice 
 
 void note_add_each(const struct note *n, const struct slice *directories, size_t count, struct changes *ch)
 {
-    struct slice *stamps = mem_alloc((count + 1) * sizeof *stamps);
-    struct buf key = {0};
+    CLEANUP(free_cleanup) struct slice *stamps = mem_alloc((count + 1) * sizeof *stamps);
+    CLEANUP(buf_fini) struct buf key = {0};
 
     for (size_t i = 0; i < count; i++) {
         attributes_stamp_key(directories[i], &key);
@@ -71,8 +72,6 @@ void note_add_each(const struct note *n, const struct slice *directories, size_t
         attributes_stamp_key(directories[i], &key);
         put_note(n, directories[i], buf_slice(&key), &ch->steps);
     }
-    buf_fini(&key);
-    free(stamps);
 }
 
 void note_add(const struct note *n, struct slice directory, struct changes *ch)
@@ -98,14 +97,12 @@ void note_history_fini(struct note_history *h)
 static const Raftfs__Note *decode(const Mvccpb__KeyValue *kv, struct arena *arena)
 {
     const Raftfs__Note *m = kv->value.len ? raftfs__note__unpack(&arena->allocator, kv->value.len, kv->value.data) : NULL;
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     if (!m)
         return NULL;
     attributes_stamp_key(slice_of_field(m->directory), &key);
-    m = slice_equal(buf_slice(&key), key_of(kv)) ? m : NULL;
-    buf_fini(&key);
-    return m;
+    return slice_equal(buf_slice(&key), key_of(kv)) ? m : NULL;
 }
 
 bool note_decode(const Mvccpb__KeyValue *stamp, struct arena *arena, struct note *ret_note)
@@ -120,7 +117,7 @@ bool note_decode(const Mvccpb__KeyValue *stamp, struct arena *arena, struct note
 
 int64_t note_find_rolled_back(const struct listing *l, int64_t rev)
 {
-    struct arena arena;
+    CLEANUP(arena_fini) struct arena arena = {0};
     int64_t found = 0;
 
     arena_init(&arena);
@@ -128,13 +125,12 @@ int64_t note_find_rolled_back(const struct listing *l, int64_t rev)
         const Raftfs__Note *m = l->keys.list[i]->mod_revision > rev ? decode(l->keys.list[i], &arena) : NULL;
         found = m && m->rollback_of <= rev ? m->rollback_of : 0;
     }
-    arena_fini(&arena);
     return found;
 }
 
 bool note_reverts(const struct listing *l, int64_t rev)
 {
-    struct arena arena;
+    CLEANUP(arena_fini) struct arena arena = {0};
     bool is_found = false;
 
     arena_init(&arena);
@@ -142,26 +138,24 @@ bool note_reverts(const struct listing *l, int64_t rev)
         const Raftfs__Note *m = l->keys.list[i]->mod_revision > rev ? decode(l->keys.list[i], &arena) : NULL;
         is_found = m && m->revert_of && m->revert_of <= rev;
     }
-    arena_fini(&arena);
     return is_found;
 }
 
 bool note_exists_after(const struct listing *l, int64_t rev)
 {
-    struct arena arena;
+    CLEANUP(arena_fini) struct arena arena = {0};
     bool exists = false;
 
     arena_init(&arena);
     for (size_t i = 0; !exists && i < l->first_file; i++)
         exists = l->keys.list[i]->mod_revision > rev && decode(l->keys.list[i], &arena);
-    arena_fini(&arena);
     return exists;
 }
 
 const Mvccpb__KeyValue *note_find_pending(const struct listing *l, struct buf *ret_key)
 {
     const Mvccpb__KeyValue *stamp = NULL;
-    struct arena arena;
+    CLEANUP(arena_fini) struct arena arena = {0};
 
     arena_init(&arena);
     for (size_t i = 0; !stamp && i < l->first_file; i++) {
@@ -171,7 +165,6 @@ const Mvccpb__KeyValue *note_find_pending(const struct listing *l, struct buf *r
             buf_append_slice(ret_key, slice_of_field(m->pending_key));
         }
     }
-    arena_fini(&arena);
     return stamp;
 }
 
@@ -181,43 +174,45 @@ static enum status is_last_put_current(const struct listing *l, struct store_vie
 {
     struct range_args a = {.key = prefix, .rev = l->version.changed_rev, .count_only = true};
     Etcdserverpb__RangeResponse *r = NULL;
-    struct buf end = {0};
-    enum status st;
+    CLEANUP(buf_fini) struct buf end = {0};
 
     ns_prefix_end(prefix, &end);
     a.end = buf_slice(&end);
-    st = store_view_range(v, &a, &r, ret_error);
-    buf_fini(&end);
-    if (st == ST_OK)
-        *ret_is_current = r->count == (int64_t)(l->keys.count - l->first_file);
-    return st;
+    RETURN_IF_ERROR(store_view_range(v, &a, &r, ret_error));
+    *ret_is_current = r->count == (int64_t)(l->keys.count - l->first_file);
+    return ST_OK;
 }
 
-enum status note_find_last(const struct listing *l, struct client *c, struct slice prefix, bool *ret_exists, struct error *ret_error)
+static enum status find_last(const struct listing *l, struct client *c, struct slice prefix, bool *ret_exists, struct error *ret_error)
 {
-    struct buf stamp = {0};
-    struct store_view v;
+    CLEANUP(buf_fini) struct buf stamp = {0};
+    CLEANUP(store_view_fini) struct store_view v = {0};
     bool exists = false;
-    enum status st = ST_OK;
 
     store_view_init(&v, c);
     v.rev = l->version.read_rev;
     for (size_t i = 0; !exists && i < l->first_file; i++)
         exists = l->keys.list[i]->mod_revision == l->version.changed_rev && decode(l->keys.list[i], &v.arena);
-    for (struct slice parent = prefix; !exists && st == ST_OK && parent.len > 1;) {
+    for (struct slice parent = prefix; !exists && parent.len > 1;) {
         const Mvccpb__KeyValue *kv = NULL;
         parent = parent_prefix(parent);
         attributes_stamp_key(parent, &stamp);
-        st = store_view_get(&v, buf_slice(&stamp), &kv, ret_error);
+        RETURN_IF_ERROR(store_view_get(&v, buf_slice(&stamp), &kv, ret_error));
         exists = kv && kv->mod_revision == l->version.changed_rev && decode(kv, &v.arena);
     }
     if (exists && l->version.changed_rev < l->version.read_rev)
-        st = is_last_put_current(l, &v, prefix, &exists, ret_error);
-    store_view_fini(&v);
-    buf_fini(&stamp);
-    if (st != ST_OK && st != ST_PERMISSION_DENIED && st != ST_COMPACTED)
+        return is_last_put_current(l, &v, prefix, ret_exists, ret_error);
+    *ret_exists = exists;
+    return ST_OK;
+}
+
+enum status note_find_last(const struct listing *l, struct client *c, struct slice prefix, bool *ret_exists, struct error *ret_error)
+{
+    enum status st = find_last(l, c, prefix, ret_exists, ret_error);
+
+    if (st != ST_PERMISSION_DENIED && st != ST_COMPACTED)
         return st;
-    *ret_exists = st == ST_OK && exists;
+    *ret_exists = false;
     return ST_OK;
 }
 
@@ -247,23 +242,21 @@ enum status note_history_read_above(struct note_history *h, struct client *c, st
                                     struct error *ret_error)
 {
     struct history_query query = {.first_rev = first_rev, .last_rev = last_rev, .needs_values = true, .event_fn = on_event, .arg = h};
-    struct buf prefix = {0}, stamp = {0};
-    enum status st = ST_OK;
+    CLEANUP(buf_fini) struct buf prefix = {0}, stamp = {0};
+    enum status st;
 
     buf_append_slice(&prefix, key);
     if (!slice_ends_with_slash(key))
         buf_append_byte(&prefix, '/');
-    for (struct slice directory = buf_slice(&prefix); st == ST_OK; directory = parent_prefix(directory)) {
+    for (struct slice directory = buf_slice(&prefix);; directory = parent_prefix(directory)) {
         attributes_stamp_key(directory, &stamp);
         query.from = buf_slice(&stamp);
         st = history_read(&query, c, ret_error);
-        if (directory.len == 1)
+        if (st != ST_OK || directory.len == 1)
             break;
     }
     if (h->count)
         qsort(h->list, h->count, sizeof *h->list, compare_revisions);
-    buf_fini(&prefix);
-    buf_fini(&stamp);
     return st == ST_PERMISSION_DENIED || st == ST_COMPACTED ? ST_OK : st;
 }
 

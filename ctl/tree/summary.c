@@ -4,7 +4,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/tree/entry.h"
 #include "ctl/tree/path.h"
 
@@ -14,11 +16,20 @@ void summary_add(struct summary *t, struct summary_line line)
     t->list[t->count++] = line;
 }
 
-static int compare(const void *a, const void *b)
+static const char *verb_of(const struct summary_line *line)
 {
-    const struct summary_line *x = a, *y = b;
+    if (!line->new_mode)
+        return "remove";
+    if (!line->old_mode)
+        return "add";
+    return line->is_written ? "change" : "mode";
+}
 
-    return slice_compare(x->key, y->key);
+static const char *type_name(mode_t mode)
+{
+    if (S_ISLNK(mode))
+        return "link";
+    return S_ISDIR(mode) ? "directory" : "file";
 }
 
 /* Scripts parse the first line, so what it does not show gets a line of its own. */
@@ -26,24 +37,23 @@ void summary_line_print(const struct summary_line *line, bool change_has_mode)
 {
     mode_t before = line->old_mode, after = line->new_mode;
     bool is_kept = before && after, has_mode = is_kept && (!line->is_written || (change_has_mode && before != after));
-    struct buf path = {0};
+    CLEANUP(buf_fini) struct buf path = {0};
 
     key_to_path(line->key, &path);
-    printf("%-6s  %s", !after ? "remove" : !before ? "add" : line->is_written ? "change" : "mode", buf_text(&path));
+    printf("%-6s  %s", verb_of(line), buf_text(&path));
     if (has_mode)
         printf("  %04o", (unsigned)(after & ALLPERMS));
     putchar('\n');
     if (is_kept && (before & S_IFMT) != (after & S_IFMT))
-        printf("type    %s  %s\n", buf_text(&path), S_ISLNK(after) ? "link" : S_ISDIR(after) ? "directory" : "file");
+        printf("type    %s  %s\n", buf_text(&path), type_name(after));
     if (after && !has_mode && !S_ISLNK(after) && after != (before ? before : entry_default_mode(S_ISDIR(after))))
         printf("mode    %s  %04o\n", buf_text(&path), (unsigned)(after & ALLPERMS));
-    buf_fini(&path);
 }
 
 void summary_print(struct summary *t)
 {
     if (t->count)
-        qsort(t->list, t->count, sizeof *t->list, compare);
+        qsort(t->list, t->count, sizeof *t->list, order_slices);
     for (size_t i = 0; i < t->count; i++)
         summary_line_print(&t->list[i], false);
 }

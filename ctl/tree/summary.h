@@ -9,7 +9,7 @@
 #include "common/slice.h"
 
 struct summary_line {
-    struct slice key;          /* borrowed */
+    struct slice key;          /* borrowed; must be first, for order_slices */
     mode_t old_mode, new_mode; /* including the file type; 0: the entry is absent */
     bool is_written;           /* its value changes */
 };

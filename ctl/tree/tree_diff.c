@@ -54,7 +54,7 @@ static void diff_attributes(struct diff_builder *m, const struct entry *old, mod
 {
     bool rewrites_link = is_written && old->kind == ENTRY_LINK;
     struct target_key w = {.is_written = rewrites_link || mode != old->mode};
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
 
     if (!w.is_written && !old->attributes && !old->file_id)
         return;
@@ -63,7 +63,6 @@ static void diff_attributes(struct diff_builder *m, const struct entry *old, mod
     if (w.is_written)
         w.value = entry_encode_mode(old, key_set_find(m->current, w.key), mode, is_written, &m->d->arena);
     add_target(m->d, &w);
-    buf_fini(&key);
 }
 
 /* The entry of a file %empty also stands for its directory, which has the same key. */
@@ -173,7 +172,7 @@ static size_t shared_len(const struct tree_diff *d, size_t count, struct slice k
 static void stamp_parents(struct diff_builder *m, size_t count, struct slice key)
 {
     struct slice root = m->root;
-    struct buf stamp = {0};
+    CLEANUP(buf_fini) struct buf stamp = {0};
     size_t shared = shared_len(m->d, count, key);
 
     if (shared < key.len) /* skips the directories that vanish: a search for each would take quadratic time */
@@ -189,7 +188,6 @@ static void stamp_parents(struct diff_builder *m, size_t count, struct slice key
         if (existed && exists)
             break;
     }
-    buf_fini(&stamp);
 }
 
 static bool is_content(const struct diff_builder *m, struct slice key)
@@ -202,7 +200,7 @@ static void diff_stamps(struct diff_builder *m)
     struct tree_diff *d = m->d;
     size_t count = d->target_count;
     struct slice stamped = {0}; /* the directory of the last new key */
-    struct buf prefix = {0};
+    CLEANUP(buf_fini) struct buf prefix = {0};
 
     for (size_t i = 0; i < count; i++) {
         struct slice key = d->targets[i].key;
@@ -224,7 +222,6 @@ static void diff_stamps(struct diff_builder *m)
         if (will_exist(m, count, buf_slice(&prefix)))
             add_target(d, &(struct target_key){.key = key});
     }
-    buf_fini(&prefix);
 }
 
 /* ---- the changes ---- */

@@ -3,7 +3,9 @@
 
 #include <stdlib.h>
 
+#include "common/cleanup.h"
 #include "common/mem.h"
+#include "common/order.h"
 #include "ctl/tree/path.h"
 #include "ctl/tree/path_history.h"
 #include "proto/pending.h"
@@ -32,21 +34,14 @@ static bool is_directory(const struct undo_file *f)
     return slice_ends_with_slash(f->key);
 }
 
-static int compare_files(const void *a, const void *b)
-{
-    const struct undo_file *x = a, *y = b;
-
-    return slice_compare(x->key, y->key);
-}
-
 /* Sorts the list and leaves one entry per file. */
 static void undo_merge(struct undo *u)
 {
-    struct buf key = {0};
+    CLEANUP(buf_fini) struct buf key = {0};
     size_t kept = 0;
 
     if (u->count)
-        qsort(u->list, u->count, sizeof *u->list, compare_files);
+        qsort(u->list, u->count, sizeof *u->list, order_slices);
     for (size_t i = 0; i < u->count; i++) {
         struct undo_file *f = &u->list[i], *last = kept ? &u->list[kept - 1] : NULL;
         if (last && slice_equal(last->key, f->key)) {
@@ -63,7 +58,6 @@ static void undo_merge(struct undo *u)
         u->list[kept++] = *f;
     }
     u->count = kept;
-    buf_fini(&key);
 }
 
 /* ---- reading their keys ---- */
@@ -71,19 +65,15 @@ static void undo_merge(struct undo *u)
 /* Attribute keys sort first, and are always read with their values. */
 static enum status read_state(const struct undo *u, struct client *c, bool needs_values, struct key_set *k, struct error *ret_error)
 {
-    struct slice *list = mem_alloc((2 * u->count + 1) * sizeof *list);
-    enum status st;
+    CLEANUP(free_cleanup) struct slice *list = mem_alloc((2 * u->count + 1) * sizeof *list);
 
     for (size_t i = 0; i < u->count; i++) {
         list[i] = u->list[i].attributes;
         list[u->count + i] = u->list[i].key;
     }
-    st = key_set_read_each(k, c, list, u->count, ret_error);
+    RETURN_IF_ERROR(key_set_read_each(k, c, list, u->count, ret_error));
     k->is_keys_only = !needs_values;
-    if (st == ST_OK)
-        st = key_set_read_each(k, c, list + u->count, u->count, ret_error);
-    free(list);
-    return st;
+    return key_set_read_each(k, c, list + u->count, u->count, ret_error);
 }
 
 enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_error)
@@ -96,7 +86,7 @@ enum status undo_read_now(struct undo *u, struct client *c, struct error *ret_er
 
 static void undo_init(struct undo *u, struct slice path, int64_t rev)
 {
-    struct buf top = {0};
+    CLEANUP(buf_fini) struct buf top = {0};
 
     *u = (struct undo){.rev = rev, .before = &u->own_before, .now = &u->own_now};
     arena_init(&u->arena);
@@ -106,41 +96,36 @@ static void undo_init(struct undo *u, struct slice path, int64_t rev)
     if (!slice_ends_with_slash(path))
         buf_append_byte(&top, '/');
     u->top = arena_copy(&u->arena, buf_slice(&top));
-    buf_fini(&top);
 }
 
 static enum status read_revisions(struct undo *u, struct client *c, struct slice key, int64_t first_rev, int64_t last_rev,
                                   struct error *ret_error)
 {
     struct path_query p = {.key = key, .first_rev = first_rev, .last_rev = last_rev, .is_exact = true, .change_fn = on_change, .arg = u};
-    enum status st;
 
     undo_init(u, key, last_rev);
     u->own_before.rev = first_rev - 1;
-    st = first_rev <= last_rev ? history_read_path(&p, c, ret_error) : ST_OK;
+    if (first_rev <= last_rev)
+        RETURN_IF_ERROR(history_read_path(&p, c, ret_error));
     undo_merge(u);
-    return st == ST_OK ? read_state(u, c, true, &u->own_before, ret_error) : st;
+    return read_state(u, c, true, &u->own_before, ret_error);
 }
 
 enum status undo_read(struct undo *u, struct client *c, struct slice key, int64_t rev, struct error *ret_error)
 {
-    enum status st = read_revisions(u, c, key, rev, rev, ret_error);
-
-    return st == ST_OK ? undo_read_now(u, c, ret_error) : st;
+    RETURN_IF_ERROR(read_revisions(u, c, key, rev, rev, ret_error));
+    return undo_read_now(u, c, ret_error);
 }
 
 /* Returns the attributes of the entry e of a set, or an empty message. */
 static struct slice attributes_without_id(struct undo *u, const struct key_set *keys, const struct undo_file *f, const struct entry *e)
 {
-    struct buf message = {0};
-    struct slice result;
+    CLEANUP(buf_fini) struct buf message = {0};
 
     if (e->attributes)
         buf_append_slice(&message, value_of(key_set_find(keys, f->attributes)));
     attributes_set_file_id(&message, 0);
-    result = arena_copy(&u->arena, buf_slice(&message));
-    buf_fini(&message);
-    return result;
+    return arena_copy(&u->arena, buf_slice(&message));
 }
 
 /* The file ID does not count, because a revert writes a new one. */
@@ -153,16 +138,20 @@ static bool has_same_attributes(struct undo *u, const struct undo_file *f)
                                                                      attributes_without_id(u, u->now, f, &now), &u->arena);
 }
 
-enum status undo_read_since(struct undo *u, struct client *c, struct slice key, int64_t old_rev, int64_t current_rev,
-                            struct error *ret_error)
+static enum status read_old_and_current(struct undo *u, struct client *c, struct slice key, int64_t old_rev, int64_t current_rev,
+                                        struct error *ret_error)
 {
-    enum status st = read_revisions(u, c, key, old_rev + 1, current_rev, ret_error);
+    RETURN_IF_ERROR(read_revisions(u, c, key, old_rev + 1, current_rev, ret_error));
+    u->own_now.rev = current_rev;
+    return read_state(u, c, true, &u->own_now, ret_error);
+}
+
+/* Moves the files that differ from their old state to the front, and returns their number. */
+static size_t keep_different(struct undo *u)
+{
     size_t kept = 0;
 
-    u->own_now.rev = current_rev;
-    if (st == ST_OK)
-        st = read_state(u, c, true, &u->own_now, ret_error);
-    for (size_t i = 0; st == ST_OK && i < u->count; i++) {
+    for (size_t i = 0; i < u->count; i++) {
         struct undo_file f = u->list[i];
         const Mvccpb__KeyValue *old = key_set_find(u->before, f.key), *now = key_set_find(u->now, f.key);
         f.is_changed = !old != !now || (old && !slice_equal(value_of(old), value_of(now)));
@@ -170,6 +159,15 @@ enum status undo_read_since(struct undo *u, struct client *c, struct slice key, 
         if (f.is_changed || f.are_attributes_changed)
             u->list[kept++] = f;
     }
+    return kept;
+}
+
+enum status undo_read_since(struct undo *u, struct client *c, struct slice key, int64_t old_rev, int64_t current_rev,
+                            struct error *ret_error)
+{
+    enum status st = read_old_and_current(u, c, key, old_rev, current_rev, ret_error);
+    size_t kept = st == ST_OK ? keep_different(u) : 0;
+
     u->same_count = u->count - kept;
     u->count = kept;
     return st;
@@ -185,7 +183,7 @@ static mode_t mode_in(struct undo *u, struct slice message)
 /* Lists the files that the steps write. A stamp belongs to none. */
 static void add_written(struct undo *u, const struct step_list *steps)
 {
-    struct buf owner = {0};
+    CLEANUP(buf_fini) struct buf owner = {0};
 
     for (size_t i = 0; i < steps->count; i++)
         for (size_t k = 0; k < steps->list[i]->n_success; k++) {
@@ -198,7 +196,6 @@ static void add_written(struct undo *u, const struct step_list *steps)
             }
         }
     undo_merge(u);
-    buf_fini(&owner);
 }
 
 enum status undo_save(struct undo *u, struct client *c, const struct changes *ch, struct error *ret_error)
@@ -256,9 +253,8 @@ static struct slice old_attributes(struct undo *u, const struct undo_file *f, co
 {
     const Mvccpb__KeyValue *stored = before->attributes ? key_set_find(u->before, f->attributes) : NULL;
     struct attributes_file from = {0}, to = {0};
-    struct attributes old = {0};
-    struct buf encoded = {0};
-    struct slice message;
+    CLEANUP(attributes_fini) struct attributes old = {0};
+    CLEANUP(buf_fini) struct buf encoded = {0};
 
     if (before->kv)
         from = (struct attributes_file){before->kv->create_revision, before->kv->mod_revision};
@@ -269,10 +265,7 @@ static struct slice old_attributes(struct undo *u, const struct undo_file *f, co
         attributes_rename(&old, &from, &to, id, &u->arena, &encoded);
     else
         (void)attributes_move(&old, &from, &to, &u->arena, &encoded);
-    message = arena_copy(&u->arena, buf_slice(&encoded));
-    attributes_fini(&old);
-    buf_fini(&encoded);
-    return message;
+    return arena_copy(&u->arena, buf_slice(&encoded));
 }
 
 static bool keeps_later_attributes(const struct undo *u, const struct entry *now)
@@ -297,17 +290,24 @@ static void restore_attributes(struct undo *u, const struct undo_file *f, const 
     /* raftd requires an automatic rollback to restore the exact attributes (raftd/state/auth/rollback_rules.h). */
     bool keeps_old_id = !now->kv || u->rev == PENDING_REV;
     bool is_replaced = !keeps_old_id && replaces_file(u, f, before, now);
-    uint64_t id = is_replaced ? entry_next_id(now) : !keeps_old_id ? now->file_id : before->attributes ? before->file_id : 0;
+    uint64_t id = now->file_id;
 
     if (now->kv && !is_replaced && !f->are_attributes_changed)
         return;
+    if (is_replaced)
+        id = entry_next_id(now);
+    else if (keeps_old_id)
+        id = before->attributes ? before->file_id : 0;
     if (!is_replaced && keeps_later_attributes(u, now)) {
         mode_t mode = now->attributes->mode == f->written_mode ? before->mode : now->mode;
         s->attributes.value = entry_encode_mode(now, key_set_find(u->now, f->attributes), mode, f->is_changed, &u->arena);
     } else {
         s->attributes.value = old_attributes(u, f, before, now, id);
     }
-    s->attributes.act = s->attributes.value.len ? UNDO_PUT : s->attributes.rev ? UNDO_DELETE : UNDO_NOTHING;
+    if (s->attributes.value.len)
+        s->attributes.act = UNDO_PUT;
+    else
+        s->attributes.act = s->attributes.rev ? UNDO_DELETE : UNDO_NOTHING;
 }
 
 static void undo_find_steps(struct undo *u, const struct undo_file *f, struct undo_steps *ret_steps)
@@ -337,9 +337,9 @@ static void undo_find_steps(struct undo *u, const struct undo_file *f, struct un
  * stamp. As in a publication, nothing above undo.top is stamped, except the parent of a single file.
  */
 struct undo_stamp {
-    struct slice key, directory;
-    bool is_stamped; /* write the stamp if the directory remains */
-    bool may_vanish; /* the revision created the directory: delete the stamp unless others have written there since */
+    struct slice key, directory; /* the key must be first, for order_slices */
+    bool is_stamped;             /* write the stamp if the directory remains */
+    bool may_vanish;             /* the revision created the directory: delete the stamp unless others have written there since */
 };
 
 struct stamps {
@@ -351,7 +351,7 @@ struct stamps {
 
 static void add_stamp(struct undo *u, struct stamps *s, struct slice directory, bool is_stamped, bool may_vanish)
 {
-    struct buf name = {0};
+    CLEANUP(buf_fini) struct buf name = {0};
 
     if (!is_stamped && !may_vanish)
         return;
@@ -359,7 +359,6 @@ static void add_stamp(struct undo *u, struct stamps *s, struct slice directory, 
     s->list = mem_grow(s->list, &s->cap, s->count + 1, sizeof *s->list);
     s->list[s->count++] = (struct undo_stamp){
         .key = arena_copy(&u->arena, buf_slice(&name)), .directory = directory, .is_stamped = is_stamped, .may_vanish = may_vanish};
-    buf_fini(&name);
 }
 
 /* Adds the stamps for a file or directory marker that is created or deleted, and for the parents that appear or vanish with it. */
@@ -388,13 +387,6 @@ static void add_stamps(struct undo *u, struct stamps *s, struct slice key)
     }
 }
 
-static int compare_stamps(const void *a, const void *b)
-{
-    const struct undo_stamp *x = a, *y = b;
-
-    return slice_compare(x->key, y->key);
-}
-
 /* Lists each stamp once and returns their number. The caller frees *ret_list. */
 static size_t undo_list_stamps(struct undo *u, struct undo_stamp **ret_list)
 {
@@ -405,7 +397,7 @@ static size_t undo_list_stamps(struct undo *u, struct undo_stamp **ret_list)
         if (u->list[i].is_changed && !key_set_find(u->before, u->list[i].key) != !key_set_find(u->now, u->list[i].key))
             add_stamps(u, &s, u->list[i].key);
     if (s.count)
-        qsort(s.list, s.count, sizeof *s.list, compare_stamps);
+        qsort(s.list, s.count, sizeof *s.list, order_slices);
     for (size_t i = 0; i < s.count; i++)
         if (kept && slice_equal(s.list[kept - 1].key, s.list[i].key))
             s.list[kept - 1].is_stamped |= s.list[i].is_stamped;
@@ -430,7 +422,7 @@ static void stage_step(struct step_list *steps, const struct undo_step *s, bool 
 
 static void stage_stamp(const struct undo *u, const struct undo_stamp *s, struct step_list *steps)
 {
-    struct buf end = {0};
+    CLEANUP(buf_fini) struct buf end = {0};
 
     step_list_begin(steps, false);
     if (!s->may_vanish) {
@@ -442,7 +434,6 @@ static void stage_stamp(const struct undo *u, const struct undo_stamp *s, struct
     step_list_delete(steps, s->key);
     if (s->is_stamped)
         step_list_else_put(steps, s->key, slice_of(NULL, 0));
-    buf_fini(&end);
 }
 
 /*
@@ -452,7 +443,7 @@ static void stage_stamp(const struct undo *u, const struct undo_stamp *s, struct
 static struct slice build_steps(struct undo *u, bool is_required, struct step_list *steps)
 {
     struct slice first = u->list[0].key, directory = slice_ends_with_slash(first) ? first : parent_prefix(first);
-    struct undo_stamp *stamps;
+    CLEANUP(free_cleanup) struct undo_stamp *stamps = NULL;
     size_t count = undo_list_stamps(u, &stamps);
 
     steps->restores = true;
@@ -468,7 +459,6 @@ static struct slice build_steps(struct undo *u, bool is_required, struct step_li
         stage_stamp(u, &stamps[i], steps);
         directory = common_directory(directory, stamps[i].directory);
     }
-    free(stamps);
     return limit_depth(common_directory(directory, u->list[u->count - 1].key));
 }
 
@@ -521,9 +511,8 @@ static void predict_keys(const struct tree_diff *d, const struct key_set *curren
 enum status undo_build_rollback(const struct tree_diff *d, struct key_set *current, struct client *c, struct changes *ch,
                                 struct error *ret_error)
 {
-    struct slice *written = mem_alloc((ch->steps.count + 1) * sizeof *written);
-    struct undo u;
-    enum status st;
+    CLEANUP(free_cleanup) struct slice *written = mem_alloc((ch->steps.count + 1) * sizeof *written);
+    CLEANUP(undo_fini) struct undo u = {0};
 
     undo_init(&u, ch->directory, PENDING_REV);
     u.before = current;
@@ -531,12 +520,10 @@ enum status undo_build_rollback(const struct tree_diff *d, struct key_set *curre
     for (size_t i = 0; i < ch->steps.count; i++)
         written[i] = slice_of_field(ch->steps.list[i]->success[0]->key);
     add_written(&u, &ch->steps);
-    st = key_set_fetch_values(current, c, written, ch->steps.count, ret_error);
-    if (st == ST_OK && u.count)
+    RETURN_IF_ERROR(key_set_fetch_values(current, c, written, ch->steps.count, ret_error));
+    if (u.count)
         (void)build_steps(&u, false, &ch->rollback);
-    undo_fini(&u);
-    free(written);
-    return st;
+    return ST_OK;
 }
 
 /* ---- the summary ---- */
@@ -544,12 +531,11 @@ enum status undo_build_rollback(const struct tree_diff *d, struct key_set *curre
 /* Returns whether a directory has keys besides its marker. Returns false if they cannot be read. */
 static bool has_entries(struct client *c, struct slice directory, int64_t rev)
 {
-    struct buf from = {0}, end = {0};
+    CLEANUP(buf_fini) struct buf from = {0}, end = {0};
     Etcdserverpb__RangeResponse *r = NULL;
     struct range_args a = {.limit = 1, .rev = rev, .keys_only = true};
-    struct store_view v;
+    CLEANUP(store_view_fini) struct store_view v = {0};
     struct error ignored;
-    bool found;
 
     buf_append_slice(&from, directory);
     buf_append_byte(&from, 0);
@@ -557,11 +543,7 @@ static bool has_entries(struct client *c, struct slice directory, int64_t rev)
     a.key = buf_slice(&from);
     a.end = buf_slice(&end);
     store_view_init(&v, c);
-    found = store_view_range(&v, &a, &r, &ignored) == ST_OK && r->n_kvs;
-    store_view_fini(&v);
-    buf_fini(&from);
-    buf_fini(&end);
-    return found;
+    return store_view_range(&v, &a, &r, &ignored) == ST_OK && r->n_kvs;
 }
 
 static struct summary_line summarize_file(struct undo *u, struct client *c, const struct undo_file *f)
@@ -580,8 +562,12 @@ static struct summary_line summarize_file(struct undo *u, struct client *c, cons
         line.new_mode = entry_default_mode(is_dir);
     /* Without its marker, a directory that has entries has the default mode. */
     if (is_dir && !line.old_mode != !line.new_mode && (line.old_mode | line.new_mode) != entry_default_mode(true) &&
-        has_entries(c, f->key, line.old_mode ? u->rev - 1 : u->now->rev))
-        *(line.old_mode ? &line.new_mode : &line.old_mode) = entry_default_mode(true);
+        has_entries(c, f->key, line.old_mode ? u->rev - 1 : u->now->rev)) {
+        if (line.old_mode)
+            line.new_mode = entry_default_mode(true);
+        else
+            line.old_mode = entry_default_mode(true);
+    }
     return line;
 }
 

@@ -10,7 +10,7 @@
 #include "ctl/tree/tree_diff.h"
 
 struct undo_file {
-    struct slice key;        /* a file's key or a directory's prefix */
+    struct slice key;        /* a file's key or a directory's prefix; must be first, for order_slices */
     struct slice attributes; /* its attribute key */
     /* What the revision did: */
     bool is_changed, is_removed;
