@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Recognizes the files that a git filter has changed, by their content or by the attribute `filter` of gitattributes(5). git check-attr
- * cannot read the attributes of a commit before git 2.40. Pure.
+ * cannot read the attributes of a commit before git 2.40, except through an index (see doc/design/decisions.md). Pure.
  */
 #ifndef CTL_TREE_GIT_FILTERS_H
 #define CTL_TREE_GIT_FILTERS_H
