@@ -203,9 +203,7 @@ static void let_grow(struct fs *fs, struct ino *i, struct blob *value, int64_t r
     TAILQ_FOREACH (fh, &i->readers, link) {
         if (fh->rev >= rev || !only_grows(fh, value))
             continue;
-        blob_unref(fh->value);
-        fh->value = blob_ref(value);
-        fh->rev = rev;
+        fh_set_value(fh, value, rev);
     }
     if (i->pin && i->pin->rev < rev && slice_has_prefix(blob_slice(value), blob_slice(i->pin->value)))
         page_pin_move(i->pin, value, rev);
@@ -240,11 +238,8 @@ static void reach_readers(struct fs *fs, struct ino *i, const Mvccpb__KeyValue *
 
 static void renew(struct fh *fh, const struct ino *now)
 {
-    if (fh->rev >= now->mod_rev)
-        return;
-    blob_unref(fh->value);
-    fh->value = blob_ref(now->value);
-    fh->rev = now->mod_rev;
+    if (fh->rev < now->mod_rev)
+        fh_set_value(fh, now->value, now->mod_rev);
 }
 
 /* They read through pages of their own, which the kernel is to drop. */

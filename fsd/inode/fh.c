@@ -12,6 +12,15 @@
 
 #define REV_OVERTAKEN (-1)  /* no key has this revision */
 
+void fh_set_value(struct fh *fh, struct blob *value, int64_t rev)
+{
+    struct blob *old = fh->value;
+
+    fh->value = blob_ref(value);
+    fh->rev = rev;
+    blob_unref(old);
+}
+
 void fh_join(struct fh *fh, struct file *f)
 {
     fh->file = f;

@@ -89,6 +89,8 @@ struct fh {
     TAILQ_ENTRY(fh) link; /* in file->handles, or of those that do not write, in ino->readers */
 };
 
+/* Moves an open handle to another revision, and takes a reference to its value. */
+void fh_set_value(struct fh *fh, struct blob *value, int64_t rev);
 /* Keep a write for later. OFFSET_END: at the end, wherever that is by then. */
 void file_hold(struct fh *fh, uint64_t offset, struct slice data);
 /* Records that the call of the last write, of len bytes, returns before its commit. */

@@ -637,9 +637,7 @@ static void take_commit(struct op *op, const Mvccpb__KeyValue *kv)
             fh->old_rev = kv->version > 1 ? kv->mod_revision - 1 : -1;
         fh->new_lease = 0;
         fh->blind = fh->blind && fh != op->fh && !(fh->wrote & FH_FLYING);
-        blob_unref(fh->value);
-        fh->value = blob_ref(value);
-        fh->rev = kv->mod_revision;
+        fh_set_value(fh, value, kv->mod_revision);
     }
     file_unref(&fs->table.files, f);
     state_committed(fs, file_key(op->file), kv, value, op->req && op->ino && op->ino->linked ? op->ino : NULL);

@@ -67,9 +67,7 @@ static void renew_readers(struct op *op)
             continue;
         if (!fh->begun && (asks || !fh->seen)) {
             fh->pages.has_grown |= i->value->len > blob_slice(fh->value).len;
-            blob_unref(fh->value);
-            fh->value = blob_ref(i->value);
-            fh->rev = i->mod_rev;
+            fh_set_value(fh, i->value, i->mod_rev);
         }
         fh->told_newer = fh->told_newer || (fh->begun && asks);
     }

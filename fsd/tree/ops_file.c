@@ -472,11 +472,8 @@ void fh_take_newest(struct fh *fh)
 {
     struct ino *i = fh->ino;
 
-    if (!ino_is_current(i) || !i->value || i->mod_rev <= fh->rev)
-        return;
-    blob_unref(fh->value);
-    fh->value = blob_ref(i->value);
-    fh->rev = i->mod_rev;
+    if (ino_is_current(i) && i->value && fh->rev < i->mod_rev)
+        fh_set_value(fh, i->value, i->mod_rev);
 }
 
 static void tree_read(fuse_req_t req, const struct fuse_file_info *fi, size_t size, off_t off)

@@ -72,13 +72,6 @@ void watched_file_close(struct fs *fs, struct ino *i)
     page_pin_drop(&i->pin);
 }
 
-static void take_pinned(struct fh *fh)
-{
-    blob_unref(fh->value);
-    fh->value = blob_ref(fh->ino->pin->value);
-    fh->rev = fh->ino->pin->rev;
-}
-
 /* The kernel names a handle for a seek, but not for fstat(2). */
 static struct fh *calling_reader(const struct op *op)
 {
@@ -115,7 +108,7 @@ bool watched_file_reports_pin(struct op *op)
         return fh && fh->rev == pin->rev;
     if (fh->begun || fh->pages.has_looked_up || !is_new(op, fh))
         return false;
-    take_pinned(fh);
+    fh_set_value(fh, pin->value, pin->rev);
     fh->seen = true;
     fh->pages.has_grown = false;
     return true;
@@ -157,7 +150,7 @@ bool watched_file_keeps_pin(struct op *op, const struct stat *attr)
 void watched_file_read_pages(struct fh *fh, uint64_t offset)
 {
     if (!fh->begun || (!offset && fh->told_newer && fh->ino->pin->rev > fh->rev)) {
-        take_pinned(fh);
+        fh_set_value(fh, fh->ino->pin->value, fh->ino->pin->rev);
         fh->told_newer = false;
     }
     fh->pages.has_read_pages = true;
